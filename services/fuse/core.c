@@ -3,7 +3,6 @@
 #include <chassis/metrics.h>
 
 #include "fuse/control_plane/convert.h"
-#include "fuse/measure.h"
 #include "rpc/client/denials.h"
 
 enum { MEASURE_MS = 1000, CUT_OFF_MEASURES = 3 /* an election takes less */ };
@@ -114,7 +113,7 @@ static void on_measure(struct chassis_timer *timer)
     chassis_gauge_set(core->streams, (link->routes.session.stream != NULL) +
                                          (link->quarantines.session.stream != NULL) +
                                          (link->processes.session.stream != NULL));
-    fuse_measure(core->model, &core->proxies);
+    fuse_measure(core->model, &core->proxies, &core->invalid);
     bool follows =
         link->routes.state == INFORMER_WATCHING && link->processes.state == INFORMER_WATCHING;
     core->measures_cut_off = follows ? 0 : core->measures_cut_off + 1;
@@ -132,6 +131,20 @@ enum chassis_check_state fuse_core_check(const struct fuse_core *core, struct ch
         "Blueprint %s: proxies keep the last routes and instances, and routes cannot "
         "be changed",
         rpc_denial_lasts(&core->link.routes.session) ? "denies access" : "does not answer");
+    return CHASSIS_CHECK_DEGRADED;
+}
+
+enum chassis_check_state fuse_core_check_routes(const struct fuse_core *core,
+                                                struct chassis_buf *ret_why)
+{
+    if (core->invalid.n == 0) {
+        return CHASSIS_CHECK_OK;
+    }
+    chassis_buf_printf(ret_why, "the record of route '%s' is invalid", core->invalid.first);
+    if (core->invalid.n > 1) {
+        chassis_buf_printf(ret_why, ", like %u more", core->invalid.n - 1);
+    }
+    chassis_buf_append_str(ret_why, ": its requests get 503; see dctl routes get");
     return CHASSIS_CHECK_DEGRADED;
 }
 
@@ -223,6 +236,7 @@ void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *opt
         .loop = options->loop,
         .log = options->log,
         .model = core->model,
+        .store = &core->store.store,
         .quarantine = quarantine,
         .synced = synced,
         .data = core,

@@ -13,6 +13,7 @@
 #include "fuse/blueprint/store.h"
 #include "fuse/control_plane/rpc.h"
 #include "fuse/lookups.h"
+#include "fuse/measure.h"
 #include "fuse/xds/rpc.h"
 
 struct chassis_gauge;
@@ -49,6 +50,7 @@ struct fuse_core {
     /* Private to core.c. */
     struct chassis_gauge *instances, *usable, *revision, *lag, *streams;
     struct chassis_timer measure;
+    struct fuse_invalid_routes invalid;
     unsigned measures_cut_off; /* in a row, at which Blueprint was not followed */
     void (*stopped)(void *data);
     void *stopped_data;
@@ -57,6 +59,9 @@ struct fuse_core {
 void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *options);
 /* Whether changes in Blueprint still arrive. */
 enum chassis_check_state fuse_core_check(const struct fuse_core *core, struct chassis_buf *ret_why);
+/* Whether all records of routes are valid. */
+enum chassis_check_state fuse_core_check_routes(const struct fuse_core *core,
+                                                struct chassis_buf *ret_why);
 /* Call after the last RPC. `stopped` runs when no operation on Blueprint is pending. */
 void fuse_core_stop(struct fuse_core *core, void (*stopped)(void *data), void *data);
 

@@ -149,6 +149,11 @@ static enum chassis_check_state check_watch(void *data, struct chassis_buf *ret_
     return node.started ? fuse_core_check(&node.core, ret_why) : CHASSIS_CHECK_OK;
 }
 
+static enum chassis_check_state check_routes(void *data, struct chassis_buf *ret_why)
+{
+    return node.started ? fuse_core_check_routes(&node.core, ret_why) : CHASSIS_CHECK_OK;
+}
+
 /* The closers also run after a start that failed, so their parts may be missing. */
 
 static void close_statics(void *data, void (*closed)(void *closed_data), void *closed_data)
@@ -198,6 +203,7 @@ int main(int argc, char **argv)
     chassis_with_runner(c, &(struct chassis_runner){.start = start});
     chassis_with_readiness(c, "blueprint", synced, NULL);
     chassis_with_check(c, "blueprint_watch", check_watch, NULL);
+    chassis_with_check(c, "route_records", check_routes, NULL);
     chassis_runtime_with_closer(c, close_statics, NULL); /* runs last */
     chassis_runtime_with_closer(c, close_core, NULL);
     chassis_runtime_with_closer(c, close_haproxy, NULL);

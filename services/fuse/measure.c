@@ -1,5 +1,7 @@
 #include "fuse/measure.h"
 
+#include <stdio.h>
+
 #include "fuse/control_plane/filters.h"
 #include "fuse/control_plane/reach.h"
 #include "metrics/series.h"
@@ -8,7 +10,8 @@ enum { BEHIND_SECONDS = 10 };
 
 struct walk {
     const struct fuse_model *model;
-    struct chassis_series unusable;
+    struct chassis_series unusable, invalid;
+    struct fuse_invalid_routes found;
 };
 
 static bool is_usable(const struct fuse_model *model, const struct fuse_target *target, bool http2)
@@ -43,15 +46,27 @@ static bool add_route(const struct fuse_entry *entry, void *data)
         (auth != NULL && !is_usable(w->model, &auth->server, auth->grpc))) {
         chassis_series_add(&w->unusable, &(struct chassis_label){"route", route->name}, 1, 1);
     }
+    if (route->invalid != NULL) {
+        chassis_series_add(&w->invalid, &(struct chassis_label){"route", route->name}, 1, 1);
+        if (w->found.n++ == 0) {
+            snprintf(w->found.first, sizeof w->found.first, "%s", route->name);
+        }
+    }
     return true;
 }
 
-void fuse_measure(const struct fuse_model *model, struct fuse_proxies *proxies)
+void fuse_measure(const struct fuse_model *model, struct fuse_proxies *proxies,
+                  struct fuse_invalid_routes *ret_invalid)
 {
     struct walk w = {
-        model, {.name = "fuse_route_unusable", .help = "1 if a route has no usable instance."}};
+        .model = model,
+        .unusable = {.name = "fuse_route_unusable", .help = "1 if a route has no usable instance."},
+        .invalid = {.name = "fuse_route_invalid", .help = "1 if the record of a route is invalid."},
+    };
     fuse_model_each_route(model, add_route, &w);
     chassis_series_publish(&w.unusable);
+    chassis_series_publish(&w.invalid);
+    *ret_invalid = w.found;
     chassis_gauge_set(chassis_gauge("fuse_proxies", "Proxies that are connected.", NULL, 0),
                       proxies->n);
     chassis_gauge_set(chassis_gauge("fuse_proxies_behind",

@@ -7,7 +7,12 @@
 #include "fuse/control_plane/model.h"
 #include "fuse/control_plane/proxies.h"
 
+struct fuse_invalid_routes {
+    unsigned n;
+    char first[FUSE_NAME_MAX + 1];
+};
 /* Call once a second. */
-void fuse_measure(const struct fuse_model *model, struct fuse_proxies *proxies);
+void fuse_measure(const struct fuse_model *model, struct fuse_proxies *proxies,
+                  struct fuse_invalid_routes *ret_invalid);
 
 #endif

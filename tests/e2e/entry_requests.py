@@ -15,7 +15,8 @@ import lib  # noqa: F401
 import processes
 from application import Application, ask
 from certificates import Authority
-from e2e import check, dctl, dctl_ok, main, run, wait_for
+from door import listens_alone
+from e2e import check, dctl, dctl_ok, main, wait_for
 from processes import free_port, http
 from routing import add_route
 from traffic import Traffic, by_grpc, by_http
@@ -39,8 +40,7 @@ class Door:
         self.add("mark", {"host": "mark.test", "path": f"/{self.marks}"})
         wait_for("the routes in HAProxy",
                  lambda: ask(self.port, f"/{self.marks}", headers={"host": "mark.test"})[0] == 200)
-        wait_for("the new worker to listen alone",
-                 lambda: run(["ss", "-Hltnp", "sport", f":{self.port}"]).out.count("pid=") == 1)
+        wait_for("the new worker to listen alone", lambda: listens_alone(self.port))
 
     def explain(self, url, *words):
         return dctl(self.fuse.address, "routes", "explain", *words, url, "-o", "json").json()

@@ -9,6 +9,7 @@ import time
 from pathlib import Path
 
 import lib  # noqa: F401
+from door import listens_alone
 from e2e import ALL, check, dctl_ok, heavy, main, processes, run, wait_for
 from project import Project
 
@@ -86,8 +87,7 @@ def sells(shop):
                                        "-d", product("théière", 3000)), "a stream from the client")
     wait_for("the routes", lambda: shop.ask("/products/tea")[0] == shop.ask("/products")[0] ==
              shop.order("tea", 1, "/quotes")[0] == 200)
-    wait_for("HAProxy's new worker to listen alone",
-             lambda: run(["ss", "-Hltnp", "sport", f":{shop.entry}"]).out.count("pid=") == 1)
+    wait_for("HAProxy's new worker to listen alone", lambda: listens_alone(shop.entry))
     skus = [json.loads(line)["result"]["sku"] for line in shop.ask("/products")[1].splitlines()]
     check(skus == ["cup", "tea", "théière"], "a stream from the server")
     check(shop.ask("/shop.catalog.v1.CatalogService/Put", json.loads(product("tea", 1)))[0] == 401,

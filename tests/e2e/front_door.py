@@ -7,14 +7,17 @@ import os
 import signal
 import socket
 import ssl
-import struct
+from contextlib import closing
+from http.client import HTTPConnection
 from pathlib import Path
 
 import lib  # noqa: F401
 import grpc
-from door import Door, Web, use_one_processor
+from application import Application
+from door import Answer, Door, Web, use_one_processor
 from e2e import ALL, check, client, dctl, main, processes, run, status_of, wait_for
 from findings import findings
+from http2 import DATA, END_STREAM, RESET, Http2
 from probed import register
 from processes import free_port, http
 
@@ -207,7 +210,7 @@ def sticky_cookies_and_targets(running):
              {"name": "strict", "match": {"path": "/strict"}, "strict_weights": True, "timeout": "60s",
               "targets": [{"service": "web", "weight": 1}, {"service": "nobody", "weight": 1}]},
              {"name": "again", "match": {"path": "/again"}, "retry": {"codes": [500], "retries": 2}},
-             {"name": "slow", "match": {"path": "/slow"}, "attempt_timeout": "0.1s"})
+             {"name": "slow", "match": {"path": "/slow"}, "attempt_timeout": "0.5s"})
     pids[late.address] = register(door.registry, "web", "--http", late.address)
     cookies = {}
 
@@ -431,39 +434,51 @@ def options_files_and_refusals(running):
 
 def an_answer_waits_for_a_small_body_of_http2(running):
     """An earlier answer is followed by RST_STREAM, and clients then drop it."""
-    data, headers, reset, settings, end_stream, end_headers = 0, 1, 3, 4, 1, 4
     door = Door(running)
     door.add({"name": "no", "respond": {"status": 403}})
+    wire = running.add(Http2(door.port))
+    post = wire.begin("POST", headers={"content-length": "1"}, flags=0)
+    seen = wire.until_the_end_of(wire.begin()) + wire.until_the_end_of(wire.begin())
+    check(all(stream != post for stream, *_ in seen), f"later requests are answered first: {seen}")
+    wire.send(DATA, END_STREAM, post, b"x")
+    seen = wire.until_the_end_of(post) + wire.until_the_end_of(wire.begin())
+    check((post, RESET) not in [frame[:2] for frame in seen], "its stream ends without a reset")
 
-    def frame(kind, flags, stream, payload=b""):
-        return len(payload).to_bytes(3, "big") + struct.pack("!BBI", kind, flags, stream) + payload
 
-    def request(stream, flags, fields):
-        fields = {":scheme": "http", ":path": "/", ":authority": "a.test", **fields}
-        return frame(headers, end_headers | flags, stream, "".join(
-            f"\0{chr(len(name))}{name}{chr(len(value))}{value}" for name, value in fields.items()).encode())
+def a_target_that_closes_without_an_answer_gives_502(running):
+    """Without an answer, clients would repeat the request."""
+    def behave(request):
+        if request.path.endswith("/close"):
+            request.connection.shutdown(socket.SHUT_RDWR)
+        if request.path.endswith("/hang"):
+            door.web.over.wait()
+    use_one_processor()
+    log = Path(running.directory("log"), "access.log")
+    app, door = running.add(Application(behave)), Door(running, f"--fuse.listener.access_log={log}")
+    routes = {"plain": {}, "timed": {"timeout": "60s"}, "gateway": {"gateway_api": True},
+              "retried": {"retry": {"on": ["RESET"], "retries": 2}}, "short": {"attempt_timeout": "0.1s"}}
+    door.add(*({"name": name, "match": {"path_prefix": f"/{name}"}, "targets": app.targets, **fields}
+               for name, fields in routes.items()))
+    wire = running.add(Http2(door.port))
+    for path in ("/plain/close", "/timed/close", "/retried/close"):
+        check(wire.ask("POST", path) and app.requests.count(("POST", path)) == 1,
+              f"{path} by HTTP/2 is answered, and runs once")
+    wire.ask("GET", "/retried/close")
+    check(app.requests.count(("GET", "/retried/close")) == 3, "a route's retries still take place")
+    wanted = {"/plain/1/close": 502, "/gateway/close": 503, "/short/hang": 504}
+    for path, status in wanted.items():
+        with closing(HTTPConnection("127.0.0.1", door.port, 60)) as connection:
+            for asked in ("/plain", path):
+                connection.request("POST", asked)
+                answer = Answer(connection.getresponse())
+        check(answer.status == status, f"{path} gets {status} as a connection's second request")
 
-    with socket.create_connection(("127.0.0.1", door.port), 60) as wire, wire.makefile("rb") as answers:
-        def until_the_end_of(last):
-            seen = []
-            while True:
-                size, kind, flags, stream = struct.unpack("!3sBBI", answers.read(9))
-                answers.read(int.from_bytes(size, "big"))
-                seen.append((stream, kind))
-                if stream == last and kind in (data, headers) and flags & end_stream:
-                    return seen
-
-        wire.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(settings, 0, 0)
-                     + request(1, 0, {":method": "POST", "content-length": "1"}))
-        seen = []
-        for stream in (3, 5):
-            wire.sendall(request(stream, end_stream, {":method": "GET"}))
-            seen += until_the_end_of(stream)
-        check(1 not in dict(seen), f"later requests are answered first: {seen}")
-        wire.sendall(frame(data, end_stream, 1, b"x"))
-        seen = until_the_end_of(1)
-        wire.sendall(request(7, end_stream, {":method": "GET"}))
-        check((1, reset) not in seen + until_the_end_of(7), "its stream ends without a reset")
+    def failures():
+        lines = map(json.loads, log.read_text().split("\n")[:-1])
+        return sorted((line["status"], line["flags"]) for line in lines
+                      if line["method"] == "POST" and line["status"] != 200)
+    wait_for("their lines", lambda: len(failures()) == 6)
+    check(failures() == [(502, "SH")] * 4 + [(503, "SH"), (504, "sH")], f"they are logged: {failures()}")
 
 
 def servers_and_answers_in_the_state_of_routes(running):
@@ -500,7 +515,7 @@ def servers_and_answers_in_the_state_of_routes(running):
 
 
 main(dropped_reports_are_counted, an_answer_waits_for_a_small_body_of_http2,
-     servers_and_answers_in_the_state_of_routes,
+     a_target_that_closes_without_an_answer_gives_502, servers_and_answers_in_the_state_of_routes,
      paths_and_precedence, rewrites_and_redirects, values_stay_text, cors_and_compression, rate_limits,
      sticky_cookies_and_targets, the_log_and_the_metrics, a_listener_redirects_to_https,
      an_access_log_that_is_not_read, options_files_and_refusals, headers_are_changed_once_and_always,

@@ -292,7 +292,7 @@ def no_spelling_or_length_passes_an_authorization_server(running):
     short = {f"x-{c}": "abc" for c in "abcdefg"}
     check([door.ask(*a).status for a in (
         ("/a" * 5000 + "/admin",), ("/h?q=c", "GET", {**short, "x-g": "a" * 9000 + "c"}),
-        (f"/h?q={'a' * 9000}c", "GET", short), ("/h?q=c", "GET", short))] == [401] * 4,
+        (f"/h?q={'a' * 9000}c", "GET", short), ("/h?q=c", "GET", short))] == [400, 400, 400, 401],
         "a text that is too long for HAProxy's regular expressions")
     check([door.ask(*a).status for a in (("/h?q=c",), ("/h", "GET", short), ("/h?x", "GET", short),
                                          ("/h?q=d", "GET", short))] == [200] * 4, "which still can fail")

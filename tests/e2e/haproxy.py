@@ -8,7 +8,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 import lib  # noqa: F401
-from e2e import SPEAK, check, dctl, heavy, main, note, routing_pb, wait_for
+from e2e import SPEAK, alone, check, dctl, heavy, main, note, routing_pb, wait_for
 from processes import free_port, http
 from routing import add_route, list_proxies
 from traffic import Traffic, by_grpc, by_http, served
@@ -133,6 +133,7 @@ def a_reload_by_an_operator_brings_no_old_servers_back(running):
     check(entry.answers(by_http), "requests are answered after the reload")
 
 
+@alone("the shutdown must be shorter than a command's timeout")
 def a_silent_master_does_not_hold_up_the_shutdown(running):
     entry = Entry(running)
     entry.in_sync()

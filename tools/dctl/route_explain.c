@@ -95,6 +95,9 @@ static void print_explained(struct dctl *d, const explain_request *req, explain_
     if (res->retries[0] != '\0') {
         dctl_printf(d->out, "retries %s\n", res->retries);
     }
+    for (size_t i = 0; i < res->n_problems; i++) {
+        dctl_printf(d->out, "warning %s\n", res->problems[i]->text);
+    }
     dctl_print_targets(d, res->authorization_server, res->targets, res->n_targets);
     const struct dctl_node *verdicts = dctl_find(dctl_message_node(&d->arena, res), "verdicts");
     if (verdicts->first != NULL) {

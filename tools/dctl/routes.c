@@ -17,6 +17,11 @@ struct listing {
 
 static const char *state_text(struct dctl *d, const route_state *s)
 {
+    if (s->n_problems != 0 &&
+        s->problems[0]->severity == DRAFT__ROUTING__V1__PROBLEM__SEVERITY__ERROR &&
+        s->problems[0]->field[0] == '\0') {
+        return "invalid record";
+    }
     if (s->n_quarantines != 0) {
         const char *text = "quarantined in ";
         for (size_t i = 0; i < s->n_quarantines; i++) {
@@ -188,6 +193,9 @@ static int cmd_delete(struct dctl *d, int argc, char **argv, struct chassis_erro
     }
     if (res->code != CORE__CONTROL_PLANE__NETWORKING__V1__DELETE_ROUTE_CODE__DELETE_ROUTE_OK) {
         return chassis_error_set(err, CHASSIS_INTERNAL, "route '%s' was not deleted", argv[0]);
+    }
+    for (size_t i = 0; i < res->n_problems; i++) {
+        dctl_printf(d->err, "dctl: route '%s': warning: %s\n", argv[0], res->problems[i]);
     }
     return dctl_print_deleted(d, argv[0]);
 }

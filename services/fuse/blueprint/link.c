@@ -5,6 +5,7 @@
 
 #include "base/array.h"
 #include "fuse/control_plane/convert.h"
+#include "fuse/control_plane/invalid.h"
 #include "store.h"
 #include "platform/blueprint.h"
 
@@ -12,7 +13,7 @@ static void may_be_synced(void *data)
 {
     struct fuse_link *link = data;
     if (link->routes.synced && link->quarantines.synced && link->processes.synced &&
-        !link->was_synced) {
+        !link->listing_routes && fuse_salvage_is_settled(&link->salvage) && !link->was_synced) {
         link->was_synced = true;
         chassis_log_info(link->log, "everything is known",
                          chassis_f_u64("routes", fuse_model_n_routes(link->model)),
@@ -26,19 +27,30 @@ static void may_be_synced(void *data)
 static void routes_begin(void *data)
 {
     struct fuse_link *link = data;
+    fuse_salvage_forget_all(&link->salvage);
+    link->listing_routes = true;
     fuse_model_routes_begin(link->model);
 }
 
-/* An invalid or unsupported record counts as absent. The route's previous version is removed too,
- * because a restarted Fuse would not have it. */
-static void invalid(struct fuse_link *link, const char *name, uint64_t version, const char *field,
-                    const char *text)
+static void invalid(struct fuse_link *link, const char *key, struct chassis_view value,
+                    const struct informer_meta *meta, const struct fuse_problems *problems)
 {
+    const struct fuse_problem *problem = problems->items;
+    while (!problem->is_error && problem + 1 < problems->items + problems->n) {
+        problem++;
+    }
     chassis_counter_add(link->invalid, 1);
-    chassis_log_error(link->log, "a route in Blueprint cannot be used",
-                      chassis_f_str("route", name), chassis_f_u64("version", version),
-                      chassis_f_str("field", field), chassis_f_str("text", text));
-    fuse_model_delete_route(link->model, name, version);
+    chassis_log_error(link->log, "a route in Blueprint cannot be used: its requests get 503",
+                      chassis_f_str("route", key), chassis_f_u64("version", meta->revision),
+                      chassis_f_str("field", problem->field), chassis_f_str("text", problem->text));
+    char name[FUSE_NAME_MAX + 1];
+    struct chassis_buf cause = {0};
+    fuse_invalid_name(key, name);
+    fuse_problem_print(problem, &cause);
+    fuse_salvage_put(&link->salvage, name, (const char *)cause.data, value,
+                     &(struct fuse_entry){NULL, meta->revision, meta->created_revision,
+                                          meta->time_ns, meta->actor});
+    chassis_buf_fini(&cause);
 }
 
 static void route_put(void *data, const char *key, struct chassis_view value,
@@ -47,26 +59,35 @@ static void route_put(void *data, const char *key, struct chassis_view value,
     struct fuse_link *link = data;
     struct fuse_problems problems = {0};
     struct fuse_route *route = fuse_route_of_bytes(value, &problems);
-    if (route == NULL) {
-        invalid(link, key, meta->revision, problems.items[0].field, problems.items[0].text);
-    } else if (strcmp(route->name, key) != 0) {
-        invalid(link, key, meta->revision, "name", "is not the key of its record");
+    if (route != NULL && strcmp(route->name, key) != 0) {
+        problems.n = 0;
+        fuse_problem_error(&problems, "name", "is not the key of its record");
+    }
+    if (problems.n_errors != 0) {
+        invalid(link, key, value, meta, &problems);
     } else {
+        fuse_salvage_forget(&link->salvage, key);
         fuse_model_put_route(link->model, route, meta->revision, meta->created_revision,
                              meta->time_ns, meta->actor);
     }
     fuse_route_unref(route);
+    may_be_synced(link);
 }
 
 static void route_deleted(void *data, const char *key, uint64_t revision)
 {
     struct fuse_link *link = data;
-    fuse_model_delete_route(link->model, key, revision);
+    char name[FUSE_NAME_MAX + 1];
+    fuse_invalid_name(key, name);
+    fuse_salvage_forget(&link->salvage, name);
+    fuse_model_delete_route(link->model, name, revision);
+    may_be_synced(link);
 }
 
 static void routes_end(void *data, uint64_t revision)
 {
     struct fuse_link *link = data;
+    link->listing_routes = false;
     fuse_model_routes_end(link->model, revision);
     may_be_synced(link);
 }
@@ -231,6 +252,8 @@ void fuse_link_start(struct fuse_link *link)
         .client = link->client, .executor = link->loop, .log = link->log, .data = link};
     link->invalid = chassis_counter("fuse_routes_invalid_total",
                                     "Records of routes that could not be used.", NULL, 0);
+    link->salvage = (struct fuse_salvage){link->model, link->store, link->loop,
+                                          .salvaged = may_be_synced, .data = link};
     follow(&link->routes, options, FUSE_KIND_ROUTE, &routes);
     follow(&link->quarantines, options, FUSE_KIND_QUARANTINE, &quarantines);
     follow(&link->processes, options, NULL, &processes);
@@ -242,6 +265,7 @@ void fuse_link_stop(struct fuse_link *link)
     informer_stop(&link->routes);
     informer_stop(&link->quarantines);
     informer_stop(&link->processes);
+    fuse_salvage_forget_all(&link->salvage);
     fuse_address_stop(&link->address);
     for (size_t i = 0; i < link->n_marks; i++) {
         free(link->marks[i].key);

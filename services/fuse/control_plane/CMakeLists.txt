@@ -3,10 +3,12 @@
 add_library(fuse_control_plane STATIC
     warnings.c
     ambiguous.c
+    bypass.c
     convert.c
     convert_auth.c
     convert_filters.c
     convert_headers.c
+    convert_invalid.c
     convert_match.c
     convert_policy.c
     decide.c

@@ -8,6 +8,7 @@
 #include "base/backoff.h"
 #include "base/list.h"
 #include "base/prng.h"
+#include "bypass.h"
 #include "record.h"
 #include "shadow.h"
 
@@ -294,8 +295,10 @@ static void on_versions(int code, const struct chassis_error *err,
         finish(ch, code, err);
         return;
     }
-    unsigned i =
-        ch->write.to_version != 0 ? fuse_version_index(versions, n, ch->write.to_version) : 1;
+    const struct fuse_entry *entry = fuse_model_route(ch->controller->options.model, ch->name);
+    unsigned i = ch->write.to_version != 0
+                     ? fuse_version_index(versions, n, ch->write.to_version)
+                     : fuse_version_before(versions, n, entry != NULL ? entry->version : 0);
     const struct fuse_stored_version *v = i < n ? &versions[i] : NULL;
     if (v == NULL && ch->write.to_version == 0) {
         fail(ch, CHASSIS_NOT_FOUND, "route '%s' has %s", ch->name,
@@ -352,6 +355,7 @@ void fuse_controller_write(struct fuse_controller *c, const struct fuse_write *w
         break;
     case FUSE_WRITE_DELETE:
         ch->kind = FUSE_RECORD_DELETED;
+        fuse_bypass_check(c->options.model, ch->name, NULL, &ch->problems);
         first_attempt(ch);
         break;
     case FUSE_WRITE_ROLLBACK:

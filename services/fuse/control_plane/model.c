@@ -209,7 +209,8 @@ void fuse_model_put_route(struct fuse_model *model, const struct fuse_route *rou
             return;
         }
         if (version == old->entry.version &&
-            chassis_view_eq(route->encoded, old->entry.route->encoded)) {
+            chassis_view_eq(route->encoded, old->entry.route->encoded) &&
+            (route->invalid == NULL) == (old->entry.route->invalid == NULL)) {
             old->list = model->routes_list;
             return;
         }

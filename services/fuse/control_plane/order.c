@@ -100,6 +100,10 @@ void fuse_order_reason(const struct fuse_entry *a, const struct fuse_entry *b,
         chassis_buf_append_str(out, "a prefix of whole segments goes before a plain one");
         return;
     case CONDITIONS:
+        if (x->widened) {
+            chassis_buf_append_str(out, "its record is invalid, and may have more conditions");
+            return;
+        }
         if (fuse_route_conditions(x) <= fuse_route_conditions(y)) {
             chassis_buf_printf(
                 out, "with %s a method goes before headers, and those before query parameters",

@@ -475,3 +475,14 @@ int fuse_pattern_check(const char *pattern, unsigned *ret_size, struct chassis_e
     *ret_size = (unsigned)cost.size + SIZE_HEAD;
     return 0;
 }
+
+struct chassis_view fuse_pattern_beginning(const char *pattern)
+{
+    size_t len = strcspn(pattern, "\\^$.[]|()?*+{}");
+    if (strchr(pattern, '|') != NULL) {
+        len = 0;
+    } else if (len > 0 && strchr("?*{", pattern[len]) != NULL && pattern[len] != '\0') {
+        len--; /* the last character is optional */
+    }
+    return chassis_view(pattern, len);
+}

@@ -13,6 +13,7 @@
 #ifndef FUSE_CONTROL_PLANE_PATTERN_H
 #define FUSE_CONTROL_PLANE_PATTERN_H
 
+#include <chassis/buf.h>
 #include <chassis/error.h>
 
 enum {
@@ -21,5 +22,8 @@ enum {
 };
 /* `ret_size` estimates the number of RE2 instructions, erring on the high side. */
 int fuse_pattern_check(const char *pattern, unsigned *ret_size, struct chassis_error *err);
+/* The literal prefix of every match: the characters before the first metacharacter. Empty if the
+ * pattern has alternatives. */
+struct chassis_view fuse_pattern_beginning(const char *pattern);
 
 #endif

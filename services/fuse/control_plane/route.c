@@ -1,5 +1,6 @@
 #include "fuse/control_plane/route.h"
 
+#include <limits.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -128,6 +129,7 @@ static struct fuse_route *copy_route(const struct fuse_route *from)
     }
     route->filters = route->filters != NULL ? route->filters : &fuse_no_filters;
     route->closed = NULL;
+    route->invalid = NULL;
     route->refs = 1;
     return route;
 }
@@ -179,6 +181,14 @@ struct fuse_route *fuse_route_new(const struct fuse_route *from)
     return route;
 }
 
+void fuse_route_make_substitute(struct fuse_route *route, const char *cause, bool widened)
+{
+    CHASSIS_ASSERT(route->refs == 1 && route->closed == NULL);
+    route->invalid = chassis_base_strdup(cause);
+    route->widened = widened;
+    route->closed = closed_form(route);
+}
+
 /* ---- lifecycle ---- */
 
 struct fuse_route *fuse_route_ref(const struct fuse_route *route)
@@ -212,6 +222,7 @@ void fuse_route_unref(const struct fuse_route *route)
     if (before == 1) {
         fuse_route_unref(r->closed != r ? r->closed : NULL);
         fuse_route_free_parts(r);
+        free(r->invalid);
         free(r);
     }
 }
@@ -226,6 +237,9 @@ unsigned fuse_route_conditions(const struct fuse_route *route)
 unsigned fuse_route_rank(const struct fuse_route *route)
 {
     enum { HEADER = 100, METHOD = 100 * HEADER };
+    if (route->widened) {
+        return UINT_MAX;
+    }
     if (!route->by_segments && !route->gateway_api) {
         return HEADER * fuse_route_conditions(route);
     }

@@ -131,8 +131,11 @@ struct fuse_route {
     /* The user wrote the only target as `endpoint`, or headers[0] as HeaderMatchOptions. The route
      * is shown in the same form. */
     bool by_endpoint, by_header_option;
-    /* If the route has an authorization server: what a proxy gets while the route is withheld, so that
-     * no other route takes its requests. That one answers 503, and is its own `closed`. Else NULL. */
+    bool widened;  /* a substitute that lacks a part of its record's match */
+    char *invalid; /* of a substitute (invalid.h): why the record cannot be used. Else NULL. */
+    /* If the route has an authorization server or is a substitute: what a proxy gets while the route
+     * is withheld, so that no other route takes its requests. That one answers 503, and is its own
+     * `closed`. Else NULL. */
     struct fuse_route *closed;
     struct chassis_view encoded; /* the Route message, defaults filled in */
     uint32_t refs;               /* private to route.c */
@@ -141,6 +144,8 @@ struct fuse_route {
 /* Returns a deep copy with one reference, and takes over expressions and filters. NULL strings
  * become "", an empty host "*", and an empty prefix "/". */
 struct fuse_route *fuse_route_new(const struct fuse_route *from);
+/* For a new route without an authorization server, before it is shared. Copies `cause`. */
+void fuse_route_make_substitute(struct fuse_route *route, const char *cause, bool widened);
 struct fuse_route *fuse_route_ref(const struct fuse_route *route);
 /* NULL is fine. */
 void fuse_route_unref(const struct fuse_route *route);
@@ -150,7 +155,7 @@ void fuse_route_free_parts(const struct fuse_route *route);
 unsigned fuse_route_conditions(const struct fuse_route *route);
 /* Of routes with the same path, the higher one comes first. A route that matches by segments or has
  * `gateway_api` ranks its method above any number of headers, and those above query parameters. In the
- * others each condition counts like a header. */
+ * others each condition counts like a header. A widened substitute ranks above all. */
 unsigned fuse_route_rank(const struct fuse_route *route);
 /* True if the path that a prefix has matched must end there or go on with "/". */
 bool fuse_route_needs_boundary(const struct fuse_route *route);

@@ -259,6 +259,8 @@ static void on_deleted(const struct fuse_result *result, void *call)
     NET(DeleteRouteResponse) res = NET_INIT(DELETE_ROUTE_RESPONSE);
     res.code = CORE__CONTROL_PLANE__NETWORKING__V1__DELETE_ROUTE_CODE__DELETE_ROUTE_OK;
     res.version = result->version;
+    res.problems =
+        problem_texts(chassis_call_answer_arena(call), &result->problems, 1, &res.n_problems);
     answer(call, result, &res);
 }
 
@@ -296,7 +298,11 @@ static void check_rollback(int code, const struct chassis_error *err,
                            const struct fuse_stored_version *versions, unsigned n, void *call)
 {
     const ROUTING(RollbackRequest) *req = chassis_call_request(call);
-    unsigned i = req->to_version != 0 ? fuse_version_index(versions, n, req->to_version) : 1;
+    const struct fuse_rpc *rpc = chassis_call_data(call);
+    const struct fuse_entry *entry = fuse_model_route(rpc->model, req->name);
+    unsigned i = req->to_version != 0
+                     ? fuse_version_index(versions, n, req->to_version)
+                     : fuse_version_before(versions, n, entry != NULL ? entry->version : 0);
     if (code != 0) {
         chassis_call_fail_error(call, err);
     } else if (i >= n) {

@@ -2,6 +2,7 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "bypass.h"
 #include "decide.h"
 #include "effects.h"
 #include "rpc_parts.h"
@@ -101,6 +102,25 @@ static void add_effects(ROUTING(ExplainResponse) * res, struct fuse_effects effe
     }
 }
 
+static bool may_see(struct chassis_call *call, const char *host)
+{
+    return access_passes(call,
+                         &(struct access_need){ACCESS_READ_ROUTES, .name = chassis_view_str(host),
+                                               .others = 1 << ACCESS_WRITE_ROUTES});
+}
+
+static void add_problems(ROUTING(ExplainResponse) * res, struct chassis_call *call,
+                         const struct fuse_entry *winner, const char *path)
+{
+    const struct fuse_rpc *rpc = chassis_call_data(call);
+    struct chassis_arena *arena = chassis_call_answer_arena(call);
+    struct fuse_problems *problems = chassis_arena_zalloc(arena, sizeof *problems);
+    if (may_see(call, winner->route->host)) { /* a fallback has another host than the request */
+        fuse_bypass_explain(rpc->model, winner, path, problems);
+    }
+    res->problems = fuse_message_problems(arena, problems, &res->n_problems);
+}
+
 static void reply(struct chassis_call *call, const struct fuse_request *request,
                   const struct fuse_decision *decision, const struct fuse_entrance *entrance,
                   struct chassis_arena *arena)
@@ -110,10 +130,7 @@ static void reply(struct chassis_call *call, const struct fuse_request *request,
     res.verdicts = chassis_arena_alloc(arena, (decision->n_verdicts + 1) * sizeof *res.verdicts);
     for (unsigned i = 0; i < decision->n_verdicts; i++) {
         const struct fuse_verdict *v = &decision->verdicts[i];
-        if (!access_passes(call,
-                           &(struct access_need){ACCESS_READ_ROUTES,
-                                                 .name = chassis_view_str(v->entry->route->host),
-                                                 .others = 1 << ACCESS_WRITE_ROUTES})) {
+        if (!may_see(call, v->entry->route->host)) {
             continue;
         }
         ROUTING(Verdict) *verdict = ROUTING_NEW(arena, verdict);
@@ -132,6 +149,7 @@ static void reply(struct chassis_call *call, const struct fuse_request *request,
     if (route != NULL) {
         res.authorization_server = fuse_message_auth(arena, rpc->model, route);
         fuse_hide_auth_instances(call, route, res.authorization_server);
+        add_problems(&res, call, decision->winner, request->path);
     }
     if (route != NULL && res.status == 0) {
         res.targets = fuse_message_targets(arena, rpc->model, route, &res.n_targets);

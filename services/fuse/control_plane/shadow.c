@@ -2,9 +2,11 @@
 #include <string.h>
 
 #include "fuse/control_plane/ambiguous.h"
+#include "fuse/control_plane/bypass.h"
 #include "fuse/control_plane/filters.h"
 #include "fuse/control_plane/match.h"
 #include "fuse/control_plane/order.h"
+#include "fuse/control_plane/pattern.h"
 #include "fuse/control_plane/regex.h"
 #include "fuse/control_plane/reach.h"
 #include "fuse/control_plane/shadow.h"
@@ -108,7 +110,7 @@ static bool list_covers(const char *const *a, unsigned n_a, const char *const *b
     return n_a == 0 || n_b > 0;
 }
 
-static bool lists_meet(const char *const *a, unsigned n_a, const char *const *b, unsigned n_b)
+bool fuse_lists_meet(const char *const *a, unsigned n_a, const char *const *b, unsigned n_b)
 {
     for (unsigned i = 0; i < n_a; i++) {
         if (fuse_list_admits(b, n_b, a[i])) {
@@ -118,19 +120,6 @@ static bool lists_meet(const char *const *a, unsigned n_a, const char *const *b,
     return n_a == 0;
 }
 
-/* The literal prefix of every match: the characters before the first metacharacter. Empty if the
- * pattern has alternatives. */
-static struct chassis_view literal_beginning(const char *pattern)
-{
-    size_t len = strcspn(pattern, "\\^$.[]|()?*+{}");
-    if (strchr(pattern, '|') != NULL) {
-        len = 0;
-    } else if (len > 0 && strchr("?*{", pattern[len]) != NULL && pattern[len] != '\0') {
-        len--; /* the last character is optional */
-    }
-    return chassis_view(pattern, len);
-}
-
 /* True if every path that `b` matches goes on with "/" or ends after so many bytes, which it has. */
 static bool has_boundary(const struct fuse_route *b, struct chassis_view known, size_t len)
 {
@@ -138,14 +127,14 @@ static bool has_boundary(const struct fuse_route *b, struct chassis_view known, 
                            : b->path_kind == FUSE_PATH_EXACT || fuse_route_needs_boundary(b);
 }
 
-static bool path_covers(const struct fuse_route *a, const struct fuse_route *b)
+bool fuse_path_covers(const struct fuse_route *a, const struct fuse_route *b)
 {
     struct chassis_view x = chassis_view_str(a->path), y = chassis_view_str(b->path);
     switch (a->path_kind) {
     case FUSE_PATH_EXACT:
         return b->path_kind == FUSE_PATH_EXACT && chassis_view_eq(x, y);
     case FUSE_PATH_PREFIX:
-        y = b->path_kind == FUSE_PATH_REGEX ? literal_beginning(b->path) : y;
+        y = b->path_kind == FUSE_PATH_REGEX ? fuse_pattern_beginning(b->path) : y;
         return chassis_view_starts_with(y, x) &&
                (!fuse_route_needs_boundary(a) || has_boundary(b, y, x.len));
     case FUSE_PATH_REGEX:
@@ -156,17 +145,29 @@ static bool path_covers(const struct fuse_route *a, const struct fuse_route *b)
     return false;
 }
 
+unsigned fuse_conditions_unmet(const struct fuse_route *a, const struct fuse_route *b)
+{
+    bool methods = list_covers(a->methods, a->n_methods, b->methods, b->n_methods);
+    bool headers =
+        (b->grpc || !a->grpc) && named_cover(a->headers, a->n_headers, b->headers, b->n_headers);
+    bool queries = named_cover(a->queries, a->n_queries, b->queries, b->n_queries);
+    return (methods ? 0u : FUSE_BY_METHOD) | (headers ? 0u : FUSE_BY_HEADER) |
+           (queries ? 0u : FUSE_BY_QUERY);
+}
+
 /* True if `a` matches every request that `b` matches, on a host that both serve. */
 static bool request_covers(const struct fuse_route *a, const struct fuse_route *b)
 {
-    return path_covers(a, b) && (b->grpc || !a->grpc) &&
-           list_covers(a->methods, a->n_methods, b->methods, b->n_methods) &&
-           named_cover(a->headers, a->n_headers, b->headers, b->n_headers) &&
-           named_cover(a->queries, a->n_queries, b->queries, b->n_queries);
+    return fuse_path_covers(a, b) && fuse_conditions_unmet(a, b) == 0;
 }
 
-/* "*.b" covers "x.b" and "*.x.b". */
-static bool host_covers(const char *a, const char *b)
+bool fuse_places_cover(const struct fuse_route *a, const struct fuse_route *b)
+{
+    return list_covers(a->groups, a->n_groups, b->groups, b->n_groups) &&
+           list_covers(a->listeners, a->n_listeners, b->listeners, b->n_listeners);
+}
+
+bool fuse_host_covers(const char *a, const char *b)
 {
     if (strcmp(a, b) == 0 || strcmp(a, "*") == 0) {
         return true;
@@ -176,10 +177,7 @@ static bool host_covers(const char *a, const char *b)
 
 bool fuse_covers(const struct fuse_route *a, const struct fuse_route *b)
 {
-    return host_covers(a->host, b->host) &&
-           list_covers(a->groups, a->n_groups, b->groups, b->n_groups) &&
-           list_covers(a->listeners, a->n_listeners, b->listeners, b->n_listeners) &&
-           request_covers(a, b);
+    return fuse_host_covers(a->host, b->host) && fuse_places_cover(a, b) && request_covers(a, b);
 }
 
 /* Only their age decides which comes first, and some proxy has both. The Gateway API allows that. */
@@ -188,8 +186,8 @@ static bool conflict(const struct fuse_route *a, const struct fuse_route *b)
     return !a->gateway_api && !b->gateway_api && a->priority == b->priority &&
            a->path_kind == b->path_kind && fuse_route_rank(a) == fuse_route_rank(b) &&
            a->by_method == b->by_method && request_covers(a, b) && request_covers(b, a) &&
-           lists_meet(a->groups, a->n_groups, b->groups, b->n_groups) &&
-           lists_meet(a->listeners, a->n_listeners, b->listeners, b->n_listeners);
+           fuse_lists_meet(a->groups, a->n_groups, b->groups, b->n_groups) &&
+           fuse_lists_meet(a->listeners, a->n_listeners, b->listeners, b->n_listeners);
 }
 
 static void check_before(const struct fuse_entry *first, const struct fuse_entry *entry,
@@ -307,9 +305,8 @@ static bool guards(const struct fuse_route *guard, const struct fuse_route *rout
 {
     return guard->filters->auth != NULL &&
            (strcmp(guard->host, route->host) == 0 ||
-            (fuse_route_is_fallback(guard) && host_covers(guard->host, route->host))) &&
-           list_covers(guard->groups, guard->n_groups, route->groups, route->n_groups) &&
-           list_covers(guard->listeners, guard->n_listeners, route->listeners, route->n_listeners);
+            (fuse_route_is_fallback(guard) && fuse_host_covers(guard->host, route->host))) &&
+           fuse_places_cover(guard, route);
 }
 
 struct guard_search {
@@ -319,7 +316,7 @@ struct guard_search {
 static bool find_guard(const struct fuse_vhost *vhost, void *data)
 {
     struct guard_search *s = data;
-    unsigned n = host_covers(vhost->host, s->route->host) ? vhost->n_entries : 0;
+    unsigned n = fuse_host_covers(vhost->host, s->route->host) ? vhost->n_entries : 0;
     for (unsigned i = 0; i < n && s->guard == NULL; i++) {
         const struct fuse_route *other = vhost->entries[i]->route;
         if (strcmp(other->name, s->route->name) != 0 && guards(other, s->route)) {
@@ -386,6 +383,13 @@ void fuse_shadow_check(const struct fuse_model *model, const struct fuse_route *
     };
     const struct fuse_vhost *vhost = fuse_model_vhost(model, route->host);
     bool shadowed = false;
+    if (route->invalid != NULL) {
+        fuse_problem_error(problems, "",
+                           "its record in Blueprint is invalid, so these requests get 503 until "
+                           "the route is added again, rolled back or deleted: %.110s",
+                           route->invalid);
+    }
+    fuse_bypass_check(model, route->name, route, problems);
     for (unsigned i = 0; vhost != NULL && i < vhost->n_entries; i++) {
         if (vhost->entries[i] != old) {
             check_other(vhost->entries[i], &entry, &shadowed, problems);

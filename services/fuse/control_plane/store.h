@@ -28,6 +28,14 @@ static inline unsigned fuse_version_index(const struct fuse_stored_version *vers
     return i;
 }
 
+/* The index of the version before `present` (0 = none). A record that was written past Fuse has no
+ * stored version of its own. */
+static inline unsigned fuse_version_before(const struct fuse_stored_version *versions, unsigned n,
+                                           uint64_t present)
+{
+    return n != 0 && versions[0].version < present ? 0 : 1;
+}
+
 typedef void (*fuse_store_done_cb)(int code, const struct chassis_error *err, uint64_t version,
                                    void *data);
 typedef void (*fuse_store_versions_cb)(int code, const struct chassis_error *err,

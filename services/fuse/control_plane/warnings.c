@@ -142,9 +142,6 @@ static void advise_filters(const struct fuse_route *r, struct fuse_problems *pro
         {fuse_ambiguous_of_route(r) == FUSE_REFUSES_ESCAPES, "match.regex",
          "could miss a percent-encoded character, so with external_auth its host answers 400 to "
          "every path that has '%'"},
-        {f->auth != NULL && r->n_queries != 0, "match.query_matches",
-         "a request that encodes or repeats a parameter can miss this route and its external_auth: "
-         "no open route should lead to the same target"},
         {f->auth != NULL && grpc, "external_auth",
          "proxyless gRPC clients cannot ask the server: their calls of this route fail"},
         {f->rate_limit.requests != 0 && f->actions != NULL && r->n_targets > 1, "rate_limit",

@@ -1,10 +1,12 @@
 # The data plane where there is no Envoy: render is pure, the adapter lives on the loop.
 add_library(fuse_haproxy_render STATIC auth.c choice.c condition.c lookup.c backend.c deadline.c files.c
-    filters.c render.c report.c text.c)
-file(READ auth.lua bytes HEX)
-string(REGEX REPLACE "(..)" "0x\\1," bytes "${bytes}")
-file(CONFIGURE OUTPUT auth.lua.inc CONTENT "${bytes}\n")
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS auth.lua)
+    filters.c handover.c no_answer.c render.c report.c text.c)
+foreach(script auth.lua no_answer.lua)
+    file(READ ${script} bytes HEX)
+    string(REGEX REPLACE "(..)" "0x\\1," bytes "${bytes}")
+    file(CONFIGURE OUTPUT ${script}.inc CONTENT "${bytes}\n")
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${script})
+endforeach()
 target_include_directories(fuse_haproxy_render PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 target_include_directories(fuse_haproxy_render PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(fuse_haproxy_render PRIVATE draft_options PUBLIC fuse_control_plane)

@@ -24,14 +24,6 @@ static void write_path(const char *before, const char *directory, const char *na
     chassis_buf_printf(out, "/%s'", name);
 }
 
-/* Other threads than the first load it after default-path has ended, so the path is absolute. */
-void fuse_auth_write_global(const char *directory, const char *name, struct chassis_buf *out)
-{
-    chassis_buf_append_str(out, IF_LUA "    lua-load-per-thread ");
-    write_path("", directory, name, out);
-    chassis_buf_append_str(out, "\n.endif\n");
-}
-
 void fuse_auth_write_frontend(const char *directory, struct chassis_buf *out)
 {
     chassis_buf_append_str(out, "frontend auth\n    bind ");

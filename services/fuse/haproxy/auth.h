@@ -12,8 +12,6 @@
 #include "fuse/control_plane/filters.h"
 
 struct chassis_view fuse_auth_script(void);
-/* The lines of the global section. `script` is the name of the file with that text. */
-void fuse_auth_write_global(const char *directory, const char *script, struct chassis_buf *out);
 void fuse_auth_write_frontend(const char *directory, struct chassis_buf *out);
 /* The lines of a route's backend. `backend` is that of the server. */
 void fuse_auth_write_rules(const struct fuse_auth *auth, const char *directory, const char *backend,

@@ -13,6 +13,7 @@
 #include "fuse/haproxy/backend.h"
 #include "fuse/haproxy/deadline.h"
 #include "fuse/haproxy/filters.h"
+#include "fuse/haproxy/no_answer.h"
 #include "fuse/haproxy/report.h"
 
 enum {
@@ -70,11 +71,8 @@ static void write_retry(const struct fuse_route *route, struct chassis_buf *out)
         chassis_buf_append_str(out, "    option http-buffer-request\n");
     }
     if (fuse_retry_is_for_safe_methods(&route->retry)) {
-        chassis_buf_append_str(out, "    http-request disable-l7-retry unless { method");
-        for (unsigned i = 0; i < FUSE_SAFE_METHODS; i++) {
-            chassis_buf_printf(out, " %s", fuse_safe_methods[i]);
-        }
-        chassis_buf_append_str(out, " }\n");
+        chassis_buf_append_str(out, "    http-request disable-l7-retry unless " FUSE_IS_SAFE_METHOD
+                                    "\n");
     }
 }
 
@@ -298,6 +296,7 @@ static const struct fuse_backend *backend_with(struct fuse_backends *backends,
     }
     fuse_filters_write(route, of_target, entrance, auth, &head);
     write_rewrite(route, &head);
+    fuse_no_answer_write_route(route, &head);
     write_key(route, &head, &params, own, &key);
     uint32_t room = fuse_filters_room(route, of_target);
     backends->room = room > backends->room ? room : backends->room;

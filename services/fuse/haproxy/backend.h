@@ -24,6 +24,8 @@
 /* The name of a backend with a timeout begins so. A request reaches it in two passes (deadline.h). */
 #define FUSE_BACKEND_TIMED "t-"
 #define FUSE_BACKEND_PLAIN "p-"
+/* A condition of rules: the method is one of fuse_safe_methods. */
+#define FUSE_IS_SAFE_METHOD "{ method GET HEAD OPTIONS TRACE }"
 
 struct fuse_backend {
     const char *name;

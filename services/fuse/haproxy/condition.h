@@ -7,8 +7,8 @@
 #include "fuse/control_plane/route.h"
 #include "fuse/haproxy/text.h"
 
-/* The headers that conditions use. The variable txn.h<n> has the value of header n. Values of a
- * repeated header are joined by ",". Zeroed = empty. */
+/* The headers and query parameters that conditions use. The variable txn.h<n> has the value of
+ * number n. Values of a repeated header are joined by ",". Zeroed = empty. */
 struct fuse_condition_headers {
     struct fuse_texts numbers;
     struct chassis_buf rules; /* set the variables, for requests that need them */
@@ -16,14 +16,15 @@ struct fuse_condition_headers {
 };
 void fuse_condition_headers_fini(struct fuse_condition_headers *headers);
 
-/* Each condition is " { … }" with at most 7 words, or two of those in a route with an authorization
- * server. All must hold. Excludes method and gRPC. */
+/* Each condition is " { … }" with at most 7 words. All must hold. Excludes method and gRPC. */
 enum { FUSE_CONDITIONS_MAX = 2 * FUSE_LIST_MAX + 2 }; /* + 2: path and HeaderMatchOptions */
+enum { FUSE_CONDITIONS_OF_A_LINE = 6 };               /* a line has at most 64 words */
 struct fuse_conditions {
     struct chassis_buf text;
     size_t ends[FUSE_CONDITIONS_MAX]; /* in `text` */
     unsigned n;
-    unsigned of_a_line; /* how many fit into one rule */
+    /* A line for each regular expression: conditions that hold if HAProxy gives it up. */
+    struct chassis_buf undecided;
 };
 void fuse_conditions_init(struct fuse_conditions *conditions, const struct fuse_route *route,
                           struct fuse_condition_headers *headers);

@@ -13,7 +13,7 @@ uint64_t fuse_deadline_ms(const struct fuse_route *route)
     return route->timeout_ms + (route->timeout_ms == 0 || exact ? 0 : MARGIN_MS);
 }
 
-static void write_socket(const char *directory, unsigned number, struct chassis_buf *out)
+void fuse_deadline_socket(const char *directory, unsigned number, struct chassis_buf *out)
 {
     chassis_buf_append_str(out, "'unix@");
     fuse_text_inner(out, directory);
@@ -23,7 +23,7 @@ static void write_socket(const char *directory, unsigned number, struct chassis_
 void fuse_deadline_frontend(const char *directory, unsigned number, struct chassis_buf *out)
 {
     chassis_buf_append_str(out, "    bind ");
-    write_socket(directory, number, out);
+    fuse_deadline_socket(directory, number, out);
     chassis_buf_printf(out,
                        " mode 600 accept-proxy name second\n"
                        "    http-request set-var(txn.p) str(-f%u) unless " FUSE_SECOND_PASS "\n",
@@ -34,7 +34,7 @@ static void write_server(const char *directory, unsigned number, const char *nam
                          const char *options, struct chassis_buf *out)
 {
     chassis_buf_printf(out, "    server %s ", name);
-    write_socket(directory, number, out);
+    fuse_deadline_socket(directory, number, out);
     chassis_buf_printf(out, " send-proxy-v2%s\n", options);
 }
 

@@ -25,6 +25,15 @@ const char *fuse_files_add(struct fuse_plan *plan, const char *kind, const char 
     return plan->files[at].name;
 }
 
+/* Other threads than the first load it after default-path has ended, so the path is absolute. */
+void fuse_files_write_script(struct fuse_plan *plan, const char *directory, const char *kind,
+                             struct chassis_view script, struct chassis_buf *out)
+{
+    chassis_buf_append_str(out, ".if feature(LUA)\n    lua-load-per-thread '");
+    fuse_text_inner(out, directory);
+    chassis_buf_printf(out, "/%s'\n.endif\n", fuse_files_add(plan, kind, "lua", script));
+}
+
 static void write_crt(struct fuse_plan *plan, struct chassis_view certificate,
                       struct chassis_view key, struct chassis_buf *out)
 {

@@ -14,5 +14,8 @@ const char *fuse_files_of_upstream(struct fuse_plan *plan, const struct fuse_ups
 /* Leaves the line open. False if one of the listener's certificates is missing. */
 bool fuse_files_write_bind(struct fuse_plan *plan, const struct fuse_statics *statics,
                            const struct fuse_socket_listener *listener, struct chassis_buf *out);
+/* Adds a Lua script, and writes the lines of the global section that load it. */
+void fuse_files_write_script(struct fuse_plan *plan, const char *directory, const char *kind,
+                             struct chassis_view script, struct chassis_buf *out);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include "base/array.h"
 #include "fuse/control_plane/ambiguous.h"
+#include "fuse/control_plane/filters.h"
 #include "fuse/haproxy/condition.h"
 #include "fuse/haproxy/lookup.h"
 
@@ -120,8 +121,8 @@ static void write_steps(struct fuse_lookup *l, unsigned list, const struct fuse_
     unsigned route = ++l->n_long;
     size_t from = 0;
     for (unsigned done = 0, step = 0; done < c->n; step++, l->n_rules++) {
-        bool last = c->n - done <= c->of_a_line;
-        done = last ? c->n : done + c->of_a_line;
+        bool last = c->n - done <= FUSE_CONDITIONS_OF_A_LINE;
+        done = last ? c->n : done + FUSE_CONDITIONS_OF_A_LINE;
         if (last) {
             chassis_buf_printf(out, "    http-request set-var(txn.w) str(%u) if", route);
             chassis_buf_append_str(out, " !{ var(txn.w) -m found }");
@@ -139,14 +140,32 @@ static void write_steps(struct fuse_lookup *l, unsigned list, const struct fuse_
     }
 }
 
-static void write_rule(struct fuse_lookup *l, unsigned list, const struct fuse_lookup_route *r)
+static void refuse_undecided(struct fuse_lookup *l, unsigned list, const struct fuse_conditions *c)
+{
+    for (size_t at = 0, len; at < c->undecided.len; at += len, l->n_rules++) {
+        const char *line = (const char *)c->undecided.data + at;
+        len = strcspn(line, "\n") + 1;
+        chassis_buf_printf(&l->rules,
+                           "    http-request return status 400 content-type text/plain string"
+                           " \"too complex for a route's regular expression\\n\""
+                           " if { var(txn.n) -m str !%u }%.*s",
+                           list, (int)len, line);
+    }
+}
+
+/* With `strict`, a request that one of the route's regular expressions cannot decide is refused. */
+static void write_rule(struct fuse_lookup *l, unsigned list, const struct fuse_lookup_route *r,
+                       bool strict)
 {
     struct fuse_conditions conditions;
     fuse_conditions_init(&conditions, r->route, &l->headers);
+    if (strict) {
+        refuse_undecided(l, list, &conditions);
+    }
     chassis_buf_printf(&l->rules,
                        "    http-request set-var(txn.n) str(%s/%s) if { var(txn.n) -m str !%u }",
                        r->backend, r->route->name, list);
-    if (conditions.n <= conditions.of_a_line) {
+    if (conditions.n <= FUSE_CONDITIONS_OF_A_LINE) {
         chassis_buf_append_view(&l->rules, chassis_buf_view(&conditions.text));
     } else {
         write_steps(l, list, &conditions);
@@ -157,10 +176,21 @@ static void write_rule(struct fuse_lookup *l, unsigned list, const struct fuse_l
     fuse_conditions_fini(&conditions);
 }
 
+static bool keeps_out(const struct fuse_route *route)
+{
+    const struct fuse_filters *f = route->filters;
+    return f->auth != NULL || f->rate_limit.requests != 0 || f->respond.status >= 400;
+}
+
+/* A wrong decision at a route that keeps requests out, or at an earlier one, could let a request in. */
 static void write_rules(struct builder *b, unsigned number)
 {
+    unsigned n_strict = b->list.n;
+    while (n_strict != 0 && !keeps_out(b->routes[b->list.items[n_strict - 1]].route)) {
+        n_strict--;
+    }
     for (unsigned i = 0; i < b->list.n && !fuse_lookup_is_too_large(b->lookup); i++) {
-        write_rule(b->lookup, number, &b->routes[b->list.items[i]]);
+        write_rule(b->lookup, number, &b->routes[b->list.items[i]], i < n_strict);
     }
 }
 

@@ -127,6 +127,25 @@ int fuse_master_await(const char *directory, struct fuse_master *ret_master,
                                        (long)now.pid);
 }
 
+/* The master tells the old worker to stop after it has started the new one. Until then the old one
+ * applies its own routes. A worker that has exited, or that hangs, serves nothing. */
+static void await_stopping(const char *master_socket, pid_t worker)
+{
+    char command[48];
+    snprintf(command, sizeof command, "@!%ld show info", (long)worker);
+    bool serves = worker != 0;
+    for (int waited = 0; serves && waited < START_TIMEOUT_MS; waited += LOOK_EVERY_MS) {
+        char value[8] = "";
+        struct chassis_buf answer = {0};
+        serves =
+            fuse_runtime_ask(master_socket, command, FUSE_RUNTIME_TIMEOUT_MS, &answer, NULL) == 0 &&
+            fuse_runtime_info((const char *)answer.data, "Stopping", value, sizeof value) &&
+            strcmp(value, "0") == 0;
+        chassis_buf_fini(&answer);
+        poll(NULL, 0, serves ? LOOK_EVERY_MS : 0);
+    }
+}
+
 int fuse_master_reload(const char *directory, struct fuse_master *ret_master,
                        struct chassis_error *err)
 {
@@ -153,6 +172,7 @@ int fuse_master_reload(const char *directory, struct fuse_master *ret_master,
         }
         if (now.worker != 0 && now.worker != before.worker &&
             worker_answers(directory, now.worker)) {
+            await_stopping(path, before.worker);
             *ret_master = now;
             return 0;
         }

@@ -31,8 +31,8 @@ int fuse_master_probe(const char *directory, struct fuse_master *ret_master);
 /* Blocks until a master runs and its worker accepts connections, at most 10 s. */
 int fuse_master_await(const char *directory, struct fuse_master *ret_master,
                       struct chassis_error *err);
-/* Blocks until the new worker accepts connections. CHASSIS_FAILED_PRECONDITION if HAProxy cannot
- * use the checked configuration (a port is in use). The previous worker then continues. */
+/* Blocks until the new worker accepts connections, and the old one applies its routes to no new
+ * request. CHASSIS_FAILED_PRECONDITION if HAProxy cannot use the checked configuration (a port is in use). The previous worker then continues. */
 int fuse_master_reload(const char *directory, struct fuse_master *ret_master,
                        struct chassis_error *err);
 /* Blocks until the master and its workers have exited, at most 5 s. */

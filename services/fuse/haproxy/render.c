@@ -9,7 +9,9 @@
 #include "fuse/haproxy/deadline.h"
 #include "fuse/haproxy/files.h"
 #include "fuse/haproxy/filters.h"
+#include "fuse/haproxy/handover.h"
 #include "fuse/haproxy/lookup.h"
+#include "fuse/haproxy/no_answer.h"
 #include "fuse/haproxy/render.h"
 #include "fuse/haproxy/report.h"
 
@@ -20,8 +22,8 @@ enum { BACKLOG = 65535 };       /* of a listener; the kernel lowers it to its ow
 enum { BUFFER_BYTES = 16384, BUFFER_SPARE_BYTES = 8192, RESERVE_BYTES = 1024 };
 
 /* Requests and tunnels have no time limit; TCP keep-alive detects dead peers. Headers and idle
- * connections do time out, so that a replaced worker can exit. Such a worker still answers the next
- * request on an open connection. */
+ * connections do time out, so that a replaced worker can exit. Such a worker still takes the next
+ * request on an open connection (handover.h). */
 static const char defaults[] = "defaults\n"
                                "    mode http\n"
                                "    option redispatch 1\n"
@@ -208,6 +210,7 @@ static void write_arrival(struct render *r, const struct fuse_socket_listener *l
 
 static void write_default(struct render *r)
 {
+    fuse_handover_choice(r->number, &r->frontends);
     if (r->entrance.https_port == 0) {
         chassis_buf_append_str(&r->frontends, "    default_backend none\n\n");
         return;
@@ -236,6 +239,7 @@ static int write_frontend(struct render *r, const struct fuse_socket_listener *l
                            BACKLOG);
     }
     chassis_buf_append_byte(&r->frontends, '\n');
+    fuse_handover_frontend(r->options, number, &r->frontends);
     fuse_deadline_frontend(r->options->directory, number, &r->frontends);
     write_arrival(r, listener, number);
     /* If HAProxy answers a request of HTTP/2 before its body has come, it resets the stream, and
@@ -262,6 +266,7 @@ static int write_frontend(struct render *r, const struct fuse_socket_listener *l
                                                 r->plain != NULL, &r->frontends});
     }
     write_default(r);
+    fuse_handover_backend(r->options, number, &r->frontends);
     chassis_buf_clear(&r->splits);
     r->widest = 0;
     chassis_buf_append_view(&r->frontends, chassis_buf_view(&r->first_passes));
@@ -329,6 +334,7 @@ static void write_backends(struct render *r, struct chassis_buf *structure, stru
         chassis_buf_printf(structure, "%s %s\n", backend->name, backend->head);
         chassis_buf_printf(out, "backend %s\n%s%s", backend->name,
                            backend->names_client ? "    option forwardfor\n" : "", backend->head);
+        chassis_buf_append_str(out, backend->n_targets != 0 ? fuse_no_answer_rules : "");
         for (unsigned s = 0; s < servers->n; s++) {
             chassis_buf_printf(out, "    server %s ", servers->items[s].name);
             fuse_backend_server_text(backend, &servers->items[s], out);
@@ -360,9 +366,9 @@ static void write_global(struct render *r, struct chassis_buf *out)
                                     "    tune.peers.max-updates-at-once 1000000\n");
     }
     if (r->plan->backends.asks) {
-        fuse_auth_write_global(r->options->directory,
-                               fuse_files_add(r->plan, "auth", "lua", fuse_auth_script()), out);
+        fuse_files_write_script(r->plan, r->options->directory, "auth", fuse_auth_script(), out);
     }
+    fuse_no_answer_write_global(r->plan, r->options->directory, out);
     uint32_t buffer = BUFFER_BYTES, room = r->plan->backends.room;
     buffer = r->plan->backends.buffer > buffer ? r->plan->backends.buffer : buffer;
     for (unsigned i = 0; i < r->options->statics->n_listeners; i++) {
@@ -395,6 +401,7 @@ static void put_together(struct render *r)
     chassis_buf_append_view(&structure, chassis_buf_view(&r->frontends));
     chassis_buf_append_str(&structure, defaults);
     chassis_buf_append_str(&structure, no_route);
+    chassis_buf_append_str(&structure, fuse_no_answer_rules);
     plan->structure = chassis_fnv1a(structure.data, structure.len);
     plan->structure += plan->structure == 0; /* 0 = none */
     chassis_buf_printf(out, "    description '%s%016llx'\n\n", description_start,

@@ -112,7 +112,8 @@ static void parse_details(const struct chassis_view *words, struct fuse_report *
     r->wait_ms = number_of(words[WAIT]);
     r->bytes = number_of(words[BYTES]);
     r->retries = number_of(words[RETRIES]);
-    r->ended = words[ENDED];
+    bool by_script = chassis_view_is(words[ENDED], "LH"); /* see no_answer.h */
+    r->ended = by_script ? chassis_view_str("SH") : words[ENDED];
     r->client = words[CLIENT];
     r->method = words[METHOD];
     r->instance = words[SERVER];

@@ -154,16 +154,16 @@ static void what_instances_say_of_themselves_cannot_get_into_the_text(void **sta
     fixture_put(model, 1, route(.name = "all", .service = "web"));
     for (unsigned i = 0; i < TEST_COUNT(bad); i++) {
         fixture_instance(model, i + 2, .pid = "1", .service = "web", .http_address = bad[i]);
-        assert_lacks(render(), "    server ");
+        assert_lacks(strstr(render(), "\nbackend p-"), "    server ");
     }
     fixture_instance(model, 100, .pid = "1", .service = "web", .http_address = "db.local:80");
-    assert_lacks(render(), "    server ");
+    assert_lacks(strstr(render(), "\nbackend p-"), "    server ");
     fuse_model_put_address(model, "db.local", &(struct fuse_host_address){.ip = "10.0.0.9"});
     assert_contains(render(), "    server 10.0.0.9:80 10.0.0.9:80 weight 16 id ");
     fuse_model_set_credentials(model, (struct fuse_credentials){.ca = true});
     fixture_instance(model, 101, .pid = "1", .service = "web", .http_address = "db.local:80",
                      .tls_name = "db verify none");
-    assert_lacks(render(), "    server ");
+    assert_lacks(strstr(render(), "\nbackend p-"), "    server ");
 }
 
 /* The words HAProxy sees: outside of single quotes nothing but the escaped quote may mean anything. */

@@ -1,4 +1,5 @@
 /* A route's filters in Envoy's words. */
+#include "fuse/control_plane/invalid.h"
 #include "world.h"
 
 #define TO_WEB "'targets':[{'service':'web'}]"
@@ -266,6 +267,18 @@ static void a_withheld_route_with_a_server_is_closed(void **state)
     assert_has(world_json(FUSE_ROUTES, "listener/default"), "guard");
 }
 
+static void an_invalid_record_is_closed(void **state)
+{
+    world_route(4, .name = "open", .host = "a.test");
+    world_put_json(5, "{'name':'r','match':{'host':'a.test','prefix':'/a.B/'}," TO_WEB "}");
+    struct chassis_view record = fuse_model_route(world.model, "r")->route->encoded;
+    fixture_put(world.model, 6, fuse_invalid_covering("r", "cause", record));
+    const char *routes = world_json(FUSE_ROUTES, "listener/default");
+    assert_has(routes, "'match':{'prefix':'/a.B/'},'directResponse':{'status':503");
+    assert_has(routes, "'status':400");
+    assert_has(world_action("a.test", 0, 0), "route/closed");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -276,6 +289,7 @@ int main(void)
         TEST(a_route_names_its_authorization_server),
         TEST(a_client_cannot_set_the_headers_of_the_server),
         TEST(a_withheld_route_with_a_server_is_closed),
+        TEST(an_invalid_record_is_closed),
         TEST(prefixes_and_rewrites),
         TEST(redirects_and_answers),
         TEST(values_of_headers_stay_text),

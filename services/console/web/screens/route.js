@@ -80,7 +80,7 @@ function deleteRoute({ route: { name }, version }) {
     async run() {
       const answer = await networking("DeleteRoute", { name, expectedVersion: version });
       if (answer.code !== "DELETE_ROUTE_OK") throw new Error("Fuse did not delete the route.");
-      return `Route ${name} is deleted.`;
+      return [`Route ${name} is deleted.`, ...answer.problems ?? []].join(" Warning: ");
     },
   };
 }

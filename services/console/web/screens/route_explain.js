@@ -2,7 +2,7 @@
 import { drawNow } from "../dom.js";
 import { codeOf, reason } from "../rpc.js";
 import { button, clip, dctl, facts, h, input, loaded, notice, sameWithDctl, section, select, state, table } from "../ui.js";
-import { anyUsable, routeLink, routing, targetTable } from "./fuse.js";
+import { anyUsable, problemNotices, routeLink, routing, targetTable } from "./fuse.js";
 import { splitUrl } from "./route_text.js";
 
 /** @typedef {import("../ui.js").Child} Child */
@@ -12,7 +12,8 @@ import { splitUrl } from "./route_text.js";
  *   targets?: import("./fuse.js").TargetState[], rewrittenPath?: string, rewrittenHost?: string, refusal?: string,
  *   authorizationServer?: import("./fuse.js").TargetState,
  *   forwardingHeaders?: {name: string, value?: string}[], retries?: string, status?: number, location?: string,
- *   body?: string, effects?: {filter: string, text: string}[]}} Explanation
+ *   body?: string, effects?: {filter: string, text: string}[],
+ *   problems?: Parameters<typeof problemNotices>[0]}} Explanation
  */
 
 const METHODS = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
@@ -55,7 +56,7 @@ function describe(answer) {
   const { verdicts = [], targets = [], effects = [], forwardingHeaders = [] } = answer;
   const lines = (/** @type {string[]} */ texts) => texts.length > 0 && texts.map((text) => h("div", {}, h("span.mono", {}, clip(text, 300))));
   return [
-    h("div.body.outcome", {}, outcomeOf(answer)),
+    h("div.body.outcome", {}, outcomeOf(answer), problemNotices(answer.problems)),
     answer.winner && facts([
       ["Virtual host", answer.virtualHost],
       ["Path at the target", answer.rewrittenPath && lines([answer.rewrittenPath])],

@@ -1,0 +1,123 @@
+#!/usr/bin/python3
+"""Requests do not get past an authorization server or a rate limit unnoticed: not by an invalid record,
+a wider route, a long query string, or a connection that is older than the guard."""
+import json
+from http.client import HTTPConnection
+from pathlib import Path
+
+import lib  # noqa: F401
+from application import Application
+from door import Answer, Door, use_one_processor
+from e2e import check, client, dctl, dctl_ok, main, net_pb, wait_for
+from findings import findings
+from http2 import Http2
+
+ROUTE = "type.googleapis.com/core.control_plane.networking.v1.Route"
+
+
+def guard_of(running):
+    """Refuses every request."""
+    return {**running.add(Application(lambda _: 401)).targets[0], "timeout": "60s"}
+
+
+def an_invalid_record_keeps_its_requests_out(running):
+    door, guard = Door(running), guard_of(running)
+    door.add({"name": "open"}, *({"name": name, "match": {"path_prefix": f"/{name}"}, "external_auth": guard}
+                                 for name in ("damaged", "cut", "later")))
+    with client(door.registry) as c:
+        for key, record in {
+                "damaged": b"\x0a\xff\xff", "lost": b"\x0a\xff\xff",
+                "cut": net_pb.Route(name="cut").SerializeToString(),
+                "later": net_pb.Route(name="later", match={"path_prefix": "/later"},
+                                      external_auth={"port": 70000}).SerializeToString()}.items():
+            c.set(key, record, kind=ROUTE, seconds=60)
+
+    def all_are_closed(when):
+        wait_for("the metric", lambda: all(door.fuse.metric(f'fuse_route_invalid{{route="{name}"}}') == 1
+                                           for name in ("damaged", "lost", "cut", "later")))
+        door.add()
+        statuses = [door.ask(path).status for path in ("/damaged", "/cut/x", "/later", "/%6cater", "/other")]
+        check(statuses == [503, 503, 503, 400, 200], f"their requests are refused {when}: {statuses}")
+    all_are_closed("at once")
+    door.fuse.stop()
+    door.fuse.start()
+    all_are_closed("after a restart")
+    check('get 503","route":"damaged"' in door.fuse.output(), "the log names the route")
+    wait_for("the route in dctl status",
+             lambda: "route 'cut' is invalid" in " ".join(findings(door.registry).values()))
+    check("error: its record in Blueprint is invalid" in dctl(door.fuse.address, "routes", "get", "later").err
+          and dctl(door.fuse.address, "routes", "list").out.count("invalid record") == 4, "dctl routes too")
+    dctl_ok(door.fuse.address, "routes", "rollback", "damaged")
+    dctl_ok(door.fuse.address, "routes", "delete", "lost")
+    door.add({"name": "cut", "match": {"path": "/cut"}}, {"name": "later", "match": {"path": "/later"}})
+    check([door.ask(path).status for path in ("/damaged", "/cut")] == [401, 200], "repaired routes serve")
+    wait_for("no finding", lambda: door.fuse.metric('chassis_check_state{check="route_records"}') == 0)
+
+
+def a_way_around_a_guard_is_named_and_a_long_query_is_none(running):
+    door, guard = Door(running), guard_of(running)
+    limit = {"requests": 1000}
+
+    def routes(*words, **route):
+        return dctl(door.fuse.address, "routes", *words, "--timeout", "60s",
+                    stdin=json.dumps({"targets": [door.web.target], **route}))
+    warning = "the rate_limit of route 'writes' can be avoided: with another method"
+    check(routes("add", "-f", "-", name="writes", match={"methods": ["POST"]}, rate_limit=limit).err == ""
+          and warning in routes("add", "-f", "-", name="open").err, "adding the open route warns")
+    check(all(f"warning {warning}" in routes("explain", method, "/x").out for method in ("GET", "POST")),
+          "explain warns at both routes")
+    routes("add", "-f", "-", name="rest", priority=1, rate_limit=limit)
+    check("warning" not in routes("explain", "POST", "/x").out and warning in routes("delete", "rest").err,
+          "so does deleting the route that stood between them")
+
+    def by_query(path, **value):
+        queries = [{"name": "do", "value": value}]
+        return {"name": path, "match": {"path": f"/{path}", "query_matches": queries}}
+    door.add({**by_query("exact", exact="drop"), "external_auth": guard},
+             {**by_query("anchors", regex="^drop$"), "external_auth": guard},
+             {**by_query("limited", regex="(a|b)*c"), "rate_limit": limit},
+             {**by_query("unless", regex="(a|b)*c", invert=True)},
+             {"name": "else", "match": {"path": "/unless"}, "external_auth": guard})
+    many, long = "&" * 12000, "a" * 12000 + "c"
+    wanted = {f"/exact?{many}do=drop": 401, f"/exact?{many}undo=drop&do&do=drop": 200,
+              "/anchors?do=drop": 401, f"/limited?do={long}": 400,
+              f"/unless?do={long}": 400, "/unless?do=c": 401, "/unless": 200}
+    wrong = {path[:20]: got for path, status in wanted.items() if (got := door.ask(path).status) != status}
+    check(not wrong, f"no query string passes by its length {wrong}")
+
+
+def an_idle_connection_gets_the_new_routes(running):
+    use_one_processor()
+    log = Path(running.directory("log"), "access.log")
+    door, guard = Door(running, f"--fuse.listener.access_log={log}"), guard_of(running)
+    door.add({"name": "open"}, {"name": "timed", "match": {"path": "/timed"}, "timeout": "60s"},
+             {"name": "gone", "match": {"host": "gone.test"}})
+
+    def ask(connection, path, host="a.test"):
+        connection.request("POST", path, "body", {"host": host, "x-forwarded-proto": "wss"})
+        return Answer(connection.getresponse())
+    idle = [HTTPConnection("127.0.0.1", door.port, 60, ("127.0.1.7", 0)) for _ in range(4)]
+    second = [running.add(Http2(door.port)) for _ in range(2)]
+    check(all(ask(c, "/admin").status == 200 for c in idle) and all(c.ask() for c in second), "all are open")
+    dctl_ok(door.fuse.address, "routes", "delete", "gone")
+    door.add({"name": "admin", "match": {"path": "/admin"}, "external_auth": guard},
+             {"name": "closed", "match": {"host": "gone.test", "path": "/other"}})
+    before = len(door.web.paths)
+    check((ask(idle[0], "/admin").status, ask(idle[1], "/", "gone.test").status) == (401, 404)
+          and second[0].ask("GET", "/admin") and len(door.web.paths) == before,
+          "a new guard and a deletion hold for old connections")
+    for connection, path in zip(idle[2:], ("/late", "/timed")):
+        headers = ask(connection, path).json["headers"]
+        check((headers["x-forwarded-for"], headers["x-forwarded-proto"], headers["content-length"]) ==
+              (["127.0.1.7"], ["http"], ["4"]), f"{path} is served like any other request")
+    check(json.loads(second[1].ask("GET", "/h2"))["path"] == "/h2", "also with HTTP/2")
+    wait_for("the last line", lambda: '"/h2"' in log.read_text() and '"/late"' in log.read_text())
+    lines = [json.loads(line) for line in log.read_text().split("\n")[:-1]]
+    check([line["client"] for line in lines if line["path"] == "/late"] == ["127.0.1.7"]
+          and all(line["path"] for line in lines), "it is logged once, with its client")
+
+
+if __name__ == "__main__":
+    main(an_invalid_record_keeps_its_requests_out,
+         a_way_around_a_guard_is_named_and_a_long_query_is_none,
+         an_idle_connection_gets_the_new_routes)

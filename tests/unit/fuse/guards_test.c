@@ -1,0 +1,152 @@
+/* Guards that can be avoided are named, and an invalid record keeps its requests out. */
+#include "test.h"
+
+#include "core/control_plane/networking/v1/networking.chassis.h"
+#include "fuse/control_plane/bypass.h"
+#include "fuse/control_plane/decide.h"
+#include "fuse/control_plane/invalid.h"
+
+#include "fixture.h"
+#include "json.h"
+
+#define TO(service)       "'targets':[{'service':'" service "'}]"
+#define AUTH              TO("s") ",'external_auth':{'service':'a'}"
+#define LIMIT             TO("s") ",'rate_limit':{'requests':1}"
+#define OPEN              TO("s")
+#define ROUTE(match, how) "'match':{" match "}," how
+#define ADMIN             "'path_prefix':'/admin'"
+#define POST              "'methods':['POST']"
+#define HEADER            "'header_matches':[{'name':'x-a','value':{'exact':'1'}}]"
+#define QUERY             "'query_matches':[{'name':'a','value':{'exact':'1'}}]"
+
+/* Puts the route, or deletes it for NULL. Returns the first warning of that change, or "". */
+static const char *change(struct fuse_model *model, const char *name, const char *fields)
+{
+    struct fuse_problems *problems = test_alloc(sizeof *problems);
+    uint64_t version = fuse_model_revision(model) + 1;
+    struct fuse_route *route =
+        fields != NULL ? json_accepted(test_printf("{'name':'%s',%s}", name, fields)) : NULL;
+    *problems = (struct fuse_problems){0};
+    fuse_bypass_check(model, name, route, problems);
+    if (route != NULL) {
+        fixture_put(model, version, route);
+    } else {
+        fuse_model_delete_route(model, name, version);
+    }
+    return problems->items[0].text;
+}
+
+static void a_way_around_is_named_in_either_order(void **state)
+{
+    static const struct {
+        const char *guarded, *open, *said; /* NULL = nothing */
+    } rows[] = {
+        {ROUTE(ADMIN "," POST, AUTH), OPEN, "external_auth of route 'g' can be avoided"},
+        {ROUTE(POST, LIMIT), AUTH, "rate_limit of route 'g' can be avoided: with another method"},
+        {ROUTE(ADMIN "," HEADER, AUTH), OPEN, "with other headers"},
+        {ROUTE("'grpc_match_options':{}", AUTH), OPEN, "with other headers"},
+        {ROUTE(QUERY, LIMIT), OPEN, "with another query string"},
+        {ROUTE("'regex':'/a/.*'," POST, AUTH), ROUTE("'regex':'/.+'", OPEN), "another method"},
+        {ROUTE(ADMIN, AUTH), ROUTE(ADMIN "," HEADER, OPEN), "with other headers"},
+        {ROUTE("'host':'a.b.c'", AUTH), OPEN, "with another host"},
+        {ROUTE("'host':'a.b.c'", AUTH), ROUTE("'host':'*.c'", OPEN), "with another host"},
+        {ROUTE(ADMIN, AUTH), OPEN, NULL},
+        {ROUTE(ADMIN "," POST, AUTH), TO("other"), NULL},
+        {ROUTE(ADMIN "," POST, AUTH), AUTH, NULL},
+        {ROUTE(ADMIN "," POST, AUTH), "'respond':{'status':403}", NULL},
+        {ROUTE(ADMIN "," POST, AUTH), ROUTE(POST, OPEN), NULL},
+        {ROUTE(ADMIN "," POST, AUTH), ROUTE("'prefix':'/administer'", OPEN), NULL},
+        {ROUTE(POST, AUTH), ROUTE("'prefix':'/public'", OPEN), NULL},
+        {AUTH, ROUTE("'methods':['GET']", OPEN), NULL},
+        {AUTH, ROUTE("'host':'a.b'", OPEN), NULL},
+        {ROUTE(POST, AUTH) ",'groups':['a']", OPEN ",'groups':['b']", NULL},
+        {ROUTE(POST, AUTH) ",'listeners':['a']", OPEN ",'listeners':['b']", NULL},
+    };
+    for (size_t i = 0; i < 2 * TEST_COUNT(rows); i++) {
+        struct fuse_model *model = fuse_model_new();
+        const char *names[] = {"g", "o"}, *fields[] = {rows[i / 2].guarded, rows[i / 2].open};
+        assert_string_equal(change(model, names[i % 2], fields[i % 2]), "");
+        const char *said = change(model, names[1 - i % 2], fields[1 - i % 2]);
+        if (rows[i / 2].said != NULL ? strstr(said, rows[i / 2].said) == NULL : *said != '\0') {
+            fail_msg("row %zu, order %zu: '%s'", i / 2, i % 2, said);
+        }
+        fuse_model_free(model);
+    }
+}
+
+static void a_route_between_closes_the_way_until_it_goes(void **state)
+{
+    struct fuse_model *model = fuse_model_new();
+    const char *between = ROUTE(ADMIN, "'respond':{'status':403}");
+    change(model, "g", ROUTE(ADMIN "," POST, AUTH));
+    const char *const leaving[] = {NULL, ROUTE("'path':'/admin'", AUTH),
+                                   ROUTE(ADMIN, AUTH) ",'priority':-1",
+                                   ROUTE(ADMIN ",'host':'a'", TO("other"))};
+    for (size_t i = 0; i < TEST_COUNT(leaving); i++) {
+        assert_string_equal(change(model, "between", between), "");
+        assert_string_equal(change(model, "o", OPEN), "");
+        assert_contains(change(model, "between", leaving[i]), "'g' can be avoided");
+    }
+    assert_string_equal(change(model, "between", NULL), "");
+    fuse_model_free(model);
+}
+
+/* NULL if nothing is known of its requests. */
+static struct fuse_route *substitute(const char *fields)
+{
+    char text[1024];
+    struct chassis_arena arena;
+    struct chassis_buf encoded = {0};
+    ProtobufCMessage *message = NULL;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    json_quotes(test_printf("{'name':'p',%s}", fields), text, sizeof text);
+    assert_ok(chassis_json_parse(&core__control_plane__networking__v1__route__descriptor,
+                                 chassis_view_str(text), NULL, false, &arena, &message, NULL));
+    chassis_encode(message, &encoded);
+    struct fuse_route *route = fuse_invalid_covering("p", "cause", chassis_buf_view(&encoded));
+    chassis_buf_fini(&encoded);
+    chassis_arena_fini(&arena);
+    return route;
+}
+
+static void what_cannot_be_used_of_a_match_is_widened(void **state)
+{
+    static const struct {
+        const char *fields, *refused, *served;
+    } rows[] = {
+        {"'match':{" ADMIN "}", "/admin/x", "/administer"},
+        {"'match':{'prefix':'/a'," QUERY "}", "/a?a=1", "/a?a=2"},
+        {"'match':{'prefix':'/a','query_matches':[{'name':'a'}]}", "/a", "/b"},
+        {"'match':{'prefix':'/a','methods':['no way']}", "/a", "/b"},
+        {"'match':{'path':'/admin/a b'}", "/admin/a%20b", "/admin/b"},
+        {"'match':{'path':'/admin//x'}", "/admin/x", "/b"},
+        {"'match':{'regex':'/admin/(?<n>x)'},'priority':5000", "/admin/x", "/b"},
+        {"'match':{" ADMIN "},'groups':['no way'],'listeners':['a','a']", "/admin", "/b"},
+    };
+    for (size_t i = 0; i < TEST_COUNT(rows); i++) {
+        struct fuse_model *model = fuse_model_new();
+        struct fuse_snapshot *snapshot = fuse_snapshot_new(model, "");
+        fixture_put(model, 1, route(.name = "all"));
+        fixture_put(model, 2, route(.name = "older", .path = "/a"));
+        fixture_put(model, 3, substitute(rows[i].fields));
+        struct fuse_request request = {"GET", "a.test", .path = rows[i].refused};
+        const struct fuse_route *route = fuse_decide(snapshot, "default", &request)->route;
+        assert_int_equal(route->filters->respond.status, 503);
+        assert_string_equal(route->invalid, "cause");
+        request.path = rows[i].served;
+        assert_null(fuse_decide(snapshot, "default", &request)->route->invalid);
+        fuse_snapshot_free(snapshot);
+        fuse_model_free(model);
+    }
+    assert_null(substitute("'match':{'host':'no way'}"));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_way_around_is_named_in_either_order),
+        cmocka_unit_test(a_route_between_closes_the_way_until_it_goes),
+        cmocka_unit_test(what_cannot_be_used_of_a_match_is_widened),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
