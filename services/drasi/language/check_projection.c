@@ -353,15 +353,60 @@ static void emit_slice(struct projection *j, bool narrows)
     drs_check_emit(j->c, slice);
 }
 
-/* Does the condition read a variable that the projection drops? */
-static bool reads_dropped(const struct drs_checker *c, const struct drs_expr *where)
+/* Does a pattern in the expression read the variable? An EXISTS {} that has it as a node or relation
+ * does not: stored queries mean a new variable by that. It is set as `ret_reuse`. */
+static bool pattern_reads(const struct drs_expr *e, struct chassis_view name,
+                          const struct drs_expr **ret_reuse)
 {
+    const struct drs_statement *s = e->match;
+    bool named = false, reads = false;
+    for (size_t i = 0; i < e->count; i++) {
+        reads |= pattern_reads(e->operands[i], name, ret_reuse);
+    }
+    if (s == NULL) {
+        return reads;
+    }
+    for (const struct drs_written_place *w = s->places; w < s->places + s->place_count; w++) {
+        named |= chassis_view_eq(w->place.name, name);
+        reads |= (w->map != NULL && drs_tree_reads(w->map, name)) ||
+                 (w->where != NULL && drs_tree_reads(w->where, name));
+    }
+    if (named && s->kind == DRS_CLAUSE_EXISTS && !s->is_predicate) {
+        *ret_reuse = e;
+        return false;
+    }
+    return named || reads || (s->expr != NULL && drs_tree_reads(s->expr, name)) ||
+           (s->item != NULL && drs_tree_reads(s->item, name));
+}
+
+static bool merges_rows(const struct projection *j)
+{
+    bool merges = j->s->distinct || j->c->having.count != 0;
+    for (size_t i = 0; i < j->written.count; i++) {
+        merges |= drs_expr_has(j->written.items[i], EXPR_AGGREGATE);
+    }
+    return merges;
+}
+
+/* Does the condition read a variable that the projection drops? */
+static bool reads_dropped(const struct projection *j, const struct drs_expr *where)
+{
+    struct drs_checker *c = j->c;
+    const struct drs_expr *reuse = NULL;
+    struct chassis_view reused = {0};
+    bool visible = !merges_rows(j);
     for (unsigned i = 0; i < c->width; i++) {
         struct chassis_view name = c->slots[i].name;
+        const struct drs_expr *before = reuse;
         if (name.len != 0 && !drs_names_has(c->query->columns, name) &&
-            drs_tree_reads(where, name)) {
+            (drs_tree_reads(where, name) || (visible && pattern_reads(where, name, &reuse)))) {
             return true;
         }
+        reused = reuse != before ? name : reused;
+    }
+    if (reuse != NULL) {
+        c->query->reuse.text = reuse->text;
+        c->query->reuse.name = reused;
     }
     return false;
 }
@@ -382,8 +427,8 @@ bool drs_check_projection(struct drs_checker *c, const struct drs_statement *s,
                           const struct drs_expr *where, bool is_result)
 {
     struct projection j = {c, s, .written = list_columns(c, s)};
-    bool filters =
-        where != NULL && drs_engine_has(c->p->engine, DRS_ENGINE_CYPHER) && reads_dropped(c, where);
+    bool filters = where != NULL && drs_engine_has(c->p->engine, DRS_ENGINE_CYPHER) &&
+                   reads_dropped(&j, where);
     bool slices = s->skip != NULL || s->limit != NULL, looks_back = filters || s->rank != NULL;
     check_grouping(c, s, j.written);
     const struct drs_expr **checked = drs_check_exprs(c, j.written), *rank = rank_of(c);

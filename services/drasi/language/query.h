@@ -164,6 +164,9 @@ struct drs_query {
     uint32_t engine;
     struct chassis_view text;       /* the texts of its expressions lie in it */
     struct chassis_view typography; /* a curly quote or the like inside a name, or empty */
+    struct {
+        struct chassis_view text, name; /* empty if there is none */
+    } reuse; /* an EXISTS {} whose new variable has the name of one that its WITH drops */
     struct chassis_arena arena;
 };
 

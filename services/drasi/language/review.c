@@ -359,6 +359,12 @@ struct drs_findings drs_query_review(const struct drs_query *query, const struct
         drs_review_note(&r, query->typography, true, "%s",
                         drs_typography_advice(query->typography, arena));
     }
+    if (query->reuse.text.len != 0) {
+        drs_review_note(&r, query->reuse.text, false,
+                        "'%.*s' is a new variable here, unlike in openCypher; pass the old one on "
+                        "with WITH, or take another name",
+                        CHASSIS_VIEW_ARG(query->reuse.name));
+    }
     for (size_t i = 0; i < query->clause_count; i++) {
         review_clause(&r, &query->clauses[i]);
     }

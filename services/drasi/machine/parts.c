@@ -19,13 +19,16 @@ static int compile_pipeline(struct chassis_view text, struct drs_pipeline **ret_
     return r;
 }
 
-/* A stored query keeps running, with the first meaning of its text if it has no other. */
+/* A stored query keeps running, with the last meaning that its text has had. */
 static int plan_stored(const struct drs_spec *query, uint32_t engine, struct drs_plan **ret_plan,
                        struct chassis_error *err)
 {
-    return drs_plan_new(query, engine, ret_plan, NULL) == 0
-               ? 0
-               : drs_plan_new(query, DRS_ENGINE_FIRST, ret_plan, err);
+    for (; engine > DRS_ENGINE_FIRST; engine--) {
+        if (drs_plan_new(query, engine, ret_plan, NULL) == 0) {
+            return 0;
+        }
+    }
+    return drs_plan_new(query, engine, ret_plan, err);
 }
 
 static int plan_new(const struct drs_spec *query, uint32_t engine, struct drs_plan **ret_plan,

@@ -45,10 +45,15 @@ int drs_settings_choice(struct drs_settings *s, struct drs_value map, const char
 uint64_t drs_settings_limit(struct drs_settings *s, struct drs_value map, const char *key)
 {
     struct drs_value value = drs_value_get(map, key);
+    /* Older nodes refuse the key, also if its value is null. */
+    for (size_t i = 0; map.type == DRS_MAP && i < map.map.count; i++) {
+        if (chassis_view_is(map.map.entries[i].key, key)) {
+            s->engine = DRS_ENGINE_CYPHER;
+        }
+    }
     if (value.type == DRS_NULL) {
         return UINT64_MAX;
     }
-    s->engine = DRS_ENGINE_CYPHER;
     if (s->err.code == 0 && (value.type != DRS_INTEGER || value.integer < 0)) {
         chassis_error_set(&s->err, CHASSIS_INVALID_ARGUMENT,
                           "'%s' must be an integer that is not negative", key);

@@ -172,6 +172,24 @@ static void patterns_stand_in_expressions(void **state)
     expect_answer("MATCH (n:A) RETURN head(v IN [(n)-->(m) | m.v] WHERE v > 0)", "3");
 }
 
+static void patterns_behind_with_see_the_variables_before_it(void **state)
+{
+    static const char *const cases[][2] = {
+        {"n.v AS v WHERE COUNT { (n)-->() } = 0", "(2)"},
+        {"n.v AS v WHERE [(n)-->(m) | m.v] = [2]", "(1)"},
+        {"n.v AS v WHERE EXISTS { (m:A) WHERE m.v < n.v }", "(2)"},
+        {"n.v AS v WHERE [(m:A)-->() | m = n] = [true]", "(1)"},
+        {"DISTINCT n.v AS v WHERE COUNT { (n)-->() } = 1", "(1), (2)"},
+        {"n.v AS v, count(*) AS c WHERE COUNT { (n)-->() } = 1", "(1), (2)"},
+    };
+    push("a:A {'v': 1}; b:B {'v': 2}; r:R a>b");
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        const char *name = text_of("q%zu", i);
+        query(name, text_of("MATCH (n) WITH %s RETURN v", cases[i][0]));
+        expect_rows(name, cases[i][1]);
+    }
+}
+
 static void a_path_has_the_nodes_inside_its_chains(void **state)
 {
     push("a:A {'v': 1}; b:B {'v': 2}; c:B {'v': 3}; r:R a>b; s:R c>b");
@@ -273,6 +291,9 @@ static void a_cluster_with_an_older_node_refuses_them(void **state)
     rig.pipeline =
         "[{\"kind\": \"decoder\", \"encoding_type\": \"hex\", \"target_property\": \"v\"}]";
     assert_int_equal(rig_query(&rig, "q", "MATCH (n) RETURN n", NULL, 0), CHASSIS_INVALID_ARGUMENT);
+    rig.pipeline = "[{\"kind\": \"parse_json\", \"config\": {\"target_property\": \"v\", "
+                   "\"max_json_size\": null}}]";
+    assert_int_equal(rig_query(&rig, "q", "MATCH (n) RETURN n", NULL, 0), CHASSIS_INVALID_ARGUMENT);
 }
 
 int main(void)
@@ -287,6 +308,7 @@ int main(void)
         TEST(a_change_costs_nothing_for_the_other_rows_of_a_slice),
         TEST(a_union_has_the_rows_of_all_its_parts),
         TEST(patterns_stand_in_expressions),
+        TEST(patterns_behind_with_see_the_variables_before_it),
         TEST(a_path_has_the_nodes_inside_its_chains),
         TEST(a_query_keeps_the_versions_that_it_may_read),
         TEST(statistics_lose_nothing_to_large_values),

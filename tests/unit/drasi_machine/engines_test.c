@@ -48,6 +48,34 @@ static void a_stored_query_keeps_its_meaning_until_it_is_built_anew(void **state
     expect_rows("both", "(a)");
 }
 
+/* Only engine 2 converts before it sets the day. The others have no such time. */
+static void a_stored_query_keeps_the_last_meaning_that_it_had(void **state)
+{
+    const char *text = "MATCH (n:N) RETURN datetime({datetime: datetime('2021-02-28T23:00-05:00'), "
+                       "timezone: 'Z', day: 31}).month";
+    rig.version = DRS_ENGINE_EXACT;
+    push_nodes(1);
+    query("q", text);
+    rig.version = DRS_ENGINE_CYPHER;
+    assert_int_equal(rig_query(&rig, "new", text, NULL, 0), CHASSIS_INVALID_ARGUMENT);
+    upgrade("q", text);
+    rig_restart(&rig);
+    expect_rows("q", "(3)");
+}
+
+static void a_name_that_with_drops_stays_free_for_exists(void **state)
+{
+    const char *text = "MATCH (a)-->(b:B) WITH a WHERE EXISTS { (a)-->(b:C) } RETURN a.v";
+    push("a:A {'v': 1}; b:B; c:C; r:R a>b; s:R a>c");
+    query("q", text);
+    rig.version = DRS_ENGINE_CYPHER;
+    upgrade("q", text);
+    expect_rows("q", "(1)");
+    assert_string_equal(warnings_of("q"),
+                        "1:32: EXISTS { (a)-->(b:C) }: 'b' is a new variable here, unlike in "
+                        "openCypher; pass the old one on with WITH, or take another name");
+}
+
 static void what_is_now_refused_is_a_warning_of_a_stored_query(void **state)
 {
     const char *text = "MATCH (n:N) RETURN n.v, n.v % 0 AS rest";
@@ -189,6 +217,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         SCRIPT_TEST(a_stored_query_keeps_its_meaning_until_it_is_built_anew),
+        SCRIPT_TEST(a_stored_query_keeps_the_last_meaning_that_it_had),
+        SCRIPT_TEST(a_name_that_with_drops_stays_free_for_exists),
         SCRIPT_TEST(what_is_now_refused_is_a_warning_of_a_stored_query),
         SCRIPT_TEST(a_failure_is_named_until_the_next_build),
         SCRIPT_TEST(nodes_tell_of_misspelt_properties_and_of_types),
