@@ -148,7 +148,13 @@ static int check_spec(struct drs_machine *m, const struct drs_apply *command, si
             return replica_change_refuse(m->change, CHASSIS_INVALID_ARGUMENT, "%s '%.*s': %s",
                                          NAMED(spec), err.text);
         }
+        bool lacks_zones = plan->query->zones.count != 0 && command->zones.len == 0;
         drs_plan_free(plan);
+        if (lacks_zones) { /* the cluster version rose while the command was on its way */
+            return replica_change_refuse(
+                m->change, CHASSIS_FAILED_PRECONDITION,
+                "%s '%.*s' came without the rules of its time zones: apply it again", NAMED(spec));
+        }
         added[spec->temporary]++;
     }
     return check_needs(m, command, spec);

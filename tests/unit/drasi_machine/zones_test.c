@@ -51,6 +51,14 @@ static void a_query_keeps_its_rules_until_it_is_upgraded(void **state)
     expect_rows("old", "(\"1970-01-01T02:00:00+02:00[Isle]\", 1)");
 }
 
+/* Its node made the command while the cluster was still at an older version. */
+static void a_query_that_names_a_zone_is_refused_without_rules(void **state)
+{
+    rig.version = DRS_ENGINE_CYPHER;
+    assert_int_equal(rig_query(&rig, "q", by_hour, NULL, 0), CHASSIS_FAILED_PRECONDITION);
+    query("plain", "MATCH (n:N) RETURN datetime(n.v)");
+}
+
 static void rules_are_stored_once_and_only_while_needed(void **state)
 {
     install(1);
@@ -87,6 +95,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         SCRIPT_TEST(a_query_keeps_its_rules_until_it_is_upgraded),
+        SCRIPT_TEST(a_query_that_names_a_zone_is_refused_without_rules),
         SCRIPT_TEST(rules_are_stored_once_and_only_while_needed),
         SCRIPT_TEST(a_rebuild_keeps_the_rules),
     };
