@@ -2,15 +2,18 @@
 """Requests do not get past an authorization server or a rate limit unnoticed: not by an invalid record,
 a wider route, a long query string, or a connection that is older than the guard."""
 import json
-from http.client import HTTPConnection
+import ssl
+from http.client import HTTPConnection, HTTPSConnection
 from pathlib import Path
 
 import lib  # noqa: F401
 from application import Application
+from certificates import Authority
 from door import Answer, Door, use_one_processor
 from e2e import check, client, dctl, dctl_ok, main, net_pb, wait_for
 from findings import findings
 from http2 import Http2
+from processes import free_port
 
 ROUTE = "type.googleapis.com/core.control_plane.networking.v1.Route"
 
@@ -89,7 +92,12 @@ def a_way_around_a_guard_is_named_and_a_long_query_is_none(running):
 def an_idle_connection_gets_the_new_routes(running):
     use_one_processor()
     log = Path(running.directory("log"), "access.log")
-    door, guard = Door(running, f"--fuse.listener.access_log={log}"), guard_of(running)
+    authority, secure, guard = Authority(running.directory("door")), free_port(), guard_of(running)
+    door = Door(running, f"--fuse.listener.access_log={log}",
+                f"--fuse.secrets.a={','.join(authority.issue('a.test'))}",
+                f"--fuse.listeners.tls=https://127.0.0.1:{secure}?secret=a")
+    context = ssl.create_default_context(cafile=authority.ca)
+    context.check_hostname = False
     door.add({"name": "open"}, {"name": "timed", "match": {"path": "/timed"}, "timeout": "60s"},
              {"name": "gone", "match": {"host": "gone.test"}})
 
@@ -97,6 +105,7 @@ def an_idle_connection_gets_the_new_routes(running):
         connection.request("POST", path, "body", {"host": host, "x-forwarded-proto": "wss"})
         return Answer(connection.getresponse())
     idle = [HTTPConnection("127.0.0.1", door.port, 60, ("127.0.1.7", 0)) for _ in range(4)]
+    idle.append(HTTPSConnection("127.0.0.1", secure, context=context, timeout=60))
     second = [running.add(Http2(door.port)) for _ in range(2)]
     check(all(ask(c, "/admin").status == 200 for c in idle) and all(c.ask() for c in second), "all are open")
     dctl_ok(door.fuse.address, "routes", "delete", "gone")
@@ -110,6 +119,7 @@ def an_idle_connection_gets_the_new_routes(running):
         headers = ask(connection, path).json["headers"]
         check((headers["x-forwarded-for"], headers["x-forwarded-proto"], headers["content-length"]) ==
               (["127.0.1.7"], ["http"], ["4"]), f"{path} is served like any other request")
+    check(ask(idle[4], "/tls").json["headers"]["x-forwarded-proto"] == ["https"], "also with TLS")
     check(json.loads(second[1].ask("GET", "/h2"))["path"] == "/h2", "also with HTTP/2")
     wait_for("the last line", lambda: '"/h2"' in log.read_text() and '"/late"' in log.read_text())
     lines = [json.loads(line) for line in log.read_text().split("\n")[:-1]]
