@@ -38,8 +38,11 @@ test_packages() {
     [ "$(id -u)" = 0 ] || die "test --packages needs root, for its namespaces: run it with sudo"
     debian_root "$system" systemd-sysv
     cmd_package
-    DRAFT_BIN=/usr/bin DRAFT_SOURCE=$root DRAFT_TMP=$root/build/tmp \
-        /usr/bin/python3 "$root/tests/packages/install.py" "$debian_root_tar" "$package_dir" ||
-        die "the test of the packages failed"
-    echo "1 passed, 0 failed"
+    local name
+    for name in install three_nodes; do
+        DRAFT_BIN=/usr/bin DRAFT_SOURCE=$root DRAFT_TMP=$root/build/tmp \
+            /usr/bin/python3 "$root/tests/packages/$name.py" "$debian_root_tar" "$package_dir" ||
+            die "tests/packages/$name.py failed"
+    done
+    echo "2 passed, 0 failed"
 }

@@ -1,12 +1,13 @@
 """A Debian 12 in a folder, booted with systemd.
 
 Its mounts, processes and network are in namespaces that end with this program. Nothing is mounted
-in the caller's namespace. It has only a loopback interface, so packages are downloaded beforehand."""
+in the caller's namespace. It cannot reach the host's network, so packages are downloaded beforehand."""
 from __future__ import annotations
 
 import contextlib
 import glob
 import os
+import shlex
 import signal
 import subprocess
 from collections.abc import Iterator
@@ -46,6 +47,13 @@ class Container:
         return host("nsenter", f"--target={self.pid}", "--mount", "--pid", "--net", "--uts", "--ipc",
                     "sh", "-ec", script, env=ENVIRONMENT)
 
+    def bash(self, script: str) -> str:
+        """As root types it, in the home directory. What it prints goes to a file: a pipe would wait for
+        the programs that it leaves in the background."""
+        return self.sh(f"""cd; out=$(mktemp); code=0
+                           timeout 600 bash -euo pipefail -c {shlex.quote(script)} >"$out" 2>&1 || code=$?
+                           cat "$out"; exit $code""")
+
     def succeeds(self, script: str) -> bool:
         try:
             self.sh(script)
@@ -53,8 +61,11 @@ class Container:
             return False
         return True
 
+    def reaches(self, target: str) -> None:
+        wait_for(target, lambda: self.succeeds(f"systemctl is-active {target}"), 180, 0.5)
+
     @contextlib.contextmanager
-    def booted(self) -> Iterator[None]:
+    def booted(self, target: str = "multi-user.target") -> Iterator[None]:
         """It ends with SIGKILL to all its processes."""
         hierarchy = host("findmnt", "--first-only", "-n", "-t", "cgroup2", "-o", "TARGET")
         own = Path("/proc/self/cgroup").read_text().split("0::")[1].strip()
@@ -68,8 +79,7 @@ class Container:
         try:
             self.pid = int(wait_for("systemd", lambda: subprocess.run(
                 ["pgrep", "-P", str(unshare.pid), "-x", "systemd"], capture_output=True).stdout, every=0.2))
-            wait_for("the end of the boot", lambda: self.succeeds("systemctl is-active multi-user.target"),
-                     180, 0.5)
+            self.reaches(target)
             yield
         finally:
             if self.pid != 0 and unshare.poll() is None:

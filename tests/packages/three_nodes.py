@@ -1,0 +1,228 @@
+"""three_nodes.py ROOT.tar FOLDER: docs/guide/three-nodes.md with the packages of the folder, systemd and ssh.
+
+The machines and the workstation are containers. Their network is a bridge in the workstation's namespace."""
+import contextlib
+import json
+import os
+import re
+import shutil
+import sys
+from pathlib import Path
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from container import host, unpacked  # noqa: E402
+from install import check  # noqa: E402
+from processes import SOURCE, Failed, wait_for  # noqa: E402
+
+ADDRESSES = {**{f"n{i}": f"192.0.2.{i}" for i in range(1, 6)}, "workstation": "192.0.2.10"}
+CLUSTERS = ("blueprint", "catalyst", "draco", "drasi")
+SERVICES = (*CLUSTERS, "fuse")
+TOOLS = ["openssh-server", "openssh-client", "curl", "jq"]
+GUIDE = Path(SOURCE, "docs/guide/three-nodes.md").read_text(encoding="utf-8")
+
+
+def until(text, condition):
+    wait_for(text, condition, 180, 1)
+    check(True, text)
+
+
+def blocks(section):
+    return re.findall(r"```sh\n(.*?)```", GUIDE.split(f"\n## {section}")[1].split("\n## ")[0], re.S)
+
+
+@contextlib.contextmanager
+def image(tar, folder):
+    """An empty machine, as an archive: Debian with ssh, and the files that the guide has you copy."""
+    with unpacked(tar) as c:
+        debs = [shutil.copy(next(folder.glob(f"{name}_*.deb")), c.root / "root")
+                for name in ("dctl", *(f"draft-{service}" for service in SERVICES))]
+        c.download(tar.with_suffix(".machine-debs"), [*debs, *TOOLS, "haproxy"])
+        (c.root / "etc/apt/apt.conf.d/90test").write_text(
+            "APT::Get::Assume-Yes true;\nAPT::Install-Recommends false;\n")
+        (c.root / "etc/resolv.conf").write_text("")
+        (c.root / "opt/draft/bin").mkdir(parents=True)
+        shutil.copy(folder / "draft/obj/bin/echo", c.root / "opt/draft/bin")
+        shutil.copytree(Path(SOURCE, "examples/up"), c.root / "opt/up")
+        with c.booted():
+            c.sh(f"""apt-get install -q {' '.join(TOOLS)}
+                     mkdir -p -m 700 /root/.ssh; cd /root/.ssh
+                     ssh-keygen -q -t ed25519 -N '' -f id_ed25519; cp id_ed25519.pub authorized_keys
+                     echo "n? $(cat /etc/ssh/ssh_host_ed25519_key.pub)" >known_hosts""")
+        (c.root / "etc/machine-id").write_text("")
+        host("tar", "--numeric-owner", "-C", c.root, "-cf", c.root / "image.tar", *os.listdir(c.root))
+        yield c.root / "image.tar"
+
+
+class Site:
+    def __init__(self, stack, tar):
+        self.stack, self.tar = stack, tar
+        self.machines, self.power = {}, {}
+        self.rounds = []  # of writes: (name, id of the execution)
+
+    def ip(self, name, command):
+        host("nsenter", f"--target={self.machines[name].pid}", "--net", "ip", *command.split())
+
+    def switch_on(self, name, before_its_address=lambda: None):
+        if name not in self.machines:
+            root = self.machines.setdefault(name, self.stack.enter_context(unpacked(self.tar))).root
+            root.chmod(0o755)
+            (root / "etc/hostname").write_text(f"{name}\n")
+            (root / "etc/hosts").write_text(f"127.0.0.1 localhost\n127.0.1.1 {name}\n" + "".join(
+                f"{address} {other}\n" for other, address in ADDRESSES.items() if other != name))
+        self.power[name] = self.stack.enter_context(contextlib.ExitStack())
+        self.power[name].enter_context(self.machines[name].booted("basic.target"))
+        before_its_address()
+        if name == "workstation":
+            self.ip(name, "link add name eth0 type bridge")
+        else:
+            self.ip("workstation", f"link add name {name} up master eth0 type veth "
+                                   f"peer name eth0 netns {self.machines[name].pid}")
+        self.ip(name, f"address add {ADDRESSES[name]}/24 dev eth0")
+        self.ip(name, "link set eth0 up")
+        self.machines[name].reaches("multi-user.target")
+
+    def cut_power(self, name):
+        self.ip("workstation", f"link delete {name}")
+        self.power.pop(name).close()
+
+    def running(self):
+        return sorted(set(self.power) - {"workstation"})
+
+    def on(self, name, script):
+        return self.machines[name].bash(script)
+
+    def operator(self, script):
+        return self.on("workstation", script)
+
+    def answer(self, command):
+        """Of dctl on the workstation. {} if it prints nothing."""
+        return json.loads(self.operator(f"dctl {command} -o json 2>/dev/null || true") or "{}")
+
+    def follow(self, section, machines=()):
+        printed = ""
+        for block in blocks(section):
+            place = re.match(r"# On (?:the )?(.*)\n", block)[1]
+            for name in machines if place == "each machine" else [place]:
+                printed += self.on(name, block)
+        return printed
+
+    def install(self, name):
+        self.switch_on(name)
+        self.follow("1.", [name])
+
+    def journals(self):
+        for name in self.running():
+            print(f"--- {name}\n" + self.on(name, "journalctl -n 500 | grep -v '\"info\"' | tail -n 25"))
+
+
+def write(site, name):
+    """A record, an event, and a job with files."""
+    site.operator(f"""dctl kv set {name} kept; dctl events produce --type kept '"{name}"'; echo {name} >in""")
+    done = json.loads(site.operator("dctl executions run upper text=in upper=out -o json 2>/dev/null"))
+    site.rounds.append((name, done["executionId"]))
+    check(site.operator("cat out") == name.upper(), f"writes are acknowledged: {name}")
+
+
+def all_is_there(site):
+    events = site.operator("dctl events consume kept --from earliest --until-end -o json")
+    for name, execution in site.rounds:
+        url = site.answer(f"executions get {execution}")["outputObjects"]["upper"]["toDownload"]["url"]
+        files = {site.operator("curl -sSf --cacert operator/ca.pem --cert operator/operator.pem "
+                               f"--key operator/operator.key '{re.sub('//[^/]*', f'//{n}:2330', url, 1)}'")
+                 for n in site.running()}
+        check(site.operator(f"dctl kv get {name}") == "kept" and f'"{name}"' in events and
+              files == {name.upper()}, f"{name}: the record, the event, and the file on every machine")
+    jobs = len(site.rounds) + 1  # one is the guide's
+    until(f"the query counts {jobs} jobs",
+          lambda: f'"jobs": {jobs}' in json.dumps(site.answer("queries rows done")))
+
+
+def findings(site):
+    """Without those that the load of the host or the last minutes cause."""
+    passing = ("calls-fail", "calls-refused", "disk-full", "ejected", "instance-degraded")
+    status = site.answer("status " + " ".join(f"--ignore={kind}" for kind in passing))
+    return {finding["id"] for finding in status.get("findings", [])}
+
+
+def is_well(site):
+    def listed():
+        return {m["name"]: m["services"] for m in site.answer("machine list").get("machines", [])}
+    sound = {**dict.fromkeys(CLUSTERS, "votes"), "fuse": "running"}
+    until(f"{', '.join(site.running())} run everything",
+          lambda: listed() == dict.fromkeys(site.running(), sound))
+    until("dctl status warns only of missing access rules", lambda: findings(site) == {"no-access-rules"})
+
+
+def three_machines(site):
+    site.switch_on("workstation")
+    site.operator("apt install ./dctl_*.deb")
+    for name in ("n1", "n2", "n3"):
+        site.install(name)
+    check("5 services run with TLS" in site.follow("2."), "init")
+    check("any one machine may fail" in site.follow("3."), "add")
+    site.follow("4.")
+    check(True, "a request causes an event, a job, and a change of the query")
+    site.operator("""dctl streams create kept --take type=kept; dctl extensions publish -f /opt/up/upper.yaml
+                     dctl agents run upper -- /opt/up/upper.sh >upper.log 2>&1 &""")
+    write(site, "first")
+    is_well(site)
+
+
+def one_dies_and_is_replaced(site):
+    site.cut_power("n1")
+    until("dctl status names it", lambda: "machine-down/n1" in findings(site))
+    write(site, "second")
+    site.install("n4")
+    check(re.search(r"catalyst +removed( +votes){3}\n(.*\n){3}any one machine may fail", site.follow("5.")),
+          "add --replace")
+    all_is_there(site)
+
+
+def one_is_removed(site):
+    site.install("n5")
+    site.operator("dctl machine add n5@192.0.2.5 --ssh root@n5; sh deploy n5")
+    check("any one machine may fail" in site.operator("dctl machine remove n2"), "remove")
+    units = " ".join(f"draft-{service}" for service in CLUSTERS)
+    until("its services end, and systemd does not start them again",
+          lambda: site.on("n2", f"systemctl is-failed {units} || true").split() == ["failed"] * len(CLUSTERS))
+    check(not re.search(r"objects-n[12]\b", site.operator("dctl routes list")), "no route leads to its Draco")
+    site.cut_power("n2")
+    write(site, "third")
+
+
+def the_old_addresses_go(site):
+    for name in site.running():
+        site.on(name, "dctl machine renew --force; systemctl start draft-renew")
+    for service, port in (*zip(SERVICES, (2421, 2420, 2430, 2440, 18101)), ("echo", 8191)):
+        site.operator(blocks("Rolling restart")[0].replace("blueprint", service).replace("2421", str(port)))
+    is_well(site)
+
+
+def one_starts_again_after_a_power_cut(site):
+    """Its address comes late, as it may with DHCP."""
+    units = " ".join(f"draft-{service}" for service in SERVICES)
+    site.cut_power("n3")
+    site.switch_on("n3", lambda: until("each service fails, and is started again", lambda: (
+        "0" not in site.on("n3", f"systemctl show --value -p NRestarts {units}").split())))
+    is_well(site)
+    all_is_there(site)
+    check(site.on("n3", "systemctl is-enabled draft-renew.timer") == "enabled", "the timer is enabled")
+
+
+def main(tar, folder):
+    print("making an empty machine", flush=True)
+    with image(tar, folder) as empty, contextlib.ExitStack() as stack:
+        site = Site(stack, empty)
+        for step in (three_machines, one_dies_and_is_replaced, one_is_removed, the_old_addresses_go,
+                     one_starts_again_after_a_power_cut):
+            print(step.__name__.replace("_", " "), flush=True)
+            try:
+                step(site)
+            except Failed:
+                site.journals()
+                print(site.operator("dctl status || true"))
+                raise
+
+
+if __name__ == "__main__":
+    main(*(Path(argument).resolve() for argument in sys.argv[1:]))
