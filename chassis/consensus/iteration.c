@@ -64,6 +64,8 @@ static void on_iteration(struct chassis_task *task)
     struct chassis_consensus *n = chassis_container_of(task, struct chassis_consensus, iteration);
     if (n->started) {
         run_parts(n);
+    } else if (n->presence.leaving) {
+        read_fail_all(n, CHASSIS_SHUTTING_DOWN); /* it never starts, so no tick would end them */
     }
     close_iterate(n);
 }

@@ -2,7 +2,6 @@
 
 #include "base/hash.h"
 #include "consensus/peer.h"
-#include "consensus/read.h"
 
 enum {
     LEAVING_ABOUT = 19,    /* a kind of FRAME_ABOUT, which older builds ignore */
@@ -242,9 +241,6 @@ void chassis_consensus_leave(struct chassis_consensus *n)
         return;
     }
     n->presence.leaving = n->presence.stale = true;
-    if (!n->started) {
-        read_fail_all(n, CHASSIS_SHUTTING_DOWN); /* no tick would ever end them */
-    }
     peer_foreach (p, n) {
         tell_leaving(n, p);
     }

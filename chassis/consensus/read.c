@@ -80,8 +80,7 @@ static void on_read(struct chassis_task *task)
     struct chassis_consensus *n = i->node;
     i->deadline_ns = node_now(n) + (r->timeout_ns != 0 ? r->timeout_ns : 10 * CHASSIS_NS_PER_S);
     chassis_list_append(&n->reads_waiting, &i->link);
-    bool never_starts = n->presence.leaving && !n->started;
-    if (n->closing || never_starts || n->self->removing || n->members.removed) {
+    if (n->closing || n->self->removing || n->members.removed) {
         finish(n, i, CHASSIS_SHUTTING_DOWN, "this node is shutting down");
     }
     node_schedule(n);
