@@ -119,6 +119,7 @@ static void state_changed(struct chassis_consensus *n)
         /* The barrier, if any, is already in the log. Earlier leaders may have committed entries up
          * to here, so reads must wait for this index (Raft dissertation, 6.4). */
         n->read_floor = raft_last_index(&n->raft);
+        n->elected_ns = node_now(n);
         peer_foreach (p, n) {
             p->commit_sent = p->commit_asked = 0;
         }

@@ -320,6 +320,7 @@ struct chassis_consensus {
     struct chassis_list reads_waiting, reads_round, reads_apply;
     uint64_t round, round_term, round_index, round_ns;
     uint64_t read_floor; /* as leader: reads wait for this index */
+    uint64_t elected_ns;
     uint64_t ask_sequence;
     bool asking; /* as follower: a READ_ASK is out */
     uint64_t asked_ns;

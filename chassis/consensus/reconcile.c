@@ -104,6 +104,15 @@ int reconcile_check_move(struct chassis_consensus *n, uint64_t id, struct chassi
                                    node_voters(n) / 2 + 1, peer_find(n, id)->member->name, others);
 }
 
+/* A new leader has heard nobody yet, and a broken connection may be back at once. Any message
+ * counts: a member whose disk is slow or full answers no append, but serves what it holds. */
+static bool is_gone(struct chassis_consensus *n, uint64_t id)
+{
+    const struct peer *p = peer_find(n, id);
+    uint64_t since_ns = p->contact.heard_ns > n->elected_ns ? p->contact.heard_ns : n->elected_ns;
+    return id != n->identity.id && (p->refused || node_now(n) - since_ns >= election_ns(n));
+}
+
 int reconcile_check_removal(struct chassis_consensus *n, uint64_t id, uint64_t index,
                             struct chassis_error *err)
 {
@@ -111,7 +120,7 @@ int reconcile_check_removal(struct chassis_consensus *n, uint64_t id, uint64_t i
         return 0;
     }
     int rc = reconcile_check_majority(n, 0, id, err);
-    if (rc != 0 || n->o.machine->ops->missing == NULL || !reconcile_answers(n, id)) {
+    if (rc != 0 || n->o.machine->ops->missing == NULL || is_gone(n, id)) {
         return rc;
     }
     peer_foreach (p, n) {

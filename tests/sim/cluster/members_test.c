@@ -334,6 +334,15 @@ static void the_answer_to_an_earlier_term_confirms_nothing(void **state)
     play(3, 1, an_append_comes_late);
 }
 
+static void reset_connections(void *data)
+{
+    const struct node *node = data;
+    c->notice = 1;
+    for (unsigned i = 0; i < c->n; i++) {
+        network_break(c, i, node->index);
+    }
+}
+
 static void data_are_missing(void)
 {
     struct node *n = c->nodes;
@@ -351,6 +360,10 @@ static void data_are_missing(void)
     n[2].missing = 1;
     assert_int_equal(change_of(&n[1], CHASSIS_CHANGE_REMOVE, &n[0]), CHASSIS_FAILED_PRECONDITION);
     assert_contains(answer.result.error.text, "'n3' is not known to be complete");
+    struct node *follower = status_of(&n[0]).role == CHASSIS_ROLE_LEADER ? &n[1] : &n[0];
+    chassis_sim_at(c->sim, MS(100), reset_connections, follower);
+    assert_int_equal(change_of(&n[3], CHASSIS_CHANGE_REMOVE, follower),
+                     CHASSIS_FAILED_PRECONDITION);
     node_crash(&n[0], true); /* nothing could be fetched from it any more */
     run_for(MS(2000));
     take_out(&n[1], &n[0]);

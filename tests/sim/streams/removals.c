@@ -38,8 +38,8 @@ static bool stays(const struct chassis_consensus_member *member)
 static void judge(const struct chassis_consensus_status *leader, unsigned leaves)
 {
     for (unsigned node = 0; node < SIM_NODES_MAX; node++) {
-        if (w.calm.lacking[node] >= CALM_LOOKS &&
-            stays(chassis_consensus_member(leader, statuses[node].id))) {
+        if (w.calm.lacking[node] >= CALM_LOOKS && statuses[node].id != 0 &&
+            lacks(w.machines[node]) && stays(chassis_consensus_member(leader, statuses[node].id))) {
             wrong("node %u is removed while node %u lacks records", leaves, node);
         }
     }
