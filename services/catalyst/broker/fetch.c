@@ -53,7 +53,7 @@ static uint32_t wanted(struct cat_fetch *fetch, const struct stream *s, uint64_t
     }
     if (fetch->sequences == NULL) {
         *ret_from = fetch->next > s->first || fetch->past_retention ? fetch->next : s->first;
-        return *ret_from <= s->readable ? fetch->events_max - fetch->position : 0;
+        return stream_readable_from(s, *ret_from, fetch->events_max - fetch->position);
     }
     while (fetch->position < fetch->n_sequences && fetch->sequences[fetch->position] < s->first) {
         fetch->position++;
@@ -67,7 +67,7 @@ static uint32_t wanted(struct cat_fetch *fetch, const struct stream *s, uint64_t
         n++;
     }
     *ret_from = sequences[0];
-    return n;
+    return stream_readable_from(s, *ret_from, n);
 }
 
 static void go_on(struct cat_fetch *fetch);

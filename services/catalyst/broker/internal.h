@@ -185,6 +185,13 @@ static inline struct chassis_view stream_name(const struct stream *s)
 {
     return s->config->is.name;
 }
+/* How many of `n` events from `from` on may be read. An engine may give more: a majority can have
+ * committed an append that completes only when this node has synced it too. */
+static inline uint32_t stream_readable_from(const struct stream *s, uint64_t from, uint32_t n)
+{
+    uint64_t readable = from <= s->readable ? s->readable + 1 - from : 0;
+    return readable < n ? (uint32_t)readable : n;
+}
 
 /* model.c */
 struct config *cat_config_copy(const struct cat_stream_config *config);

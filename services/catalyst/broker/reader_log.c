@@ -90,7 +90,7 @@ static void start_read(struct cat_reader *r, struct stream *s, uint64_t from, bo
     r->refused = r->found = false;
     r->broker->n_reading++;
     r->read.from = from;
-    r->read.events_max = delayed ? 1 : READ_EVENTS;
+    r->read.events_max = delayed ? 1 : stream_readable_from(s, from, READ_EVENTS);
     r->read.bytes_max = READ_BYTES;
     r->read.event = on_read_event;
     r->read.done = on_read_done;

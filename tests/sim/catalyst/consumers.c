@@ -45,6 +45,14 @@ static uint64_t now_ns(void)
     return chassis_sim_now_ns(w.sim);
 }
 
+/* Else a client that came back behind this event would be told of a gap. */
+static void check_readable(unsigned stream, uint64_t sequence)
+{
+    if (cat_stream_epoch(w.broker, chassis_view_str(stream_names[stream]), sequence) == 0) {
+        wrong("event %" PRIu64 " of %s came from beyond the end", sequence, stream_names[stream]);
+    }
+}
+
 /* ---- readers ---- */
 
 static int on_event(void *data, struct chassis_view stream, const struct cat_log_event *stored,
@@ -56,6 +64,7 @@ static int on_event(void *data, struct chassis_view stream, const struct cat_log
     }
     c->room--;
     w.report.delivered++;
+    check_readable(c->stream, stored->sequence);
     if (c->stream == LATE) {
         uint64_t sent_ns;
         memcpy(&sent_ns, event->data.data, sizeof sent_ns);
@@ -163,6 +172,7 @@ static void on_deliver(void *data, const struct cat_log_event *stored, uint32_t 
     struct member *m = data;
     unsigned stream = groups[m->group].stream;
     w.report.redelivered += attempt > 1;
+    check_readable(stream, stored->sequence);
     struct cat_event event;
     if (cat_event_parse(stored->bytes, &event, NULL) != 0) {
         wrong("a group got what is no event");
