@@ -1,6 +1,11 @@
 #include "catalyst/broker/clock.h"
 
+#include "journal/journal.h"
+
 #define SET_MIN_NS (200 * (int64_t)CHASSIS_NS_PER_MS) /* smaller steps are ignored */
+
+/* A lag is mantissa << exponent nanoseconds. Each has six bits of CAT_MARK_LAG. */
+enum { LAG_FIELD_MAX = 63, LAG_MANTISSA_AT = 3, LAG_EXPONENT_AT = 9 };
 
 void cat_clock_init(struct cat_clock *clock, struct chassis_executor *loop,
                     int64_t (*wall_ns)(void *data), void *wall_data)
@@ -34,6 +39,26 @@ int64_t cat_clock_set(struct cat_clock *clock)
         clock->set_ns = pause_ns < SET_MIN_NS / 2 ? ahead_ns : clock->set_ns;
     }
     return clock->set_ns;
+}
+
+uint16_t cat_clock_lag_mark(int64_t lag_ns)
+{
+    uint64_t mantissa = lag_ns > 0 ? (uint64_t)lag_ns : 0;
+    unsigned exponent = 0;
+    for (; mantissa > LAG_FIELD_MAX; exponent++) {
+        mantissa = (mantissa + 1) / 2;
+    }
+    return (uint16_t)(mantissa << LAG_MANTISSA_AT | exponent << LAG_EXPONENT_AT);
+}
+
+int64_t cat_clock_of_record(const struct chassis_journal_record *record, int64_t now_ns)
+{
+    int64_t set_ns = (int64_t)record->term;
+    int64_t later_ns = set_ns > 0 ? record->time_ns + set_ns : record->time_ns;
+    uint64_t mantissa = record->type >> LAG_MANTISSA_AT & LAG_FIELD_MAX;
+    uint64_t lag_ns = mantissa << (record->type >> LAG_EXPONENT_AT & LAG_FIELD_MAX);
+    bool past = later_ns < now_ns && lag_ns < (uint64_t)now_ns - (uint64_t)later_ns;
+    return past ? later_ns + (int64_t)lag_ns : now_ns;
 }
 
 int64_t cat_clock_stored(struct cat_clock *clock, const struct cat_log_event *stored)

@@ -11,6 +11,8 @@
 #include "catalyst/broker/log.h"
 #include "catalyst/event/event.h"
 
+struct chassis_journal_record;
+
 struct cat_clock {
     struct chassis_executor *loop;
     int64_t (*wall_ns)(void *data);
@@ -26,13 +28,12 @@ void cat_clock_init(struct cat_clock *clock, struct chassis_executor *loop,
 /* Goes on with another node's clock. Its wall clock counts until `held` is cleared. The difference
  * to this node's then looks like a clock that was set. */
 void cat_clock_continue(struct cat_clock *clock, int64_t now_ns, int64_t set_ns);
-/* When a record was stored, on the clock of a cluster. Its time is that clock's unless the wall clock was
- * set before a start, and its wall time may be a wrong one. The later of the two removes nothing early. */
-static inline int64_t cat_clock_of_record(int64_t time_ns, int64_t set_ns, int64_t now_ns)
-{
-    int64_t later_ns = set_ns > 0 ? time_ns + set_ns : time_ns;
-    return later_ns < now_ns ? later_ns : now_ns;
-}
+/* When a record was stored, on the clock of a cluster. Its time may be behind that clock, and its wall
+ * time may be a wrong one. The later of the two, plus the lag in its type, makes nothing early. */
+int64_t cat_clock_of_record(const struct chassis_journal_record *record, int64_t now_ns);
+/* The bits CAT_MARK_LAG for a record whose two times are both `lag_ns` or more behind the clock.
+ * They round up by about 3% at most. */
+uint16_t cat_clock_lag_mark(int64_t lag_ns);
 static inline int64_t cat_clock_now(const struct cat_clock *clock)
 {
     return clock->base_ns + (int64_t)chassis_now_ns(clock->loop);

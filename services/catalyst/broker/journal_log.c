@@ -33,13 +33,13 @@ static int take_time(const struct chassis_journal_record *record, void *data)
     return 1;
 }
 
-/* Returns the wall time of a record. *ret_time_ns is its journal time. */
-static int64_t time_of(const struct journal_log *log, uint64_t index, int64_t *ret_time_ns)
+/* Returns the wall time of a record. The payload of *ret_record must not be used. */
+static int64_t time_of(const struct journal_log *log, uint64_t index,
+                       struct chassis_journal_record *ret_record)
 {
-    struct chassis_journal_record record = {0};
-    chassis_journal_read(log->engine->journal, log->number, index, 1, take_time, &record, NULL);
-    *ret_time_ns = record.time_ns;
-    return record.time_ns + (int64_t)record.term;
+    *ret_record = (struct chassis_journal_record){0};
+    chassis_journal_read(log->engine->journal, log->number, index, 1, take_time, ret_record, NULL);
+    return ret_record->time_ns + (int64_t)ret_record->term;
 }
 
 /* Finds where record times continue. A newest event dated in the future counts as just stored. */
@@ -48,13 +48,14 @@ static void know_last_time(struct journal_log *log, const struct chassis_journal
     if (!log->times_known) {
         log->times_known = true;
         if (s->last_index >= s->first_index && s->last_index != 0) {
-            int64_t begun_ns = log->engine->begun_ns, time_ns;
-            log->last_time_ns = time_of(log, s->last_index, &time_ns);
+            int64_t begun_ns = log->engine->begun_ns;
+            struct chassis_journal_record last;
+            log->last_time_ns = time_of(log, s->last_index, &last);
             int64_t stored_ns = log->last_time_ns < begun_ns ? log->last_time_ns : begun_ns;
             if (log->engine->shared_clock) {
-                stored_ns = cat_clock_of_record(time_ns, log->last_time_ns - time_ns, begun_ns);
+                stored_ns = cat_clock_of_record(&last, begun_ns);
             }
-            log->ahead_ns = time_ns - stored_ns;
+            log->ahead_ns = last.time_ns - stored_ns;
         }
     }
 }
@@ -138,13 +139,15 @@ static int journal_log_append(struct cat_log *base, struct cat_append *append,
     struct chassis_journal_stream s = accepted(log);
     know_last_time(log, &s);
     int64_t time_ns = append->clock_ns + log->ahead_ns;
+    int64_t later_ns = time_ns > append->time_ns ? time_ns : append->time_ns;
+    uint16_t lag = engine->shared_clock ? cat_clock_lag_mark(append->clock_ns - later_ns) : 0;
     struct chassis_journal_record *records = records_for(engine, append->n_events);
     for (uint32_t i = 0; i < append->n_events; i++) {
         records[i] = (struct chassis_journal_record){
             .index = s.last_index + 1 + i,
             .term = (uint64_t)(append->time_ns - time_ns),
             .time_ns = time_ns,
-            .type = append->marks != NULL ? append->marks[i] : 0,
+            .type = (uint16_t)((append->marks != NULL ? append->marks[i] : 0) | lag),
             .payload = append->events[i],
         };
     }
@@ -186,11 +189,11 @@ static int64_t journal_log_time_of(struct cat_log *base, uint64_t sequence)
 {
     struct journal_log *log = log_of(base);
     if (log->first_time_of != sequence) {
-        int64_t time_ns;
+        struct chassis_journal_record record;
         struct chassis_journal_range range = {log->number, sequence, sequence};
         bool missing = chassis_journal_first_missing(log->engine->journal, range, &range);
         log->first_time_of = missing ? 0 : sequence;
-        log->first_time_ns = time_of(log, sequence, &time_ns);
+        log->first_time_ns = time_of(log, sequence, &record);
     }
     return log->first_time_ns;
 }

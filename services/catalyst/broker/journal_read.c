@@ -82,7 +82,7 @@ static void span_add(struct span *span, const struct chassis_journal_record *rec
         .set_ns = (int64_t)record->term,
         .offset = span->bytes.len,
         .len = (uint32_t)record->payload.len,
-        .marks = record->type,
+        .marks = (uint16_t)(record->type & ~CAT_MARK_LAG),
     };
     chassis_buf_append_view(&span->bytes, record->payload);
 }

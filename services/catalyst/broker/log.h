@@ -41,6 +41,7 @@ enum cat_mark {
     CAT_MARK_EXPIRES = 1,      /* has an expirytime */
     CAT_MARK_DELAYED = 2,      /* has notbefore or delayms */
     CAT_MARK_COPY = 4,         /* also in another stream; all-streams readers skip it */
+    CAT_MARK_LAG = 0x7ff8,     /* only in journal records: see cat_clock_lag_mark */
     CAT_MARK_UNKNOWN = 0x8000, /* the engine keeps no marks: parse the event */
 };
 

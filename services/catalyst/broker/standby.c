@@ -104,7 +104,7 @@ static void feed(const struct cat_standby *s, struct ring *r,
     for (size_t i = 0; i < n + AHEAD; i++) {
         if (i >= AHEAD) {
             const struct chassis_journal_record *record = &records[i - AHEAD];
-            r->newest_ns = cat_clock_of_record(record->time_ns, (int64_t)record->term, now_ns);
+            r->newest_ns = cat_clock_of_record(record, now_ns);
             cat_dedupe_set_sequence(r->dedupe,
                                     cat_dedupe_add(r->dedupe, ahead[i % AHEAD], r->newest_ns),
                                     record->index);
@@ -136,11 +136,10 @@ void cat_standby_committed(struct cat_standby *s, uint32_t stream, uint32_t dedu
     }
     if (r == NULL) {
         r = chassis_base_alloc(sizeof *r);
-        *r = (struct ring){
-            .dedupe = cat_dedupe_new(&s->pool, dedupe_ms, 1),
-            .first = careless ? 1 : records[0].index,
-            .first_ns = cat_clock_of_record(records[0].time_ns, (int64_t)records[0].term, now_ns),
-            .window_ms = dedupe_ms};
+        *r = (struct ring){.dedupe = cat_dedupe_new(&s->pool, dedupe_ms, 1),
+                           .first = careless ? 1 : records[0].index,
+                           .first_ns = cat_clock_of_record(&records[0], now_ns),
+                           .window_ms = dedupe_ms};
         chassis_table_add(&s->rings, &r->chain, stream);
     }
     feed(s, r, records, n, now_ns);
