@@ -7,7 +7,7 @@ import os
 import signal
 import socket
 import ssl
-from contextlib import closing
+from contextlib import closing, suppress
 from http.client import HTTPConnection
 from pathlib import Path
 
@@ -19,7 +19,7 @@ from e2e import ALL, check, client, dctl, main, processes, run, status_of, wait_
 from findings import findings
 from http2 import DATA, END_STREAM, RESET, Http2
 from probed import register
-from processes import free_port, http
+from processes import free_port, http, pause
 
 NASTY = "a  'b' \"c\" %[src] %% %s ${HOME} $x #y \\n \\ } if"
 
@@ -481,6 +481,57 @@ def a_target_that_closes_without_an_answer_gives_502(running):
     check(failures() == [(502, "SH")] * 4 + [(503, "SH"), (504, "sH")], f"they are logged: {failures()}")
 
 
+def a_close_after_a_100_or_a_long_upload_is_logged(running):
+    def behave(request):
+        if request.path.endswith("/close"):
+            request.connection.shutdown(socket.SHUT_RDWR)
+
+    def slowly():
+        for _ in range(15):
+            pause(0.1)  # the pace of the upload; nothing is awaited
+            yield b"x"
+    use_one_processor()
+    log = Path(running.directory("log"), "access.log")
+    app, door = running.add(Application(behave)), Door(running, f"--fuse.listener.access_log={log}")
+    door.add({"name": "plain", "targets": app.targets},
+             {"name": "short", "match": {"path_prefix": "/short"}, "targets": app.targets,
+              "attempt_timeout": "1s"})
+    with closing(HTTPConnection("127.0.0.1", door.port, 60, ("127.0.1.7", 0))) as connection:
+        for path in ("/1", "/2", "/3", "/close"):
+            connection.request("POST", path, "body", {"expect": "100-continue", "x-real-ip": "10.0.0.1"})
+            answer = Answer(connection.getresponse())
+            if path == "/3":
+                headers = answer.json["headers"]
+    check((headers["expect"], headers["x-forwarded-for"], "x-real-ip" in headers) ==
+          ("100-continue", "127.0.1.7", False), f"the target gets Expect, and its client: {headers}")
+    check(answer.status == 502, "a close after a 100 gives 502")
+    with closing(HTTPConnection("127.0.0.1", door.port, 60)) as connection:
+        connection.request("GET", "/")
+        connection.getresponse().read()
+        with suppress(OSError):  # after a stall, the timeout comes first
+            connection.request("POST", "/short/close", slowly(), {"content-length": "15"})
+
+        def posts():
+            lines = map(json.loads, log.read_text().split("\n")[:-1])
+            return sorted((line["path"] or "", line["client"], line["status"])
+                          for line in lines if line["method"] != "GET")
+        wait_for("their lines", lambda: len(posts()) >= 5)
+    check(posts() == [("/1", "127.0.1.7", 200), ("/2", "127.0.1.7", 200), ("/3", "127.0.1.7", 200),
+                      ("/close", "127.0.1.7", 502), ("/short/close", "127.0.0.1", 504)],
+          f"each is logged once: {posts()}")
+
+
+def an_haproxy_without_lua_is_named(running):
+    program = Path(running.directory("program"), "haproxy")
+    program.write_text('#!/bin/sh\nfor a; do [ -f "$a" ] && sed -i "s/feature(LUA)/feature(NONE)/" "$a"\n'
+                       'done\nPATH=$PATH:/usr/sbin exec haproxy "$@"\n')
+    program.chmod(0o755)
+    door = Door(running, f"--fuse.haproxy.program={program}")
+    wait_for("the log", lambda: "HAProxy has no Lua" in door.fuse.output())
+    wait_for("dctl status", lambda: "HAProxy has no Lua" in " ".join(findings(door.registry).values()))
+    check(http(door.fuse.url("/readyz"))[0] == 200, "Fuse stays ready")
+
+
 def servers_and_answers_in_the_state_of_routes(running):
     node = running.service("blueprint")
     fuse = running.service("fuse", [f"--service.entrypoint={node.address}", "--fuse.listener.port=0"])
@@ -514,7 +565,8 @@ def servers_and_answers_in_the_state_of_routes(running):
           f"a server with TLS, which this Fuse cannot verify: {told}")
 
 
-main(dropped_reports_are_counted, an_answer_waits_for_a_small_body_of_http2,
+main(a_close_after_a_100_or_a_long_upload_is_logged, an_haproxy_without_lua_is_named,
+     dropped_reports_are_counted, an_answer_waits_for_a_small_body_of_http2,
      a_target_that_closes_without_an_answer_gives_502, servers_and_answers_in_the_state_of_routes,
      paths_and_precedence, rewrites_and_redirects, values_stay_text, cors_and_compression, rate_limits,
      sticky_cookies_and_targets, the_log_and_the_metrics, a_listener_redirects_to_https,

@@ -41,13 +41,19 @@ static const char *lacks(const struct fuse_route *open, const struct fuse_route 
                          : NULL;
 }
 
+static bool is_same_target(const struct fuse_route *a, unsigned i, const struct fuse_route *b,
+                           unsigned k)
+{
+    const struct fuse_target *x = &a->targets[i], *y = &b->targets[k];
+    return fuse_target_is_used(a, i) && fuse_target_is_used(b, k) && x->port == y->port &&
+           strcmp(x->service, y->service) == 0 && strcmp(x->host, y->host) == 0;
+}
+
 static bool share_a_target(const struct fuse_route *a, const struct fuse_route *b)
 {
     for (unsigned i = 0; i < a->n_targets; i++) {
-        for (unsigned k = 0; k < b->n_targets && fuse_target_is_used(a, i); k++) {
-            const struct fuse_target *x = &a->targets[i], *y = &b->targets[k];
-            if (fuse_target_is_used(b, k) && x->port == y->port &&
-                strcmp(x->service, y->service) == 0 && strcmp(x->host, y->host) == 0) {
+        for (unsigned k = 0; k < b->n_targets; k++) {
+            if (is_same_target(a, i, b, k)) {
                 return true;
             }
         }
@@ -71,16 +77,21 @@ static bool paths_meet(const struct fuse_route *a, const struct fuse_route *b)
            chassis_view_starts_with(beginning(b), beginning(a));
 }
 
+/* True if `o` lacks a guard of `g`, and takes the same clients to the same target. Ignores paths. */
+static bool is_open_beside(const struct fuse_route *o, const struct fuse_route *g)
+{
+    return lacks(o, g) != NULL && fuse_host_covers(o->host, g->host) && share_a_target(g, o) &&
+           fuse_lists_meet(g->methods, g->n_methods, o->methods, o->n_methods) &&
+           fuse_lists_meet(g->groups, g->n_groups, o->groups, o->n_groups) &&
+           fuse_lists_meet(g->listeners, g->n_listeners, o->listeners, o->n_listeners);
+}
+
 /* What a client changes to get from `guarded` to `open`; NULL = it has no such choice. An open route for
  * a narrower path or host, or for other methods, is an exception that its author has spelled out. */
 static const char *choice_of(const struct fuse_entry *guarded, const struct fuse_entry *open)
 {
     const struct fuse_route *g = guarded->route, *o = open->route;
-    if (lacks(o, g) == NULL || !fuse_host_covers(o->host, g->host) || !share_a_target(g, o) ||
-        !fuse_lists_meet(g->methods, g->n_methods, o->methods, o->n_methods) ||
-        !fuse_lists_meet(g->groups, g->n_groups, o->groups, o->n_groups) ||
-        !fuse_lists_meet(g->listeners, g->n_listeners, o->listeners, o->n_listeners) ||
-        !paths_meet(g, o)) {
+    if (!paths_meet(g, o)) {
         return NULL;
     }
     if (strcmp(g->host, o->host) != 0) {
@@ -105,6 +116,50 @@ static bool bars(const struct fuse_entry *barrier, const struct fuse_entry *guar
            (fuse_places_cover(b, g) || fuse_places_cover(b, o)) && fuse_order(barrier, open) < 0;
 }
 
+/* ---- rewrites ---- */
+
+/* How the route changes the path for target i, by either field. */
+static struct fuse_path_change change_of(const struct fuse_route *route, unsigned i)
+{
+    struct fuse_path_change change = fuse_filters_of_target(route->filters, i).rewrite_path;
+    if (change.kind != FUSE_PATH_STAYS) {
+        return change;
+    }
+    if (route->prefix_rewrite[0] == '\0' || route->path_kind == FUSE_PATH_REGEX) {
+        return (struct fuse_path_change){FUSE_PATH_STAYS, "", 0};
+    }
+    return (struct fuse_path_change){route->path_kind == FUSE_PATH_EXACT ? FUSE_PATH_REPLACED
+                                                                         : FUSE_PREFIX_REPLACED,
+                                     route->prefix_rewrite, strlen(route->path)};
+}
+
+/* Appends the path, or the beginning of the paths, that a target gets from the route. */
+static void write_sent(const struct fuse_route *route, struct fuse_path_change change,
+                       struct chassis_buf *out)
+{
+    struct chassis_view path = beginning(route);
+    chassis_buf_append_str(out, change.text);
+    if (change.kind != FUSE_PATH_REPLACED && change.matched < path.len) {
+        chassis_buf_append(out, path.data + change.matched, path.len - change.matched);
+    }
+    chassis_buf_append_str(out, out->len == 0 ? "/" : "");
+}
+
+/* Appends the path that `change` of the route turns into `sent`. False if there is none. */
+static bool write_asked(const struct fuse_route *route, struct fuse_path_change change,
+                        const char *sent, struct chassis_buf *out)
+{
+    size_t n = strlen(change.text), len = strlen(sent);
+    bool whole =
+        strncmp(change.text, sent, len) == 0 && (n == len || strcmp(change.text + len, "/") == 0);
+    if (whole) {
+        chassis_buf_append_view(out, beginning(route));
+    } else if (change.kind != FUSE_PATH_REPLACED && strncmp(sent, change.text, n) == 0) {
+        chassis_buf_printf(out, "%.*s%s", (int)change.matched, route->path, sent + n);
+    }
+    return out->len != 0;
+}
+
 /* ---- all routes ---- */
 
 static bool is_barred(struct search *s, const struct fuse_entry *guarded,
@@ -124,12 +179,63 @@ static bool is_barred(struct search *s, const struct fuse_entry *guarded,
     return false;
 }
 
+/* True if by some other path, target k of `open` gets what target i gets from `guarded`. */
+static bool leads_by_rewrite(struct search *s, const struct fuse_entry *guarded, unsigned i,
+                             const struct fuse_entry *open, unsigned k)
+{
+    const struct fuse_route *g = guarded->route, *o = open->route;
+    struct fuse_path_change of_g = change_of(g, i), of_o = change_of(o, k);
+    if (of_g.kind == FUSE_PATH_STAYS && of_o.kind == FUSE_PATH_STAYS) {
+        return false;
+    }
+    struct chassis_buf sent = {0}, asked = {0};
+    write_sent(g, of_g, &sent);
+    bool leads = write_asked(o, of_o, (const char *)sent.data, &asked);
+    if (leads) {
+        struct fuse_route way = *g;
+        way.path = (const char *)asked.data;
+        way.path_kind = g->path_kind == FUSE_PATH_EXACT || o->path_kind == FUSE_PATH_EXACT
+                            ? FUSE_PATH_EXACT
+                            : FUSE_PATH_PREFIX;
+        leads = (of_o.kind == FUSE_PATH_REPLACED || fuse_path_covers(o, &way)) &&
+                !chassis_view_eq(chassis_buf_view(&asked), beginning(g)) &&
+                (s->only_path == NULL || open != s->own || fuse_path_covers(&way, s->only_path)) &&
+                !is_barred(s, &(struct fuse_entry){.route = &way}, open);
+    }
+    chassis_buf_fini(&sent);
+    chassis_buf_fini(&asked);
+    return leads;
+}
+
+/* As choice_of, but also by a rewrite, and only if no other route is in the way. */
+static const char *way_around(struct search *s, const struct fuse_entry *guarded,
+                              const struct fuse_entry *open)
+{
+    const struct fuse_route *g = guarded->route, *o = open->route;
+    if (!is_open_beside(o, g)) {
+        return NULL;
+    }
+    bool concerns = s->only_path == NULL || fuse_path_covers(g, s->only_path);
+    const char *choice = concerns ? choice_of(guarded, open) : NULL;
+    if (choice != NULL && !is_barred(s, guarded, open)) {
+        return choice;
+    }
+    for (unsigned i = 0; i < g->n_targets; i++) {
+        for (unsigned k = 0; k < o->n_targets; k++) {
+            if (is_same_target(g, i, o, k) && leads_by_rewrite(s, guarded, i, open, k)) {
+                return "another path and a rewrite";
+            }
+        }
+    }
+    return NULL;
+}
+
 /* The reader may have no right to see the routes of a wider host, so those are not named. */
 static bool warn(struct search *s, const struct fuse_entry *guarded, const struct fuse_entry *open)
 {
     const struct fuse_route *g = guarded->route, *o = open->route;
-    const char *choice = choice_of(guarded, open);
-    if (choice == NULL || is_barred(s, guarded, open)) {
+    const char *choice = way_around(s, guarded, open);
+    if (choice == NULL) {
         return false;
     }
     bool named = open == s->own || strcmp(g->host, o->host) == 0;
@@ -180,8 +286,7 @@ static bool check_guarded_of(const struct fuse_vhost *vhost, void *data)
     for (unsigned i = 0; i < vhost->n_entries && s->n_warnings < WARNINGS_MAX; i++) {
         const struct fuse_entry *guarded = vhost->entries[i];
         const struct fuse_route *g = guarded->route;
-        if (guarded == s->old || !has_guard(g) ||
-            (s->only_path != NULL && !fuse_path_covers(g, s->only_path))) {
+        if (guarded == s->old || !has_guard(g)) {
             continue;
         }
         bool warned = s->own != NULL && warn(s, guarded, s->own);

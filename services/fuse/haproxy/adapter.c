@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/backoff.h"
 #include "fuse/haproxy/internal.h"
+#include "fuse/haproxy/no_answer.h"
 
 enum { WATCH_MS = 250, BACKOFF_MIN_MS = 200, BACKOFF_MAX_MS = 30000, STEADY_S = 10 };
 enum { PROBE_MS = 1000 };
@@ -199,12 +200,26 @@ void haproxy_schedule(struct fuse_haproxy *h)
 static void work_probe(struct fuse_haproxy_job *job)
 {
     job->rc = fuse_master_probe(job->haproxy->directory, &job->master);
+    if (job->rc != 0 || job->master.worker == 0 || job->master.worker == job->asked) {
+        return;
+    }
+    char path[256], command[48], node[32];
+    struct chassis_buf info = {0};
+    snprintf(path, sizeof path, "%s/%s", job->haproxy->directory, FUSE_PLAN_MASTER_SOCKET);
+    snprintf(command, sizeof command, "@!%ld show info", (long)job->master.worker);
+    if (fuse_runtime_ask(path, command, PROBE_MS, &info, NULL) == 0 &&
+        fuse_runtime_info((const char *)info.data, "node", node, sizeof node)) {
+        job->asked = job->master.worker;
+        job->lacks_lua = strcmp(node, FUSE_NODE_WITHOUT_LUA) == 0;
+    }
+    chassis_buf_fini(&info);
 }
 
 /* After a reload by somebody else, the new worker has the outdated servers of the file. */
 static void on_probed(struct fuse_haproxy *h, struct fuse_haproxy_job *job)
 {
     h->probes_failed = job->rc != 0 ? h->probes_failed + 1 : 0;
+    h->lacks_lua = job->lacks_lua;
     if (job->rc == 0) {
         chassis_gauge_set(h->old_workers, job->master.n_old);
     }

@@ -103,7 +103,14 @@ enum chassis_check_state fuse_haproxy_check(const struct fuse_haproxy *h,
         chassis_buf_append_str(ret_why, "HAProxy serves an older configuration: see Fuse's log");
         return CHASSIS_CHECK_DEGRADED;
     }
-    return fuse_requests_check(h->requests, ret_why);
+    enum chassis_check_state state = fuse_requests_check(h->requests, ret_why);
+    if (state == CHASSIS_CHECK_OK && h->lacks_lua) {
+        chassis_buf_append_str(ret_why,
+                               "HAProxy has no Lua: external_auth gives 503, and a "
+                               "request whose target closes may get no status or log line");
+        return CHASSIS_CHECK_DEGRADED;
+    }
+    return state;
 }
 
 const struct fuse_proxy_ops haproxy_proxy_ops = {.describe = describe, .settled = settled};

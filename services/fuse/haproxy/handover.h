@@ -7,6 +7,9 @@
  *
  * The socket is named by the listener and what that demands of clients. So the answer is 503 if the
  * listener is gone, or now asks for TLS or for a certificate.
+ *
+ * Any worker passes on a later request of HTTP/1.1 with Expect in the same way, by "interim-f0". That
+ * makes it the first on a connection. Only then HAProxy reports a close after a 100 (no_answer.h).
  * Threads: any. */
 #ifndef FUSE_HAPROXY_HANDOVER_H
 #define FUSE_HAPROXY_HANDOVER_H

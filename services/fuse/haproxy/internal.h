@@ -6,7 +6,7 @@
  *
  * Two queues run concurrently, each with one job at a time: `main` (inspect, write, check, reload)
  * and `servers`. Only `main` runs while HAProxy's worker is being replaced.
- * The job `probe` only asks the master for its worker, so it may run at any time.
+ * The job `probe` only asks the master about its worker, so it may run at any time.
  */
 #ifndef FUSE_HAPROXY_INTERNAL_H
 #define FUSE_HAPROXY_INTERNAL_H
@@ -50,6 +50,8 @@ struct fuse_haproxy_job {
     /* out */
     pid_t deaf; /* a master that lives but does not answer */
     uint64_t structure;
+    bool lacks_lua; /* of the worker `asked`; the probe keeps both from run to run */
+    pid_t asked;
     struct chassis_buf state;
 };
 
@@ -124,6 +126,7 @@ struct fuse_haproxy {
     struct fuse_haproxy_job main, servers, probe;
     uint64_t probe_at_ns;
     unsigned probes_failed; /* in a row */
+    bool lacks_lua;         /* the last worker that the probe has asked */
     struct fuse_haproxy_track configuration_track, servers_track;
     struct chassis_counter *reloads, *refused, *commands, *restarts, *workers_ended;
     struct chassis_gauge *old_workers;

@@ -6,6 +6,8 @@
  * such a rule calls no_answer.lua. An HAProxy without Lua keeps its own behaviour.
  *
  * The script leaves a request to HAProxy from the time txn.due (Unix, ms) on, when it may have timed out.
+ * txn.upload = it answers 504 then instead. An upload restarts HAProxy's timer, so the target may have
+ * closed, and the script cannot tell. Outlier detection would not count that 504, so it goes without.
  * txn.again = the route's policy may repeat the request. The rule must not wait for such a one, because
  * HAProxy then passes the target's close on to the client, which ends the retries.
  * Threads: any. */
@@ -13,6 +15,9 @@
 #define FUSE_HAPROXY_NO_ANSWER_H
 
 #include "fuse/haproxy/render.h"
+
+/* The value of "node" in "show info" of a worker that cannot run the script. */
+#define FUSE_NODE_WITHOUT_LUA "fuse-without-lua"
 
 /* The lines of the global section. Adds the script to the plan. */
 void fuse_no_answer_write_global(struct fuse_plan *plan, const char *directory,

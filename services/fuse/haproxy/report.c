@@ -113,7 +113,7 @@ static void parse_details(const struct chassis_view *words, struct fuse_report *
     r->bytes = number_of(words[BYTES]);
     r->retries = number_of(words[RETRIES]);
     bool by_script = chassis_view_is(words[ENDED], "LH"); /* see no_answer.h */
-    r->ended = by_script ? chassis_view_str("SH") : words[ENDED];
+    r->ended = by_script ? chassis_view_str(r->status == 504 ? "sH" : "SH") : words[ENDED];
     r->client = words[CLIENT];
     r->method = words[METHOD];
     r->instance = words[SERVER];

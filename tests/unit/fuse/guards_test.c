@@ -15,6 +15,8 @@
 #define OPEN              TO("s")
 #define ROUTE(match, how) "'match':{" match "}," how
 #define ADMIN             "'path_prefix':'/admin'"
+#define PUB               "'path_prefix':'/pub'"
+#define AS(prefix)        ",'rewrite':{'prefix':'" prefix "'}"
 #define POST              "'methods':['POST']"
 #define HEADER            "'header_matches':[{'name':'x-a','value':{'exact':'1'}}]"
 #define QUERY             "'query_matches':[{'name':'a','value':{'exact':'1'}}]"
@@ -50,6 +52,20 @@ static void a_way_around_is_named_in_either_order(void **state)
         {ROUTE(ADMIN, AUTH), ROUTE(ADMIN "," HEADER, OPEN), "with other headers"},
         {ROUTE("'host':'a.b.c'", AUTH), OPEN, "with another host"},
         {ROUTE("'host':'a.b.c'", AUTH), ROUTE("'host':'*.c'", OPEN), "with another host"},
+        {ROUTE(ADMIN, AUTH), ROUTE(PUB, OPEN AS("/")), "with another path"},
+        {ROUTE(ADMIN, AUTH), OPEN AS("/admin"), "with another path"},
+        {AUTH, ROUTE(PUB, OPEN AS("/")), "with another path"},
+        {ROUTE(ADMIN, AUTH AS("/v1")), OPEN, "with another path"},
+        {ROUTE(ADMIN, AUTH), ROUTE("'prefix':'/p/'", OPEN ",'prefix_rewrite':'/'"), "another path"},
+        {ROUTE(ADMIN, AUTH), "'prefix_rewrite':'/admin/'," OPEN, "with another path"},
+        {ROUTE(ADMIN, AUTH), ROUTE(PUB, OPEN ",'rewrite':{'path':'/admin'}"), "another path"},
+        {ROUTE(ADMIN, AUTH), ROUTE(PUB, "'targets':[{'service':'s'" AS("/") "}]"), "another path"},
+        {ROUTE("'regex':'/a/.*'", AUTH), ROUTE(PUB, OPEN AS("/")), "with another path"},
+        {ROUTE(ADMIN, AUTH), ROUTE(PUB, OPEN AS("/static")), NULL},
+        {ROUTE(ADMIN, AUTH), ROUTE(PUB, OPEN AS("/adm")), NULL},
+        {ROUTE(ADMIN, AUTH), ROUTE(PUB, TO("other") AS("/")), NULL},
+        {AUTH, ROUTE(PUB, OPEN AS("/static")), NULL},
+        {ROUTE(ADMIN, AUTH AS("/v1/admin")), OPEN AS("/v1"), NULL},
         {ROUTE(ADMIN, AUTH), OPEN, NULL},
         {ROUTE(ADMIN "," POST, AUTH), TO("other"), NULL},
         {ROUTE(ADMIN "," POST, AUTH), AUTH, NULL},
@@ -88,6 +104,23 @@ static void a_route_between_closes_the_way_until_it_goes(void **state)
         assert_contains(change(model, "between", leaving[i]), "'g' can be avoided");
     }
     assert_string_equal(change(model, "between", NULL), "");
+    fuse_model_free(model);
+}
+
+static void a_rewritten_path_can_be_closed(void **state)
+{
+    struct fuse_model *model = fuse_model_new();
+    change(model, "g", ROUTE(ADMIN, AUTH));
+    change(model, "o", ROUTE(PUB, OPEN AS("/")));
+    const char *const paths[] = {"/pub/admin/x", "/pub/x"};
+    for (size_t i = 0; i < TEST_COUNT(paths); i++) {
+        struct fuse_problems *problems = test_alloc(sizeof *problems);
+        *problems = (struct fuse_problems){0};
+        fuse_bypass_explain(model, fuse_model_route(model, "o"), paths[i], problems);
+        assert_int_equal(strstr(problems->items[0].text, "another path") != NULL, i == 0);
+    }
+    change(model, "between", ROUTE("'path_prefix':'/pub/admin'", "'respond':{'status':403}"));
+    assert_string_equal(change(model, "o", ROUTE(PUB, OPEN AS("/"))), "");
     fuse_model_free(model);
 }
 
@@ -146,6 +179,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_way_around_is_named_in_either_order),
         cmocka_unit_test(a_route_between_closes_the_way_until_it_goes),
+        cmocka_unit_test(a_rewritten_path_can_be_closed),
         cmocka_unit_test(what_cannot_be_used_of_a_match_is_widened),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
