@@ -186,6 +186,13 @@ static bool has_kept_headers(struct chassis_journal *j)
     return s != NULL && s->n_entries != 0 && s->entries[0].segment <= j->free_to;
 }
 
+/* Whether the oldest segment is written to its end, and the indexes know all of its records. A
+ * record that enters an index after cleaning has passed it would be lost. */
+static bool is_complete(const struct chassis_journal *j)
+{
+    return j->free_to < j->damage.written.segment && !journal_fills_in(j, j->free_to);
+}
+
 static bool is_worth_it(const struct chassis_journal *j)
 {
     uint64_t needed = j->live_bytes + (uint64_t)j->streams.n * STREAM_STATE;
@@ -219,7 +226,7 @@ void journal_copy(struct chassis_journal *j)
     if (job->segment != NULL && (job->offset >= job->segment->end || job->segment->n_live == 0)) {
         end_segment(j);
     }
-    if (job->segment == NULL && is_worth_it(j) && !has_kept_headers(j)) {
+    if (job->segment == NULL && is_worth_it(j) && is_complete(j) && !has_kept_headers(j)) {
         job->segment = journal_segment(j, j->free_to);
         job->segment->refs++;
         job->offset = SEGMENT_HEADER_SIZE;

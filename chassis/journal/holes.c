@@ -189,6 +189,12 @@ static void apply_fill(struct chassis_journal *j, struct fill *fill)
     j->holes.changed = j->holes.trimmed = true;
 }
 
+bool journal_fills_in(const struct chassis_journal *j, uint32_t segment)
+{
+    return !chassis_list_empty(&j->holes.fills) &&
+           chassis_list_entry(j->holes.fills.next, struct fill, link)->segment->number <= segment;
+}
+
 uint64_t chassis_journal_fills_accepted(const struct chassis_journal *j)
 {
     return j->holes.fills_accepted;

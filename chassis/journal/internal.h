@@ -421,6 +421,8 @@ int journal_missing_error(const struct stream *s, uint64_t index, struct chassis
 void journal_holes_changed(struct chassis_journal *j);
 /* Closes the holes whose copies are written, and ends the waits for them. */
 void journal_holes_step(struct chassis_journal *j);
+/* Whether this segment or an earlier one has copies that have not closed their holes yet. */
+bool journal_fills_in(const struct chassis_journal *j, uint32_t segment);
 void journal_holes_init(struct chassis_journal *j, bool kept);
 void journal_holes_fini(struct chassis_journal *j);
 

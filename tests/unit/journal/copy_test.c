@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "journal/format.h"
+#include "journal/holes.h"
 
 enum { SLOW = 1, FAST = 2, SLOW_RECORDS = 12 };
 static char big[700];
@@ -101,6 +102,47 @@ static void a_slow_stream_does_not_keep_the_segments_of_a_fast_one(void **state)
     assert_int_equal(rig_crash(&r, true), 0);
     assert_in_range(rig_segments(&r), 2, 9);
     assert_int_equal(read_texts(&r, SLOW, 6), SLOW_RECORDS - 4);
+    rig_fini(&r);
+}
+
+static void a_segment_is_not_cleaned_before_it_is_written(void **state)
+{
+    struct rig r;
+    struct rig_append a = {.base.stream = FAST};
+    rig_start(&r, .segment_bytes = 4096, .live_percent = 50, .cache_bytes_per_stream = 1);
+    put_text(&r, SLOW, 1, 1);
+    chassis_sim_executor_freeze(r.options.writer, 100 * CHASSIS_NS_PER_MS);
+    assert_int_equal(rig_append(&r, &a, 1, 40, chassis_view(big, sizeof big)), 0);
+    rig_trim(&r, FAST, 39);
+    assert_true(rig_wait(&r, &a.done, 10));
+    run_fast(&r, 41, 100);
+    assert_in_range(rig_segments(&r), 2, 9);
+    assert_int_equal(read_texts(&r, SLOW, 1), 1);
+    rig_fini(&r);
+}
+
+/* Until the last of them is written, the copies are in no index and look dead. */
+static void a_fill_of_many_segments_is_not_cleaned_away(void **state)
+{
+    enum { N = 64, OTHER = 3 };
+    struct rig r;
+    struct chassis_journal_record records[N];
+    for (unsigned i = 0; i < N; i++) {
+        records[i] = (struct chassis_journal_record){.index = i + 1,
+                                                     .payload = chassis_view(big, sizeof big)};
+    }
+    rig_start(&r, .segment_bytes = 4096, .live_percent = 50, .keeps_holes = true);
+    uint64_t before = copied();
+    put_text(&r, OTHER, 1, 1); /* cleaning would wait for its copy, which follows the fill */
+    rig_enter(&r);
+    chassis_journal_bound(r.journal, SLOW, 1, N);
+    assert_no_error(chassis_journal_fill(r.journal, SLOW, records, N, &r.err), &r.err);
+    rig_leave(&r);
+    rig_run(&r, CHASSIS_NS_PER_S);
+    assert_int_equal(rig_read(&r, SLOW, 1, SIZE_MAX).n, N);
+    run_fast(&r, 1, 200);
+    assert_true(copied() > before);
+    assert_int_equal(rig_read(&r, SLOW, 1, SIZE_MAX).n, N);
     rig_fini(&r);
 }
 
@@ -327,6 +369,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_slow_stream_does_not_keep_the_segments_of_a_fast_one),
+        cmocka_unit_test(a_segment_is_not_cleaned_before_it_is_written),
+        cmocka_unit_test(a_fill_of_many_segments_is_not_cleaned_away),
         cmocka_unit_test(copies_keep_their_terms),
         cmocka_unit_test(only_what_is_needed_is_copied),
         cmocka_unit_test(records_far_apart_are_read_without_what_lies_between),
