@@ -410,6 +410,28 @@ static void fetch(struct fetched *g, const uint64_t *sequences, uint32_t n, uint
     assert_true(rig_wait(&f.rig, &g->done, 10));
 }
 
+/* In a cluster the journal may have committed events before their append completes. */
+static void no_read_passes_the_end_that_the_broker_knows(void **state)
+{
+    enum { NUMBER = 17 }; /* of "s" in the journal */
+    struct fetched g;
+    fixture_begin(1, 1 << 20);
+    make_stream(.name = V("s"));
+    publish_many("s", 1, 3, 3);
+    struct post *post = post_new("s");
+    post_add(post, "4", NULL, NULL, 0);
+    assert_int_equal(rig_put(&f.rig, NUMBER, 4, 1, 0, chassis_buf_view(&post->bytes[0])), 0);
+    post_free(post);
+    struct seen *s = seen_open("s", earliest, 1000);
+    assert_true(seen_wait(s, 3));
+    assert_ids(s, 1, 3);
+    seen_close(s);
+    fetch(&g, NULL, 0, 1, 10);
+    assert_int_equal(g.n, 3);
+    assert_int_equal(g.next, 4);
+    fixture_end();
+}
+
 static void events_are_fetched_by_sequence(void **state)
 {
     fixture_begin(15, 1 << 20);
@@ -550,6 +572,7 @@ int main(void)
         cmocka_unit_test(the_same_event_is_stored_once_also_in_flight_and_after_a_restart),
         cmocka_unit_test(a_duplicate_of_a_purged_event_has_no_sequence),
         cmocka_unit_test(refusals_name_the_rule),
+        cmocka_unit_test(no_read_passes_the_end_that_the_broker_knows),
         cmocka_unit_test(too_much_under_way_is_refused_and_nothing_of_it_stored),
         cmocka_unit_test(rules_say_which_streams_take_an_event),
         cmocka_unit_test(a_reader_gets_every_event_once_whenever_it_has_room),
