@@ -68,7 +68,7 @@ static int on_event(void *data, struct chassis_view stream, const struct cat_log
     if (c->stream == LATE) {
         uint64_t sent_ns;
         memcpy(&sent_ns, event->data.data, sizeof sent_ns);
-        if (now_ns() < sent_ns + DELAY_MS * CHASSIS_NS_PER_MS) {
+        if (delay_clock_ns() < sent_ns + DELAY_MS * CHASSIS_NS_PER_MS) {
             wrong("event %" PRIu64 " came before its time", stored->sequence);
         }
         learn(c->stream, stored->sequence, id_of(event->id));

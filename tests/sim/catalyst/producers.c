@@ -51,7 +51,7 @@ static struct batch *batch_new(struct producer *p)
     for (unsigned i = 0; i < n; i++) {
         char id[32], key[16];
         uint8_t data[400] = {0};
-        uint64_t now_ns = chassis_sim_now_ns(w.sim);
+        uint64_t now_ns = delay_clock_ns();
         memcpy(data, &now_ns, sizeof now_ns);
         b->numbers[i] = p->next++;
         snprintf(id, sizeof id, "%u:%u", p->number, b->numbers[i]);

@@ -119,6 +119,18 @@ static int64_t wall_ns(void *data)
     return chassis_wall_ns(m->clock) + m->ahead_ns;
 }
 
+/* A node's copy of the clock lags by the time that the note took, which is less than a second. So a
+ * leader that missed its predecessor's note may lag less. No other step is excused. */
+static void measure_step(struct machine *m)
+{
+    int64_t lag_ns = chassis_wall_ns(m->clock) - cat_clock_now(cat_broker_clock(m->broker));
+    int64_t step_ns = w.lag_ns - lag_ns;
+    if (lag_ns >= 0 && step_ns > 0 && step_ns < (int64_t)CHASSIS_NS_PER_S) {
+        w.stepped_ns += (uint64_t)step_ns;
+    }
+    w.lag_ns = lag_ns;
+}
+
 static void on_begin(void *data)
 {
     struct machine *m = data;
@@ -132,6 +144,7 @@ static void on_begin(void *data)
     w.report.terms++;
     m->state = TERM_OPENING;
     m->broker = cat_broker_new(&options);
+    measure_step(m);
     m->timer.run = on_slice;
     chassis_post_after(m->loop, &m->timer, 0);
 }

@@ -41,6 +41,9 @@ struct world {
     struct chassis_executor *loop, *writer, *preparer, *worker;
     struct chassis_clock *clock;
     int64_t ahead_ns; /* of the wall clock */
+    int64_t lag_ns;   /* of the newest leader's clock behind the true time */
+    uint64_t
+        stepped_ns; /* the sum of the small steps forward from one leader's clock to the next */
     struct chassis_journal *journal;
     struct cat_broker *broker;
     struct cat_groups *groups;
@@ -77,6 +80,12 @@ void create_streams(void *data);
 static inline bool is_passing(int status)
 {
     return w.replicated && (cat_is_change_of_leader(status) || status == CHASSIS_UNAVAILABLE);
+}
+
+/* The time by which delays are judged. */
+static inline uint64_t delay_clock_ns(void)
+{
+    return chassis_sim_now_ns(w.sim) + w.stepped_ns;
 }
 
 bool world_run(uint64_t seed, enum injected injected, uint64_t seconds);
