@@ -96,8 +96,14 @@ static void locate(struct chassis_consensus *n, struct peer *p, const char *addr
         snprintf(m->service, sizeof m->service, "%s", address); /* until it names its own */
     }
     snprintf(m->address, sizeof m->address, "%s", address);
-    members_on_down(n, m->id);
-    dial(n, p);
+    /* If it is this node that has moved, it has introduced itself with its old address. A member that
+     * needs a checkpoint learns the new one only from a new connection. */
+    peer_foreach (other, n) {
+        if (other == p || (m == n->self && other->up)) {
+            members_on_down(n, other->member->id);
+            dial(n, other);
+        }
+    }
 }
 
 static unsigned count_guests(const struct chassis_consensus *n)

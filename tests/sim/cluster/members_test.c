@@ -200,6 +200,46 @@ static void a_node_that_was_away_finds_members_that_have_moved(void **state)
     play(5, 2, away_while_the_leader_moves);
 }
 
+static void on_transferred(int status, const char *text, void *data)
+{
+    answer.done = true;
+}
+
+/* n[0] reaches only n[1], which connects to it before it has heard of its own move. */
+static void moved_without_knowing(void)
+{
+    struct node *n = c->nodes;
+    struct chassis_change move = {.kind = CHASSIS_CHANGE_UPDATE, .id = n[1].id};
+    c->side[0] = c->side[1] = 1;
+    node_crash(&n[1], false);
+    write_some(&n[2], 1);
+    snprintf(move.address, sizeof move.address, "moved:2");
+    assert_ok(change(&n[2], move));
+    snprintf(n[1].address, sizeof n[1].address, "moved:2");
+    node_start(&n[1]);
+    run_for(MS(1000));
+    for (unsigned i = 2; i < 5; i++) {
+        c->blocked[0][i] = c->blocked[i][0] = true;
+    }
+    c->side[0] = c->side[1] = 0;
+    write_some(&n[1], 1);
+    for (unsigned tries = 0; status_of(&n[1]).role != CHASSIS_ROLE_LEADER; tries++) {
+        assert_in_range(tries, 0, 5);
+        answer.done = false;
+        chassis_consensus_transfer(n[status_of(&n[2]).leader_id - 1].consensus, n[1].id,
+                                   on_transferred, NULL);
+        run_until(is_true, &answer.done);
+        run_for(MS(1000));
+    }
+    write_some(&n[0], 1);
+    memset(c->blocked, 0, sizeof c->blocked);
+}
+
+static void a_member_that_learns_of_its_move_introduces_itself_again(void **state)
+{
+    play(5, 2, moved_without_knowing);
+}
+
 static bool knows_a_term(void *node)
 {
     return status_of(node).term != 0;
@@ -421,6 +461,7 @@ int main(void)
         cmocka_unit_test(slots_are_used_again_and_numbers_are_not),
         cmocka_unit_test(a_node_that_was_away_finds_members_that_it_never_knew),
         cmocka_unit_test(a_node_that_was_away_finds_members_that_have_moved),
+        cmocka_unit_test(a_member_that_learns_of_its_move_introduces_itself_again),
         cmocka_unit_test(a_new_member_may_restart_before_its_first_entry),
         cmocka_unit_test(a_learner_that_missed_its_promotion_still_votes),
         cmocka_unit_test(an_only_voter_does_not_reuse_a_term),
