@@ -16,7 +16,7 @@ enum { DRS_ZONES_BYTES_MAX = 1 << 20 };
  * FAILED_PRECONDITION: a needed resource is missing. RESOURCE_EXHAUSTED: too many queries. */
 #define DRS_APPLY(FIELD, RECORD, LIST, LOCAL)                                                      \
     LIST(specs, drs_spec, 1, 1000)                                                                 \
-    FIELD(upgrade, BOOL, 1, 0)                  /* build those of the queries anew that exist */   \
+    FIELD(upgrade, BOOL, 1, 0)                  /* rebuild those of the queries that exist */      \
     FIELD(zones, BYTES, 3, DRS_ZONES_BYTES_MAX) /* for the builds that need a table of zone.h */
 RECORD_DEFINE(drs_apply, 1, "apply command", DRS_APPLY);
 
