@@ -3,10 +3,12 @@ conditions, services, and Blueprint clusters of one or three nodes on loopback."
 from __future__ import annotations
 
 import atexit
+import hashlib
 import json
 import os
 import random
 import re
+import resource
 import shutil
 import signal
 import socket
@@ -25,6 +27,7 @@ SOURCE = os.environ["DRAFT_SOURCE"]
 TMP = os.environ["DRAFT_TMP"]
 TICK = os.sysconf("SC_CLK_TCK")
 ONE_PORT = "DRAFT_TEST_ONE_PORT" in os.environ  # services run without gRPC's own server
+BACK_OFF_S = 0.4  # the longest pause that wait_for makes to save processor time
 
 
 class Failed(Exception):
@@ -38,6 +41,24 @@ def workdir(name: str) -> str:
 
 def rmtree(path: str) -> None:
     shutil.rmtree(path, ignore_errors=True)
+
+
+def shared(name: str, inputs: object, fill: Callable[[str], object]) -> str:
+    """A directory that the tests of a build only read. The first that asks for it with these inputs
+    fills it."""
+    path = f"{TMP}/{name}-{hashlib.sha256(repr(inputs).encode()).hexdigest()[:16]}"
+    if not os.path.isdir(path):
+        new = workdir(name)
+        try:
+            fill(new)
+            try:
+                os.rename(new, path)
+            except OSError:
+                if not os.path.isdir(path):  # else another test was first
+                    raise
+        finally:
+            rmtree(new)
+    return path
 
 
 CLAIMS = []  # sockets whose names say which ports this process uses
@@ -81,19 +102,27 @@ def pause(seconds: float) -> None:
     threading.Event().wait(seconds)
 
 
+def cpu_spent() -> float:
+    """By this thread, and by the programs that this process has run."""
+    return time.thread_time() + sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
+
+
 def wait_for(what: str, condition: Callable[[], Any], seconds: float = 30.0,
              every: float = 0.01) -> Any:
     """Poll a condition; what is waited for is named when it never comes. The last look begins after
-    the limit, so a stall of this process fails nothing. A dear condition is polled less often."""
-    end = time.monotonic() + seconds
+    the limit, so a stall of this process fails nothing. As the wait goes on, an expensive condition is
+    polled less often, down to a tenth of a core, unless `every` is below its default."""
+    first = time.monotonic()
+    end = first + seconds
     while True:
-        began = time.monotonic()
+        began, spent = time.monotonic(), cpu_spent()
         value = condition()
         if value:
             return value
         if began >= end:
             raise Failed(f"{what} did not happen within {seconds:g} s")
-        pause(max(every, min(time.monotonic() - began, 10 * every)))
+        back_off = min(9 * (cpu_spent() - spent), (began - first) / 4, BACK_OFF_S) if every >= 0.01 else 0
+        pause(max(every, min(time.monotonic() - began, 10 * every), back_off))
 
 
 RUNNING: set[Server] = set()  # every Server that was started and not stopped
@@ -359,9 +388,9 @@ class Cluster:
             node.spawn()
         for node in self.nodes:
             node.listening()
-        wait_for("a leader", self.leader)
         for node in self.nodes:
-            node.wait_ready()
+            node.wait_ready(60)
+        wait_for("a leader", self.leader)
 
     @property
     def addresses(self) -> list[str]:

@@ -18,9 +18,11 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import processes  # noqa: E402
 from processes import (BIN, SOURCE, TMP, Failed, Server, free_ports,  # noqa: E402,F401
                        pause, rmtree, wait_for, workdir)
 
+processes.BACK_OFF_S = 0  # some waits are measured
 ROUNDS = int(os.environ.get("DRAFT_BENCH_ROUNDS", "5"))
 SECONDS = float(os.environ.get("DRAFT_BENCH_SECONDS", "5"))
 WANT_JSON = "--json" in sys.argv

@@ -5,12 +5,11 @@ import json
 import threading
 import types
 
-import grpc
 from google.protobuf.json_format import MessageToDict
 
 from drasi import fold, ordered
 from drasi_grpc import original_pb, pb
-from e2e import Failed, check, client, stored, wait_for
+from e2e import Failed, check, client, grpc, stored, wait_for
 
 
 def becomes(read, wanted, text, seconds=90):

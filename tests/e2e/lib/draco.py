@@ -1,24 +1,42 @@
 """Instances of Draco for a test, and their RPCs as JSON."""
+import itertools
 import json
 import os
+import shutil
 import subprocess
 
 from e2e import Failed, check, client, extensions_pb as pb, processes, status_of, stored
 
 API = "/draft.extensions.v1"
+RSA_KEYS = itertools.count()
+
+
+def place_rsa_key(directory, name):
+    """No two of a test are the same. The tests share them, because each takes a while to make."""
+    made = processes.shared("rsa", next(RSA_KEYS), lambda out: subprocess.run(
+        ["openssl", "genrsa", "-out", f"{out}/key.pem", "2048"], capture_output=True, check=True))
+    os.makedirs(directory, mode=0o700, exist_ok=True)
+    shutil.copy(f"{made}/key.pem", f"{directory}/{name}.pem")
 
 
 def make_key(directory, name="k1"):
-    os.makedirs(directory, mode=0o700, exist_ok=True)
-    pem = subprocess.run(["openssl", "genrsa", "2048"], capture_output=True, check=True).stdout
-    for ending, content in (("secret", os.urandom(32).hex().encode()), ("pem", pem)):
-        with open(os.open(f"{directory}/{name}.{ending}", os.O_CREAT | os.O_WRONLY, 0o600), "wb") as f:
-            f.write(content)
+    place_rsa_key(directory, name)  # first: Draco finds a key by its secret
+    with open(os.open(f"{directory}/{name}.secret", os.O_CREAT | os.O_WRONLY, 0o600), "wb") as f:
+        f.write(os.urandom(32).hex().encode())
+
+
+def start_node(running, flags=(), **options):
+    """A single instance, which finds the RSA half of its first key ready."""
+    node = running.add(processes.service("draco", flags, **options))
+    if not os.path.exists(node.data):
+        os.makedirs(node.data, mode=0o700)
+        place_rsa_key(f"{node.data}/keys", "0")
+    return node.start()
 
 
 def start_one(running, flags=(), **options):
     """A single instance, as a Hub."""
-    return Hub(running.service("draco", flags, **options))
+    return Hub(start_node(running, flags, **options))
 
 
 def start_cluster(running, nodes=3, flags=(), start=True):

@@ -7,7 +7,7 @@ import re
 import socket
 import urllib.parse
 
-from draco import Hub
+from draco import Hub, start_node
 from e2e import Failed, processes, run, wait_for
 from rest import request_for, rest
 
@@ -19,7 +19,7 @@ SLOW_DISK = {"LD_PRELOAD": f"{processes.BIN}/../tests/e2e/slow_disk/libslow_disk
 
 
 def draco(running, *flags, **options):
-    return running.service("draco", [*SMALL, *flags], **options)
+    return start_node(running, [*SMALL, *flags], **options)
 
 
 def put(url, content, **headers):

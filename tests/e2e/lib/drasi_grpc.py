@@ -1,26 +1,11 @@
 """Drasi's two gRPC packages, through python3-grpcio."""
-import atexit
-import importlib
-import subprocess
-import sys
-
 from google.protobuf import json_format
 
-from e2e import Client, processes
+from e2e import Client, generate, processes
 
-
-def generate(folder, name):
-    """As a module without a package, because the name `drasi` is taken here."""
-    out = processes.workdir("protos")
-    atexit.register(processes.rmtree, out)
-    subprocess.run(["protoc", f"-I{processes.SOURCE}/proto/{folder}", f"--python_out={out}",
-                    f"{name}.proto"], check=True)
-    sys.path.insert(0, out)
-    return importlib.import_module(f"{name}_pb2")
-
-
-pb = generate("draft/queries/v1", "queries")
-original_pb = generate("drasi/v1", "drasi")
+# As modules without a package, because the name `drasi` is taken here.
+pb, = generate(f"{processes.SOURCE}/proto/draft/queries/v1", "queries.proto")
+original_pb, = generate(f"{processes.SOURCE}/proto/drasi/v1", "drasi.proto")
 plain = json_format.MessageToDict
 
 

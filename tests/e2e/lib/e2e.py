@@ -1,7 +1,7 @@
 """What every test of real processes shares: checks that print a line, dctl, and gRPC calls made with
 Debian's python3-grpcio, a client nobody here wrote, over messages that protoc generates."""
 import contextlib
-import hashlib
+import gc
 import importlib
 import json
 import os
@@ -9,6 +9,7 @@ import subprocess
 import sys
 import time
 import traceback
+from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import processes  # noqa: E402
@@ -26,29 +27,27 @@ PROTOS = ["core/registry/key_value/v1/key_value.proto", "draft/cluster/v1/cluste
           "draft/extensions/v1/extensions.proto"]
 
 
-def generate():
-    """Python messages of our contracts. Tests share them while the contracts stay the same."""
-    digest = hashlib.sha256(repr(PROTOS).encode())
-    for proto in PROTOS:
-        with open(f"{processes.SOURCE}/proto/{proto}", "rb") as f:
-            digest.update(f.read())
-    out = f"{processes.TMP}/protos-{digest.hexdigest()[:16]}"
-    if not os.path.isdir(out):
-        new = processes.workdir("protos")
-        subprocess.run(["protoc", f"-I{processes.SOURCE}/proto", f"--python_out={new}", *PROTOS],
-                       check=True)
-        try:
-            os.rename(new, out)
-        except OSError:  # another test was first
-            processes.rmtree(new)
-    sys.path.insert(0, out)
-    return [importlib.import_module(p.removesuffix(".proto").replace("/", ".") + "_pb2")
-            for p in PROTOS]
+def generate(folder, *protos):
+    """The Python modules of these contracts. Tests share them while the contracts stay the same."""
+    texts = [(proto, Path(folder, proto).read_bytes()) for proto in protos]
+    sys.path.insert(0, processes.shared("protos", texts, lambda out: subprocess.run(
+        ["protoc", f"-I{folder}", f"--python_out={out}", *protos], check=True)))
+    return [importlib.import_module(p.removesuffix(".proto").replace("/", ".") + "_pb2") for p in protos]
+
+
+class ImportedOnUse:
+    """A module that takes long to import, and that many cases do not need."""
+
+    def __init__(self, name):
+        self.__name__ = name
+
+    def __getattr__(self, name):
+        return getattr(importlib.import_module(self.__name__), name)
 
 
 (kv_pb, cluster_pb, sd_pb, raft_pb, echo_pb, actors_pb, events_pb, policy_pb, net_pb,
- routing_pb, counter_pb, extensions_pb) = generate()
-import grpc  # noqa: E402
+ routing_pb, counter_pb, extensions_pb) = generate(f"{processes.SOURCE}/proto", *PROTOS)
+grpc = ImportedOnUse("grpc")
 
 # --- checks -------------------------------------------------------------------------------------
 
@@ -153,6 +152,7 @@ def run_case(case):
 
 def main(*cases):
     """Run the cases named on the command line, or all; the exit code is 1 when one failed."""
+    gc.freeze()  # what the imports made is not searched for garbage again
     known = {case.__name__: case for case in cases}
     wanted = sys.argv[1:] or list(known)
     unknown = [name for name in wanted if name not in known]

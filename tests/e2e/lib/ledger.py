@@ -1,8 +1,6 @@
 """The service `sql_ledger`, which runs the statements that it is sent, and databases for it."""
-import atexit
 import json
 import socket
-import sys
 import threading
 
 import e2e
@@ -10,12 +8,7 @@ import postgres_server
 from e2e import processes, run
 from google.protobuf.timestamp_pb2 import Timestamp
 
-MESSAGES = processes.workdir("ledger-messages")
-atexit.register(processes.rmtree, MESSAGES)
-run(["protoc", f"-I{processes.SOURCE}/tests/e2e/ledger/ledger/v1", f"--python_out={MESSAGES}",
-     "ledger.proto"])
-sys.path.insert(0, MESSAGES)
-import ledger_pb2 as pb  # noqa: E402
+pb, = e2e.generate(f"{processes.SOURCE}/tests/e2e/ledger/ledger/v1", "ledger.proto")
 
 KINDS = {str: "text", bytes: "data", int: "i64", float: "f64", bool: "truth", Timestamp: "time"}
 

@@ -3,7 +3,6 @@
 Its programs are those in $PGBIN, or else Debian's.
 """
 import atexit
-import functools
 import glob
 import json
 import os
@@ -47,18 +46,24 @@ def programs():
 
 
 BIN = programs()
-VERSION = int(re.search(r"\d+", must([f"{BIN}/postgres", "--version"]))[0])
+BUILD = must([f"{BIN}/postgres", "--version"])
+VERSION = int(re.search(r"\d+", BUILD)[0])
+INITDB = [*AS_OWNER, f"{BIN}/initdb", "--no-sync", "--no-locale", "-E", "UTF8", "-U", "postgres",
+          "--wal-segsize=1", "-A", "md5"]
 
 
-@functools.cache
-def empty_cluster():
+def initdb(target):
     path = directory()
     with open(f"{path}/password", "w", encoding="ascii") as f:
         f.write(PASSWORD)
     os.chmod(f"{path}/password", 0o644)
-    must([*AS_OWNER, f"{BIN}/initdb", "--no-sync", "--no-locale", "-E", "UTF8", "-U", "postgres",
-          "--wal-segsize=1", "-A", "md5", f"--pwfile={path}/password", f"{path}/data"])
-    return f"{path}/data"
+    must([*INITDB, f"--pwfile={path}/password", f"{path}/data"])
+    must(["mv", f"{path}/data", target])
+
+
+def empty_cluster():
+    inputs = (BUILD, PASSWORD, [word.removeprefix(BIN) for word in INITDB])
+    return processes.shared("initdb", inputs, initdb) + "/data"
 
 
 class Postgres:
