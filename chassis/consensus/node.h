@@ -104,6 +104,13 @@ struct contact {
 enum failover_state { FAILOVER_TRUSTING, FAILOVER_HURRYING, FAILOVER_SUSPECTING };
 
 /* A member in its slot. The slot is zeroed when the member has gone. */
+/* The last append with entries that a peer was sent over its present connection. */
+struct sent_append {
+    uint64_t term, prev, match;
+    uint64_t at_ns;
+    size_t bytes;
+};
+
 struct peer {
     struct chassis_consensus_member *member; /* NULL = the slot is free */
     bool up;
@@ -126,6 +133,7 @@ struct peer {
     uint64_t answered_ns;      /* when it answered an append last */
     uint64_t connections;      /* counts each time that one began or ended */
     uint64_t address_revision; /* of the member table that its address is from */
+    struct sent_append append;
     struct learner_round round;
     struct member_report report;
     struct checkpoint_sender sender;

@@ -6,6 +6,8 @@
 #include "consensus/log.h"
 #include "consensus/space.h"
 
+enum { REPEAT_BYTES_MAX = 64 << 10 }; /* so much may be sent again with every heartbeat */
+
 struct peer_frame {
     struct peer_frame *next;
     struct chassis_buf data;
@@ -32,6 +34,7 @@ void peer_drop_queue(struct peer *p)
     p->last = &p->first;
     chassis_buf_clear(&p->open);
     p->queued_bytes = 0;
+    p->append = (struct sent_append){0};
 }
 
 void peer_fini(struct chassis_consensus *n)
@@ -128,6 +131,30 @@ static int put_record(const struct chassis_journal_record *record, void *data)
     return ++o->count == o->most;
 }
 
+enum append_size { APPEND_ALL, APPEND_ONE_MESSAGE, APPEND_NO_ENTRIES };
+
+/* While libraft probes a follower, it repeats all unconfirmed entries with every heartbeat. If that
+ * follower's disk is full or slow, this would take all of the leader's time. A probe is known by
+ * beginning where the last append did, with nothing confirmed since. */
+static enum append_size plan_append(struct chassis_consensus *n, struct peer *p,
+                                    const struct raft_append_entries *a)
+{
+    struct sent_append *last = &p->append;
+    raft_index match = 0;
+    if (a->n_entries == 0 || raft_match_index(&n->raft, p->member->id, &match) != 0) {
+        return APPEND_ALL;
+    }
+    bool repeated = last->bytes > REPEAT_BYTES_MAX && last->term == a->term &&
+                    last->prev == a->prev_log_index && last->match == match;
+    uint64_t now = node_now(n);
+    if (repeated && now - last->at_ns < n->o.election_ms * CHASSIS_NS_PER_MS) {
+        return APPEND_NO_ENTRIES;
+    }
+    *last =
+        (struct sent_append){a->term, a->prev_log_index, match, now, repeated ? last->bytes : 0};
+    return repeated ? APPEND_ONE_MESSAGE : APPEND_ALL;
+}
+
 /* Reads the entries from the journal and splits them into messages by size. Entries that are no
  * longer readable are dropped. libraft notices that from the answers. */
 static void send_append(struct chassis_consensus *n, const struct raft_message *m)
@@ -135,9 +162,13 @@ static void send_append(struct chassis_consensus *n, const struct raft_message *
     const struct raft_append_entries *a = &m->append_entries;
     struct peer *p = peer_find(n, m->server_id);
     uint64_t prev = a->prev_log_index, prev_term = a->prev_log_term;
-    uint32_t left = a->n_entries;
+    if (p == NULL || p->refused) {
+        return;
+    }
+    enum append_size size = plan_append(n, p, a);
+    uint32_t left = size != APPEND_NO_ENTRIES ? a->n_entries : 0;
     do {
-        struct chassis_buf *frame = p != NULL && !p->refused ? open_frame(n, p) : NULL;
+        struct chassis_buf *frame = open_frame(n, p);
         if (frame == NULL) {
             return;
         }
@@ -166,10 +197,11 @@ static void send_append(struct chassis_consensus *n, const struct raft_message *
         }
         frame_append_end(frame, begin, o.count);
         p->commit_sent = a->leader_commit;
+        p->append.bytes += size == APPEND_ALL && o.count != 0 ? frame->len - before : 0;
         left -= o.count;
         prev = o.last;
         prev_term = o.last_term;
-    } while (left != 0);
+    } while (left != 0 && size == APPEND_ALL);
     node_schedule(n);
 }
 

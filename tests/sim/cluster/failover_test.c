@@ -16,6 +16,7 @@ static struct scene {
     struct chassis_proposal proposal;
     uint64_t written_ns, pause_ns;
     unsigned failures;
+    size_t command_len; /* shorter commands are padded */
 } s;
 
 static uint64_t now(void)
@@ -66,14 +67,23 @@ static void write_next(void *data)
         chassis_buf_clear(&s.proposal.command);
         s.c->workload->next(s.c->workload, &s.c->prng, &op, &s.proposal.command);
     }
+    while (s.proposal.command.len < s.command_len) {
+        chassis_buf_append_byte(&s.proposal.command, 0);
+    }
     chassis_consensus_propose(s.writer->consensus, &s.proposal);
 }
 
 static void (*scenario)(void);
+static bool without_checkpoints;
 
 static void script(struct cluster *c)
 {
     s = (struct scene){.c = c};
+    for (unsigned i = 0; without_checkpoints && i < c->n; i++) {
+        c->checkpoint_entries = 1000000;
+        node_crash(&c->nodes[i], false);
+        node_start(&c->nodes[i]);
+    }
     run_for(MS(4000));
     s.leader = leader_now(&c->nodes[0]);
     assert_non_null(s.leader);
@@ -286,14 +296,20 @@ static bool no_trace(char ret_trace_id[33], char ret_span_id[17])
     return false;
 }
 
+static struct node *other_follower(void)
+{
+    struct node *node = &s.c->nodes[0];
+    while (node == s.leader || node == s.writer) {
+        node++;
+    }
+    return node;
+}
+
 /* It has been away for so long that it needs a checkpoint. */
 static void fill_a_follower(void)
 {
     static const struct chassis_log_observer counter = {no_trace, count_record};
-    struct node *full = &s.c->nodes[0];
-    while (full == s.leader || full == s.writer) {
-        full++;
-    }
+    struct node *full = other_follower();
     s.c->side[full->index] = 1;
     run_for(MS(10000));
     chassis_sim_disk_limit(full->host, 1);
@@ -317,6 +333,30 @@ static void a_full_follower_waits_quietly_and_then_catches_up(void **state)
     play_seeds(fill_a_follower, 2);
 }
 
+static void fill_a_follower_amid_large_writes(void)
+{
+    struct node *full = other_follower();
+    const struct net_link *link = &s.c->links[s.leader->index][full->index];
+    s.command_len = 4000;
+    chassis_sim_disk_limit(full->host, 1);
+    run_for(MS(4000));
+    uint64_t before = link->bytes;
+    expect(100, 0);
+    assert_in_range(link->bytes - before, 1, 4 * FRAME_SOFT_MAX);
+    uint64_t wanted = status_of(s.leader).applied;
+    assert_true(status_of(full).applied + 200 < wanted);
+    chassis_sim_disk_limit(full->host, 0);
+    run_for(MS(3000));
+    assert_true(status_of(full).applied >= wanted);
+}
+
+static void a_full_follower_is_not_sent_its_backlog_again_and_again(void **state)
+{
+    without_checkpoints = true;
+    play_seeds(fill_a_follower_amid_large_writes, 2);
+    without_checkpoints = false;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -329,6 +369,7 @@ int main(void)
         cmocka_unit_test(the_leader_tells_a_dead_follower_from_a_busy_one),
         cmocka_unit_test(a_leader_that_stops_hands_over_to_a_node_that_stays),
         cmocka_unit_test(a_full_follower_waits_quietly_and_then_catches_up),
+        cmocka_unit_test(a_full_follower_is_not_sent_its_backlog_again_and_again),
     };
     chassis_log_set_level("", CHASSIS_LOG_FATAL);
     return cmocka_run_group_tests(tests, NULL, NULL);

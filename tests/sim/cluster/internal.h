@@ -20,6 +20,7 @@ struct net_link {
     bool up;     /* as its sender knows */
     bool broken; /* a frame was lost: nothing more arrives in this session */
     uint64_t last_ns;
+    uint64_t bytes;    /* sent in all sessions */
     uint64_t peer;     /* the member at its end */
     uint64_t removals; /* of that member's node, when it admitted the sender last */
 };

@@ -170,6 +170,7 @@ static int net_send(struct chassis_transport *transport, uint64_t peer, struct c
         link->broken = true; /* a connection reset: this frame and all behind it are lost */
     }
     struct message *m = message_new(c, K_FRAME, node->index, to);
+    link->bytes += frame->len;
     m->data = chassis_buf_move(frame);
     uint64_t at = chassis_sim_now_ns(c->sim) + delay(c, node->index, to);
     at = at > link->last_ns ? at : link->last_ns + 1;
