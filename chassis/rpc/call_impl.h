@@ -113,6 +113,7 @@ struct chassis_call {
     size_t metadata_bytes;         /* of the request, as HTTP/2 counts them; gRPC only */
     size_t permit_bytes;           /* of the request */
     atomic_size_t unsent;          /* of answers, as counted by memory.c */
+    atomic_size_t dropped;         /* what `unsent` was when the call was cut off */
     atomic_uint_fast64_t moved_ns; /* when the client last read */
     bool counted;                  /* holds a permit */
     unsigned begun;                /* interceptors whose begin passed or failed */

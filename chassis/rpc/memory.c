@@ -77,6 +77,9 @@ static size_t drop(struct chassis_call *call, uint64_t now_ns)
 {
     struct chassis_server *server = call->server;
     size_t bytes = set_unsent(call, 0);
+    atomic_fetch_add(&call->dropped, bytes);
+    atomic_fetch_add(&server->dropped_bytes, bytes);
+    atomic_store(&server->dropped_ns, now_ns);
     atomic_fetch_add(&server->drops_unlogged, 1);
     if (now_ns >= atomic_load(&server->log_again_ns)) {
         atomic_store(&server->log_again_ns, now_ns + LOG_AGAIN_MS * CHASSIS_NS_PER_MS);
@@ -131,17 +134,31 @@ static bool takes_turn(struct chassis_server *server, size_t bytes)
                                           now + LOOK_AGAIN_MS * CHASSIS_NS_PER_MS);
 }
 
+/* gRPC keeps the answers of a call that was cut off until the call is freed. The wait for that has
+ * a limit, because a handler may never end its call. */
+static bool waits_for_dropped(struct chassis_server *server, size_t bytes)
+{
+    size_t dropped = atomic_load_explicit(&server->dropped_bytes, memory_order_relaxed);
+    return dropped != 0 &&
+           atomic_load(&server->call_bytes) + dropped + bytes > server->options.call_bytes_max &&
+           chassis_os_monotonic_ns() <
+               atomic_load(&server->dropped_ns) + STANDS_MS * CHASSIS_NS_PER_MS;
+}
+
 bool chassis_call_has_memory(struct chassis_call *call, size_t bytes)
 {
     if (bytes < GRAIN_BYTES) {
         return true;
     }
-    while (rpc_memory_is_short(call->server)) {
+    while (!waits_for_dropped(call->server, bytes)) {
+        if (!rpc_memory_is_short(call->server)) {
+            return true;
+        }
         if (!rpc_memory_drop_slowest(call->server)) {
             return takes_turn(call->server, bytes);
         }
     }
-    return true;
+    return false;
 }
 
 bool chassis_server_peak_is_over(struct chassis_server *server)
@@ -176,6 +193,9 @@ void rpc_memory_forget(struct chassis_call *call)
 {
     if (atomic_load_explicit(&call->unsent, memory_order_relaxed) != 0) {
         set_unsent(call, 0);
+    }
+    if (atomic_load_explicit(&call->dropped, memory_order_relaxed) != 0) {
+        atomic_fetch_sub(&call->server->dropped_bytes, atomic_exchange(&call->dropped, 0));
     }
     chassis_server_unreserve(call->server, call->permit_bytes);
 }

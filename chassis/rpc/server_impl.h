@@ -62,7 +62,9 @@ struct chassis_server {
     void *precheck_data;
 
     atomic_uint calls;
-    atomic_size_t call_bytes; /* held by requests and answers (memory.c) */
+    atomic_size_t call_bytes;        /* held by requests and answers (memory.c) */
+    atomic_size_t dropped_bytes;     /* of calls that were cut off, until they are freed */
+    atomic_uint_fast64_t dropped_ns; /* when the last one was cut off */
     atomic_uint_fast64_t look_again_ns, log_again_ns, next_turn_ns;
     atomic_uint drops_unlogged;
     atomic_uint peak_polls; /* until a peak counts as over; 0 = there was none */

@@ -79,17 +79,32 @@ static void one_search_cuts_off_many_stalled_clients(void **state)
     assert_int_equal(n_dropped, 5);
     assert_int_equal(server->drops_unlogged, 5);
     assert_true(calls[CALLS - 5]->unsent == 0 && calls[CALLS - 6]->unsent == MIB);
-    assert_true(chassis_call_has_memory(calls[0], MIB));
+    server->dropped_ns = chassis_os_monotonic_ns() + 3600 * CHASSIS_NS_PER_S;
+    assert_false(chassis_call_has_memory(calls[0], MIB)); /* those calls are not freed yet */
+    assert_int_equal(n_dropped, 5);
+    for (unsigned i = 1; i <= 5; i++) {
+        rpc_memory_forget(calls[CALLS - i]);
+    }
+    assert_int_equal(server->dropped_bytes, 0);
+    while (rpc_memory_is_short(server)) {
+        assert_true(rpc_memory_drop_slowest(server));
+    }
     assert_int_equal(n_dropped, 20);
+    assert_true(chassis_call_has_memory(calls[0], 5 * MIB)); /* 44 + 15 + 5 fit */
+    server->dropped_ns = chassis_os_monotonic_ns() + 3600 * CHASSIS_NS_PER_S;
+    assert_false(chassis_call_has_memory(calls[0], 6 * MIB));
+    server->dropped_ns = 0; /* long ago */
+    assert_true(chassis_call_has_memory(calls[0], 6 * MIB));
     for (unsigned i = 0; i < 10; i++) {
         assert_false(chassis_server_peak_is_over(server));
     }
     for (unsigned i = 0; i < CALLS; i++) {
-        chassis_call_unsent(calls[i], 0);
+        rpc_memory_forget(calls[i]);
         chassis_call_reject(calls[i], &(struct chassis_error){.code = CHASSIS_ABORTED});
         chassis_call_release(calls[i]);
     }
     assert_int_equal(server->objects, 0);
+    assert_int_equal(server->dropped_bytes, 0);
     unsigned over_n = 0;
     for (unsigned i = 0; i < 10; i++) {
         over_n += chassis_server_peak_is_over(server);
