@@ -6,6 +6,9 @@
 
 enum { BUSY_ATTEMPTS = 3 }; /* so many may be refused because both sides dial */
 
+static const char FOREIGN_REASON[] =
+    "its address does not name its raft.port, or a proxy is in between, or it is an older build";
+
 static void fall_back(struct link *l, enum link_fallback fallback, const char *reason)
 {
     if (l->fallback == FALLBACK_NONE) {
@@ -44,7 +47,7 @@ static void on_ended(struct connection *c, const struct chassis_error *why)
         set_reached(l);
         if (l->connection == NULL) {
             fall_back(l, foreign ? FALLBACK_FOREIGN : FALLBACK_FAILED,
-                      foreign ? "it is an older build, or behind a proxy" : why->text);
+                      foreign ? FOREIGN_REASON : why->text);
         }
         end_attempt(l);
         return;

@@ -13,12 +13,16 @@ static struct tcp_transport *of(struct chassis_transport *base)
 
 /* --- events of the gRPC transport -------------------------------------------------------------- */
 
-/* The peer may have refused the preface only because it had not started yet. */
+/* The peer may have refused the preface only because it had not started yet, or because a proxy
+ * sent it too late. Both sides try again, so the later attempt is expected. */
 static void grpc_up(void *data, uint64_t peer, uint64_t boot, uint32_t version)
 {
     struct link *l = link_find(data, peer);
     chassis_log_info(l->t->log, "a peer is connected by gRPC, not by TCP",
                      chassis_f_str("peer", l->member.name), chassis_f_str("reason", l->reason));
+    if (!l->t->grpc_only) {
+        rpc_divert_expect(&l->t->diversion);
+    }
     link_set_state(l, LINK_GRPC, boot, version);
     if (l->fallback == FALLBACK_FOREIGN) {
         l->fallback = FALLBACK_CHANGED;

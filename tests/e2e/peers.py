@@ -1,14 +1,19 @@
 #!/usr/bin/python3
 """Two nodes share one TCP connection, on the port that they have anyway. Where that cannot be had,
 they use gRPC."""
+import contextlib
 import re
+import select
 import signal
 import socket
+import socketserver
 import struct
+import threading
+import time
 
 import lib  # noqa: F401
 import certificates
-from e2e import check, client, main, processes, run, status_of, wait_for
+from e2e import Failed, check, client, main, processes, run, status_of, wait_for
 from secure import SecureCluster
 from transports import all_use, transports
 
@@ -157,6 +162,56 @@ def members_behind_a_proxy_of_http2_use_grpc(running):
     check(True, "two behind the proxy use gRPC, and TCP with the one that they can dial")
 
 
+class LateProxy(socketserver.ThreadingTCPServer):
+    """Passes TCP on, and sends the first bytes a moment after it has connected."""
+    daemon_threads = True
+
+    def __init__(self, node):
+        super().__init__(("127.0.0.1", 0), None)
+        self.address, self.port = f"127.0.0.1:{self.server_address[1]}", node.ports["rpc"]
+        self.accepted = []
+        threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
+
+    def finish_request(self, near, _):
+        self.accepted.append(near)
+        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self.port)) as far:
+            time.sleep(0.01)
+            while True:
+                for source in select.select([near, far], [], [])[0]:
+                    data = source.recv(65536)
+                    if not data:
+                        return
+                    (far if source is near else near).sendall(data)
+
+    def cut(self):
+        while self.accepted:
+            with contextlib.suppress(OSError):
+                self.accepted.pop().shutdown(socket.SHUT_RDWR)
+
+    def remove(self):
+        self.shutdown()
+        self.server_close()
+
+
+def members_behind_a_proxy_of_tcp_use_tcp(running):
+    cluster = running.add(processes.Cluster(2, start=False))
+    a, b = cluster.nodes
+    proxies = [running.add(LateProxy(node)) for node in cluster.nodes]
+    dial_at(cluster, [proxy.address for proxy in proxies])
+    cluster.start()
+
+    def uses_tcp():
+        try:
+            return wait_for("TCP", lambda: transports(a) == {"b": "tcp"}, 3, 0.05)
+        except Failed:  # a node waits only 50 ms for the proxy, which a busy machine may miss
+            for proxy in proxies:
+                proxy.cut()
+            return False
+    wait_for("TCP through the proxies", uses_tcp, 90)
+    writes(b)
+    check(True, "they use TCP")
+
+
 def with_tls_a_peer_needs_the_certificate_of_its_host(running):
     cluster = running.add(SecureCluster(2))
     a, b = cluster.nodes
@@ -185,4 +240,5 @@ def with_tls_a_peer_needs_the_certificate_of_its_host(running):
 main(nodes_connect_by_name_on_their_own_port_and_again_after_a_kill, two_nodes_have_one_connection,
      nodes_with_one_port_share_it_too_also_with_tls,
      a_frozen_follower_holds_up_nobody_and_catches_up, strangers_are_closed_and_limited,
-     members_behind_a_proxy_of_http2_use_grpc, with_tls_a_peer_needs_the_certificate_of_its_host)
+     members_behind_a_proxy_of_http2_use_grpc, members_behind_a_proxy_of_tcp_use_tcp,
+     with_tls_a_peer_needs_the_certificate_of_its_host)

@@ -72,6 +72,12 @@ static int turn_away(int listener)
     return error;
 }
 
+static bool is_diverted(int fd)
+{
+    rpc_divert_wait(fd);
+    return rpc_divert(fd);
+}
+
 /* Replaces libc's. It continues until the backlog is empty: gRPC is notified only once. */
 int accept4(int listener, __SOCKADDR_ARG address, socklen_t *restrict len, int flags)
 {
@@ -85,7 +91,7 @@ int accept4(int listener, __SOCKADDR_ARG address, socklen_t *restrict len, int f
             error = errno == EMFILE ? turn_away(listener) : errno;
         } else if (is_within(fd, 1) || (is_within(fd, 2) && rpc_inflow_is_public(fd))) {
             close(fd); /* the second reserve is for HTTP and the port of peers */
-        } else if (rpc_divert(fd)) {
+        } else if (is_diverted(fd)) {
             continue;
         } else {
             rpc_inflow_accepted(fd);
