@@ -40,7 +40,8 @@ static bool use_client(struct chassis_routing *r, const char *target,
 static void use_fuse(struct chassis_routing *r, const char *address)
 {
     if (strcmp(r->status.fuse, address) != 0) {
-        chassis_log_info(r->log, "Fuse is there", chassis_f_str("address", address));
+        chassis_log_at(r->log, r->withdrawing ? CHASSIS_LOG_DEBUG : CHASSIS_LOG_INFO,
+                       "Fuse is there", chassis_f_str("address", address));
         chassis_client_free(r->fuse);
         r->fuse = NULL;
         pthread_mutex_lock(&r->mutex);

@@ -44,8 +44,14 @@ static void on_withdrawn(const struct chassis_reply *reply, void *data)
     const Draft__Routing__V1__AwaitWithdrawnResponse *res = reply->message;
     if (reply->code == 0 && res->withdrawn) {
         r->withdrawn = true;
+    } else if (reply->code == 0 || reply->code == CHASSIS_DEADLINE_EXCEEDED) {
+        chassis_log_warn(r->log,
+                         "the drain goes on before Fuse has confirmed that its proxies no longer "
+                         "send calls here",
+                         chassis_f_str("fuse", r->status.fuse));
     } else {
-        chassis_log_warn(r->log, "Fuse does not say that proxies have let go of this process",
+        chassis_log_warn(r->log,
+                         "Fuse could not be asked whether its proxies still send calls here",
                          chassis_f_str("fuse", r->status.fuse), chassis_f_code(reply->code),
                          chassis_f_str("text", reply->text));
     }

@@ -196,7 +196,7 @@ def requests_while_draining(running, cluster):
     check(not in_time or fuse.asked.is_set(), "draining it asks Fuse to wait")
     fuse.let_go.set()
     check(echo.server.process.wait(20) == 0, "once proxies have let go it ends")
-    check(not in_time or "does not say" not in echo.tail(40), "and had Fuse's word")
+    check(not in_time or "the drain goes on before" not in echo.tail(40), "and had Fuse's word")
     return seen, in_time
 
 
