@@ -66,6 +66,14 @@ test_in() {
     run_ctest "$1" "${options[@]}"
 }
 
+# one_port_test [PATTERN]: the end-to-end tests, with service.network.one_port in every service.
+one_port_test() {
+    say "release: building"
+    build release
+    say "one port: testing"
+    DRAFT_TEST_ONE_PORT=1 run_ctest release -L '^e2e$' -E /one-port/ -R "${1:-.}"
+}
+
 # The README's two commands in a clean Debian 13, on the files that git knows, as they are now. The system
 # stays in build/debian13, so a second run installs and builds only what has changed.
 debian13_test() {
@@ -93,7 +101,7 @@ cmd_test() {
         return
     fi
     while [ $# -gt 0 ]; do
-        if [[ $1 =~ ^--(asan|tsan|ci|all|board|debian13|arch)$ ]]; then
+        if [[ $1 =~ ^--(asan|tsan|ci|all|board|debian13|arch|one-port)$ ]]; then
             [ -z "$kind" ] || usage_error "test: $kind and $1 do not go together"
             kind=$1
         fi
@@ -103,6 +111,7 @@ cmd_test() {
         --ci) presets=(release asan) foreign=1 DRAFT_REBUILD=1 sanitized=sanitized-in-ci ;;
         --all) presets=(release asan tsan) foreign=1 DRAFT_REBUILD=1 DRAFT_ALL=1 ;;
         --board | --debian13) special=${1#--} ;;
+        --one-port) special=one_port ;;
         --packages) usage_error "test: --packages goes alone" ;;
         --arch)
             special=arch
@@ -124,6 +133,7 @@ cmd_test() {
         "${special}_test" "$pattern"
     else
         for preset in "${presets[@]}"; do test_in "$preset" "$pattern"; done
+        [ "$DRAFT_ALL" = 0 ] || DRAFT_ALL=0 one_port_test "$pattern"
         if [ "$DRAFT_ALL" = 1 ] && [ -z "$pattern" ]; then
             run_script ./dev sim --seeds 2000
             debian13_test ""

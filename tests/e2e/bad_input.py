@@ -195,7 +195,7 @@ def frames_no_client_would_send(running):
 
     for name, data in (
             ("a frame of 16 MiB", preface + settings + frame((1 << 24) - 1, 0, 0, 1, b"x" * 65536)),
-            ("HTTP/1.1", b"GET / HTTP/1.1\r\nHost: x\r\n\r\n" + b"x" * 100),
+            ("HTTP/1.1", b"GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n" + b"x" * 100),
             ("random bytes", os.urandom(4096)),
             ("headers that do not decode", preface + settings + frame(50, 1, 4, 1, b"\xff" * 50)),
             ("data on a stream nobody opened", preface + settings + frame(5, 0, 1, 77, b"hello"))):

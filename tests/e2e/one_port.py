@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 import lib  # noqa: F401
-from e2e import SPEAK, check, client, dctl_ok, main, processes, refused, run, status_of, wait_for
+from e2e import SPEAK, check, client, dctl_ok, main, processes, refused, run, status_of, two_ports, wait_for
 
 ONE_PORT = "--service.network.one_port=true"
 FRAMES = "draft.cluster.v1.PeerService/Frames"
@@ -22,6 +22,7 @@ def listening(service):
             if f"pid={service.server.process.pid}," in line}
 
 
+@two_ports("it counts the threads of the second one")
 def the_http_port_serves_grpc_from_its_first_connection(running):
     echo = running.service("echo")
     check("http2" not in threads(echo), "a service that is asked by HTTP/1.1 has no thread for HTTP/2")
@@ -57,6 +58,8 @@ def a_port_for_peers_stays_closed_to_clients(running):
     port = processes.free_port()
     node = running.service("blueprint", [ONE_PORT, f"--raft.port={port}"])
     check(listening(node) == {node.ports["rpc"], node.ports["admin"], port}, "raft.port is opened too")
+    check(b'href="http://127.0.0.1:2200"' in processes.http(node.url("/"))[2],
+          "its page links to a console with one port")
     with client(f"127.0.0.1:{port}") as c:
         refused(lambda: c.set("a", "b"), "UNIMPLEMENTED", [], "a client at the port for peers")
     with client(node.address) as c:

@@ -18,6 +18,7 @@ from pathlib import Path
 
 ALL = os.environ.get("DRAFT_ALL") == "1"
 FOREIGN = bool(os.environ.get("DRAFT_FOREIGN"))
+ALL_ON_ONE_PORT = "DRAFT_TEST_ONE_PORT" in os.environ
 TIMEOUT_S = 3600 if ALL else 600
 # The files that also run against the build with ASan and UBSan.
 SANITIZED = re.compile(r"(dra(co|si)|entry)_.*|catalyst_(engines|engine_access|restored|troubles)|backup"
@@ -81,6 +82,8 @@ def commands(prefix: str, file: Path, case: Case, environment: str) -> str:
         argv = ["sh", "-c", "echo skipped: needs --all && exit 77"]
     elif file.stem.startswith("foreign_") and not FOREIGN:
         argv = ["sh", "-c", "echo skipped: needs --foreign && exit 77"]
+    elif "two_ports" in case.marks and ALL_ON_ONE_PORT:
+        argv = ["sh", "-c", "echo skipped: needs two ports && exit 77"]
     labels = "e2e"
     if SANITIZED.fullmatch(file.stem) and "release_only" not in case.marks:
         labels += ";sanitized" + (";sanitized-in-ci" if SANITIZED_IN_CI.fullmatch(file.stem) else "")

@@ -124,6 +124,7 @@ alone = mark  # no other test runs meanwhile: the case asserts an upper limit of
 heavy = mark  # it keeps a core busy
 fixed_ports = mark  # it listens on the default ports
 release_only = mark  # not under sanitizers: it measures memory
+two_ports = mark  # not with --one-port: its subject is gRPC's own server, or the second port
 
 
 def run_case(case):
