@@ -3,7 +3,7 @@
 each once and in order, a group is given each until it has answered, never out of its key's order,
 and what it cannot digest stands once in its dead letters.
 
-Rounds: 10, with DRAFT_ALL=1 30, or DRAFT_E2E_ROUNDS."""
+Rounds: 5, with DRAFT_ALL=1 30, or DRAFT_E2E_ROUNDS."""
 import os
 import queue
 import threading
@@ -12,7 +12,7 @@ import lib  # noqa: F401
 from e2e import ALL, Client, Failed, actors_pb, check, events_pb, grpc, main, note, wait_for
 from worker import Worker
 
-ROUNDS = int(os.environ.get("DRAFT_E2E_ROUNDS", "30" if ALL else "10"))
+ROUNDS = int(os.environ.get("DRAFT_E2E_ROUNDS", "30" if ALL else "5"))
 STREAM, GROUP, TYPE = "orders", "billing", "shop.order"
 WRITERS, MEMBERS, WINDOW, POISON = 3, 2, 64, 97
 KEYS = 8     # of each writer

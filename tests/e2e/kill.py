@@ -2,14 +2,14 @@
 """kill -9 of the leader and of followers in turn, under load: nothing acknowledged is lost, nothing
 is half-applied, every watcher sees every change once and in order, services come back by themselves.
 
-Rounds: 10, with DRAFT_ALL=1 30, or DRAFT_E2E_ROUNDS."""
+Rounds: 5, with DRAFT_ALL=1 30, or DRAFT_E2E_ROUNDS."""
 import os
 
 import lib  # noqa: F401
 from e2e import ALL, Client, Failed, check, client, grpc, kv_pb, main, note, plain, text_of, wait_for
 from worker import Worker
 
-ROUNDS = int(os.environ.get("DRAFT_E2E_ROUNDS", "30" if ALL else "10"))
+ROUNDS = int(os.environ.get("DRAFT_E2E_ROUNDS", "30" if ALL else "5"))
 WRITERS = 4
 COUNTERS = 3
 

@@ -6,7 +6,9 @@ import re
 import threading
 import time
 
-from e2e import SPEAK, Client, check, grpc, note, processes, wait_for
+import grpc  # now, not while the other threads already call
+
+from e2e import SPEAK, Client, check, note, processes, wait_for
 
 COUNTER = re.compile(r'^draft_rpc_server_handled_total\{method="[^"]*/Speak",code="OK"\} (\d+)', re.M)
 
