@@ -136,9 +136,15 @@ function(chassis_test_properties kind name timeout)
         ENVIRONMENT "${DRAFT_TEST_ENVIRONMENT}")
     set_tests_properties(${kind}/${name} PROPERTIES SKIP_RETURN_CODE 77
         FAIL_REGULAR_EXPRESSION "==ERROR: [A-Za-z]+Sanitizer") # of a child process
-    # ./dev runs two tests per core, since most of them wait. These compute.
+    # ./dev runs more tests than there are cores, since most of them wait. These compute.
     if(kind MATCHES "^(unit|fuzz|lint|sim)$")
         set_tests_properties(${kind}/${name} PROPERTIES PROCESSORS 2)
+    endif()
+    # The highest cost starts first (see register.py). The short unit tests fill the end of a run.
+    if(kind STREQUAL sim OR "${kind}/${name}" MATCHES "^(lint/format|e2e/.*_(page|screens|source|clients))$")
+        set_tests_properties(${kind}/${name} PROPERTIES COST 200)
+    elseif(kind MATCHES "^(e2e|integration|interop|compat)$")
+        set_tests_properties(${kind}/${name} PROPERTIES COST 50)
     endif()
 endfunction()
 

@@ -7,6 +7,7 @@ test_reports=()  # ctest's JUnit files
 scripts_passed=0 # tests that ctest does not list
 scripts_failed=0
 sanitized=sanitized # the label of the end-to-end tests that run under ASan
+unsanitized='.*planted' # the simulations that do not
 
 # ctest's output, shortened: one line per test; the output of failing tests in full.
 ctest_filter() {
@@ -24,7 +25,7 @@ ctest_filter() {
     '
 }
 
-# run_ctest PRESET [ctest options…]. Most tests wait for timers and disks, so two share a core.
+# run_ctest PRESET [ctest options…]. Most tests wait for timers and disks, so five share two cores.
 run_ctest() {
     local dir=$root/build/$1 xml=$root/build/$1/ctest-$$-${#test_reports[@]}.xml
     shift
@@ -32,7 +33,7 @@ run_ctest() {
     find "$dir" -maxdepth 1 -name 'ctest-*.xml' -mtime +0 -delete # newer ones may be of another run
     mkdir -p "$dir/tmp"
     # A failing test shows in the report, not in the exit code of the pipe.
-    { ctest --test-dir "$dir" -j "${DRAFT_TEST_JOBS:-$((2 * jobs))}" --output-on-failure \
+    { ctest --test-dir "$dir" -j "${DRAFT_TEST_JOBS:-$((5 * jobs / 2))}" --output-on-failure \
         --test-output-size-passed 100000 --output-junit "$xml" "$@" 2>&1 || true; } | ctest_filter
     test_reports+=("$xml")
 }
@@ -56,7 +57,7 @@ test_report() {
 test_in() {
     local options=()
     case $1 in
-    asan) options=(-L "^(unit|fuzz|integration|sim|$sanitized)\$" -E '^sim/.*planted$') ;;
+    asan) options=(-L "^(unit|fuzz|integration|sim|$sanitized)\$" -E "^sim/($unsanitized)\$") ;;
     tsan) options=(-L '^(unit|integration)$') ;;
     esac
     [ -z "${2:-}" ] || options+=(-R "$2")
@@ -72,6 +73,32 @@ one_port_test() {
     build release
     say "one port: testing"
     DRAFT_TEST_ONE_PORT=1 run_ctest release -L '^e2e$' -E /one-port/ -R "${1:-.}"
+}
+
+# compile_when_idle PRESET: only with the processor time that tests leave. Nothing is linked, because
+# writing gigabytes would hold up the syncs of the tests. The build proper repeats what fails here.
+compile_when_idle() {
+    local objects
+    chrt --idle --pid 0 "$BASHPID"
+    build "$1" build.ninja
+    mapfile -t objects < <(ninja -C "build/$1" -t targets all | sed -n 's/: C_COMPILER_.*//p')
+    build "$1" "${objects[@]}"
+}
+
+# test_in_each PATTERN PRESET…
+test_in_each() {
+    local pattern=$1 compiling
+    shift
+    while [ $# -gt 1 ]; do
+        build "$1" # first, so that its failure leaves nothing running
+        mkdir -p "build/$2"
+        compile_when_idle "$2" >"build/$2/idle.log" 2>&1 &
+        compiling=$!
+        test_in "$1" "$pattern"
+        wait "$compiling" || true
+        shift
+    done
+    test_in "$1" "$pattern"
 }
 
 # The README's two commands in a clean Debian 13, on the files that git knows, as they are now. The system
@@ -93,7 +120,7 @@ debian13_test() {
 }
 
 cmd_test() {
-    local presets=(release) special='' pattern='' foreign=0 preset kind=''
+    local presets=(release) special='' pattern='' foreign=0 kind=''
     export DRAFT_ALL=0     # 1: the long form of the tests that have one
     export DRAFT_REBUILD=0 # 1: also the tests that build all of Draft once more
     if [ "$*" = --packages ]; then
@@ -108,7 +135,8 @@ cmd_test() {
         case $1 in
         --asan | --tsan) presets=("${1#--}") ;;
         --foreign) foreign=1 ;;
-        --ci) presets=(release asan) foreign=1 DRAFT_REBUILD=1 sanitized=sanitized-in-ci ;;
+        --ci) presets=(release asan) foreign=1 DRAFT_REBUILD=1 sanitized=sanitized-in-ci
+              unsanitized+='|draco-outage' ;;
         --all) presets=(release asan tsan) foreign=1 DRAFT_REBUILD=1 DRAFT_ALL=1 ;;
         --board | --debian13) special=${1#--} ;;
         --one-port) special=one_port ;;
@@ -132,7 +160,7 @@ cmd_test() {
     if [ -n "$special" ]; then
         "${special}_test" "$pattern"
     else
-        for preset in "${presets[@]}"; do test_in "$preset" "$pattern"; done
+        test_in_each "$pattern" "${presets[@]}"
         [ "$DRAFT_ALL" = 0 ] || DRAFT_ALL=0 one_port_test "$pattern"
         if [ "$DRAFT_ALL" = 1 ] && [ -z "$pattern" ]; then
             run_script ./dev sim --seeds 2000

@@ -43,6 +43,10 @@ ONE_PORT = re.compile(r"service/(a_drain_.*|json_and_browsers|tls_and_mtls)"
                       r"|failover/a_graceful_stop_fails_no_call|routes/a_draining_service_.*"
                       r"|catalyst_follower/(http_gets_the_same_answers|slow_clients_.*)"
                       r"|console_calls/calls_reach_names_pids_and_nodes")
+# Cases that take about half a minute or more. They start early, so that none runs alone at the end.
+LONG = re.compile(r"(production|machine_commands|dev_up|draco_kill|catalyst_disk_full)/.*"
+                  r"|registry/the_living_stay_.*|routes/routes_outlive_.*|small/events_that_fill_.*"
+                  r"|xds_clients/a_service_that_comes_later_.*")
 # Of a program that writes to the test's own output.
 SANITIZER_REPORT = "==ERROR: [A-Za-z]+Sanitizer;[0-9]: runtime error: "
 
@@ -91,6 +95,10 @@ def commands(prefix: str, file: Path, case: Case, environment: str) -> str:
                   "TIMEOUT": TIMEOUT_S, "SKIP_RETURN_CODE": 77, "RUN_SERIAL": "alone" in case.marks,
                   "PROCESSORS": 2 if "heavy" in case.marks else 1,
                   "FAIL_REGULAR_EXPRESSION": SANITIZER_REPORT}
+    if "heavy" in case.marks:  # with the others that count as two, each of which makes room for the next
+        properties["COST"] = 200
+    elif LONG.fullmatch(f"{file.stem}/{case.name}"):
+        properties["COST"] = 100
     if "fixed_ports" in case.marks:
         properties["RESOURCE_LOCK"] = "fixed_ports"
     words = " ".join(f"[=[{word}]=]" for word in argv)

@@ -3,5 +3,4 @@ chassis_test(NAME blueprint KIND sim SOURCES blueprint_workload.c clients.c main
     ARGS ${fewer_seeds} --keep ${PROJECT_SOURCE_DIR}/tests/sim/seeds.txt)
 target_include_directories(test_sim_blueprint PRIVATE ${PROJECT_SOURCE_DIR}/tests/sim/cluster)
 add_test(NAME sim/blueprint-planted COMMAND test_sim_blueprint --planted 100)
-set_tests_properties(sim/blueprint-planted PROPERTIES LABELS sim TIMEOUT 300
-    ENVIRONMENT "${DRAFT_TEST_ENVIRONMENT}")
+chassis_test_properties(sim blueprint-planted 300)

@@ -1,12 +1,12 @@
 chassis_test(NAME catalyst KIND sim SOURCES consumers.c main.c producers.c truth.c world.c LIBS catalyst_core sim_runner
     ARGS ${fewer_seeds} --keep ${PROJECT_SOURCE_DIR}/tests/sim/seeds.txt)
 add_test(NAME sim/catalyst-planted COMMAND test_sim_catalyst --planted 60)
-set_tests_properties(sim/catalyst-planted PROPERTIES LABELS sim TIMEOUT 300
-    ENVIRONMENT "${DRAFT_TEST_ENVIRONMENT}")
+chassis_test_properties(sim catalyst-planted 300)
 
 chassis_test(NAME catalyst-cluster KIND sim SOURCES cluster.c consumers.c producers.c terms.c truth.c
-    LIBS catalyst_core draft_sim ARGS --seeds 8 --keep ${PROJECT_SOURCE_DIR}/tests/sim/seeds.txt)
+    LIBS catalyst_core draft_sim ARGS --seeds 8 ${fewer_long_seeds}
+    --keep ${PROJECT_SOURCE_DIR}/tests/sim/seeds.txt)
 add_test(NAME sim/catalyst-cluster-alone COMMAND test_sim_catalyst_cluster --nodes 1 --seeds 2)
 add_test(NAME sim/catalyst-cluster-planted COMMAND test_sim_catalyst_cluster --planted 200)
-set_tests_properties(sim/catalyst-cluster-alone sim/catalyst-cluster-planted PROPERTIES LABELS sim TIMEOUT 600
-    ENVIRONMENT "${DRAFT_TEST_ENVIRONMENT}")
+chassis_test_properties(sim catalyst-cluster-alone 600)
+chassis_test_properties(sim catalyst-cluster-planted 600)

@@ -9,5 +9,4 @@ chassis_test(NAME sim-history KIND unit SOURCES history_test.c LIBS draft_sim DE
 chassis_test(NAME sim-failover KIND unit SOURCES failover_test.c LIBS draft_sim DEPS consensus)
 chassis_test(NAME sim-members KIND unit SOURCES members_test.c LIBS draft_sim DEPS consensus)
 add_test(NAME sim/planted COMMAND test_sim_cluster --planted 200)
-set_tests_properties(sim/planted PROPERTIES LABELS sim TIMEOUT 300
-    ENVIRONMENT "${DRAFT_TEST_ENVIRONMENT}")
+chassis_test_properties(sim planted 300)

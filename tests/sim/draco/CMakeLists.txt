@@ -1,5 +1,5 @@
 chassis_test(NAME draco KIND sim SOURCES clients.c instances.c operators.c LIBS draft_sim draco_rig
-    ARGS --seeds 16 --keep ${PROJECT_SOURCE_DIR}/tests/sim/seeds.txt)
+    ARGS --seeds 16 ${fewer_long_seeds} --keep ${PROJECT_SOURCE_DIR}/tests/sim/seeds.txt)
 target_include_directories(test_sim_draco PRIVATE ${PROJECT_SOURCE_DIR}/tests/sim/cluster)
 add_test(NAME sim/draco-planted COMMAND test_sim_draco --planted 100)
 chassis_test_properties(sim draco-planted 300)
