@@ -40,9 +40,11 @@ lint_javascript() {
 lint_cppcheck() {
     local configurations=(--max-configs=1 --suppress=toomanyconfigs)
     [ "${DRAFT_ALL:-0}" = 0 ] || configurations=()
-    cppcheck "${configurations[@]}" --quiet --error-exitcode=1 --inline-suppr --std=c11 --enable=warning,portability \
-        --suppress=missingIncludeSystem --suppressions-list=tests/lint/cppcheck.txt -j "$jobs" \
-        -I chassis/include -I chassis -I services chassis services tools examples
+    git ls-files {chassis,services,tools,examples}'/*.c' |
+        tests/lint/cached.py build/release 1 tests/lint/cppcheck.txt cppcheck "${configurations[@]}" --quiet \
+            --error-exitcode=1 --inline-suppr --std=c11 --enable=warning,portability -j "$jobs" \
+            --suppress=missingIncludeSystem --suppressions-list=tests/lint/cppcheck.txt \
+            -I chassis/include -I chassis -I services
 }
 
 # Sources that this build compiles; fuzz targets among them. The analyzer follows 10,000 steps in each
@@ -62,7 +64,7 @@ clang_tidy_of() {
     python3 -c 'import json, os, sys
 known = {os.path.relpath(entry["file"]) for entry in json.load(open("build/release/compile_commands.json"))}
 print(*sorted(known & set(sys.stdin.read().split())), sep="\n")' < <(git ls-files "$@") |
-        xargs -r -n 8 -P "$jobs" clang-tidy -p build/release --quiet "${depth[@]}" 2>/dev/null
+        tests/lint/cached.py build/release "$jobs" .clang-tidy clang-tidy -p build/release --quiet "${depth[@]}"
 }
 
 # Format, layers and docs: tests/lint.
