@@ -13,7 +13,7 @@ import threading
 import grpc
 import lib  # noqa: F401
 from e2e import (ALL, VALUE, Client, Failed, check, client, dctl, heavy, main, note, processes, run,
-                 status_of, wait_for)
+                 status_of, two_ports, wait_for)
 from secure import SecureCluster
 from transports import all_use, transports
 
@@ -229,6 +229,7 @@ def all_have_what_was_written(cluster, writers, credentials=None):
 
 
 @heavy("it builds the first release")
+@two_ports("the old release has no one_port")
 def a_cluster_under_load_is_upgraded_twice(running):
     old = release("6492e35")
     cluster = running.add(processes.Cluster(3, FLAGS, start=False))
@@ -260,6 +261,7 @@ def a_cluster_under_load_is_upgraded_twice(running):
 
 
 @heavy("it builds a release")
+@two_ports("the old release has no one_port")
 def peers_change_from_grpc_to_tcp_as_they_are_upgraded(running):
     old = release("c907a7e", "-DCMAKE_C_FLAGS_RELWITHDEBINFO=-O0")
     cluster = running.add(SecureCluster(3, FLAGS))

@@ -269,7 +269,6 @@ class Service:
         self.server: Any = None  # a Server once started
         self.ports = {"rpc": free_port(), "http": free_port()} | (ports or {})
         if ONE_PORT:
-            self.flags.append("--service.network.one_port=true")
             self.ports["http"] = self.ports["rpc"]
         self.program = "blueprint"
 
@@ -277,6 +276,7 @@ class Service:
         return [os.path.join(BIN, self.program),
                 f"--service.network.bind_port={self.ports['rpc']}",
                 f"--service.network.http_port={self.ports['http']}",
+                *["--service.network.one_port=true"] * ONE_PORT,
                 "--service.network.admin_port=0",
                 f"--service.network.port_file={self.port_file}",
                 f"--service.data_directory={self.data}", *self.flags]
