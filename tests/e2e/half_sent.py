@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import lib  # noqa: F401
 from e2e import (VALUE, Client, actors_pb, check, client, grpc, kv_pb, main, processes, run, status_of,
-                 wait_for)
+                 two_ports, wait_for)
 from http2 import Http2
 
 MIB = 1 << 20
@@ -162,12 +162,14 @@ def fast_clients_wait_and_lose_nothing(running):
     check(stored == 3000 and not cut_off(node), f"{stored} events are stored, nobody is cut off")
 
 
+@two_ports("the HTTP server makes such requests wait, so they never reach that limit")
 def the_last_limit_has_a_key(running):
     node = running.cluster(1, ["--service.limits.grpc_bytes=8MiB"]).nodes[0]
     sender, = send_half(node, 1, 6)
     check(wait_for("a reset", lambda: sender.resets), "gRPC resets streams beyond service.limits.grpc_bytes")
 
 
+@two_ports("the HTTP server cuts off the first one already for the second")
 def whole_messages_of_requests_that_never_end_give_way(running):
     node = running.cluster(1, ["--service.limits.call_bytes=2MiB", "--service.limits.wait=0"]).nodes[0]
     for _ in range(2):
