@@ -78,7 +78,7 @@ uint64_t my_position(struct chassis_view file, uint64_t offset)
         at--;
     }
     bool good =
-        at != 0 && offset <= UINT32_MAX &&
+        at != 0 && offset <= MY_OFFSET_MAX &&
         chassis_view_decimal(chassis_view(file.data + at, file.len - at), INT32_MAX, &number);
     return good ? number << 32 | offset : 0;
 }

@@ -11,6 +11,10 @@
 
 enum { MY_COLUMNS_MAX = 4096 };
 
+/* The protocol has 32 bits for an offset, but one large transaction can make a file longer. An event
+ * has at most 1 GiB, so offsets are certain up to here. Servers end a file behind such a transaction. */
+#define MY_OFFSET_MAX (UINT64_C(3) << 30)
+
 /* The numbers of the protocol. */
 enum my_log_type {
     MY_LOG_TINY = 1,
@@ -86,7 +90,7 @@ struct my_cell {
     struct chassis_view bytes;
 };
 
-/* The number of a file in the upper half, and the offset in the lower. 0 if the name has none. */
+/* The number of a file in the upper half, and the offset in the lower. 0 if the name has none, or beyond MY_OFFSET_MAX. */
 uint64_t my_position(struct chassis_view file, uint64_t offset);
 /* CHASSIS_MALFORMED. */
 int my_event_parse(struct chassis_view bytes, bool checksums, struct my_event *ret_event,

@@ -42,6 +42,12 @@ static int wait_for_socket(my_socket fd, my_bool reads, int ignored_ms)
                                 (int)(until_ms - now_ms));
         now_ms = drs_connector_now_ms();
     }
+    if (rc > 0 && !reads &&
+        getsockopt(fd, SOL_SOCKET, SO_ERROR, &db->socket_error, &(socklen_t){sizeof(int)}) == 0 &&
+        db->socket_error != 0) {
+        errno = db->socket_error;
+        return -1;
+    }
     if (rc > 0) {
         return 1;
     }
@@ -113,7 +119,11 @@ static int log_in(struct my_connection *db, struct chassis_error *err)
     begin_call(db);
     if (rc == 0 && mysql_real_connect(db->mysql, text_of(&host), text_of(&user), text_of(&password),
                                       NULL, port, NULL, 0) == NULL) {
-        rc = failure(db, err);
+        rc = db->socket_error != 0 && db->interruption.code == 0
+                 ? chassis_error_set(err, CHASSIS_UNAVAILABLE,
+                                     "MySQL: cannot connect to port %u: %s", port,
+                                     strerror(db->socket_error))
+                 : failure(db, err);
     }
     chassis_secret_wipe(&host);
     chassis_secret_wipe(&user);

@@ -34,6 +34,7 @@ struct my_connection {
     char **row;
     unsigned long *lengths;
     struct chassis_error interruption;
+    int socket_error; /* the library would report EINPROGRESS for any */
 };
 
 /* Where the connector's properties say. */

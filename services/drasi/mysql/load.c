@@ -3,8 +3,6 @@
  * The state is the time of the log's file, then for each table the hash of its label, its
  * definition and the position of its snapshot.
  */
-#include <stdlib.h>
-
 #include "base/hash.h"
 #include "drasi/mysql/source.h"
 
@@ -27,7 +25,9 @@ void my_remember(struct my_source *s)
         s->feed.labels[i] = (struct drs_feed_label){t->label, t->problem != NULL,
                                                     t->copied != 0 ? t->copied : UINT64_MAX};
         chassis_buf_append_le64(state, hash_of(t));
-        chassis_buf_append_le64(state, t->definition);
+        /* With another definition the next attempt copies it again. */
+        chassis_buf_append_le64(state,
+                                t->definition ^ (s->doubted != 0 && t->copied == s->doubted));
         chassis_buf_append_le64(state, t->copied);
     }
 }
@@ -58,77 +58,6 @@ static size_t recall(struct my_source *s)
 }
 
 /* --- snapshots --- */
-
-static bool needs_copy(const struct my_table *t)
-{
-    return t->copied == 0 && t->problem == NULL;
-}
-
-static int require_position(uint64_t position, struct chassis_error *err)
-{
-    return position != 0 ? 0
-                         : chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                                             "the server tells no position in its binary log");
-}
-
-int my_read_end(struct my_connection *db, uint64_t *ret_position, struct chassis_error *err)
-{
-    int rc = my_run(db, err, "SHOW %s STATUS",
-                    db->is_mariadb || db->version < 80200 ? "MASTER" : "BINARY LOG");
-    if (rc != 0) {
-        return rc;
-    }
-    my_next(db, err);
-    *ret_position = my_position(my_field(db, 0), strtoull(my_text(db, 1), NULL, 10));
-    return require_position(*ret_position, err);
-}
-
-static int start_transaction(struct my_connection *db, struct chassis_error *err)
-{
-    int rc = my_run(db, err, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ");
-    return rc == 0 ? my_run(db, err, "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY") : rc;
-}
-
-/* MariaDB knows the position of a snapshot. */
-static int begin_in_mariadb(struct my_source *s, uint64_t *ret_position, struct chassis_error *err)
-{
-    struct chassis_view file = {0};
-    uint64_t offset = 0;
-    int rc = start_transaction(&s->db, err);
-    rc = rc == 0 ? my_run(&s->db, err, "SHOW STATUS LIKE 'binlog_snapshot_%%'") : rc;
-    while (rc == 0 && my_next(&s->db, err) > 0) {
-        if (strcasecmp(my_text(&s->db, 0), "binlog_snapshot_file") == 0) {
-            file = chassis_arena_copy(&s->arena, my_field(&s->db, 1));
-        } else if (strcasecmp(my_text(&s->db, 0), "binlog_snapshot_position") == 0) {
-            offset = strtoull(my_text(&s->db, 1), NULL, 10);
-        }
-    }
-    *ret_position = my_position(file, offset);
-    return rc == 0 ? require_position(*ret_position, err) : rc;
-}
-
-/* In MySQL another connection keeps writers off the tables until both are taken. */
-static int begin_in_mysql(struct my_source *s, uint64_t *ret_position, struct chassis_error *err)
-{
-    struct my_connection locker = {0};
-    struct chassis_buf names = {0};
-    for (const struct my_table *t = s->catalog.tables; t < s->catalog.tables + s->catalog.n; t++) {
-        if (needs_copy(t)) {
-            chassis_buf_printf(&names, "%s%s READ", names.len != 0 ? ", " : "", t->quoted);
-        }
-    }
-    int rc = my_open(&locker, s->connector, err);
-    if (rc == 0 && my_run(&locker, err, "LOCK TABLES %s", (const char *)names.data) != 0) {
-        rc = locker.error == MY_SCHEMA_DENIED
-                 ? chassis_error_set(err, err->code, "a snapshot needs the privilege LOCK TABLES")
-                 : chassis_error_wrap(err, "lock the tables for a moment");
-    }
-    rc = rc == 0 ? start_transaction(&s->db, err) : rc;
-    rc = rc == 0 ? my_read_end(&locker, ret_position, err) : rc;
-    my_close(&locker);
-    chassis_buf_fini(&names);
-    return rc;
-}
 
 static int copy_table(struct my_source *s, struct my_table *t, struct chassis_error *err)
 {
@@ -163,7 +92,7 @@ static int compare_catalog(struct my_source *s, struct chassis_error *err)
     struct my_catalog now = {0};
     int rc = my_catalog_read(s, &now, err);
     for (size_t i = 0; i < now.n; i++) {
-        s->altered |= needs_copy(&s->catalog.tables[i]) &&
+        s->altered |= my_needs_copy(&s->catalog.tables[i]) &&
                       now.tables[i].definition != s->catalog.tables[i].definition;
     }
     return rc;
@@ -172,12 +101,12 @@ static int compare_catalog(struct my_source *s, struct chassis_error *err)
 static int copy_tables(struct my_source *s, uint64_t *ret_position, struct chassis_error *err)
 {
     struct my_table *tables = s->catalog.tables;
-    int rc = (s->db.is_mariadb ? begin_in_mariadb : begin_in_mysql)(s, ret_position, err);
+    int rc = my_snapshot(s, s->feed.copying ? s->feed.committed.offset : 0, ret_position, err);
     if (rc == 0) {
         drs_connector_report_start(s->connector);
     }
     for (size_t i = 0; rc == 0 && i < s->catalog.n; i++) {
-        rc = needs_copy(&tables[i]) ? copy_table(s, &tables[i], err) : 0;
+        rc = my_needs_copy(&tables[i]) ? copy_table(s, &tables[i], err) : 0;
     }
     s->altered = rc != 0 && s->db.error == MY_TABLE_CHANGED;
     rc = rc == 0 ? compare_catalog(s, err) : rc;
@@ -185,7 +114,7 @@ static int copy_tables(struct my_source *s, uint64_t *ret_position, struct chass
         return s->altered ? 0 : rc;
     }
     for (size_t i = 0; i < s->catalog.n; i++) {
-        tables[i].copied = needs_copy(&tables[i]) ? *ret_position : tables[i].copied;
+        tables[i].copied = my_needs_copy(&tables[i]) ? *ret_position : tables[i].copied;
     }
     my_remember(s);
     return my_run(&s->db, err, "COMMIT");

@@ -35,6 +35,11 @@ struct my_table {
     bool touched;        /* by the present transaction */
 };
 
+static inline bool my_needs_copy(const struct my_table *t)
+{
+    return t->copied == 0 && t->problem == NULL;
+}
+
 struct my_catalog {
     struct my_table *tables;
     size_t n, n_followed;
@@ -50,6 +55,7 @@ struct my_source {
     struct my_catalog catalog;
     struct drs_feed feed;
     uint64_t file_time_s; /* when the file of the offset was begun; 0: not known yet */
+    uint64_t doubted;     /* not 0: the snapshot at this position may lack an XA transaction */
     bool altered;         /* the attempt ends behind the present transaction */
     struct chassis_arena arena;
 };
@@ -65,10 +71,15 @@ int my_describe(struct my_source *s, struct chassis_error *err);
 
 /* load.c. Gives the feed the labels of the tables, and its state. */
 void my_remember(struct my_source *s);
-/* Leaves the row of the end of the binary log as the connection's present one. */
-int my_read_end(struct my_connection *db, uint64_t *ret_position, struct chassis_error *err);
 /* Copies what is missing or was altered. It sets `altered` if that has to be repeated. */
 int my_load(struct my_source *s, uint64_t end, struct chassis_error *err);
+
+/* snapshot.c. Leaves the row of the end of the binary log as the connection's present one. */
+int my_read_end(struct my_connection *db, uint64_t *ret_position, struct chassis_error *err);
+/* Begins a transaction for the tables that need a copy. It sees what the log has before the
+ * position, which is at least `least`. It may set `doubted`. */
+int my_snapshot(struct my_source *s, uint64_t least, uint64_t *ret_position,
+                struct chassis_error *err);
 
 /* rows.c. A row has a cell for each column. Without `after` it is deleted. */
 int my_add_row(struct my_source *s, struct my_table *table, const struct my_cell *before,

@@ -1,5 +1,6 @@
 /* The binary log: its events become changes, or a reason to copy a table again. */
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "base/hash.h"
 #include "drasi/mysql/source.h"
@@ -8,6 +9,7 @@ enum {
     BATCH_MS = 100,  /* the longest that a change waits for others */
     SAVE_MS = 10000, /* the same for a position without changes */
     PREPARED_MAX = 256,
+    LARGE_EVENT_BYTES = 8 << 20, /* the library keeps its room until it reconnects */
 };
 
 /* A table of the present transaction that is followed, or is a parent of one. */
@@ -30,7 +32,8 @@ struct prepared {
 
 struct stream {
     struct my_source *source;
-    uint64_t file; /* its position 0 */
+    uint64_t file;   /* its position 0 */
+    uint64_t length; /* of the file as far as it is read, or a little less */
     bool checksums, reported;
     enum { BETWEEN, IN_TRANSACTION, IN_XA } state;
     struct mapping *mappings;
@@ -376,6 +379,7 @@ static int take_event(struct stream *st, const struct my_event *e, struct chassi
     switch (e->kind) {
     case MY_EVENT_ROTATE:
         st->file = e->position >> 32 << 32;
+        st->length = (uint32_t)e->position;
         if (st->state != BETWEEN) {
             return chassis_error_set(err, CHASSIS_OUT_OF_RANGE, "a file ends inside a transaction");
         }
@@ -420,6 +424,20 @@ static int commit(void *data, struct chassis_error *err)
     return rc;
 }
 
+/* The rest of a very long file is one change set, which ends with the file. */
+static bool has_position(const struct stream *st)
+{
+    return st->state == BETWEEN && st->length <= MY_OFFSET_MAX;
+}
+
+/* Queries first get a snapshot that is in doubt, or under steady XA they would never see one. */
+static bool is_done(const struct stream *st)
+{
+    const struct my_source *s = st->source;
+    return has_position(st) &&
+           (s->altered || (s->doubted != 0 && st->reported && s->feed.read.offset >= s->doubted));
+}
+
 static int step(struct stream *st, struct chassis_error *err)
 {
     struct my_connection *db = &st->source->db;
@@ -435,9 +453,12 @@ static int step(struct stream *st, struct chassis_error *err)
     if (rc != 0) {
         return rc;
     }
+    /* MariaDB may tell no offsets inside a transaction. */
+    st->length = MAX(st->length + (st->state != BETWEEN ? bytes.len : 0), e.next);
+    st->source->altered |= bytes.len > LARGE_EVENT_BYTES;
     rc = take_event(st, &e, err);
     if (rc == 0 && st->state == BETWEEN) {
-        advance(st, e.next != 0 ? st->file | e.next : 0);
+        advance(st, e.next != 0 && has_position(st) ? st->file | e.next : 0);
         forget_transaction(st);
     }
     return rc == 0 && drs_connector_now_ms() >= st->committed_ms + BATCH_MS ? commit(st, err) : rc;
@@ -459,7 +480,7 @@ int my_stream(struct my_source *s, struct chassis_error *err)
     int rc = my_dump(&s->db, file, (uint32_t)at, server_id, err);
     s->db.before_waiting = commit;
     s->db.data = &st;
-    while (rc == 0 && !(s->altered && st.state == BETWEEN)) {
+    while (rc == 0 && !is_done(&st)) {
         rc = step(&st, err);
     }
     s->db.before_waiting = NULL;
