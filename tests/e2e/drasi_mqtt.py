@@ -2,6 +2,7 @@
 """The source MQTT, against Mosquitto."""
 import contextlib
 import os
+import re
 import signal
 import socket
 import threading
@@ -49,10 +50,14 @@ class Mosquitto:
 
 
 class Proxy:
-    """While it is `deaf`, what the client sends is lost."""
+    """While it is `deaf`, what the client sends is lost. While `flows` is not set, what follows the
+    answer to a subscription is held back."""
 
     def __init__(self, port):
         self.listener, self.sockets, self.deaf = socket.create_server(("127.0.0.1", 0)), [], False
+        self.flows = threading.Event()
+        self.flows.set()
+        self.asked = False  # for an echo
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self.accept, args=[port], daemon=True).start()
 
@@ -67,6 +72,11 @@ class Proxy:
     def copy(self, source, target, may_lose):
         with contextlib.suppress(OSError):
             while data := source.recv(65536):
+                self.asked = self.asked or (may_lose and b"never-subscribed" in data)
+                if not may_lose and data.startswith(b"\x90"):  # SUBACK
+                    target.sendall(data[:2 + data[1]])
+                    data = data[2 + data[1]:]
+                    self.flows.wait(120)
                 target.sendall(b"" if may_lose and self.deaf else data)
             target.shutdown(socket.SHUT_RDWR)
 
@@ -96,7 +106,10 @@ def each_topic_is_a_node(running):
     becomes(lambda: rest.rows("q"), [{"topic": "doors", "room": None, "value": "OPEN"},
                                      {"topic": "doors/a/b", "room": None, "value": [2]}],
             "a text, an object that replaces another, and an empty message that deletes")
-    mqtt.publish("doors", '{"value": ', b"\xff", "x" * 70000)
+    for text in ("[warn] hot", "[12:00] up", "[ok]", "OPEN"):
+        mqtt.publish("doors", text)
+        becomes(lambda: values(rest)["doors"], text, f"{text} is a text")
+    mqtt.publish("doors", '{"value": ', "[1, 2", "[1, NaN]", '[{"a": [1]}', b"\xff", "x" * 70000)
     mqtt.publish("doors/a/b", "true")
     becomes(lambda: values(rest), {"doors": "OPEN", "doors/a/b": True}, "dead changes leave their node")
 
@@ -142,6 +155,25 @@ def breaks_lose_and_double_nothing(running):
     counts(7, "what a leader could not store comes to the next", a=5, b=2)
 
 
+def a_stall_does_not_end_a_load(running):
+    mqtt, rest = Mosquitto(running), drasi.single(running, ["--drasi.sources.timeout=2m"])
+    proxy = running.add(Proxy(mqtt.port))
+    mqtt.publish("a", "1", retain=True)
+    rest.source("house", "MQTT", host="127.0.0.1", port=proxy.port, label="Sensor", topics=["+"])
+    rest.query("q", ALL_OF_IT, ["house"])
+    mqtt.publish("b", "2")
+    becomes(lambda: values(rest), {"a": 1, "b": 2}, "a retained message and another")
+    sequence, proxy.asked = rest.status("continuousQueries", "q")["sequence"], False
+    proxy.flows.clear()
+    rest.dctl("sources", "load", "house")
+    wait_for("the end of the quiet time", lambda: proxy.asked or not values(rest), 60, 0.05)
+    proxy.flows.set()
+    becomes(lambda: values(rest), {"a": 1}, "a load that has stalled")
+    check(rest.status("continuousQueries", "q")["sequence"] == sequence + 1, "is one step")
+    client = re.search(r" as (drasi\w+) ", mqtt.server.tail(100))[1]
+    check(client in rest.dctl("sources", "delete", "house", "--force").err, "a forced deletion names it")
+
+
 def troubles_of_the_broker(running):
     authority, store = Authority(running.directory("tls")), running.directory("secrets")
     certificate, key = authority.issue("mqtt", "IP:127.0.0.1")
@@ -152,8 +184,8 @@ def troubles_of_the_broker(running):
     mqtt = Mosquitto(running, f"certfile {certificate}\nkeyfile {key}\npassword_file {store}/users\n")
     rest = drasi.single(running, [f"--secrets.files.url=file://{store}", "--drasi.sources.timeout=2s"])
 
-    def source(secret, port=mqtt.second_port):
-        rest.source("house", "MQTT", host="127.0.0.1", port=port, label="Sensor", topics=["+"], ssl=True,
+    def source(secret, port=mqtt.second_port, ssl=True):
+        rest.source("house", "MQTT", host="127.0.0.1", port=port, label="Sensor", topics=["+"], ssl=ssl,
                     user="me", password={"kind": "Secret", "name": "files", "key": secret})
     source("right")
     says(rest, "sources", "house", "certificate verify failed")
@@ -161,7 +193,11 @@ def troubles_of_the_broker(running):
     rest.node.flags.append(f"--drasi.sources.ca={authority.ca}")
     rest.node.start()
     source("right", processes.free_port())
-    says(rest, "sources", "house", "refused")
+    says(rest, "sources", "house", "cannot connect to port")
+    source("right", mqtt.port)
+    says(rest, "sources", "house", f"port {mqtt.port} takes no login by TLS")
+    source("right", ssl=False)
+    says(rest, "sources", "house", "if it needs TLS, set 'ssl'")
     source("wrong")
     says(rest, "sources", "house", "not authorised")
     source("right")
@@ -195,5 +231,5 @@ def ten_times_the_messages(running):
                          lambda ids: mqtt.pub("a", "-l", stdin="".join(f"{i}\n" for i in ids)), "messages")
 
 
-main(each_topic_is_a_node, breaks_lose_and_double_nothing, troubles_of_the_broker,
-     *[ten_times_the_messages] * ALL)
+main(each_topic_is_a_node, breaks_lose_and_double_nothing, a_stall_does_not_end_a_load,
+     troubles_of_the_broker, *[ten_times_the_messages] * ALL)

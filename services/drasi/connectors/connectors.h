@@ -32,9 +32,9 @@ int drs_connector_validate(const struct drs_connector_spec *spec, struct chassis
 /* The cluster version that brought its kind. Any thread. */
 uint32_t drs_connector_since(const struct drs_connector_spec *spec);
 /* Whether the connector makes something outside that its deletion must remove. If so, appends the
- * statements that do it by hand; `out` may be NULL. Any thread. */
+ * statements that do it by hand; `out` may be NULL, and `cluster_id` then too. Any thread. */
 bool drs_connector_cleanup(const struct drs_connector_spec *spec, const char *container,
-                           struct chassis_buf *out);
+                           const char *cluster_id, struct chassis_buf *out);
 
 struct drs_connector_status {
     enum drs_state state;                 /* Starting, Running or Failing */

@@ -499,7 +499,7 @@ int drs_connector_validate(const struct drs_connector_spec *spec, struct chassis
 }
 
 bool drs_connector_cleanup(const struct drs_connector_spec *spec, const char *container,
-                           struct chassis_buf *out)
+                           const char *cluster_id, struct chassis_buf *out)
 {
     drs_attempt_fn *attempt = drs_connector_attempt(spec);
     bool slot = attempt == by_postgres && spec->role == DRS_KIND_SOURCE;
@@ -516,7 +516,7 @@ bool drs_connector_cleanup(const struct drs_connector_spec *spec, const char *co
     }
     if (attempt == by_mqtt && out != NULL) {
         chassis_buf_printf(out, "the broker's session of the client " DRS_MQTT_CLIENT_ID,
-                           "********", (unsigned long long)spec->id);
+                           cluster_id, (unsigned long long)spec->id);
     }
     return slot || attempt == drs_http_reaction || attempt == by_mqtt;
 }

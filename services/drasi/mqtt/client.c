@@ -1,6 +1,8 @@
 #include "drasi/mqtt/client.h"
 
 #include <errno.h>
+#include <netinet/tcp.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <stdio.h>
 #include <sys/param.h>
@@ -49,6 +51,15 @@ static void on_subscribe(struct mosquitto *mosq, void *data, int id, int n, cons
     }
     m->subscribed = m->error.code == 0;
     m->until_ms = 0;
+}
+
+static void on_unsubscribe(struct mosquitto *mosq, void *data, int id)
+{
+    struct mqtt_client *m = data;
+    if (id == m->echo_id) {
+        m->echoed = true;
+        m->until_ms = 0;
+    }
 }
 
 static void on_message(struct mosquitto *mosq, void *data, const struct mosquitto_message *message)
@@ -126,6 +137,32 @@ static int check_socket(struct mqtt_client *m, struct chassis_error *err)
                              code != 0 ? strerror(code) : "the connection was refused or closed");
 }
 
+/* The library may have taken the socket's error. But only a connection has had a round trip. */
+static bool was_reached(const struct mqtt_client *m)
+{
+    struct tcp_info info = {0};
+    getsockopt(mosquitto_socket(m->mosq), IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info});
+    return info.tcpi_rtt != 0;
+}
+
+/* Of a failure before the broker's answer to the login. */
+static int explain(const struct mqtt_client *m, int rc, struct chassis_error *err)
+{
+    if (rc != CHASSIS_UNAVAILABLE || strstr(m->trouble, "verif") != NULL) {
+        return rc;
+    }
+    int port = (int)drs_value_get(m->connector->properties, "port").integer;
+    if (!m->reached) {
+        chassis_error_wrap(err, "cannot connect to port %d", port);
+    } else if (strcmp(drs_property(m->connector, "ssl"), "disable") == 0) {
+        chassis_error_wrap(err, "port %d takes no login (if it needs TLS, set 'ssl')", port);
+    } else {
+        chassis_error_wrap(
+            err, "port %d takes no login by TLS (if it has none, set 'port' or 'ssl')", port);
+    }
+    return rc;
+}
+
 static void init_library(void)
 {
     mosquitto_lib_init();
@@ -149,6 +186,7 @@ int mqtt_open(struct mqtt_client *m, struct drs_connector *c, bool clean, struct
     mosquitto_log_callback_set(m->mosq, on_log);
     mosquitto_connect_with_flags_callback_set(m->mosq, on_connect);
     mosquitto_subscribe_callback_set(m->mosq, on_subscribe);
+    mosquitto_unsubscribe_callback_set(m->mosq, on_unsubscribe);
     mosquitto_message_callback_set(m->mosq, on_message);
     int keepalive_s = (int)MAX(c->options->sources_timeout_ms / 1000, KEEPALIVE_MIN_S);
     int rc = drs_plugin_check_secrets(c, host, (unsigned)port, err);
@@ -159,20 +197,24 @@ int mqtt_open(struct mqtt_client *m, struct drs_connector *c, bool clean, struct
         rc = drs_connector_wait(c, mosquitto_socket(m->mosq), POLLOUT, LOOK_MS);
         rc = rc == 0 && drs_connector_now_ms() > m->until_ms ? silence(m, err) : rc;
     }
-    return rc < 0 ? rc : check_socket(m, err);
+    m->reached = rc > 0 && was_reached(m);
+    return explain(m, rc < 0 ? rc : check_socket(m, err), err);
 }
 
 int mqtt_log_in(struct mqtt_client *m, struct chassis_error *err)
 {
     /* A former leader would take the session from the present one. */
     int rc = drs_connector_confirm_leader(m->connector, err);
+    if (rc != 0) {
+        return rc;
+    }
     await_answer(m);
     while (rc == 0 && !m->accepted) {
         rc = mqtt_send(m, err);
         rc = rc == 0 ? mqtt_receive(m, LOOK_MS, 0, err) : rc;
         rc = rc == 0 && !m->accepted ? check_socket(m, err) : rc;
     }
-    return rc;
+    return explain(m, rc, err);
 }
 
 void mqtt_close(struct mqtt_client *m)
@@ -193,6 +235,15 @@ int mqtt_subscribe(struct mqtt_client *m, struct chassis_error *err)
     return outcome(
         m, mosquitto_subscribe_multiple(m->mosq, NULL, (int)patterns.count, filters, 1, 0, NULL),
         err);
+}
+
+/* The library has no call for a ping. A broker also answers for a filter that it does not have. */
+int mqtt_echo(struct mqtt_client *m, struct chassis_error *err)
+{
+    m->echoed = false;
+    await_answer(m);
+    return outcome(m, mosquitto_unsubscribe(m->mosq, &m->echo_id, "drasi/never-subscribed/echo"),
+                   err);
 }
 
 int mqtt_receive(struct mqtt_client *m, int timeout_ms, size_t max, struct chassis_error *err)

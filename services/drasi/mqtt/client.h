@@ -21,6 +21,7 @@ struct mqtt_message {
 struct mqtt_client {
     struct drs_connector *connector;
     bool accepted, refused, has_session, subscribed;
+    bool echoed; /* see mqtt_echo */
     /* Received since mqtt_clear. */
     struct mqtt_message *messages;
     size_t n, bytes;
@@ -28,6 +29,8 @@ struct mqtt_client {
     struct chassis_arena arena;
     struct mosquitto *mosq;
     uint64_t until_ms; /* for the answer that is awaited */
+    int echo_id;
+    bool reached; /* by TCP */
     struct chassis_error error;
     char trouble[200]; /* the first error that the library has logged */
 };
@@ -40,6 +43,8 @@ int mqtt_log_in(struct mqtt_client *m, struct chassis_error *err);
 void mqtt_close(struct mqtt_client *m);
 /* To all topics of the source. `subscribed` is set when the answer has come. */
 int mqtt_subscribe(struct mqtt_client *m, struct chassis_error *err);
+/* `echoed` is set when the broker has answered. What it had to send at once has come by then. */
+int mqtt_echo(struct mqtt_client *m, struct chassis_error *err);
 /* Waits so long for the first packet, and takes what is at hand until it has `max` messages. */
 int mqtt_receive(struct mqtt_client *m, int timeout_ms, size_t max, struct chassis_error *err);
 int mqtt_send(struct mqtt_client *m, struct chassis_error *err);

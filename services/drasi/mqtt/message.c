@@ -53,6 +53,20 @@ static bool match(struct chassis_view pattern, struct chassis_view topic,
     return true;
 }
 
+/* "[warn] hot" and "[12:00] up" are texts. "[1, 2" and "[1, NaN]" are broken lists. */
+static bool looks_like_json(const char *text)
+{
+    static const char space[] = " \t\r\n";
+    text += strspn(text, space);
+    if (*text != '[') {
+        return *text == '{';
+    }
+    const char *end = strchr(text, ']');
+    char first = text[1 + strspn(text + 1, space)];
+    return end == NULL || strchr("{[\"", first) != NULL ||
+           (strchr("-0123456789", first) != NULL && end[1 + strspn(end + 1, space)] == '\0');
+}
+
 /* Returns NULL, or the problem. */
 static const char *read_payload(struct chassis_view payload, struct chassis_arena *arena,
                                 struct drs_map *ret_properties)
@@ -69,9 +83,7 @@ static const char *read_payload(struct chassis_view payload, struct chassis_aren
         return "the payload is no text in UTF-8";
     }
     if (drs_json_parse(payload, arena, &value, &err) != 0) {
-        const char *text = chassis_arena_text(arena, payload);
-        text += strspn(text, " \t\r\n");
-        if (*text == '{' || *text == '[') {
+        if (looks_like_json(chassis_arena_text(arena, payload))) {
             return chassis_arena_printf(arena, "the payload is no JSON: %s", err.text);
         }
         value = drs_text(payload);

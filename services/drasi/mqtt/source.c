@@ -15,7 +15,7 @@ enum {
     BATCH_MAX = 200,
     HASHES_MAX = 256,
     LOOK_MS = 100,
-    QUIET_MS = 300,    /* without a retained message, after which a load ends */
+    QUIET_MS = 300,    /* without a retained message, before a load may end */
     REPEATS_MS = 2000, /* for the rest of the repeated messages to come */
 };
 
@@ -29,6 +29,7 @@ struct source {
     struct mqtt_client client;
     struct drs_feed feed;
     uint64_t retained_ms; /* when the last retained message came */
+    bool asked;           /* for an echo, since then */
 };
 
 static bool has_flag(const struct source *s, enum flag flag)
@@ -125,14 +126,17 @@ static int store_messages(struct source *s, struct chassis_error *err)
         if (m->messages[i].packet_id != 0) {
             remember(s, &m->messages[i]);
         }
-        s->retained_ms = m->messages[i].retained ? drs_connector_now_ms() : s->retained_ms;
+        if (m->messages[i].retained) {
+            s->retained_ms = drs_connector_now_ms();
+            s->asked = false;
+        }
     }
     rc = rc == 0 ? drs_feed_commit(&s->feed, m->n != 0, err) : rc;
     mqtt_clear(m);
     return rc;
 }
 
-/* MQTT does not say when the retained messages end. */
+/* MQTT does not say when the retained messages end. Silence may also be a stall, which an echo rules out. */
 static int settle(struct source *s, uint64_t received_ms, struct chassis_error *err)
 {
     if (!s->client.subscribed) {
@@ -140,6 +144,13 @@ static int settle(struct source *s, uint64_t received_ms, struct chassis_error *
         return 0;
     }
     if (received_ms < s->retained_ms + QUIET_MS && s->feed.loading) {
+        return 0;
+    }
+    if (s->feed.loading && !s->asked) {
+        s->asked = true;
+        return mqtt_echo(&s->client, err);
+    }
+    if (s->feed.loading && !s->client.echoed) {
         return 0;
     }
     int rc = s->feed.loading ? drs_feed_end_load(&s->feed, err) : 0;

@@ -239,7 +239,7 @@ static int fill_connector(struct drs_specs *specs, struct drs_spec *spec, struct
     rc = rc == 0 ? take_password(specs, spec, &properties, err) : rc;
     if (rc == 0) {
         *body = drs_fields_with(*body, "properties", properties, specs->arena);
-        spec->cleanup = drs_connector_cleanup(&connector, specs->container, NULL);
+        spec->cleanup = drs_connector_cleanup(&connector, specs->container, NULL, NULL);
         spec->pushed = strcmp(connector.kind, "Push") == 0;
         spec->loads = spec->kind == DRS_KIND_SOURCE && !spec->pushed;
     }

@@ -1,4 +1,5 @@
 /* Applying, showing, deleting and waiting for resources. */
+#include "base/hex.h"
 #include "drasi/rpc/request.h"
 
 enum { CLEANUP_WAIT_MS = 5000 };
@@ -242,8 +243,12 @@ static int read_doomed(struct drs_request *r, struct chassis_txn *txn, struct ch
     if (m->force && found.spec.cleanup) {
         struct drs_connector_spec connector = drs_resource_connector(&found, &r->arena);
         struct chassis_buf text = {0};
+        struct chassis_consensus_status status;
+        char cluster_id[2 * sizeof status.cluster_id + 1] = "";
+        chassis_consensus_status(r->node->replica.consensus, &status);
+        hex_encode(status.cluster_id, sizeof status.cluster_id, cluster_id);
         chassis_buf_append_str(&text, "remove by hand what it has made: ");
-        drs_connector_cleanup(&connector, r->specs.container, &text);
+        drs_connector_cleanup(&connector, r->specs.container, cluster_id, &text);
         drs_warn(&m->warnings, &r->arena, chassis_buf_view(&text));
         chassis_buf_fini(&text);
     }
