@@ -179,7 +179,7 @@ static const char *read_row(struct reading *r)
         struct drs_entry entry = after.map.entries[i];
         if (drs_envelope_is_unavailable(entry.value)) { /* REPLICA IDENTITY FULL has it before */
             entry.value = before.type == DRS_MAP ? drs_map_get(before.map, entry.key) : drs_null();
-            if (entry.value.type == DRS_NULL || drs_envelope_is_unavailable(entry.value)) {
+            if (drs_envelope_is_filler(entry.value) || drs_envelope_is_unavailable(entry.value)) {
                 if (r->change.op != DRS_UPDATE) {
                     return chassis_arena_printf(r->arena, "the value of '%.*s' is unavailable",
                                                 CHASSIS_VIEW_ARG(entry.key));

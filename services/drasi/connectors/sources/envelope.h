@@ -37,5 +37,8 @@ bool drs_envelope_type(const struct drs_typing *typing, struct drs_value schema,
                        struct drs_value *value);
 /* Debezium sends this for a large value that an update has not changed. */
 bool drs_envelope_is_unavailable(struct drs_value value);
+/* Null, or what Debezium puts into `before` for a column that is NOT NULL and was not logged. No large
+ * value looks like that. */
+bool drs_envelope_is_filler(struct drs_value value);
 
 #endif

@@ -1,5 +1,6 @@
 /* The logical types of Kafka Connect and Debezium. */
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "base/base64.h"
 #include "base/json_text.h"
@@ -16,10 +17,6 @@ enum {
     UNSCALED_BYTES_MAX = 420, /* enough for 1,000 digits */
     NESTED_FIELDS_MAX = 256,  /* of a struct inside a column; each member is searched among them */
 };
-
-/* What the connector for PostgreSQL sends for the timestamps infinity and -infinity. */
-#define INFINITE_AFTER  INT64_C(9223372036825200000)
-#define INFINITE_BEFORE INT64_C(-9223372036832400000)
 
 static bool is_text(struct drs_value value, const char *text)
 {
@@ -42,8 +39,16 @@ bool drs_envelope_is_unavailable(struct drs_value value)
     }
     return is_text(value, UNAVAILABLE) ||
            is_text(value, "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==") || /* as bytes */
-           is_text(value, "b68a35a7-17ad-35b3-af2a-ae46edb4545a") ||     /* its UUID */
-           is_text(value, "{\"" UNAVAILABLE "\":\"" UNAVAILABLE "\"}");  /* as hstore */
+           is_text(value, "5f5f646562657a69756d5f756e617661696c61626c655f76616c7565") ||
+           is_text(value, "b68a35a7-17ad-35b3-af2a-ae46edb4545a") ||    /* its UUID */
+           is_text(value, "{\"" UNAVAILABLE "\":\"" UNAVAILABLE "\"}"); /* as hstore */
+}
+
+bool drs_envelope_is_filler(struct drs_value value)
+{
+    return value.type == DRS_NULL || is_text(value, "") || is_text(value, "{}") ||
+           (value.type == DRS_LIST && value.list.count == 0) ||
+           (value.type == DRS_MAP && value.map.count == 0);
 }
 
 /* --- numbers --- */
@@ -125,6 +130,33 @@ static const struct time_type {
     {DEBEZIUM "time.Interval", DRS_DURATION, 0},
 };
 
+/* What the connector for PostgreSQL sends for -infinity and infinity. */
+static const struct {
+    enum drs_type type;
+    int64_t unit_ns;
+    const char *before, *after;
+} infinities[] = {
+    {DRS_DATE, (int64_t)DRS_DAY_S *DRS_SECOND_NS, "-2147472691", "-2147472692"},
+    {DRS_DATE, 0, "-5877611-06-22Z", "-5877611-06-21Z"},
+    {DRS_LOCALDATETIME, 1000000, "-9223372036832400", "9223372036825200"},
+    {DRS_LOCALDATETIME, 1000000, "-9223372036832400000", "9223372036825200000"},
+    {DRS_LOCALDATETIME, 1000, "-9223372036832400000", "9223372036825200000"},
+    {DRS_LOCALDATETIME, 1, "-9223372036832400000", "9223372036825200000"},
+    {DRS_LOCALDATETIME, 1, "-9223372036854775808", "9223372036854775807"},
+    {DRS_LOCALDATETIME, 0, "-290308-12-21T19:59:27.6Z", "+294247-01-10T04:00:25.2Z"},
+};
+
+static bool is_spelled(struct drs_value value, const char *text)
+{
+    return value.type == DRS_INTEGER ? value.integer == strtoll(text, NULL, 10)
+                                     : is_text(value, text);
+}
+
+static struct drs_value infinity_of(enum drs_type type, bool after)
+{
+    return drs_time_parse_wide(type, chassis_view_str(after ? "infinity" : "-infinity"));
+}
+
 static struct drs_value time_of_text(enum drs_type type, struct chassis_view text)
 {
     if (!drs_has_zone(type) && text.len != 0 && text.data[text.len - 1] == 'Z') {
@@ -136,9 +168,6 @@ static struct drs_value time_of_text(enum drs_type type, struct chassis_view tex
 static struct drs_value time_of_number(const struct time_type *t, bool long_times, int64_t count)
 {
     const int64_t first_s = -62135596800, last_s = 253402300799; /* the years 1 to 9999 */
-    if (t->type == DRS_LOCALDATETIME && (count == INFINITE_AFTER || count == INFINITE_BEFORE)) {
-        return time_of_text(t->type, chassis_view_str(count > 0 ? "infinity" : "-infinity"));
-    }
     int64_t seconds, nanos = 0;
     if (t->type != DRS_DATE) {
         seconds = drs_floor_div(count, DRS_SECOND_NS / t->unit_ns);
@@ -157,10 +186,95 @@ static struct drs_value time_of_number(const struct time_type *t, bool long_time
 
 static struct drs_value time_of(const struct time_type *t, bool long_times, struct drs_value value)
 {
-    if (t->unit_ns == 0) {
-        return value.type == DRS_TEXT ? time_of_text(t->type, value.text) : drs_null();
+    if (value.type != (t->unit_ns == 0 ? DRS_TEXT : DRS_INTEGER)) {
+        return drs_null();
     }
-    return value.type == DRS_INTEGER ? time_of_number(t, long_times, value.integer) : drs_null();
+    for (size_t i = 0; i < sizeof infinities / sizeof infinities[0]; i++) {
+        if (infinities[i].type == t->type && infinities[i].unit_ns == t->unit_ns &&
+            (is_spelled(value, infinities[i].before) || is_spelled(value, infinities[i].after))) {
+            return infinity_of(t->type, is_spelled(value, infinities[i].after));
+        }
+    }
+    return t->unit_ns == 0 ? time_of_text(t->type, value.text)
+                           : time_of_number(t, long_times, value.integer);
+}
+
+/* Those of time.precision.mode = structured, which have a member for each part. */
+static const struct {
+    const char *name;
+    enum drs_type type;
+} structured_types[] = {
+    {DEBEZIUM "time.StructuredDate", DRS_DATE},
+    {DEBEZIUM "time.StructuredTime", DRS_LOCALTIME},
+    {DEBEZIUM "time.StructuredZonedTime", DRS_TIME},
+    {DEBEZIUM "time.StructuredTimestamp", DRS_LOCALDATETIME},
+    {DEBEZIUM "time.StructuredZonedTimestamp", DRS_DATETIME},
+    {DEBEZIUM "time.StructuredDuration", DRS_DURATION},
+};
+
+/* A part that is missing is 0. The bound keeps sums of parts from overflowing. */
+static int64_t part_of(struct drs_value parts, const char *name, bool *good)
+{
+    const int64_t bound = INT64_C(1) << 48;
+    struct drs_value part = drs_value_get(parts, name);
+    bool fits = part.type == DRS_INTEGER && part.integer > -bound && part.integer < bound;
+    *good = *good && (fits || part.type == DRS_NULL);
+    return fits ? part.integer : 0;
+}
+
+static bool type_duration(struct drs_value *value)
+{
+    struct drs_value v = *value;
+    bool good = v.type == DRS_MAP;
+    int64_t months = part_of(v, "years", &good) * 12;
+    months += part_of(v, "months", &good);
+    int64_t days = part_of(v, "days", &good), seconds = part_of(v, "hours", &good) * 3600;
+    seconds += part_of(v, "minutes", &good) * 60;
+    seconds += part_of(v, "seconds", &good);
+    *value = drs_duration_make(months, days, seconds, part_of(v, "nanos", &good));
+    return good && value->type != DRS_NULL;
+}
+
+/* MySQL's 0000-00-00 is null, as in the other modes. */
+static bool type_parts(enum drs_type type, struct drs_value *value, struct chassis_arena *arena)
+{
+    static const char *const names[] = {"year",   "month",  "day",   "hour",
+                                        "minute", "second", "nanos", "offsetSeconds"};
+    enum { YEAR, MONTH, DAY, HOUR, MINUTE, SECOND, NANOS, OFFSET, PARTS };
+    struct drs_value special = drs_value_get(*value, "specialValue");
+    bool good = value->type == DRS_MAP, after = is_text(special, "POSITIVE_INFINITY");
+    int64_t p[PARTS];
+    for (size_t i = 0; i < PARTS; i++) {
+        p[i] = part_of(*value, names[i], &good);
+    }
+    if (special.type != DRS_NULL) {
+        *value =
+            after || is_text(special, "NEGATIVE_INFINITY") ? infinity_of(type, after) : drs_null();
+        return value->type != DRS_NULL;
+    }
+    *value = drs_null();
+    if (!good || p[NANOS] < 0 || p[NANOS] >= DRS_SECOND_NS || p[OFFSET] < -DRS_DAY_S ||
+        p[OFFSET] > DRS_DAY_S) {
+        return false;
+    }
+    if (drs_has_date(type) && p[YEAR] == 0 && p[MONTH] == 0 && p[DAY] == 0) {
+        return true;
+    }
+    struct chassis_buf text = {0};
+    if (drs_has_date(type)) {
+        chassis_buf_printf(&text, "%s%04" PRId64 "-%02" PRId64 "-%02" PRId64 "%s",
+                           p[YEAR] < 0 ? "-" : "", p[YEAR] < 0 ? -p[YEAR] : p[YEAR], p[MONTH],
+                           p[DAY], type != DRS_DATE ? "T" : "");
+    }
+    if (type != DRS_DATE) {
+        chassis_buf_printf(&text, "%02" PRId64 ":%02" PRId64 ":%02" PRId64 ".%09" PRId64, p[HOUR],
+                           p[MINUTE], p[SECOND], p[NANOS]);
+    }
+    if (drs_has_zone(type)) {
+        drs_offset_print((int)p[OFFSET], &text);
+    }
+    *value = drs_time_parse_wide(type, chassis_arena_take(arena, &text));
+    return value->type != DRS_NULL;
 }
 
 /* --- by the schema --- */
@@ -229,6 +343,13 @@ bool drs_envelope_type(const struct drs_typing *typing, struct drs_value schema,
         if (is_text(name, time_types[i].name)) {
             *value = time_of(&time_types[i], typing->long_times, *value);
             return value->type != DRS_NULL;
+        }
+    }
+    for (size_t i = 0; i < sizeof structured_types / sizeof structured_types[0]; i++) {
+        if (is_text(name, structured_types[i].name)) {
+            return structured_types[i].type == DRS_DURATION
+                       ? type_duration(value)
+                       : type_parts(structured_types[i].type, value, arena);
         }
     }
     if (is_text(name, CONNECT "Decimal")) {
