@@ -34,6 +34,7 @@ QUERIES_3 = {
 LONG_AGO_MS = 1700000000000
 QUERIES_4 = {"moved": f"MATCH (g:Gauge) RETURN g.level, "
                       f"drasi.getVersionByTimestamp(g, {LONG_AGO_MS + 5}).level AS was"}
+DECODER = {"kind": "decoder", "name": "hex", "encoding_type": "hex", "target_property": "v"}
 JOIN = {"id": "NAMED", "keys": [{"label": "Room", "property": "name"}, {"label": "Floor", "property": "id"}]}
 
 
@@ -147,6 +148,21 @@ def store_of_version_4(api):
              node("g", "Gauge", level=3))
 
 
+def store_of_version_5(api):
+    api.source("coded")
+    api.query("decoded", "MATCH (n:N) RETURN n.v", [{"id": "coded", "pipeline": ["hex"]}],
+              middleware=[DECODER])
+    api.push("coded", node("n", "N", v="x"))
+    return api.status("continuousQueries", "decoded")["warnings"]
+
+
+def version_5_goes_on(api):
+    warning, = api.status("continuousQueries", "decoded")["warnings"]
+    api.push("coded", node("n", "N", v="41"))
+    check("element 'n'" in warning and not api.status("continuousQueries", "decoded")["warnings"],
+          "a query warns of a dead change until its element passes")
+
+
 def store(hub, api):
     strict, vaulted = store_of_version_2(hub), store_in_vault(hub)
     jobs = store_jobs(hub)
@@ -161,6 +177,7 @@ def store(hub, api):
     for name, text in (QUERIES | QUERIES_3).items():
         api.query(name, text, ["house"], joins=[JOIN] if name == "joined" else [])
     store_of_version_4(api)
+    warnings = store_of_version_5(api)
     for service in (hub.node, api.node):  # what follows stands behind a checkpoint
         check(dctl(service.address, "cluster", "backup", f"{service.data}.backup").code == 0, "a checkpoint")
     api.push("house", node("a", "Room", temp=2.5))
@@ -168,7 +185,7 @@ def store(hub, api):
     job, = hub.take(pdf)
     hub.beat([job])
     hub.report(job, "Queued")
-    return {"pdf": pdf, "strict": strict, "vaulted": vaulted, "jobs": jobs,
+    return {"pdf": pdf, "strict": strict, "vaulted": vaulted, "jobs": jobs, "warnings": warnings,
             "rows": {name: api.rows(name) for name in QUERIES | QUERIES_3 | QUERIES_4}}
 
 
@@ -219,6 +236,8 @@ def data_of_earlier_releases_opens_whole(running):
             vault_goes_on(hub, expected["vaulted"])
         if "jobs" in expected:
             jobs_go_on(hub, expected["jobs"])
+        if "warnings" in expected:
+            version_5_goes_on(api)
         drasi_goes_on(api, expected["rows"])
 
 

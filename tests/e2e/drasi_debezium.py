@@ -20,6 +20,8 @@ from kafka_broker import pack
 UNAVAILABLE = "__debezium_unavailable_value"
 ORDERS = "MATCH (o:orders) RETURN o.id AS id, o.v AS v"
 CONNECT, TIME, DATA = "org.apache.kafka.connect.data.", "io.debezium.time.", "io.debezium.data."
+DAY = {"year": 2026, "month": 1, "day": 31, "specialValue": None}
+CLOCK = {"hour": 1, "minute": 2, "second": 3, "nanos": 4, "precision": 9}
 
 
 def unscaled(n):
@@ -51,6 +53,27 @@ TYPES = [
     ({"name": DATA + "EnumSet"}, "a,b", ["a", "b"]), ({"type": "double"}, "NaN", "NaN"),
     ({"type": "array", "items": {"name": TIME + "Date"}}, [0, None], ["1970-01-01", None]),
     ({"type": "struct", "fields": [{"field": "d", "name": TIME + "Date"}]}, {"d": 1}, {"d": "1970-01-02"}),
+    ({"name": TIME + "Date"}, -2147472692, "infinity"),
+    ({"name": CONNECT + "Date"}, -2147472691, "-infinity"),
+    ({"name": TIME + "IsoDate"}, "-5877611-06-21Z", "infinity"),
+    ({"name": TIME + "Timestamp"}, -9223372036832400, "-infinity"),
+    ({"name": TIME + "NanoTimestamp"}, 2**63 - 1, "infinity"),
+    ({"name": TIME + "NanoTimestamp"}, -2**63, "-infinity"),
+    ({"name": TIME + "IsoTimestamp"}, "+294247-01-10T04:00:25.2Z", "infinity"),
+    ({"name": TIME + "ZonedTimestamp"}, "-infinity", "-infinity"),
+    ({"name": TIME + "IsoTime"}, "10:15:30.5Z", "10:15:30.5"),
+    ({"name": TIME + "Interval"}, "P0Y0M-1DT-2H-3M-4.56S", "P-1DT-2H-3M-4.56S"),
+    ({"name": TIME + "StructuredDate"}, DAY, "2026-01-31"),
+    ({"name": TIME + "StructuredDate"}, {"year": 0, "month": 0, "day": 0}, None),
+    ({"name": TIME + "StructuredDate"}, {"year": None, "specialValue": "NEGATIVE_INFINITY"}, "-infinity"),
+    ({"name": TIME + "StructuredTime"}, CLOCK, "01:02:03.000000004"),
+    ({"name": TIME + "StructuredZonedTime"}, CLOCK | {"offsetSeconds": -5400}, "01:02:03.000000004-01:30"),
+    ({"name": TIME + "StructuredTimestamp"}, DAY | CLOCK, "2026-01-31T01:02:03.000000004"),
+    ({"name": TIME + "StructuredZonedTimestamp"}, DAY | CLOCK | {"offsetSeconds": 0, "zoneId": "UTC"},
+     "2026-01-31T01:02:03.000000004Z"),
+    ({"name": TIME + "StructuredDuration"},
+     {"years": 1, "months": 2, "days": 3, "hours": -4, "minutes": -5, "seconds": -6, "nanos": -500000000},
+     "P1Y2M3DT-4H-5M-6.5S"),
     ({"type": "int64"}, 2**63 - 1, 2**63 - 1), ({"name": TIME + "Date"}, None, None)]
 
 
@@ -71,7 +94,8 @@ def shows(rest, text, query="q", **rows):
     becomes(lambda: rest.rows(query), drasi.ordered({"id": k, "v": v} for k, v in rows.items()), text)
 
 
-def envelopes_on_a_stream(running):
+def on_a_stream(running):
+    """A Catalyst, a Drasi, and a function that publishes events to the stream `changes`."""
     broker, flag = catalyst(running)
     rest = drasi.single(running, [flag])
     dctl_ok(broker.address, "streams", "create", "changes")
@@ -83,6 +107,11 @@ def envelopes_on_a_stream(running):
                                            {"Content-Type": "application/cloudevents-batch+json"}, 60)
         if status >= 300:
             raise Failed(f"Catalyst refuses: {status} {answer}")
+    return broker, rest, publish
+
+
+def envelopes_on_a_stream(running):
+    broker, rest, publish = on_a_stream(running)
     publish(event("r", {"id": "gone", "v": 0}), event("t"), event("r", {"id": "a", "v": 1, "text": "long"}),
             event("r", {"id": "b", "v": 2}, snapshot="last"), event("d", before={"id": "b"}),
             event("u", {"id": "a", "v": 3, "text": UNAVAILABLE}), {"ts_ms": 1}, event("m"),
@@ -96,6 +125,11 @@ def envelopes_on_a_stream(running):
     publish(event("u", {"id": "c", "text": [UNAVAILABLE]}, {"id": "c", "text": ["old"]}))
     shows(rest, "which is taken from `before` if it is there", "text", c=["old"])
     shows(rest, "a column that is not sent is gone", c=None)
+    for v, (after, before) in enumerate([(UNAVAILABLE.encode().hex(), None), (UNAVAILABLE, "")]):
+        publish(event("u", {"id": "c", "v": v, "text": after}, {"id": "c", "text": before}))
+        shows(rest, "an update without the large value", c=v)
+        shows(rest, "keeps it, also in hex, and if `before` has only a filler", "text", c=["old"])
+    publish(event("u", {"id": "c"}))
     publish({"before": None, "after": {"id": "d", "v": 5}}, iodebeziumop="c", iodebeziumdb="shop",
             iodebeziumschema="dbo", iodebeziumtable="orders")
     shows(rest, "Debezium's CloudEvents are read", c=None, d=5)
@@ -113,7 +147,8 @@ def envelopes_on_a_stream(running):
     bad = {"column 'v' does not fit": with_schema(event("u", {"id": "d", "v": "x"}), v=TYPES[6][0]),
            "value of 'text' is unavailable": event("c", {"id": "e", "text": UNAVAILABLE}),
            "no element that has them": event("u", {"id": "f", "text": UNAVAILABLE}),
-           "lacks a column that 'keys' names": event("c", {"v": 1}), "it has no 'op'": {"id": 1, "v": 1}}
+           "lacks a column that 'keys' names": event("c", {"v": 1}),
+           "message: it is no env": {"id": 1, "v": 1}}
     publish(*bad.values(), event("c", {"id": "g", "v": 6}))
     shows(rest, "a dead change removes its row and holds up no other", c=None, g=6)
 
@@ -121,6 +156,7 @@ def envelopes_on_a_stream(running):
         texts = [e.attributes["deadreason"].ce_string for e in published(broker, "drasi.dead")]
         return [words for words in bad if any(words in text for text in texts)]
     becomes(reasons, list(bad), "each has its reason")
+    says(rest, "continuousQueries", "q", "dctl events consume drasi.dead --from earliest --until-end")
 
     changes = rest.status("sources", "shop")["changes"]
     rest.node.kill()
@@ -270,4 +306,23 @@ def ten_times_the_messages(running):
                          lambda ids: kafka.send(*(put(i % 3, i, 0) for i in ids)), "messages")
 
 
-main(envelopes_on_a_stream, partitions_of_kafka, troubles_of_kafka, *[ten_times_the_messages] * ALL)
+def ten_times_the_events(running):
+    _, rest, publish = on_a_stream(running)
+
+    def write(ids, table="orders"):
+        for at in range(0, len(ids), 500):
+            publish(*(event("c", {"id": i, "v": 0}, table=table) for i in ids[at:at + 500]))
+
+    def load(ids):
+        rest.must("DELETE", "/v1/continuousQueries/size")
+        rest.must("DELETE", "/v1/sources/shop")
+        write(ids, "lines")
+        rest.source("shop", "Debezium", stream="changes", keys={"*": ["id"]})
+        rest.query("size", "MATCH (l:lines) RETURN count(l) AS n", ["shop"])
+    rest.source("shop", "Debezium", stream="changes", keys={"*": ["id"]})
+    drasi.grows_linearly(rest, "shop", "MATCH (l:lines) RETURN count(l) AS n", load, "a load")
+    drasi.grows_linearly(rest, "shop", "MATCH (o:orders) RETURN count(o) AS n", write, "events")
+
+
+main(envelopes_on_a_stream, partitions_of_kafka, troubles_of_kafka,
+     *[ten_times_the_messages, ten_times_the_events] * ALL)

@@ -395,7 +395,8 @@ const struct dctl_command dctl_events_produce_commands[] = {
      "EVENT is a CloudEvent as JSON (or a list of them), or with --type the data of one; @FILE\n"
      "reads a file. Without any, standard input is read line by line.\n"
      "dctl events produce --type order.placed --source /shop '{\"amount\":5}'\n"
-     "dctl events consume orders -o json --until-end | dctl events produce --stream copy", 0, 1,
+     "dctl events consume orders -o json --from earliest --until-end |"
+     " dctl events produce --stream copy", 0, 1,
      produce_options, cmd_produce},
     {0},
 };

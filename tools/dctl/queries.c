@@ -51,6 +51,25 @@ int dctl_queries_file(struct dctl *d, DQ(File) * file, struct chassis_error *err
     return rc;
 }
 
+/* Without the counts that only other kinds have. */
+static struct dctl_node *own_members(struct dctl *d, struct dctl_node *status)
+{
+    static const struct {
+        const char *name;
+        int kind;
+    } counts[] = {{"sequence", QUERY},
+                  {"engine", QUERY},
+                  {"rows", QUERY},
+                  {"changes", SOURCE},
+                  {"behind_events", REACTION}};
+    for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++) {
+        if (counts[i].kind != (int)kind_of(d)) {
+            dctl_remove(status, counts[i].name);
+        }
+    }
+    return status;
+}
+
 /* A document of a resource file, with the status. A row of a table has all on one level. */
 static struct dctl_node *node_of(struct dctl *d, const DQ(Resource) * resource, bool row)
 {
@@ -67,7 +86,7 @@ static struct dctl_node *node_of(struct dctl *d, const DQ(Resource) * resource, 
     }
     if (!row) {
         dctl_add(node, "spec", spec);
-        dctl_add(node, "status", status);
+        dctl_add(node, "status", d->format == DCTL_TABLE ? own_members(d, status) : status);
         return node;
     }
     if (type != NULL) {
@@ -127,8 +146,9 @@ static int cmd_get(struct dctl *d, int argc, char **argv, struct chassis_error *
     if (DCTL_READ(d, queries_resource_service_get, &req, &res, err) != 0) {
         return err->code;
     }
+    struct dctl_node *node = node_of(d, res, false);
     d->format = d->format == DCTL_TABLE ? DCTL_YAML : d->format;
-    return dctl_print(d, node_of(d, res, false), NULL);
+    return dctl_print(d, node, NULL);
 }
 
 static int cmd_delete(struct dctl *d, int argc, char **argv, struct chassis_error *err)

@@ -5,7 +5,7 @@ target_link_libraries(drasi_postgres_text PRIVATE draft_options PUBLIC drasi_lan
 add_library(drasi_envelope STATIC sources/envelope.c sources/envelope_types.c sources/row.c)
 target_link_libraries(drasi_envelope PRIVATE draft_options PUBLIC drasi_language chassis_base)
 
-add_library(drasi_connectors STATIC catalyst.c connector.c connectors.c kinds.c plugin.c secret_hosts.c
+add_library(drasi_connectors STATIC catalyst.c connector.c connectors.c dead.c kinds.c plugin.c secret_hosts.c
     sources/blueprint.c sources/catalyst.c sources/debezium.c sources/feed.c sources/message.c
     sources/query.c
     reactions/catalyst.c reactions/deliver.c reactions/grpc.c reactions/log.c)

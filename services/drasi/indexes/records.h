@@ -116,11 +116,11 @@ RECORD_DEFINE(drs_wait, 0, "wait", DRS_WAIT);
 /* How far a source has been read. */
 #define DRS_SOURCE_PROGRESS(FIELD, RECORD, LIST, LOCAL)                                            \
     RECORD(position, drs_position, 1)                                                              \
-    FIELD(loaded, BOOL, 1, 0)  /* load number position.load has ended */                           \
-    FIELD(state, BYTES, 1, 0)  /* the connector's own */                                           \
-    FIELD(changes, U64, 1, 0)  /* applied */                                                       \
-    FIELD(dropped, U64, 1, 0)  /* the element grew too large, or middleware failed */              \
-    FIELD(time_ms, I64, 1, 0)  /* of the newest change */                                          \
+    FIELD(loaded, BOOL, 1, 0) /* load number position.load has ended */                            \
+    FIELD(state, BYTES, 1, 0) /* the connector's own */                                            \
+    FIELD(changes, U64, 1, 0) /* applied */                                                        \
+    FIELD(dropped, U64, 1, 0) /* the element grew too large; before engine 5 also by middleware */ \
+    FIELD(time_ms, I64, 1, 0) /* of the newest change */                                           \
     FIELD(awaited, BOOL, 1, 0) /* new queries wait for the end of its first load */                \
     FIELD(stamp, U64, 1, 0)    /* the newest when the load began */                                \
     FIELD(held, BOOL, 2, 0)    /* it is inside a load or a transaction */                          \

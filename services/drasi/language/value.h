@@ -30,7 +30,9 @@ enum {
     DRS_ENGINE_CYPHER = 3,
     /* A query takes no steps for a change that its constants rule out: see interest.h. */
     DRS_ENGINE_SELECTIVE = 4,
-    DRS_ENGINE_NEWEST = DRS_ENGINE_SELECTIVE,
+    /* The machine knows which elements a pipeline has failed for: see machine/dead.h. */
+    DRS_ENGINE_DEAD_CHANGES = 5,
+    DRS_ENGINE_NEWEST = DRS_ENGINE_DEAD_CHANGES,
 };
 static inline bool drs_engine_has(uint32_t engine, uint32_t since)
 {

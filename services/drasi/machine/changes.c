@@ -1,5 +1,6 @@
 /* Change sets, and the commands that bring changes. */
 #include "drasi/language/decimal.h"
+#include "drasi/machine/dead.h"
 #include "drasi/machine/omissions.h"
 #include "drasi/machine/state.h"
 
@@ -47,7 +48,8 @@ static const struct drs_element *find_output(void *data, struct chassis_view id)
     return item != NULL ? item->at[DRS_AFTER] : NULL;
 }
 
-static void put_output(struct drs_machine *m, uint64_t source, const struct drs_change *change)
+/* False if the element would be too large. */
+static bool put_output(struct drs_machine *m, uint64_t source, const struct drs_change *change)
 {
     struct drs_graph *g = &m->graph;
     const struct drs_element *given = drs_element_copy(&change->element, &g->arena);
@@ -56,10 +58,12 @@ static void put_output(struct drs_machine *m, uint64_t source, const struct drs_
     if (!deletes) {
         struct drs_element e = drs_element_merge(item->at[DRS_AFTER], given, &g->arena);
         e.time_ms = change->time_ms;
-        m->dropped += !drs_graph_set(g, item, &e);
-    } else if (item != NULL) {
+        return drs_graph_set(g, item, &e);
+    }
+    if (item != NULL) {
         drs_graph_set(g, item, NULL);
     }
+    return true;
 }
 
 /* Its queries have missed a change, so their results would be wrong from now on. */
@@ -75,9 +79,11 @@ static void fail_pipeline(struct drs_machine *m, const struct drs_part *pipeline
     }
 }
 
-void drs_set_pipe(struct drs_machine *m, struct drs_part *pipeline,
-                  const struct drs_element *before, const struct drs_element *after)
+void drs_set_pipe(struct drs_machine *m, struct drs_part *pipeline, const struct drs_item *item,
+                  const struct drs_element *before)
 {
+    const struct drs_element *after = item->at[DRS_AFTER];
+    struct chassis_error why;
     struct output output = {&m->graph, pipeline->number};
     struct drs_pipeline_input input = {before, after, after != NULL ? after->time_ms : m->time_ms,
                                        find_output, &output};
@@ -86,7 +92,7 @@ void drs_set_pipe(struct drs_machine *m, struct drs_part *pipeline,
     const struct drs_change *changes = NULL;
     size_t n = 0;
     chassis_arena_init(&m->arena, m->room, sizeof m->room, 0);
-    int r = drs_pipeline_run(pipeline->pipeline, &input, &eval, &changes, &n, NULL);
+    int r = drs_pipeline_run(pipeline->pipeline, &input, &eval, &changes, &n, &why);
     m->steps += eval.steps;
     uint64_t total = m->pipeline_bytes + eval.bytes - pipeline->pipeline_bytes;
     if (drs_eval_exhausted(&eval)) {
@@ -96,12 +102,19 @@ void drs_set_pipe(struct drs_machine *m, struct drs_part *pipeline,
                       "all pipelines need more than 80 MiB for one change set: "
                       "send smaller ones, and upgrade the query");
     } else {
-        m->dropped += r != 0;
+        size_t failures = r != 0;
         m->pipeline_bytes = total;
         pipeline->pipeline_bytes = eval.bytes;
         for (size_t i = 0; i < n; i++) {
-            put_output(m, output.source, &changes[i]);
+            if (!put_output(m, output.source, &changes[i])) {
+                failures++;
+                chassis_error_set(&why, CHASSIS_INVALID_ARGUMENT,
+                                  "middleware makes the element '%.*s' larger than 64 KiB",
+                                  CHASSIS_VIEW_ARG(changes[i].element.id));
+            }
         }
+        m->dropped += drs_notes_dead(m) ? 0 : failures;
+        drs_dead_note(m, pipeline, item, before, failures != 0 ? why.text : NULL);
     }
     chassis_arena_fini(&m->arena);
 }
@@ -117,7 +130,7 @@ static bool put(struct drs_machine *m, struct drs_item *item, const struct drs_e
         const struct drs_stored_part *s = &p->stored;
         if (s->type == DRS_PART_PIPELINE && s->owner == item->source &&
             (item->number <= s->mark || item->number > s->end)) {
-            drs_set_pipe(m, p, before, item->at[DRS_AFTER]);
+            drs_set_pipe(m, p, item, before);
         }
     }
     return true;
@@ -491,6 +504,17 @@ int drs_do_changes(struct drs_machine *m, const struct drs_changes *command)
     return replica_change_reply(m->change, &result);
 }
 
+/* A load ends the count of dropped changes, unless a pipeline has no other record of its own. */
+static bool needs_count(const struct drs_machine *m, uint64_t source)
+{
+    bool needs = !drs_notes_dead(m);
+    for (const struct drs_part *p = m->rewriters; p != NULL; p = p->next_rewriter) {
+        needs = needs || (p->stored.type == DRS_PART_PIPELINE && p->stored.owner == source &&
+                          p->stored.engine < DRS_ENGINE_DEAD_CHANGES);
+    }
+    return needs;
+}
+
 int drs_do_load(struct drs_machine *m, const struct drs_load *command)
 {
     struct drs_resource source;
@@ -512,6 +536,7 @@ int drs_do_load(struct drs_machine *m, const struct drs_load *command)
                command->position.load > progress.position.load) {
         progress.stamp = progress.changes != 0 ? m->meta.stamp : 0;
         progress.omissions.n = 0;
+        progress.dropped = needs_count(m, source.number) ? progress.dropped : 0;
         hold(m, source.number, &progress, true, command->waits);
     } else if (command->phase == DRS_LOAD_END && command->position.load == progress.position.load &&
                !progress.loaded) {

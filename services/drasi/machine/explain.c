@@ -1,4 +1,5 @@
 /* The plan of a query, and warnings about it. */
+#include "drasi/machine/dead.h"
 #include "drasi/machine/facts.h"
 #include "drasi/machine/parts.h"
 #include "drasi/machine/read.h"
@@ -33,8 +34,8 @@ static bool read_record(struct inquiry *q, const struct replica_scan *s, struct 
     return q->status == 0;
 }
 
-/* Its number, or 0. */
-static uint64_t find_part(struct inquiry *q, struct drs_stored_part wanted)
+/* Its number, or 0. `wanted` gets its engine. */
+static uint64_t find_part(struct inquiry *q, struct drs_stored_part *wanted)
 {
     struct chassis_view all = {0};
     struct replica_scan s = replica_scan_begin(q->txn, &drs_table_parts, all);
@@ -42,9 +43,10 @@ static uint64_t find_part(struct inquiry *q, struct drs_stored_part wanted)
     for (struct drs_stored_part part; number == 0 && read_record(q, &s, all, &part);
          replica_scan_next(&s)) {
         struct chassis_reader key = chassis_reader(s.key);
-        number = drs_part_serves(&part, &wanted) && part.phase == DRS_PHASE_READY
+        number = drs_part_serves(&part, wanted) && part.phase == DRS_PHASE_READY
                      ? drs_key_read_number(&key)
                      : 0;
+        wanted->engine = part.engine;
     }
     q->status = replica_scan_end(&s, q->status, q->err);
     return number;
@@ -112,7 +114,7 @@ static void check_join(struct inquiry *q, const struct drs_plan *plan, const str
     for (const struct drs_plan_index *x = plan->indexes; x < plan->indexes + plan->n_indexes; x++) {
         if (x->join == join) {
             struct drs_stored_part wanted = drs_part_for_index(x);
-            uint64_t index = find_part(q, wanted);
+            uint64_t index = find_part(q, &wanted);
             types[x->key] |= index != 0 ? indexed_types(q, index) : sampled_types(q, &wanted);
         }
     }
@@ -123,6 +125,31 @@ static void check_join(struct inquiry *q, const struct drs_plan *plan, const str
                     CHASSIS_VIEW_ARG(join->id), describe_key(q, join, 0, types[0]),
                     describe_key(q, join, 1, types[1])));
     }
+}
+
+/* Returns its number, or 0. */
+static uint64_t check_pipeline(struct inquiry *q, const struct drs_plan *plan,
+                               const struct drs_resource *source, struct chassis_view stages,
+                               uint64_t dropped)
+{
+    struct drs_stored_part pipeline = {DRS_PART_PIPELINE, .owner = source->number, .text = stages};
+    uint64_t number = find_part(q, &pipeline);
+    const char *lack = NULL;
+    if (number != 0 && q->status == 0) {
+        q->status = drs_dead_read(q->txn, plan, number, stages, q->arena, &lack, q->err);
+    }
+    if (lack != NULL) {
+        warn(q, chassis_arena_printf(q->arena, "source '%.*s': %s",
+                                     CHASSIS_VIEW_ARG(source->spec.name), lack));
+    }
+    if (number != 0 && pipeline.engine < DRS_ENGINE_DEAD_CHANGES && dropped != 0) {
+        warn(q, chassis_arena_printf(q->arena,
+                                     "source '%.*s': %llu changes were left out, because "
+                                     "middleware failed or an element would pass 64 KiB",
+                                     CHASSIS_VIEW_ARG(source->spec.name),
+                                     (unsigned long long)dropped));
+    }
+    return number;
 }
 
 /* Returns the number under which its elements are stored, or 0. */
@@ -146,16 +173,9 @@ static uint64_t check_subscription(struct inquiry *q, const struct drs_plan *pla
     }
     drs_staleness(plan, subscription->pipeline.len != 0, &source, &progress, q->arena,
                   &q->answer.warnings, &q->answer.n_warnings);
-    if (progress.dropped != 0) {
-        warn(q, chassis_arena_printf(q->arena,
-                                     "source '%.*s': %llu changes were left out, because "
-                                     "middleware failed or an element would pass 64 KiB",
-                                     CHASSIS_VIEW_ARG(subscription->source),
-                                     (unsigned long long)progress.dropped));
-    }
-    struct drs_stored_part pipeline = {DRS_PART_PIPELINE, .owner = source.number,
-                                       .text = subscription->pipeline};
-    return pipeline.text.len != 0 ? find_part(q, pipeline) : source.number;
+    return subscription->pipeline.len != 0
+               ? check_pipeline(q, plan, &source, subscription->pipeline, progress.dropped)
+               : source.number;
 }
 
 static bool has_node(struct inquiry *q, const struct drs_plan *plan, struct chassis_view label)

@@ -65,11 +65,17 @@ static enum chassis_frees walk_frees(const void *command)
     return ((const struct drs_walk *)command)->frees ? CHASSIS_FREES_NOW : CHASSIS_FREES_NOTHING;
 }
 
+static enum chassis_frees load_frees(const void *command)
+{
+    return ((const struct drs_load *)command)->phase == DRS_LOAD_REQUEST ? CHASSIS_FREES_LATER
+                                                                         : CHASSIS_FREES_NOTHING;
+}
+
 static const struct replica_command commands[] = {
     {&drs_apply_layout, on_apply, .reply_on_worker = true},
     {&drs_delete_layout, on_delete, .frees = takes_little, .reply_on_worker = true},
     {&drs_changes_layout, on_changes, .result = &drs_changed_layout},
-    {&drs_load_layout, on_load, .reply_on_worker = true},
+    {&drs_load_layout, on_load, .frees = load_frees, .reply_on_worker = true},
     {&drs_walk_layout, on_walk, .frees = walk_frees},
     {&drs_tick_layout, .apply = on_tick},
     {&drs_delivered_layout, on_delivered, .frees = takes_little},

@@ -15,12 +15,24 @@
 #include "drasi/machine/commands.h"
 #include "replica/schema.h"
 
+/* A change that middleware has failed for. All is borrowed. */
+struct drs_dead_change {
+    struct drs_resource source;
+    struct chassis_view query; /* the first of those that lack it */
+    const struct drs_element *element;
+    const char *reason;
+    uint64_t id[3];  /* the same on all nodes */
+    int64_t time_ms; /* of the command */
+};
+
 /* Each may be NULL. They also run when the log is replayed. */
 struct drs_machine_hooks {
     void (*timers_ran)(void *data, int64_t late_ns, size_t n);
     /* The first `events` events of this node differ from the leader's. */
     void (*diverged)(void *data, uint64_t events);
     void *data;
+    void (*dead)(void *dead_data, const struct drs_dead_change *change);
+    void *dead_data;
     enum drs_injected injected;
 };
 

@@ -6,19 +6,6 @@
 
 enum { JOINS_BY_SOURCES_MAX = 256 };
 
-static int compile_pipeline(struct chassis_view text, struct drs_pipeline **ret_pipeline,
-                            struct chassis_error *err)
-{
-    struct chassis_arena arena;
-    struct drs_value stages;
-    chassis_arena_init(&arena, NULL, 0, 0);
-    int r = drs_json_parse(text, &arena, &stages, NULL) == 0 && stages.type == DRS_LIST
-                ? drs_pipeline_new(stages.list, ret_pipeline, err)
-                : chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "a pipeline must be a list");
-    chassis_arena_fini(&arena);
-    return r;
-}
-
 /* A stored query keeps running, with the last meaning that its text has had. */
 static int plan_stored(const struct drs_spec *query, uint32_t engine, struct drs_plan **ret_plan,
                        struct chassis_error *err)
@@ -57,7 +44,7 @@ int drs_compile(const struct drs_spec *query, uint32_t engine, enum drs_standing
     for (size_t i = 0; i < query->subscriptions.n; i++) {
         if (subscriptions[i].pipeline.len != 0) {
             struct drs_pipeline *pipeline;
-            int r = compile_pipeline(subscriptions[i].pipeline, &pipeline, err);
+            int r = drs_pipeline_compile(subscriptions[i].pipeline, &pipeline, err);
             if (r != 0) {
                 return r;
             }
@@ -111,7 +98,7 @@ static struct drs_part *part_new(uint64_t number, struct drs_stored_part stored)
     part->stored.name = chassis_buf_view(&part->name);
     drs_part_set_text(part, stored.text);
     if (stored.type == DRS_PART_PIPELINE &&
-        compile_pipeline(stored.text, &part->pipeline, &err) != 0) {
+        drs_pipeline_compile(stored.text, &part->pipeline, &err) != 0) {
         CHASSIS_PANIC("this build cannot run a stored pipeline: %s", err.text);
     }
     return part;
@@ -297,6 +284,7 @@ void drs_part_retire(struct drs_machine *m, struct drs_part *part)
     drs_part_flush(m, part);
     drs_part_drop(m, part->stored.held_rows, &drs_table_pending);
     drs_part_drop(m, part->stored.held_memory, &drs_table_memory);
+    drs_part_drop(m, type == DRS_PART_PIPELINE ? part->number : 0, &drs_table_keys);
     part->stored = (struct drs_stored_part){
         type == DRS_PART_PIPELINE ? DRS_PART_SWEEP : DRS_PART_DROP, .owner = part->number,
         .end = m->meta.element, .stamp = m->meta.stamp};

@@ -10,6 +10,9 @@
 
 #include "drasi/machine/commands.h"
 
+#define DRS_DEAD_STREAM  "drasi.dead"
+#define DRS_DEAD_COMMAND "dctl events consume " DRS_DEAD_STREAM " --from earliest --until-end"
+
 /* As resource files and statuses spell them: "ContinuousQuery", "TerminalError". */
 const char *drs_kind_text(enum drs_kind kind);
 const char *drs_state_text(enum drs_state state);

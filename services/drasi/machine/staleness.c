@@ -33,14 +33,15 @@ static const char *describe(const struct drs_plan *plan, bool piped, const struc
                             struct chassis_arena *arena)
 {
     if (o->label.len == 0) {
-        return "has left out further values or elements: see the log";
+        return "has left out changes or values: see the status of the source, "
+               "and " DRS_DEAD_COMMAND;
     }
     if (!piped && !drs_reads_label(plan, o->label)) {
         return NULL;
     }
     if (o->property.len == 0) {
         return chassis_arena_printf(
-            arena, "has left out elements of '%.*s' that it cannot read: see the stream drasi.dead",
+            arena, "has left out elements of '%.*s' that it cannot read: see " DRS_DEAD_COMMAND,
             CHASSIS_VIEW_ARG(o->label));
     }
     if (!piped && !plan->reads.all_properties &&

@@ -95,8 +95,13 @@ void drs_set_end(struct drs_machine *m);
 bool drs_set_large(const struct drs_machine *m);
 void drs_set_delete(struct drs_machine *m, struct drs_item *item);
 /* A pipeline that costs too much is retired, and its queries fail. */
-void drs_set_pipe(struct drs_machine *m, struct drs_part *pipeline,
-                  const struct drs_element *before, const struct drs_element *after);
+void drs_set_pipe(struct drs_machine *m, struct drs_part *pipeline, const struct drs_item *item,
+                  const struct drs_element *before);
+/* Else the failures of all pipelines are one count of their source. */
+static inline bool drs_notes_dead(const struct drs_machine *m)
+{
+    return m->change->version >= DRS_ENGINE_DEAD_CHANGES;
+}
 bool drs_sweep_takes(const struct drs_stored_part *sweep, const struct drs_item *item);
 
 /* holds.c */

@@ -58,7 +58,7 @@ static void visit(struct drs_machine *m, struct drs_part *part, struct drs_item 
     if (part->stored.type == DRS_PART_INDEX) {
         drs_graph_index(&m->graph, &part->index, item->at[DRS_AFTER], true);
     } else if (part->stored.type == DRS_PART_PIPELINE) {
-        drs_set_pipe(m, part, NULL, item->at[DRS_AFTER]);
+        drs_set_pipe(m, part, item, NULL);
     } else if (drs_sweep_takes(&part->stored, item)) {
         drs_set_delete(m, item);
     }
@@ -74,6 +74,9 @@ static bool walk_elements(struct drs_machine *m, struct drs_part *part, size_t l
     uint64_t source = s->owner;
     uint32_t type = s->type; /* a pipeline that fails becomes a sweep */
     size_t i = 0;
+    if (type == DRS_PART_PIPELINE && s->mark == 0 && drs_notes_dead(m)) {
+        s->engine = m->change->version; /* all its failures are noted */
+    }
     m->dropped = 0;
     for (bool large = false; i < elements.n && !large;) {
         drs_set_begin(m);

@@ -87,7 +87,7 @@ static int decode(const void *stage, struct drs_element *e, struct drs_flow *flo
 {
     const struct decoder *d = stage;
     struct drs_value value = drs_map_get(e->properties, d->target);
-    const char *wrong = value.type != DRS_TEXT          ? "it is no text"
+    const char *wrong = value.type != DRS_TEXT          ? drs_no_text(value)
                         : value.text.len > d->bytes_max ? "it is longer than max_size_bytes"
                                                         : NULL;
     if (wrong == NULL && drs_eval_spend(flow->eval, 1, 2 * (uint64_t)value.text.len)) {

@@ -1,4 +1,5 @@
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/assert.h"
 #include "base/utf8.h"
@@ -82,6 +83,29 @@ int drs_pipeline_new(struct drs_list stages, struct drs_pipeline **ret_pipeline,
     pipeline->engine = s.engine;
     *ret_pipeline = pipeline;
     return 0;
+}
+
+int drs_pipeline_compile(struct chassis_view stages, struct drs_pipeline **ret_pipeline,
+                         struct chassis_error *err)
+{
+    struct chassis_arena arena;
+    struct drs_value list;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    int rc = drs_json_parse(stages, &arena, &list, NULL) == 0 && list.type == DRS_LIST
+                 ? drs_pipeline_new(list.list, ret_pipeline, err)
+                 : chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "a pipeline must be a list");
+    chassis_arena_fini(&arena);
+    return rc;
+}
+
+bool drs_pipeline_keeps_labels(const struct drs_pipeline *pipeline)
+{
+    bool keeps = true;
+    for (size_t i = 0; i < pipeline->count; i++) {
+        const struct drs_stage_kind *kind = pipeline->stages[i].kind;
+        keeps = keeps && kind->expand == NULL && kind != &drs_stage_relabel;
+    }
+    return keeps;
 }
 
 uint32_t drs_pipeline_engine(const struct drs_pipeline *pipeline)
@@ -217,6 +241,9 @@ int drs_pipeline_run(const struct drs_pipeline *pipeline, const struct drs_pipel
         *change = change_of(&flow, flow.items[i]);
         if (change->operation != DRS_DELETE && drs_change_validate(change, err) != 0) {
             rc = CHASSIS_INVALID_ARGUMENT;
+            chassis_error_wrap(err, "middleware makes the element '%.*s'",
+                               (int)MIN(change->element.id.len, 100),
+                               (const char *)change->element.id.data);
             if (flow.items[i].partial) {
                 continue;
             }

@@ -14,9 +14,14 @@ struct drs_pipeline;
 /* Each stage is a map: {kind, name, and the settings of that kind}. CHASSIS_INVALID_ARGUMENT. */
 int drs_pipeline_new(struct drs_list stages, struct drs_pipeline **ret_pipeline,
                      struct chassis_error *err);
+/* The same for their list in JSON. */
+int drs_pipeline_compile(struct chassis_view stages, struct drs_pipeline **ret_pipeline,
+                         struct chassis_error *err);
 void drs_pipeline_free(struct drs_pipeline *pipeline);
 /* The first version of the engine that can run it. */
 uint32_t drs_pipeline_engine(const struct drs_pipeline *pipeline);
+/* It changes nothing but the properties of an element. */
+bool drs_pipeline_keeps_labels(const struct drs_pipeline *pipeline);
 
 struct drs_pipeline_input {
     /* The whole element in its source; NULL where it is not there. Relations have from_id and to_id.

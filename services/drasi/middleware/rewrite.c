@@ -106,7 +106,7 @@ static int parse_json(const void *stage, struct drs_element *e, struct drs_flow 
     const struct parse_json *p = stage;
     struct drs_value value = drs_map_get(e->properties, p->target);
     if (value.type != DRS_TEXT) {
-        chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "it is no text");
+        chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "%s", drs_no_text(value));
     } else if (!drs_eval_spend(flow->eval, 1, (uint64_t)value.text.len * DRS_VALUE_BYTES) ||
                parse_within(p, &value, flow->eval->arena, err) == 0) {
         e->properties =

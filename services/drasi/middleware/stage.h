@@ -55,6 +55,13 @@ struct drs_map drs_flow_set(struct drs_flow *flow, struct drs_map map, struct ch
 /* Text as it is, nothing for null, and JSON for other values. */
 struct chassis_view drs_flow_id(struct drs_flow *flow, struct drs_value value);
 
+/* Why a stage cannot read a value that is no text. */
+static inline const char *drs_no_text(struct drs_value value)
+{
+    return value.type == DRS_NULL ? "it is missing or null, which needs on_error: skip"
+                                  : "it is no text";
+}
+
 /* It has `expand` or `rewrite`. */
 struct drs_stage_kind {
     const void *(*read)(struct drs_settings *s, struct drs_value settings);

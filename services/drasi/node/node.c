@@ -100,6 +100,7 @@ static void after_commit(struct chassis_task *task)
             drs_node_schedule(node, chassis_list_entry(link, struct drs_listener, link));
         }
     }
+    drs_dead_step(node);
     drs_leader_step(node);
 }
 
@@ -124,6 +125,7 @@ static bool watched(struct replica *replica)
 
 static void leadership(struct replica *replica, bool leader)
 {
+    atomic_store(&drs_node_of(replica)->dead.leads, leader);
     drs_supervisor_resign(drs_node_of(replica)->supervisor);
     committed(replica);
 }
@@ -243,6 +245,9 @@ void drs_node_init(struct drs_node *node)
 {
     drs_postgres_clear_environment();
     struct drs_machine_hooks hooks = drs_metrics_hooks();
+    hooks.dead = drs_dead_take;
+    hooks.dead_data = node;
+    drs_dead_init(&node->dead);
     node->machine = drs_machine_new(&hooks);
     node->replica.schema = drs_machine_schema(node->machine);
     node->replica.leadership = leadership;
@@ -269,5 +274,6 @@ void drs_node_fini(struct drs_node *node)
 {
     free(node->supervisor);
     drs_machine_free(node->machine);
+    drs_dead_fini(&node->dead);
     chassis_buf_fini(&node->samples);
 }

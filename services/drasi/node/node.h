@@ -61,6 +61,15 @@ struct drs_failing {
     char first[DRS_RESOURCE_NAME_MAX + 1];
 };
 
+/* Dead changes of middleware on their way to Catalyst. */
+struct drs_dead {
+    atomic_bool leads;
+    pthread_mutex_t mutex; /* guards `waiting` */
+    struct drs_dead_batch *waiting, *sending;
+    struct chassis_work work;
+    uint64_t quiet_until_ms; /* the worker's */
+};
+
 struct drs_node {
     struct replica replica;
     struct drs_options options;
@@ -86,6 +95,7 @@ struct drs_node {
 
     struct chassis_verifier *verifier; /* NULL: tokens are not accepted; any thread */
 
+    struct drs_dead dead;
     struct chassis_work upkeep;
     bool upkeep_busy;
     struct chassis_buf samples; /* of metrics */
@@ -129,6 +139,12 @@ struct drs_supervisor *drs_supervisor_new(struct drs_node *node);
 void drs_supervisor_step(struct drs_supervisor *supervisor);
 void drs_supervisor_resign(struct drs_supervisor *supervisor);
 void drs_supervisor_close(void *node, void (*closed)(void *closed_data), void *closed_data);
+
+/* dead.c. `take` is the machine's hook. A step publishes what it has taken. */
+void drs_dead_init(struct drs_dead *dead);
+void drs_dead_fini(struct drs_dead *dead);
+void drs_dead_take(void *node, const struct drs_dead_change *change);
+void drs_dead_step(struct drs_node *node);
 
 /* health.c: adds the checks of /readyz. */
 void drs_health_start(struct drs_node *node, struct chassis *c);

@@ -11,5 +11,6 @@ endforeach()
 get_target_property(exact_floats drasi_operators COMPILE_OPTIONS)
 target_compile_options(test_unit_drasi_operators PRIVATE ${exact_floats})
 
+chassis_test(NAME drasi_dead KIND unit SOURCES dead_test.c LIBS drasi_script)
 chassis_test(NAME drasi_zones KIND unit SOURCES zones_test.c LIBS drasi_script)
 chassis_test(NAME drasi_engines KIND unit SOURCES engines_test.c LIBS drasi_script)

@@ -8,18 +8,14 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "base/utf8.h"
-#include "drasi/connectors/catalyst.h"
+#include "drasi/connectors/dead.h"
 #include "drasi/machine/omissions.h"
 #include "os/os.h"
 #include "replica/store.h"
 
-#define DEAD_STREAM "drasi.dead"
-
 enum {
     COMMAND_BYTES = 900 << 10, /* leaves room for the state */
     WRITE_BYTES = 48,          /* of a write without its texts */
-    DEAD_BYTES_MAX = 256 << 10,
-    QUIET_MS = 10000,
 };
 
 #define STORED(FIELD, RECORD, LIST, LOCAL)                                                         \
@@ -80,8 +76,7 @@ int drs_feed_open(struct drs_feed *f, struct drs_connector *c, const char *origi
     f->version = chassis_consensus_version(c->consensus);
     chassis_arena_init(&f->arena, NULL, 0, 0);
     f->entries = chassis_base_alloc(DRS_WRITES_MAX * sizeof *f->entries);
-    f->dead = chassis_counter("drasi_dead_total", "Changes that could not be read.",
-                              &(struct chassis_label){"source", c->spec.name}, 1);
+    f->dead = drs_dead_counter(c->spec.name);
     return replica_store_read(c->consensus, read_progress, f, err);
 }
 
@@ -111,64 +106,40 @@ void drs_feed_omit(struct drs_feed *f, struct drs_omission omission)
 
 /* --- dead changes --- */
 
-static void create_dead_stream(struct drs_connector *c)
-{
-    struct drs_remote catalyst = {0};
-    struct chassis_error err = {0};
-    EVENTS(Stream) stream;
-    int rc = drs_catalyst_open(&catalyst, c, false, &err);
-    catalyst.timeout_ms = 1000;
-    if (rc != 0 || drs_catalyst_stream(&catalyst, DEAD_STREAM, true, &stream, &err) != 0) {
-        chassis_log_warn(c->log, "dead changes may not be kept", chassis_f_err(&err));
-    }
-    drs_remote_close(&catalyst);
-}
-
-/* It waits in the broker's outbox, so an absent Catalyst does not hold up the source. */
 static void publish_dead(struct drs_feed *f, const struct drs_feed_change *change, const char *why)
 {
     struct drs_connector *c = f->connector;
     struct chassis_buf json = {0};
     struct chassis_view data = change->data;
-    char reason[1024], id[256], source[48];
-    snprintf(reason, sizeof reason, "%s '%.*s': %s",
-             change->label[0] != '\0' ? change->label : "message",
-             CHASSIS_VIEW_ARG(chassis_view(change->id.data, MIN(change->id.len, 100))), why);
-    for (char *p = reason; (p = strpbrk(p, "\t\r\n")) != NULL;) {
-        *p = ' ';
+    const char *kind = change->label[0] != '\0' ? change->label : "message";
+    char reason[1024], id[256];
+    if (change->id.len != 0) {
+        snprintf(reason, sizeof reason, "%s '%.*s': %s", kind,
+                 CHASSIS_VIEW_ARG(chassis_view(change->id.data, MIN(change->id.len, 100))), why);
+    } else {
+        snprintf(reason, sizeof reason, "%s: %s", kind, why);
     }
-    chassis_utf8_show(reason, sizeof reason);
+    drs_dead_clean(reason, sizeof reason);
     chassis_counter_add(f->dead, 1);
     drs_omissions_add(&f->omissions,
                       (struct drs_omission){.label = chassis_view_str(change->label)}, &f->arena);
-    if (strcmp(drs_property(c, "stream"), DEAD_STREAM) == 0) {
+    if (strcmp(drs_property(c, "stream"), DRS_DEAD_STREAM) == 0) {
         return; /* it would come back for ever */
     }
     if (drs_connector_now_ms() >= f->quiet_until_ms) {
-        drs_connector_warn(c, "a change cannot be read, see the stream " DEAD_STREAM ": %s",
+        drs_connector_warn(c, "a change cannot be read (" DRS_DEAD_COMMAND " shows all): %s",
                            reason);
-        create_dead_stream(c);
-        f->quiet_until_ms = drs_connector_now_ms() + QUIET_MS;
+        drs_dead_prepare(c);
+        f->quiet_until_ms = drs_connector_now_ms() + DRS_DEAD_QUIET_MS;
     }
     if (data.len == 0) {
         drs_json_print(drs_map_value(change->properties), &json);
         data = chassis_buf_view(&json);
     }
-    snprintf(source, sizeof source, "/drasi/%s", c->cluster_id);
     snprintf(id, sizeof id, "%s/%" PRIu64 "/%" PRIu64 "/%" PRIx64, c->spec.name, f->read.offset,
              f->read.index, chassis_fnv1a(change->id.data, change->id.len));
-    struct chassis_event_attribute attribute = {chassis_view_str("deadreason"),
-                                                chassis_view_str(reason)};
-    struct chassis_event event = {.id = chassis_view_str(id),
-                                  .source = chassis_view_str(source),
-                                  .type = chassis_view_str("draft.drasi.dead"),
-                                  .subject = chassis_view_str(c->spec.name),
-                                  .data = chassis_view(data.data, MIN(data.len, DEAD_BYTES_MAX)),
-                                  .content_type = chassis_view_str("application/octet-stream"),
-                                  .attributes = &attribute,
-                                  .n_attributes = 1};
-    chassis_publish(chassis_broker(c->options->chassis, "catalyst"), &event,
-                    &(struct chassis_publish_options){DEAD_STREAM}, NULL, NULL, NULL);
+    drs_dead_publish(c->options->chassis, c->cluster_id,
+                     &(struct drs_dead_letter){c->spec.name, id, reason, data});
     chassis_buf_fini(&json);
 }
 
@@ -302,6 +273,18 @@ static struct record_list new_omissions(const struct drs_feed *f)
     return any ? f->omissions : (struct record_list){0};
 }
 
+/* Consensus advises to delete records. But a source's deletions lie behind what does not fit. */
+static int refusal(int rc, const char *what, struct chassis_error *err)
+{
+    if (rc == CHASSIS_NO_SPACE && strstr(err->text, "raft.store_size") != NULL) {
+        return chassis_error_set(
+            err, rc,
+            "a node's store is nearly full: raise raft.store_size, or make room by "
+            "deleting queries or sources; deleting rows at the source cannot help");
+    }
+    return chassis_error_wrap(err, "%s", what);
+}
+
 static int propose_changes(struct drs_feed *f, struct chassis_error *err)
 {
     struct chassis_buf state = {0}, result = {0};
@@ -334,7 +317,7 @@ static int propose_changes(struct drs_feed *f, struct chassis_error *err)
     chassis_buf_fini(&state);
     free(writes);
     if (rc != 0) {
-        return chassis_error_wrap(err, "store changes");
+        return refusal(rc, "store changes", err);
     }
     f->position = f->loading ? f->position : next;
     f->committed = f->closed;
@@ -388,7 +371,7 @@ static int propose_load(struct drs_feed *f, enum drs_load_phase phase, struct ch
     f->n_waits = command.waits.n;
     f->loaded = !f->loading;
     f->committed = f->closed;
-    return rc == 0 ? 0 : chassis_error_wrap(err, "store the load");
+    return rc == 0 ? 0 : refusal(rc, "store the load", err);
 }
 
 int drs_feed_begin_load(struct drs_feed *f, struct chassis_error *err)
