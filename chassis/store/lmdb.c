@@ -13,6 +13,7 @@
 #include "os/disk.h"
 #include "os/files.h"
 #include "store/lmdb_pages.h"
+#include "store/lmdb_writer.h"
 #include "store/store.h"
 
 enum { READERS_MAX = 510, READERS_KEPT = 32 };
@@ -24,8 +25,7 @@ struct lmdb_txn {
     struct lmdb_txn *next; /* in the pool */
     unsigned n_cursors;
     uint64_t changes;
-    uint64_t found;     /* a bit for each kept cursor that stands at the record that it has found */
-    MDB_cursor *kept[]; /* of a write transaction, by table; LMDB closes them at its end */
+    struct chassis_lmdb_writer writers[]; /* of a write transaction, by table */
 };
 
 struct lmdb_store {
@@ -130,7 +130,7 @@ static int lmdb_begin(struct chassis_store *store, bool write, struct chassis_tx
             free(t);
         }
     } else {
-        t = chassis_base_zalloc(sizeof *t + (write ? store->n_tables : 0) * sizeof(MDB_cursor *));
+        t = chassis_base_zalloc(sizeof *t + (write ? store->n_tables : 0) * sizeof *t->writers);
         rc = mdb_txn_begin(s->env, NULL, write ? 0 : MDB_RDONLY, &t->txn);
         if (rc != 0) {
             free(t);
@@ -189,29 +189,13 @@ static int lmdb_commit(struct chassis_txn *txn, struct chassis_error *err)
     return rc == 0 ? 0 : chassis_error_code(err, from_lmdb(rc), "commit a transaction");
 }
 
-/* A write transaction keeps one cursor for each table. The next key is often on the same page, and
- * then LMDB does not search from the root. */
-static int keep_cursor(struct lmdb_txn *t, unsigned table)
+/* LMDB closes its cursor at the end of the transaction. */
+static int open_writer(struct lmdb_txn *t, unsigned table)
 {
-    return t->kept[table] != NULL
+    MDB_cursor **cursor = &t->writers[table].cursor;
+    return *cursor != NULL
                ? 0
-               : mdb_cursor_open(t->txn, store_of(t->base.store)->tables[table], &t->kept[table]);
-}
-
-/* A record is often read and then written, which then needs no second search. */
-static bool stands_at(struct lmdb_txn *t, unsigned table, struct chassis_view key,
-                      MDB_val *ret_value)
-{
-    MDB_val k;
-    return (t->found >> table & 1) != 0 &&
-           mdb_cursor_get(t->kept[table], &k, ret_value, MDB_GET_CURRENT) == 0 &&
-           chassis_view_eq(to_view(k), key);
-}
-
-static void note_found(struct lmdb_txn *t, unsigned table, bool found)
-{
-    _Static_assert(CHASSIS_STORE_TABLES_MAX <= 64, "each table needs a bit");
-    t->found = (t->found & ~((uint64_t)1 << table)) | (uint64_t)found << table;
+               : mdb_cursor_open(t->txn, store_of(t->base.store)->tables[table], cursor);
 }
 
 static int find(struct lmdb_txn *t, unsigned table, struct chassis_view key, MDB_val *ret_value)
@@ -220,13 +204,8 @@ static int find(struct lmdb_txn *t, unsigned table, struct chassis_view key, MDB
     if (!t->base.write) {
         return mdb_get(t->txn, store_of(t->base.store)->tables[table], &k, ret_value);
     }
-    if (stands_at(t, table, key, ret_value)) {
-        return 0;
-    }
-    int rc = keep_cursor(t, table);
-    rc = rc != 0 ? rc : mdb_cursor_get(t->kept[table], &k, ret_value, MDB_SET);
-    note_found(t, table, rc == 0);
-    return rc;
+    int rc = open_writer(t, table);
+    return rc != 0 ? rc : chassis_lmdb_get(&t->writers[table], k, ret_value);
 }
 
 static int lmdb_get(struct chassis_txn *txn, unsigned table, struct chassis_view key,
@@ -256,14 +235,11 @@ static int put_with(struct chassis_txn *txn, unsigned table, struct chassis_view
     if (CHASSIS_FAULT("store.put")) {
         return -EIO;
     }
-    MDB_val k = to_val(key), v = to_val(value), old;
-    if (flags == 0 && stands_at(txn_of(txn), table, key, &old)) {
-        flags = MDB_CURRENT;
-    }
-    note_found(txn_of(txn), table, false);
-    txn_of(txn)->changes++;
-    rc = keep_cursor(txn_of(txn), table);
-    return from_lmdb(rc != 0 ? rc : mdb_cursor_put(txn_of(txn)->kept[table], &k, &v, flags));
+    struct lmdb_txn *t = txn_of(txn);
+    t->changes++;
+    rc = open_writer(t, table);
+    return from_lmdb(
+        rc != 0 ? rc : chassis_lmdb_put(&t->writers[table], to_val(key), to_val(value), flags));
 }
 
 static int lmdb_put(struct chassis_txn *txn, unsigned table, struct chassis_view key,
@@ -285,11 +261,10 @@ static int lmdb_del(struct chassis_txn *txn, unsigned table, struct chassis_view
     if (rc < 0) {
         return rc;
     }
-    MDB_val v;
-    txn_of(txn)->changes++;
-    rc = find(txn_of(txn), table, key, &v);
-    note_found(txn_of(txn), table, false);
-    return from_lmdb(rc != 0 ? rc : mdb_cursor_del(txn_of(txn)->kept[table], 0));
+    struct lmdb_txn *t = txn_of(txn);
+    t->changes++;
+    rc = open_writer(t, table);
+    return from_lmdb(rc != 0 ? rc : chassis_lmdb_del(&t->writers[table], to_val(key)));
 }
 
 static uint64_t lmdb_count(struct chassis_txn *txn, unsigned table)
@@ -305,7 +280,7 @@ static int lmdb_clear(struct chassis_txn *txn, unsigned table)
 {
     chassis_store_check_txn(txn, table, true);
     txn_of(txn)->changes++;
-    note_found(txn_of(txn), table, false);
+    txn_of(txn)->writers[table].place = CHASSIS_LMDB_UNKNOWN;
     return from_lmdb(mdb_drop(txn_of(txn)->txn, store_of(txn->store)->tables[table], 0));
 }
 

@@ -34,9 +34,12 @@ static void check(struct chassis_txn *txn, uint32_t k)
 
 static void put(struct chassis_txn *txn, uint32_t k)
 {
+    if (below(2) == 0) {
+        check(txn, k);
+    }
     lengths[k] = 4 + below(below(20) == 0 ? VALUE_MAX - 4 : 300);
     struct chassis_view value = chassis_view(bytes, lengths[k]);
-    if (below(2) == 0 || chassis_txn_append(txn, 0, key_of(k), value) != 0) {
+    if (below(4) != 0 || chassis_txn_append(txn, 0, key_of(k), value) != 0) {
         assert_ok(chassis_txn_put(txn, 0, key_of(k), value));
     }
 }
