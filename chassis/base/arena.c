@@ -35,34 +35,42 @@ void chassis_arena_fini(struct chassis_arena *arena)
     *arena = (struct chassis_arena){0};
 }
 
-/* A block of its own for a large piece, else a block as large as all that is used so far. */
-static void grow(struct chassis_arena *arena, size_t len)
+static void *take(struct chassis_arena *arena, size_t step)
+{
+    void *p = arena->next;
+    arena->next += step;
+    arena->used += step;
+    return p;
+}
+
+/* A block of its own for a large piece, else a block as large as all that is used so far.
+ * Out of line, so that the usual path saves no registers. */
+__attribute__((noinline)) static void *take_from_new_block(struct chassis_arena *arena, size_t step)
 {
     size_t room = MAX(arena->used, BLOCK_MIN);
-    room = MAX(MIN(room, BLOCK_MAX), len);
+    room = MAX(MIN(room, BLOCK_MAX), step);
     struct chassis_arena_block *block = chassis_base_alloc(sizeof *block + room);
     block->next = arena->blocks;
     arena->blocks = block;
     arena->next = (uint8_t *)(block + 1);
     arena->end = arena->next + room;
+    return take(arena, step);
+}
+
+static inline void *alloc(struct chassis_arena *arena, size_t len)
+{
+    size_t step = (len + ALIGNMENT - 1) & ~(size_t)(ALIGNMENT - 1);
+    if (len > SIZE_MAX / 2 || step > arena->limit - arena->used) {
+        return NULL;
+    }
+    return arena->next != NULL && step <= (size_t)(arena->end - arena->next)
+               ? take(arena, step)
+               : take_from_new_block(arena, step);
 }
 
 void *chassis_arena_alloc(struct chassis_arena *arena, size_t len)
 {
-    if (len > SIZE_MAX / 2) {
-        return NULL;
-    }
-    size_t step = (len + ALIGNMENT - 1) & ~(size_t)(ALIGNMENT - 1);
-    if (step > arena->limit - arena->used) {
-        return NULL;
-    }
-    if (arena->next == NULL || step > (size_t)(arena->end - arena->next)) {
-        grow(arena, step);
-    }
-    void *p = arena->next;
-    arena->next += step;
-    arena->used += step;
-    return p;
+    return alloc(arena, len);
 }
 
 void *chassis_arena_zalloc(struct chassis_arena *arena, size_t len)
@@ -73,14 +81,12 @@ void *chassis_arena_zalloc(struct chassis_arena *arena, size_t len)
 
 char *chassis_arena_strndup(struct chassis_arena *arena, const void *text, size_t len)
 {
-    char *p = chassis_arena_alloc(arena, len + 1);
-    if (p != NULL) {
-        if (len != 0) {
-            memcpy(p, text, len);
-        }
-        p[len] = '\0';
+    char *p = alloc(arena, len + 1);
+    if (p == NULL) {
+        return NULL;
     }
-    return p;
+    p[len] = '\0';
+    return len != 0 ? memcpy(p, text, len) : p;
 }
 
 char *chassis_arena_strdup(struct chassis_arena *arena, const char *text)

@@ -91,9 +91,23 @@ void chassis_buf_append_str(struct chassis_buf *buf, const char *text)
     chassis_buf_append(buf, text, strlen(text));
 }
 
-void chassis_buf_append_byte(struct chassis_buf *buf, uint8_t byte)
+/* The functions that grow a buffer are out of line, so that the usual paths save no registers. */
+__attribute__((noinline)) static void append_byte_growing(struct chassis_buf *buf, uint8_t byte)
 {
     append(buf, &byte, 1);
+}
+
+void chassis_buf_append_byte(struct chassis_buf *buf, uint8_t byte)
+{
+    size_t len = buf->len;
+    if (len + 1 >= buf->cap) {
+        append_byte_growing(buf, byte);
+        return;
+    }
+    uint8_t *next = buf->data + len;
+    buf->len = len + 1;
+    next[0] = byte;
+    next[1] = '\0';
 }
 
 void chassis_buf_vprintf(struct chassis_buf *buf, const char *format, va_list args)
@@ -144,25 +158,61 @@ void chassis_buf_append_le64(struct chassis_buf *buf, uint64_t v)
     append(buf, b, sizeof b);
 }
 
-void chassis_buf_append_varint(struct chassis_buf *buf, uint64_t v)
+enum { VARINT_BYTES_MAX = 10 };
+
+/* Returns its end. */
+static inline uint8_t *put_varint(uint8_t *next, uint64_t v)
 {
-    enum { VARINT_BYTES_MAX = 10 };
-    if (buf->cap <= buf->len + VARINT_BYTES_MAX) {
-        chassis_buf_reserve(buf, VARINT_BYTES_MAX);
-    }
-    uint8_t *next = buf->data + buf->len;
     for (; v >= 0x80; v >>= 7) {
         *next++ = (uint8_t)(v | 0x80);
     }
-    next[0] = (uint8_t)v;
-    next[1] = '\0';
-    buf->len = (size_t)(next + 1 - buf->data);
+    *next = (uint8_t)v;
+    return next + 1;
+}
+
+/* The buffer has room for it. */
+static inline void append_varint(struct chassis_buf *buf, uint64_t v)
+{
+    uint8_t *data = buf->data, *end = put_varint(data + buf->len, v);
+    buf->len = (size_t)(end - data);
+    *end = '\0';
+}
+
+__attribute__((noinline)) static void append_varint_growing(struct chassis_buf *buf, uint64_t v)
+{
+    chassis_buf_reserve(buf, VARINT_BYTES_MAX);
+    append_varint(buf, v);
+}
+
+void chassis_buf_append_varint(struct chassis_buf *buf, uint64_t v)
+{
+    if (buf->cap <= buf->len + VARINT_BYTES_MAX) {
+        append_varint_growing(buf, v);
+    } else {
+        append_varint(buf, v);
+    }
+}
+
+__attribute__((noinline)) static void append_block_growing(struct chassis_buf *buf,
+                                                           struct chassis_view view)
+{
+    chassis_buf_append_varint(buf, view.len);
+    append(buf, view.data, view.len);
 }
 
 void chassis_buf_append_block(struct chassis_buf *buf, struct chassis_view view)
 {
-    chassis_buf_append_varint(buf, view.len);
-    append(buf, view.data, view.len);
+    if (buf->cap <= buf->len + VARINT_BYTES_MAX ||
+        view.len >= buf->cap - buf->len - VARINT_BYTES_MAX) {
+        append_block_growing(buf, view);
+        return;
+    }
+    uint8_t *data = buf->data, *next = put_varint(data + buf->len, view.len);
+    buf->len = (size_t)(next - data) + view.len;
+    next[view.len] = '\0';
+    if (view.len != 0) {
+        memcpy(next, view.data, view.len);
+    }
 }
 
 /* The next `len` bytes, or NULL (and `bad`) if they are not there. */
@@ -196,7 +246,7 @@ uint64_t chassis_read_le64(struct chassis_reader *r)
     return p != NULL ? chassis_get_le64(p) : 0;
 }
 
-uint64_t chassis_read_varint(struct chassis_reader *r)
+static uint64_t read_long_varint(struct chassis_reader *r)
 {
     const uint8_t *p = r->bad ? r->end : r->next;
     uint64_t v = 0;
@@ -212,6 +262,16 @@ uint64_t chassis_read_varint(struct chassis_reader *r)
     return 0;
 }
 
+static inline uint64_t read_varint(struct chassis_reader *r)
+{
+    return !r->bad && r->next != r->end && *r->next < 0x80 ? *r->next++ : read_long_varint(r);
+}
+
+uint64_t chassis_read_varint(struct chassis_reader *r)
+{
+    return read_varint(r);
+}
+
 struct chassis_view chassis_read_bytes(struct chassis_reader *r, size_t len)
 {
     const uint8_t *p = len != 0 ? take(r, len) : r->next;
@@ -220,7 +280,7 @@ struct chassis_view chassis_read_bytes(struct chassis_reader *r, size_t len)
 
 struct chassis_view chassis_read_block(struct chassis_reader *r)
 {
-    uint64_t len = chassis_read_varint(r);
+    uint64_t len = read_varint(r);
     if (len > chassis_reader_left(r)) {
         r->bad = true;
         r->next = r->end;

@@ -40,7 +40,8 @@ struct encode {
 static void encode_fields(struct encode *e, const struct record_layout *layout,
                           const uint8_t *record);
 
-static void encode_field(struct encode *e, const struct record_field *f, const void *at)
+__attribute__((always_inline)) static inline void
+encode_field(struct encode *e, const struct record_field *f, const void *at)
 {
     struct chassis_buf *out = e->out;
     uint64_t n = 0; /* what `max` bounds */
@@ -90,7 +91,8 @@ static void encode_field(struct encode *e, const struct record_field *f, const v
 }
 
 /* In every type, only the zero value encodes as all zero bytes. `out` is a scratch buffer. */
-static bool is_zero(const struct record_field *f, const void *at, struct chassis_buf *out)
+__attribute__((noinline)) static bool is_zero(const struct record_field *f, const void *at,
+                                              struct chassis_buf *out)
 {
     size_t start = out->len;
     bool zero = true;
@@ -122,7 +124,10 @@ const struct record_field *record_encode(const struct record_layout *layout, uin
     CHASSIS_ASSERT(version >= 1);
     struct encode e = {.out = out, .version = version};
     size_t start = out->len;
-    chassis_buf_append(out, (uint8_t[]){0, layout->id}, layout->id != 0 ? 2 : 1);
+    chassis_buf_append_byte(out, 0);
+    if (layout->id != 0) {
+        chassis_buf_append_byte(out, layout->id);
+    }
     encode_fields(&e, layout, record);
     out->data[start] = e.written != 0 ? e.written : 1;
     return e.lost;
