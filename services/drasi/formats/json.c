@@ -57,7 +57,7 @@ static void print_diffs(const struct drs_header *header, const struct drs_event 
             }
             text_print_comma(out);
             if (lists[l].signatures) {
-                chassis_buf_printf(out, "%" PRIu64, d->signature);
+                drs_json_print(drs_integer((int64_t)d->signature), out);
             } else if (kind == UPDATED) {
                 print_update(header, d, out);
             } else {

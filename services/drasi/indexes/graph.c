@@ -313,6 +313,9 @@ void drs_graph_prepare(struct drs_graph *g)
 
 bool drs_item_alters(const struct drs_item *item, struct chassis_view property)
 {
+    if (item->altered.count == 1) {
+        return chassis_view_eq(item->altered.items[0], property);
+    }
     for (size_t low = 0, high = item->altered.count; low < high;) {
         size_t middle = (low + high) / 2;
         int order = drs_name_order(item->altered.items[middle], property);

@@ -1,5 +1,3 @@
-#include <inttypes.h>
-
 #include "base/json_lex.h"
 #include "base/json_text.h"
 #include "drasi/language/decimal.h"
@@ -113,6 +111,22 @@ int drs_json_parse_exact(struct chassis_view text, struct chassis_arena *arena,
     return parse(text, true, arena, ret_value, err);
 }
 
+/* printf takes several times as long. */
+static void print_integer(int64_t integer, struct chassis_buf *out)
+{
+    char text[sizeof "-9223372036854775808"];
+    size_t start = sizeof text;
+    uint64_t rest = integer < 0 ? 0 - (uint64_t)integer : (uint64_t)integer;
+    do {
+        text[--start] = (char)('0' + rest % 10);
+        rest /= 10;
+    } while (rest != 0);
+    if (integer < 0) {
+        text[--start] = '-';
+    }
+    chassis_buf_append(out, text + start, sizeof text - start);
+}
+
 void drs_json_print(struct drs_value value, struct chassis_buf *out)
 {
     switch ((int)value.type) {
@@ -123,7 +137,7 @@ void drs_json_print(struct drs_value value, struct chassis_buf *out)
         chassis_buf_append_str(out, value.boolean ? "true" : "false");
         break;
     case DRS_INTEGER:
-        chassis_buf_printf(out, "%" PRId64, value.integer);
+        print_integer(value.integer, out);
         break;
     case DRS_FLOAT:
         text_print_double(value.real, out);

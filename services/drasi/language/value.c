@@ -74,19 +74,28 @@ struct drs_map drs_map_make(struct drs_entry *entries, size_t count)
     return (struct drs_map){entries, kept};
 }
 
+static inline bool same_name(struct chassis_view a, struct chassis_view b)
+{
+    return a.len == b.len &&
+           (a.len == 0 || (a.data[0] == b.data[0] && memcmp(a.data, b.data, a.len) == 0));
+}
+
 const struct drs_value *drs_map_find(struct drs_map map, struct chassis_view key)
 {
+    enum { FEW_ENTRIES = 8 }; /* most differ in length, which is quicker to see than their order */
     static const struct drs_value absent = {.type = DRS_NULL};
-    for (size_t low = 0, high = map.count; low < high;) {
+    size_t low = 0, high = map.count;
+    while (high - low > FEW_ENTRIES) {
         size_t middle = (low + high) / 2;
-        int order = drs_name_order(map.entries[middle].key, key);
-        if (order == 0) {
-            return &map.entries[middle].value;
-        }
-        if (order < 0) {
-            low = middle + 1;
+        if (drs_name_order(map.entries[middle].key, key) <= 0) {
+            low = middle;
         } else {
             high = middle;
+        }
+    }
+    for (; low < high; low++) {
+        if (same_name(map.entries[low].key, key)) {
+            return &map.entries[low].value;
         }
     }
     return &absent;
@@ -105,7 +114,7 @@ struct drs_value drs_value_get(struct drs_value map, const char *key)
 bool drs_names_has(struct drs_names names, struct chassis_view name)
 {
     for (size_t i = 0; i < names.count; i++) {
-        if (names.items[i].len == name.len && drs_name_order(names.items[i], name) == 0) {
+        if (same_name(names.items[i], name)) {
             return true;
         }
     }

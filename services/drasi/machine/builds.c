@@ -163,6 +163,7 @@ static struct drs_result result_begin(struct drs_machine *m, struct drs_part *bu
 {
     chassis_buf_clear(&m->diffs);
     return (struct drs_result){run,
+                               &m->rows,
                                build->stored.owner,
                                drs_part_progress(m, build),
                                build->stored.phase == DRS_PHASE_TAKING,

@@ -188,6 +188,7 @@ static void bind_build(struct drs_machine *m, struct drs_part *build)
 void drs_parts_free(struct drs_machine *m)
 {
     drs_selection_forget(m);
+    drs_row_cache_clear(&m->rows);
     while (m->parts != NULL) {
         struct drs_part *part = m->parts;
         m->parts = part->next;
@@ -325,11 +326,15 @@ struct drs_part *drs_part_of_query(struct drs_machine *m, uint64_t query)
 struct drs_query_progress *drs_part_progress(struct drs_machine *m, struct drs_part *build)
 {
     struct replica_key key;
+    uint64_t steps = build->progress.steps;
     if (!build->has_progress &&
         !replica_change_get(m->change, &drs_table_positions,
                             drs_key_progress(&key, DRS_OF_QUERY, build->stored.owner), false,
                             &build->progress)) {
         replica_change_damaged("query '%s' has no position", build->name.data);
+    }
+    if (build->progress.steps != steps) { /* the query has run elsewhere: the store was replaced */
+        drs_row_cache_clear(&m->rows);
     }
     build->has_progress = true;
     return &build->progress;

@@ -5,6 +5,7 @@
 #include "drasi/machine/machine.h"
 #include "drasi/machine/parts.h"
 #include "drasi/machine/read.h"
+#include "drasi/operators/row_cache.h"
 #include "drasi/plan/predicates.h"
 
 /* Beyond these, timers and walks leave the rest to the next command. */
@@ -20,6 +21,7 @@ struct drs_machine {
     struct drs_part *rewriters, *archivists;
     struct drs_predicates *predicates; /* of all builds; NULL until it is needed */
     uint64_t index_visits;
+    struct drs_row_cache rows;
     /* Of the present command. */
     struct replica_change *change;
     int64_t wall_ms;

@@ -40,8 +40,8 @@ static size_t take_timers(struct drs_machine *m, int64_t moment_ms, struct timer
         timers[n++] = timer_of(chassis_arena_copy(&m->graph.arena, range.scan.key));
     }
     drs_range_end(&range);
-    for (size_t i = n; i > 0; i--) { /* from the last, so that a page need not move the others */
-        replica_change_del(m->change, &drs_table_due, timers[i - 1].key);
+    for (size_t i = 0; i < n; i++) {
+        replica_change_del(m->change, &drs_table_due, timers[i].key);
     }
     return n;
 }

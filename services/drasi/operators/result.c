@@ -23,11 +23,16 @@ static struct entry look_up(struct drs_result *r, struct chassis_view identity,
     struct entry e = {.key = drs_run_copy(r->run, identity), .after = after};
     struct drs_stored_bytes row;
     struct replica_key key;
-    if (replica_change_get(change, &drs_table_signatures, drs_key_named(&key, r->query, identity),
-                           false, &e.stored) &&
-        replica_change_get(change, &drs_table_rows,
-                           drs_key_pair(&key, r->query, e.stored.signature), false, &row)) {
+    const struct drs_cached_row *cached = drs_row_cache_get(r->cache, r->query, identity);
+    if (cached != NULL) {
+        e.stored = cached->stored;
+        e.before = drs_run_copy(r->run, drs_cached_columns(cached));
+    } else if (replica_change_get(change, &drs_table_signatures,
+                                  drs_key_named(&key, r->query, identity), false, &e.stored) &&
+               replica_change_get(change, &drs_table_rows,
+                                  drs_key_pair(&key, r->query, e.stored.signature), false, &row)) {
         e.before = drs_run_copy(r->run, row.bytes);
+        drs_row_cache_put(r->cache, r->query, e.key, e.stored, e.before);
     }
     return e;
 }
@@ -97,6 +102,9 @@ static void write_entry(struct drs_result *r, struct entry *e)
         }
         replica_change_put(change, &drs_table_signatures, drs_key_named(&key, r->query, e->key),
                            &e->stored);
+    }
+    if (e->before.len != 0) { /* only such a row can be in the cache */
+        drs_row_cache_put(r->cache, r->query, e->key, e->stored, e->after);
     }
     if (e->handed_on || (chassis_view_eq(e->before, e->after) &&
                          (r->run->injected != DRS_INJECTED_RESULT || e->after.len == 0))) {

@@ -12,10 +12,12 @@
 #ifndef DRASI_OPERATORS_RESULT_H
 #define DRASI_OPERATORS_RESULT_H
 
+#include "drasi/operators/row_cache.h"
 #include "drasi/operators/run.h"
 
 struct drs_result {
     struct drs_run *run;
+    struct drs_row_cache *cache;
     uint64_t query;
     struct drs_query_progress *progress;
     bool has_pending;

@@ -1,4 +1,4 @@
-/* The cache of elements stays within its bytes, and never outlives the store that it mirrors. */
+/* The caches of elements and rows stay within their bytes, and never outlive the store. */
 #include "drasi/indexes/cache.h"
 #include "script.h"
 
@@ -68,6 +68,34 @@ static void the_store_moves_on_without_the_machine(void **state)
     expect_rows("q", "(2, 2, 1), (2, 2, 2)");
 }
 
+static void a_row_outgrows_the_cache(void **state)
+{
+    query("q", "MATCH (n:N) RETURN n.text");
+    push("a:N {'text': 'x'}");
+    push("a {'text': 'y'}");
+    push("a {'text': '%200s'}", "");
+    push("a {'text': 'y'}");
+    expect_rows("q", "(y)");
+}
+
+/* A timer changes a row, but no element and no part. */
+static void a_timer_runs_without_the_machine(void **state)
+{
+    query("q", "MATCH (n:N) RETURN drasi.trueFor(n.v > 0, duration({seconds: 1})) AS long");
+    push("a:N {'v': 1}");
+    push("a {'v': 2}");
+    struct drs_machine *behind = rig.machine;
+    rig.machine = NULL;
+    rig_restart(&rig);
+    rig.now_ms += 1000;
+    rig_settle(&rig);
+    drs_machine_free(rig.machine);
+    rig.machine = behind;
+    expect_rows("q", "(true)");
+    push("a {'v': 0}");
+    expect_rows("q", "(false)");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -75,6 +103,8 @@ int main(void)
         SCRIPT_TEST(an_id_leads_only_to_its_own_element),
         SCRIPT_TEST(an_element_outgrows_the_cache),
         SCRIPT_TEST(the_store_moves_on_without_the_machine),
+        SCRIPT_TEST(a_row_outgrows_the_cache),
+        SCRIPT_TEST(a_timer_runs_without_the_machine),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
