@@ -37,6 +37,7 @@ static struct cluster *cluster_new(const struct sim_config *config, struct sim_w
     struct cluster *c = chassis_base_zalloc(sizeof *c);
     c->config = config;
     c->workload = workload;
+    workload->seed = config->seed;
     workload->history = &c->history;
     workload->quiet = config->quiet;
     workload->copies = config->copies;

@@ -33,6 +33,7 @@ struct sim_workload {
     bool upgrades; /* its machine works in any cluster version, so the harness may change builds */
     bool fragile_installs; /* nodes often crash right after they have installed a checkpoint */
     /* Set by the harness. */
+    uint64_t seed;
     struct sim_history *history;
     struct chassis_sim *sim;
     struct chassis_sim_host *hosts[SIM_NODES_MAX];

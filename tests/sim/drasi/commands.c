@@ -7,7 +7,7 @@
         (const uint8_t *)(literal), sizeof(literal) - 1                                            \
     }
 
-enum { QUERIES = 8, WRITES = 4 };
+enum { QUERIES = 12, PIPED = 7, WRITES = 4 };
 
 static const char *const texts[QUERIES] = {
     "MATCH (a:A)-[:R]->(b) WHERE a.v <= b.v RETURN a.v AS a, b.v AS b",
@@ -18,6 +18,11 @@ static const char *const texts[QUERIES] = {
     "MATCH (a) WHERE drasi.trueFor(a.v > 0, duration({seconds: 1})) RETURN elementId(a)",
     "MATCH (a:A) RETURN drasi.slidingWindow(duration({seconds: 2}), max(a.v)) AS top",
     "MATCH (a:C) RETURN drasi.previousValue(sum(a.v)) AS before, datetime.realtime() AS at",
+    /* These have guards. Their intervals share the trees of the predicate index. */
+    "MATCH (a:A) WHERE a.v IN [0, 2] RETURN elementId(a), a.v",
+    "MATCH (a:A) WHERE a.v >= 1 AND a.v <= 2 RETURN a.v, count(*)",
+    "MATCH (a:A)-[r:R {v: 1}]->(b) WHERE a.v < 3 RETURN a.v, elementId(r)",
+    "MATCH (a:A {v: 3}) OPTIONAL MATCH (a)-[:R]-(b:B) WHERE b.v > 0 RETURN elementId(a), b.v",
 };
 static const struct drs_subscription plain = {.source = TEXT("s")};
 static const struct drs_subscription piped = {
@@ -73,13 +78,13 @@ static void random_changes(struct chassis_prng *prng, bool snapshot, bool more,
 
 void random_command(struct chassis_prng *prng, uint64_t *load, struct chassis_buf *out)
 {
-    struct chassis_view name = one_of(prng, "01234567");
-    size_t query = name.data[0] - '0';
+    size_t query = (size_t)chassis_prng_below(prng, QUERIES);
+    struct chassis_view name = chassis_view(&"0123456789ab"[query], 1);
     uint64_t dice = chassis_prng_below(prng, 100);
     struct drs_spec specs[] = {
         {DRS_KIND_SOURCE, plain.source, .pushed = true},
         {DRS_KIND_QUERY, name, .text = chassis_view_str(texts[query]),
-         .subscriptions = {query == QUERIES - 1 ? &piped : &plain, 1}, .joins = {&join, 1}},
+         .subscriptions = {query == PIPED ? &piped : &plain, 1}, .joins = {&join, 1}},
     };
     if (dice < 12) {
         record_encode(&drs_apply_layout, 1, &(struct drs_apply){{specs, 2}, .upgrade = dice < 2},

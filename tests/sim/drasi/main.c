@@ -19,10 +19,12 @@ struct workload {
 };
 struct instance {
     struct chassis_state_machine base;
+    struct chassis_state_machine_ops ops;
     struct drs_machine *machine;
     const char *tables[REPLICA_TABLES_MAX];
 };
 static uint64_t results_judged, results_held, stores_judged, stores_with_holds;
+static uint64_t stores_selective, index_visits;
 
 /* How many changes of rows all queries have sent. -1 unless the source is held. */
 static int64_t sent_while_held(struct chassis_txn *txn)
@@ -62,21 +64,30 @@ static int apply(void *data, struct chassis_txn *txn, const struct chassis_entry
     return status;
 }
 
+/* Upgrades seldom raise a cluster by more than two versions, so the runs begin at several. */
+static uint32_t first_version(uint64_t seed)
+{
+    return seed % 2 != 0   ? DRS_ENGINE_NEWEST
+           : seed % 4 == 0 ? DRS_ENGINE_NEWEST - 1
+                           : DRS_ENGINE_FIRST;
+}
+
 static struct chassis_state_machine *machine_new(struct sim_workload *w, unsigned node)
 {
-    static const struct chassis_state_machine_ops ops = {.apply = apply, .version = 1};
     unsigned injected = ((struct workload *)w)->injected;
     struct instance *i = chassis_base_alloc(sizeof *i);
     injected = injected & ON_ONE_NODE && node != 0 ? 0 : injected % ON_ONE_NODE;
     i->machine = drs_machine_new(&(struct drs_machine_hooks){.injected = injected});
+    i->ops = (struct chassis_state_machine_ops){.apply = apply, .version = first_version(w->seed)};
     i->base = (struct chassis_state_machine){
-        &ops, i->machine, i->tables,
+        &i->ops, i->machine, i->tables,
         replica_schema_names(drs_machine_schema(i->machine), i->tables), NULL};
     return &i->base;
 }
 
 static void machine_free(struct sim_workload *w, struct chassis_state_machine *machine)
 {
+    index_visits += drs_machine_index_visits(((struct instance *)machine)->machine);
     drs_machine_free(((struct instance *)machine)->machine);
     free(machine);
 }
@@ -234,6 +245,7 @@ static bool check(struct sim_workload *w, struct chassis_store *store, unsigned 
     rig.version = rig_agenda(&rig).engine;
     stores_judged++;
     stores_with_holds += rig.version >= DRS_VERSION_HOLDS;
+    stores_selective += rig.version >= DRS_ENGINE_SELECTIVE;
     bool ok = results_right(w, &rig, node, false);
     if (ok && chassis_txn_count(rig_txn(&rig), drs_table_resources.number) != 0) {
         CHASSIS_ASSERT(come_to_rest(&rig));
@@ -266,6 +278,8 @@ static void summary(void)
         "  %llu of %llu stores were of a version with holds; %llu results were held at the end\n",
         (unsigned long long)stores_with_holds, (unsigned long long)stores_judged,
         (unsigned long long)results_held);
+    printf("  %llu were of a version with guards; the predicate index had %llu visits\n",
+           (unsigned long long)stores_selective, (unsigned long long)index_visits);
 }
 
 int main(int argc, char **argv)
@@ -273,8 +287,10 @@ int main(int argc, char **argv)
     static const struct sim_injected injected[] = {
         {"one node forgets history", .workload = ON_ONE_NODE | DRS_INJECTED_REMEMBER},
         {"all nodes miscount matches", .workload = DRS_INJECTED_MATCH},
+        {"one node's index ignores old values",
+         .workload = ON_ONE_NODE | DRS_INJECTED_INDEX_BEFORE},
     };
     static const struct sim_program program = {"drasi", workload_new, workload_free, injected,
-                                               2,       summary};
+                                               3,       summary};
     return sim_program_main(&program, argc, argv);
 }
