@@ -245,6 +245,24 @@ static const struct drs_expr *parse_statistic(struct call *c)
     return drs_tree_node(p, formula);
 }
 
+/* Other languages have these. */
+static void refuse_unknown(struct call *c)
+{
+    static const char *const advice[][2] = {
+        {"id", "; write elementId(e)"},
+        {"startNode endNode", "; name the nodes in the pattern, as in (a)-[r]->(b)"},
+        {"now", "; write datetime.realtime()"},
+        {"ifNull nvl", "; write coalesce(a, b)"},
+        {"concat", "; write a + b"},
+        {"len", "; write size(x)"},
+    };
+    const char *found = "";
+    for (size_t i = 0; i < sizeof advice / sizeof *advice; i++) {
+        found = drs_word_among(c->name, advice[i][0]) ? advice[i][1] : found;
+    }
+    refuse(c, chassis_arena_printf(c->p->arena, "there is no such function%s", found));
+}
+
 static void parse_function(struct call *c)
 {
     bool apart =
@@ -278,7 +296,7 @@ static void parse_function(struct call *c)
     } else if (drs_function_find(c->name) != NULL) {
         refuse(c, "needs a newer engine; upgrade all nodes");
     } else {
-        refuse(c, "there is no such function");
+        refuse_unknown(c);
     }
 }
 

@@ -204,11 +204,13 @@ static void parse_columns(struct drs_parser *p, struct drs_statement *s)
 static void refuse_statement(struct drs_parser *p, const char *expected)
 {
     static const char *const refusals[][2] = {
-        {"CREATE INSERT MERGE SET DELETE DETACH REMOVE CALL FOREACH", "a query only reads"},
+        {"CREATE INSERT MERGE SET DELETE DETACH REMOVE FOREACH", "a query only reads"},
+        {"CALL", "there are no procedures or CALL { }; write MATCH, OPTIONAL MATCH, EXISTS { }, "
+                 "COUNT { } or UNION"},
         {"ORDER SKIP OFFSET LIMIT UNION", "this needs a newer version of Drasi on all nodes"},
     };
     struct chassis_view word = drs_peek(p, 0)->text;
-    for (size_t i = 0; i < (knows_cypher(p) ? 1 : 2); i++) {
+    for (size_t i = 0; i < (knows_cypher(p) ? 2 : 3); i++) {
         if (drs_take(p, refusals[i][0])) {
             drs_take(p, "BY");
             drs_parse_fail(p, word, "%.*s: %s", CHASSIS_VIEW_ARG(drs_text_since(p, word)),

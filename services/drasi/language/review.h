@@ -51,5 +51,7 @@ int drs_query_refuse(const struct drs_query *query, struct chassis_error *err);
 /* "LINE:COLUMN: expression", for a part of the text of a query. */
 const char *drs_query_place(struct chassis_view text, size_t offset, size_t len,
                             struct chassis_arena *arena);
+/* Why the expression at that place can fail for a row. It follows the word "because". */
+const char *drs_query_causes(const struct drs_query *query, size_t offset, size_t len);
 
 #endif

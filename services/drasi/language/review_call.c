@@ -314,6 +314,9 @@ static const char *advice_for(const struct drs_reviewer *r, const struct drs_exp
     if (is(e, "range")) {
         return "; a range has at most 10,000 items, and a step other than 0";
     }
+    if (is(e, "size") && arguments[0].types == DRS_TYPE(DRS_BOOLEAN)) {
+        return "; COUNT { pattern } counts the matches of a pattern";
+    }
     if (is(e, "#round")) {
         return "; the modes are " DRS_ROUNDING_MODES;
     }

@@ -283,10 +283,11 @@ static void check_expressions(struct inquiry *q, const struct drs_plan *plan,
                      : failed;
     }
     if (failed != NULL) {
-        warn(q, chassis_arena_printf(q->arena,
-                                     "%s: this has failed for a row since the query was built, and "
-                                     "counted as null there",
-                                     failed));
+        warn(q, chassis_arena_printf(
+                    q->arena,
+                    "%s: this has failed for a row since the query was built, and "
+                    "counted as null there, because %s",
+                    failed, drs_query_causes(query, stored->failed_at, stored->failed_len)));
     }
     for (size_t i = 0; i < plan->n_joins; i++) {
         const struct drs_join *join = &plan->joins[i];

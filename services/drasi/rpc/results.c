@@ -216,11 +216,12 @@ static struct drs_warnings warnings_of(const struct drs_query *query, const stru
     }
     if (failed != NULL) {
         struct chassis_view part = drs_expr_text(failed);
-        const char *place =
-            drs_query_place(query->text, (size_t)(part.data - query->text.data), part.len, arena);
+        size_t at = (size_t)(part.data - query->text.data);
+        const char *place = drs_query_place(query->text, at, part.len, arena);
         drs_warn(&warnings, arena,
                  chassis_view_str(chassis_arena_printf(
-                     arena, "%s: this has failed for a row, and counted as null there", place)));
+                     arena, "%s: this has failed for a row, and counted as null there, because %s",
+                     place, drs_query_causes(query, at, part.len))));
     }
     return warnings;
 }

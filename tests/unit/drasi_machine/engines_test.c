@@ -100,9 +100,22 @@ static void a_failure_is_named_until_the_next_build(void **state)
     push("a {'v': 0}");
     push("a {'v': 4}");
     assert_string_equal(warnings_of("q"), "2:13: 10 % n.v: this has failed for a row since the "
-                                          "query was built, and counted as null there");
+                                          "query was built, and counted as null there, because of "
+                                          "a division by zero, a wrong type or an overflow");
     upgrade("q", text);
     assert_string_equal(warnings_of("q"), "");
+}
+
+static void a_warning_says_what_may_be_wrong(void **state)
+{
+    rig.version = DRS_ENGINE_NEWEST;
+    query("zone", "MATCH (n:N) WHERE datetime({epochSeconds: 0, timezone: n.v}).hour = 1 RETURN 1");
+    query("text", "MATCH (n:N) RETURN max(abs(n.v))");
+    push("a:N {'v': 'Nope/X'}; b:N {'v': 1}");
+    assert_non_null(strstr(warnings_of("zone"), "null there, because of an unknown time zone"));
+    assert_non_null(strstr(warnings_of("text"), "because of an argument that has a wrong type"));
+    assert_int_not_equal(rig_query(&rig, "q", "MATCH (n) RETURN size((n)-->())", NULL, 0), 0);
+    assert_non_null(strstr((const char *)rig.refusal.data, "COUNT { pattern }"));
 }
 
 static void nodes_tell_of_misspelt_properties_and_of_types(void **state)
@@ -221,6 +234,7 @@ int main(void)
         SCRIPT_TEST(a_name_that_with_drops_stays_free_for_exists),
         SCRIPT_TEST(what_is_now_refused_is_a_warning_of_a_stored_query),
         SCRIPT_TEST(a_failure_is_named_until_the_next_build),
+        SCRIPT_TEST(a_warning_says_what_may_be_wrong),
         SCRIPT_TEST(nodes_tell_of_misspelt_properties_and_of_types),
         SCRIPT_TEST(decimals_stay_exact_through_groups),
         SCRIPT_TEST(a_float_that_becomes_a_decimal_is_no_event),
