@@ -9,6 +9,7 @@
 #include "consensus/read.h"
 #include "consensus/sum.h"
 #include "consensus/upgrade.h"
+#include "os/os.h"
 
 /* The entries are left untouched, so an idle node has no pages for them. */
 static struct apply_batch *batch_new(void)
@@ -203,6 +204,14 @@ static bool apply_early(struct chassis_consensus *n, uint64_t limit)
     return false;
 }
 
+static bool is_lone(struct chassis_consensus *n, const struct apply_batch *b)
+{
+    const struct chassis_proposal *p = b->entries[0].proposal;
+    return b->n == 1 && p != NULL && p->quick && p->early && p->executor != NULL &&
+           b->payloads.len <= NODE_LONE_BYTES && n->batches_out == 1 &&
+           atomic_load(&n->outstanding) == 1;
+}
+
 static void send_batch(struct chassis_consensus *n, uint64_t limit)
 {
     struct fill f = {batch_get(n), limit};
@@ -225,7 +234,8 @@ static void send_batch(struct chassis_consensus *n, uint64_t limit)
     }
     f.batch->done = on_batch_done;
     f.batch->task.run = apply_batch_run;
-    chassis_post(n->o.apply, &f.batch->task);
+    f.batch->lone = is_lone(n, f.batch);
+    (f.batch->lone ? chassis_os_thread_dispatch_quick : chassis_post)(n->o.apply, &f.batch->task);
 }
 
 void apply_iterate(struct chassis_consensus *n)

@@ -7,6 +7,7 @@
 #include "consensus/propose.h"
 #include "consensus/stores.h"
 #include "consensus/sum.h"
+#include "os/os.h"
 
 enum { META_FORMAT = 1, META_LEN = 4 + 1 + 8 + 8 };
 
@@ -186,6 +187,7 @@ static void store_run(struct chassis_consensus *n)
         commit_failed(n, &err);
     }
     n->applier.txn = NULL;
+    chassis_os_thread_allow_quick(n->o.apply, false);
     if (n->applier.armed) {
         n->applier.armed = false;
         chassis_cancel(n->o.apply, &n->applier.timer);
@@ -266,6 +268,16 @@ static void store_soon(struct chassis_consensus *n)
     }
 }
 
+/* The same for a lone batch in an open transaction, whose timer is armed. This may be the loop's
+ * thread, and LMDB lets only the thread that began a transaction commit it. */
+static void store_later(struct chassis_consensus *n)
+{
+    CHASSIS_ASSERT(n->applier.armed);
+    if (store_wanted(n) && !atomic_exchange(&n->store_on, true)) {
+        chassis_post(n->o.apply, &n->store_task);
+    }
+}
+
 void apply_abandon(struct chassis_consensus *n)
 {
     if (n->applier.txn != NULL) {
@@ -287,6 +299,7 @@ static void begin_run(struct chassis_consensus *n)
     }
     n->applier.entries = 0;
     n->applier.bytes = 0;
+    chassis_os_thread_allow_quick(n->o.apply, true);
 }
 
 /* Answers the proposals that allow an `early` answer, or the others. True if some are left. */
@@ -303,7 +316,7 @@ static bool finish_run(struct chassis_consensus *n, struct apply_batch *b, bool 
             continue;
         }
         b->entries[i].proposal = NULL;
-        propose_finish(n, p);
+        (b->lone ? propose_finish_lone : propose_finish)(n, p);
     }
     return left;
 }
@@ -313,6 +326,7 @@ void apply_batch_run(struct chassis_task *task)
     struct apply_batch *b = chassis_container_of(task, struct apply_batch, task);
     struct chassis_consensus *n = b->node;
     CHASSIS_ASSERT(b->entries[0].entry.index == n->applier.applied + 1);
+    bool may_commit = !b->lone || n->applier.txn == NULL;
     begin_run(n);
     for (unsigned i = 0; i < b->n; i++) {
         apply_entry_run(n, n->applier.txn, &b->entries[i]);
@@ -326,8 +340,10 @@ void apply_batch_run(struct chassis_task *task)
     if (finish_run(n, b, true)) {
         store_run(n);
         finish_run(n, b, false);
-    } else {
+    } else if (may_commit) {
         store_soon(n);
+    } else {
+        store_later(n);
     }
     b->task.run = b->done;
     chassis_post(n->o.loop, &b->task);

@@ -42,6 +42,7 @@ enum {
     NODE_APPLY_BATCHES = 8,     /* on their way to the apply thread */
     NODE_APPLY_WAIT = 256,      /* a follower may wait NODE_DELAY_MS for so many entries */
     NODE_DELAY_MS = 5,          /* delay of applies and commit notices without waiters */
+    NODE_LONE_BYTES = 4096,     /* most of a command that the loop's thread applies */
     NODE_STORE_MS = 20,         /* delay of store commits without watchers */
     NODE_STORE_ENTRIES = 4096,  /* most in one transaction of the store */
     NODE_STORE_BYTES = 4 << 20, /* … and their bytes */
@@ -128,7 +129,7 @@ struct peer {
     uint64_t dropped;
     uint64_t commit_sent;      /* highest commit index in a message to it */
     uint64_t commit_asked;     /* a caller there waits for this commit index */
-    uint64_t sent_ns;          /* time of the last commit-only message */
+    uint64_t sent_ns;          /* when `commit_sent` last rose */
     uint64_t read_round;       /* the last one that it confirmed */
     uint64_t answered_ns;      /* when it answered an append last */
     uint64_t connections;      /* counts each time that one began or ended */
@@ -151,6 +152,7 @@ struct apply_batch {
     struct chassis_consensus *node;
     chassis_task_fn done; /* on the loop, when the batch is applied */
     unsigned n;
+    bool lone; /* one small, quick command, and nothing else is under way */
     uint64_t last_index, last_term;
     struct chassis_buf payloads;
     struct apply_entry entries[NODE_SUBMIT_ENTRIES];
@@ -313,6 +315,7 @@ struct chassis_consensus {
         struct chassis_queue tasks; /* under lock: proposals from any thread */
         bool batching;              /* under lock, set by the loop: it needs no wake-up */
         bool posted;                /* under lock: `task` is queued on the loop */
+        atomic_uint deferred;       /* proposals that come at the end of an iteration elsewhere */
         struct chassis_task task;
     } arriving;
     struct chassis_list queue, sent, forwarded;

@@ -196,6 +196,7 @@ static void send_append(struct chassis_consensus *n, const struct raft_message *
             return;
         }
         frame_append_end(frame, begin, o.count);
+        p->sent_ns = a->leader_commit > p->commit_sent ? node_now(n) : p->sent_ns;
         p->commit_sent = a->leader_commit;
         p->append.bytes += size == APPEND_ALL && o.count != 0 ? frame->len - before : 0;
         left -= o.count;
@@ -289,7 +290,7 @@ void peer_want_commit(struct chassis_consensus *n, uint64_t id, uint64_t index)
 
 /* A follower learns the commit index with the next entries. Without entries, an empty append is
  * sent, anchored at a matching index. It is sent at once if a forwarded command or a read waits
- * there, else at most every NODE_DELAY_MS. */
+ * there, else NODE_DELAY_MS after the follower last got a new commit index. */
 static void send_commit(struct chassis_consensus *n, struct peer *p, uint64_t now)
 {
     raft_index match = 0;

@@ -8,7 +8,7 @@ static void run_done(struct chassis_task *task)
     p->done(p);
 }
 
-void propose_finish(struct chassis_consensus *n, struct chassis_proposal *p)
+static void release(struct chassis_consensus *n, struct chassis_proposal *p)
 {
     uint32_t held = proposal_state(p)->held_bytes;
     if (held != 0) {
@@ -19,12 +19,23 @@ void propose_finish(struct chassis_consensus *n, struct chassis_proposal *p)
     chassis_buf_fini(&p->command);
     atomic_fetch_sub(&n->outstanding_bytes, held);
     atomic_fetch_sub(&n->outstanding, held != 0);
+    p->task.run = run_done;
+}
+
+void propose_finish(struct chassis_consensus *n, struct chassis_proposal *p)
+{
+    release(n, p);
     if (p->executor == NULL) {
         p->done(p);
-        return;
+    } else {
+        chassis_post(p->executor, &p->task);
     }
-    p->task.run = run_done;
-    chassis_post(p->executor, &p->task);
+}
+
+void propose_finish_lone(struct chassis_consensus *n, struct chassis_proposal *p)
+{
+    release(n, p);
+    chassis_dispatch(p->executor, &p->task);
 }
 
 static struct chassis_proposal **bucket(struct chassis_consensus *n, uint64_t sequence)

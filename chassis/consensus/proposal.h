@@ -41,5 +41,7 @@ void proposal_expire(struct chassis_consensus *n, uint64_t now);
 struct chassis_proposal *propose_take(struct chassis_consensus *n, uint64_t sequence);
 /* Any thread: completes the proposal and returns its permit. */
 void propose_finish(struct chassis_consensus *n, struct chassis_proposal *p);
+/* The same when nothing else is under way. This thread runs `done` if its executor is idle. */
+void propose_finish_lone(struct chassis_consensus *n, struct chassis_proposal *p);
 
 #endif

@@ -7,8 +7,9 @@
 #include "consensus/core.h"
 #include "consensus/peer.h"
 #include "consensus/space.h"
+#include "os/os.h"
 
-enum { ROUND_FORWARDED_MAX = 65536 };
+enum { ROUND_FORWARDED_MAX = 65536, GATHERED_MAX = 256 };
 
 /* A forwarded command waiting to be submitted. */
 struct forwarded {
@@ -83,16 +84,37 @@ static void arriving_run(struct chassis_task *task)
     node_schedule(n);
 }
 
-/* Any thread: queues the proposal, and wakes the loop unless it will check the queue anyway. */
-static void arrive(struct chassis_consensus *n, struct chassis_proposal *p)
+/* Any thread: queues the proposal, and wakes the loop unless it will check the queue anyway. Of
+ * deferred proposals the last one does that. */
+static void arrive(struct chassis_consensus *n, struct chassis_proposal *p, bool deferred)
 {
     pthread_mutex_lock(&n->arriving.lock);
     chassis_queue_push(&n->arriving.tasks, &p->task);
-    bool post = !n->arriving.batching && !n->arriving.posted;
+    bool more = deferred && atomic_fetch_sub(&n->arriving.deferred, 1) > 1 &&
+                n->arriving.tasks.n < GATHERED_MAX;
+    bool post = !more && !n->arriving.batching && !n->arriving.posted;
     n->arriving.posted = n->arriving.posted || post;
     pthread_mutex_unlock(&n->arriving.lock);
     if (post) {
         chassis_post(n->o.loop, &n->arriving.task);
+    }
+}
+
+static void arrive_deferred(struct chassis_task *task)
+{
+    struct chassis_proposal *p = chassis_container_of(task, struct chassis_proposal, task);
+    arrive(proposal_state(p)->node, p, true);
+}
+
+/* The quick commands of an iteration arrive together. One by one they would make small batches. */
+static void hand_over(struct chassis_consensus *n, struct chassis_proposal *p)
+{
+    if (p->quick && p->executor != n->o.loop && chassis_os_can_defer(p->executor)) {
+        atomic_fetch_add(&n->arriving.deferred, 1);
+        p->task.run = arrive_deferred;
+        chassis_defer(p->executor, &p->task);
+    } else {
+        arrive(n, p, false);
     }
 }
 
@@ -138,7 +160,7 @@ void chassis_consensus_propose(struct chassis_consensus *n, struct chassis_propo
     }
     s->held_bytes = held;
     atomic_fetch_add(&n->outstanding_bytes, held);
-    arrive(n, p);
+    hand_over(n, p);
 }
 
 /* --- sending ----------------------------------------------------------------------------------- */
@@ -265,6 +287,7 @@ static bool submit(struct chassis_consensus *n)
     if (r.forwarded + r.own == 0) {
         return false;
     }
+    chassis_buf_reserve(&bytes, r.bytes);
     struct chassis_list *link = n->forwarded.next;
     for (; count < r.forwarded; link = link->next) {
         offsets[count++] = bytes.len;

@@ -230,7 +230,8 @@ static bool backup_step(void *data, uint64_t until_ns)
 static void run_caller_task(struct chassis_loop *loop)
 {
     uint64_t began_ns = uv_hrtime();
-    loop->until_ms = 0; /* nobody waits, so no timer needs a wake-up */
+    bool quick = chassis_os_caller_task_is_quick(); /* then its speed says nothing about the disk */
+    loop->until_ms = 0;                             /* nobody waits, so no timer needs a wake-up */
     current_loop = NULL;
     pthread_mutex_unlock(&loop->run_lock);
     bool backed_up = chassis_backup_poller_begin(&loop->backup_poller);
@@ -241,8 +242,10 @@ static void run_caller_task(struct chassis_loop *loop)
     } else {
         chassis_backup_poller_end(&loop->backup_poller);
     }
-    loop->slow_tasks = took_ms >= SLOW_TASK_MS ? loop->slow_tasks + 1 : 0;
-    if (backed_up && loop->slow_tasks >= SLOW_TASKS) {
+    loop->slow_tasks = took_ms >= SLOW_TASK_MS ? loop->slow_tasks + 1
+                       : quick                 ? loop->slow_tasks
+                                               : 0;
+    if (backed_up && took_ms >= SLOW_TASK_MS && loop->slow_tasks >= SLOW_TASKS) {
         loop->caller_runs_from_ns =
             now_ns + MIN(took_ms * SLOW_TASK_PAUSE, PAUSE_MAX_MS) * CHASSIS_NS_PER_MS;
     }

@@ -44,6 +44,18 @@ uint64_t chassis_os_thread_cpu_ns(struct chassis_executor *executor);
 void chassis_os_caller_runs_allow(bool allow); /* for the calling thread; no task may be pending */
 bool chassis_os_caller_task_pending(void);
 void chassis_os_caller_task_run(void);
+/* A quick task does not block, and the caller runs no other task of the executor after it. It is
+ * posted unless the executor, in one of its own tasks, has allowed quick tasks. Both functions take
+ * any executor; one that is no thread allows none. */
+void chassis_os_thread_dispatch_quick(struct chassis_executor *executor, struct chassis_task *task);
+void chassis_os_thread_allow_quick(struct chassis_executor *executor, bool allow);
+bool chassis_os_caller_task_is_quick(void); /* the pending one */
+
+/* Whether the calling thread may defer a task to this executor, which may be NULL but no pool. */
+static inline bool chassis_os_can_defer(struct chassis_executor *executor)
+{
+    return executor != NULL && executor->ops->defer != NULL && chassis_is_current(executor);
+}
 
 /* Gives the calling thread short scheduler slices, so that it runs as soon as it is woken. For threads
  * that others wait for. Its share of the processor stays the same. Does nothing before Linux 6.12 or

@@ -36,6 +36,8 @@ struct thread {
     bool borrowed;              /* under lock: another thread runs this executor, or will */
     atomic_uint signalling;     /* threads about to signal; stop waits for them */
     bool stopping;              /* under lock */
+    uint64_t until_ns;          /* under lock: when the waiting thread wakes by itself */
+    bool allows_quick;          /* set by the executor; others read it only while it waits */
 
     struct chassis_queue deferred; /* of the thread that runs the executor, as all below */
     struct chassis_timers timers;
@@ -48,6 +50,7 @@ static _Thread_local struct {
     bool allowed;
     struct thread *of; /* NULL: nothing */
     struct chassis_task *task;
+    bool quick;
 } caller;
 
 static struct thread *thread_of(struct chassis_executor *ex)
@@ -87,26 +90,32 @@ static void thread_post(struct chassis_executor *ex, struct chassis_task *task)
 }
 
 /* Succeeds if the thread waits and has nothing to do. */
-static bool try_borrow(struct thread *t)
+static bool try_borrow(struct thread *t, bool quick)
 {
     pthread_mutex_lock(&t->lock);
-    bool idle = t->waiting && t->inbox.head == NULL && !t->borrowed && !t->stopping;
+    bool idle = t->waiting && t->inbox.head == NULL && !t->borrowed && !t->stopping &&
+                (!quick || t->allows_quick);
     t->borrowed = t->borrowed || idle;
     pthread_mutex_unlock(&t->lock);
     return idle;
 }
 
-static void thread_dispatch(struct chassis_executor *ex, struct chassis_task *task)
+static void keep_or_post(struct thread *t, struct chassis_task *task, bool quick)
 {
-    struct thread *t = thread_of(ex);
-    if (!caller.allowed || caller.of != NULL || !try_borrow(t)) {
-        thread_post(ex, task);
+    if (!caller.allowed || caller.of != NULL || !try_borrow(t, quick)) {
+        thread_post(&t->base, task);
         return;
     }
     CHASSIS_ASSERT(!task->queued);
     task->queued = true;
     caller.of = t;
     caller.task = task;
+    caller.quick = quick;
+}
+
+static void thread_dispatch(struct chassis_executor *ex, struct chassis_task *task)
+{
+    keep_or_post(thread_of(ex), task, false);
 }
 
 static void thread_post_after(struct chassis_executor *ex, struct chassis_timer *timer,
@@ -150,7 +159,8 @@ static void thread_wait(struct thread *t)
 {
     struct chassis_timer *first = t->borrowed ? NULL : chassis_timers_first(&t->timers);
     t->waiting = true;
-    chassis_os_cond_wait_until(&t->wake, &t->lock, first != NULL ? first->due_ns : UINT64_MAX);
+    t->until_ns = first != NULL ? first->due_ns : UINT64_MAX;
+    chassis_os_cond_wait_until(&t->wake, &t->lock, t->until_ns);
     t->waiting = false;
 }
 
@@ -222,8 +232,30 @@ bool chassis_os_caller_task_pending(void)
     return caller.of != NULL;
 }
 
+bool chassis_os_caller_task_is_quick(void)
+{
+    return caller.of != NULL && caller.quick;
+}
+
+void chassis_os_thread_dispatch_quick(struct chassis_executor *executor, struct chassis_task *task)
+{
+    if (executor->ops == &thread_ops) {
+        keep_or_post(thread_of(executor), task, true);
+    } else {
+        chassis_post(executor, task);
+    }
+}
+
+void chassis_os_thread_allow_quick(struct chassis_executor *executor, bool allow)
+{
+    if (executor->ops == &thread_ops) {
+        CHASSIS_ASSERT(thread_is_current(executor));
+        thread_of(executor)->allows_quick = allow;
+    }
+}
+
 /* Gives the executor back when its inbox is empty or the borrower has done enough. The thread is
- * woken if there are tasks or timers, or if it is to stop. */
+ * woken if there are tasks, if it would miss a timer, or if it is to stop. */
 static bool give_back(struct thread *t, bool enough, struct chassis_queue *ret_tasks)
 {
     pthread_mutex_lock(&t->lock);
@@ -233,8 +265,9 @@ static bool give_back(struct thread *t, bool enough, struct chassis_queue *ret_t
         return false;
     }
     t->borrowed = false;
+    const struct chassis_timer *first = chassis_timers_first(&t->timers);
     unlock_and_wake(t, t->inbox.head != NULL || t->deferred.head != NULL || t->stopping ||
-                           chassis_timers_first(&t->timers) != NULL);
+                           (first != NULL && first->due_ns < t->until_ns));
     return true;
 }
 
@@ -247,12 +280,12 @@ void chassis_os_caller_task_run(void)
     chassis_queue_init(&tasks);
     chassis_queue_push(&tasks, caller.task);
     caller.of = NULL;
-    unsigned n = 0;
+    unsigned left = caller.quick ? 1 : BORROWED_ITERATIONS;
     do {
         current_thread = t;
         run_iteration(t, &tasks);
         current_thread = before;
-    } while (!give_back(t, ++n == BORROWED_ITERATIONS, &tasks));
+    } while (!give_back(t, --left == 0, &tasks));
 }
 
 static int start(const char *name, bool low_latency, struct chassis_executor **ret_executor)

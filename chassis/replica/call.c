@@ -1,7 +1,11 @@
 /* Unary calls that write and read. */
+#include <sys/param.h>
+
 #include "auth/auth.h"
 #include "base/assert.h"
+#include "os/os.h"
 #include "replica/internal.h"
+#include "rpc/deliver.h"
 
 enum { REQUEST_ID_MAX = 64 };
 
@@ -29,6 +33,9 @@ struct job {
     void (*reply)(struct chassis_call *call, const void *result);
     void (*then)(struct chassis_call *call);
     replica_read_fn read;
+    /* Of quick reads. */
+    struct chassis_task task;
+    struct job *next; /* in its group */
 };
 
 static struct job *job_new(struct chassis_call *call)
@@ -110,33 +117,114 @@ static void passed(struct replica_step *step, const void *result, const struct c
     }
 }
 
-static void start(struct chassis_call *call, bool stale, void (*then)(struct chassis_call *call),
-                  replica_read_fn read)
+/* NULL: the call has failed. */
+static struct job *read_job_new(struct chassis_call *call, replica_read_fn read)
 {
-    struct replica *r = replica_of(call);
-    if (r == NULL) {
-        return;
+    struct job *job = replica_of(call) != NULL ? job_new(call) : NULL;
+    if (job != NULL) {
+        job->read = read;
+        job->step.done = passed;
     }
-    struct job *job = job_new(call);
-    if (job == NULL) {
-        return;
-    }
-    job->then = then;
-    job->read = read;
-    job->step.done = passed;
+    return job;
+}
+
+static void start(struct job *job, bool stale)
+{
     if (stale) {
         passed(&job->step, NULL, NULL);
     } else {
-        replica_step_barrier(r, &job->step);
+        replica_step_barrier(serving, &job->step);
     }
 }
 
 void replica_barrier(struct chassis_call *call, void (*then)(struct chassis_call *call))
 {
-    start(call, false, then, NULL);
+    struct job *job = read_job_new(call, NULL);
+    if (job != NULL) {
+        job->then = then;
+        start(job, false);
+    }
 }
 
 void replica_read(struct chassis_call *call, bool stale, replica_read_fn read)
 {
-    start(call, stale, NULL, read);
+    struct job *job = read_job_new(call, read);
+    if (job != NULL) {
+        start(job, stale);
+    }
+}
+
+/* --- quick reads: those of one iteration share the barrier of the first --- */
+
+/* The newest group whose barrier has not begun. */
+static struct {
+    pthread_mutex_t lock;
+    struct job *first, *last;
+    uint64_t patience_ns; /* of the first */
+} group = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+static void run_passed(struct chassis_task *task)
+{
+    passed(&chassis_container_of(task, struct job, task)->step, NULL, NULL);
+}
+
+/* The reads become tasks of their own, so that their answers leave together. */
+static void group_passed(struct replica_step *step, const void *result,
+                         const struct chassis_error *err)
+{
+    struct job *first = chassis_container_of(step, struct job, step);
+    for (struct job *job = first->next, *next; job != NULL; job = next) {
+        next = job->next;
+        if (err != NULL) {
+            chassis_call_fail_error(job->step.call, err);
+        } else {
+            job->task.run = run_passed;
+            chassis_post(step->executor, &job->task);
+        }
+    }
+    passed(step, NULL, err); /* last: `err` is part of the step */
+}
+
+/* The barrier begins after all the reads of its group have arrived. */
+static void group_start(struct chassis_task *task)
+{
+    struct job *first = chassis_container_of(task, struct job, task);
+    pthread_mutex_lock(&group.lock);
+    group.first = group.first != first ? group.first : NULL;
+    pthread_mutex_unlock(&group.lock);
+    first->step.done = group_passed;
+    start(first, false);
+}
+
+/* A read joins if that changes its timeout very little. */
+static void group_join(struct job *job)
+{
+    uint64_t ns = replica_call_patience_ns(job->step.call, UINT64_MAX);
+    pthread_mutex_lock(&group.lock);
+    uint64_t apart_ns = MAX(ns, group.patience_ns) - MIN(ns, group.patience_ns);
+    if (group.first != NULL && group.first->step.executor == job->step.executor &&
+        apart_ns <= MIN(ns, CHASSIS_NS_PER_S) / 32) {
+        group.last->next = job;
+    } else {
+        group.first = job;
+        group.patience_ns = ns;
+        job->task.run = group_start;
+        chassis_defer(job->step.executor, &job->task);
+    }
+    group.last = job;
+    pthread_mutex_unlock(&group.lock);
+}
+
+void replica_read_quick(struct chassis_call *call, bool stale, replica_read_fn read)
+{
+    struct job *job = read_job_new(call, read);
+    if (job == NULL) {
+        return;
+    }
+    job->step.executor = rpc_on_loop(call) ? NULL : chassis_call_executor(call);
+    if (!stale && chassis_os_can_defer(job->step.executor)) {
+        group_join(job);
+    } else {
+        start(job, stale);
+    }
 }

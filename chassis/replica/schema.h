@@ -23,6 +23,7 @@ struct replica_command {
     enum chassis_frees (*frees)(const void *command);
     bool idempotent;      /* it may run twice, so the caller's request id is not recorded */
     bool reply_on_worker; /* the reply may block, and it sees the change in the store */
+    bool quick;           /* `apply` takes microseconds, and may run on another thread */
 };
 
 struct replica_feed;

@@ -38,6 +38,9 @@ void replica_barrier(struct chassis_call *call, void (*then)(struct chassis_call
 typedef int (*replica_read_fn)(struct chassis_call *call, struct chassis_txn *txn,
                                struct chassis_error *err);
 void replica_read(struct chassis_call *call, bool stale, replica_read_fn read);
+/* The same for a `read` of a few records that does not block. It runs on the call's own thread, if
+ * tasks can be sent there. */
+void replica_read_quick(struct chassis_call *call, bool stale, replica_read_fn read);
 
 struct replica_watch_options {
     const struct replica_history *history;

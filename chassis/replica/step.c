@@ -123,6 +123,8 @@ void replica_step_write(struct replica *r, struct replica_step *step,
                                    .timeout_ns = timeout_ns(step),
                                    .executor = executor(r, step, c->reply_on_worker),
                                    .early = !c->reply_on_worker && !step->visible,
+                                   .quick =
+                                       c->quick && !c->reply_on_worker && step->executor == NULL,
                                    .done = written};
     if (replica_encode(r->consensus, layout, command, &p->command, &p->error) != 0) {
         chassis_buf_fini(&p->command);

@@ -70,7 +70,7 @@ struct chassis_call {
     void (*on_end)(struct chassis_call *call,
                    void *data); /* set by the handler, before it returns */
     void *on_end_data;
-    atomic_bool cancelled, ended;
+    atomic_bool cancelled, ended, ignores_cancel;
 
     /* guarded by lock */
     bool busy;               /* a step is posted or running */

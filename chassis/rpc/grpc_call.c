@@ -495,7 +495,7 @@ void rpc_grpc_call_accept(struct rpc_slot *slot, const struct chassis_server_met
     if (!unary) {
         rpc_grpc_uncork(g);
     }
-    if (inline_unary) { /* the handler may not have answered yet */
+    if (inline_unary && !g->core->ignores_cancel) { /* the handler may not have answered yet */
         watch_close(g);
     }
 }

@@ -11,6 +11,7 @@
 #include "os/future.h"
 #include "os/os.h"
 #include "rpc/socket/accept.h"
+#include "rpc/socket/coalesce.h"
 #include "rpc/client/channel.h"
 #include "rpc/grpc_call.h"
 #include "rpc/socket/disconnect.h"
@@ -71,6 +72,27 @@ static void on_generic(struct rpc_slot *slot, grpc_call *call)
     grpc_call_details_init(&slot->details);
 }
 
+/* If further calls wait inside gRPC, their answers leave together. */
+static void arm_after_quick_call(struct rpc_slot *slot)
+{
+    rpc_queue_expect(slot->queue);
+    slot_arm(slot);
+    if (rpc_queue_peek(slot->queue, &slot->tag)) {
+        rpc_coalesce_begin();
+    }
+}
+
+/* No answer waits for a handler that is known to be slow. */
+static void arm_after_slow_call(struct rpc_slot *slot)
+{
+    rpc_coalesce_end();
+    rpc_queue_peek(slot->queue, &slot->tag);
+    slot_arm(slot);
+    if (!rpc_queue_peek(slot->queue, &slot->tag)) { /* no further call waits inside gRPC */
+        rpc_shed_thread_caught_up();
+    }
+}
+
 static void on_slot(struct rpc_tag *tag, bool ok)
 {
     struct rpc_slot *slot = chassis_container_of(tag, struct rpc_slot, tag);
@@ -88,14 +110,10 @@ static void on_slot(struct rpc_tag *tag, bool ok)
         rpc_inflow_message(slot->listener, call, NULL);
         rpc_grpc_call_accept(slot, slot->method, call, rpc_deadline_from(slot->deadline), payload);
     }
-    if (!rpc_shed_thread_is_behind()) {
-        slot_arm(slot);
-        return;
-    }
-    rpc_queue_peek(slot->queue, &slot->tag);
-    slot_arm(slot);
-    if (!rpc_queue_peek(slot->queue, &slot->tag)) { /* no further call waits inside gRPC */
-        rpc_shed_thread_caught_up();
+    if (rpc_shed_thread_is_behind()) {
+        arm_after_slow_call(slot);
+    } else {
+        arm_after_quick_call(slot);
     }
 }
 

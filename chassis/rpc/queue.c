@@ -54,8 +54,8 @@ static struct rpc_tag *aside_get(struct rpc_queue *queue)
  * queue is polled again. */
 static void run_chain(struct rpc_queue *queue, struct rpc_tag *tag, bool ok)
 {
-    for (unsigned n = 0; tag != NULL; n++) {
-        if (n < IN_A_ROW) {
+    for (queue->in_a_row = 0; tag != NULL; queue->in_a_row++) {
+        if (queue->in_a_row < IN_A_ROW) {
             grpc_completion_queue_thread_local_cache_init(queue->cq);
         }
         tag_run(tag, ok);
@@ -66,6 +66,7 @@ static void run_chain(struct rpc_queue *queue, struct rpc_tag *tag, bool ok)
         tag = aside_get(queue);
         ok = tag != NULL && tag->ok;
     }
+    rpc_coalesce_end();
 }
 
 /* One iteration: a completion, the completions that it causes, then the deferred tasks. */
@@ -113,6 +114,17 @@ bool rpc_queue_peek(struct rpc_queue *queue, const struct rpc_tag *tag)
         aside_put(queue, completed);
     }
     return completed == tag;
+}
+
+void rpc_queue_expect(struct rpc_queue *queue)
+{
+    struct rpc_tag *completed = cached(queue);
+    if (completed != NULL) {
+        aside_put(queue, completed);
+    }
+    if (queue->in_a_row < IN_A_ROW) {
+        grpc_completion_queue_thread_local_cache_init(queue->cq);
+    }
 }
 
 static _Thread_local struct rpc_queue *current;

@@ -55,6 +55,7 @@ struct rpc_queue {
     uint64_t (*timers)(void);            /* returns the next due time; may be NULL */
     struct chassis_queue deferred;       /* to run when the iteration is over; under `owner` */
     struct rpc_tag *aside, **aside_last; /* completed tags to run next; under `owner` */
+    unsigned in_a_row;                   /* tags run since the last wait; under `owner` */
     struct chassis_backup_poller backup_poller;
 };
 
@@ -78,6 +79,9 @@ bool rpc_queue_take(struct rpc_queue *queue, struct rpc_tag *tag, bool *ret_ok);
 /* The same, but its `run` follows as usual. The cache holds one completion, so call this before the
  * batch is started, too. */
 bool rpc_queue_peek(struct rpc_queue *queue, const struct rpc_tag *tag);
+/* In place of that first peek, if the batch may also complete through the queue. After many tags in
+ * a row it does, so that other completions get their turn. */
+void rpc_queue_expect(struct rpc_queue *queue);
 
 /* Start a batch from another thread. True: it is complete already and its `run` will not be called,
  * so that the queue's thread is not woken. On a queue's thread, or with NULL, always false. */

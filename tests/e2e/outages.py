@@ -6,7 +6,8 @@ import signal
 import subprocess
 
 import lib  # noqa: F401
-from e2e import Client, check, client, dctl, main, processes, refused, sd_pb, wait_for
+from e2e import (VALUE, Client, check, client, dctl, kv_pb, main, plain, processes, refused, sd_pb,
+                 wait_for)
 
 
 @contextlib.contextmanager
@@ -63,6 +64,36 @@ def watches_outlive_an_election_but_not_the_quorum(running):
         refused(lambda: list(records), "UNAVAILABLE", ["no leader"], "the watch of records ends")
         refused(lambda: list(members), "UNAVAILABLE", ["no leader"], "that of processes too")
         refused(lambda: list(c.watch(seconds=3)), "UNAVAILABLE", ["no leader"], "a new one is refused")
+
+
+def at_once(node, c, method, answer, requests_and_seconds):
+    """Futures of calls that the node finds together when it thaws."""
+    call = c.channel.unary_unary(f"/{Client.KV}/{method}", lambda r: r.SerializeToString(), answer.FromString)
+    with frozen(node):
+        return [call.future(request, timeout=seconds) for request, seconds in requests_and_seconds]
+
+
+def reads_that_arrive_together_keep_their_own_deadlines(running):
+    cluster = running.cluster(3)
+    node = cluster.followers()[0]
+    others = [n for n in cluster.nodes if n is not node]
+    values = {f"k{i}": {"type_url": VALUE, "value": plain(f"v{i}")} for i in range(40)}
+    gets = [kv_pb.GetRequest(key=key, value={"type_url": VALUE}) for key in values]
+    with client(node.address) as c:
+        c.set("connected", "yes", seconds=60)
+        sets = [(kv_pb.SetRequest(key=key, value=value), 60) for key, value in values.items()]
+        written = [f.result().key for f in at_once(node, c, "Set", kv_pb.SetResponse, sets)]
+        check(written == [*values], "each write gets its own answer")
+        for other in others:
+            other.kill()
+        reads = at_once(node, c, "Get", kv_pb.GetResponse,
+                        [(get, seconds) for seconds in (1, 90) for get in gets])
+        codes = {f.code().name for f in reads[:len(gets)]}
+        check(codes <= {"UNAVAILABLE", "DEADLINE_EXCEEDED"}, f"the short ones fail: {codes}")
+        others[0].start()
+        check([f.result().value.value for f in reads[len(gets):]] == [v["value"] for v in values.values()],
+              "the others get their records when there is a majority again")
+    check(node.stop() == 0, "no call is left behind")
 
 
 def a_member_leaves_a_node_without_a_quorum(running):
@@ -122,4 +153,5 @@ def dctl_passes_over_a_node_that_lost_its_data(running):
 
 main(a_member_leaves_a_frozen_node_within_the_ttl, routes_are_written_and_listed_whichever_node_is_frozen,
      watches_outlive_an_election_but_not_the_quorum, a_member_leaves_a_node_without_a_quorum,
+     reads_that_arrive_together_keep_their_own_deadlines,
      dctl_tries_again_until_its_timeout, dctl_passes_over_a_node_that_lost_its_data)

@@ -130,6 +130,9 @@ struct chassis_proposal {
     /* Fill this too if the command says what the leader has found. It then fails when another node
      * leads, so that it never follows the findings of a successor. */
     bool leader_only;
+    /* Fill this too if applying the command takes microseconds and needs no particular thread. The
+     * loop's thread may then apply a lone one, and run `done`. `executor` must not be a pool. */
+    bool quick;
 };
 /* The command is forwarded to the leader in one hop when this node is not it. */
 void chassis_consensus_propose(struct chassis_consensus *node, struct chassis_proposal *proposal);

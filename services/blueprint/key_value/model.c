@@ -412,11 +412,11 @@ static enum chassis_frees compact_frees(const void *command)
 }
 
 const struct replica_command bp_kv_commands[] = {
-    {&bp_kv_write_layout, apply_write, &bp_kv_result_layout, .frees = write_frees},
+    {&bp_kv_write_layout, apply_write, &bp_kv_result_layout, .frees = write_frees, .quick = true},
     {&bp_kv_txn_layout, apply_txn, &bp_kv_txn_result_layout, .frees = txn_frees},
     {&bp_kv_compact_layout, apply_compact, .frees = compact_frees},
     {&bp_kv_checked_write_layout, apply_checked_write, &bp_kv_result_layout,
-     .frees = checked_write_frees},
+     .frees = checked_write_frees, .quick = true},
     {&bp_kv_checked_txn_layout, apply_checked_txn, &bp_kv_txn_result_layout,
      .frees = checked_txn_frees},
     {0},

@@ -3,6 +3,7 @@
 #include "base/utf8.h"
 #include "convert.h"
 #include "../machine.h"
+#include "rpc/cancel.h"
 #include "rpc/guard.h"
 
 /* --- the caller --- */
@@ -85,6 +86,7 @@ static void write_one(struct chassis_call *call, const struct bp_kv_op *op,
         chassis_call_fail_error(call, &err);
         return;
     }
+    chassis_call_ignore_cancel(call);
     struct bp_kv_checked_write c = {.write = {bp_kv_actor(call), *op}};
     if (!bp_kv_caller(call, &c.caller)) {
         replica_write(call, &bp_kv_write_layout, &c.write, reply);
@@ -335,7 +337,8 @@ static void rpc_get(struct chassis_call *call, const KV(GetRequest) * req)
         chassis_call_fail_error(call, &err);
         return;
     }
-    replica_read(call, req->stale, run_get);
+    chassis_call_ignore_cancel(call);
+    replica_read_quick(call, req->stale, run_get);
 }
 
 static void rpc_watch(struct chassis_call *call, const KV(WatchRequest) * req)

@@ -147,6 +147,37 @@ static void after_two_turns_the_rest_is_the_threads_own(void **state)
     assert_false(was_here(&inner[1]));
 }
 
+static void allow_quick(struct job *job)
+{
+    chassis_os_thread_allow_quick(job->ex, true);
+}
+
+static void a_quick_task_is_posted_until_the_executor_allows_it(void **state)
+{
+    struct job job = job_of(ex, NULL);
+    chassis_os_thread_dispatch_quick(ex, &job.task);
+    assert_false(chassis_os_caller_task_pending());
+    test_wait_until(job.ran);
+    assert_false(was_here(&job));
+}
+
+static void after_a_quick_task_the_caller_runs_no_other(void **state)
+{
+    struct job allow = job_of(ex, allow_quick), first = job_of(ex, post_second);
+    inner[0] = job_of(ex, note_third);
+    chassis_dispatch(ex, &allow.task);
+    assert_false(chassis_os_caller_task_is_quick());
+    chassis_os_caller_task_run();
+    wait_for_idle();
+    chassis_os_thread_dispatch_quick(ex, &first.task);
+    assert_true(chassis_os_caller_task_is_quick());
+    chassis_os_caller_task_run();
+    test_wait_until(inner[0].ran);
+    assert_string_equal(order, "13");
+    assert_true(was_here(&first));
+    assert_false(was_here(&inner[0]));
+}
+
 static void *post_inner(void *data)
 {
     struct job *job = data;
@@ -318,6 +349,8 @@ int main(void)
         TEST(without_allowing_caller_tasks_a_dispatch_is_a_post),
         TEST(a_second_one_is_posted),
         TEST(after_two_turns_the_rest_is_the_threads_own),
+        TEST(a_quick_task_is_posted_until_the_executor_allows_it),
+        TEST(after_a_quick_task_the_caller_runs_no_other),
         TEST(what_others_post_meanwhile_waits_for_its_end),
         TEST(a_timer_set_by_a_caller_task_is_the_threads_own),
         TEST(a_timer_that_is_due_meanwhile_waits),
