@@ -8,6 +8,17 @@
 
 #include "auth/internal.h"
 #include "base/assert.h"
+#include "base/base64.h"
+#include "base/prng.h"
+
+enum { KEY_LEN = 32, TEXT_MAX = 512 };
+
+/* In DER a key follows these bytes (RFC 8410). OpenSSL's encoders, decoders and random generator
+ * are not used for a node's key, because their tables stay in memory (ADR 159). */
+static const uint8_t private_prefix[] = {0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06,
+                                         0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20};
+static const uint8_t public_prefix[] = {0x30, 0x2a, 0x30, 0x05, 0x06, 0x03,
+                                        0x2b, 0x65, 0x70, 0x03, 0x21, 0x00};
 
 struct chassis_auth_key {
     EVP_PKEY *pkey;
@@ -25,21 +36,42 @@ static struct chassis_auth_key *key_new(EVP_PKEY *pkey)
     return key;
 }
 
-struct chassis_auth_key *chassis_auth_key_from_seed(const uint8_t seed[32])
+static EVP_PKEY *from_seed(const uint8_t seed[KEY_LEN])
 {
-    EVP_PKEY *pkey = EVP_PKEY_new_raw_private_key(EVP_PKEY_ED25519, NULL, seed, 32);
+    EVP_PKEY *pkey = EVP_PKEY_new_raw_private_key(EVP_PKEY_ED25519, NULL, seed, KEY_LEN);
     CHASSIS_ASSERT(pkey != NULL);
-    return key_new(pkey);
+    return pkey;
 }
 
-/* The content of a new key file: the private key, then the public key. */
-static BIO *key_text(EVP_PKEY *pkey, bool with_public)
+struct chassis_auth_key *chassis_auth_key_from_seed(const uint8_t seed[32])
 {
-    BIO *bio = BIO_new(BIO_s_secmem());
-    CHASSIS_ASSERT(bio != NULL);
-    CHASSIS_ASSERT(PEM_write_bio_PrivateKey(bio, pkey, NULL, NULL, 0, NULL, NULL) == 1);
-    CHASSIS_ASSERT(!with_public || PEM_write_bio_PUBKEY(bio, pkey) == 1);
-    return bio;
+    return key_new(from_seed(seed));
+}
+
+static void append_pem(struct chassis_buf *text, const char *label, const uint8_t *prefix,
+                       size_t prefix_len, const uint8_t key[KEY_LEN])
+{
+    uint8_t der[sizeof private_prefix + KEY_LEN];
+    memcpy(der, prefix, prefix_len);
+    memcpy(der + prefix_len, key, KEY_LEN);
+    chassis_buf_printf(text, "-----BEGIN %s-----\n", label);
+    base64_encode(chassis_view(der, prefix_len + KEY_LEN), BASE64_PADDED, text); /* one line */
+    chassis_buf_printf(text, "\n-----END %s-----\n", label);
+    OPENSSL_cleanse(der, sizeof der);
+}
+
+/* The content of a new key file: the private key, then the public key. The caller wipes it. */
+static struct chassis_buf key_text(EVP_PKEY *pkey)
+{
+    struct chassis_buf text = {0};
+    chassis_buf_reserve(&text, TEXT_MAX); /* growing would leave copies behind */
+    uint8_t key[KEY_LEN];
+    size_t len = sizeof key;
+    CHASSIS_ASSERT(EVP_PKEY_get_raw_private_key(pkey, key, &len) == 1);
+    append_pem(&text, "PRIVATE KEY", private_prefix, sizeof private_prefix, key);
+    CHASSIS_ASSERT(EVP_PKEY_get_raw_public_key(pkey, key, &len) == 1);
+    append_pem(&text, "PUBLIC KEY", public_prefix, sizeof public_prefix, key);
+    return text;
 }
 
 /* Any bytes of the right length are a private key, so only the public key can reveal damage. A file
@@ -49,13 +81,37 @@ static bool key_intact(EVP_PKEY *pkey, struct chassis_view text)
     static const char end[] = "-----END PRIVATE KEY-----\n";
     const char *last = memmem(text.data, text.len, end, sizeof end - 1);
     size_t head = last != NULL ? (size_t)(last - (const char *)text.data) + sizeof end - 1 : 0;
-    BIO *bio = key_text(pkey, last == NULL || head != text.len);
-    char *expected = NULL;
-    long len = BIO_get_mem_data(bio, &expected);
-    bool same = last != NULL && (head == text.len || ((size_t)len == text.len &&
-                                                      memcmp(expected, text.data, text.len) == 0));
-    BIO_free(bio);
+    struct chassis_buf expected = key_text(pkey);
+    bool same =
+        last != NULL && (head == text.len || chassis_view_eq(chassis_buf_view(&expected), text));
+    chassis_auth_wipe(&expected);
     return same;
+}
+
+/* The key in a text that begins as key_text's does, else NULL. */
+static EVP_PKEY *parse_own(struct chassis_view text)
+{
+    static const char begin[] = "-----BEGIN PRIVATE KEY-----\n", end[] = "\n-----END PRIVATE KEY-";
+    uint8_t der[sizeof private_prefix + KEY_LEN];
+    size_t at = sizeof begin - 1, line = sizeof der / 3 * 4, len = 0;
+    const char *p = (const char *)text.data;
+    bool own = text.len >= at + line + sizeof end && memcmp(p, begin, at) == 0 &&
+               memcmp(p + at + line, end, sizeof end - 1) == 0 &&
+               base64_decode_to(chassis_view(p + at, line), BASE64_LENIENT, der, &len) &&
+               len == sizeof der && memcmp(der, private_prefix, sizeof private_prefix) == 0;
+    EVP_PKEY *pkey = own ? from_seed(der + sizeof private_prefix) : NULL;
+    OPENSSL_cleanse(der, sizeof der);
+    return pkey;
+}
+
+static EVP_PKEY *parse_any(struct chassis_view text)
+{
+    BIO *bio = BIO_new_mem_buf(text.data, (int)text.len);
+    CHASSIS_ASSERT(bio != NULL);
+    /* An empty passphrase instead of the default, which would ask at the terminal. */
+    EVP_PKEY *pkey = PEM_read_bio_PrivateKey(bio, NULL, NULL, (void *)(uintptr_t) "");
+    BIO_free(bio);
+    return pkey;
 }
 
 static int key_load(const char *path, struct chassis_auth_key **ret_key, struct chassis_error *err)
@@ -65,11 +121,8 @@ static int key_load(const char *path, struct chassis_auth_key **ret_key, struct 
     if (rc != 0) {
         return rc;
     }
-    BIO *bio = BIO_new_mem_buf(pem.data, (int)pem.len);
-    CHASSIS_ASSERT(bio != NULL);
-    /* An empty passphrase instead of the default, which would ask at the terminal. */
-    EVP_PKEY *pkey = PEM_read_bio_PrivateKey(bio, NULL, NULL, (void *)(uintptr_t) "");
-    BIO_free(bio);
+    EVP_PKEY *pkey = parse_own(chassis_buf_view(&pem));
+    pkey = pkey != NULL ? pkey : parse_any(chassis_buf_view(&pem));
     bool ed25519 = pkey != NULL && EVP_PKEY_get_id(pkey) == EVP_PKEY_ED25519;
     bool intact = ed25519 && key_intact(pkey, chassis_buf_view(&pem));
     chassis_auth_wipe(&pem);
@@ -91,13 +144,13 @@ static int key_load(const char *path, struct chassis_auth_key **ret_key, struct 
 
 static int key_make(const char *path, struct chassis_error *err)
 {
-    EVP_PKEY *pkey = EVP_PKEY_Q_keygen(NULL, NULL, "ED25519");
-    CHASSIS_ASSERT(pkey != NULL);
-    BIO *bio = key_text(pkey, true);
-    char *pem = NULL;
-    long len = BIO_get_mem_data(bio, &pem);
-    int rc = chassis_auth_file_create(path, chassis_view(pem, (size_t)len), err);
-    BIO_free(bio);
+    uint8_t seed[KEY_LEN];
+    chassis_base_random_bytes(seed, sizeof seed);
+    EVP_PKEY *pkey = from_seed(seed);
+    OPENSSL_cleanse(seed, sizeof seed);
+    struct chassis_buf text = key_text(pkey);
+    int rc = chassis_auth_file_create(path, chassis_buf_view(&text), err);
+    chassis_auth_wipe(&text);
     EVP_PKEY_free(pkey);
     return rc;
 }

@@ -51,6 +51,29 @@ static void a_key_is_made_once_and_kept_private(void **state)
     unlink(path);
 }
 
+static void a_key_file_is_what_openssl_reads_and_writes(void **state)
+{
+    struct chassis_auth_key *key = NULL, *again = NULL;
+    const char *ours = test_path("ours.key"), *theirs = test_path("theirs.key");
+    assert_ok(chassis_auth_key_open(ours, &key, &err));
+    assert_ok(system(test_printf("(openssl pkey -in '%s' && openssl pkey -in '%s' -pubout) >'%s'",
+                                 ours, ours, theirs)));
+    char *text = test_text(test_read_file(theirs));
+    assert_string_equal(test_text(test_read_file(ours)), text);
+
+    *strstr(text, "-----BEGIN PUBLIC") = '\0';
+    put_file(theirs, test_printf("Bag Attributes: <No Attributes>\n%s", text), 0600);
+    assert_ok(chassis_auth_key_open(theirs, &again, &err));
+    uint8_t a[32], b[32];
+    chassis_auth_key_public(key, a);
+    chassis_auth_key_public(again, b);
+    assert_memory_equal(a, b, 32);
+    chassis_auth_key_close(key);
+    chassis_auth_key_close(again);
+    unlink(ours);
+    unlink(theirs);
+}
+
 static void a_flipped_bit_anywhere_in_a_key_is_refused_by_name(void **state)
 {
     struct chassis_auth_key *key = NULL;
@@ -496,6 +519,7 @@ int main(void)
         cmocka_unit_test(hmac_sha256_gives_the_macs_of_rfc_4231),
         cmocka_unit_test(base64url_gives_the_texts_of_rfc_4648),
         cmocka_unit_test(a_key_is_made_once_and_kept_private),
+        cmocka_unit_test(a_key_file_is_what_openssl_reads_and_writes),
         cmocka_unit_test(a_flipped_bit_anywhere_in_a_key_is_refused_by_name),
         cmocka_unit_test(a_disk_that_fails_leaves_no_half_a_key),
         cmocka_unit_test(the_cluster_secret_is_made_once_and_read_strictly),
