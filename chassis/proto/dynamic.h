@@ -61,5 +61,9 @@ const struct chassis_type_registry *chassis_dynamic_types(const struct chassis_d
 /* Lets `types` find the messages of `d` too, unless it has one of that name. It borrows `d`. */
 void chassis_type_registry_add_dynamic(struct chassis_type_registry *types,
                                        const struct chassis_dynamic *d);
+/* The same for the messages of an embedded descriptor and its imports. The first lookup that needs
+ * them parses the files, on any thread. Add all files before it. */
+void chassis_type_registry_add_embedded(struct chassis_type_registry *types,
+                                        const struct chassis_file_descriptor *file);
 
 #endif

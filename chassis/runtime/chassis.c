@@ -22,7 +22,7 @@ struct chassis *chassis_new(const char *name, int argc, char **argv)
     c->http_offset = 1;
     c->booted_ns = chassis_os_monotonic_ns();
     c->log = chassis_log_module(name);
-    c->types = chassis_dynamic_new();
+    c->types = chassis_type_registry_new();
     pthread_mutex_init(&c->mutex, NULL);
     pthread_mutex_init(&c->shared_mutex, NULL);
     pthread_cond_init(&c->changed, NULL);

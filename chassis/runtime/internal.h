@@ -216,7 +216,7 @@ struct chassis {
     struct chassis_server *server;
     const ProtobufCMessageDescriptor *more_types[RUNTIME_TYPES_MAX];
     unsigned n_more_types;
-    struct chassis_dynamic *types; /* of all services' files: what an Any can hold in JSON */
+    struct chassis_type_registry *types; /* of all services' files: what an Any can hold in JSON */
     struct chassis_http *http;
     struct chassis_registry *registry;
     struct runtime_access *access;

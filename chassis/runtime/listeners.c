@@ -68,7 +68,7 @@ static int new_server(struct chassis *c, const char **operators, const char **pe
         .n_listeners = (second ? 2U : 1U) - s->one_port,
         .loop = chassis_loop_executor(c->loop),
         .workers = chassis_os_pool_executor(c->workers),
-        .types = chassis_dynamic_types(c->types),
+        .types = c->types,
         .message_bytes_max = s->message_bytes_max,
         .calls_max = (uint32_t)s->calls_max,
         .call_bytes_max = s->call_bytes_max,
@@ -115,14 +115,10 @@ int stage_server(struct chassis *c, struct chassis_error *err)
     free(peers);
     for (unsigned i = 0; rc == 0 && i < c->n_services; i++) {
         rc = chassis_server_add(c->server, c->services[i], err);
-        rc = rc == 0 ? chassis_dynamic_add_embedded(c->types, c->services[i].type->file, err) : rc;
+        chassis_type_registry_add_embedded(c->types, c->services[i].type->file);
     }
-    rc = rc == 0 ? chassis_dynamic_link(c->types, err) : rc;
-    /* The type registry may still be changed: no other thread reads it before listeners open. */
-    struct chassis_type_registry *types =
-        (struct chassis_type_registry *)(uintptr_t)chassis_dynamic_types(c->types);
     for (unsigned i = 0; rc == 0 && i < c->n_more_types; i++) {
-        chassis_type_registry_add(types, c->more_types[i]);
+        chassis_type_registry_add(c->types, c->more_types[i]);
     }
     rc = rc == 0 ? chassis_server_add(c->server, runtime_process_service(c), err) : rc;
     rc = rc == 0 ? cluster_add_services(c, err) : rc;
@@ -193,7 +189,7 @@ int stage_http(struct chassis *c, struct chassis_error *err)
         .client_certificate_required = s->tls_client_required,
         .plaintext_beyond_loopback = s->plaintext,
         .server = c->server,
-        .types = chassis_dynamic_types(c->types),
+        .types = c->types,
         .routes = c->routes,
         .n_routes = c->n_routes,
         .files = c->files,

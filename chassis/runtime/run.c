@@ -222,7 +222,7 @@ void runtime_free(struct chassis *c)
     free(c->group);
     free(c->files);
     free(c->own_table);
-    chassis_dynamic_free(c->types);
+    chassis_type_registry_free(c->types);
     chassis_config_free(c->config);
     chassis_buf_fini(&c->checks_json);
     chassis_buf_fini(&c->problems_json);

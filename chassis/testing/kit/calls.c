@@ -25,7 +25,7 @@ static struct {
 
 static const struct chassis_type_registry *types(void)
 {
-    return kit.c != NULL && kit.c->server != NULL ? chassis_dynamic_types(kit.c->types) : NULL;
+    return kit.c != NULL && kit.c->server != NULL ? kit.c->types : NULL;
 }
 
 const char *calls_json(const struct chassis_message_type *type, struct chassis_view encoded)

@@ -1,6 +1,8 @@
 /* Types known only at run time, as dctl meets them. */
 #include "proto_test.h"
 
+#include <pthread.h>
+
 #include "all.chassis.h"
 #include "proto/dynamic.h"
 
@@ -127,6 +129,30 @@ static void damaged_descriptors_are_errors(void **state)
     free(copy);
 }
 
+static void *find_all(void *types)
+{
+    return (void *)(uintptr_t)chassis_type_registry_find(types, V("draft.test.v1.All"));
+}
+
+static void embedded_types_are_parsed_once_by_whoever_asks_first(void **state)
+{
+    struct chassis_type_registry *types = chassis_type_registry_new();
+    chassis_type_registry_add_embedded(types, &all_file);
+    pthread_t other;
+    void *theirs = NULL;
+    assert_ok(pthread_create(&other, NULL, find_all, types));
+    const ProtobufCMessageDescriptor *mine = find_all(types);
+    assert_ok(pthread_join(other, &theirs));
+    assert_non_null(mine);
+    assert_ptr_equal(mine, theirs);
+    assert_int_equal(mine->n_fields, ALL->n_fields);
+    assert_non_null(chassis_type_registry_find(types, V("google.protobuf.Duration"))); /* import */
+    assert_null(chassis_type_registry_find(types, V("draft.test.v1.None")));
+    chassis_type_registry_add(types, ALL);
+    assert_ptr_equal(find_all(types), ALL);
+    chassis_type_registry_free(types);
+}
+
 int dynamic_tests(void)
 {
     const struct CMUnitTest tests[] = {
@@ -134,6 +160,7 @@ int dynamic_tests(void)
         cmocka_unit_test(methods_are_found_with_their_kind),
         cmocka_unit_test(a_missing_import_is_named),
         cmocka_unit_test(damaged_descriptors_are_errors),
+        cmocka_unit_test(embedded_types_are_parsed_once_by_whoever_asks_first),
     };
     return cmocka_run_group_tests_name("dynamic", tests, NULL, NULL);
 }
