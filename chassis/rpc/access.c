@@ -46,7 +46,7 @@ struct rpc_access {
     void *verify_data;
     pthread_mutex_t lock;       /* guards what follows */
     struct nonce_set nonces[2]; /* the present generation and the one before */
-    struct token_entry tokens[TOKENS];
+    struct token_entry *tokens; /* TOKENS of them; NULL until one is kept */
 };
 
 static char **names_copy(const char *const *names)
@@ -107,9 +107,10 @@ void rpc_access_free(struct rpc_access *a)
     chassis_buf_fini(&a->secret);
     names_free(a->operators);
     names_free(a->peers);
-    for (int i = 0; i < TOKENS; i++) {
+    for (int i = 0; a->tokens != NULL && i < TOKENS; i++) {
         free(a->tokens[i].token);
     }
+    free(a->tokens);
     free(a->nonces[0].slots);
     free(a->nonces[1].slots);
     pthread_mutex_destroy(&a->lock);
@@ -260,9 +261,9 @@ static bool token_cached(struct rpc_access *a, const char *token, uint64_t hash,
                          struct chassis_auth_claims *ret_claims)
 {
     pthread_mutex_lock(&a->lock);
-    struct token_entry *e = &a->tokens[hash % TOKENS];
-    bool hit =
-        e->token != NULL && e->hash == hash && now_s < e->until_s && strcmp(e->token, token) == 0;
+    struct token_entry *e = a->tokens != NULL ? &a->tokens[hash % TOKENS] : NULL;
+    bool hit = e != NULL && e->token != NULL && e->hash == hash && now_s < e->until_s &&
+               strcmp(e->token, token) == 0;
     if (hit) {
         *ret_claims = e->claims;
     }
@@ -274,6 +275,9 @@ static void token_keep(struct rpc_access *a, const char *token, uint64_t hash, i
                        const struct chassis_auth_claims *claims)
 {
     pthread_mutex_lock(&a->lock);
+    if (a->tokens == NULL) {
+        a->tokens = chassis_base_zalloc(TOKENS * sizeof *a->tokens);
+    }
     struct token_entry *e = &a->tokens[hash % TOKENS];
     free(e->token);
     e->token = chassis_base_strdup(token);

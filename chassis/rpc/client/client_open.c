@@ -179,7 +179,7 @@ static int stream_open(struct chassis_client *client, struct rpc_endpoint *own,
     grpc_slice_buffer_init(&s->outgoing.data.raw.slice_buffer);
     grpc_slice_buffer_init(&s->queue);
     pthread_mutex_init(&s->lock, NULL);
-    chassis_arena_init(&s->arena, NULL, 0, 64UL << 20);
+    chassis_arena_init(&s->arena, s->first_block, sizeof s->first_block, 64UL << 20);
     chassis_arena_init(&s->message_arena, NULL, 0, 64UL << 20);
     rpc_client_enter(client, &s->op, on_timer);
     if (own != NULL) {

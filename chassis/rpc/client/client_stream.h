@@ -49,7 +49,8 @@ struct chassis_client_stream {
     struct chassis_outgoing out;
     struct rpc_attempt attempt;
     struct chassis_arena arena, message_arena;
-    grpc_call *call; /* NULL until the target is resolved */
+    uint8_t first_block[512]; /* of `arena`; most streams need no more */
+    grpc_call *call;          /* NULL until the target is resolved */
 
     pthread_mutex_t lock;
     struct chassis_task task; /* runs the events that are due, on the executor */
