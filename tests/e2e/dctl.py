@@ -239,6 +239,7 @@ def colours_and_completion(running):
         check(script.code == 0 and len(script.out) > 200 and done.code == 0,
               f"completion {shell} parses {done.err.strip()}")
     expect(dctl(None, "version"), OK, "version")
+    expect(dctl(None, "--version"), OK, "--version", dctl(None, "version").out)
     expect(dctl(None, "help"), OK, "help", "kv set")
     expect(dctl(None, "docs"), OK, "docs", "cluster transfer")
     check(len(dctl(None, "version", "-o", "json").json()) > 0, "version as JSON")

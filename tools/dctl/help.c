@@ -276,7 +276,7 @@ static const struct dctl_option docs_options[] = {
 const struct dctl_command dctl_help_commands[] = {
     {"docs", "", "Print the reference of all commands as Markdown.", NULL, 0, 0, docs_options,
      cmd_docs},
-    {"version", "", "Print the version.", NULL, 0, 0, NULL, cmd_version},
+    {"version", "", "Print the version, as dctl --version does.", NULL, 0, 0, NULL, cmd_version},
     {"help", "[COMMAND…]", "Help for a command or a group.", NULL, 0, 2, NULL, cmd_help},
     {0},
 };

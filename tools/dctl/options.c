@@ -246,6 +246,13 @@ int dctl_dispatch(struct dctl *d, int argc, char **argv, struct chassis_error *e
     bool *used = chassis_arena_zalloc(&d->arena, (size_t)argc * sizeof *used);
     char **rest = chassis_arena_zalloc(&d->arena, ((size_t)argc + 1) * sizeof *rest);
     int n = 0;
+    /* Only as the first word: some commands have an option of that name. */
+    static char version[] = "version";
+    if (argc > 1 && strcmp(argv[1], "--version") == 0) {
+        char **words = chassis_arena_zalloc(&d->arena, ((size_t)argc + 1) * sizeof *words);
+        argv = memcpy(words, argv, (size_t)argc * sizeof *words);
+        argv[1] = version;
+    }
     d->command = find_command(argc, argv, used, group);
     bool options_end = false;
     for (int i = 1; i < argc; i++) {
