@@ -8,6 +8,7 @@ include(Dependencies)  # the outside libraries, one imported target each
 include(Proto)         # chassis_proto()
 include(Chassis)       # chassis_module(), chassis_service(), chassis_test() …
 include(Web)           # draft_web_files()
+include(Startup)       # draft_order_functions()
 
 if(NOT PROJECT_IS_TOP_LEVEL) # only what the other project uses or names is built
     foreach(folder chassis proto services tools)

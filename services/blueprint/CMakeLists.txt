@@ -30,3 +30,4 @@ target_link_libraries(blueprint_monitoring PRIVATE draft_options PUBLIC blueprin
 
 chassis_service(NAME blueprint SOURCES main.c LIBS blueprint_rpc blueprint_dns blueprint_health
     blueprint_monitoring)
+draft_order_functions(blueprint)

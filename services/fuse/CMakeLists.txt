@@ -15,3 +15,4 @@ if(NOT TARGET chassis_runtime)
 endif()
 chassis_service(NAME fuse SOURCES core.c measure.c handshakes.c local_haproxy.c lookups.c main.c
     LIBS fuse_rpc fuse_blueprint fuse_xds_rpc fuse_statics fuse_haproxy)
+draft_order_functions(fuse)
