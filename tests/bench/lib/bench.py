@@ -6,6 +6,7 @@ processes, raw samples in build/bench/*.json; a run with an error or a wrong ans
 """
 from __future__ import annotations
 
+import functools
 import json
 import math
 import os
@@ -29,6 +30,20 @@ WANT_JSON = "--json" in sys.argv
 # For comparing two builds: these peers get no load, and their figures are NaN.
 OURS_ONLY = "--ours-only" in sys.argv
 PEERS = ("etcd", "raft_uv", "jetstream", "redis", "bare", "cpp", "core")
+# Where the load generators are. Two builds are driven by the same ones.
+GENERATORS = os.environ.get("DRAFT_BENCH_GENERATORS", BIN)
+
+
+@functools.cache
+def has_key(key: str) -> bool:
+    """An older build lacks some configuration keys."""
+    return key in subprocess.run([f"{BIN}/blueprint", "--help"], capture_output=True, text=True,
+                                 check=True).stdout
+
+
+def left_out(side: str) -> bool:
+    """Such a side is not started, and its figures are NaN."""
+    return OURS_ONLY and (side in PEERS or side == "one-port" and not has_key("network.one_port"))
 
 
 def progress(text: str) -> None:
@@ -42,7 +57,7 @@ def cpu_total(servers: Sequence[Server]) -> float:
 def load(servers: Sequence[Server], program: str = "h2_load", **options: Any) -> dict[str, Any]:
     """One run of a load generator; adds cpu_us: server CPU per operation (per message for
     streams)."""
-    argv = [f"{BIN}/{program}"]
+    argv = [f"{GENERATORS}/{program}"]
     for name, value in options.items():
         if value is True:
             argv.append(f"--{name}")
@@ -70,8 +85,7 @@ def alternate(sides: Any, run: Callable[[str], Any],
     samples: dict[str, list[Any]] = {name: [] for name in sides}
     for number in range(rounds or ROUNDS):
         for name in sides:
-            left_out = OURS_ONLY and name in PEERS
-            samples[name].append(defaultdict(lambda: math.nan) if left_out else run(name))
+            samples[name].append(defaultdict(lambda: math.nan) if left_out(name) else run(name))
         progress(f"round {number + 1} of {rounds or ROUNDS}")
     return samples
 
