@@ -9,7 +9,9 @@ import subprocess
 import sys
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
+os.environ.update(DRAFT_SOURCE=ROOT, DRAFT_BIN=f"{ROOT}/build/release/bin", DRAFT_TMP=f"{ROOT}/build")
+sys.path.insert(0, f"{ROOT}/tests/bench/lib")
 import bench  # noqa: E402
 
 SERVICES = ("blueprint", "catalyst", "fuse")
