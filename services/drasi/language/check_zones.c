@@ -1,7 +1,7 @@
 /* Which time zones a query names, and whether they exist. */
 #include "drasi/language/check.h"
 #include "drasi/language/temporal.h"
-#include "drasi/language/zone.h"
+#include "zones/zone.h"
 
 /* The zone that a constant gives to a call, or null. */
 static struct drs_value zone_of_constant(const struct drs_expr *call, struct drs_value value)
@@ -47,8 +47,8 @@ int drs_query_check_zones(const struct drs_query *query, struct chassis_view tab
 {
     for (size_t i = 0; i < query->zones.count; i++) {
         const struct drs_zone_use *use = &query->zones.items[i];
-        struct drs_zone zone;
-        if (!drs_zone_find(table, use->name, &zone)) {
+        struct chassis_zone zone;
+        if (!chassis_zone_find(table, use->name, &zone)) {
             struct drs_line_column at =
                 drs_line_column(query->text, (size_t)(use->text.data - query->text.data));
             return chassis_error_set(

@@ -3,7 +3,7 @@
 #define DRASI_LANGUAGE_CODEC_H
 
 #include "drasi/language/temporal.h"
-#include "drasi/language/zone.h"
+#include "zones/zone.h"
 
 /* Each collect() adds a level to what an expression made, and an element adds its properties. */
 enum { DRS_STORED_DEPTH_MAX = 200 };
@@ -37,7 +37,7 @@ static inline bool drs_decoder_awaits_zone(uint8_t type, struct drs_temporal_fie
 static inline struct drs_value drs_decoder_name_zone(struct drs_decoder *d, struct drs_value time,
                                                      struct chassis_view name)
 {
-    d->in->bad |= !drs_zone_is_name(name) || drs_is_infinite(time);
+    d->in->bad |= !chassis_zone_is_name(name) || drs_is_infinite(time);
     if (d->in->bad) {
         return drs_null();
     }

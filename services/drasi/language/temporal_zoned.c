@@ -1,26 +1,27 @@
 /* Times in named zones. The other files of times know only offsets, and drop the name. */
 #include "drasi/language/temporal.h"
-#include "drasi/language/zone.h"
+#include "zones/zone.h"
 
 enum { ZONE_STEPS = 4 };
 
-static bool find_zone(struct drs_eval *eval, struct chassis_view name, struct drs_zone *ret_zone)
+static bool find_zone(struct drs_eval *eval, struct chassis_view name,
+                      struct chassis_zone *ret_zone)
 {
-    static const uint8_t utc[DRS_TRANSITION_BYTES] = {0, 0, 0x80};
+    static const uint8_t utc[CHASSIS_TRANSITION_BYTES] = {0, 0, 0x80};
     drs_eval_spend(eval, ZONE_STEPS, 0);
     if (!eval->assumes_zones) {
-        return drs_zone_find(eval->zones, name, ret_zone);
+        return chassis_zone_find(eval->zones, name, ret_zone);
     }
     eval->has_assumed = true;
-    *ret_zone = (struct drs_zone){.name = "UTC", .transitions = {utc, sizeof utc}};
-    return drs_zone_is_name(name);
+    *ret_zone = (struct chassis_zone){.name = "UTC", .transitions = {utc, sizeof utc}};
+    return chassis_zone_is_name(name);
 }
 
 /* An offset, or the name of a zone. */
 static struct drs_value with_zone(struct drs_eval *eval, struct drs_value time,
                                   struct chassis_view text, bool keeps_clock)
 {
-    struct drs_zone zone = {0};
+    struct chassis_zone zone = {0};
     int64_t offset_s, at_s = time.time.seconds, wall_s = at_s + time.time.offset_s;
     if (!drs_has_zone(time.type) || drs_is_infinite(time)) {
         return drs_null();
@@ -30,8 +31,8 @@ static struct drs_value with_zone(struct drs_eval *eval, struct drs_value time,
     } else if (time.type == DRS_DATETIME && find_zone(eval, text, &zone)) {
         /* Only a time that was in a named zone knows which of two equal hours it means. */
         int64_t preferred_s = time.time.zone != NULL ? time.time.offset_s : DRS_DAY_S;
-        at_s = keeps_clock ? drs_zone_instant(&zone, wall_s, preferred_s) : at_s;
-        offset_s = drs_zone_offset(&zone, at_s);
+        at_s = keeps_clock ? chassis_zone_instant(&zone, wall_s, preferred_s) : at_s;
+        offset_s = chassis_zone_offset(&zone, at_s);
     } else {
         return drs_null();
     }
@@ -105,7 +106,7 @@ static struct drs_value of_text(struct drs_eval *eval, enum drs_type type, struc
         struct drs_value duration = drs_time_parse(type, text);
         return duration.type != DRS_NULL ? duration : drs_duration_parse_fields(text);
     }
-    if (!drs_has_date(type) || !drs_zone_is_name(name)) {
+    if (!drs_has_date(type) || !chassis_zone_is_name(name)) {
         return drs_time_parse_wide(type, text);
     }
     text.len -= name.len + 2;
@@ -148,7 +149,7 @@ static struct drs_value of_map(struct drs_eval *eval, enum drs_type type, struct
 bool drs_zone_is_named(struct chassis_view zone)
 {
     int64_t offset_s;
-    return drs_zone_is_name(zone) && !drs_offset_parse(zone, &offset_s);
+    return chassis_zone_is_name(zone) && !drs_offset_parse(zone, &offset_s);
 }
 
 struct drs_value drs_zoned_make(struct drs_eval *eval, enum drs_type type, struct drs_value from)

@@ -15,7 +15,7 @@ struct drs_naive;
 /* `steps_max` bounds each evaluation; 0 = DRS_STEPS_DEFAULT. */
 struct drs_naive *drs_naive_new(const struct drs_query *query, const struct drs_join *joins,
                                 size_t join_count, uint64_t steps_max);
-/* A table of language/zone.h, which it borrows. Without one, named time zones fail. */
+/* A table of zones/zone.h, which it borrows. Without one, named time zones fail. */
 void drs_naive_set_zones(struct drs_naive *naive, struct chassis_view zones);
 void drs_naive_free(struct drs_naive *naive);
 

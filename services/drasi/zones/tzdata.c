@@ -7,17 +7,15 @@
 
 #include <chassis/log.h>
 
+#include "drasi/language/value.h"
 #include "os/disk.h"
 
-enum { DEPTH_MAX = 3, ZONES_MAX = 2000, FILE_BYTES_MAX = 16 << 10 };
-
-/* Copies of the database, and names whose meaning depends on the machine. */
-static const char left_out[] = "posix right localtime posixrules";
+enum { DEPTH_MAX = 3, ZONES_MAX = 2000 };
 
 struct listing {
     const char *root;
     struct chassis_arena arena;
-    struct drs_zone *zones;
+    struct chassis_zone *zones;
     size_t count;
     size_t failures;
     struct chassis_error failure; /* the first */
@@ -33,11 +31,12 @@ static void note_failure(struct listing *l, const char *path, const char *why)
 static void add_file(struct listing *l, const char *name, const char *path)
 {
     struct chassis_buf file = {0};
-    struct drs_zone zone;
-    int rc = chassis_disk_read_file(chassis_disk_posix(), path, FILE_BYTES_MAX, &file, NULL);
+    struct chassis_zone zone;
+    int rc =
+        chassis_disk_read_file(chassis_disk_posix(), path, CHASSIS_TZIF_BYTES_MAX, &file, NULL);
     if (rc != 0) {
         note_failure(l, path, chassis_status_text(rc));
-    } else if (drs_tzif_parse(chassis_buf_view(&file), &l->arena, &zone)) {
+    } else if (chassis_tzif_parse(chassis_buf_view(&file), &l->arena, &zone)) {
         zone.name = name;
         l->zones = drs_grow(&l->arena, l->zones, l->count, sizeof zone);
         l->zones[l->count++] = zone;
@@ -63,8 +62,7 @@ static void add_directory(struct listing *l, const char *prefix, unsigned depth)
         const char *name = chassis_arena_printf(&l->arena, "%s%s", prefix, entry->d_name);
         const char *path = chassis_arena_printf(&l->arena, "%s/%s", l->root, name);
         struct stat status;
-        if (!drs_zone_is_name(chassis_view_str(name)) ||
-            drs_word_index(chassis_view_str(name), left_out, " ", strncmp) >= 0) {
+        if (!chassis_tzdata_is_name(chassis_view_str(name))) {
             continue;
         }
         if (stat(path, &status) != 0) {
@@ -80,14 +78,12 @@ static void add_directory(struct listing *l, const char *prefix, unsigned depth)
 
 static int by_name(const void *a, const void *b)
 {
-    return strcmp(((const struct drs_zone *)a)->name, ((const struct drs_zone *)b)->name);
+    return strcmp(((const struct chassis_zone *)a)->name, ((const struct chassis_zone *)b)->name);
 }
 
 struct chassis_view drs_tzdata_read(const char *directory, struct chassis_arena *arena)
 {
-    directory = directory != NULL ? directory : getenv("TZDIR");
-    struct listing l = {.root = directory != NULL && *directory != 0 ? directory
-                                                                     : "/usr/share/zoneinfo"};
+    struct listing l = {.root = directory != NULL ? directory : chassis_tzdata_directory()};
     struct chassis_buf table = {0};
     chassis_arena_init(&l.arena, NULL, 0, 0);
     add_directory(&l, "", 1);
@@ -99,7 +95,7 @@ struct chassis_view drs_tzdata_read(const char *directory, struct chassis_arena 
     }
     if (l.count != 0) {
         qsort(l.zones, l.count, sizeof *l.zones, by_name);
-        drs_zone_table_encode(l.zones, l.count, &table);
+        chassis_zone_table_encode(l.zones, l.count, &table);
     }
     chassis_arena_fini(&l.arena);
     return chassis_arena_take(arena, &table);

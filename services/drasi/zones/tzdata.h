@@ -1,4 +1,4 @@
-/* Reads the system's time zone database into a table of language/zone.h.
+/* Reads the system's time zone database into a table of zones/zone.h.
  *
  * Invariants: paths come from listing the directory. No name that a user gives is one.
  * Threads: any that may wait for the disk. Ownership: results lie in the arena.
@@ -6,14 +6,10 @@
 #ifndef DRASI_ZONES_TZDATA_H
 #define DRASI_ZONES_TZDATA_H
 
-#include "drasi/language/zone.h"
+#include "zones/tzdata.h"
 
 /* NULL stands for $TZDIR, or else /usr/share/zoneinfo. Files that are no zones are left out.
  * So are those that cannot be read, with a warning in the log. Empty if there are no zones. */
 struct chassis_view drs_tzdata_read(const char *directory, struct chassis_arena *arena);
-
-/* One file of RFC 9636, from version 2 on and without leap seconds. The name is not set. */
-bool drs_tzif_parse(struct chassis_view file, struct chassis_arena *arena,
-                    struct drs_zone *ret_zone);
 
 #endif

@@ -12,7 +12,7 @@
 enum { DAY_S = 86400 };
 
 /* Until 2100, if time_t has room for that. Each change is found to the second. */
-static void assert_as_the_c_library(const struct drs_zone *zone, const char *tz, int64_t from_s)
+static void assert_as_the_c_library(const struct chassis_zone *zone, const char *tz, int64_t from_s)
 {
     int64_t end_s = sizeof(time_t) > 4 ? 4102444800 : INT32_MAX, last_s = from_s;
     setenv("TZ", tz, 1);
@@ -20,14 +20,15 @@ static void assert_as_the_c_library(const struct drs_zone *zone, const char *tz,
     for (int64_t at_s = from_s; at_s < end_s; last_s = at_s, at_s += 20 * DAY_S) {
         int64_t ends_s[] = {last_s, at_s};
         while (ends_s[1] - ends_s[0] > 1 &&
-               drs_zone_offset(zone, ends_s[0]) != drs_zone_offset(zone, ends_s[1])) {
+               chassis_zone_offset(zone, ends_s[0]) != chassis_zone_offset(zone, ends_s[1])) {
             int64_t middle_s = (ends_s[0] + ends_s[1]) / 2;
-            ends_s[drs_zone_offset(zone, middle_s) != drs_zone_offset(zone, ends_s[0])] = middle_s;
+            ends_s[chassis_zone_offset(zone, middle_s) != chassis_zone_offset(zone, ends_s[0])] =
+                middle_s;
         }
         for (size_t i = 0; i < 2; i++) {
             struct tm theirs;
             assert_non_null(localtime_r(&(time_t){(time_t)ends_s[i]}, &theirs));
-            if (drs_zone_offset(zone, ends_s[i]) != theirs.tm_gmtoff) {
+            if (chassis_zone_offset(zone, ends_s[i]) != theirs.tm_gmtoff) {
                 fail_msg("%s differs at %lld", tz, (long long)ends_s[i]);
             }
         }
@@ -42,8 +43,8 @@ static void offsets_are_those_of_the_c_library(void **state)
         "Europe/Dublin",     "Europe/Vatican"};
     struct chassis_view table = drs_tzdata_read(NULL, &arena);
     for (size_t i = 0; i < COUNT(names); i++) {
-        struct drs_zone zone;
-        assert_true(drs_zone_find(table, chassis_view_str(names[i]), &zone));
+        struct chassis_zone zone;
+        assert_true(chassis_zone_find(table, chassis_view_str(names[i]), &zone));
         assert_as_the_c_library(&zone, names[i], -2082844800);
     }
 }
@@ -66,33 +67,34 @@ static void a_footer_names_days_in_three_ways(void **state)
                                           "<+01>-1<+03>-3,M10.5.6/0,M2.5.0"};
     static const char *const wrong[] = {"AAA", "AAA-1BBB", "AAA-1BBB,M13.1.0,M1.1.0", "AAA-99",
                                         "<AAA-1"};
-    struct drs_zone zone;
+    struct chassis_zone zone;
     for (size_t i = 0; i < COUNT(footers); i++) {
-        assert_true(drs_tzif_parse(file_of(footers[i]), &arena, &zone));
+        assert_true(chassis_tzif_parse(file_of(footers[i]), &arena, &zone));
         assert_as_the_c_library(&zone, footers[i], 400 * DAY_S);
     }
     for (size_t i = 0; i < COUNT(wrong); i++) {
-        assert_false(drs_tzif_parse(file_of(wrong[i]), &arena, &zone));
+        assert_false(chassis_tzif_parse(file_of(wrong[i]), &arena, &zone));
     }
 }
 
 static void only_whole_files_of_zones_count(void **state)
 {
     struct chassis_view file = file_of("AAA-1BBB,M3.5.0,M10.5.0/3");
-    struct drs_zone zone;
+    struct chassis_zone zone;
     assert_int_equal(drs_tzdata_read(test_path("absent"), &arena).len, 0);
     test_write_file(test_path("Good"), file);
     test_write_file(test_path("localtime"), file);
     test_write_file(test_path("Text"), chassis_view_str("no zone\n"));
     struct chassis_view table = drs_tzdata_read(test_dir(), &arena);
     assert_int_equal(chassis_get_le32(table.data), 1);
-    assert_true(drs_zone_find(table, chassis_view_str("Good"), &zone));
-    assert_int_equal(drs_zone_offset(&zone, 180 * DAY_S), 7200);
+    assert_true(chassis_zone_find(table, chassis_view_str("Good"), &zone));
+    assert_int_equal(chassis_zone_offset(&zone, 180 * DAY_S), 7200);
     for (size_t len = 0; len < file.len; len++) {
-        assert_false(drs_tzif_parse(chassis_view(file.data, len), &arena, &zone));
+        assert_false(chassis_tzif_parse(chassis_view(file.data, len), &arena, &zone));
     }
     for (size_t len = 0; len < table.len; len++) {
-        assert_false(drs_zone_find(chassis_view(table.data, len), chassis_view_str("Good"), &zone));
+        assert_false(
+            chassis_zone_find(chassis_view(table.data, len), chassis_view_str("Good"), &zone));
     }
 }
 

@@ -15,7 +15,7 @@ struct rig {
     int64_t now_ms;             /* the time of the next command; set it freely */
     uint32_t version;           /* of the cluster */
     const char *pipeline;       /* optional: JSON for the subscriptions of rig_query */
-    struct chassis_view zones;  /* optional: a table of language/zone.h for rig_apply */
+    struct chassis_view zones;  /* optional: a table of zones/zone.h for rig_apply */
     enum drs_injected injected; /* takes effect at rig_restart */
     struct chassis_buf refusal; /* of the last command */
     unsigned diverged;          /* times that the machine said so */

@@ -1,6 +1,6 @@
 /* The rules of time zones are a part of the replicated state. */
 #include "drasi/indexes/tables.h"
-#include "drasi/language/zone.h"
+#include "zones/zone.h"
 #include "script.h"
 
 static const char by_hour[] = "MATCH (n:N) RETURN datetime.truncate('hour', "
@@ -11,9 +11,10 @@ static void install(int32_t hours)
 {
     struct chassis_buf transitions = {0}, table = {0};
     static uint8_t room[100];
-    drs_transition_encode((struct drs_transition){DRS_ZONE_BEGIN_S, hours * 3600}, &transitions);
-    drs_zone_table_encode(&(struct drs_zone){"Isle", .transitions = chassis_buf_view(&transitions)},
-                          1, &table);
+    chassis_transition_encode((struct chassis_transition){CHASSIS_ZONE_BEGIN_S, hours * 3600},
+                              &transitions);
+    chassis_zone_table_encode(
+        &(struct chassis_zone){"Isle", .transitions = chassis_buf_view(&transitions)}, 1, &table);
     assert_in_range(table.len, 1, sizeof room);
     rig.zones = chassis_view(memcpy(room, table.data, table.len), table.len);
     rig.version = DRS_ENGINE_CYPHER;

@@ -1,5 +1,5 @@
 /* The file of one time zone. Only offsets are taken, not their abbreviations. */
-#include "drasi/zones/tzdata.h"
+#include "zones/tzdata.h"
 
 enum { HOUR_S = 3600, OFFSET_MAX_S = 18 * HOUR_S, TYPE_BYTES = 6, COUNT_MAX = 10000 };
 
@@ -47,9 +47,9 @@ static void skip_abbreviation(struct chassis_reader *in)
     take(in, ">");
 }
 
-static struct drs_yearly_change read_change(struct chassis_reader *in, int32_t offset_s)
+static struct chassis_yearly_change read_change(struct chassis_reader *in, int32_t offset_s)
 {
-    struct drs_yearly_change y = {.offset_s = offset_s};
+    struct chassis_yearly_change y = {.offset_s = offset_s};
     in->bad |= !take(in, ",");
     if (take(in, "M")) {
         y.month = read_number(in, 1, 12);
@@ -66,7 +66,7 @@ static struct drs_yearly_change read_change(struct chassis_reader *in, int32_t o
 }
 
 /* Its offsets count to the west. */
-static void read_footer(struct chassis_reader *in, struct drs_zone *zone)
+static void read_footer(struct chassis_reader *in, struct chassis_zone *zone)
 {
     in->bad |= !take(in, "\n");
     if (take(in, "\n")) {
@@ -121,20 +121,20 @@ static bool offset_of_type(struct block block, size_t type, int32_t *ret_offset_
 /* Of those that keep the offset only the last one counts: the yearly changes begin there. */
 static bool put_transitions(struct block block, struct chassis_buf *out)
 {
-    struct drs_transition last = {DRS_ZONE_BEGIN_S, 0}, next;
+    struct chassis_transition last = {CHASSIS_ZONE_BEGIN_S, 0}, next;
     if (!offset_of_type(block, 0, &last.offset_s)) {
         return false;
     }
-    drs_transition_encode(last, out);
+    chassis_transition_encode(last, out);
     for (size_t i = 0; i < block.indexes.len; i++) {
         next.at_s = (int64_t)chassis_get_be64(block.times.data + 8 * i);
-        next.at_s = next.at_s > DRS_ZONE_BEGIN_S ? next.at_s : DRS_ZONE_BEGIN_S;
+        next.at_s = next.at_s > CHASSIS_ZONE_BEGIN_S ? next.at_s : CHASSIS_ZONE_BEGIN_S;
         if (!offset_of_type(block, block.indexes.data[i], &next.offset_s) ||
-            next.at_s < last.at_s || next.at_s >= -DRS_ZONE_BEGIN_S) {
+            next.at_s < last.at_s || next.at_s >= -CHASSIS_ZONE_BEGIN_S) {
             return false;
         }
         if (next.offset_s != last.offset_s || i + 1 == block.indexes.len) {
-            drs_transition_encode(next, out);
+            chassis_transition_encode(next, out);
         }
         last = next;
     }
@@ -142,29 +142,30 @@ static bool put_transitions(struct block block, struct chassis_buf *out)
 }
 
 /* Many systems spell the yearly changes out until 2037. */
-static void drop_predictable(struct drs_zone *zone)
+static void drop_predictable(struct chassis_zone *zone)
 {
     enum { UNDER_A_YEAR_S = 350 * 24 * HOUR_S }; /* so no two other changes lie between */
-    for (size_t n = zone->transitions.len / DRS_TRANSITION_BYTES; zone->has_yearly && n > 1; n--) {
-        struct drs_transition last = drs_zone_transition(zone, n - 1),
-                              before = drs_zone_transition(zone, n - 2);
-        struct drs_zone shorter = *zone;
-        shorter.transitions.len -= DRS_TRANSITION_BYTES;
+    for (size_t n = zone->transitions.len / CHASSIS_TRANSITION_BYTES; zone->has_yearly && n > 1;
+         n--) {
+        struct chassis_transition last = chassis_zone_transition(zone, n - 1),
+                                  before = chassis_zone_transition(zone, n - 2);
+        struct chassis_zone shorter = *zone;
+        shorter.transitions.len -= CHASSIS_TRANSITION_BYTES;
         if (last.at_s - before.at_s >= UNDER_A_YEAR_S || last.offset_s == before.offset_s ||
-            drs_zone_offset(&shorter, last.at_s - 1) != before.offset_s ||
-            drs_zone_offset(&shorter, last.at_s) != last.offset_s) {
+            chassis_zone_offset(&shorter, last.at_s - 1) != before.offset_s ||
+            chassis_zone_offset(&shorter, last.at_s) != last.offset_s) {
             return;
         }
         *zone = shorter;
     }
 }
 
-bool drs_tzif_parse(struct chassis_view file, struct chassis_arena *arena,
-                    struct drs_zone *ret_zone)
+bool chassis_tzif_parse(struct chassis_view file, struct chassis_arena *arena,
+                        struct chassis_zone *ret_zone)
 {
     struct chassis_reader in = chassis_reader(file);
     struct chassis_buf transitions = {0};
-    struct drs_zone zone = {0};
+    struct chassis_zone zone = {0};
     read_block(&in, 4); /* for readers of version 1 */
     struct block block = read_block(&in, 8);
     read_footer(&in, &zone);
