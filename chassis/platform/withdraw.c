@@ -4,6 +4,8 @@
  */
 #include "platform/routing_impl.h"
 
+enum { EARLY_MS = 20 };
+
 static void next_route(struct chassis_routing *r);
 
 static uint64_t left_ms(struct chassis_routing *r)
@@ -38,12 +40,21 @@ static void next_fuse(struct chassis_routing *r)
     }
 }
 
+/* Fuse says no before the time is up only when it stops itself. */
+static bool fuse_is_gone(struct chassis_routing *r, int code)
+{
+    return code == 0 ? left_ms(r) > EARLY_MS : code == CHASSIS_UNAVAILABLE;
+}
+
 static void on_withdrawn(const struct chassis_reply *reply, void *data)
 {
     struct chassis_routing *r = data;
     const Draft__Routing__V1__AwaitWithdrawnResponse *res = reply->message;
     if (reply->code == 0 && res->withdrawn) {
         r->withdrawn = true;
+    } else if (fuse_is_gone(r, reply->code)) { /* as when the whole platform is stopped */
+        chassis_log_info(r->log, "Fuse is stopping or out of reach: not waiting for its proxies",
+                         chassis_f_str("fuse", r->status.fuse));
     } else if (reply->code == 0 || reply->code == CHASSIS_DEADLINE_EXCEEDED) {
         chassis_log_warn(r->log,
                          "the drain goes on before Fuse has confirmed that its proxies no longer "

@@ -1,5 +1,10 @@
 #include "test.h"
 
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <chassis/plugin/log_sink.h>
+
 #include "lib/fake.h"
 #include "loop/loop.h"
 #include "platform/registry.h"
@@ -280,6 +285,33 @@ static void a_fuse_that_does_not_answer_is_not_waited_for_longer(void **state)
     assert_false(chassis_routing_withdraw(routing, "pid-4", 50));
 }
 
+static bool withdrawing_warns(struct fake_rule answer)
+{
+    const char *path = test_path("withdraw.log");
+    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    fake_unscript(fuse, "AwaitWithdrawn");
+    fake_add_rule(fuse, "AwaitWithdrawn", answer);
+    open_routing();
+    chassis_routing_start(routing);
+    chassis_log_set_sink(chassis_log_sink_json(fd));
+    assert_false(chassis_routing_withdraw(routing, "pid-9", 60000));
+    chassis_routing_close(routing);
+    routing = NULL;
+    chassis_log_set_sink(chassis_log_sink_json(STDERR_FILENO));
+    close(fd);
+    struct chassis_view log = test_read_file(path);
+    return log.len != 0 && memmem(log.data, log.len, "\"warn\"", 6) != NULL;
+}
+
+static void a_fuse_that_stops_too_is_no_cause_for_a_warning(void **state)
+{
+    test_dir_setup(state);
+    assert_false(withdrawing_warns((struct fake_rule){.reply = "{'withdrawn':false}"}));
+    assert_false(withdrawing_warns((struct fake_rule){.code = CHASSIS_UNAVAILABLE}));
+    assert_true(withdrawing_warns((struct fake_rule){.code = CHASSIS_DEADLINE_EXCEEDED}));
+    test_dir_teardown(state);
+}
+
 static void a_mute_fuse_does_not_hold_up_closing(void **state)
 {
     fake_mute(fuse, "AwaitWithdrawn");
@@ -403,6 +435,7 @@ int main(void)
         TEST(a_process_without_routes_withdraws_too),
         TEST(without_a_fuse_nobody_waits),
         TEST(a_fuse_that_does_not_answer_is_not_waited_for_longer),
+        TEST(a_fuse_that_stops_too_is_no_cause_for_a_warning),
         TEST(a_mute_fuse_does_not_hold_up_closing),
         TEST(a_client_that_cannot_be_made_is_made_later),
         TEST(fuse_is_found_by_name_and_the_next_one_takes_over),
