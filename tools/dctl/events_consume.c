@@ -303,7 +303,8 @@ static int cmd_consume(struct dctl *d, int argc, char **argv, struct chassis_err
     if (dctl_check_32_bits(d, (const char *[]){"delay", NULL}) != 0) {
         return DCTL_USAGE;
     }
-    if (dctl_start_parse(d, dctl_string(d, "from"), &sub.start, err) != 0) {
+    const char *from = sub.until_end && !dctl_flag(d, "from") ? "earliest" : dctl_string(d, "from");
+    if (dctl_start_parse(d, from, &sub.start, err) != 0) {
         return dctl_usage(d, "%s", chassis_error_text(err));
     }
     dctl_filters(d, &sub.filters, &sub.n_filters);
@@ -353,7 +354,7 @@ static const struct dctl_option consume_options[] = {
     {"delay", 0, DCTL_DURATION, "TIME", "With nack: until the next delivery.", NULL, false},
     {"reason", 0, DCTL_STRING, "TEXT", "With nack and term: kept in the dead letter.", NULL,
      false},
-    {"until-end", 0, DCTL_FLAG, NULL, "Stop at what is stored now.", NULL, false},
+    {"until-end", 0, DCTL_FLAG, NULL, "Stop at what is stored now. Without --from, begin at the earliest event.", NULL, false},
     COUNT_EVENTS,
     DCTL_QUIET_OPTION,
     {0},
