@@ -1,23 +1,27 @@
 #!/usr/bin/python3
-"""vault.py GRPC_ADDRESS HTTP_ADDRESS: the object provider vault/v1. It keeps small objects in SQLite.
+"""vault.py GRPC_ADDRESS HTTP_ADDRESS [CA CERTIFICATE KEY]: the object provider vault/v1.
 
+It keeps small objects in SQLite. With the three PEM files it uses TLS, as a Draco with TLS needs.
 Draco asks for accessors by gRPC. Clients and agents then send and fetch the objects by HTTP."""
 import hmac
 import json
 import secrets
 import sqlite3
+import ssl
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qsl, quote, urlencode, urlsplit
 
 import grpc
 from draft.extensions.v1 import extensions_pb2 as pb, extensions_pb2_grpc as services
 
-GRPC_ADDRESS, HTTP_ADDRESS = sys.argv[1:]
+GRPC_ADDRESS, HTTP_ADDRESS, *TLS = sys.argv[1:]
+SCHEME = "https" if TLS else "http"
 BYTES_MAX = 16 << 20
 URL_SECONDS = 3600
 KEEP_SECONDS = 8 * 24 * 3600  # Draco does not tell a provider when an execution is removed
@@ -50,7 +54,7 @@ class Provider(services.ObjectProviderServiceServicer):
         limit = min(request.object.max_bytes or BYTES_MAX, BYTES_MAX)
         query = urlencode({"until": until, "limit": limit, "mac": mac(method, path, until, limit)})
         return pb.AccessResponse(accessor=json.dumps({
-            "url": f"http://{HTTP_ADDRESS}{path}?{query}", "httpMethod": method,
+            "url": f"{SCHEME}://{HTTP_ADDRESS}{path}?{query}", "httpMethod": method,
             "accessMode": "WriteOnly" if request.write else "ReadOnly"}))
 
 
@@ -91,6 +95,14 @@ host, _, port = HTTP_ADDRESS.rpartition(":")
 objects = ThreadingHTTPServer((host, int(port)), Objects)
 server = grpc.server(ThreadPoolExecutor(4))
 services.add_ObjectProviderServiceServicer_to_server(Provider(), server)
-server.add_insecure_port(GRPC_ADDRESS)  # whoever can call Access gets every object: keep it on loopback
+# Whoever can call Access gets every object. Without TLS, keep it on loopback.
+if TLS:
+    ca, certificate, key = (Path(name).read_bytes() for name in TLS)
+    server.add_secure_port(GRPC_ADDRESS, grpc.ssl_server_credentials([(key, certificate)], ca, True))
+    https = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    https.load_cert_chain(TLS[1], TLS[2])
+    objects.socket = https.wrap_socket(objects.socket, server_side=True, do_handshake_on_connect=False)
+else:
+    server.add_insecure_port(GRPC_ADDRESS)
 server.start()
 objects.serve_forever()

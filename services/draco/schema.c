@@ -22,4 +22,5 @@ const struct replica_schema draco_schema = {
     .commands = {draco_execution_commands, draco_upkeep_commands, draco_catalog_commands,
                  draco_identity_commands, draco_file_commands, draco_store_commands,
                  draco_limit_commands, draco_schedule_commands},
+    .checks_first = true, /* it saves a read for each write */
 };

@@ -10,7 +10,7 @@ from pathlib import Path
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from draco import events, start_one  # noqa: E402
 from draco_files import SMALL  # noqa: E402
-from e2e import Client, check, extensions_pb as pb, grpc, main, processes, wait_for  # noqa: E402
+from e2e import Client, check, dctl_ok, extensions_pb as pb, grpc, main, processes, wait_for  # noqa: E402
 from registered import Registered  # noqa: E402
 
 
@@ -61,18 +61,24 @@ def the_example_is_added_while_draco_runs(running):
 class Adapter(grpc.GenericRpcHandler):
     """Registered as "batch". It does what the request data says, and fails its first Stop."""
 
-    def __init__(self, registry):
-        self.stops, self.over = [], threading.Event()
-        self.server = grpc.server(ThreadPoolExecutor(4), [self])
+    threads = 4
+
+    def __init__(self, registry, name="batch"):
+        self.name, self.stops, self.over = name, [], threading.Event()
+        self.server = grpc.server(ThreadPoolExecutor(self.threads), [self])
         address = f"127.0.0.1:{self.server.add_insecure_port('127.0.0.1:0')}"
         self.server.start()
-        self.registered = Registered(Client(registry), "batch", address)
+        self.registered = Registered(Client(registry), name, address)
         self.reporter = threading.Thread(target=self.stay_registered)
         self.reporter.start()
 
     def stay_registered(self):
         while not self.over.wait(1):
-            self.registered.report()
+            try:
+                self.registered.report()
+            except grpc.RpcError:  # switching the access rules on ends all streams
+                self.registered = Registered(self.registered.registry, self.name,
+                                             self.registered.fields["advertise_address"])
 
     def remove(self):
         self.over.set()
@@ -114,10 +120,66 @@ def the_answer_of_an_adapter_is_a_report(running):
           == ("Succeeded", '{"queue":"q"}', ""), "it has the settings and no key")
     check(end(code="INVALID_ARGUMENT") == ("Failed", "Error", "adapter 'batch/v2': no"), "an error")
     check(end(code="DEADLINE_EXCEEDED")[:2] == ("Failed", "Busy"), "one that may pass costs the attempt")
+    check(hub.metric('draco_service_failures_total{name="batch"}') == 1
+          and "does not answer" in hub.node.output(), "a metric and the log name the adapter")
     unknown = hub.create(work, requestData='{"code":"UNAUTHENTICATED"}')
     wait_for("an attempt that does not count", lambda: hub.get(unknown).get("reason") == "NotStarted",
              every=0.1)
     check("the answer of the extension is wrong" in end(status="Done")[2], "an answer that is no report")
 
 
-main(the_example_is_added_while_draco_runs, the_answer_of_an_adapter_is_a_report)
+class Hanging(Adapter):
+    """It has threads for as many calls of Stop as Draco may open."""
+    threads = 300
+
+    def stop(self, data, context):
+        self.stops.append(data)
+        self.over.wait()
+        return b""
+
+
+def an_adapter_that_hangs_holds_up_no_other(running):
+    registry = running.cluster(1, SMALL).endpoint
+    good, hanging = running.add(Adapter(registry)), running.add(Hanging(registry, "stuck"))
+    hub = start_one(running, [*SMALL, f"--service.entrypoint=http://{registry}",
+                              "--draco.adapters.timeout=1h"])
+    work, stuck = (hub.publish(name, {"executionModel": f"{name}/v1", "attempts": 1})
+                   for name in ("batch", "stuck"))
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(lambda _: hub.create(stuck, requestData='{"status":"Succeeded"}'), range(140)))
+    wait_for("the calls that hang", lambda: len(hanging.stops) >= 128, 90, every=0.1)
+    hub.create(work, requestData='{"status":"Succeeded"}')
+    wait_for("Stop of the other adapter", lambda: good.stops, 90, every=0.1)
+    hanging.over.set()
+
+
+def without_access_rules_draco_warns_or_waits(running):
+    registry = running.cluster(1, SMALL).endpoint
+    adapter = running.add(Adapter(registry))
+    flags = [*SMALL, f"--service.entrypoint=http://{registry}"]
+    hub = start_one(running, [*flags, "--draco.require-access-rules=true"])
+    work = hub.publish("work", {"executionModel": "batch/v1", "attempts": 1})
+    hub.call("LimitService/Set", extension="work", rate="1/1h")
+    first = hub.create(work, requestData='{"status":"Succeeded"}')
+    wait_for("the refusal", lambda: "rules are off" in hub.get(first).get("statusMessage", ""), every=0.1)
+    check(not adapter.stops, "the adapter hears nothing")
+    dctl_ok(registry, "access", "enable")
+
+    def ended():
+        hub.call("ExecutionService/ChangeMany", action="Promote", all=True)
+        return hub.get(first)["status"] == "Succeeded"
+    wait_for("the job, which has lost neither its attempt nor the rate", ended, every=0.2)
+    check("anyone can register" not in hub.node.output(), "there is no warning")
+    hub.call("LimitService/Set", extension="work", rate="0")
+    hub.call("ScheduleService/Create", name="s", when="every 1s",
+             request={"extensionId": work["id"], "requestData": '{"status":"Succeeded"}'})
+    hub.node.stop()
+    dctl_ok(registry, "access", "disable")
+    guarded = running.service("draco", [*flags, "--service.network.operator_loopback=never"],
+                              directory=hub.node.directory)
+    wait_for("the warning of a Draco that asks agents for a token",
+             lambda: "anyone can register" in guarded.output(), every=0.1)
+
+
+main(the_example_is_added_while_draco_runs, the_answer_of_an_adapter_is_a_report,
+     an_adapter_that_hangs_holds_up_no_other, without_access_rules_draco_warns_or_waits)

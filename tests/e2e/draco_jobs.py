@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Logs, retry policies, delays, schedules, limits and changes by filter, by API and dctl."""
+import json
 import os
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -30,15 +31,17 @@ def a_command_logs_and_is_tried_again_by_its_policy(running):
     work = hub.publish("work", {"retryFailures": True, "retryPause": "1h", "retryBackoff": "fixed"})
     made = desk.json("executions create work --attempts 2 --property a=b -d", '{"n":1}')
     short = made["executionId"][-8:]
-    desk.agent("work", r"""printf 'hello %s \033[31m\377\n' $ATTEMPT
+    desk.agent("work", r"""printf 'hello %s \033[31m\377\000!\n' $ATTEMPT
         until [ -e "$AT/go$ATTEMPT" ]; do sleep 0.1; done
         [ $ATTEMPT = 2 ] || { echo broken >&2; exit 1; }
         for i in $(seq 100); do printf 'ü%.0s' $(seq 500); echo " $i"; done""")
     first = wait_for("the log", lambda: hub.on("GetLog", made).get("text"), every=0.2)
-    check(first == "hello 1 \\x1b[31m\\xff\n", f"a line comes while the command runs, as text: {first!r}")
+    check(first == "hello 1 \\x1b[31m\\xff\\x00!\n", f"a line comes while it runs, as text: {first!r}")
     desk.write("go1", "")
     wait_for("the pause", lambda: hub.get(made).get("notBefore"), every=0.1)
     check(hub.get(made)["reason"] == "Error", "the failure is tried again")
+    check(desk.ok("executions list").out.splitlines()[1].split()[4:7] == ["work", "default", "Error"],
+          "the list names extension, tenant and reason")
     check(desk.ok("executions logs", short).out == first + "broken\n", "its last line came with its end")
     desk.ok("executions promote", short)
     with ThreadPoolExecutor() as pool:
@@ -150,7 +153,10 @@ def pauses_and_limits_change_while_agents_wait(running):
     direct = hub.publish("direct", {"executionMode": "Direct", "directExecutionTokenDuration": "1h"})
     desk.ok("extensions pause work")
     first = hub.create(work)
-    check(not hub.take(work) and "is paused" in hub.on("Inspect", first)["heldBy"], "it waits, and says why")
+    check(not hub.take(work) and "'work' is paused" in hub.on("Inspect", first)["heldBy"],
+          "it waits, and says why")
+    check("no attempt has begun" in desk.ok("executions logs", first["executionId"]).err
+          and "no such execution" in desk.ok("executions retry --all").err, "dctl says why it is silent")
     wait_for("the age", lambda: metric(hub, "oldest_seconds", "work"), every=0.2)
     check((metric(hub, "queued", "work"), metric(hub, "paused", "work")) == (1, 1), "the metrics show it")
     with ThreadPoolExecutor() as pool:
@@ -187,6 +193,10 @@ def pauses_and_limits_change_while_agents_wait(running):
           and rows["default"]["usage"]["succeeded"] == "5", f"the list: {rows}")
     wait_for("the counter", lambda: metric(hub, "succeeded_total", "other") == 3, every=0.2)
     desk.refuses("limits set --extension work --rate 5", "100/1m")
+    desk.ok("limits set --tenant default --max-waiting 0 --quota 1/300d")
+    hub.create(work)
+    status, headers, _ = processes.http(hub.node.url("/execution"), json.dumps(request_for(work)).encode())
+    check(status == 429 and int(headers["retry-after"]) <= 300 * 86400, "a quota says when to try again")
 
 
 def agents_choose_versions_and_profiles(running):
@@ -232,11 +242,19 @@ def a_schedule_runs_the_newest_version_and_says_what_it_left_out(running):
     check(desk.json("schedules resume often")["nextRun"][4:] == "-01-01T02:30:00Z", "the fields of cron")
     for when, word in (("61 * * * *", "minute"), ("0 0 30 2 *", "no such date"), ("every 10ms", "a second")):
         desk.refuses("schedules create other work --cron", word, when)
+    zoned = desk.json("schedules create often work --replace --time-zone Etc/GMT-9 --cron", "30 12 1 1 *")
+    check((zoned["when"], zoned["nextRun"][4:]) == ("CRON_TZ=Etc/GMT-9 30 12 1 1 *", "-01-01T03:30:00Z"),
+          "a time zone")
+    for zone, word in (("Mars/Base", "no time zone"), ("Europe", "no time zone"), ("../UTC", "a name"),
+                       ("localtime", "no time zone")):
+        desk.refuses("schedules create other work --cron @daily --time-zone", word, zone)
+    desk.refuses("schedules create other work --every 1d --time-zone Europe/Rome", "five fields")
     for n in range(51):
         hub.call("ScheduleService/Put", name=f"s{n:02}", tenant="zeta", when="@yearly",
                  request={"extensionId": newer["extensionId"]})
     check([s["name"] for s in desk.json("schedules list")] == ["often", *(f"s{n:02}" for n in range(51))],
           "pages")
+    check(desk.ok("schedules list").out.splitlines()[1].split()[:3] == ["often", "default", "work"], "names")
     desk.ok("schedules delete often")
     check(desk.json("schedules list --tenant default") == [] and len(hub.executions()) == 3,
           "its executions stay")

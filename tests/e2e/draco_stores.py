@@ -51,6 +51,8 @@ def rules_choose_and_executions_keep_their_store(running):
            put(url, b"abc")] == [413, 403, 403, 201] and objects(one) == [ODD], "a URL is for its store only")
     plain = hub.publish("plain", {"objectProvider": "az-blob/v1"}, **FILES)
     check(any("stands for file/v1" in warning for warning in plain["warnings"]), "Publish names the fallback")
+    warning = hub.publish("bucket", {"objectProvider": "s3/v1"}, **FILES)["warnings"][0]
+    check("no rule" in warning and "draco.s3.url" in warning, f"and what other tenants lack: {warning}")
     accessor = json.loads(hub.create(plain)["inputObjects"]["in"]["toUpload"])
     check(put(accessor["url"], b"x") == 201 and objects(f"{node.data}/objects") == ["in"], "an earlier rule")
 
@@ -95,7 +97,9 @@ def every_accessor_is_signed(running):
     hub.on("Continue", made[2])
     job, = hub.take(work, waitMs=30000, withoutSignatures=True)
     page = hub.call("ExecutionService/List", withoutResults=True)["executions"]
-    for text in (job["outputObjects"]["out"]["accessor"], page[0]["inputObjects"]["in0"]["toUpload"]):
+    pending = (page[0], hub.create(work, withoutSignatures=True), hub.get(made[1], withoutSignatures=True))
+    for text in (job["outputObjects"]["out"]["accessor"],
+                 *(e["inputObjects"]["in0"]["toUpload"] for e in pending)):
         check("url" in json.loads(text) and "urlSignature" not in text, "but not for those who decline it")
     path = Run(node, objectProvider="smb/v1").accessor()
     check(path["pathSignature"] == signature(
@@ -230,7 +234,38 @@ def the_example_provider_serves_a_job(running):
            put(url, b"x" * 101)] == [403, 403, 403, 413], "a URL allows no more than it says")
 
 
+def the_example_provider_serves_a_draco_with_tls(running):
+    work = running.directory("provider")
+    files = Files(work, "node", Authority(work), "node")
+    os.environ["SSL_CERT_FILE"] = files.ca
+    shutil.copytree(f"{processes.SOURCE}/examples/provider", work, dirs_exist_ok=True)
+    run(["./generate.sh"], cwd=work, env={"CONTRACTS": f"{processes.SOURCE}/proto"})
+    registry = running.add(processes.service("blueprint", [*SMALL, *files.flags()])).spawn().listening()
+    node = running.add(processes.service(
+        "draco", [*SMALL, *files.flags(), f"--service.entrypoint=https://{registry.address}",
+                  "--service.network.operators=node"])).spawn().listening()
+    desk = Desk(running, node.address)
+    desk.dctl += files.client()
+    for name, tls in (("plain", []), ("vault", [files.ca, files.certificate, files.key])):
+        rpc, http = (f"127.0.0.1:{port}" for port in processes.free_ports(2))
+        running.add(processes.Server(
+            [f"{processes.BIN}/dctl", "--endpoint", registry.address, *files.client(), "services", "register",
+             name, "--grpc", rpc, "--check", "tcp", "--check-interval", "1s", "--", "./vault.py", rpc, http,
+             *tls], work, log=f"{work}/{name}.log"))
+        profile = {"name": "default", "executionModel": "agent/v1", "objectProvider": f"{name}/v1"}
+        desk.write(name, json.dumps({"name": name,
+                                     "versions": [{"version": "1.0", "profiles": [profile], **FILES}]}))
+        wait_for("Publish", lambda: desk.run("extensions publish -f", name).code == 0, 90, every=0.3)
+    desk.write("text", "abc")
+    wait_for("the advice", lambda: "answers without TLS" in desk.run("executions create plain").err, 90,
+             every=0.5)
+    wait_for("the check", lambda: b"'plain' does not answer" in processes.http(
+        f"https://127.0.0.1:{node.ports['http']}/readyz")[2], every=0.2)
+    wait_for("an upload", lambda: desk.run("executions create vault in=text").code == 0, 90, every=0.5)
+
+
 main(rules_choose_and_executions_keep_their_store, every_accessor_is_signed,
      a_directory_that_hangs_stops_no_other,
      dctl_and_agents_use_the_directory_of_a_share, another_leader_deletes_after_a_lost_mount_with_tls,
-     mistakes_in_the_configuration_are_named, the_example_provider_serves_a_job)
+     mistakes_in_the_configuration_are_named, the_example_provider_serves_a_job,
+     the_example_provider_serves_a_draco_with_tls)

@@ -125,6 +125,19 @@ static bool read_progress(struct process *p, struct chassis_view line)
     return true;
 }
 
+/* A NUL would end the text. It is written as other bytes that are no text will be. */
+static struct chassis_view without_nul(struct chassis_view line, struct chassis_buf *room)
+{
+    if (line.len == 0 || memchr(line.data, 0, line.len) == NULL) {
+        return line;
+    }
+    for (size_t i = 0; i < line.len; i++) {
+        chassis_buf_append_view(room, line.data[i] != 0 ? chassis_view(line.data + i, 1)
+                                                        : chassis_view_str("\\x00"));
+    }
+    return chassis_buf_view(room);
+}
+
 static void on_line(struct chassis_child *child, enum chassis_child_stream stream,
                     struct chassis_view line, void *data)
 {
@@ -134,6 +147,8 @@ static void on_line(struct chassis_child *child, enum chassis_child_stream strea
     if (stream == CHASSIS_CHILD_STDOUT && read_progress(p, line)) {
         return;
     }
+    struct chassis_buf room = {0};
+    line = without_nul(line, &room);
     if (stream == CHASSIS_CHILD_STDERR && line.len != 0) {
         snprintf(p->last_error, sizeof p->last_error, "%.*s", CHASSIS_VIEW_ARG(line));
     }
@@ -142,6 +157,7 @@ static void on_line(struct chassis_child *child, enum chassis_child_stream strea
     }
     dctl_printf(to, "%.*s\n", CHASSIS_VIEW_ARG(line));
     fflush(to);
+    chassis_buf_fini(&room);
 }
 
 /* After SIGTERM the whole group has time to end. Nothing of it outlives the job. */

@@ -12,6 +12,10 @@
 struct dctl_node *dctl_draco_node(struct chassis_arena *arena, const void *message);
 int dctl_extension_get(struct dctl *d, char *name, EXT(Extension) **ret_extension,
                        struct chassis_error *err);
+/* For tables: adds the member "extension" with the name, or else the id. `known` is a map that keeps
+ * the names, so each is asked for once. */
+void dctl_extension_add_name(struct dctl *d, struct dctl_node *known, struct dctl_node *row,
+                             char *id);
 /* On standard error. */
 void dctl_draco_warn(struct dctl *d, char *const *warnings, size_t n);
 /* By number or id; "" = the newest active one. NULL after an error. */

@@ -89,6 +89,9 @@ static int cmd_logs(struct dctl *d, int argc, char **argv, struct chassis_error 
     if (rc != 0) {
         return rc;
     }
+    if (log->latest_attempt == 0) {
+        fputs("dctl: no attempt has begun\n", d->err);
+    }
     print_log(d, &req, log);
     return dctl_flag(d, "follow") && turn(d, &req, log) ? follow(d, &req, err) : DCTL_OK;
 }
@@ -113,6 +116,7 @@ static int cmd_inspect(struct dctl *d, int argc, char **argv, struct chassis_err
     if (d->format != DCTL_TABLE) {
         return dctl_print(d, all, NULL);
     }
+    dctl_extension_add_name(d, dctl_map(&d->arena), request, res->request->extension_id);
     if (res->held_by[0] != '\0') {
         dctl_add_text(&d->arena, request, "held by", res->held_by);
     }

@@ -316,7 +316,7 @@ static int cmd_continue_or_get(struct dctl *d, int argc, char **argv, struct cha
 static const struct dctl_option options[] = {
     DCTL_REQUEST_OPTIONS,
     {"delay", 0, DCTL_STRING, "TIME", "Do not start before so much time has passed: 90s, 2h, 7d.", NULL, false},
-    {"at", 0, DCTL_STRING, "TIMESTAMP", "Do not start before this time: 2030-03-17T17:45:00Z.", NULL, false},
+    {"at", 0, DCTL_STRING, "TIMESTAMP", "Do not start before this time, YYYY-MM-DDThh:mm:ssZ, within 366 days.", NULL, false},
     {"idempotency-key", 0, DCTL_STRING, "KEY", "Requests with one key create one execution.", NULL, false},
     {"validate", 0, DCTL_FLAG, NULL, "Only ask the extension whether the request is valid.", NULL, false},
     DCTL_SHARE_OPTION,

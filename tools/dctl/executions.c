@@ -9,6 +9,9 @@
     "UPDATED=lastUpdatedUtc:24,STATUS:19,ATTEMPT:7,PERCENT=percentComplete:7,"                     \
     "MESSAGE=statusMessage:24"
 #define COLUMNS_AND_ID COLUMNS ",ID=executionId"
+#define LIST_COLUMNS                                                                               \
+    "UPDATED=lastUpdatedUtc:24,STATUS:19,ATTEMPT:7,PERCENT=percentComplete:7,EXTENSION,TENANT,"    \
+    "REASON,MESSAGE=statusMessage:24,ID=executionId"
 
 enum { SHORT_ID_LEN = 8 }; /* as the page shows it */
 
@@ -245,11 +248,21 @@ static int cmd_watch(struct dctl *d, int argc, char **argv, struct chassis_error
     return w.outcome.code != 0 ? dctl_fail(d, &w.outcome) : DCTL_OK;
 }
 
+static struct dctl_node *row_of(struct dctl *d, struct dctl_node *names, const EXT(Execution) *e)
+{
+    struct dctl_node *row = node_of(&d->arena, e);
+    dctl_extension_add_name(d, names, row, e->extension_id);
+    if (d->format == DCTL_TABLE && e->executor != NULL) {
+        dctl_add_text(&d->arena, row, "tenant", e->executor->tenant_id);
+    }
+    return row;
+}
+
 static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     EXT(ListRequest) req = EXT_INIT(LIST_REQUEST);
     EXT(ListResponse) *res;
-    struct dctl_node *list = dctl_list(&d->arena);
+    struct dctl_node *list = dctl_list(&d->arena), *names = dctl_map(&d->arena);
     uint64_t limit = dctl_number(d, "limit", 100), n = 0;
     limit = limit != 0 ? limit : UINT64_MAX;
     req.without_results = d->format == DCTL_TABLE;
@@ -261,11 +274,11 @@ static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error 
             return err->code;
         }
         for (size_t i = 0; i < res->n_executions && n++ < limit; i++) {
-            dctl_add(list, NULL, node_of(&d->arena, res->executions[i]));
+            dctl_add(list, NULL, row_of(d, names, res->executions[i]));
         }
         req.page_token = res->next_page_token;
     } while (n <= limit && req.page_token[0] != '\0');
-    dctl_print_table(d, list, COLUMNS_AND_ID);
+    dctl_print_table(d, list, LIST_COLUMNS);
     if (n > limit) {
         fputs("dctl: there are older ones; --limit 0 lists all\n", d->err);
     }
@@ -364,7 +377,7 @@ static int change_matching(struct dctl *d, struct chassis_error *err)
     EXT(ChangeManyRequest) req = EXT_INIT(CHANGE_MANY_REQUEST);
     EXT(ChangeManyResponse) *res;
     struct chassis_error refusal = {0};
-    size_t n_refused = 0;
+    size_t n_refused = 0, n_changed = 0;
     req.action = verb_of(d);
     req.filter = &filter;
     req.all = dctl_flag(d, "all");
@@ -382,6 +395,7 @@ static int change_matching(struct dctl *d, struct chassis_error *err)
             print_changed(d, &req, res->execution_ids[i]);
         }
         dctl_draco_warn(d, res->warnings, res->n_warnings);
+        n_changed += res->n_execution_ids;
         n_refused += res->n_refusals;
         if (res->n_refusals != 0) {
             chassis_error_set(&refusal, CHASSIS_FAILED_PRECONDITION, "%zu refused, such as %s",
@@ -389,6 +403,9 @@ static int change_matching(struct dctl *d, struct chassis_error *err)
         }
         filter.page_token = res->next_page_token;
     } while (filter.page_token[0] != '\0');
+    if (n_changed + n_refused == 0) {
+        fprintf(d->err, "dctl: there is no such execution to %s\n", req.action);
+    }
     *err = refusal;
     return refusal.code;
 }

@@ -34,6 +34,21 @@ int dctl_extension_get(struct dctl *d, char *name, EXT(Extension) **ret_extensio
     return DCTL_READ(d, extensions_extension_service_get, &req, ret_extension, err);
 }
 
+void dctl_extension_add_name(struct dctl *d, struct dctl_node *known, struct dctl_node *row,
+                             char *id)
+{
+    struct chassis_error ignored = {0};
+    EXT(Extension) *extension;
+    if (d->format != DCTL_TABLE) {
+        return;
+    }
+    if (dctl_find(known, id) == NULL) {
+        bool found = dctl_extension_get(d, id, &extension, &ignored) == 0;
+        dctl_add_text(&d->arena, known, id, found ? extension->name : id);
+    }
+    dctl_add_copy(&d->arena, row, "extension", dctl_find(known, id));
+}
+
 EXT(Version) *dctl_extension_version(const EXT(Extension) *extension, const char *version,
                                      struct chassis_error *err)
 {

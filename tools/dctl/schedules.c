@@ -12,6 +12,13 @@ static struct dctl_node *node_of(struct dctl *d, const void *schedule)
     return map;
 }
 
+static int print(struct dctl *d, const EXT(Schedule) *schedule)
+{
+    struct dctl_node *map = node_of(d, schedule);
+    dctl_extension_add_name(d, dctl_map(&d->arena), map, schedule->request->extension_id);
+    return dctl_print(d, map, NULL);
+}
+
 static int read_request(struct dctl *d, char *name, EXT(Request) *req, struct chassis_error *err)
 {
     EXT(Extension) *extension;
@@ -44,6 +51,10 @@ static int cmd_create(struct dctl *d, int argc, char **argv, struct chassis_erro
     req.when = dctl_flag(d, "cron")
                    ? dctl_field(d, "cron")
                    : chassis_arena_printf(&d->arena, "every %s", dctl_string(d, "every"));
+    if (dctl_flag(d, "time-zone")) {
+        req.when =
+            chassis_arena_printf(&d->arena, "CRON_TZ=%s %s", dctl_string(d, "time-zone"), req.when);
+    }
     req.skip_if_running = dctl_flag(d, "skip-if-running");
     req.request = &request;
     int rc = read_request(d, argv[1], &request, err);
@@ -54,15 +65,28 @@ static int cmd_create(struct dctl *d, int argc, char **argv, struct chassis_erro
     rc = dctl_flag(d, "replace")
              ? DCTL_CALL(d, extensions_schedule_service_put, once, &req, &res, err)
              : DCTL_CALL(d, extensions_schedule_service_create, once, &req, &res, err);
-    return rc != 0 ? rc : dctl_print(d, node_of(d, res), NULL);
+    return rc != 0 ? rc : print(d, res);
 }
 
 static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     EXT(ListSchedulesRequest) req = EXT_INIT(LIST_SCHEDULES_REQUEST);
     req.tenant = dctl_field(d, "tenant");
-    return dctl_print_all(d, &extensions_schedule_service_list_method, &req, "schedules", node_of,
-                          "NAME,TENANT,WHEN,PAUSED,NEXT=nextRun,RUNS,MISSES,ERROR=lastError", err);
+    struct dctl_node *list = dctl_list(&d->arena), *names = dctl_map(&d->arena);
+    void **items;
+    size_t n = 0;
+    int rc = dctl_read_all(d, &extensions_schedule_service_list_method, &req, "schedules", &items,
+                           &n, err);
+    for (size_t i = 0; i < n; i++) {
+        const EXT(Schedule) *schedule = items[i];
+        struct dctl_node *row = dctl_add(list, NULL, node_of(d, schedule));
+        dctl_extension_add_name(d, names, row, schedule->request->extension_id);
+    }
+    return rc != 0
+               ? rc
+               : dctl_print_table(
+                     d, list,
+                     "NAME,TENANT,EXTENSION,WHEN,PAUSED,NEXT=nextRun,RUNS,MISSES,ERROR=lastError");
 }
 
 static EXT(ScheduleName) named(struct dctl *d, char *name)
@@ -78,7 +102,7 @@ static int cmd_get(struct dctl *d, int argc, char **argv, struct chassis_error *
     EXT(ScheduleName) req = named(d, argv[0]);
     EXT(Schedule) *res = NULL;
     int rc = DCTL_READ(d, extensions_schedule_service_get, &req, &res, err);
-    return rc != 0 ? rc : dctl_print(d, node_of(d, res), NULL);
+    return rc != 0 ? rc : print(d, res);
 }
 
 static int cmd_pause_or_resume(struct dctl *d, int argc, char **argv, struct chassis_error *err)
@@ -89,7 +113,7 @@ static int cmd_pause_or_resume(struct dctl *d, int argc, char **argv, struct cha
     int rc = strcmp(d->command->name, "schedules pause") == 0
                  ? DCTL_CALL(d, extensions_schedule_service_pause, once, &req, &res, err)
                  : DCTL_CALL(d, extensions_schedule_service_resume, once, &req, &res, err);
-    return rc != 0 ? rc : dctl_print(d, node_of(d, res), NULL);
+    return rc != 0 ? rc : print(d, res);
 }
 
 static int cmd_trigger(struct dctl *d, int argc, char **argv, struct chassis_error *err)
@@ -112,8 +136,9 @@ static int cmd_delete(struct dctl *d, int argc, char **argv, struct chassis_erro
 #define TENANT_OPTION {"tenant", 0, DCTL_STRING, "TENANT", "For operators: the tenant whose schedules are meant.", NULL, false}
 
 static const struct dctl_option create_options[] = {
-    {"cron", 0, DCTL_STRING, "FIELDS", "Minute, hour, day, month and weekday, in UTC; or @hourly, @daily and so on.", NULL, false},
+    {"cron", 0, DCTL_STRING, "FIELDS", "Minute, hour, day, month and weekday; or @hourly, @daily and so on.", NULL, false},
     {"every", 0, DCTL_STRING, "TIME", "At each multiple of this time: 30s, 10m, 6h.", NULL, false},
+    {"time-zone", 0, DCTL_STRING, "ZONE", "The zone of --cron, such as Europe/Berlin; default: UTC.", NULL, false},
     {"skip-if-running", 0, DCTL_FLAG, NULL, "Leave a time out while the last execution has not ended.", NULL, false},
     {"replace", 0, DCTL_FLAG, NULL, "Replace the schedule of this name, if there is one.", NULL, false},
     DCTL_REQUEST_OPTIONS, TENANT_OPTION,

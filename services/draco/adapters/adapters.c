@@ -138,6 +138,7 @@ static void send_stop(void *op)
         a->job->execution_parameters; /* they say where the work runs */
     request.status = a->status;
     a->call.done = stopped;
+    a->call.repeated = true;
     call_adapter(a, METHOD(stop), &request);
 }
 

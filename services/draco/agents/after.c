@@ -6,12 +6,14 @@
 #include "draco/node/node.h"
 #include "draco/rpc/convert.h"
 
-enum { CALLS_MAX = 128, PERIOD_MS = 200, TIME_LEN = 8 };
+/* A call that takes longer than a second makes room for another, so that it holds up no other service. */
+enum { YOUNG_MAX = 128, CALLS_MAX = 1024, PERIOD_MS = 200, TIME_LEN = 8 };
 
 struct call {
     struct draco_entry entry; /* by the key of its row */
     struct chassis_arena arena;
     struct draco_op *op; /* NULL: it has not begun */
+    uint64_t began_ns;
     struct draco_hook hook;
     struct chassis_proposal proposal;
 };
@@ -90,19 +92,31 @@ static void begin(struct call *call)
     }
 }
 
+static size_t calls_max(uint64_t now_ns)
+{
+    size_t max = YOUNG_MAX;
+    chassis_list_foreach (it, &after.calls.all) {
+        max += now_ns - ((const struct call *)(void *)it)->began_ns > CHASSIS_NS_PER_S;
+    }
+    return max < CALLS_MAX ? max : CALLS_MAX;
+}
+
 static int find_due(struct chassis_txn *txn, void *data, struct chassis_error *err)
 {
     struct draco_totals totals;
     int r = draco_read_totals(txn, &totals, err);
     uint64_t time_ms = draco_leader_time_ms(&after.draco->leader, &totals);
+    uint64_t now_ns = chassis_now_ns(after.draco->replica.loop);
+    size_t max = calls_max(now_ns);
     struct replica_scan s = replica_scan_begin(txn, &draco_hooks, chassis_view(NULL, 0));
-    for (; r == 0 && s.more && after.calls.n < CALLS_MAX && chassis_get_be64(s.key.data) <= time_ms;
+    for (; r == 0 && s.more && after.calls.n < max && chassis_get_be64(s.key.data) <= time_ms;
          replica_scan_next(&s)) {
         struct draco_hook hook;
         r = replica_store_decode(s.table, s.key, s.value, NULL, &hook, err);
         if (r == 0 && draco_index_find(&after.calls, s.key) == NULL) {
             struct call *call = draco_index_add(&after.calls, s.key, sizeof *call);
             call->hook = hook;
+            call->began_ns = now_ns;
         }
     }
     return replica_scan_end(&s, r, err);

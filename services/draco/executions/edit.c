@@ -6,6 +6,7 @@
 #include "draco/catalog/catalog.h"
 #include "draco/executions/attempts.h"
 #include "draco/executions/files.h"
+#include "draco/executions/owed.h"
 #include "draco/executions/stores.h"
 #include "draco/executions/usage.h"
 
@@ -130,7 +131,7 @@ static void owe_hook(struct draco_edit *x, uint32_t status, bool stop)
     draco_timer_key(&key, x->totals.time_ms, draco_id_key(&x->id));
     replica_key_append_be32(&key, x->e.now.attempt);
     replica_key_append(&key, "s", stop);
-    replica_change_put(x->change, &draco_hooks, replica_key_view(&key), &hook);
+    draco_owed_add(x, replica_key_view(&key), &hook);
 }
 
 static void end_attempt(struct draco_edit *x, uint32_t status, struct chassis_view message)
@@ -314,7 +315,8 @@ void draco_edit_hold(struct draco_edit *x)
     enqueue(x);
 }
 
-/* After a delay it joins the queue as a new execution does. */
+/* After a delay it joins the queue as a new execution does. So it does after an attempt that could
+ * not begin: a few of those would else keep an agent from all that is behind them. */
 void draco_edit_resume(struct draco_edit *x)
 {
     struct draco_execution *e = &x->e;
@@ -325,6 +327,9 @@ void draco_edit_resume(struct draco_edit *x)
         e->since_ms = x->totals.time_ms;
         e->now.deadline_ms = deadline_ms(e);
         e->due_ms = draco_queue_due(e->since_ms, e->now.priority, count(x, true));
+    } else if (x->change->version >= DRACO_VERSION_5 && e->now.reason == DRACO_REASON_NOT_STARTED) {
+        count(x, false);
+        e->due_ms = draco_queue_due(x->totals.time_ms, e->now.priority, count(x, true));
     }
     x->totals.resumed++;
     enqueue(x);

@@ -1,6 +1,7 @@
 #include "draco/executions/limits.h"
 
 #include "draco/executions/edit.h"
+#include "draco/executions/window.h"
 
 #define SCOPE_FORMAT "%s '%.*s'"
 #define SCOPE_ARG(s)                                                                               \
@@ -91,10 +92,16 @@ uint32_t draco_allowance_used(struct draco_allowance allowance, struct draco_per
     return period.period_s == allowance.period_s && now_ms < period.end_ms ? period.n : 0;
 }
 
-static bool is_used_up(struct draco_allowance allowance, struct draco_period period,
-                       uint64_t now_ms)
+struct chassis_view draco_scope_window(const struct draco_scope *s)
 {
-    return allowance.n != 0 && draco_allowance_used(allowance, period, now_ms) >= allowance.n;
+    return s->usage.window_s == s->limits.rate.period_s ? s->usage.window : chassis_view(NULL, 0);
+}
+
+/* The starts before an upgrade count until their period ends. */
+uint32_t draco_scope_rate_used(const struct draco_scope *s, uint64_t now_ms)
+{
+    return draco_allowance_used(s->limits.rate, s->usage.rate, now_ms) +
+           draco_window_count(draco_scope_window(s), now_ms);
 }
 
 bool draco_limits_starts(const struct draco_limits *limits)
@@ -114,7 +121,7 @@ int draco_scope_may_start(const struct draco_scope *s, uint64_t now_ms, struct c
                                  SCOPE_FORMAT " has reached its limit of %u running attempts",
                                  SCOPE_ARG(s), l->max_running);
     }
-    if (is_used_up(l->rate, s->usage.rate, now_ms)) {
+    if (l->rate.n != 0 && draco_scope_rate_used(s, now_ms) >= l->rate.n) {
         return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
                                  SCOPE_FORMAT " has reached its rate of %u attempts in %u s",
                                  SCOPE_ARG(s), l->rate.n, l->rate.period_s);
@@ -136,7 +143,8 @@ int draco_scope_may_wait(const struct draco_scope *s, struct chassis_error *err)
 
 int draco_scope_may_create(const struct draco_scope *s, uint64_t now_ms, struct chassis_error *err)
 {
-    if (!is_used_up(s->limits.quota, s->usage.quota, now_ms)) {
+    struct draco_allowance quota = s->limits.quota;
+    if (quota.n == 0 || draco_allowance_used(quota, s->usage.quota, now_ms) < quota.n) {
         return 0;
     }
     return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,

@@ -2,7 +2,8 @@
  *
  * A scope is an extension or a tenant. Its key is the kind and the id or name. The tenant "*" has the
  * limits that count for each tenant without such a limit of its own.
- * Periods begin at multiples of their length, counted from 1970.
+ * The periods of a quota begin at multiples of their length, counted from 1970. So do those of a rate
+ * below cluster version 5. From then on a rate is held against a window (window.h).
  *
  * Invariants: a scope with limits has a row of usage. Only usage.c changes the counts.
  * Threads: the transaction's.
@@ -50,7 +51,9 @@ RECORD_DEFINE(draco_period, 0, "period", DRACO_PERIOD);
     FIELD(failed, U64, 4, 0)                                                                       \
     RECORD(rate, draco_period, 4)                                                                  \
     RECORD(quota, draco_period, 4)                                                                 \
-    FIELD(freed_ms, U64, 4, 0) /* when its last limit on starts was removed */
+    FIELD(freed_ms, U64, 4, 0) /* when its last limit on starts was removed */                     \
+    FIELD(window_s, U32, 5, 0) /* the period of the next one */                                    \
+    FIELD(window, BYTES, 5, 0)
 RECORD_DEFINE(draco_usage, 162, "usage", DRACO_USAGE);
 
 enum draco_limit_bit {
@@ -81,7 +84,7 @@ struct chassis_view draco_scope_key(struct replica_key *key, enum draco_scope_ki
                                     struct chassis_view name);
 /* False: nothing is limited, and no scope has to be read for that. */
 bool draco_any_limits(struct chassis_txn *txn);
-/* What has no row is zero. The name is borrowed. */
+/* What has no row is zero. The name is borrowed; the window is valid until the next write. */
 int draco_read_scope(struct chassis_txn *txn, enum draco_scope_kind kind, struct chassis_view name,
                      struct draco_scope *ret_scope, struct chassis_error *err);
 struct draco_scope draco_change_scope(struct replica_change *change, enum draco_scope_kind kind,
@@ -92,6 +95,9 @@ int draco_read_oldest_ms(struct chassis_txn *txn, struct chassis_view extension,
 
 uint32_t draco_allowance_used(struct draco_allowance allowance, struct draco_period period,
                               uint64_t now_ms);
+/* Empty if the rate has another period by now. */
+struct chassis_view draco_scope_window(const struct draco_scope *scope);
+uint32_t draco_scope_rate_used(const struct draco_scope *scope, uint64_t now_ms);
 /* Whether its limits can keep an execution in the queue. */
 bool draco_limits_starts(const struct draco_limits *limits);
 /* These three return 0, or say why not. `err` may be NULL. */

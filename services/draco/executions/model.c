@@ -3,6 +3,7 @@
 #include "base/hash.h"
 #include "draco/catalog/catalog.h"
 #include "draco/executions/limits.h"
+#include "draco/executions/owed.h"
 #include "draco/executions/schedules.h"
 #include "draco/executions/stores.h"
 
@@ -361,20 +362,6 @@ static int apply_promote(struct replica_change *change, const void *command)
     return draco_command_finish(&x);
 }
 
-static bool owes_hook(struct draco_edit *x)
-{
-    struct chassis_error err;
-    bool owed = false;
-    struct replica_scan s = replica_scan_begin(x->change->txn, &draco_hooks, chassis_view(NULL, 0));
-    for (; s.more && !owed; replica_scan_next(&s)) {
-        owed = memcmp(s.key.data + 8, x->id.key, DRACO_KEY_LEN) == 0;
-    }
-    if (replica_scan_end(&s, 0, &err) != 0) {
-        replica_change_damaged("%s", err.text);
-    }
-    return owed;
-}
-
 /* One that waits for inputs is canceled first, so that watchers and subscribers see an end. */
 static int apply_delete(struct replica_change *change, const void *command)
 {
@@ -391,7 +378,7 @@ static int apply_delete(struct replica_change *change, const void *command)
         return replica_change_refuse(change, CHASSIS_FAILED_PRECONDITION,
                                      "[E112]: the execution is %s: cancel it before you delete it",
                                      draco_status_name(x.e.now.status));
-    } else if ((x.e.policy.hooks || draco_has_adapter(&x.e.policy)) && owes_hook(&x)) {
+    } else if ((x.e.policy.hooks || draco_has_adapter(&x.e.policy)) && draco_owed_any(&x)) {
         return replica_change_refuse(
             change, CHASSIS_FAILED_PRECONDITION,
             "[E112]: the services of the execution have not heard of its end yet: try again later");

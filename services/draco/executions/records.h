@@ -218,7 +218,8 @@ RECORD_DEFINE(draco_event, 156, "event", DRACO_EVENT);
     FIELD(resumed, U64, 1, 0)         /* changes without an event after which there may be work */ \
     FIELD(delayed, U64, 4, 0)         /* Queued, but not among the three priorities yet */         \
     FIELD(counted_below, BYTES, 4, 0) /* executions with a smaller key are in the usage */         \
-    FIELD(all_counted, BOOL, 4, 0)
+    FIELD(all_counted, BOOL, 4, 0)                                                                 \
+    FIELD(hooks_indexed, U64, 5, 0) /* see owed.h */
 RECORD_DEFINE(draco_totals, 157, "totals", DRACO_TOTALS);
 
 /* --- commands; the first six answer with the execution --- */

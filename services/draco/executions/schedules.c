@@ -1,6 +1,7 @@
 #include "draco/executions/schedules.h"
 
 #include "draco/catalog/values.h"
+#include "draco/executions/local_time.h"
 
 #define COUNTER_SERIAL "schedule serial"
 
@@ -15,7 +16,7 @@ struct draco_when draco_when_of(struct chassis_view text, const struct when *w)
                                w->bits[WHEN_DAY],
                                w->bits[WHEN_MONTH],
                                w->bits[WHEN_WEEKDAY],
-                               w->either_day};
+                               .either_day = w->either_day};
 }
 
 static uint64_t next_ms(const struct draco_edit *x, const struct draco_when *w)
@@ -23,7 +24,11 @@ static uint64_t next_ms(const struct draco_edit *x, const struct draco_when *w)
     const struct when when = {(int64_t)w->every_ms,
                               {w->minutes, w->hours, w->days, w->months, w->weekdays},
                               w->either_day};
-    return (uint64_t)when_next_ms(&when, (int64_t)x->totals.time_ms);
+    struct chassis_zone zone;
+    int64_t now_ms = (int64_t)x->totals.time_ms;
+    return (uint64_t)(chassis_zone_find(w->zone_rules, w->time_zone, &zone)
+                          ? draco_local_next_ms(&when, &zone, now_ms)
+                          : when_next_ms(&when, now_ms));
 }
 
 /* --- reading --- */
@@ -189,9 +194,11 @@ static int apply_put(struct replica_change *change, const void *command)
         (!exists && check_room(change, c->plan.tenant, &err) != 0)) {
         return refuse(change, &err);
     }
-    bool moves =
-        !exists || (s.next_ms != 0 && !chassis_view_eq(s.plan.when.text, c->plan.when.text));
     draco_edit_begin(&x, change);
+    bool moves = !exists ||
+                 (s.next_ms != 0 && !chassis_view_eq(s.plan.when.text, c->plan.when.text)) ||
+                 (s.next_ms > x.totals.time_ms &&
+                  !chassis_view_eq(s.plan.when.zone_rules, c->plan.when.zone_rules));
     s.plan = c->plan;
     if (moves) {
         set_next(change, &s, next_ms(&x, &s.plan.when));

@@ -17,6 +17,7 @@ enum {
     DRACO_TENANT_SCHEDULES_MAX = 1000,
     DRACO_SCHEDULE_BYTES_MAX = 32 << 10, /* of its properties and request data */
     DRACO_EVERY_MIN_MS = 1000,
+    DRACO_ZONE_BYTES_MAX = 16 << 10,
 };
 
 /* A struct when. It is stored parsed, so that all builds read it alike. */
@@ -28,7 +29,9 @@ enum {
     FIELD(days, U64, 4, 0)                                                                         \
     FIELD(months, U64, 4, 0)                                                                       \
     FIELD(weekdays, U64, 4, 0)                                                                     \
-    FIELD(either_day, BOOL, 4, 0)
+    FIELD(either_day, BOOL, 4, 0)                                                                  \
+    FIELD(time_zone, TEXT, 5, DRACO_NAME_MAX)         /* empty: UTC */                             \
+    FIELD(zone_rules, BYTES, 5, DRACO_ZONE_BYTES_MAX) /* a table of zones/zone.h */
 RECORD_DEFINE(draco_when, 0, "time of a schedule", DRACO_WHEN);
 
 /* What its client has said. */

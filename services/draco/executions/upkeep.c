@@ -3,6 +3,7 @@
 #include "draco/executions/attempts.h"
 #include "draco/executions/limits.h"
 #include "draco/executions/model.h"
+#include "draco/executions/owed.h"
 #include "draco/executions/usage.h"
 
 enum { TICK_BYTES = 4 << 20 }; /* of rows that one tick reads */
@@ -197,11 +198,11 @@ static int apply_hooked(struct replica_change *change, const void *command)
         return 0;
     }
     draco_edit_begin(&x, change);
-    replica_change_del(change, &draco_hooks, c->row);
+    draco_owed_remove(&x, c->row);
     uint64_t next_ms = x.totals.time_ms + draco_pause_ms(++hook.failures);
     if (c->failed && next_ms < hook.until_ms) {
         struct chassis_view rest = chassis_view(c->row.data + 8, c->row.len - 8);
-        replica_change_put(change, &draco_hooks, draco_timer_key(&key, next_ms, rest), &hook);
+        draco_owed_add(&x, draco_timer_key(&key, next_ms, rest), &hook);
     }
     draco_edit_end(&x);
     return 0;

@@ -2,6 +2,7 @@
 
 #include "base/bytes.h"
 #include "draco/executions/limits.h"
+#include "draco/executions/window.h"
 
 static const struct replica_counter nothing = {0};
 
@@ -9,6 +10,7 @@ static const struct replica_counter nothing = {0};
 struct step {
     enum draco_stage from, to;
     bool created, started;
+    bool unused;  /* the attempt has ended before any work began */
     uint32_t end; /* the status; 0: it has not just ended */
     uint64_t run_ms;
 };
@@ -44,12 +46,46 @@ static bool use(struct draco_allowance allowance, struct draco_period *period, u
     return period->n == 1;
 }
 
+/* At such a time a tick wakes the agents. */
+static struct chassis_view period_key(struct replica_key *key, uint64_t end_ms,
+                                      struct chassis_view scope)
+{
+    *key = (struct replica_key){{DRACO_TIME_PERIOD}, 1};
+    replica_key_append_be64(key, end_ms);
+    replica_key_append(key, scope.data, scope.len);
+    return replica_key_view(key);
+}
+
+/* The usage then points into `w`. A row is written also while the rate is not used up: it may still
+ * be lowered. */
+static void slide(struct draco_edit *x, struct draco_scope *s, struct chassis_view scope,
+                  const struct step *step, struct draco_window *w)
+{
+    struct replica_key key;
+    draco_window_init(w, draco_scope_window(s), s->limits.rate.period_s, x->totals.time_ms);
+    if (step->started) {
+        uint64_t before_ms = draco_window_add(w), end_ms = w->now_ms + w->period_ms;
+        if (before_ms != end_ms && before_ms != 0) {
+            replica_change_del(x->change, &draco_times, period_key(&key, before_ms, scope));
+        }
+        if (before_ms != end_ms) {
+            replica_change_put(x->change, &draco_times, period_key(&key, end_ms, scope), &nothing);
+        }
+    } else if (step->unused) {
+        x->totals.resumed += draco_window_take_back(w, w->now_ms - step->run_ms);
+    }
+    s->usage.window_s = s->limits.rate.period_s;
+    s->usage.window = chassis_view(w->data, w->len);
+}
+
 static void count(struct draco_edit *x, enum draco_scope_kind kind, struct chassis_view name,
                   const struct step *step)
 {
     struct draco_scope s = draco_change_scope(x->change, kind, name);
     struct draco_usage *u = &s.usage;
-    struct replica_key key = {{DRACO_TIME_PERIOD}, 1};
+    struct draco_window window;
+    struct replica_key room, key;
+    struct chassis_view scope = draco_scope_key(&room, kind, name);
     if (step->from == DRACO_STAGE_RUNNING && u->running == s.limits.max_running) {
         x->totals.resumed++; /* the agents that wait for this may be those of another extension */
     }
@@ -63,12 +99,15 @@ static void count(struct draco_edit *x, enum draco_scope_kind kind, struct chass
     if (step->created) {
         use(s.limits.quota, &u->quota, x->totals.time_ms);
     }
-    /* Not only when the rate is used up: it may still be lowered. */
-    if (step->started && use(s.limits.rate, &u->rate, x->totals.time_ms)) {
-        replica_key_append_be64(&key, u->rate.end_ms);
-        replica_change_put(x->change, &draco_times, replica_key_view(&key), &nothing);
+    if (s.limits.rate.n == 0) {
+        u->window.len = 0;
+    } else if (x->change->version >= DRACO_VERSION_5) {
+        slide(x, &s, scope, step, &window);
+    } else if (step->started && use(s.limits.rate, &u->rate, x->totals.time_ms)) {
+        replica_change_put(x->change, &draco_times,
+                           period_key(&key, u->rate.end_ms, chassis_view(NULL, 0)), &nothing);
     }
-    replica_change_put(x->change, &draco_scope_usage, draco_scope_key(&key, kind, name), u);
+    replica_change_put(x->change, &draco_scope_usage, scope, u);
 }
 
 static struct chassis_view queued_key(struct replica_key *key, const struct draco_edit *x)
@@ -108,6 +147,8 @@ void draco_usage_save(struct draco_edit *x)
         .to = draco_stage_of(e),
         .created = before == 0,
         .started = draco_is_running(status) && !draco_is_running(before),
+        .unused = draco_is_running(before) && !draco_is_running(status) &&
+                  e->now.reason == DRACO_REASON_NOT_STARTED,
         .end = draco_has_ended(status) && status != before ? status : 0,
         .run_ms = draco_is_running(before) && !draco_is_running(status) ? x->event.before_ms : 0,
     };

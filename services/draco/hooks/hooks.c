@@ -102,7 +102,11 @@ static void call_each(struct hooks *h, const struct chassis_method *method)
         /* All maps of texts are encoded alike. */
         request.configuration = (void *)service->configuration;
         struct hook *hook = chassis_arena_alloc(arena, sizeof *hook);
-        *hook = (struct hook){{.name = service->name, .done = on_reply}, h, service, method};
+        *hook =
+            (struct hook){{.name = service->name, .done = on_reply, .repeated = h->status != NULL},
+                          h,
+                          service,
+                          method};
         h->io.n_parts++;
         draco_services_call(&hook->call, method, &request);
     }

@@ -1,6 +1,7 @@
 /* Calls of registered services that a publisher names: extension services, providers and adapters.
  *
  * Invariants: a name is only looked up in the registry. It is never taken for an address.
+ * Only the access rules limit who registers under it: docs/adr/163.
  * Threads: the loop. Ownership: a request is encoded before the function returns.
  */
 #ifndef DRACO_IO_SERVICES_H
@@ -14,11 +15,12 @@ struct draco_service_call {
     const char *name; /* "billing/v1" calls the processes that are registered as "billing" */
     /* Runs once, perhaps inside draco_services_call. `absent`: no process is known. */
     void (*done)(struct draco_service_call *call, const struct chassis_reply *reply, bool absent);
-    uint64_t timeout_ms;           /* 0 = draco.hooks.timeout */
-    struct draco_service *service; /* private */
+    bool repeated;       /* it follows an attempt, so it may be refused while the service hangs */
+    uint64_t timeout_ms; /* 0 = draco.hooks.timeout */
+    struct draco_service_client *service; /* private */
 };
 
-/* Adds the key draco.hooks.timeout. */
+/* Adds the keys draco.hooks.timeout and draco.require-access-rules, and a check. */
 void draco_services_init(struct chassis *c);
 /* Calls under way end with CHASSIS_CANCELLED. */
 void draco_services_close(void);

@@ -4,6 +4,7 @@
 
 enum {
     PERIOD_MS = 200,
+    SOON_MS = 20, /* the shortest rest before a rate allows further starts */
     STALL_MS = 1000,
     LEASES_PER_MS = 100, /* many leases are looked at less often */
     WATCH_MS = 60000,    /* published events stay so long for watchers */
@@ -40,6 +41,7 @@ struct plan {
     struct draco_totals totals;
     struct draco_tick tick;
     bool due, wants_barrier;
+    uint64_t rest_ms;
 };
 
 /* Old rows go in batches: when a tick is full, or when the oldest is twice as old as needed. */
@@ -94,6 +96,9 @@ static int plan_usage(struct chassis_txn *txn, struct plan *p, uint64_t time_ms,
     int r =
         draco_read_first_time(txn, chassis_view(&(uint8_t){DRACO_TIME_PERIOD}, 1), &end_ms, err);
     p->due = p->due || !p->totals.all_counted || (end_ms != 0 && end_ms <= time_ms);
+    if (end_ms > time_ms && end_ms - time_ms < PERIOD_MS) { /* a late tick would lower the rate */
+        p->rest_ms = end_ms - time_ms > SOON_MS ? end_ms - time_ms : SOON_MS;
+    }
     return r;
 }
 
@@ -158,7 +163,8 @@ static void passed(struct chassis_read *barrier);
 
 static void look(struct draco_leader *l, bool current)
 {
-    struct plan p = {.leader = l, .current = current, .tick.epoch = l->heartbeats.epoch};
+    struct plan p = {
+        .leader = l, .current = current, .tick.epoch = l->heartbeats.epoch, .rest_ms = PERIOD_MS};
     chassis_arena_init(&p.arena, NULL, 0, 0);
     l->busy = true;
     bool read = replica_store_read(l->replica->consensus, plan, &p, NULL) == 0;
@@ -171,7 +177,7 @@ static void look(struct draco_leader *l, bool current)
     } else if (read && p.due) {
         propose(l, &draco_tick_layout, &p.tick);
     } else {
-        rest(l, PERIOD_MS);
+        rest(l, p.rest_ms);
     }
     chassis_arena_fini(&p.arena);
 }

@@ -36,8 +36,9 @@ bool draco_objects_are_everywhere(struct chassis_txn *txn, struct chassis_view n
 /* Whether a member has this name in URLs. */
 bool draco_objects_is_member(struct chassis_view node);
 /* An error if the provider is not known to work at this instance. It may wait so long for the
- * registry. */
-int draco_objects_check_provider(const char *name, uint64_t timeout_ms, struct chassis_error *err);
+ * registry. `extension` is a name, or NULL if that is not known. */
+int draco_objects_check_provider(const char *name, const char *extension, uint64_t timeout_ms,
+                                 struct chassis_error *err);
 
 /* Of draco_rule: for the command that creates an execution of this tenant. */
 struct record_list draco_objects_rules(struct chassis_arena *arena, struct chassis_view tenant);

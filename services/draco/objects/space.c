@@ -12,6 +12,7 @@ enum {
     OUTPUT_RESERVE_BYTES_MAX = 1 << 30,
     FULL_BYTES = 1 << 20, /* uploads that do not fit are refused, so the last bytes stay free */
     PROBE_MS = 1000,
+    OBJECT_INODES = 4, /* a file and its folders */
     SILENT_MS = 10000, /* a probe may have to wait behind uploads */
     STALLS = 5,        /* times service.stall_timeout: an upload syncs more than the journal does */
 };
@@ -37,8 +38,9 @@ static struct space measure(const char *root)
     }
     uint64_t tenth = (uint64_t)fs.f_blocks * fs.f_frsize / 10;
     uint64_t reserve = reserve_of(draco_objects.reserve_bytes, tenth, RESERVE_BYTES_MAX);
+    bool inodes = fs.f_files == 0 || fs.f_favail >= OBJECT_INODES; /* 0: it does not count them */
     return (struct space){
-        true, (uint64_t)fs.f_bavail * fs.f_frsize, reserve,
+        true, inodes ? (uint64_t)fs.f_bavail * fs.f_frsize : 0, reserve,
         reserve + reserve_of(draco_objects.output_reserve_bytes, tenth, OUTPUT_RESERVE_BYTES_MAX)};
 }
 

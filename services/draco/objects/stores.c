@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/view.h"
+#include "draco/catalog/values.h"
 #include "draco/objects/rule.h"
 #include "draco/objects/storage.h"
 #include "runtime/registered.h"
@@ -116,12 +117,24 @@ struct record_list draco_objects_rules(struct chassis_arena *arena, struct chass
     return (struct record_list){rules, n};
 }
 
-/* Whether some rule is for profiles with this provider, and leads to a store of `wanted` (may be NULL). */
-static bool has_rule(const char *provider, const char *wanted)
+/* Before an extension is stored, neither its id nor its owner is certain. */
+static bool may_name(struct chassis_view condition, const char *extension)
+{
+    size_t len = extension != NULL ? strlen(extension) : 0;
+    if (condition.len > len && condition.data[condition.len - len - 1] == '/') {
+        condition = chassis_view(condition.data + condition.len - len, len);
+    }
+    return extension == NULL || condition.len == 0 || draco_is_uuid(condition) ||
+           chassis_view_is_nocase(condition, extension);
+}
+
+/* Whether a rule for all tenants fits, and leads to a store of `wanted` (may be NULL). */
+static bool has_rule(const char *provider, const char *extension, const char *wanted)
 {
     for (size_t i = 0; i < all.n_rules; i++) {
         const struct draco_rule *rule = &all.rules[i].rest;
-        if (draco_rule_takes_provider(rule->provider, chassis_view_str(provider)) &&
+        if (all.rules[i].tenant.len == 0 && may_name(rule->extension, extension) &&
+            draco_rule_takes_provider(rule->provider, chassis_view_str(provider)) &&
             (wanted == NULL || chassis_view_is(rule->store_provider, wanted))) {
             return true;
         }
@@ -129,15 +142,16 @@ static bool has_rule(const char *provider, const char *wanted)
     return false;
 }
 
-int draco_objects_check_provider(const char *name, uint64_t timeout_ms, struct chassis_error *err)
+static int check_provider(const char *name, const char *extension, uint64_t timeout_ms,
+                          struct chassis_error *err)
 {
     char process[DRACO_NAME_MAX + 1];
-    if (strcmp(name, "az-blob/v1") == 0 && !has_rule(name, name)) {
+    if (strcmp(name, "az-blob/v1") == 0 && !has_rule(name, extension, name)) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "no Azure container is configured, so az-blob/v1 stands for "
                                  "file/v1: set draco.azure.url");
     }
-    if (has_rule(name, NULL)) {
+    if (has_rule(name, extension, NULL)) {
         return 0;
     }
     const struct objects_store *store = objects_store_of(name, NULL, err);
@@ -153,6 +167,16 @@ int draco_objects_check_provider(const char *name, uint64_t timeout_ms, struct c
         "provider '%s' is none of file/v1, s3/v1, az-blob/v1 and smb/v1: "
         "executions need a service that is registered as '%s', and none is known",
         name, process);
+}
+
+int draco_objects_check_provider(const char *name, const char *extension, uint64_t timeout_ms,
+                                 struct chassis_error *err)
+{
+    int rc = check_provider(name, extension, timeout_ms, err);
+    if (rc == CHASSIS_FAILED_PRECONDITION && options.rules.n != 0) {
+        chassis_error_wrap(err, "where no rule chooses another store");
+    }
+    return rc;
 }
 
 /* ---- buckets and containers ---- */

@@ -19,6 +19,12 @@ static bool is(const EXT(Execution) *e, const char *status)
 
 static void fail(struct chassis_call *call, const struct chassis_error *err)
 {
+    static const char hint[] = " executions: try again in "; /* of a quota */
+    const char *at = err->code == CHASSIS_RESOURCE_EXHAUSTED ? strstr(err->text, hint) : NULL;
+    if (at != NULL) {
+        at += strlen(hint);
+        chassis_call_set_header(call, "retry-after", chassis_view(at, strspn(at, "0123456789")));
+    }
     rest_fail(call, begins(err->text, "[E110]") ? 404 : begins(err->text, "[E1") ? 400 : 0, err);
 }
 

@@ -19,6 +19,7 @@ void draco_executions_continue(struct draco_op *op, const EXT(ContinueRequest) *
 {
     struct continuation *c = draco_op_begin(op, sizeof *c);
     c->request = m;
+    op->without_signatures = m->without_signatures;
     if (draco_op_within(op, "provided_objects", m->n_provided_objects, DRACO_LIST_MAX) &&
         draco_op_target(op, m->execution_id)) {
         draco_op_barrier(op, check_inputs);

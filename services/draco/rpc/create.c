@@ -27,6 +27,7 @@ void draco_executions_create_for(struct draco_op *op, const EXT(Request) *m,
 {
     struct create *c = draco_op_begin(op, sizeof *c);
     *c = (struct create){m, schedule, serial};
+    op->without_signatures = m->without_signatures;
     if (draco_op_within(op, "wait_ms", m->wait_ms, DRACO_WAIT_MAX_MS) &&
         draco_op_within(op, "properties", m->n_properties, DRACO_LIST_MAX) &&
         draco_op_json(op, "request_data", m->request_data)) {

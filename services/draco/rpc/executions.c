@@ -18,6 +18,7 @@ void draco_executions_get(struct draco_op *op, const EXT(ExecutionId) *m)
 {
     struct draco_answer *answer = draco_op_begin(op, sizeof *answer);
     answer->wait_ms = m->wait_ms;
+    op->without_signatures = m->without_signatures;
     if (draco_op_within(op, "wait_ms", m->wait_ms, DRACO_WAIT_MAX_MS) &&
         draco_op_target(op, m->execution_id)) {
         draco_op_barrier(op, get);

@@ -68,11 +68,16 @@ static int add_hold(struct draco_op *op, struct chassis_txn *txn, EXT(Inspection
                     struct chassis_error *err)
 {
     struct draco_scope extension, tenant;
+    struct draco_extension named;
     struct draco_totals totals;
     struct chassis_error why;
     int r = draco_read_totals(txn, &totals, err);
     r = r == 0 ? draco_read_scope(txn, DRACO_OF_EXTENSION, op->id.extension, &extension, err) : r;
     r = r == 0 ? draco_read_scope(txn, DRACO_OF_TENANT, op->id.tenant, &tenant, err) : r;
+    r = r == 0 ? draco_catalog_extension(txn, op->id.extension, op->arena, &named, err) : r;
+    if (r == 0) {
+        extension.name = named.name;
+    }
     if (r == 0 && (draco_scope_may_start(&extension, totals.time_ms, &why) != 0 ||
                    draco_scope_may_start(&tenant, totals.time_ms, &why) != 0)) {
         m->held_by = chassis_arena_strdup(op->arena, why.text);

@@ -84,7 +84,7 @@ static EXT(Usage) *usage_message(struct chassis_arena *arena, const struct draco
     m->queued = s->usage.queued;
     m->running = s->usage.running;
     m->dead = s->usage.dead;
-    m->rate_used = draco_allowance_used(s->limits.rate, s->usage.rate, now_ms);
+    m->rate_used = draco_scope_rate_used(s, now_ms);
     m->quota_used = draco_allowance_used(s->limits.quota, s->usage.quota, now_ms);
     m->succeeded = s->usage.succeeded;
     m->failed = s->usage.failed;

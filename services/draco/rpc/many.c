@@ -5,10 +5,11 @@
 #include <strings.h>
 
 #include "base/assert.h"
+#include "draco/node/node.h"
 #include "draco/rpc/executions.h"
 #include "draco/rpc/list.h"
 
-enum { AT_ONCE = 32 };
+enum { AT_ONCE = 32, STALL_MS = 1000 };
 enum action { RETRY, CANCEL, PROMOTE, DELETE, ACTIONS };
 
 struct many {
@@ -18,7 +19,8 @@ struct many {
     const EXT(ListRequest) *filter;
     enum action action;
     size_t begun, under_way;
-    bool beginning;
+    bool beginning, stalled;
+    struct chassis_timer stall;
     struct chassis_error failure; /* of the cluster, so that no further change is tried */
     char *changed[DRACO_PAGE_ROWS], *refusals[DRACO_PAGE_ROWS], *warnings[DRACO_PAGE_ROWS];
     EXT(ChangeManyResponse) answer;
@@ -66,6 +68,15 @@ static void note(struct many *m, char *id, const struct draco_op *op)
 
 static void go_on(struct many *m);
 
+/* Each delete waits some seconds for a store that hangs. One after the other they would pass the
+ * caller's deadline. */
+static void on_stall(struct chassis_timer *timer)
+{
+    struct many *m = chassis_container_of(timer, struct many, stall);
+    m->stalled = true;
+    go_on(m);
+}
+
 static void ended(struct draco_op *op)
 {
     struct one *one = op->data;
@@ -109,10 +120,14 @@ static void go_on(struct many *m)
         return;
     }
     m->beginning = true;
-    while (m->begun < m->selection.n && m->under_way < AT_ONCE && m->failure.code == 0) {
+    while (m->begun < m->selection.n && (m->stalled || m->under_way < AT_ONCE) &&
+           m->failure.code == 0) {
         begin(m, m->selection.ids[m->selection.n - ++m->begun]);
     }
     m->beginning = false;
+    if (m->under_way == 0) {
+        chassis_cancel(m->op->draco->replica.loop, &m->stall);
+    }
     if (m->under_way == 0 && m->failure.code != 0) {
         draco_op_fail(m->op, m->failure.code, "only some of the executions may be changed: %s",
                       m->failure.text);
@@ -133,6 +148,9 @@ static void selected(struct draco_selection *selection)
         draco_op_answer(m->op, &m->answer);
     } else {
         m->answer.execution_ids = m->changed;
+        if (m->action == DELETE) {
+            chassis_post_after(m->op->draco->replica.loop, &m->stall, STALL_MS * CHASSIS_NS_PER_MS);
+        }
         go_on(m);
     }
 }
@@ -145,6 +163,7 @@ void draco_executions_change_many(struct draco_op *op, const EXT(ChangeManyReque
     *m = (struct many){
         .selection = {.wants = wants, .done = selected},
         .op = op,
+        .stall.run = on_stall,
         .request = request,
         .filter = request->filter != NULL ? request->filter : &everything,
         .answer = EXT_INIT(CHANGE_MANY_RESPONSE),

@@ -1,5 +1,6 @@
 /* Report: who sends it → what it says → look for the outputs → propose → answer. */
 #include "draco/executions/attempts.h"
+#include "draco/node/node.h"
 #include "draco/rpc/convert.h"
 #include "draco/rpc/executions.h"
 
@@ -219,9 +220,15 @@ static void propose(void *data, const struct chassis_error *err)
     const struct report *report = op->state;
     if (err != NULL && err->code == CHASSIS_INVALID_ARGUMENT) {
         draco_op_fail(op, err->code, "%s", err->text);
-    } else {
-        draco_op_propose(op, &draco_report_layout, &report->command, reported);
+        return;
     }
+    if (err != NULL) {
+        chassis_log_warn(chassis_logger(op->draco->replica.chassis),
+                         "a report is accepted without a check of its outputs",
+                         chassis_f_str("execution", draco_string(op->arena, op->id.text)),
+                         chassis_f_str("why", err->text));
+    }
+    draco_op_propose(op, &draco_report_layout, &report->command, reported);
 }
 
 /* --- the answer --- */

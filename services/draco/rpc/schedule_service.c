@@ -7,6 +7,7 @@
 #include "draco/rpc/convert_catalog.h"
 #include "draco/rpc/request.h"
 #include "draco/rpc/rpc.h"
+#include "draco/rpc/schedule_times.h"
 #include "draco/rpc/schedules.h"
 
 enum { PAGE_ROWS = 50 };
@@ -15,6 +16,7 @@ enum { PAGE_ROWS = 50 };
 struct target {
     struct chassis_view tenant, name;
     bool all_tenants;
+    struct draco_put_schedule *command;
 };
 
 static EXT(Schedule) *message_of(struct chassis_arena *a, const struct draco_schedule *s)
@@ -153,21 +155,6 @@ static bool is_name(struct chassis_view name)
     return good;
 }
 
-static int take_when(const char *text, struct draco_when *ret_when, struct chassis_error *err)
-{
-    struct chassis_error why;
-    struct when when;
-    if (when_parse(text, &when, &why) != 0) {
-        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "'when': %s", why.text);
-    }
-    if (when.every_ms != 0 && when.every_ms < DRACO_EVERY_MIN_MS) {
-        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                 "'when' must be a second apart or more");
-    }
-    *ret_when = draco_when_of(chassis_view_str(text), &when);
-    return 0;
-}
-
 static int check_schedule(const EXT(Schedule) *m, struct chassis_error *err)
 {
     const EXT(Request) *r = m->request;
@@ -191,17 +178,24 @@ static size_t bytes_of(const EXT(Request) *r)
     return bytes;
 }
 
+static void propose_put(struct draco_op *op)
+{
+    const struct target *t = op->state;
+    draco_op_propose_once(op, &draco_put_schedule_layout, t->command, show);
+}
+
 static void put(struct chassis_call *call, const EXT(Schedule) *m, bool replace)
 {
     struct draco_op *op = begin(call, m->tenant, m->name);
     const EXT(Request) *r = m->request;
-    struct draco_put_schedule command = {.replace = replace};
-    struct draco_plan *p = &command.plan;
     if (op == NULL) {
         return;
     }
-    if (check_schedule(m, &op->error) != 0 || r == NULL ||
-        take_when(m->when, &p->when, &op->error) != 0) {
+    struct target *t = op->state;
+    t->command = chassis_arena_zalloc(op->arena, sizeof *t->command);
+    t->command->replace = replace;
+    struct draco_plan *p = &t->command->plan;
+    if (check_schedule(m, &op->error) != 0 || r == NULL) {
         draco_op_end(op);
         return;
     }
@@ -212,7 +206,7 @@ static void put(struct chassis_call *call, const EXT(Schedule) *m, bool replace)
         return;
     }
     p->name = chassis_view_str(m->name);
-    p->tenant = ((const struct target *)op->state)->tenant;
+    p->tenant = t->tenant;
     p->user = op->caller->user;
     p->skip_if_running = m->skip_if_running;
     p->extension_id = chassis_view_str(r->extension_id);
@@ -222,7 +216,7 @@ static void put(struct chassis_call *call, const EXT(Schedule) *m, bool replace)
     p->validate_only = r->validate_only;
     p->properties = draco_pairs_record(op->arena, r->properties, r->n_properties);
     p->request_data = chassis_view_str(r->request_data);
-    draco_op_propose_once(op, &draco_put_schedule_layout, &command, show);
+    draco_schedule_read_when(op, m->when, &p->when, propose_put);
 }
 
 static void on_create(struct chassis_call *call, const EXT(Schedule) *m)

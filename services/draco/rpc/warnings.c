@@ -28,7 +28,7 @@ void draco_warn(struct draco_warnings *w, const char *format, ...)
     }
 }
 
-static void warn_of_provider(struct draco_warnings *w, const EXT(Profile) *m)
+static void warn_of_provider(struct draco_warnings *w, const char *extension, const EXT(Profile) *m)
 {
     struct chassis_error why;
     uint64_t now_ns = chassis_os_monotonic_ns();
@@ -38,7 +38,7 @@ static void warn_of_provider(struct draco_warnings *w, const EXT(Profile) *m)
     }
     w->until_ns = w->until_ns != 0 ? w->until_ns : now_ns + REGISTRY_MS * CHASSIS_NS_PER_MS;
     uint64_t left_ms = w->until_ns > now_ns ? (w->until_ns - now_ns) / CHASSIS_NS_PER_MS : 0;
-    if (draco_objects_check_provider(m->object_provider, left_ms, &why) == 0) {
+    if (draco_objects_check_provider(m->object_provider, extension, left_ms, &why) == 0) {
         w->good_provider = m->object_provider;
     } else {
         draco_warn(w, "profile '%s': %s", m->name, why.text);
@@ -57,12 +57,12 @@ static void warn_of_adapter(struct draco_warnings *w, const EXT(Profile) *m)
     }
 }
 
-static void warn_of_profile(struct draco_warnings *w, const EXT(Profile) *m)
+static void warn_of_profile(struct draco_warnings *w, const char *extension, const EXT(Profile) *m)
 {
     struct chassis_error why;
     bool posted = strcasecmp(m->execution_model, "agent/v1") != 0 &&
                   strcasecmp(m->execution_mode, "Direct") != 0;
-    warn_of_provider(w, m);
+    warn_of_provider(w, extension, m);
     if (posted && strncasecmp(m->execution_model, "http-json/", strlen("http-json/")) != 0) {
         warn_of_adapter(w, m);
         return;
@@ -76,19 +76,23 @@ static void warn_of_profile(struct draco_warnings *w, const EXT(Profile) *m)
     }
 }
 
+static void warn_of_version(struct draco_warnings *w, const char *extension, const EXT(Version) *m)
+{
+    for (size_t i = 0; i < m->n_profiles; i++) {
+        warn_of_profile(w, extension, m->profiles[i]);
+    }
+}
+
 void draco_warn_of_profiles(struct draco_warnings *w, const ProtobufCMessage *message)
 {
     if (message->descriptor == &draft__extensions__v1__profile__descriptor) {
-        warn_of_profile(w, (const EXT(Profile) *)message);
+        warn_of_profile(w, NULL, (const EXT(Profile) *)message);
     } else if (message->descriptor == &draft__extensions__v1__version__descriptor) {
-        const EXT(Version) *m = (const EXT(Version) *)message;
-        for (size_t i = 0; i < m->n_profiles; i++) {
-            warn_of_profile(w, m->profiles[i]);
-        }
+        warn_of_version(w, NULL, (const EXT(Version) *)message);
     } else if (message->descriptor == &draft__extensions__v1__extension__descriptor) {
         const EXT(Extension) *m = (const EXT(Extension) *)message;
         for (size_t i = 0; i < m->n_versions; i++) {
-            draco_warn_of_profiles(w, &m->versions[i]->base);
+            warn_of_version(w, m->name, m->versions[i]);
         }
     }
 }

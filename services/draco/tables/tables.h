@@ -47,5 +47,7 @@ enum { DRACO_VERSION_3 = 3 };
 /* From this one on, an execution has a store, and retention deletes there: docs/adr/151.
  * There are attempts, limits, schedules and adapters, too: docs/adr/153 to 155. */
 enum { DRACO_VERSION_4 = 4 };
+/* From this one on, a rate is a sliding window, and schedules have time zones: docs/adr/162. */
+enum { DRACO_VERSION_5 = 5 };
 
 #endif

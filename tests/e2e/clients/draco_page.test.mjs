@@ -115,11 +115,14 @@ test("logs, changes of many, schedules and limits", async (t) => {
 
   await press(page, "Schedules");
   await press(page, "New schedule");
-  for (const [label, value] of [["Name", "yearly"], ["Extension", "mail"], ["When, in UTC", "@yearly"]]) await fill(page, label, value, "dialog");
+  for (const [label, value] of [["Name", "yearly"], ["Extension", "mail"], ["When", "@yearly"], ["Time zone, if not UTC", "Asia/Tokyo"]]) {
+    await fill(page, label, value, "dialog");
+  }
   await confirm("Create");
   await press(page, "Trigger yearly");
   await confirm("Trigger");
-  assert.equal((await call("ScheduleService/Get", { name: "yearly" })).runs, "1");
+  const { runs, when } = await call("ScheduleService/Get", { name: "yearly" });
+  assert.deepEqual([runs, when], ["1", "CRON_TZ=Asia/Tokyo @yearly"]);
   await accessible(page);
 });
 

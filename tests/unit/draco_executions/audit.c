@@ -13,6 +13,7 @@ struct audit {
     struct chassis_arena arena;
     uint64_t rows[REPLICA_TABLES_MAX]; /* that an execution accounts for */
     uint64_t statuses[DRACO_DIRECT + 1], priorities[DRACO_HIGH + 1], limited, delayed;
+    uint64_t hooks_indexed;
     bool all_counted;
 };
 
@@ -76,6 +77,13 @@ static void audit_schedule(struct audit *a, struct chassis_view own, const struc
     CHASSIS_ASSERT(has(a, &draco_times, replica_key_view(&key), NULL) == (s->next_ms != 0));
 }
 
+static void audit_hook(struct audit *a, struct chassis_view row)
+{
+    struct replica_key key = {{DRACO_TIME_HOOK}, 1};
+    replica_key_append(&key, row.data + 8, row.len - 8);
+    a->hooks_indexed += has(a, &draco_times, replica_key_view(&key), NULL);
+}
+
 static void audit_table(struct audit *a, const struct replica_table *table)
 {
     struct replica_scan s = replica_scan_begin(a->txn, table, chassis_view(NULL, 0));
@@ -87,6 +95,8 @@ static void audit_table(struct audit *a, const struct replica_table *table)
             audit_schedule(a, s.key, (const void *)&row);
         } else if (table == &draco_times) {
             a->rows[table->number] += s.key.data[0] == DRACO_TIME_PERIOD;
+        } else if (table == &draco_hooks) {
+            audit_hook(a, s.key);
         } else {
             audit_attempt(a, s.key);
         }
@@ -164,6 +174,7 @@ void rig_audit(struct chassis_txn *txn)
     audit_table(&a, &draco_times);
     audit_table(&a, &draco_attempts);
     audit_table(&a, &draco_log_pages);
-    CHASSIS_ASSERT(unexplained(&a, &draco_times) == 0);
+    audit_table(&a, &draco_hooks);
+    CHASSIS_ASSERT(unexplained(&a, &draco_times) == 0 && t.hooks_indexed == a.hooks_indexed);
     chassis_arena_fini(&a.arena);
 }

@@ -1,4 +1,5 @@
 /* Pauses, limits and quotas of extensions and tenants, and the choice of versions and profiles. */
+#include "base/prng.h"
 #include "draco/executions/limits.h"
 #include "rig.h"
 #include "test.h"
@@ -105,6 +106,90 @@ static void a_rate_allows_so_many_starts_in_each_period(void **state)
     assert_int_equal(rig_take_many(20, 7).n, 2);
     set("acme", DRACO_SET_MAX_WAITING, (struct draco_limits){.max_waiting = 100});
     assert_int_equal(rig_take(), 0);
+}
+
+static void an_upgrade_ends_the_doubling_around_the_end_of_a_period(void **state)
+{
+    rig.version = DRACO_VERSION_4;
+    set(NULL, ALL, (struct draco_limits){.rate = {5, 60}});
+    create("acme", 30);
+    rig_pass(119999 - rig.now_ms % 60000);
+    assert_int_equal(rig_take_many(20, 7).n, 5);
+    rig_pass(1);
+    assert_int_equal(rig_take_many(20, 7).n, 5); /* as the instances of that version decide */
+    rig.version = DRACO_VERSION_5;
+    assert_int_equal(rig_take(), 0);
+    rig_pass(119999);
+    assert_int_equal(rig_take_many(20, 7).n, 5);
+    rig_pass(59999);
+    assert_int_equal(rig_take(), 0);
+    uint64_t before = wakings();
+    rig_pass(1);
+    assert_true(wakings() > before);
+    assert_int_equal(rig_take_many(20, 7).n, 5);
+}
+
+static void no_stretch_of_one_period_has_more_starts_than_the_rate(void **state)
+{
+    enum { RATE = 50, PERIOD_MS = 10000, STARTS = 500 };
+    uint64_t starts_ms[STARTS];
+    struct chassis_prng prng;
+    chassis_prng_init(&prng, 1);
+    set("*", ALL, (struct draco_limits){.rate = {RATE, PERIOD_MS / 1000}});
+    create("acme", STARTS);
+    for (size_t n = 0; n < STARTS;) {
+        rig_pass(chassis_prng_below(&prng, 380));
+        if (rig_take() != 0) {
+            starts_ms[n++] = rig.now_ms;
+        } else { /* and it is not held back for much longer than needed */
+            assert_true(n >= RATE && rig.now_ms - starts_ms[n - RATE] < PERIOD_MS * 33 / 32 + 1);
+        }
+    }
+    for (size_t n = RATE; n < STARTS; n++) {
+        assert_true(starts_ms[n] - starts_ms[n - RATE] >= PERIOD_MS);
+    }
+}
+
+static void give_back(uint32_t n, enum draco_setback setback)
+{
+    struct draco_summary s = rig_get(n).now;
+    struct draco_report report = {s.id, s.attempt, DRACO_QUEUED, .setback = setback};
+    assert_int_equal(rig_apply(&draco_report_layout, &report), 0);
+}
+
+static void an_attempt_that_never_began_uses_no_rate(void **state)
+{
+    set(NULL, ALL, (struct draco_limits){.rate = {2, 3600}});
+    set("acme", ALL, (struct draco_limits){.rate = {2, 60}});
+    uint32_t n = create("acme", 5);
+    assert_int_equal(rig_take_many(5, 7).n, 2);
+    rig.now_ms += 5000;
+    give_back(n, DRACO_BUSY);
+    assert_int_equal(rig_take(), 0);
+    uint64_t before = wakings();
+    give_back(n + 1, DRACO_NOT_STARTED);
+    assert_true(wakings() > before);
+    assert_int_equal(rig_take_many(5, 7).n, 1);
+    rig.now_ms += 1000 * 3600; /* by now it counts for nothing, and frees no other start */
+    assert_int_equal(rig_take_many(5, 7).n, 2);
+    give_back(n + 2, DRACO_NOT_STARTED);
+    create("acme", 1);
+    assert_int_equal(rig_take(), 0);
+}
+
+static void an_execution_that_cannot_begin_lets_the_others_pass(void **state)
+{
+    uint32_t n = create("acme", 3);
+    for (rig.version = DRACO_VERSION_4; rig.version <= DRACO_VERSION_5; rig.version++) {
+        assert_int_equal(rig_take(), n);
+        give_back(n, DRACO_NOT_STARTED);
+        rig_pass(5000);
+    }
+    rig.version = DRACO_VERSION_5;
+    assert_int_equal(rig_take(), n + 1);
+    give_back(n + 1, DRACO_INTERRUPTED);
+    rig_pass(5000);
+    assert_int_equal(rig_take(), n + 1);
 }
 
 static void quotas_refuse_new_executions(void **state)
@@ -217,6 +302,14 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_limits_of_each_tenant_count_for_each_alone,
                                         rig_open_newest, rig_close),
         cmocka_unit_test_setup_teardown(a_rate_allows_so_many_starts_in_each_period,
+                                        rig_open_newest, rig_close),
+        cmocka_unit_test_setup_teardown(an_upgrade_ends_the_doubling_around_the_end_of_a_period,
+                                        rig_open_newest, rig_close),
+        cmocka_unit_test_setup_teardown(no_stretch_of_one_period_has_more_starts_than_the_rate,
+                                        rig_open_newest, rig_close),
+        cmocka_unit_test_setup_teardown(an_attempt_that_never_began_uses_no_rate, rig_open_newest,
+                                        rig_close),
+        cmocka_unit_test_setup_teardown(an_execution_that_cannot_begin_lets_the_others_pass,
                                         rig_open_newest, rig_close),
         cmocka_unit_test_setup_teardown(quotas_refuse_new_executions, rig_open_newest, rig_close),
         cmocka_unit_test_setup_teardown(an_agent_gets_only_its_versions_and_profiles,

@@ -134,19 +134,24 @@ static void result_as(const struct record_layout *layout, void *ret)
                    0);
 }
 
-int rig_open(void **unused)
+int rig_open_at(uint64_t now_ms, uint32_t version)
 {
     static const char *names[REPLICA_TABLES_MAX];
     struct chassis_repository_options options = {
         .tables = names, .n_tables = replica_schema_names(&draco_schema, names)};
     struct chassis_buf catalog = {0};
-    rig = (struct rig){.now_ms = UINT64_C(1900000000000), .version = DRACO_VERSION_2};
+    rig = (struct rig){.now_ms = now_ms, .version = version};
     chassis_arena_init(&rig.arena, NULL, 0, 0);
     CHASSIS_ASSERT(chassis_repository_memory.open(&options, &rig.store, NULL) == 0);
     CHASSIS_ASSERT(chassis_store_begin(rig.store, true, &rig.txn, NULL) == 0);
     rig_lead();
     rig_catalog(7 * 24 * 3600, &catalog);
     return apply_and_free(&catalog);
+}
+
+int rig_open(void **unused)
+{
+    return rig_open_at(UINT64_C(1900000000000), DRACO_VERSION_2);
 }
 
 int rig_open_newest(void **unused)

@@ -50,6 +50,7 @@ extern struct rig {
     uint32_t version; /* of the cluster; at first 2 */
 } rig;
 
+int rig_open_at(uint64_t now_ms, uint32_t version);
 int rig_open(void **unused);
 int rig_open_newest(void **unused);
 int rig_close(void **unused);

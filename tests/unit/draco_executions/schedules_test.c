@@ -1,7 +1,10 @@
 /* Schedules: each time counts once, and what cannot run is noted. */
+#include <time.h>
+
 #include "draco/executions/schedules.h"
 #include "rig.h"
 #include "test.h"
+#include "zones/tzdata.h"
 
 static struct draco_plan plan_of(const char *name, const char *text)
 {
@@ -119,9 +122,80 @@ static void what_cannot_run_unattended_is_refused_and_so_are_too_many(void **sta
     assert_int_equal(put(plan, false), 0);
 }
 
+static struct draco_plan zoned_plan(const char *name, const char *text)
+{
+    struct draco_plan plan = plan_of("s", text);
+    struct chassis_buf table = {0};
+    struct chassis_zone zone;
+    assert_int_equal(chassis_tzdata_read_zone(chassis_view_str(name), &rig.arena, &zone, NULL), 0);
+    chassis_zone_table_encode(&zone, 1, &table);
+    plan.when.time_zone = chassis_view_str(name);
+    plan.when.zone_rules = chassis_arena_take(&rig.arena, &table);
+    return plan;
+}
+
+/* The cases lie in the past, where no update of tzdata changes them. */
+static void a_schedule_follows_the_clock_of_its_zone(void **state)
+{
+    static const char *const cases[][4] = {
+        {"Asia/Kathmandu", "@daily", "2024-01-01 00:00", "01-01 18:15, 01-02 18:15, 01-03 18:15"},
+        {"Europe/Berlin", "0 9 1 1,7 *", "2024-01-02 00:00",
+         "07-01 07:00, 01-01 08:00, 07-01 07:00"},
+        /* The clock goes from 2:00 to 3:00, at 01:00 UTC. */
+        {"Europe/Berlin", "30 2 * * *", "2024-03-30 00:00",
+         "03-30 01:30, 03-31 01:00, 04-01 00:30"},
+        {"Europe/Berlin", "0,30 2,3 * * *", "2024-03-31 00:00",
+         "03-31 01:00, 03-31 01:30, 04-01 00:00"},
+        {"Europe/Berlin", "30 * * * *", "2024-03-31 00:00",
+         "03-31 00:30, 03-31 01:30, 03-31 02:30"},
+        /* It goes from 3:00 back to 2:00, at 01:00 UTC. */
+        {"Europe/Berlin", "30 2 * * *", "2024-10-26 00:00",
+         "10-26 00:30, 10-27 00:30, 10-28 01:30"},
+        {"Europe/Berlin", "30 2,3 * * *", "2024-10-27 01:10",
+         "10-27 02:30, 10-28 01:30, 10-28 02:30"},
+        {"Europe/Berlin", "0 * * * *", "2024-10-26 23:30", "10-27 00:00, 10-27 01:00, 10-27 02:00"},
+        /* A day without a midnight, and a change by half an hour. */
+        {"America/Santiago", "@daily", "2024-09-07 00:00", "09-07 04:00, 09-08 04:00, 09-09 03:00"},
+        {"Australia/Lord_Howe", "45 1 * * *", "2024-04-06 00:00",
+         "04-06 14:45, 04-07 15:15, 04-08 15:15"},
+    };
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
+        struct chassis_buf times = {0};
+        struct tm tm = {0};
+        assert_non_null(strptime(cases[i][2], "%F %R", &tm));
+        rig_open_at((uint64_t)timegm(&tm) * 1000, DRACO_VERSION_5);
+        assert_int_equal(put(zoned_plan(cases[i][0], cases[i][1]), false), 0);
+        for (unsigned k = 0; k < 3; k++) {
+            char text[32];
+            strftime(text, sizeof text, "%m-%d %R",
+                     gmtime_r(&(time_t){(time_t)(get().next_ms / 1000)}, &tm));
+            chassis_buf_printf(&times, "%s%s", k != 0 ? ", " : "", text);
+            rig.now_ms = get().next_ms;
+            assert_int_not_equal(run(get().serial), 0);
+        }
+        assert_string_equal((const char *)times.data, cases[i][3]);
+        chassis_buf_fini(&times);
+        rig_close(NULL);
+    }
+}
+
+static void a_replacement_brings_the_new_rules_of_a_zone(void **state)
+{
+    put(zoned_plan("Etc/GMT-1", "@yearly"), false);
+    uint64_t next_ms = get().next_ms;
+    put(zoned_plan("Etc/GMT-2", "@yearly"), true);
+    assert_int_equal(get().next_ms, next_ms - RIG_HOUR_MS);
+    rig.now_ms = next_ms;
+    put(zoned_plan("Etc/GMT-3", "@yearly"), true);
+    assert_int_not_equal(run(get().serial), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_schedule_follows_the_clock_of_its_zone),
+        cmocka_unit_test_setup_teardown(a_replacement_brings_the_new_rules_of_a_zone,
+                                        rig_open_newest, rig_close),
         cmocka_unit_test_setup_teardown(each_time_makes_one_execution_and_an_outage_one_in_all,
                                         rig_open_newest, rig_close),
         cmocka_unit_test_setup_teardown(a_time_is_left_out_while_the_last_execution_runs,

@@ -29,19 +29,22 @@ function actionOn({ name, tenant }, verb) {
 
 /** @returns {import("../ui.js").Action} */
 function creation() {
-  const form = { name: "", extension: "", when: "", data: "", skipIfRunning: false };
-  /** @param {string} label @param {"name" | "extension" | "when" | "data"} key @param {import("../dom.js").Attributes} [attributes] */
+  const form = { name: "", extension: "", when: "", zone: "", data: "", skipIfRunning: false };
+  /** @param {string} label @param {"name" | "extension" | "when" | "zone" | "data"} key @param {import("../dom.js").Attributes} [attributes] */
   const field = (label, key, attributes) => input(label, form[key], (value) => form[key] = value, attributes);
   return {
     title: "New schedule", verb: "Create",
     body: () => [field("Name", "name", { autofocus: true }), field("Extension", "extension"),
-      field("When, in UTC", "when", { placeholder: "30 2 * * *, or: every 10m" }), field("Request data as JSON", "data", { rows: 3 }),
+      field("When", "when", { placeholder: "30 2 * * *, or: every 10m" }),
+      field("Time zone, if not UTC", "zone", { placeholder: "Europe/Berlin" }), field("Request data as JSON", "data", { rows: 3 }),
       checkbox("Leave a time out while the last execution runs", form.skipIfRunning, (checked) => form.skipIfRunning = checked)],
-    command: () => dctl("schedules create", [form.name, form.extension], { cron: form.when, data: form.data, "skip-if-running": form.skipIfRunning }),
+    command: () => dctl("schedules create", [form.name, form.extension],
+      { cron: form.when, "time-zone": form.zone, data: form.data, "skip-if-running": form.skipIfRunning }),
     async run() {
       const { id } = await draco("ExtensionService/Get", { id: form.extension });
+      const when = form.zone ? `CRON_TZ=${form.zone} ${form.when}` : form.when;
       await draco("ScheduleService/Create",
-        { name: form.name, when: form.when, skipIfRunning: form.skipIfRunning, request: { extensionId: id, requestData: form.data } });
+        { name: form.name, when, skipIfRunning: form.skipIfRunning, request: { extensionId: id, requestData: form.data } });
       return `Schedule ${form.name} is created.`;
     },
   };
