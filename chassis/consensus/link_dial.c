@@ -7,7 +7,8 @@
 enum { BUSY_ATTEMPTS = 3 }; /* so many may be refused because both sides dial */
 
 static const char FOREIGN_REASON[] =
-    "its address does not name its raft.port, or a proxy is in between, or it is an older build";
+    "it is still starting, its address does not name its raft.port, a proxy is in between, or it "
+    "is an older build";
 
 static void fall_back(struct link *l, enum link_fallback fallback, const char *reason)
 {
