@@ -7,6 +7,7 @@ import shutil
 import signal
 import subprocess
 import sys
+from datetime import date
 from pathlib import Path
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -130,6 +131,24 @@ def jobs_go_on(hub, stored):
           and hub.call("LimitService/Set", extension="logged")["rate"] == "5/1h", "its execution runs")
 
 
+def store_rated(hub):
+    rated = hub.publish("rated", keepFor=LONG)
+    hub.call("LimitService/Set", extension="rated", rate="5/366d")
+    hub.call("ScheduleService/Create", name="local", when="CRON_TZ=Europe/Rome 0 9 1 7 *",
+             request={"extensionId": rated["id"]})
+    hub.call("ScheduleService/Pause", name="local")
+    hub.create(rated)
+    return hub.report(*hub.take(rated), "Succeeded")["lastUpdatedUtc"][:10]
+
+
+def rated_goes_on(hub, day):
+    check(hub.call("ScheduleService/Resume", name="local")["nextRun"][4:] == "-07-01T07:00:00Z",
+          "a schedule has the rules of its zone")
+    used = hub.call("LimitService/Set", extension="rated")["usage"].get("rateUsed", 0)
+    check(used == 1 or (date.today() - date.fromisoformat(day)).days > 360,
+          "a start counts against its rate for a year")
+
+
 def take_over(running, hub):
     """A second member is added and removed. It never starts. Files have rows from then on."""
     absent = running.add(processes.service("draco"))
@@ -165,7 +184,7 @@ def version_5_goes_on(api):
 
 def store(hub, api):
     strict, vaulted = store_of_version_2(hub), store_in_vault(hub)
-    jobs = store_jobs(hub)
+    jobs, rated = store_jobs(hub), store_rated(hub)
     pdf = hub.publish("pdf", {"attempts": 1}, keepFor=LONG, outputObjects=[{"name": "out"}])
     hub.create(pdf, idempotencyKey="first", properties={"ä": "€"})
     job, = hub.take(pdf)
@@ -186,7 +205,7 @@ def store(hub, api):
     hub.beat([job])
     hub.report(job, "Queued")
     return {"pdf": pdf, "strict": strict, "vaulted": vaulted, "jobs": jobs, "warnings": warnings,
-            "rows": {name: api.rows(name) for name in QUERIES | QUERIES_3 | QUERIES_4}}
+            "rated": rated, "rows": {name: api.rows(name) for name in QUERIES | QUERIES_3 | QUERIES_4}}
 
 
 def draco_goes_on(hub, pdf):
@@ -236,6 +255,8 @@ def data_of_earlier_releases_opens_whole(running):
             vault_goes_on(hub, expected["vaulted"])
         if "jobs" in expected:
             jobs_go_on(hub, expected["jobs"])
+        if "rated" in expected:
+            rated_goes_on(hub, expected["rated"])
         if "warnings" in expected:
             version_5_goes_on(api)
         drasi_goes_on(api, expected["rows"])
