@@ -564,7 +564,9 @@ bool cat_state_reopen(struct cat_state *p, uint64_t sequence, uint32_t key, uint
     if (*ret_full || sequence >= p->next || cat_state_find(p, sequence) != NULL) {
         return false;
     }
-    compact(p);
+    if (slot_of(p, sequence) != NULL) { /* of its done entry */
+        compact(p);
+    }
     room_for_slot(p);
     struct cat_entry *e = add(p, lower_bound(p, sequence) - p->head, sequence, key);
     e->letter = letter;
