@@ -5,8 +5,9 @@
 #include "internal.h"
 #include "log/observer.h"
 #include "test.h"
+#include "lib/rounds.h"
 
-enum { SEEDS = 8 };
+enum { SEEDS = TEST_ROUNDS(8) };
 #define MS(n) ((uint64_t)(n)*CHASSIS_NS_PER_MS)
 
 static struct scene {

@@ -2,6 +2,7 @@
  * two stores fed alike. A failing seed is printed by the assertion's context. */
 #include "base/prng.h"
 #include "kv_fixture.h"
+#include "lib/rounds.h"
 
 enum { KEYS = 12, STEPS = 600, VALUE_MAX = 12 };
 
@@ -196,7 +197,7 @@ static void run_seed(uint64_t seed)
 
 static void random_histories_equal_the_reference(void **state)
 {
-    for (uint64_t seed = 1; seed <= 20; seed++) {
+    for (uint64_t seed = 1; seed <= TEST_ROUNDS(20); seed++) {
         print_message("seed %llu\n", (unsigned long long)seed);
         run_seed(seed);
     }

@@ -2,6 +2,7 @@
  * what was acknowledged is there once, in order, until a purge, a limit or a delete takes it.
  */
 #include "fixture.h"
+#include "lib/rounds.h"
 
 enum { STREAMS = 4, SEQUENCES = 6000, PENDING = 64, IDS = 400, CYCLES = 8, BATCH = 8 };
 #define DEDUPE_MS 30000
@@ -315,7 +316,7 @@ static void a_broker_keeps_what_it_acknowledged(void **state)
 {
     const char *one = getenv("SEED");
     uint64_t from = one != NULL ? strtoull(one, NULL, 10) : 0;
-    uint64_t to = one != NULL ? from + 1 : 150;
+    uint64_t to = one != NULL ? from + 1 : TEST_ROUNDS(150);
     for (seed = from; seed < to; seed++) {
         live();
     }

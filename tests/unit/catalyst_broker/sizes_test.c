@@ -2,8 +2,9 @@
 #include <sys/param.h>
 
 #include "fixture.h"
+#include "lib/rounds.h"
 
-enum { SEEDS = 60, STEPS = 80, BATCH_MAX = 200 };
+enum { SEEDS = TEST_ROUNDS(60), STEPS = 80, BATCH_MAX = 200 };
 static struct chassis_prng prng;
 static struct cat_stream_config config;
 static uint64_t through[STEPS * BATCH_MAX + 1]; /* stored bytes through each sequence */

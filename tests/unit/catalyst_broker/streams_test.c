@@ -3,6 +3,8 @@
 
 #include <malloc.h>
 
+#include "lib/rounds.h"
+
 static void change_to(const struct cat_stream_config *config)
 {
     assert_no_error(stream_update(config), &change_err);
@@ -181,7 +183,7 @@ static void on_updated(void *data, int status, const struct chassis_error *err)
 /* While the stream's past is being read for a narrower one. */
 static void a_window_widened_while_the_past_is_read_is_not_forgotten(void **state)
 {
-    for (uint64_t step_us = 0; step_us < 1000; step_us += 50) {
+    for (uint64_t step_us = 0; step_us < 1000; step_us += 1000 / TEST_ROUNDS(20)) {
         fixture_begin(200 + step_us, 4 << 20);
         int status = 1;
         struct cat_stream_config config = make_stream(.name = V("s"), .dedupe_ms = 1000);
@@ -526,7 +528,7 @@ static void list_many(void *data)
 
 static void a_hundred_thousand_streams_are_fine(void **state)
 {
-    enum { STREAMS = 100000, STEP = 500 };
+    enum { STREAMS = TEST_ROUNDS(100000), STEP = 500 };
     struct many m = {.n = STEP};
     fixture_begin(9, 16 << 20);
     n_made = 0;

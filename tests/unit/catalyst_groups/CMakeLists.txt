@@ -1,5 +1,6 @@
 chassis_test(NAME catalyst-groups-model KIND unit SOURCES model_test.c model_random_test.c
     DEPS base LIBS catalyst_groups_model)
+set_source_files_properties(model_random_test.c PROPERTIES COMPILE_OPTIONS -O2) # its reference is slow
 chassis_test(NAME catalyst-groups-codec KIND unit SOURCES codec_test.c
     DEPS base LIBS catalyst_groups_rows)
 chassis_test(NAME catalyst-groups-delivery KIND unit SOURCES delivery_test.c rig.c

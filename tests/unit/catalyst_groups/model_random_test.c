@@ -5,8 +5,9 @@
 #include "base/prng.h"
 #include "catalyst/groups/model.h"
 #include "test.h"
+#include "lib/rounds.h"
 
-enum { EVENTS = 4000, KEYS = 6, HOLDERS = 4, STEPS = 6000, SEEDS = 16 };
+enum { EVENTS = 4000, KEYS = 6, HOLDERS = 4, STEPS = 6000, SEEDS = TEST_ROUNDS(16) };
 #define MS UINT64_C(1000000)
 enum row_state { UNSEEN, DONE, BLOCKED, WAITING, READY, FETCHING, IN_FLIGHT, DEAD, LATER, STORING };
 
@@ -423,8 +424,8 @@ static void op_restart(struct world *w, bool change)
         r->turn = ++w->turns;
     }
     for (uint64_t s = 1; s < w->next; s++) {
-        struct row *r = &w->rows[s], *first = first_of_key(w, r);
-        if (is_entry(r) && first != NULL && first != r) {
+        struct row *r = &w->rows[s], *first = is_entry(r) ? first_of_key(w, r) : NULL;
+        if (first != NULL && first != r) {
             r->state = BLOCKED;
         } else if (is_entry(r)) {
             ref_settle(w, r);

@@ -7,8 +7,9 @@
 #include "fuse/control_plane/order.h"
 
 #include "fixture.h"
+#include "lib/rounds.h"
 
-enum { ROUTES = 16, INSTANCES = 24, SERVICES = 6, STEPS = 400, SEEDS = 60 };
+enum { ROUTES = 16, INSTANCES = 24, SERVICES = 6, STEPS = 400, SEEDS = TEST_ROUNDS(60) };
 
 static const char *const services[SERVICES] = {"s0", "s1", "s2", "s3", "s4", "s5"};
 static const char *const vhosts[] = {"*", "*.b", "a.b", "c"};

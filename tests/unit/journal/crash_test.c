@@ -6,6 +6,7 @@
 #include <chassis/metrics.h>
 
 #include "os/os.h"
+#include "lib/rounds.h"
 
 enum { STREAMS = 5, INDEX_MAX = 16384, OPS_MAX = 4096, CYCLES = 12 };
 
@@ -414,7 +415,9 @@ static void ten_thousand_crashes_lose_nothing_that_was_acknowledged(void **state
     const char *one = getenv("SEED");
     uint64_t from = one != NULL ? strtoull(one, NULL, 10) : 0;
     const char *many = getenv("SEEDS");
-    uint64_t to = one != NULL ? from + 1 : many != NULL ? strtoull(many, NULL, 10) : 900;
+    uint64_t to = one != NULL    ? from + 1
+                  : many != NULL ? strtoull(many, NULL, 10)
+                                 : TEST_ROUNDS(900);
     static const uint64_t kept[] = {1083, 1587, 2259, 3549, 9237}; /* failed once */
     uint64_t begin = chassis_os_monotonic_ns();
     for (unsigned i = 0; one == NULL && i < sizeof kept / sizeof kept[0]; i++) {
