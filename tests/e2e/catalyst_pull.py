@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import lib  # noqa: F401
-from e2e import check, dctl_ok, main, processes, wait_for
+from e2e import Failed, check, dctl_ok, main, processes, wait_for
 from streams import ids, post_batch
 
 
@@ -137,7 +137,7 @@ def mistakes_are_named(running):
 
 
 def the_example_is_killed_at_random(running):
-    g = Group(running, "--ack-wait", "1s", "--backoff", "1ms", "--deliveries", "1000")
+    g = Group(running, "--ack-wait", "5s", "--backoff", "1ms", "--deliveries", "1000")
     g.publish(range(1, 16))
     handled = Path(running.directory("consumer"), "handled")
     handled.touch()
@@ -147,6 +147,8 @@ def the_example_is_killed_at_random(running):
         return [int(line) for line in handled.read_text().split()]
 
     while int(g.state()["lag"]) != 0:
+        if len(seen()) > 150:
+            raise Failed("the events are handled again and again, and not acknowledged")
         goal = len(seen()) + rng.randint(1, 4)
         loop = subprocess.Popen([f"{processes.SOURCE}/examples/curl/consume.sh", g.catalyst.url(""),
                                  "default", "g", "sh", "-c", 'jq -r .id >>"$0"', handled],
