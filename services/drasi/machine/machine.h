@@ -4,8 +4,8 @@
  *
  * Set `committed` and `watched` of the replica to hear of commits.
  *
- * Invariants: all state is in the store. The machine only caches plans and elements, and checks
- * both against the store before each command.
+ * Invariants: all state is in the store. The machine only caches plans, elements and rows, and
+ * checks them against the store in each command.
  * Threads: the one that applies commands. The hooks run there, too.
  */
 #ifndef DRASI_MACHINE_MACHINE_H
