@@ -140,7 +140,8 @@ def the_journal_gets_priorities(running):
 
 
 def probe(running):
-    grpc, http = processes.free_ports(2)
+    grpc = processes.free_port()
+    http = grpc if processes.ONE_PORT else processes.free_port()
     urls = [f"grpc://127.0.0.1:{grpc}", f"tcp://127.0.0.1:{grpc}", f"http://127.0.0.1:{http}/readyz"]
     waiting = [subprocess.Popen([f"{BIN}/dctl", "probe", "--wait", "60s", url]) for url in urls]
     for url in urls:

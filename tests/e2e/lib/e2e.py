@@ -200,6 +200,8 @@ def dctl_ok(endpoint, *words, **options):
 
 # --- gRPC ---------------------------------------------------------------------------------------
 
+if processes.ONE_PORT:  # the server speaks second, so a new connection needs two polls within its 2 s
+    os.environ.setdefault("GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS", "200")
 CHANNEL = [("grpc.initial_reconnect_backoff_ms", 50), ("grpc.min_reconnect_backoff_ms", 2000),
            ("grpc.max_reconnect_backoff_ms", 500), ("grpc.use_local_subchannel_pool", 1),
            ("grpc.max_receive_message_length", 64 << 20),
