@@ -33,6 +33,10 @@ int dctl_exit_of(int code)
 static void advise_tls(struct dctl *d, const char *text)
 {
     struct chassis_tls_files tls = dctl_tls();
+    if (tls.certificate == NULL && strstr(text, "wants a client certificate") != NULL) {
+        dctl_printf(d->err, "dctl: give --cert and --key\n"); /* the HTTP server tells the cause */
+        return;
+    }
     if (tls.certificate != NULL || strstr(text, "failed to connect") == NULL ||
         (strstr(text, "Socket closed") == NULL && strstr(text, "reset by peer") == NULL &&
          strstr(text, "Broken pipe") == NULL)) {
