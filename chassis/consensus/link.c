@@ -119,6 +119,12 @@ void link_warn(struct link *l, const struct chassis_error *why)
     }
 }
 
+void link_explain_grpc(const struct link *l)
+{
+    chassis_log_info(l->t->log, "a peer is connected by gRPC, not by TCP",
+                     chassis_f_str("peer", l->member.name), chassis_f_str("reason", l->reason));
+}
+
 /* --- the connection ---------------------------------------------------------------------------- */
 
 static void drop_connection(struct link *l)

@@ -89,6 +89,7 @@ bool link_needs_attempt(const struct link *l);
 /* Arms the timer, if an attempt is needed and none is under way. */
 void link_dial_later(struct link *l);
 void link_warn(struct link *l, const struct chassis_error *why); /* once until it is up again */
+void link_explain_grpc(const struct link *l);
 
 /* Makes `c` the link's connection, after the other side's hello or welcome. The link goes up when
  * both sides have accepted each other: the dialer's at once, the acceptor's with the first ping. */

@@ -15,8 +15,11 @@ static void fall_back(struct link *l, enum link_fallback fallback, const char *r
     if (l->fallback == FALLBACK_NONE) {
         transport_grpc_dial(l->t->grpc, l->member.id);
     }
-    l->fallback = fallback;
     snprintf(l->reason, sizeof l->reason, "%.127s", reason);
+    if (l->state == LINK_GRPC && l->fallback == FALLBACK_CHANGED) {
+        link_explain_grpc(l);
+    }
+    l->fallback = fallback;
 }
 
 /* --- an attempt -------------------------------------------------------------------------------- */

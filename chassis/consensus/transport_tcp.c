@@ -18,8 +18,9 @@ static struct tcp_transport *of(struct chassis_transport *base)
 static void grpc_up(void *data, uint64_t peer, uint64_t boot, uint32_t version)
 {
     struct link *l = link_find(data, peer);
-    chassis_log_info(l->t->log, "a peer is connected by gRPC, not by TCP",
-                     chassis_f_str("peer", l->member.name), chassis_f_str("reason", l->reason));
+    if (l->fallback != FALLBACK_FOREIGN && l->fallback != FALLBACK_CHANGED) {
+        link_explain_grpc(l); /* else only if the next attempt fails too */
+    }
     if (!l->t->grpc_only) {
         rpc_divert_expect(&l->t->diversion);
     }

@@ -150,13 +150,14 @@ def proxy_of_http2(running, nodes):
 
 
 def members_behind_a_proxy_of_http2_use_grpc(running):
-    cluster = running.add(processes.Cluster(3, start=False))
+    cluster = running.add(processes.Cluster(3, ["--service.logging.level=info"], start=False))
     a, b, c = cluster.nodes
     dial_at(cluster, [*proxy_of_http2(running, [a, b]), c.address])
     cluster.start()
     all_use("grpc", [a, b])
     all_use("tcp", [a, c])
     all_use("tcp", [b, c])
+    wait_for("the reason in the log", lambda: "a proxy is in between" in a.output())
     for node in cluster.nodes:
         writes(node)
     check(True, "two behind the proxy use gRPC, and TCP with the one that they can dial")
