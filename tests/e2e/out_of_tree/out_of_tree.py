@@ -109,19 +109,24 @@ FetchContent_MakeAvailable(draft)""")
         f.seek(0)
         f.write(text)
     jobs = f"-j{os.cpu_count()}"
-    run("cmake", "-G", "Ninja", "-S", f"{work}/service", "-B", f"{work}/fetched", raft)
+    run("cmake", "-S", f"{work}/service", "-B", f"{work}/fetched", raft)
     run("cmake", "--build", f"{work}/fetched", jobs)
     call(f"{work}/fetched/hello", work, greet)
     assert not glob.glob(f"{work}/fetched/_deps/draft-build/bin/blueprint"), "more was built than is used"
 
     run("git", "clone", origin, f"{work}/draft")
-    run("cmake", "-S", f"{work}/draft", "-B", f"{work}/plain", raft, "-DCMAKE_BUILD_TYPE=None")
     if os.environ.get("DRAFT_ALL") == "1":
         prefix = f"{work}/prefix"
+        run("cmake", "-S", f"{work}/draft", "-B", f"{work}/plain", raft, "-DCMAKE_BUILD_TYPE=None")
         run("cmake", "--build", f"{work}/plain", jobs)
         run("cmake", "--install", f"{work}/plain", "--prefix", prefix)
     else:  # the library alone, which is installed into its build folder
-        prefix = f"{work}/plain"
+        # With the paths and options of the release build, ccache has its objects.
+        prefix = f"{work}/draft/build/release"
+        os.environ["CCACHE_BASEDIR"] = f"{work}/draft"
+        with open(f"{os.environ['DRAFT_BUILD']}/CMakeCache.txt", encoding="utf-8") as f:
+            options = re.findall(r"^DRAFT_(?:WERROR|DEBUG_LEVEL):.*", f.read(), re.M)
+        run("cmake", "-G", "Ninja", "-S", f"{work}/draft", "-B", prefix, raft, *(f"-D{o}" for o in options))
         run("cmake", "--build", prefix, jobs, "--target", "package_in_build")
     call(with_pkg_config(prefix, work), work, greet)
 
