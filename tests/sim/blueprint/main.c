@@ -5,7 +5,7 @@
 static const struct sim_injected injected[] = {
     {"a watch leaves out a revision", 0, LOAD_SKIP, false, false, false},
     {"a watch shows a revision twice", 0, LOAD_DUPLICATE, false, false, false},
-    {"a watch swaps changes after a resync", 0, LOAD_REORDER, false, false, false},
+    {"a watch swaps two changes", 0, LOAD_REORDER, false, false, false},
     {"acknowledging before the sync", CHASSIS_INJECTED_ACK_BEFORE_SYNC, 0, false, false, false},
     {"reading without asking a majority", CHASSIS_INJECTED_STALE_READ, 0, false, false, false},
 };

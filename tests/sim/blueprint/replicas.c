@@ -101,25 +101,15 @@ static int double_event(struct replica_feed_group *group, struct replica_positio
                                            : bp_kv_history.event(group, at, key, value, batch, err);
 }
 
-static bool swap_next; /* a watcher was resynchronised */
-
-static int resync_then_swap(struct replica_feed *feed, struct replica_feed_group *group,
-                            struct replica_feed_batch *batch, struct chassis_error *err)
-{
-    swap_next = true;
-    return 0;
-}
-
 static int swapped_event(struct replica_feed_group *group, struct replica_position at,
                          struct chassis_view key, struct chassis_view value,
                          struct replica_feed_batch *batch, struct chassis_error *err)
 {
     int r = bp_kv_history.event(group, at, key, value, batch, err);
-    if (r == 0 && swap_next && batch->n >= 2) {
+    if (r == 0 && at.revision % 7 == 0 && batch->n >= 2) {
         const void *last = batch->events[batch->n - 1];
         batch->events[batch->n - 1] = batch->events[batch->n - 2];
         batch->events[batch->n - 2] = last;
-        swap_next = false;
     }
     return r;
 }
@@ -134,7 +124,6 @@ static void inject(struct instance *r)
         injected.event = double_event;
     } else if (r->load->injected & LOAD_REORDER) {
         injected.event = swapped_event;
-        injected.snapshot = resync_then_swap;
     }
     r->blueprint.replica.feeds[0].history = &injected;
 }
