@@ -340,7 +340,8 @@ static void receive_append(struct chassis_consensus *n, struct raft_message *mes
         a->term = m->term;
         a->prev_log_index = prev;
         a->prev_log_term = prev_term;
-        a->leader_commit = m->commit;
+        /* libraft would lower its commit index to the end of an append that ends before it. */
+        a->leader_commit = prev + (to - from) >= raft_commit_index(&n->raft) ? m->commit : 0;
         receive_entries(n, message, n->frame_entries, from, to);
         if (to > from) {
             prev += to - from;

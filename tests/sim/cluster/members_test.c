@@ -374,6 +374,35 @@ static void the_answer_to_an_earlier_term_confirms_nothing(void **state)
     play(3, 1, an_append_comes_late);
 }
 
+/* As a probe that is repeated without its entries, and that crosses the follower's answer. */
+static void deliver_early_append(void *data)
+{
+    struct chassis_consensus_status s = status_of(data);
+    struct node *node = data;
+    struct chassis_buf frame = {0};
+    frame_begin(&frame);
+    frame_append(&frame, &(struct frame_message){
+                             .type = FRAME_APPEND, .term = s.term, .commit = s.commit + 1});
+    frame_seal(&frame);
+    node->events->frame(node->events_data, s.leader_id, chassis_buf_view(&frame));
+    chassis_buf_fini(&frame);
+}
+
+static void an_append_ends_early(void)
+{
+    struct node *follower = &c->nodes[status_of(&c->nodes[0]).leader_id == c->nodes[0].id];
+    uint64_t before = status_of(follower).commit;
+    assert_true(before != 0);
+    chassis_sim_call(follower->loop, deliver_early_append, follower);
+    run_for(MS(1));
+    assert_true(status_of(follower).commit >= before);
+}
+
+static void the_commit_index_does_not_fall(void **state)
+{
+    play(3, 1, an_append_ends_early);
+}
+
 static void reset_connections(void *data)
 {
     const struct node *node = data;
@@ -466,6 +495,7 @@ int main(void)
         cmocka_unit_test(a_learner_that_missed_its_promotion_still_votes),
         cmocka_unit_test(an_only_voter_does_not_reuse_a_term),
         cmocka_unit_test(the_answer_to_an_earlier_term_confirms_nothing),
+        cmocka_unit_test(the_commit_index_does_not_fall),
         cmocka_unit_test(only_complete_members_are_relied_on),
         cmocka_unit_test(a_learner_does_not_confirm_a_read),
         cmocka_unit_test(nothing_changes_without_a_majority),
