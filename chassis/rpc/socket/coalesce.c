@@ -69,6 +69,13 @@ static bool may_wait(int fd)
     return true;
 }
 
+/* A handler may send a datagram. With MSG_MORE it would be joined to the next one, and TCP_NODELAY
+ * would not flush it. */
+static bool is_like_grpc(const struct msghdr *message, int flags)
+{
+    return message->msg_name == NULL && (flags & MSG_NOSIGNAL) != 0;
+}
+
 /* Replaces libc's for the whole process, including gRPC. Outside an iteration it delays only window
  * updates (window.h). */
 ssize_t sendmsg(int fd, const struct msghdr *message, int flags)
@@ -78,7 +85,7 @@ ssize_t sendmsg(int fd, const struct msghdr *message, int flags)
     if (batch.on && ++batch.writes >= WRITES_MAX) {
         send_waiting();
     }
-    if (batch.on && may_wait(fd)) {
+    if (batch.on && is_like_grpc(message, flags) && may_wait(fd)) {
         flags |= MSG_MORE;
     } else if (batch.n != 0 && (waits = find(fd)) != NULL) {
         *waits = batch.sockets[--batch.n]; /* this write flushes the socket */

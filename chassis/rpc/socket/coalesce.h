@@ -1,8 +1,8 @@
 /* Write coalescing: the answers of one iteration leave in one TCP segment per connection.
  *
  * gRPC writes after every batch: one system call, packet and client wake-up per answer. Between
- * begin and end, this thread's writes get MSG_MORE, so the kernel delays them. The end flushes
- * them.
+ * begin and end, its writes on this thread get MSG_MORE, so the kernel delays them. The end flushes
+ * them. They are known by having MSG_NOSIGNAL and no address.
  *
  * Only descriptors are kept here, so no data can be lost. A full socket reports that as usual, and
  * a close flushes. A descriptor that was reused meanwhile gets TCP_NODELAY again, or refuses it. A

@@ -211,6 +211,30 @@ static void other_kinds_of_sockets_are_left_alone(void **state)
     assert_int_equal(errno, EBADF);
 }
 
+static void datagrams_are_not_joined(void **state)
+{
+    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t len = sizeof at;
+    char got[8];
+    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    assert_int_equal(bind(fd, (struct sockaddr *)&at, len), 0);
+    assert_int_equal(getsockname(fd, (struct sockaddr *)&at, &len), 0);
+    assert_int_equal(connect(fd, (struct sockaddr *)&at, len), 0);
+    struct iovec part = {(char[]){'x'}, 1};
+    struct msghdr plain = {.msg_iov = &part, .msg_iovlen = 1}, addressed = plain;
+    addressed.msg_name = &at;
+    addressed.msg_namelen = len;
+    rpc_coalesce_begin();
+    assert_int_equal(sendmsg(fd, &plain, 0), 1);
+    assert_int_equal(sendmsg(fd, &addressed, MSG_NOSIGNAL), 1);
+    rpc_coalesce_end();
+    assert_int_equal(sendmsg(fd, &plain, 0), 1);
+    for (unsigned i = 0; i < 3; i++) {
+        assert_int_equal(read(fd, got, sizeof got), 1);
+    }
+    close(fd);
+}
+
 /* As gRPC writes it: a WINDOW_UPDATE of a stream and one of the connection, in two pieces. */
 static void send_update(int fd, uint32_t increment)
 {
@@ -297,6 +321,7 @@ int main(void)
         cmocka_unit_test(a_lone_window_update_is_sent_in_the_end),
         cmocka_unit_test(what_only_looks_like_a_window_update_is_sent),
         cmocka_unit_test(other_kinds_of_sockets_are_left_alone),
+        cmocka_unit_test(datagrams_are_not_joined),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
