@@ -25,7 +25,7 @@ static void html(struct chassis_buf *out, const char *text)
 static void link_to_console(const struct http_exchange *x, const char *text,
                             struct chassis_buf *out)
 {
-    enum { CONSOLE_PORT = 2300, CONSOLE_ONE_PORT = 2200 };
+    enum { CONSOLE_PORT = 2300 };
     const struct chassis_http_options *o = &x->http->options;
     char address[HOST_PORT_SIZE];
     struct host_port at;
@@ -38,8 +38,8 @@ static void link_to_console(const struct http_exchange *x, const char *text,
         bool named = host_port_split(chassis_view_str(host), &at) && at.host[0] != '\0' &&
                      strcmp(at.host, "0.0.0.0") != 0 && strcmp(at.host, "::") != 0;
         chassis_buf_append_str(out, o->identity != NULL ? "https://" : "http://");
-        unsigned port = o->one_port ? CONSOLE_ONE_PORT : CONSOLE_PORT; /* if it is set up alike */
-        html(out, host_port_join(named ? at.host : "localhost", port, address, sizeof address));
+        html(out,
+             host_port_join(named ? at.host : "localhost", CONSOLE_PORT, address, sizeof address));
     }
     chassis_buf_printf(out, "\">%s</a>", text);
 }

@@ -73,7 +73,7 @@ struct chassis_http_options {
     const struct chassis_server_method *only;
 
     const char *name, *version;          /* of the service */
-    const char *console_url;             /* for links; NULL = its default port on the same host */
+    const char *console_url;             /* for links; NULL = port 2300 of the same host */
     bool links_to_console;               /* at "/" of the public listener, if nothing else is */
     const struct chassis_config *config; /* for /config; may be NULL */
     /* Append one JSON object of all checks ({"store":true,…}) and, if there are problems, one of

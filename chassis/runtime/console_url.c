@@ -5,7 +5,7 @@
 
 /* clang-format off */
 #define KEYS(KEY) \
-    KEY(url, STRING, "service.console_url", NULL, "Where people open the console, as http://host:port or https://host. Pages link to it; default: port 2300 of the same host, or 2200 with one_port.")
+    KEY(url, STRING, "service.console_url", NULL, "Where people open the console, as http://host:port or https://host. Pages link to it; default: port 2300 of the same host.")
 CONFIG_KEYS(config, KEYS);
 /* clang-format on */
 

@@ -122,9 +122,8 @@ def pages_are_served_and_linked(running):
           "nothing above the directory, and only a page's files")
 
     node = cluster.nodes[0]
-    link = f'href="http://127.0.0.1:{2200 if processes.ONE_PORT else 2300}"'.encode()
     for port in ("http", "admin"):
-        check(link in Browser(node.ports[port]).ask("GET", "/").body,
+        check(b'href="http://127.0.0.1:2300"' in Browser(node.ports[port]).ask("GET", "/").body,
               f"Blueprint's {port} port links to the console")
     check(f'href="{url}"'.encode() in Browser(own.ports["admin"]).ask("GET", "/").body, "or to its own URL")
     for flag, words in (("--service.console_url=javascript:alert(1)", "service.console_url"),
