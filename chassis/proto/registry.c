@@ -6,6 +6,7 @@
 #include "base/array.h"
 #include "base/hash.h"
 #include "base/table.h"
+#include "chassis/log.h"
 #include "proto/dynamic.h"
 
 /* Embedded descriptors. Parsed, they take about 250 kB, which only a process that looks into an
@@ -82,11 +83,16 @@ void chassis_type_registry_add(struct chassis_type_registry *types,
 static struct chassis_dynamic *parse(const struct embedded *e)
 {
     struct chassis_dynamic *d = chassis_dynamic_new();
+    struct chassis_error err = {0};
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < e->n_files; i++) {
-        rc = chassis_dynamic_add_embedded(d, e->files[i], NULL);
+        rc = chassis_dynamic_add_embedded(d, e->files[i], &err);
     }
-    if (rc != 0 || chassis_dynamic_link(d, NULL) != 0) {
+    if (rc != 0 || chassis_dynamic_link(d, &err) != 0) {
+        chassis_log_error(
+            chassis_log_module("proto"),
+            "the descriptors of the services conflict: an Any cannot hold their types",
+            chassis_f_str("error", err.text));
         chassis_dynamic_free(d);
         d = chassis_dynamic_new();
     }
