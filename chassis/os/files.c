@@ -85,6 +85,9 @@ static int remove_at(int parent, const char *name, unsigned depth)
     }
     int rc = -errno;
     int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0 && errno == ENOENT) {
+        return 0; /* a read-only disk refuses to unlink before it looks for the name */
+    }
     if (fd < 0 && (errno == ENOTDIR || errno == ELOOP)) {
         return rc;
     }

@@ -12,7 +12,8 @@ from draco import Hub, start_cluster  # noqa: E402
 from draco_desk import Desk  # noqa: E402
 from draco_files import (BRIEF, ODD, PROBES, SLOW_DISK, SMALL, Run, Upload, at, draco,  # noqa: E402
                          get, put, sickness, signature, store_metric, upload, write_private)
-from e2e import check, main, processes, run, wait_for  # noqa: E402
+from e2e import ALL, check, main, processes, run, wait_for  # noqa: E402
+from small_disk import MIB, Small  # noqa: E402
 
 FILES = {"inputObjects": [{"name": "in", "maxBytes": 100}], "outputObjects": [{"name": "out"}]}
 UPPER = 'tr a-z A-Z <"$IN_in" >"$OUT_out"'
@@ -191,6 +192,25 @@ def another_leader_deletes_after_a_lost_mount_with_tls(running):
                                    for n in cluster.living()), every=0.1)
 
 
+def a_disk_that_is_read_only_or_out_of_inodes_is_reported(running):
+    """Needs the right to mount."""
+    disk = running.add(Small(f"{running.directory('disk')}/small", 20 * MIB, MIB)).path
+
+    def remount(options):
+        wait_for(options, lambda: run(["mount", "-o", f"remount,{options}", disk]).code == 0, every=0.1)
+
+    node = draco(running, PROBES, f"--draco.stores.d.directory={disk}", "--draco.objects.rules=store=d")
+    wait_for("the marker", lambda: "its marker" in node.output())
+    it = Run(node)
+    remount("ro")
+    wait_for("the check", lambda: "Read-only" in sickness(node), every=0.1)
+    check(put(it.url(), b"x") == 500, "an upload is refused")
+    check("warnings" not in Hub(node).on("Delete", it.created), "a folder that was never made is removed")
+    remount("rw,nr_inodes=6")
+    wait_for("the check", lambda: "no room" in sickness(node) and store_metric(node, "up", "d") == 0,
+             every=0.1)
+
+
 def mistakes_in_the_configuration_are_named(running):
     secrets, url = running.directory("secrets"), "http://127.0.0.1:1/account/jobs"
     write_private(f"{secrets}/key", "account:not*base64")
@@ -268,4 +288,5 @@ main(rules_choose_and_executions_keep_their_store, every_accessor_is_signed,
      a_directory_that_hangs_stops_no_other,
      dctl_and_agents_use_the_directory_of_a_share, another_leader_deletes_after_a_lost_mount_with_tls,
      mistakes_in_the_configuration_are_named, the_example_provider_serves_a_job,
-     the_example_provider_serves_a_draco_with_tls)
+     the_example_provider_serves_a_draco_with_tls,
+     *[a_disk_that_is_read_only_or_out_of_inodes_is_reported] * ALL)
