@@ -3,10 +3,11 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include <chassis/log.h>
+
 #include "base/array.h"
 #include "base/hash.h"
 #include "base/table.h"
-#include "chassis/log.h"
 #include "proto/dynamic.h"
 
 /* Embedded descriptors. Parsed, they take about 250 kB, which only a process that looks into an
