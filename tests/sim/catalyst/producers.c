@@ -1,6 +1,7 @@
 /* Producers: each numbers its events, has some batches under way, and repeats, in order and with the
  * same ids, what it has no answer for. Checked: whatever was acknowledged stands in the stream once,
- * and a producer's events stand in its order.
+ * and a producer's events stand in its order. In a cluster it also sends old events again, which a
+ * later leader must know.
  */
 #include "world.h"
 
@@ -15,11 +16,13 @@ struct batch {
     uint32_t numbers[BATCH_MAX];
     struct batch *next; /* of the producer's, oldest first */
     bool sent, done;
+    bool old; /* of events that were acknowledged before */
 };
 struct producer {
     uint32_t number;
     unsigned stream;
     uint32_t next;     /* number of the next event */
+    uint32_t acked;    /* number of the last acknowledged one */
     struct batch *out; /* not acknowledged */
     unsigned n_out;
     struct cat_publish_order order;
@@ -48,12 +51,13 @@ static struct batch *batch_new(struct producer *p)
     struct batch *b = calloc(1, sizeof *b);
     unsigned n = 1 + (unsigned)chassis_prng_below(prng(), BATCH_MAX);
     CHASSIS_ASSERT(b != NULL);
+    b->old = w.replicated && p->stream == 0 && p->acked != 0 && chance(0.1);
     for (unsigned i = 0; i < n; i++) {
         char id[32], key[16];
         uint8_t data[400] = {0};
         uint64_t now_ns = delay_clock_ns();
         memcpy(data, &now_ns, sizeof now_ns);
-        b->numbers[i] = p->next++;
+        b->numbers[i] = b->old ? 1 + (uint32_t)chassis_prng_below(prng(), p->acked) : p->next++;
         snprintf(id, sizeof id, "%u:%u", p->number, b->numbers[i]);
         snprintf(key, sizeof key, "key-%u", (unsigned)chassis_prng_below(prng(), KEYS));
         struct cat_attribute attributes[] = {
@@ -100,7 +104,12 @@ static void acknowledged(struct producer *p, const struct batch *b, uint32_t i)
     w.report.duplicates += e->duplicate;
     if (e->status != 0) {
         wrong("producer %u, event %u: status %d", p->number, b->numbers[i], e->status);
+    } else if (b->old) {
+        if (!e->duplicate) {
+            wrong("producer %u, event %u: stored a second time", p->number, b->numbers[i]);
+        }
     } else if (e->sequence != 0) {
+        p->acked = b->numbers[i];
         learn(p->stream, e->sequence, (struct event_id){p->number, b->numbers[i]});
         w.acked[p->stream][e->sequence] = true;
         p->sequences[b->numbers[i]] = e->sequence;
@@ -111,7 +120,8 @@ static void acknowledged(struct producer *p, const struct batch *b, uint32_t i)
 
 static void note_refused(struct producer *p, const struct batch *b)
 {
-    if (b->done && b->publish.status != 0 && !cat_is_change_of_leader(b->publish.status)) {
+    if (b->done && !b->old && b->publish.status != 0 &&
+        !cat_is_change_of_leader(b->publish.status)) {
         memset(p->refused + b->numbers[0], 1, b->publish.n_events);
     }
 }
