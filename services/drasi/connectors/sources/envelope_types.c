@@ -199,16 +199,17 @@ static struct drs_value time_of(const struct time_type *t, bool long_times, stru
                            : time_of_number(t, long_times, value.integer);
 }
 
-/* Those of time.precision.mode = structured, which have a member for each part. */
+/* Those of time.precision.mode = structured, which have a member for each part. A name may go on with
+ * the kind of a duration, a precision and a column, so the first that begins it counts. */
 static const struct {
     const char *name;
     enum drs_type type;
 } structured_types[] = {
     {DEBEZIUM "time.StructuredDate", DRS_DATE},
-    {DEBEZIUM "time.StructuredTime", DRS_LOCALTIME},
-    {DEBEZIUM "time.StructuredZonedTime", DRS_TIME},
     {DEBEZIUM "time.StructuredTimestamp", DRS_LOCALDATETIME},
     {DEBEZIUM "time.StructuredZonedTimestamp", DRS_DATETIME},
+    {DEBEZIUM "time.StructuredTime", DRS_LOCALTIME},
+    {DEBEZIUM "time.StructuredZonedTime", DRS_TIME},
     {DEBEZIUM "time.StructuredDuration", DRS_DURATION},
 };
 
@@ -222,6 +223,13 @@ static int64_t part_of(struct drs_value parts, const char *name, bool *good)
     return fits ? part.integer : 0;
 }
 
+/* A value has one of the two members, depending on Debezium's version. */
+static int64_t nanos_of(struct drs_value parts, bool *good)
+{
+    int64_t nanos = part_of(parts, "nanos", good);
+    return nanos + part_of(parts, "picoseconds", good) / 1000;
+}
+
 static bool type_duration(struct drs_value *value)
 {
     struct drs_value v = *value;
@@ -231,19 +239,19 @@ static bool type_duration(struct drs_value *value)
     int64_t days = part_of(v, "days", &good), seconds = part_of(v, "hours", &good) * 3600;
     seconds += part_of(v, "minutes", &good) * 60;
     seconds += part_of(v, "seconds", &good);
-    *value = drs_duration_make(months, days, seconds, part_of(v, "nanos", &good));
+    *value = drs_duration_make(months, days, seconds, nanos_of(v, &good));
     return good && value->type != DRS_NULL;
 }
 
 /* MySQL's 0000-00-00 is null, as in the other modes. */
 static bool type_parts(enum drs_type type, struct drs_value *value, struct chassis_arena *arena)
 {
-    static const char *const names[] = {"year",   "month",  "day",   "hour",
-                                        "minute", "second", "nanos", "offsetSeconds"};
-    enum { YEAR, MONTH, DAY, HOUR, MINUTE, SECOND, NANOS, OFFSET, PARTS };
+    static const char *const names[] = {"year",   "month",  "day",          "hour",
+                                        "minute", "second", "offsetSeconds"};
+    enum { YEAR, MONTH, DAY, HOUR, MINUTE, SECOND, OFFSET, PARTS };
     struct drs_value special = drs_value_get(*value, "specialValue");
     bool good = value->type == DRS_MAP, after = is_text(special, "POSITIVE_INFINITY");
-    int64_t p[PARTS];
+    int64_t p[PARTS], nanos = nanos_of(*value, &good);
     for (size_t i = 0; i < PARTS; i++) {
         p[i] = part_of(*value, names[i], &good);
     }
@@ -253,7 +261,7 @@ static bool type_parts(enum drs_type type, struct drs_value *value, struct chass
         return value->type != DRS_NULL;
     }
     *value = drs_null();
-    if (!good || p[NANOS] < 0 || p[NANOS] >= DRS_SECOND_NS || p[OFFSET] < -DRS_DAY_S ||
+    if (!good || nanos < 0 || nanos >= DRS_SECOND_NS || p[OFFSET] < -DRS_DAY_S ||
         p[OFFSET] > DRS_DAY_S) {
         return false;
     }
@@ -268,7 +276,7 @@ static bool type_parts(enum drs_type type, struct drs_value *value, struct chass
     }
     if (type != DRS_DATE) {
         chassis_buf_printf(&text, "%02" PRId64 ":%02" PRId64 ":%02" PRId64 ".%09" PRId64, p[HOUR],
-                           p[MINUTE], p[SECOND], p[NANOS]);
+                           p[MINUTE], p[SECOND], nanos);
     }
     if (drs_has_zone(type)) {
         drs_offset_print((int)p[OFFSET], &text);
@@ -346,7 +354,8 @@ bool drs_envelope_type(const struct drs_typing *typing, struct drs_value schema,
         }
     }
     for (size_t i = 0; i < sizeof structured_types / sizeof structured_types[0]; i++) {
-        if (is_text(name, structured_types[i].name)) {
+        if (name.type == DRS_TEXT &&
+            chassis_view_starts_with(name.text, chassis_view_str(structured_types[i].name))) {
             return structured_types[i].type == DRS_DURATION
                        ? type_duration(value)
                        : type_parts(structured_types[i].type, value, arena);
