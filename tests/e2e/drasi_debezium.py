@@ -22,6 +22,7 @@ ORDERS = "MATCH (o:orders) RETURN o.id AS id, o.v AS v"
 CONNECT, TIME, DATA = "org.apache.kafka.connect.data.", "io.debezium.time.", "io.debezium.data."
 DAY = {"year": 2026, "month": 1, "day": 31, "specialValue": None}
 CLOCK = {"hour": 1, "minute": 2, "second": 3, "nanos": 4, "precision": 9}
+PICOS = {"hour": 1, "minute": 2, "second": 3, "picoseconds": 123456789012}
 
 
 def unscaled(n):
@@ -74,6 +75,12 @@ TYPES = [
     ({"name": TIME + "StructuredDuration"},
      {"years": 1, "months": 2, "days": 3, "hours": -4, "minutes": -5, "seconds": -6, "nanos": -500000000},
      "P1Y2M3DT-4H-5M-6.5S"),
+    ({"name": TIME + "StructuredTime"}, PICOS, "01:02:03.123456789"),
+    ({"name": TIME + "StructuredTimestampPrecision12"}, DAY | PICOS, "2026-01-31T01:02:03.123456789"),
+    ({"name": TIME + "StructuredZonedTimestampSourceColumn_at"}, DAY | PICOS | {"offsetSeconds": 3600},
+     "2026-01-31T01:02:03.123456789+01:00"),
+    ({"name": TIME + "StructuredDurationDayTimePrecision6"}, {"seconds": -6, "picoseconds": -5 * 10**11},
+     "PT-6.5S"),
     ({"type": "int64"}, 2**63 - 1, 2**63 - 1), ({"name": TIME + "Date"}, None, None)]
 
 
@@ -317,9 +324,12 @@ def ten_times_the_events(running):
         rest.must("DELETE", "/v1/continuousQueries/size")
         rest.must("DELETE", "/v1/sources/shop")
         write(ids, "lines")
+        before = rest.metric("chassis_consensus_applied_index")
         rest.source("shop", "Debezium", stream="changes", keys={"*": ["id"]})
         rest.query("size", "MATCH (l:lines) RETURN count(l) AS n", ["shop"], wait=False)
         wait_for("the load", lambda: rest.status("continuousQueries", "size")["state"] == "Running", 300, 0.5)
+        commands = rest.metric("chassis_consensus_applied_index") - before
+        check(commands < 50 + ids[-1] / 100, f"batches stay large: {commands} commands for {ids[-1]} events")
     rest.source("shop", "Debezium", stream="changes", keys={"*": ["id"]})
     drasi.grows_linearly(rest, "shop", "MATCH (l:lines) RETURN count(l) AS n", load, "a load")
     drasi.grows_linearly(rest, "shop", "MATCH (o:orders) RETURN count(o) AS n", write, "events")

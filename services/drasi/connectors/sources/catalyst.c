@@ -22,6 +22,8 @@
  * A hole is a sequence below the offset that has not come, such as that of a delayed event. */
 enum { GAP_FIRST, GAP_LAST, NEWEST, HOLES, HOLES_MAX = 1000 };
 
+enum { CREDIT = DRS_WRITES_MAX };
+
 struct subject {
     char *id;
     struct chassis_buf properties; /* an encoded map */
@@ -33,6 +35,7 @@ struct source {
     struct drs_remote remote;
     char *stream, *label;
     void *subjects; /* during a load: a tree of tsearch */
+    uint64_t credit_due;
     bool has_envelopes;
     struct drs_debezium debezium;
 };
@@ -281,6 +284,18 @@ static void note_gap(struct source *s, const EVENTS(Gap) * gap, uint64_t offset)
     warn_of_gap(s);
 }
 
+/* Catalyst ends a batch where the credit ends. If each batch were given back by itself, batches would
+ * split and never join again, until each event has a command of its own. */
+static void return_credit(struct source *s, struct chassis_client_stream *stream, size_t used)
+{
+    EVENTS(SubscribeRequest) more = EVENTS_INIT(SUBSCRIBE_REQUEST);
+    s->credit_due += used;
+    more.credit = s->credit_due;
+    if (s->credit_due >= CREDIT / 2 && chassis_stream_send(stream, &more) == 0) {
+        s->credit_due = 0;
+    }
+}
+
 static void on_message(struct chassis_client_stream *stream, const void *message,
                        struct chassis_view encoded, void *data)
 {
@@ -303,9 +318,7 @@ static void on_message(struct chassis_client_stream *stream, const void *message
         note_gap(s, response->gap, offset);
     }
     if (rc == 0 && response->n_deliveries != 0) {
-        EVENTS(SubscribeRequest) more = EVENTS_INIT(SUBSCRIBE_REQUEST);
-        more.credit = response->n_deliveries;
-        chassis_stream_send(stream, &more);
+        return_credit(s, stream, response->n_deliveries);
         rc = drs_feed_commit(&s->feed, !s->feed.loading, &err);
     }
     if (rc != 0) {
@@ -332,7 +345,9 @@ static void subscribe(void *data)
     request.stream = s->stream;
     request.start = &start;
     request.batch_max = DRS_WRITES_MAX;
+    request.credit = CREDIT;
     request.until_end = s->feed.loading;
+    s->credit_due = 0;
     s->remote.ended = false;
     if (chassis_stream_open(s->remote.client, &events_event_service_subscribe_method, NULL,
                             &handlers, s, &stream, &err) == 0) {
