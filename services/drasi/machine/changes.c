@@ -498,6 +498,9 @@ int drs_do_changes(struct drs_machine *m, const struct drs_changes *command)
         const struct drs_omission *omissions = command->omissions.items;
         drs_omissions_add(&progress.omissions, omissions[i], &m->change->arena);
     }
+    if (source.spec.pushed && result.too_large.n != 0 && drs_notes_dead(m)) {
+        drs_omissions_add(&progress.omissions, (struct drs_omission){0}, &m->change->arena);
+    }
     advance(&progress, command->reached);
     progress.state = command->state.len != 0 ? command->state : progress.state;
     finish(m, source.number, &progress, more, news, progress.time_ms);

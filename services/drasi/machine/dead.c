@@ -4,6 +4,7 @@
 #include "drasi/machine/state.h"
 
 enum { COUNTED_MAX = 1000 };
+enum { A_DELETION = 0 }; /* no element has this number */
 
 static struct chassis_view label_of(const struct drs_part *pipeline, const struct drs_element *e)
 {
@@ -64,6 +65,12 @@ void drs_dead_note(struct drs_machine *m, const struct drs_part *pipeline,
         replica_change_put(m->change, &drs_table_keys, key_of(&key, pipeline, item, after),
                            &(struct replica_counter){item->number});
     }
+    if (drs_notes_dead(m) && failure != NULL && after == NULL) {
+        drs_key_begin(&key, pipeline->number);
+        drs_key_name(&key, chassis_view_str(""));
+        replica_change_put(m->change, &drs_table_keys, drs_key_number(&key, A_DELETION),
+                           &(struct replica_counter){A_DELETION});
+    }
     if (failure != NULL && m->hooks.dead != NULL) {
         announce(m, pipeline,
                  &(struct drs_dead_change){.element = after != NULL ? after : before,
@@ -78,6 +85,7 @@ void drs_dead_note(struct drs_machine *m, const struct drs_part *pipeline,
 struct tally {
     size_t n;
     uint64_t first; /* an element */
+    bool has_deletion;
 };
 
 static int count(struct chassis_txn *txn, struct chassis_view prefix, struct tally *tally,
@@ -88,8 +96,10 @@ static int count(struct chassis_txn *txn, struct chassis_view prefix, struct tal
     int r = 0;
     for (; r == 0 && tally->n <= COUNTED_MAX && drs_scan_within(&s, prefix);
          replica_scan_next(&s)) {
-        if (tally->n++ == 0) {
-            r = replica_store_decode(s.table, s.key, s.value, NULL, &element, err);
+        r = replica_store_decode(s.table, s.key, s.value, NULL, &element, err);
+        if (element.value == A_DELETION) {
+            tally->has_deletion = true;
+        } else if (tally->n++ == 0) {
             tally->first = element.value;
         }
     }
@@ -136,8 +146,10 @@ int drs_dead_read(struct chassis_txn *txn, const struct drs_plan *plan, uint64_t
         drs_key_begin(&key, pipeline);
         r = count(txn, drs_key_name(&key, labels.items[i]), &tally, err);
     }
+    const char *deletion =
+        "the query lacks what middleware makes of a deletion: see " DRS_DEAD_COMMAND;
     if (r != 0 || tally.n == 0) {
-        *ret_warning = NULL;
+        *ret_warning = r == 0 && tally.has_deletion ? deletion : NULL;
         return r;
     }
     struct drs_stored_element stored;
@@ -147,9 +159,10 @@ int drs_dead_read(struct chassis_txn *txn, const struct drs_plan *plan, uint64_t
         const char *many = chassis_arena_printf(arena, "%s%zu elements, such as",
                                                 tally.n > COUNTED_MAX ? "more than " : "",
                                                 tally.n - (tally.n > COUNTED_MAX));
-        *ret_warning = chassis_arena_printf(arena, "the query lacks the newest change of %s: %s",
-                                            tally.n == 1 ? "an element" : many,
-                                            reason_for(stages, stored.body, arena));
+        *ret_warning = chassis_arena_printf(
+            arena, "the query lacks the newest change of %s: %s%s%s",
+            tally.n == 1 ? "an element" : many, reason_for(stages, stored.body, arena),
+            tally.has_deletion ? "; " : "", tally.has_deletion ? deletion : "");
     }
     return r;
 }

@@ -2,6 +2,7 @@
  *
  * Invariants: `keys` has an entry (pipeline, label, element) while the pipeline has failed for the
  * newest change of that element. The label is empty unless it tells which queries are concerned.
+ * No change can follow a deletion. So one entry stands for all that have failed, and it stays.
  * No reason is stored, because builds word them differently. A reader runs the pipeline again.
  * Threads: the transaction's.
  */

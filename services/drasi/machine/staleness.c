@@ -29,9 +29,12 @@ static const struct drs_wait *absent_label(const struct drs_plan *plan,
 }
 
 /* NULL if the query does not read what is left out. */
-static const char *describe(const struct drs_plan *plan, bool piped, const struct drs_omission *o,
-                            struct chassis_arena *arena)
+static const char *describe(const struct drs_plan *plan, bool piped, bool pushed,
+                            const struct drs_omission *o, struct chassis_arena *arena)
 {
+    if (o->label.len == 0 && pushed) {
+        return "has left out changes that would have made an element larger than 64 KiB";
+    }
     if (o->label.len == 0) {
         return "has left out changes or values: see the status of the source, "
                "and " DRS_DEAD_COMMAND;
@@ -74,7 +77,8 @@ void drs_staleness(const struct drs_plan *plan, bool piped, const struct drs_res
         state = "is being loaded again: the query keeps its rows until that is done";
     }
     for (size_t i = 0; i <= progress->omissions.n; i++) {
-        const char *text = i == 0 ? state : describe(plan, piped, &omissions[i - 1], arena);
+        const char *text =
+            i == 0 ? state : describe(plan, piped, source->spec.pushed, &omissions[i - 1], arena);
         if (text != NULL) {
             *warnings = drs_grow(arena, *warnings, *n_warnings, sizeof text);
             (*warnings)[(*n_warnings)++] = chassis_arena_printf(

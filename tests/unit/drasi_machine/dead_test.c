@@ -82,6 +82,38 @@ static void an_element_that_grows_too_large_is_named(void **state)
     expect_warning("q", "middleware makes the element 'a': ");
 }
 
+static void a_deletion_that_fails_warns_as_long_as_its_pipeline(void **state)
+{
+    rig.version = DRS_ENGINE_NEWEST;
+    piped_query("q", VALUES,
+                "{\"kind\": \"map\", \"name\": \"m\", \"M\": {\"delete\": [{\"op\": \"Insert\", "
+                "\"label\": \"N\", \"properties\": {\"v\": \"$.v\"}}]}, "
+                "\"K\": {\"insert\": [{}]}}, " DECODER);
+    push("a:M {'v': '41'}; b:M {'v': 'x'}");
+    push("-a");
+    expect_no_warning("q");
+    push("-b");
+    rig_restart(&rig);
+    expect_warning("q", "lacks what middleware makes of a deletion");
+    push("b:M {'v': '42'}; c:K");
+    expect_warning("q", LACKS "an element: middleware 'd': element 'c'");
+    expect_warning("q", "lacks what middleware makes of a deletion");
+    assert_int_equal(rig_delete(&rig, DRS_KIND_QUERY, "q", false), 0);
+    rig_settle(&rig);
+    assert_int_equal(chassis_txn_count(rig_txn(&rig), drs_table_keys.number), 0);
+}
+
+static void a_push_that_is_left_out_warns(void **state)
+{
+    rig.version = DRS_ENGINE_NEWEST;
+    query("q", VALUES);
+    push("a:N {'v': '%040000d'}", 0);
+    expect_no_warning("q");
+    push("a {'w': '%040000d'}", 0);
+    assert_string_equal(warnings_of("q"), "source 's' has left out changes that would have made an "
+                                          "element larger than 64 KiB");
+}
+
 static void an_older_cluster_stores_what_it_did(void **state)
 {
     rig.version = DRS_ENGINE_SELECTIVE;
@@ -111,6 +143,8 @@ int main(void)
         SCRIPT_TEST(a_query_warns_while_it_lacks_a_change),
         SCRIPT_TEST(a_renamed_label_warns_and_the_notes_go_with_their_pipeline),
         SCRIPT_TEST(an_element_that_grows_too_large_is_named),
+        SCRIPT_TEST(a_deletion_that_fails_warns_as_long_as_its_pipeline),
+        SCRIPT_TEST(a_push_that_is_left_out_warns),
         SCRIPT_TEST(an_older_cluster_stores_what_it_did),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
