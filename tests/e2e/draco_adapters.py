@@ -121,7 +121,7 @@ def the_answer_of_an_adapter_is_a_report(running):
     check(end(code="INVALID_ARGUMENT") == ("Failed", "Error", "adapter 'batch/v2': no"), "an error")
     check(end(code="DEADLINE_EXCEEDED")[:2] == ("Failed", "Busy"), "one that may pass costs the attempt")
     check(hub.metric('draco_service_failures_total{name="batch"}') == 1
-          and "does not answer" in hub.node.output(), "a metric and the log name the adapter")
+          and "is unavailable or times out" in hub.node.output(), "a metric and the log name the adapter")
     unknown = hub.create(work, requestData='{"code":"UNAUTHENTICATED"}')
     wait_for("an attempt that does not count", lambda: hub.get(unknown).get("reason") == "NotStarted",
              every=0.1)

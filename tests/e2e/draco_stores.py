@@ -279,7 +279,7 @@ def the_example_provider_serves_a_draco_with_tls(running):
     desk.write("text", "abc")
     wait_for("the advice", lambda: "answers without TLS" in desk.run("executions create plain").err, 90,
              every=0.5)
-    wait_for("the check", lambda: b"'plain' does not answer" in processes.http(
+    wait_for("the check", lambda: b"'plain' is unavailable or times out" in processes.http(
         f"https://127.0.0.1:{node.ports['http']}/readyz")[2], every=0.2)
     wait_for("an upload", lambda: desk.run("executions create vault in=text").code == 0, 90, every=0.5)
 

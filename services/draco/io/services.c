@@ -61,7 +61,8 @@ static enum chassis_check_state check(void *unused, struct chassis_buf *ret_why)
     for (const struct draco_service_client *s = services; s < services + SERVICES_MAX; s++) {
         if (s->failed_ns != 0 && now_ns() - s->failed_ns < FORGET_S * CHASSIS_NS_PER_S &&
             n++ < NAMED_MAX) {
-            chassis_buf_printf(ret_why, "%s'%s' does not answer", n > 1 ? "; " : "", name_of(s));
+            chassis_buf_printf(ret_why, "%s'%s' is unavailable or times out", n > 1 ? "; " : "",
+                               name_of(s));
         }
     }
     if (n > NAMED_MAX) {
@@ -146,14 +147,15 @@ static void note_failure(struct draco_service_client *s, const char *why)
     if (s->failures == NULL) {
         s->failures = chassis_counter(
             "draco_service_failures_total",
-            "Calls that an adapter, provider or hook did not answer.",
+            "Calls to an adapter, provider or hook that was unavailable or timed out.",
             &(struct chassis_label){"name", n_series++ < SERVICES_MAX ? name_of(s) : "(other)"}, 1);
     }
     chassis_counter_add(s->failures, 1);
     s->failed_ns = now_ns();
     if (s->logged_ns == 0 || s->failed_ns - s->logged_ns > WARN_S * CHASSIS_NS_PER_S) {
         s->logged_ns = s->failed_ns;
-        chassis_log_warn(chassis_logger(chassis), "an adapter, provider or hook does not answer",
+        chassis_log_warn(chassis_logger(chassis),
+                         "an adapter, provider or hook is unavailable or times out",
                          chassis_f_str("name", name_of(s)), chassis_f_str("why", why));
     }
 }
