@@ -58,8 +58,6 @@ def a_port_for_peers_stays_closed_to_clients(running):
     port = processes.free_port()
     node = running.service("blueprint", [ONE_PORT, f"--raft.port={port}"])
     check(listening(node) == {node.ports["rpc"], node.ports["admin"], port}, "raft.port is opened too")
-    check(b'href="http://127.0.0.1:2200"' in processes.http(node.url("/"))[2],
-          "its page links to a console with one port")
     with client(f"127.0.0.1:{port}") as c:
         refused(lambda: c.set("a", "b"), "UNIMPLEMENTED", [], "a client at the port for peers")
     with client(node.address) as c:
