@@ -190,8 +190,8 @@ static void no_request_fails_while_every_instance_is_replaced(void **state)
         site_remove_instance("web", i);
         site_remove_instance("echo", i);
         site_settle();
+        load_passes(2); /* requests that were sent to it before have been answered */
         lab_servers_close(site.servers, i);
-        load_passes(2);
         unsigned answered = atomic_load(&load.from[i]);
         load_passes(10);
         assert_int_equal(atomic_load(&load.from[i]), answered);
