@@ -29,7 +29,7 @@ cmd_package() {
     package_build
     say "checking them with lintian"
     lintian --allow-root --display-info --fail-on error,warning,info "$package_dir"/*.changes ||
-        die "mend what lintian found, or explain it in debian/PACKAGE.lintian-overrides"
+        die "fix what lintian found, or explain it in debian/PACKAGE.lintian-overrides"
     (cd "$root" && find build/package -maxdepth 1 -name '*.deb' ! -name '*-dbgsym_*' | sort)
 }
 

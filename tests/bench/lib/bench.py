@@ -99,6 +99,13 @@ def spread(samples: Any, key: str) -> float:
     return (max(values) - min(values)) / 2 / statistics.median(values) if any(values) else 0.0
 
 
+def processor_ticks() -> tuple[int, int]:
+    """Since the boot: what the host of a virtual machine gave to others (steal), and all."""
+    with open("/proc/stat", encoding="utf-8") as f:
+        ticks = [int(word) for word in f.readline().split()[1:9]]
+    return ticks[7], sum(ticks)
+
+
 class Table:
     """Rows of one benchmark; printed at the end, raw samples kept beside."""
 
@@ -106,6 +113,7 @@ class Table:
         self.bench = bench
         self.rows: list[tuple[dict[str, Any], str]] = []
         self.samples: dict[str, Any] = {}
+        self.ticks = processor_ticks()
 
     def row(self, case: str, ours: float, unit: str, peer: float | None = None, peer_name: str | None = None,
             goal: float | None = None, lower_is_better: bool = False, note: str = "",
@@ -126,15 +134,17 @@ class Table:
             self.samples[case] = samples
 
     def finish(self) -> None:
+        stolen, total = (now - before for now, before in zip(processor_ticks(), self.ticks))
+        steal = stolen / max(1, total)
         os.makedirs(f"{SOURCE}/build/bench", exist_ok=True)
         with open(f"{SOURCE}/build/bench/{self.bench}.json", "w", encoding="utf-8") as f:
             json.dump({"rows": [r for r, _ in self.rows], "samples": self.samples,
-                       "machine": machine(), "date": time.strftime("%Y-%m-%d")}, f, indent=1)
+                       "machine": machine(), "steal": steal, "date": time.strftime("%Y-%m-%d")}, f, indent=1)
         if WANT_JSON:
             for row, _ in self.rows:
                 print(json.dumps(row))
             return
-        print(f"{machine()} · {filesystem(TMP)} · {time.strftime('%Y-%m-%d')}")
+        print(f"{machine()} · {filesystem(TMP)} · steal {steal:.0%} · {time.strftime('%Y-%m-%d')}")
         print(f"{'case':24} {'ours':>12} {'peer or goal':>24} {'unit':>10} {'ratio':>7}  note")
         for row, note in self.rows:
             against = (f"{row['goal']:g} (goal)" if "goal" in row
@@ -154,8 +164,8 @@ def machine() -> str:
 
 
 def filesystem(path: str) -> str:
-    kind = subprocess.run(["stat", "-f", "-c", "%T", path], capture_output=True, text=True,
-                          check=True).stdout.strip()
+    kind = subprocess.run(["df", "--output=fstype", path], capture_output=True, text=True,
+                          check=True).stdout.split()[-1]
     if kind == "tmpfs":
         raise SystemExit(f"bench: '{path}' is on tmpfs, where fsync means nothing: set DRAFT_TMP")
     return kind
