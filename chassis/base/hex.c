@@ -1,11 +1,21 @@
 #include "base/hex.h"
 
+/* A table, because the digits of ids are random, and a branch on them is often mispredicted. */
+static inline int digit_of(uint8_t c, enum hex_case accepted)
+{
+    /* clang-format off */
+#define LOWER ['0'] = 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, ['a'] = 11, 12, 13, 14, 15, 16
+    static const uint8_t value_plus_one[][UINT8_MAX + 1] = {
+        [HEX_ANY_CASE] = {LOWER, ['A'] = 11, 12, 13, 14, 15, 16},
+        [HEX_LOWER_CASE] = {LOWER},
+    };
+    /* clang-format on */
+    return value_plus_one[accepted][c] - 1;
+}
+
 int hex_value(int c, enum hex_case accepted)
 {
-    return c >= '0' && c <= '9'                               ? c - '0'
-           : c >= 'a' && c <= 'f'                             ? c - 'a' + 10
-           : c >= 'A' && c <= 'F' && accepted == HEX_ANY_CASE ? c - 'A' + 10
-                                                              : -1;
+    return c >= 0 && c <= UINT8_MAX ? digit_of((uint8_t)c, accepted) : -1;
 }
 
 char *hex_encode(const void *bytes, size_t n, char *out)
@@ -24,7 +34,7 @@ bool hex_number(const void *text, size_t n_digits, enum hex_case accepted, uint6
 {
     uint64_t number = 0;
     for (size_t i = 0; i < n_digits; i++) {
-        int digit = hex_value(((const uint8_t *)text)[i], accepted);
+        int digit = digit_of(((const uint8_t *)text)[i], accepted);
         if (digit < 0) {
             return false;
         }
@@ -36,12 +46,14 @@ bool hex_number(const void *text, size_t n_digits, enum hex_case accepted, uint6
 
 bool hex_decode(const void *text, size_t n, enum hex_case accepted, uint8_t *out)
 {
+    const uint8_t *digits = text;
     for (size_t i = 0; i < n; i++) {
-        uint64_t byte;
-        if (!hex_number((const uint8_t *)text + 2 * i, 2, accepted, &byte)) {
+        int high = digit_of(digits[2 * i], accepted);
+        int low = high >= 0 ? digit_of(digits[2 * i + 1], accepted) : -1;
+        if (low < 0) {
             return false;
         }
-        out[i] = (uint8_t)byte;
+        out[i] = (uint8_t)(high << 4 | low);
     }
     return true;
 }

@@ -20,6 +20,17 @@ uint32_t record_version(const struct record_layout *layout)
     return version;
 }
 
+/* Whether record_version is at least `version`. Every decoding asks, so it stops early, and
+ * descends only if it must. */
+static bool has_version(const struct record_layout *layout, uint8_t version)
+{
+    const struct record_field *f = layout->fields();
+    while (f->name != NULL && f->since < version) {
+        f++;
+    }
+    return f->name != NULL || record_version(layout) >= version;
+}
+
 static uint64_t zigzag(int64_t v)
 {
     return (uint64_t)v << 1 ^ (v < 0 ? UINT64_MAX : 0);
@@ -124,6 +135,7 @@ const struct record_field *record_encode(const struct record_layout *layout, uin
     CHASSIS_ASSERT(version >= 1);
     struct encode e = {.out = out, .version = version};
     size_t start = out->len;
+    chassis_buf_reserve(out, layout->size); /* a guess, which saves most steps of growth */
     chassis_buf_append_byte(out, 0);
     if (layout->id != 0) {
         chassis_buf_append_byte(out, layout->id);
@@ -264,7 +276,7 @@ static int decode(const struct record_layout *layout, bool trusted, struct chass
     if (d.reader.bad || d.version == 0) {
         return chassis_error_set(err, CHASSIS_MALFORMED, "%s: no version", layout->name);
     }
-    if (d.version > 1 && d.version > record_version(layout)) {
+    if (d.version > 1 && !has_version(layout, d.version)) {
         return chassis_error_set(err, CHASSIS_BAD_VERSION,
                                  "%s has format version %u, this build knows up to %u: upgrade it",
                                  layout->name, d.version, record_version(layout));

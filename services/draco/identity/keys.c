@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "auth/mac.h"
 #include "base/assert.h"
 #include "base/base64.h"
 
@@ -17,7 +18,7 @@
 
 struct key {
     struct draco_mac id; /* name and fingerprint */
-    struct chassis_buf secret;
+    struct chassis_mac_key *secret;
     struct chassis_rsa *rsa;
 };
 struct ring {
@@ -40,7 +41,7 @@ static void mac_of(const struct key *key, struct chassis_view text, char out[DRA
 {
     uint8_t mac[CHASSIS_AUTH_MAC_LEN];
     struct chassis_buf encoded = {0};
-    chassis_auth_mac(chassis_buf_view(&key->secret), text, mac);
+    chassis_mac_key_sign(key->secret, text, mac);
     base64_encode(chassis_view(mac, sizeof mac), BASE64_URL, &encoded);
     snprintf(out, DRACO_MAC_SIZE, "%.*s", CHASSIS_VIEW_ARG(chassis_buf_view(&encoded)));
     chassis_buf_fini(&encoded);
@@ -60,10 +61,7 @@ static const struct key *find(const struct ring *ring, struct chassis_view name)
 
 static void key_close(struct key *key)
 {
-    if (key->secret.data != NULL) {
-        explicit_bzero(key->secret.data, key->secret.cap);
-    }
-    chassis_buf_fini(&key->secret);
+    chassis_mac_key_free(key->secret);
     chassis_rsa_close(key->rsa);
 }
 
@@ -71,13 +69,18 @@ static void key_close(struct key *key)
 static int key_open(const char *directory, bool create, struct key *key, struct chassis_error *err)
 {
     char path[PATH_MAX];
+    struct chassis_buf secret = {0};
     snprintf(path, sizeof path, "%s/%s.pem", directory, key->id.key);
     int r = chassis_rsa_open(path, create, &key->rsa, err);
     snprintf(path, sizeof path, "%s/%s.secret", directory, key->id.key);
-    if (r == 0 &&
-        (r = chassis_auth_secret_open(path, create, &key->secret, err)) == CHASSIS_CORRUPT) {
+    if (r == 0 && (r = chassis_auth_secret_open(path, create, &secret, err)) == CHASSIS_CORRUPT) {
         chassis_error_set(err, r, "'%s' must hold 64 hexadecimal digits", path);
     }
+    if (r == 0) {
+        key->secret = chassis_mac_key_new(chassis_buf_view(&secret));
+        explicit_bzero(secret.data, secret.cap);
+    }
+    chassis_buf_fini(&secret);
     return r;
 }
 

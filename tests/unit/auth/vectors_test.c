@@ -3,6 +3,7 @@
 #include "tests/test.h"
 
 #include "auth/internal.h"
+#include "auth/mac.h"
 #include "base/base64.h"
 
 static size_t from_hex(const char *hex, uint8_t *out)
@@ -97,6 +98,12 @@ void hmac_sha256_gives_the_macs_of_rfc_4231(void **state)
         from_hex(cases[i].mac, want);
         chassis_auth_mac(cases[i].key, cases[i].message, mac);
         assert_memory_equal(mac, want, 32);
+        struct chassis_mac_key *key = chassis_mac_key_new(cases[i].key);
+        chassis_mac_key_sign(key, chassis_view(NULL, 0), mac); /* leaves nothing behind */
+        assert_memory_not_equal(mac, want, 32);
+        chassis_mac_key_sign(key, cases[i].message, mac);
+        assert_memory_equal(mac, want, 32);
+        chassis_mac_key_free(key);
     }
     assert_true(chassis_auth_equal(chassis_view(mac, 32), chassis_view(want, 32)));
     assert_false(chassis_auth_equal(chassis_view(mac, 32), chassis_view(want, 31)));
