@@ -11,7 +11,7 @@ unsanitized='.*planted' # the simulations that do not
 
 # ctest's output, shortened: one line per test; the output of failing tests in full.
 ctest_filter() {
-    awk '
+    awk_by_line '
         /^ *[0-9]+\/[0-9]+ Test +#/ {
             show = $0 !~ /( Passed|\*Skipped) +[0-9.]+ sec/
             if (!show) { sub(/ Test +#[0-9]+:/, ""); gsub(/\.\.\.+ */, " ") }
