@@ -86,6 +86,7 @@ def ubuntu_builds_libraft_from_its_sources(running):
           f"it builds ({done.code})")
     check("ubuntu-archive-keyring.gpg] file:/mirror resolute main universe" in system.asked(),
           "from the machine's mirror")
+    system.program("chromium", ":")  # this machine may have only the headless shell
     system.dev("test", "none")
     check("samba" in system.asked() and "chromium" not in system.asked(),
           "apt is not asked for Chromium, which is a snap")
