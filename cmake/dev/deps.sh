@@ -12,7 +12,7 @@ packages_of() {
 probe() {
     case $1 in
     '' | -) ;;
-    pc:*) pkg-config --exists "${1#pc:}" 2>/dev/null ;;
+    pc:*) PKG_CONFIG_MAXIMUM_TRAVERSE_DEPTH=3 pkg-config --exists "${1#pc:}" 2>/dev/null ;;
     py:*) /usr/bin/python3 -c "import ${1#py:}" 2>/dev/null ;;
     *) PATH=$PATH:/usr/sbin command -v "$1" >/dev/null ;;
     esac
