@@ -12,7 +12,9 @@ chassis_test(NAME fuse-guards KIND unit SOURCES guards_test.c LIBS fuse_control_
 chassis_test(NAME fuse-footprint KIND unit SOURCES footprint_test.c LIBS fuse_control_plane)
 
 # RE2 (which libgrpc-dev brings) has the last word about regular expressions.
+set(ENV{PKG_CONFIG_MAXIMUM_TRAVERSE_DEPTH} 4) # newer ones need Abseil; all of it takes a minute
 pkg_check_modules(TEST_RE2 QUIET IMPORTED_TARGET re2)
+unset(ENV{PKG_CONFIG_MAXIMUM_TRAVERSE_DEPTH})
 if(CMAKE_CXX_COMPILER AND TEST_RE2_FOUND AND NOT DRAFT_FUZZ)
     enable_language(CXX)
     add_library(test_re2 STATIC re2.cc)
