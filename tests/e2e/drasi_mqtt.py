@@ -23,7 +23,8 @@ class Mosquitto:
         self.directory = running.directory("mosquitto")
         self.port, self.second_port = processes.free_ports(2)
         with open(f"{self.directory}/conf", "w", encoding="ascii") as f:
-            f.write("per_listener_settings true\nuser root\npersistence true\nset_tcp_nodelay true\n"
+            # No per_listener_settings: with it, Mosquitto 2.0.12 and later queue nothing for a session.
+            f.write("user root\npersistence true\nset_tcp_nodelay true\n"
                     f"max_queued_messages 30000\npersistence_location {self.directory}/\n"
                     f"listener {self.port} 127.0.0.1\nallow_anonymous true\n")
             f.write(second and f"listener {self.second_port} 127.0.0.1\n{second}")
