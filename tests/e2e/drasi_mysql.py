@@ -40,7 +40,7 @@ TYPES = [
     (f"set({', '.join(repr(f'm{i}') for i in range(64))})", "'m0,m63'", ["m0", "m63"]),
     ("json", ANY_JSON, {"a": [1, -70000, 5000000000, 0.1, True, None, {}], "é": "x", "": 2**64 - 1}),
     ("point", "POINT(1, 2)", "AAAAAAEBAAAAAAAAAAAA8D8AAAAAAAAAQA=="),
-    ("int AS (id * 0 + 2) STORED", "DEFAULT", 2), ("int AS (id * 2) VIRTUAL", "DEFAULT", None),
+    ("int AS (id * 2) VIRTUAL", "DEFAULT", None),
     *([("json", "JSON_ARRAY(1.50, CAST('2026-01-31 10:00:00' AS DATETIME), CAST('-01:00:00' AS TIME), x'ff')",
         [1.5, "2026-01-31 10:00:00.000000", "-01:00:00.000000", "base64:type15:/w=="]),
        ("vector(1)", "STRING_TO_VECTOR('[1]')", "AACAPw==")] if BIN else
@@ -105,6 +105,7 @@ def tables_change_in_many_ways(shop):
             *[("SET binlog_format = STATEMENT; ANALYZE UPDATE t SET v = 15", "ANALYZE UPDATE")] * (not BIN),
             ("SET binlog_format = STATEMENT; UPDATE t SET v = 14", "a session that logs statements")]:
         shop.agrees(statements, text)
+    check(shop.logged("the log lacks column") != 0, "the log says why minimal rows need a copy")
     shop.says("another binlog_format than ROW")
     shop.sql("DROP TABLE t")
     shop.says("only the other tables are followed: table 't' does not exist")
@@ -117,6 +118,10 @@ def tables_change_in_many_ways(shop):
     check(shop.logged("copying a table") == copies, "needs no copy if its key stays")
     shop.agrees("UPDATE parent SET id = 3 WHERE id = 1", "an update that cascades")
     shop.agrees("DELETE FROM parent WHERE id = 2", "a deletion that cascades")
+    shop.agrees("""DROP TABLE t; CREATE TABLE t (id int PRIMARY KEY, w int, v int AS (w * 2) STORED);
+        INSERT INTO t (id, w) VALUES (1, 1)""", "a stored generated column")
+    shop.agrees("INSERT INTO t (id, w) VALUES (2, 2)", "its insertion")
+    shop.agrees("UPDATE t SET w = 5 WHERE id = 1", "its update, which MariaDB 11.8 does not log")
     check(shop.logged("loading") == loads, "the other table was never copied")
 
 

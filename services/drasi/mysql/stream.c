@@ -176,14 +176,16 @@ static int follow_cascades(struct stream *st, const struct mapping *m, enum my_e
     return rc;
 }
 
-static bool is_whole(const struct my_table *t, const struct my_cell *row, bool only_key)
+/* The name of a column that the image of a row should have and lacks, or NULL. */
+static const char *lacking(const struct my_table *t, const struct my_cell *row, bool only_key)
 {
-    bool whole = true;
-    for (size_t i = 0; whole && row != NULL && i < t->n_columns; i++) {
+    for (size_t i = 0; row != NULL && i < t->n_columns; i++) {
         const struct my_column *c = &t->columns[i];
-        whole = row[i].state != MY_ABSENT || c->is_virtual || (only_key && !c->is_key);
+        if (row[i].state == MY_ABSENT && !c->is_virtual && (c->is_key || !only_key)) {
+            return c->name;
+        }
     }
-    return whole;
+    return NULL;
 }
 
 static int take_row(struct stream *st, const struct mapping *m, const struct my_event *e,
@@ -196,8 +198,13 @@ static int take_row(struct stream *st, const struct mapping *m, const struct my_
     if (rc != 0 || m->table == NULL || !is_current(s, m->table) || st->state == IN_XA) {
         return rc;
     }
-    if (!is_whole(m->table, before, true) || !is_whole(m->table, after, false)) {
-        return set_altered(s, m->table, "binlog_row_image is not FULL", err);
+    const char *column = lacking(m->table, before, true);
+    column = column != NULL ? column : lacking(m->table, after, false);
+    if (column != NULL) {
+        const char *why = chassis_arena_printf(
+            &st->arena,
+            "the log lacks column '%s': it is generated, or binlog_row_image is not FULL", column);
+        return set_altered(s, m->table, why, err);
     }
     s->feed.read.index++;
     return my_add_row(s, m->table, before, after, (int64_t)e->time_s * DRS_SECOND_NS, err);
