@@ -147,7 +147,8 @@ def fast_clients_wait_and_lose_nothing(running):
         "--service.limits.call_bytes=8MiB", "--service.network.bind_address=::1"])).spawn().listening()
 
     def produce(i):
-        with client(f"[::1]:{node.ports['rpc']}") as c:
+        # That is the limit of an attempt to connect. A hundred threads may keep one waiting.
+        with client(f"[::1]:{node.ports['rpc']}", options=[("grpc.min_reconnect_backoff_ms", 60000)]) as c:
             for _ in range(3):
                 _, text = large_call(c, "/grpc.health.v1.Health/Check")
                 assert "message of 500000 bytes" in text, text  # it arrived whole

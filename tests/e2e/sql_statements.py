@@ -114,6 +114,7 @@ def outages(running):
         pg.restart()
         list(pool.map(lambda i: db.sql("INSERT INTO notes (id) VALUES ($1)", str(i)), range(8)))
     check(pg.sql("SELECT count(*) FROM notes") == "9", "after a restart no stale connection fails a write")
+    wait_for("/readyz to forget the restart", lambda: db.readiness() == (200, ""))
     pg.crash()
     wait_for("/readyz to notice without a call", lambda: "cannot be used" in db.readiness()[1])
     check(db.readiness()[0] == 200 and db.metric("up") == 0, "ready, but degraded")

@@ -217,7 +217,7 @@ class Client:
 
     def __init__(self, address, credentials=None, options=()):
         self.address = address
-        options = CHANNEL + list(options)
+        options = list((dict(CHANNEL) | dict(options)).items())
         self.channel = (grpc.secure_channel(address, credentials, options) if credentials
                         else grpc.insecure_channel(address, options))
 
