@@ -135,7 +135,6 @@ const struct record_field *record_encode(const struct record_layout *layout, uin
     CHASSIS_ASSERT(version >= 1);
     struct encode e = {.out = out, .version = version};
     size_t start = out->len;
-    chassis_buf_reserve(out, layout->size); /* a guess, which saves most steps of growth */
     chassis_buf_append_byte(out, 0);
     if (layout->id != 0) {
         chassis_buf_append_byte(out, layout->id);

@@ -268,6 +268,8 @@ struct replica_position replica_change_next(struct replica_change *change)
 
 int replica_change_reply(struct replica_change *change, const void *result)
 {
+    /* A guess of its size saves most steps of growth. */
+    chassis_buf_reserve(change->result, change->result_layout->size);
     record_encode(change->result_layout, change->version, result, change->result);
     return 0;
 }
