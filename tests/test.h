@@ -1,6 +1,7 @@
 /* What every unit and integration test includes: cmocka with its prerequisites, and helpers.
  *
- * Tests wait on conditions, never sleep; directories are temporary, ports are 0.
+ * Tests wait on conditions, never sleep; directories are temporary, ports are 0 or
+ * from test_free_port.
  * To run a function on a loop and wait for it, use chassis_os_call or chassis_sim_call.
  */
 #ifndef DRAFT_TESTS_TEST_H
@@ -63,6 +64,9 @@ const char *test_write_file(const char *path, struct chassis_view content);
 int test_shell(const char *format, ...) CHASSIS_PRINTF(1, 2);
 /* "127.0.0.1:PORT" that refuses connections: the program holds the port and never listens. */
 const char *test_dead_address(void);
+/* A port for a server that starts later, or more than once. It is below the range from which the
+ * kernel serves port 0 and connections, and other tests leave it alone until this program ends. */
+uint16_t test_free_port(void);
 
 /* A fixture for a test or a group: one temporary directory, and paths in it. */
 int test_dir_setup(void **state);

@@ -1,9 +1,11 @@
 /* The functions of test.h. */
 #include <netinet/in.h>
 #include <pthread.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 
 #include "base/assert.h"
+#include "base/prng.h"
 #include "test.h"
 
 void test_check_text(const char *text, const char *part, bool wanted, const char *file, int line)
@@ -173,4 +175,50 @@ const char *test_dead_address(void)
     assert_ok(bind(fd, (struct sockaddr *)&at, len));
     assert_ok(getsockname(fd, (struct sockaddr *)&at, &len));
     return test_printf("127.0.0.1:%u", ntohs(at.sin_port));
+}
+
+/* Returns the bound socket, or -1. */
+static int bound(const struct sockaddr *address, size_t len)
+{
+    int fd = socket(address->sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    assert_true(fd >= 0);
+    if (bind(fd, address, (socklen_t)len) != 0) {
+        close(fd);
+        return -1;
+    }
+    return fd;
+}
+
+/* The range and the name of a claim are those of free_port in processes.py. */
+uint16_t test_free_port(void)
+{
+    char range[32] = "";
+    FILE *file = fopen("/proc/sys/net/ipv4/ip_local_port_range", "re");
+    assert_non_null(file);
+    assert_non_null(fgets(range, sizeof range, file));
+    assert_ok(fclose(file));
+    unsigned long end = strtoul(range, NULL, 10);
+    end = end > 12000 ? end : 32768;
+    for (unsigned tries = 0; tries < 1000; tries++) {
+        uint32_t random;
+        chassis_base_random_bytes(&random, sizeof random);
+        uint16_t port = (uint16_t)(10000 + random % (end - 10000));
+        struct sockaddr_un name = {.sun_family = AF_UNIX};
+        int len = snprintf(name.sun_path + 1, sizeof name.sun_path - 1, "draft-test-port-%u", port);
+        int claim = bound((void *)&name, offsetof(struct sockaddr_un, sun_path) + 1 + (size_t)len);
+        if (claim < 0) {
+            continue;
+        }
+        struct sockaddr_in at = {.sin_family = AF_INET,
+                                 .sin_addr.s_addr = htonl(INADDR_LOOPBACK),
+                                 .sin_port = htons(port)};
+        int probe = bound((void *)&at, sizeof at);
+        if (probe >= 0) {
+            close(probe);
+            return port; /* the claim stays open */
+        }
+        close(claim);
+    }
+    fail_msg("no free port below %lu", end);
+    return 0;
 }

@@ -352,20 +352,9 @@ static void nats_stop(struct nats *nats, int how)
     waitpid(nats->pid, NULL, 0);
 }
 
-static int free_port(void)
-{
-    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    socklen_t len = sizeof at;
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    assert_int_equal(bind(fd, (struct sockaddr *)&at, sizeof at), 0);
-    assert_int_equal(getsockname(fd, (struct sockaddr *)&at, &len), 0);
-    close(fd);
-    return ntohs(at.sin_port);
-}
-
 static void nats_new(struct nats *nats)
 {
-    int port = free_port();
+    int port = test_free_port();
     test_tmpdir(nats->directory);
     snprintf(nats->port, sizeof nats->port, "%d", port);
     snprintf(nats->url, sizeof nats->url, "nats://127.0.0.1:%d", port);

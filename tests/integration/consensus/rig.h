@@ -277,13 +277,6 @@ static inline void rig_stop(unsigned i)
     n->loop = NULL;
 }
 
-static inline uint16_t rig_free_port(void)
-{
-    struct sockaddr_in address;
-    close(test_listen(0, &address));
-    return ntohs(address.sin_port);
-}
-
 static inline void rig_init(unsigned n)
 {
     memset(&rig, 0, sizeof rig);
@@ -296,7 +289,7 @@ static inline void rig_init(unsigned n)
         struct rig_node *node = &rig.nodes[i];
         node->ops = rig_ops;
         snprintf(node->secret, sizeof node->secret, "%s/secret", root);
-        node->port = rig_free_port();
+        node->port = test_free_port();
         snprintf(node->name, sizeof node->name, "n%u", i + 1);
         snprintf(node->address, sizeof node->address, "127.0.0.1:%u", node->port);
         snprintf(node->directory, sizeof node->directory, "%.250s/n%u", root, i + 1);

@@ -59,7 +59,7 @@ static void stage_begin(void)
     stage.model = fuse_model_new();
     stage.snapshot = fuse_snapshot_new(stage.model, "");
     stage.listener = (struct fuse_socket_listener){
-        .name = "default", .address = "127.0.0.1", .port = lab_free_port()};
+        .name = "default", .address = "127.0.0.1", .port = test_free_port()};
     stage.statics = (struct fuse_statics){.listeners = &stage.listener, .n_listeners = 1};
     stage.client.port = stage.listener.port;
 }

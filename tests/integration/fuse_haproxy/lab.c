@@ -13,17 +13,6 @@
 
 enum { CONNS_MAX = 2000, HEAD_MAX = 16384 };
 
-uint16_t lab_free_port(void)
-{
-    int fd = socket(AF_INET, SOCK_STREAM, 0);
-    struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    socklen_t len = sizeof a;
-    assert_int_equal(bind(fd, (void *)&a, len), 0);
-    assert_int_equal(getsockname(fd, (void *)&a, &len), 0);
-    close(fd);
-    return ntohs(a.sin_port);
-}
-
 void lab_address(unsigned i, char out[24])
 {
     snprintf(out, 24, "127.1.%u.%u", i / 200, i % 200 + 1);
@@ -194,7 +183,7 @@ struct lab_servers *lab_servers_start(unsigned n)
     }
     bool all = false;
     for (unsigned tries = 0; tries < 50 && !all; tries++) {
-        s->port = lab_free_port();
+        s->port = test_free_port();
         all = true;
         for (unsigned i = 0; i < n; i++) {
             s->listeners[i] = all ? listen_at(i, s->port) : -1;

@@ -9,9 +9,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* A port nobody listens on, on any loopback address. */
-uint16_t lab_free_port(void);
-
 /* n HTTP/1.1 servers: number i at 127.1.x.y:port. Each answers 200 with
  *     x-server: <i>    x-path: <path with query>
  * but "/hold…" only after lab_servers_release, 500 for a path with "fail=<i>", and "/ws" by switching to

@@ -50,7 +50,7 @@ void site_begin(unsigned n_servers)
 {
     char dir[] = "/tmp/fuse-haproxy-XXXXXX"; /* sockets have short paths */
     assert_non_null(mkdtemp(dir));
-    site_begin_at(n_servers, dir, lab_free_port());
+    site_begin_at(n_servers, dir, test_free_port());
 }
 
 void site_begin_at(unsigned n_servers, const char *dir, uint16_t port)
