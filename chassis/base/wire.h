@@ -104,7 +104,8 @@ static inline bool wire_read(struct chassis_reader *reader, struct wire_field *r
 
 static inline size_t wire_varint_size(uint64_t value)
 {
-    return (size_t)(63 - __builtin_clzll(value | 1)) / 7 + 1;
+    unsigned highest_bit = 63 - (unsigned)__builtin_clzll(value | 1);
+    return (highest_bit * 9 + 73) / 64; /* as highest_bit / 7 + 1, without the division */
 }
 
 static inline void wire_append_tag(struct chassis_buf *out, uint32_t number, enum wire_type type)

@@ -237,6 +237,20 @@ static uint8_t *write_varint(uint8_t *p, uint64_t value)
     return p;
 }
 
+/* A time in nanoseconds takes nine bytes from 1972 on. Its first eight are made without a loop. */
+static uint8_t *write_time(uint8_t *p, uint64_t ns)
+{
+    if (wire_varint_size(ns) != 9) {
+        return write_varint(p, ns);
+    }
+    uint64_t bits = (ns & 0x000000000fffffff) | (ns & 0x00fffffff0000000) << 4;
+    bits = (bits & 0x00003fff00003fff) | (bits & 0x0fffc0000fffc000) << 2;
+    bits = (bits & 0x007f007f007f007f) | (bits & 0x3f803f803f803f80) << 1;
+    chassis_put_le64(p, bits | 0x8080808080808080);
+    p[8] = (uint8_t)(ns >> 56);
+    return p + 9;
+}
+
 void cat_put_delivery(struct chassis_buf *out, const struct cat_log_event *stored, uint32_t attempt,
                       uint64_t epoch)
 {
@@ -251,7 +265,7 @@ void cat_put_delivery(struct chassis_buf *out, const struct cat_log_event *store
     *p++ = 1 << 3;
     p = write_varint(p, stored->sequence);
     *p++ = 2 << 3;
-    p = write_varint(p, time);
+    p = write_time(p, time);
     *p++ = 3 << 3 | 2;
     p = write_varint(p, stored->bytes.len);
     memcpy(p, stored->bytes.data, stored->bytes.len);

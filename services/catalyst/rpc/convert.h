@@ -18,7 +18,8 @@
 enum { CAT_BATCH_DEFAULT = 256, CAT_BATCH_MAX = 10000, CAT_MESSAGE_BYTES = 1 << 20 };
 
 /* The size at which a batch for a consumer is sent. A consumer that stalls holds one batch in each
- * node on its way, however short of memory that is. */
+ * node on its way, however short of memory that is. Ask once for each batch: it reads counters that
+ * other threads write. */
 size_t cat_batch_bytes(const struct chassis_call *call);
 
 /* A request that names no stream means this one. */

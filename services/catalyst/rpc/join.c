@@ -36,6 +36,7 @@ struct member {
     uint32_t given;         /* unused credit passed on to the group */
     size_t average;         /* bytes of an event, roughly */
     struct chassis_buf out; /* being built */
+    size_t batch_bytes;     /* what it may grow to */
     uint32_t n;
     struct message *head, **tail;
     struct chassis_buf stale;  /* varints */
@@ -116,11 +117,14 @@ static void send_all(void *member)
 static void deliver(void *data, const struct cat_log_event *stored, uint32_t attempt)
 {
     struct member *m = data;
-    bool full = m->n == m->batch_max ||
-                (m->n != 0 && m->out.len + stored->bytes.len > cat_batch_bytes(m->call));
+    bool full =
+        m->n == m->batch_max || (m->n != 0 && m->out.len + stored->bytes.len > m->batch_bytes);
     if (full) {
         close_out(m);
         send_waiting(m);
+    }
+    if (m->n == 0) {
+        m->batch_bytes = cat_batch_bytes(m->call);
     }
     cat_put_delivery(&m->out, stored, attempt, epoch_of(m, stored->sequence));
     m->n++;

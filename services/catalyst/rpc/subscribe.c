@@ -17,6 +17,8 @@ struct subscription {
     bool until_end, half_closed, has_sent;
     uint64_t credit;
     uint32_t n;                /* events in `out` */
+    size_t batch_bytes;        /* what `out` may grow to */
+    size_t last_bytes;         /* of the last message: a guess at the next */
     uint64_t next;             /* everything before it is in `out` or was sent */
     uint64_t gap_from, gap_to; /* to be sent; 0 = none */
     bool blocked;              /* `out` was refused */
@@ -38,7 +40,9 @@ static bool send_out(struct subscription *s)
     if (s->blocked) {
         return false;
     }
-    chassis_buf_clear(&s->r.out);
+    /* The next subscription gets the same memory while it is in the processor's cache. */
+    s->last_bytes = s->r.out.len;
+    chassis_buf_fini(&s->r.out);
     s->n = 0;
     s->has_sent = true;
     arm_progress(s);
@@ -86,10 +90,14 @@ static int on_event(void *data, struct chassis_view stream, const struct cat_log
     if (s->blocked || s->credit == 0) {
         return 1;
     }
-    bool full = s->n == s->batch_max ||
-                (s->n != 0 && s->r.out.len + stored->bytes.len > cat_batch_bytes(s->r.call));
+    bool full =
+        s->n == s->batch_max || (s->n != 0 && s->r.out.len + stored->bytes.len > s->batch_bytes);
     if (full && !flush(s)) {
         return 1;
+    }
+    if (s->n == 0) {
+        s->batch_bytes = cat_batch_bytes(s->r.call);
+        chassis_buf_reserve(&s->r.out, s->last_bytes);
     }
     cat_reading_put_event(&s->r, stored);
     s->next = cat_reader_after(s->r.reader, stored->sequence);
