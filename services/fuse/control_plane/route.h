@@ -67,8 +67,8 @@ enum {
 enum { FUSE_RETRY_STATUSES = 10 };
 extern const uint16_t fuse_retry_statuses[FUSE_RETRY_STATUSES];
 struct fuse_retry {
-    uint32_t on; /* 0 = no retries */
-    uint32_t retries;
+    uint16_t on; /* 0 = no retries */
+    uint16_t retries;
     uint16_t codes;   /* a bit for each of fuse_retry_statuses */
     bool all_methods; /* requests with side effects are repeated too */
     uint64_t per_try_timeout_ms, backoff_base_ms, backoff_max_ms; /* 0 = unset */
@@ -89,49 +89,49 @@ struct fuse_breaker {
 };
 struct fuse_outlier {
     bool set;
-    uint32_t consecutive_errors, max_ejection_percent; /* defaults filled in */
+    uint8_t max_ejection_percent; /* this and the rest have their defaults filled in */
+    uint32_t consecutive_errors;
     uint64_t interval_ms, base_ejection_ms;
 };
 
 #define FUSE_ANY_SERVICE "/[^/]+/"
 
+/* A model holds many thousands, so the small members stand together. */
 struct fuse_route {
     const char *name;
-    const char *host; /* "*", "*.suffix" or a name */
-    enum fuse_path_kind path_kind;
+    const char *host;              /* "*", "*.suffix" or a name */
     const char *path;              /* for gRPC: "/pkg.Svc/" or "/pkg.Svc/Method" */
     struct fuse_regex *path_regex; /* of FUSE_PATH_REGEX */
-    bool grpc;                     /* only gRPC requests */
-    bool
-        by_segments; /* the prefix ends at a "/" or at the end; it has no final "/" unless it is one */
-    bool by_method; /* the regular expression is FUSE_ANY_SERVICE and a gRPC method */
-    const char *const *methods;
-    unsigned n_methods;
-    const struct fuse_named_match *headers; /* includes HeaderMatchOptions */
-    unsigned n_headers;
-    const struct fuse_named_match *queries;
-    unsigned n_queries;
-    const struct fuse_target *targets; /* none only if the proxy answers itself */
-    unsigned n_targets;
-    bool http2, strict_weights, gateway_api;
+    enum fuse_path_kind path_kind;
     int32_t priority;
+
+    const char *const *methods;
+    const struct fuse_named_match *headers; /* includes HeaderMatchOptions */
+    const struct fuse_named_match *queries;
+    const struct fuse_target *targets; /* none only if the proxy answers itself */
+    const char *const *listeners;      /* none = all */
+    const char *const *groups;         /* none = all */
+    uint8_t n_methods, n_headers, n_queries, n_targets, n_listeners, n_groups;
+
+    bool grpc; /* only gRPC requests */
+    /* The prefix ends at a "/" or at the end; it has no final "/" unless it is one. */
+    bool by_segments;
+    bool by_method; /* the regular expression is FUSE_ANY_SERVICE and a gRPC method */
+    bool http2, strict_weights, gateway_api;
+    /* The user wrote the only target as `endpoint`, or headers[0] as HeaderMatchOptions. The route
+     * is shown in the same form. */
+    bool by_endpoint, by_header_option;
+    bool widened; /* a substitute that lacks a part of its record's match */
+
     const char *prefix_rewrite;
     uint64_t timeout_ms, attempt_timeout_ms; /* 0 = none */
     const struct fuse_filters *filters;      /* never NULL; see filters.h */
     struct fuse_retry retry;
-    enum fuse_hash_kind hash_kind;
     const char *hash_name;
+    enum fuse_hash_kind hash_kind;
     struct fuse_breaker breaker;
     struct fuse_outlier outlier;
-    const char *const *listeners; /* none = all */
-    unsigned n_listeners;
-    const char *const *groups; /* none = all */
-    unsigned n_groups;
 
-    /* The user wrote the only target as `endpoint`, or headers[0] as HeaderMatchOptions. The route
-     * is shown in the same form. */
-    bool by_endpoint, by_header_option;
-    bool widened;  /* a substitute that lacks a part of its record's match */
     char *invalid; /* of a substitute (invalid.h): why the record cannot be used. Else NULL. */
     /* If the route has an authorization server or is a substitute: what a proxy gets while the route
      * is withheld, so that no other route takes its requests. That one answers 503, and is its own

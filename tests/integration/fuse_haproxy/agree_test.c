@@ -307,7 +307,7 @@ static void put_largest_route(enum fuse_match_kind kind, bool invert)
                                .hash_kind = FUSE_HASH_COOKIE,
                                .hash_name = long_text("", 'c', 128),
                                .breaker = {true, INT32_MAX, INT32_MAX, INT32_MAX, INT32_MAX},
-                               .outlier = {true, 1000, 100, 3600 * 1000, 3600 * 1000}}));
+                               .outlier = {true, 100, 1000, 3600 * 1000, 3600 * 1000}}));
 }
 
 static void haproxy_takes_the_largest_routes_that_are_allowed(void **state)

@@ -146,7 +146,7 @@ static void ref_rank(const struct fuse_entry *e, char out[256])
     unsigned conditions =
         t->n_headers + t->n_queries + (t->n_methods > 0 ? 1 : 0) + (t->grpc ? 1 : 0);
     unsigned weight = !t->gateway_api ? 100 * conditions
-                                      : (t->n_methods > 0 ? 10000 : 0) +
+                                      : (t->n_methods > 0 ? 10000U : 0) +
                                             100 * (t->n_headers + t->grpc) + t->n_queries;
     snprintf(out, 256, "%04d %d %04u %05u %08u %s", 1000 - (int)t->priority, (int)t->path_kind,
              9999 - length, 99999 - weight, (unsigned)e->created_version, t->name);
