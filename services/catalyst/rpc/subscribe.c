@@ -203,6 +203,7 @@ void cat_subscribe_message(struct chassis_call *call, const EV(SubscribeRequest)
     if (s->r.reader == NULL) {
         const struct cat_reader_options options = {.stream = cat_stream_or_default(req->stream),
                                                    .delayed_from = req->delayed_from_sequence,
+                                                   .unparsed = true,
                                                    .ops = &reader_ops};
         if (!cat_reading_open(&s->r, options)) {
             return;
