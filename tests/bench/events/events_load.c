@@ -278,6 +278,12 @@ static void consumers_start(void)
                                          .event = on_delivered};
         options.side->consume_open(&consumers[i], options.address);
     }
+    /* For all at once: a side that answers late would otherwise get a long rest before its run. */
+    for (unsigned i = 0; i < options.consumers; i++) {
+        while (!consumers[i].ready) {
+            wires_poll(1000);
+        }
+    }
 }
 
 static uint64_t slowest(void)

@@ -513,9 +513,6 @@ static void consume_open(struct consumer *consumer, const char *address)
         p = put_varint(p, 100);
     }
     grpc_sent(g, (size_t)(p - out));
-    while (!consumer->from_start && !consumer->ready) {
-        wires_poll(1000);
-    }
 }
 
 static void consume_close(struct consumer *consumer)
