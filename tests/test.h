@@ -65,7 +65,8 @@ int test_shell(const char *format, ...) CHASSIS_PRINTF(1, 2);
 /* "127.0.0.1:PORT" that refuses connections: the program holds the port and never listens. */
 const char *test_dead_address(void);
 /* A port for a server that starts later, or more than once. It is below the range from which the
- * kernel serves port 0 and connections, and other tests leave it alone until this program ends. */
+ * kernel serves port 0 and connections, unless that range begins at 12000 or lower. Other tests
+ * leave it alone until this program ends. */
 uint16_t test_free_port(void);
 
 /* A fixture for a test or a group: one temporary directory, and paths in it. */

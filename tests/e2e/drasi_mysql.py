@@ -120,8 +120,13 @@ def tables_change_in_many_ways(shop):
     shop.agrees("DELETE FROM parent WHERE id = 2", "a deletion that cascades")
     shop.agrees("""DROP TABLE t; CREATE TABLE t (id int PRIMARY KEY, w int, v int AS (w * 2) STORED);
         INSERT INTO t (id, w) VALUES (1, 1)""", "a stored generated column")
-    shop.agrees("INSERT INTO t (id, w) VALUES (2, 2)", "its insertion")
+    shop.agrees("INSERT INTO t (id, w) VALUES (2, 2)", "the copies for both statements are over")
+    copies = shop.logged("copying a table")
+    shop.agrees("INSERT INTO t (id, w) VALUES (3, 3)", "its insertion")
+    check(shop.logged("copying a table") == copies, "needs no copy")
     shop.agrees("UPDATE t SET w = 5 WHERE id = 1", "its update, which MariaDB 11.8 does not log")
+    check(shop.logged("copying a table") == copies or shop.logged("the log lacks column 'v'") != 0,
+          "needs no copy, or the log names the column")
     check(shop.logged("loading") == loads, "the other table was never copied")
 
 

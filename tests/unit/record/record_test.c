@@ -16,6 +16,9 @@ RECORD_DEFINE(path, 9, "path", PATH);
 #define LATE(FIELD, RECORD, LIST, LOCAL) FIELD(flag, BOOL, 2, 0)
 RECORD_DEFINE(late, 10, "late", LATE);
 
+#define PLACE(FIELD, RECORD, LIST, LOCAL) RECORD(at, point, 1)
+RECORD_DEFINE(place, 0, "place", PLACE);
+
 #define BYTES(text) chassis_view((text), sizeof(text) - 1)
 
 static void expect(const struct record_layout *layout, uint32_t version, const void *record,
@@ -65,12 +68,22 @@ static void older_bytes_decode_and_bad_ones_change_nothing(void **state)
     assert_int_equal(point.x, 2);
 }
 
+static void a_nested_field_raises_the_version_that_decodes(void **state)
+{
+    struct place place;
+    assert_int_equal(record_decode(&place_layout, BYTES("\3\1\1a"), NULL, &place, NULL), 0);
+    assert_view_text(place.at.label, "a");
+    assert_int_equal(record_decode(&place_layout, BYTES("\4\1\1a"), NULL, &place, NULL),
+                     CHASSIS_BAD_VERSION);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_record_keeps_its_bytes_until_its_list_grows),
         cmocka_unit_test(a_lost_value_is_reported),
         cmocka_unit_test(older_bytes_decode_and_bad_ones_change_nothing),
+        cmocka_unit_test(a_nested_field_raises_the_version_that_decodes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
