@@ -50,6 +50,7 @@ function(chassis_service_tests name)
     if(NOT DRAFT_TREE)
         add_test(NAME ${test} COMMAND ${test})
     elseif(DRAFT_TESTS)
+        target_link_options(${test} PRIVATE ${DRAFT_TEST_LINK_OPTIONS})
         set(seeds "")
         if(DRAFT_SANITIZE)
             set(seeds --seeds 3) # the release build runs all

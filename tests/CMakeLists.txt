@@ -11,7 +11,13 @@ file(GLOB lists RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}
 if(DRAFT_SANITIZE)
     list(REMOVE_ITEM lists bench/CMakeLists.txt)
 endif()
+get_directory_property(usual LINK_OPTIONS)
 foreach(list IN LISTS lists)
     get_filename_component(folder ${list} DIRECTORY)
+    if(folder STREQUAL bench) # measured programs are linked as users link theirs
+        set_directory_properties(PROPERTIES LINK_OPTIONS "${usual}")
+    else()
+        set_directory_properties(PROPERTIES LINK_OPTIONS "${usual};${DRAFT_TEST_LINK_OPTIONS}")
+    endif()
     add_subdirectory(${folder})
 endforeach()

@@ -41,7 +41,8 @@ lint_cppcheck() {
     local configurations=(--max-configs=1 --suppress=toomanyconfigs)
     [ "${DRAFT_ALL:-0}" = 0 ] || configurations=()
     git ls-files {chassis,services,tools,examples}'/*.c' |
-        tests/lint/cached.py build/release 1 tests/lint/cppcheck.txt cppcheck "${configurations[@]}" --quiet \
+        "${on_huge_pages[@]}" tests/lint/cached.py build/release 1 tests/lint/cppcheck.txt \
+            cppcheck "${configurations[@]}" --quiet \
             --error-exitcode=1 --inline-suppr --std=c11 --enable=warning,portability -j "$jobs" \
             --suppress=missingIncludeSystem --suppressions-list=tests/lint/cppcheck.txt \
             -I chassis/include -I chassis -I services
@@ -64,7 +65,8 @@ clang_tidy_of() {
     python3 -c 'import json, os, sys
 known = {os.path.relpath(entry["file"]) for entry in json.load(open("build/release/compile_commands.json"))}
 print(*sorted(known & set(sys.stdin.read().split())), sep="\n")' < <(git ls-files "$@") |
-        tests/lint/cached.py build/release "$jobs" .clang-tidy clang-tidy -p build/release --quiet "${depth[@]}"
+        "${on_huge_pages[@]}" tests/lint/cached.py build/release "$jobs" .clang-tidy \
+            clang-tidy -p build/release --quiet "${depth[@]}"
 }
 
 # Format, layers and docs: tests/lint.
