@@ -20,7 +20,7 @@ from transports import all_use, transports
 FLAGS = ["--raft.segment_size=1MiB", "--raft.checkpoint_size=1MiB"]
 
 
-def release(commit, *options):
+def release(commit):
     """The path of its blueprint."""
     home = f"{processes.SOURCE}/build/releases/{commit}"
     program, source = f"{home}/blueprint", f"{home}/source"
@@ -36,10 +36,13 @@ def release(commit, *options):
     subprocess.run(["tar", "-x", "-C", source], input=archive.stdout, check=True)
     cached = {"CMAKE_C_COMPILER_LAUNCHER": "ccache",
               "CCACHE_BASEDIR": source} if shutil.which("ccache") else {}
-    for step in (["--preset", "release", "-DDRAFT_TESTS=OFF", "-DDRAFT_WERROR=OFF", *options,
+    # To save time: no walk through all of Abseil to find gRPC, and a build type that does not optimise.
+    env = {"PKG_CONFIG_MAXIMUM_TRAVERSE_DEPTH": "3", **cached}
+    for step in (["--preset", "release", "-DDRAFT_TESTS=OFF", "-DDRAFT_WERROR=OFF",
+                  "-DCMAKE_BUILD_TYPE=None",
                   f"-DDRAFT_RAFT_ROOT={os.environ['DRAFT_LIBRAFT']}"],
                  ["--build", "build/release", "--target", "blueprint", f"-j{os.cpu_count()}"]):
-        done = run(["cmake", *step], cwd=source, seconds=900, env=cached)
+        done = run(["cmake", *step], cwd=source, seconds=900, env=env)
         if done.code != 0:
             raise Failed(f"{commit} does not build:\n{done.out[-2000:]}{done.err[-2000:]}")
     os.rename(f"{source}/build/release/bin/blueprint", program)
@@ -263,7 +266,7 @@ def a_cluster_under_load_is_upgraded_twice(running):
 @heavy("it builds a release")
 @two_ports("the old release has no one_port")
 def peers_change_from_grpc_to_tcp_as_they_are_upgraded(running):
-    old = release("c907a7e", "-DCMAKE_C_FLAGS_RELWITHDEBINFO=-O0")
+    old = release("c907a7e")
     cluster = running.add(SecureCluster(3, FLAGS))
     a, b, c = cluster.nodes
     for node in cluster.nodes:
