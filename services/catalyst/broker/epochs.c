@@ -25,19 +25,29 @@ static uint64_t id_of(uint64_t time_ms, uint64_t random)
     return time_ms << RANDOM_BITS | (random & ((1u << RANDOM_BITS) - 1));
 }
 
+static struct cat_epoch epoch_at(const struct stream *s, uint32_t i)
+{
+    if (s->epochs != NULL) {
+        return s->epochs[i];
+    }
+    uint64_t created_ns = (uint64_t)s->created_ns;
+    return (struct cat_epoch){id_of(created_ns / CHASSIS_NS_PER_MS, created_ns), 1};
+}
+
 static void adopt(struct stream *s, const struct cat_epoch *epochs, size_t n)
 {
     s->epochs = chassis_base_realloc(s->epochs, n * sizeof *epochs);
     memcpy(s->epochs, epochs, n * sizeof *epochs);
-    s->n_epochs = (uint32_t)n;
+    s->n_epochs = (uint16_t)n;
 }
 
 int cat_epochs_load(struct stream *s, struct chassis_error *err)
 {
     struct cat_number_key key = cat_number_key(s->number);
     struct chassis_view bytes;
-    uint64_t created_ns = (uint64_t)s->created_ns;
-    adopt(s, &(struct cat_epoch){id_of(created_ns / CHASSIS_NS_PER_MS, created_ns), 1}, 1);
+    free(s->epochs);
+    s->epochs = NULL;
+    s->n_epochs = 1;
     if (cat_catalog_get(s->broker->catalog, CAT_ROW_EPOCHS, chassis_view(&key, sizeof key),
                         &bytes) != 0) {
         return 0;
@@ -53,7 +63,7 @@ int cat_epochs_load(struct stream *s, struct chassis_error *err)
 
 static uint64_t new_id(struct stream *s)
 {
-    uint64_t random, newest_ms = s->epochs[s->n_epochs - 1].id >> RANDOM_BITS;
+    uint64_t random, newest_ms = epoch_at(s, s->n_epochs - 1).id >> RANDOM_BITS;
     uint64_t now_ms = (uint64_t)cat_clock_wall(&s->broker->clock) / CHASSIS_NS_PER_MS;
     chassis_base_random_bytes(&random, sizeof random);
     return id_of(now_ms > newest_ms ? now_ms : newest_ms + 1, random);
@@ -63,14 +73,16 @@ static void begin(struct stream *s)
 {
     struct cat_epoch epochs[EPOCHS_MAX];
     uint32_t from = 0, to = s->n_epochs;
-    while (to != 0 && s->epochs[to - 1].first > s->last) {
+    while (to != 0 && epoch_at(s, to - 1).first > s->last) {
         to--; /* it has no events */
     }
-    while (to - from >= EPOCHS_MAX || (from + 1 < to && s->epochs[from + 1].first < s->first)) {
+    while (to - from >= EPOCHS_MAX || (from + 1 < to && epoch_at(s, from + 1).first < s->first)) {
         from++; /* retention has passed it */
     }
     size_t n = to - from;
-    memcpy(epochs, s->epochs + from, n * sizeof *epochs);
+    for (uint32_t i = from; i < to; i++) {
+        epochs[i - from] = epoch_at(s, i);
+    }
     epochs[n++] = (struct cat_epoch){new_id(s), s->last + 1};
     adopt(s, epochs, n);
 }
@@ -98,24 +110,24 @@ void cat_epoch_prepare(struct stream *s)
 uint64_t cat_epoch_of(const struct stream *s, uint64_t sequence)
 {
     uint32_t i = s->n_epochs - 1;
-    while (i != 0 && s->epochs[i].first > sequence) {
+    while (i != 0 && epoch_at(s, i).first > sequence) {
         i--;
     }
-    return s->epochs[i].id;
+    return epoch_at(s, i).id;
 }
 
 uint64_t cat_epochs_resume(const struct stream *s, uint64_t next, uint64_t epoch)
 {
     uint32_t later = 0; /* the first epoch that began after `epoch` */
-    while (later < s->n_epochs && s->epochs[later].id <= epoch) {
+    while (later < s->n_epochs && epoch_at(s, later).id <= epoch) {
         later++;
     }
     uint64_t end = s->readable + 1;
-    end = later < s->n_epochs && s->epochs[later].first < end ? s->epochs[later].first : end;
+    end = later < s->n_epochs && epoch_at(s, later).first < end ? epoch_at(s, later).first : end;
     if (end < next) {
         return end;
     }
-    bool known = later == 0 /* too old to be listed */ || s->epochs[later - 1].id == epoch;
+    bool known = later == 0 /* too old to be listed */ || epoch_at(s, later - 1).id == epoch;
     return known ? next : 1; /* else it is unknown which events the two histories share */
 }
 

@@ -59,19 +59,19 @@ struct stream {
     uint32_t n_asked;    /* pending at_time calls that refer to the stream */
     uint32_t n_rebuilds; /* of them, for rebuilds: the last one counts */
     uint32_t n_failures; /* appends that were not stored whole */
-    enum phase phase;
-    bool changing; /* a change of its row is pending */
+    enum phase phase : 8;
+    enum epoch_state epoch_state : 8;
+    uint16_t n_epochs; /* at least one */
+    bool changing;     /* a change of its row is pending */
+    bool saving;       /* a row of fingerprints is pending */
     bool failure_logged, dedupe_stale;
     struct config *config;
     struct cat_log *log;
     int64_t created_ns;
     uint64_t first, last, readable; /* first: readers see nothing before it */
     uint64_t floor_durable;
-    uint64_t saved; /* the end of its newest row of fingerprints; 0 = none */
-    bool saving;    /* such a row is pending */
-    enum epoch_state epoch_state;
-    uint32_t n_epochs;                /* at least one */
-    struct cat_epoch *epochs;         /* oldest first */
+    uint64_t saved;                   /* the end of its newest row of fingerprints; 0 = none */
+    struct cat_epoch *epochs;         /* oldest first; NULL = only the one of its creation */
     struct batch *gathering, *newest; /* newest: the last under way */
     uint32_t n_batches, n_held, cap_held, n_readers;
     struct held *held; /* events that wait for the dedupe rebuild */

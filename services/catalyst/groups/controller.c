@@ -168,18 +168,14 @@ void cat_group_unref(struct cat_group *g)
 
 struct cat_state_rules cat_group_rules(const struct cat_group_config *c)
 {
-    struct cat_state_rules rules = {
+    return (struct cat_state_rules){
         .ack_wait_ns = c->ack_wait_ms * CHASSIS_NS_PER_MS,
+        .backoff_ms = c->backoff_ms.items,
         .n_backoff = (uint32_t)c->backoff_ms.n,
         .deliveries_max = c->deliveries_max,
         .in_flight_max = c->in_flight_max,
         .ordered = c->ordered_by_key,
     };
-    const uint32_t *backoff_ms = c->backoff_ms.items;
-    for (size_t i = 0; i < c->backoff_ms.n; i++) {
-        rules.backoff_ms[i] = backoff_ms[i];
-    }
-    return rules;
 }
 
 void cat_group_set_row(struct cat_group *g, struct chassis_buf *row)
@@ -197,6 +193,8 @@ void cat_group_set_row(struct cat_group *g, struct chassis_buf *row)
     }
     g->config = decoded.config;
     g->config.backoff_ms.items = g->backoff_ms;
+    g->consumer.rules.backoff_ms = g->backoff_ms; /* the array may have moved */
+    g->consumer.rules.n_backoff = (uint32_t)g->config.backoff_ms.n;
     g->number = decoded.number;
     g->created_ns = decoded.created_ns;
 }

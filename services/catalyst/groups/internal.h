@@ -76,6 +76,8 @@ struct cat_group {
 
     struct chassis_list members; /* struct cat_member, link */
     uint32_t n_members;
+    uint32_t at_due; /* its place in the heap of all groups, which is ordered by due_ns */
+    uint64_t due_ns;
     struct chassis_heap able; /* members with credit */
     uint64_t credit, served;
     struct chassis_list unflushed; /* struct cat_member, flush_link */
@@ -87,12 +89,10 @@ struct cat_group {
     bool reader_waits; /* the reader's last event was refused, or it has not started */
     bool reader_holds; /* that event must wait for its time or key */
     bool fetch_fails, dead_lettering_fails; /* failing at present; logged once */
+    bool touched, dirty;
     struct cat_fetching *fetching;
     struct cat_dead_lettering *dead_lettering;
 
-    uint64_t due_ns; /* in the heap of all groups, by at_due */
-    uint32_t at_due;
-    bool touched, dirty;
     struct chassis_list touched_link, dirty_link;
     uint64_t version, saved_version; /* of the state */
     struct cat_group_wait *savers;   /* in order of versions */

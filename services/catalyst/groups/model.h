@@ -34,7 +34,6 @@
 #include "catalyst/groups/keys.h"
 
 enum {
-    CAT_STATE_BACKOFF_MAX = 16,
     CAT_STATE_BEHIND_MIN = 1024, /* entries beyond those in flight, at least */
     CAT_STATE_HELD_MAX = 65536,  /* further entries that wait for their time or key */
     CAT_STATE_REOPEN_MAX = 10000 /* entries beyond all others, by cat_state_reopen */
@@ -84,7 +83,7 @@ struct cat_entry {
 
 struct cat_state_rules {
     uint64_t ack_wait_ns;
-    uint32_t backoff_ms[CAT_STATE_BACKOFF_MAX];
+    const uint32_t *backoff_ms; /* borrowed until the rules change */
     uint32_t n_backoff, deliveries_max, in_flight_max;
     bool ordered;
 };

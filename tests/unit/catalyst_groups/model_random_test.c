@@ -497,11 +497,12 @@ static void drain(struct world *w)
 
 static void run(uint64_t seed, bool ordered)
 {
+    static const uint32_t backoff_ms[] = {5, 0, 60};
     struct world *w = calloc(1, sizeof *w);
     chassis_prng_init(&w->prng, seed);
     struct cat_state_rules rules = {
         .ack_wait_ns = (40 + below(w, 200)) * MS,
-        .backoff_ms = {5, 0, 60},
+        .backoff_ms = backoff_ms,
         .n_backoff = (uint32_t)below(w, 4),
         .deliveries_max = 1 + (uint32_t)below(w, 5),
         .in_flight_max = 1 + (uint32_t)below(w, 30),
