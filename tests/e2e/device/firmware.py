@@ -10,8 +10,10 @@ MODEM = f"{e2e.processes.SOURCE}/examples/sensor/mps2/modem.py"
 
 
 def make(directory, target, tls="ccm"):
-    done = e2e.run(["make", "-s", "-j2", "-f", f"{HERE}/Makefile", f"TLS={tls}", target,
-                    f"OUT={os.environ['DRAFT_BUILD']}/firmware"], cwd=directory, seconds=280)
+    """Tests share the objects. Without the lock, one could link a file that another is writing."""
+    objects = f"{os.environ['DRAFT_BUILD']}/firmware"
+    done = e2e.run(["flock", f"{objects}.lock", "make", "-s", "-j2", "-f", f"{HERE}/Makefile", f"TLS={tls}",
+                    target, f"OUT={objects}"], cwd=directory, seconds=280)
     if done.code != 0:
         raise e2e.Failed(f"make {target}: {done.err}")
     return f"{directory}/{target}"
