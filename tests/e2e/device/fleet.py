@@ -1,20 +1,14 @@
 """A Catalyst with a port for devices, and a device that is scripted in Python."""
 import http.client
-import importlib
 import json
 import os
-import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from e2e import Failed, dctl, events_pb, processes  # noqa: E402
+from e2e import Failed, dctl, generate, processes  # noqa: E402
 
-MESSAGES = events_pb.__file__.rsplit("/draft/", 1)[0]  # where e2e generated its own
-subprocess.run(["protoc", f"-I{processes.SOURCE}/proto", f"--python_out={MESSAGES}",
-                "draft/device/v1/device.proto", "draft/device/v1/admin.proto"], check=True)
-importlib.invalidate_caches()
-pb = importlib.import_module("draft.device.v1.device_pb2")
-admin_pb = importlib.import_module("draft.device.v1.admin_pb2")
+pb, admin_pb = generate(f"{processes.SOURCE}/proto", "draft/device/v1/device.proto",
+                        "draft/device/v1/admin.proto")
 
 EXCHANGE = "/draft.device.v1.DeviceService/Exchange"
 PLAIN = ["--catalyst.devices.tls=false", "--service.network.plaintext"]
