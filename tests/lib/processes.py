@@ -73,6 +73,8 @@ def free_port() -> int:
     first = first if first > 12000 else 32768
     while True:
         port = random.randrange(10000, first)
+        if port % 1000 < 2:  # ./dev up gives Fuse 18000, 18001, 19000 and so on, without a claim
+            continue
         claim, probe = socket.socket(socket.AF_UNIX), socket.socket()
         try:
             claim.bind(f"\0draft-test-port-{port}")

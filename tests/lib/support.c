@@ -203,6 +203,9 @@ uint16_t test_free_port(void)
         uint32_t random;
         chassis_base_random_bytes(&random, sizeof random);
         uint16_t port = (uint16_t)(10000 + random % (end - 10000));
+        if (port % 1000 < 2) { /* of ./dev up */
+            continue;
+        }
         struct sockaddr_un name = {.sun_family = AF_UNIX};
         int len = snprintf(name.sun_path + 1, sizeof name.sun_path - 1, "draft-test-port-%u", port);
         int claim = bound((void *)&name, offsetof(struct sockaddr_un, sun_path) + 1 + (size_t)len);
