@@ -80,6 +80,13 @@ static uint64_t row_size(const struct row *r)
     return (uint64_t)r->key_len + r->value_len + ROW_OVERHEAD;
 }
 
+/* The key begins in the padding at the end of the struct. */
+static size_t allocation_size(const struct cat_change *change)
+{
+    size_t size = offsetof(struct row, bytes) + change->key.len + change->value.len;
+    return size > sizeof(struct row) ? size : sizeof(struct row);
+}
+
 /* The row of a key, made if it is not there. */
 static struct row *row_make(struct cat_catalog *c, const struct cat_change *change)
 {
@@ -87,7 +94,7 @@ static struct row *row_make(struct cat_catalog *c, const struct cat_change *chan
     if (r != NULL) {
         return r;
     }
-    r = chassis_base_zalloc(sizeof *r + change->key.len + change->value.len);
+    r = chassis_base_zalloc(allocation_size(change));
     r->value_len = (uint32_t)change->value.len;
     chassis_list_init(&r->link);
     r->kind = (uint8_t)change->kind;
@@ -113,7 +120,7 @@ static void apply(struct cat_catalog *c, const struct cat_change *change, uint64
     if (r->live) {
         if (r->value_len != change->value.len) {
             chassis_table_remove(&c->by_key, &r->chain); /* the row may move */
-            r = chassis_base_realloc(r, sizeof *r + (size_t)r->key_len + change->value.len);
+            r = chassis_base_realloc(r, allocation_size(change));
             chassis_table_add(&c->by_key, &r->chain, r->chain.hash);
             r->value_len = (uint32_t)change->value.len;
         }

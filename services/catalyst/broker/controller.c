@@ -29,7 +29,6 @@ void cat_stream_free_if_unused(struct stream *s)
     free(s->epochs);
     free(s->age);
     free(s->sizes);
-    free(s->held);
     free(s->config);
     free(s);
 }
@@ -105,8 +104,7 @@ static void deleted(struct cat_stream_change *c)
     chassis_list_append(&b->deleting, &s->dirty);
     cat_readers_end(b, s, CHASSIS_NOT_FOUND, &err);
     cat_fetches_end(b, s, CHASSIS_NOT_FOUND, &err);
-    cat_rebuild_cancel(s);
-    cat_publish_release(s, CHASSIS_NOT_FOUND, &err);
+    cat_rebuild_cancel(s, CHASSIS_NOT_FOUND, &err);
     s->log->ops->destroy(s->log);
     s->log = NULL;
     chassis_log_info(b->log, "stream deleted", chassis_f_view("stream", stream_name(s)));

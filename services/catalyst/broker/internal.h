@@ -39,6 +39,10 @@ struct pending_duplicate { /* a duplicate of an event that is not stored yet */
     uint64_t entry;      /* of dedupe */
     uint32_t n_failures; /* the stream's count at arrival */
 };
+struct held_events { /* they wait for the dedupe rebuild */
+    struct held *events;
+    size_t n, cap;
+};
 struct batch {
     struct cat_append append;
     struct chassis_list link; /* while it is in flight */
@@ -73,8 +77,7 @@ struct stream {
     uint64_t saved;                   /* the end of its newest row of fingerprints; 0 = none */
     struct cat_epoch *epochs;         /* oldest first; NULL = only the one of its creation */
     struct batch *gathering, *newest; /* newest: the last under way */
-    uint32_t n_batches, n_held, cap_held, n_readers;
-    struct held *held; /* events that wait for the dedupe rebuild */
+    uint32_t n_batches, n_readers;
     struct dedupe *dedupe;
     struct rebuild *rebuild;
     struct chassis_list readers;
@@ -254,16 +257,21 @@ void cat_publish_duplicate(struct stream *s, struct item item, uint64_t sequence
 void cat_publish_init(struct cat_broker *b);
 void cat_publish_fini(struct cat_broker *b);
 void cat_publish_run_ready(struct cat_broker *b);
-/* Ends the wait for the dedupe rebuild: held events continue, or are refused with `status`. */
-void cat_publish_release(struct stream *s, int status, const struct chassis_error *err);
+/* Ends the wait for the dedupe rebuild: the events continue, or are refused with `status`. */
+void cat_publish_release(struct stream *s, struct held_events held, int status,
+                         const struct chassis_error *err);
 
 /* rebuild.c */
 /* True if s->dedupe covers the stored events. Otherwise it is being rebuilt, and s->rebuild is set
  * until cat_publish_release. */
 bool cat_rebuild_is_done(struct stream *s, int64_t now_ns);
+/* Only while s->rebuild is set. */
+struct held_events *cat_rebuild_held(struct stream *s);
 /* The stream has no pending appends any more: reading may begin. */
 void cat_rebuild_go_on(struct stream *s);
-void cat_rebuild_cancel(struct stream *s);
+/* The events that wait for it are refused with `status`. */
+void cat_rebuild_cancel(struct stream *s, int status, const struct chassis_error *err);
+void cat_rebuild_abandon(struct stream *s); /* only frees: the loop is gone */
 
 /* commit.c */
 struct

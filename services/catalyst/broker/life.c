@@ -158,8 +158,7 @@ static void stream_free_now(void *stream)
     s->n_batches = s->n_readers = 0;
     s->gathering = NULL;
     s->changing = false;
-    free(s->rebuild);
-    s->rebuild = NULL;
+    cat_rebuild_abandon(s);
     cat_stream_free_if_unused(s);
 }
 
@@ -348,8 +347,7 @@ void cat_broker_close(struct cat_broker *b, void (*closed)(void *data), void *da
     cat_readers_end(b, NULL, CHASSIS_SHUTTING_DOWN, &err);
     cat_fetches_end(b, NULL, CHASSIS_SHUTTING_DOWN, &err);
     for (uint32_t i = 0; i < b->n_streams; i++) {
-        cat_rebuild_cancel(b->sorted[i]);
-        cat_publish_release(b->sorted[i], held.code, &held);
+        cat_rebuild_cancel(b->sorted[i], held.code, &held);
     }
     stop_timers(b);
     b->draining.run = on_drain;

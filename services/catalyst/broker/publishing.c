@@ -204,15 +204,14 @@ static bool deduped(struct stream *s, struct item item, int64_t now_ns, uint64_t
 
 static void hold(struct stream *s, struct item item, uint16_t marks)
 {
-    if (s->n_held == HELD_MAX) {
+    struct held_events *held = cat_rebuild_held(s);
+    if (held->n == HELD_MAX) {
         cat_refuse_event(s->broker, item, CHASSIS_BUSY,
                          "the stream is still being read after a start");
         return;
     }
-    size_t cap = s->cap_held;
-    s->held = array_grow(s->held, &cap, s->n_held + 1, sizeof *s->held);
-    s->cap_held = (uint32_t)cap;
-    s->held[s->n_held++] = (struct held){item, marks};
+    held->events = array_grow(held->events, &held->cap, held->n + 1, sizeof *held->events);
+    held->events[held->n++] = (struct held){item, marks};
     item.publish->under_way++;
 }
 
@@ -256,22 +255,20 @@ static void put(struct stream *s, struct item item, uint16_t marks, int64_t now_
     batch_add(s, item, marks, entry);
 }
 
-void cat_publish_release(struct stream *s, int status, const struct chassis_error *err)
+void cat_publish_release(struct stream *s, struct held_events held, int status,
+                         const struct chassis_error *err)
 {
-    struct held *held = s->held;
-    uint32_t n = s->n_held;
     int64_t now_ns = broker_now(s->broker);
-    s->held = NULL;
-    s->cap_held = s->n_held = 0;
-    for (uint32_t i = 0; i < n; i++) {
+    for (size_t i = 0; i < held.n; i++) {
+        const struct held *event = &held.events[i];
         if (status == 0) {
-            put(s, held[i].item, held[i].marks, now_ns);
+            put(s, event->item, event->marks, now_ns);
         } else {
-            cat_fail_event(s->broker, held[i].item, status, err);
+            cat_fail_event(s->broker, event->item, status, err);
         }
-        cat_publish_unref(s->broker, held[i].item.publish);
+        cat_publish_unref(s->broker, event->item.publish);
     }
-    free(held);
+    free(held.events);
     chassis_defer(s->broker->loop, &s->broker->flush);
 }
 

@@ -13,34 +13,37 @@ struct rebuild {
     uint64_t next, dedupe_ms;
     uint64_t restored; /* the events before it came from saved fingerprints */
     int64_t since_ns;
+    struct held_events held;
     bool reading;
 };
 
 /* A new leader may still lack the window's events. Clients take a refusal as final, so the events
  * that wait for the window end as in a change of leader, and are sent again. */
-static void release_held(struct stream *s, int status, const struct chassis_error *err)
+static void release_held(struct stream *s, struct held_events held, int status,
+                         const struct chassis_error *err)
 {
     struct chassis_error again = {0};
     if (status != CHASSIS_UNAVAILABLE || !s->broker->replicated ||
         !chassis_view_is(s->config->is.backend, "journal")) {
-        cat_publish_release(s, status, err);
+        cat_publish_release(s, held, status, err);
         return;
     }
     chassis_log_warn(s->broker->log, "a stream takes no events until its dedupe window is read",
                      chassis_f_view("stream", stream_name(s)), chassis_f_err(err));
     chassis_error_set(&again, CHASSIS_NOT_LEADER, "%s", chassis_error_text(err));
-    cat_publish_release(s, again.code, &again);
+    cat_publish_release(s, held, again.code, &again);
 }
 
 static void finish(struct rebuild *r, int status, const struct chassis_error *err)
 {
     struct stream *s = r->stream;
+    struct held_events held = r->held;
     s->log->ops->cancel(s->log, &r->read);
     s->rebuild = NULL;
     /* Tried again at the next publish, if it failed or the window was widened meanwhile. */
     s->dedupe_stale = status != 0 || s->config->is.dedupe_ms > r->dedupe_ms;
     free(r);
-    release_held(s, status, err);
+    release_held(s, held, status, err);
     if (status == 0) {
         cat_fingerprints_release(s);
     } else if (s->floor_durable > 1) { /* a purge must be able to remove damaged events */
@@ -157,12 +160,29 @@ bool cat_rebuild_is_done(struct stream *s, int64_t now_ns)
     return s->rebuild == NULL;
 }
 
-void cat_rebuild_cancel(struct stream *s)
+struct held_events *cat_rebuild_held(struct stream *s)
 {
+    return &s->rebuild->held;
+}
+
+void cat_rebuild_cancel(struct stream *s, int status, const struct chassis_error *err)
+{
+    struct held_events held = {0};
     if (s->rebuild != NULL) {
+        held = s->rebuild->held;
         s->log->ops->cancel(s->log, &s->rebuild->read);
         free(s->rebuild);
         s->rebuild = NULL;
         s->dedupe_stale = true;
+    }
+    cat_publish_release(s, held, status, err);
+}
+
+void cat_rebuild_abandon(struct stream *s)
+{
+    if (s->rebuild != NULL) {
+        free(s->rebuild->held.events);
+        free(s->rebuild);
+        s->rebuild = NULL;
     }
 }

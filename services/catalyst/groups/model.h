@@ -96,13 +96,14 @@ struct cat_state {
     struct cat_state_rules rules;
     uint64_t next;
     struct cat_state_slot *slots; /* in order of sequences; from `head` on */
-    size_t head, n_slots, cap_slots, n_done;
+    size_t head, n_slots, cap_slots;
     struct chassis_heap due;   /* WAITING, IN_FLIGHT, DEAD later */
     struct chassis_heap ready; /* by sequence */
     struct chassis_heap dead;  /* by sequence */
     struct chassis_table keys; /* while `ordered` */
     uint32_t n_entries, n_in_flight, n_fetching;
     uint32_t n_suspects;
+    uint32_t n_done;    /* slots without an entry; compact() keeps them few */
     uint32_t n_held;    /* WAITING, BLOCKED */
     uint64_t paused_ns; /* end of a push endpoint's pause; the model only stores it */
 };
