@@ -93,7 +93,7 @@ endfunction()
 
 include(Service) # chassis_service()
 
-# mold links the hundreds of test programs in a fraction of the time. What users run is linked as usual.
+# mold links the hundreds of test programs in a fraction of the time. What users install is linked as usual.
 set(DRAFT_TEST_LINK_OPTIONS "")
 if(DRAFT_TESTS AND NOT CMAKE_CROSSCOMPILING AND NOT DRAFT_FUZZ)
     set(options -fuse-ld=mold -Wl,-z,nopack-relative-relocs)

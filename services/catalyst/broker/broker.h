@@ -260,7 +260,7 @@ struct cat_reader_options {
     /* Deliver delayed events at once; the consumer keeps them until they are due. Consumer groups
      * do so durably. Events withheld by the reader would fall behind its position. */
     bool delayed_at_once;
-    /* Skip parsing if there is no filter: `event` then gets NULL for the parsed event. */
+    /* The consumer needs no parsed event: without a filter, `event` may get NULL for it. */
     bool unparsed;
     const struct cat_reader_ops *ops;
     void *data;

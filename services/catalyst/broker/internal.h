@@ -262,8 +262,8 @@ void cat_publish_release(struct stream *s, struct held_events held, int status,
                          const struct chassis_error *err);
 
 /* rebuild.c */
-/* True if s->dedupe covers the stored events. Otherwise it is being rebuilt, and s->rebuild is set
- * until cat_publish_release. */
+/* True if s->dedupe covers the stored events. Otherwise it is being rebuilt, and s->rebuild is set.
+ * That is cleared before the held events are released, as they may begin another rebuild. */
 bool cat_rebuild_is_done(struct stream *s, int64_t now_ns);
 /* Only while s->rebuild is set. */
 struct held_events *cat_rebuild_held(struct stream *s);

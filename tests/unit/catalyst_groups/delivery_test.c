@@ -137,6 +137,29 @@ static void a_negative_answer_waits_as_told_or_as_configured(void **state)
     assert_int_equal(a.seen[3].attempt, 4);
 }
 
+static void changed_waits_hold_for_what_is_in_flight(void **state)
+{
+    static const uint32_t many[CAT_BACKOFF_MAX] = {300, 900};
+    struct cat_group_config config = billing;
+    config.backoff_ms = (struct record_list){(const uint32_t[]){100}, 1};
+    with(config);
+    join_as(&a, HOLD);
+    publish("e", 1);
+    world_run(10);
+    config.backoff_ms = (struct record_list){many, CAT_BACKOFF_MAX};
+    assert_int_equal(update_group(&config), 0);
+    answer(&a, 1, CAT_NACK, 0, NULL);
+    world_run(290);
+    assert_int_equal(a.n, 1);
+    world_run(20);
+    assert_int_equal(a.n, 2);
+    config.backoff_ms = (struct record_list){0};
+    assert_int_equal(update_group(&config), 0);
+    answer(&a, 1, CAT_NACK, 0, NULL);
+    world_run(10);
+    assert_int_equal(a.n, 3);
+}
+
 static void acknowledging_through_takes_all_before(void **state)
 {
     with(billing);
@@ -574,6 +597,7 @@ int main(void)
         T(who_leaves_hands_over_at_once),
         T(no_answer_within_the_ack_wait_means_again),
         T(a_negative_answer_waits_as_told_or_as_configured),
+        T(changed_waits_hold_for_what_is_in_flight),
         T(acknowledging_through_takes_all_before),
         T(events_of_one_key_come_one_after_the_other),
         T(a_partition_key_counts_before_the_subject),
