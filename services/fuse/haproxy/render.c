@@ -350,10 +350,12 @@ static void write_backends(struct render *r, struct chassis_buf *structure, stru
 
 static void write_global(struct render *r, struct chassis_buf *out)
 {
+    /* No script uses httpclient. To verify, it would read all the system's CAs at each reload. */
     chassis_buf_append_str(out, "# Made by Fuse, which replaces it when routes change.\n"
                                 "global\n"
                                 "    default-path config\n"
                                 "    noreuseport\n"
+                                "    httpclient.ssl.verify none\n"
                                 "    ssl-default-bind-options ssl-min-ver TLSv1.2\n"
                                 "    stats socket '");
     fuse_text_inner(out, r->options->directory);
