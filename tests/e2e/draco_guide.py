@@ -40,7 +40,7 @@ class Hub:
     """A Draco, a directory for the client, and the agents of one case."""
 
     def __init__(self, running, flags=(), instance=None):
-        self.draco = instance or running.service("draco", flags)
+        self.draco = instance or draco.start_node(running, flags)
         self.at = Path(running.directory("agents"))
         (self.at / "tmp").mkdir()
         self.env = {"DRAFT_EXTENSIONS_ENDPOINT": self.draco.address, "TMPDIR": f"{self.at}/tmp",

@@ -109,7 +109,8 @@ FetchContent_MakeAvailable(draft)""")
         f.seek(0)
         f.write(text)
     jobs = f"-j{os.cpu_count()}"
-    run("cmake", "-S", f"{work}/service", "-B", f"{work}/fetched", raft)
+    run("cmake", "-S", f"{work}/service", "-B", f"{work}/fetched", raft,
+        "-DCMAKE_RULE_MESSAGES=OFF")  # make would start cmake to print each line
     run("cmake", "--build", f"{work}/fetched", jobs)
     call(f"{work}/fetched/hello", work, greet)
     assert not glob.glob(f"{work}/fetched/_deps/draft-build/bin/blueprint"), "more was built than is used"
