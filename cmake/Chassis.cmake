@@ -138,9 +138,8 @@ function(chassis_test_properties kind name timeout)
         ENVIRONMENT "${DRAFT_TEST_ENVIRONMENT}")
     set_tests_properties(${kind}/${name} PROPERTIES SKIP_RETURN_CODE 77
         FAIL_REGULAR_EXPRESSION "==ERROR: [A-Za-z]+Sanitizer") # of a child process
-    # ./dev runs more tests than there are cores, since most of them wait. These compute.
-    if(kind MATCHES "^(unit|fuzz|lint|sim)$")
-        set_tests_properties(${kind}/${name} PROPERTIES PROCESSORS 2)
+    if(kind STREQUAL sim OR "${kind}/${name}" STREQUAL lint/format) # they compute, and know no real time
+        set_property(TEST ${kind}/${name} APPEND PROPERTY LABELS background)
     endif()
     # The highest cost starts first (see register.py). The short unit tests fill the end of a run.
     if(kind STREQUAL sim OR "${kind}/${name}" MATCHES "^(lint/format|e2e/.*_(page|screens|source|clients))$")

@@ -6,6 +6,10 @@ lint_shell() {
 }
 
 lint_lua() {
+    if git --no-pager grep -n httpclient -- 'services/*.lua'; then
+        echo "HAProxy's HTTP client verifies no certificate: see write_global in services/fuse/haproxy/render.c"
+        return 1
+    fi
     git ls-files '*.lua' | xargs luacheck --quiet --globals core filter --max-line-length 110 --
 }
 
@@ -16,7 +20,7 @@ python_sources() { git ls-files '*.py' 'tests/bench/*/run'; }
 lint_python() {
     local failed=0 file
     python_sources | xargs flake8 || failed=1
-    for file in tests/lint/*.py tests/lib/re{gister,port}.py tests/bench/*/run examples/*/*.py; do
+    for file in tests/lint/*.py tests/lib/{register,report,scheduler}.py tests/bench/*/run examples/*/*.py; do
         mypy "$file" >build/mypy.log 2>&1 || { cat build/mypy.log && failed=1; }
     done
     return $failed
@@ -71,7 +75,7 @@ print(*sorted(known & set(sys.stdin.read().split())), sep="\n")' < <(git ls-file
 
 # Format, layers and docs: tests/lint.
 lint_rules() {
-    run_ctest release -L lint
+    run_tests release -L lint
     test_report "" >build/lint-rules.log
 }
 

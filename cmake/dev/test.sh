@@ -1,40 +1,23 @@
 # shellcheck shell=bash disable=SC2154,SC2034,SC2016
-# Running tests with ctest. tests/lib/report.py counts them and prints the closing line.
+# Running tests. ctest lists them, tests/lib/scheduler.py runs them, and tests/lib/report.py counts them.
 #
 # The unit of counting is one ctest test: a C program of many checks, or one case of an end-to-end file.
 
-test_reports=()  # ctest's JUnit files
+test_reports=()  # JUnit files
 scripts_passed=0 # tests that ctest does not list
 scripts_failed=0
 sanitized=sanitized # the label of the end-to-end tests that run under ASan
 unsanitized='.*planted' # the simulations that do not
 
-# ctest's output, shortened: one line per test; the output of failing tests in full.
-ctest_filter() {
-    awk_by_line '
-        /^ *[0-9]+\/[0-9]+ Test +#/ {
-            show = $0 !~ /( Passed|\*Skipped) +[0-9.]+ sec/
-            if (!show) { sub(/ Test +#[0-9]+:/, ""); gsub(/\.\.\.+ */, " ") }
-            print; fflush(); next
-        }
-        /^ *Start +[0-9]+:/ { next }
-        /^(Test project|[0-9]+% tests passed|Label Time Summary|Total Test time|The following tests)/ {
-            show = 0 }
-        /^CMake Error|^Traceback/ { show = 1 }
-        show { print; fflush() }
-    '
-}
-
-# run_ctest PRESET [ctest options…]. Most tests wait for timers and disks, so five share two cores.
-run_ctest() {
+# run_tests PRESET [options of ctest that select tests…]
+run_tests() {
     local dir=$root/build/$1 xml=$root/build/$1/ctest-$$-${#test_reports[@]}.xml
     shift
     rm -f "$xml"
     find "$dir" -maxdepth 1 -name 'ctest-*.xml' -mtime +0 -delete # newer ones may be of another run
     mkdir -p "$dir/tmp"
-    # A failing test shows in the report, not in the exit code of the pipe.
-    { ctest --test-dir "$dir" -j "${DRAFT_TEST_JOBS:-$((5 * jobs / 2))}" --output-on-failure \
-        --test-output-size-passed 100000 --output-junit "$xml" "$@" 2>&1 || true; } | ctest_filter
+    # If it fails, the report is missing, and that fails the run.
+    tests/lib/scheduler.py "$dir" "$xml" "$@" || true
     test_reports+=("$xml")
 }
 
@@ -64,7 +47,7 @@ test_in() {
     say "$1: building"
     build "$1"
     say "$1: testing"
-    run_ctest "$1" "${options[@]}"
+    run_tests "$1" "${options[@]}"
 }
 
 # one_port_test [PATTERN]: the end-to-end tests, with service.network.one_port in every service.
@@ -72,7 +55,7 @@ one_port_test() {
     say "release: building"
     build release
     say "one port: testing"
-    DRAFT_TEST_ONE_PORT=1 run_ctest release -L '^e2e$' -E /one-port/ -R "${1:-.}"
+    DRAFT_TEST_ONE_PORT=1 run_tests release -L '^e2e$' -E /one-port/ -R "${1:-.}"
 }
 
 # compile_when_idle PRESET: only with the processor time that tests leave. Nothing is linked, because
@@ -80,6 +63,7 @@ one_port_test() {
 compile_when_idle() {
     local objects
     chrt --idle --pid 0 "$BASHPID"
+    renice 19 -p "$BASHPID" # by this the scheduler tells it from tests
     build "$1" build.ninja
     mapfile -t objects < <(ninja -C "build/$1" -t targets all | sed -n 's/: C_COMPILER_.*//p')
     build "$1" "${objects[@]}"

@@ -86,7 +86,7 @@ def a_run_counts_what_passed_failed_and_was_skipped(running):
           "marks are followed")
     (folder / "CTestTestfile.cmake").write_text(
         cases + 'add_test(unit/some sh -c "echo skipped: an old kernel")\nadd_test(unit/unbuilt /nowhere)\n')
-    run(["ctest", "--test-dir", folder, "--output-junit", "run.xml"], env={"DRAFT_ALL": "0"}, seconds=200)
+    run([f"{TOOLS}/scheduler.py", folder, folder / "run.xml"], env={"DRAFT_ALL": "0"}, seconds=200)
     check("a sanitizer reports on sh" in (folder / "run.xml").read_text(),
           "a report in a server's log fails its case")
     done = run([f"{TOOLS}/report.py", folder / "run.xml"])
@@ -94,7 +94,7 @@ def a_run_counts_what_passed_failed_and_was_skipped(running):
           done.out.splitlines()[-1])
     for line in ("slowest:", "skipped, needs --all: e2e/draco_sample/takes_hours", "failed: unit/unbuilt",
                  "skipped, needs --foreign: e2e/foreign_sample/needs_minio",
-                 f"failed: e2e/draco_sample/fails ({folder.name})\n      FAIL as planned",
+                 f"failed: e2e/draco_sample/fails ({folder.name}): exit code 1\n      FAIL as planned",
                  "skipped, an old kernel: a case of unit/some"):
         check(line in done.out, line)
     check(run([f"{TOOLS}/report.py", folder / "absent.xml"]).code == 1, "a run without tests fails")

@@ -46,7 +46,8 @@ ONE_PORT = re.compile(r"service/(a_drain_.*|json_and_browsers|tls_and_mtls)"
 # Cases that take about half a minute or more. They start early, so that none runs alone at the end.
 LONG = re.compile(r"(production|machine_commands|dev_up|draco_kill|catalyst_disk_full)/.*"
                   r"|registry/the_living_stay_.*|routes/routes_outlive_.*|small/events_that_fill_.*"
-                  r"|xds_clients/a_service_that_comes_later_.*")
+                  r"|xds_clients/a_service_that_comes_later_.*|catalyst_kafka/what_kafka_does_not_.*"
+                  r"|entry_requests/connections_outlive_.*")
 # Of a program that writes to the test's own output.
 SANITIZER_REPORT = "==ERROR: [A-Za-z]+Sanitizer;[0-9]: runtime error: "
 
@@ -95,7 +96,7 @@ def commands(prefix: str, file: Path, case: Case, environment: str) -> str:
                   "TIMEOUT": TIMEOUT_S, "SKIP_RETURN_CODE": 77, "RUN_SERIAL": "alone" in case.marks,
                   "PROCESSORS": 2 if "heavy" in case.marks else 1,
                   "FAIL_REGULAR_EXPRESSION": SANITIZER_REPORT}
-    if "heavy" in case.marks:  # with the others that count as two, each of which makes room for the next
+    if "heavy" in case.marks:
         properties["COST"] = 200
     elif LONG.fullmatch(f"{file.stem}/{case.name}"):
         properties["COST"] = 100

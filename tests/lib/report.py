@@ -1,11 +1,10 @@
 #!/usr/bin/python3
-"""The end of a run of tests, from ctest's JUnit files: the slowest tests, what was skipped and why,
+"""The end of a run of tests, from the scheduler's JUnit files: the slowest tests, what was skipped and why,
 what failed, and the closing line.
 
-report.py [--passed N] [--failed N] [--pattern P] FILE…    N: tests that ran without ctest
+report.py [--passed N] [--failed N] [--pattern P] FILE…    N: tests that ran without it
 
-A test that ctest lists but could not run has failed, and so has a run without tests.
-With a pattern, it is enough that the tests of one build match.
+A run without tests has failed. With a pattern, it is enough that the tests of one build match.
 """
 from __future__ import annotations
 
@@ -40,16 +39,13 @@ class Results:
     def add(self, name: str, test: ElementTree.Element) -> None:
         output = test.findtext("system-out") or ""
         reasons = re.findall(r"^skipped: (.*)", output, re.M)
-        skip = test.find("skipped")
-        if skip is not None and reasons and "SKIP_RETURN_CODE" in skip.get("message", ""):
+        if test.find("skipped") is not None:
             self.skipped[reasons[-1]].append(name)
             return
         self.times.append((float(test.get("time", 0)), name))
-        if test.get("status") != "run":
-            cause = "" if skip is None else skip.get("message", "")
-            cause = "exit code 77 without a line 'skipped: reason'" if "SKIP_RETURN_CODE" in cause else cause
+        if (failure := test.find("failure")) is not None:
             said = "".join(f"\n    {line[:WIDTH]}" for line in first_failure(output))
-            self.failed.append((f"{name} ({cause})" if cause else name) + said)
+            self.failed.append(f"{name}: {failure.get('message')}{said}")
             return
         self.passed += 1
         for reason in reasons:  # single cases of a program that passed
@@ -60,7 +56,7 @@ class Results:
         try:
             tests = list(ElementTree.parse(file).iter("testcase"))
         except (OSError, ElementTree.ParseError) as error:
-            self.failed.append(f"ctest left no whole report of {preset}: it was stopped, could not list "
+            self.failed.append(f"no whole report of {preset}: the run was stopped, could not list "
                                f"the tests, or the disk is full ({error})")
             return
         if not tests and not selected:

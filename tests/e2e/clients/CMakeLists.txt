@@ -6,7 +6,7 @@ set_property(TEST e2e/draco_page e2e/drasi_page PROPERTY PROCESSORS 2) # Chromiu
 chassis_script_test(NAME console_page KIND e2e TIMEOUT 900
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh console_page.test.mjs)
 set_property(TEST e2e/console_page PROPERTY PROCESSORS 4) # Chromium, and many flows
-set_property(TEST e2e/console_page PROPERTY COST 300) # later it would find no room until the end
+set_property(TEST e2e/console_page PROPERTY COST 300) # the longest
 chassis_script_test(NAME contract_peers KIND e2e
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh contract/contract.test.mjs)
 chassis_script_test(NAME console_screens KIND e2e TIMEOUT 900

@@ -1,0 +1,129 @@
+#!/usr/bin/python3
+"""The scheduler of the tests: what runs together, what ends a test, and that no failure is lost."""
+import contextlib
+import os
+import signal
+import subprocess
+import sys
+from pathlib import Path
+from unittest import mock
+from xml.etree import ElementTree
+
+import lib  # noqa: F401
+import scheduler
+from e2e import check, main, processes, run, wait_for
+from listing import Test
+
+DAEMON = "setsid sh -c 'echo $$ >new; mv new daemon; exec tail -f /dev/null' &"
+
+
+class Suite:
+    def __init__(self, running):
+        self.folder = Path(running.directory("suite"))
+        self.argv = [f"{processes.SOURCE}/tests/lib/scheduler.py", self.folder, self.folder / "run.xml"]
+
+    def add(self, name, text, properties=""):
+        """A script for the shell, or for Python if the name says so."""
+        (self.folder / name).write_text(text)
+        with open(self.folder / "CTestTestfile.cmake", "a", encoding="utf-8") as f:
+            print(f"add_test({name} {sys.executable if name.endswith('.py') else 'sh'} {name})\n"
+                  f"set_tests_properties({name} PROPERTIES SKIP_RETURN_CODE 77 {properties})", file=f)
+
+    def causes(self, jobs=""):
+        """Why each test has failed; empty if it has not."""
+        done = run(self.argv, env={"DRAFT_TEST_JOBS": jobs})
+        check(done.code == 0, f"the run ends {done.err}")
+        return {case.get("name"): "".join(failure.get("message") for failure in case.iter("failure"))
+                for case in ElementTree.parse(self.argv[2]).iter("testcase")}
+
+    def has_ended(self, file):
+        pid = int((self.folder / file).read_text())
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            return ") Z " in Path(f"/proc/{pid}/stat").read_text()
+        return True
+
+
+def every_kind_of_failure_is_named(running):
+    suite = Suite(running)
+    tests = {
+        "passes.py": ("import os; assert __name__ == '__main__' and os.environ['A'] == 'b=c'", ""),
+        "raises.py": ("raise KeyError", "exit code 1"),
+        "says.py": ("import sys; sys.exit('no')", "exit code 1"),
+        "exits.py": ("import sys; sys.exit(3)", "exit code 3"),
+        "late.py": ("import atexit, os; atexit.register(os._exit, 4)", "exit code 4"),
+        "broken.py": ("def", "exit code 1"),
+        "killed": ("kill -PIPE $$", "signal 13, Broken pipe"),
+        "binary": (r"printf '\0\33\377'", ""),
+        "silent": ("exit 77", "exit code 77 without a line 'skipped: reason'"),
+        "leaks": ("echo LEAK; echo skipped: anyway; exit 77", "it printed 'LEAK'"),
+        "floods": ("head -c 40000000 /dev/zero", "more than 32 MiB of output"),
+    }
+    for name, (text, _) in tests.items():
+        suite.add(name, text, "ENVIRONMENT A=b=c FAIL_REGULAR_EXPRESSION LE+AK")
+    causes = suite.causes()
+    for name, (_, cause) in tests.items():
+        check(causes[name] == cause, f"{name}: {causes[name]}")
+    check("1 or more" in run(suite.argv, env={"DRAFT_TEST_JOBS": "0"}).err, "no slots")
+    suite.add("inverted", "true", "WILL_FAIL TRUE")
+    check("WILL_FAIL" in run(suite.argv).err, "a property that would be ignored is refused")
+
+
+def a_test_that_hangs_ends_with_all_that_it_started(running):
+    suite = Suite(running)
+    suite.add("deaf", f"trap '' TERM; {DAEMON} wait", "TIMEOUT 5")
+    suite.add("polite", "trap 'exit 0' TERM; tail -f /dev/null & wait", "TIMEOUT 1 LABELS background")
+    suite.add("untidy", "tail -f /dev/null & echo $! >child")
+    causes = suite.causes()
+    check(causes == {"deaf": "no end within 5 s", "polite": "no end within 1 s", "untidy": ""}, str(causes))
+    wait_for("the end of their children", lambda: suite.has_ended("daemon") and suite.has_ended("child"))
+
+
+def a_signal_ends_the_run_without_a_report(running):
+    suite = Suite(running)
+    suite.add("waits", f"{DAEMON} wait")
+    with subprocess.Popen(suite.argv) as process:
+        wait_for("the test", (suite.folder / "daemon").exists)
+        process.terminate()
+    check(process.returncode == -signal.SIGTERM and not suite.argv[2].exists(), "nothing has passed")
+    wait_for("the end of the daemon", lambda: suite.has_ended("daemon"))
+
+
+def marks_decide_what_runs_together(running):
+    plain, heavy, alone = Test("a", []), Test("b", [], processors=2), Test("c", [], run_serial=True)
+    locked = Test("d", [], resource_lock=["ports"])
+    for waiting, under_way, slots, expected, text in (
+            ([heavy], [plain], 3, heavy, "a test starts if it fits"),
+            ([heavy, plain], [plain], 2, None, "small tests do not pass a large one"),
+            ([heavy], [], 1, heavy, "one that never fits runs by itself"),
+            ([alone], [plain], 9, None, "one that runs alone waits"),
+            ([plain], [alone], 9, None, "and is waited for"),
+            ([locked, plain], [locked], 9, plain, "a lock holds back only those that want it")):
+        check(scheduler.next_test(waiting, under_way, slots) is expected, text)
+
+
+def spare_time_lets_more_tests_start(running):
+    tests = [Test(str(i), []) for i in range(scheduler.SLOTS_MAX + 1)]
+    for spare, fixed, expected in ((1, 0, scheduler.SLOTS_MIN), (9, 0, scheduler.SLOTS_MAX), (9, 3, 3)):
+        samples = ((spare * i, 10 * i) for i in range(2 * len(tests)))
+        with mock.patch.object(scheduler.Load, "ticks", side_effect=samples), mock.patch.multiple(
+                scheduler, SAMPLE_S=0, Job=lambda test, _, **more: mock.Mock(test=test, **more)):
+            under_way = scheduler.Run("", tests, fixed)
+            for _ in tests:
+                under_way.start_what_fits()
+        check(len(under_way.jobs) == expected, f"{spare}0 % spare, {fixed} fixed slots: {expected} run")
+
+
+def a_starved_test_runs_as_an_ordinary_one_at_the_end(running):
+    suite = Suite(running)
+    os.mkfifo(suite.folder / "pipe")
+    suite.add("first", "cat pipe >niceness", "RUN_SERIAL TRUE")
+    suite.add("starved",
+              f"[ -s niceness ] || {{ nice >pipe; tail -f /dev/null; }}; [ $(nice) = {os.nice(0)} ]",
+              "LABELS background")
+    check(suite.causes() == {"first": "", "starved": ""}, "both pass")
+    check((suite.folder / "niceness").read_text() == "19\n", "it began in the background")
+
+
+main(every_kind_of_failure_is_named, a_test_that_hangs_ends_with_all_that_it_started,
+     a_signal_ends_the_run_without_a_report, marks_decide_what_runs_together,
+     spare_time_lets_more_tests_start, a_starved_test_runs_as_an_ordinary_one_at_the_end)

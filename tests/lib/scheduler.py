@@ -1,0 +1,163 @@
+#!/usr/bin/python3
+"""Runs the tests of a build, as many at a time as keep the processors busy (ADR 044).
+
+scheduler.py BUILD REPORT [OPTION…]    the options select tests as for ctest; REPORT is a JUnit file
+
+It prints a line for each test, and the output of those that fail. report.py gives the verdict.
+"""
+from __future__ import annotations
+
+import os
+import re
+import select
+import signal
+import sys
+import time
+from pathlib import Path
+from xml.etree import ElementTree
+
+import launch
+from launch import Job, Result
+from listing import Test, tests_of
+
+CORES = os.sched_getaffinity(0)
+SLOTS_MIN, SLOTS_MAX = 2 * len(CORES), 7 * len(CORES)
+SAMPLE_S = 0.1
+SPARE_MIN = 0.25  # the share of a sample that lets one more test start
+OUTPUT_SHOWN = 200_000
+
+
+class Load:
+    """Of the processors that this process may use. Work at a lower priority counts as spare time."""
+
+    def __init__(self) -> None:
+        self.sampled, self.last = time.monotonic(), self.ticks()
+
+    @staticmethod
+    def ticks() -> tuple[int, int]:
+        spare = total = 0
+        for core, numbers in re.findall(r"^cpu(\d+) (.*)", Path("/proc/stat").read_text("ascii"), re.M):
+            if int(core) in CORES:
+                _, nice, _, idle, *_ = row = [int(number) for number in numbers.split()[:8]]
+                spare += idle + (nice if os.nice(0) <= 0 else 0)
+                total += sum(row)
+        return spare, total
+
+    def has_room(self) -> bool:
+        """True at most once for each sample."""
+        if time.monotonic() < self.sampled + SAMPLE_S:
+            return False
+        before, self.last, self.sampled = self.last, self.ticks(), time.monotonic()
+        return self.last[0] - before[0] > SPARE_MIN * (self.last[1] - before[1])
+
+
+def next_test(waiting: list[Test], running: list[Test], slots: int) -> Test | None:
+    """The first that no lock holds back, if there is room for it."""
+    locks = {lock for test in running for lock in test.resource_lock}
+    first = next((test for test in waiting if locks.isdisjoint(test.resource_lock)), None)
+    if first is None or not running:
+        return first
+    together = [*running, first]
+    fits = sum(test.processors for test in together) <= slots
+    return first if fits and not any(test.run_serial for test in together) else None
+
+
+class Run:
+    """Tests with the label `background` get the time that the others leave. As that may be none, they have
+    no time limit there. Once the others are done, those that are left start again as ordinary tests."""
+
+    def __init__(self, build: str, tests: list[Test], fixed_slots: int) -> None:
+        self.build, self.n_tests, self.fixed_slots = build, len(tests), fixed_slots
+        tests = sorted(tests, key=lambda test: (not test.run_serial, -test.cost))
+        self.background = [test for test in tests if "background" in test.labels and not fixed_slots]
+        self.waiting = [test for test in tests if test not in self.background]
+        self.jobs: list[Job] = []
+        self.results: list[Result] = []
+        self.load = Load()
+        self.signal = 0
+
+    def foreground(self) -> list[Test]:
+        return [job.test for job in self.jobs if not job.background]
+
+    def start_one(self, slots: int) -> bool:
+        test = next_test(self.waiting, self.foreground(), self.fixed_slots or slots)
+        if test:
+            self.waiting.remove(test)
+            self.jobs.append(Job(test, self.build, background=False))
+        return test is not None
+
+    def start_what_fits(self) -> None:
+        if not self.waiting and not self.foreground():
+            self.waiting, self.background = [job.test for job in self.jobs] + self.background, []
+            self.stop_all()
+        while self.start_one(SLOTS_MIN):
+            pass
+        if self.load.has_room():
+            self.start_one(SLOTS_MAX)
+        while self.background and sum(job.background for job in self.jobs) < len(CORES):
+            self.jobs.append(Job(self.background.pop(0), self.build, background=True))
+
+    def collect(self) -> list[Result]:
+        poll = select.poll()
+        for job in self.jobs:
+            poll.register(job, select.POLLIN)
+        ready = dict(poll.poll(1000 * SAMPLE_S))
+        ended = [job for job in self.jobs if job.fileno() in ready]
+        self.jobs = [job for job in self.jobs if job not in ended]
+        for job in self.jobs:
+            job.enforce_limits()
+        return [job.finish() for job in ended]
+
+    def stop_all(self) -> None:
+        for job in self.jobs:
+            job.stop("stopped")
+        while self.jobs:
+            self.collect()
+
+    def record(self, result: Result) -> None:
+        self.results.append(result)
+        if result.status == "failed" and len(result.output) > OUTPUT_SHOWN:
+            result.output = f"{result.output[:OUTPUT_SHOWN // 2]}\n...\n{result.output[-OUTPUT_SHOWN // 2:]}"
+        details = f": {result.cause}\n{result.output}" if result.status == "failed" else ""
+        print(f"{len(self.results):4}/{self.n_tests} {result.status:7} {result.seconds:6.1f} s  "
+              f"{result.test.name}{details}", flush=True)
+
+    def to_the_end(self) -> None:
+        for number in launch.ENDING_SIGNALS:
+            if signal.getsignal(number) != signal.SIG_IGN:
+                signal.signal(number, lambda number, _: setattr(self, "signal", number))
+        try:
+            while len(self.results) < self.n_tests and not self.signal:
+                self.start_what_fits()
+                for result in self.collect():
+                    self.record(result)
+        finally:
+            self.stop_all()
+        if self.signal:  # so that the calling shell ends too
+            signal.signal(self.signal, signal.SIG_DFL)
+            os.kill(os.getpid(), self.signal)
+
+
+def write_junit(results: list[Result], file: str) -> None:
+    suite = ElementTree.Element("testsuite", tests=str(len(results)))
+    for result in results:
+        case = ElementTree.SubElement(suite, "testcase", name=result.test.name, time=f"{result.seconds:.2f}")
+        if result.status != "passed":
+            ElementTree.SubElement(case, "failure" if result.cause else "skipped", message=result.cause)
+        ElementTree.SubElement(case, "system-out").text = result.output
+    text = ElementTree.tostring(suite, encoding="unicode")
+    Path(file).write_text(re.sub("[\0-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]", "?", text), encoding="utf-8")
+
+
+def main(build: str, report: str, *selection: str) -> None:
+    slots = os.environ.get("DRAFT_TEST_JOBS", "")
+    if not re.fullmatch("([1-9][0-9]*)?", slots):
+        sys.exit(f"DRAFT_TEST_JOBS is '{slots}': it must be a number, 1 or more")
+    run = Run(build, tests_of(build, list(selection)), int(slots or 0))
+    launch.preload()
+    run.to_the_end()
+    write_junit(run.results, report)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
