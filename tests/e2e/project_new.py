@@ -8,7 +8,7 @@ import lib  # noqa: F401
 import console
 import installed
 from e2e import check, heavy, main, processes, run, wait_for
-from project import Project, started
+from project import FAST_LINKER, Project, started
 
 
 def ask(port, path, body=None):
@@ -17,7 +17,7 @@ def ask(port, path, body=None):
     return json.loads(answer) if status == 200 else None
 
 
-def try_out(running, programs):
+def try_out(running, programs, linker=None):
     """Follows the guide, in a folder that is too deep for HAProxy's sockets and has a space."""
     work = f"{running.directory('new')}/my projects/{'deep' * 8}"
     os.makedirs(work)
@@ -26,7 +26,7 @@ def try_out(running, programs):
     console.follow("docs/guide/projects.md", env, r"\b\d+\b",
                    {"dctl new shop": f"cd '{work}' && dctl new shop --port {port} --entry-port {entry}"
                                      f" --console-port {page}"})
-    project = Project(running, f"{work}/shop", programs).run("--watch")
+    project = Project(running, f"{work}/shop", programs).run("--watch", env=linker)
     check(len(started(project.healthy(280))) == 7, "it builds, and runs the platform and the service")
     wait_for("the address", lambda: f"The console is at http://127.0.0.1:{page}" in project.output())
     item = wait_for("the route", lambda: ask(entry, "/v1/orders", {"name": "it's tea"}))
@@ -45,7 +45,7 @@ def passes_its_tests(project, n):
 
 @heavy("builds a project")
 def from_a_checkout(running):
-    project, entry, item = try_out(running, processes.BIN)
+    project, entry, item = try_out(running, processes.BIN, FAST_LINKER)
     check(run([project.dctl, "new", "service", "front-door"], cwd=project.folder).code == 0, "a second one")
     check(started(project.healthy(280)) == ["front-door"], "it is built and started while the others run")
     wait_for("its route", lambda: ask(entry, "/v1/front-door/greetings/Ada") == {"text": "hello Ada"})

@@ -6,7 +6,7 @@ from pathlib import Path
 import lib  # noqa: F401
 import console
 from e2e import check, heavy, main, processes
-from project import remove_haproxy_folder
+from project import FAST_LINKER, remove_haproxy_folder
 
 PAGE = "docs/guide/shop.md"
 EXAMPLE = Path(processes.SOURCE, "examples/shop")
@@ -41,7 +41,7 @@ def the_commands(running):
                                  f" --console-port {page}",
                 "dctl run": "timeout 190 dctl run", URL: f"http://127.0.0.1:{entry}"}
     try:
-        console.follow(PAGE, {"example": str(EXAMPLE), "DRAFT_ENDPOINT": "", "LC_ALL": "C"},
+        console.follow(PAGE, {"example": str(EXAMPLE), "DRAFT_ENDPOINT": "", "LC_ALL": "C", **FAST_LINKER},
                        r"[0-9a-f]{32}", changes)
     finally:
         remove_haproxy_folder(f"{work}/shop")

@@ -7,6 +7,9 @@ from pathlib import Path
 
 from e2e import Failed, processes, wait_for
 
+# For tests that link many times. The others keep the system's linker.
+FAST_LINKER = {"LDFLAGS": "-fuse-ld=mold"} if shutil.which("mold") else {}
+
 
 class Project:
     def __init__(self, running, folder=None, programs=processes.BIN):
