@@ -141,7 +141,7 @@ function(chassis_test_properties kind name timeout)
     if(kind STREQUAL sim OR "${kind}/${name}" STREQUAL lint/format) # they compute, and know no real time
         set_property(TEST ${kind}/${name} APPEND PROPERTY LABELS background)
     endif()
-    # The highest cost starts first (see register.py). The short unit tests fill the end of a run.
+    # The highest cost starts first (see register.py).
     if(kind STREQUAL sim OR "${kind}/${name}" MATCHES "^(lint/format|e2e/.*_(page|screens|source|clients))$")
         set_tests_properties(${kind}/${name} PROPERTIES COST 200)
     elseif(kind MATCHES "^(e2e|integration|interop|compat)$")

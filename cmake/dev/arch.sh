@@ -63,6 +63,7 @@ arch_test() {
     local arch
     for arch in "${architectures[@]}"; do
         arch_build "$arch" blueprint catalyst fuse draco drasi dctl tests/unit/all test_unit_sim_history
+        say "$arch: the unit tests, but for $arch_left_out"
         run_tests "$arch" -L '^unit$' -R "${1:-.}" -E "$arch_left_out"
     done
     [ -z "$1" ] || return 0

@@ -46,7 +46,7 @@ test_in() {
     [ -z "${2:-}" ] || options+=(-R "$2")
     say "$1: building"
     build "$1"
-    say "$1: testing"
+    say "$1: testing${options[*]:+ what ctest selects by ${options[*]}}"
     run_tests "$1" "${options[@]}"
 }
 

@@ -16,7 +16,7 @@ from e2e import ALL, alone, main, processes, release_only
 
 def waits(running):
     print("waiting", flush=True)
-    processes.pause(60)
+    processes.wait_for("the signal", bool, 60)
 
 @alone("a limit of time")
 def passes(running):

@@ -11,10 +11,10 @@ from xml.etree import ElementTree
 
 import lib  # noqa: F401
 import scheduler
-from e2e import check, main, processes, run, wait_for
+from e2e import alone, check, main, processes, run, wait_for
 from listing import Test
 
-DAEMON = "setsid sh -c 'echo $$ >new; mv new daemon; exec tail -f /dev/null' &"
+DAEMON = "setsid sh -c 'echo $$ >new; mv new daemon; exec sleep 300' &"
 
 
 class Suite:
@@ -51,6 +51,8 @@ def every_kind_of_failure_is_named(running):
         "says.py": ("import sys; sys.exit('no')", "exit code 1"),
         "exits.py": ("import sys; sys.exit(3)", "exit code 3"),
         "late.py": ("import atexit, os; atexit.register(os._exit, 4)", "exit code 4"),
+        "thread.py": ("import os, threading; threading.Timer(0.2, os._exit, [5]).start()", "exit code 5"),
+        "reopens": ("echo LEAK; echo >/dev/stderr", "it printed 'LEAK'"),
         "broken.py": ("def", "exit code 1"),
         "killed": ("kill -PIPE $$", "signal 13, Broken pipe"),
         "binary": (r"printf '\0\33\377'", ""),
@@ -71,8 +73,8 @@ def every_kind_of_failure_is_named(running):
 def a_test_that_hangs_ends_with_all_that_it_started(running):
     suite = Suite(running)
     suite.add("deaf", f"trap '' TERM; {DAEMON} wait", "TIMEOUT 5")
-    suite.add("polite", "trap 'exit 0' TERM; tail -f /dev/null & wait", "TIMEOUT 1 LABELS background")
-    suite.add("untidy", "tail -f /dev/null & echo $! >child")
+    suite.add("polite", "trap 'exit 0' TERM; sleep 300 & wait", "TIMEOUT 1 LABELS background")
+    suite.add("untidy", "sleep 300 & echo $! >child")
     causes = suite.causes()
     check(causes == {"deaf": "no end within 5 s", "polite": "no end within 1 s", "untidy": ""}, str(causes))
     wait_for("the end of their children", lambda: suite.has_ended("daemon") and suite.has_ended("child"))
@@ -80,23 +82,33 @@ def a_test_that_hangs_ends_with_all_that_it_started(running):
 
 def a_signal_ends_the_run_without_a_report(running):
     suite = Suite(running)
-    suite.add("waits", f"{DAEMON} wait")
+    suite.add("waits", f"(trap 'touch cleaned; exit' TERM; ({DAEMON}); sleep 300 & wait) & wait")
     with subprocess.Popen(suite.argv) as process:
         wait_for("the test", (suite.folder / "daemon").exists)
         process.terminate()
     check(process.returncode == -signal.SIGTERM and not suite.argv[2].exists(), "nothing has passed")
+    check((suite.folder / "cleaned").exists(), "the test's child could clean up")
     wait_for("the end of the daemon", lambda: suite.has_ended("daemon"))
 
 
+def tests_end_with_a_killed_scheduler(running):
+    suite = Suite(running)
+    suite.add("waits", "echo $$ >new; mv new test; exec sleep 300")
+    with subprocess.Popen(suite.argv) as process:
+        wait_for("the test", (suite.folder / "test").exists)
+        process.kill()
+    wait_for("its end", lambda: suite.has_ended("test"))
+
+
 def marks_decide_what_runs_together(running):
-    plain, heavy, alone = Test("a", []), Test("b", [], processors=2), Test("c", [], run_serial=True)
+    plain, heavy, serial = Test("a", []), Test("b", [], processors=2), Test("c", [], run_serial=True)
     locked = Test("d", [], resource_lock=["ports"])
     for waiting, under_way, slots, expected, text in (
             ([heavy], [plain], 3, heavy, "a test starts if it fits"),
             ([heavy, plain], [plain], 2, None, "small tests do not pass a large one"),
             ([heavy], [], 1, heavy, "one that never fits runs by itself"),
-            ([alone], [plain], 9, None, "one that runs alone waits"),
-            ([plain], [alone], 9, None, "and is waited for"),
+            ([serial], [plain], 9, None, "one that runs alone waits"),
+            ([plain], [serial], 9, None, "and is waited for"),
             ([locked, plain], [locked], 9, plain, "a lock holds back only those that want it")):
         check(scheduler.next_test(waiting, under_way, slots) is expected, text)
 
@@ -106,24 +118,36 @@ def spare_time_lets_more_tests_start(running):
     for spare, fixed, expected in ((1, 0, scheduler.SLOTS_MIN), (9, 0, scheduler.SLOTS_MAX), (9, 3, 3)):
         samples = ((spare * i, 10 * i) for i in range(2 * len(tests)))
         with mock.patch.object(scheduler.Load, "ticks", side_effect=samples), mock.patch.multiple(
-                scheduler, SAMPLE_S=0, Job=lambda test, _, **more: mock.Mock(test=test, **more)):
-            under_way = scheduler.Run("", tests, fixed)
+                scheduler, SAMPLE_S=0, Job=lambda test, **more: mock.Mock(test=test, **more)):
+            under_way = scheduler.Run(tests, fixed)
             for _ in tests:
                 under_way.start_what_fits()
         check(len(under_way.jobs) == expected, f"{spare}0 % spare, {fixed} fixed slots: {expected} run")
 
 
+@alone("it waits for a process of the lowest priority")
 def a_starved_test_runs_as_an_ordinary_one_at_the_end(running):
     suite = Suite(running)
     os.mkfifo(suite.folder / "pipe")
     suite.add("first", "cat pipe >niceness", "RUN_SERIAL TRUE")
     suite.add("starved",
-              f"[ -s niceness ] || {{ nice >pipe; tail -f /dev/null; }}; [ $(nice) = {os.nice(0)} ]",
+              f"[ -s niceness ] || {{ nice >pipe; sleep 300; }}; [ $(nice) = {os.nice(0)} ]",
               "LABELS background")
     check(suite.causes() == {"first": "", "starved": ""}, "both pass")
     check((suite.folder / "niceness").read_text() == "19\n", "it began in the background")
 
 
+@alone("it waits for a process of the lowest priority")
+def a_failure_in_the_background_gets_no_second_try(running):
+    suite = Suite(running)
+    os.mkfifo(suite.folder / "pipe")
+    suite.add("first", "cat pipe >seen")
+    suite.add("leaks", "[ -s seen ] || { echo LEAK; echo >pipe; sleep 300; }",
+              "LABELS background FAIL_REGULAR_EXPRESSION LEAK")
+    check(suite.causes()["leaks"] == "it printed 'LEAK'", "it has failed")
+
+
 main(every_kind_of_failure_is_named, a_test_that_hangs_ends_with_all_that_it_started,
-     a_signal_ends_the_run_without_a_report, marks_decide_what_runs_together,
+     a_signal_ends_the_run_without_a_report, tests_end_with_a_killed_scheduler,
+     marks_decide_what_runs_together, a_failure_in_the_background_gets_no_second_try,
      spare_time_lets_more_tests_start, a_starved_test_runs_as_an_ordinary_one_at_the_end)

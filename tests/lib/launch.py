@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import atexit
 import contextlib
+import ctypes
 import gc
 import importlib
 import os
@@ -14,7 +15,7 @@ import re
 import runpy
 import signal
 import sys
-import tempfile
+import threading
 import time
 import traceback
 from dataclasses import dataclass
@@ -23,13 +24,17 @@ from typing import Literal, NoReturn
 
 from listing import Test
 
-# None of them starts a thread, or reads a test's environment, when it is imported. grpc does the latter.
+# None of them starts a thread, or reads a test's environment, when it is imported.
 PRELOADED = """asyncio concurrent.futures.thread encodings.idna google.protobuf.any_pb2
-    google.protobuf.descriptor_pb2 google.protobuf.json_format google.protobuf.timestamp_pb2 hmac
+    google.protobuf.descriptor_pb2 google.protobuf.json_format google.protobuf.timestamp_pb2 grpc hmac
     http.server pkgutil resource shlex urllib.request uuid""".split()
 ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT)
 GRACE_S = 5  # from SIGTERM to SIGKILL
 OUTPUT_MAX = 32 << 20
+PIPE_BYTES = 16 * os.sysconf("SC_PAGESIZE")  # what a pipe holds
+INTERRUPTED = "interrupted"  # a cause that says nothing about the test
+PR_SET_PDEATHSIG, PR_SET_CHILD_SUBREAPER = 1, 36
+LIBC = ctypes.CDLL(None)
 
 
 @dataclass
@@ -41,7 +46,8 @@ class Result:
     seconds: float
 
 
-def preload() -> None:
+def prepare() -> None:
+    LIBC.prctl(PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(1))  # the daemons of tests stay our descendants
     for name in PRELOADED:
         with contextlib.suppress(ImportError):  # the tests that need it will fail
             importlib.import_module(name)
@@ -61,6 +67,7 @@ def run_script(argv: list[str]) -> int:
         print(end.code, file=sys.stderr)
         return 1
     finally:
+        threading._shutdown()  # type: ignore[attr-defined]
         atexit._run_exitfuncs()
 
 
@@ -74,14 +81,15 @@ def become(test: Test, output: int, background: bool) -> NoReturn:
         os.closerange(3, max(map(int, os.listdir("/proc/self/fd"))) + 1)
         for number in ENDING_SIGNALS:
             signal.signal(number, signal.SIG_DFL)
+        LIBC.prctl(PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGTERM))
         if background:
             os.nice(19)
             with contextlib.suppress(OSError):
                 os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
         os.chdir(test.working_directory)
-        os.environ.update(setting.split("=", 1) for setting in test.environment)
+        os.environ.update(setting.partition("=")[::2] for setting in test.environment)
         if not test.command:
-            print("  FAIL its program was not built")
+            print("  FAIL its program was not built, or is not installed")
         elif test.command[0] == sys.executable and "".join(test.command[1:2]).endswith(".py"):
             signal.signal(signal.SIGINT, signal.default_int_handler)
             code = run_script(test.command[1:])
@@ -110,52 +118,86 @@ def descendants(pid: int) -> list[int]:
     return found
 
 
-class Job:
-    """A test that runs, in a process group of its own. It is readable for select once it has ended."""
+def send(number: int, *pids: int) -> None:
+    for pid in pids:
+        with contextlib.suppress(OSError):
+            os.kill(pid, number)
 
-    def __init__(self, test: Test, folder: str, background: bool) -> None:
+
+def reap() -> dict[int, int]:
+    """The exit codes of the children that have ended, adopted ones among them."""
+    codes = {}
+    with contextlib.suppress(ChildProcessError):
+        while (ended := os.waitpid(-1, os.WNOHANG))[0]:
+            codes[ended[0]] = os.waitstatus_to_exitcode(ended[1])
+    return codes
+
+
+def kill_daemons() -> None:
+    send(signal.SIGKILL, *descendants(os.getpid()))
+
+
+class Job:
+    """A test that runs, in a process group of its own."""
+
+    def __init__(self, test: Test, background: bool) -> None:
         self.test, self.background = test, background
-        self.output = tempfile.TemporaryFile("a+b", buffering=0, dir=folder)  # a pipe would wait for daemons
         self.began = time.monotonic()
+        self.output = bytearray()
+        self.code: int | None = None
         self.stop_cause, self.kill_at = "", float("inf")
         self.to_kill: list[int] = []
+        self.pipe = os.pipe()  # we keep both ends: the exit ends a test, not the end of its output
+        os.set_blocking(self.pipe[0], False)
         self.pid = os.fork()
         if self.pid == 0:
-            become(test, self.output.fileno(), background)
+            become(test, self.pipe[1], background)
         self.pidfd = os.pidfd_open(self.pid)
 
-    def fileno(self) -> int:
-        return self.pidfd
+    def descriptors(self) -> list[int]:
+        """One becomes readable when `update` has something to do."""
+        return [self.pipe[0], self.pidfd] if self.code is None else [self.pipe[0]]
 
     def stop(self, cause: str) -> None:
-        """The test may clean up first."""
+        """Its processes may clean up first."""
         if not self.stop_cause:
             self.stop_cause, self.kill_at = cause, time.monotonic() + GRACE_S
             self.to_kill = descendants(self.pid)  # some have left the group
-            os.kill(self.pid, signal.SIGTERM)
+            send(signal.SIGTERM, -self.pid)
 
-    def enforce_limits(self) -> None:
+    def update(self, code: int | None) -> None:
+        """Takes its exit code and its output, and enforces the limits."""
+        if self.code is None:
+            self.code = code
+        with contextlib.suppress(BlockingIOError):
+            self.output += os.read(self.pipe[0], PIPE_BYTES)
         now = time.monotonic()
-        if now > self.kill_at:
-            os.kill(self.pid, signal.SIGKILL)
-        elif not self.background and now > self.began + self.test.timeout:
-            self.stop(f"no end within {self.test.timeout:g} s")
-        elif self.output.tell() > OUTPUT_MAX:
+        if len(self.output) > OUTPUT_MAX:
+            del self.output[OUTPUT_MAX:]
             self.stop(f"more than {OUTPUT_MAX >> 20} MiB of output")
+        elif self.code is None and not self.background and 0 < self.test.timeout < now - self.began:
+            self.stop(f"no end within {self.test.timeout:g} s")
+
+    def is_over(self) -> bool:
+        if not self.stop_cause:
+            return self.code is not None
+        try:
+            os.killpg(self.pid, 0)
+        except OSError:
+            if self.code is not None:
+                return True
+        return time.monotonic() > self.kill_at
 
     def finish(self) -> Result:
-        """Once it has ended. What it has left running is killed."""
-        for pid in (-self.pid, *self.to_kill):
-            with contextlib.suppress(OSError):
-                os.kill(pid, signal.SIGKILL)
-        code = os.waitstatus_to_exitcode(os.waitpid(self.pid, 0)[1])
-        os.close(self.pidfd)
-        with self.output:
-            output = os.pread(self.output.fileno(), min(self.output.tell(), OUTPUT_MAX + 1), 0)
-        text = output.decode(errors="replace")
-        cause = self.stop_cause or (f"more than {OUTPUT_MAX >> 20} MiB of output" if len(output) > OUTPUT_MAX
-                                    else cause_of_failure(self.test, code, text))
-        return Result(self.test, "failed" if cause else "skipped" if code else "passed", cause, text,
+        """Kills what is left of its group."""
+        send(signal.SIGKILL, -self.pid, *self.to_kill)
+        for descriptor in (self.pidfd, *self.pipe):
+            os.close(descriptor)
+        output = self.output.decode(errors="replace")
+        code = 0 if self.code is None or self.stop_cause and self.code == -signal.SIGTERM else self.code
+        own = cause_of_failure(self.test, code, output)
+        cause = own if own and self.stop_cause in ("", INTERRUPTED) else self.stop_cause
+        return Result(self.test, "failed" if cause else "skipped" if code else "passed", cause, output,
                       time.monotonic() - self.began)
 
 

@@ -15,6 +15,7 @@ import sys
 import time
 from pathlib import Path
 from xml.etree import ElementTree
+from zlib import crc32
 
 import launch
 from launch import Job, Result
@@ -23,7 +24,7 @@ from listing import Test, tests_of
 CORES = os.sched_getaffinity(0)
 SLOTS_MIN, SLOTS_MAX = 2 * len(CORES), 7 * len(CORES)
 SAMPLE_S = 0.1
-SPARE_MIN = 0.25  # the share of a sample that lets one more test start
+SPARE_MIN = 0.12  # the share of a sample that lets one more test start
 OUTPUT_SHOWN = 200_000
 
 
@@ -66,9 +67,10 @@ class Run:
     """Tests with the label `background` get the time that the others leave. As that may be none, they have
     no time limit there. Once the others are done, those that are left start again as ordinary tests."""
 
-    def __init__(self, build: str, tests: list[Test], fixed_slots: int) -> None:
-        self.build, self.n_tests, self.fixed_slots = build, len(tests), fixed_slots
-        tests = sorted(tests, key=lambda test: (not test.run_serial, -test.cost))
+    def __init__(self, tests: list[Test], fixed_slots: int) -> None:
+        self.n_tests, self.fixed_slots = len(tests), fixed_slots
+        # The checksum mixes the kinds: the cases of one file all wait, or compute, or fill the disk.
+        tests = sorted(tests, key=lambda test: (not test.run_serial, -test.cost, crc32(test.name.encode())))
         self.background = [test for test in tests if "background" in test.labels and not fixed_slots]
         self.waiting = [test for test in tests if test not in self.background]
         self.jobs: list[Job] = []
@@ -83,36 +85,44 @@ class Run:
         test = next_test(self.waiting, self.foreground(), self.fixed_slots or slots)
         if test:
             self.waiting.remove(test)
-            self.jobs.append(Job(test, self.build, background=False))
+            self.jobs.append(Job(test, background=False))
         return test is not None
 
     def start_what_fits(self) -> None:
         if not self.waiting and not self.foreground():
-            self.waiting, self.background = [job.test for job in self.jobs] + self.background, []
-            self.stop_all()
+            self.waiting, self.background = self.background, []
+            for result in self.stop_all():
+                if result.cause == launch.INTERRUPTED:
+                    self.waiting.insert(0, result.test)
+                else:
+                    self.record(result)
         while self.start_one(SLOTS_MIN):
             pass
         if self.load.has_room():
             self.start_one(SLOTS_MAX)
         while self.background and sum(job.background for job in self.jobs) < len(CORES):
-            self.jobs.append(Job(self.background.pop(0), self.build, background=True))
+            self.jobs.append(Job(self.background.pop(0), background=True))
 
     def collect(self) -> list[Result]:
         poll = select.poll()
         for job in self.jobs:
-            poll.register(job, select.POLLIN)
-        ready = dict(poll.poll(1000 * SAMPLE_S))
-        ended = [job for job in self.jobs if job.fileno() in ready]
-        self.jobs = [job for job in self.jobs if job not in ended]
+            for descriptor in job.descriptors():
+                poll.register(descriptor, select.POLLIN)
+        poll.poll(1000 * SAMPLE_S / 2)
+        codes = launch.reap()
         for job in self.jobs:
-            job.enforce_limits()
+            job.update(codes.get(job.pid))
+        ended = [job for job in self.jobs if job.is_over()]
+        self.jobs = [job for job in self.jobs if job not in ended]
         return [job.finish() for job in ended]
 
-    def stop_all(self) -> None:
+    def stop_all(self) -> list[Result]:
+        results = []
         for job in self.jobs:
-            job.stop("stopped")
+            job.stop(launch.INTERRUPTED)
         while self.jobs:
-            self.collect()
+            results += self.collect()
+        return results
 
     def record(self, result: Result) -> None:
         self.results.append(result)
@@ -133,6 +143,7 @@ class Run:
                     self.record(result)
         finally:
             self.stop_all()
+            launch.kill_daemons()
         if self.signal:  # so that the calling shell ends too
             signal.signal(self.signal, signal.SIG_DFL)
             os.kill(os.getpid(), self.signal)
@@ -153,8 +164,8 @@ def main(build: str, report: str, *selection: str) -> None:
     slots = os.environ.get("DRAFT_TEST_JOBS", "")
     if not re.fullmatch("([1-9][0-9]*)?", slots):
         sys.exit(f"DRAFT_TEST_JOBS is '{slots}': it must be a number, 1 or more")
-    run = Run(build, tests_of(build, list(selection)), int(slots or 0))
-    launch.preload()
+    run = Run(tests_of(build, list(selection)), int(slots or 0))
+    launch.prepare()
     run.to_the_end()
     write_junit(run.results, report)
 

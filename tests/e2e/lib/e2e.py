@@ -120,7 +120,7 @@ def mark(reason):
     return lambda case: case
 
 
-alone = mark  # no other test runs meanwhile: the case asserts an upper limit of time
+alone = mark  # only background work runs meanwhile: the case asserts an upper limit of time
 heavy = mark  # it keeps a core busy
 fixed_ports = mark  # it listens on the default ports
 release_only = mark  # not under sanitizers: it measures memory
