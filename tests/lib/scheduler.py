@@ -24,7 +24,7 @@ from listing import Test, tests_of
 CORES = os.sched_getaffinity(0)
 SLOTS_MIN, SLOTS_MAX = 2 * len(CORES), 7 * len(CORES)
 SAMPLE_S = 0.1
-SPARE_MIN = 0.12  # the share of a sample that lets one more test start
+SPARE_MIN = 0.07  # the share of a sample that lets one more test start
 OUTPUT_SHOWN = 200_000
 
 

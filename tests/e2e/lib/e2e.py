@@ -7,6 +7,7 @@ import json
 import os
 import subprocess
 import sys
+import threading
 import time
 import traceback
 from pathlib import Path
@@ -18,6 +19,7 @@ from processes import Failed, wait_for  # noqa: E402,F401
 ALL = os.environ.get("DRAFT_ALL") == "1"
 VALUE = "type.googleapis.com/core.registry.key_value.v1.Value"
 SPEAK = "examples.echo.v1.EchoService/Speak"
+IMPORTING = threading.Lock()  # Python can fail when two threads import modules of one new package
 PROTOS = ["core/registry/key_value/v1/key_value.proto", "draft/cluster/v1/cluster.proto",
           "core/registry/service_discovery/v1/service_discovery.proto",
           "core/consensus/raft/v1/raft.proto", "examples/echo/v1/echo.proto",
@@ -27,12 +29,12 @@ PROTOS = ["core/registry/key_value/v1/key_value.proto", "draft/cluster/v1/cluste
           "draft/extensions/v1/extensions.proto"]
 
 
-def generate(folder, *protos):
+def generate(folder, *protos, load=importlib.import_module):
     """The Python modules of these contracts. Tests share them while the contracts stay the same."""
     texts = [(proto, Path(folder, proto).read_bytes()) for proto in protos]
     sys.path.insert(0, processes.shared("protos", texts, lambda out: subprocess.run(
         ["protoc", f"-I{folder}", f"--python_out={out}", *protos], check=True)))
-    return [importlib.import_module(p.removesuffix(".proto").replace("/", ".") + "_pb2") for p in protos]
+    return [load(p.removesuffix(".proto").replace("/", ".") + "_pb2") for p in protos]
 
 
 class ImportedOnUse:
@@ -42,11 +44,13 @@ class ImportedOnUse:
         self.__name__ = name
 
     def __getattr__(self, name):
-        return getattr(importlib.import_module(self.__name__), name)
+        with IMPORTING:
+            value = vars(self)[name] = getattr(importlib.import_module(self.__name__), name)
+        return value
 
 
 (kv_pb, cluster_pb, sd_pb, raft_pb, echo_pb, actors_pb, events_pb, policy_pb, net_pb,
- routing_pb, counter_pb, extensions_pb) = generate(f"{processes.SOURCE}/proto", *PROTOS)
+ routing_pb, counter_pb, extensions_pb) = generate(f"{processes.SOURCE}/proto", *PROTOS, load=ImportedOnUse)
 grpc = ImportedOnUse("grpc")
 
 # --- checks -------------------------------------------------------------------------------------

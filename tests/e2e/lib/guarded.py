@@ -5,9 +5,10 @@ import json
 import queue
 import threading
 
-from e2e import Client, Failed, dctl_ok, grpc, processes, wait_for
+from e2e import PROTOS, Client, Failed, dctl_ok, generate, grpc, processes, wait_for
 from google.protobuf import descriptor_pool, json_format, symbol_database
 
+generate(f"{processes.SOURCE}/proto", *PROTOS)  # encode finds a method only in an imported module
 OUTSIDE = ("x-forwarded-for", "192.0.2.1")
 REFUSED = ("PERMISSION_DENIED", "UNAUTHENTICATED")
 KV = "core.registry.key_value.v1.KeyValueService"
