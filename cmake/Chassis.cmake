@@ -161,8 +161,8 @@ function(chassis_e2e_tests)
     set(environment ${DRAFT_TEST_ENVIRONMENT} ${ARG_ENVIRONMENT})
     file(CONFIGURE OUTPUT ${script} @ONLY CONTENT [[
 execute_process(COMMAND /usr/bin/python3 "@PROJECT_SOURCE_DIR@/tests/lib/register.py" "e2e/@ARG_PREFIX@"
-    "@CMAKE_CURRENT_SOURCE_DIR@" "@environment@" OUTPUT_FILE "@script@.cases" COMMAND_ERROR_IS_FATAL ANY)
-include("@script@.cases")
+    "@CMAKE_CURRENT_SOURCE_DIR@" "@environment@" OUTPUT_VARIABLE cases COMMAND_ERROR_IS_FATAL ANY)
+cmake_language(EVAL CODE "${cases}")
 ]])
     set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES ${script})
 endfunction()

@@ -113,11 +113,12 @@ cmd_test() {
     fi
     while [ $# -gt 0 ]; do
         if [[ $1 =~ ^--(asan|tsan|ci|all|board|debian13|arch|one-port)$ ]]; then
-            [ -z "$kind" ] || usage_error "test: $kind and $1 do not go together"
+            [ "${kind:-$1}" = "$1" ] || usage_error "test: $kind and $1 do not go together"
             kind=$1
         fi
         case $1 in
         --asan | --tsan) presets=("${1#--}") ;;
+        -h | --help) help && return ;;
         --foreign) foreign=1 ;;
         --ci) presets=(release asan) foreign=1 DRAFT_REBUILD=1 sanitized=sanitized-in-ci
               unsanitized+='|draco-outage' ;;

@@ -29,9 +29,9 @@ class Suite:
             print(f"add_test({name} {sys.executable if name.endswith('.py') else 'sh'} {name})\n"
                   f"set_tests_properties({name} PROPERTIES SKIP_RETURN_CODE 77 {properties})", file=f)
 
-    def causes(self, jobs=""):
+    def causes(self, *wrapper):
         """Why each test has failed; empty if it has not."""
-        done = run(self.argv, env={"DRAFT_TEST_JOBS": jobs})
+        done = run([*wrapper, *self.argv], env={"DRAFT_TEST_JOBS": ""})
         check(done.code == 0, f"the run ends {done.err}")
         return {case.get("name"): "".join(failure.get("message") for failure in case.iter("failure"))
                 for case in ElementTree.parse(self.argv[2]).iter("testcase")}
@@ -100,6 +100,22 @@ def tests_end_with_a_killed_scheduler(running):
     wait_for("its end", lambda: suite.has_ended("test"))
 
 
+def verdicts_do_not_depend_on_how_the_run_was_started(running):
+    suite = Suite(running)
+    for i in range(5):
+        suite.add(f"{i}.py", "import os; print('LEAK'); os._exit(0)", "FAIL_REGULAR_EXPRESSION LEAK")
+    for script in ('"$@" <&- >&-', 'ulimit -n 16; "$@"', 'env --ignore-signal=CHLD -u PYTHONUNBUFFERED "$@"'):
+        check(set(suite.causes("sh", "-c", script, "-").values()) == {"it printed 'LEAK'"}, script)
+
+
+def a_reader_that_stalls_fails_no_test(running):
+    suite = Suite(running)
+    suite.add("loud", "seq 100000; exit 1")
+    suite.add("held", "until [ -e read ]; do sleep 0.1; done; seq 100000", "TIMEOUT 8")
+    causes = suite.causes("sh", "-c", '"$@" | { head -c 1; sleep 9; touch "$2/read"; cat; }', "-")
+    check(causes == {"loud": "exit code 1", "held": ""}, str(causes))
+
+
 def marks_decide_what_runs_together(running):
     plain, heavy, serial = Test("a", []), Test("b", [], processors=2), Test("c", [], run_serial=True)
     locked = Test("d", [], resource_lock=["ports"])
@@ -115,14 +131,14 @@ def marks_decide_what_runs_together(running):
 
 def spare_time_lets_more_tests_start(running):
     tests = [Test(str(i), []) for i in range(scheduler.SLOTS_MAX + 1)]
-    for spare, fixed, expected in ((1, 0, scheduler.SLOTS_MIN), (9, 0, scheduler.SLOTS_MAX), (9, 3, 3)):
+    for spare, fixed, expected in ((0, 0, scheduler.SLOTS_MIN), (9, 0, scheduler.SLOTS_MAX), (9, 3, 3)):
         samples = ((spare * i, 10 * i) for i in range(2 * len(tests)))
         with mock.patch.object(scheduler.Load, "ticks", side_effect=samples), mock.patch.multiple(
                 scheduler, SAMPLE_S=0, Job=lambda test, **more: mock.Mock(test=test, **more)):
             under_way = scheduler.Run(tests, fixed)
             for _ in tests:
                 under_way.start_what_fits()
-        check(len(under_way.jobs) == expected, f"{spare}0 % spare, {fixed} fixed slots: {expected} run")
+        check(len(under_way.jobs) == expected, f"{10 * spare} % spare, {fixed} fixed slots: {expected} run")
 
 
 @alone("it waits for a process of the lowest priority")
@@ -149,5 +165,6 @@ def a_failure_in_the_background_gets_no_second_try(running):
 
 main(every_kind_of_failure_is_named, a_test_that_hangs_ends_with_all_that_it_started,
      a_signal_ends_the_run_without_a_report, tests_end_with_a_killed_scheduler,
+     verdicts_do_not_depend_on_how_the_run_was_started, a_reader_that_stalls_fails_no_test,
      marks_decide_what_runs_together, a_failure_in_the_background_gets_no_second_try,
      spare_time_lets_more_tests_start, a_starved_test_runs_as_an_ordinary_one_at_the_end)

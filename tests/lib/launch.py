@@ -8,6 +8,7 @@ from __future__ import annotations
 import atexit
 import contextlib
 import ctypes
+import fcntl
 import gc
 import importlib
 import os
@@ -31,7 +32,7 @@ PRELOADED = """asyncio concurrent.futures.thread encodings.idna google.protobuf.
 ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT)
 GRACE_S = 5  # from SIGTERM to SIGKILL
 OUTPUT_MAX = 32 << 20
-PIPE_BYTES = 16 * os.sysconf("SC_PAGESIZE")  # what a pipe holds
+STALL_S = 1  # the most that a test is charged between two updates: we may have been suspended
 INTERRUPTED = "interrupted"  # a cause that says nothing about the test
 PR_SET_PDEATHSIG, PR_SET_CHILD_SUBREAPER = 1, 36
 LIBC = ctypes.CDLL(None)
@@ -47,6 +48,10 @@ class Result:
 
 
 def prepare() -> None:
+    signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # while it is ignored, there are no exit codes
+    while (number := os.open(os.devnull, os.O_RDWR)) <= 2:  # no pipe takes the place of a closed stream
+        pass
+    os.close(number)
     LIBC.prctl(PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(1))  # the daemons of tests stay our descendants
     for name in PRELOADED:
         with contextlib.suppress(ImportError):  # the tests that need it will fail
@@ -79,6 +84,8 @@ def become(test: Test, output: int, background: bool) -> NoReturn:
         os.dup2(output, 1)
         os.dup2(output, 2)
         os.closerange(3, max(map(int, os.listdir("/proc/self/fd"))) + 1)
+        sys.stdout, sys.stderr = (open(number, "w", buffering=1, encoding="utf-8", errors="backslashreplace",
+                                       closefd=False) for number in (1, 2))
         for number in ENDING_SIGNALS:
             signal.signal(number, signal.SIG_DFL)
         LIBC.prctl(PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGTERM))
@@ -142,7 +149,7 @@ class Job:
 
     def __init__(self, test: Test, background: bool) -> None:
         self.test, self.background = test, background
-        self.began = time.monotonic()
+        self.seconds, self.updated = 0.0, time.monotonic()
         self.output = bytearray()
         self.code: int | None = None
         self.stop_cause, self.kill_at = "", float("inf")
@@ -161,21 +168,23 @@ class Job:
     def stop(self, cause: str) -> None:
         """Its processes may clean up first."""
         if not self.stop_cause:
-            self.stop_cause, self.kill_at = cause, time.monotonic() + GRACE_S
+            self.stop_cause, self.kill_at = cause, self.seconds + GRACE_S
             self.to_kill = descendants(self.pid)  # some have left the group
             send(signal.SIGTERM, -self.pid)
+            send(signal.SIGCONT, -self.pid)
 
     def update(self, code: int | None) -> None:
         """Takes its exit code and its output, and enforces the limits."""
         if self.code is None:
             self.code = code
         with contextlib.suppress(BlockingIOError):
-            self.output += os.read(self.pipe[0], PIPE_BYTES)
+            self.output += os.read(self.pipe[0], fcntl.fcntl(self.pipe[0], fcntl.F_GETPIPE_SZ))
         now = time.monotonic()
+        self.seconds, self.updated = self.seconds + min(now - self.updated, STALL_S), now
         if len(self.output) > OUTPUT_MAX:
             del self.output[OUTPUT_MAX:]
             self.stop(f"more than {OUTPUT_MAX >> 20} MiB of output")
-        elif self.code is None and not self.background and 0 < self.test.timeout < now - self.began:
+        elif self.code is None and not self.background and 0 < self.test.timeout < self.seconds:
             self.stop(f"no end within {self.test.timeout:g} s")
 
     def is_over(self) -> bool:
@@ -186,7 +195,7 @@ class Job:
         except OSError:
             if self.code is not None:
                 return True
-        return time.monotonic() > self.kill_at
+        return self.seconds > self.kill_at
 
     def finish(self) -> Result:
         """Kills what is left of its group."""
@@ -198,7 +207,7 @@ class Job:
         own = cause_of_failure(self.test, code, output)
         cause = own if own and self.stop_cause in ("", INTERRUPTED) else self.stop_cause
         return Result(self.test, "failed" if cause else "skipped" if code else "passed", cause, output,
-                      time.monotonic() - self.began)
+                      self.seconds)
 
 
 def cause_of_failure(test: Test, code: int, output: str) -> str:

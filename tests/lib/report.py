@@ -55,9 +55,11 @@ class Results:
         preset = file.parent.name
         try:
             tests = list(ElementTree.parse(file).iter("testcase"))
+        except FileNotFoundError:
+            self.failed.append(f"the run of {preset} did not finish, see above")
+            return
         except (OSError, ElementTree.ParseError) as error:
-            self.failed.append(f"no whole report of {preset}: the run was stopped, could not list "
-                               f"the tests, or the disk is full ({error})")
+            self.failed.append(f"cannot read the report of {preset}; perhaps the disk is full ({error})")
             return
         if not tests and not selected:
             self.failed.append(f"no test ran in {preset}")
@@ -76,7 +78,8 @@ def main() -> int:
     for file in options.files:
         results.read(file, bool(options.pattern))
     if not (results.passed or results.failed):
-        results.failed.append(f"no test matches '{options.pattern}'" if options.pattern else "no test ran")
+        unmatched = options.pattern and not results.skipped
+        results.failed.append(f"no test matches '{options.pattern}'" if unmatched else "no test ran")
     if results.times:
         print("slowest:")
     for seconds, name in sorted(results.times, reverse=True)[:SLOWEST]:

@@ -23,6 +23,7 @@ from listing import Test, tests_of
 
 CORES = os.sched_getaffinity(0)
 SLOTS_MIN, SLOTS_MAX = 2 * len(CORES), 7 * len(CORES)
+JOBS_MAX = max(1, (os.sysconf("SC_OPEN_MAX") - 10) // 3)  # each takes three descriptors
 SAMPLE_S = 0.1
 SPARE_MIN = 0.07  # the share of a sample that lets one more test start
 OUTPUT_SHOWN = 200_000
@@ -82,6 +83,8 @@ class Run:
         return [job.test for job in self.jobs if not job.background]
 
     def start_one(self, slots: int) -> bool:
+        if len(self.jobs) >= JOBS_MAX:
+            return False
         test = next_test(self.waiting, self.foreground(), self.fixed_slots or slots)
         if test:
             self.waiting.remove(test)
@@ -100,7 +103,8 @@ class Run:
             pass
         if self.load.has_room():
             self.start_one(SLOTS_MAX)
-        while self.background and sum(job.background for job in self.jobs) < len(CORES):
+        while (self.background and len(self.jobs) < JOBS_MAX
+               and sum(job.background for job in self.jobs) < len(CORES)):
             self.jobs.append(Job(self.background.pop(0), background=True))
 
     def collect(self) -> list[Result]:
@@ -126,26 +130,35 @@ class Run:
 
     def record(self, result: Result) -> None:
         self.results.append(result)
-        if result.status == "failed" and len(result.output) > OUTPUT_SHOWN:
-            result.output = f"{result.output[:OUTPUT_SHOWN // 2]}\n...\n{result.output[-OUTPUT_SHOWN // 2:]}"
-        details = f": {result.cause}\n{result.output}" if result.status == "failed" else ""
+        shown = result.output
+        if len(shown) > OUTPUT_SHOWN:
+            shown = f"{shown[:OUTPUT_SHOWN // 2]}\n...\n{shown[-OUTPUT_SHOWN // 2:]}"
+        details = f": {result.cause}\n{shown}" if result.status == "failed" else ""
         print(f"{len(self.results):4}/{self.n_tests} {result.status:7} {result.seconds:6.1f} s  "
               f"{result.test.name}{details}", flush=True)
+
+    def on_signal(self, number: int, _: object) -> None:
+        self.signal = number
+        with open(os.devnull, "wb") as nowhere:  # ends a write that nobody reads
+            os.dup2(nowhere.fileno(), 1)
 
     def to_the_end(self) -> None:
         for number in launch.ENDING_SIGNALS:
             if signal.getsignal(number) != signal.SIG_IGN:
-                signal.signal(number, lambda number, _: setattr(self, "signal", number))
+                signal.signal(number, self.on_signal)
         try:
             while len(self.results) < self.n_tests and not self.signal:
                 self.start_what_fits()
                 for result in self.collect():
                     self.record(result)
         finally:
-            self.stop_all()
+            unfinished = self.stop_all()
             launch.kill_daemons()
         if self.signal:  # so that the calling shell ends too
             signal.signal(self.signal, signal.SIG_DFL)
+            if os.isatty(2):
+                print(*(f"\nstopped after {one.seconds:.0f} s: {one.test.name}" for one in unfinished),
+                      file=sys.stderr)
             os.kill(os.getpid(), self.signal)
 
 
@@ -164,10 +177,13 @@ def main(build: str, report: str, *selection: str) -> None:
     slots = os.environ.get("DRAFT_TEST_JOBS", "")
     if not re.fullmatch("([1-9][0-9]*)?", slots):
         sys.exit(f"DRAFT_TEST_JOBS is '{slots}': it must be a number, 1 or more")
-    run = Run(tests_of(build, list(selection)), int(slots or 0))
     launch.prepare()
-    run.to_the_end()
-    write_junit(run.results, report)
+    run = Run(tests_of(build, list(selection)), int(slots or 0))
+    try:
+        run.to_the_end()
+        write_junit(run.results, report)
+    except OSError as error:
+        sys.exit(f"cannot run the tests, print their results or write {report}: {error}")
 
 
 if __name__ == "__main__":
