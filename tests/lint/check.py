@@ -278,6 +278,15 @@ def check_sleep(root: str) -> Iterator[str]:
                 yield f"{path}:{number}: a test that sleeps: {line.strip()}"
 
 
+def check_cases(root: str) -> Iterator[str]:
+    """No end-to-end case is forgotten in its file's call of main()."""
+    for path, full in files(root, ["tests"], (".py",)):
+        text = "\n".join(lines(full))
+        for name in re.findall(r"^def (\w+)\(running\)", text, re.M) if "main(" in text else []:
+            if len(re.findall(rf"\b{name}\b", text)) == 1:
+                yield f"{path}: '{name}' never runs: add it to main()"
+
+
 def check_format(root: str) -> Iterator[str]:
     """clang-format finds nothing to change."""
     sources = [full for _, full in files(root, PRODUCT + ("tests",), (".c", ".h"))]
@@ -329,6 +338,7 @@ PLANTED = {
              ("tools/dctl/b.c", "void f(void)\n{\n" + "    g();\n" * 69 + "}\n")],
     "words": [("services/s/c.c", "/* TODO: later */\n"), ("chassis/low/d.c", "/* a stub */\n")],
     "sleep": [("tests/unit/a.c", "    usleep(5);\n"), ("tests/e2e/run", "sleep 1\n")],
+    "cases": [("tests/e2e/a.py", "def a(running): pass\ndef b(running): pass\nmain(a)\n")],
     "format": [("chassis/low/e.c", "int   main( void ) { }\n")],
 }
 CLEAN = {
