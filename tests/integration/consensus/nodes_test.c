@@ -229,11 +229,11 @@ static void a_node_that_was_away_is_caught_up_by_checkpoint(void **state)
     for (int i = 0; i < 400; i++) {
         assert_ok(propose(lead, test_printf("key%d=value%d", i % 37, i)));
     }
-    assert_true(status_of(lead).checkpoint_index > 200);
+    test_wait_until(status_of(lead).checkpoint_index > 200);
     start_one(away);
     assert_true(is_ready_within(away, 20000));
     assert_string_equal(get(away, "key29"), "value399");
-    assert_true(status_of(away).checkpoint_index > 200);
+    test_wait_until(status_of(away).checkpoint_index > 200);
 }
 
 static void without_a_majority_nothing_is_acknowledged(void **state)
