@@ -131,14 +131,19 @@ def marks_decide_what_runs_together(running):
 
 def spare_time_lets_more_tests_start(running):
     tests = [Test(str(i), []) for i in range(scheduler.SLOTS_MAX + 1)]
-    for spare, fixed, expected in ((0, 0, scheduler.SLOTS_MIN), (9, 0, scheduler.SLOTS_MAX), (9, 3, 3)):
-        samples = ((spare * i, 10 * i) for i in range(2 * len(tests)))
-        with mock.patch.object(scheduler.Load, "ticks", side_effect=samples), mock.patch.multiple(
-                scheduler, SAMPLE_S=0, Job=lambda test, **more: mock.Mock(test=test, **more)):
+    few, many = scheduler.SLOTS_MIN, scheduler.SLOTS_MAX
+    for idle, nice, fixed, expected in ((2, 0, 0, few), (20, 0, 0, many), (0, 20, 0, few), (0, 60, 0, many),
+                                        (90, 0, 3, 3)):
+        samples = (f"cpu{min(scheduler.CORES)} {(100 - idle - nice) * i} {nice * i} 0 {idle * i} 0 0 0 0"
+                   for i in range(2 * len(tests)))
+        with (mock.patch.object(Path, "read_text", side_effect=samples),
+              mock.patch("os.nice", return_value=0),
+              mock.patch.multiple(scheduler, SAMPLE_S=0, JOBS_MAX=len(tests),
+                                  Job=lambda test, **more: mock.Mock(test=test, **more))):
             under_way = scheduler.Run(tests, fixed)
             for _ in tests:
                 under_way.start_what_fits()
-        check(len(under_way.jobs) == expected, f"{10 * spare} % spare, {fixed} fixed slots: {expected} run")
+        check(len(under_way.jobs) == expected, f"{idle} % idle, {nice} % nice, {fixed} fixed: {expected} run")
 
 
 @alone("it waits for a process of the lowest priority")

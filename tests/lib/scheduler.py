@@ -26,22 +26,23 @@ SLOTS_MIN, SLOTS_MAX = 2 * len(CORES), 7 * len(CORES)
 JOBS_MAX = max(1, (os.sysconf("SC_OPEN_MAX") - 10) // 3)  # each takes three descriptors
 SAMPLE_S = 0.1
 SPARE_MIN = 0.07  # the share of a sample that lets one more test start
+NICE_WEIGHT = 0.2  # work at a lower priority gets some time even from overloaded processors
 OUTPUT_SHOWN = 200_000
 
 
 class Load:
-    """Of the processors that this process may use. Work at a lower priority counts as spare time."""
+    """Of the processors that we may use. Work at a lower priority counts in part as spare time."""
 
     def __init__(self) -> None:
         self.sampled, self.last = time.monotonic(), self.ticks()
 
     @staticmethod
-    def ticks() -> tuple[int, int]:
-        spare = total = 0
+    def ticks() -> tuple[float, int]:
+        spare, total = 0.0, 0
         for core, numbers in re.findall(r"^cpu(\d+) (.*)", Path("/proc/stat").read_text("ascii"), re.M):
             if int(core) in CORES:
                 _, nice, _, idle, *_ = row = [int(number) for number in numbers.split()[:8]]
-                spare += idle + (nice if os.nice(0) <= 0 else 0)
+                spare += idle + (NICE_WEIGHT * nice if os.nice(0) <= 0 else 0)
                 total += sum(row)
         return spare, total
 
