@@ -44,7 +44,7 @@ class Result:
     status: Literal["passed", "failed", "skipped"]
     cause: str  # of a failure
     output: str
-    seconds: float
+    seconds: float  # of processor time, if it ran in the background
 
 
 def prepare() -> None:
@@ -131,13 +131,14 @@ def send(number: int, *pids: int) -> None:
             os.kill(pid, number)
 
 
-def reap() -> dict[int, int]:
-    """The exit codes of the children that have ended, adopted ones among them."""
-    codes = {}
+def reap() -> dict[int, tuple[int, float]]:
+    """The exit code and processor time of each child that has ended, adopted ones among them."""
+    ends = {}
     with contextlib.suppress(ChildProcessError):
-        while (ended := os.waitpid(-1, os.WNOHANG))[0]:
-            codes[ended[0]] = os.waitstatus_to_exitcode(ended[1])
-    return codes
+        while (ended := os.wait4(-1, os.WNOHANG))[0]:
+            pid, status, usage = ended
+            ends[pid] = os.waitstatus_to_exitcode(status), usage.ru_utime + usage.ru_stime
+    return ends
 
 
 def kill_daemons() -> None:
@@ -152,6 +153,7 @@ class Job:
         self.seconds, self.updated = 0.0, time.monotonic()
         self.output = bytearray()
         self.code: int | None = None
+        self.processor_s = 0.0
         self.stop_cause, self.kill_at = "", float("inf")
         self.to_kill: list[int] = []
         self.pipe = os.pipe()  # we keep both ends: the exit ends a test, not the end of its output
@@ -173,10 +175,10 @@ class Job:
             send(signal.SIGTERM, -self.pid)
             send(signal.SIGCONT, -self.pid)
 
-    def update(self, code: int | None) -> None:
+    def update(self, end: tuple[int, float] | None) -> None:
         """Takes its exit code and its output, and enforces the limits."""
-        if self.code is None:
-            self.code = code
+        if end and self.code is None:
+            self.code, self.processor_s = end
         with contextlib.suppress(BlockingIOError):
             self.output += os.read(self.pipe[0], fcntl.fcntl(self.pipe[0], fcntl.F_GETPIPE_SZ))
         now = time.monotonic()
@@ -207,7 +209,7 @@ class Job:
         own = cause_of_failure(self.test, code, output)
         cause = own if own and self.stop_cause in ("", INTERRUPTED) else self.stop_cause
         return Result(self.test, "failed" if cause else "skipped" if code else "passed", cause, output,
-                      self.seconds)
+                      self.processor_s if self.background else self.seconds)
 
 
 def cause_of_failure(test: Test, code: int, output: str) -> str:

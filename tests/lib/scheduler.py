@@ -114,9 +114,9 @@ class Run:
             for descriptor in job.descriptors():
                 poll.register(descriptor, select.POLLIN)
         poll.poll(1000 * SAMPLE_S / 2)
-        codes = launch.reap()
+        ends = launch.reap()
         for job in self.jobs:
-            job.update(codes.get(job.pid))
+            job.update(ends.get(job.pid))
         ended = [job for job in self.jobs if job.is_over()]
         self.jobs = [job for job in self.jobs if job not in ended]
         return [job.finish() for job in ended]
