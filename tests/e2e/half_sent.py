@@ -146,22 +146,20 @@ def fast_clients_wait_and_lose_nothing(running):
     node = running.add(processes.service("catalyst", [
         "--service.limits.call_bytes=8MiB", "--service.network.bind_address=::1"])).spawn().listening()
 
-    def produce(i, c):
-        for _ in range(3):
-            _, text = large_call(c, "/grpc.health.v1.Health/Check")
-            assert "message of 500000 bytes" in text, text  # it arrived whole
-        events = (actors_pb.ProduceRequest(message={
-            "id": f"{i}-{k}", "source": "s", "type": "t", "spec_version": "1.0",
-            "binary_data": bytes(50000)}) for k in range(30))
-        return sum(bool(answer.id) for answer in c.bidi(
-            "core.message_broker.actors.v1.Producer/Produce", events, actors_pb.ProduceResponse, 100))
+    def produce(i):
+        # That is the limit of an attempt to connect. A hundred threads may keep one waiting.
+        with client(f"[::1]:{node.ports['rpc']}", options=[("grpc.min_reconnect_backoff_ms", 60000)]) as c:
+            for _ in range(3):
+                _, text = large_call(c, "/grpc.health.v1.Health/Check")
+                assert "message of 500000 bytes" in text, text  # it arrived whole
+            events = (actors_pb.ProduceRequest(message={
+                "id": f"{i}-{k}", "source": "s", "type": "t", "spec_version": "1.0",
+                "binary_data": bytes(50000)}) for k in range(30))
+            return sum(bool(answer.id) for answer in c.bidi(
+                "core.message_broker.actors.v1.Producer/Produce", events, actors_pb.ProduceResponse, 100))
     wait_for("readiness", lambda: processes.http(f"http://[::1]:{node.ports['http']}/readyz")[0] == 200)
-    with contextlib.ExitStack() as stack, ThreadPoolExecutor(100) as pool:
-        clients = [stack.enter_context(client(f"[::1]:{node.ports['rpc']}")) for _ in range(100)]
-        # One at a time: gRPC 1.51 takes a lock before it reads the errno of connect, and may lose that.
-        for c in clients:
-            c.channel.unary_unary("/grpc.health.v1.Health/Check")(b"", timeout=60)
-        stored = sum(pool.map(produce, range(100), clients))
+    with ThreadPoolExecutor(100) as pool:
+        stored = sum(pool.map(produce, range(100)))
     check(stored == 3000 and not cut_off(node), f"{stored} events are stored, nobody is cut off")
 
 

@@ -47,7 +47,7 @@ ONE_PORT = re.compile(r"service/(a_drain_.*|json_and_browsers|tls_and_mtls)"
 LONG = re.compile(r"(production|machine_commands|dev_up|draco_kill|catalyst_disk_full)/.*"
                   r"|registry/the_living_stay_.*|routes/routes_outlive_.*|small/events_that_fill_.*"
                   r"|xds_clients/a_service_that_comes_later_.*|catalyst_kafka/what_kafka_does_not_.*"
-                  r"|entry_requests/connections_outlive_.*|half_sent/fast_clients_.*")
+                  r"|entry_requests/connections_outlive_.*")
 # Of a program that writes to the test's own output.
 SANITIZER_REPORT = "==ERROR: [A-Za-z]+Sanitizer;[0-9]: runtime error: "
 
