@@ -45,6 +45,7 @@ class Result:
     cause: str  # of a failure
     output: str
     seconds: float  # of processor time, if it ran in the background
+    processor_s: float  # with that of the processes that it waited for
 
 
 def prepare() -> None:
@@ -209,7 +210,7 @@ class Job:
         own = cause_of_failure(self.test, code, output)
         cause = own if own and self.stop_cause in ("", INTERRUPTED) else self.stop_cause
         return Result(self.test, "failed" if cause else "skipped" if code else "passed", cause, output,
-                      self.processor_s if self.background else self.seconds)
+                      self.processor_s if self.background else self.seconds, self.processor_s)
 
 
 def cause_of_failure(test: Test, code: int, output: str) -> str:

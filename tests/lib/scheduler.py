@@ -167,6 +167,8 @@ def write_junit(results: list[Result], file: str) -> None:
     suite = ElementTree.Element("testsuite", tests=str(len(results)))
     for result in results:
         case = ElementTree.SubElement(suite, "testcase", name=result.test.name, time=f"{result.seconds:.2f}")
+        ElementTree.SubElement(ElementTree.SubElement(case, "properties"), "property", name="processor_s",
+                               value=f"{result.processor_s:.2f}")
         if result.status != "passed":
             ElementTree.SubElement(case, "failure" if result.cause else "skipped", message=result.cause)
         ElementTree.SubElement(case, "system-out").text = result.output
