@@ -19,10 +19,12 @@ import shutil
 import subprocess
 import sys
 import time
+from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 STAMPS = Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "draft-lint")
+ALL = os.environ.get("DRAFT_ALL") == "1"
 KEEP_S = 30 * 86400
 BATCH = 12
 
@@ -32,6 +34,21 @@ def digest(path: str) -> str:
     with contextlib.suppress(OSError):
         return hashlib.sha256(Path(path).read_bytes()).hexdigest()
     return "missing"
+
+
+@functools.cache
+def program(name: str) -> str:
+    return digest(shutil.which(name) or "")
+
+
+def stamp(*facts: object) -> Path:
+    return STAMPS / hashlib.sha256(repr(list(facts)).encode()).hexdigest()
+
+
+def leave(stamps: Iterable[Path]) -> None:
+    with contextlib.suppress(OSError):
+        for file in stamps:
+            file.touch()
 
 
 def files_read(build: str) -> dict[str, list[str]]:
@@ -58,17 +75,16 @@ def inputs(build: str) -> dict[str, list[str]]:
 def forget_old_stamps() -> None:
     with contextlib.suppress(OSError):
         STAMPS.mkdir(parents=True, exist_ok=True)
-        for stamp in STAMPS.iterdir():
-            if stamp.stat().st_mtime < time.time() - KEEP_S:
-                stamp.unlink()
+        for file in STAMPS.iterdir():
+            if file.stat().st_mtime < time.time() - KEEP_S:
+                file.unlink()
 
 
 def main(build: str, jobs: str, settings: str, *command: str) -> int:
     sources = sys.stdin.read().split()
-    linter = [digest(shutil.which(command[0]) or ""), digest(settings), *command]
-    known = {} if os.environ.get("DRAFT_ALL") == "1" else inputs(build)
-    stamps = {source: STAMPS / hashlib.sha256(repr([linter, digest(source), words]).encode()).hexdigest()
-              for source, words in known.items()}
+    linter = [program(command[0]), digest(settings), *command]
+    known = {} if ALL else inputs(build)
+    stamps = {source: stamp(linter, digest(source), words) for source, words in known.items()}
     forget_old_stamps()
     due = [source for source in sources if source not in stamps or not os.path.exists(stamps[source])]
 
@@ -78,9 +94,7 @@ def main(build: str, jobs: str, settings: str, *command: str) -> int:
         if done.returncode != 0:
             print(done.stdout or f"{command[0]} ended with {done.returncode} on {batch}", flush=True)
             return False
-        with contextlib.suppress(OSError):
-            for source in stamps.keys() & batch:
-                stamps[source].touch()
+        leave(stamps[source] for source in stamps.keys() & batch)
         return True
 
     with ThreadPoolExecutor(int(jobs)) as pool:

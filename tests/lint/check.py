@@ -14,7 +14,10 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterable, Iterator
+from pathlib import Path
 from typing import Any
+
+import cached
 
 PRODUCT = ("chassis", "services", "tools", "examples")
 CLANG_FORMAT = 14  # Debian 12's; other versions break lines elsewhere
@@ -287,9 +290,17 @@ def check_cases(root: str) -> Iterator[str]:
                 yield f"{path}: '{name}' never runs: add it to main()"
 
 
+def format_stamp(path: str, full: str) -> Path:
+    folders = Path(full).parents[:path.count("/") + 1]
+    settings = [cached.digest(f"{folder}/.clang-format") for folder in folders]
+    return cached.stamp(cached.program("clang-format"), settings, path, Path(full).read_bytes())
+
+
 def check_format(root: str) -> Iterator[str]:
-    """clang-format finds nothing to change."""
-    sources = [full for _, full in files(root, PRODUCT + ("tests",), (".c", ".h"))]
+    """clang-format finds nothing to change. Sources that have passed as they are now are left out."""
+    stamps = {full: format_stamp(path, full) for path, full in files(root, (*PRODUCT, "tests"), (".c", ".h"))}
+    cached.forget_old_stamps()
+    sources = [full for full, stamp in stamps.items() if cached.ALL or not os.path.exists(stamp)]
     for some in range(0, len(sources), 50):
         result = subprocess.run(["clang-format", "--dry-run", "--ferror-limit=1"]
                                 + sources[some:some + 50], capture_output=True, text=True)
@@ -297,8 +308,10 @@ def check_format(root: str) -> Iterator[str]:
             if "-Wclang-format-violations" in line:
                 place = line.split(": ")[0]
                 yield f"{os.path.relpath(place, root)}: not formatted: run ./dev fmt"
-        if result.returncode != 0 and not result.stderr:
-            yield f"clang-format failed with {result.returncode}"
+        if result.returncode != 0:
+            yield f"clang-format failed with {result.returncode}: {result.stderr[:500]}"
+        elif not result.stderr:
+            cached.leave(stamps[full] for full in sources[some:some + 50])
 
 
 def checks() -> dict[str, Any]:
