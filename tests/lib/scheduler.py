@@ -173,7 +173,7 @@ def write_junit(results: list[Result], file: str) -> None:
             ElementTree.SubElement(case, "failure" if result.cause else "skipped", message=result.cause)
         ElementTree.SubElement(case, "system-out").text = result.output
     text = ElementTree.tostring(suite, encoding="unicode")
-    Path(file).write_text(re.sub("[\0-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]", "?", text), encoding="utf-8")
+    Path(file).write_text(re.sub("[\0-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]+", "?", text), encoding="utf-8")
 
 
 def main(build: str, report: str, *selection: str) -> None:
