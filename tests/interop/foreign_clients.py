@@ -24,6 +24,29 @@ RUBY_CASES = """empty_unary large_unary client_streaming server_streaming ping_p
     timeout_on_sleeping_server empty_stream cancel_after_begin cancel_after_first_response
     unimplemented_method unimplemented_service status_code_and_message custom_metadata""".split()
 
+# Loading a client takes far longer than a case. These load it once, run each case of their input in a fork
+# for at most 60 s, and print the names of those that pass.
+PYTHON_DRIVER = """
+import os, signal, sys
+from tests.interop import client
+for case in sys.stdin.read().split():
+    if os.fork() == 0:
+        signal.alarm(60)
+        sys.argv.append(f"--test_case={case}")
+        client.test_interoperability()
+        os._exit(0)
+    if os.wait()[1] == 0:
+        print(case, flush=True)
+"""
+RUBY_DRIVER = """
+require 'test/client'
+STDIN.read.split.each do |name|
+  child = Process.detach(fork { ARGV << "--test_case=#{name}"; main })
+  Process.kill(:KILL, child.pid) unless child.join(60)
+  puts name if child.value.success?
+end
+"""
+
 
 def python_command():
     """Generate the client's message code beside its test modules."""
@@ -38,7 +61,7 @@ def python_command():
                     f"--plugin=protoc-gen-grpc={plugin}", "src/proto/grpc/testing/empty.proto",
                     "src/proto/grpc/testing/messages.proto", "src/proto/grpc/testing/test.proto"],
                    cwd=top, check=True)
-    return ["/usr/bin/python3", "-m", "tests.interop.client"], {"PYTHONPATH": str(out)}
+    return ["/usr/bin/python3", "-c", PYTHON_DRIVER], {"PYTHONPATH": str(out)}
 
 
 def ruby_command():
@@ -48,7 +71,7 @@ def ruby_command():
     (top / "lib" / "grpc.rb").write_text(
         "$LOAD_PATH.reject! { |d| File.identical?(d, __dir__) }\nrequire 'grpc'\n")
     shutil.copytree(GRPC / "src/ruby/pb", top / "pb", dirs_exist_ok=True)
-    return ["/usr/bin/ruby", "-I", str(top / "pb"), str(top / "pb/test/client.rb")], {}
+    return ["/usr/bin/ruby", "-I", str(top / "pb"), "-e", RUBY_DRIVER, "--"], {}
 
 
 LANGUAGES = {"python": (python_command, PYTHON_CASES), "ruby": (ruby_command, RUBY_CASES)}
@@ -59,20 +82,18 @@ def main():
     command, cases = LANGUAGES[language]
     argv, environment = command()
     server = subprocess.Popen([binary], stdout=subprocess.PIPE, text=True)
-    failed = []
     try:
         port = server.stdout.readline().strip()
         if not port.isdigit():
             sys.exit(f"interop: '{binary}' did not print its port")
+        done = subprocess.run([*argv, "--server_host=127.0.0.1", f"--server_port={port}", "--use_tls=false"],
+                              input=" ".join(cases), env={**os.environ, **environment},
+                              stdout=subprocess.PIPE, text=True, check=False)
+        failed = [case for case in cases if case not in done.stdout.splitlines()]
         for case in cases:
-            done = subprocess.run(
-                [*argv, "--server_host=127.0.0.1", f"--server_port={port}", f"--test_case={case}",
-                 "--use_tls=false"], env={**os.environ, **environment}, capture_output=True,
-                text=True, timeout=60, check=False)
-            print(f"{'ok    ' if done.returncode == 0 else 'FAILED'} {language} {case}", flush=True)
-            if done.returncode != 0:
-                failed.append(case)
-                print(done.stdout[-2000:] + done.stderr[-2000:])
+            print(f"{'FAILED' if case in failed else 'ok    '} {language} {case}", flush=True)
+        if failed:
+            print(done.stdout[-4000:])
         if server.poll() is not None:
             failed.append("the server ended by itself")
     finally:
