@@ -138,12 +138,26 @@ def spare_time_lets_more_tests_start(running):
                    for i in range(2 * len(tests)))
         with (mock.patch.object(Path, "read_text", side_effect=samples),
               mock.patch("os.nice", return_value=0),
-              mock.patch.multiple(scheduler, SAMPLE_S=0, JOBS_MAX=len(tests),
+              mock.patch.multiple(scheduler, SAMPLE_S=0, JOBS_MAX=len(tests), slots_by_quota=lambda: 0,
                                   Job=lambda test, **more: mock.Mock(test=test, **more))):
             under_way = scheduler.Run(tests, fixed)
             for _ in tests:
                 under_way.start_what_fits()
         check(len(under_way.jobs) == expected, f"{idle} % idle, {nice} % nice, {fixed} fixed: {expected} run")
+
+
+def a_quota_limits_how_many_tests_run(running):
+    old = {"cpu/cpu.cfs_period_us": "100000"}
+    for files, expected in (({}, 0), ({"cpu.max": "max 100000"}, 0), ({"cpu.max": "200000 100000"}, 6),
+                            ({"cpu.max": "1000 100000"}, 1), ({"cpu.max": "800000 100000"}, 0),
+                            ({**old, "cpu/cpu.cfs_quota_us": "-1"}, 0),
+                            ({**old, "cpu/cpu.cfs_quota_us": "150000"}, 4)):
+        cgroup = Path(running.directory("cgroup"))
+        (cgroup / "cpu").mkdir()
+        for name, text in files.items():
+            (cgroup / name).write_text(f"{text}\n")
+        with mock.patch.object(scheduler, "CORES", range(8)):
+            check(scheduler.slots_by_quota(cgroup) == expected, f"{files} on eight cores: {expected}")
 
 
 @alone("it waits for a process of the lowest priority")
@@ -172,4 +186,5 @@ main(every_kind_of_failure_is_named, a_test_that_hangs_ends_with_all_that_it_sta
      a_signal_ends_the_run_without_a_report, tests_end_with_a_killed_scheduler,
      verdicts_do_not_depend_on_how_the_run_was_started, a_reader_that_stalls_fails_no_test,
      marks_decide_what_runs_together, a_failure_in_the_background_gets_no_second_try,
-     spare_time_lets_more_tests_start, a_starved_test_runs_as_an_ordinary_one_at_the_end)
+     spare_time_lets_more_tests_start, a_starved_test_runs_as_an_ordinary_one_at_the_end,
+     a_quota_limits_how_many_tests_run)

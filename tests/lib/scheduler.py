@@ -7,6 +7,7 @@ It prints a line for each test, and the output of those that fail. report.py giv
 """
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 import select
@@ -27,6 +28,8 @@ JOBS_MAX = max(1, (os.sysconf("SC_OPEN_MAX") - 10) // 3)  # each takes three des
 SAMPLE_S = 0.1
 SPARE_MIN = 0.07  # the share of a sample that lets one more test start
 NICE_WEIGHT = 0.2  # work at a lower priority gets some time even from overloaded processors
+BRIEF_S = 1.5  # a test that ends so soon hands its place to the next, without a sample
+SLOTS_PER_QUOTA = 3  # for each processor that a container is allowed
 OUTPUT_SHOWN = 200_000
 
 
@@ -54,6 +57,16 @@ class Load:
         return self.last[0] - before[0] > SPARE_MIN * (self.last[1] - before[1])
 
 
+def slots_by_quota(cgroup: Path = Path("/sys/fs/cgroup")) -> int:
+    """0 without a CPU quota. Under one, the processors look idle however much the tests wait for them."""
+    for files in (["cpu.max"], ["cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us"]):
+        with contextlib.suppress(OSError, ValueError):  # no quota is "max", or -1 in cgroup v1
+            quota, period = (int(word) for name in files for word in (cgroup / name).read_bytes().split())
+            if 0 < quota < period * len(CORES):
+                return max(1, SLOTS_PER_QUOTA * quota // period)
+    return 0
+
+
 def next_test(waiting: list[Test], running: list[Test], slots: int) -> Test | None:
     """The first that no lock holds back, if there is room for it."""
     locks = {lock for test in running for lock in test.resource_lock}
@@ -70,7 +83,7 @@ class Run:
     no time limit there. Once the others are done, those that are left start again as ordinary tests."""
 
     def __init__(self, tests: list[Test], fixed_slots: int) -> None:
-        self.n_tests, self.fixed_slots = len(tests), fixed_slots
+        self.n_tests, self.fixed_slots = len(tests), fixed_slots or slots_by_quota()
         # The checksum mixes the kinds: the cases of one file all wait, or compute, or fill the disk.
         tests = sorted(tests, key=lambda test: (not test.run_serial, -test.cost, crc32(test.name.encode())))
         self.background = [test for test in tests if "background" in test.labels and not fixed_slots]
@@ -105,7 +118,7 @@ class Run:
         if self.load.has_room():
             self.start_one(SLOTS_MAX)
         while (self.background and len(self.jobs) < JOBS_MAX
-               and sum(job.background for job in self.jobs) < len(CORES)):
+               and sum(job.background for job in self.jobs) < (1 if self.fixed_slots else len(CORES))):
             self.jobs.append(Job(self.background.pop(0), background=True))
 
     def collect(self) -> list[Result]:
@@ -152,6 +165,8 @@ class Run:
                 self.start_what_fits()
                 for result in self.collect():
                     self.record(result)
+                    if result.seconds < BRIEF_S and "background" not in result.test.labels:
+                        self.start_one(SLOTS_MAX)
         finally:
             unfinished = self.stop_all()
             launch.kill_daemons()
