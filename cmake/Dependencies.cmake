@@ -25,6 +25,7 @@ if(NOT OUTSIDE_grpc_VERSION MATCHES "^29\\." AND NOT DRAFT_UNTESTED_GRPC)
         "core ${OUTSIDE_grpc_VERSION}. To try it, set -DDRAFT_UNTESTED_GRPC=ON, or DRAFT_UNTESTED_GRPC=1 "
         "for ./dev, and run the tests.")
 endif()
+include(${CMAKE_CURRENT_LIST_DIR}/StaticGrpc.cmake)
 outside_library(protobuf_c libprotobuf-c)
 outside_library(lmdb lmdb)
 outside_library(uv libuv)

@@ -2,6 +2,7 @@
 option(DRAFT_TESTS "Build the tests; the presets do" OFF)
 option(DRAFT_FUZZ "Build the fuzz targets for libFuzzer (clang)" OFF)
 option(DRAFT_WERROR "Warnings are errors; in the presets but asan they are" OFF)
+option(DRAFT_STATIC_DCTL "Link gRPC into dctl, which then starts faster; the preset release does" OFF)
 set(DRAFT_SANITIZE "" CACHE STRING "Value for -fsanitize, empty for none")
 set(DRAFT_DEBUG_LEVEL 2 CACHE STRING "Debug information of RelWithDebInfo: 1 has lines, 2 also variables")
 

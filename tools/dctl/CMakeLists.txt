@@ -26,6 +26,7 @@ target_sources(dctl_core PRIVATE status.c status_tree.c top.c top_views.c)
 target_link_libraries(dctl_core PUBLIC console_survey)
 add_executable(dctl program.c)
 target_link_libraries(dctl PRIVATE draft_options dctl_core)
+set_property(TARGET dctl PROPERTY STATIC_GRPC ON)
 
 # What dctl new writes: templates/a.b.in becomes the text dctl_template_a_b.
 file(GLOB templates CONFIGURE_DEPENDS templates/*.in)

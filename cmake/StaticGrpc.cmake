@@ -1,0 +1,32 @@
+# With DRAFT_STATIC_DCTL, outside::grpc stands for archives in a program that has the property STATIC_GRPC.
+#
+# Loading gRPC and its C++ libraries takes most of the time of a short command (ADR 166).
+include(CheckCSourceCompiles)
+
+function(offer_static_grpc)
+    get_property(shared TARGET PkgConfig::OUTSIDE_grpc PROPERTY INTERFACE_LINK_LIBRARIES)
+    list(GET shared 0 libgrpc)
+    cmake_path(GET libgrpc PARENT_PATH folder)
+    file(GLOB abseil "${folder}/libabsl_*.a")
+    set(archives grpc gpr upb address_sorting re2)
+    list(TRANSFORM archives REPLACE ".+" "${folder}/lib\\0.a")
+    set(CMAKE_REQUIRED_LIBRARIES -Wl,--start-group ${archives} ${abseil} -Wl,--end-group
+        -l:libstdc++.a -static-libgcc -lcares -lz -lssl -lcrypto -lm)
+    # chassis/rpc/grpc_env.c looks these up by name.
+    set(CMAKE_REQUIRED_LINK_OPTIONS "LINKER:--export-dynamic-symbol=*SetMutexDeadlockDetectionMode*"
+        "LINKER:--export-dynamic-symbol=*grpc_call_test_only_get_message_flags*")
+    check_c_source_compiles("void grpc_init(void); int main(void) { grpc_init(); }" DRAFT_HAS_STATIC_GRPC)
+    if(NOT DRAFT_HAS_STATIC_GRPC)
+        message(STATUS "gRPC cannot be linked statically here: dctl uses the shared libraries")
+        return()
+    endif()
+    set(wanted "$<BOOL:$<TARGET_PROPERTY:STATIC_GRPC>>")
+    set_property(TARGET PkgConfig::OUTSIDE_grpc PROPERTY INTERFACE_LINK_LIBRARIES
+        "$<${wanted}:${CMAKE_REQUIRED_LIBRARIES}>" "$<$<NOT:${wanted}>:${shared}>")
+    set_property(TARGET PkgConfig::OUTSIDE_grpc APPEND PROPERTY INTERFACE_LINK_OPTIONS
+        "$<${wanted}:${CMAKE_REQUIRED_LINK_OPTIONS}>")
+endfunction()
+
+if(DRAFT_STATIC_DCTL)
+    offer_static_grpc()
+endif()
