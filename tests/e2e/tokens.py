@@ -13,7 +13,7 @@ from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from certificates import Authority  # noqa: E402
-from draco import start_one  # noqa: E402
+from draco import start_node, start_one  # noqa: E402
 from e2e import SPEAK, check, client, dctl, main, processes, refused, wait_for  # noqa: E402
 
 ALGORITHMS = [f"{kind}{bits}" for kind in ("RS", "PS", "ES") for bits in (256, 384, 512)] + ["EdDSA"]
@@ -63,7 +63,8 @@ class Guarded:
         if name != "drasi":  # there it is a default
             keys["audience"] = f"api://{name}"
         flags = [f"--{prefix}.{key}={value}" for key, value in keys.items()]
-        self.node = running.service(name, ["--service.network.operator_loopback=never", *flags])
+        flags.append("--service.network.operator_loopback=never")
+        self.node = start_node(running, flags) if name == "draco" else running.service(name, flags)
 
     def ask(self, token):
         headers = {"content-type": "application/json",
