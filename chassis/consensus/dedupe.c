@@ -21,6 +21,7 @@ struct slot {
 struct dedupe {
     unsigned table;
     struct slot *slots;  /* by index mod DEDUPE_WINDOW */
+    uint32_t n_slots;    /* those above are empty and not initialized */
     uint32_t *buckets;   /* slot + 1 */
     uint64_t applied;    /* end of the window */
     uint64_t dirty_from; /* first index added since the last store; 0 = none */
@@ -31,9 +32,17 @@ struct dedupe *dedupe_new(unsigned table)
 {
     struct dedupe *d = chassis_base_zalloc(sizeof *d);
     d->table = table;
-    d->slots = chassis_base_zalloc(DEDUPE_WINDOW * sizeof *d->slots);
+    d->slots = chassis_base_alloc(DEDUPE_WINDOW * sizeof *d->slots);
     d->buckets = chassis_base_zalloc(BUCKETS * sizeof *d->buckets);
     return d;
+}
+
+static struct slot *slot_of(struct dedupe *d, uint64_t index)
+{
+    while (d->n_slots <= index % DEDUPE_WINDOW) {
+        d->slots[d->n_slots++] = (struct slot){0};
+    }
+    return &d->slots[index % DEDUPE_WINDOW];
 }
 
 static void slot_clear(struct dedupe *d, struct slot *s)
@@ -54,13 +63,13 @@ static void slot_clear(struct dedupe *d, struct slot *s)
 
 static void clear_all(struct dedupe *d)
 {
-    for (unsigned i = 0; i < DEDUPE_WINDOW; i++) {
+    for (unsigned i = 0; i < d->n_slots; i++) {
         if (d->slots[i].index != 0) {
             free(d->slots[i].bytes);
-            memset(&d->slots[i], 0, sizeof d->slots[i]);
+            d->buckets[d->slots[i].bucket] = 0;
         }
     }
-    memset(d->buckets, 0, BUCKETS * sizeof *d->buckets);
+    d->n_slots = 0;
     d->applied = d->dirty_from = d->trimmed = 0;
 }
 
@@ -108,7 +117,7 @@ void dedupe_advance(struct dedupe *d, uint64_t applied)
 static void insert(struct dedupe *d, uint64_t index, struct chassis_view id, int status,
                    struct chassis_view result, bool dropped)
 {
-    struct slot *s = &d->slots[index % DEDUPE_WINDOW];
+    struct slot *s = slot_of(d, index);
     slot_clear(d, s);
     s->index = index;
     s->status = status;
@@ -152,7 +161,7 @@ static int put_row(struct dedupe *d, struct chassis_txn *txn, uint64_t row, uint
     chassis_buf_append_le32(&value, 0); /* crc */
     chassis_buf_append_byte(&value, ROW_FORMAT);
     for (uint64_t i = row * DEDUPE_ROW_ENTRIES; i <= last && i / DEDUPE_ROW_ENTRIES == row; i++) {
-        const struct slot *s = &d->slots[i % DEDUPE_WINDOW];
+        const struct slot *s = slot_of(d, i);
         if (s->index != i || i == 0) {
             continue;
         }
