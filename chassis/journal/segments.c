@@ -84,7 +84,7 @@ static int making_begin(struct chassis_disk *disk, const char *directory,
 static int making_fill(struct chassis_disk *disk, struct segment_making *making, uint32_t to,
                        bool awaited)
 {
-    uint8_t *bytes = chassis_base_zalloc(SEGMENT_STEP);
+    uint8_t *bytes = chassis_base_zalloc(making->size < SEGMENT_STEP ? making->size : SEGMENT_STEP);
     int rc = 0;
     while (rc == 0 && making->filled < to) {
         uint32_t left = making->size - making->filled;
