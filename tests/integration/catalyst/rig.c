@@ -293,7 +293,9 @@ static void on_message(struct chassis_client_stream *stream, const void *message
     }
     tap->messages[tap->n] = (struct chassis_buf){0};
     chassis_buf_append_view(&tap->messages[tap->n++], encoded);
-    pthread_cond_broadcast(&tap->changed);
+    if (tap->n == tap->awaited) {
+        pthread_cond_broadcast(&tap->changed);
+    }
     pthread_mutex_unlock(&tap->lock);
 }
 
@@ -371,6 +373,7 @@ void tap_send_json(struct tap *tap, const char *json)
 void tap_wait(struct tap *tap, size_t n)
 {
     pthread_mutex_lock(&tap->lock);
+    tap->awaited = n;
     while (tap->n < n && !tap->closed) {
         pthread_cond_wait(&tap->changed, &tap->lock);
     }

@@ -89,6 +89,7 @@ struct tap {
     struct chassis_client_stream *stream;
     pthread_mutex_t lock;
     pthread_cond_t changed;
+    size_t awaited;               /* the number of messages that wakes tap_wait */
     struct chassis_buf *messages; /* as they came */
     atomic_size_t n;
     size_t cap;

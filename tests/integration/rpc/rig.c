@@ -520,7 +520,9 @@ static void on_message(struct chassis_client_stream *stream, const void *message
         memcpy(r->raw, encoded.data, r->raw_len);
         snprintf(r->first, sizeof r->first, "%.*s", CHASSIS_VIEW_ARG(encoded));
     }
-    pthread_cond_broadcast(&r->changed);
+    if (r->counted) {
+        pthread_cond_broadcast(&r->changed);
+    }
     pthread_mutex_unlock(&r->lock);
 }
 
@@ -551,6 +553,7 @@ int result_wait(struct result *r)
 void result_wait_messages(struct result *r, unsigned n)
 {
     pthread_mutex_lock(&r->lock);
+    r->counted = true;
     while (r->messages < n) {
         pthread_cond_wait(&r->changed, &r->lock);
     }

@@ -47,6 +47,7 @@ struct result {
     pthread_cond_t changed;
     atomic_bool done;
     bool not_run;
+    bool counted; /* somebody has waited for messages, and not only for the end */
     int code;
     atomic_uint messages, writable, times;
     char text[256], trailer[128], first[64], details[256];
