@@ -34,6 +34,7 @@ struct lab_servers {
     unsigned n;
     int *listeners;
     struct conn *conns;
+    unsigned n_conns; /* those above were never used */
     bool stopping, released;
 };
 
@@ -114,7 +115,8 @@ static void take(struct lab_servers *s, unsigned i)
 {
     int fd = accept4(s->listeners[i], NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
     for (unsigned k = 0; fd >= 0 && k < CONNS_MAX; k++) {
-        if (s->conns[k].fd < 0) {
+        if (k == s->n_conns || s->conns[k].fd < 0) {
+            s->n_conns += k == s->n_conns;
             s->conns[k].fd = fd;
             s->conns[k].server = i;
             s->conns[k].len = 0;
@@ -133,7 +135,7 @@ static void turn(struct lab_servers *s, struct pollfd *polls)
     for (unsigned i = 0; i < s->n; i++) {
         polls[n++] = (struct pollfd){.fd = s->listeners[i], .events = POLLIN};
     }
-    for (unsigned i = 0; i < CONNS_MAX; i++) {
+    for (unsigned i = 0; i < s->n_conns; i++) {
         polls[n++] = (struct pollfd){.fd = s->conns[i].fd, .events = POLLIN};
     }
     pthread_mutex_unlock(&s->mutex);
@@ -150,7 +152,7 @@ static void turn(struct lab_servers *s, struct pollfd *polls)
             serve(s, c);
         }
     }
-    for (unsigned i = 0; i < CONNS_MAX && s->released; i++) {
+    for (unsigned i = 0; i < s->n_conns && s->released; i++) {
         if (s->conns[i].fd >= 0 && s->conns[i].held) {
             answer(&s->conns[i]);
             s->conns[i].len = 0;
@@ -178,9 +180,6 @@ struct lab_servers *lab_servers_start(unsigned n)
     s->n = n;
     s->listeners = calloc(n, sizeof *s->listeners);
     s->conns = calloc(CONNS_MAX, sizeof *s->conns);
-    for (unsigned i = 0; i < CONNS_MAX; i++) {
-        s->conns[i].fd = -1;
-    }
     bool all = false;
     for (unsigned tries = 0; tries < 50 && !all; tries++) {
         s->port = test_free_port();
@@ -211,7 +210,7 @@ void lab_servers_stop(struct lab_servers *s)
             close(s->listeners[i]);
         }
     }
-    for (unsigned i = 0; i < CONNS_MAX; i++) {
+    for (unsigned i = 0; i < s->n_conns; i++) {
         if (s->conns[i].fd >= 0) {
             close(s->conns[i].fd);
         }
@@ -231,7 +230,7 @@ unsigned lab_servers_held(struct lab_servers *s, unsigned i)
 {
     unsigned n = 0;
     pthread_mutex_lock(&s->mutex);
-    for (unsigned k = 0; k < CONNS_MAX; k++) {
+    for (unsigned k = 0; k < s->n_conns; k++) {
         n += s->conns[k].fd >= 0 && s->conns[k].held && s->conns[k].server == i;
     }
     pthread_mutex_unlock(&s->mutex);
