@@ -300,6 +300,7 @@ static void make_batch(void)
         struct event *e = &w.truth->events[w.first + i];
         char id[16], key[16];
         *e = (struct event){.key = (unsigned)below(KEYS), .odd = below(2) != 0};
+        w.truth->of_key[e->key][w.truth->n_of_key[e->key]++] = w.first + i;
         snprintf(id, sizeof id, "n%u", w.first + i);
         snprintf(key, sizeof key, "key-%u", e->key);
         struct cat_attribute attribute = {V("partitionkey"), cat_value_string(V(key))};

@@ -25,10 +25,11 @@ static void check_key(const struct truth *t, unsigned group, unsigned event)
     if (!t->groups[group].ordered || e->key == 0) {
         return;
     }
-    for (unsigned i = 0; i < t->n_events; i++) {
+    for (unsigned k = 0; k < t->n_of_key[e->key]; k++) {
+        unsigned i = t->of_key[e->key][k];
         const struct event *o = &t->events[i];
         const struct row *r = &t->rows[group][i];
-        if (i == event || o->key != e->key || o->sequence == 0 || !truth_matches(t, group, i)) {
+        if (i == event || o->sequence == 0 || !truth_matches(t, group, i)) {
             continue;
         }
         if (in_flight(t, r)) {
@@ -42,10 +43,13 @@ static void check_key(const struct truth *t, unsigned group, unsigned event)
     }
 }
 
-static void check_in_flight(const struct truth *t, unsigned group)
+static void check_in_flight(struct truth *t, unsigned group)
 {
-    unsigned n = 0;
-    for (unsigned i = 0; i < t->n_events; i++) {
+    unsigned n = 0, *from = &t->held_from[group];
+    while (*from < t->n_events && t->rows[group][*from].member < 0) {
+        (*from)++;
+    }
+    for (unsigned i = *from; i < t->n_events; i++) {
         n += in_flight(t, &t->rows[group][i]);
     }
     if (n > t->groups[group].in_flight_max) {
@@ -108,6 +112,7 @@ void truth_delivered(struct truth *t, unsigned group, int member, unsigned event
     r->member = -1;
     check_key(t, group, event);
     r->member = member;
+    t->held_from[group] = MIN(t->held_from[group], event);
     r->changed_ns = t->now_ns;
     r->deadline_ns = t->now_ns + t->groups[group].ack_wait_ms * CHASSIS_NS_PER_MS;
     check_in_flight(t, group);

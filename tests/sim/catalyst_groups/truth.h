@@ -47,7 +47,9 @@ struct truth {
     struct row rows[GROUPS][EVENTS_MAX];
     struct group_rules groups[GROUPS];
     unsigned n_events, n_deliveries, n_redeliveries, n_acks, n_replayed;
-    unsigned at_sequence[4 * EVENTS_MAX]; /* event + 1 */
+    unsigned held_from[GROUPS];                        /* no member has an earlier event */
+    unsigned of_key[KEYS][EVENTS_MAX], n_of_key[KEYS]; /* events */
+    unsigned at_sequence[4 * EVENTS_MAX];              /* event + 1 */
 };
 
 /* Prints what is wrong and ends the program. */
