@@ -113,7 +113,8 @@ static void on_refused(struct cat_publish *publish, uint32_t event, const char *
 
 struct post *post_new(const char *stream)
 {
-    struct post *post = calloc(1, sizeof *post);
+    struct post *post = malloc(sizeof *post);
+    memset(post, 0, offsetof(struct post, events));
     snprintf(post->stream, sizeof post->stream, "%s", stream);
     post->publish.stream = V(post->stream);
     post->publish.events = post->events;
@@ -130,11 +131,20 @@ void post_free(struct post *post)
     free(post);
 }
 
-void post_add(struct post *post, const char *id, const char *type,
-              const struct cat_attribute *attributes, size_t n)
+uint32_t post_grow(struct post *post)
 {
     uint32_t i = post->publish.n_events++;
     assert_true(i < EVENTS_MAX);
+    memset(&post->events[i], 0, sizeof post->events[i]);
+    post->bytes[i] = (struct chassis_buf){0};
+    post->why[i][0] = '\0';
+    return i;
+}
+
+void post_add(struct post *post, const char *id, const char *type,
+              const struct cat_attribute *attributes, size_t n)
+{
+    uint32_t i = post_grow(post);
     struct cat_event_parts parts = {
         .id = V(id),
         .source = V("/test"),

@@ -39,15 +39,17 @@ void fixture_add_far_engine(struct cat_log_ops ops);
 /* A publish of up to EVENTS_MAX events, and what became of it. */
 struct post {
     struct cat_publish publish;
-    struct cat_publish_event events[EVENTS_MAX];
-    struct chassis_buf bytes[EVENTS_MAX];
     char stream[64];
     bool done;
-    unsigned turn;             /* the how manieth `done` of all */
+    unsigned turn; /* the how manieth `done` of all */
+    /* Not initialized beyond publish.n_events. */
+    struct cat_publish_event events[EVENTS_MAX];
+    struct chassis_buf bytes[EVENTS_MAX];
     char why[EVENTS_MAX][160]; /* events were refused */
 };
 struct post *post_new(const char *stream);
 void post_free(struct post *post);
+uint32_t post_grow(struct post *post); /* one more event, empty; returns its number */
 /* One more event; attributes may be NULL. */
 void post_add(struct post *post, const char *id, const char *type,
               const struct cat_attribute *attributes, size_t n);

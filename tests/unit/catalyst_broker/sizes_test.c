@@ -28,8 +28,8 @@ static bool publish(void)
     memset(text, 'x', sizeof text);
     struct post *post = post_new("s");
     uint64_t before = last, rarity = 1 << below(9);
-    post->publish.n_events = 1 + (uint32_t)below(MIN(rarity * 20, BATCH_MAX));
-    for (uint32_t i = 0; i < post->publish.n_events; i++) {
+    for (uint64_t left = 1 + below(MIN(rarity * 20, BATCH_MAX)); left != 0; left--) {
+        uint32_t i = post_grow(post);
         struct cat_event_parts parts = {.id = V(id_of(id++)), .source = V("/"), .type = V("a")};
         parts.data_kind = CAT_DATA_TEXT;
         parts.data = chassis_view(text, below(rarity) == 0 ? sizeof text >> below(5) : 1);

@@ -4,6 +4,7 @@
 #include "tests/unit/journal/rig.h"
 
 #include <chassis/metrics.h>
+#include <sys/param.h>
 
 #include "os/os.h"
 #include "lib/rounds.h"
@@ -33,6 +34,7 @@ static struct rig rig;
 static struct pending *all[100000];
 static size_t n_all;
 static uint64_t next_value;
+static uint64_t index_max; /* above it, all arrays by index hold zeros */
 static char seed_text[24]; /* SEED=n runs one alone, SEEDS=n so many */
 static unsigned long crashes, records_checked, appended;
 static struct { /* as the owner sees it now, including what is not durable */
@@ -105,6 +107,7 @@ static void append_some(unsigned s)
     p->n_ops = m->n_ops;
     assert_int_equal(chassis_journal_append(rig.journal, &p->base, &rig.err), 0);
     now[s].last = index + n - 1;
+    index_max = MAX(index_max, now[s].last);
     appended += n;
 }
 
@@ -304,7 +307,10 @@ static void check_stream(unsigned s)
     if (info.first_index == 0) {
         info.first_index = 1; /* never written, as far as the disk knows */
     }
-    memset(&got, 0, sizeof got);
+    assert_true(info.last_index < INDEX_MAX);
+    index_max = MAX(index_max, info.last_index);
+    size_t used = index_max + 1;
+    memset(got.values, 0, used * sizeof *got.values);
     got.next = info.first_index;
     while (got.next <= info.last_index) {
         size_t max = 1 + chassis_prng_below(chassis_sim_prng(rig.sim), 4000);
@@ -324,10 +330,10 @@ static void check_stream(unsigned s)
         apply(m, &m->ops[k++]);
     }
     m->n_ops = m->acked = m->synced = m->written = m->done = 0;
-    memset(now[s].ops, 0, sizeof now[s].ops);
+    memset(now[s].ops, 0, used * sizeof *now[s].ops);
     m->first = info.first_index;
-    memcpy(&m->values, &got.values, sizeof m->values);
-    memcpy(&now[s].values, &got.values, sizeof now[s].values);
+    memcpy(m->values, got.values, used * sizeof *got.values);
+    memcpy(now[s].values, got.values, used * sizeof *got.values);
     m->floor = 0;
     now[s].first = info.first_index;
     now[s].last = info.last_index;
