@@ -165,7 +165,8 @@ def up_and_down_leave_others_alone(running):
 
 def cmake_refuses_an_untested_grpc(running):
     work = Path(running.directory("grpc"))
-    installed = Path(run(["pkg-config", "--variable=pcfiledir", "grpc"]).out.strip(), "grpc.pc").read_text()
+    found = run(["pkg-config", "--maximum-traverse-depth=3", "--variable=pcfiledir", "grpc"])
+    installed = Path(found.out.strip(), "grpc.pc").read_text()
     (work / "grpc.pc").write_text(installed.replace("Version: 29.", "Version: 56."))
     (work / "CMakeLists.txt").write_text("cmake_minimum_required(VERSION 3.25)\nproject(draft C)\n"
                                          f'include("{processes.SOURCE}/cmake/Dependencies.cmake")\n')
