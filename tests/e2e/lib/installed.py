@@ -2,10 +2,11 @@
 import os
 
 from e2e import Failed, run
+from project import FAST_LINKER
 
 
 def cmake(*words):
-    done = run(["cmake", *words], seconds=500)
+    done = run(["cmake", *words], env=FAST_LINKER, seconds=500)
     if done.code != 0:
         text = (done.out + done.err).splitlines()
         errors = [line for line in text if "error" in line.lower()][:5] or text[-10:]
