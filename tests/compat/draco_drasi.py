@@ -12,7 +12,7 @@ from pathlib import Path
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
-from draco import Hub, put, refuses  # noqa: E402
+from draco import Hub, place_rsa_key, put, refuses  # noqa: E402
 from drasi import Rest, deletion, node, ordered, relation  # noqa: E402
 from e2e import check, dctl, dctl_ok, main, processes, wait_for  # noqa: E402
 
@@ -241,10 +241,14 @@ def drasi_goes_on(api, rows):
 def data_of_earlier_releases_opens_whole(running):
     archives = sorted(glob.glob(f"{HERE}/*/draco-drasi/*.tar.xz"))
     check(archives, f"there are {len(archives)} sets of stored data")
+    keys = running.directory("keys")
+    place_rsa_key(keys, "0")
     for archive in archives:
         directory = running.directory("compat")
         subprocess.run(["tar", "-xJf", archive, "-C", directory], check=True)
         expected = json.loads(Path(directory, "expected.json").read_text())
+        if archive != archives[0]:  # no set has keys, and Draco takes a while to make one
+            shutil.copytree(keys, f"{directory}/draco/keys")
         hub, api = start(running, directory)
         if archive.endswith("c907a7e/draco-drasi/killed.tar.xz"):
             take_over(running, hub)
@@ -260,6 +264,8 @@ def data_of_earlier_releases_opens_whole(running):
         if "warnings" in expected:
             version_5_goes_on(api)
         drasi_goes_on(api, expected["rows"])
+        hub.node.stop()
+        api.node.stop()
 
 
 def make(running):
