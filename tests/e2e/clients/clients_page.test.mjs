@@ -10,7 +10,7 @@ import { after, before, test } from "node:test";
 import { Code, createClient } from "@connectrpc/connect";
 import * as node from "@connectrpc/connect-node";
 
-import { launch, open } from "../foreign-clients/browser.mjs";
+import { launch, open } from "./browser.mjs";
 
 const generated = mkdtempSync("generated-");
 const servers = [];
