@@ -13,22 +13,24 @@ import gc
 import importlib
 import os
 import re
-import runpy
 import signal
 import sys
 import threading
 import time
 import traceback
 from dataclasses import dataclass
+from importlib.machinery import SourceFileLoader
 from pathlib import Path
+from types import ModuleType
 from typing import Literal, NoReturn
 
 from listing import Test
 
 # None of them starts a thread, or reads a test's environment, when it is imported.
 PRELOADED = """asyncio concurrent.futures.thread encodings.idna google.protobuf.any_pb2
-    google.protobuf.descriptor_pb2 google.protobuf.json_format google.protobuf.timestamp_pb2 grpc hmac
-    http.server pkgutil resource shlex urllib.request uuid""".split()
+    google.protobuf.descriptor_pb2 google.protobuf.duration_pb2 google.protobuf.empty_pb2
+    google.protobuf.json_format google.protobuf.struct_pb2 google.protobuf.timestamp_pb2
+    glob grpc grpc._channel hmac http.server resource shlex unittest.mock urllib.request uuid""".split()
 ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT)
 GRACE_S = 5  # from SIGTERM to SIGKILL
 OUTPUT_MAX = 32 << 20
@@ -61,11 +63,13 @@ def prepare() -> None:
 
 
 def run_script(argv: list[str]) -> int:
-    """As the interpreter would. Returns the exit code."""
+    """As the interpreter would, but its bytecode is cached. Returns the exit code."""
     sys.argv, sys.path[0] = argv, os.path.dirname(os.path.realpath(argv[0]))
     sys.dont_write_bytecode = bool(os.environ.get("PYTHONDONTWRITEBYTECODE"))
+    script = sys.modules["__main__"] = ModuleType("__main__")
+    script.__file__ = argv[0]
     try:
-        runpy.run_path(argv[0], run_name="__main__")
+        SourceFileLoader("__main__", argv[0]).exec_module(script)
         return 0
     except SystemExit as end:
         if end.code is None or isinstance(end.code, int):
