@@ -207,11 +207,12 @@ def dctl_ok(endpoint, *words, **options):
 
 if processes.ONE_PORT:  # the server speaks second, so a new connection needs two polls within its 2 s
     os.environ.setdefault("GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS", "200")
-# Debian 13's Abseil checks the order of locks. Taking memory for that can overwrite the errno of gRPC's
+# Debian's Abseil checks the order of locks. That is slow, and on Debian 13 can overwrite the errno of gRPC's
 # connect, which then fails with "Invalid argument". The chassis turns the check off too.
-with contextlib.suppress(OSError, AttributeError):
-    ctypes.CDLL("libabsl_synchronization.so.20240722")[
-        "_ZN4absl7debian729SetMutexDeadlockDetectionModeENS0_15OnDeadlockCycleE"](0)
+for release, namespace in (("20220623", "debian3"), ("20240722", "debian7")):
+    with contextlib.suppress(OSError, AttributeError):
+        ctypes.CDLL(f"libabsl_synchronization.so.{release}")[
+            f"_ZN4absl7{namespace}29SetMutexDeadlockDetectionModeENS0_15OnDeadlockCycleE"](0)
 CHANNEL = [("grpc.initial_reconnect_backoff_ms", 50), ("grpc.min_reconnect_backoff_ms", 2000),
            ("grpc.max_reconnect_backoff_ms", 500), ("grpc.use_local_subchannel_pool", 1),
            ("grpc.max_receive_message_length", 64 << 20),
