@@ -8,7 +8,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 import lib  # noqa: F401
-from e2e import SPEAK, alone, check, dctl, heavy, main, note, routing_pb, wait_for
+from e2e import SPEAK, alone, check, client, dctl, heavy, main, note, routing_pb, wait_for
 from processes import free_port, http
 from routing import add_route, list_proxies
 from traffic import Traffic, by_grpc, by_http, served
@@ -77,8 +77,9 @@ def a_thousand_route_changes_while_traffic_flows(running):
     entry.open()
     before = entry.proxy()
     traffic = running.add(Traffic(entry.address))
-    for i in range(1000):
-        entry.add(f"r{i % 200}", f"/change/{i}")
+    with client(entry.fuse.address) as fuse:
+        for i in range(1000):
+            add_route(fuse, f"r{i % 200}", {"path": f"/change/{i}"}, prefix_rewrite=f"/{SPEAK}")
     wait_for("the last change at work", lambda: status(entry.address, "/change/999") == 200)
     entry.in_sync()
     check([status(entry.address, f"/change/{i}") for i in (0, 799, 800, 999)]
