@@ -10,18 +10,18 @@ from small_disk import MIB, Small
 from streams import ids
 
 FLAGS = ["--catalyst.journal.segment-bytes=4MiB", "--catalyst.journal.reserve-bytes=16MiB"]
-TEXT = "v" * 50000
+TEXT = b"v" * 50000
 
 
 def event(n):
-    return {"specversion": "1.0", "id": str(n), "source": "/e2e", "type": "full.test",
-            "n": n, "data": TEXT}
+    return (b'{"specversion": "1.0", "id": "%d", "source": "/e2e", "type": "full.test", '
+            b'"n": %d, "data": "%s"}' % (n, n, TEXT))
 
 
 def publish(catalyst, n):
     """(HTTP status, text) of one event."""
     status, _, body = processes.http(
-        catalyst.url("/events"), data=json.dumps(event(n)).encode(), seconds=30,
+        catalyst.url("/events"), data=event(n), seconds=30,
         headers={"content-type": "application/cloudevents+json"}, method="POST")
     return status, body.decode()
 

@@ -1,7 +1,9 @@
 """Events into Catalyst by HTTP, and out of it by dctl."""
 import json
+import subprocess
+import tempfile
 
-from e2e import Failed, dctl, dctl_ok, processes, wait_for
+from e2e import Failed, dctl, processes, wait_for
 
 
 def post_batch(catalyst, kind, data_by_id, **attributes):
@@ -13,15 +15,23 @@ def post_batch(catalyst, kind, data_by_id, **attributes):
         raise Failed(f"POST /events: {status} {body.decode()}")
 
 
-def consumed(catalyst, stream, *options):
-    """Events from the earliest on. Without options, all."""
-    done = dctl_ok(catalyst.address, "events", "consume", stream, "--from", "earliest", "-o", "json",
-                   "--timeout", "180s", *(options or ["--until-end"]), seconds=200)
-    return [json.loads(line)["event"] for line in done.out.splitlines()]
+def consumed(catalyst, stream, *options, keep=lambda event: event):
+    """Events from the earliest on. Without options, all. They are read one by one, as they may be 100 MB."""
+    argv = [f"{processes.BIN}/dctl", "events", "consume", stream, "--from", "earliest", "-o", "json",
+            "--timeout", "180s", *(options or ["--until-end"]), "--endpoint", catalyst.address]
+    with tempfile.TemporaryFile("w+") as errors:
+        with subprocess.Popen(argv, bufsize=1 << 16, stdout=subprocess.PIPE, stderr=errors) as reader:
+            kept = [keep(json.loads(line)["event"]) for line in reader.stdout]
+        errors.seek(0)
+        said = errors.read()
+    processes.note_sanitizer_report(str(argv), said)
+    if reader.returncode != 0:
+        raise Failed(f"{' '.join(argv)}: {reader.returncode} {said}")
+    return kept
 
 
 def ids(catalyst, stream, *options):
-    return [int(event["id"]) for event in consumed(catalyst, stream, *options)]
+    return consumed(catalyst, stream, *options, keep=lambda event: int(event["id"]))
 
 
 def wait_for_stream(catalyst, name, seconds=30):
