@@ -3,6 +3,20 @@
 # Loading gRPC and its C++ libraries takes most of the time of a short command (ADR 166).
 include(CheckCSourceCompiles)
 
+# A package gives its files the date of its build, so Ninja would miss an update. `record` changes with one.
+function(record_dates record)
+    set(dates "")
+    foreach(archive IN LISTS ARGN)
+        file(TIMESTAMP "${archive}" date UTC)
+        string(APPEND dates "${date},")
+    endforeach()
+    file(CONFIGURE OUTPUT "${record}" CONTENT "${dates}")
+    if(NOT dates STREQUAL DRAFT_STATIC_GRPC_DATES)
+        unset(DRAFT_HAS_STATIC_GRPC CACHE)
+        set(DRAFT_STATIC_GRPC_DATES "${dates}" CACHE INTERNAL "")
+    endif()
+endfunction()
+
 function(offer_static_grpc)
     get_property(shared TARGET PkgConfig::OUTSIDE_grpc PROPERTY INTERFACE_LINK_LIBRARIES)
     list(GET shared 0 libgrpc)
@@ -10,8 +24,10 @@ function(offer_static_grpc)
     file(GLOB abseil "${folder}/libabsl_*.a")
     set(archives grpc gpr upb address_sorting re2)
     list(TRANSFORM archives REPLACE ".+" "${folder}/lib\\0.a")
+    set(record "${PROJECT_BINARY_DIR}/static-grpc.dates")
+    record_dates("${record}" ${archives} ${abseil})
     set(CMAKE_REQUIRED_LIBRARIES -Wl,--start-group ${archives} ${abseil} -Wl,--end-group
-        -l:libstdc++.a -static-libgcc -lcares -lz -lssl -lcrypto -lm)
+        -l:libstdc++.so.6 -lcares -lz -lssl -lcrypto -lm)
     # chassis/rpc/grpc_env.c looks these up by name.
     set(CMAKE_REQUIRED_LINK_OPTIONS "LINKER:--export-dynamic-symbol=*SetMutexDeadlockDetectionMode*"
         "LINKER:--export-dynamic-symbol=*grpc_call_test_only_get_message_flags*")
@@ -25,8 +41,9 @@ function(offer_static_grpc)
         "$<${wanted}:${CMAKE_REQUIRED_LIBRARIES}>" "$<$<NOT:${wanted}>:${shared}>")
     set_property(TARGET PkgConfig::OUTSIDE_grpc APPEND PROPERTY INTERFACE_LINK_OPTIONS
         "$<${wanted}:${CMAKE_REQUIRED_LINK_OPTIONS}>")
+    set_property(TARGET PkgConfig::OUTSIDE_grpc PROPERTY INTERFACE_LINK_DEPENDS "$<${wanted}:${record}>")
 endfunction()
 
-if(DRAFT_STATIC_DCTL)
+if(DRAFT_STATIC_DCTL AND NOT CMAKE_CROSSCOMPILING)
     offer_static_grpc()
 endif()
