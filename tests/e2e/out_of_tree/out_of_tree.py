@@ -43,6 +43,7 @@ def with_pkg_config(prefix, work):
     def ask(*arguments):
         return run("pkg-config", *arguments, "chassis", env=env)
 
+    assert "-labsl_raw_hash_set" in ask("--static", "--libs"), "a static link needs all of Abseil"
     service, out = os.path.join(work, "service"), os.path.join(work, "generated")
     os.mkdir(out)
     protos = ask("--variable=protodir")
