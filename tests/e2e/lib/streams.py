@@ -17,7 +17,8 @@ def post_batch(catalyst, kind, data_by_id, **attributes):
 
 def consumed(catalyst, stream, *options, keep=lambda event: event):
     """Events from the earliest on. Without options, all. They are read one by one, as they may be 100 MB."""
-    argv = [f"{processes.BIN}/dctl", "events", "consume", stream, "--from", "earliest", "-o", "json",
+    argv = ["timeout", "--foreground", "--signal=KILL", "200", f"{processes.BIN}/dctl",
+            "events", "consume", stream, "--from", "earliest", "-o", "json",
             "--timeout", "180s", *(options or ["--until-end"]), "--endpoint", catalyst.address]
     with tempfile.TemporaryFile("w+") as errors:
         with subprocess.Popen(argv, bufsize=1 << 16, stdout=subprocess.PIPE, stderr=errors) as reader:
