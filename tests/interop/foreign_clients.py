@@ -24,26 +24,26 @@ RUBY_CASES = """empty_unary large_unary client_streaming server_streaming ping_p
     timeout_on_sleeping_server empty_stream cancel_after_begin cancel_after_first_response
     unimplemented_method unimplemented_service status_code_and_message custom_metadata""".split()
 
-# Loading a client takes far longer than a case. These load it once, run each case of their input in a fork
-# for at most 60 s, and print the names of those that pass.
+# Loading a client takes far longer than a case. These load it once, run each of CASES in a fork
+# for at most 60 s, and print its verdict.
 PYTHON_DRIVER = """
 import os, signal, sys
 from tests.interop import client
-for case in sys.stdin.read().split():
+for case in os.environ["CASES"].split():
     if os.fork() == 0:
         signal.alarm(60)
         sys.argv.append(f"--test_case={case}")
         client.test_interoperability()
         os._exit(0)
-    if os.wait()[1] == 0:
-        print(case, flush=True)
+    print("ok" if os.wait()[1] == 0 else "FAILED", case, flush=True)
 """
 RUBY_DRIVER = """
 require 'test/client'
-STDIN.read.split.each do |name|
+STDOUT.sync = true
+ENV['CASES'].split.each do |name|
   child = Process.detach(fork { ARGV << "--test_case=#{name}"; main })
   Process.kill(:KILL, child.pid) unless child.join(60)
-  puts name if child.value.success?
+  puts "#{child.value.success? ? 'ok' : 'FAILED'} #{name}"
 end
 """
 
@@ -77,6 +77,21 @@ def ruby_command():
 LANGUAGES = {"python": (python_command, PYTHON_CASES), "ruby": (ruby_command, RUBY_CASES)}
 
 
+def run_cases(argv, environment, cases):
+    """Those that failed."""
+    failed, said = list(cases), ""
+    with subprocess.Popen(argv, env={**os.environ, **environment, "CASES": " ".join(cases)}, text=True,
+                          errors="replace", stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as driver:
+        for line in driver.stdout:
+            print(line, end="", flush=True)
+            verdict, _, case = line.strip().partition(" ")
+            # Ruby checks ping_pong in the thread that writes, whose errors it only logs.
+            if verdict == "ok" and not (case == "ping_pong" and "write-loop: failed" in said):
+                failed.remove(case)
+            said = "" if case in cases else said + line
+    return failed
+
+
 def main():
     language, binary = sys.argv[1:]
     command, cases = LANGUAGES[language]
@@ -86,20 +101,14 @@ def main():
         port = server.stdout.readline().strip()
         if not port.isdigit():
             sys.exit(f"interop: '{binary}' did not print its port")
-        done = subprocess.run([*argv, "--server_host=127.0.0.1", f"--server_port={port}", "--use_tls=false"],
-                              input=" ".join(cases), env={**os.environ, **environment},
-                              stdout=subprocess.PIPE, text=True, check=False)
-        failed = [case for case in cases if case not in done.stdout.splitlines()]
-        for case in cases:
-            print(f"{'FAILED' if case in failed else 'ok    '} {language} {case}", flush=True)
-        if failed:
-            print(done.stdout[-4000:])
+        argv += ["--server_host=127.0.0.1", f"--server_port={port}", "--use_tls=false"]
+        failed = run_cases(argv, environment, cases)
         if server.poll() is not None:
             failed.append("the server ended by itself")
     finally:
         server.terminate()
         server.wait()
-    print(f"{len(cases) - len(failed)} of {len(cases)} {language} cases passed")
+    print(f"{len(cases) - len(failed)} of {len(cases)} {language} cases passed", *failed, sep="\n  FAIL ")
     sys.exit(1 if failed else 0)
 
 
