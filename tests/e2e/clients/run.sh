@@ -29,6 +29,6 @@ done
 flock -u 9
 cd "$work"
 case $1 in
-*.test.mjs) exec node --no-opt "$1" ;; # optimising their code takes longer than running it
+*.test.mjs) exec node --no-opt --test --test-concurrency=1 "$1" ;; # optimising costs more than it saves
 *) exec node "$@" ;;
 esac
