@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -292,7 +291,7 @@ def check_cases(root: str) -> Iterator[str]:
 
 def format_stamp(path: str, full: str) -> Path:
     folders = Path(full).parents[:path.count("/") + 1]
-    settings = [cached.digest(f"{folder}/.clang-format") for folder in folders]
+    settings = [cached.digest(f"{folder}/{first}clang-format") for folder in folders for first in "._"]
     return cached.stamp(cached.program("clang-format"), settings, path, Path(full).read_bytes())
 
 
@@ -311,7 +310,8 @@ def check_format(root: str) -> Iterator[str]:
         if result.returncode != 0:
             yield f"clang-format failed with {result.returncode}: {result.stderr[:500]}"
         elif not result.stderr:
-            cached.leave(stamps[full] for full in sources[some:some + 50])
+            cached.leave(stamps[full] for full in sources[some:some + 50]  # unless it was edited meanwhile
+                         if stamps[full] == format_stamp(os.path.relpath(full, root), full))
 
 
 def checks() -> dict[str, Any]:
@@ -404,8 +404,9 @@ def main() -> None:
     name = sys.argv[1] if len(sys.argv) > 1 else ""
     if name != "self" and name not in checks():
         sys.exit(f"check.py: one of: self {' '.join(checks())}")
-    if name == "format" and f" version {CLANG_FORMAT}." not in subprocess.getoutput("clang-format --version"):
-        if shutil.which("clang-format"):
+    if name == "format":
+        version = subprocess.run(["clang-format", "--version"], capture_output=True, text=True, check=True)
+        if f" version {CLANG_FORMAT}." not in version.stdout:
             print(f"skipped: the layout is that of clang-format {CLANG_FORMAT}")
             sys.exit(77)
     found = self_test() if name == "self" else list(checks()[name](root))
