@@ -27,8 +27,10 @@ foreach(name IN LISTS CHASSIS_OUTSIDE)
 endforeach()
 list(JOIN CHASSIS_PKGS " " CHASSIS_PKGS)
 if(NOT CHASSIS_GRPC_STATIC_LIBS) # with all of Abseil, which is slow to find
-    execute_process(COMMAND ${PKG_CONFIG_EXECUTABLE} --static --libs-only-l grpc
-        OUTPUT_VARIABLE found OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+    execute_process(COMMAND ${CMAKE_COMMAND} -E env # gRPC may have been found by CMAKE_PREFIX_PATH
+        --modify "PKG_CONFIG_PATH=path_list_append:${OUTSIDE_grpc_LIBDIR}/pkgconfig"
+        ${PKG_CONFIG_EXECUTABLE} ${PKG_CONFIG_ARGN} --static --libs-only-l grpc
+        OUTPUT_VARIABLE found OUTPUT_STRIP_TRAILING_WHITESPACE)
     set(CHASSIS_GRPC_STATIC_LIBS "${found}" CACHE INTERNAL "")
 endif()
 list(JOIN OUTSIDE_grpc_LDFLAGS " " CHASSIS_GRPC_LIBS)
