@@ -33,7 +33,7 @@ class HalfSender(threading.Thread):
         self.left = {1 + 2 * i: pieces for i in range(requests)}
         self.promised = promised
         self.windows = dict.fromkeys([0, *self.left], 65535)
-        self.resets = 0
+        self.resets = self.settings_acknowledged = 0
 
     def data(self, stream, payload):
         self.socket.sendall(frame(DATA, 0, stream, payload))
@@ -48,7 +48,9 @@ class HalfSender(threading.Thread):
         elif kind == RESET:
             self.left[stream] = 0
             self.resets += 1
-        elif kind == SETTINGS and not flags:
+        elif kind == SETTINGS and flags:
+            self.settings_acknowledged += 1
+        elif kind == SETTINGS:
             self.socket.sendall(frame(SETTINGS, 1, 0))
             for each in self.left:
                 self.windows[each] += dict(struct.iter_unpack(">HI", payload)).get(4, 65535) - 65535
@@ -64,13 +66,34 @@ class HalfSender(threading.Thread):
                 self.data(stream, struct.pack(">BI", 0, self.promised))
             while True:
                 for stream in self.left:
-                    while self.left[stream] and min(self.windows[0], self.windows[stream]) >= PIECE:
+                    while self.may_send(stream):
                         self.data(stream, bytes(PIECE))
                         self.left[stream] -= 1
-                self.listen(answers)
+                        self.sent_piece(answers)
+                if not any(map(self.may_send, self.left)):
+                    self.listen(answers)
+
+    def may_send(self, stream):
+        return self.left[stream] and min(self.windows[0], self.windows[stream]) >= PIECE
+
+    def sent_piece(self, answers):
+        pass
 
     def done(self):
         return not self.is_alive() or not any(self.left.values())
+
+
+class PacedSender(HalfSender):
+    """After each MiB it waits until the server has read all. That keeps gRPC's spare read buffers small:
+    they grow with what it reads before it finds the socket empty."""
+    sent = 0
+
+    def sent_piece(self, answers):
+        self.sent += PIECE
+        if self.sent % MIB < PIECE:
+            self.socket.sendall(frame(SETTINGS, 0, 0))
+            while self.settings_acknowledged <= self.sent // MIB:
+                self.listen(answers)
 
 
 def peak(node):
@@ -92,27 +115,27 @@ def large_call(c, path):
     return status_of(lambda: c.channel.unary_unary(path)(bytes(500000), timeout=60))
 
 
-def send_half(node, connections, requests, tls=None):
-    senders = [HalfSender(node, requests, tls) for _ in range(connections)]
+def send_half(node, connections, requests, tls=None, kind=HalfSender):
+    senders = [kind(node, requests, tls) for _ in range(connections)]
     for sender in senders:
         sender.start()
     return senders
 
 
-def stay_near_the_budget(node, connections, requests, tls=None, **options):
+def stay_near_the_budget(node, connections, requests, tls=None, kind=HalfSender, budgets=1.75, **options):
     with client(node.address, **options) as watcher, client(node.address, **options) as c:
         wait_for("a write", lambda: status_of(lambda: c.set("last", "x"))[0] == "OK")
         events = watcher.watch("last", c.records()[1], 90)
         next(events)
         large_call(watcher, "/no/Method")  # bytes that never become a message
-        before, senders = peak(node), send_half(node, connections, requests, tls)
+        before, senders = peak(node), send_half(node, connections, requests, tls, kind)
 
         def served_until_done():
             c.set("small", "x" * 10000)
             return all(sender.done() for sender in senders)
         wait_for("all have sent or are cut off", served_until_done, 60, 0.1)
         grown = peak(node) - before
-        check(grown < BUDGET * 7 // 4 or sanitized(node),
+        check(grown < BUDGET * budgets or sanitized(node),
               f"{connections} x {requests} requests took {grown // MIB} MiB at most")
         wait_for("a line in the log", lambda: cut_off(node))
         c.set("last", "x" * 900000, seconds=30)
@@ -125,7 +148,13 @@ def on_many_connections(running):
 
 
 def on_few_connections(running):
-    stay_near_the_budget(running.cluster(1).nodes[0], 3, 100)
+    """gRPC's spare read buffers may take the memory that a closed connection has freed. Then each of the
+    three touches new pages, up to the budget."""
+    stay_near_the_budget(running.cluster(1).nodes[0], 3, 100, budgets=1.75 if processes.ONE_PORT else 3.25)
+
+
+def on_few_paced_connections(running):
+    stay_near_the_budget(running.cluster(1).nodes[0], 3, 100, kind=PacedSender)
 
 
 def under_tls(running):
@@ -217,6 +246,7 @@ def idle_streams_hold_nothing_of_the_budget(running):
         over.set()
 
 
-main(on_many_connections, on_few_connections, under_tls, fast_clients_wait_and_lose_nothing,
-     the_last_limit_has_a_key, whole_messages_of_requests_that_never_end_give_way,
+main(on_many_connections, on_few_connections, on_few_paced_connections, under_tls,
+     fast_clients_wait_and_lose_nothing, the_last_limit_has_a_key,
+     whole_messages_of_requests_that_never_end_give_way,
      watches_wait_for_memory_and_miss_nothing, idle_streams_hold_nothing_of_the_budget)
