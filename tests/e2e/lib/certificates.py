@@ -8,7 +8,8 @@ P256 = ("ec", "-pkeyopt", "ec_paramgen_curve:P-256")
 
 
 def openssl(*arguments):
-    done = subprocess.run(["openssl", *arguments], capture_output=True, text=True, check=False)
+    env = {**os.environ, "SSL_CERT_FILE": os.devnull}  # else x509 parses all authorities of the system
+    done = subprocess.run(["openssl", *arguments], capture_output=True, text=True, check=False, env=env)
     if done.returncode != 0:
         raise RuntimeError(f"openssl {' '.join(arguments)}\n{done.stderr}")
 
