@@ -5,6 +5,7 @@
 # A client that cannot be installed is a failure, not a skip.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+install=$here/install.sh
 work=$DRAFT_SOURCE/build/deps/foreign-clients
 if [[ $1 == [!/]*/* ]]; then
     here=$here/${1%/*} work=$work-${1%/*}
@@ -14,13 +15,8 @@ mkdir -p "$work"
 exec 9>"$work/lock"
 flock 9
 if ! cmp -s "$here/package.json" "$work/installed.json"; then
-    rm -rf "$work"/{installed.json,node_modules,package-lock.json}
-    cp "$here/package.json" "$work"
-    (cd "$work" && timeout "${DRAFT_FETCH_SECONDS:-1800}" \
-        npm install --no-audit --no-fund --loglevel=error >&2) || {
-        echo "npm could not install the packages of $here/package.json, or not in time (DRAFT_FETCH_SECONDS)" >&2
-        exit 1
-    }
+    rm -f "$work/installed.json"
+    (cd "$work" && "$install" "$here/package.json")
     cp "$here/package.json" "$work/installed.json" # last, so that an interrupted installation is repeated
 fi
 for file in "$here"/*.mjs; do # another test may be reading its copy

@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# install.sh PACKAGE_JSON: its packages, into ./node_modules.
+# npm takes minutes even with its own cache, so other clones unpack the result for a month.
+set -euo pipefail
+cache=${XDG_CACHE_HOME:-${HOME:-$PWD}/.cache}/draft-npm
+archive=$cache/$({ cat "$1" && node --version && uname -m; } | sha256sum | cut -c-32).tar
+
+# The checksum is of the whole file: tar accepts one that ends between two members.
+unpack() {
+    [ "$(cksum <"$archive")" = "$(cat "$archive.sum" || echo none)" ] && tar -xf "$archive" --no-same-owner
+}
+
+pack() {
+    local part
+    mkdir -p "$cache" && part=$(mktemp "$archive.XXXXXX") || return 0
+    tar -cf "$part" node_modules && cksum <"$part" >"$archive.sum" && mv "$part" "$archive" && return
+    rm -f "$part"
+}
+
+find "$cache/" -maxdepth 1 -name '*.tar*' -mtime +30 -delete 2>/dev/null || true
+rm -rf node_modules package-lock.json
+cp "$1" package.json
+! unpack 2>/dev/null || exit 0
+rm -rf node_modules
+timeout "${DRAFT_FETCH_SECONDS:-1800}" npm install --no-audit --no-fund --loglevel=error >&2 || {
+    echo "npm could not install the packages of $1, or not in time (DRAFT_FETCH_SECONDS)" >&2
+    exit 1
+}
+pack
