@@ -128,6 +128,16 @@ def a_download_that_hangs_or_breaks_leaves_nothing_behind(running):
     check("raft-0.22.1.tar.gz. Unless" in system.dev("build").err, "so is a damaged archive")
 
 
+def only_a_run_without_arguments_skips_slow_tests(running):
+    system = System(running, "trixie")
+    stubs = 'deps_install() { :; }; foreign_install() { :; }; test_in_each() { echo "$DRAFT_SLOW"; exit; }'
+    with open(system.root / "cmake/dev/test.sh", "a", encoding="utf-8") as f:
+        f.write(stubs)
+    check(system.dev("test", DRAFT_SLOW="1").out == "0\n", "./dev test")
+    for word in ("--slow", "--ci", "--asan", "--foreign", "console"):
+        check(system.dev("test", word, DRAFT_SLOW="0").out == "1\n", word)
+
+
 def micromamba_and_npm_that_hang_are_named(running):
     system = System(running, "bookworm")
     for name in ("micromamba", "npm"):
@@ -136,7 +146,7 @@ def micromamba_and_npm_that_hang_are_named(running):
     check(done.code == 1 and "micromamba did not finish within 1 s" in done.err, done.err.strip())
     done = run([f"{processes.SOURCE}/tests/e2e/clients/run.sh", "--version"], env={
         "PATH": f"{system.bin}:{os.environ['PATH']}", "DRAFT_SOURCE": str(system.root),
-        "DRAFT_FETCH_SECONDS": "1"})
+        "DRAFT_FETCH_SECONDS": "1", "XDG_CACHE_HOME": str(system.root)})
     check(done.code == 1 and "npm could not install" in done.err, done.err.strip())
 
 
@@ -182,4 +192,5 @@ main(debian_13_takes_an_installed_libraft, ubuntu_builds_libraft_from_its_source
      another_system_is_told_what_to_install,
      a_download_that_hangs_or_breaks_leaves_nothing_behind, wrong_arguments_are_named,
      up_and_down_leave_others_alone, foreign_tests_say_that_they_need_micromamba,
-     micromamba_and_npm_that_hang_are_named, cmake_refuses_an_untested_grpc)
+     micromamba_and_npm_that_hang_are_named, cmake_refuses_an_untested_grpc,
+     only_a_run_without_arguments_skips_slow_tests)

@@ -96,13 +96,18 @@ def test_kit(prefix, work):
 def from_source(work):
     """FetchContent and plain cmake, from a repository that holds the files of this tree as they are."""
     source, origin = os.environ["DRAFT_SOURCE"], f"{work}/draft.git"
-    raft = f"-DDRAFT_RAFT_ROOT={os.environ['DRAFT_LIBRAFT']}"
     if shutil.which("ccache"):
         os.environ.update(CMAKE_C_COMPILER_LAUNCHER="ccache", CCACHE_BASEDIR=work)
     run("git", "init", "--bare", "-b", "main", origin)
     git = ("git", f"--git-dir={origin}", f"--work-tree={source}", "-c", "user.name=t", "-c", "user.email=t@t")
+    run(*git, "config", "core.compression", "0")
     run(*git, "add", "-A", cwd=source)
     run(*git, "commit", "-m", "all", cwd=source)
+    run("git", "clone", origin, f"{work}/draft")
+    libraft = os.environ["DRAFT_LIBRAFT"]
+    if libraft.startswith(f"{source}/"):  # with the path of this checkout, ccache would miss in every other
+        libraft = shutil.copytree(libraft, f"{work}/draft{libraft.removeprefix(source)}", symlinks=True)
+    raft = f"-DDRAFT_RAFT_ROOT={libraft}"
     with open(f"{work}/service/CMakeLists.txt", "r+", encoding="utf-8") as f:
         text = f.read().replace("find_package(chassis REQUIRED)", f"""include(FetchContent)
 FetchContent_Declare(draft GIT_REPOSITORY file://{origin} GIT_TAG main)
@@ -116,7 +121,6 @@ FetchContent_MakeAvailable(draft)""")
     call(f"{work}/fetched/hello", work, greet)
     assert not glob.glob(f"{work}/fetched/_deps/draft-build/bin/blueprint"), "more was built than is used"
 
-    run("git", "clone", origin, f"{work}/draft")
     if os.environ.get("DRAFT_ALL") == "1":
         prefix = f"{work}/prefix"
         run("cmake", "-S", f"{work}/draft", "-B", f"{work}/plain", raft, "-DCMAKE_BUILD_TYPE=None")
@@ -192,9 +196,6 @@ def call(program, work, talk):
 
 
 def main():
-    if sys.argv[1:] == ["source"] and os.environ.get("DRAFT_REBUILD") == "0":
-        print("skipped: builds Draft twice more; runs by name, in CI and with --all")
-        sys.exit(77)
     with tempfile.TemporaryDirectory(dir=os.environ.get("DRAFT_TMP")) as work:
         shutil.copytree(os.path.join(HERE, "service"), os.path.join(work, "service"))
         if sys.argv[1:] == ["source"]:
