@@ -140,8 +140,8 @@ def only_a_run_without_arguments_skips_slow_tests(running):
 
 def micromamba_and_npm_that_hang_are_named(running):
     system = System(running, "bookworm")
-    for name in ("micromamba", "npm"):
-        system.program(name, "exec sleep 600")
+    system.program("micromamba", "exec sleep 600")
+    system.program("npm", "trap '' TERM; exec sleep 600")
     done = system.dev("test", "--foreign", DRAFT_FETCH_SECONDS="1")
     check(done.code == 1 and "micromamba did not finish within 1 s" in done.err, done.err.strip())
     done = run([f"{processes.SOURCE}/tests/e2e/clients/run.sh", "--version"], env={

@@ -23,6 +23,7 @@ def npm_runs_once_for_all_clones(running):
         done = run([f"{processes.SOURCE}/tests/e2e/clients/install.sh", home / "package.json"], cwd=clone,
                    env={"PATH": f"{home}:{os.environ['PATH']}", "XDG_CACHE_HOME": str(cache)})
         assert (done.code, (clone / "node_modules/asked").read_text()) == (code, packages), done.err
+        assert "npm ran" in done.err or f"are from {cache}/draft-npm/" in done.err, done.err
         return "npm ran" in done.err
 
     check(npm_ran("a") and not npm_ran("a"), "the second clone unpacks")

@@ -11,19 +11,22 @@ unpack() {
 }
 
 pack() {
-    local part
-    mkdir -p "$cache" && part=$(mktemp "$archive.XXXXXX") || return 0
-    tar -cf "$part" node_modules && cksum <"$part" >"$archive.sum" && mv "$part" "$archive" && return
-    rm -f "$part"
+    mkdir -p "$cache" && part=$(mktemp "$archive.XXXXXX") || return 1
+    trap 'rm -f "$part"' EXIT
+    tar -cf "$part" node_modules && cksum <"$part" >"$archive.sum" && mv "$part" "$archive"
 }
 
 find "$cache/" -maxdepth 1 -name '*.tar*' -mtime +30 -delete 2>/dev/null || true
 rm -rf node_modules package-lock.json
 cp "$1" package.json
-! unpack 2>/dev/null || exit 0
+if unpack 2>/dev/null; then # npm may have left out an optional package without a word
+    echo "npm's packages are from $archive. To install them anew, delete it and $PWD" >&2
+    exit
+fi
 rm -rf node_modules
-timeout "${DRAFT_FETCH_SECONDS:-1800}" npm install --no-audit --no-fund --loglevel=error >&2 || {
+if ! timeout --foreground --kill-after 5 "${DRAFT_FETCH_SECONDS:-1800}" \
+    npm install --no-audit --no-fund --loglevel=error >&2 || [ ! -d node_modules ]; then
     echo "npm could not install the packages of $1, or not in time (DRAFT_FETCH_SECONDS)" >&2
     exit 1
-}
-pack
+fi
+pack 2>/dev/null || echo "npm's packages are installed, but $cache is full or cannot be written" >&2

@@ -16,7 +16,7 @@ exec 9>"$work/lock"
 flock 9
 if ! cmp -s "$here/package.json" "$work/installed.json"; then
     rm -f "$work/installed.json"
-    (cd "$work" && "$install" "$here/package.json")
+    (cd "$work" && "$install" "$here/package.json" 9>&-)
     cp "$here/package.json" "$work/installed.json" # last, so that an interrupted installation is repeated
 fi
 for file in "$here"/*.mjs; do # another test may be reading its copy
