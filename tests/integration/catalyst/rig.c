@@ -162,7 +162,6 @@ static void rig_close(void)
     chassis_http_stop(rig.http);
     chassis_client_free(rig.client);
     chassis_server_free(rig.server);
-    assert_int_equal(atomic_load(&rig.service.batch_memory), 0); /* whatever came, and went */
     struct chassis_future *closed = chassis_future_new();
     chassis_os_post_call(rig.loop, close_push, closed);
     chassis_future_wait(closed);
@@ -171,6 +170,8 @@ static void rig_close(void)
     chassis_os_thread_stop(rig.preparer);
     chassis_loop_stop(rig.uv);
     chassis_os_pool_stop(rig.workers);
+    /* Only now: a batch is freed after its call is answered. */
+    assert_int_equal(atomic_load(&rig.service.batch_memory), 0);
 }
 
 void rig_restart(void)
