@@ -100,13 +100,13 @@ debian13_test() {
     git -C "$folder/draft" fetch --quiet "$root" "$(git stash create | grep . || echo HEAD)"
     git -C "$folder/draft" checkout --quiet --force FETCH_HEAD
     run_script tests/systems/enter.sh "$folder" sh -c \
-        './dev up --detach && ./dev down && ./dev test --slow ${1:+"$1"}' sh "$1"
+        './dev up --detach && ./dev down && ./dev test ${1:+"$1"}' sh "$1"
 }
 
 cmd_test() {
     local presets=(release) special='' pattern='' foreign=0 kind=''
-    export DRAFT_ALL=0            # 1: the long form of the tests that have one
-    export DRAFT_SLOW=$(($# > 0)) # 0 skips the tests with the label "slow"
+    export DRAFT_ALL=0     # 1: the long form of the tests that have one
+    export DRAFT_REBUILD=0 # 1: also the tests that build all of Draft once more
     if [ "$*" = --packages ]; then
         test_packages
         return
@@ -120,10 +120,9 @@ cmd_test() {
         --asan | --tsan) presets=("${1#--}") ;;
         -h | --help) help && return ;;
         --foreign) foreign=1 ;;
-        --slow) ;;
-        --ci) presets=(release asan) foreign=1 sanitized=sanitized-in-ci
+        --ci) presets=(release asan) foreign=1 DRAFT_REBUILD=1 sanitized=sanitized-in-ci
               unsanitized+='|draco-outage' ;;
-        --all) presets=(release asan tsan) foreign=1 DRAFT_ALL=1 ;;
+        --all) presets=(release asan tsan) foreign=1 DRAFT_REBUILD=1 DRAFT_ALL=1 ;;
         --board | --debian13) special=${1#--} ;;
         --one-port) special=one_port ;;
         --packages) usage_error "test: --packages goes alone" ;;
@@ -133,7 +132,7 @@ cmd_test() {
             ;;
         -*) usage_error "test: unknown option '$1'" ;;
         *) [ -z "$pattern" ] || usage_error "test: one pattern only"
-           pattern=$1 ;;
+           pattern=$1 DRAFT_REBUILD=1 ;;
         esac
         shift
     done

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import lib  # noqa: F401
-from e2e import Failed, check, dctl_ok, main, processes, slow, wait_for
+from e2e import Failed, check, dctl_ok, main, processes, wait_for
 from streams import ids, post_batch
 
 
@@ -136,7 +136,6 @@ def mistakes_are_named(running):
     check(g.answer([good]) == [], "a refused request has answered nothing")
 
 
-@slow("the example starts jq and curl several times for each event")
 def the_example_is_killed_at_random(running):
     g = Group(running, "--ack-wait", "5s", "--backoff", "1ms", "--deliveries", "1000")
     g.publish(range(1, 16))

@@ -128,16 +128,6 @@ def a_download_that_hangs_or_breaks_leaves_nothing_behind(running):
     check("raft-0.22.1.tar.gz. Unless" in system.dev("build").err, "so is a damaged archive")
 
 
-def only_a_run_without_arguments_skips_slow_tests(running):
-    system = System(running, "trixie")
-    stubs = 'deps_install() { :; }; foreign_install() { :; }; test_in_each() { echo "$DRAFT_SLOW"; exit; }'
-    with open(system.root / "cmake/dev/test.sh", "a", encoding="utf-8") as f:
-        f.write(stubs)
-    check(system.dev("test", DRAFT_SLOW="1").out == "0\n", "./dev test")
-    for word in ("--slow", "--ci", "--asan", "--foreign", "console"):
-        check(system.dev("test", word, DRAFT_SLOW="0").out == "1\n", word)
-
-
 def micromamba_and_npm_that_hang_are_named(running):
     system = System(running, "bookworm")
     system.program("micromamba", "exec sleep 600")
@@ -192,5 +182,4 @@ main(debian_13_takes_an_installed_libraft, ubuntu_builds_libraft_from_its_source
      another_system_is_told_what_to_install,
      a_download_that_hangs_or_breaks_leaves_nothing_behind, wrong_arguments_are_named,
      up_and_down_leave_others_alone, foreign_tests_say_that_they_need_micromamba,
-     micromamba_and_npm_that_hang_are_named, cmake_refuses_an_untested_grpc,
-     only_a_run_without_arguments_skips_slow_tests)
+     micromamba_and_npm_that_hang_are_named, cmake_refuses_an_untested_grpc)

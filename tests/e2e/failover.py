@@ -11,8 +11,8 @@ import threading
 
 import lib  # noqa: F401
 import hosts
-from e2e import (ALL, Client, alone, check, client, cluster_pb, grpc, main, processes, run, sd_pb, slow,
-                 status_of, wait_for)
+from e2e import (ALL, Client, alone, check, client, cluster_pb, grpc, main, processes, run, sd_pb, status_of,
+                 wait_for)
 from lan import HERE, SPEAK, Lan, Service, User, ip
 from routing import add_route
 
@@ -225,7 +225,6 @@ def stays_leader(running, lan, leader, cut_off, seconds):
 
 
 @alone("it takes all cores")
-@slow("the same")
 def probes_cause_no_election(running):
     """The timers of the majority are long, so only a probe could cause one."""
     lan = start(running, patient=("n2", "n3"))

@@ -12,7 +12,7 @@ TOOLS = f"{processes.SOURCE}/tests/lib"
 SAMPLE = f"""
 import sys
 sys.path.insert(0, {lib.__path__[0]!r})
-from e2e import ALL, alone, main, processes, release_only, slow
+from e2e import ALL, alone, main, processes, release_only
 
 def waits(running):
     print("waiting", flush=True)
@@ -22,7 +22,6 @@ def waits(running):
 def passes(running):
     pass
 
-@slow("many hosts")
 def fails(running):
     raise processes.Failed("as planned")
 
@@ -83,12 +82,11 @@ def a_run_counts_what_passed_failed_and_was_skipped(running):
     (folder / "foreign_sample.py").write_text("def needs_minio(running): pass\nmain(needs_minio)\n")
     cases = run([f"{TOOLS}/register.py", "e2e/", folder, "A=b"],
                 env={"DRAFT_ALL": "0", "DRAFT_FOREIGN": ""}).out
-    check(cases.count("RUN_SERIAL [=[True]=]") == 1 and cases.count(";sanitized") == 4,
+    check(cases.count("RUN_SERIAL [=[True]=]") == 1 and cases.count("e2e;sanitized") == 4,
           "marks are followed")
     (folder / "CTestTestfile.cmake").write_text(
         cases + 'add_test(unit/some sh -c "echo skipped: an old kernel")\nadd_test(unit/unbuilt /nowhere)\n')
-    run([f"{TOOLS}/scheduler.py", folder, folder / "run.xml"], env={"DRAFT_ALL": "0", "DRAFT_SLOW": "1"},
-        seconds=200)
+    run([f"{TOOLS}/scheduler.py", folder, folder / "run.xml"], env={"DRAFT_ALL": "0"}, seconds=200)
     check("a sanitizer reports on sh" in (folder / "run.xml").read_text(),
           "a report in a server's log fails its case")
     done = run([f"{TOOLS}/report.py", folder / "run.xml"])
@@ -106,16 +104,5 @@ def a_run_counts_what_passed_failed_and_was_skipped(running):
         check(done.code == 1 and text in done.out, text)
 
 
-def a_slow_case_is_skipped_only_on_request_and_by_name(running):
-    folder = sample(running).parent
-    (folder / "CTestTestfile.cmake").write_text(run([f"{TOOLS}/register.py", "e2e/", folder, "A=b"]).out)
-    for setting, end in (("-uDRAFT_SLOW", "1 passed, 1 failed, 0 skipped"),
-                         ("DRAFT_SLOW=0", "1 passed, 0 failed, 1 skipped")):
-        run(["env", setting, f"{TOOLS}/scheduler.py", folder, folder / "run.xml", "-R", "passes|fails"])
-        report = run([f"{TOOLS}/report.py", folder / "run.xml"]).out
-        check(report.endswith(f"\n{end}\n"), f"{setting}: {end}")
-    check("skipped, needs --slow: e2e/draco_sample/fails" in report, "the report says how to run it")
-
-
 main(an_unknown_case_fails, a_signal_ends_all_cases, a_server_that_ends_badly_fails_its_case,
-     a_run_counts_what_passed_failed_and_was_skipped, a_slow_case_is_skipped_only_on_request_and_by_name)
+     a_run_counts_what_passed_failed_and_was_skipped)

@@ -14,7 +14,7 @@ if len(sys.argv) == 1:  # each case needs namespaces of its own
     cases = re.search(r"^main\((.*)\)", Path(__file__).read_text(), re.M | re.S)[1].replace(",", " ").split()
     sys.exit(max(subprocess.run([sys.executable, __file__, case], check=False).returncode for case in cases))
 hosts.enter()
-from e2e import check, main, slow, wait_for  # noqa: E402
+from e2e import check, main, wait_for  # noqa: E402
 from hosts import ADDRESSES, NAMES, shell  # noqa: E402
 from machines import PATIENCE_S, blocks, dctl, follow, machines, until  # noqa: E402
 
@@ -71,7 +71,6 @@ def interrupted(host, command, step, where=None):
     check(not missed, f"interrupted at '{step}'" + f"\n{printed}" * missed)
 
 
-@slow("it starts the services of several hosts again and again")
 def interrupted_commands_are_run_again(running):
     services = ("blueprint", "catalyst", "draco", "fuse")
     with machines("machine-interrupted"):
@@ -147,7 +146,6 @@ def invitations_work_once_and_in_their_time(running):
         refused("n3", "dctl machine join /mnt/home/good", "was used")
 
 
-@slow("it starts the services of several hosts again and again")
 def machines_are_replaced_and_removed(running):
     with machines("machine-replaced"):
         first_machine("blueprint", "drasi")
@@ -251,7 +249,6 @@ def an_authority_of_ones_own(running):
         refused("n2", "dctl machine renew --force", "does not keep its authority")
 
 
-@slow("it starts the services of several hosts again and again")
 def a_cluster_made_by_hand_is_adopted(running):
     with machines("machine-adopted"):
         guide = Path("/mnt/source/docs/guide/three-nodes.md").read_text(encoding="utf-8")

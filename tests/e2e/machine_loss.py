@@ -20,7 +20,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib
 import hosts  # noqa: E402
 
 hosts.enter()
-from e2e import SPEAK, alone, check, main, note, release_only, run, slow, wait_for  # noqa: E402
+from e2e import SPEAK, alone, check, main, note, release_only, run, wait_for  # noqa: E402
 from hosts import ADDRESSES, NAMES, shell  # noqa: E402
 from machines import CLUSTERS, PATIENCE_S, dctl, follow, machines, make_leader, until  # noqa: E402
 
@@ -193,7 +193,6 @@ def the_application_has_done_its_work(load):
 
 @alone("it asserts that no write waits for a second")
 @release_only("the same")
-@slow("the whole platform on four hosts, under load")
 def two_machines_die_one_after_the_other(running):
     with machines("machine-loss"):
         follow("1.", machines=[*NAMES, "n4"])

@@ -17,7 +17,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib
 import hosts  # noqa: E402
 
 hosts.enter()
-from e2e import SPEAK, Failed, check, main, run, slow  # noqa: E402
+from e2e import SPEAK, Failed, check, main, run  # noqa: E402
 from hosts import ADDRESSES, NAMES, shell  # noqa: E402
 from machines import (CLUSTERS, RPC_PORTS, dctl, endpoints, follow, leader, machines,  # noqa: E402
                       make_leader, until)
@@ -232,7 +232,6 @@ SICKNESSES = (the_leaders_disk_is_full, the_leaders_disk_is_slow, the_leaders_di
               the_leaders_certificate_expires)
 
 
-@slow("the whole platform on three hosts, through many faults")
 def the_guide_gives_a_platform_that_outlasts_sick_parts(running):
     only = os.environ.get("SICKNESS", "")  # a part of the names, to try some alone
     with machines("production"):

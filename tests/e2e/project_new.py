@@ -7,7 +7,7 @@ import threading
 import lib  # noqa: F401
 import console
 import installed
-from e2e import check, heavy, main, processes, run, slow, wait_for
+from e2e import check, heavy, main, processes, run, wait_for
 from project import FAST_LINKER, Project, started
 
 
@@ -44,7 +44,6 @@ def passes_its_tests(project, n):
 
 
 @heavy("builds a project")
-@slow("the same")
 def from_a_checkout(running):
     project, entry, item = try_out(running, processes.BIN, FAST_LINKER)
     check(run([project.dctl, "new", "service", "front-door"], cwd=project.folder).code == 0, "a second one")
@@ -75,7 +74,6 @@ def from_a_checkout(running):
 
 
 @heavy("builds a project")
-@slow("the same")
 def from_an_installation(running):
     prefix = installed.install(running.directory("prefix"))
     project = try_out(running, f"{prefix}/bin")[0]

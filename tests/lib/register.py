@@ -90,7 +90,7 @@ def commands(prefix: str, file: Path, case: Case, environment: str) -> str:
         argv = ["sh", "-c", "echo skipped: needs --foreign && exit 77"]
     elif "two_ports" in case.marks and ALL_ON_ONE_PORT:
         argv = ["sh", "-c", "echo skipped: needs two ports && exit 77"]
-    labels = "e2e;slow" if "slow" in case.marks else "e2e"
+    labels = "e2e"
     if SANITIZED.fullmatch(file.stem) and "release_only" not in case.marks:
         labels += ";sanitized" + (";sanitized-in-ci" if SANITIZED_IN_CI.fullmatch(file.stem) else "")
     properties = {"LABELS": labels, "ENVIRONMENT": environment,

@@ -3,7 +3,6 @@
 
 scheduler.py BUILD REPORT [OPTION…]    the options select tests as for ctest; REPORT is a JUnit file
 
-With DRAFT_SLOW=0 the tests that have the label `slow` are skipped.
 It prints a line for each test, and the output of those that fail. report.py gives the verdict.
 """
 from __future__ import annotations
@@ -179,12 +178,6 @@ class Run:
             os.kill(os.getpid(), self.signal)
 
 
-def skipped_if_slow(test: Test) -> Test:
-    if "slow" not in test.labels or os.environ.get("DRAFT_SLOW") != "0":
-        return test
-    return Test(test.name, ["sh", "-c", "echo skipped: needs --slow && exit 77"], skip_return_code=77)
-
-
 def write_junit(results: list[Result], file: str) -> None:
     suite = ElementTree.Element("testsuite", tests=str(len(results)))
     for result in results:
@@ -203,7 +196,7 @@ def main(build: str, report: str, *selection: str) -> None:
     if not re.fullmatch("([1-9][0-9]*)?", slots):
         sys.exit(f"DRAFT_TEST_JOBS is '{slots}': it must be a number, 1 or more")
     launch.prepare()
-    run = Run([skipped_if_slow(test) for test in tests_of(build, list(selection))], int(slots or 0))
+    run = Run(tests_of(build, list(selection)), int(slots or 0))
     try:
         run.to_the_end()
         write_junit(run.results, report)

@@ -15,6 +15,3 @@ set_property(TEST e2e/console_screens PROPERTY PROCESSORS 2)
 chassis_one_port_test(NAME grpc_js KIND e2e COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh grpc_js.test.mjs)
 chassis_script_test(NAME web_clients KIND e2e COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh clients_page.test.mjs)
 set_property(TEST e2e/web_clients PROPERTY PROCESSORS 2)
-# They show many screens in Chromium, or generate clients first.
-set_property(TEST e2e/console_page e2e/console_screens e2e/web_clients e2e/contract_peers
-    APPEND PROPERTY LABELS slow)

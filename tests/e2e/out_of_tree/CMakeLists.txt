@@ -3,4 +3,3 @@ chassis_script_test(NAME out_of_tree KIND e2e TIMEOUT 300
 chassis_script_test(NAME from_source KIND e2e TIMEOUT 900
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/out_of_tree.py source)
 set_property(TEST e2e/from_source PROPERTY PROCESSORS 2)
-set_property(TEST e2e/from_source APPEND PROPERTY LABELS slow) # builds Draft twice more

@@ -196,6 +196,9 @@ def call(program, work, talk):
 
 
 def main():
+    if sys.argv[1:] == ["source"] and os.environ.get("DRAFT_REBUILD") == "0":
+        print("skipped: builds Draft twice more; runs by name, in CI and with --all")
+        sys.exit(77)
     with tempfile.TemporaryDirectory(dir=os.environ.get("DRAFT_TMP")) as work:
         shutil.copytree(os.path.join(HERE, "service"), os.path.join(work, "service"))
         if sys.argv[1:] == ["source"]:
