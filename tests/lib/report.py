@@ -20,13 +20,20 @@ from xml.etree import ElementTree
 SLOWEST = 10
 NAMES_SHOWN = 3
 WIDTH = 200
+LINES_SHOWN = 12
+FAILURE = re.compile(r"^(  FAIL "  # an end-to-end case
+                     r"|ERROR: \S|Could not run test: |\[  ERROR   \]"  # cmocka: fail_msg, fixtures, asserts
+                     r"| *not ok "  # node
+                     r"|==\d+==ERROR)", re.M)
 
 
 def first_failure(output: str) -> list[str]:
-    """The lines that say why, which a long log buries."""
-    found = re.search(r"^(  FAIL |\[  ERROR   \]|==\d+==ERROR)", output, re.M)
-    lines = output[found.start():].splitlines() if found else []
-    return list(itertools.takewhile(lambda line: line and not line.startswith("--- "), lines))[:12]
+    """The lines that say why, which a long log buries. After a crash or a hang, those are the last ones."""
+    found = FAILURE.search(output)
+    if not found:
+        return output.rstrip().splitlines()[-LINES_SHOWN:]
+    lines = output[found.start():].splitlines()[:LINES_SHOWN]
+    return list(itertools.takewhile(lambda line: not line.startswith(("--- ", "[ RUN ")), lines))
 
 
 @dataclass
