@@ -124,6 +124,11 @@ function(chassis_test)
     chassis_test_properties(${ARG_KIND} ${ARG_NAME} "${ARG_TIMEOUT}")
 endfunction()
 
+# Like simulations and linters, they compute for long and have no deadline in real time.
+set(DRAFT_BACKGROUND_UNIT_TESTS blueprint-kv-random catalyst-broker-model catalyst-groups-model
+    catalyst-sizes catalyst-streams draco-naive draco-order fuse-model-random fuse-route-random
+    fuse-xds-server-random journal-crash sim-failover)
+
 # Label, time limit (a hang is a failure; not a performance check) and environment.
 function(chassis_test_properties kind name timeout)
     if(NOT timeout)
@@ -138,7 +143,7 @@ function(chassis_test_properties kind name timeout)
         ENVIRONMENT "${DRAFT_TEST_ENVIRONMENT}")
     set_tests_properties(${kind}/${name} PROPERTIES SKIP_RETURN_CODE 77
         FAIL_REGULAR_EXPRESSION "==ERROR: [A-Za-z]+Sanitizer") # of a child process
-    if(kind STREQUAL sim OR "${kind}/${name}" STREQUAL lint/format) # they compute, and know no real time
+    if(kind MATCHES "^(sim|lint)$" OR (kind STREQUAL unit AND name IN_LIST DRAFT_BACKGROUND_UNIT_TESTS))
         set_property(TEST ${kind}/${name} APPEND PROPERTY LABELS background)
     endif()
     # The highest cost starts first (see register.py).

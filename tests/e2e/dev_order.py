@@ -9,7 +9,7 @@ from pathlib import Path
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "lib"))
-from e2e import check, main, processes, run, wait_for  # noqa: E402
+from e2e import background, check, main, processes, run, wait_for  # noqa: E402
 
 # A benchmark whose second server does not start.
 FAILING = """
@@ -44,7 +44,8 @@ def a_benchmark_that_fails_leaves_nothing_running(_):
 def packages_without(directory, hidden):
     """A folder of pkg-config with every package but some."""
     os.mkdir(directory)
-    for folder in run(["pkg-config", "--variable", "pc_path", "pkg-config"]).out.strip().split(":"):
+    path = run(["pkg-config", "--variable", "pc_path", "pkg-config"], seconds=None).out
+    for folder in path.strip().split(":"):
         for name in os.listdir(folder) if os.path.isdir(folder) else []:
             link = os.path.join(directory, name)
             if name not in hidden and os.path.isfile(f"{folder}/{name}") and not os.path.exists(link):
@@ -55,20 +56,21 @@ def packages_without(directory, hidden):
     return directory
 
 
+@background("CMake computes for long, twice")
 def benchmarks_are_built_once_their_packages_came(running):
     work = running.directory("packages")
     few = packages_without(f"{work}/pc", ("grpc++.pc",))
     configured = run(["cmake", "--preset", "release", "-S", processes.SOURCE, "-B", f"{work}/build",
                       f"-DDRAFT_RAFT_ROOT={os.environ['DRAFT_LIBRAFT']}"],
-                     env={"PKG_CONFIG_LIBDIR": few}, seconds=250)
+                     env={"PKG_CONFIG_LIBDIR": few}, seconds=None)
     check(configured.code == 0, f"configured without the packages of benchmarks {configured.err}")
     ninja = ["ninja", "-C", f"{work}/build", "-t", "query", "bench_cpp_async"]
-    check("unknown target" in run(ninja, seconds=250).err, "the peer in C++ is not built")
+    check("unknown target" in run(ninja, seconds=None).err, "the peer in C++ is not built")
     with open(f"{work}/build/build.ninja", encoding="utf-8") as f:
         check("/var/lib/dpkg/status" in f.read(), "packages that come or go configure again")
     os.utime(f"{work}/build/build.ninja", (1, 1))  # as if packages had come since
-    again = run(["ninja", "-C", f"{work}/build", "build.ninja"], seconds=250)
-    check(again.code == 0 and run(ninja, seconds=250).code == 0, "then it is")
+    again = run(["ninja", "-C", f"{work}/build", "build.ninja"], seconds=None)
+    check(again.code == 0 and run(ninja, seconds=None).code == 0, "then it is")
 
 
 main(a_benchmark_that_fails_leaves_nothing_running, benchmarks_are_built_once_their_packages_came)

@@ -12,7 +12,7 @@ TOOLS = f"{processes.SOURCE}/tests/lib"
 SAMPLE = f"""
 import sys
 sys.path.insert(0, {lib.__path__[0]!r})
-from e2e import ALL, alone, main, processes, release_only
+from e2e import ALL, alone, background, main, processes, release_only
 
 def waits(running):
     print("waiting", flush=True)
@@ -22,6 +22,7 @@ def waits(running):
 def passes(running):
     pass
 
+@background("it computes")
 def fails(running):
     raise processes.Failed("as planned")
 
@@ -82,8 +83,8 @@ def a_run_counts_what_passed_failed_and_was_skipped(running):
     (folder / "foreign_sample.py").write_text("def needs_minio(running): pass\nmain(needs_minio)\n")
     cases = run([f"{TOOLS}/register.py", "e2e/", folder, "A=b"],
                 env={"DRAFT_ALL": "0", "DRAFT_FOREIGN": ""}).out
-    check(cases.count("RUN_SERIAL [=[True]=]") == 1 and cases.count("e2e;sanitized") == 4,
-          "marks are followed")
+    check(cases.count("RUN_SERIAL [=[True]=]") == 1 and cases.count(";sanitized") == 4
+          and cases.count(";background") == 1, "marks are followed")
     (folder / "CTestTestfile.cmake").write_text(
         cases + 'add_test(unit/some sh -c "echo skipped: an old kernel")\nadd_test(unit/unbuilt /nowhere)\n')
     run([f"{TOOLS}/scheduler.py", folder, folder / "run.xml"], env={"DRAFT_ALL": "0"}, seconds=200)

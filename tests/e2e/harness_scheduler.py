@@ -162,14 +162,14 @@ def a_quota_limits_how_many_tests_run(running):
 
 @alone("it waits for a process of the lowest priority")
 def a_starved_test_runs_as_an_ordinary_one_at_the_end(running):
-    suite = Suite(running)
-    os.mkfifo(suite.folder / "pipe")
-    suite.add("first", "cat pipe >niceness", "RUN_SERIAL TRUE")
-    suite.add("starved",
-              f"[ -s niceness ] || {{ nice >pipe; sleep 300; }}; [ $(nice) = {os.nice(0)} ]",
-              "LABELS background")
-    check(suite.causes() == {"first": "", "starved": ""}, "both pass")
-    check((suite.folder / "niceness").read_text() == "19\n", "it began in the background")
+    for handler in ("-", "'exit 143'"):  # an end-to-end case cleans up, and exits
+        suite = Suite(running)
+        os.mkfifo(suite.folder / "pipe")
+        suite.add("first", "cat pipe >niceness", "RUN_SERIAL TRUE")
+        suite.add("starved", f"[ -s niceness ] || {{ sleep 300 & trap {handler} TERM; nice >pipe; wait; }}\n"
+                  f"[ $(nice) = {os.nice(0)} ]", "LABELS background")
+        check(suite.causes() == {"first": "", "starved": ""}, "both pass")
+        check((suite.folder / "niceness").read_text() == "19\n", "it began in the background")
 
 
 @alone("it waits for a process of the lowest priority")

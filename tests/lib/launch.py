@@ -33,6 +33,7 @@ PRELOADED = """asyncio concurrent.futures.thread encodings.idna google.protobuf.
     glob grpc grpc._channel hmac http.server resource shlex unittest.mock urllib.request uuid""".split()
 ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT)
 GRACE_S = 5  # from SIGTERM to SIGKILL
+TERMINATED = (-signal.SIGTERM, 128 + signal.SIGTERM)  # exit codes without and with a handler
 OUTPUT_MAX = 32 << 20
 STALL_S = 1  # the most that a test is charged between two updates: we may have been suspended
 INTERRUPTED = "interrupted"  # a cause that says nothing about the test
@@ -210,7 +211,7 @@ class Job:
         for descriptor in (self.pidfd, *self.pipe):
             os.close(descriptor)
         output = self.output.decode(errors="replace")
-        code = 0 if self.code is None or self.stop_cause and self.code == -signal.SIGTERM else self.code
+        code = 0 if self.code is None or self.stop_cause and self.code in TERMINATED else self.code
         own = cause_of_failure(self.test, code, output)
         cause = own if own and self.stop_cause in ("", INTERRUPTED) else self.stop_cause
         return Result(self.test, "failed" if cause else "skipped" if code else "passed", cause, output,

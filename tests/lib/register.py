@@ -43,12 +43,12 @@ ONE_PORT = re.compile(r"service/(a_drain_.*|json_and_browsers|tls_and_mtls)"
                       r"|failover/a_graceful_stop_fails_no_call|routes/a_draining_service_.*"
                       r"|catalyst_follower/(http_gets_the_same_answers|slow_clients_.*)"
                       r"|console_calls/calls_reach_names_pids_and_nodes")
-# Long cases that start early, so that none runs alone at the end.
+# Long cases, as file/case without PREFIX. They start early, so that none runs alone at the end.
 LONG = re.compile(r"(production|machine_commands|dev_up|draco_kill|catalyst_disk_full)/.*"
                   r"|registry/the_living_stay_.*|routes/routes_outlive_.*|small/events_that_fill_.*"
                   r"|xds_clients/a_service_that_comes_later_.*|catalyst_kafka/what_kafka_does_not_.*"
                   r"|entry_requests/connections_outlive_.*|half_sent/under_tls"
-                  r"|device_sensor/killed_on_a_.*|harness_scheduler/a_reader_that_stalls_.*")
+                  r"|sensor/killed_on_a_.*|harness_scheduler/a_reader_that_stalls_.*")
 # Of a program that writes to the test's own output.
 SANITIZER_REPORT = "==ERROR: [A-Za-z]+Sanitizer;[0-9]: runtime error: "
 
@@ -90,14 +90,14 @@ def commands(prefix: str, file: Path, case: Case, environment: str) -> str:
         argv = ["sh", "-c", "echo skipped: needs --foreign && exit 77"]
     elif "two_ports" in case.marks and ALL_ON_ONE_PORT:
         argv = ["sh", "-c", "echo skipped: needs two ports && exit 77"]
-    labels = "e2e"
+    labels = "e2e;background" if "background" in case.marks else "e2e"
     if SANITIZED.fullmatch(file.stem) and "release_only" not in case.marks:
         labels += ";sanitized" + (";sanitized-in-ci" if SANITIZED_IN_CI.fullmatch(file.stem) else "")
     properties = {"LABELS": labels, "ENVIRONMENT": environment,
                   "TIMEOUT": TIMEOUT_S, "SKIP_RETURN_CODE": 77, "RUN_SERIAL": "alone" in case.marks,
                   "PROCESSORS": 2 if "heavy" in case.marks else 1,
                   "FAIL_REGULAR_EXPRESSION": SANITIZER_REPORT}
-    if "heavy" in case.marks:
+    if case.marks & {"heavy", "background"}:
         properties["COST"] = 200
     elif LONG.fullmatch(f"{file.stem}/{case.name}"):
         properties["COST"] = 100
