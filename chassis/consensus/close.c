@@ -58,6 +58,12 @@ void chassis_consensus_abandon(struct chassis_consensus *n)
     node_free(n);
 }
 
+static void retry_final(struct chassis_timer *timer)
+{
+    struct chassis_consensus *n = chassis_container_of(timer, struct chassis_consensus, tick);
+    chassis_post(n->o.loop, &n->close_task);
+}
+
 static void on_final(struct chassis_task *task)
 {
     struct chassis_consensus *n = chassis_container_of(task, struct chassis_consensus, close_task);
@@ -66,6 +72,11 @@ static void on_final(struct chassis_task *task)
     void *data = n->closed_data;
     if (n->iteration.queued) { /* the node must outlive its task */
         chassis_post(n->o.loop, task);
+        return;
+    }
+    if (store_has_readers(n)) {    /* a drain does not wait for those that have answered */
+        n->tick.run = retry_final; /* the node has stopped ticking */
+        chassis_post_after(n->o.loop, &n->tick, NODE_TICK_MS * CHASSIS_NS_PER_MS);
         return;
     }
     if (chassis_store_sync(n->store, &err) == 0) {

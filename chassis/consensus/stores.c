@@ -158,6 +158,14 @@ void chassis_consensus_store_release(struct chassis_consensus *n, struct chassis
     }
 }
 
+bool store_has_readers(struct chassis_consensus *n)
+{
+    pthread_mutex_lock(&n->stores.lock);
+    bool any = n->stores.users != 0 || n->stores.old != NULL;
+    pthread_mutex_unlock(&n->stores.lock);
+    return any;
+}
+
 void store_fini(struct chassis_consensus *n)
 {
     while (n->stores.old != NULL) { /* only after a crash: their readers are gone */

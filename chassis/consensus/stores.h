@@ -20,6 +20,7 @@ int store_open_fresh(struct chassis_consensus *n, struct chassis_store **ret_sto
 int store_replace(struct chassis_consensus *n, struct chassis_store *fresh,
                   struct chassis_error *err);
 void store_close_fresh(struct chassis_consensus *n, struct chassis_store *store);
+bool store_has_readers(struct chassis_consensus *n); /* this store, or a replaced one */
 void store_fini(struct chassis_consensus *n);
 
 #endif

@@ -49,13 +49,18 @@ static struct job *job_new(struct chassis_call *call)
     return job;
 }
 
+/* The service's function may go on after its answer. The reference makes a drain wait for its
+ * return, as for that of a handler. */
 static void written(struct replica_step *step, const void *result, const struct chassis_error *err)
 {
+    struct chassis_call *call = step->call;
+    chassis_call_ref(call);
     if (err != NULL) {
-        chassis_call_fail_error(step->call, err);
+        chassis_call_fail_error(call, err);
     } else {
-        chassis_container_of(step, struct job, step)->reply(step->call, result);
+        chassis_container_of(step, struct job, step)->reply(call, result);
     }
+    chassis_call_unref(call);
 }
 
 void replica_write(struct chassis_call *call, const struct record_layout *layout,
@@ -106,15 +111,18 @@ static int run_read(struct chassis_txn *txn, void *data, struct chassis_error *e
 static void passed(struct replica_step *step, const void *result, const struct chassis_error *err)
 {
     struct job *job = chassis_container_of(step, struct job, step);
-    struct replica *r = chassis_call_data(step->call);
+    struct chassis_call *call = step->call;
+    struct replica *r = chassis_call_data(call);
     struct chassis_error unread = {0};
+    chassis_call_ref(call); /* as in `written` */
     if (err != NULL) {
-        chassis_call_fail_error(step->call, err);
+        chassis_call_fail_error(call, err);
     } else if (job->then != NULL) {
-        job->then(step->call);
+        job->then(call);
     } else if (replica_store_read(r->consensus, run_read, job, &unread) != 0) {
-        chassis_call_fail_error(step->call, &unread);
+        chassis_call_fail_error(call, &unread);
     }
+    chassis_call_unref(call);
 }
 
 /* NULL: the call has failed. */

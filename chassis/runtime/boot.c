@@ -60,7 +60,8 @@ static void unstage_caches(struct chassis *c)
     }
 }
 
-/* Runners start before the listeners, so no call arrives before the service is set up. */
+/* Runners start before the listeners, so no call arrives before the service is set up.
+ * Repositories outlive the workers, whose tasks may end a transaction after their answer. */
 static const struct runtime_stage stages[] = {
     {"log", stage_log, NULL},
     {"loop", stage_loop, unstage_loop},
@@ -68,8 +69,8 @@ static const struct runtime_stage stages[] = {
     {"tls", stage_tls, unstage_tls},
     {"tracing", stage_tracing, unstage_tracing},
     {"users", stage_users, unstage_users},
-    {"workers", stage_workers, unstage_workers},
     {"repositories", stage_repositories, unstage_repositories},
+    {"workers", stage_workers, unstage_workers},
     {"databases", stage_databases, unstage_databases},
     {"caches", stage_caches, unstage_caches},
     {"consensus", stage_cluster, unstage_cluster},

@@ -211,6 +211,16 @@ def wrong_tables_are_named_at_the_start(running):
     check("--service.data_directory" in run([*node.argv(), "--verify"]).err, "nothing to verify")
 
 
+def a_stop_waits_for_readers_that_have_answered(running):
+    codes = {}
+    for way in ("kit", "consensus", "repository"):
+        node = counters(running, 1).nodes[0]
+        node.program, node.env = "counter_lingers", {"MALLOC_PERTURB_": "85"}
+        get(node.start(), way)
+        codes[way] = node.server.process.wait(60)
+    check(not any(codes.values()), f"the service ends in order: {codes}")
+
+
 def wrong_registrations_are_named(running):
     node = mistaken(running, "data")
     for use in (lambda: add(node, 1), lambda: get(node)):
@@ -228,4 +238,4 @@ main(watches_and_history_outlive_the_leader, every_change_is_published_once,
      a_backup_restores_values_and_revisions_jump, verification_finds_damage_and_repairs_it,
      bad_requests_change_nothing, methods_on_the_loop_write_and_read, unchecked_requests_do_not_stop_a_node,
      an_unreadable_command_stops_the_node, wrong_tables_are_named_at_the_start,
-     wrong_registrations_are_named, the_example_is_short)
+     wrong_registrations_are_named, a_stop_waits_for_readers_that_have_answered, the_example_is_short)

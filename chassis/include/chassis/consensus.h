@@ -175,7 +175,8 @@ void chassis_consensus_ask_node(struct chassis_consensus *node, uint64_t member,
                                 struct chassis_ask *ask);
 
 /* The store the state machine is applied to, for read transactions on any thread. The pointer may
- * change when a checkpoint is installed: hold it (acquire) only while reading, then release. */
+ * change when a checkpoint is installed: hold it (acquire) only while reading, then release.
+ * A node that closes waits for the release. */
 struct chassis_store *chassis_consensus_store_acquire(struct chassis_consensus *node);
 void chassis_consensus_store_release(struct chassis_consensus *node, struct chassis_store *store);
 
