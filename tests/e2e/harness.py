@@ -106,17 +106,21 @@ def a_run_counts_what_passed_failed_and_was_skipped(running):
 
 
 def the_summary_gives_the_reason_of_each_kind_of_failure(running):
-    noise = "noise\n" * 20
+    noise = "ERROR: harmless\n" + "noise\n" * 30
     file = sample(running).with_name("run.xml")
     for reason, after in (
             ("Could not run test: 0x1 != 0\n[  ERROR   ] a", f"[ RUN      ] b\n{noise}"),
             ("ERROR: never true: ready\n[  ERROR   ] --- a.c:6\n[  FAILED  ] a", f"[ RUN      ] b\n{noise}"),
             ("    not ok 2 - a page\n      ---\n      error: no button", noise),
+            ("# Error: no such module", f"{noise}not ok 1 - a file"),
+            ("a.c:6:2: runtime error: signed integer overflow", noise),
+            ("WARNING: ThreadSanitizer: data race", noise),
             ("panic at a.c:6: out of memory", "")):
         file.write_text('<testsuite><testcase name="a"><failure/>'
                         f"<system-out>{noise}{reason}\n{after}</system-out></testcase></testsuite>")
         summary = run([f"{TOOLS}/report.py", file]).out
-        check(all(line in summary for line in reason.splitlines()) and "[ RUN " not in summary, summary)
+        check(all(line in summary for line in reason.splitlines()) and "[ RUN " not in summary,
+              f"it shows '{reason[:16]}…'")  # a sanitizer's whole line would fail this test
 
 
 main(an_unknown_case_fails, a_signal_ends_all_cases, a_server_that_ends_badly_fails_its_case,

@@ -20,11 +20,11 @@ from xml.etree import ElementTree
 SLOWEST = 10
 NAMES_SHOWN = 3
 WIDTH = 200
-LINES_SHOWN = 12
+LINES_SHOWN = 20
 FAILURE = re.compile(r"^(  FAIL "  # an end-to-end case
-                     r"|ERROR: \S|Could not run test: |\[  ERROR   \]"  # cmocka: fail_msg, fixtures, asserts
-                     r"| *not ok "  # node
-                     r"|==\d+==ERROR)", re.M)
+                     r"|(ERROR: (.*\n){1,8})?(Could not run test: |\[  ERROR   \])"  # cmocka, with fail_msg
+                     r"| *not ok |# \w*Error\b"  # node, in a test and outside
+                     r"|==\d+==ERROR|WARNING: ThreadSanitizer|\S+: runtime error: )", re.M)
 
 
 def first_failure(output: str) -> list[str]:
