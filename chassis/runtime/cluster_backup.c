@@ -13,7 +13,7 @@
 
 enum { CHUNK_BYTES = 256 << 10, BURST_CHUNKS = 16 };
 
-/* Lives from the request to the end of the stream; runs on workers, one step at a time. */
+/* Lives in the call's arena; runs on workers, one step at a time. */
 struct backup {
     struct chassis_call *call;
     struct chassis *c;
@@ -27,18 +27,15 @@ struct backup {
 
 static void end(struct backup *b, int code, const char *text)
 {
-    struct chassis_call *call = b->call;
-    if (code != 0) {
-        chassis_call_fail(call, code, "%s", text);
-    } else {
-        chassis_call_finish(call);
-    }
-    /* Ending the call waited for its callbacks, so nothing refers to `b` any more. */
     if (b->fd >= 0) {
         close(b->fd);
     }
     free(b->chunk);
-    free(b);
+    if (code != 0) {
+        chassis_call_fail(b->call, code, "%s", text);
+    } else {
+        chassis_call_finish(b->call);
+    }
 }
 
 static void unpark(struct backup *b)
@@ -99,11 +96,13 @@ static void run(struct chassis_task *task)
     if (r == 1) {
         chassis_post(chassis_workers(b->c), &b->task);
     } else if (r == -EAGAIN) {
+        chassis_call_ref(b->call); /* once it is parked, another worker may end it */
         atomic_store(&b->parked, 1);
         /* The queue may have drained since the refusal. */
         if (chassis_call_queued_bytes(b->call) == 0 || chassis_call_cancelled(b->call)) {
             unpark(b);
         }
+        chassis_call_unref(b->call);
     } else {
         end(b, r, "the backup was not sent completely: take it again");
     }
@@ -148,7 +147,11 @@ void cluster_rpc_backup(struct chassis_call *call, const CL(BackupRequest) * req
                           "this node has no data and knows no leader: ask another");
         return;
     }
-    struct backup *b = chassis_base_zalloc(sizeof *b);
+    struct backup *b = chassis_arena_zalloc(chassis_call_arena(call), sizeof *b);
+    if (b == NULL) {
+        chassis_call_fail(call, CHASSIS_RESOURCE_EXHAUSTED, "the call's memory limit is reached");
+        return;
+    }
     b->call = call;
     b->c = c;
     b->fd = -1;
