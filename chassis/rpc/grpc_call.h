@@ -34,6 +34,7 @@ struct rpc_grpc {
     struct rpc_listener *listeners;
     unsigned n_listeners;
     struct rpc_inflow *inflow;
+    atomic_bool closing;  /* slots are not armed again */
     pthread_mutex_t lock; /* guards what follows */
     pthread_cond_t changed;
     unsigned shut; /* listeners whose shutdown is complete */

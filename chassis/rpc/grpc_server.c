@@ -110,7 +110,9 @@ static void on_slot(struct rpc_tag *tag, bool ok)
         rpc_inflow_message(slot->listener, call, NULL);
         rpc_grpc_call_accept(slot, slot->method, call, rpc_deadline_from(slot->deadline), payload);
     }
-    if (rpc_shed_thread_is_behind()) {
+    if (atomic_load(&slot->listener->owner->closing)) {
+        release(slot->listener->owner);
+    } else if (rpc_shed_thread_is_behind()) {
         arm_after_slow_call(slot);
     } else {
         arm_after_quick_call(slot);
@@ -359,6 +361,9 @@ static void disconnect(struct rpc_grpc *grpc, uint64_t wait_ms)
 void rpc_grpc_drain(struct rpc_grpc *grpc, uint64_t grace_ms)
 {
     disconnect(grpc, grace_ms);
+    /* gRPC can lose a slot that is armed while it shuts down, and we would wait for it for ever. */
+    atomic_store(&grpc->closing, true);
+    queues_settle(grpc);
     for (unsigned i = 0; i < grpc->n_listeners; i++) {
         struct rpc_listener *l = &grpc->listeners[i];
         hold(grpc);

@@ -3,6 +3,8 @@ foreach(name rpc rpc_dispatch rpc_caller_task rpc_limits rpc_resolver rpc_held r
     chassis_test(NAME ${name} KIND integration SOURCES ${file}_test.c rig.c DEPS rpc http loop
         LIBS draft_proto_wkt test_http outside::nghttp2)
 endforeach()
+target_link_options(test_integration_rpc_drain PRIVATE
+    LINKER:--wrap=grpc_server_shutdown_and_notify,--wrap=grpc_server_request_registered_call)
 foreach(name rpc rpc_dispatch rpc_caller_task rpc_held rpc_limits rpc_tls rpc_certificates rpc_drain)
     chassis_one_port_test(NAME ${name} KIND integration COMMAND test_integration_${name})
 endforeach()
