@@ -122,10 +122,14 @@ static bool stop_asked(struct chassis *c)
     return asked;
 }
 
+/* A process that may have said it is ready has callers. It completes the boot, and then drains. */
 int runtime_boot(struct chassis *c, struct chassis_error *err)
 {
+    bool must_drain = false;
     for (unsigned i = 0; i < N_STAGES; i++) {
-        int rc = stop_asked(c) ? chassis_error_set(err, CHASSIS_CANCELLED, "told to stop") : 0;
+        bool cancelled = !must_drain && stop_asked(c);
+        int rc = cancelled ? chassis_error_set(err, CHASSIS_CANCELLED, "told to stop") : 0;
+        must_drain = must_drain || stages[i].start == stage_ready;
         if (rc == 0 && CHASSIS_FAULT("runtime.stage")) {
             rc = chassis_error_set(err, CHASSIS_INTERNAL, "fault injected");
         }

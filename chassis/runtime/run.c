@@ -254,7 +254,8 @@ static int serve(struct chassis *c)
         }
         move_to(c, LIFE_CLOSING);
         move_to(c, LIFE_DONE);
-        return c->removed || rc == CHASSIS_CONFIG ? 2 : rc == 0 || stopped ? 0 : 1;
+        bool clean = (rc == 0 || stopped) && !c->failed;
+        return c->removed || rc == CHASSIS_CONFIG ? 2 : clean ? 0 : 1;
     }
     move_to(c, LIFE_READY);
     notify_send("READY=1");

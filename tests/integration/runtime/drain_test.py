@@ -67,6 +67,19 @@ def a_signal_that_comes_twice_at_once_drains(running):
         expect("exit code", service.server.process.wait(20), 0)
 
 
+def a_service_that_was_ready_drains_although_its_boot_had_not_ended(running):
+    service = running.add(Probe(env={"PROBE_STOP": "ready"})).spawn()
+    expect("exit code", service.server.process.wait(30), 0)
+    expect("log", re.findall(r'"msg":"(ready|not ready|ended)"', service.output()),
+           ["ready", "not ready", "ended"])
+
+
+def a_failure_between_two_stages_of_the_boot_is_no_clean_stop(running):
+    service = running.add(Probe(env={"PROBE_STOP": "failure"})).spawn()
+    expect("exit code", service.server.process.wait(30), 1)
+    expect_in("log", "the test says so", service.output())
+
+
 def a_hang_up_is_ignored_where_it_was_at_the_start(running):
     before = signal.signal(signal.SIGHUP, signal.SIG_IGN)  # as nohup(1) does
     try:
@@ -150,6 +163,8 @@ def a_blueprint_that_is_away_does_not_hold_up_the_drain(running):
 
 main(calls_in_flight_are_answered_and_new_ones_refused, a_second_signal_ends_at_once,
      a_signal_that_comes_twice_at_once_drains, a_hang_up_is_ignored_where_it_was_at_the_start,
+     a_service_that_was_ready_drains_although_its_boot_had_not_ended,
+     a_failure_between_two_stages_of_the_boot_is_no_clean_stop,
      calls_that_are_open_are_named, handlers_that_block_at_the_same_time_are_all_served,
      after_the_grace_time_calls_are_cancelled,
      a_handler_deaf_to_cancellation_does_not_keep_the_process,

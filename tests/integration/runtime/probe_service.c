@@ -12,7 +12,8 @@
  *
  * With PROBE_ACCESS=service in its environment it serves registered processes only. With
  * PROBE_BOOT=start or prepare, that function of its runner waits for an event to be published, or
- * with probe.target for a call.
+ * with probe.target for a call. With PROBE_STOP=ready it asks to stop as it becomes ready. With
+ * PROBE_STOP=failure it fails, as by a damaged store, between two stages of the boot.
  */
 #include <fcntl.h>
 #include <poll.h>
@@ -23,6 +24,8 @@
 
 #include <chassis/chassis.h>
 #include <examples/echo/v1/echo.chassis.h>
+
+#include "runtime/runtime.h"
 
 struct settings {
     const char *target;
@@ -172,8 +175,23 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     return rc == 0 ? block(c, "start", err) : rc;
 }
 
+static bool stops_at(const char *moment)
+{
+    const char *wanted = getenv("PROBE_STOP");
+    return wanted != NULL && strcmp(wanted, moment) == 0;
+}
+
+static bool stop_and_pass(void *c)
+{
+    chassis_stop(c);
+    return true;
+}
+
 static int prepare(struct chassis *c, void *data, struct chassis_error *err)
 {
+    if (stops_at("failure")) {
+        chassis_runtime_fail(c, "the test says so");
+    }
     return block(c, "prepare", err);
 }
 
@@ -196,6 +214,9 @@ int main(int argc, char **argv)
     chassis_with_rpc_handler(c, service);
     chassis_with_broker(c, &chassis_broker_catalyst);
     chassis_with_runner(c, &runner);
+    if (stops_at("ready")) {
+        chassis_with_readiness(c, "stop", stop_and_pass, c);
+    }
     chassis_register(c, "tests", NULL, 0);
     return chassis_run(c);
 }
