@@ -5,5 +5,5 @@ chassis_test(NAME fuse-haproxy-adapter KIND integration SOURCES adapter_test.c l
 chassis_test(NAME fuse-haproxy-policy KIND integration SOURCES policy_test.c lab.c site.c
     DEPS os LIBS fuse_haproxy test_http)
 chassis_test(NAME fuse-haproxy-traffic KIND integration
-    SOURCES traffic_test.c lab.c site.c ../rpc/rig.c
-    DEPS os rpc http loop LIBS fuse_haproxy draft_proto_wkt test_http)
+    SOURCES traffic_test.c lab.c site.c
+    DEPS os LIBS fuse_haproxy rpc_rig test_http)

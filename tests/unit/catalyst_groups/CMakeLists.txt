@@ -5,6 +5,8 @@ chassis_test(NAME catalyst-groups-codec KIND unit SOURCES codec_test.c
     DEPS base LIBS catalyst_groups_rows)
 chassis_test(NAME catalyst-groups-delivery KIND unit SOURCES delivery_test.c rig.c
     DEPS base LIBS catalyst_groups)
+chassis_test(NAME catalyst-groups-delay KIND unit SOURCES delay_test.c rig.c
+    DEPS base LIBS catalyst_groups)
 chassis_test(NAME catalyst-groups-durable KIND unit SOURCES durable_test.c rig.c
     DEPS base LIBS catalyst_groups)
 chassis_test(NAME catalyst-groups-dead-letters KIND unit SOURCES dead_letter_test.c rig.c
