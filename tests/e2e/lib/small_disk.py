@@ -7,6 +7,7 @@ import shutil
 import struct
 import subprocess
 import sys
+from pathlib import Path
 
 from processes import Failed
 
@@ -92,9 +93,10 @@ class Failing:
             os.posix_fallocate(f.fileno(), 0, size)
         self.mount(path, "-o", "loop", self.image)
         number = os.stat(path).st_dev
-        queue = f"/sys/dev/block/{os.major(number)}:{os.minor(number)}/queue"
-        with open(f"{queue}/max_sectors_kb", "w", encoding="ascii") as f:
-            f.write("4")  # the loop driver reports no error for a request of which a part was written
+        self.request_size = Path(f"/sys/dev/block/{os.major(number)}:{os.minor(number)}/queue/max_sectors_kb")
+        self.usual_size = self.request_size.read_bytes()
+        # The loop driver reports no error for a request of which a part was written.
+        self.request_size.write_bytes(b"4")
 
     def mount(self, path, *argv):
         os.makedirs(path)
@@ -126,5 +128,6 @@ class Failing:
         self.mount(path, "-o", "loop", f"{path}.image")
 
     def remove(self):
+        self.request_size.write_bytes(self.usual_size)  # the device keeps it for its next user
         for path in reversed(self.mounts):
             subprocess.run(["umount", "-l", path], check=False)
