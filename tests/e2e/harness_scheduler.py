@@ -147,17 +147,22 @@ def spare_time_lets_more_tests_start(running):
 
 
 def a_quota_limits_how_many_tests_run(running):
-    old = {"cpu/cpu.cfs_period_us": "100000"}
-    for files, expected in (({}, 0), ({"cpu.max": "max 100000"}, 0), ({"cpu.max": "200000 100000"}, 6),
-                            ({"cpu.max": "1000 100000"}, 1), ({"cpu.max": "800000 100000"}, 0),
-                            ({**old, "cpu/cpu.cfs_quota_us": "-1"}, 0),
-                            ({**old, "cpu/cpu.cfs_quota_us": "150000"}, 4)):
-        cgroup = Path(running.directory("cgroup"))
-        (cgroup / "cpu").mkdir()
-        for name, text in files.items():
-            (cgroup / name).write_text(f"{text}\n")
+    def v1(folder, quota):
+        return {f"cpu/{folder}/cpu.cfs_period_us": "100000", f"cpu/{folder}/cpu.cfs_quota_us": quota}
+
+    for own, files, expected in (
+            ("", {}, 0), ("0::/", {"cpu.max": "max 100000"}, 0), ("0::/", {"cpu.max": "200000 100000"}, 6),
+            ("0::/", {"cpu.max": "1000 100000"}, 1), ("0::/", {"cpu.max": "800000 100000"}, 0),
+            ("0::/a/b/c", {"a/cpu.max": "100000 100000", "a/b/cpu.max": "200000 100000"}, 3),
+            ("0::/a", {"b/cpu.max": "100000 100000"}, 0), ("1:cpu:/", v1(".", "-1"), 0),
+            ("1:cpu:/docker/a", v1(".", "150000"), 4),
+            ("2:cpu,cpuacct:/a\n1:cpuset:/b\n0::/", v1("a", "200000") | v1("b", "100000"), 6)):
+        root = Path(running.directory("root"))
+        for name, text in [("proc/self/cgroup", own), *((f"sys/fs/cgroup/{n}", t) for n, t in files.items())]:
+            (root / name).parent.mkdir(parents=True, exist_ok=True)
+            (root / name).write_text(f"{text}\n")
         with mock.patch.object(scheduler, "CORES", range(8)):
-            check(scheduler.slots_by_quota(cgroup) == expected, f"{files} on eight cores: {expected}")
+            check(scheduler.slots_by_quota(root) == expected, f"{files} on eight cores: {expected}")
 
 
 @alone("it waits for a process of the lowest priority")

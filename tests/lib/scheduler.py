@@ -14,6 +14,7 @@ import select
 import signal
 import sys
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from xml.etree import ElementTree
 from zlib import crc32
@@ -29,7 +30,8 @@ SAMPLE_S = 0.1
 SPARE_MIN = 0.07  # the share of a sample that lets one more test start
 NICE_WEIGHT = 0.2  # work at a lower priority gets some time even from overloaded processors
 BRIEF_S = 1.5  # a test that ends so soon hands its place to the next, without a sample
-SLOTS_PER_QUOTA = 3  # for each processor that a container is allowed
+SLOTS_PER_QUOTA = 3  # for each processor that a quota allows
+QUOTA_FILES = {"": ["cpu.max"], "cpu": ["cpu.cfs_quota_us", "cpu.cfs_period_us"]}  # cgroup v2 and v1
 OUTPUT_SHOWN = 200_000
 
 
@@ -57,14 +59,26 @@ class Load:
         return self.last[0] - before[0] > SPARE_MIN * (self.last[1] - before[1])
 
 
-def slots_by_quota(cgroup: Path = Path("/sys/fs/cgroup")) -> int:
+def quotas(root: Path) -> Iterator[float]:
+    """In processors, of our control group and those above it. A container sees its own as the root."""
+    own = ""
+    with contextlib.suppress(OSError):
+        own = (root / "proc/self/cgroup").read_text("utf-8", "surrogateescape")
+    groups = {controller: Path(path) for controllers, path in re.findall(r"^\d+:(.*?):/(.*)", own, re.M)
+              for controller in controllers.split(",")}
+    for controller, files in QUOTA_FILES.items():
+        group = groups.get(controller, Path())
+        for folder in (root / "sys/fs/cgroup" / controller / each for each in (group, *group.parents)):
+            with contextlib.suppress(OSError, ValueError):  # no quota is "max", or -1 in cgroup v1
+                quota, period = (int(word) for name in files for word in (folder / name).read_bytes().split())
+                if quota > 0:
+                    yield quota / period
+
+
+def slots_by_quota(root: Path = Path("/")) -> int:
     """0 without a CPU quota. Under one, the processors look idle however much the tests wait for them."""
-    for files in (["cpu.max"], ["cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us"]):
-        with contextlib.suppress(OSError, ValueError):  # no quota is "max", or -1 in cgroup v1
-            quota, period = (int(word) for name in files for word in (cgroup / name).read_bytes().split())
-            if 0 < quota < period * len(CORES):
-                return max(1, SLOTS_PER_QUOTA * quota // period)
-    return 0
+    quota = min(quotas(root), default=len(CORES))
+    return max(1, int(SLOTS_PER_QUOTA * quota)) if quota < len(CORES) else 0
 
 
 def next_test(waiting: list[Test], running: list[Test], slots: int) -> Test | None:
