@@ -330,10 +330,9 @@ static void gather_end(const void *handlers, struct chassis_call *call, const vo
     chassis_defer(chassis_call_executor(call), &g->task);
 }
 
-#define SERVICE "draft.test.Probe"
 #define METHOD(n, ...)                                                                             \
     .method = (&(const struct chassis_method){                                                     \
-        .name = n, .path = "/" SERVICE "/" n, .service = SERVICE, __VA_ARGS__})
+        .name = n, .path = "/" RIG_SERVICE "/" n, .service = RIG_SERVICE, __VA_ARGS__})
 #define TYPED .request = (const void *)&google__protobuf__string_value__descriptor
 static const struct chassis_method_binding bindings[] = {
     {METHOD("Echo", .kind = CHASSIS_UNARY), .message = echo},
@@ -356,7 +355,7 @@ static const struct chassis_method_binding bindings[] = {
     {METHOD("Tell", .kind = CHASSIS_UNARY), .message = tell},
 };
 static const struct chassis_service_type type = {
-    .name = SERVICE, .methods = bindings, .n_methods = TEST_COUNT(bindings)};
+    .name = RIG_SERVICE, .methods = bindings, .n_methods = TEST_COUNT(bindings)};
 static const struct chassis_method_options method_options[] = {
     {.method = "Operate", .access = CHASSIS_ACCESS_OPERATOR},
     {.method = "Peer", .access = CHASSIS_ACCESS_PEER},

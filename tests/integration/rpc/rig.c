@@ -187,7 +187,7 @@ void result_wait_messages(struct result *r, unsigned n)
 
 static const char *path_of(const char *method, char path[128])
 {
-    snprintf(path, 128, "%s%s", method[0] == '/' ? "" : "/" SERVICE "/", method);
+    snprintf(path, 128, "%s%s", method[0] == '/' ? "" : "/" RIG_SERVICE "/", method);
     return path;
 }
 

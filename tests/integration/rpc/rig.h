@@ -15,6 +15,8 @@
 #include "rpc/recent.h"
 #include "rpc/server.h"
 
+#define RIG_SERVICE "draft.test.Probe"
+
 struct rig {
     struct chassis_pool *pool;
     struct chassis_server *server;
