@@ -2,9 +2,7 @@
 """A stream that lives in Kafka, through Catalyst's own calls: produced with acknowledgements,
 subscribed to, in a group, over restarts and a kill -9 of Catalyst. The cluster is librdkafka's mock,
 three brokers in a process of its own, since Debian has no Kafka."""
-import os
 import subprocess
-import sys
 import threading
 
 import lib  # noqa: F401
@@ -196,7 +194,8 @@ def what_kafka_does_not_take_is_refused(running):
     near = dctl(catalyst.address, "events", "produce", "--type", "near.made", "{}")
     check(near.code == 0, "what goes elsewhere is stored")
     client.close()
-    catalyst.stop()
+    wait_for("the report of the check", lambda: "a stream is unavailable" in catalyst.output())
+    check(catalyst.stop() == 0, "it stops in order")
     catalyst.start()
     client = Client(catalyst.address)
     wait_for("the refusal", lambda: produce(client, [6])[0].refusal.code ==
@@ -220,8 +219,5 @@ def a_group_goes_on_at_the_next_leader(running):
     check(wrong is None, wrong or "the events are there once and in order, and the group has missed none")
 
 
-if not os.path.exists(f"{processes.BIN}/kafka_mock"):
-    print("  skip built without librdkafka")
-    sys.exit(0)
 main(a_stream_in_kafka, killed_while_producing, what_kafka_does_not_take_is_refused,
      a_group_goes_on_at_the_next_leader)

@@ -164,8 +164,13 @@ static int backend_bounds(struct cat_backend_stream *stream, struct cat_log_stat
                           struct chassis_error *err)
 {
     int64_t low = 0, high = 0;
-    rd_kafka_resp_err_t error = rd_kafka_query_watermark_offsets(
-        stream->backend->consumer, stream->name, KAFKA_PARTITION, &low, &high, KAFKA_ANSWER_MS);
+    rd_kafka_t *rk = stream->backend->consumer;
+    rd_kafka_resp_err_t error =
+        cat_kafka_topic_offset(rk, stream->name, RD_KAFKA_OFFSET_BEGINNING, KAFKA_ANSWER_MS, &low);
+    if (error == 0) {
+        error =
+            cat_kafka_topic_offset(rk, stream->name, RD_KAFKA_OFFSET_END, KAFKA_ANSWER_MS, &high);
+    }
     *ret_state = (struct cat_log_state){
         .first = (uint64_t)low + 1, .last = (uint64_t)high, .readable = (uint64_t)high};
     return error == 0 ? 0 : failed(stream, error, err, "ask for topic");
@@ -277,9 +282,9 @@ static int backend_trim(struct cat_backend_stream *stream, uint64_t through,
 
 static int backend_ping(struct cat_backend_stream *stream, struct chassis_error *err)
 {
-    int64_t low, high;
-    rd_kafka_resp_err_t error = rd_kafka_query_watermark_offsets(
-        stream->backend->consumer, stream->name, KAFKA_PARTITION, &low, &high, CAT_REMOTE_CHECK_MS);
+    int64_t end;
+    rd_kafka_resp_err_t error = cat_kafka_topic_offset(
+        stream->backend->consumer, stream->name, RD_KAFKA_OFFSET_END, CAT_REMOTE_CHECK_MS, &end);
     tend(stream->backend, error != 0);
     return error == 0 ? 0 : failed(stream, error, err, "ask for topic");
 }
@@ -438,16 +443,11 @@ static int search_time(struct cat_backend_stream *stream, int64_t ms, uint64_t *
 static int backend_at_time(struct cat_backend_stream *stream, int64_t time_ns,
                            uint64_t *ret_sequence, struct chassis_error *err)
 {
-    rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
-    rd_kafka_topic_partition_t *partition =
-        rd_kafka_topic_partition_list_add(list, stream->name, KAFKA_PARTITION);
-    int64_t ms = time_ns / 1000000 + (time_ns % 1000000 > 0); /* Kafka counts milliseconds */
-    partition->offset = ms;
-    rd_kafka_resp_err_t error =
-        rd_kafka_offsets_for_times(stream->backend->consumer, list, KAFKA_ANSWER_MS);
-    error = error == 0 ? partition->err : error;
-    int64_t offset = partition->offset;
-    rd_kafka_topic_partition_list_destroy(list);
+    /* Kafka counts milliseconds, and negative ones name the ends of a topic. */
+    int64_t ms = time_ns > 0 ? time_ns / 1000000 + (time_ns % 1000000 > 0) : 0;
+    int64_t offset;
+    rd_kafka_resp_err_t error = cat_kafka_topic_offset(stream->backend->consumer, stream->name, ms,
+                                                       KAFKA_ANSWER_MS, &offset);
     if (error != 0) {
         return failed(stream, error, err, "find a time in topic");
     }

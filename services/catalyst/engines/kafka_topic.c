@@ -210,6 +210,24 @@ rd_kafka_resp_err_t cat_kafka_topic_open(rd_kafka_t *rk, const char *stream,
     return error;
 }
 
+/* rd_kafka_query_watermark_offsets ignores its timeout before librdkafka 2.3. */
+rd_kafka_resp_err_t cat_kafka_topic_offset(rd_kafka_t *rk, const char *topic, int64_t which,
+                                           int timeout_ms, int64_t *ret_offset)
+{
+    rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
+    rd_kafka_topic_partition_t *partition =
+        rd_kafka_topic_partition_list_add(list, topic, KAFKA_PARTITION);
+    partition->offset = which;
+    rd_kafka_resp_err_t error = rd_kafka_offsets_for_times(rk, list, timeout_ms);
+    error = error == 0 ? partition->err : error;
+    if (error == 0 && which < 0 && partition->offset < 0) {
+        error = RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE;
+    }
+    *ret_offset = error == 0 ? partition->offset : 0;
+    rd_kafka_topic_partition_list_destroy(list);
+    return error;
+}
+
 rd_kafka_resp_err_t cat_kafka_topic_trim(rd_kafka_t *rk, const char *topic, int64_t offset)
 {
     struct request r = request_begin(rk, -1);

@@ -16,6 +16,10 @@ enum { KAFKA_ANSWER_MS = 10000, KAFKA_PARTITION = 0 };
 rd_kafka_resp_err_t cat_kafka_topic_open(rd_kafka_t *rk, const char *stream,
                                          const struct cat_engine_plugin_options *options,
                                          char ret_topic[CAT_REMOTE_NAME_MAX]);
+/* The offset of RD_KAFKA_OFFSET_BEGINNING or _END, or the first one at or after a time in ms. That is
+ * negative if there is none. */
+rd_kafka_resp_err_t cat_kafka_topic_offset(rd_kafka_t *rk, const char *topic, int64_t which,
+                                           int timeout_ms, int64_t *ret_offset);
 /* Removes the messages before `offset`. */
 rd_kafka_resp_err_t cat_kafka_topic_trim(rd_kafka_t *rk, const char *topic, int64_t offset);
 rd_kafka_resp_err_t cat_kafka_topic_delete(rd_kafka_t *rk, const char *topic);
