@@ -61,7 +61,7 @@ static void unstage_caches(struct chassis *c)
 }
 
 /* Runners start before the listeners, so no call arrives before the service is set up.
- * Repositories outlive the workers, whose tasks may end a transaction after their answer. */
+ * Repositories and databases outlive the workers, whose tasks may go on after their answer. */
 static const struct runtime_stage stages[] = {
     {"log", stage_log, NULL},
     {"loop", stage_loop, unstage_loop},
@@ -70,8 +70,8 @@ static const struct runtime_stage stages[] = {
     {"tracing", stage_tracing, unstage_tracing},
     {"users", stage_users, unstage_users},
     {"repositories", stage_repositories, unstage_repositories},
-    {"workers", stage_workers, unstage_workers},
     {"databases", stage_databases, unstage_databases},
+    {"workers", stage_workers, unstage_workers},
     {"caches", stage_caches, unstage_caches},
     {"consensus", stage_cluster, unstage_cluster},
     {"rpc", stage_server, unstage_server},

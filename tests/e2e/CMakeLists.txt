@@ -16,5 +16,6 @@ chassis_service(NAME traced_service SOURCES traced_service.c LIBS draft_proto_ec
 foreach(plugin cache-redis sql-sqlite)
     if(TARGET ${plugin})
         add_dependencies(traced_service ${plugin})
+        add_dependencies(counter_lingers ${plugin})
     endif()
 endforeach()
