@@ -1,11 +1,12 @@
 # shellcheck shell=bash disable=SC2154,SC2034,SC2016
 # Installing what is missing: the packages of cmake/packages.txt, and libraft.
 
-# The lines of the groups given, each once.
+# The lines of the groups given. Of several for one package, the last.
 packages_of() {
     awk -v want=" $* " '/^#/ || NF == 0 { next }
         /^\[/ { gsub(/[][]/, ""); on = index(want, " " $1 " "); next }
-        on && !seen[$1]++' "$root/cmake/packages.txt" | sort
+        on { lines[$1] = $0 }
+        END { for (package in lines) print lines[package] }' "$root/cmake/packages.txt" | sort
 }
 
 # Whether what a package brings is there, wherever it came from.

@@ -20,9 +20,12 @@ limited() {
     return $code
 }
 
+# A PPA or a vendor's archive may have the same code name and component.
 system_mirror() {
+    local origin=Debian
+    [ "$system" != noble ] || origin=Ubuntu
     apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' "Codename: $system" \
-        'Component: main' | sed -n 1p
+        'Component: main' "Origin: $origin" | sed -n 1p
 }
 
 # private_apt deb|deb-src SUITE ADVICE ARGUMENT…: apt-get in build/deps, with one source at the

@@ -15,7 +15,8 @@ RAFT_H = "".join(f"#define RAFT_VERSION_{part} {n}\n" for part,
                  n in (("MAJOR", 0), ("MINOR", 22), ("RELEASE", 1)))
 APT = """echo "$*" >>"$SYSTEM/asked"
 case $* in
-indextargets*) echo file:/mirror ;;
+indextargets*"Origin: $ORIGIN"*) echo file:/mirror ;;
+indextargets*) echo file:/vendor; echo file:/mirror ;;
 *source\\ --download-only\\ raft) cat "$DRAFT_DEPS/apt/etc/sources.list" >>"$SYSTEM/asked"
     cp "$SYSTEM/raft.tar.gz" raft_0.22.1.orig.tar.gz ;;
 esac"""
@@ -27,6 +28,7 @@ class System:
     def __init__(self, running, codename):
         self.root = Path(running.directory("a system"))
         self.bin, self.deps = self.root / "bin", self.root / "build/deps"
+        self.origin = "Ubuntu" if codename == "noble" else "Debian"
         self.bin.mkdir()
         self.deps.mkdir(parents=True)
         shutil.copy(f"{processes.SOURCE}/dev", self.root)
@@ -52,7 +54,7 @@ class System:
     def dev(self, *words, path=os.environ["PATH"], **env):
         return run([self.root / "dev", *words], env={
             "PATH": f"{self.bin}:{path}", "SYSTEM": str(self.root), "DRAFT_DEPS": str(self.deps),
-            "DRAFT_LIBRAFT": "",
+            "DRAFT_LIBRAFT": "", "ORIGIN": self.origin,
             "DRAFT_OS_RELEASE": f"{self.root}/os-release", **env})
 
     def asked(self):
@@ -105,6 +107,9 @@ def another_system_is_told_what_to_install(running):
     check(system.dev("build").code == 0 and "-DDRAFT_WERROR=OFF" in system.asked(),
           "when all is there, it builds")
     check(all(line.startswith("cmake") for line in system.asked().splitlines()), "apt is never asked")
+    system.program("pkg-config", '[ "$2" != rdkafka ]')
+    check(system.dev("build").code == 0 and "librdkafka-dev (" in system.dev("test").err,
+          "only the tests need the library of a plugin")
 
 
 def foreign_tests_say_that_they_need_micromamba(running):
@@ -167,15 +172,18 @@ def cmake_refuses_an_untested_grpc(running):
     work = Path(running.directory("grpc"))
     found = run(["pkg-config", "--maximum-traverse-depth=3", "--variable=pcfiledir", "grpc"])
     installed = Path(found.out.strip(), "grpc.pc").read_text()
-    (work / "grpc.pc").write_text(installed.replace("Version: 29.", "Version: 56."))
     (work / "CMakeLists.txt").write_text("cmake_minimum_required(VERSION 3.25)\nproject(draft C)\n"
                                          f'include("{processes.SOURCE}/cmake/Dependencies.cmake")\n')
     configure = ["cmake", "-G", "Ninja", "-S", work, "-B", work / "build",
                  f"-DDRAFT_RAFT_ROOT={os.environ['DRAFT_LIBRAFT']}"]
-    done = run(configure, env={"PKG_CONFIG_PATH": str(work)}, seconds=300)
-    check(done.code != 0 and "DRAFT_UNTESTED_GRPC" in done.err, "refused, with the way around it")
-    check(run([*configure, "-DDRAFT_UNTESTED_GRPC=ON"], env={"PKG_CONFIG_PATH": str(work)},
-              seconds=300).code == 0, "taken")
+    for core, variable, options, taken in (
+            (56, "", [], False), (29, "", [], True), (56, "0", [], False), (56, "1", [], True),
+            (56, "", ["-DDRAFT_UNTESTED_GRPC=OFF"], False), (56, "", ["-DDRAFT_UNTESTED_GRPC=ON"], True)):
+        (work / "grpc.pc").write_text(installed.replace("Version: 29.", f"Version: {core}."))
+        done = run(configure + options, env={"PKG_CONFIG_PATH": str(work), "DRAFT_UNTESTED_GRPC": variable},
+                   seconds=300)
+        check(done.code == 0 if taken else done.code != 0 and "DRAFT_UNTESTED_GRPC" in done.err,
+              f"core {core}, '{variable}', {options}: {'taken' if taken else 'refused, with the way around'}")
 
 
 main(debian_13_takes_an_installed_libraft, ubuntu_builds_libraft_from_its_sources,
