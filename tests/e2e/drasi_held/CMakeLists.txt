@@ -1,6 +1,3 @@
-if(NOT TARGET drasi)
-    return()
-endif()
 chassis_service(NAME drasi_held SOURCES version.c ${PROJECT_SOURCE_DIR}/services/drasi/main.c
     LIBS drasi_rpc drs_web)
 target_link_options(drasi_held PRIVATE LINKER:--wrap=chassis_consensus_version)
