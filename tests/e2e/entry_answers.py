@@ -127,12 +127,15 @@ def check_who_is_blamed(door, silent):
 
 def an_answer_that_is_cut_off_ends_with_an_error(running):
     """It has no length, so nothing else tells the client."""
-    has_begun = threading.Semaphore(0)
+    routes = {"plain": {}, "timed": {"timeout": "60s"},
+              "both": {"timeout": "60s", "retry": {"on": ["CONNECT_FAILURE"], "retries": 1}}}
+    cases = list(product(routes, ("short", "whole", "close", "reset", "garbled"), (1, 2)))
+    has_begun = {f"/{route}/{how}/{major}": threading.Event() for route, how, major in cases}
 
     def stream(request):
         request.wfile.write(b"HTTP/1.1 201 Created\r\nconnection: close\r\ntransfer-encoding: chunked\r\n\r\n"
                             b"4\r\npart\r\n" + (b"0\r\n\r\n" if "/short" in request.path else b""))
-        has_begun.acquire(timeout=60)
+        has_begun[request.path].wait(60)
         if "/whole" in request.path:
             request.wfile.write(b"0\r\n\r\n")
         if "/garbled" in request.path:
@@ -143,7 +146,8 @@ def an_answer_that_is_cut_off_ends_with_an_error(running):
         with closing(HTTPConnection("127.0.0.1", door.port, 60)) as connection:
             connection.request("GET", path)
             response = connection.getresponse()
-            has_begun.release()
+            check(response.status == 201, f"{path} begins with {response.status}")
+            has_begun[path].set()
             with suppress(IncompleteRead, ConnectionResetError):
                 return response.read() == b"part"
         return False
@@ -152,17 +156,15 @@ def an_answer_that_is_cut_off_ends_with_an_error(running):
         number = wire.begin("GET", path)
         while wire.receive()[:2] != (number, DATA):
             pass
-        has_begun.release()
+        has_begun[path].set()
         return number in wire.ended or wire.until_the_end_of(number)[-1][1] != RESET
 
     door, wanted = LoggedDoor(running), {}
-    routes = {"plain": {}, "timed": {"timeout": "60s"},
-              "both": {"timeout": "60s", "retry": {"on": ["CONNECT_FAILURE"], "retries": 1}}}
     app = running.add(Application(stream))
     door.add(*({"name": name, "match": {"path_prefix": f"/{name}"}, "targets": app.targets, **fields}
                for name, fields in routes.items()))
     wire = running.add(Http2(door.port))
-    for route, how, major in product(routes, ("short", "whole", "close", "reset", "garbled"), (1, 2)):
+    for route, how, major in cases:
         path, whole = f"/{route}/{how}/{major}", how in ("short", "whole")
         got = (is_whole_by_http1 if major == 1 else is_whole_by_http2)(path)
         check(got == whole, f"{path} ends {'normally' if whole else 'with an error'}")
@@ -177,12 +179,12 @@ def an_answer_that_is_cut_off_ends_with_an_error(running):
 
 def a_compressed_answer_that_is_cut_off_ends_with_an_error(running):
     """The target gave a length, but the client gets none."""
-    has_begun = threading.Semaphore(0)
+    has_begun = {f"/{how}": threading.Event() for how in ("whole", "close", "reset")}
 
     def half(request):
         request.wfile.write(b"HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-type: text/plain\r\n"
                             b"content-length: 8000\r\n\r\n" + b"a" * 4000)
-        has_begun.acquire(timeout=60)
+        has_begun[request.path].wait(60)
         if "/whole" in request.path:
             request.wfile.write(b"a" * 4000)
         close_as_asked(request)
@@ -194,7 +196,7 @@ def a_compressed_answer_that_is_cut_off_ends_with_an_error(running):
         number = wire.begin("GET", f"/{how}", {"accept-encoding": "gzip"})
         while (frame := wire.receive())[:2] != (number, DATA):
             pass
-        has_begun.release()
+        has_begun[f"/{how}"].set()
         whole = wire.until_the_end_of(number)[-1][1] != RESET
         check(frame[2].startswith(b"\x1f\x8b") and whole == (how == "whole"), f"{how}: whole is {whole}")
 
