@@ -142,7 +142,7 @@ function(chassis_test_properties kind name timeout)
     set_tests_properties(${kind}/${name} PROPERTIES LABELS ${kind} TIMEOUT ${timeout}
         ENVIRONMENT "${DRAFT_TEST_ENVIRONMENT}")
     set_tests_properties(${kind}/${name} PROPERTIES SKIP_RETURN_CODE 77
-        FAIL_REGULAR_EXPRESSION "==ERROR: [A-Za-z]+Sanitizer") # of a child process
+        FAIL_REGULAR_EXPRESSION "==ERROR: [A-Za-z]+Sanitizer;[0-9]: runtime error: ") # of a child process
     if(kind MATCHES "^(sim|lint)$" OR (kind STREQUAL unit AND name IN_LIST DRAFT_BACKGROUND_UNIT_TESTS))
         set_property(TEST ${kind}/${name} APPEND PROPERTY LABELS background)
     endif()

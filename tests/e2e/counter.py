@@ -172,6 +172,7 @@ def mistaken(running, mistake):
 
 
 def does_not_start(node, mistake, text):
+    processes.expect_panic(text)
     done = run(node.argv(), env={"MISTAKE": mistake})
     said = (done.out + done.err).strip()
     check(done.code != 0 and text in said, f"{mistake}: {said[-400:]}")
@@ -213,7 +214,7 @@ def wrong_tables_are_named_at_the_start(running):
 
 def a_stop_waits_for_readers_that_have_answered(running):
     codes = {}
-    for way in ("kit", "consensus", "repository"):
+    for way in ("kit", "consensus", "repository", "database"):
         node = counters(running, 1).nodes[0]
         node.program, node.env = "counter_lingers", {"MALLOC_PERTURB_": "85"}
         get(node.start(), way)

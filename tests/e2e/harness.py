@@ -4,6 +4,7 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
+from xml.sax.saxutils import escape
 
 import lib
 from e2e import check, main, processes, run
@@ -12,7 +13,7 @@ TOOLS = f"{processes.SOURCE}/tests/lib"
 SAMPLE = f"""
 import sys
 sys.path.insert(0, {lib.__path__[0]!r})
-from e2e import ALL, alone, background, main, processes, release_only
+from e2e import ALL, alone, background, main, processes, release_only, run
 
 def waits(running):
     print("waiting", flush=True)
@@ -40,6 +41,23 @@ def forgets(running):
 def crashes(running):
     program = "ulimit -c 0; trap 'kill -ABRT $$' TERM; echo up; while :; do sleep 0.1; done"
     running.add(processes.Server(["sh", "-c", program])).first_line()
+
+def aborts(running):
+    processes.expect_panic("another reason")
+    running.add(processes.Server(["sh", "-c", "ulimit -c 0; kill -ABRT $$"])).process.wait()
+
+def hangs(running):
+    server = processes.Server(["sh", "-c", "trap '' TERM; echo up; exec sleep 300"])
+    server.first_line()
+    server.stop(seconds=0.1)
+
+def polls(running):
+    processes.BIN = running.directory("bin")
+    processes.os.symlink("/bin/sh", processes.BIN + "/dctl")
+    processes.dctl("-c", "echo a.c:1:2: runtime error: overflow >&2")
+
+def runs(running):
+    run(["sh", "-c", "ulimit -c 0; kill -SEGV $$"])
 
 def overflows_without_a_log(running):
     processes.Server(["sh", "-c", "echo ==1==ERROR: AddressSanitizer: stack-overflow >&2"]).process.wait()
@@ -72,8 +90,10 @@ def a_signal_ends_all_cases(running):
 
 
 def a_server_that_ends_badly_fails_its_case(running):
-    file = sample(running, text=SAMPLE.replace("main(passes", "main(forgets, crashes, passes"))
-    for case, text in (("forgets", "a sanitizer reports"), ("crashes", "crashed while it stopped: Aborted")):
+    texts = {"forgets": "a sanitizer reports", "crashes": "crashed: Aborted", "aborts": "crashed: Aborted",
+             "hangs": "did not stop within 0.1 s", "polls": "a sanitizer reports", "runs": "crashed: Segm"}
+    file = sample(running, text=SAMPLE.replace("main(passes", f"main({', '.join(texts)}, passes"))
+    for case, text in texts.items():
         done = run([sys.executable, file, case])
         check(done.code == 1 and text in done.out, f"{case}: {text}")
 
@@ -105,6 +125,20 @@ def a_run_counts_what_passed_failed_and_was_skipped(running):
         check(done.code == 1 and text in done.out, text)
 
 
+def what_node_skips_is_counted(running):
+    file = sample(running, "a.test.mjs", """import { test } from "node:test";
+        test("a # SKIP", () => {});
+        test("b", { skip: "no screen" }, () => {});
+        test("c", (t) => t.test("d", { todo: true }, () => { throw new Error(); }));""")
+    done = run([f"{processes.SOURCE}/tests/e2e/clients/run.sh", file], seconds=500)
+    report = file.with_name("run.xml")
+    report.write_text(f'<testsuite><testcase name="a"><system-out>{escape(done.out)}</system-out></testcase>'
+                      "</testsuite>")
+    summary = run([f"{TOOLS}/report.py", report]).out
+    check("no screen: a case of a" in summary and summary.endswith("1 passed, 0 failed, 2 skipped\n"),
+          summary)
+
+
 def the_summary_gives_the_reason_of_each_kind_of_failure(running):
     noise = "ERROR: harmless\n" + "noise\n" * 30
     file = sample(running).with_name("run.xml")
@@ -124,4 +158,5 @@ def the_summary_gives_the_reason_of_each_kind_of_failure(running):
 
 
 main(an_unknown_case_fails, a_signal_ends_all_cases, a_server_that_ends_badly_fails_its_case,
-     a_run_counts_what_passed_failed_and_was_skipped, the_summary_gives_the_reason_of_each_kind_of_failure)
+     a_run_counts_what_passed_failed_and_was_skipped, what_node_skips_is_counted,
+     the_summary_gives_the_reason_of_each_kind_of_failure)

@@ -5,7 +5,7 @@ import os
 import shutil
 
 import lib  # noqa: F401
-from e2e import check, client, main, status_of, wait_for
+from e2e import check, client, main, processes, status_of, wait_for
 
 WRITES = 500
 
@@ -78,6 +78,7 @@ def a_node_that_differs_stops(running):
     with client(c.address) as one:
         for i in range(10):
             one.set(f"other/{i}", "x")
+    processes.expect_panic("nodes that differ")
     a.spawn()
     ended = wait_for("the end of a node", lambda: next((n for n in (a, b, c) if not n.alive()), None))
     check("nodes that differ" in ended.output(), f"{ended.name} stops and says why")

@@ -129,7 +129,8 @@ def wait_for(what: str, condition: Callable[[], Any], seconds: float = 30.0,
 
 RUNNING: set[Server] = set()  # every Server that was started and not stopped
 
-SANITIZER_REPORTS: list[str] = []  # of the programs that have ended, and crashes while they stopped
+BAD_ENDS: list[str] = []  # of programs: a sanitizer's report, a crash, or a stop that hangs
+EXPECTED_PANICS: list[str] = []  # texts of panics that the running case brings about
 CRASHES = (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGILL, signal.SIGFPE)
 SANITIZER_REPORT = re.compile(r"^(==\d+==ERROR: \w+Sanitizer|WARNING: ThreadSanitizer|\S+: runtime error: )",
                               re.M)
@@ -138,7 +139,25 @@ SANITIZER_REPORT = re.compile(r"^(==\d+==ERROR: \w+Sanitizer|WARNING: ThreadSani
 def note_sanitizer_report(who: str, output: str) -> None:
     found = SANITIZER_REPORT.search(output)
     if found:
-        SANITIZER_REPORTS.append(f"a sanitizer reports on {who}:\n{output[found.start():][:8000]}")
+        BAD_ENDS.append(f"a sanitizer reports on {who}:\n{output[found.start():][:8000]}")
+
+
+def expect_panic(text: str) -> None:
+    EXPECTED_PANICS.append(text)
+
+
+def note_crash(who: str, code: int, output: str) -> None:
+    expected = code == -signal.SIGABRT and any(text in output for text in EXPECTED_PANICS)
+    if -code in CRASHES and not expected:
+        BAD_ENDS.append(f"{who} crashed: {signal.strsignal(-code)}\n{output[-8000:]}")
+
+
+def dctl(*words: str) -> subprocess.CompletedProcess[str]:
+    """For polling: a run may fail, but not by a crash."""
+    done = subprocess.run([f"{BIN}/dctl", *words], capture_output=True, text=True, check=False)
+    note_sanitizer_report(str(done.args), done.stderr)
+    note_crash(str(done.args), done.returncode, done.stderr)
+    return done
 
 
 def stop_all() -> None:
@@ -150,8 +169,8 @@ def stop_all() -> None:
 def at_exit() -> None:
     """A report that no case has taken fails the program."""
     stop_all()
-    if SANITIZER_REPORTS:
-        print("\n".join(f"  FAIL {report}" for report in SANITIZER_REPORTS), flush=True)
+    if BAD_ENDS:
+        print("\n".join(f"  FAIL {report}" for report in BAD_ENDS), flush=True)
         os._exit(1)
 
 
@@ -167,7 +186,6 @@ class Server:
     def __init__(self, argv: list[str], cwd: str | None = None, env: dict[str, str] | None = None,
                  log: str | None = None) -> None:
         self.argv, self.log = argv, log
-        self.stopping = False  # it was told to end, and how it did has not been looked at
         out = open(log, "ab") if log else None
         self.log_start = out.tell() if out else 0
         self.process = subprocess.Popen(argv, cwd=cwd, env=env, stdout=out or subprocess.PIPE,
@@ -211,17 +229,16 @@ class Server:
     def stop(self, how: int = signal.SIGTERM, seconds: float = 20) -> int:
         """The exit code, negative after a signal."""
         if self.alive():
-            self.stopping = how not in CRASHES
             self.process.send_signal(how)
+            self.process.send_signal(signal.SIGCONT)  # it may be frozen
             try:
                 self.process.wait(seconds)
             except subprocess.TimeoutExpired:
+                BAD_ENDS.append(f"{self.argv[0]} did not stop within {seconds:g} s\n{self.tail()}")
                 self.process.kill()
                 self.process.wait()
-        if self.stopping and -self.process.returncode in CRASHES:
-            SANITIZER_REPORTS.append(f"{self.argv[0]} crashed while it stopped: "
-                                     f"{signal.strsignal(-self.process.returncode)}\n{self.tail()}")
-        self.stopping = False
+        if self in RUNNING and -self.process.returncode in CRASHES:
+            note_crash(self.argv[0], self.process.returncode, self.tail())
         if self in RUNNING and self.log and os.path.isfile(self.log):
             with open(self.log, "rb") as f:
                 f.seek(self.log_start)
@@ -408,9 +425,8 @@ class Cluster:
     def status(self, node: Any = None) -> Any:
         """What `dctl cluster status` says, None when it gives no answer."""
         where = [node] if node else self.living()
-        done = subprocess.run([f"{BIN}/dctl", "cluster", "status", "-o", "json", "--endpoint",
-                               ",".join(n.address for n in where), "--timeout", "2s"],
-                              capture_output=True, text=True, check=False)
+        done = dctl("cluster", "status", "-o", "json", "--endpoint", ",".join(n.address for n in where),
+                    "--timeout", "2s")
         return json.loads(done.stdout) if done.returncode == 0 else None
 
     def leader(self) -> Service | None:
@@ -446,7 +462,6 @@ class Cluster:
     def stop(self) -> None:
         for node in self.living():
             node.server.process.terminate()
-            node.server.stopping = True
         for node in self.nodes:
             node.stop()
 

@@ -25,6 +25,7 @@ FAILURE = re.compile(r"^(  FAIL "  # an end-to-end case
                      r"|(ERROR: (.*\n){1,8})?(Could not run test: |\[  ERROR   \])"  # cmocka, with fail_msg
                      r"| *not ok |# \w*Error\b"  # node, in a test and outside
                      r"|==\d+==ERROR|WARNING: ThreadSanitizer|\S+: runtime error: )", re.M)
+NODE_SKIP = re.compile(r"^ *(?:not )?ok \d+ - .*? # ((?:SKIP|TODO)\b.*)", re.M)  # in TAP
 
 
 def first_failure(output: str) -> list[str]:
@@ -55,7 +56,7 @@ class Results:
             self.failed.append(f"{name}: {failure.get('message')}{said}")
             return
         self.passed += 1
-        for reason in reasons:  # single cases of a program that passed
+        for reason in reasons + NODE_SKIP.findall(output):  # single cases of a program that passed
             self.skipped[reason].append(f"a case of {name}")
 
     def read(self, file: Path, selected: bool) -> None:

@@ -25,6 +25,7 @@ done
 flock -u 9
 cd "$work"
 case $1 in
-*.test.mjs) exec node --no-opt --test --test-concurrency=1 "$1" ;; # optimising costs more than it saves
+# Optimising costs more than it saves. tests/lib/report.py reads TAP.
+*.test.mjs) exec node --no-opt --test --test-reporter=tap --test-concurrency=1 "$1" ;;
 *) exec node "$@" ;;
 esac

@@ -19,11 +19,20 @@ export async function until(what, condition, ms = 30000) {
   }
 }
 
-function ended(child) {
-  return new Promise((resolve) => {
-    if (child.exitCode !== null || child.signalCode !== null) resolve();
-    else child.once("exit", resolve);
-  });
+// A crash fails the test, and so does a stop that hangs.
+async function end(child, log = () => "") {
+  const ended = () => child.exitCode !== null || child.signalCode !== null;
+  child.kill("SIGTERM");
+  child.kill("SIGCONT"); // it may be frozen
+  try {
+    await until(`the stop of ${child.spawnfile}`, ended);
+  } finally {
+    child.kill("SIGKILL");
+  }
+  if (/^SIG(SEGV|ABRT|BUS|ILL|FPE)$/.test(child.signalCode)) {
+    process.exitCode = 1; // also if the caller is a hook whose error is not counted
+    throw new Error(`${child.spawnfile} crashed with ${child.signalCode}\n${log().slice(-8000)}`);
+  }
 }
 
 function listen(...address) {
@@ -56,8 +65,7 @@ export async function service(name, flags = [], env = {}) {
   child.stdout.on("data", (d) => { log += d; });
   child.stderr.on("data", (d) => { log += d; });
   const stop = async () => {
-    child.kill("SIGTERM");
-    await ended(child);
+    await end(child, () => log);
     rmSync(dir, { recursive: true, force: true });
     return { code: child.exitCode, log };
   };
@@ -99,6 +107,6 @@ export async function interopServer() {
   const port = await until("interop_server to print its port", () => text.match(/^(\d+)\n/)?.[1]);
   return {
     rpc: Number(port),
-    stop: async () => { child.kill("SIGTERM"); await ended(child); },
+    stop: () => end(child),
   };
 }

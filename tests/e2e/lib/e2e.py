@@ -151,9 +151,10 @@ def run_case(case):
         running.show()
     finally:
         running.end()
-    while processes.SANITIZER_REPORTS:
+    processes.EXPECTED_PANICS.clear()
+    while processes.BAD_ENDS:
         passed = False
-        print(f"  FAIL {processes.SANITIZER_REPORTS.pop(0)}", flush=True)
+        print(f"  FAIL {processes.BAD_ENDS.pop(0)}", flush=True)
     return passed
 
 
@@ -181,6 +182,7 @@ class Done:
         self.code, self.out, self.err = done.returncode, done.stdout, done.stderr
         if isinstance(self.err, str):
             processes.note_sanitizer_report(str(done.args), self.err)
+            processes.note_crash(str(done.args), self.code, self.err)
 
     def json(self):
         return json.loads(self.out)

@@ -100,8 +100,8 @@ class Lan:
         return self
 
     def dctl(self, node, *words):
-        return subprocess.run([f"{processes.BIN}/dctl", *words, "--endpoint", node.address, *self.trust,
-                               "--cluster-secret", self.secret], capture_output=True, text=True, check=False)
+        return processes.dctl(*words, "--endpoint", node.address, *self.trust,
+                              "--cluster-secret", self.secret)
 
     def rows(self, node):
         done = self.dctl(node, "cluster", "status", "-o", "json", "--timeout", "5s")

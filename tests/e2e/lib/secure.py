@@ -1,7 +1,6 @@
 """A cluster of Blueprint with TLS on all ports but the admin's. Callers need no certificate."""
 import functools
 import json
-import subprocess
 
 import certificates
 import processes
@@ -25,7 +24,6 @@ class SecureCluster(processes.Cluster):
 
     def status(self, node=None):
         endpoints = ",".join(n.address for n in ([node] if node else self.living()))
-        done = subprocess.run([f"{processes.BIN}/dctl", "cluster", "status", "-o", "json", "--endpoint",
-                               endpoints, "--timeout", "2s", "--ca", self.authority.ca],
-                              capture_output=True, text=True, check=False)
+        done = processes.dctl("cluster", "status", "-o", "json", "--endpoint", endpoints, "--timeout", "2s",
+                              "--ca", self.authority.ca)
         return json.loads(done.stdout) if done.returncode == 0 else None
