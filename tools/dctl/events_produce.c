@@ -285,15 +285,17 @@ static int finish(struct producing *p, int rc, struct chassis_error *err)
         p->broken = !dctl_duplex_wait(p->stream, WAIT_MS);
         dctl_meter_show(&p->meter);
     }
-    uint64_t lost = under_way(p);
     struct chassis_error status = {0};
     int ended = dctl_duplex_close(p->stream, false, &status);
+    uint64_t lost = under_way(p);
     dctl_meter_fini(&p->meter);
     bool local = rc != 0 && err->code != 0;
     if (local) {
         return rc;
     }
-    if (ended != 0 || lost != 0) {
+    /* A node that stops may end the stream with an error after its last answer. */
+    bool all_answered = rc == 0 && p->n_events == 0 && p->sent != 0 && lost == 0;
+    if (!all_answered && (ended != 0 || lost != 0)) {
         chassis_error_set(err, ended != 0 ? ended : CHASSIS_UNAVAILABLE, "%s",
                           ended != 0 ? chassis_error_text(&status) : "the server ended the stream");
         return chassis_error_wrap(err, "%llu batches were not acknowledged",

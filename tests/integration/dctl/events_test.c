@@ -206,6 +206,14 @@ static void produce_counts_what_was_not_acknowledged(void **state)
     assert_exit(DCTL_UNAVAILABLE, "1 batches were not acknowledged: going away");
 }
 
+static void produce_succeeds_if_the_stream_fails_after_the_last_answer(void **state)
+{
+    fake_script(catalyst, "PublishStream", .reply = "{'accepted':1,'lastSequence':7}",
+                .code = CHASSIS_UNAVAILABLE);
+    RUN_OK("events", "produce", "-d", "{\"type\":\"t\"}");
+    assert_contains(ran.out, " 7 ");
+}
+
 static void consume_prints_events_and_goes_on_where_the_stream_broke(void **state)
 {
     static const char *const parts[] = {TWO(10, 11) ",'nextSequence':12}",
@@ -401,6 +409,7 @@ int main(void)
         TEST(produce_says_which_event_was_refused_and_exits_with_1),
         TEST(produce_says_what_is_wrong_with_an_event_before_it_is_sent),
         TEST(produce_counts_what_was_not_acknowledged),
+        TEST(produce_succeeds_if_the_stream_fails_after_the_last_answer),
         TEST(consume_prints_events_and_goes_on_where_the_stream_broke),
         TEST(consume_sends_filters_and_tells_of_a_gap),
         TEST(consume_knows_places_by_word_number_and_time),
