@@ -333,7 +333,7 @@ up_summary() {
     printf '   output of all: build/up/%d/log\n' "$nodes"
     say "worth trying (in another terminal)"
     cat <<TEXT
-   export PATH=$(printf %q "$root")/build/release/bin:\$PATH DRAFT_ENDPOINT=$up_endpoint
+   export PATH=\$PATH:$(printf %q "$root")/build/release/bin DRAFT_ENDPOINT=$up_endpoint
    dctl cluster status; dctl machine list
    dctl kv watch                        # and elsewhere: dctl kv set color blue
    dctl call examples.crud.v1.CrudService/Create -d '{"name":{"firstName":"Ada"}}' --service crud
