@@ -223,6 +223,29 @@ def a_silent_server_does_not_hold_up_the_end(running):
     check(code == 0, "reads that wait for it time out together")
 
 
+def readers_of_many_streams_do_not_hold_up_the_end(running):
+    nats = running.add(Nats()).start()
+    catalyst = running.service("catalyst", [f"--catalyst.engines.nats.url={nats.url}"])
+    for number in range(8):
+        far = Stream(catalyst, "nats", name=f"far{number}")
+        far.store([0])
+        check(far.numbers() == [0], f"{far.name} is read")
+    nats.server.freeze()
+    check(catalyst.stop() == 0, "it ends in order")
+
+
+def streams_that_cannot_be_opened_do_not_hold_up_the_end(running):
+    broker = running.add(kafka.Broker())
+    catalyst = running.service("catalyst", [f"--catalyst.engines.kafka.url={broker.url}"])
+    for number in range(8):
+        Stream(catalyst, "kafka", name=f"far{number}")
+    catalyst.stop()
+    broker.remove()
+    catalyst.spawn().listening()
+    wait_for("the first attempt", lambda: "Connection refused" in catalyst.output())
+    check(catalyst.stop() == 0, "it ends in order")
+
+
 def deleted_and_delayed_events_are_passed_over(running):
     nats = running.add(Nats()).start()
     far = started(running, "nats", nats.url)
@@ -262,4 +285,5 @@ main(a_limit_on_bytes_holds, a_limit_on_bytes_keeps_small_events_behind_large_on
      what_nats_stored_after_the_timeout_stands_once, an_event_too_large_for_nats_is_refused_alone,
      kafka_keeps_events_for_as_long_as_catalyst_says, names_do_not_collide_in_kafka, kafka_answers_strangely,
      a_window_that_could_not_be_set_is_set_later, deleted_and_delayed_events_are_passed_over,
-     groups_miss_nothing_after_a_server_lost_events, a_silent_server_does_not_hold_up_the_end)
+     groups_miss_nothing_after_a_server_lost_events, a_silent_server_does_not_hold_up_the_end,
+     readers_of_many_streams_do_not_hold_up_the_end, streams_that_cannot_be_opened_do_not_hold_up_the_end)

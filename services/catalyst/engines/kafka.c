@@ -251,7 +251,7 @@ static int backend_open(struct cat_backend *backend, const char *name,
     if (rc != 0) {
         tend(backend, true);
         free(stream);
-        return rc;
+        return error == RD_KAFKA_RESP_ERR__TRANSPORT ? CHASSIS_DEADLINE_EXCEEDED : rc;
     }
     stream->reading = rd_kafka_topic_new(backend->consumer, stream->name, NULL);
     if (ret_state->first <= ret_state->last) {

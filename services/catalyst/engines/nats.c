@@ -6,10 +6,12 @@
 
 #include "base/assert.h"
 #include "catalyst/engines/nats_store.h"
+#include "os/os.h"
 
 enum {
     NEXT_MS = 2000, /* for an event that is known to be there */
     FLUSH_MS = 1000,
+    END_PAUSE_MS = 5000, /* after an attempt to end subscriptions that got no answer */
     CLUSTER_REPLICAS = 3,
     MESSAGE_OVERHEAD =
         93, /* JetStream's bytes beyond subject and event: its record and our header */
@@ -19,6 +21,7 @@ enum {
 struct ended {
     struct ended *next;
     natsSubscription *subscription;
+    bool unsubscribed;
 };
 
 /* ---- ends of subscriptions ---- */
@@ -33,6 +36,20 @@ static void destroy_ended(struct cat_backend *backend)
     }
 }
 
+/* False if the server does not answer. Unsubscribing deletes a consumer, and waits seconds for that. */
+static bool unsubscribe_ended(struct cat_backend *backend)
+{
+    natsConnection *nats = backend->managing.nats;
+    bool answers = natsConnection_FlushTimeout(nats, FLUSH_MS) == NATS_OK;
+    for (struct ended *ended = backend->ended; answers && ended != NULL; ended = ended->next) {
+        if (!ended->unsubscribed) {
+            ended->unsubscribed = true;
+            answers = natsSubscription_Unsubscribe(ended->subscription) != NATS_TIMEOUT;
+        }
+    }
+    return answers && natsConnection_FlushTimeout(nats, FLUSH_MS) == NATS_OK;
+}
+
 /* In libnats before 3.6, the reader thread may use a subscription that another thread destroys
  * (nats.c#637). So unsubscribe, flush, and only then destroy: after the flush no message for the
  * subscription is in transit. */
@@ -44,9 +61,13 @@ static void subscription_end(struct cat_backend *backend, natsSubscription *subs
     struct ended *ended = chassis_base_alloc(sizeof *ended);
     *ended = (struct ended){.next = backend->ended, .subscription = subscription};
     backend->ended = ended;
-    natsSubscription_Unsubscribe(subscription);
-    if (natsConnection_FlushTimeout(backend->managing.nats, FLUSH_MS) == NATS_OK) {
-        destroy_ended(backend); /* otherwise at the next call, or at disconnect */
+    if (chassis_os_monotonic_ns() < backend->next_end_ns) {
+        return;
+    }
+    if (unsubscribe_ended(backend)) {
+        destroy_ended(backend);
+    } else { /* at a later call, or at disconnect */
+        backend->next_end_ns = chassis_os_monotonic_ns() + END_PAUSE_MS * CHASSIS_NS_PER_MS;
     }
 }
 

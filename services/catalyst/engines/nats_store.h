@@ -30,6 +30,7 @@ struct cat_backend {
     struct connection managing, storing, checking;
     pthread_mutex_t checking_lock;
     struct ended *ended;  /* the manager's */
+    uint64_t next_end_ns; /* no attempt to end them begins earlier */
     pthread_mutex_t lock; /* of `waiting` */
     struct waiting *waiting[WAITING];
 };
