@@ -49,9 +49,10 @@ fi
 seconds=$1
 shift
 install="apt-get install -q -y --no-install-recommends -o DPkg::Lock::Timeout=300"
-timeout "$seconds" apt-get update -q || echo "apt-get update failed; trying with the lists there are"
+limited="timeout --foreground $seconds" # so that Ctrl-C reaches it
+$limited apt-get update -q || echo "apt-get update failed; trying with the lists there are"
 # Only the download has a limit: dpkg must not be interrupted.
-timeout "$seconds" $install --download-only "$@" || {
+$limited $install --download-only "$@" || {
     [ $? != 124 ] || echo "apt-get did not finish within $seconds s (DRAFT_FETCH_SECONDS)"
     exit 1
 }
