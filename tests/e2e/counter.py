@@ -172,7 +172,7 @@ def mistaken(running, mistake):
 
 
 def does_not_start(node, mistake, text):
-    processes.expect_panic(text)
+    processes.expect_crash(text)
     done = run(node.argv(), env={"MISTAKE": mistake})
     said = (done.out + done.err).strip()
     check(done.code != 0 and text in said, f"{mistake}: {said[-400:]}")

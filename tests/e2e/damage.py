@@ -215,6 +215,7 @@ def store_flips(running, how):
     size = os.path.getsize(f"{frozen.copy}/consensus/store/data.mdb")
     chance = random.Random(20240601)
     outcomes = {}
+    processes.expect_crash("")  # LMDB trusts its pages; the next start rebuilds the store
     with open(f"{frozen.copy}/consensus/store/data.mdb", "rb") as f:
         data = f.read()
     for number in range(STORE_FLIPS):

@@ -15,7 +15,7 @@ def what_is_acknowledged_after_a_failed_sync_survives_a_power_loss(running):
     node = cluster.nodes[0]
     node.data = f"{cluster.directory}/disk/data"
     cluster.start()
-    processes.expect_panic("sync segment 1")
+    processes.expect_crash("sync segment 1")
     with client(node.address) as c:
         c.set("before", "x")
         disk.break_file(f"{node.data}/consensus/journal/0000000000000001.seg")

@@ -11,9 +11,9 @@ from e2e import check, main, processes, run
 
 TOOLS = f"{processes.SOURCE}/tests/lib"
 SAMPLE = f"""
-import sys
+import sys, threading
 sys.path.insert(0, {lib.__path__[0]!r})
-from e2e import ALL, alone, background, main, processes, release_only, run
+from e2e import ALL, alone, background, check, main, processes, release_only, run
 
 def waits(running):
     print("waiting", flush=True)
@@ -43,13 +43,25 @@ def crashes(running):
     running.add(processes.Server(["sh", "-c", program])).first_line()
 
 def aborts(running):
-    processes.expect_panic("another reason")
+    processes.expect_crash("another reason")
     running.add(processes.Server(["sh", "-c", "ulimit -c 0; kill -ABRT $$"])).process.wait()
 
 def hangs(running):
     server = processes.Server(["sh", "-c", "trap '' TERM; echo up; exec sleep 300"])
     server.first_line()
     server.stop(seconds=0.1)
+
+def gives_up(running):
+    program = "echo closing does not end: ending without it; exit 1"
+    running.add(processes.Server(["sh", "-c", program], log=running.directory("log") + "/log")).process.wait()
+
+def threads(running):
+    thread = threading.Thread(target=check, args=(False, "no"))
+    thread.start()
+    thread.join()
+
+def yields(running):
+    yield
 
 def polls(running):
     processes.BIN = running.directory("bin")
@@ -91,7 +103,8 @@ def a_signal_ends_all_cases(running):
 
 def a_server_that_ends_badly_fails_its_case(running):
     texts = {"forgets": "a sanitizer reports", "crashes": "crashed: Aborted", "aborts": "crashed: Aborted",
-             "hangs": "did not stop within 0.1 s", "polls": "a sanitizer reports", "runs": "crashed: Segm"}
+             "hangs": "did not stop within 0.1 s", "polls": "a sanitizer reports", "runs": "crashed: Segm",
+             "gives_up": "gave up its stop", "threads": "in a thread: no", "yields": "does not run"}
     file = sample(running, text=SAMPLE.replace("main(passes", f"main({', '.join(texts)}, passes"))
     for case, text in texts.items():
         done = run([sys.executable, file, case])

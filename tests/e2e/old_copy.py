@@ -78,7 +78,7 @@ def a_node_that_differs_stops(running):
     with client(c.address) as one:
         for i in range(10):
             one.set(f"other/{i}", "x")
-    processes.expect_panic("nodes that differ")
+    processes.expect_crash("nodes that differ")
     a.spawn()
     ended = wait_for("the end of a node", lambda: next((n for n in (a, b, c) if not n.alive()), None))
     check("nodes that differ" in ended.output(), f"{ended.name} stops and says why")

@@ -122,6 +122,7 @@ def the_watchdog_is_not_fed_while_the_disk_hangs(running):
     check(manager.hears("STATUS=not ready"), why)
     manager.forget()  # a slow sync may have made it not ready before, and beats have followed
     check(not manager.hears("WATCHDOG=1", 1) and state(node, "journal") == 3, "then it is not")
+    processes.expect_crash("closing does not end")
     check(node.stop() == 1 and "closing does not end" in node.output(), "SIGTERM ends it without the disk")
 
 
@@ -163,6 +164,7 @@ def handlers_that_block_for_ever_are_named(running):
     with client(service.address) as us:
         wait_for("the check", named, 60)
     check("none of 1 workers" in problem(service, "workers", 200), "/readyz has the cause")
+    service.kill()  # its stop would wait for the handler
 
 
 def sigterm_ends_a_process_whose_loop_hangs(running):
@@ -175,6 +177,7 @@ def sigterm_ends_a_process_whose_loop_hangs(running):
     ailment(sick, "disk").touch()
     dctl(first.address, "cluster", "transfer", "b")
     problem(sick, "loop", 503)
+    processes.expect_crash("the loop hangs")
     check(sick.stop() == 1 and "the loop hangs" in sick.output(), "it ends and says why")
 
 
@@ -184,6 +187,7 @@ def sigterm_ends_a_process_whose_disk_hangs_unnoticed(running):
     with client(node.address) as c:
         c.set("k", "v")
     ailment(node, "disk").touch()
+    processes.expect_crash("ending without it")
     check(node.server.stop(seconds=45) == 1 and "ending without it" in node.output(), "it ends and says why")
 
 
@@ -193,6 +197,7 @@ def sigterm_ends_a_start_that_hangs(running):
     ailment(node, "disk").touch()
     node.spawn()
     wait_for("the data directory", Path(node.data).exists)
+    processes.expect_crash("the start does not end")
     check(node.server.stop(seconds=60) == 1 and "the start does not end" in node.output(),
           "it ends and says why")
 

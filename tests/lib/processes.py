@@ -130,8 +130,9 @@ def wait_for(what: str, condition: Callable[[], Any], seconds: float = 30.0,
 RUNNING: set[Server] = set()  # every Server that was started and not stopped
 
 BAD_ENDS: list[str] = []  # of programs: a sanitizer's report, a crash, or a stop that hangs
-EXPECTED_PANICS: list[str] = []  # texts of panics that the running case brings about
-CRASHES = (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGILL, signal.SIGFPE)
+EXPECTED_CRASHES: list[str] = []  # what programs say when they end as the running case intends
+CRASHES = (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGILL, signal.SIGFPE, signal.SIGTRAP)
+GAVE_UP = re.compile(r": ending without (it|them)\b")  # the chassis ends a stop that hangs
 SANITIZER_REPORT = re.compile(r"^(==\d+==ERROR: \w+Sanitizer|WARNING: ThreadSanitizer|\S+: runtime error: )",
                               re.M)
 
@@ -142,14 +143,17 @@ def note_sanitizer_report(who: str, output: str) -> None:
         BAD_ENDS.append(f"a sanitizer reports on {who}:\n{output[found.start():][:8000]}")
 
 
-def expect_panic(text: str) -> None:
-    EXPECTED_PANICS.append(text)
+def expect_crash(text: str) -> None:
+    EXPECTED_CRASHES.append(text)
 
 
 def note_crash(who: str, code: int, output: str) -> None:
-    expected = code == -signal.SIGABRT and any(text in output for text in EXPECTED_PANICS)
-    if -code in CRASHES and not expected:
+    if any(text in output for text in EXPECTED_CRASHES):
+        return
+    if -code in CRASHES:
         BAD_ENDS.append(f"{who} crashed: {signal.strsignal(-code)}\n{output[-8000:]}")
+    elif code == 1 and GAVE_UP.search(output):
+        BAD_ENDS.append(f"{who} gave up its stop\n{output[-8000:]}")
 
 
 def dctl(*words: str) -> subprocess.CompletedProcess[str]:
@@ -237,7 +241,7 @@ class Server:
                 BAD_ENDS.append(f"{self.argv[0]} did not stop within {seconds:g} s\n{self.tail()}")
                 self.process.kill()
                 self.process.wait()
-        if self in RUNNING and -self.process.returncode in CRASHES:
+        if self in RUNNING and self.process.returncode != 0:
             note_crash(self.argv[0], self.process.returncode, self.tail())
         if self in RUNNING and self.log and os.path.isfile(self.log):
             with open(self.log, "rb") as f:
@@ -248,7 +252,7 @@ class Server:
 
     def tail(self, lines: int = 15, width: int = 400) -> str:
         """The last lines of the log, long ones cut."""
-        if not self.log:
+        if not self.log or not os.path.isfile(self.log):
             return ""
         try:
             with open(self.log, encoding="utf-8", errors="replace") as f:

@@ -11,6 +11,7 @@ import sys
 import threading
 import time
 import traceback
+import types
 from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
@@ -133,12 +134,20 @@ release_only = mark  # not under sanitizers: it measures memory
 two_ports = mark  # not with --one-port: its subject is gRPC's own server, or the second port
 
 
+def note_failed_thread(failure):
+    threading.__excepthook__(failure)
+    if issubclass(failure.exc_type, (Failed, AssertionError)):
+        processes.BAD_ENDS.append(f"in a thread: {failure.exc_value}")
+
+
 def run_case(case):
     """Whether it passed. A signal ends the whole program."""
     print(case.__name__.replace("_", " "), flush=True)
     running, began = Running(), time.monotonic()
+    threading.excepthook = note_failed_thread
     try:
-        case(running)
+        if isinstance(case(running), types.GeneratorType):
+            raise Failed("a case with `yield` does not run")
         note(f"{time.monotonic() - began:.1f} s")
         passed = True
     except Exception as error:
@@ -150,8 +159,9 @@ def run_case(case):
                                          for f in reversed(at)))
         running.show()
     finally:
+        threading.excepthook = threading.__excepthook__  # threads may fail when their servers go
         running.end()
-    processes.EXPECTED_PANICS.clear()
+    processes.EXPECTED_CRASHES.clear()
     while processes.BAD_ENDS:
         passed = False
         print(f"  FAIL {processes.BAD_ENDS.pop(0)}", flush=True)

@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 
 from probe import Later, Probe, expect, expect_in, p  # first: it sets the path
-from e2e import SPEAK, dctl, main
+from e2e import SPEAK, dctl, main, processes
 
 
 def in_flight(service, text, call):
@@ -127,6 +127,7 @@ def after_the_grace_time_calls_are_cancelled(running):
 
 def a_handler_deaf_to_cancellation_does_not_keep_the_process(running):
     service = running.add(Probe("--service.drain_grace=100ms")).start()
+    processes.expect_crash("ending without them")
     in_flight(service, "deaf:a", service.json)
     service.server.process.send_signal(signal.SIGTERM)
     expect("exit code", service.server.process.wait(20), 1)
