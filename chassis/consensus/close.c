@@ -9,7 +9,9 @@
 #include "consensus/incarnations.h"
 #include "consensus/log.h"
 #include "consensus/members.h"
+#include "consensus/observer.h"
 #include "consensus/peer.h"
+#include "consensus/proposal.h"
 #include "consensus/propose.h"
 #include "consensus/query.h"
 #include "consensus/read.h"
@@ -109,6 +111,13 @@ static void on_transport_stopped(void *data)
     struct chassis_consensus *n = data;
     n->transport_started = false;
     node_schedule(n);
+}
+
+void chassis_consensus_expire_all(struct chassis_consensus *n)
+{
+    proposal_expire(n, UINT64_MAX);
+    read_expire(n, UINT64_MAX);
+    requests_fail_all(n);
 }
 
 void close_iterate(struct chassis_consensus *n)

@@ -33,5 +33,7 @@ void chassis_consensus_unobserve(struct chassis_consensus_observer *observer);
 /* This node is about to stop. Peers and observers are told. From now on it does not hurry to stand
  * for election, and a leader hands over to it only if all others are leaving too. */
 void chassis_consensus_leave(struct chassis_consensus *node);
+/* The proposals, reads and changes of members that wait now end as if their time were over. */
+void chassis_consensus_expire_all(struct chassis_consensus *node);
 
 #endif

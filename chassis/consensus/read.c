@@ -288,12 +288,17 @@ static void expire(struct chassis_consensus *n, struct chassis_list *list, uint6
     }
 }
 
-void read_tick(struct chassis_consensus *n, uint64_t now)
+void read_expire(struct chassis_consensus *n, uint64_t now)
 {
-    uint64_t patience = 2ULL * n->o.heartbeat_ms * CHASSIS_NS_PER_MS;
     expire(n, &n->reads_waiting, now);
     expire(n, &n->reads_round, now);
     expire(n, &n->reads_apply, now);
+}
+
+void read_tick(struct chassis_consensus *n, uint64_t now)
+{
+    uint64_t patience = 2ULL * n->o.heartbeat_ms * CHASSIS_NS_PER_MS;
+    read_expire(n, now);
     if (n->role == RAFT_LEADER && !chassis_list_empty(&n->reads_round) &&
         now - n->round_ns > patience) {
         if (n->round_term == n->term && node_only_voter(n)) {

@@ -11,6 +11,7 @@
 #include "consensus/node.h"
 
 void read_iterate(struct chassis_consensus *n);
+void read_expire(struct chassis_consensus *n, uint64_t now);
 void read_tick(struct chassis_consensus *n, uint64_t now);
 void read_leader_changed(struct chassis_consensus *n);
 void read_receive(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m);

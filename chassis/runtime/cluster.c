@@ -418,6 +418,13 @@ void cluster_leave(struct chassis *c)
     }
 }
 
+void cluster_expire_all(struct chassis *c)
+{
+    if (c->cluster != NULL) {
+        chassis_consensus_expire_all(c->cluster->node);
+    }
+}
+
 /* A hand-over may never end if the other nodes are gone, so the wait has a limit. */
 void cluster_hand_over(struct chassis *c)
 {

@@ -353,8 +353,9 @@ void cluster_secret_path(const struct chassis_settings *s, char *out, size_t siz
 int stage_cluster(struct chassis *c, struct chassis_error *err);
 void unstage_cluster(struct chassis *c);
 int stage_cluster_start(struct chassis *c, struct chassis_error *err);
-void cluster_leave(struct chassis *c);     /* tells the peers and the clients */
-void cluster_hand_over(struct chassis *c); /* blocks a moment; leadership goes to another node */
+void cluster_expire_all(struct chassis *c); /* on the loop: ends what waits for a majority */
+void cluster_leave(struct chassis *c);      /* tells the peers and the clients */
+void cluster_hand_over(struct chassis *c);  /* blocks a moment; leadership goes to another node */
 bool cluster_ready(void *data);
 /* The services the cluster itself needs on the server. */
 int cluster_add_services(struct chassis *c, struct chassis_error *err);

@@ -15,6 +15,7 @@
 enum {
     LEAVE_MS = 2500,   /* for Finalize; allows for an election */
     LINGER_MS = 250,   /* for callers to hear from the registry that we left */
+    EXPIRE_MS = 1000,  /* after the grace time: for a majority to answer what was cancelled */
     OVERDUE_MS = 5000, /* after the grace time: for handlers to end calls that were cancelled */
     BOOT_MS = 10000,   /* after a signal: for the stage of the boot that is under way */
     CLOSE_MS = 60000,  /* for the last syncs, unless a check has found the process stuck */
@@ -87,12 +88,21 @@ static void on_overdue(struct chassis_timer *timer)
     _exit(1);
 }
 
+/* A call waits for a majority until its deadline, also when it is cancelled. */
+static void on_expired(struct chassis_timer *timer)
+{
+    struct chassis *c = chassis_container_of(timer, struct chassis, overdue);
+    timer->run = on_overdue;
+    chassis_post_after(chassis_loop(c), timer, (OVERDUE_MS - EXPIRE_MS) * CHASSIS_NS_PER_MS);
+    cluster_expire_all(c);
+}
+
 static void watch_overdue(void *data)
 {
     struct chassis *c = data;
-    c->overdue.run = on_overdue;
+    c->overdue.run = on_expired;
     chassis_post_after(chassis_loop(c), &c->overdue,
-                       (c->settings.drain_grace_ms + OVERDUE_MS) * CHASSIS_NS_PER_MS);
+                       (c->settings.drain_grace_ms + EXPIRE_MS) * CHASSIS_NS_PER_MS);
 }
 
 static void unwatch_overdue(void *data)

@@ -4,10 +4,11 @@ import contextlib
 import json
 import signal
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import lib  # noqa: F401
 from e2e import (VALUE, Client, check, client, dctl, kv_pb, main, plain, processes, refused, sd_pb,
-                 wait_for)
+                 status_of, wait_for)
 
 
 @contextlib.contextmanager
@@ -105,6 +106,20 @@ def a_member_leaves_a_node_without_a_quorum(running):
     wait_for("it moves", lambda: logged(echo, "the node knows no leader"), 12)
 
 
+def a_node_without_a_quorum_stops_while_calls_wait(running):
+    node, *others = running.cluster(3, ["--service.drain_grace=100ms"]).nodes
+    for other in others:
+        other.kill()
+    wait_for("no leader", lambda: not node.ready())
+    with client(node.address) as c, ThreadPoolExecutor() as pool:
+        calls = [pool.submit(status_of, lambda: c.set("k", "v", seconds=60)),
+                 pool.submit(status_of, lambda: c.get("k", seconds=60))]
+        change = dctl(node.address, "cluster", "remove", others[0].name, "--timeout", "1s")
+        check(change.code == 4 and not any(call.done() for call in calls), "all wait for a majority")
+        check(node.stop() == 0, "it stops in order")
+        check([call.result()[0] for call in calls] == ["UNAVAILABLE"] * 2, "the calls have failed")
+
+
 def dctl_tries_again_until_its_timeout(running):
     for server, commands in ((running.cluster(1).nodes[0], ["kv watch --from 1", "services watch"]),
                              (running.service("catalyst"), ["events consume --group g", "events tail"])):
@@ -153,5 +168,5 @@ def dctl_passes_over_a_node_that_lost_its_data(running):
 
 main(a_member_leaves_a_frozen_node_within_the_ttl, routes_are_written_and_listed_whichever_node_is_frozen,
      watches_outlive_an_election_but_not_the_quorum, a_member_leaves_a_node_without_a_quorum,
-     reads_that_arrive_together_keep_their_own_deadlines,
+     reads_that_arrive_together_keep_their_own_deadlines, a_node_without_a_quorum_stops_while_calls_wait,
      dctl_tries_again_until_its_timeout, dctl_passes_over_a_node_that_lost_its_data)
