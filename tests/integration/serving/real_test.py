@@ -174,6 +174,7 @@ def a_run_that_never_ends_is_named_and_holds_up_no_stop(running):
     service = serving(running, ["--service.drain_grace=100ms"], SERVING_WHEN="every 100ms",
                       SERVING_ENDLESS="1").start()
     wait_for("/readyz", lambda: b"'tick' does not end" in p.http(service.url("/readyz"))[2], every=0.1)
+    p.expect_crash("work does not end")
     check(service.stop() == 1, "the process ends with 1")
 
 
