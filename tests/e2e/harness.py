@@ -152,6 +152,15 @@ def what_node_skips_is_counted(running):
           summary)
 
 
+def the_summary_names_every_skipped_test(running):
+    file, names = sample(running).with_name("run.xml"), [f"e2e/a-file/case_{n:02}" for n in range(30)]
+    file.write_text("<testsuite>" + "".join(
+        f'<testcase name="{name}"><skipped/><system-out>skipped: why</system-out></testcase>'
+        for name in names) + "</testsuite>")
+    summary = run([f"{TOOLS}/report.py", file]).out
+    check(all(name in summary for name in names), summary)
+
+
 def the_summary_gives_the_reason_of_each_kind_of_failure(running):
     noise = "ERROR: harmless\n" + "noise\n" * 30
     file = sample(running).with_name("run.xml")
@@ -172,4 +181,4 @@ def the_summary_gives_the_reason_of_each_kind_of_failure(running):
 
 main(an_unknown_case_fails, a_signal_ends_all_cases, a_server_that_ends_badly_fails_its_case,
      a_run_counts_what_passed_failed_and_was_skipped, what_node_skips_is_counted,
-     the_summary_gives_the_reason_of_each_kind_of_failure)
+     the_summary_names_every_skipped_test, the_summary_gives_the_reason_of_each_kind_of_failure)

@@ -12,13 +12,13 @@ import argparse
 import itertools
 import re
 import sys
+import textwrap
 from collections import defaultdict
 from dataclasses import dataclass, field
 from pathlib import Path
 from xml.etree import ElementTree
 
 SLOWEST = 10
-NAMES_SHOWN = 3
 WIDTH = 200
 LINES_SHOWN = 20
 FAILURE = re.compile(r"^(  FAIL "  # an end-to-end case
@@ -93,8 +93,8 @@ def main() -> int:
     for seconds, name in sorted(results.times, reverse=True)[:SLOWEST]:
         print(f"{seconds:8.1f} s  {name}")
     for reason, names in results.skipped.items():
-        more = f" and {len(names) - NAMES_SHOWN} more" if len(names) > NAMES_SHOWN else ""
-        print(f"skipped, {reason}: {', '.join(names[:NAMES_SHOWN])}{more}")
+        print(textwrap.fill(f"skipped, {reason}: {', '.join(names)}", WIDTH, subsequent_indent="    ",
+                            break_long_words=False, break_on_hyphens=False))
     for name in results.failed:
         print(f"failed: {name}")
     skipped = sum(len(names) for names in results.skipped.values())
