@@ -30,8 +30,8 @@ struct cat_backend_ops {
                    struct cat_backend **ret_backend, struct chassis_error *err);
     void (*disconnect)(struct cat_backend *backend);
     /* Opens or creates a stream. Times and bytes of the state may be 0 if they are unknown.
-     * Returns CHASSIS_DEADLINE_EXCEEDED, whatever the code in `err`, if it has waited in vain for
-     * any server. The requests that wait behind it then fail at once. */
+     * Returns CHASSIS_DEADLINE_EXCEEDED, whatever the code in `err`, if it can reach no
+     * server. The requests that wait behind it then fail at once. */
     int (*open)(struct cat_backend *backend, const char *name,
                 struct cat_backend_stream **ret_stream, struct cat_log_state *ret_state,
                 struct chassis_error *err);
