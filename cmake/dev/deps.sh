@@ -101,6 +101,9 @@ packages_install() {
             tail -n 15 "$log" >&2
             die "apt-get could not install them (whole log: $log)"
         fi
+        found=$(packages_missing "$@" | sed -n 's/^apt //p' | tr '\n' ' ')
+        [ -z "$found" ] || # it goes on, because another package may provide them
+            say "warning: apt-get reported no error, but dpkg does not list: $found(whole log: $log)"
     fi
 }
 

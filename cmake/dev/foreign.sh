@@ -3,7 +3,7 @@
 # cmake/packages.txt, installed from conda-forge into build/deps/foreign.
 
 foreign_install() {
-    local wanted log=$deps_dir/foreign.log
+    local wanted package log=$deps_dir/foreign.log
     export DRAFT_FOREIGN=$deps_dir/foreign
     mapfile -t wanted < <(packages_of foreign)
     [ "$(cat "$DRAFT_FOREIGN/installed" 2>/dev/null)" != "${wanted[*]}" ] || return 0
@@ -18,5 +18,9 @@ foreign_install() {
         tail -n 15 "$log" >&2
         die "micromamba could not install them (whole log: $log)"
     }
+    for package in "${wanted[@]%%=*}"; do
+        compgen -G "$DRAFT_FOREIGN/conda-meta/$package-[0-9]*.json" >/dev/null ||
+            die "micromamba has left out $package (whole log: $log)"
+    done
     echo "${wanted[*]}" >"$DRAFT_FOREIGN/installed"
 }

@@ -120,6 +120,16 @@ def foreign_tests_say_that_they_need_micromamba(running):
     check(done.code == 1 and "need micromamba" in done.err and "postgresql=18" in done.err, done.err.strip())
 
 
+def half_an_installation_is_named(running):
+    system = System(running, "bookworm")
+    system.install_raft()
+    check("dpkg does not list: " in system.dev("build").err, "apt-get has installed nothing")
+    system.program("micromamba", 'mkdir -p "$5/conda-meta"; touch "$5/conda-meta/coredns-1.8.4-0.json"')
+    done = system.dev("test", "--foreign")
+    check(done.code == 1 and "has left out minio-server" in done.err, done.err.strip())
+    check(not (system.deps / "foreign/installed").exists(), "the next run installs again")
+
+
 def a_download_that_hangs_or_breaks_leaves_nothing_behind(running):
     system = System(running, "noble")
     for name, last in (("breaks", "exit 100"), ("hangs", "exec sleep 600")):
@@ -190,4 +200,4 @@ main(debian_13_takes_an_installed_libraft, ubuntu_builds_libraft_from_its_source
      another_system_is_told_what_to_install,
      a_download_that_hangs_or_breaks_leaves_nothing_behind, wrong_arguments_are_named,
      up_and_down_leave_others_alone, foreign_tests_say_that_they_need_micromamba,
-     micromamba_and_npm_that_hang_are_named, cmake_refuses_an_untested_grpc)
+     half_an_installation_is_named, micromamba_and_npm_that_hang_are_named, cmake_refuses_an_untested_grpc)

@@ -34,6 +34,8 @@ def npm_runs_once_for_all_clones(running):
     check(npm_ran("a"), "so is an old one")
     check(npm_ran("b") and not npm_ran("a"), "other packages have their own")
     check(npm_ran("fail", code=1) and npm_ran("fail", code=1), "a failure is not kept")
+    half = '{"dependencies": {\n  "@left/out": "1.0.0"\n}}'
+    check(npm_ran(half, code=1) and npm_ran(half, code=1), "nor is half an installation")
     check(npm_ran("a", cache=home / "npm"), "a cache that cannot be written fails nothing")
 
 
