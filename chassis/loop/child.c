@@ -1,8 +1,12 @@
 /* Child processes: uv_spawn with two pipes cut into lines.
  *
- *   RUNNING --process ended--> ENDED --both pipes at their end, or half a second--> notified, closing
+ *   RUNNING --process ended--> ENDED --both pipes closed--> notified, closing
+ *
+ * A pipe is closed at its end. A descendant may keep it open, so half a second after the process has
+ * ended only what the pipe holds at that moment is still read, however long that takes.
  */
 #include <errno.h>
+#include <sys/ioctl.h>
 #include <sys/wait.h>
 
 #include "base/fault.h"
@@ -16,6 +20,7 @@ struct child_pipe {
     enum chassis_child_stream stream;
     struct chassis_buf line; /* the beginning of a line whose newline has not come */
     bool open;
+    size_t unread; /* after the grace time, the bytes until it is closed; 0 before */
     char room[READ_BYTES];
 };
 
@@ -83,8 +88,6 @@ static void notify_exit(struct chassis_child *child)
         return;
     }
     child->notified = true;
-    flush_line(&child->pipes[0]);
-    flush_line(&child->pipes[1]);
     if (!child->abandoned && child->options.exited != NULL) {
         child->options.exited(child, child->exit_code, child->signal, child->options.data);
     }
@@ -98,9 +101,31 @@ static void maybe_notify_exit(struct chassis_child *child)
     }
 }
 
+static void end_pipe(struct child_pipe *pipe)
+{
+    flush_line(pipe);
+    pipe->open = false;
+    uv_read_stop((uv_stream_t *)&pipe->handle);
+    maybe_notify_exit(pipe->child);
+}
+
+static size_t bytes_in(const struct child_pipe *pipe)
+{
+    uv_os_fd_t fd;
+    int n;
+    bool known =
+        uv_fileno((const uv_handle_t *)&pipe->handle, &fd) == 0 && ioctl(fd, FIONREAD, &n) == 0;
+    return known ? (size_t)n : 0;
+}
+
 static void on_grace_over(uv_timer_t *timer)
 {
-    notify_exit(timer->data);
+    struct chassis_child *child = timer->data;
+    for (struct child_pipe *pipe = child->pipes; pipe < child->pipes + 2; pipe++) {
+        if (pipe->open && (pipe->unread = bytes_in(pipe)) == 0) {
+            end_pipe(pipe);
+        }
+    }
 }
 
 static void on_process_exit(uv_process_t *process, int64_t exit_code, int signal)
@@ -143,13 +168,15 @@ static void cut_lines(struct child_pipe *pipe, const char *data, size_t len)
 static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *room)
 {
     struct child_pipe *pipe = (struct child_pipe *)(void *)stream;
-    if (n > 0) {
-        cut_lines(pipe, room->base, (size_t)n);
-    } else if (n < 0) {
-        flush_line(pipe);
-        pipe->open = false;
-        uv_read_stop(stream);
-        maybe_notify_exit(pipe->child);
+    if (n < 0) {
+        end_pipe(pipe);
+        return;
+    }
+    cut_lines(pipe, room->base, (size_t)n);
+    if (pipe->unread > (size_t)n) {
+        pipe->unread -= (size_t)n;
+    } else if (pipe->unread != 0) {
+        end_pipe(pipe);
     }
 }
 

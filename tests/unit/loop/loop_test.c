@@ -1,6 +1,7 @@
 #include "test.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <sys/resource.h>
@@ -217,6 +218,7 @@ struct run {
     int exit_code, signal;
     struct chassis_error error;
     bool kill_at_line;
+    bool slow; /* each line takes 5 ms, as when it is copied to a slow terminal */
     atomic_uint done;
 };
 static void on_line(struct chassis_child *child, enum chassis_child_stream stream,
@@ -227,6 +229,9 @@ static void on_line(struct chassis_child *child, enum chassis_child_stream strea
     chassis_buf_append_view(to, line);
     chassis_buf_append_byte(to, '|');
     r->n_lines++;
+    if (r->slow) {
+        poll(NULL, 0, 5);
+    }
     if (r->kill_at_line) {
         chassis_child_kill(child, SIGTERM);
     }
@@ -279,6 +284,27 @@ static void a_very_long_line_comes_in_pieces_and_nothing_is_lost(void **state)
     }
     assert_int_equal(x, 50000);
     assert_int_equal(r.n_lines, 50000 / CHASSIS_CHILD_LINE_MAX + 2);
+}
+static void a_slow_reader_gets_all_that_a_child_has_written(void **state)
+{
+    /* The second script leaves a descendant that keeps the pipes open. */
+    static const char *const scripts[] = {"", "sleep 1000 & echo $! >&2;"};
+    for (size_t i = 0; i < TEST_COUNT(scripts); i++) {
+        const char *const argv[] = {
+            "sh", "-c",
+            test_printf(
+                "%s seq -f %%01000.0f 400 | dd bs=1M iflag=fullblock status=none; printf end",
+                scripts[i]),
+            NULL};
+        struct run r = {.loop = *state, .argv = argv, .slow = true};
+        assert_ok(chassis_loop_call(*state, spawn_it, &r));
+        test_wait_until(r.done >= 1);
+        if (r.err->len != 0) {
+            kill((pid_t)strtol((const char *)r.err->data, NULL, 10), SIGKILL);
+        }
+        assert_int_equal(r.out->len, 400 * 1001 + 4);
+        assert_string_equal(r.out->data + r.out->len - 8, "400|end|");
+    }
 }
 static void a_child_can_be_signalled_with_its_whole_group(void **state)
 {
@@ -436,6 +462,7 @@ int main(void)
         TEST(a_signal_reaches_its_callback),
         TEST(a_childs_output_comes_in_lines_and_then_its_exit_code),
         TEST(a_very_long_line_comes_in_pieces_and_nothing_is_lost),
+        TEST(a_slow_reader_gets_all_that_a_child_has_written),
         TEST(a_child_can_be_signalled_with_its_whole_group),
         TEST(a_child_may_open_as_many_files_as_the_parent_at_its_start),
         TEST(a_program_that_is_not_there_is_a_clear_error),
