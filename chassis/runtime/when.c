@@ -63,27 +63,72 @@ static bool take(const char **at, char c)
     return there;
 }
 
+/* Quartz and Spring write '?' for any day. */
+static bool take_any(const struct field *f, const char **at)
+{
+    return take(at, '*') ||
+           ((f == &fields[WHEN_DAY] || f == &fields[WHEN_WEEKDAY]) && take(at, '?'));
+}
+
+enum mistake { NO_MISTAKE, BAD_VALUE, BAD_STEP, BAD_ORDER };
+
+/* A longer step would not mean what it seems to say: 90 minutes would be 60. */
+static unsigned step_max(const struct field *f)
+{
+    return f == &fields[WHEN_WEEKDAY] ? 7 : f->max - f->min + 1;
+}
+
 /* A star, a value or a range, each with or without a step. */
-static bool take_item(const struct field *f, const char **at, uint64_t *bits)
+static enum mistake take_item(const struct field *f, const char **at, uint64_t *bits)
 {
     unsigned from = f->min, to = f->max, step = 1;
-    if (!take(at, '*')) {
+    if (!take_any(f, at)) {
         if (!take_value(f, at, &from)) {
-            return false;
+            return BAD_VALUE;
         }
         to = **at == '/' ? f->max : from;
         if (take(at, '-') && !take_value(f, at, &to)) {
-            return false;
+            return BAD_VALUE;
         }
         to = f == &fields[WHEN_WEEKDAY] && to == 0 && from != 0 ? 7 : to; /* fri-sun */
     }
-    if (take(at, '/') && (!take_number(at, &step) || step == 0 || step > f->max)) {
-        return false;
+    if (take(at, '/') && (!take_number(at, &step) || step == 0 || step > step_max(f))) {
+        return BAD_STEP;
     }
     for (unsigned value = from; value <= to; value += step) {
         *bits |= (uint64_t)1 << value;
     }
-    return from <= to;
+    return from <= to ? NO_MISTAKE : BAD_ORDER;
+}
+
+static int parse_field(const struct field *f, const char *word, uint64_t *bits,
+                       struct chassis_error *err)
+{
+    const char *at = word;
+    int len = (int)strcspn(word, BLANKS);
+    enum mistake mistake = take_item(f, &at, bits);
+    while (mistake == NO_MISTAKE && take(&at, ',')) {
+        mistake = take_item(f, &at, bits);
+    }
+    if (mistake == BAD_STEP) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "the %s '%.*s' needs a step from 1 to %u: for a longer period, "
+                                 "write a time such as 'every 90m'",
+                                 f->name, len, word, step_max(f));
+    }
+    if (mistake == BAD_ORDER) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "the %s '%.*s' has a range that runs backwards: write two ranges, "
+                                 "as '22-23,0-2' for the hours around midnight",
+                                 f->name, len, word);
+    }
+    if (mistake == BAD_VALUE || at != word + len) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "the %s '%.*s' must be *, or values and ranges from %u to %u, "
+                                 "with or without /STEP",
+                                 f->name, len, word, f->min, f->max);
+    }
+    return 0;
 }
 
 static int parse_fields(const char *text, struct when *when, struct chassis_error *err)
@@ -100,21 +145,13 @@ static int parse_fields(const char *text, struct when *when, struct chassis_erro
                                  "day, month and weekday");
     }
     for (unsigned i = 0; i < WHEN_FIELDS; i++) {
-        const char *at = words[i], *end = at + strcspn(at, BLANKS);
-        bool good = take_item(&fields[i], &at, &when->bits[i]);
-        while (good && take(&at, ',')) {
-            good = take_item(&fields[i], &at, &when->bits[i]);
-        }
-        if (!good || at != end) {
-            return chassis_error_set(err, CHASSIS_CONFIG,
-                                     "the %s '%.*s' must be *, or values and ranges from %u to %u, "
-                                     "with or without /STEP",
-                                     fields[i].name, (int)(end - words[i]), words[i], fields[i].min,
-                                     fields[i].max);
+        int rc = parse_field(&fields[i], words[i], &when->bits[i], err);
+        if (rc != 0) {
+            return rc;
         }
     }
     when->bits[WHEN_WEEKDAY] |= when->bits[WHEN_WEEKDAY] >> 7;
-    when->either_day = words[WHEN_DAY][0] != '*' && words[WHEN_WEEKDAY][0] != '*';
+    when->either_day = strspn(words[WHEN_DAY], "*?") == 0 && strspn(words[WHEN_WEEKDAY], "*?") == 0;
     return when_next_ms(when, 0) != INT64_MAX
                ? 0
                : chassis_error_set(err, CHASSIS_CONFIG, "there is no such date");
@@ -139,6 +176,7 @@ int when_parse(const char *text, struct when *ret_when, struct chassis_error *er
     for (size_t i = 0; i < ARRAY_LEN(macros); i++) {
         text = strcmp(text, macros[i][0]) == 0 ? macros[i][1] : text;
     }
+    text += strncmp(text, "@every ", 7) == 0;
     int rc = strncmp(text, "every ", 6) == 0
                  ? parse_every(text + 6 + strspn(text + 6, BLANKS), &when, err)
                  : parse_fields(text, &when, err);

@@ -32,6 +32,10 @@ static void the_next_time_is_that_of_crontab(void **state)
         {"0 0 13 * mon", "Mon 2027-01-04 00:00:00"},  /* either day */
         {"0 0 */2 * mon", "Mon 2027-01-11 00:00:00"}, /* both, as a star begins one */
         {"0 0 29 2 *", "Tue 2028-02-29 00:00:00"},
+        {"*/60 */24 * * *", "Sat 2027-01-02 00:00:00"},
+        {"0 0 ? * mon", "Mon 2027-01-04 00:00:00"},
+        {"0 0 13 * ?", "Wed 2027-01-13 00:00:00"},
+        {"@every 5m", "Fri 2027-01-01 12:05:00"},
         {"@monthly", "Mon 2027-02-01 00:00:00"},
     };
     for (size_t i = 0; i < TEST_COUNT(cases); i++) {
@@ -47,12 +51,13 @@ static void a_mistake_is_named(void **state)
         {"every 10", "with a unit"},
         {"every 0s", "from 10ms"},
         {"60 * * * *", "the minute '60'"},
-        {"* 5-2 * * *", "the hour '5-2'"},
+        {"* 5-2 * * *", "the hour '5-2' has a range that runs backwards"},
         {"* * 0 * *", "the day '0'"},
         {"* * * 1, *", "the month '1,'"},
         {"* * * * monday", "the weekday 'monday'"},
         {"*/0 * * * *", "the minute"},
-        {"*/90 * * * *", "the minute"},
+        {"*/90 * * * *", "a step from 1 to 60"},
+        {"? * * * *", "the minute '?'"},
         {"0 0 30 2 *", "no such date"},
     };
     for (size_t i = 0; i < TEST_COUNT(cases); i++) {
