@@ -317,13 +317,16 @@ static void beaten(const struct chassis_reply *reply, void *data)
 static void beat(struct chassis_agent *a)
 {
     EXT(BeatRequest) req = EXT_INIT(BEAT_REQUEST);
-    EXT(Attempt) *running[CHASSIS_AGENT_JOBS_MAX];
+    EXT(Attempt) *running[CHASSIS_AGENT_JOBS_MAX], *stopping[CHASSIS_AGENT_JOBS_MAX];
     req.agent = a->name;
     req.running = running;
+    req.stopping = stopping;
     req.wait_ms = BEAT_WAIT_MS;
     chassis_list_foreach (it, &a->jobs) {
         struct chassis_job *job = JOB_OF(it);
-        if (!job->lost) {
+        if (job->lost) {
+            stopping[req.n_stopping++] = &job->attempt;
+        } else {
             running[req.n_running++] = &job->attempt;
         }
         if (job->state != JOB_RUNNING) {
@@ -331,7 +334,7 @@ static void beat(struct chassis_agent *a)
             req.wait_ms = 0;
         }
     }
-    if (req.n_running != 0) {
+    if (a->n_jobs != 0) {
         struct chassis_call_options options =
             poll_begin(&a->beat, (uint64_t)req.wait_ms + BEAT_SLACK_MS);
         a->beat_waits = req.wait_ms != 0;

@@ -269,17 +269,15 @@ static void finish(struct chassis_job *job, int rc)
         chassis_f_str("why", rc == 0 ? report.status_message : err.text));
 }
 
-/* Draco refuses the report of an attempt that it has ended, but keeps the log in it. */
-static void send_last_lines(struct chassis_job *job)
+/* Draco refuses the report of an attempt that it has ended. But it keeps the log in it, and learns
+ * from the status that the attempt no longer needs its place in the limits. */
+static void report_stopped(struct chassis_job *job)
 {
     struct chassis_error ignored = {0};
     EXT(ReportRequest) report = job_report(job, -1);
-    pthread_mutex_lock(&job->lock);
-    bool unsent = job->log_stored != job->log_end;
-    pthread_mutex_unlock(&job->lock);
-    if (unsent) {
-        (void)send_report(job, &report, &ignored);
-    }
+    report.status = chassis_arena_strdup(&job->arena, "Queued");
+    report.interrupted = true;
+    (void)send_report(job, &report, &ignored);
 }
 
 /* The signal that stops an agent often reaches the work, too. So a failure then says nothing. */
@@ -301,7 +299,7 @@ void job_work(void *data)
     int rc = prepare(job);
     rc = rc != 0 ? rc : run(job);
     if (job->lost) {
-        send_last_lines(job);
+        report_stopped(job);
         chassis_log_info(chassis_log_module("agent"), "job stopped by Draco",
                          chassis_f_str("execution", job->message->execution_id));
     } else {

@@ -199,6 +199,22 @@ def pauses_and_limits_change_while_agents_wait(running):
     check(status == 429 and int(headers["retry-after"]) <= 300 * 86400, "a quota says when to try again")
 
 
+def an_attempt_keeps_its_place_until_its_command_has_ended(running):
+    hub, desk = start(running)
+    work = hub.publish("work")
+    desk.ok("limits set --extension work --max-running 1")
+    first, second = hub.create(work), hub.create(work)
+    desk.agent("work", """trap 'touch "$AT/told"' TERM; touch "$AT/runs"
+        until [ -e "$AT/go" ]; do sleep 0.1; done""")
+    wait_for("the command", lambda: os.path.exists(f"{desk.at}/runs"))
+    hub.on("Cancel", first)
+    wait_for("the signal", lambda: os.path.exists(f"{desk.at}/told"))
+    check(not hub.take(work) and "being stopped" in hub.on("Inspect", second)["heldBy"],
+          "the next one waits, and says why")
+    desk.write("go", "")
+    check(hub.get(second, waitMs=12000)["status"] == "Succeeded", "it runs without the wait for a lease")
+
+
 def agents_choose_versions_and_profiles(running):
     hub, desk = start(running)
     profiles = [{"name": name, "executionModel": "agent/v1"} for name in ("default", "gpu")]
@@ -228,6 +244,7 @@ def a_schedule_runs_the_newest_version_and_says_what_it_left_out(running):
     desk.ok("schedules create often work --every 1s --skip-if-running --priority High -d", "[7]")
     desk.refuses("schedules create often work --every 1s", "already exists")
     wait_for("a time that is left out", lambda: "still Queued" in schedule().get("lastError", ""), every=0.2)
+    check(int(schedule()["skips"]) >= 1, "it counts as a skip")
     first, = hub.executions(schedule="often")
     check(first["priority"] == "High" and hub.on("Inspect", first)["request"]["requestData"] == "[7]",
           "its request")
@@ -280,4 +297,5 @@ def a_schedule_goes_on_at_the_next_leader(running):
 main(a_command_logs_and_is_tried_again_by_its_policy, the_last_lines_of_a_canceled_attempt_are_kept,
      an_earlier_draco_deletes_by_the_filters_that_it_knows, a_filter_retries_cancels_promotes_and_deletes,
      pauses_and_limits_change_while_agents_wait, agents_choose_versions_and_profiles,
+     an_attempt_keeps_its_place_until_its_command_has_ended,
      a_schedule_runs_the_newest_version_and_says_what_it_left_out, a_schedule_goes_on_at_the_next_leader)

@@ -82,11 +82,10 @@ static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error 
         struct dctl_node *row = dctl_add(list, NULL, node_of(d, schedule));
         dctl_extension_add_name(d, names, row, schedule->request->extension_id);
     }
-    return rc != 0
-               ? rc
-               : dctl_print_table(
-                     d, list,
-                     "NAME,TENANT,EXTENSION,WHEN,PAUSED,NEXT=nextRun,RUNS,MISSES,ERROR=lastError");
+    return rc != 0 ? rc
+                   : dctl_print_table(d, list,
+                                      "NAME,TENANT,EXTENSION,WHEN,PAUSED,NEXT=nextRun,RUNS,MISSES,"
+                                      "SKIPS,ERROR=lastError");
 }
 
 static EXT(ScheduleName) named(struct dctl *d, char *name)
@@ -139,7 +138,7 @@ static const struct dctl_option create_options[] = {
     {"cron", 0, DCTL_STRING, "FIELDS", "Minute, hour, day, month and weekday; or @hourly, @daily and so on.", NULL, false},
     {"every", 0, DCTL_STRING, "TIME", "At each multiple of this time: 30s, 10m, 6h.", NULL, false},
     {"time-zone", 0, DCTL_STRING, "ZONE", "The zone of --cron, such as Europe/Berlin; default: UTC.", NULL, false},
-    {"skip-if-running", 0, DCTL_FLAG, NULL, "Leave a time out while the last execution has not ended.", NULL, false},
+    {"skip-if-running", 0, DCTL_FLAG, NULL, "Skip a time while one of its executions has not ended.", NULL, false},
     {"replace", 0, DCTL_FLAG, NULL, "Replace the schedule of this name, if there is one.", NULL, false},
     DCTL_REQUEST_OPTIONS, TENANT_OPTION,
     {0},

@@ -11,6 +11,7 @@ struct run {
     struct chassis_arena arena;
     struct draco_op *op; /* NULL: it has not begun */
     struct draco_miss miss;
+    uint64_t overdue; /* further times that have passed, as in an outage */
 };
 
 static struct {
@@ -27,10 +28,24 @@ static void look_after(uint64_t ms)
     }
 }
 
+static void log_missed(struct draco_op *op, uint64_t times, struct chassis_view why)
+{
+    const struct draco_miss *miss = &((const struct run *)op->data)->miss;
+    chassis_counter_add(scheduler.missed, times);
+    chassis_log_warn(chassis_logger(op->draco->replica.chassis), "a schedule has left a time out",
+                     chassis_f_str("tenant", draco_string(op->arena, miss->tenant)),
+                     chassis_f_str("schedule", draco_string(op->arena, miss->name)),
+                     chassis_f_u64("times", times),
+                     chassis_f_str("why", draco_string(op->arena, why)));
+}
+
 /* After a success the store shows the next time, so a look at once does not find this one again. */
 static void run_free(struct draco_op *op)
 {
     struct run *run = op->data;
+    if (op->error.code == 0 && run->overdue != 0) {
+        log_missed(op, run->overdue, chassis_view_str("Draco was unavailable at that time"));
+    }
     if (op->error.code == 0) {
         look_after(0);
     }
@@ -41,11 +56,9 @@ static void run_free(struct draco_op *op)
 static void missed(struct draco_op *op)
 {
     const struct draco_miss *miss = &((const struct run *)op->data)->miss;
-    chassis_counter_add(scheduler.missed, 1);
-    chassis_log_warn(chassis_logger(op->draco->replica.chassis), "a schedule has left a time out",
-                     chassis_f_str("tenant", draco_string(op->arena, miss->tenant)),
-                     chassis_f_str("schedule", draco_string(op->arena, miss->name)),
-                     chassis_f_str("why", draco_string(op->arena, miss->why)));
+    if (!miss->skipped) {
+        log_missed(op, 1, miss->why);
+    }
     draco_op_answer(op, NULL);
 }
 
@@ -62,11 +75,13 @@ static void created(struct draco_op *op)
         return;
     }
     run->miss.why = chassis_arena_copy(op->arena, chassis_view_str(op->error.text));
+    run->miss.skipped = code == DRACO_SKIPPED;
     op->done = run_free;
     draco_op_propose(op, &draco_miss_layout, &run->miss, missed);
 }
 
-static int add_run(struct chassis_txn *txn, struct chassis_view key, struct chassis_error *err)
+static int add_run(struct chassis_txn *txn, struct chassis_view key, uint64_t time_ms,
+                   struct chassis_error *err)
 {
     struct chassis_arena scratch;
     struct draco_schedule s;
@@ -79,6 +94,7 @@ static int add_run(struct chassis_txn *txn, struct chassis_view key, struct chas
         run->miss.name = chassis_arena_copy(&run->arena, s.plan.name);
         run->miss.tenant = chassis_arena_copy(&run->arena, s.plan.tenant);
         run->miss.serial = s.serial;
+        run->overdue = draco_schedule_overdue(&s, time_ms);
     }
     return r;
 }
@@ -94,7 +110,7 @@ static int find_due(struct chassis_txn *txn, void *data, struct chassis_error *e
            scheduler.runs.n < RUNS_MAX && chassis_get_be64(s.key.data + 1) <= time_ms;
          replica_scan_next(&s)) {
         struct chassis_view key = chassis_view(s.key.data + OWN_KEY_AT, s.key.len - OWN_KEY_AT);
-        r = draco_index_find(&scheduler.runs, key) == NULL ? add_run(txn, key, err) : 0;
+        r = draco_index_find(&scheduler.runs, key) == NULL ? add_run(txn, key, time_ms, err) : 0;
     }
     return replica_scan_end(&s, r, err);
 }

@@ -7,6 +7,7 @@
 #include "draco/executions/attempts.h"
 #include "draco/executions/files.h"
 #include "draco/executions/owed.h"
+#include "draco/executions/schedules.h"
 #include "draco/executions/stores.h"
 #include "draco/executions/usage.h"
 
@@ -74,8 +75,7 @@ void draco_edit_definition(struct draco_edit *x, struct draco_definition *ret_de
     }
 }
 
-/* Returns the count before. */
-static uint64_t add_count(struct draco_edit *x, struct chassis_view key, uint64_t delta)
+uint64_t draco_edit_add_count(struct draco_edit *x, struct chassis_view key, uint64_t delta)
 {
     struct replica_counter count = {0};
     replica_change_get(x->change, &draco_counts, key, false, &count);
@@ -106,11 +106,12 @@ static uint64_t count(struct draco_edit *x, bool in)
         key.len = 0;
         replica_key_append(&key, "t", 1);
         replica_key_append(&key, x->id.tenant.data, x->id.tenant.len);
-        return add_count(x, replica_key_view(&key), delta);
+        return draco_edit_add_count(x, replica_key_view(&key), delta);
     } else if (now->status == DRACO_PROCESSING) {
         t->running += delta;
         if (x->e.policy.max_running != 0) {
-            add_count(x, draco_queue_profile(draco_queue_key(&key, &x->id, &x->e)), delta);
+            draco_edit_add_count(x, draco_queue_profile(draco_queue_key(&key, &x->id, &x->e)),
+                                 delta);
         }
     }
     return 0;
@@ -202,6 +203,8 @@ void draco_edit_move(struct draco_edit *x, uint32_t status, struct chassis_view 
     if (is_dead_letter(x, status)) {
         bury(x);
     }
+    draco_schedule_note_active(x, x->id.tenant, e->now.schedule, draco_id_key(&x->id),
+                               !draco_has_ended(status));
     e->now.status = status;
     e->now.message = message;
     e->since_ms = x->totals.time_ms;

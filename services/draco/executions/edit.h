@@ -46,6 +46,9 @@ void draco_edit_remove(struct draco_edit *edit);
 /* For the timer of an execution that was removed: its request may go now. */
 void draco_edit_tidy(struct draco_edit *edit, struct chassis_view timer);
 
+/* Changes a row of draco_counts, and returns its value before. */
+uint64_t draco_edit_add_count(struct draco_edit *edit, struct chassis_view key, uint64_t delta);
+
 /* The key of a timer or a hook. */
 struct chassis_view draco_timer_key(struct replica_key *key, uint64_t time_ms,
                                     struct chassis_view rest);

@@ -92,7 +92,7 @@ static void lease_to(struct draco_edit *x, struct chassis_view agent)
 {
     draco_edit_move(x, DRACO_PROCESSING, chassis_view(NULL, 0));
     x->e.agent = agent;
-    struct draco_lease lease = {x->id.extension, x->e.now.attempt, x->totals.epoch, agent, false};
+    struct draco_lease lease = {x->id.extension, x->e.now.attempt, x->totals.epoch, .agent = agent};
     replica_change_put(x->change, &draco_leases, draco_id_key(&x->id), &lease);
     draco_edit_save(x, true);
 }

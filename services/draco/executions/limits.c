@@ -116,10 +116,11 @@ int draco_scope_may_start(const struct draco_scope *s, uint64_t now_ms, struct c
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, SCOPE_FORMAT " is paused",
                                  SCOPE_ARG(s));
     }
-    if (l->max_running != 0 && s->usage.running >= l->max_running) {
-        return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
-                                 SCOPE_FORMAT " has reached its limit of %u running attempts",
-                                 SCOPE_ARG(s), l->max_running);
+    if (l->max_running != 0 && s->usage.running + s->usage.stopping >= l->max_running) {
+        return chassis_error_set(
+            err, CHASSIS_RESOURCE_EXHAUSTED,
+            SCOPE_FORMAT " has reached its limit of %u running attempts%s", SCOPE_ARG(s),
+            l->max_running, s->usage.stopping != 0 ? ", with those that are being stopped" : "");
     }
     if (l->rate.n != 0 && draco_scope_rate_used(s, now_ms) >= l->rate.n) {
         return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,

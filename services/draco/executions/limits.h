@@ -53,7 +53,8 @@ RECORD_DEFINE(draco_period, 0, "period", DRACO_PERIOD);
     RECORD(quota, draco_period, 4)                                                                 \
     FIELD(freed_ms, U64, 4, 0) /* when its last limit on starts was removed */                     \
     FIELD(window_s, U32, 5, 0) /* the period of the next one */                                    \
-    FIELD(window, BYTES, 5, 0)
+    FIELD(window, BYTES, 5, 0)                                                                     \
+    FIELD(stopping, U64, 6, 0) /* attempts; see stopping.h */
 RECORD_DEFINE(draco_usage, 162, "usage", DRACO_USAGE);
 
 enum draco_limit_bit {

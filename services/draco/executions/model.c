@@ -5,6 +5,7 @@
 #include "draco/executions/limits.h"
 #include "draco/executions/owed.h"
 #include "draco/executions/schedules.h"
+#include "draco/executions/stopping.h"
 #include "draco/executions/stores.h"
 
 enum { PART_BYTES = 2048 }; /* about what a job needs for itself, an object or a service */
@@ -311,6 +312,7 @@ static int apply_cancel(struct replica_change *change, const void *command)
         return x.e.now.status == DRACO_CANCELED ? replica_change_reply(change, &x.e)
                                                 : draco_command_cannot_follow(&x, DRACO_CANCELED);
     }
+    draco_stopping_begin(&x);
     draco_edit_move(&x, DRACO_CANCELED, no_message);
     return draco_command_finish(&x);
 }

@@ -178,7 +178,10 @@ RECORD_DEFINE(draco_definition, 152, "definition", DRACO_DEFINITION);
     FIELD(attempt, U32, 1, 0)                                                                      \
     FIELD(epoch, U64, 1, 0)                                                                        \
     FIELD(agent, TEXT, 1, 0)                                                                       \
-    FIELD(reported, BOOL, 1, 0) /* so the work has begun */
+    FIELD(reported, BOOL, 1, 0) /* so the work has begun */                                        \
+    FIELD(tenant, TEXT, 6, 0)   /* these three are of an attempt that is being stopped */          \
+    FIELD(schedule, TEXT, 6, 0)                                                                    \
+    FIELD(profile, BYTES, 6, 0) /* its key in the counts; empty: it has no limit */
 RECORD_DEFINE(draco_lease, 153, "lease", DRACO_LEASE);
 
 #define DRACO_HOOK(FIELD, RECORD, LIST, LOCAL)                                                     \

@@ -1,6 +1,7 @@
 /* The report command: what an attempt says of itself. */
 #include "draco/executions/attempts.h"
 #include "draco/executions/model.h"
+#include "draco/executions/stopping.h"
 
 /* Errors without an id are told apart by what they say. */
 static bool same_error(const struct draco_validation_error *a,
@@ -167,8 +168,15 @@ int draco_apply_report(struct replica_change *change, const void *command)
             return draco_command_cannot_follow(&x, status);
         }
     }
-    /* A refusal would take the log back. So the proposer makes one of this reply. */
-    if (c->log.len != 0 && c->attempt != e->reported_attempt && draco_attempt_log_late(&x, c)) {
+    /* A refusal would take both back. So the proposer makes one of this reply. */
+    bool stopped = status != 0 && !draco_is_running(status) &&
+                   draco_stopping_end(&x, draco_id_key(&x.id), c->attempt);
+    bool logged =
+        c->log.len != 0 && c->attempt != e->reported_attempt && draco_attempt_log_late(&x, c);
+    if (stopped) {
+        draco_edit_end(&x);
+    }
+    if (stopped || logged) {
         return replica_change_reply(change, e);
     }
     struct chassis_error err = {0};

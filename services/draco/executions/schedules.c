@@ -19,16 +19,33 @@ struct draco_when draco_when_of(struct chassis_view text, const struct when *w)
                                .either_day = w->either_day};
 }
 
-static uint64_t next_ms(const struct draco_edit *x, const struct draco_when *w)
+static uint64_t first_after_ms(const struct draco_when *w, uint64_t after_ms)
 {
     const struct when when = {(int64_t)w->every_ms,
                               {w->minutes, w->hours, w->days, w->months, w->weekdays},
                               w->either_day};
     struct chassis_zone zone;
-    int64_t now_ms = (int64_t)x->totals.time_ms;
     return (uint64_t)(chassis_zone_find(w->zone_rules, w->time_zone, &zone)
-                          ? draco_local_next_ms(&when, &zone, now_ms)
-                          : when_next_ms(&when, now_ms));
+                          ? draco_local_next_ms(&when, &zone, (int64_t)after_ms)
+                          : when_next_ms(&when, (int64_t)after_ms));
+}
+
+static uint64_t next_ms(const struct draco_edit *x, const struct draco_when *w)
+{
+    return first_after_ms(w, x->totals.time_ms);
+}
+
+uint64_t draco_schedule_overdue(const struct draco_schedule *s, uint64_t now_ms)
+{
+    const struct draco_when *w = &s->plan.when;
+    uint64_t n = 0, ms = s->next_ms;
+    if (w->every_ms != 0) {
+        return now_ms > ms ? (now_ms - ms) / w->every_ms : 0;
+    }
+    while (n < DRACO_OVERDUE_MAX && (ms = first_after_ms(w, ms)) <= now_ms) {
+        n++;
+    }
+    return n;
 }
 
 /* --- reading --- */
@@ -243,18 +260,70 @@ static int check_due(const struct draco_edit *x, const struct draco_schedule *s,
                : chassis_error_set(err, CHASSIS_ABORTED, "the schedule has changed or is not due");
 }
 
+static struct chassis_view active_prefix(struct replica_key *key, struct chassis_view tenant,
+                                         struct chassis_view name)
+{
+    struct replica_key own;
+    draco_name_key(&own, tenant, name);
+    *key = (struct replica_key){{DRACO_TIME_ACTIVE}, 1};
+    replica_key_append(key, own.data, own.len);
+    replica_key_append(key, "", 1);
+    return replica_key_view(key);
+}
+
+void draco_schedule_note_active(struct draco_edit *x, struct chassis_view tenant,
+                                struct chassis_view name, struct chassis_view own, bool active)
+{
+    struct replica_key key;
+    if (name.len == 0 || x->change->version < DRACO_VERSION_6) {
+        return;
+    }
+    active_prefix(&key, tenant, name);
+    replica_key_append(&key, own.data, own.len);
+    if (active) {
+        replica_change_put(x->change, &draco_times, replica_key_view(&key), &nothing);
+    } else {
+        replica_change_del(x->change, &draco_times, replica_key_view(&key));
+    }
+}
+
+/* The last execution may be older than the index of active ones, so it is read by itself. */
 static int check_overlap(struct replica_change *change, const struct draco_schedule *s,
                          struct chassis_error *err)
 {
+    bool indexed = change->version >= DRACO_VERSION_6;
     struct draco_execution last;
     struct draco_id id;
-    if (s->plan.skip_if_running && draco_id_parse(s->last_execution_id, &id) &&
+    struct replica_key room, found;
+    if (!s->plan.skip_if_running) {
+        return 0;
+    }
+    if (draco_id_parse(s->last_execution_id, &id) &&
         replica_change_get(change, &draco_executions, draco_id_key(&id), false, &last) &&
         !draco_has_ended(last.now.status)) {
-        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "its last execution is still %s",
+        return chassis_error_set(err, indexed ? DRACO_SKIPPED : CHASSIS_FAILED_PRECONDITION,
+                                 "its last execution is still %s",
                                  draco_status_name(last.now.status));
     }
-    return 0;
+    struct chassis_view prefix = active_prefix(&room, s->plan.tenant, s->plan.name);
+    if (!indexed || !replica_change_seek(change, &draco_times, prefix, &found) ||
+        !chassis_view_starts_with(replica_key_view(&found), prefix)) {
+        return 0;
+    }
+    return chassis_error_set(err, DRACO_SKIPPED, "%s",
+                             found.len == prefix.len + DRACO_KEY_LEN
+                                 ? "an earlier execution has not ended"
+                                 : "an attempt is still being stopped");
+}
+
+/* The next time is counted from now. So the times of an outage make one execution together, and all
+ * but the first are misses. */
+static void advance(struct draco_edit *x, struct draco_schedule *s)
+{
+    if (x->change->version >= DRACO_VERSION_6) {
+        s->misses += draco_schedule_overdue(s, x->totals.time_ms);
+    }
+    set_next(x->change, s, next_ms(x, &s->plan.when));
 }
 
 int draco_schedule_check_run(struct draco_edit *x, const struct draco_create *c,
@@ -269,7 +338,6 @@ int draco_schedule_check_run(struct draco_edit *x, const struct draco_create *c,
     return r == 0 ? check_unattended(target, err) : r;
 }
 
-/* The next time is counted from now. So the times of an outage make one execution together. */
 void draco_schedule_note_run(struct draco_edit *x, const struct draco_create *c,
                              struct draco_schedule *s)
 {
@@ -278,7 +346,7 @@ void draco_schedule_note_run(struct draco_edit *x, const struct draco_create *c,
     s->last_execution_id = x->e.now.id;
     s->last_error.len = 0;
     if (c->schedule_serial != 0) {
-        set_next(x->change, s, next_ms(x, &s->plan.when));
+        advance(x, s);
     }
     save(x->change, s);
 }
@@ -293,9 +361,10 @@ static int apply_miss(struct replica_change *change, const void *command)
     if (get(change, c->tenant, c->name, &s, &err) != 0 || check_due(&x, &s, c->serial, &err) != 0) {
         return refuse(change, &err);
     }
-    s.misses++;
+    s.skips += c->skipped;
+    s.misses += !c->skipped;
     s.last_error = c->why;
-    set_next(change, &s, next_ms(&x, &s.plan.when));
+    advance(&x, &s);
     save(change, &s);
     draco_edit_end(&x);
     return 0;

@@ -4,6 +4,7 @@
  * the row, and each write gives the row a new one. So a time counts once, whoever proposes it.
  *
  * Invariants: a schedule that is not paused has one row in draco_times.
+ * So has each of its executions that has not ended, and each attempt that is being stopped.
  * Threads: the transaction's.
  */
 #ifndef DRACO_EXECUTIONS_SCHEDULES_H
@@ -18,6 +19,8 @@ enum {
     DRACO_SCHEDULE_BYTES_MAX = 32 << 10, /* of its properties and request data */
     DRACO_EVERY_MIN_MS = 1000,
     DRACO_ZONE_BYTES_MAX = 16 << 10,
+    DRACO_OVERDUE_MAX = 10000, /* times of five fields that are counted for one outage */
+    DRACO_SKIPPED = CHASSIS_ALREADY_EXISTS, /* refuses a run for `skip_if_running` */
 };
 
 /* A struct when. It is stored parsed, so that all builds read it alike. */
@@ -59,7 +62,8 @@ RECORD_DEFINE(draco_plan, 0, "schedule", DRACO_PLAN);
     FIELD(last_execution_id, TEXT, 4, 0)                                                           \
     FIELD(runs, U64, 4, 0)                                                                         \
     FIELD(misses, U64, 4, 0)                                                                       \
-    FIELD(last_error, TEXT, 4, 0)
+    FIELD(last_error, TEXT, 4, 0)                                                                  \
+    FIELD(skips, U64, 6, 0)
 RECORD_DEFINE(draco_schedule, 163, "schedule", DRACO_SCHEDULE);
 
 /* --- commands, without results --- */
@@ -81,7 +85,8 @@ RECORD_DEFINE(draco_change_schedule, 36, "schedule", DRACO_CHANGE_SCHEDULE);
     FIELD(name, TEXT, 4, DRACO_NAME_MAX)                                                           \
     FIELD(tenant, TEXT, 4, DRACO_TENANT_MAX)                                                       \
     FIELD(serial, U64, 4, 0)                                                                       \
-    FIELD(why, TEXT, 4, DRACO_TEXT_MAX)
+    FIELD(why, TEXT, 4, DRACO_TEXT_MAX)                                                            \
+    FIELD(skipped, BOOL, 6, 0) /* it was refused with DRACO_SKIPPED */
 RECORD_DEFINE(draco_miss, 37, "miss command", DRACO_MISS);
 
 extern const struct replica_command draco_schedule_commands[];
@@ -95,6 +100,13 @@ int draco_read_schedule(struct chassis_txn *txn, struct chassis_view tenant,
 int draco_plan_version(struct chassis_txn *txn, const struct draco_plan *plan,
                        struct chassis_arena *arena, struct chassis_view *ret_id,
                        struct chassis_error *err);
+
+/* The times after the one that is due which have passed, too. They get no execution. */
+uint64_t draco_schedule_overdue(const struct draco_schedule *schedule, uint64_t now_ms);
+
+/* Notes whether the execution or the lease with `key` is active. An empty `name` is no schedule. */
+void draco_schedule_note_active(struct draco_edit *edit, struct chassis_view tenant,
+                                struct chassis_view name, struct chassis_view key, bool active);
 
 /* For a create command that names a schedule: before its first write, and after its last. */
 struct draco_target;

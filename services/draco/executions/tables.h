@@ -17,7 +17,9 @@ extern const struct replica_history draco_history;
 
 /* The first byte of a key of draco_times. */
 enum draco_time_index {
-    DRACO_TIME_HOOK = 'h',     /* the key of a hook without its time: it is owed */
+    DRACO_TIME_ACTIVE =
+        'a',               /* key of a schedule, NUL, KEY or the key of a lease: see schedules.h */
+    DRACO_TIME_HOOK = 'h', /* the key of a hook without its time: it is owed */
     DRACO_TIME_PERIOD = 'p',   /* time, scope from version 5 on: starts stop counting for a rate */
     DRACO_TIME_QUEUED = 'q',   /* extension, time, KEY: it can be taken since then */
     DRACO_TIME_SCHEDULE = 's', /* time, key of a schedule: it is due */

@@ -4,6 +4,7 @@
 #include "draco/executions/limits.h"
 #include "draco/executions/model.h"
 #include "draco/executions/owed.h"
+#include "draco/executions/stopping.h"
 #include "draco/executions/usage.h"
 
 enum { TICK_BYTES = 4 << 20 }; /* of rows that one tick reads */
@@ -21,7 +22,8 @@ static bool has_room(const struct draco_edit *x, uint64_t *bytes)
 static void end_silent(struct draco_edit *x, const struct draco_silent *silent)
 {
     struct draco_lease lease;
-    if (!replica_change_get(x->change, &draco_leases, silent->key, true, &lease) ||
+    if (draco_stopping_end(x, silent->key, silent->attempt) ||
+        !replica_change_get(x->change, &draco_leases, silent->key, true, &lease) ||
         lease.attempt != silent->attempt || !draco_edit_open(x, silent->key)) {
         return;
     }
@@ -78,6 +80,7 @@ static void time_out(struct draco_edit *x)
     x->reason = x->e.now.status == DRACO_PENDING  ? DRACO_REASON_INPUT_MISSING
                 : x->e.now.status == DRACO_QUEUED ? DRACO_REASON_NOT_TAKEN
                                                   : DRACO_REASON_DEADLINE;
+    draco_stopping_begin(x);
     if (x->change->version >= DRACO_VERSION_2 && x->e.now.status == DRACO_PROCESSING &&
         !x->e.policy.direct && !draco_edit_is_last(x)) {
         draco_edit_again(x, DRACO_INTERRUPTED, 0, why);

@@ -86,7 +86,7 @@ static void count(struct draco_edit *x, enum draco_scope_kind kind, struct chass
     struct draco_window window;
     struct replica_key room, key;
     struct chassis_view scope = draco_scope_key(&room, kind, name);
-    if (step->from == DRACO_STAGE_RUNNING && u->running == s.limits.max_running) {
+    if (step->from == DRACO_STAGE_RUNNING && u->running + u->stopping == s.limits.max_running) {
         x->totals.resumed++; /* the agents that wait for this may be those of another extension */
     }
     add(u, step->from, UINT64_MAX);
@@ -158,6 +158,22 @@ void draco_usage_save(struct draco_edit *x)
 void draco_usage_remove(struct draco_edit *x)
 {
     take(x, &(struct step){.from = x->e.stage, .to = DRACO_STAGE_NONE}, 0);
+}
+
+static void count_stopping(struct draco_edit *x, enum draco_scope_kind kind,
+                           struct chassis_view name, bool in)
+{
+    struct draco_scope s = draco_change_scope(x->change, kind, name);
+    struct replica_key key;
+    s.usage.stopping += in ? 1 : UINT64_MAX;
+    replica_change_put(x->change, &draco_scope_usage, draco_scope_key(&key, kind, name), &s.usage);
+}
+
+void draco_usage_stopping(struct draco_edit *x, struct chassis_view extension,
+                          struct chassis_view tenant, bool in)
+{
+    count_stopping(x, DRACO_OF_EXTENSION, extension, in);
+    count_stopping(x, DRACO_OF_TENANT, tenant, in);
 }
 
 void draco_usage_tick(struct draco_edit *x)

@@ -16,5 +16,8 @@ void draco_usage_save(struct draco_edit *edit);
 void draco_usage_remove(struct draco_edit *edit);
 /* Lets agents look again if the period of a rate has ended. */
 void draco_usage_tick(struct draco_edit *edit);
+/* Counts an attempt that is being stopped in or out. */
+void draco_usage_stopping(struct draco_edit *edit, struct chassis_view extension,
+                          struct chassis_view tenant, bool in);
 
 #endif

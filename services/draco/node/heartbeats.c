@@ -101,15 +101,16 @@ int draco_heartbeats_sweep(struct draco_heartbeats *h, struct chassis_txn *txn, 
     h->round++;
     for (; s.more && (r = replica_store_decode(s.table, s.key, s.value, NULL, &lease, err)) == 0;
          replica_scan_next(&s)) {
+        struct chassis_view key = chassis_view(s.key.data, DRACO_KEY_LEN); /* see stopping.h */
         struct mark *m =
-            mark_of(h, &(struct draco_attempt){s.key, lease.extension_id, lease.attempt}, now_ms);
+            mark_of(h, &(struct draco_attempt){key, lease.extension_id, lease.attempt}, now_ms);
         bool started = m->started || lease.reported || lease.epoch != h->epoch;
         m->round = h->round;
         m->silent =
             m->silent || now_ms - m->heard_ms >= (started ? DRACO_LEASE_MS : DRACO_FIRST_BEAT_MS);
         if (m->silent && n < DRACO_TICK_ROWS) {
             silent[n++] =
-                (struct draco_silent){chassis_arena_copy(arena, s.key), lease.attempt, started};
+                (struct draco_silent){chassis_arena_copy(arena, key), lease.attempt, started};
         }
     }
     r = replica_scan_end(&s, r, err);
@@ -145,7 +146,7 @@ int draco_heartbeats_roster(struct draco_heartbeats *h, struct chassis_txn *txn,
     for (; s.more && (r = replica_store_decode(s.table, s.key, s.value, NULL, &lease, err)) == 0;
          replica_scan_next(&s)) {
         struct agent *a = draco_index_find(&h->agents, lease.agent);
-        if (a != NULL) {
+        if (a != NULL && s.key.len == DRACO_KEY_LEN) {
             a->running++;
         }
     }

@@ -89,7 +89,7 @@ static int find_stops(struct chassis_txn *txn, void *data, struct chassis_error 
 static void waited(struct draco_op *op)
 {
     struct beat *b = op->state;
-    for (size_t i = 0; i < b->record.running.n; i++) {
+    for (size_t i = 0; i < b->request->n_running; i++) {
         draco_changes_remove(&op->draco->changes, &b->attempts[i].waiter);
     }
     if (draco_op_read(op, find_stops, NULL)) {
@@ -125,7 +125,7 @@ static void confirm(struct draco_op *op)
         draco_op_answer(op, &b->answer);
         return;
     }
-    for (struct watched *w = b->attempts; w < b->attempts + b->record.running.n; w++) {
+    for (struct watched *w = b->attempts; w < b->attempts + b->request->n_running; w++) {
         draco_changes_add(&op->draco->changes, &w->waiter, draco_id_key(&w->id), changed, w);
     }
     draco_op_wait(op, b->request->wait_ms, waited);
@@ -136,20 +136,23 @@ static void heard(struct draco_op *op)
     draco_op_barrier(op, confirm);
 }
 
-/* An attempt that cannot exist stays empty, so it is named in `stop`. */
+/* An attempt that cannot exist stays empty, so it is named in `stop`. Those that are being stopped
+ * come last: the leader renews them like the others, and the answer ignores them. */
 static int select_allowed(struct chassis_txn *txn, void *data, struct chassis_error *err)
 {
     struct draco_op *op = data;
     struct beat *b = op->state;
     const EXT(BeatRequest) *m = b->request;
-    struct draco_attempt *running =
-        chassis_arena_zalloc(op->arena, (m->n_running + 1) * sizeof *running);
+    size_t n = m->n_running + m->n_stopping;
+    struct draco_attempt *running = chassis_arena_zalloc(op->arena, (n + 1) * sizeof *running);
     struct chassis_view allowed = {0};
-    for (size_t i = 0; i < m->n_running; i++) {
+    for (size_t i = 0; i < n; i++) {
+        const EXT(Attempt) *named =
+            i < m->n_running ? m->running[i] : m->stopping[i - m->n_running];
         struct draco_id *id = &b->attempts[i].id;
         struct draco_extension extension;
         b->attempts[i].beat = b;
-        if (!draco_id_parse(chassis_view_str(m->running[i]->execution_id), id)) {
+        if (!draco_id_parse(chassis_view_str(named->execution_id), id)) {
             continue;
         }
         int r =
@@ -158,13 +161,12 @@ static int select_allowed(struct chassis_txn *txn, void *data, struct chassis_er
                 : draco_caller_runnable(txn, op->caller, id->extension, op->arena, &extension, err);
         if (r == 0) {
             allowed = id->extension;
-            running[i] =
-                (struct draco_attempt){draco_id_key(id), id->extension, m->running[i]->attempt};
+            running[i] = (struct draco_attempt){draco_id_key(id), id->extension, named->attempt};
         } else if (!op->fresh || r != CHASSIS_NOT_FOUND) {
             return r;
         }
     }
-    b->record = (struct draco_beat){chassis_view_str(m->agent), true, {running, m->n_running}};
+    b->record = (struct draco_beat){chassis_view_str(m->agent), true, {running, n}};
     return 0;
 }
 
@@ -186,8 +188,9 @@ bool draco_agents_named(struct draco_op *op, const char *name)
 
 void draco_agents_beat(struct draco_op *op, const EXT(BeatRequest) *m)
 {
+    size_t n = m->n_running + m->n_stopping;
     if (!draco_agents_named(op, m->agent) ||
-        !draco_op_within(op, "running", m->n_running, DRACO_RUNNING_MAX) ||
+        !draco_op_within(op, "running", n, DRACO_RUNNING_MAX) ||
         !draco_op_within(op, "wait_ms", m->wait_ms, BEAT_WAIT_MAX_MS)) {
         return;
     }
@@ -196,7 +199,7 @@ void draco_agents_beat(struct draco_op *op, const EXT(BeatRequest) *m)
         .question = {op, &draco_beat_layout, &draco_heard_layout, &b->record, &b->heard,
                      .next = heard},
         .request = m,
-        .attempts = chassis_arena_zalloc(op->arena, (m->n_running + 1) * sizeof *b->attempts),
+        .attempts = chassis_arena_zalloc(op->arena, (n + 1) * sizeof *b->attempts),
         .answer = EXT_INIT(BEAT_RESPONSE),
     };
     b->answer.stop = chassis_arena_alloc(op->arena, (m->n_running + 1) * sizeof(void *));

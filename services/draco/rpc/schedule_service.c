@@ -33,6 +33,7 @@ static EXT(Schedule) *message_of(struct chassis_arena *a, const struct draco_sch
     m->last_execution_id = draco_string(a, s->last_execution_id);
     m->runs = s->runs;
     m->misses = s->misses;
+    m->skips = s->skips;
     m->last_error = draco_string(a, s->last_error);
     return m;
 }

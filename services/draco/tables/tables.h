@@ -21,7 +21,7 @@ enum draco_table {
     DRACO_TABLE_DEFINITIONS, /* version, hash → what executions were created with */
     DRACO_TABLE_QUEUE,       /* see executions/queue.h */
     DRACO_TABLE_TIMERS,      /* time, KEY */
-    DRACO_TABLE_LEASES,      /* KEY → lease */
+    DRACO_TABLE_LEASES,      /* KEY → lease; see also executions/stopping.h */
     DRACO_TABLE_HOOKS,       /* time, KEY, attempt → hook that is owed */
     DRACO_TABLE_IDEMPOTENCY, /* tenant, NUL, idempotency key → KEY and hash */
     DRACO_TABLE_TENANTS,     /* tenant, NUL, KEY */
@@ -49,5 +49,8 @@ enum { DRACO_VERSION_3 = 3 };
 enum { DRACO_VERSION_4 = 4 };
 /* From this one on, a rate is a sliding window, and schedules have time zones: docs/adr/162. */
 enum { DRACO_VERSION_5 = 5 };
+/* From this one on, attempts count while they are being stopped, a schedule knows all its active
+ * executions, and its skips are no misses. */
+enum { DRACO_VERSION_6 = 6 };
 
 #endif

@@ -44,7 +44,7 @@ static void audit_stage(struct audit *a, const struct draco_execution *e, const 
 /* Each count is that of the scope's executions in this stage. */
 static void audit_usage(struct audit *a, struct chassis_view scope, const struct draco_usage *u)
 {
-    uint64_t n[DRACO_STAGE_DEAD + 1] = {0};
+    uint64_t n[DRACO_STAGE_DEAD + 1] = {0}, stopping = 0;
     struct replica_scan s = replica_scan_begin(a->txn, &draco_executions, chassis_view(NULL, 0));
     for (struct draco_execution e; s.more; replica_scan_next(&s)) {
         CHASSIS_ASSERT(replica_store_decode(s.table, s.key, s.value, &a->arena, &e, NULL) == 0);
@@ -53,6 +53,15 @@ static void audit_usage(struct audit *a, struct chassis_view scope, const struct
                                       chassis_view(scope.data + 1, scope.len - 1));
     }
     replica_scan_end(&s, 0, NULL);
+    s = replica_scan_begin(a->txn, &draco_leases, chassis_view(NULL, 0));
+    for (struct draco_lease l; s.more; replica_scan_next(&s)) {
+        CHASSIS_ASSERT(replica_store_decode(s.table, s.key, s.value, &a->arena, &l, NULL) == 0);
+        stopping += s.key.len != DRACO_KEY_LEN &&
+                    chassis_view_eq(scope.data[0] == DRACO_OF_TENANT ? l.tenant : l.extension_id,
+                                    chassis_view(scope.data + 1, scope.len - 1));
+    }
+    replica_scan_end(&s, 0, NULL);
+    CHASSIS_ASSERT(u->stopping == stopping);
     CHASSIS_ASSERT(u->pending == n[DRACO_STAGE_PENDING] && u->delayed == n[DRACO_STAGE_DELAYED] &&
                    u->queued == n[DRACO_STAGE_QUEUED] && u->running == n[DRACO_STAGE_RUNNING] &&
                    u->dead == n[DRACO_STAGE_DEAD]);
@@ -77,6 +86,28 @@ static void audit_schedule(struct audit *a, struct chassis_view own, const struc
     CHASSIS_ASSERT(has(a, &draco_times, replica_key_view(&key), NULL) == (s->next_ms != 0));
 }
 
+/* Whether the index of a schedule's active executions and leases has this one. */
+static bool is_active(struct audit *a, struct chassis_view tenant, struct chassis_view schedule,
+                      struct chassis_view own)
+{
+    struct replica_key name, key = {{DRACO_TIME_ACTIVE}, 1};
+    draco_name_key(&name, tenant, schedule);
+    replica_key_append(&key, name.data, name.len);
+    replica_key_append(&key, "", 1);
+    replica_key_append(&key, own.data, own.len);
+    return has(a, &draco_times, replica_key_view(&key), NULL);
+}
+
+static void audit_lease(struct audit *a, struct chassis_view key, const struct draco_lease *lease)
+{
+    if (key.len != DRACO_KEY_LEN) { /* its attempt is being stopped */
+        a->rows[draco_leases.number]++;
+        a->limited += lease->profile.len != 0;
+        CHASSIS_ASSERT(is_active(a, lease->tenant, lease->schedule, key) ==
+                       (lease->schedule.len != 0));
+    }
+}
+
 static void audit_hook(struct audit *a, struct chassis_view row)
 {
     struct replica_key key = {{DRACO_TIME_HOOK}, 1};
@@ -95,6 +126,8 @@ static void audit_table(struct audit *a, const struct replica_table *table)
             audit_schedule(a, s.key, (const void *)&row);
         } else if (table == &draco_times) {
             a->rows[table->number] += s.key.data[0] == DRACO_TIME_PERIOD;
+        } else if (table == &draco_leases) {
+            audit_lease(a, s.key, (const void *)&row);
         } else if (table == &draco_hooks) {
             audit_hook(a, s.key);
         } else {
@@ -125,6 +158,8 @@ static void audit_one(struct audit *a, const struct draco_execution *e)
     CHASSIS_ASSERT(has(a, &draco_dead, own, NULL) == e->now.dead);
     CHASSIS_ASSERT(!has(a, &draco_leases, own, &lease) ||
                    (processing && lease.attempt == e->now.attempt));
+    CHASSIS_ASSERT(!is_active(a, id.tenant, e->now.schedule, own) ||
+                   !draco_has_ended(e->now.status));
     a->statuses[e->now.status]++;
     audit_stage(a, e, &id);
     a->delayed += e->delayed;
@@ -151,6 +186,7 @@ void rig_audit(struct chassis_txn *txn)
         audit_one(&a, &e);
     }
     replica_scan_end(&s, 0, NULL);
+    audit_table(&a, &draco_leases);
     s = replica_scan_begin(txn, &draco_counts, chassis_view(NULL, 0));
     for (struct replica_counter count; s.more; replica_scan_next(&s)) {
         CHASSIS_ASSERT(has(&a, s.table, s.key, &count) && count.value != 0);

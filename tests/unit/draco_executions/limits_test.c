@@ -91,6 +91,60 @@ static void the_limits_of_each_tenant_count_for_each_alone(void **state)
     assert_int_equal(rig_take_many(20, 7).n, 3);
 }
 
+/* What a leader proposes for an attempt whose lease has expired. */
+static void expire(uint32_t number, uint32_t attempt)
+{
+    struct draco_silent silent = {rig_key(number), attempt, true};
+    assert_ok(
+        rig_apply(&draco_tick_layout, &(struct draco_tick){rig.epoch, .silent = {&silent, 1}}));
+}
+
+static void an_attempt_counts_until_its_agent_has_stopped_it(void **state)
+{
+    static const char *const scopes[] = {NULL, "acme"};
+    for (size_t i = 0; i < TEST_COUNT(scopes); i++) {
+        set(scopes[i], ALL, (struct draco_limits){.max_running = 1});
+        uint32_t n = create("acme", 1);
+        assert_int_equal(rig_take(), n);
+        rig_pass(RIG_HOUR_MS);
+        rig_pass(2000);
+        assert_int_equal(rig_get(n).now.reason, DRACO_REASON_DEADLINE);
+        assert_int_equal(rig_report(n, 1, DRACO_PROCESSING), CHASSIS_ABORTED);
+        assert_int_equal(rig_take(), 0);
+        uint64_t before = wakings();
+        rig_report(n, 1, DRACO_QUEUED);
+        assert_true(wakings() > before);
+        assert_int_equal(rig_take(), n);
+
+        rig_cancel(n);
+        assert_ok(rig_apply(&draco_delete_layout, &(struct draco_delete){rig_get(n).now.id}));
+        uint32_t next = create("acme", 1);
+        assert_int_equal(rig_take(), 0);
+        expire(n, 2);
+        assert_int_equal(rig_take(), next);
+        rig_report(next, 1, DRACO_SUCCEEDED);
+        set(scopes[i], ALL, (struct draco_limits){0});
+    }
+}
+
+static void the_limit_of_a_profile_counts_it_too_but_not_in_an_older_cluster(void **state)
+{
+    uint32_t first = rig.created + 1;
+    for (unsigned i = 0; i < 5; i++) {
+        rig_create((struct rig_order){.profile = "limited"});
+    }
+    rig.version = DRACO_VERSION_5;
+    assert_int_equal(rig_take_many(5, 7).n, 3);
+    rig_cancel(first);
+    assert_int_equal(rig_take(), first + 3);
+    rig.version = DRACO_VERSION_6;
+    rig_cancel(first + 1);
+    assert_int_equal(rig_take(), 0);
+    rig_report(first + 1, 1, DRACO_FAILED);
+    assert_int_equal(rig_get(first + 1).now.status, DRACO_CANCELED);
+    assert_int_equal(rig_take(), first + 4);
+}
+
 static void a_rate_allows_so_many_starts_in_each_period(void **state)
 {
     rig_pass(60000 - rig.now_ms % 60000);
@@ -301,6 +355,11 @@ int main(void)
                                         rig_open_newest, rig_close),
         cmocka_unit_test_setup_teardown(the_limits_of_each_tenant_count_for_each_alone,
                                         rig_open_newest, rig_close),
+        cmocka_unit_test_setup_teardown(an_attempt_counts_until_its_agent_has_stopped_it,
+                                        rig_open_newest, rig_close),
+        cmocka_unit_test_setup_teardown(
+            the_limit_of_a_profile_counts_it_too_but_not_in_an_older_cluster, rig_open_newest,
+            rig_close),
         cmocka_unit_test_setup_teardown(a_rate_allows_so_many_starts_in_each_period,
                                         rig_open_newest, rig_close),
         cmocka_unit_test_setup_teardown(an_upgrade_ends_the_doubling_around_the_end_of_a_period,

@@ -40,7 +40,8 @@ static uint32_t run(uint64_t serial)
 
 static int miss(uint64_t serial)
 {
-    return rig_apply(&draco_miss_layout, &(struct draco_miss){V("s"), V("acme"), serial, V("why")});
+    return rig_apply(&draco_miss_layout,
+                     &(struct draco_miss){V("s"), V("acme"), serial, .why = V("why")});
 }
 
 static void each_time_makes_one_execution_and_an_outage_one_in_all(void **state)
@@ -60,6 +61,7 @@ static void each_time_makes_one_execution_and_an_outage_one_in_all(void **state)
     assert_int_not_equal(run(get().serial), 0);
     assert_int_equal(run(get().serial), 0);
     assert_true(get().runs == 2 && get().next_ms == s.next_ms + 96 * RIG_HOUR_MS);
+    assert_int_equal(get().misses, 2);
 }
 
 static void a_time_is_left_out_while_the_last_execution_runs(void **state)
@@ -79,6 +81,32 @@ static void a_time_is_left_out_while_the_last_execution_runs(void **state)
     rig_pass(10000);
     assert_int_not_equal(run(get().serial), 0);
     assert_int_equal(get().last_error.len, 0);
+}
+
+static void every_execution_of_a_schedule_makes_it_skip(void **state)
+{
+    struct draco_plan plan = plan_of("s", "every 10s");
+    plan.skip_if_running = true;
+    put(plan, false);
+    rig_pass(10000);
+    uint32_t first = run(get().serial);
+    assert_int_equal(rig_take(), first);
+    rig_cancel(run(0));
+    rig_pass(10000);
+    assert_int_equal(run(get().serial), 0); /* the first one runs */
+    rig_report(first, 1, DRACO_FAILED);
+    rig_retry(first);
+    assert_int_equal(run(get().serial), 0); /* it waits again */
+    assert_int_equal(rig_take(), first);
+    rig_cancel(first);
+    assert_int_equal(run(get().serial), 0); /* it is being stopped */
+    assert_ok(rig_apply(&draco_miss_layout,
+                        &(struct draco_miss){V("s"), V("acme"), get().serial, .skipped = true}));
+    assert_true(get().skips == 1 && get().misses == 0);
+    rig_report(first, 2, DRACO_QUEUED);
+    rig_pass(40000);
+    assert_int_not_equal(run(get().serial), 0);
+    assert_int_equal(get().misses, 3);
 }
 
 static void a_replacement_keeps_a_time_that_is_due_and_a_pause(void **state)
@@ -199,6 +227,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(each_time_makes_one_execution_and_an_outage_one_in_all,
                                         rig_open_newest, rig_close),
         cmocka_unit_test_setup_teardown(a_time_is_left_out_while_the_last_execution_runs,
+                                        rig_open_newest, rig_close),
+        cmocka_unit_test_setup_teardown(every_execution_of_a_schedule_makes_it_skip,
                                         rig_open_newest, rig_close),
         cmocka_unit_test_setup_teardown(a_replacement_keeps_a_time_that_is_due_and_a_pause,
                                         rig_open_newest, rig_close),

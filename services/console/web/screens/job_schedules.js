@@ -4,7 +4,7 @@ import { draco, executionLink, extensionLink, learnNames, shortId, top } from ".
 
 /**
  * @typedef {{name: string, tenant: string, when: string, request: {extensionId: string}, paused?: boolean, nextRun?: string,
- *   lastExecutionId?: string, runs?: string, misses?: string, lastError?: string}} Schedule
+ *   lastExecutionId?: string, runs?: string, misses?: string, skips?: string, lastError?: string}} Schedule
  */
 
 const EFFECTS = {
@@ -71,6 +71,7 @@ export function openSchedules(view) {
         ["Last", (row) => row.lastExecutionId ? executionLink(row.lastExecutionId) : NONE, "nowrap"],
         ["Runs", (row) => count(row.runs), "number"],
         ["Missed", (row) => count(row.misses), "number"],
+        ["Skipped", (row) => count(row.skips), "number"],
         ["Error", (row) => h("div.few", {}, clip(row.lastError ?? "", 300)), "wide"],
         ["Actions", (row) => [actionOn(row, "Trigger"), actionOn(row, row.paused ? "Resume" : "Pause"), actionOn(row, "Delete")], "actions"],
       ],
