@@ -108,7 +108,7 @@ def what_differs_from_sql_is_named(running):
         CREATE TYPE level AS ENUM ('low', 'high'); CREATE DOMAIN rank AS level; CREATE EXTENSION citext;
         CREATE TABLE t (id int PRIMARY KEY, net int, gross int GENERATED ALWAYS AS (net * 2) STORED,
                         level rank, name text COLLATE "und-x-icu", plain text, mail citext, host inet,
-                        at timestamptz, span interval, ref uuid, code char(3))""", "t")
+                        at timestamptz, span interval, ref uuid, code char(3), mails citext[])""", "t")
     for text, words in [
             ("WHERE t.gross > 1 RETURN t.id", "1:19: t.gross: column 'gross' of 't' is generated"),
             ("RETURN t.Net", "1:20: t.Net: table 't' has no column 'Net', so this is null; case matters"),
@@ -116,6 +116,8 @@ def what_differs_from_sql_is_named(running):
             ("RETURN max(t.level)", "IN or CASE: 'low', 'high'"),
             ("WHERE t.name < 'b' RETURN t.id", "has the collation und-x-icu"),
             ("RETURN t.mail, count(*)", "column 'mail' of 't' ignores case"),
+            ("WHERE t.mail CONTAINS '@a' RETURN t.id", "column 'mail' of 't' ignores case"),
+            ("WHERE 'a' IN t.mails RETURN t.id", "column 'mails' of 't' ignores case"),
             ("RETURN min(t.host)", "has the type inet"),
             ("WHERE t.ref IN ['A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11'] RETURN t.id", "in lower case"),
             ("WHERE t.code = 'DE ' RETURN t.id", "end without spaces"),

@@ -194,15 +194,20 @@ static struct drs_facts review(struct drs_reviewer *r, const struct drs_expr *e,
         }
         return drs_review_call(r, e, arguments, parent);
     }
-    default:
+    default: {
+        struct drs_facts items = {0};
         for (size_t i = 0; i < e->count; i++) {
-            expect(r, e->operands[i], operand_types(e, i));
+            items = either(items, expect(r, e->operands[i], operand_types(e, i)));
         }
         review_nesting(r, e);
-        return drs_facts_of(e->kind == EXPR_AND || e->kind == EXPR_OR      ? BOOLEAN
-                            : e->kind == EXPR_LIST || e->kind == EXPR_EACH ? LIST
-                            : e->kind == EXPR_MAP                          ? DRS_TYPE(DRS_MAP)
-                                                                           : DRS_ALL_TYPES);
+        if (e->kind == EXPR_LIST) {
+            return (struct drs_facts){LIST, .on_equality = items.on_equality};
+        }
+        return drs_facts_of(e->kind == EXPR_AND || e->kind == EXPR_OR ? BOOLEAN
+                            : e->kind == EXPR_EACH                    ? LIST
+                            : e->kind == EXPR_MAP                     ? DRS_TYPE(DRS_MAP)
+                                                                      : DRS_ALL_TYPES);
+    }
     }
 }
 
@@ -251,9 +256,10 @@ static struct drs_facts review_aggregate(struct drs_reviewer *r, const struct dr
     if (a->kind == DRS_SUM && facts.types == DRS_TYPE(DRS_INTEGER)) {
         return facts;
     }
-    return drs_facts_of(sums                   ? DRS_NUMBER_TYPES
-                        : a->kind == DRS_COUNT ? DRS_TYPE(DRS_INTEGER)
-                                               : LIST);
+    if (sums || a->kind == DRS_COUNT) {
+        return drs_facts_of(sums ? DRS_NUMBER_TYPES : DRS_TYPE(DRS_INTEGER));
+    }
+    return (struct drs_facts){LIST, .on_equality = facts.on_equality};
 }
 
 /* A projection or a grouping. */
@@ -336,8 +342,9 @@ static void review_clause(struct drs_reviewer *r, const struct drs_clause *c)
         expect(r, c->expr, BOOLEAN);
         break;
     case DRS_CLAUSE_UNWIND:
-        review(r, c->expr, NULL);
-        set_slot(r, c->width_in, drs_facts_of(DRS_ALL_TYPES));
+        set_slot(
+            r, c->width_in,
+            (struct drs_facts){DRS_ALL_TYPES, .on_equality = review(r, c->expr, NULL).on_equality});
         break;
     case DRS_CLAUSE_PROJECT:
     case DRS_CLAUSE_GROUP:

@@ -238,6 +238,26 @@ static void review_comparison(struct drs_reviewer *r, const struct drs_expr *e,
                 (struct drs_value[]){e->operands[0]->value, e->operands[1]->value});
 }
 
+/* The remark on the first argument that its source compares otherwise, or NULL. */
+static const char *equality_remark(const struct drs_expr *e, const struct drs_facts *arguments)
+{
+    for (size_t i = 0; i < e->count; i++) {
+        if (arguments[i].on_equality != NULL) {
+            return arguments[i].on_equality;
+        }
+    }
+    return NULL;
+}
+
+static void review_equality(struct drs_reviewer *r, const struct drs_expr *e,
+                            const struct drs_facts *arguments)
+{
+    const char *remark = equality_remark(e, arguments);
+    if (remark != NULL) {
+        drs_review_note(r, e->text, false, "%s", remark);
+    }
+}
+
 static void review_in(struct drs_reviewer *r, const struct drs_expr *e,
                       const struct drs_facts *arguments)
 {
@@ -245,8 +265,8 @@ static void review_in(struct drs_reviewer *r, const struct drs_expr *e,
     if (only(arguments[1].types, ~DRS_TYPE(DRS_LIST))) {
         drs_review_note(r, e->text, true, "IN needs a list, not %s",
                         drs_review_types(r, arguments[1].types));
-    } else if (arguments[0].on_equality != NULL) {
-        drs_review_note(r, e->text, false, "%s", arguments[0].on_equality);
+    } else {
+        review_equality(r, e, arguments);
     }
     size_t before = r->findings.count;
     for (size_t i = 0; list.type == DRS_LIST && i < list.list.count && r->findings.count == before;
@@ -406,7 +426,16 @@ struct drs_facts drs_review_call(struct drs_reviewer *r, const struct drs_expr *
                         "this keeps the fraction, which SQL and openCypher drop for integers; "
                         "write toInteger(a / b) or toFloat(a) / b");
     }
+    if (is(e, "#starts") || is(e, "#ends") || is(e, "#contains") || is(e, "nullIf") ||
+        is(e, "coll.indexOf") || is(e, "coll.distinct")) {
+        review_equality(r, e, arguments);
+    }
     struct drs_facts facts = drs_facts_of(try_function(r, e, arguments));
+    /* A text that is made of a column has its collation. The remark advises to change the case. */
+    if ((facts.types & (TEXT | DRS_TYPE(DRS_LIST))) != 0 && !is(e, "toLower") &&
+        !is(e, "toUpper")) {
+        facts.on_equality = equality_remark(e, arguments);
+    }
     facts.on_order = facts.types == TEXT || is(e, "nullIf") ? arguments[0].on_order : NULL;
     return facts;
 }

@@ -25,9 +25,11 @@ static struct drs_described_column describe_column(const struct my_table *t,
     } else if (column->kind == MY_UUID || column->kind == MY_INET) {
         c.spelling = DRS_SPELLING_LOWER_CASE;
     }
-    if (column->kind == MY_TEXT && strstr(column->collation, "_ci") != NULL) {
+    if (strstr(column->collation, "_ci") != NULL) {
         c.on_equality =
             chassis_view_str("ignores case in MySQL, but not here; compare with toLower()");
+    } else if (strstr(column->collation, "_ai_") != NULL) {
+        c.on_equality = chassis_view_str("ignores accents in MySQL, but not here");
     }
     return c;
 }

@@ -16,7 +16,7 @@ static const char columns_sql[] =
     "  CASE WHEN collname <> 'default' THEN collname::text WHEN collname = 'default' THEN ("
     "    SELECT CASE to_jsonb(d)->>'datlocprovider' WHEN 'b' THEN 'C' WHEN 'i' THEN 'ICU'"
     "      ELSE datcollate::text END FROM pg_database d WHERE datname = current_database()) END,"
-    "  typname = 'citext' OR to_jsonb(c)->>'collisdeterministic' = 'false' "
+    "  typname IN ('citext', '_citext') OR to_jsonb(c)->>'collisdeterministic' = 'false' "
     "FROM pg_attribute a LEFT JOIN pg_collation c ON c.oid = attcollation "
     "CROSS JOIN LATERAL (WITH RECURSIVE b(id) AS (SELECT atttypid"
     "    UNION SELECT typbasetype FROM pg_type JOIN b ON oid = id AND typtype = 'd')"
@@ -72,10 +72,10 @@ static struct drs_described_column describe_column(const struct pg_connection *d
                      : is_among(type, "bpchar")                        ? DRS_SPELLING_UNPADDED
                                                                        : DRS_SPELLING_ANY;
         c.on_order = chassis_view_str(order_remark(db, row, arena));
+    }
+    if (c.types != 0 && pg_true(db, row, INEXACT)) {
         c.on_equality = chassis_view_str(
-            pg_true(db, row, INEXACT)
-                ? "ignores case or accents in PostgreSQL, but not here; compare with toLower()"
-                : "");
+            "ignores case or accents in PostgreSQL, but not here; compare with toLower()");
     }
     return c;
 }

@@ -113,6 +113,58 @@ static void what_can_work_passes(void **state)
     }
 }
 
+static struct drs_facts caseless_text(void *data, struct drs_names labels, struct chassis_view name)
+{
+    return (struct drs_facts){DRS_TYPE(DRS_TEXT), .on_equality = "ignores case"};
+}
+
+static bool warns_of_case(const char *rest)
+{
+    struct drs_query *query =
+        query_of(chassis_arena_printf(&arena, "MATCH (n:N) %s", rest), DRS_CYPHER);
+    struct drs_findings all =
+        drs_query_review(query, &(struct drs_data){.property = caseless_text}, &arena);
+    drs_query_free(query);
+    return all.count != 0 && !all.items[0].fault &&
+           strstr(all.items[0].text, "ignores case") != NULL;
+}
+
+static void every_comparison_warns_of_a_collation(void **state)
+{
+    static const char *const differ[] = {
+        "RETURN n.x = 'a'",
+        "RETURN n.x STARTS WITH 'a'",
+        "RETURN n.x ENDS WITH 'a'",
+        "RETURN 'abc' CONTAINS n.x",
+        "RETURN nullIf(n.x, 'a')",
+        "RETURN 'a' IN [n.x, 'b']",
+        "RETURN 'a' IN split(n.x, ',')",
+        "RETURN coll.indexOf(['a'], n.x)",
+        "RETURN coll.distinct(collect(n.x))",
+        "RETURN CASE n.x WHEN 'a' THEN 1 END",
+        "RETURN left(trim(n.x), 1) = 'a'",
+        "RETURN 'a' + n.x <> 'ab'",
+        "RETURN DISTINCT substring(n.x, 1)",
+        "UNWIND split(n.x, ',') AS part RETURN part = 'a'",
+    };
+    static const char *const agree[] = {
+        "RETURN toLower(n.x) STARTS WITH 'a'",
+        "RETURN left(upper(n.x), 1) = 'A'",
+        "RETURN size(n.x) = 1",
+        "RETURN trim(n.x), n.x IS NULL",
+    };
+    for (size_t i = 0; i < COUNT(differ); i++) {
+        if (!warns_of_case(differ[i])) {
+            fail_msg("%s does not warn", differ[i]);
+        }
+    }
+    for (size_t i = 0; i < COUNT(agree); i++) {
+        if (warns_of_case(agree[i])) {
+            fail_msg("%s warns", agree[i]);
+        }
+    }
+}
+
 static void typography_is_named_as_the_cause(void **state)
 {
     static const char *const cases[][2] = {
@@ -140,6 +192,7 @@ int main(void)
         cmocka_unit_test(what_always_fails_is_refused),
         cmocka_unit_test(what_is_suspect_is_named),
         cmocka_unit_test(what_can_work_passes),
+        cmocka_unit_test(every_comparison_warns_of_a_collation),
         cmocka_unit_test(typography_is_named_as_the_cause),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
