@@ -72,12 +72,16 @@ def all_types_come_alike_by_load_and_by_log(shop):
     becomes(lambda: [row(key) for key in (1, 2, 3)], [[], [], wanted], "a changed key and a deletion")
     check(shop.logged("copying a table") == 0, "no table was copied again for that")
     shop.sql("SET sql_mode = ''; UPDATE types SET c23 = '2026-00-10'")
-    shop.says("column 'c23' cannot be read")
-    becomes(lambda: row(3), [], "a dead change removes its row")
+    shop.says("values of 'c23' in 'types' that cannot be read are left out, first in 'types:3'")
+    becomes(lambda: row(3), [*wanted[:23], ("date", None), *wanted[24:]], "the rest of that row stays")
+    says(shop.rest, "continuousQueries", "types", "has left out values of 'c23'")
     shop.sql("UPDATE types SET c23 = NULL, c38 = REPEAT('x', 2000000)")
     says(shop.rest, "continuousQueries", "types", "has left out values of 'c38'")
     shop.rest.query("case", "MATCH (t:types) WHERE t.c35 = 'A' RETURN t.id", ["shop"])
     says(shop.rest, "continuousQueries", "case", "ignores case in MySQL")
+    enum = next(i for i, t in enumerate(TYPES) if t[0].startswith("enum"))
+    shop.rest.query("enum", f"MATCH (t:types) WHERE t.c{enum} STARTS WITH 'A' RETURN t.id", ["shop"])
+    says(shop.rest, "continuousQueries", "enum", "ignores case in MySQL")
 
 
 def tables_change_in_many_ways(shop):

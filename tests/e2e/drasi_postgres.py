@@ -5,6 +5,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from consumers import becomes, catalyst, published  # noqa: E402
+from drasi import ordered  # noqa: E402
 from e2e import ALL, check, main, processes, wait_for  # noqa: E402
 from postgres_server import BIN, PASSWORD, VERSION, secret_store  # noqa: E402
 from shop import Shop  # noqa: E402
@@ -230,15 +231,17 @@ def odd_databases(running):
     shop.source("parts", user={"kind": "Secret", "name": "names", "key": "shop"})
     shop.says('user "*** ***,****"')
     shop.sql("CREATE DATABASE raw OWNER drasi ENCODING SQL_ASCII TEMPLATE template0", "postgres")
-    shop.sql("CREATE TABLE t (id int PRIMARY KEY, v text)", database="raw")
+    shop.sql("CREATE TABLE t (id text PRIMARY KEY, v text)", database="raw")
     made = shop.rest.source("raw", "PostgreSQL",
                             **shop.pg.properties(tables=["t"], database="raw", password=PASSWORD))
     shop.rest.refuses(400, "give it again", "PUT", "/v1/sources/raw", made["spec"])
     shop.rest.query("q", "MATCH (t:t) RETURN t.v", ["raw"])
-    shop.sql("INSERT INTO t VALUES (1, E'\\xe9'), (2, 'é')", database="raw")
-    becomes(lambda: shop.rest.rows("q"), [{"v": "é"}], "a row that is no UTF-8 holds up no other")
+    shop.sql("INSERT INTO t VALUES (1, E'\\xe9'), (E'x\\xe9', 'a'), (2, 'é')", database="raw")
+    becomes(lambda: shop.rest.rows("q"), ordered([{"v": None}, {"v": "é"}]),
+            "a value that is no UTF-8 is left out, and with such a key its row")
+    check("left out values of 'v' in 't'" in shop.warnings("q"), "the query warns of the value")
     dead = wait_for("a dead change", lambda: published(broker, "drasi.dead"))
-    check("t:1" in dead[0].attributes["deadreason"].ce_string, "it is in drasi.dead")
+    check(len(dead) == 1 and "t:x" in dead[0].attributes["deadreason"].ce_string, "the row is in drasi.dead")
     check("left out elements of 't'" in shop.warnings("q"), "and its query warns")
     shown = shop.rest.node.tail(10000) + json.dumps(made) + shop.rest.dctl("sources", "get", "raw").out
     check(PASSWORD[:6] not in shown and "as plain text" in shown, "a plain password stays hidden")

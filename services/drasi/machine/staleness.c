@@ -51,10 +51,11 @@ static const char *describe(const struct drs_plan *plan, bool piped, bool pushed
         !drs_names_has(plan->reads.properties, o->property)) {
         return NULL;
     }
-    return chassis_arena_printf(arena,
-                                "has left out values of '%.*s' in '%.*s', because an element holds "
-                                "at most 64 KiB: the query sees null for them",
-                                CHASSIS_VIEW_ARG(o->property), CHASSIS_VIEW_ARG(o->label));
+    return chassis_arena_printf(
+        arena,
+        "has left out values of '%.*s' in '%.*s', because they cannot be read "
+        "or an element holds at most 64 KiB: the query sees null for them",
+        CHASSIS_VIEW_ARG(o->property), CHASSIS_VIEW_ARG(o->label));
 }
 
 void drs_staleness(const struct drs_plan *plan, bool piped, const struct drs_resource *source,

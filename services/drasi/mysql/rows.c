@@ -37,6 +37,9 @@ static void read_properties(struct drs_feed *feed, struct my_table *t, const str
         } else if (my_value_read(column, &row[i], arena, &entry.value)) {
             bytes += row[i].bytes.len;
             entries[n++] = entry;
+        } else if (!column->is_key) {
+            drs_feed_omit_unreadable(
+                feed, (struct drs_omission){chassis_view_str(t->label), entry.key}, change->id);
         } else {
             change->data = row[i].bytes;
             change->problem =

@@ -47,6 +47,10 @@ static void read_properties(struct drs_feed *feed, const struct pg_table *t, str
                     pg_value_parse(t->columns[i].type, feed->version >= DRS_ENGINE_EXACT,
                                    field->text, arena, &entry.value))) {
             entries[n++] = entry;
+        } else if (drs_feed_can_hold(feed)) {
+            drs_feed_omit_unreadable(
+                feed, (struct drs_omission){chassis_view_str(t->label), entry.key}, change->id);
+            entries[n++] = (struct drs_entry){entry.key, drs_null()};
         } else {
             change->data = field->text;
             change->problem =

@@ -90,17 +90,35 @@ void drs_feed_close(struct drs_feed *f)
     chassis_arena_fini(&f->arena);
 }
 
-void drs_feed_omit(struct drs_feed *f, struct drs_omission omission)
+/* True for the first value of that property. */
+static bool note_omission(struct drs_feed *f, struct drs_omission omission)
 {
     chassis_counter_add(
-        chassis_counter("drasi_omitted_total", "Values that were too large for their elements.",
+        chassis_counter("drasi_omitted_total", "Values that were too large or could not be read.",
                         &(struct chassis_label){"source", f->connector->spec.name}, 1),
         1);
-    if (drs_omissions_add(&f->omissions, omission, &f->arena)) {
+    return drs_omissions_add(&f->omissions, omission, &f->arena);
+}
+
+void drs_feed_omit(struct drs_feed *f, struct drs_omission omission)
+{
+    if (note_omission(f, omission)) {
         drs_connector_warn(
             f->connector,
             "values of '%.*s' in '%.*s' are left out: an element holds at most 64 KiB",
             CHASSIS_VIEW_ARG(omission.property), CHASSIS_VIEW_ARG(omission.label));
+    }
+}
+
+void drs_feed_omit_unreadable(struct drs_feed *f, struct drs_omission omission,
+                              struct chassis_view id)
+{
+    if (note_omission(f, omission)) {
+        drs_connector_warn(
+            f->connector,
+            "values of '%.*s' in '%.*s' that cannot be read are left out, first in '%.*s'",
+            CHASSIS_VIEW_ARG(omission.property), CHASSIS_VIEW_ARG(omission.label),
+            CHASSIS_VIEW_ARG(id));
     }
 }
 

@@ -98,6 +98,9 @@ int drs_feed_add(struct drs_feed *feed, const struct drs_feed_change *change,
                  struct chassis_error *err);
 /* Tells the queries that values of a property are too large and were left out. */
 void drs_feed_omit(struct drs_feed *feed, struct drs_omission omission);
+/* The same for a value that cannot be read, in the element with this id. */
+void drs_feed_omit_unreadable(struct drs_feed *feed, struct drs_omission omission,
+                              struct chassis_view id);
 void drs_feed_end_set(struct drs_feed *feed);
 /* Commits the change sets that have ended. Without `always`, only if they have a change or
  * end a hold. */
