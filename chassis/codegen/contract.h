@@ -95,9 +95,22 @@ struct option codegen_option(struct codegen *g, const void *options, const char 
 struct option codegen_option_within(struct codegen *g, const struct option_field *fields, size_t n);
 /* How many fields from `at` on have its number. */
 size_t codegen_option_run(struct option option, size_t at);
+/* The full name of the extension with this number in a type of options, or else the number. */
+const char *codegen_extension_name(struct codegen *g, const ProtobufCMessageDescriptor *options,
+                                   uint32_t number);
 /* Whether `file` needs only the options of this import, and so no C code of it. */
 bool codegen_only_options(const struct codegen *g,
                           const Google__Protobuf__FileDescriptorProto *file, size_t dependency);
+
+/* ---- message_code.c ---- */
+/* Whether the option json_name gives the field another name than the derived one. */
+bool codegen_has_json_name(const field_proto *field);
+/* Completes the descriptors in `text`, which protoc-gen-c wrote for the file `name`. */
+int codegen_complete_message_code(struct codegen *g, const char *name, char **text,
+                                  struct chassis_error *err);
+
+/* ---- warnings.c ---- */
+void codegen_warn(struct codegen *g, const Google__Protobuf__FileDescriptorProto *file);
 
 /* ---- scalar_rules.c ---- */
 /* "string" for a field that StringRules are for; NULL if there are no such rules. */

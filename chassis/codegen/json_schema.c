@@ -66,6 +66,9 @@ void schema_text(const char *key, const char *text, struct chassis_buf *out)
 const char *schema_name_of(struct codegen *g, const field_proto *field)
 {
     struct chassis_buf name = {0};
+    if (codegen_has_json_name(field)) {
+        return field->json_name;
+    }
     schema_json_name(&(ProtobufCFieldDescriptor){.name = field->name}, &name);
     return (const char *)chassis_arena_take(&g->arena, &name).data;
 }
@@ -262,7 +265,7 @@ static void write_properties(struct schemas *s, struct codegen_type *type, struc
         schema_of_field(s, type, field, bound, out);
         if (extent == NOT_BOUND && schema_is_needed(type, field)) {
             text_print_comma(&needed);
-            chassis_buf_printf(&needed, "\"%s\"", schema_name_of(s->g, field));
+            text_print_string(chassis_view_str(schema_name_of(s->g, field)), &needed);
         }
     }
     chassis_buf_append_byte(out, '}');

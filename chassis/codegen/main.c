@@ -65,6 +65,11 @@ for_message_code(struct codegen *g, const Google__Protobuf__FileDescriptorProto 
     size_t room = file->n_dependency + 1;
     *copy = *file;
     copy->n_service = copy->n_dependency = copy->n_public_dependency = copy->n_weak_dependency = 0;
+    if (file->options != NULL) { /* with CODE_SIZE the descriptors would have no names */
+        copy->options = chassis_arena_alloc(&g->arena, sizeof *copy->options);
+        *copy->options = *file->options;
+        copy->options->has_optimize_for = false;
+    }
     copy->dependency = chassis_arena_alloc(&g->arena, room * sizeof *copy->dependency);
     copy->public_dependency =
         chassis_arena_alloc(&g->arena, room * sizeof *copy->public_dependency);
@@ -100,7 +105,7 @@ static void pack_request(struct codegen *g, struct chassis_buf *out)
 }
 
 /* The request goes through a file, so that neither side waits for the other with a full pipe. */
-static void message_code(struct codegen *g, struct chassis_buf *out)
+static void run_protoc_gen_c(struct codegen *g, struct chassis_buf *out)
 {
     struct chassis_buf request = {0};
     FILE *in = tmpfile();
@@ -137,6 +142,29 @@ static void message_code(struct codegen *g, struct chassis_buf *out)
     fclose(in);
     free(program);
     posix_spawn_file_actions_destroy(&actions);
+}
+
+static int message_code(struct codegen *g, struct chassis_buf *out, struct chassis_error *err)
+{
+    struct chassis_buf answer = {0};
+    run_protoc_gen_c(g, &answer);
+    Google__Protobuf__Compiler__CodeGeneratorResponse *r =
+        google__protobuf__compiler__code_generator_response__unpack(NULL, answer.len, answer.data);
+    chassis_buf_fini(&answer);
+    if (r == NULL) {
+        die("protoc-gen-c gave no CodeGeneratorResponse");
+    }
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < r->n_file; i++) {
+        char *text = r->file[i]->content;
+        rc = codegen_complete_message_code(g, r->file[i]->name, &text, err);
+        text = chassis_base_strdup(text);
+        free(r->file[i]->content);
+        r->file[i]->content = text;
+    }
+    codegen_pack(&r->base, out);
+    google__protobuf__compiler__code_generator_response__free_unpacked(r, NULL);
+    return rc;
 }
 
 static int parse_options(struct codegen *g, struct chassis_error *err)
@@ -203,7 +231,16 @@ static int read_file(struct codegen *g, const char *name, struct codegen_file *r
 static void write_code(struct codegen *g, struct chassis_buf *response, struct chassis_error *err)
 {
     struct codegen_file file;
-    message_code(g, response);
+    if (message_code(g, response, err) != 0) {
+        return;
+    }
+    for (size_t i = 0; i < g->request->n_file_to_generate; i++) {
+        const Google__Protobuf__FileDescriptorProto *proto =
+            codegen_find_file(g, g->request->file_to_generate[i]);
+        if (proto != NULL) {
+            codegen_warn(g, proto);
+        }
+    }
     for (size_t i = 0; g->services && i < g->request->n_file_to_generate &&
                        read_file(g, g->request->file_to_generate[i], &file, err) == 0;
          i++) {

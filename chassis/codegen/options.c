@@ -102,6 +102,23 @@ size_t codegen_option_run(struct option option, size_t at)
     return end - at;
 }
 
+const char *codegen_extension_name(struct codegen *g, const ProtobufCMessageDescriptor *options,
+                                   uint32_t number)
+{
+    for (size_t i = 0; i < g->request->n_proto_file; i++) {
+        const Google__Protobuf__FileDescriptorProto *file = g->request->proto_file[i];
+        const char *package = file->package != NULL ? file->package : "";
+        for (size_t k = 0; k < file->n_extension; k++) {
+            const field_proto *e = file->extension[k];
+            if ((uint32_t)e->number == number && strcmp(e->extendee + 1, options->name) == 0) {
+                return chassis_arena_printf(&g->arena, "%s%s%s", package,
+                                            package[0] != '\0' ? "." : "", e->name);
+            }
+        }
+    }
+    return chassis_arena_printf(&g->arena, "%u", number);
+}
+
 /* ---- imports ---- */
 
 static bool is_from(const struct codegen *g, const char *type_name, const char *file)

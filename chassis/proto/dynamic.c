@@ -187,6 +187,15 @@ static int add_message(struct chassis_dynamic *d, const file_proto *file, const 
     /* protobuf-c's field is not const; nobody writes through it. */
     type->message.reserved1 =
         (void *)(uintptr_t)(entry ? &schema_mark_map_entry : &schema_mark_no_map_entry);
+    char **reserved =
+        chassis_arena_zalloc(&d->arena, (proto->n_reserved_name + 1) * sizeof(char *));
+    if (reserved == NULL) {
+        return full(d, err);
+    }
+    for (size_t i = 0; i < proto->n_reserved_name; i++) {
+        reserved[i] = proto->reserved_name[i];
+    }
+    type->message.reserved2 = reserved;
     chassis_type_registry_add(d->messages, &type->message);
     for (size_t i = 0; i < proto->n_nested_type && rc == 0; i++) {
         rc = add_message(d, file, type->message.name, proto->nested_type[i], err);

@@ -355,15 +355,9 @@ static int check_once(struct parser *p, const ProtobufCMessageDescriptor *type,
     return 0;
 }
 
-int parse_member(struct parser *p, const ProtobufCMessageDescriptor *type, struct chassis_view key,
-                 uint8_t *seen, unsigned depth)
+int parse_field(struct parser *p, const ProtobufCMessageDescriptor *type,
+                const ProtobufCFieldDescriptor *field, uint8_t *seen, unsigned depth)
 {
-    const ProtobufCFieldDescriptor *field = schema_find_field(type, key);
-    if (field == NULL) {
-        return p->ignore_unknown ? lex_skip(&p->l, depth)
-                                 : lex_fail(&p->l, CHASSIS_MALFORMED, "%s has no field '%.*s'",
-                                            type->name, CHASSIS_VIEW_ARG(key));
-    }
     if (lex_peek(&p->l) == 'n' && !null_is_value(field)) {
         return lex_word(&p->l, "null");
     }
@@ -379,6 +373,21 @@ int parse_member(struct parser *p, const ProtobufCMessageDescriptor *type, struc
         return lex_peek(&p->l) == 'n' ? lex_word(&p->l, "null") : parse_array(p, field, depth);
     }
     return parse_one(p, field, schema_has_presence(field), depth);
+}
+
+/* A reserved name is that of a removed field. It is skipped, as its number is in wire bytes. */
+static int parse_member(struct parser *p, const ProtobufCMessageDescriptor *type,
+                        struct chassis_view key, uint8_t *seen, unsigned depth)
+{
+    const ProtobufCFieldDescriptor *field = schema_find_member(type, key);
+    if (field != NULL) {
+        return parse_field(p, type, field, seen, depth);
+    }
+    if (p->ignore_unknown || schema_is_reserved(type, key)) {
+        return lex_skip(&p->l, depth);
+    }
+    return lex_fail(&p->l, CHASSIS_MALFORMED, "%s has no field '%.*s'", type->name,
+                    CHASSIS_VIEW_ARG(key));
 }
 
 /* The members of an object into the message; "@type" is left to parse_any. */

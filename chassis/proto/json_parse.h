@@ -31,9 +31,9 @@ int parse_message(struct parser *p, const ProtobufCMessageDescriptor *type, unsi
 /* Parses the members of an object. With `in_any`, skips "@type". */
 int parse_object(struct parser *p, const ProtobufCMessageDescriptor *type, bool in_any,
                  unsigned depth);
-/* Parses the value of the member `key`. `seen` has a byte for each field of the type. */
-int parse_member(struct parser *p, const ProtobufCMessageDescriptor *type, struct chassis_view key,
-                 uint8_t *seen, unsigned depth);
+/* Parses the value of a field. `seen` has a byte for each field of the type. */
+int parse_field(struct parser *p, const ProtobufCMessageDescriptor *type,
+                const ProtobufCFieldDescriptor *field, uint8_t *seen, unsigned depth);
 /* One value with its tag. Zero is left out unless `always`. */
 int parse_one(struct parser *p, const ProtobufCFieldDescriptor *field, bool always, unsigned depth);
 int parse_array(struct parser *p, const ProtobufCFieldDescriptor *field, unsigned depth);

@@ -373,9 +373,7 @@ static int print_members(struct printer *p, const ProtobufCMessageDescriptor *ty
             continue;
         }
         chassis_buf_append_str(p->out, comma);
-        chassis_buf_append_byte(p->out, '"');
-        schema_json_name(field, p->out);
-        chassis_buf_append_str(p->out, "\":");
+        schema_json_key(field, p->out);
         rc = print_field(p, type, &items.v[first + skip], n - skip, depth);
         comma = ",";
     }

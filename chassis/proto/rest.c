@@ -52,15 +52,22 @@ static bool is_leaf(const ProtobufCFieldDescriptor *field)
            form == FORM_TIMESTAMP || form == FORM_DURATION || form == FORM_FIELD_MASK;
 }
 
+/* Finds the fields of a parameter. One that names a removed field gets none. */
 static int resolve(struct reader *r, struct parameter *p)
 {
     const ProtobufCMessageDescriptor *type = r->type;
     for (const char *at = p->name; p->n_fields < FIELDS_DEEP_MAX;) {
-        size_t len = strcspn(at, ".");
-        const ProtobufCFieldDescriptor *field =
-            type != NULL ? schema_find_field(type, chassis_view(at, len)) : NULL;
-        if (field == NULL) {
+        if (type == NULL) {
             return refuse(r, p, "the request has no such field");
+        }
+        size_t len = strcspn(at, ".");
+        struct chassis_view name = chassis_view(at, len);
+        const ProtobufCFieldDescriptor *field =
+            p->in_path ? schema_find_field(type, name) : schema_find_member(type, name);
+        if (field == NULL) {
+            p->n_fields = 0;
+            return schema_is_reserved(type, name) ? 0
+                                                  : refuse(r, p, "the request has no such field");
         }
         p->fields[p->n_fields++] = field;
         if (!is_leaf(field) &&
@@ -97,7 +104,7 @@ static int add(struct reader *r, struct chassis_view name, struct chassis_view v
         return refuse(r, &p, "is not percent-encoded UTF-8 without NUL");
     }
     int rc = resolve(r, &p);
-    if (rc == 0) {
+    if (rc == 0 && p.n_fields != 0) {
         r->parameters = array_grow(r->parameters, &r->cap, r->n + 1, sizeof p);
         r->parameters[r->n++] = p;
     }
@@ -137,9 +144,13 @@ static int add_query(struct reader *r, struct chassis_view query, const char *bo
             continue;
         }
         struct chassis_view name = take_until(&value, '=');
+        size_t before = r->n;
         int rc = add(r, name, value, URL_QUERY);
         if (rc != 0) {
             return rc;
+        }
+        if (r->n == before) {
+            continue;
         }
         const struct parameter *p = &r->parameters[r->n - 1];
         if (strcmp(body, "*") == 0 || strcmp(body, p->fields[0]->name) == 0) {
@@ -317,7 +328,7 @@ static int read_body(struct reader *r, const struct rest_request *request,
         rc = parse_message(&p, r->type, 1);
     } else {
         uint8_t *seen = chassis_base_zalloc(r->type->n_fields);
-        rc = parse_member(&p, r->type, chassis_view_str(name), seen, 1);
+        rc = parse_field(&p, r->type, schema_find_field(r->type, chassis_view_str(name)), seen, 1);
         free(seen);
     }
     return rc != 0 || lex_at_end(&p.l) ? rc
@@ -378,7 +389,7 @@ void rest_keep_field(const ProtobufCMessageDescriptor *type, const char *name,
     for (struct chassis_view key; more && lex_string(&l, &key) == 0 && lex_take(&l, ':');) {
         const uint8_t *value = l.p;
         more = lex_skip_verbatim(&l) == 0;
-        if (schema_find_field(type, key) == field) {
+        if (schema_find_member(type, key) == field) {
             chassis_buf_append(&kept, value, (size_t)(l.p - value));
         }
         more = more && kept.len == 0 && lex_take(&l, ',');

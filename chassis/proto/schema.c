@@ -3,6 +3,9 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "base/json_text.h"
+#include "base/view.h"
+
 const char schema_mark_map_entry, schema_mark_no_map_entry;
 
 enum schema_form schema_form(const ProtobufCMessageDescriptor *type)
@@ -120,8 +123,19 @@ void schema_json_name(const ProtobufCFieldDescriptor *field, struct chassis_buf 
     }
 }
 
-/* The derived JSON name of `field` is `name`. */
-static bool derived_is(const char *field, struct chassis_view name)
+void schema_json_key(const ProtobufCFieldDescriptor *field, struct chassis_buf *out)
+{
+    if (field->reserved2 != NULL) { /* any text */
+        text_print_string(chassis_view_str(field->reserved2), out);
+        chassis_buf_append_byte(out, ':');
+        return;
+    }
+    chassis_buf_append_byte(out, '"');
+    schema_json_name(field, out);
+    chassis_buf_append_str(out, "\":");
+}
+
+bool schema_is_derived_name(const char *field, struct chassis_view name)
 {
     bool upper = false;
     size_t at = 0;
@@ -139,19 +153,58 @@ static bool derived_is(const char *field, struct chassis_view name)
     return at == name.len;
 }
 
-const ProtobufCFieldDescriptor *schema_find_field(const ProtobufCMessageDescriptor *type,
-                                                  struct chassis_view name)
+static const ProtobufCFieldDescriptor *by_json_name(const ProtobufCMessageDescriptor *type,
+                                                    struct chassis_view name)
 {
     for (unsigned i = 0; i < type->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
-        bool json = field->reserved2 != NULL
-                        ? chassis_view_eq(name, chassis_view_str((const char *)field->reserved2))
-                        : derived_is(field->name, name);
-        if (json || chassis_view_eq(name, chassis_view_str(field->name))) {
+        if (field->reserved2 != NULL ? chassis_view_is(name, field->reserved2)
+                                     : schema_is_derived_name(field->name, name)) {
             return field;
         }
     }
     return NULL;
+}
+
+/* The name in the .proto goes before a derived one. */
+static const ProtobufCFieldDescriptor *by_own_name(const ProtobufCMessageDescriptor *type,
+                                                   struct chassis_view name)
+{
+    const ProtobufCFieldDescriptor *derived = NULL;
+    for (unsigned i = 0; i < type->n_fields; i++) {
+        const ProtobufCFieldDescriptor *field = &type->fields[i];
+        if (chassis_view_is(name, field->name)) {
+            return field;
+        }
+        if (derived == NULL && schema_is_derived_name(field->name, name)) {
+            derived = field;
+        }
+    }
+    return derived;
+}
+
+const ProtobufCFieldDescriptor *schema_find_field(const ProtobufCMessageDescriptor *type,
+                                                  struct chassis_view name)
+{
+    const ProtobufCFieldDescriptor *field = by_own_name(type, name);
+    return field != NULL ? field : by_json_name(type, name);
+}
+
+const ProtobufCFieldDescriptor *schema_find_member(const ProtobufCMessageDescriptor *type,
+                                                   struct chassis_view name)
+{
+    const ProtobufCFieldDescriptor *field = by_json_name(type, name);
+    return field != NULL ? field : by_own_name(type, name);
+}
+
+bool schema_is_reserved(const ProtobufCMessageDescriptor *type, struct chassis_view name)
+{
+    for (const char *const *r = type->reserved2; r != NULL && *r != NULL; r++) {
+        if (chassis_view_is(name, *r) || schema_is_derived_name(*r, name)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 struct chassis_view schema_type_name(struct chassis_view type_url)

@@ -1,8 +1,12 @@
 /* Type information that JSON needs and protobuf-c's descriptors lack.
  *
- * Descriptors from protoc-gen-c have neither json_name nor a map entry flag. Names are derived as
- * protoc does. A map entry is recognised by its shape, which protoc reserves whenever a map is
- * declared. Descriptors built at run time (dynamic.c) keep both in protobuf-c's reserved pointers.
+ * It lies in protobuf-c's reserved pointers, where protoc-gen-chassis and dynamic.c put it:
+ *
+ *     field.reserved2      its JSON name; NULL = derived from its name, as protoc does
+ *     message.reserved2    its reserved names, ending with NULL; may be NULL
+ *     message.reserved1    whether it is a map entry; NULL = told by its shape, which protoc
+ *                          reserves whenever a map is declared
+ *
  * Threads: any; everything is constant. */
 #ifndef CHASSIS_PROTO_SCHEMA_H
 #define CHASSIS_PROTO_SCHEMA_H
@@ -52,9 +56,19 @@ static inline bool schema_same_oneof(const ProtobufCFieldDescriptor *a,
 }
 /* Append the JSON name of a field. */
 void schema_json_name(const ProtobufCFieldDescriptor *field, struct chassis_buf *out);
-/* By JSON name or by the name in the .proto; NULL if there is none. */
+/* The same as the key of a member: quoted, and with the colon. */
+void schema_json_key(const ProtobufCFieldDescriptor *field, struct chassis_buf *out);
+/* Whether `name` is the lowerCamelCase form of `field`. */
+bool schema_is_derived_name(const char *field, struct chassis_view name);
+/* Both find a field by its name in the .proto, its JSON name or its derived name; NULL if there is
+ * none. If one field's JSON name is another's name, they differ: schema_find_field is for names in
+ * contracts and code, schema_find_member for those in JSON and in queries. */
 const ProtobufCFieldDescriptor *schema_find_field(const ProtobufCMessageDescriptor *type,
                                                   struct chassis_view name);
+const ProtobufCFieldDescriptor *schema_find_member(const ProtobufCMessageDescriptor *type,
+                                                   struct chassis_view name);
+/* Whether the message reserves this name, or the one that it is derived from. */
+bool schema_is_reserved(const ProtobufCMessageDescriptor *type, struct chassis_view name);
 
 /* dynamic.c stores one of these addresses in ProtobufCMessageDescriptor.reserved1. */
 extern const char schema_mark_map_entry, schema_mark_no_map_entry;

@@ -46,6 +46,7 @@ REPORTS = {
     "wrong_text": "expected: FAILED_PRECONDITION: frozen",
     "wrong_default": "differs at 'orders.0.cents'",
     "wrong_length": "differs at 'orders'",
+    "wrong_renamed_field": "differs at 'orders.0.to'",
     "misspelt_pattern": "has no field 'sents'",
     "unknown_method": "no method 'Rob', but: Withdraw Get",
     "unknown_key": "did you mean 'bank.fee'",

@@ -9,12 +9,14 @@
 #include "base/json_lex.h"
 #include "base/json_text.h"
 #include "base/view.h"
+#include "proto/message.h"
+#include "proto/schema.h"
 #include "testing/kit/kit.h"
 
 struct value {
     char kind;               /* as of lex_peek */
     const char *name, *text; /* text: of a string its content, else the JSON */
-    const struct value *first, *next;
+    struct value *first, *next;
 };
 
 /* ---- reading ---- */
@@ -23,7 +25,7 @@ static struct value *read_value(struct lexer *l);
 
 static void read_members(struct lexer *l, struct value *parent)
 {
-    const struct value **last = &parent->first;
+    struct value **last = &parent->first;
     lex_take(l, parent->kind);
     while (!lex_take(l, parent->kind == '{' ? '}' : ']')) {
         struct chassis_view name = {0};
@@ -58,7 +60,7 @@ static struct value *read_value(struct lexer *l)
     return v;
 }
 
-static const struct value *parse(const char *json)
+static struct value *parse(const char *json)
 {
     struct chassis_error err = {0};
     if (!lex_validate(chassis_view_str(json), 0, &err)) {
@@ -91,6 +93,33 @@ static const struct value *member(const struct value *object, const char *name)
         like = same_field(name, m->name) ? m : like;
     }
     return like;
+}
+
+/* A pattern may name a field as the contract does. Answers have the name of its option json_name. */
+static void use_json_names(struct value *object, const ProtobufCMessageDescriptor *type)
+{
+    if (object->kind != '{' || schema_form(type) != FORM_PLAIN) {
+        return;
+    }
+    for (struct value *m = object->first; m != NULL; m = m->next) {
+        const ProtobufCFieldDescriptor *field = schema_find_member(type, chassis_view_str(m->name));
+        if (field == NULL) {
+            kit_fail("a pattern has '%s', which %s has reserved", m->name, type->name);
+        }
+        m->name = field->reserved2 != NULL ? field->reserved2 : m->name;
+        const ProtobufCMessageDescriptor *entry = schema_map_entry(type, field);
+        const ProtobufCFieldDescriptor *item = entry != NULL ? &entry->fields[1] : field;
+        if (item->type != PROTOBUF_C_TYPE_MESSAGE) {
+            continue;
+        }
+        if (field->label != PROTOBUF_C_LABEL_REPEATED) {
+            use_json_names(m, item->descriptor);
+            continue;
+        }
+        for (struct value *v = m->first; v != NULL; v = v->next) {
+            use_json_names(v, item->descriptor);
+        }
+    }
 }
 
 /* ---- comparing ---- */
@@ -171,9 +200,12 @@ const char *match_difference(const char *json, const char *pattern,
     if (pattern == NULL) {
         return NULL;
     }
-    const struct value *written = parse(pattern);
+    struct value *written = parse(pattern);
     const struct value *wanted =
         type != NULL ? parse(calls_json(type, calls_encode(type, pattern, "pattern"))) : written;
+    if (type != NULL) {
+        use_json_names(written, chassis_message_descriptor(type));
+    }
     const char *path = difference(parse(json), written, wanted, "");
     return path != NULL && path[0] == '.' ? path + 1 : path;
 }

@@ -160,15 +160,49 @@ static void generated_text_is_as_kept(void **state)
     }
 }
 
-/* Run protoc on a service with these methods; what it says on standard error. */
-static const char *generate(const char *methods, const char *options)
+/* Runs protoc on a contract; what it says on standard error. */
+static const char *compile(const char *contract, const char *options)
 {
-    const char *proto = test_json("syntax = 'proto3';\nmessage M {}\nservice S {\n%s}\n", methods);
+    const char *proto = test_json("syntax = 'proto3';\n%s", contract);
     test_write_file(test_path("a.proto"), V(proto));
     test_shell("cd '%s' && '%s' '--plugin=protoc-gen-chassis=%s' --chassis_out=%s:. a.proto "
                ">said 2>&1",
                test_dir(), PROTOC, PLUGIN, options);
     return test_text(test_read_file(test_path("said")));
+}
+
+static const char *generate(const char *methods, const char *options)
+{
+    return compile(test_printf("message M {}\nservice S {\n%s}\n", methods), options);
+}
+
+static void options_without_effect_get_one_warning(void **state)
+{
+    const char *said = compile("package validate; import 'google/protobuf/descriptor.proto';\n"
+                               "extend google.protobuf.FieldOptions { int32 rules = 1071; }\n"
+                               "extend google.protobuf.MethodOptions { bool admin = 50000; }\n"
+                               "message M { int32 a = 1 [(rules) = 1];\n"
+                               "  int32 b = 2 [(rules) = 2, json_name = 'a']; }\n"
+                               "service S { rpc A(M) returns (M) { option (admin) = true; } }\n",
+                               "services");
+    assert_contains(said, "a.proto: warning: field validate.M.a: the chassis does not support the "
+                          "option (validate.rules)");
+    assert_lacks(strstr(said, "(validate.rules)") + 1, "(validate.rules)");
+    assert_contains(said, "method S.A: the chassis does not support the option (validate.admin)");
+    assert_contains(said, "field validate.M.b: 'a' has the same name in JSON");
+}
+
+static void openapi_and_small_code_have_the_names_of_json(void **state)
+{
+    static const char contract[] = "option optimize_for = CODE_SIZE;\n"
+                                   "message M { int32 cents = 1 [json_name = 'amount']; }\n"
+                                   "service S { rpc A(M) returns (M); }\n";
+    assert_string_equal(compile(contract, "document=a"), "");
+    const char *document = test_text(test_read_file(test_path("a.openapi.json")));
+    assert_contains(document, "\"amount\"");
+    assert_lacks(document, "cents");
+    assert_string_equal(compile(contract, "services"), "");
+    assert_contains(test_text(test_read_file(test_path("a.pb-c.c"))), "\"cents\"");
 }
 
 static void clashing_names_and_bad_options_are_refused(void **state)
@@ -197,6 +231,8 @@ int main(void)
         cmocka_unit_test(handlers_are_called_through_their_types),
         cmocka_unit_test(clients_pass_method_and_message),
         cmocka_unit_test(generated_text_is_as_kept),
+        TEST_IN_DIR(options_without_effect_get_one_warning),
+        TEST_IN_DIR(openapi_and_small_code_have_the_names_of_json),
         TEST_IN_DIR(clashing_names_and_bad_options_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,6 +14,7 @@ static void answers_match_in_part(struct chassis_test *t)
     chassis_test_call(t, "kit.v1.Bank/Get", "{\"cents\":7}", 0,
                       "{\"cents\":\"100\",\"orders\":[{\"cents\":7,\"how\":\"\"}]}");
     chassis_test_check(t, strcmp(chassis_test_value(t, json, "orders.0.how"), "a \"b\"") == 0);
+    chassis_test_call(t, "Get", "{\"to\":\"Bo\"}", 0, "{\"orders\":[{\"payee\":\"Bo\"}]}");
     chassis_test_call(t, "Withdraw", "{\"cents\":101}", CHASSIS_FAILED_PRECONDITION, "too little");
 }
 

@@ -72,6 +72,11 @@ static void wrong_length(struct chassis_test *t)
     chassis_test_call(t, "Get", NULL, 0, "{\"orders\":[]}");
 }
 
+static void wrong_renamed_field(struct chassis_test *t)
+{
+    chassis_test_call(t, "Get", "{\"to\":\"Bo\"}", 0, "{\"orders\":[{\"payee\":\"Cy\"}]}");
+}
+
 static void misspelt_pattern(struct chassis_test *t)
 {
     chassis_test_call(t, "Get", NULL, 0, "{\"sents\":0}");
@@ -128,5 +133,5 @@ static void order_of_calls(struct chassis_test *t)
 
 CHASSIS_TEST_MAIN(setup, race, narrow_race, deadlock, no_answer, no_end_after_the_deadline,
                   endless_loop, crash, wrong_status, wrong_text, wrong_default, wrong_length,
-                  misspelt_pattern, unknown_method, unknown_key, late_key, no_fake, no_http_fake,
-                  no_subscriber, not_published, order_of_calls)
+                  wrong_renamed_field, misspelt_pattern, unknown_method, unknown_key, late_key,
+                  no_fake, no_http_fake, no_subscriber, not_published, order_of_calls)

@@ -11,6 +11,7 @@
 int scan_tests(void);
 int json_tests(void);
 int dynamic_tests(void);
+int names_tests(void);
 int public_tests(void);
 
 static inline struct chassis_arena *arena_of(size_t limit)
