@@ -33,11 +33,12 @@ static bool send_gap(struct follower *f)
     return sent;
 }
 
-/* Follows every id. A page keeps the plain sequence as `lastEventId` of its events, and the browser
- * reconnects with this one. */
-static void put_id_with_epoch(struct follower *f, uint64_t id)
+/* An id is the position to resume after, so it stays before a delayed event that is still to come:
+ * repeating later events is better than losing that one. */
+static void put_id(struct follower *f, uint64_t id)
 {
-    chassis_buf_printf(&f->r.out, "id: %llu@%llu\n\n", (unsigned long long)id,
+    chassis_buf_clear(&f->r.out);
+    chassis_buf_printf(&f->r.out, "id: %llu@%llu\n", (unsigned long long)id,
                        (unsigned long long)cat_reader_epoch(f->r.reader, id));
 }
 
@@ -51,15 +52,15 @@ static int on_event(void *data, struct chassis_view stream, const struct cat_log
     if (!send_gap(f)) {
         return 1;
     }
-    chassis_buf_clear(&f->r.out);
-    chassis_buf_printf(&f->r.out, "id: %llu\ndata: ", (unsigned long long)stored->sequence);
+    uint64_t id = cat_reader_after(f->r.reader, stored->sequence) - 1;
+    put_id(f, id);
+    chassis_buf_append_str(&f->r.out, "data: ");
     cat_json_write(event, &f->r.out);
     chassis_buf_append_str(&f->r.out, "\n\n");
-    put_id_with_epoch(f, cat_reader_after(f->r.reader, stored->sequence) - 1);
     if (!cat_reading_send(&f->r)) {
         return 1;
     }
-    f->id = stored->sequence;
+    f->id = id;
     f->has_id = true;
     return 0;
 }
@@ -67,22 +68,19 @@ static int on_event(void *data, struct chassis_view stream, const struct cat_log
 /* An id without an event: the browser remembers it and shows nothing. */
 static void send_id(struct follower *f, uint64_t id)
 {
-    chassis_buf_clear(&f->r.out);
-    chassis_buf_printf(&f->r.out, "id: %llu\n\n", (unsigned long long)id);
-    put_id_with_epoch(f, id);
+    put_id(f, id);
+    chassis_buf_append_byte(&f->r.out, '\n');
     if (chassis_call_send_bytes(f->r.call, chassis_buf_view(&f->r.out)) == 0) {
         f->id = id;
         f->has_id = true;
     }
 }
 
-/* Sends an id before the first event, or a client that reconnects would start at "new" again. Also
- * moves the id back before a delayed event: repeating later events is better than losing that
- * one. */
+/* Sends an id before the first event, or a client that reconnects would start at "new" again. */
 static void on_pause(void *data, uint64_t next)
 {
     struct follower *f = data;
-    if (!f->has_id || next <= f->id) {
+    if (!f->has_id) {
         send_id(f, next - 1);
     }
 }

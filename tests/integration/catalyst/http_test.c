@@ -95,13 +95,13 @@ static void an_event_may_come_in_every_mode(void **state)
     cat_batch_append(&batch, rig_event(6, "/shop", "t", "six"));
     post("/events/s", "Content-Type: application/cloudevents-batch+protobuf\r\n", batch.data,
          batch.len, 200, "\"lastSequence\":6");
-    static const char *const parts[] = {"\nid: 1\n",
+    static const char *const parts[] = {"\nid: 1@",
                                         "\"subject\":\"café\"",
                                         "\"data\":{\"n\":1}",
                                         "\"id\":\"2\"",
                                         "\"data\":{\"n\":2}",
-                                        "\nid: 3\n",
-                                        "\nid: 4\n",
+                                        "\nid: 3@",
+                                        "\nid: 4@",
                                         "\"five\"",
                                         "\"six\"",
                                         NULL};
@@ -241,19 +241,19 @@ static void a_browser_that_comes_back_goes_on_where_it_was(void **state)
     rig_stream("s");
     rig_publish("s", 1, 10);
     char *all = follow("/events/s?start=earliest", "Last-Event-ID: 8\r\n", 2);
-    assert_lacks(all, "\nid: 8\n");
-    assert_contains(all, "\nid: 9\n");
-    assert_contains(all, "\nid: 10\n");
+    assert_lacks(all, "\nid: 8@");
+    assert_contains(all, "\nid: 9@");
+    assert_contains(all, "\nid: 10@");
     assert_non_null(strcasestr(all, "content-type: text/event-stream"));
     all = follow("/events/s?start=3&sql=INT(id)%20%25%204%20%3D%200", "", 2);
-    assert_contains(all, "\nid: 4\n");
-    assert_contains(all, "\nid: 8\n");
-    assert_lacks(all, "\nid: 5\n");
+    assert_contains(all, "\nid: 4@");
+    assert_contains(all, "\nid: 8@");
+    assert_lacks(all, "\nid: 5@");
     all = follow("/events/s?start=1&filter=%7B%22suffix%22%3A%7B%22id%22%3A%220%22%7D%7D", "", 1);
-    assert_contains(all, "\nid: 10\n");
-    assert_lacks(all, "\nid: 9\n");
+    assert_contains(all, "\nid: 10@");
+    assert_lacks(all, "\nid: 9@");
     all = follow("/events/s?start=2020-01-01T00:00:00Z&type=test.*&source=/test", "", 10);
-    assert_contains(all, "\nid: 1\n");
+    assert_contains(all, "\nid: 1@");
 }
 
 static void a_browser_is_told_what_it_missed(void **state)
@@ -265,8 +265,8 @@ static void a_browser_is_told_what_it_missed(void **state)
     char *all = follow("/events/s", "Last-Event-ID: 2\r\n", 4); /* the gap and three events */
     const char *gap = strstr(all, "event: gap\ndata: {\"from\":3,\"to\":8}\n\n");
     assert_non_null(gap);
-    assert_true(strstr(all, "\nid: 8\n") > gap);
-    assert_contains(all, "\nid: 10\n");
+    assert_true(strstr(all, "\nid: 8@") > gap);
+    assert_contains(all, "\nid: 10@");
 }
 
 static void a_browser_follows_a_stream_that_is_deleted_and_made_anew(void **state)
@@ -275,7 +275,7 @@ static void a_browser_follows_a_stream_that_is_deleted_and_made_anew(void **stat
     rig_stream("s");
     rig_publish("s", 1, 50);
     int fd = get("/events/s?start=50", "");
-    raw_read_until(fd, room, sizeof room, "\nid: 50\n");
+    raw_read_until(fd, room, sizeof room, "\nid: 50@");
     post_text("/draft.events.v1.StreamService/Delete", PLAIN_JSON, "{'name':'s'}", 200, "{}");
     while (recv(fd, room, sizeof room, 0) > 0) { /* it ends */
     }
@@ -287,7 +287,7 @@ static void a_browser_follows_a_stream_that_is_deleted_and_made_anew(void **stat
     room[0] = '\0';
     raw_read_until(fd, room, sizeof room, gap);
     rig_publish("s", 53, 1);
-    raw_read_until(fd, room, sizeof room, "\nid: 3\n");
+    raw_read_until(fd, room, sizeof room, "\nid: 3@");
     close(fd);
 }
 
@@ -335,11 +335,11 @@ static void a_browser_that_was_cut_off_before_its_first_event_misses_none(void *
     rig_stream("s");
     rig_publish("s", 1, 3);
     int fd = get("/events/s", "");
-    raw_read_until(fd, room, sizeof room, "\nid: 3\n\n");
+    raw_read_until(fd, room, sizeof room, "\nid: 3@");
     close(fd);
     rig_publish("s", 4, 2);
     char *all = follow("/events/s", "Last-Event-ID: 3\r\n", 2);
-    assert_contains(all, "\nid: 4\n");
+    assert_contains(all, "\nid: 4@");
 }
 
 static void a_browser_that_comes_back_gets_a_delayed_event_it_had_not_seen(void **state)
@@ -350,9 +350,24 @@ static void a_browser_that_comes_back_gets_a_delayed_event_it_had_not_seen(void 
     post_text("/events/s", BINARY("1") "ce-delayms: 3600000\r\n", "{}", 200, "");
     post_text("/events/s", BINARY("2"), "{}", 200, "");
     raw_read_until(fd, room, sizeof room, "\"id\":\"2\"");
-    char *second = strstr(room, "\"id\":\"2\"");
-    raw_read_until(fd, second, sizeof room / 2, "id: 0\n\n"); /* from the first on, then */
+    assert_contains(room, "\nid: 0@"); /* before the first */
+    assert_lacks(room, "\nid: 2");
     close(fd);
+}
+
+static void the_id_of_an_event_belongs_to_one_life_of_its_stream(void **state)
+{
+    rig_stream("s");
+    rig_publish("s", 1, 3);
+    const char *id = strstr(follow("/events/s?start=3", "", 1), "\nid: 3") + strlen("\nid: ");
+    int len = (int)strcspn(id, "\n");
+    assert_memory_equal(id + len, "\ndata: ", 7);
+    post_text("/draft.events.v1.StreamService/Delete", PLAIN_JSON, "{'name':'s'}", 200, "{}");
+    rig_stream("s");
+    rig_publish("s", 11, 5);
+    char *all = follow("/events/s", test_printf("Last-Event-ID: %.*s\r\n", len, id), 2);
+    assert_contains(all, "event: gap\ndata: {\"from\":4,\"to\":1}");
+    assert_contains(all, "\"id\":\"11\"");
 }
 
 static int set_heartbeat(void *ms)
@@ -367,11 +382,11 @@ static void followers_hear_that_the_connection_is_alive(void **state)
     rig_stream("s");
     assert_ok(chassis_loop_call(rig.uv, set_heartbeat, &(uint32_t){50}));
     int fd = get("/events/s?type=none", "");
-    raw_read_until(fd, room, sizeof room, "id: 0\n\n");
-    char *begun = strstr(room, "id: 0\n\n") + 7;
+    raw_read_until(fd, room, sizeof room, "id: 0@");
+    char *begun = strstr(room, "id: 0@");
     raw_read_until(fd, begun, sizeof room / 2, ":\n\n");
     rig_publish("s", 1, 3); /* none for this one: it comes back behind them */
-    raw_read_until(fd, begun, sizeof room / 2, "id: 3\n\n");
+    raw_read_until(fd, begun, sizeof room / 2, "id: 3@");
     assert_ok(chassis_loop_call(rig.uv, set_heartbeat, &(uint32_t){0}));
     close(fd);
 }
@@ -388,9 +403,9 @@ static void headers_hold_an_event_back_or_end_its_life(void **state)
     post_text("/events/s", BINARY("5") "ce-delayms: 1\r\nce-notbefore: 2030-01-01T00:00:00Z\r\n",
               "{}", 400, "rule 'delay-once'");
     char *all = follow("/events/s?start=earliest", "", 2);
-    const char *third = strstr(all, "\nid: 3\n"), *first = strstr(all, "\nid: 1\n");
+    const char *third = strstr(all, "\"id\":\"3\""), *first = strstr(all, "\"id\":\"1\"");
     assert_true(third != NULL && first > third);
-    assert_lacks(all, "\nid: 2\n");
+    assert_lacks(all, "\"id\":\"2\"");
 }
 
 static void whoever_takes_text_may_follow(void **state)
@@ -566,6 +581,7 @@ int main(void)
         TEST_OF(events_are_pushed_as_they_are_stored),
         TEST_OF(a_browser_that_was_cut_off_before_its_first_event_misses_none),
         TEST_OF(a_browser_that_comes_back_gets_a_delayed_event_it_had_not_seen),
+        TEST_OF(the_id_of_an_event_belongs_to_one_life_of_its_stream),
         TEST_OF(followers_hear_that_the_connection_is_alive),
         TEST_OF(headers_hold_an_event_back_or_end_its_life),
         TEST_OF(whoever_takes_text_may_follow),
