@@ -97,6 +97,10 @@ const char *chassis_test_finish(struct chassis_test *t, struct chassis_test_call
 
 /* ---- events, data, time ---- */
 
+/* Catalyst has a stream whose rule takes the events of `type`, which is written as in a
+ * subscription. They then reach only subscriptions to streams with such a rule. An event that names
+ * no stream and that no rule takes reaches the subscriptions of every stream without a rule. */
+void chassis_test_stream(struct chassis_test *t, const char *stream, const char *type);
 /* The event arrives. Returns when every consumer group has handled it once. After a failure it is
  * delivered again as time advances. The same id can be given twice, as a second delivery. */
 void chassis_test_event(struct chassis_test *t, const struct chassis_event *event);
@@ -162,6 +166,7 @@ struct chassis_test *chassis_test_at(struct chassis_test *t, const char *file, i
 #define chassis_test_receive(t, ...)      chassis_test_receive(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_wait(t, ...)         chassis_test_wait(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_finish(t, ...)       chassis_test_finish(CHASSIS_TEST_AT(t), __VA_ARGS__)
+#define chassis_test_stream(t, ...)       chassis_test_stream(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_event(t, ...)        chassis_test_event(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_published(t, ...)    chassis_test_published(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_dead_letters(t, ...) chassis_test_dead_letters(CHASSIS_TEST_AT(t), __VA_ARGS__)

@@ -66,8 +66,12 @@ struct chassis_publish_options {
 };
 
 struct chassis_subscribe_options {
-    const char *stream; /* NULL = "default" */
-    const char *group;  /* made if it is not there; NULL = every event to this subscription */
+    /* NULL = "default". The check `subscriptions` then names the streams whose rules take events
+     * of this subscription away from there. */
+    const char *stream;
+    /* Made if it is not there; NULL = every event to this subscription. Subscriptions of one group
+     * may ask for different events: each gets only its own. */
+    const char *group;
     /* Attributes that must have exactly these values. */
     const struct chassis_event_attribute *tags;
     size_t n_tags;
