@@ -4,6 +4,7 @@ endif()
 chassis_module(NAME rpc LAYER 3
     SOURCES access.c call.c call_info.c deliver.c deliver_loop.c health.c interceptors.c
             listen.c memory.c open_calls.c recent.c reflection.c rules.c server.c span.c user.c
+            method_options.c
             blocking.c cancel.c context.c
 
             child.c

@@ -10,6 +10,7 @@
 #include "os/os.h"
 #include "rpc/deliver.h"
 #include "rpc/grpc_env.h"
+#include "rpc/method_options.h"
 #include "rpc/quota.h"
 #include "rpc/server_impl.h"
 #include "rpc/guard_impl.h"
@@ -83,22 +84,6 @@ int chassis_server_new(const struct chassis_server_options *options,
 
 /* ---- methods ---- */
 
-static const struct chassis_method_options *options_of(const struct chassis_service *service,
-                                                       const char *name)
-{
-    const struct chassis_method_options *all = NULL;
-    for (const struct chassis_method_options *o = service->options; o != NULL && o->method != NULL;
-         o++) {
-        if (strcmp(o->method, name) == 0) {
-            return o;
-        }
-        if (strcmp(o->method, "*") == 0) {
-            all = o;
-        }
-    }
-    return all;
-}
-
 static enum chassis_runs_on runs_on(const struct chassis_method_options *o)
 {
     return o->never_blocks && o->runs_on == CHASSIS_ON_WORKER ? CHASSIS_ON_QUEUE : o->runs_on;
@@ -131,7 +116,8 @@ int chassis_server_validate(const struct chassis_server *server,
                                      "service '%s' has options for '%s', which is no method of it",
                                      service->type->name, o->method);
         }
-        const char *problem = options_problem(server, o);
+        struct chassis_method_options row;
+        const char *problem = options_problem(server, rpc_options_of(service, o->method, &row));
         if (problem != NULL) {
             return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "method '%s' of '%s': %s",
                                      o->method, service->type->name, problem);
@@ -171,7 +157,8 @@ static struct chassis_server_method *method_new(struct chassis_server *server,
                                                 const struct chassis_method_binding *binding)
 {
     struct chassis_server_method *m = chassis_arena_zalloc(&server->arena, sizeof *m);
-    const struct chassis_method_options *o = options_of(service, binding->method->name);
+    struct chassis_method_options row;
+    const struct chassis_method_options *o = rpc_options_of(service, binding->method->name, &row);
     const struct chassis_label label = {"method", binding->method->path};
     m->method = binding->method;
     m->binding = binding;

@@ -78,9 +78,9 @@ static const struct cluster_handlers cluster_handlers_table = {
 };
 
 static const struct chassis_method_options cluster_options[] = {
-    {.method = "Status", .access = CHASSIS_ACCESS_PUBLIC, .idempotent = true},
+    {.method = "Status", .is_public = true, .idempotent = true},
     {.method = "Watch",
-     .access = CHASSIS_ACCESS_PUBLIC,
+     .is_public = true,
      .runs_on = CHASSIS_ON_LOOP,
      .idempotent = true,
      .rare = true,
@@ -88,7 +88,7 @@ static const struct chassis_method_options cluster_options[] = {
     {.method = "Add", .access = CHASSIS_ACCESS_OPERATOR},
     {.method = "Remove", .access = CHASSIS_ACCESS_OPERATOR},
     {.method = "Update", .access = CHASSIS_ACCESS_OPERATOR},
-    {.method = "Enter", .access = CHASSIS_ACCESS_PUBLIC},
+    {.method = "Enter", .is_public = true},
     {.method = "Promote", .access = CHASSIS_ACCESS_OPERATOR},
     {.method = "Transfer", .access = CHASSIS_ACCESS_OPERATOR},
     {.method = "Backup", .access = CHASSIS_ACCESS_OPERATOR},

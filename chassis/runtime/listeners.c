@@ -10,6 +10,7 @@
 #include "runtime/console_url.h"
 #include "runtime/internal.h"
 #include "rpc/guard.h"
+#include "rpc/method_options.h"
 #include "runtime/access.h"
 
 enum { LEAVE_TIME_MS = 100 }; /* the drain has waited already */
@@ -103,6 +104,34 @@ static void add_cluster_service(struct chassis *c)
     chassis_with_rpc_handler(c, service);
 }
 
+/* A row that only sets a timeout opens its method to callers whom the row "*" refuses. Such a method
+ * stays open, because programs rely on that, but it is reported until its row says what is meant. */
+static enum chassis_check_state check_method_access(void *data, struct chassis_buf *ret_why)
+{
+    const struct chassis *c = data;
+    for (unsigned i = 0; i < c->n_services; i++) {
+        rpc_options_unguarded(&c->services[i], ret_why);
+    }
+    if (ret_why->len == 0) {
+        return CHASSIS_CHECK_OK;
+    }
+    chassis_buf_append_str(ret_why,
+                           ": the row of options lacks the access or scope of the row '*': "
+                           "give it .inherit = true, or .is_public = true if that is meant");
+    return CHASSIS_CHECK_DEGRADED;
+}
+
+static void report_unguarded_methods(struct chassis *c)
+{
+    struct chassis_buf why = {0};
+    if (check_method_access(c, &why) != CHASSIS_CHECK_OK) {
+        chassis_log_warn(c->log, "methods are open to more callers than their service",
+                         chassis_f_view("methods", chassis_buf_view(&why)));
+        chassis_with_check(c, "method_access", check_method_access, c);
+    }
+    chassis_buf_fini(&why);
+}
+
 int stage_server(struct chassis *c, struct chassis_error *err)
 {
     if (c->cluster_ops != NULL) {
@@ -125,6 +154,7 @@ int stage_server(struct chassis *c, struct chassis_error *err)
     if (rc != 0) {
         unstage_server(c);
     } else {
+        report_unguarded_methods(c);
         process_init(c);
     }
     return rc;

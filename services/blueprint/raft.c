@@ -112,7 +112,7 @@ static void rpc_stats(struct chassis_call *call, const RAFT(StatsRequest) * req)
 static const struct raft_service_handlers handlers = {
     .join = rpc_join, .remove = rpc_remove, .stats = rpc_stats};
 static const struct chassis_method_options options[] = {
-    {.method = "Stats", .access = CHASSIS_ACCESS_PUBLIC, .idempotent = true},
+    {.method = "Stats", .is_public = true, .idempotent = true},
     {.method = "*", .access = CHASSIS_ACCESS_OPERATOR},
     {0},
 };

@@ -240,6 +240,31 @@ def agents_take_a_renewed_token(running):
         agent.stop()
 
 
-main(one_provider_serves_all, keys_can_be_withdrawn_and_rights_narrowed,
+def public_key(running):
+    path = f"{running.directory('key')}/public.pem"
+    subprocess.run(f"openssl genpkey -algorithm ed25519 | openssl pkey -pubout -out '{path}'",
+                   shell=True, check=True)
+    return path
+
+
+def a_row_that_loses_the_scope_is_reported(running):
+    key = public_key(running)
+    for row, wanted, state, reported in (("", 200, 0, True), ("inherit", 401, 0, False),
+                                         ("is_public", 200, 0, False), ("inherit is_public", 200, 1, False)):
+        node = running.service("rows_service", ["--service.identity.issuer=https://login.test",
+                                                "--service.identity.audience=rows",
+                                                f"--service.identity.jwks={key}"],
+                               name=f"rows{len(row)}", env={"ROW": row})
+        status, _, body = processes.http(node.url(f"/{SPEAK}"), b"{}", {"content-type": "application/json"})
+        check(status == wanted and (status != 200 or f"state: {state}" in body.decode()),
+              f"a row with '{row}' gives {status} {body}")
+        status, _, body = processes.http(node.url("/readyz"))
+        problem = json.loads(body).get("problems", {}).get("method_access", "")
+        check(status == 200 and (SPEAK in problem) == reported == ("is_public" in node.tail(50)),
+              f"the check and the log name the method: {reported}")
+
+
+main(one_provider_serves_all, a_row_that_loses_the_scope_is_reported,
+     keys_can_be_withdrawn_and_rights_narrowed,
      an_issuer_may_stand_for_many_tenants, an_issuer_of_many_tenants_needs_their_list,
      agents_take_a_renewed_token)

@@ -103,7 +103,9 @@ enum chassis_runs_on {
 typedef int (*chassis_prepare_fn)(struct chassis_call *call, const void *request,
                                   struct chassis_error *err);
 
-/* Options of a method. The row "*" is for all methods that have no row of their own. */
+/* Options of a method. The row "*" is for all methods that have no row of their own. Any other row
+ * replaces it, unless it has `inherit`. A row that thereby loses the `access` or the `scope` of "*"
+ * is reported at the start and by the check `method_access`, unless it has `is_public`. */
 struct chassis_method_options {
     const char *method;
     enum chassis_access access;
@@ -125,6 +127,8 @@ struct chassis_method_options {
      * names no time: 60 s for a unary call by HTTP, else no limit. */
     uint32_t timeout_ms;
     bool never_shed; /* not refused for overload: for what keeps a caller alive, as heartbeats do */
+    bool inherit;    /* each option that this row leaves zero is that of the row "*" */
+    bool is_public;  /* this row is meant to do without the `access` and `scope` of the row "*" */
 };
 
 /* A service as registered: the generated type, the author's handlers, options and data. */

@@ -362,9 +362,9 @@ static const struct access_service_handlers handlers = {
 };
 
 static const struct chassis_method_options options[] = {
-    {.method = "GetMode", .access = CHASSIS_ACCESS_PUBLIC, .rare = true},
+    {.method = "GetMode", .is_public = true, .rare = true},
     {.method = "ReportDenials",
-     .access = CHASSIS_ACCESS_PUBLIC,
+     .is_public = true,
      .rare = true,
      .state_bytes = sizeof(struct reporting)},
     {.method = "*",
