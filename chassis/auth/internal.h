@@ -12,6 +12,11 @@
 
 enum { CHASSIS_AUTH_FILE_MAX = 1 << 20 /* bytes of a key, certificate or secret file */ };
 
+/* Forbidden bits of a secret's mode. Its group may read it: that is how Kubernetes (fsGroup) and
+ * systemd (an ACL) give it to a service's user. Kubernetes also lets the group write every file of a
+ * data directory. */
+enum { AUTH_FORBIDDEN_GIVEN = 027, AUTH_FORBIDDEN_OWN = 007 /* may be in the data directory */ };
+
 /* Reads a regular file. If its mode has a bit of `forbidden_mode`, fails and names the remedy. */
 int chassis_auth_file_read(const char *path, mode_t forbidden_mode, struct chassis_buf *ret_text,
                            struct chassis_error *err);

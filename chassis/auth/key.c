@@ -117,7 +117,7 @@ static EVP_PKEY *parse_any(struct chassis_view text)
 static int key_load(const char *path, struct chassis_auth_key **ret_key, struct chassis_error *err)
 {
     struct chassis_buf pem = {0};
-    int rc = chassis_auth_file_read(path, 077, &pem, err);
+    int rc = chassis_auth_file_read(path, AUTH_FORBIDDEN_OWN, &pem, err);
     if (rc != 0) {
         return rc;
     }

@@ -65,10 +65,10 @@ int chassis_rsa_open(const char *path, bool create, struct chassis_rsa **ret_key
                      struct chassis_error *err)
 {
     struct chassis_buf pem = {0};
-    int rc = chassis_auth_text_read(path, 077, &pem, err);
+    int rc = chassis_auth_text_read(path, AUTH_FORBIDDEN_OWN, &pem, err);
     if (rc == -ENOENT && create && (rc = make(path, err)) == 0) {
         chassis_error_clear(err);
-        rc = chassis_auth_text_read(path, 077, &pem, err);
+        rc = chassis_auth_text_read(path, AUTH_FORBIDDEN_OWN, &pem, err);
     }
     if (rc != 0) {
         return rc;

@@ -15,7 +15,7 @@ enum { SECRET_LEN = 32 };
 static int secret_load(const char *path, struct chassis_buf *ret_secret, struct chassis_error *err)
 {
     struct chassis_buf text = {0};
-    int rc = chassis_auth_text_read(path, 077, &text, err);
+    int rc = chassis_auth_text_read(path, AUTH_FORBIDDEN_OWN, &text, err);
     if (rc != 0) {
         return rc;
     }

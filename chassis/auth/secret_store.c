@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 
 #include <chassis/plugin/secret_store.h>
 
@@ -13,8 +14,7 @@
 
 struct builtin_store {
     struct chassis_secret_store base;
-    char *where;           /* directory, or prefix of the variables */
-    mode_t forbidden_mode; /* of its files */
+    char *where; /* directory, or prefix of the variables */
 };
 
 void chassis_secret_wipe(struct chassis_buf *secret)
@@ -69,7 +69,7 @@ static int file_get(struct chassis_secret_store *base, const char *name,
         return chassis_error_set(err, -ENAMETOOLONG, "path of secret '%s' is too long", name);
     }
     struct chassis_buf secret = {0};
-    rc = chassis_auth_file_read(path, store->forbidden_mode, &secret, err);
+    rc = chassis_auth_file_read(path, AUTH_FORBIDDEN_GIVEN, &secret, err);
     if (rc == -ENOENT) {
         return chassis_error_set(err, CHASSIS_NOT_FOUND, "no secret '%s' in '%s'", name,
                                  store->where);
@@ -124,9 +124,15 @@ static struct chassis_secret_store *store_new(const struct chassis_secret_store_
 {
     struct builtin_store *store = chassis_base_zalloc(sizeof *store);
     store->base.ops = ops;
-    store->forbidden_mode = 077;
     store->where = chassis_base_strdup(where);
     return &store->base;
+}
+
+/* Kubernetes mounts a secret with the mode 1777, but read-only. */
+static bool is_read_only(const char *directory)
+{
+    struct statvfs fs;
+    return statvfs(directory, &fs) == 0 && (fs.f_flag & ST_RDONLY) != 0;
 }
 
 int chassis_secret_store_file(const char *directory, struct chassis_secret_store **ret_store,
@@ -140,7 +146,7 @@ int chassis_secret_store_file(const char *directory, struct chassis_secret_store
     if (!S_ISDIR(st.st_mode)) {
         return chassis_error_code(err, -ENOTDIR, "secret store '%s'", directory);
     }
-    if ((st.st_mode & 022) != 0) {
+    if ((st.st_mode & 022) != 0 && !is_read_only(directory)) {
         return chassis_error_set(err, CHASSIS_PERMISSION_DENIED,
                                  "secret store '%s' can be written by others: run chmod 700 '%s'",
                                  directory, directory);
@@ -170,7 +176,6 @@ bool chassis_secret_url_valid(const char *url)
     return strncmp(url, "env:", 4) == 0 || strcmp(url, "systemd:") == 0;
 }
 
-/* systemd lets the unit's user read a credential by an ACL, whose mask shows as the group's right. */
 static int open_credentials(struct chassis_secret_store **ret_store, struct chassis_error *err)
 {
     const char *directory = getenv("CREDENTIALS_DIRECTORY");
@@ -179,11 +184,7 @@ static int open_credentials(struct chassis_secret_store **ret_store, struct chas
                                  "CREDENTIALS_DIRECTORY is not set: 'systemd:' needs a unit with "
                                  "LoadCredential=");
     }
-    int rc = chassis_secret_store_file(directory, ret_store, err);
-    if (rc == 0) {
-        ((struct builtin_store *)*ret_store)->forbidden_mode = 027;
-    }
-    return rc;
+    return chassis_secret_store_file(directory, ret_store, err);
 }
 
 int chassis_secret_store_open(const char *url, struct chassis_secret_store **ret_store,

@@ -39,7 +39,10 @@ static void a_key_is_made_once_and_kept_private(void **state)
     chassis_auth_key_close(again);
     chassis_auth_key_close(NULL);
 
-    chmod(path, 0640);
+    chmod(path, 0660); /* as Kubernetes leaves the files of a volume */
+    assert_ok(chassis_auth_key_open(path, &key, &err));
+    chassis_auth_key_close(key);
+    chmod(path, 0644);
     key = NULL;
     assert_error(chassis_auth_key_open(path, &key, &err), &err, CHASSIS_PERMISSION_DENIED,
                  "chmod 600");
@@ -141,7 +144,9 @@ static void the_cluster_secret_is_made_once_and_read_strictly(void **state)
     assert_ok(chassis_auth_secret_open(path, true, &a, &err));
     assert_int_equal(a.len, 32);
     assert_string_equal(mode_of(path), "0600");
+    chmod(path, 0440); /* as Kubernetes mounts it */
     assert_ok(chassis_auth_secret_open(path, true, &b, &err));
+    chmod(path, 0600);
     assert_true(chassis_auth_equal(chassis_buf_view(&a), chassis_buf_view(&b)));
     chassis_secret_wipe(&a);
     chassis_secret_wipe(&b);
@@ -475,7 +480,7 @@ static void a_directory_of_private_files_is_a_secret_store(void **state)
 {
     struct chassis_secret_store *store = NULL;
     struct chassis_buf secret = {0};
-    put_file(test_path("db.password"), "hunter2\n", 0600);
+    put_file(test_path("db.password"), "hunter2\n", 0440);
     put_file(test_path("open"), "x", 0644);
     assert_ok(chassis_secret_store_file(test_dir(), &store, &err));
     assert_ok(store->ops->get(store, "db.password", &secret, &err));
