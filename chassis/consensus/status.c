@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "consensus/core.h"
+#include "consensus/log.h"
 #include "consensus/peer.h"
 #include "consensus/records.h"
 #include "consensus/space.h"
@@ -179,7 +180,8 @@ struct transfer {
     struct chassis_task task;
     struct chassis_consensus *n;
     uint64_t target;
-    uint64_t held_ns; /* until then it waits for the end of the service's term; 0 = begun */
+    uint64_t held_ns; /* until then it waits for may_start; 0 = begun */
+    uint64_t barrier; /* index of the entry that was written for it; 0 = none */
     void (*done)(int status, const char *text, void *data);
     void *data;
 };
@@ -246,6 +248,33 @@ static void transfer_start(struct transfer *t)
                                        : "leadership is already being handed over");
 }
 
+/* Ends the log with an entry of this term, and returns its index. 0 if it wrote none.
+ * A former leader may hold entries that were never committed. Only such an entry removes them, and
+ * until then libraft there ignores the request to take over. */
+static uint64_t submit_barrier(struct chassis_consensus *n)
+{
+    if (log_term(n, n->last_index) == n->term || raft_transferee(&n->raft) != 0 ||
+        node_stalled(n) || n->stalled != NULL || n->space.disk == CHASSIS_ROOM_FULL) {
+        return 0;
+    }
+    uint8_t payload[8] = {0};
+    n->entries[0] = (struct raft_entry){
+        .term = n->term, .type = RAFT_BARRIER, .buf = {payload, sizeof payload}, .batch = payload};
+    struct raft_event event = {.type = RAFT_SUBMIT, .submit = {.entries = n->entries, .n = 1}};
+    return core_step(n, &event) == 0 ? n->last_index : 0;
+}
+
+/* The service has ended its term, and the successor has the barrier. libraft asks the successor only
+ * once, which must not be while that one writes. */
+static bool may_start(const struct transfer *t)
+{
+    struct chassis_consensus *n = t->n;
+    raft_id successor = t->target != 0 ? t->target : best_follower(n);
+    raft_index match = 0;
+    return records_released(n) &&
+           (raft_match_index(&n->raft, successor, &match) != 0 || match >= t->barrier);
+}
+
 static void transfer_begin(struct chassis_task *task)
 {
     struct transfer *t = chassis_container_of(task, struct transfer, task);
@@ -267,7 +296,8 @@ static void transfer_begin(struct chassis_task *task)
                      "the disk of that member is nearly full: it would refuse writes");
         return;
     }
-    if (node_voters(n) > 1 && !records_released(n)) {
+    t->barrier = node_voters(n) > 1 ? submit_barrier(n) : 0;
+    if (node_voters(n) > 1 && !may_start(t)) {
         t->held_ns = node_now(n) + RELEASE_MS * CHASSIS_NS_PER_MS;
         chassis_list_append(&n->transfers, &t->link);
         return;
@@ -290,13 +320,13 @@ void chassis_consensus_transfer(struct chassis_consensus *n, uint64_t target,
     chassis_post(n->o.loop, &t->task);
 }
 
-/* Starts the transfers that waited for the service. True if some wait on. */
+/* Starts the transfers that may start or have waited long enough. True if some wait on. */
 static bool transfers_held(struct chassis_consensus *n)
 {
     bool held = false;
     chassis_list_foreach_safe (link, &n->transfers) {
         struct transfer *t = chassis_list_entry(link, struct transfer, link);
-        if (t->held_ns != 0 && node_now(n) < t->held_ns && !records_released(n)) {
+        if (t->held_ns != 0 && node_now(n) < t->held_ns && !may_start(t)) {
             held = true;
         } else if (t->held_ns != 0) {
             t->held_ns = 0;

@@ -18,6 +18,7 @@ static struct scene {
     uint64_t written_ns, pause_ns;
     unsigned failures;
     size_t command_len; /* shorter commands are padded */
+    bool quiet;         /* the writer has stopped */
 } s;
 
 static uint64_t now(void)
@@ -60,14 +61,22 @@ static void on_written(struct chassis_proposal *p)
     chassis_sim_at(s.c->sim, MS(10), write_next, NULL);
 }
 
-static void write_next(void *data)
+static void fill_with_a_write(struct chassis_buf *command)
 {
     struct sim_op op = {.kind = SIM_READ};
-    s.proposal = (struct chassis_proposal){.done = on_written};
     while (op.kind != SIM_WRITE) {
-        chassis_buf_clear(&s.proposal.command);
-        s.c->workload->next(s.c->workload, &s.c->prng, &op, &s.proposal.command);
+        chassis_buf_clear(command);
+        s.c->workload->next(s.c->workload, &s.c->prng, &op, command);
     }
+}
+
+static void write_next(void *data)
+{
+    if (s.quiet) {
+        return;
+    }
+    s.proposal = (struct chassis_proposal){.done = on_written};
+    fill_with_a_write(&s.proposal.command);
     while (s.proposal.command.len < s.command_len) {
         chassis_buf_append_byte(&s.proposal.command, 0);
     }
@@ -285,6 +294,45 @@ static void a_leader_that_stops_hands_over_to_a_node_that_stays(void **state)
     each_seed(stop_leader);
 }
 
+static int transfer_status;
+
+static void on_transferred(int status, const char *text, void *data)
+{
+    transfer_status = status;
+}
+
+static void on_unconfirmed(struct chassis_proposal *p)
+{
+    assert_int_equal(p->status, CHASSIS_OUTCOME_UNKNOWN);
+}
+
+/* Nobody writes after the cut, so only the hand-over can remove the former leader's last entry. */
+static void return_with_an_uncommitted_entry(void)
+{
+    static struct chassis_proposal unconfirmed;
+    s.quiet = true;
+    run_for(MS(500));
+    s.c->side[s.leader->index] = 1;
+    unconfirmed = (struct chassis_proposal){.timeout_ns = MS(500), .done = on_unconfirmed};
+    fill_with_a_write(&unconfirmed.command);
+    chassis_consensus_propose(s.leader->consensus, &unconfirmed);
+    run_for(MS(3000));
+    s.c->side[s.leader->index] = 0;
+    run_for(MS(3000));
+    struct node *successor = leader_now(s.leader);
+    assert_true(status_of(s.leader).last_index > status_of(successor).last_index);
+    transfer_status = 1;
+    chassis_consensus_transfer(successor->consensus, status_of(s.leader).id, on_transferred, NULL);
+    run_for(MS(300));
+    assert_ok(transfer_status);
+    assert_ptr_equal(leader_now(s.writer), s.leader);
+}
+
+static void leadership_returns_to_a_node_with_an_uncommitted_entry(void **state)
+{
+    each_seed(return_with_an_uncommitted_entry);
+}
+
 static unsigned complaints;
 
 static void count_record(const struct chassis_log_record *record)
@@ -369,6 +417,7 @@ int main(void)
         cmocka_unit_test(a_late_answer_to_a_pre_vote_deposes_nobody),
         cmocka_unit_test(the_leader_tells_a_dead_follower_from_a_busy_one),
         cmocka_unit_test(a_leader_that_stops_hands_over_to_a_node_that_stays),
+        cmocka_unit_test(leadership_returns_to_a_node_with_an_uncommitted_entry),
         cmocka_unit_test(a_full_follower_waits_quietly_and_then_catches_up),
         cmocka_unit_test(a_full_follower_is_not_sent_its_backlog_again_and_again),
     };
