@@ -2,6 +2,7 @@
 """service_discovery and a slow watcher as real clients meet them: gRPC's Python client, no library of
 ours. Processes that fall silent, tokens and who accepts them, events, health, memory."""
 import base64
+import concurrent.futures
 import json
 import os
 import secrets
@@ -14,7 +15,7 @@ import lib  # noqa: F401
 from e2e import (VALUE, Client, Failed, check, client, dctl, heavy, kv_pb, main, processes, refused,
                  sd_pb, status_of, text_of, wait_for)
 from processes import pause
-from registered import Session, bearer, finalize, initialize
+from registered import Registered, Session, bearer, finalize, initialize
 
 SD = Client.SD
 EVENT, RUNNING, HEALTHY = sd_pb.ProcessEvent, 3, 1
@@ -199,6 +200,30 @@ def only_the_leader_knows_when_a_process_reported(running):
         session.end()
 
 
+def a_node_without_a_majority_confirms_no_report(running):
+    for role in ("follower", "leader"):
+        cluster = running.cluster(3)
+        node = cluster.followers()[0] if role == "follower" else wait_for("a leader", cluster.leader)
+        with client(node.address) as c:
+            unit = Registered(c, "unit")
+            details = sd_pb.ClientDetails(pid=unit.pid, token=unit.token, **unit.fields)
+
+            def report():
+                return c.unary(f"{c.SD}/Report", details, sd_pb.ClusterDetails, 30)
+            others = [other.server for other in cluster.nodes if other is not node]
+            for other in others:
+                other.freeze()
+            with concurrent.futures.ThreadPoolExecutor() as pool:
+                streamed = pool.submit(status_of, unit.report)
+                refused(report, "UNAVAILABLE", "not confirmed", f"an unchanged report at a {role}")
+                check(streamed.result()[0] == "UNAVAILABLE", "a stream ends in the same way")
+            unit.end()
+            for other in others:
+                other.process.send_signal(signal.SIGCONT)
+            check(wait_for("a report", lambda: status_of(report)[0] == "OK"), "a majority confirms it")
+        cluster.stop()
+
+
 def findings_about_health_are_recorded(running):
     cluster = running.cluster(3, ["--blueprint.registry.ttl=1h"])  # it reports once
     with client(cluster.addresses[0]) as a, client(cluster.addresses[2]) as b:
@@ -348,7 +373,8 @@ def a_time_to_live_that_is_too_short_for_the_reports_is_refused(running):
     check("at least twice as long" in node.tail(), "it names both settings")
 
 
-main(a_service_accepts_registered_processes_only, all_of_12000_processes_are_listed,
+main(a_node_without_a_majority_confirms_no_report,
+     a_service_accepts_registered_processes_only, all_of_12000_processes_are_listed,
      the_living_stay_and_the_dead_go_when_blueprint_was_away,
      a_time_to_live_that_is_too_short_for_the_reports_is_refused,
      only_a_process_itself_finalizes,

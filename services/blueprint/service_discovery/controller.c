@@ -11,7 +11,6 @@
 enum {
     INTERVAL_MS_MAX = 5000,
     RECONNECT_MS = 3000, /* gRPC's time to reconnect once a node is up */
-    BEAT_MS = 200,
     KEY_RETRY_MS = 1000,
     SCAN_MS_MAX = 1000,
     SCAN_MORE_MS = 10,
@@ -225,54 +224,14 @@ static void touch(struct bp_sd *sd, struct chassis_view pid)
                     chassis_wall_ns(sd->options.clock));
 }
 
-static void beats_done(struct chassis_ask *ask)
+void bp_sd_heartbeat(struct bp_sd *sd, struct chassis_view pid, struct chassis_ask *ask,
+                     void (*done)(struct chassis_ask *ask))
 {
-    struct bp_sd *sd = chassis_container_of(ask, struct bp_sd, ask);
-    /* Lost heartbeats are not sent again. Each process soon reports again, and a new leader gives
-     * every process a full time to live. */
-    sd->asking = false;
-    chassis_buf_fini(&ask->answer);
-    if (sd->n_outbox != 0 && !sd->stopping) {
-        chassis_post_after(sd->options.loop, &sd->beat_timer, BEAT_MS * CHASSIS_NS_PER_MS);
-    }
-}
-
-static void send_beats(struct chassis_timer *timer)
-{
-    struct bp_sd *sd = chassis_container_of(timer, struct bp_sd, beat_timer);
-    struct bp_sd_heartbeats beats = {{sd->outbox, sd->n_outbox}};
-    if (sd->n_outbox == 0 || sd->asking || sd->stopping) {
-        return;
-    }
-    memset(&sd->ask, 0, sizeof sd->ask);
+    struct bp_sd_heartbeats beats = {{&(struct bp_sd_text){pid}, 1}};
+    *ask = (struct chassis_ask){.executor = sd->options.loop, .done = done};
     record_encode(&bp_sd_heartbeats_layout, chassis_consensus_version(sd->options.consensus),
-                  &beats, &sd->ask.question);
-    sd->n_outbox = 0;
-    chassis_arena_fini(&sd->outbox_arena);
-    chassis_arena_init(&sd->outbox_arena, NULL, 0, 0);
-    sd->ask.executor = sd->options.loop;
-    sd->ask.done = beats_done;
-    sd->asking = true;
-    chassis_consensus_ask_leader(sd->options.consensus, &sd->ask);
-}
-
-void bp_sd_heartbeat(struct bp_sd *sd, struct chassis_view pid)
-{
-    if (sd->leader) {
-        touch(sd, pid);
-        return;
-    }
-    if (sd->n_outbox == BP_SD_HEARTBEATS_MAX || sd->stopping) {
-        return;
-    }
-    if (sd->n_outbox == sd->cap_outbox) {
-        sd->cap_outbox = sd->cap_outbox != 0 ? sd->cap_outbox * 2 : 64;
-        sd->outbox = chassis_base_realloc(sd->outbox, sd->cap_outbox * sizeof *sd->outbox);
-    }
-    sd->outbox[sd->n_outbox++].text = chassis_arena_copy(&sd->outbox_arena, pid);
-    if (sd->n_outbox == 1 && !sd->asking) {
-        chassis_post_after(sd->options.loop, &sd->beat_timer, BEAT_MS * CHASSIS_NS_PER_MS);
-    }
+                  &beats, &ask->question);
+    chassis_consensus_ask_leader(sd->options.consensus, ask);
 }
 
 static void answer_last_seen(struct bp_sd *sd, const struct bp_sd_heartbeats *of,
@@ -290,7 +249,7 @@ static void answer_last_seen(struct bp_sd *sd, const struct bp_sd_heartbeats *of
 
 int bp_sd_ask(struct bp_sd *sd, struct chassis_view question, struct chassis_buf *ret_answer)
 {
-    if (!sd->leader) {
+    if (!sd->leader || sd->stopping) {
         return CHASSIS_NOT_LEADER;
     }
     bool beats = record_id(question) == bp_sd_heartbeats_layout.id;
@@ -425,9 +384,7 @@ void bp_sd_start(struct bp_sd *sd, const struct bp_sd_options *options)
     };
     bp_expiry_init(&sd->expiry, &limits);
     sd->expiry.again_ns = (2 * sd->options.interval_ms + RECONNECT_MS) * CHASSIS_NS_PER_MS;
-    chassis_arena_init(&sd->outbox_arena, NULL, 0, 0);
     sd->scan_timer.run = scan;
-    sd->beat_timer.run = send_beats;
     sd->key_timer.run = publish_key;
     sd->lookup_timer.run = follow_lookup;
     chassis_auth_key_public(options->key, sd->public_key);
@@ -441,15 +398,10 @@ void bp_sd_stop(struct bp_sd *sd)
 {
     sd->stopping = true;
     chassis_cancel(sd->options.loop, &sd->scan_timer);
-    chassis_cancel(sd->options.loop, &sd->beat_timer);
     chassis_cancel(sd->options.loop, &sd->key_timer);
     chassis_cancel(sd->options.loop, &sd->lookup_timer);
     bp_expiry_fini(&sd->expiry);
     bp_lookup_fini(&sd->lookup);
-    chassis_arena_fini(&sd->outbox_arena);
-    free(sd->outbox);
-    sd->outbox = NULL;
-    sd->n_outbox = sd->cap_outbox = 0;
 }
 
 void bp_sd_leadership(struct bp_sd *sd, bool leader)

@@ -1,8 +1,7 @@
 /* The rules of service_discovery: nonces, tokens, heartbeats and expiry.
  *
- * Heartbeats are not replicated; only changes are commands. Each node sends the pids of the
- * processes that reported to it to the leader, at most once in 200 ms. The leader notes the times
- * on its monotonic clock.
+ * Heartbeats are not replicated; only changes are commands. A node sends the pid of each process
+ * that reports to it to the leader, which notes the time on its monotonic clock.
  *
  * Threads: validation and tokens on any thread; the rest on the loop.
  * Ownership: requests are the caller's memory until their callback. */
@@ -67,15 +66,9 @@ struct bp_sd {
     char key_id[BP_SD_KEY_ID_MAX + 1];
     uint8_t public_key[CHASSIS_AUTH_PUBLIC_KEY_LEN];
     bool leader, stopping;
-    struct chassis_timer scan_timer, beat_timer, key_timer, lookup_timer;
+    struct chassis_timer scan_timer, key_timer, lookup_timer;
     unsigned removals;   /* proposals under way */
     uint64_t scan_at_ns; /* when the next scan is due */
-    /* heartbeats on their way to the leader */
-    struct bp_sd_text *outbox;
-    size_t n_outbox, cap_outbox;
-    struct chassis_arena outbox_arena;
-    struct chassis_ask ask;
-    bool asking;
     struct chassis_proposal key_proposal;
     bool key_published, key_proposing;
 };
@@ -87,8 +80,10 @@ void bp_sd_stop(struct bp_sd *sd);
 void bp_sd_leadership(struct bp_sd *sd, bool leader);
 /* The leader's answer from memory; see chassis_state_machine_ops.ask. */
 int bp_sd_ask(struct bp_sd *sd, struct chassis_view question, struct chassis_buf *ret_answer);
-/* Notes that a process reported to this node. */
-void bp_sd_heartbeat(struct bp_sd *sd, struct chassis_view pid);
+/* Tells the leader that a process has reported. `done` runs on the loop; the status of `ask` is 0
+ * if the leader has noted it. The answer is empty. */
+void bp_sd_heartbeat(struct bp_sd *sd, struct chassis_view pid, struct chassis_ask *ask,
+                     void (*done)(struct chassis_ask *ask));
 
 /* INVALID_ARGUMENT naming the limit. */
 int bp_sd_check_register(const struct bp_sd *sd, struct bp_sd_register *reg,

@@ -52,6 +52,11 @@ struct bp_sd_sync {
     struct chassis_arena arena;
     struct bp_sd_report report;
     struct replica_step step;
+    bool recorded; /* the report was written */
+    enum { BP_SD_UNCONFIRMED, BP_SD_NOTED, BP_SD_CONFIRMED } heartbeat;
+    uint64_t heartbeat_term; /* in which it was sent */
+    uint64_t deadline_ns;    /* for the barriers and heartbeats; 0 = none has begun */
+    struct chassis_ask ask;
 };
 int bp_sd_sync_prepare(struct chassis_call *call, const void *message, struct chassis_error *err);
 void bp_sd_sync_message(struct chassis_call *call, const SD(ClientDetails) * req);

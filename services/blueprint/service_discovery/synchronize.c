@@ -1,11 +1,18 @@
 /* Synchronize: the stream on which one process reports. Report is one such exchange.
  *
  * A worker validates a report and verifies its token. The loop compares it with the store,
- * proposes a change if there is one, and answers. The stream is held until then.
+ * proposes a change if there is one, confirms the heartbeat, and answers. The stream is held until then.
+ *
+ * An answer tells the process that its time to live has begun anew, and so that it keeps its leases.
+ * That is true once the leader has noted the heartbeat, and a majority has then confirmed that leader.
  */
 #include "base/host_port.h"
 #include "convert.h"
 #include "rpc/guard.h"
+
+enum { CONFIRM_MS = 3000 }; /* longer than a failover */
+
+static void handle(struct bp_sd_sync *s);
 
 /* Adds a new token when half of the current token's lifetime has passed. */
 static void add_token(struct bp_sd_sync *s, SD(ClusterDetails) * m)
@@ -27,14 +34,13 @@ static void add_token(struct bp_sd_sync *s, SD(ClusterDetails) * m)
 
 static void answer(struct bp_sd_sync *s)
 {
-    bp_sd_heartbeat(s->sd, s->report.pid);
     SD(ClusterDetails) *m = bp_sd_cluster_message(s->sd, &s->arena);
     add_token(s, m);
     m->access_mode = access_guard_mode(access_server_of(s->call));
     if (s->warning != NULL) {
         m->warning = chassis_arena_printf(&s->arena, "the check is ignored: %s", s->warning);
     }
-    if (s->warning != NULL && !s->same) {
+    if (s->warning != NULL && s->recorded) {
         chassis_log_warn(
             s->sd->log, "the check of a process is ignored", chassis_f_view("pid", s->report.pid),
             chassis_f_str("name", s->claims.name), chassis_f_str("reason", s->warning));
@@ -54,7 +60,8 @@ static void recorded(struct replica_step *step, const void *result, const struct
     if (err != NULL) {
         chassis_call_fail_error(s->call, err);
     } else {
-        answer(s);
+        s->recorded = true;
+        handle(s);
     }
 }
 
@@ -83,19 +90,68 @@ static int check_right(struct bp_sd_sync *s, struct chassis_error *err)
     return access_check(s->call, &need, err);
 }
 
-static void handle(struct bp_sd_sync *s);
+static uint64_t term_now(const struct bp_sd_sync *s)
+{
+    struct chassis_consensus_status status;
+    chassis_consensus_status(s->sd->options.consensus, &status);
+    return status.term;
+}
 
 static void refreshed(struct replica_step *step, const void *result,
                       const struct chassis_error *err)
 {
     struct bp_sd_sync *s = chassis_container_of(step, struct bp_sd_sync, step);
     if (err != NULL) {
-        chassis_call_fail(s->call, err->code, "look up the process: %s",
-                          chassis_status_text(err->code));
+        chassis_call_fail(s->call, err->code, "the report is not confirmed: %s", err->text);
         return;
     }
     s->refreshed = true;
+    s->heartbeat = s->heartbeat == BP_SD_NOTED && s->heartbeat_term == term_now(s)
+                       ? BP_SD_CONFIRMED
+                       : BP_SD_UNCONFIRMED;
     handle(s);
+}
+
+/* All barriers and heartbeats of a report share one time limit. */
+static uint64_t time_left_ms(struct bp_sd_sync *s)
+{
+    uint64_t now_ns = chassis_now_ns(s->sd->options.loop);
+    if (s->deadline_ns == 0) {
+        s->deadline_ns = now_ns + CONFIRM_MS * CHASSIS_NS_PER_MS;
+    }
+    return now_ns < s->deadline_ns ? (s->deadline_ns - now_ns) / CHASSIS_NS_PER_MS : 0;
+}
+
+static void refresh(struct bp_sd_sync *s)
+{
+    s->step = (struct replica_step){
+        .done = refreshed, .call = s->call, .timeout_ms = time_left_ms(s) + 1};
+    replica_step_barrier(chassis_call_data(s->call), &s->step);
+}
+
+/* If no leader has noted the heartbeat, the barrier waits for one. */
+static void heartbeat_sent(struct chassis_ask *ask)
+{
+    struct bp_sd_sync *s = chassis_container_of(ask, struct bp_sd_sync, ask);
+    struct chassis_call *call = s->call;
+    chassis_buf_fini(&ask->answer);
+    if (!chassis_call_ended(call)) {
+        s->heartbeat = ask->status == 0 ? BP_SD_NOTED : BP_SD_UNCONFIRMED;
+        refresh(s);
+    }
+    chassis_call_unref(call);
+}
+
+static void send_heartbeat(struct bp_sd_sync *s)
+{
+    if (time_left_ms(s) == 0) {
+        chassis_call_fail(s->call, CHASSIS_UNAVAILABLE,
+                          "the report is not confirmed: no leader has noted it");
+        return;
+    }
+    s->heartbeat_term = term_now(s);
+    chassis_call_ref(s->call);
+    bp_sd_heartbeat(s->sd, s->report.pid, &s->ask, heartbeat_sent);
 }
 
 static void handle(struct bp_sd_sync *s)
@@ -109,19 +165,20 @@ static void handle(struct bp_sd_sync *s)
     r = r == 0 ? replica_store_read(o->consensus, compare, s, &err) : r;
     if (r == CHASSIS_NOT_FOUND && !s->refreshed) {
         /* Another node may have registered the process or the key a moment ago. */
-        s->step = (struct replica_step){.done = refreshed};
-        replica_step_barrier(chassis_call_data(s->call), &s->step);
+        refresh(s);
     } else if (r != 0) {
         if (r == CHASSIS_NOT_FOUND && s->claims.process[0] == '\0') {
             err.code = CHASSIS_UNAUTHENTICATED; /* no node has the key that signed it */
         }
         chassis_call_fail_error(s->call, &err);
-    } else if (s->same) {
-        answer(s);
-    } else {
+    } else if (!s->same && !s->recorded) {
         s->report.incarnation = s->claims.incarnation;
-        s->step = (struct replica_step){.done = recorded, .visible = true};
+        s->step = (struct replica_step){.done = recorded, .call = s->call, .visible = true};
         replica_step_write(chassis_call_data(s->call), &s->step, &bp_sd_report_layout, &s->report);
+    } else if (s->heartbeat != BP_SD_CONFIRMED) {
+        send_heartbeat(s);
+    } else {
+        answer(s);
     }
 }
 

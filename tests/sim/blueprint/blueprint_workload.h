@@ -26,7 +26,8 @@ struct instance { /* one start of one node */
     struct chassis_executor *loop;
     unsigned node;
     bool serving;
-    uint64_t seen[LOAD_CLIENTS]; /* newest revision a client saw here */
+    uint64_t seen[LOAD_CLIENTS];                 /* newest revision a client saw here */
+    struct chassis_ask heartbeats[LOAD_CLIENTS]; /* `done` is NULL unless it is in flight */
 };
 struct process { /* what a client runs */
     enum { P_NONE, P_JOINING, P_THERE, P_SILENT } state;

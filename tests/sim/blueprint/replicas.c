@@ -80,6 +80,9 @@ void load_machine_free(struct sim_workload *w, struct chassis_state_machine *mac
     /* Answers of the node's own proposals that it did not live to take. */
     chassis_buf_fini(&r->blueprint.kv.proposal.result);
     chassis_buf_fini(&r->blueprint.sd.key_proposal.result);
+    for (unsigned i = 0; i < LOAD_CLIENTS; i++) {
+        chassis_buf_fini(&r->heartbeats[i].question);
+    }
     free(r);
 }
 
@@ -194,10 +197,19 @@ static void make_room(void *data)
     watch_make_room(v->watch, v->replica->load->base.healed ? UINT32_MAX : 1);
 }
 
+static void beat_done(struct chassis_ask *ask)
+{
+    ask->done = NULL;
+}
+
 static void beat(void *data)
 {
     struct visit *v = data;
-    bp_sd_heartbeat(&v->replica->blueprint.sd, chassis_view_str(v->process->pid));
+    struct chassis_ask *ask = &v->replica->heartbeats[v->process - v->replica->load->processes];
+    if (ask->done == NULL) {
+        bp_sd_heartbeat(&v->replica->blueprint.sd, chassis_view_str(v->process->pid), ask,
+                        beat_done);
+    }
 }
 
 static void tick_watch(struct load *load, struct watch *w)

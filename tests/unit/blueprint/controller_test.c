@@ -417,22 +417,6 @@ static void silent_processes_expire_and_reported_ones_stay(void **state)
     chassis_txn_abort(txn);
 }
 
-static void do_beat(void *data)
-{
-    bp_sd_heartbeat(data, V("p"));
-}
-
-static void heartbeats_go_to_the_leader_at_most_five_times_a_second(void **state)
-{
-    start(1, NULL, NULL); /* not the leader itself */
-    run_ms(100);
-    for (unsigned i = 0; i < 200; i++) {
-        on_loop(do_beat, &w.blueprint.sd);
-        run_ms(5);
-    }
-    assert_in_range(w.node.asks, 3, 6);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -449,7 +433,6 @@ int main(void)
         TEST(tokens_are_checked_against_published_keys_and_expire),
         TEST(names_and_nonces_have_limits),
         TEST(silent_processes_expire_and_reported_ones_stay),
-        TEST(heartbeats_go_to_the_leader_at_most_five_times_a_second),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
