@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "consensus/catchup.h"
 #include "consensus/incarnations.h"
+#include "consensus/log.h"
 #include "consensus/peer.h"
 #include "consensus/presence.h"
 #include "consensus/propose.h"
@@ -304,6 +305,19 @@ void members_on_removed(void *data)
 
 /* --- reports ----------------------------------------------------------------------------------- */
 
+/* Commits this log as far as it is known to agree with a peer's checkpoint.
+ * A node gives out only committed records, and after a start only a leader would say which those
+ * are. But the survivors of a lost majority must fill each other's holes before --recover. One leader
+ * wrote all entries of the checkpoint's term, so any of them up to its index is committed. */
+static void commit_by_checkpoint(struct chassis_consensus *n, uint64_t index, uint64_t term)
+{
+    index = index < n->durable ? index : n->durable;
+    if (n->leader == 0 && n->installing.index == 0 && index > n->commit &&
+        log_term(n, index) == term) {
+        n->commit = n->raft.commit_index = index;
+    }
+}
+
 bool members_takes(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m)
 {
     struct chassis_reader r = chassis_reader(m->body);
@@ -318,6 +332,10 @@ bool members_takes(struct chassis_consensus *n, uint64_t peer, const struct fram
         p->report.index = index;
         p->report.drained = drained;
         p->member->missing = missing;
+    }
+    uint64_t checkpoint_index = chassis_read_le64(&r), checkpoint_term = chassis_read_le64(&r);
+    if (!r.bad && missing != 0 && n->o.records != NULL && !p->refused) { /* 0.5.0 sends none */
+        commit_by_checkpoint(n, checkpoint_index, checkpoint_term);
     }
     return true;
 }
@@ -337,10 +355,12 @@ static void report(struct chassis_consensus *n, uint64_t now)
     if (!due && !awaited && before == n->self->missing) {
         return;
     }
-    uint8_t body[2 + 8 + 8 + 1] = {0, MEMBERS_ABOUT};
+    uint8_t body[2 + 8 + 8 + 1 + 8 + 8] = {0, MEMBERS_ABOUT};
     chassis_put_le64(body + 2, self->report.index);
     chassis_put_le64(body + 10, n->self->missing);
     body[18] = self->report.drained;
+    chassis_put_le64(body + 19, n->checkpoint_index);
+    chassis_put_le64(body + 27, n->checkpoint_term);
     struct frame_message m = {.type = FRAME_ABOUT, .body = chassis_view(body, sizeof body)};
     n->members.reported_ns = now;
     peer_foreach (p, n) {

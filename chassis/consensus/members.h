@@ -6,6 +6,7 @@
  * Members report to one another (body of a FRAME_ABOUT):
  *
  *   0 u8 | 30 u8 | applied index u64 | missing as of that index u64 | drained u8
+ *   | index u64 and term u64 of its checkpoint (not sent by 0.5.0)
  *
  * `drained`: it knows that it is being removed, and no caller waits for it any more.
  * Threads: the loop; members_open and members_adopt also before the start.

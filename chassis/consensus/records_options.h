@@ -33,6 +33,8 @@ struct chassis_consensus_records {
     uint64_t (*iterate)(void *data, const struct chassis_records_state *state);
     /* Leadership is to be moved. True once no more entries are coming. */
     bool (*hand_over)(void *data);
+    /* For --recover: how many records of the streams that `txn` sees are not in the journal. */
+    uint64_t (*count_missing)(void *data, struct chassis_txn *txn);
     /* A member asks for missing records, or answers. */
     void (*range)(void *data, uint64_t member, bool answer, uint64_t sequence,
                   struct chassis_view body);

@@ -10,6 +10,7 @@
 #include "consensus/configuration.h"
 #include "consensus/core.h"
 #include "consensus/enter.h"
+#include "consensus/records_options.h"
 #include "consensus/staging.h"
 #include "consensus/survivor.h"
 
@@ -129,12 +130,11 @@ static bool in_every_majority(const struct survivors *s, const struct voters *vo
     return voters->n - count_here(s, voters) < voters->n / 2 + 1;
 }
 
-/* Until a configuration is known to be committed, the one before may have decided instead. */
-static int judge(const struct survivors *s, struct chassis_buf *out, struct chassis_error *err)
+static int check_minority(const struct survivors *s, struct chassis_buf *out,
+                          struct chassis_error *err)
 {
-    const struct voters *newest = &s->self.newest, *before = &s->self.before;
+    const struct voters *newest = &s->self.newest;
     unsigned here = count_here(s, newest);
-    bool settled = newest->index <= s->certain->applied_index || before->n == 0;
     if (newest->n == 1 && newest->ids[0] == s->self.own.member) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "this node is the only voter, so it needs no other: start it");
@@ -148,9 +148,39 @@ static int judge(const struct survivors *s, struct chassis_buf *out, struct chas
     chassis_buf_printf(out, "%u of %u voters %s here%s\n", here, newest->n,
                        here == 1 ? "is" : "are",
                        s->n > 1 ? ", and this node has the longest log" : "");
+    return 0;
+}
+
+/* The longest log does not make a node complete: it may still have been fetching older records.
+ * Running survivors give them to each other without a leader (members.c). */
+static int check_complete(const struct survivors *s, uint64_t missing, struct chassis_error *err)
+{
+    if (missing == 0 || s->n == 1) {
+        return 0;
+    }
+    return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                             "this node lacks %" PRIu64
+                             " records, which another survivor may have: "
+                             "start all survivors, wait until this one has fetched them, stop them "
+                             "and begin again with new proofs. If none has them, run --recover "
+                             "here without proofs",
+                             missing);
+}
+
+/* Until a configuration is known to be committed, the one before may have decided instead. */
+static void print_losses(const struct survivors *s, uint64_t missing, struct chassis_buf *out)
+{
+    const struct voters *newest = &s->self.newest, *before = &s->self.before;
+    bool settled = newest->index <= s->certain->applied_index || before->n == 0;
+    if (missing != 0) {
+        chassis_buf_printf(out, "%" PRIu64 " records are lost, which this node had not fetched\n",
+                           missing);
+    }
     if (in_every_majority(s, newest) && (settled || in_every_majority(s, before))) {
-        chassis_buf_append_str(out, "no acknowledged write is lost, unless the voters were changed "
-                                    "while all these nodes were away\n");
+        chassis_buf_printf(out,
+                           "no %sacknowledged write is lost, unless the voters were changed "
+                           "while all these nodes were away\n",
+                           missing != 0 ? "other " : "");
     } else if (s->certain->applied_index == 0) { /* as with a store in memory */
         chassis_buf_append_str(out, "acknowledged writes that this log lacks may be lost\n");
     } else {
@@ -158,21 +188,27 @@ static int judge(const struct survivors *s, struct chassis_buf *out, struct chas
         print_applied(s->certain, out);
         chassis_buf_append_str(out, " may be lost\n");
     }
-    return 0;
 }
 
 /* --- the new cluster --- */
 
 /* It leaves the state of the new cluster in `txn`. */
-static int advance(struct chassis_consensus *n, const struct survivor *s, struct chassis_txn *txn,
+static int advance(struct chassis_consensus *n, const struct survivors *s, struct chassis_txn *txn,
                    const struct checkpoint_header *h, struct chassis_buf *notes,
                    struct chassis_error *err)
 {
     const struct chassis_state_machine *m = n->o.machine;
-    int rc = survivor_apply_rest(n, s, txn, err);
+    const struct chassis_consensus_records *records = n->o.records;
+    int rc = survivor_apply_rest(n, &s->self, txn, err);
     if (rc != 0) {
         return rc;
     }
+    uint64_t missing = records != NULL ? records->count_missing(records->data, txn) : 0;
+    rc = check_complete(s, missing, err);
+    if (rc != 0) {
+        return rc;
+    }
+    print_losses(s, missing, notes);
     uint32_t version = atomic_load(&n->version.cluster);
     struct chassis_recovery recovery = {
         .version = version_service(version), .level = version_level(version), .notes = notes};
@@ -201,9 +237,10 @@ static int write_identity(struct chassis_consensus *n, const struct survivor *s,
 }
 
 /* The store's transaction is never committed: it holds entries that the old cluster has not. */
-static int write_cluster(struct chassis_consensus *n, const struct survivor *s, const char *folder,
-                         struct chassis_buf *out, struct chassis_error *err)
+static int write_cluster(struct chassis_consensus *n, const struct survivors *all,
+                         const char *folder, struct chassis_buf *out, struct chassis_error *err)
 {
+    const struct survivor *s = &all->self;
     const struct chassis_state_machine *m = n->o.machine;
     uint64_t term =
         n->raft.current_term > s->own.last_term ? n->raft.current_term : s->own.last_term;
@@ -216,7 +253,7 @@ static int write_cluster(struct chassis_consensus *n, const struct survivor *s, 
     chassis_base_random_bytes(h.cluster_id, sizeof h.cluster_id);
     h.configuration_index = h.index;
     configuration_encode_voter(n->identity.id, &h.configuration);
-    rc = advance(n, s, txn, &h, out, err);
+    rc = advance(n, all, txn, &h, out, err);
     rc = rc != 0 ? rc : checkpoint_write(n->disk, folder, &h, txn, m->table_versions, err);
     uint64_t revision = rc == 0 && m->ops->revision != NULL ? m->ops->revision(m->data, txn) : 0;
     chassis_txn_abort(txn);
@@ -240,9 +277,9 @@ int chassis_consensus_recover(struct chassis_consensus *n, const char *const *pr
     for (unsigned i = 0; rc == 0 && i < n_proofs; i++) {
         rc = add_proof(n, &s, proofs[i], err);
     }
-    rc = rc != 0 ? rc : judge(&s, out, err);
+    rc = rc != 0 ? rc : check_minority(&s, out, err);
     rc = rc != 0 ? rc : staging_begin(n->disk, n->directory, folder, err);
-    rc = rc != 0 ? rc : write_cluster(n, &s.self, folder, out, err);
+    rc = rc != 0 ? rc : write_cluster(n, &s, folder, out, err);
     rc = rc != 0 ? rc : staging_commit(n->disk, n->directory, err);
     if (rc != 0) {
         staging_abort(n->disk, n->directory);

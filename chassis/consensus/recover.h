@@ -14,7 +14,8 @@
 int chassis_consensus_log_end(struct chassis_consensus *node, struct chassis_buf *out,
                               struct chassis_error *err);
 /* `proofs` are those of all other survivors. CHASSIS_INVALID_ARGUMENT for a wrong one,
- * CHASSIS_FAILED_PRECONDITION if another survivor must do it, or if they are a majority.
+ * CHASSIS_FAILED_PRECONDITION if another survivor must do it or may have records that this one
+ * lacks, or if they are a majority.
  * Afterwards the node can only be closed. */
 int chassis_consensus_recover(struct chassis_consensus *node, const char *const *proofs,
                               unsigned n_proofs, struct chassis_buf *out,

@@ -103,6 +103,7 @@ int notes_answer(void *data, uint64_t from, struct chassis_view question,
                  struct chassis_buf *ret_answer);
 
 /* recover.c */
+uint64_t streams_count_missing(void *data, struct chassis_txn *txn);
 int streams_recover(void *data, struct chassis_txn *txn, const struct chassis_recovery *recovery,
                     struct chassis_error *err);
 

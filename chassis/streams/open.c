@@ -56,6 +56,7 @@ struct chassis_streams *chassis_streams_new(const struct chassis_streams_options
         .restored = follow_restored,
         .iterate = term_iterate,
         .hand_over = term_hand_over,
+        .count_missing = streams_count_missing,
         .range = fetch_receive,
     };
     return s;

@@ -11,10 +11,10 @@ enum { NAMED_MAX = 100 };
 
 struct lacking {
     struct chassis_streams *streams;
-    struct chassis_buf *notes;
+    struct chassis_buf *notes; /* NULL: only count */
     uint32_t first_stream;
     struct chassis_journal_range of_first; /* from 0: that stream is whole */
-    uint64_t n_ranges;
+    uint64_t n_ranges, n_records;
 };
 
 static void lacks(struct lacking *l, struct chassis_journal_range range)
@@ -25,7 +25,8 @@ static void lacks(struct lacking *l, struct chassis_journal_range range)
     if (range.stream == l->first_stream && l->of_first.from == 0) {
         l->of_first = range;
     }
-    if (l->n_ranges++ >= NAMED_MAX) {
+    l->n_records += range.to + 1 - range.from;
+    if (l->n_ranges++ >= NAMED_MAX || l->notes == NULL) {
         return;
     }
     chassis_buf_printf(l->notes, "this node lacks records %" PRIu64 " to %" PRIu64 " of ",
@@ -55,6 +56,23 @@ static void look(struct chassis_journal *journal, struct chassis_journal_bounds 
         lacks(l, hole);
     }
     lacks(l, (struct chassis_journal_range){b.stream, is.last_index + 1, b.last});
+}
+
+static void check_streams(struct chassis_txn *txn, struct lacking *l)
+{
+    size_t n;
+    struct chassis_journal_bounds *bounds = tables_bounds(txn, &n);
+    for (size_t i = 0; i < n; i++) {
+        look(l->streams->journal, bounds[i], l);
+    }
+    free(bounds);
+}
+
+uint64_t streams_count_missing(void *data, struct chassis_txn *txn)
+{
+    struct lacking l = {.streams = data};
+    check_streams(txn, &l);
+    return l.n_records;
 }
 
 static int take_time(const struct chassis_journal_record *entry, void *data)
@@ -94,12 +112,7 @@ int streams_recover(void *data, struct chassis_txn *txn, const struct chassis_re
         .streams = s, .notes = recovery->notes, .first_stream = s->options.first_stream};
     CHASSIS_ASSERT(!recovery->from_backup); /* a backup of streams makes a lone node */
     note_last_entry(s, l.notes);
-    size_t n;
-    struct chassis_journal_bounds *bounds = tables_bounds(txn, &n);
-    for (size_t i = 0; i < n; i++) {
-        look(s->journal, bounds[i], &l);
-    }
-    free(bounds);
+    check_streams(txn, &l);
     if (l.of_first.from != 0) {
         return chassis_error_set(
             err, CHASSIS_FAILED_PRECONDITION,
