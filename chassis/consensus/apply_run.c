@@ -79,7 +79,16 @@ static void fatal_rc(struct chassis_consensus *n, int rc, const char *what, uint
     }
 }
 
-/* Returns the remembered result if this id was applied before. False if it was not. */
+static int refuse_reused_id(struct apply_entry *e)
+{
+    return chassis_error_set(e->proposal != NULL ? &e->proposal->error : NULL,
+                             CHASSIS_INVALID_ARGUMENT,
+                             "this draft-request-id was used for another request: give each "
+                             "request an id of its own");
+}
+
+/* If this id was applied before, returns the remembered result, or refuses a command of another
+ * request. False if it was not. */
 static bool duplicate_run(struct chassis_consensus *n, struct apply_entry *e,
                           struct chassis_view id, int *ret_status, struct chassis_buf *ret_result)
 {
@@ -89,6 +98,10 @@ static bool duplicate_run(struct chassis_consensus *n, struct apply_entry *e,
         return false;
     }
     if (dedupe_find(d, id, &seen)) {
+        if (seen.digest != 0 && e->envelope.digest != 0 && seen.digest != e->envelope.digest) {
+            *ret_status = refuse_reused_id(e);
+            return true;
+        }
         *ret_status = seen.result_dropped ? CHASSIS_ALREADY_EXISTS : seen.status;
         chassis_buf_append_view(ret_result, seen.result);
         chassis_counter_add(n->metrics.duplicates, 1);
@@ -150,13 +163,14 @@ void apply_entry_run(struct chassis_consensus *n, struct chassis_txn *txn, struc
     dedupe_advance(n->applier.dedupe, e->entry.index - 1);
     if (!duplicate_run(n, e, id, &status, &result)) {
         status = n->o.machine->ops->apply(n->o.machine->data, txn, &e->entry, &result);
-        dedupe_add(n->applier.dedupe, e->entry.index, id, status, chassis_buf_view(&result));
+        dedupe_add(n->applier.dedupe, e->entry.index, id, e->envelope.digest, status,
+                   chassis_buf_view(&result));
     }
     if (e->proposal != NULL) {
         e->proposal->status = status;
         e->proposal->index = e->entry.index;
         e->proposal->result = chassis_buf_move(&result);
-        if (status < 0) {
+        if (status < 0 && e->proposal->error.code != status) {
             chassis_error_set(&e->proposal->error, status, "%s", chassis_status_text(status));
         }
     }

@@ -7,11 +7,13 @@
 #include "base/hash.h"
 
 enum { BUCKETS = DEDUPE_WINDOW * 2, ROW_FORMAT = 1 };
+enum { FLAG_RESULT_DROPPED = 1, FLAG_DIGEST = 2 };
 
 struct slot {
     uint64_t index; /* 0 = empty */
     uint32_t next;  /* of the bucket: slot + 1 */
     uint32_t bucket;
+    uint32_t digest;
     int32_t status;
     uint16_t id_len, result_len;
     bool result_dropped;
@@ -92,6 +94,7 @@ bool dedupe_find(const struct dedupe *d, struct chassis_view id, struct dedupe_e
          * intact. Otherwise a restarted node would decide differently. */
         if (s->index > dedupe_floor(d) && chassis_view_eq(chassis_view(s->bytes, s->id_len), id)) {
             ret->index = s->index;
+            ret->digest = s->digest;
             ret->status = s->status;
             ret->result_dropped = s->result_dropped;
             ret->result = chassis_view(s->bytes + s->id_len, s->result_len);
@@ -114,12 +117,13 @@ void dedupe_advance(struct dedupe *d, uint64_t applied)
     d->applied = applied;
 }
 
-static void insert(struct dedupe *d, uint64_t index, struct chassis_view id, int status,
-                   struct chassis_view result, bool dropped)
+static void insert(struct dedupe *d, uint64_t index, struct chassis_view id, uint32_t digest,
+                   int status, struct chassis_view result, bool dropped)
 {
     struct slot *s = slot_of(d, index);
     slot_clear(d, s);
     s->index = index;
+    s->digest = digest;
     s->status = status;
     s->result_dropped = dropped;
     s->id_len = (uint16_t)id.len;
@@ -134,11 +138,11 @@ static void insert(struct dedupe *d, uint64_t index, struct chassis_view id, int
     d->buckets[s->bucket] = (uint32_t)(s - d->slots) + 1;
 }
 
-void dedupe_add(struct dedupe *d, uint64_t index, struct chassis_view id, int status,
-                struct chassis_view result)
+void dedupe_add(struct dedupe *d, uint64_t index, struct chassis_view id, uint32_t digest,
+                int status, struct chassis_view result)
 {
     bool dropped = result.len > DEDUPE_RESULT_MAX;
-    insert(d, index, id, status, dropped ? chassis_view(NULL, 0) : result, dropped);
+    insert(d, index, id, digest, status, dropped ? chassis_view(NULL, 0) : result, dropped);
     d->applied = index;
     if (d->dirty_from == 0) {
         d->dirty_from = index;
@@ -166,8 +170,12 @@ static int put_row(struct dedupe *d, struct chassis_txn *txn, uint64_t row, uint
             continue;
         }
         chassis_buf_append_byte(&value, (uint8_t)(i % DEDUPE_ROW_ENTRIES));
-        chassis_buf_append_byte(&value, s->result_dropped);
+        chassis_buf_append_byte(&value, (s->result_dropped ? FLAG_RESULT_DROPPED : 0) |
+                                            (s->digest != 0 ? FLAG_DIGEST : 0));
         chassis_buf_append_le32(&value, (uint32_t)s->status);
+        if (s->digest != 0) {
+            chassis_buf_append_le32(&value, s->digest);
+        }
         chassis_buf_append_block(&value, chassis_view(s->bytes, s->id_len));
         chassis_buf_append_block(&value, chassis_view(s->bytes + s->id_len, s->result_len));
     }
@@ -208,15 +216,17 @@ static int restore_row(struct dedupe *d, uint64_t row, struct chassis_view value
     }
     while (chassis_reader_left(&r) != 0) {
         uint8_t place = chassis_read_byte(&r);
-        bool dropped = chassis_read_byte(&r) != 0;
+        uint8_t flags = chassis_read_byte(&r);
         int32_t status = (int32_t)chassis_read_le32(&r);
+        uint32_t digest = flags & FLAG_DIGEST ? chassis_read_le32(&r) : 0;
         struct chassis_view id = chassis_read_block(&r);
         struct chassis_view result = chassis_read_block(&r);
         if (r.bad || place >= DEDUPE_ROW_ENTRIES || id.len == 0 || id.len > 65 ||
             result.len > DEDUPE_RESULT_MAX) {
             return CHASSIS_CORRUPT;
         }
-        insert(d, row * DEDUPE_ROW_ENTRIES + place, id, status, result, dropped);
+        insert(d, row * DEDUPE_ROW_ENTRIES + place, id, digest, status, result,
+               (flags & FLAG_RESULT_DROPPED) != 0);
     }
     return 0;
 }

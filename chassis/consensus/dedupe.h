@@ -4,6 +4,9 @@
  * A row of the store holds the ids of 64 consecutive log indexes in log order, so rows are equal on
  * all nodes. Memory holds a ring by index and a hash table by id.
  *
+ *   row = crc32c u32 | format u8 | for each id: place in the row u8 | flags u8 | status i32
+ *         | digest u32, if flagged (from level 4 on) | id (block) | result (block)
+ *
  * Invariants: memory and rows agree at every commit. Their content depends only on the log.
  * Threads: the apply thread.
  */
@@ -22,6 +25,7 @@ struct dedupe;
 
 struct dedupe_entry {
     uint64_t index;
+    uint32_t digest; /* of the request; 0 = none */
     int status;
     bool result_dropped;
     struct chassis_view result; /* borrowed until the next change */
@@ -39,8 +43,8 @@ uint64_t dedupe_floor(const struct dedupe *dedupe);
  * depend on batch boundaries. */
 void dedupe_advance(struct dedupe *dedupe, uint64_t applied);
 /* Remember the outcome of the entry at `index`, in log order; indexes may be skipped. */
-void dedupe_add(struct dedupe *dedupe, uint64_t index, struct chassis_view id, int status,
-                struct chassis_view result);
+void dedupe_add(struct dedupe *dedupe, uint64_t index, struct chassis_view id, uint32_t digest,
+                int status, struct chassis_view result);
 /* Put the rows changed since the last call; `applied` moves the window. */
 int dedupe_store(struct dedupe *dedupe, struct chassis_txn *txn, uint64_t applied);
 

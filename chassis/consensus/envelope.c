@@ -2,11 +2,15 @@
 
 void envelope_encode(struct chassis_buf *out, const struct envelope *e)
 {
-    chassis_buf_append_byte(out,
-                            e->kind == ENVELOPE_SERVICE ? ENVELOPE_FORMAT : ENVELOPE_FORMAT_KIND);
+    uint8_t format = e->kind != ENVELOPE_SERVICE ? ENVELOPE_FORMAT_KIND
+                     : e->digest != 0            ? ENVELOPE_FORMAT_DIGEST
+                                                 : ENVELOPE_FORMAT;
+    chassis_buf_append_byte(out, format);
     chassis_buf_append_le64(out, (uint64_t)e->time_ns);
-    if (e->kind != ENVELOPE_SERVICE) {
+    if (format == ENVELOPE_FORMAT_KIND) {
         chassis_buf_append_byte(out, (uint8_t)e->kind);
+    } else if (format == ENVELOPE_FORMAT_DIGEST) {
+        chassis_buf_append_le32(out, e->digest);
     }
     chassis_buf_append_varint(out, e->node);
     chassis_buf_append_varint(out, e->boot);
@@ -21,11 +25,12 @@ int envelope_decode(struct chassis_view payload, struct envelope *ret_envelope)
     struct envelope e;
     struct chassis_reader r = chassis_reader(payload);
     uint8_t format = chassis_read_byte(&r);
-    if (format != ENVELOPE_FORMAT && format != ENVELOPE_FORMAT_KIND) {
+    if (format < ENVELOPE_FORMAT || format > ENVELOPE_FORMAT_DIGEST) {
         return payload.len == 0 ? CHASSIS_MALFORMED : CHASSIS_BAD_VERSION;
     }
     e.time_ns = (int64_t)chassis_read_le64(&r);
-    e.kind = format == ENVELOPE_FORMAT ? ENVELOPE_SERVICE : chassis_read_byte(&r);
+    e.kind = format == ENVELOPE_FORMAT_KIND ? chassis_read_byte(&r) : ENVELOPE_SERVICE;
+    e.digest = format == ENVELOPE_FORMAT_DIGEST ? chassis_read_le32(&r) : 0;
     if (!r.bad && format == ENVELOPE_FORMAT_KIND && e.kind != ENVELOPE_VERSION &&
         e.kind != ENVELOPE_MEMBERS && e.kind != ENVELOPE_RECORDS) {
         return CHASSIS_BAD_VERSION;

@@ -6,6 +6,9 @@
  * Consensus' own commands have format 2, with `kind u8` after the time. Builds of level 0 (version.h)
  * cannot read it. ENVELOPE_VERSION never changes: by it an old build learns that it is too old.
  *
+ * A command with the digest of its request (digest.h) has format 3, with `digest u32` after the time.
+ * It needs level 4.
+ *
  * `time` is the leader's wall clock when it appends the command. The other fields come from the
  * node that accepted it. `floor` is 0 on a first submission. On a resubmission it is a lower bound
  * for the first attempt's index. If the de-duplication window does not reach back that far, the
@@ -21,9 +24,10 @@
 enum {
     ENVELOPE_FORMAT = 1,
     ENVELOPE_FORMAT_KIND = 2,
+    ENVELOPE_FORMAT_DIGEST = 3,
     ENVELOPE_TIME_OFFSET = 1,
     ENVELOPE_REQUEST_ID_MAX = 64,
-    ENVELOPE_OVERHEAD_MAX = 1 + 8 + 40 + 2 + ENVELOPE_REQUEST_ID_MAX,
+    ENVELOPE_OVERHEAD_MAX = 1 + 8 + 4 + 40 + 2 + ENVELOPE_REQUEST_ID_MAX,
 };
 
 enum envelope_kind {
@@ -40,6 +44,7 @@ struct envelope {
     uint64_t floor;
     struct chassis_view request_id;
     struct chassis_view command;
+    uint32_t digest; /* of the client's request; 0 = none */
 };
 
 void envelope_encode(struct chassis_buf *out, const struct envelope *envelope);

@@ -9,11 +9,14 @@ enum { PROPOSAL_BUCKETS = 16384 };
 /* Stored in chassis_proposal.internal. */
 struct proposal_state {
     struct chassis_list link; /* queue or sent */
-    struct chassis_proposal *next_in_bucket;
+    union {
+        struct chassis_consensus *node;          /* until the loop accepts it */
+        struct chassis_proposal *next_in_bucket; /* from then on */
+    };
     uint64_t sequence;
     uint64_t deadline_ns;
-    uint64_t floor; /* applied index when first submitted */
-    struct chassis_consensus *node;
+    uint64_t floor;      /* applied index when first submitted */
+    uint32_t digest;     /* of the request; 0 = none */
     uint32_t held_bytes; /* of the permit */
     uint32_t attempts;   /* that may have reached a log; if any, the outcome may be unknown */
 };

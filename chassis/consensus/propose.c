@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "consensus/core.h"
+#include "consensus/digest.h"
 #include "consensus/peer.h"
 #include "consensus/space.h"
 #include "os/os.h"
@@ -133,10 +134,19 @@ static void refuse(struct chassis_consensus *n, struct chassis_proposal *p, int 
 
 void chassis_consensus_propose(struct chassis_consensus *n, struct chassis_proposal *p)
 {
+    chassis_consensus_propose_with_digest(n, p, 0);
+}
+
+void chassis_consensus_propose_with_digest(struct chassis_consensus *n, struct chassis_proposal *p,
+                                           uint32_t digest)
+{
     struct proposal_state *s = proposal_state(p);
     uint32_t held = (uint32_t)p->command.len + ENVELOPE_OVERHEAD_MAX;
     memset(s, 0, sizeof *s);
     s->node = n;
+    if (digest != 0 && version_level(atomic_load(&n->version.cluster)) >= VERSION_LEVEL_DIGESTS) {
+        s->digest = digest;
+    }
     if (p->request_id.len > ENVELOPE_REQUEST_ID_MAX) {
         refuse(n, p, CHASSIS_TOO_LARGE, "the request id is longer than the limit of 64 bytes");
         return;
@@ -175,6 +185,7 @@ static void encode(struct chassis_consensus *n, struct chassis_proposal *p, int6
                          .sequence = s->sequence,
                          .floor = s->attempts != 0 ? s->floor : 0,
                          .request_id = p->request_id,
+                         .digest = s->digest,
                          .command = chassis_buf_view(&p->command)};
     envelope_encode(out, &e);
 }

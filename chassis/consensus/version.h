@@ -20,9 +20,10 @@
 enum {
     VERSION_FIRST = 1,
     /* 1: envelopes with a kind. 2: the kit takes back the writes of a refused command.
-     * 3: the member table. */
+     * 3: the member table. 4: digests of requests. */
     VERSION_LEVEL_MEMBERS = 3,
-    VERSION_LEVEL = 3, /* of this build */
+    VERSION_LEVEL_DIGESTS = 4,
+    VERSION_LEVEL = 4, /* of this build */
 };
 
 static inline uint32_t version_service(uint32_t version)

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "os/os.h"
 #include "replica/internal.h"
+#include "replica/request_digest.h"
 #include "rpc/deliver.h"
 
 enum { REQUEST_ID_MAX = 64 };
@@ -98,6 +99,7 @@ void replica_write_scoped(struct chassis_call *call, const char *scope,
     }
     job->reply = reply;
     job->step.request_id = id;
+    job->step.request_digest = id.len != 0 ? replica_digest_call(call, layout->id) : 0;
     job->step.done = written;
     replica_step_write(r, &job->step, layout, command);
 }

@@ -23,7 +23,8 @@ int replica_main(struct replica *replica, int argc, char **argv,
  * `name` is in the data directory and is borrowed. At most 8; a file has at most 1 MiB. */
 void replica_with_shared_file(struct chassis *c, const char *name);
 
-/* Propose a command for a unary call. A request id that was seen before gets the first result.
+/* Propose a command for a unary call. A request id that was seen before gets the first result,
+ * or CHASSIS_INVALID_ARGUMENT if it came with another request.
  * `reply` ends the call and must not block. */
 void replica_write(struct chassis_call *call, const struct record_layout *layout,
                    const void *command,

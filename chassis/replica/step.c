@@ -1,6 +1,7 @@
 #include "replica/step.h"
 
 #include "base/assert.h"
+#include "consensus/digest.h"
 #include "rpc/deliver.h"
 
 enum { MARGIN_MAX_MS = 250, RESULT_ROOM_BYTES = 1024 };
@@ -132,7 +133,7 @@ void replica_step_write(struct replica *r, struct replica_step *step,
         return;
     }
     begin(step);
-    chassis_consensus_propose(r->consensus, p);
+    chassis_consensus_propose_with_digest(r->consensus, p, step->request_digest);
 }
 
 /* --- barriers --- */

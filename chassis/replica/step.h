@@ -29,6 +29,8 @@ struct replica_step {
     struct chassis_arena *arena;    /* keeps the result; NULL: it is valid only during `done` */
     bool
         visible; /* `done` waits until this node's store shows the change, as with `reply_on_worker` */
+    /* Fill this too, so that another request with the same id is refused (request_digest.h). */
+    uint32_t request_digest;
     /* For `done`. The command was applied before, but its result was too large to be kept.
      * The error is CHASSIS_ALREADY_EXISTS. */
     bool result_lost;

@@ -113,6 +113,8 @@ def pushes_keep_their_order(running):
     call.metadata = [("draft-request-id", "sensor-7")]
     list(call("Push", requests(90, 91)))
     list(call("Push", requests(90)))
+    refused(lambda: list(call("Push", requests(92))), "INVALID_ARGUMENT", "another request",
+            "other changes under a used number")
     check(api.rows("warm")[0]["temp"] == 91, "a repeated request counts once")
     refused(lambda: list(call("Push", requests(90) * 2)), "INVALID_ARGUMENT", "rise", "equal numbers")
     check(api.node.stop() == 0, "it stops with open streams")

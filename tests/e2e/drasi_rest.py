@@ -110,6 +110,8 @@ def changes_are_applied_all_or_none(running):
     check(api.rows("warm") == [{"id": "a", "temp": 71}], "none of these was applied")
     for temp, request in ((80, "first"), (81, "second"), (80, "first")):
         api.must("POST", one, room("a", temp), {"draft-request-id": request})
+    status = api.call("POST", one, room("a", 82), {"draft-request-id": "first"})[0]
+    check(status == 400, "another change with a used request id is refused")
     check(api.rows("warm") == [{"id": "a", "temp": 81}], "a repeated request counts once")
     wait_for("the metrics", lambda: api.metric('drasi_changes_total{source="rooms"}') == 5 and
              api.metric('drasi_results_total{query="warm"}') == 5)

@@ -116,6 +116,14 @@ static struct change *done_before(const char *request_id)
     return NULL;
 }
 
+static bool is_repeated(const struct change *c, const char *key, const Google__Protobuf__Any *value,
+                        bool deletion)
+{
+    return is_in(c, value, "") && strcmp(c->key, key) == 0 && c->deletion == deletion &&
+           (deletion || chassis_view_eq(chassis_view(c->value.value.data, c->value.value.len),
+                                        chassis_view(value->value.data, value->value.len)));
+}
+
 static struct change *append(const char *key, const Google__Protobuf__Any *value, bool deletion,
                              struct change *old)
 {
@@ -149,8 +157,13 @@ static struct change *apply(struct chassis_call *call, const char *key,
     const char *request_id = chassis_call_metadata(call, "draft-request-id");
     struct change *c = done_before(request_id), *old = find(value, key, 0);
     uint64_t present = old != NULL ? old->meta.revision : 0;
-    if (c != NULL) {
+    if (c != NULL && is_repeated(c, key, value, deletion)) {
         return c;
+    }
+    if (c != NULL) {
+        chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT,
+                          "this draft-request-id was used for another request");
+        return NULL;
     }
     if (key[0] == '\0' || strlen(key) > 480 || value == NULL) {
         chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT, "a key has 1 to 480 bytes, and a kind");

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "drasi/resources/resources.h"
 #include "proto/message.h"
+#include "replica/request_digest.h"
 
 enum { HEAD_BYTES = 5, ANSWERS_BYTES_MAX = 64 << 10 };
 
@@ -148,6 +149,9 @@ static void propose(struct drs_push_stream *s)
     s->step = (struct replica_step){
         .done = applied,
         .request_id = chassis_view(s->proposed.id, s->proposed.has_id ? sizeof s->proposed.id : 0)};
+    if (s->proposed.has_id) {
+        s->step.request_digest = replica_digest_bytes(chassis_buf_view(&s->proposed.changes));
+    }
     s->busy = true;
     chassis_call_ref(s->call);
     replica_step_write(chassis_call_data(s->call), &s->step, &drs_changes_layout, &command);

@@ -103,7 +103,17 @@ static void an_envelope_keeps_everything(void **state)
     assert_int_equal(got.floor, 5);
     assert_view_equal(got.request_id, e.request_id);
     assert_view_equal(got.command, e.command);
-    out->data[0] = 3;
+    assert_int_equal(got.digest, 0);
+    assert_int_equal(out->data[0], ENVELOPE_FORMAT);
+    e.digest = 0xfedcba98;
+    chassis_buf_clear(out);
+    envelope_encode(out, &e);
+    assert_int_equal(envelope_decode(chassis_buf_view(out), &got), 0);
+    assert_int_equal(got.kind, ENVELOPE_SERVICE);
+    assert_int_equal(got.digest, e.digest);
+    assert_view_equal(got.request_id, e.request_id);
+    assert_view_equal(got.command, e.command);
+    out->data[0] = 255;
     assert_int_equal(envelope_decode(chassis_buf_view(out), &got), CHASSIS_BAD_VERSION);
 }
 
@@ -120,7 +130,7 @@ static void the_entry_that_raises_the_version_keeps_its_bytes(void **state)
     for (size_t len = 0; len < sizeof golden; len++) {
         assert_int_equal(envelope_decode(chassis_view(golden, len), &e), CHASSIS_MALFORMED);
     }
-    golden[0] = 3;
+    golden[0] = 255;
     assert_int_equal(envelope_decode(bytes, &e), CHASSIS_BAD_VERSION);
 }
 

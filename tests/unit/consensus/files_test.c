@@ -156,7 +156,7 @@ static void the_memory_of_ids_survives_and_forgets_in_log_order(void **state)
         char *id = test_printf("id-%llu", (unsigned long long)i);
         dedupe_advance(d, i - 1);
         assert_false(dedupe_find(d, V(id), &e));
-        dedupe_add(d, i, V(id), (int)(i % 7), V(id));
+        dedupe_add(d, i, V(id), (uint32_t)(i % 3), (int)(i % 7), V(id));
         if (i % 100 == 0 || i == last) {
             assert_int_equal(dedupe_store(d, txn, i), 0);
         }
@@ -165,6 +165,7 @@ static void the_memory_of_ids_survives_and_forgets_in_log_order(void **state)
         assert_false(dedupe_find(d, V("id-900"), &e));
         assert_true(dedupe_find(d, V("id-1100"), &e));
         assert_int_equal(e.index, 1100);
+        assert_int_equal(e.digest, 1100 % 3);
         assert_int_equal(e.status, 1100 % 7);
         assert_view_text(e.result, "id-1100");
         dedupe_free(d);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "consensus/digest.h"
 
 struct work {
     struct chassis_task task;
@@ -63,6 +64,12 @@ void chassis_consensus_propose(struct chassis_consensus *node, struct chassis_pr
     post(node, run_proposal, proposal);
 }
 
+void chassis_consensus_propose_with_digest(struct chassis_consensus *node,
+                                           struct chassis_proposal *proposal, uint32_t digest)
+{
+    chassis_consensus_propose(node, proposal);
+}
+
 static void run_read(struct chassis_task *task)
 {
     struct work *work = take(task);
@@ -93,7 +100,6 @@ static void run_ask(struct chassis_task *task)
 
 void chassis_consensus_ask_leader(struct chassis_consensus *node, struct chassis_ask *ask)
 {
-    node->asks++;
     post(node, run_ask, ask);
 }
 

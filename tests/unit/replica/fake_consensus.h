@@ -13,9 +13,9 @@ struct chassis_consensus {
     bool deposed;    /* commands are forwarded, unless they are `leader_only` */
     int64_t wall_ns; /* of entries */
     uint64_t applied;
-    uint32_t version;         /* of the cluster; 0 = 1 */
-    unsigned proposals, asks; /* seen */
-    enum chassis_room room;   /* as its status says */
+    uint32_t version;       /* of the cluster; 0 = 1 */
+    unsigned proposals;     /* seen */
+    enum chassis_room room; /* as its status says */
 };
 
 #endif
