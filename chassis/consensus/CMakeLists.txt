@@ -8,6 +8,6 @@ chassis_module(NAME consensus LAYER 4
             stores.c sum.c transport_grpc.c transport_inbound.c iteration.c upgrade.c version.c
             checkpoint_names.c proof.c recover.c staging.c survivor.c convert.c records.c
             configuration.c duty.c enter.c member_table.c members.c reconcile.c requests.c small_file.c
-            proposal.c verify.c connection.c link.c link_accept.c link_dial.c transport_tcp.c
+            founding.c proposal.c verify.c connection.c link.c link_accept.c link_dial.c transport_tcp.c
     DEPS base log metrics os loop store journal proto auth rpc
     LIBS outside::raft)

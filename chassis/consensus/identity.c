@@ -156,26 +156,44 @@ static void derive_cluster_id(struct identity *id, struct chassis_view secret)
     chassis_buf_fini(&text);
 }
 
-static int same_as_first(const struct identity *stored, const struct identity *given,
-                         const char *path, struct chassis_error *err)
+static bool has_moved_member(const struct identity *stored, const struct identity *given)
 {
+    for (unsigned i = 0; i < stored->n_members; i++) {
+        for (unsigned j = 0; j < given->n_members; j++) {
+            const struct chassis_consensus_member *was = &stored->members[i],
+                                                  *is = &given->members[j];
+            if (strcmp(was->name, is->name) == 0 && strcmp(was->address, is->address) != 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* A list with more or fewer names is ignored. One that moves a member is refused, because the node
+ * would go on dialing the old address. */
+static int check_list(const struct identity *stored, const struct identity *given,
+                      const struct identity_options *o, const char *path, struct chassis_error *err)
+{
+    const char *own_name = stored->members[stored->id - 1].name;
     struct chassis_buf was = {0}, is = {0};
     members_text(stored, &was);
     members_text(given, &is);
     int rc = 0;
-    if (!chassis_view_eq(chassis_buf_view(&was), chassis_buf_view(&is))) {
+    if (stored->n_members != 1 && has_moved_member(stored, given)) {
         rc = chassis_error_set(err, CHASSIS_CONFIG,
                                "the member list was fixed at first start as '%.150s' and is now "
                                "'%.150s': give the first one again, and change members with "
                                "`dctl cluster` ('%s')",
                                (const char *)was.data, (const char *)is.data, path);
-    } else if (stored->id != given->id) {
-        rc = chassis_error_set(
-            err, CHASSIS_CONFIG, "'%s' belongs to node '%s', not to '%s': check the data directory",
-            path, stored->members[stored->id - 1].name, given->members[given->id - 1].name);
-    } else if (memcmp(stored->cluster_id, given->cluster_id, sizeof given->cluster_id) != 0) {
+    } else if (stored->n_members != 1 && strcmp(own_name, o->name) != 0) {
         rc = chassis_error_set(err, CHASSIS_CONFIG,
-                               "the cluster secret is not the one of the first start ('%s')", path);
+                               "'%s' belongs to node '%s', not to '%s': check the data directory",
+                               path, own_name, o->name);
+    } else if (o->log != NULL && !chassis_view_eq(chassis_buf_view(&was), chassis_buf_view(&is))) {
+        chassis_log_warn(o->log, "raft.members is ignored: it counts only at the first start",
+                         chassis_f_view("members", chassis_buf_view(&was)),
+                         chassis_f_str("advice", "change members with `dctl cluster`"));
     }
     chassis_buf_fini(&was);
     chassis_buf_fini(&is);
@@ -368,16 +386,33 @@ static int check_first(const struct identity *stored, const struct identity_opti
                                  path);
     }
     int rc = identity_given(o->name, o->members, o->n_members, given, err);
+    if (rc == 0 && (stored->n_members != 1 || given->n_members != 1)) {
+        rc = check_list(stored, given, o, path, err);
+    }
     if (rc != 0) {
         return rc;
     }
-    memcpy(given->origin, stored->origin, sizeof given->origin);
-    given->joined = stored->joined;
-    if (stored->n_members == 1 && given->n_members == 1) {
-        given->members[0] = stored->members[0];
-    }
+    *given = *stored;
     derive_cluster_id(given, o->secret);
-    return same_as_first(stored, given, path, err);
+    if (memcmp(stored->cluster_id, given->cluster_id, sizeof given->cluster_id) != 0) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "the cluster secret is not the one of the first start ('%s')",
+                                 path);
+    }
+    return 0;
+}
+
+/* A single node takes its present name and address from its entry in the list. */
+static void rename_single(struct identity *id, const struct identity_options *o)
+{
+    for (unsigned i = 0; i < o->n_members; i++) {
+        struct chassis_consensus_member member;
+        if (identity_member(o->members[i], &member, NULL) == 0 &&
+            strcmp(member.name, o->name) == 0) {
+            id->members[0] = member;
+            id->members[0].id = 1;
+        }
+    }
 }
 
 int identity_open(struct chassis_disk *disk, const char *directory,
@@ -407,9 +442,8 @@ int identity_open(struct chassis_disk *disk, const char *directory,
     }
     if (rc == 0) {
         *ret_identity = *given;
-        if (given->n_members == 1 && o->table == NULL) { /* its present name and address */
-            (void)identity_member(o->members[0], ret_identity->members, NULL);
-            ret_identity->members[0].id = 1;
+        if (given->n_members == 1 && o->table == NULL) {
+            rename_single(ret_identity, o);
         }
     }
     free(given);

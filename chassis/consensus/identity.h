@@ -9,6 +9,7 @@
 #define CHASSIS_CONSENSUS_IDENTITY_H
 
 #include <chassis/consensus.h>
+#include <chassis/log.h>
 
 #include "consensus/member_table.h"
 #include "consensus/small_file.h"
@@ -58,10 +59,11 @@ struct identity_options {
     uint64_t start;      /* number of this start */
     const struct member_table
         *table; /* NULL unless the members have changed; then `members` is ignored */
+    struct chassis_logger *log; /* may be NULL */
 };
 /* Loads or creates `directory`/identity, and durably increments the boot number. CHASSIS_CONFIG if
- * the name or member list differs from the first start. A single node may change its name and
- * address. */
+ * the name or a member's address differs from the first start. A single node may change both.
+ * Other differences of the member list are ignored, with a warning. */
 int identity_open(struct chassis_disk *disk, const char *directory,
                   const struct identity_options *options, struct identity *ret_identity,
                   struct chassis_error *err);

@@ -5,6 +5,7 @@
 #include "consensus/close.h"
 #include "consensus/core.h"
 #include "consensus/failover.h"
+#include "consensus/founding.h"
 #include "consensus/health.h"
 #include "consensus/incarnations.h"
 #include "consensus/log.h"
@@ -139,7 +140,7 @@ static int on_message(const struct frame_message *m, void *data)
         incarnations_receive(in->n, in->peer, m->body);
         return 0;
     }
-    if (peer_find(in->n, in->peer)->refused) {
+    if (peer_find(in->n, in->peer)->refused || founding_drops(in->n, m)) {
         return 0;
     }
     switch (m->type) {

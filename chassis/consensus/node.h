@@ -409,6 +409,7 @@ struct chassis_consensus {
     bool met_peers;                          /* others may know the number of this start */
     struct chassis_journal_append bootstrap; /* the first log entry */
     bool bootstrapping;
+    bool founding_held; /* founding.h */
     struct chassis_file *lock;
 
     struct {

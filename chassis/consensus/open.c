@@ -369,7 +369,8 @@ int chassis_consensus_open(const struct chassis_consensus_options *options,
                                         .n_members = n->o.n_members,
                                         .secret = chassis_buf_view(&n->secret),
                                         .first_boot = first_boot(n),
-                                        .start = new_start(n)};
+                                        .start = new_start(n),
+                                        .log = n->log};
     rc = rc != 0 ? rc : members_open(n, &identity, err);
     if (rc == 0) {
         n->status.id = n->identity.id;

@@ -5,8 +5,8 @@
  *
  * Invariants: at a cluster's first start each node writes the same first log entry by itself. That is
  * safe because all have the same list: its digest is the cluster id, and nodes of other clusters are
- * refused. Another list is refused later, until the members have changed (change.h). From then on it
- * is ignored.
+ * refused. Later the list is ignored, but one that moves a member is refused until the members have
+ * changed (change.h).
  * Threads: open, start and abandon from the thread that boots; everything else as in
  * <chassis/consensus.h>. Ownership: what the options point to must outlive the node, except texts,
  * which are copied.

@@ -8,7 +8,7 @@ chassis_module(NAME runtime LAYER 6
             command_line.c contract_routes.c extensions.c fetch.c fit.c hung.c life.c listeners.c lost_member.c notify.c
             origin.c plugins.c process.c reachable.c ready.c record_watch.c records.c recover.c registered.c routes.c
             run.c schedules.c settings.c stages.c streams.c tracing.c urls.c users.c when.c
-            arguments.c look.c series.c streams_backup.c streams_offline.c
+            arguments.c founding.c look.c series.c streams_backup.c streams_offline.c
     DEPS base log metrics os config loop store journal proto auth fetch verifier trace access otlp rpc http
          consensus streams broker platform extension cache probe
     LIBS draft_proto_access draft_proto_process draft_proto_cluster)

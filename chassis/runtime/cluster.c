@@ -320,6 +320,7 @@ void unstage_cluster(struct chassis *c)
         chassis_secret_wipe(&c->cluster_secret);
         return;
     }
+    c->cluster_ops->founding_close(c);
     write_last_checkpoint(c);
     struct chassis_future *closed = chassis_future_new();
     chassis_consensus_close(k->node, chassis_future_done, closed);
@@ -480,7 +481,8 @@ int cluster_add_services(struct chassis *c, struct chassis_error *err)
     if (rc != 0 || c->cluster == NULL) {
         return rc;
     }
-    return chassis_server_add(c->server, chassis_transport_tcp_service(c->cluster->transport), err);
+    rc = chassis_server_add(c->server, chassis_transport_tcp_service(c->cluster->transport), err);
+    return rc != 0 ? rc : c->cluster_ops->founding_open(c, err);
 }
 
 /* --- restoring --------------------------------------------------------------------------------- */

@@ -1,5 +1,6 @@
 #include "runtime/cluster_service.h"
 
+#include "runtime/founding.h"
 #include "runtime/internal.h"
 
 struct chassis_consensus *cluster_node_of(struct chassis_call *call)
@@ -110,8 +111,11 @@ static int describe(void *c, struct chassis_buf *ret_answer)
 
 void chassis_runtime_with_cluster_service(struct chassis *c)
 {
-    static const struct runtime_cluster_ops ops = {
-        .service = service_of, .describe = describe, .join = cluster_join};
+    static const struct runtime_cluster_ops ops = {.service = service_of,
+                                                   .describe = describe,
+                                                   .join = cluster_join,
+                                                   .founding_open = founding_open,
+                                                   .founding_close = founding_close};
     c->cluster_ops = &ops;
 }
 

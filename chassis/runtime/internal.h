@@ -102,6 +102,8 @@ struct runtime_shared_file {
 };
 /* Set in cluster_service.c, so that other services do not link it. */
 struct runtime_cluster_ops {
+    int (*founding_open)(struct chassis *c, struct chassis_error *err);
+    void (*founding_close)(struct chassis *c);
     struct chassis_service (*service)(struct chassis *c);
     int (*describe)(void *c, struct chassis_buf *ret_answer);
     int (*join)(struct chassis *c, const char *path);
@@ -211,6 +213,7 @@ struct chassis {
     struct chassis_executor *closing; /* limits the time for closing */
     struct runtime_cluster *cluster;
     struct lost_member *lost_member;
+    struct founding *founding;
     struct runtime_survivor survivor;
     struct chassis_buf cluster_secret;
     struct chassis_server *server;
@@ -319,7 +322,7 @@ int users_verify(void *c, struct chassis_view text, struct chassis_arena *arena,
                  struct chassis_access_token *ret_token, struct chassis_error *err);
 
 /* reachable.c: the host that this process advertises. */
-int reachable_host(const struct chassis *c, char ret_host[256], struct chassis_error *err);
+int reachable_host(struct chassis *c, char ret_host[256], struct chassis_error *err);
 
 /* listeners.c */
 int stage_server(struct chassis *c, struct chassis_error *err);

@@ -1,11 +1,15 @@
 /* Where others reach this process when it listens on all addresses. */
 #include <arpa/inet.h>
 #include <netdb.h>
+#include <poll.h>
 #include <stdio.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "os/os.h"
 #include "runtime/internal.h"
+
+enum { WAIT_MS = 300000, WARN_MS = 30000, AGAIN_MS = 500 };
 
 static bool is_wildcard(const char *host)
 {
@@ -56,7 +60,7 @@ static int address_towards_entrypoint(const char *entrypoint, char ret_host[256]
     return known ? 0 : CHASSIS_UNAVAILABLE;
 }
 
-int reachable_host(const struct chassis *c, char ret_host[256], struct chassis_error *err)
+static int find_host(const struct chassis *c, char ret_host[256], struct chassis_error *err)
 {
     const struct chassis_settings *s = &c->settings;
     bool advertised = c->wants_registration || c->n_edge_routes != 0;
@@ -76,4 +80,34 @@ int reachable_host(const struct chassis *c, char ret_host[256], struct chassis_e
                              "others cannot reach this service at '%s', and no way leads to '%s': "
                              "set service.network.internal.host",
                              s->bind_address, s->entrypoints.items[0]);
+}
+
+static bool stop_asked(struct chassis *c)
+{
+    pthread_mutex_lock(&c->mutex);
+    bool asked = c->stop_asked;
+    pthread_mutex_unlock(&c->mutex);
+    return asked;
+}
+
+/* Waits for Blueprint's name and a route to it. Both may be missing when all start together. */
+int reachable_host(struct chassis *c, char ret_host[256], struct chassis_error *err)
+{
+    uint64_t begun_ns = chassis_os_monotonic_ns(), warn_at_ms = 0;
+    for (;;) {
+        int rc = find_host(c, ret_host, err);
+        uint64_t waited_ms = (chassis_os_monotonic_ns() - begun_ns) / CHASSIS_NS_PER_MS;
+        if (rc != CHASSIS_UNAVAILABLE || waited_ms >= WAIT_MS) {
+            return rc;
+        }
+        if (waited_ms >= warn_at_ms) {
+            warn_at_ms = waited_ms + WARN_MS;
+            chassis_log_warn(c->log, "waiting for a way to Blueprint", chassis_f_err(err));
+        }
+        chassis_error_clear(err);
+        poll(NULL, 0, AGAIN_MS);
+        if (stop_asked(c)) {
+            return chassis_error_set(err, CHASSIS_CANCELLED, "told to stop");
+        }
+    }
 }

@@ -76,14 +76,15 @@ static void the_same_request_id_is_applied_once(void **state)
     assert_string_equal(get(0, "a"), "2");
 }
 
-static void another_member_list_is_refused(void **state)
+static void a_longer_member_list_is_ignored(void **state)
 {
     struct chassis_error err = {0};
     start_cluster(1);
     rig_stop(0);
     rig.member_list[1] = test_printf("n2@%s", test_dead_address());
     rig.n = 2;
-    assert_error(rig_start(0, &err), &err, CHASSIS_CONFIG, "member list was fixed at first start");
+    assert_ok(rig_start(0, &err));
+    assert_ok(propose(0, "a=1")); /* it needs no second vote */
 }
 
 static void a_lost_log_is_refused(void **state)
@@ -535,7 +536,7 @@ int main(void)
         TEST(one_node_keeps_what_it_acknowledged),
         TEST(a_store_whose_sync_failed_is_not_believed_again),
         TEST(the_same_request_id_is_applied_once),
-        TEST(another_member_list_is_refused),
+        TEST(a_longer_member_list_is_ignored),
         TEST(a_lost_log_is_refused),
         TEST(three_nodes_serve_through_any_and_survive_a_leader),
         TEST(an_old_copy_of_a_directory_is_refused),
