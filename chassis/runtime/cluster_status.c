@@ -71,6 +71,12 @@ static void own_status(struct chassis *c, const struct chassis_consensus_status 
     node->disk_free_bytes = s->disk_free_bytes;
     node->disk_reserve_bytes = s->disk_reserve_bytes;
     node->missing = chassis_consensus_member(s, s->id)->missing;
+    node->unreachable = chassis_arena_alloc(arena, s->n_members * sizeof *node->unreachable);
+    for (unsigned i = 0; i < s->n_members; i++) {
+        if (s->members[i].id != s->id && !s->members[i].connected) {
+            node->unreachable[node->n_unreachable++] = s->members[i].id;
+        }
+    }
     own_health(c, arena, node);
     node->version = (char *)(uintptr_t)DRAFT_VERSION;
     node->uptime_ms = (chassis_os_monotonic_ns() - c->booted_ns) / CHASSIS_NS_PER_MS;

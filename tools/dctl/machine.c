@@ -137,8 +137,36 @@ static int remove_machine(struct dctl *d, struct machine_survey *s, const char *
     return rc;
 }
 
-static int finish(struct dctl *d, const struct machine_survey *s, const char *gone)
+static bool has_weak_member(struct dctl *d, const struct machine_survey *s)
 {
+    for (size_t i = 0; i < MACHINE_CLUSTERS; i++) {
+        for (size_t k = 0; s->clusters[i] != NULL && k < s->clusters[i]->n_nodes; k++) {
+            if (machine_weakness(d, s->clusters[i], s->clusters[i]->nodes[k]) != NULL) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* After a change the members need some seconds to connect to each other and to say ready. The
+ * change is done whatever comes of this wait. */
+static void await_settling(struct dctl *d, struct machine_survey *s)
+{
+    enum { SETTLE_MS = 10000 };
+    uint64_t began_ns = chassis_os_monotonic_ns();
+    while (has_weak_member(d, s) && machine_pause(began_ns, SETTLE_MS)) {
+        struct machine_survey next = *s;
+        struct chassis_error err = {0};
+        if (machine_survey_led(d, &next, 0, &err) == 0) {
+            *s = next;
+        }
+    }
+}
+
+static int finish(struct dctl *d, struct machine_survey *s, const char *gone)
+{
+    await_settling(d, s);
     machine_update_context(d, s->targets[MACHINE_BLUEPRINT]);
     if (s->others != NULL) {
         dctl_printf(d->err, "dctl: change the members of %s yourself, with dctl cluster\n",

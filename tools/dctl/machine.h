@@ -185,6 +185,9 @@ const char *machine_voters(struct dctl *d, const machine_cluster *cluster, bool 
 /* A process of the service is registered as running at this host. */
 bool machine_runs(struct dctl *d, const struct machine_survey *s, enum machine_service service,
                   const char *host);
+/* Why a member that answers is of no use to a majority: "is not ready". NULL = it is of use. */
+const char *machine_weakness(struct dctl *d, const machine_cluster *cluster,
+                             const machine_member *member);
 /* The table of services and machines. `gone` (may be NULL) gets a column too. */
 int machine_print(struct dctl *d, const struct machine_survey *s, const char *gone);
 /* For loops that wait: pauses, and is false once `limit_ms` have passed since `began_ns`. */

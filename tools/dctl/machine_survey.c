@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "core/registry/service_discovery/v1/service_discovery.chassis.h"
 #include "machine.h"
@@ -233,6 +234,92 @@ bool machine_runs(struct dctl *d, const struct machine_survey *s, enum machine_s
     return false;
 }
 
+/* --- whether one machine may fail --- */
+
+static bool has_room(const machine_member *m)
+{
+    return m->room != DRAFT__CLUSTER__V1__ROOM__ROOM_LOW &&
+           m->room != DRAFT__CLUSTER__V1__ROOM__ROOM_FULL;
+}
+
+static bool is_ready(const machine_member *m)
+{
+    return m->health != DRAFT__CLUSTER__V1__HEALTH__HEALTH_NOT_READY;
+}
+
+static bool reaches(const machine_member *from, const machine_member *to)
+{
+    for (size_t i = 0; i < from->n_unreachable; i++) {
+        if (from->unreachable[i] == to->id) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool are_linked(const machine_member *a, const machine_member *b)
+{
+    return reaches(a, b) && reaches(b, a);
+}
+
+/* Whether all nodes of `set`, a bit for each, vote, can store a write and reach each other. */
+static bool work_together(const machine_cluster *c, unsigned set)
+{
+    for (size_t i = 0; set >> i != 0; i++) {
+        const machine_member *m = c->nodes[i];
+        if ((set >> i & 1) == 0) {
+            continue;
+        }
+        if (m->learner || !m->connected || !has_room(m) || !is_ready(m)) {
+            return false;
+        }
+        for (size_t k = 0; k < i; k++) {
+            if ((set >> k & 1) != 0 && !are_linked(m, c->nodes[k])) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+/* A node is indispensable if it is part of every majority that works. A cluster has at most nine
+ * nodes, so all sets are tried. */
+static bool survives_any_loss(const machine_cluster *c)
+{
+    enum { NODES_MAX = 16 };
+    size_t n = MIN(c->n_nodes, NODES_MAX);
+    unsigned indispensable = (1U << n) - 1;
+    int voters = 0;
+    for (size_t i = 0; i < c->n_nodes; i++) {
+        voters += !c->nodes[i]->learner;
+    }
+    for (unsigned set = 1; set < 1U << n; set++) {
+        if (__builtin_popcount(set) > voters / 2 && work_together(c, set)) {
+            indispensable &= set;
+        }
+    }
+    return indispensable == 0;
+}
+
+const char *machine_weakness(struct dctl *d, const machine_cluster *c, const machine_member *m)
+{
+    if (!m->connected) {
+        return NULL;
+    }
+    if (!has_room(m)) {
+        return "has no room for writes";
+    }
+    if (!is_ready(m)) {
+        return "is not ready";
+    }
+    for (size_t i = 0; i < c->n_nodes; i++) {
+        if (c->nodes[i]->connected && !are_linked(m, c->nodes[i])) {
+            return MACHINE_TEXT(d, "has no connection with %s", c->nodes[i]->name);
+        }
+    }
+    return NULL;
+}
+
 /* --- printing --- */
 
 static const char *state_of(struct dctl *d, const machine_member *m)
@@ -297,13 +384,7 @@ static bool is_fragile(const struct machine_survey *s, enum machine_service serv
     if (service == MACHINE_FUSE) {
         return s->running[service] == NULL || strchr(s->running[service], ',') == NULL;
     }
-    const machine_cluster *c = s->clusters[service];
-    size_t voters = 0, sound = 0;
-    for (size_t i = 0; s->problems[service] == NULL && i < c->n_nodes; i++) {
-        voters += !c->nodes[i]->learner;
-        sound += !c->nodes[i]->learner && c->nodes[i]->connected;
-    }
-    return sound <= voters / 2 + 1;
+    return s->problems[service] != NULL || !survives_any_loss(s->clusters[service]);
 }
 
 static void warn(struct dctl *d, const struct machine_survey *s, enum machine_service service)
@@ -315,6 +396,11 @@ static void warn(struct dctl *d, const struct machine_survey *s, enum machine_se
         return;
     }
     for (size_t i = 0; i < c->n_nodes; i++) {
+        const char *weakness = machine_weakness(d, c, c->nodes[i]);
+        if (weakness != NULL) {
+            dctl_printf(d->err, "dctl: %s on %s %s\n", machine_services[service], c->nodes[i]->name,
+                        weakness);
+        }
         list_add(d, &members, c->nodes[i]->address);
     }
     for (char *rest = all != NULL ? MACHINE_TEXT(d, "%s", all) : NULL; rest != NULL;) {

@@ -22,10 +22,18 @@ function membership({ removing, unstarted, connected, learner, missing }) {
   return state(learner || missing ? "busy" : "ok", `${learner ? "learns" : "votes"}${missing ? ` (lacks ${count(missing)})` : ""}`);
 }
 
-/** @param {Status | undefined} status */
+/** Whether all of them can store a write and reach each other. @param {Member[]} nodes */
+function workTogether(nodes) {
+  return nodes.every((node) => node.connected && node.health !== "HEALTH_NOT_READY" && !["ROOM_LOW", "ROOM_FULL"].includes(node.room)
+    && nodes.every((other) => !node.unreachable?.includes(other.id)));
+}
+
+/** As `dctl machine list`: no voter is part of every majority that works. @param {Status | undefined} status */
 function survivesALoss(status) {
   const voters = status?.nodes.filter((node) => !node.learner) ?? [];
-  return voters.filter((node) => node.connected).length > Math.floor(voters.length / 2) + 1;
+  const sets = Array.from({ length: 2 ** voters.length }, (_, bits) => voters.filter((_node, i) => bits >> i & 1));
+  const majorities = sets.filter((set) => set.length > voters.length / 2 && workTogether(set));
+  return voters.length > 0 && voters.every((voter) => majorities.some((set) => !set.includes(voter)));
 }
 
 /** @param {string} service @param {Member} node @param {string} target the present leader @returns {import("../ui.js").Action} */
