@@ -79,7 +79,9 @@ struct chassis_http_options {
     /* Append one JSON object of all checks ({"store":true,…}) and, if there are problems, one of
      * their causes. True = ready. NULL = always ready. */
     bool (*ready)(void *data, struct chassis_buf *ret_checks, struct chassis_buf *ret_problems);
-    void *ready_data;
+    /* What /readyz?registered asks for besides. NULL = nothing. */
+    bool (*registered)(void *data);
+    void *ready_data; /* of both */
 
     /* This is the server's only port for clients: chassis_server_port gives it, and connections of
      * HTTP/2 are limited by the open files alone, as those of a gRPC port are. */

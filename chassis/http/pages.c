@@ -11,14 +11,31 @@ static enum MHD_Result page_live(struct http_exchange *x)
     return http_answer(x, 200, "application/json", &body);
 }
 
+/* With or without a value. */
+static bool has_parameter(const struct http_exchange *x, const char *name)
+{
+    for (size_t i = 0; i < x->n_query; i++) {
+        if (strcmp(x->query[i].name, name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static enum MHD_Result page_ready(struct http_exchange *x)
 {
     const struct chassis_http_options *o = &x->http->options;
     struct chassis_buf checks = {0}, problems = {0}, body = {0};
     bool ready = o->ready == NULL || o->ready(o->ready_data, &checks, &problems);
+    bool unregistered =
+        o->registered != NULL && has_parameter(x, "registered") && !o->registered(o->ready_data);
+    ready = ready && !unregistered;
     const char *status = problems.len != 0 ? "degraded" : "ready";
     chassis_buf_printf(&body, "{\"status\":\"%s\",\"checks\":%s", ready ? status : "not ready",
                        checks.len != 0 ? (const char *)checks.data : "{}");
+    if (unregistered) {
+        chassis_buf_append_str(&body, ",\"registered\":false");
+    }
     if (problems.len != 0) {
         chassis_buf_printf(&body, ",\"problems\":%s", (const char *)problems.data);
     }

@@ -26,6 +26,7 @@
  */
 #include "auth/name.h"
 #include "base/hex.h"
+#include "base/utf8.h"
 #include "platform/registry_impl.h"
 #include "access/rules.h"
 #include "rpc/client/denials.h"
@@ -50,6 +51,13 @@ static void enter(struct chassis_registry *r, enum registry_state state)
     pthread_mutex_lock(&r->mutex);
     s->state = state;
     s->reconnects += state == REGISTRY_WAITING;
+    s->was_member |= state == REGISTRY_MEMBER;
+    if (state == REGISTRY_MEMBER || state == REGISTRY_LEAVING || state == REGISTRY_GONE) {
+        s->out_since_ns = 0;
+        s->failure[0] = '\0';
+    } else if (s->out_since_ns == 0) {
+        s->out_since_ns = chassis_os_monotonic_ns();
+    }
     snprintf(s->pid, sizeof s->pid, "%s", r->member.pid);
     pthread_cond_broadcast(&r->changed);
     pthread_mutex_unlock(&r->mutex);
@@ -332,6 +340,10 @@ static void on_lost(void *data, int code, const char *text)
         r->options.unanswered(r->options.data);
     }
     chassis_counter_add(r->reconnects, 1);
+    pthread_mutex_lock(&r->mutex);
+    snprintf(r->status.failure, sizeof r->status.failure, "%s", text);
+    chassis_utf8_show(r->status.failure, sizeof r->status.failure);
+    pthread_mutex_unlock(&r->mutex);
     enter(r, REGISTRY_WAITING);
 }
 

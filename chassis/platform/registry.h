@@ -92,6 +92,9 @@ struct chassis_registry_status {
     enum registry_state state;
     char pid[64]; /* "" while there is none */
     uint64_t reconnects;
+    bool was_member;       /* since the start of the process */
+    uint64_t out_since_ns; /* monotonic: since when it tries to become a member; 0 = it does not */
+    char failure[256];     /* of the last attempt; "" = none has failed since then */
 };
 void chassis_registry_status(struct chassis_registry *registry,
                              struct chassis_registry_status *ret_status);

@@ -111,8 +111,31 @@ static enum chassis_check_state check_denials(void *data, struct chassis_buf *re
     return ret_why->len != 0 ? CHASSIS_CHECK_DEGRADED : CHASSIS_CHECK_OK;
 }
 
+/* The service stays ready: callers that know its address are served, and an outage of Blueprint
+ * would else stop all instances. A start, an election or a move to another node takes less time. */
+static enum chassis_check_state check_registry(void *registry, struct chassis_buf *ret_why)
+{
+    enum { GRACE_S = 3 };
+    struct chassis_registry_status s;
+    chassis_registry_status(registry, &s);
+    if (s.out_since_ns == 0 ||
+        chassis_os_monotonic_ns() - s.out_since_ns < GRACE_S * CHASSIS_NS_PER_S) {
+        return CHASSIS_CHECK_OK;
+    }
+    chassis_buf_printf(ret_why, "%s: %s",
+                       s.was_member ? "Blueprint does not confirm its reports, so callers may no "
+                                      "longer find this process by name"
+                                    : "this process has not registered, so callers do not find it "
+                                      "by name",
+                       s.failure[0] != '\0' ? s.failure : "no answer yet");
+    return CHASSIS_CHECK_DEGRADED;
+}
+
 void checks_add(struct chassis *c)
 {
+    if (c->registry != NULL && c->wants_registration) {
+        chassis_with_check(c, "registry", check_registry, c->registry);
+    }
     chassis_with_check(c, "access_denied", check_denials, NULL);
     chassis_with_check(c, "overload", check_overload, c->server);
     chassis_with_check(c, "workers", check_workers, c->workers);

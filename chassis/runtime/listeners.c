@@ -201,6 +201,17 @@ static void show_versions(void)
                       1);
 }
 
+/* True also of a process that is not meant to register, so that one probe fits all. */
+static bool has_registered(void *data)
+{
+    struct chassis *c = data;
+    struct chassis_registry_status status = {.was_member = true};
+    if (c->registry != NULL && c->wants_registration) {
+        chassis_registry_status(c->registry, &status);
+    }
+    return status.was_member;
+}
+
 int stage_http(struct chassis *c, struct chassis_error *err)
 {
     const struct chassis_settings *s = &c->settings;
@@ -232,6 +243,7 @@ int stage_http(struct chassis *c, struct chassis_error *err)
         .links_to_console = c->platform,
         .config = c->config,
         .ready = ready_http,
+        .registered = has_registered,
         .ready_data = c,
         .one_port = s->one_port,
         /* Calls of a replicated service end up on the loop, so they are read there. */
