@@ -14,6 +14,9 @@ typedef Draft__Events__V1__Filter__Attributes__ValuesEntry filter_value;
 enum { CHUNK_MIN = 64, CHUNK_MAX = 65536, READ_MAX = 1000, CALL_MS = 10000 };
 /* Long enough to drop the duplicates that a long-stalled leader still had in flight. */
 #define DEDUPE_MS (3600ULL * 1000)
+/* Of a new stream. Without them one record that is rewritten would fill the disk. */
+#define AGE_MAX_MS (7 * 24 * 3600ULL * 1000)
+#define BYTES_MAX  (1ULL << 30)
 
 enum {
     TAG_STREAM = 0x0a,
@@ -112,6 +115,8 @@ static void create_stream(struct replica_catalyst *c)
     config.description = (char *)(uintptr_t)c->description;
     config._dedupe_ms_case = DRAFT__EVENTS__V1__STREAM_CONFIG___DEDUPE_MS_DEDUPE_MS;
     config.dedupe_ms = DEDUPE_MS;
+    config.age_max_ms = AGE_MAX_MS;
+    config.bytes_max = BYTES_MAX;
     req.config = &config;
     session_call(&c->session, &events_stream_service_create_method, &req, &call_options,
                  on_created);

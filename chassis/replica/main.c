@@ -24,6 +24,21 @@ static void damaged(void *data, const char *text)
     chassis_runtime_fail(c, "a record of the store is damaged: start again to have it rebuilt");
 }
 
+/* The service stays ready: its changes wait in the store. */
+static enum chassis_check_state check_changes(void *data, struct chassis_buf *ret_why)
+{
+    enum { GRACE_S = 10 }; /* longer than a restart of Catalyst, with the pause after it */
+    const struct program *p = data;
+    const struct replica_publisher *e = &p->replica->publisher;
+    if (e->failing_since_ns == 0 ||
+        chassis_now_ns(p->replica->loop) - e->failing_since_ns < GRACE_S * CHASSIS_NS_PER_S) {
+        return CHASSIS_CHECK_OK;
+    }
+    chassis_buf_printf(ret_why, "changes do not reach the stream '%s' (%s): the log says why",
+                       p->stream, chassis_status_name(e->failure));
+    return CHASSIS_CHECK_DEGRADED;
+}
+
 static int open_sink(struct program *p, struct chassis *c, struct chassis_error *err)
 {
     const char *url = chassis_runtime_broker_url(c, "catalyst");
@@ -43,6 +58,7 @@ static int open_sink(struct program *p, struct chassis *c, struct chassis_error 
         replica_catalyst_init(&p->catalyst, client, chassis_loop(c), p->stream,
                               p->replica->events->description);
         p->replica->sink = &p->catalyst.sink;
+        chassis_with_check(c, "changes", check_changes, p);
     }
     return r;
 }

@@ -91,6 +91,10 @@ bool replica_event_id_parse(const char *id, struct replica_position *ret_next, u
 static void on_lost(void *data, int code, const char *text)
 {
     struct replica_publisher *e = data;
+    if (e->failing_since_ns == 0) {
+        e->failing_since_ns = chassis_now_ns(e->replica->loop);
+    }
+    e->failure = code;
     e->n = 0; /* the next connection finds out which batches were stored */
     set_streaming(e, false);
 }
@@ -326,6 +330,7 @@ static bool send_batch(struct replica_publisher *e)
                                      ? (int64_t)(m.revision - e->acked.revision + 1)
                                      : 0);
     if (m.batch.n == 0) {
+        e->failing_since_ns = e->n != 0 ? e->failing_since_ns : 0;
         caught_up(e);
         return false;
     }
@@ -360,6 +365,7 @@ static void on_stored(void *data, unsigned refused)
     const struct replica_publisher_batch *b = &e->window[e->first];
     e->first = (e->first + 1) % REPLICA_BATCHES_MAX;
     e->n--;
+    e->failing_since_ns = 0;
     chassis_counter_add(e->published, b->n - refused);
     chassis_counter_add(e->refused, refused);
     if (b->n > b->own) {
@@ -450,6 +456,7 @@ void replica_publisher_leadership(struct replica_publisher *e, bool leader)
     chassis_cancel(r->loop, &e->save);
     e->sink->ops->stop(e->sink);
     e->n = 0;
+    e->failing_since_ns = 0;
     r->retain = UINT64_MAX;
     if (!leader) {
         return;

@@ -91,6 +91,8 @@ struct replica_publisher {
     struct replica_publisher_batch window[REPLICA_BATCHES_MAX];
     unsigned first, n; /* of the window */
     uint64_t saved;
+    uint64_t failing_since_ns; /* 0 = the broker takes the changes, or this node does not lead */
+    int failure;               /* the status of the last attempt */
     bool worth_saving, proposing;
     struct chassis_proposal proposal;
     struct chassis_counter *published, *refused;
