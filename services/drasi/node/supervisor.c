@@ -81,8 +81,10 @@ static void on_status(void *data, const struct drs_connector_spec *spec,
         .generation = spec->reloads,
         .state = status->state,
         .error = chassis_arena_copy(&report->arena, chassis_view_str(status->error)),
-        .warnings = chassis_view_str(chassis_arena_printf(&report->arena, "%s%s%s", status->warning,
-                                                          both ? "\n" : "", status->advice)),
+        /* A final line break says that the first line is an incident, and no advice. */
+        .warnings = chassis_view_str(
+            chassis_arena_printf(&report->arena, "%s%s%s%s", status->warning, both ? "\n" : "",
+                                 status->advice, status->warning[0] != '\0' ? "\n" : "")),
     };
     drop_reports(s, spec->id);
     chassis_list_append(&s->reports, &report->link);

@@ -79,7 +79,11 @@ int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource
     for (size_t i = 0; i < explanation.n_warnings; i++) {
         drs_warn(&warnings, arena, chassis_view_str(explanation.warnings[i]));
     }
-    for (char *rest = valid_text(resource->warnings, arena); rest != NULL && *rest != '\0';) {
+    char *rest = valid_text(resource->warnings, arena);
+    if (rest[0] != '\0' && rest[strlen(rest) - 1] == '\n') { /* see on_status of the supervisor */
+        status->incident = chassis_arena_strndup(arena, rest, strcspn(rest, "\n"));
+    }
+    while (rest != NULL && *rest != '\0') {
         drs_warn(&warnings, arena, chassis_view_str(strsep(&rest, "\n")));
     }
     if (resource->spec.password.len != 0) {
@@ -87,11 +91,11 @@ int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource
                  chassis_view_str("its password is stored as plain text: name a secret instead"));
     }
     if (source.dropped != 0) {
-        const char *text = chassis_arena_printf(
+        status->incident = chassis_arena_printf(
             arena,
             "%" PRIu64 " changes were dropped: an element grew beyond 64 KiB, or middleware failed",
             source.dropped);
-        drs_warn(&warnings, arena, chassis_view_str(text));
+        drs_warn(&warnings, arena, chassis_view_str(status->incident));
     }
     status->state = chassis_arena_strdup(
         arena, resource->deleting ? "Deleting" : drs_state_text(resource->state));

@@ -39,6 +39,8 @@ static int show(struct drs_request *r, struct chassis_txn *txn, const struct drs
     int rc = drs_status_read(txn, resource, warnings, &r->arena, &status, err);
     if (rc == 0 && !drs_rules_show(r, txn, &resource->spec)) { /* these texts may quote data */
         status->error = chassis_arena_strdup(&r->arena, status->error[0] != '\0' ? hidden : "");
+        status->incident =
+            chassis_arena_strdup(&r->arena, status->incident[0] != '\0' ? hidden : "");
         status->n_warnings = 0;
     }
     if (rc == 0 && r->format != DRS_PROTOBUF) {
