@@ -1,5 +1,6 @@
 chassis_module(NAME sql LAYER 7
-    SOURCES database.c events.c fields.c health.c keeper.c message.c migrate.c migration_files.c pool.c
+    SOURCES advertise.c
+        database.c events.c fields.c health.c keeper.c message.c migrate.c migration_files.c pool.c
         relay.c result.c scan.c service.c statement.c times.c transaction.c wait.c
     DEPS base log metrics os proto auth trace rpc broker runtime)
 

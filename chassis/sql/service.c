@@ -1,5 +1,6 @@
 /* The databases of a service: their keys, and their part in the boot. */
 #include "runtime/databases.h"
+#include "sql/advertise.h"
 #include "sql/internal.h"
 #include "sql/migration_files.h"
 
@@ -101,6 +102,7 @@ static int open_all(struct chassis *c, struct chassis_error *err)
             return chassis_error_wrap(err, "%s", db->name);
         }
         db->open = true;
+        sql_advertise_file(db);
     }
     return 0;
 }

@@ -203,6 +203,7 @@ int main(int argc, char **argv)
     if (folder != NULL) {
         chassis_with_migrations(c, read_folder(folder, &arena));
     }
+    chassis_register(c, "tests", NULL, 0);
     int code = chassis_run(c);
     chassis_arena_fini(&arena);
     return code;
