@@ -46,7 +46,8 @@ static void metrics_end(struct chassis_call *call, uint64_t duration_ns)
         atomic_store_explicit(&m->handled[code], counter, memory_order_release);
     }
     chassis_counter_add(counter, 1);
-    chassis_histogram_observe(m->seconds, (double)duration_ns / 1e9);
+    chassis_histogram_observe(m->seconds,
+                              (double)rpc_span_latency_ns(&call->span, duration_ns) / 1e9);
 }
 
 static void metrics_release(struct chassis_call *call)
@@ -59,7 +60,8 @@ static void metrics_release(struct chassis_call *call)
 static void recent_end(struct chassis_call *call, uint64_t duration_ns)
 {
     struct chassis_server *server = call->server;
-    bool slow = duration_ns >= server->options.slow_ms * CHASSIS_NS_PER_MS;
+    bool slow = rpc_span_latency_ns(&call->span, duration_ns) >=
+                server->options.slow_ms * CHASSIS_NS_PER_MS;
     struct chassis_recent_entry entry;
     entry.path = call->method->method->path;
     entry.transport = call->ops->name;

@@ -68,10 +68,22 @@ static struct chassis_span *own_span(struct chassis_call *call)
     return span;
 }
 
+void rpc_span_long_poll(struct chassis_call *call)
+{
+    uint64_t none = 0;
+    atomic_compare_exchange_strong(&call->span.polled_ns, &none,
+                                   (chassis_os_monotonic_ns() - call->started_ns) | 1);
+}
+
+static bool is_long_poll(const struct chassis_call *call)
+{
+    return atomic_load_explicit(&call->span.polled_ns, memory_order_relaxed) != 0;
+}
+
 static bool is_kept(const struct chassis_call *call, int code, uint64_t duration_ns)
 {
     return (call->trace.flags & CHASSIS_TRACE_SAMPLED) ||
-           trace_is_notable(code, duration_ns, lasts(call));
+           trace_is_notable(code, duration_ns, lasts(call) || is_long_poll(call));
 }
 
 bool rpc_span_is_wanted(const struct chassis_call *call, int code)
@@ -104,6 +116,7 @@ void rpc_span_end(struct chassis_call *call, uint64_t duration_ns)
         span = own_span(call);
     }
     if (span != NULL) {
+        span->lasting |= is_long_poll(call);
         describe(call, span);
         chassis_span_end(trace_span_ref(span), call->outcome.code);
     }

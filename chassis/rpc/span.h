@@ -23,12 +23,22 @@ struct rpc_span { /* in the call, beside its `trace` */
     struct chassis_span *_Atomic made;
     uint8_t parent_id[8];
     enum rpc_tracing tracing;
-    const char *state; /* of a context: its tracestate, or NULL */
+    const char *state;          /* of a context: its tracestate, or NULL */
+    _Atomic uint64_t polled_ns; /* of a long poll: its duration before the wait; else 0 */
 };
 
 /* Sets the call's trace. An empty or malformed `traceparent` begins a new one. */
 void rpc_span_begin(struct chassis_call *call, struct chassis_view traceparent);
 void rpc_span_end(struct chassis_call *call, uint64_t duration_ns);
+/* The call is a long poll, and begins to wait because its caller has asked for that. From here on its
+ * time does not count as latency, and does not make it slow. Any thread, before the call ends. */
+void rpc_span_long_poll(struct chassis_call *call);
+/* `duration_ns` without the wait of a long poll. */
+static inline uint64_t rpc_span_latency_ns(const struct rpc_span *span, uint64_t duration_ns)
+{
+    uint64_t polled_ns = atomic_load_explicit(&span->polled_ns, memory_order_relaxed);
+    return polled_ns != 0 ? polled_ns : duration_ns;
+}
 void rpc_span_release(struct chassis_call *call);
 /* Whether the call has a span, or would get one were it to end now with `code`. */
 bool rpc_span_is_wanted(const struct chassis_call *call, int code);

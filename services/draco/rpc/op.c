@@ -4,6 +4,7 @@
 #include "base/utf8.h"
 #include "draco/node/node.h"
 #include "draco/rpc/convert.h"
+#include "rpc/span.h"
 
 enum { CONSENSUS_MS = 10000 };
 
@@ -379,6 +380,7 @@ void draco_op_wait(struct draco_op *op, uint32_t wait_ms, draco_step next)
 {
     if (op->call != NULL && op->timer.run == NULL) {
         allow_interruption(op);
+        rpc_span_long_poll(op->call);
     }
     op->after_wait = next;
     op->timer.run = waited;
