@@ -197,10 +197,14 @@ void haproxy_schedule(struct fuse_haproxy *h)
     chassis_post_after(h->loop, &h->iteration, 0);
 }
 
+/* The master answers also while its worker is frozen. So the worker is asked too: when it is new,
+ * after a failure, and otherwise now and then. */
 static void work_probe(struct fuse_haproxy_job *job)
 {
+    enum { WORKER_EVERY = 5 };
     job->rc = fuse_master_probe(job->haproxy->directory, &job->master);
-    if (job->rc != 0 || job->master.worker == 0 || job->master.worker == job->asked) {
+    if (job->rc != 0 || job->master.worker == 0 ||
+        (job->master.worker == job->asked && ++job->n_probes % WORKER_EVERY != 0)) {
         return;
     }
     char path[256], command[48], node[32];
@@ -211,6 +215,9 @@ static void work_probe(struct fuse_haproxy_job *job)
         fuse_runtime_info((const char *)info.data, "node", node, sizeof node)) {
         job->asked = job->master.worker;
         job->lacks_lua = strcmp(node, FUSE_NODE_WITHOUT_LUA) == 0;
+    } else {
+        job->asked = 0;
+        job->rc = CHASSIS_UNAVAILABLE;
     }
     chassis_buf_fini(&info);
 }

@@ -52,6 +52,7 @@ struct fuse_haproxy_job {
     uint64_t structure;
     bool lacks_lua; /* of the worker `asked`; the probe keeps both from run to run */
     pid_t asked;
+    unsigned n_probes; /* since the start */
     struct chassis_buf state;
 };
 
