@@ -49,6 +49,14 @@ def votes(host):
     return sum(state == "votes" for m in listed if m["name"] == host for state in m["services"].values())
 
 
+def a_rolling_restart_stops_at_a_failure():
+    """In a shell that goes on after errors, as that of a person does."""
+    block = blocks("three-nodes.md", "Rolling restart")[0].replace("draft-blueprint", "draft-absent")
+    printed = shell(f"set +e\n{block}\necho ended with $?")
+    check(printed.count("No files found") == 1 and "ended with 0" not in printed,
+          f"a rolling restart stops at a failure: {printed}")
+
+
 def one_may_fail():
     return (dctl("machine", "list") or {}).get("one_may_fail")
 
@@ -162,6 +170,7 @@ def machines_are_replaced_and_removed(running):
         on(None, f"dctl machine add {at('n2')} --replace n2 --ssh root@n2")
         until("it returns under its old name", one_may_fail)
         check(routed() == ["n3", "n30"], "without the route to its former Draco")
+        a_rolling_restart_stops_at_a_failure()
         follow("Rolling restart")
         until("a rolling restart ends", one_may_fail)
         refused(None, f"dctl machine add {at('n4')} --replace m1 --ssh root@n4", "no service has a member")
