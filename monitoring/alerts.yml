@@ -13,6 +13,34 @@ groups:
       - record: name:blueprint_instances_gone:bool
         expr: (name:blueprint_instances_healthy:leader == bool 0) * (name:blueprint_instances_expired:leader > bool 0)
 
+      # A machine is a host with a node of Blueprint and more. It is down if nothing answers there, and something does elsewhere.
+      # While it is, the alerts that only follow from that are left out.
+      - record: instance:up:with_host
+        expr: label_replace(up{job="draft"}, "host", "$1", "instance", "(.+):[0-9]+")
+      - record: host:targets:count
+        expr: count without (instance, service) (instance:up:with_host{host!=""})
+      - record: host:down:bool
+        expr: >-
+          max without (instance, service) (instance:up:with_host) == bool 0 == 1
+          and max without (instance, service) (instance:up:with_host{service="blueprint"})
+          and max_over_time(host:targets:count[1d]) > 1
+          and ignoring (host) max without (instance, service, host) (instance:up:with_host) == 1
+      - record: job:hosts_down:count
+        expr: count without (host) (host:down:bool)
+      # The leader reaches the peer, and a node that has a leader does not.
+      - record: peer:link_down:count
+        expr: >-
+          count without (instance, service) (
+            chassis_consensus_peer_connected == 0 and ignoring (peer) chassis_consensus_has_leader == 1
+            and ignoring (instance) (chassis_consensus_peer_connected == 1 and ignoring (peer) chassis_consensus_role == 3))
+
+      - alert: DraftMachineDown
+        expr: host:down:bool
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Nothing answers on the machine {{ $labels.host }}."
+          description: "Start it or its services. If it is gone for good, replace it."
       # A process that is stopped in order is no target any more, so the last day says what should run.
       - alert: DraftPlatformDown
         expr: >-
@@ -34,14 +62,16 @@ groups:
           summary: "Service {{ $labels.name }} has no healthy instance."
           description: "dctl status says why, and dctl changes --processes shows what happened."
       - alert: DraftInstanceUnhealthy
-        expr: name:blueprint_instances_unhealthy:leader > 0 and name:blueprint_instances_healthy:leader > 0
+        expr: >-
+          name:blueprint_instances_unhealthy:leader > 0 and name:blueprint_instances_healthy:leader > 0
+          unless name:blueprint_instances_unhealthy:leader <= ignoring (name) group_left job:hosts_down:count
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} instances of {{ $labels.name }} are unhealthy."
           description: "dctl status gives the reason."
       - alert: DraftInstanceDown
-        expr: up{job="draft"} == 0
+        expr: max without (host) (instance:up:with_host == 0 unless ignoring (instance, service) host:down:bool)
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -56,7 +86,10 @@ groups:
           summary: "{{ $labels.service }} at {{ $labels.instance }} is not registered at Blueprint."
           description: "Its log has the cause. Check service.entrypoint, the network and dctl access denied."
       - alert: DraftCheckFailing
-        expr: chassis_check_state > 0
+        # Without what has an alert of its own.
+        expr: >-
+          chassis_check_state{check!="registry"} > 0
+          unless (chassis_check_state{check="disk_space"} and ignoring (check) chassis_disk_free_bytes <= chassis_disk_reserve_bytes)
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -79,7 +112,10 @@ groups:
           summary: "{{ $labels.service }} at {{ $labels.instance }} refuses calls."
           description: "It is overloaded or at a limit. Add instances or raise service.limits."
       - alert: DraftInstanceEjected
-        expr: sum without (instance, state) (draft_rpc_client_endpoints{state="ejected"}) > 0
+        expr: >-
+          sum without (instance, state) (draft_rpc_client_endpoints{state="ejected"}) > 0
+          unless ignoring (service, target) job:hosts_down:count
+          unless ignoring (service, target, peer) peer:link_down:count
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -139,13 +175,24 @@ groups:
         annotations:
           summary: "The cluster of {{ $labels.service }} has no leader."
           description: "Bring a majority of its nodes back. dctl cluster status shows them."
-      - alert: DraftNodeDisconnected
+      - record: peer:chassis_consensus_peer_connected:lost
         expr: max without (instance) (chassis_consensus_peer_connected == 0 and ignoring (peer) chassis_consensus_role == 3)
+      - alert: DraftNodeDisconnected
+        expr: >-
+          peer:chassis_consensus_peer_connected:lost unless ignoring (peer)
+          count without (peer) (peer:chassis_consensus_peer_connected:lost) <= ignoring (service) group_left job:hosts_down:count
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "Node {{ $labels.peer }} of {{ $labels.service }} is not connected to the leader."
           description: "Start it or repair the network. Remove it if it will not return."
+      - alert: DraftLinkDown
+        expr: peer:link_down:count
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A follower does not reach node {{ $labels.peer }}, so the loss of the leader may stop the cluster."
+          description: "dctl status names both ends. Check the network and the firewalls between them."
       - alert: DraftNodeStuck
         expr: >-
           chassis_consensus_applied_index < ignoring (instance) group_left max without (instance) (chassis_consensus_applied_index offset 1m)
@@ -185,12 +232,14 @@ groups:
   - name: draft-events
     rules:
       - alert: DraftGroupBehind
-        expr: max without (instance) (catalyst_group_behind_seconds) > 300
+        expr: >-
+          max without (instance) (catalyst_group_behind_seconds) > 300
+          unless max without (instance) (catalyst_group_webhook_blocked) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.stream }}/{{ $labels.group }} is {{ $value | humanizeDuration }} behind."
-          description: "Start or add members. dctl groups get {{ $labels.stream }}/{{ $labels.group }} shows them."
+          description: "Start or add members, or repair its webhook. dctl groups get {{ $labels.stream }}/{{ $labels.group }} shows them."
       - alert: DraftGroupLostEvents
         expr: sum without (instance) (increase(catalyst_group_lost_total[1h])) > 0
         labels: {severity: critical}
@@ -243,6 +292,29 @@ groups:
         annotations:
           summary: "Executions of Draco have failed for good."
           description: "dctl executions list --dead shows them. Remove the cause and retry them."
+      - alert: DraftExecutionsWaiting
+        expr: >-
+          max without (instance) (
+            draco_extension_oldest_seconds > 3600
+            or (draco_extension_oldest_seconds > 60 and draco_extension_running == 0 and draco_extension_paused == 0
+                and changes(draco_extension_attempts_total[5m]) == 0))
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Jobs of {{ $labels.extension }} have waited for {{ $value | humanizeDuration }}."
+          description: "Start an agent. If one runs, its token may have ended. dctl status names a pause or a limit."
+      - alert: DraftScheduleMissed
+        expr: sum without (instance) (increase(draco_schedule_misses_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A schedule of Draco could not create its execution."
+          description: "dctl schedules list gives the cause."
+      - alert: DraftDeadChanges
+        expr: sum without (instance) (increase(drasi_dead_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Source {{ $labels.source }} has dropped changes that could not be read."
+          description: "The stream drasi.dead has them, with the reasons."
       - alert: DraftQueryFailed
         expr: max without (instance) (drasi_query_failed) > 0
         for: 1m

@@ -53,8 +53,33 @@ CALLS, PERSIST = "draft_rpc_server_handled_total method=M", "chassis_consensus_p
 BEHIND = "catalyst_group_behind_seconds stream=s group=g"
 BLIP = "0+0x19 1"  # too short for an alert
 ONCE = "3+0x10 4+0x9"
+LINKED = "chassis_consensus_peer_connected"
+WAIT, RUNNING, PAUSED, ATTEMPTS = (f"draco_extension_{name} extension=pdf"
+                                   for name in ("oldest_seconds", "running", "paused", "attempts_total"))
+
+
+def machine(up):
+    """The machine h1, beside one that lives."""
+    return {"up instance=h1:1 service=blueprint": up, "up instance=h1:2": up, "up instance=h2:2": 1}
+
 
 ROWS = [
+    Row("MachineDown", {**JOB, "host": "h1"}, {**machine(0), "up instance=h1:2": (0, 1)}),
+    # Blueprint has forgotten its processes; it never had any.
+    Row("MachineDown", {**JOB, "host": "h1"}, {**machine(0), "up instance=h1:2": ("0 0 stale", "_")}),
+    # What follows from a dead machine is left out, but no more than that.
+    Row("InstanceDown", {**SERVICE, "instance": "h1:2"},
+        {**machine(0), "up instance=h1:1 service=blueprint": (1, 0)}),
+    Row("InstanceUnhealthy", SHOP, {**machine(0), ROLE: 3, HEALTHY: 2, UNHEALTHY: (2, 1)}),
+    Row("InstanceEjected", {**SERVICE, "target": "shop"},
+        {**machine((1, 0)), "draft_rpc_client_endpoints target=shop state=ejected": 1}),
+    Row("NodeDisconnected", {**SERVICE, "peer": "c"}, {**machine((1, 0)), ROLE: 3, f"{LINKED} peer=c": 0}),
+    Row("LinkDown", {**JOB, "peer": "c"},
+        {ROLE: 3, f"{LINKED} peer=c": (1, 0), f"{ROLE} instance=b": 1, f"{LINKED} peer=c instance=b": 0,
+         "chassis_consensus_has_leader instance=b": 1}),
+    Row("CheckFailing", {**NODE, "check": "disk_space"},
+        {"chassis_check_state check=disk_space": 1, "chassis_check_state check=registry": 1,
+         FREE: (101, 100), RESERVE: 100}),
     Row("PlatformDown", SERVICE, {"up": 0, "up instance=b": (0, 1), "up instance=c service=shop": 0}),
     # Stopped in order, and followed by another or not.
     Row("PlatformDown", SERVICE, {"up": "1 1 stale", "up instance=b": ("_ 1 stale", "_x5 1+0x15")}),
@@ -108,6 +133,7 @@ ROWS = [
                            f"{PERSIST} le=+Inf": "0+100x20"}),
     Row("GroupBehind", GROUP, {BEHIND: ("0+30x20", "0+14x20")}),
     Row("GroupBehind", GROUP, {BEHIND: ("900-1x20", "900-35x20")}),
+    Row("GroupBehind", GROUP, {BEHIND: 900, "catalyst_group_webhook_blocked stream=s group=g": (0, 1)}),
     Row("GroupLostEvents", GROUP, {"catalyst_group_lost_total stream=s group=g": (ONCE, 3)}),
     Row("DeadLetters", GROUP, {"catalyst_group_dead_letters_total stream=s group=g": (ONCE, 3)}),
     Row("WebhookBlocked", GROUP, {"catalyst_group_webhook_blocked stream=s group=g": (1, "_x19 1 1")}),
@@ -115,6 +141,14 @@ ROWS = [
     Row("RouteQuarantined", SERVICE, {"fuse_xds_quarantines": (1, BLIP)}),
     Row("ProxyBehind", NODE, {"fuse_proxies_behind": (1, BLIP)}),
     Row("DeadExecutions", SERVICE, {"draco_dead_total": (ONCE, 3)}),
+    Row("ExecutionsWaiting", {**SERVICE, "extension": "pdf"},
+        {WAIT: "0+60x20", RUNNING: (0, 1), PAUSED: 0, ATTEMPTS: 7}),
+    Row("ExecutionsWaiting", {**SERVICE, "extension": "pdf"},
+        {WAIT: "0+60x20", RUNNING: 0, PAUSED: 0, ATTEMPTS: (7, "0+1x20")}),
+    Row("ExecutionsWaiting", {**SERVICE, "extension": "pdf"},
+        {WAIT: (3601, 3600), RUNNING: 0, PAUSED: 1, ATTEMPTS: 7}),
+    Row("ScheduleMissed", SERVICE, {"draco_schedule_misses_total": (ONCE, 3)}),
+    Row("DeadChanges", {**SERVICE, "source": "s"}, {"drasi_dead_total source=s": (ONCE, 3)}),
     Row("QueryFailed", {**SERVICE, "query": "q"}, {"drasi_query_failed query=q": (1, "1+0x18 stale")}),
 ]
 

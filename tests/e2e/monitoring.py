@@ -99,8 +99,9 @@ class Platform:
         self.secure = spawn("blueprint", *tls)
         self.vault = spawn("echo", *tls, "--service.name=vault",
                            f"--service.entrypoint=https://{self.secure.address}")
-        self.echo, self.catalyst, self.draco, self.drasi = (
-            spawn(program, entry) for program in ("echo", "catalyst", "draco", "drasi"))
+        self.echo, self.catalyst, self.draco = (
+            spawn(program, entry) for program in ("echo", "catalyst", "draco"))
+        self.drasi = spawn("drasi", entry, f"--brokers.catalyst.url=http://{self.catalyst.address}")
         self.fuse = spawn("fuse", entry, "--fuse.haproxy.enabled=true", "--fuse.haproxy.stop=true",
                           f"--fuse.listener.port={self.entry.split(':')[1]}")
         self.members = [self.echo, self.catalyst, self.draco, self.drasi, self.fuse]
@@ -120,6 +121,12 @@ class Platform:
         api.must("PUT", "/v1/queryContainers/default", {"stepsMax": 2000})
         api.query("costly", "MATCH (r:Room) UNWIND range(1, r.temp) AS i RETURN count(i) AS n", ["rooms"])
         api.push("rooms", drasi.room("a", 9000))
+        api.must("PUT", "/v1/sources/orders",
+                 {"kind": "Catalyst", "properties": {"stream": "orders", "label": "Bill"}})
+        dctl_ok(self.draco.address, "extensions", "publish", "-f", "-", stdin=json.dumps(
+            {"name": "idle", "versions": [
+                {"version": "1.0", "profiles": [{"name": "default", "executionModel": "agent/v1"}]}]}))
+        dctl_ok(self.draco.address, "executions", "create", "idle", "-d", "1")
 
     def work(self):
         processes.http(f"http://{self.entry}/")
