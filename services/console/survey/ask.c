@@ -167,9 +167,7 @@ static void add_node(struct survey_round *r, const char *name, const char *addre
     struct survey_entry *e = add_entry(r, "blueprint", address);
     set_part(e, SURVEY_BLUEPRINT);
     e->node_name = chassis_arena_strdup(&r->arena, name);
-    if (lost) {
-        give_up(e, "it is not connected");
-    }
+    e->lost = lost;
 }
 
 static void add_nodes(struct survey_round *r, const struct survey_round *previous)
@@ -190,6 +188,18 @@ static void add_nodes(struct survey_round *r, const struct survey_round *previou
             add_node(r, e->node_name, e->process.address, false);
         }
     }
+}
+
+static void copy_files(struct survey_round *r, const struct survey_process *from,
+                       struct survey_process *to)
+{
+    struct survey_file *files = chassis_arena_alloc(&r->arena, (from->n_files + 1) * sizeof *files);
+    for (size_t i = 0; i < from->n_files; i++) {
+        files[i] = (struct survey_file){chassis_arena_strdup(&r->arena, from->files[i].database),
+                                        chassis_arena_strdup(&r->arena, from->files[i].id)};
+    }
+    to->files = files;
+    to->n_files = from->n_files;
 }
 
 /* `known` has what the registry says. */
@@ -222,6 +232,7 @@ static void add_registered(struct survey_round *r, const struct survey_entry *kn
     p->joined_ns = k->joined_ns;
     p->reported_ns = k->reported_ns;
     p->left_ns = k->left_ns;
+    copy_files(r, k, p);
     if (k->host_lost && e->askable && !e->visited && r->facts.registry_read) {
         give_up(e, "its machine does not answer");
     }
@@ -239,8 +250,10 @@ static enum survey_registration registration_of(const SD(Process) * p)
                : SURVEY_HEALTHY;
 }
 
-static struct survey_entry entry_of(const SD(Process) * p)
+static struct survey_entry entry_of(struct survey_round *r, const SD(Process) * p)
 {
+    static const char sqlite[] = "draft.sqlite.";
+    struct survey_file *files = chassis_arena_alloc(&r->arena, (p->n_metadata + 1) * sizeof *files);
     struct survey_entry e = {
         .process = {.name = p->name,
                     .pid = p->pid,
@@ -249,6 +262,7 @@ static struct survey_entry entry_of(const SD(Process) * p)
                     .host_lost = p->host_lost,
                     .registration = registration_of(p),
                     .reason = p->reason,
+                    .files = files,
                     .joined_ns = survey_time_ns(p->joined_time),
                     .reported_ns = survey_time_ns(p->last_status_time),
                     .left_ns = survey_time_ns(p->left_time)}};
@@ -257,6 +271,9 @@ static struct survey_entry entry_of(const SD(Process) * p)
         /* The chassis always sends this key. Other programs are left to Blueprint's probes. */
         e.askable |= strcmp(m->key, "draft.rpc_services") == 0 && p->ip_address[0] != '\0';
         e.tls_name = strcmp(m->key, "draft.tls_name") == 0 ? m->value : e.tls_name;
+        if (strncmp(m->key, sqlite, strlen(sqlite)) == 0) {
+            files[e.process.n_files++] = (struct survey_file){m->key + strlen(sqlite), m->value};
+        }
     }
     for (size_t i = 0; i < p->n_rpc_services; i++) {
         e.clustered |= strcmp(p->rpc_services[i], "draft.cluster.v1.ClusterService") == 0;
@@ -282,7 +299,7 @@ static bool read_registry(struct survey_round *r, bool stale, struct chassis_buf
         }
         for (size_t i = 0; i < res->n_data; i++) {
             if (res->data[i]->value != NULL) {
-                struct survey_entry e = entry_of(res->data[i]->value);
+                struct survey_entry e = entry_of(r, res->data[i]->value);
                 chassis_buf_append(known, &e, sizeof e);
             }
         }
@@ -335,6 +352,7 @@ void survey_round_run(struct survey_round *r, const struct survey_round *previou
     survey_visit(r);
     survey_take_clusters(r);
     survey_ask_work(r);
+    survey_ask_jobs(r);
     f->time_ns = survey_now_ns();
     f->expected = r->peers->options->expected;
     f->gaps = survey_round_keep(r, &r->gaps, sizeof *f->gaps, &f->n_gaps);

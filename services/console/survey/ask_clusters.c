@@ -27,14 +27,34 @@ bool survey_entry_knows_leader(const struct survey_entry *e)
     return e->status != NULL && names_leader(e->status);
 }
 
-/* A node that is cut off answers too. The one that sees most is believed. */
+/* The first entry of a log is the list of members, which a node without data writes by itself. */
+static bool has_data(const CL(NodeStatus) * n)
+{
+    return n->last_index > 1 || n->applied > 1;
+}
+
+/* A node that is cut off answers too. The one that sees most is believed, but nodes that have lost
+ * their data may see each other. */
 static size_t rank_of(const CL(StatusResponse) * s)
 {
     size_t connected = 0;
+    bool data = false;
     for (size_t i = 0; i < s->n_nodes; i++) {
         connected += s->nodes[i]->connected;
+        data |= has_data(s->nodes[i]);
     }
-    return 1 + 2 * connected + names_leader(s);
+    return 1 + 2 * (connected + (data ? SURVEY_NODES_MAX : 0)) + names_leader(s);
+}
+
+static unsigned unreachable_from(const CL(NodeStatus) * n, const CL(StatusResponse) * s)
+{
+    unsigned bits = 0;
+    for (size_t i = 0; i < s->n_nodes && i < SURVEY_NODES_MAX; i++) {
+        for (size_t k = 0; k < n->n_unreachable; k++) {
+            bits |= (unsigned)(n->unreachable[k] == s->nodes[i]->id) << i;
+        }
+    }
+    return bits;
 }
 
 static struct survey_node node_of(const CL(NodeStatus) * n)
@@ -85,6 +105,39 @@ static bool is_member(const struct survey_entry *e, const char *service)
            (e->part == SURVEY_BLUEPRINT) == (strcmp(service, "blueprint") == 0);
 }
 
+static bool is_empty(const CL(StatusResponse) * own, const CL(StatusResponse) * cluster)
+{
+    if (own == NULL || own->n_nodes != 1) {
+        return false;
+    }
+    bool cluster_has_data = false;
+    for (size_t i = 0; i < cluster->n_nodes; i++) {
+        cluster_has_data |= has_data(cluster->nodes[i]);
+    }
+    if (own->nodes[0]->role == CL_NAME(ROLE__ROLE_STARTING) || !cluster_has_data) {
+        return false;
+    }
+    return !has_data(own->nodes[0]) || strcmp(own->cluster_id, cluster->cluster_id) != 0;
+}
+
+static enum survey_presence presence_of(const struct survey_round *r, const char *service,
+                                        const struct survey_node *n, const CL(StatusResponse) * s)
+{
+    enum survey_presence presence = SURVEY_ABSENT;
+    for (const struct survey_entry *e = r->entries; e != r->entries + r->n_entries; e++) {
+        enum survey_reply reply = e->process.reply;
+        if (!is_member(e, service) ||
+            (strcmp(e->process.address, n->address) != 0 && strcmp(e->node_name, n->name) != 0)) {
+            continue;
+        }
+        if (reply == SURVEY_ANSWERED || reply == SURVEY_OLDER || reply == SURVEY_DENIED) {
+            return is_empty(e->own_status, s) ? SURVEY_EMPTY : SURVEY_RUNS;
+        }
+        presence = e->refuses ? SURVEY_STOPPED : presence;
+    }
+    return presence;
+}
+
 bool survey_cluster_of(struct survey_round *r, const char *service,
                        struct survey_cluster *ret_cluster)
 {
@@ -102,6 +155,10 @@ bool survey_cluster_of(struct survey_round *r, const char *service,
     struct survey_node *nodes = chassis_arena_alloc(&r->arena, (best->n_nodes + 1) * sizeof *nodes);
     for (size_t i = 0; i < best->n_nodes; i++) {
         nodes[i] = node_of(best->nodes[i]);
+        nodes[i].unreachable = unreachable_from(best->nodes[i], best);
+        if (!nodes[i].connected) {
+            nodes[i].presence = presence_of(r, service, &nodes[i], best);
+        }
     }
     *ret_cluster = (struct survey_cluster){service, names_leader(best) ? best->leader : "", nodes,
                                            best->n_nodes};

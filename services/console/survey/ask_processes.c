@@ -15,6 +15,8 @@
 enum { LOOK, STATUS, OWN_STATUS, QUESTIONS }; /* to each process */
 enum { VISIT_MS = 10000 };                    /* at least; then no more calls are begun */
 
+enum { LOST_SHARE = 5 }; /* a lost node gets this part of the timeout: mostly it is silent */
+
 static bool is_loopback(const char *address)
 {
     struct host_port parts;
@@ -51,8 +53,28 @@ static const char *why_it_fails(const PR(LookResponse) * look, const char *check
     return "it fails";
 }
 
+static enum survey_cause cause_of(const char *check)
+{
+    static const struct {
+        const char *check;
+        enum survey_cause cause;
+    } causes[] = {
+        {"registry", SURVEY_CAUSE_BLUEPRINT},  {"blueprint_watch", SURVEY_CAUSE_BLUEPRINT},
+        {"publishing", SURVEY_CAUSE_CATALYST}, {"subscriptions", SURVEY_CAUSE_CATALYST},
+        {"changes", SURVEY_CAUSE_CATALYST},    {"disk_space", SURVEY_CAUSE_DISK},
+        {"objects", SURVEY_CAUSE_DISK},        {"log", SURVEY_CAUSE_DISK},
+        {"sources", SURVEY_CAUSE_CONNECTOR},   {"reactions", SURVEY_CAUSE_CONNECTOR},
+    };
+    for (size_t i = 0; i < sizeof causes / sizeof causes[0]; i++) {
+        if (strcmp(causes[i].check, check) == 0) {
+            return causes[i].cause;
+        }
+    }
+    return SURVEY_CAUSE_OWN;
+}
+
 /* Checks that have a finding of their own are left out, unless they make the process unready. */
-static const char *problems_of(struct survey_round *r, const struct survey_entry *e,
+static const char *problems_of(struct survey_round *r, struct survey_entry *e,
                                const PR(LookResponse) * look)
 {
     enum { CHECKS_MAX = 64 };
@@ -62,6 +84,7 @@ static const char *problems_of(struct survey_round *r, const struct survey_entry
         bool told = strcmp(name, "store_space") == 0 ||
                     (e->status != NULL && strcmp(name, "disk_space") == 0);
         if (!look->checks[i]->value && !(told && look->ready)) {
+            e->process.causes |= cause_of(name);
             text =
                 chassis_arena_printf(&r->arena, "%s%s%s: %.500s", text, text[0] != '\0' ? "; " : "",
                                      name, why_it_fails(look, name));
@@ -200,12 +223,14 @@ static void take_answers(struct survey_round *r, struct survey_entry *e,
         return;
     }
     e->status = q[STATUS].response;
+    e->own_status = own;
     e->node_name = own != NULL && own->n_nodes == 1 ? own->nodes[0]->name : e->node_name;
     if (look != NULL) {
         take_look(r, e, &q[LOOK]);
     } else {
         p->reply = q[LOOK].skipped ? SURVEY_SKIPPED : reply_of(r, e, q[LOOK].code);
         p->failure = q[LOOK].failure;
+        e->refuses = strstr(p->failure, "Connection refused") != NULL;
     }
     if (e->process.platform && p->reply != SURVEY_SILENT && p->reply != SURVEY_SKIPPED &&
         q[STATUS].peer != NULL) {
@@ -250,14 +275,18 @@ static void put_questions(struct survey_round *r, const struct survey_entry *e,
     look->after_ns = !r->peers->options->series ? UINT64_MAX
                      : t != NULL                ? t->last_step * SURVEY_STEP_NS
                                                 : 0;
-    q[LOOK] = (struct survey_question){
-        .peer = e->peer, .method = &process_service_look_method, .request = look};
-    q[STATUS] = (struct survey_question){
-        .peer = e->clustered ? e->peer : NULL, .method = &cluster_status_method, .request = &all};
-    q[OWN_STATUS] = (struct survey_question){
-        .peer = e->configured && e->part == SURVEY_BLUEPRINT ? e->peer : NULL,
-        .method = &cluster_status_method,
-        .request = own};
+    uint32_t timeout_ms = e->lost ? r->peers->options->timeout_ms / LOST_SHARE : 0;
+    q[LOOK] = (struct survey_question){.peer = e->peer,
+                                       .method = &process_service_look_method,
+                                       .request = look,
+                                       .timeout_ms = timeout_ms};
+    q[STATUS] = (struct survey_question){.peer = e->clustered && !e->lost ? e->peer : NULL,
+                                         .method = &cluster_status_method,
+                                         .request = &all};
+    q[OWN_STATUS] = (struct survey_question){.peer = e->clustered ? e->peer : NULL,
+                                             .method = &cluster_status_method,
+                                             .request = own,
+                                             .timeout_ms = timeout_ms};
 }
 
 /* Older processes do not tell the registry whether they use TLS. So the other way is tried too. */

@@ -1,17 +1,17 @@
-/* Asks Catalyst, Fuse, Draco and Drasi about their work. */
+/* Asks Catalyst, Fuse and Drasi about their work. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "ask_time.h"
 #include "core/control_plane/networking/v1/networking.chassis.h"
 #include "draft/events/v1/events.chassis.h"
-#include "draft/extensions/v1/extensions.chassis.h"
 #include "draft/queries/v1/queries.chassis.h"
 #include "draft/routing/v1/routing.chassis.h"
 #include "model.h"
 #include "round.h"
 
 #define EV(name) Draft__Events__V1__##name
+#define DQ(name) Draft__Queries__V1__##name
 #define RT(name) Draft__Routing__V1__##name
 
 enum { PAGE_SIZE = 1000, PAGES_MAX = 1000, ROUTES_PAGE_SIZE = 200 };
@@ -33,7 +33,8 @@ static struct survey_group group_of(const EV(Group) * g)
                     ? SURVEY_PUSH_UNVERIFIED
                 : push == DRAFT__EVENTS__V1__PUSH_STATE__PUSH_STATE_GONE ? SURVEY_PUSH_GONE
                                                                          : SURVEY_PUSH_FINE,
-        .push_reason = g->push != NULL ? g->push->reason : ""};
+        .push_reason = g->push != NULL ? g->push->reason : "",
+        .pushes = push != 0};
 }
 
 static void ask_dead_letters(struct survey_round *r)
@@ -53,15 +54,18 @@ static void ask_dead_letters(struct survey_round *r)
     }
 }
 
-static void ask_groups(struct survey_round *r)
+/* False after a failure: more calls would only take more time. */
+static bool ask_groups(struct survey_round *r)
 {
     EV(ListGroupsRequest) req = DRAFT__EVENTS__V1__LIST_GROUPS_REQUEST__INIT;
     struct survey_facts *f = &r->facts;
     struct chassis_buf list = {0};
+    bool answered = false;
     req.limit = PAGE_SIZE;
     for (unsigned page = 0; page < PAGES_MAX && (page == 0 || req.page_token[0] != '\0'); page++) {
         const EV(ListGroupsResponse) *res = survey_round_call(
             r, SURVEY_CATALYST, "groups", &events_group_service_list_method, &req);
+        answered = res != NULL;
         if (res == NULL) {
             break;
         }
@@ -78,6 +82,50 @@ static void ask_groups(struct survey_round *r)
         qsort(f->groups, f->n_groups, sizeof *f->groups, survey_group_cmp);
         ask_dead_letters(r);
     }
+    return answered;
+}
+
+/* The replica kit describes the streams that it makes as "changes of …". */
+static bool is_of_changes(const EV(StreamConfig) * c)
+{
+    return strcmp(c->name, "blueprint") == 0 || strcmp(c->name, "executions") == 0 ||
+           strncmp(c->description, "changes of ", 11) == 0;
+}
+
+static void take_stream(struct survey_round *r, const EV(Stream) * s, struct chassis_buf *unlimited)
+{
+    const EV(StreamConfig) *c = s->config;
+    bool local = c->backend[0] == '\0' || strcmp(c->backend, "journal") == 0;
+    if (local && c->age_max_ms == 0 && c->bytes_max == 0 && c->events_max == 0) {
+        struct survey_stream stream = {c->name, s->bytes, is_of_changes(c)};
+        chassis_buf_append(unlimited, &stream, sizeof stream);
+    }
+    if (strcmp(c->name, "drasi.dead") == 0 && s->events != 0) {
+        r->facts.dead_change_ns = s->last_time_ns;
+    }
+}
+
+static void ask_streams(struct survey_round *r)
+{
+    EV(ListStreamsRequest) req = DRAFT__EVENTS__V1__LIST_STREAMS_REQUEST__INIT;
+    struct survey_facts *f = &r->facts;
+    struct chassis_buf list = {0};
+    req.limit = PAGE_SIZE;
+    for (unsigned page = 0; page < PAGES_MAX && (page == 0 || req.page_token[0] != '\0'); page++) {
+        const EV(ListStreamsResponse) *res = survey_round_call(
+            r, SURVEY_CATALYST, "streams", &events_stream_service_list_method, &req);
+        if (res == NULL) {
+            break;
+        }
+        for (size_t i = 0; i < res->n_streams; i++) {
+            if (res->streams[i]->config != NULL) {
+                take_stream(r, res->streams[i], &list);
+            }
+        }
+        req.page_token = res->next_page_token;
+    }
+    f->unlimited_streams =
+        survey_round_keep(r, &list, sizeof *f->unlimited_streams, &f->n_unlimited_streams);
 }
 
 /* ---- Fuse ---- */
@@ -233,29 +281,23 @@ static void ask_proxies(struct survey_round *r)
         survey_round_keep(r, &list, sizeof *r->facts.stale_proxies, &r->facts.n_stale_proxies);
 }
 
-/* ---- Draco and Drasi ---- */
+/* ---- Drasi ---- */
 
-static void ask_executions(struct survey_round *r)
+static const DQ(ListResponse) *
+    list_resources(struct survey_round *r, const char *kind, const char *subject)
 {
-    Draft__Extensions__V1__ListRequest req = DRAFT__EXTENSIONS__V1__LIST_REQUEST__INIT;
-    req.dead = req.without_results = true;
-    const Draft__Extensions__V1__ListResponse *res = survey_round_call(
-        r, SURVEY_DRACO, "executions", &extensions_execution_service_list_method, &req);
-    if (res != NULL) {
-        r->facts.n_dead_executions = res->n_executions;
-        r->facts.more_dead_executions = res->next_page_token[0] != '\0';
-    }
+    DQ(ListRequest) req = DRAFT__QUERIES__V1__LIST_REQUEST__INIT;
+    req.kind = chassis_arena_strdup(&r->arena, kind);
+    return survey_round_call(r, SURVEY_DRASI, subject, &queries_resource_service_list_method, &req);
 }
 
-static void ask_queries(struct survey_round *r)
+/* False after a failure. */
+static bool ask_queries(struct survey_round *r)
 {
-    Draft__Queries__V1__ListRequest req = DRAFT__QUERIES__V1__LIST_REQUEST__INIT;
     struct chassis_buf list = {0};
-    req.kind = chassis_arena_strdup(&r->arena, "ContinuousQuery");
-    const Draft__Queries__V1__ListResponse *res =
-        survey_round_call(r, SURVEY_DRASI, "queries", &queries_resource_service_list_method, &req);
+    const DQ(ListResponse) *res = list_resources(r, "ContinuousQuery", "queries");
     for (size_t i = 0; res != NULL && i < res->n_resources; i++) {
-        const Draft__Queries__V1__Resource *q = res->resources[i];
+        const DQ(Resource) *q = res->resources[i];
         if (q->spec_case == DRAFT__QUERIES__V1__RESOURCE__SPEC_CONTINUOUS_QUERY &&
             q->status != NULL && strcmp(q->status->state, "TerminalError") == 0) {
             struct survey_query query = {q->continuous_query->name, q->status->error};
@@ -264,13 +306,45 @@ static void ask_queries(struct survey_round *r)
     }
     r->facts.failed_queries =
         survey_round_keep(r, &list, sizeof *r->facts.failed_queries, &r->facts.n_failed_queries);
+    return res != NULL;
+}
+
+static void take_connectors(const DQ(ListResponse) * res, struct chassis_buf *list)
+{
+    for (size_t i = 0; res != NULL && i < res->n_resources; i++) {
+        const DQ(Resource) *one = res->resources[i];
+        bool source = one->spec_case == DRAFT__QUERIES__V1__RESOURCE__SPEC_SOURCE;
+        if (one->status == NULL ||
+            (!source && one->spec_case != DRAFT__QUERIES__V1__RESOURCE__SPEC_REACTION)) {
+            continue;
+        }
+        bool failing = strcmp(one->status->state, "Failing") == 0;
+        struct survey_connector c = {source ? "source" : "reaction",
+                                     source ? one->source->name : one->reaction->name, failing,
+                                     failing ? one->status->error : one->status->incident};
+        if (failing || c.reason[0] != '\0') {
+            chassis_buf_append(list, &c, sizeof c);
+        }
+    }
+}
+
+static void ask_connectors(struct survey_round *r)
+{
+    struct chassis_buf list = {0};
+    take_connectors(list_resources(r, "Source", "sources"), &list);
+    take_connectors(list_resources(r, "Reaction", "reactions"), &list);
+    r->facts.connectors =
+        survey_round_keep(r, &list, sizeof *r->facts.connectors, &r->facts.n_connectors);
 }
 
 void survey_ask_work(struct survey_round *r)
 {
-    ask_groups(r);
+    if (ask_groups(r)) {
+        ask_streams(r);
+    }
     ask_routes(r);
     ask_proxies(r);
-    ask_executions(r);
-    ask_queries(r);
+    if (ask_queries(r)) {
+        ask_connectors(r);
+    }
 }

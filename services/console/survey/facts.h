@@ -27,17 +27,29 @@ enum survey_registration {
     SURVEY_EXPIRED,
 };
 
+/* What a failing check may be due to. */
+enum survey_cause {
+    SURVEY_CAUSE_OWN = 1,
+    SURVEY_CAUSE_BLUEPRINT = 2,
+    SURVEY_CAUSE_CATALYST = 4,
+    SURVEY_CAUSE_DISK = 8,
+    SURVEY_CAUSE_CONNECTOR = 16,
+};
+
 struct survey_process {
     const char *name, *pid, *address;
     bool platform, job, host_lost;
     enum survey_registration registration;
     const char *reason;
     uint64_t joined_ns, reported_ns, left_ns;
+    const struct survey_file *files;
+    size_t n_files;
 
     enum survey_reply reply; /* to Look */
     const char *failure;
     bool not_ready;
     const char *problems, *version;
+    unsigned causes; /* of `problems`: bits of enum survey_cause */
     uint64_t started_ns;
     int64_t ahead_min_ns, ahead_max_ns; /* its clock against ours */
     uint64_t calls, errors, refused;
@@ -50,6 +62,11 @@ struct survey_process {
     bool open;    /* other machines can reach it, and it enforces no access rules */
     bool dry_run; /* of the access rules */
     bool denied;  /* they keep it from its work; `problems` says how */
+};
+
+/* A database that is a file of SQLite. */
+struct survey_file {
+    const char *database, *id;
 };
 
 struct survey_ejection {
@@ -70,6 +87,39 @@ struct survey_proxy {
 
 struct survey_query {
     const char *name, *error;
+};
+
+/* A source or reaction of Drasi that fails, or has had an incident. */
+struct survey_connector {
+    const char *kind, *name; /* "source" or "reaction" */
+    bool failing;
+    const char *reason;
+};
+
+/* A stream without any limit. */
+struct survey_stream {
+    const char *name;
+    uint64_t bytes;
+    bool of_changes; /* a replicated service copies its changes into it */
+};
+
+/* The executions of one extension that are due and have not started. */
+struct survey_queue {
+    const char *extension; /* "TENANT/NAME" */
+    uint64_t queued, running, oldest_ns /* a duration */;
+    bool paused;
+    bool limited; /* a limit of the extension or of a tenant may hold them back */
+};
+
+/* The agent token of an extension that ends last. */
+struct survey_token {
+    const char *id, *name;
+    uint64_t end_ns;
+};
+
+/* A schedule that could not create an execution at its latest time. */
+struct survey_miss {
+    const char *tenant, *name, *reason;
 };
 
 /* What the access rules have refused, and still do not allow. */
@@ -105,6 +155,17 @@ struct survey_facts {
     bool more_dead_executions;
     struct survey_query *failed_queries;
     size_t n_failed_queries;
+    struct survey_connector *connectors;
+    size_t n_connectors;
+    uint64_t dead_change_ns; /* of the newest event in Drasi's stream of dead changes */
+    struct survey_stream *unlimited_streams;
+    size_t n_unlimited_streams;
+    struct survey_queue *queues;
+    size_t n_queues;
+    struct survey_token *tokens;
+    size_t n_tokens;
+    struct survey_miss *misses;
+    size_t n_misses;
     struct survey_denial *denials; /* none unless the rules are enforced */
     size_t n_denials;
     struct survey_gap *gaps;

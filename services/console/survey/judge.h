@@ -24,12 +24,24 @@ const char *judge_word(struct judge *j, const char *text);    /* as one argument
 const char *judge_operand(struct judge *j, const char *text); /* the same, but never an option */
 const char *judge_part(struct judge *j, const char *text);    /* as one part of an address */
 /* Adds an item to a list for people, which ends with "…" when it gets long. */
-const char *judge_list(struct judge *j, const char *list, const char *item);
+const char *judge_list(const struct judge *j, const char *list, const char *item);
+
+/* model_machines.c: first. What is wrong with a machine is said once for all its services. */
+void judge_machines(struct judge *j);
+bool judge_is_on_dead_machine(const struct judge *j, const char *address);
+bool judge_is_on_full_disk(const struct judge *j, const char *address);
+/* Whether a finding says that the machines of the two addresses do not reach each other. */
+bool judge_link_is_down(const struct judge *j, const char *from, const char *to);
 
 /* model_clusters.c */
+const struct survey_cluster *judge_find_cluster(const struct survey_facts *facts,
+                                                const char *service); /* NULL = there is none */
+bool judge_node_is_lost(const struct survey_node *node);
+const char *judge_cluster_command(struct judge *j, const struct survey_cluster *cluster);
 void judge_clusters(struct judge *j);
 bool judge_node_is_behind(const struct survey_cluster *cluster, const struct survey_node *node);
-/* Whether a finding about its machine, its node or its cluster says what is wrong with it. */
+/* Whether a finding about its machine, its node, its cluster or what it depends on says what is
+ * wrong with it. */
 bool judge_is_explained(const struct judge *j, const struct survey_process *process);
 
 /* model_services.c: after judge_clusters. The processes are sorted by name and time of joining. */
@@ -50,7 +62,10 @@ void judge_denials(struct judge *j, const struct survey_report *report);
 void judge_instances(struct judge *j, const struct survey_process *processes, size_t n);
 void judge_all_processes(struct judge *j);
 
-/* model_work.c: groups, routes, proxies, executions and queries. */
+/* model_jobs.c: Draco's executions, tokens and schedules. */
+void judge_jobs(struct judge *j);
+
+/* model_work.c: streams, groups, routes, proxies, and Drasi's resources. */
 void judge_work(struct judge *j, const struct survey_report *report);
 
 #endif

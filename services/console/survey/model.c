@@ -99,7 +99,7 @@ const char *judge_part(struct judge *j, const char *text)
     return keep(j, &part);
 }
 
-const char *judge_list(struct judge *j, const char *list, const char *item)
+const char *judge_list(const struct judge *j, const char *list, const char *item)
 {
     if (list == NULL) {
         return item;
@@ -279,11 +279,13 @@ void survey_judge(struct survey_facts *facts, const struct survey_facts *before,
            judge_age_ns(&j, facts->actions[ret_report->n_actions].time_ns) < SURVEY_HOUR_NS) {
         ret_report->n_actions++;
     }
+    judge_machines(&j);
     judge_clusters(&j);
     judge_services(&j, ret_report);
     judge_all_processes(&j);
     judge_denials(&j, ret_report);
     judge_work(&j, ret_report);
+    judge_jobs(&j);
     judge_skipped(&j);
     judge_gaps(&j);
     take_findings(&j, ret_report);

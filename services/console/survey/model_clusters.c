@@ -1,80 +1,21 @@
-/* Findings about machines, clusters and their nodes. */
+/* Findings about clusters and their nodes. */
 #include <inttypes.h>
 #include <string.h>
-#include <strings.h>
 
-#include "base/host_port.h"
 #include "judge.h"
 
 enum { STORE_WARNING_PERCENT = 80, STORE_ERROR_PERCENT = 90 };
 
-static bool is_on(const char *address, const char *host)
-{
-    struct host_port parts;
-    return host_port_split(chassis_view_str(address), &parts) && strcasecmp(parts.host, host) == 0;
-}
-
-static bool is_on_dead_machine(const struct judge *j, const char *address)
-{
-    const char *const *hosts = (const void *)j->dead_hosts.data;
-    bool found = false;
-    for (size_t i = 0; i < j->dead_hosts.len / sizeof *hosts && !found; i++) {
-        found = is_on(address, hosts[i]);
-    }
-    return found;
-}
-
-static bool is_lost(const struct survey_node *node)
+bool judge_node_is_lost(const struct survey_node *node)
 {
     return !node->connected && !node->unstarted && !node->removing;
 }
 
-static const char *status_command(struct judge *j, const struct survey_cluster *c)
+const char *judge_cluster_command(struct judge *j, const struct survey_cluster *c)
 {
     return strcmp(c->service, "blueprint") == 0
                ? "dctl cluster status"
                : JUDGE_TEXT(j, "dctl cluster status --service %s", judge_word(j, c->service));
-}
-
-/* ---- machines ---- */
-
-/* A machine is dead if nothing answers there, and Blueprint's leader has found that it does not, or
- * nodes of two clusters are lost with it. */
-static void judge_machine(struct judge *j, const char *name, const char *host)
-{
-    const struct survey_facts *f = j->facts;
-    const char *services = NULL;
-    unsigned n_lost = 0;
-    bool alive = false, probed = false;
-    for (size_t i = 0; i < f->n_clusters; i++) {
-        for (size_t k = 0; k < f->clusters[i].n_nodes; k++) {
-            const struct survey_node *node = &f->clusters[i].nodes[k];
-            alive |= node->connected && is_on(node->address, host);
-            n_lost += is_lost(node) && is_on(node->address, host);
-        }
-    }
-    for (size_t i = 0; i < f->n_processes; i++) {
-        const struct survey_process *p = &f->processes[i];
-        if (is_on(p->address, host)) {
-            alive |= p->reply == SURVEY_ANSWERED || p->reply == SURVEY_OLDER ||
-                     p->reply == SURVEY_DENIED;
-            probed |= p->host_lost;
-            services = judge_list(j, services, p->name);
-        }
-    }
-    if (alive || (!probed && n_lost < 2)) {
-        return;
-    }
-    host = JUDGE_TEXT(j, "%s", host);
-    chassis_buf_append(&j->dead_hosts, &host, sizeof host);
-    judge_add(j, (struct survey_finding){
-                     .id = JUDGE_TEXT(j, "machine-down/%s", name),
-                     .error = true,
-                     .text = JUDGE_TEXT(j, "Machine %s (%s) does not answer", name, host),
-                     .reason = services != NULL ? JUDGE_TEXT(j, "it ran %s", services) : NULL,
-                     .address = "#/cluster",
-                     .command = "dctl machine list",
-                     .advice = "Start it. If it is gone for good, remove it and add another."});
 }
 
 /* ---- nodes ---- */
@@ -89,7 +30,7 @@ static const struct survey_node *find_node(const struct survey_cluster *c, const
     return NULL;
 }
 
-static const struct survey_cluster *find_cluster(const struct survey_facts *f, const char *service)
+const struct survey_cluster *judge_find_cluster(const struct survey_facts *f, const char *service)
 {
     for (size_t i = 0; f != NULL && i < f->n_clusters; i++) {
         if (strcmp(f->clusters[i].service, service) == 0) {
@@ -114,13 +55,13 @@ bool judge_node_is_behind(const struct survey_cluster *c, const struct survey_no
 static bool stands_still(const struct judge *j, const struct survey_cluster *c,
                          const struct survey_node *node)
 {
-    const struct survey_cluster *before = find_cluster(j->before, c->service);
+    const struct survey_cluster *before = judge_find_cluster(j->before, c->service);
     const struct survey_node *was = find_node(before, node->name);
     return was != NULL && judge_node_is_behind(before, was) && judge_node_is_behind(c, node) &&
            was->applied == node->applied;
 }
 
-static void judge_space(struct judge *j, struct survey_finding f, const char *id, const char *who,
+static void judge_store(struct judge *j, struct survey_finding f, const char *id, const char *who,
                         const struct survey_node *n)
 {
     double percent = n->store_limit_bytes != 0
@@ -136,15 +77,24 @@ static void judge_space(struct judge *j, struct survey_finding f, const char *id
         f.advice = "Delete data, or raise raft.store_size and restart the node.";
         judge_add(j, f);
     }
-    if (n->disk_free_bytes / 2 < n->disk_reserve_bytes) {
-        f.id = JUDGE_TEXT(j, "disk-full/%s", id);
-        f.error = n->disk_free_bytes <= n->disk_reserve_bytes;
-        f.text = JUDGE_TEXT(j, "The disk of %s is nearly full", who);
-        f.reason =
-            JUDGE_TEXT(j, "%s free; writes are refused below %s", judge_size(j, n->disk_free_bytes),
-                       judge_size(j, n->disk_reserve_bytes));
-        f.advice = "Free space on its file system.";
-        judge_add(j, f);
+}
+
+static void describe_loss(struct judge *j, const struct survey_cluster *c,
+                          const struct survey_node *n, struct survey_finding *f)
+{
+    f->text = JUDGE_TEXT(j, "Node %s of %s %s", n->name, c->service,
+                         n->presence == SURVEY_EMPTY ? "has lost its data" : "is not connected");
+    if (n->presence == SURVEY_EMPTY) {
+        f->reason = JUDGE_TEXT(j, "it runs at %s without the data of its cluster", n->address);
+        f->advice = "Stop it. Put its data directory back, or remove it from the cluster and add "
+                    "it again.";
+    } else if (n->presence == SURVEY_RUNS) {
+        f->reason = JUDGE_TEXT(j, "it runs at %s", n->address);
+        f->advice = "Its log says whether the others refuse it. If not, check the network between "
+                    "them.";
+    } else {
+        f->reason = JUDGE_TEXT(j, "its address is %s", n->address);
+        f->advice = "Start it. If it is gone for good, remove it from the cluster.";
     }
 }
 
@@ -153,16 +103,14 @@ static void judge_node(struct judge *j, const struct survey_cluster *c, const st
     const char *id = JUDGE_TEXT(j, "%s/%s", c->service, n->name);
     const char *who =
         c->n_nodes == 1 ? c->service : JUDGE_TEXT(j, "node %s of %s", n->name, c->service);
-    struct survey_finding f = {.address = "#/cluster", .command = status_command(j, c)};
+    struct survey_finding f = {.address = "#/cluster", .command = judge_cluster_command(j, c)};
     if (n->connected) {
-        judge_space(j, f, id, who, n);
+        judge_store(j, f, id, who, n);
     }
-    if (is_lost(n) && !is_on_dead_machine(j, n->address)) {
+    if (judge_node_is_lost(n) && !judge_is_on_dead_machine(j, n->address)) {
         f.id = JUDGE_TEXT(j, "node-down/%s", id);
         f.error = true;
-        f.text = JUDGE_TEXT(j, "Node %s of %s is not connected", n->name, c->service);
-        f.reason = JUDGE_TEXT(j, "its address is %s", n->address);
-        f.advice = "Start it. If it is gone for good, remove it from the cluster.";
+        describe_loss(j, c, n, &f);
     } else if (n->unstarted && !n->connected) {
         f.id = JUDGE_TEXT(j, "node-unstarted/%s", id);
         f.text = JUDGE_TEXT(j, "Node %s of %s was added and has not started", n->name, c->service);
@@ -195,33 +143,72 @@ static void judge_cluster(struct judge *j, const struct survey_cluster *c)
                       .text = JUDGE_TEXT(j, "The cluster of %s has no leader", c->service),
                       .reason = JUDGE_TEXT(j, "nodes connected: %zu of %zu", connected, c->n_nodes),
                       .address = "#/cluster",
-                      .command = status_command(j, c),
+                      .command = judge_cluster_command(j, c),
                       .advice = "Bring a majority of its nodes back."});
     }
 }
 
 void judge_clusters(struct judge *j)
 {
-    const struct survey_cluster *blueprint = find_cluster(j->facts, "blueprint");
-    for (size_t i = 0; blueprint != NULL && i < blueprint->n_nodes; i++) {
-        const struct survey_node *node = &blueprint->nodes[i];
-        struct host_port parts;
-        if (is_lost(node) && !is_on_dead_machine(j, node->address) &&
-            host_port_split(chassis_view_str(node->address), &parts)) {
-            judge_machine(j, node->name, parts.host);
-        }
-    }
     for (size_t i = 0; i < j->facts->n_clusters; i++) {
         judge_cluster(j, &j->facts->clusters[i]);
     }
 }
 
+/* Whether a finding says that this part of the platform does not work. */
+static bool is_down(const struct judge *j, const char *service)
+{
+    const struct survey_facts *f = j->facts;
+    const struct survey_cluster *c = judge_find_cluster(f, service);
+    if (c != NULL) {
+        return !has_leader(c);
+    }
+    bool missed = false;
+    for (size_t i = 0; i < f->n_departures; i++) {
+        missed |= strcmp(f->departures[i].name, service) == 0 &&
+                  judge_age_ns(j, f->departures[i].time_ns) < SURVEY_DAY_NS;
+    }
+    for (const struct survey_process *p = f->processes; p != f->processes + f->n_processes; p++) {
+        if (strcmp(p->name, service) != 0) {
+            continue;
+        }
+        if (p->reply != SURVEY_SILENT && p->registration != SURVEY_EXPIRED) {
+            return false;
+        }
+        missed = true;
+    }
+    return missed;
+}
+
+static bool has_failing_connector(const struct survey_facts *f)
+{
+    for (size_t i = 0; i < f->n_connectors; i++) {
+        if (f->connectors[i].failing) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether each of its failing checks follows from another finding. */
+static bool has_known_causes(const struct judge *j, const struct survey_process *p)
+{
+    if (p->causes == 0 || (p->causes & SURVEY_CAUSE_OWN) != 0 || p->denied) {
+        return false;
+    }
+    unsigned known = (is_down(j, "blueprint") ? SURVEY_CAUSE_BLUEPRINT : 0) |
+                     (is_down(j, "catalyst") ? SURVEY_CAUSE_CATALYST : 0) |
+                     (judge_is_on_full_disk(j, p->address) ? SURVEY_CAUSE_DISK : 0) |
+                     (has_failing_connector(j->facts) ? SURVEY_CAUSE_CONNECTOR : 0);
+    return (p->causes & ~known) == 0;
+}
+
 bool judge_is_explained(const struct judge *j, const struct survey_process *p)
 {
-    const struct survey_cluster *c = find_cluster(j->facts, p->name);
-    bool explained = is_on_dead_machine(j, p->address) || (c != NULL && !has_leader(c));
+    const struct survey_cluster *c = judge_find_cluster(j->facts, p->name);
+    bool explained = judge_is_on_dead_machine(j, p->address) || (c != NULL && !has_leader(c));
     for (size_t i = 0; c != NULL && i < c->n_nodes && !explained; i++) {
         explained = !c->nodes[i].connected && strcmp(c->nodes[i].address, p->address) == 0;
     }
-    return explained;
+    return explained || has_known_causes(j, p);
 }

@@ -117,6 +117,20 @@ static bool is_known_unwell(const struct judge *j, const char *address)
     return found;
 }
 
+/* So has such a node, also after it has left the registry. */
+static bool is_lost_node(const struct judge *j, const char *address)
+{
+    const struct survey_facts *f = j->facts;
+    for (const struct survey_cluster *c = f->clusters; c != f->clusters + f->n_clusters; c++) {
+        for (const struct survey_node *n = c->nodes; n != c->nodes + c->n_nodes; n++) {
+            if (judge_node_is_lost(n) && strcmp(n->address, address) == 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 /* The client was given a list of the cluster's nodes, and the address that it avoids is not one. */
 static bool is_former_node(const struct survey_cluster *c, const struct survey_ejection *e)
 {
@@ -158,7 +172,9 @@ static void judge_ejections(struct judge *j, const struct survey_process *p)
 {
     for (size_t i = 0; i < p->n_ejections; i++) {
         const struct survey_ejection *e = &p->ejections[i];
-        bool explained = is_known_unwell(j, e->address);
+        bool explained = is_known_unwell(j, e->address) || is_lost_node(j, e->address) ||
+                         judge_is_on_dead_machine(j, e->address) ||
+                         judge_link_is_down(j, p->address, e->address);
         for (size_t k = 0; k < j->facts->n_clusters && !explained; k++) {
             explained = is_former_node(&j->facts->clusters[k], e);
         }
@@ -177,11 +193,51 @@ static void judge_ejections(struct judge *j, const struct survey_process *p)
     }
 }
 
+/* The first database that the two have as different files; NULL if there is none. */
+static const char *unshared_database(const struct survey_process *a, const struct survey_process *b)
+{
+    for (const struct survey_file *x = a->files; x != a->files + a->n_files; x++) {
+        for (const struct survey_file *y = b->files; y != b->files + b->n_files; y++) {
+            if (strcmp(x->database, y->database) == 0 && strcmp(x->id, y->id) != 0) {
+                return x->database;
+            }
+        }
+    }
+    return NULL;
+}
+
+/* Calls go to any instance, so each must see what the others have written. */
+static void judge_files(struct judge *j, const struct survey_process *all, size_t n)
+{
+    const struct survey_process *first = NULL;
+    for (const struct survey_process *p = all; p != all + n; p++) {
+        if (p->n_files == 0 || p->job || p->registration != SURVEY_HEALTHY ||
+            p->reply == SURVEY_SILENT || p->reply == SURVEY_SUCCEEDED) {
+            continue;
+        }
+        first = first != NULL ? first : p;
+        const char *database = unshared_database(first, p);
+        if (database != NULL) {
+            struct survey_finding f = about(j, "databases-differ", p->name);
+            f.text = JUDGE_TEXT(j, "The instances of %s do not share their database", p->name);
+            f.reason = JUDGE_TEXT(j,
+                                  "%s and %s each have a file of SQLite for '%s', so an answer "
+                                  "depends on who gives it",
+                                  first->address, p->address, database);
+            f.advice = JUDGE_TEXT(j, "Set databases.%s.url to one PostgreSQL, or run one instance.",
+                                  database);
+            judge_add(j, f);
+            return;
+        }
+    }
+}
+
 void judge_instances(struct judge *j, const struct survey_process *all, size_t n)
 {
     judge_calls(j, all, n);
     judge_certificates(j, all, n);
     judge_versions(j, all, n);
+    judge_files(j, all, n);
     for (size_t i = 0; i < n; i++) {
         judge_ejections(j, &all[i]);
         if (all[i].reply == SURVEY_OUT_OF_REACH) {

@@ -180,7 +180,8 @@ static void judge_health(struct judge *j, const struct survey_process *all, size
         last_starting = states[i] == STARTING && !p->job ? i : last_starting;
         if (unwell && n_healthy == 0) {
             last_unwell = i;
-        } else if ((unwell || states[i] == DEGRADED) && !judge_is_explained(j, p)) {
+        } else if ((unwell || states[i] == DEGRADED || states[i] == UNHEALTHY) &&
+                   !judge_is_explained(j, p)) {
             judge_instance(j, p, states[i]);
         }
     }
@@ -205,7 +206,8 @@ static struct survey_service judge_service(struct judge *j, const struct survey_
     mark_replaced(j, all, n, states);
     for (size_t i = 0; i < n; i++) {
         const struct survey_process *p = &all[i];
-        if (states[i] != REPLACED) {
+        bool ended = p->job && (states[i] == EXPIRED || states[i] == SILENT);
+        if (states[i] != REPLACED && !ended) {
             instances[s.n_instances++] = (struct survey_instance){p->pid, p->address, p->version,
                                                                   state_names[states[i]], p->load};
             s.n_healthy += states[i] <= DEGRADED;

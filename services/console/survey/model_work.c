@@ -1,12 +1,13 @@
-/* Findings about the work of the platform: groups, routes, proxies, executions and queries. */
+/* Findings about the work of the platform: streams, groups, routes, proxies, and Drasi's resources. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "judge.h"
 
-#define BEHIND_NS      (300 * SURVEY_SECOND_NS)
-#define CAUGHT_UP_NS   (240 * SURVEY_SECOND_NS)
-#define OUT_OF_DATE_NS (10 * SURVEY_SECOND_NS)
+#define BEHIND_NS        (300 * SURVEY_SECOND_NS)
+#define CAUGHT_UP_NS     (240 * SURVEY_SECOND_NS)
+#define OUT_OF_DATE_NS   (10 * SURVEY_SECOND_NS)
+#define STREAM_BYTES_MIN (UINT64_C(64) << 20)
 
 /* Consumers work in bursts, so two rounds cannot tell whether a group catches up. The lower limit
  * keeps the finding steady while the age moves around the upper one. */
@@ -50,13 +51,16 @@ static void judge_group(struct judge *j, struct survey_group *g)
             JUDGE_TEXT(j, "#/streams/%s/%s", judge_part(j, g->stream), judge_part(j, g->name)),
         .command = JUDGE_TEXT(j, "dctl groups get %s", args)};
     struct survey_finding f = common;
-    if (g->behind) {
+    if (g->behind && g->push == SURVEY_PUSH_FINE) {
         f.id = JUDGE_TEXT(j, "group-behind/%s", name);
         f.text = JUDGE_TEXT(j, "Group %s is %s behind", name,
                             judge_duration(j, judge_age_ns(j, g->oldest_ns)));
         f.reason = JUDGE_TEXT(j, "%s not done, %s", judge_count(j, g->lag, "event"),
-                              judge_count(j, g->n_members, "member"));
-        f.advice = "Start more consumers, or delete the group if nobody needs it.";
+                              !g->pushes                  ? judge_count(j, g->n_members, "member")
+                              : g->push_reason[0] != '\0' ? g->push_reason
+                                                          : "its webhook fails or is slow");
+        f.advice = g->pushes ? "Check that its webhook can be reached and answers with 2xx."
+                             : "Start more consumers, or delete the group if nobody needs it.";
         judge_add(j, f);
     }
     if (dead) {
@@ -161,6 +165,82 @@ static void judge_query(struct judge *j, const struct survey_query *q)
                      .advice = "Correct the cause, then delete the query and apply it again."});
 }
 
+static void judge_connector(struct judge *j, const struct survey_connector *c)
+{
+    bool source = strcmp(c->kind, "source") == 0;
+    judge_add(
+        j,
+        (struct survey_finding){
+            .id = JUDGE_TEXT(j, "%s-%s/%s", c->kind, c->failing ? "failing" : "incident", c->name),
+            .text = JUDGE_TEXT(j, "%s %s %s", source ? "Source" : "Reaction", c->name,
+                               c->failing ? "is failing"
+                               : source   ? "has missed changes"
+                                          : "has not delivered everything"),
+            .reason = c->reason,
+            .address = "#/queries",
+            .command = JUDGE_TEXT(j, "dctl %ss get %s", c->kind, judge_operand(j, c->name)),
+            .advice = c->failing ? "Correct the cause. Drasi keeps trying."
+                      : source
+                          ? "Correct the cause, then read the source anew with dctl sources load."
+                          : "Correct the cause, and check what its receiver has."});
+}
+
+/* A source forgets its incident when the leader changes, and knows nothing of middleware. The stream
+ * of dead changes has both. */
+static void judge_connectors(struct judge *j)
+{
+    const struct survey_facts *f = j->facts;
+    bool named = false;
+    for (size_t i = 0; i < f->n_connectors; i++) {
+        judge_connector(j, &f->connectors[i]);
+        named |= !f->connectors[i].failing && strcmp(f->connectors[i].kind, "source") == 0;
+    }
+    if (!named && f->dead_change_ns != 0 && judge_age_ns(j, f->dead_change_ns) < SURVEY_DAY_NS) {
+        judge_add(
+            j, (struct survey_finding){
+                   .id = "dead-changes",
+                   .text = "Drasi has dropped changes that it could not read",
+                   .reason = JUDGE_TEXT(j, "the last one %s ago",
+                                        judge_duration(j, judge_age_ns(j, f->dead_change_ns))),
+                   .address = "#/streams/drasi.dead",
+                   .command = "dctl events consume drasi.dead --from earliest --until-end",
+                   .advice = "Correct the cause, load their source anew, and purge the stream."});
+    }
+}
+
+/* Of the node of Catalyst that has least; UINT64_MAX if none says it. */
+static uint64_t free_for_streams(const struct judge *j)
+{
+    const struct survey_cluster *c = judge_find_cluster(j->facts, "catalyst");
+    uint64_t least = UINT64_MAX;
+    for (size_t i = 0; c != NULL && i < c->n_nodes; i++) {
+        uint64_t bytes = c->nodes[i].disk_free_bytes;
+        least = bytes != 0 && bytes < least ? bytes : least;
+    }
+    return least;
+}
+
+/* A stream of changes grows without anybody's doing. Another one may be meant to keep everything, so
+ * it counts only when its size begins to matter. */
+static void judge_stream(struct judge *j, const struct survey_stream *s)
+{
+    if (!s->of_changes && (s->bytes < STREAM_BYTES_MIN || s->bytes < free_for_streams(j) / 2)) {
+        return;
+    }
+    const char *name = judge_operand(j, s->name);
+    judge_add(j,
+              (struct survey_finding){
+                  .id = JUDGE_TEXT(j, "stream-unlimited/%s", s->name),
+                  .text = JUDGE_TEXT(j, "Stream %s has no limit, and will fill the disk", s->name),
+                  .reason = JUDGE_TEXT(j, "it holds %s", judge_size(j, s->bytes)),
+                  .address = JUDGE_TEXT(j, "#/streams/%s", judge_part(j, s->name)),
+                  .command = JUDGE_TEXT(j, "dctl streams get %s", name),
+                  .advice = JUDGE_TEXT(j,
+                                       "Give it one, such as: dctl streams update --max-age 7d "
+                                       "--max-bytes 1GiB %s",
+                                       name)});
+}
+
 void judge_work(struct judge *j, const struct survey_report *report)
 {
     const struct survey_facts *f = j->facts;
@@ -176,14 +256,8 @@ void judge_work(struct judge *j, const struct survey_report *report)
     for (size_t i = 0; i < f->n_failed_queries; i++) {
         judge_query(j, &f->failed_queries[i]);
     }
-    if (f->n_dead_executions != 0) {
-        judge_add(j, (struct survey_finding){
-                         .id = "dead-executions",
-                         .text = JUDGE_TEXT(j, "Draco has %s%s",
-                                            f->more_dead_executions ? "more than " : "",
-                                            judge_count(j, f->n_dead_executions, "dead letter")),
-                         .address = "#/jobs",
-                         .command = "dctl executions list --dead",
-                         .advice = "Retry or delete these executions."});
+    for (size_t i = 0; i < f->n_unlimited_streams; i++) {
+        judge_stream(j, &f->unlimited_streams[i]);
     }
+    judge_connectors(j);
 }

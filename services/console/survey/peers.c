@@ -192,11 +192,13 @@ static void take_answer(struct batch *batch, struct pending *p)
     q->code = p->error.code;
     q->response = q->code == 0 ? message : NULL;
     q->received_ns = p->received_ns;
-    q->failure = q->code == 0 ? ""
-                 : q->code == CHASSIS_DEADLINE_EXCEEDED
-                     ? chassis_arena_printf(batch->arena, "no answer within %.1f s",
-                                            batch->peers->options->timeout_ms / 1000.0)
-                     : failure_text(&p->error, batch->arena);
+    q->failure =
+        q->code == 0 ? ""
+        : q->code == CHASSIS_DEADLINE_EXCEEDED
+            ? chassis_arena_printf(
+                  batch->arena, "no answer within %.1f s",
+                  (q->timeout_ms != 0 ? q->timeout_ms : batch->peers->options->timeout_ms) / 1000.0)
+            : failure_text(&p->error, batch->arena);
     chassis_buf_fini(&p->answer);
     free(p);
     batch->open--;
@@ -227,7 +229,8 @@ static void take_answers(struct batch *batch, uint64_t until_ns)
 
 static void send_question(struct batch *batch, struct survey_question *q)
 {
-    static const struct chassis_call_options options = {.idempotent = true, .detached = true};
+    const struct chassis_call_options options = {
+        .timeout_ms = q->timeout_ms, .idempotent = true, .detached = true};
     struct pending *p = chassis_base_zalloc(sizeof *p);
     struct chassis_buf request = {0};
     p->batch = batch;

@@ -56,6 +56,7 @@ struct survey_question {
     struct survey_peer *peer; /* NULL = it is left out */
     const struct chassis_method *method;
     const void *request;
+    uint32_t timeout_ms; /* 0 = that of the options */
     /* The result. */
     int code;
     bool skipped; /* for lack of time; `code` is not 0 */

@@ -60,6 +60,16 @@ struct survey_service {
     uint64_t last_ns;
 };
 
+/* What a node that its cluster does not reach says when it is asked itself. */
+enum survey_presence {
+    SURVEY_ABSENT,  /* nothing, or it is connected */
+    SURVEY_STOPPED, /* its machine refuses the connection */
+    SURVEY_RUNS,
+    SURVEY_EMPTY, /* it runs without the data of its cluster */
+};
+
+enum { SURVEY_NODES_MAX = 32 }; /* that have a bit in `unreachable` */
+
 struct survey_node {
     const char *name, *address, *version;
     const char *role; /* leader, follower, learner, candidate, starting; "" if not connected */
@@ -67,6 +77,8 @@ struct survey_node {
     const char *problems;
     uint64_t applied, commit;
     uint64_t store_used_bytes, store_limit_bytes, disk_free_bytes, disk_reserve_bytes;
+    enum survey_presence presence;
+    unsigned unreachable; /* a bit for each node of its cluster to which it has no connection */
 };
 
 struct survey_cluster {
@@ -84,6 +96,7 @@ struct survey_group {
     uint64_t dead_letters, last_dead_ns;
     enum survey_push push;
     const char *push_reason;
+    bool pushes; /* to a webhook */
     bool behind; /* set when it is judged */
 };
 

@@ -15,11 +15,14 @@ struct survey_entry {
     struct survey_process process;
     enum survey_part part; /* SURVEY_PARTS = none */
     bool configured, askable, clustered, visited;
+    bool lost;                       /* a node of Blueprint that its leader does not reach */
+    bool refuses;                    /* its machine has refused the connection */
     bool enforces;                   /* the access rules */
     const char *tls_name;            /* from the registry; NULL = none */
     struct survey_peer *peer;        /* valid during the round */
     const char *own_pid, *node_name; /* as it says itself; "" = not known */
     const void *status;              /* its answer to ClusterService.Status; may be NULL */
+    const void *own_status;          /* the same with `local` */
 };
 
 /* The last departure of each service, kept from round to round. */
@@ -71,7 +74,10 @@ bool survey_entry_knows_leader(const struct survey_entry *entry);
 void survey_ask_history(struct survey_round *round, struct survey_history *history, bool stale);
 void survey_history_fini(struct survey_history *history);
 
-/* ask_work.c: groups, routes, proxies, executions and queries. */
+/* ask_jobs.c: Draco's executions, tokens and schedules. */
+void survey_ask_jobs(struct survey_round *round);
+
+/* ask_work.c: streams, groups, routes, proxies, and Drasi's resources. */
 void survey_ask_work(struct survey_round *round);
 
 #endif

@@ -7,7 +7,7 @@ import { Poll } from "./view.js";
  * @typedef {{id: string, error?: boolean, text: string, reason?: string, sinceNs?: string, address?: string, command?: string,
  *   advice?: string}} Finding
  */
-/** @typedef {{name: string, instances?: number, healthy?: number, series?: Series[], load?: Record<string, number>}} Service */
+/** @typedef {{name: string, instances?: number, healthy?: number, processes?: {state?: string}[], series?: Series[], load?: Record<string, number>}} Service */
 /**
  * @typedef {{revision?: string, timeNs?: string, actor?: string, kind?: string, key?: string, pid?: string, name?: string,
  *   what: string, reason?: string, version?: string}} Change

@@ -1,1 +1,2 @@
 chassis_test(NAME survey KIND unit SOURCES model_test.c LIBS console_survey_model)
+    chassis_test(NAME survey_causes KIND unit SOURCES causes_test.c LIBS console_survey_model)

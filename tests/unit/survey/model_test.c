@@ -104,6 +104,10 @@ static void two_lost_nodes_show_a_dead_machine(void **state)
     w.other_nodes[2].address = "h3:2220";
     w.clusters[w.facts.n_clusters++] = (struct survey_cluster){"catalyst", "n1", w.other_nodes, 3};
     assert_found("!machine-down/n3");
+    assert_string_equal(report.findings[0].reason, "it ran blueprint, catalyst");
+    w.nodes[2].presence = SURVEY_STOPPED;
+    assert_found("!machine-down/n3");
+    assert_contains(report.findings[0].text, "No service runs");
 }
 
 static void the_last_instance_makes_it_an_error(void **state)

@@ -96,7 +96,7 @@ static const char *found(void)
 #define assert_found(ids) assert_string_equal(found(), ids)
 
 /* What is now becomes the round before. */
-static void two_seconds_pass(void)
+static inline void two_seconds_pass(void)
 {
     struct world *old = memcpy(test_alloc(sizeof w), &w, sizeof w);
     old->facts.clusters = old->clusters;

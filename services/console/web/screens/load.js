@@ -57,7 +57,9 @@ export function loadTiles(load, series = []) {
 }
 
 /** @param {Service} service */
-export function serviceState({ instances = 0, healthy = 0 }) {
+export function serviceState({ instances = 0, healthy = 0, processes = [] }) {
+  if (instances === 0) return state("idle", "ended");
+  if (healthy === 0 && processes.length > 0 && processes.every((one) => one.state === "starting")) return state("idle", "starting");
   return state(healthy === 0 ? "bad" : healthy < instances ? "warn" : "ok", `${count(healthy)} of ${count(instances)} healthy`);
 }
 
