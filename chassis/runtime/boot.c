@@ -140,6 +140,7 @@ int runtime_boot(struct chassis *c, struct chassis_error *err)
             close_from(c, i);
             return rc;
         }
+        notify_progress();
         chassis_log_debug(
             c->log, "stage done", chassis_f_str("stage", stages[i].name),
             chassis_f_u64("since_start_us", (chassis_os_monotonic_ns() - c->booted_ns) / 1000));

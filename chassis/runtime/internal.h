@@ -391,5 +391,7 @@ uint64_t notify_watchdog_ns(void);
 /* Between these two the manager is asked for more time while the process works. NULL is fine. */
 struct notify_start *notify_start_begin(void);
 void notify_start_end(struct notify_start *start);
+/* Waiting counts as work while this is called every second. Only for waits that have a limit. */
+void notify_progress(void);
 
 #endif

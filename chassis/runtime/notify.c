@@ -1,4 +1,5 @@
 /* sd_notify(3) without libsystemd: one datagram to the socket that NOTIFY_SOCKET names. */
+#include <stdatomic.h>
 #include <stdio.h>
 #include <sys/socket.h>
 #include <sys/time.h>
@@ -51,6 +52,13 @@ struct notify_start {
     int64_t worked_us;
 };
 
+static atomic_bool progress; /* since the last look */
+
+void notify_progress(void)
+{
+    atomic_store_explicit(&progress, true, memory_order_relaxed);
+}
+
 static int64_t used_us(clockid_t clock)
 {
     struct timespec used = {0};
@@ -58,12 +66,13 @@ static int64_t used_us(clockid_t clock)
     return (int64_t)used.tv_sec * 1000000 + used.tv_nsec / 1000;
 }
 
-/* Reading a journal or filling a store uses the processor. A start that hangs does not. */
+/* Reading a journal or filling a store uses the processor. A start that hangs does not,
+ * and neither does one that waits for a database, so that reports its progress. */
 static void extend(struct chassis_timer *timer)
 {
     struct notify_start *s = chassis_container_of(timer, struct notify_start, timer);
     int64_t worked_us = used_us(CLOCK_PROCESS_CPUTIME_ID) - used_us(CLOCK_THREAD_CPUTIME_ID);
-    if (worked_us - s->worked_us >= WORK_US) {
+    if (atomic_exchange(&progress, false) || worked_us - s->worked_us >= WORK_US) {
         notify_send("EXTEND_TIMEOUT_USEC=120000000");
     }
     s->worked_us = worked_us;

@@ -1,6 +1,7 @@
 /* Opening a database: its engine, its pools, the first connection. */
 #include <dlfcn.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "base/array.h"
 #include "base/backoff.h"
@@ -44,6 +45,29 @@ static int load_engine(struct sql_database *db, struct chassis_error *err)
     return 0;
 }
 
+/* Options as other programs take them, "?mode=rwc", are no part of the file's name. But releases up to
+ * 0.5.0 made a file of the whole name, and its data must not be left behind. */
+static void drop_sqlite_options(struct sql_database *db)
+{
+    const char *path = db->url + strlen("sqlite:"), *options = strrchr(path, '?');
+    path += strncmp(path, "//", 2) == 0 ? 2 : 0;
+    if (options == NULL || strchr(options, '=') == NULL) {
+        return;
+    }
+    if (access(path, F_OK) == 0) {
+        chassis_log_warn(db->log,
+                         "the file of the database has the URL's options in its name: stop the "
+                         "service, and rename it and its -wal file",
+                         chassis_f_str("database", db->name));
+        return;
+    }
+    if (strcmp(options, "?mode=rwc") != 0) {
+        chassis_log_warn(db->log, "the options in the URL of SQLite are ignored",
+                         chassis_f_str("database", db->name));
+    }
+    db->url = chassis_arena_strndup(&db->memory, db->url, (size_t)(options - db->url));
+}
+
 static int choose_url(struct sql_database *db, struct chassis_error *err)
 {
     static const char memory[] = "sqlite::memory:";
@@ -56,6 +80,8 @@ static int choose_url(struct sql_database *db, struct chassis_error *err)
             return chassis_error_code(err, rc, "make the data directory '%s'", directory);
         }
         db->url = chassis_arena_printf(&db->memory, "sqlite://%s/%s.sqlite", directory, db->name);
+    } else if (strcmp(sql_engine_of(db->url), "sqlite") == 0) {
+        drop_sqlite_options(db);
     }
     db->in_memory = strcmp(db->url, memory) == 0 || strcmp(db->url, "sqlite://:memory:") == 0;
     return 0;
@@ -63,6 +89,7 @@ static int choose_url(struct sql_database *db, struct chassis_error *err)
 
 bool sql_boot_stopped(struct sql_database *db)
 {
+    notify_progress();
     pthread_mutex_lock(&db->c->mutex);
     bool asked = db->c->stop_asked;
     pthread_mutex_unlock(&db->c->mutex);
@@ -118,6 +145,30 @@ int sql_open(struct sql_database *db, struct chassis_error *err)
         chassis_error_clear(err);
     }
     return rc;
+}
+
+void sql_warn_of_columns(struct sql_database *db)
+{
+    struct sql_wait wait = sql_wait_for(db, db->settings.timeout_ms, sql_boot_stopped);
+    struct chassis_sql_result found = {0};
+    struct chassis_error why = {0};
+    struct chassis_arena arena;
+    struct sql_collector k;
+    struct sql_slot *slot = NULL;
+    if (sql_take(db->writers, &wait, &slot, &why) != 0) {
+        return; /* it is only advice */
+    }
+    chassis_arena_init(&arena, NULL, 0, 0);
+    sql_collector_init(&k, &arena);
+    int rc = sql_script(slot, db->engine->find_doubtful_column, &wait, &k.rows, &why);
+    sql_give(slot);
+    if (sql_collector_finish(&k, rc, &found, &why) == 0 && found.n_rows != 0) {
+        chassis_log_warn(db->log, "the type of a column changes its values",
+                         chassis_f_str("database", db->name),
+                         chassis_f_view("column", found.cells[0].view),
+                         chassis_f_view("advice", found.cells[1].view));
+    }
+    chassis_arena_fini(&arena);
 }
 
 void sql_close(struct sql_database *db)

@@ -4,7 +4,8 @@
  * to this file needs a new number in the symbol, and the engines keep exporting the old one.
  *
  * Invariants: `err` gets the database's own text, never a password. CHASSIS_UNAVAILABLE means that
- * the statement had no effect, CHASSIS_OUTCOME_UNKNOWN that the connection was lost after it was sent.
+ * the statement had no effect, CHASSIS_OUTCOME_UNKNOWN that the connection was lost after it was sent,
+ * or that no standby has confirmed it.
  * Threads: a connection is used by one thread at a time.
  */
 #ifndef CHASSIS_SQL_ENGINE_H
@@ -12,7 +13,7 @@
 
 #include <chassis/sql.h>
 
-#define SQL_ENGINE_SYMBOL "chassis_sql_engine_1"
+#define SQL_ENGINE_SYMBOL "chassis_sql_engine_2"
 
 struct sql_connection;
 
@@ -74,6 +75,27 @@ struct sql_engine {
     const char *begin_migration;
     const char *check_migration; /* before COMMIT; its rows name tables with broken references */
     const char *end_migration;   /* after the transaction; this and the last may be NULL */
+
+    /* What follows is new in number 2. */
+
+    /* Returns a column whose type changes values, and advice; or no row. */
+    const char *find_doubtful_column;
+
+    /* The rest is for an engine that is `remote`. */
+
+    /* Whether other clients get the server's connection after each transaction. */
+    bool (*is_pooled)(struct sql_connection *connection);
+    /* With a number of milliseconds after them, these set a limit for the present transaction. */
+    const char *set_idle_timeout, *set_lock_timeout;
+    const char *reset_session; /* takes back what statements have set for the connection */
+    /* Returns at most one row about what this service waits for: 1 for a lock or 0 for a standby,
+     * the server's process that is at fault, and a text that stays the same while the cause does. */
+    const char *find_stall;
 };
+
+/* A service that was built with number 1 reads only the members that it knows. */
+#define SQL_ENGINE_EXPORT_1                                                                        \
+    extern const struct sql_engine chassis_sql_engine_1                                            \
+        __attribute__((visibility("default"), alias(SQL_ENGINE_SYMBOL)))
 
 #endif

@@ -7,6 +7,8 @@ enum {
     STATEMENT_SHOWN = 300,
     SILENT_MS = 8000, /* the keeper asks far more often, unless it hangs in a statement itself */
     FAULT_MS = 60000, /* for so long a fault is shown after the last failure */
+    STALL_SHOWN_MS = 4000, /* the keeper confirms a stall each second */
+    RECONNECT_MS = 1000,   /* between two searches for a host that takes writes */
 };
 
 void sql_health_init(struct sql_database *db)
@@ -39,7 +41,8 @@ void sql_observe(struct sql_database *db, int code)
         return;
     }
     db->outage = code;
-    chassis_gauge_set(db->metrics.up, code == 0 && db->fault == SQL_SOUND);
+    chassis_gauge_set(db->metrics.up,
+                      code == 0 && db->fault == SQL_SOUND && db->stall == SQL_SOUND);
 }
 
 /* A read shows nothing about the disk's room or a lock, and a write nothing about damage elsewhere. */
@@ -51,17 +54,38 @@ void sql_observe_write(struct sql_database *db)
     }
 }
 
+void sql_observe_stall(struct sql_database *db, enum sql_fault stall)
+{
+    db->stall_ns = chassis_os_monotonic_ns();
+    db->stall = (int)stall;
+    sql_observe(db, 0);
+}
+
+static bool is_read_only(const struct sql_database *db, int code, const char *text)
+{
+    return code == CHASSIS_UNAVAILABLE &&
+           strstr(text, db->engine->remote ? "SQLSTATE 25006" : "readonly database") != NULL;
+}
+
+void sql_observe_read_only(struct sql_database *db, int code, const struct chassis_error *why)
+{
+    if (is_read_only(db, code, why->text) && ms_since(db->read_only_ns) > RECONNECT_MS) {
+        db->read_only_ns = chassis_os_monotonic_ns();
+    }
+}
+
 static enum sql_fault fault_of(const struct sql_database *db, int code, const char *text)
 {
     if (code == CHASSIS_NO_SPACE || code == CHASSIS_CORRUPT) {
         return code == CHASSIS_CORRUPT ? SQL_DAMAGED : SQL_FULL;
     }
-    if (code == CHASSIS_UNAVAILABLE &&
-        strstr(text, db->engine->remote ? "SQLSTATE 25006" : "readonly database") != NULL) {
+    if (is_read_only(db, code, text)) {
         return SQL_READ_ONLY;
     }
     if (db->engine->remote) {
-        return SQL_SOUND;
+        bool unreplicated =
+            code == CHASSIS_OUTCOME_UNKNOWN && strstr(text, "is not replicated") != NULL;
+        return unreplicated ? SQL_UNREPLICATED : SQL_SOUND;
     }
     if (code == CHASSIS_UNAVAILABLE || code == CHASSIS_OUTCOME_UNKNOWN) {
         return SQL_DISK_FAILS;
@@ -127,16 +151,23 @@ int sql_report_mistake(struct sql_database *db, const struct chassis_error *why,
 /* The service stays ready: all its instances have the same database, and some calls need none. */
 enum chassis_check_state sql_check(void *data, struct chassis_buf *ret_why)
 {
-    static const char *const faults[] = {[SQL_FULL] = "the disk of the database is full",
-                                         [SQL_READ_ONLY] = "the database is read-only",
-                                         [SQL_LOCKED] = "another process has locked the database",
-                                         [SQL_DISK_FAILS] = "the disk of the database fails",
-                                         [SQL_DAMAGED] = "the database is damaged"};
+    static const char *const faults[] = {
+        [SQL_FULL] = "the disk of the database is full",
+        [SQL_READ_ONLY] = "the database is read-only",
+        [SQL_LOCKED] = "another process has locked the database",
+        [SQL_DISK_FAILS] = "the disk of the database fails",
+        [SQL_DAMAGED] = "the database is damaged",
+        [SQL_ROWS_LOCKED] =
+            "another transaction has locked a table or rows that statements wait for",
+        [SQL_UNREPLICATED] = "no synchronous standby confirms the commits of the database"};
     struct sql_database *db = data;
     if (db->fault != SQL_SOUND && ms_since(db->fault_ns) > FAULT_MS) {
         db->fault = SQL_SOUND;
     }
-    int outage = db->outage, fault = db->fault;
+    if (db->stall != SQL_SOUND && ms_since(db->stall_ns) > STALL_SHOWN_MS) {
+        db->stall = SQL_SOUND;
+    }
+    int outage = db->outage, stall = db->stall, fault = stall != SQL_SOUND ? stall : db->fault;
     if (outage != 0) {
         chassis_buf_printf(ret_why, "the database cannot be used (%s): the log says why",
                            chassis_status_text(outage));

@@ -21,7 +21,7 @@ struct sql_settings {
     const char *url, *password_secret, *engines;
     int64_t connections;
     int migrate;
-    uint64_t timeout_ms, wait_ms, migrate_timeout_ms;
+    uint64_t timeout_ms, idle_timeout_ms, wait_ms, migrate_timeout_ms, migrate_lock_timeout_ms;
 };
 
 /* The right to one connection. */
@@ -66,7 +66,23 @@ struct sql_metrics {
 };
 
 /* What is wrong with a database that answers. */
-enum sql_fault { SQL_SOUND, SQL_FULL, SQL_READ_ONLY, SQL_LOCKED, SQL_DISK_FAILS, SQL_DAMAGED };
+enum sql_fault {
+    SQL_SOUND,
+    SQL_FULL,
+    SQL_READ_ONLY,
+    SQL_LOCKED,
+    SQL_DISK_FAILS,
+    SQL_DAMAGED,
+    SQL_ROWS_LOCKED,
+    SQL_UNREPLICATED
+};
+
+/* What statements were last seen to wait for. */
+struct sql_stall {
+    char cause[64];
+    uint64_t asked_ns, since_ns;
+    bool logged;
+};
 
 struct sql_database {
     struct chassis_sql handle;
@@ -90,6 +106,10 @@ struct sql_database {
     atomic_int outage;                   /* the status that showed it; 0 = none */
     atomic_int fault;                    /* enum sql_fault */
     _Atomic uint64_t fault_ns;           /* when it last made a statement fail */
+    atomic_int stall;                    /* enum sql_fault: what statements wait for */
+    _Atomic uint64_t stall_ns;           /* when that was last seen */
+    _Atomic uint64_t slow_ns;            /* when a statement of a call was last slow */
+    _Atomic uint64_t read_only_ns;       /* connections from before this may lead to a standby */
     _Atomic uint64_t answered_ns;        /* the last sign of life */
     _Atomic uint64_t lost_ns;            /* when a connection was last found broken */
     _Atomic uint64_t log_second, logged; /* failures in the log, of the present second */
@@ -101,6 +121,7 @@ struct sql_wait {
     struct sql_database *db;
     struct chassis_call *call; /* may be NULL */
     uint64_t until_ns;
+    uint64_t slow_ns;                      /* from then on it counts as slow */
     bool (*stop)(struct sql_database *db); /* may be NULL */
 };
 
@@ -149,6 +170,9 @@ void sql_health_init(struct sql_database *db);
 void sql_observe(struct sql_database *db, int code);
 /* After a commit that has changed rows. */
 void sql_observe_write(struct sql_database *db);
+void sql_observe_stall(struct sql_database *db, enum sql_fault stall);
+/* After a statement: if the server is read-only, all connections are made anew. */
+void sql_observe_read_only(struct sql_database *db, int code, const struct chassis_error *why);
 /* Logs `why`, counts the failure, and tells `err` and the thread's call the status. */
 int sql_report(struct sql_database *db, const char *statement, int code,
                const struct chassis_error *why, struct chassis_error *err);
@@ -156,6 +180,9 @@ int sql_report(struct sql_database *db, const char *statement, int code,
 int sql_report_mistake(struct sql_database *db, const struct chassis_error *why,
                        struct chassis_error *err);
 enum chassis_check_state sql_check(void *db, struct chassis_buf *ret_why);
+
+/* stalls.c: a step of the keeper */
+void sql_stall_check(struct sql_database *db, struct sql_stall *stall);
 
 /* result.c */
 void sql_collector_init(struct sql_collector *k, struct chassis_arena *arena);
@@ -177,6 +204,9 @@ int sql_has_table(struct sql_wait *wait, const char *name, bool *ret_has,
 
 /* transaction.c */
 bool sql_in_transaction(const struct sql_database *db); /* on this thread */
+/* Runs `begin`. A server ends the transaction if this process then stands still in it. */
+int sql_begin(struct sql_slot *slot, const char *begin, struct sql_wait *wait,
+              struct chassis_error *why);
 /* Whether work that failed like this in its `attempt` (from 1) should run again. */
 bool sql_may_retry(struct sql_wait *wait, int code, unsigned attempt);
 
@@ -184,7 +214,10 @@ bool sql_may_retry(struct sql_wait *wait, int code, unsigned attempt);
 const char *sql_engine_of(const char *url); /* NULL: the scheme is unknown */
 int sql_open(struct sql_database *db, struct chassis_error *err);
 void sql_close(struct sql_database *db);
+/* The `stop` of the start's waits. They have limits of their own, so it also asks for more time. */
 bool sql_boot_stopped(struct sql_database *db);
+/* Logs a column whose type changes values. */
+void sql_warn_of_columns(struct sql_database *db);
 
 /* migrate.c. `files` may be NULL. */
 int sql_migrate(struct sql_database *db, const struct chassis_sql_migration *files,

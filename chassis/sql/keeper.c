@@ -27,6 +27,7 @@ struct sql_keeper {
     uint64_t purge_at_ns;
     struct chassis_error failure; /* of the last probe that failed */
     uint64_t failed_after_ns;     /* the last sign of life before it */
+    struct sql_stall stall;
     atomic_bool stopping;
 
     pthread_mutex_t mutex; /* guards the rest */
@@ -125,7 +126,11 @@ static void run_step(struct chassis_task *task)
     struct sql_keeper *k = chassis_container_of(task, struct sql_keeper, step);
     enum sql_relay_state relay = SQL_RELAY_EMPTY;
     bool more = false;
-    if (probe(k->db) && k->relay != NULL) {
+    bool answers = probe(k->db);
+    if (answers) {
+        sql_stall_check(k->db, &k->stall);
+    }
+    if (answers && k->relay != NULL) {
         relay = sql_relay_step(k->relay);
         more = purge(k) || relay == SQL_RELAY_MORE;
     }

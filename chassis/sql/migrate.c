@@ -1,10 +1,13 @@
 /* Brings a database to the last migration. */
+#include <inttypes.h>
+
+#include "base/backoff.h"
 #include "base/view.h"
 #include "sql/internal.h"
 #include "sql/migration_files.h"
 #include "sql/scan.h"
 
-enum { LOCK_PAUSE_MS = 100 };
+enum { LOCK_PAUSE_MS = 100, RETRY_FIRST_MS = 1000, RETRY_MAX_MS = 15000 };
 
 /* The chassis' own tables have migrations like those of a service. Never change a released one. */
 #define OWN_SERVICE "(chassis)"
@@ -87,19 +90,59 @@ static int record(const struct plan *p, struct sql_slot *slot, struct sql_wait *
     return sql_collector_finish(&k, rc, NULL, err);
 }
 
-/* Runs the bytes from `begin` to `end` of the step. */
-static int run_text(const struct plan *p, struct sql_slot *slot, const char *begin, const char *end,
-                    struct sql_wait *wait, struct chassis_error *err)
+/* Runs the bytes from `begin` to `end` of the step, in one request with `before` and `after`. */
+static int run_text(const struct plan *p, struct sql_slot *slot, const char *before,
+                    const char *begin, const char *end, const char *after, struct sql_wait *wait,
+                    struct chassis_error *err)
 {
     const struct sql_step *step = &p->steps.items[p->done];
-    const char *text = chassis_arena_strndup(p->arena, begin, (size_t)(end - begin));
-    size_t offset = SIZE_MAX;
-    int rc = p->db->engine->script(slot->connection, text, &wait->limit, NULL, &offset, err);
+    struct chassis_buf text = {0};
+    size_t offset = SIZE_MAX, len = (size_t)(end - begin);
+    chassis_buf_printf(&text, "%s%.*s\n%s", before, (int)len, begin, after);
+    int rc = p->db->engine->script(slot->connection, (const char *)text.data, &wait->limit, NULL,
+                                   &offset, err);
+    chassis_buf_fini(&text);
     if (rc != 0 && (offset != SIZE_MAX || begin != step->text)) {
-        offset = (size_t)(begin - step->text) + (offset != SIZE_MAX ? offset : 0);
+        offset = offset != SIZE_MAX && offset > strlen(before) ? offset - strlen(before) : 0;
+        offset = (size_t)(begin - step->text) + (offset < len ? offset : len);
         chassis_error_wrap(err, "line %zu", sql_line_at(step->text, offset));
     }
     return rc;
+}
+
+/* Limits how long the present transaction waits for a lock. All later statements on that table wait
+ * behind it, also the reads of the release that is running. */
+static const char *lock_timeout(const struct plan *p)
+{
+    const struct sql_database *db = p->db;
+    return db->engine->remote && db->settings.migrate_lock_timeout_ms != 0
+               ? chassis_arena_printf(p->arena, "%s %" PRIu64 ";", db->engine->set_lock_timeout,
+                                      db->settings.migrate_lock_timeout_ms)
+               : "";
+}
+
+/* After a transaction that got no lock: rolls it back, and lets the others work for a while.
+ * False: the failure is another, or the time is over. */
+static bool step_back(const struct plan *p, struct sql_slot *slot, unsigned attempt,
+                      struct sql_wait *wait, struct chassis_error *err)
+{
+    struct chassis_error why = {0};
+    if (!p->db->engine->remote || err->code != CHASSIS_ABORTED ||
+        sql_script(slot, "ROLLBACK", wait, NULL, &why) != 0) {
+        return false;
+    }
+    uint64_t pause_ms = backoff_ceiling(RETRY_FIRST_MS, RETRY_MAX_MS, attempt);
+    chassis_log_warn(p->db->log, "a migration waits for another transaction: trying again",
+                     chassis_f_str("database", p->db->name),
+                     chassis_f_str("file", p->steps.items[p->done].path),
+                     chassis_f_u64("pause_ms", pause_ms), chassis_f_err(err));
+    int rc = sql_pause(wait, pause_ms * CHASSIS_NS_PER_MS);
+    if (rc != 0) {
+        err->code = rc;
+        return false;
+    }
+    chassis_error_clear(err);
+    return true;
 }
 
 static int check_references(const struct plan *p, struct sql_slot *slot, struct sql_wait *wait,
@@ -119,35 +162,124 @@ static int check_references(const struct plan *p, struct sql_slot *slot, struct 
     return rc;
 }
 
+/* A pooler gives the server's connection to others, with all that the migration has set. So that is
+ * reset in the request that commits. The transaction that is left open then makes PgBouncer close the
+ * connection, which also covers temporary tables and what its own connect_query had set. */
+static int commit(const struct plan *p, struct sql_slot *slot, struct sql_wait *wait,
+                  struct chassis_error *err)
+{
+    const struct sql_engine *engine = p->db->engine;
+    const char *text =
+        engine->remote && engine->is_pooled(slot->connection)
+            ? chassis_arena_printf(p->arena, "COMMIT; %s; COMMIT; BEGIN", engine->reset_session)
+            : "COMMIT";
+    return sql_script(slot, text, wait, NULL, err);
+}
+
 /* The row comes first. If a killed process still has this step open in the server, it waits. */
-static int run_in_transaction(const struct plan *p, struct sql_slot *slot, struct sql_wait *wait,
+static int try_in_transaction(const struct plan *p, struct sql_slot *slot, struct sql_wait *wait,
                               struct chassis_error *err)
 {
     const struct sql_engine *engine = p->db->engine;
     const char *text = p->steps.items[p->done].text;
-    int rc = sql_script(slot, engine->begin_migration, wait, NULL, err);
-    rc = rc == 0 ? record(p, slot, wait, err) : rc;
-    if (rc == CHASSIS_ALREADY_EXISTS) {
-        return CHASSIS_BUSY;
+    int rc = sql_begin(slot, engine->begin_migration, wait, err);
+    if (rc == 0) {
+        rc = record(p, slot, wait, err);
     }
-    rc = rc == 0 ? run_text(p, slot, text, text + strlen(text), wait, err) : rc;
+    if (rc != 0) {
+        return rc == CHASSIS_ALREADY_EXISTS ? CHASSIS_BUSY : rc;
+    }
+    rc = run_text(p, slot, lock_timeout(p), text, text + strlen(text), "", wait, err);
     if (rc == 0 && engine->check_migration != NULL) {
         rc = check_references(p, slot, wait, err);
     }
-    return rc == 0 ? sql_script(slot, "COMMIT", wait, NULL, err) : rc;
+    return rc == 0 ? commit(p, slot, wait, err) : rc;
 }
 
-/* PostgreSQL makes one transaction of statements that come together. */
+static int run_in_transaction(const struct plan *p, struct sql_slot *slot, struct sql_wait *wait,
+                              struct chassis_error *err)
+{
+    for (unsigned attempt = 0;; attempt++) {
+        int rc = try_in_transaction(p, slot, wait, err);
+        if (rc != CHASSIS_ABORTED) {
+            return rc;
+        }
+        if (!step_back(p, slot, attempt, wait, err)) {
+            return err->code;
+        }
+    }
+}
+
+/* Runs one statement of a file without a transaction, on a server.
+ *
+ * Statements that come in one request are one transaction. So the lock timeout comes with each. Behind
+ * a pooler each may get another connection, so the file's `settings` come with it too, and are reset
+ * after it. A statement that the server refuses in a transaction runs alone. */
+static int run_statement(const struct plan *p, struct sql_slot *slot, const char *begin,
+                         const char *settings, struct sql_wait *wait, struct chassis_error *err)
+{
+    const struct sql_engine *engine = p->db->engine;
+    const char *end = sql_statement_end(begin), *before = "", *after = "";
+    bool outside = engine->state(slot->connection) == SQL_IDLE;
+    bool controls = sql_kind_of(begin) == SQL_CONTROLS;
+    if (outside) {
+        before = chassis_arena_printf(p->arena, "%s%s", lock_timeout(p), settings);
+    }
+    bool sets =
+        settings[0] != '\0' || (engine->is_pooled(slot->connection) && sql_sets_session(begin));
+    if (sets && outside != controls) {
+        after = chassis_arena_printf(p->arena, "; %s", engine->reset_session);
+    }
+    if (!sql_has_word(begin, "CONCURRENTLY")) {
+        int rc = run_text(p, slot, before, begin, end, after, wait, err);
+        if (rc == 0 || !outside ||
+            (strstr(err->text, "SQLSTATE 25001") == NULL &&
+             strstr(err->text, "SQLSTATE 2D000") == NULL)) {
+            return rc;
+        }
+        chassis_error_clear(err);
+    }
+    if (outside && settings[0] != '\0') {
+        chassis_log_warn(
+            p->db->log,
+            "behind a pooler, this statement runs without the settings of its migration",
+            chassis_f_str("file", p->steps.items[p->done].path),
+            chassis_f_view("statement", chassis_view(begin, strcspn(begin, ";\n"))));
+    }
+    return run_text(p, slot, "", begin, end, "", wait, err);
+}
+
+/* After a lock timeout it goes on with that statement, or with the BEGIN of the file before it. */
+static int run_statements(const struct plan *p, struct sql_slot *slot, struct sql_wait *wait,
+                          struct chassis_error *err)
+{
+    const struct sql_engine *engine = p->db->engine;
+    const char *s = sql_statement_begin(p->steps.items[p->done].text), *again = s, *settings = "";
+    unsigned attempt = 0;
+    while (s != NULL) {
+        const char *end = sql_statement_end(s);
+        again = engine->state(slot->connection) == SQL_IDLE ? s : again;
+        int rc = run_statement(p, slot, s, settings, wait, err);
+        /* An index that was built concurrently has left an invalid one behind. */
+        if (rc != 0 &&
+            (sql_has_word(s, "CONCURRENTLY") || !step_back(p, slot, attempt++, wait, err))) {
+            return err->code;
+        }
+        if (rc == 0 && engine->is_pooled(slot->connection) && sql_sets_session(s)) {
+            settings = chassis_arena_printf(p->arena, "%s%.*s\n;", settings, (int)(end - s), s);
+        }
+        s = rc == 0 ? sql_statement_begin(end) : again;
+    }
+    return 0;
+}
+
 static int run_without_transaction(const struct plan *p, struct sql_slot *slot,
                                    struct sql_wait *wait, struct chassis_error *err)
 {
-    const char *text = p->steps.items[p->done].text, *end;
-    int rc = 0;
-    for (const char *s = sql_statement_begin(text); rc == 0 && s != NULL;
-         s = sql_statement_begin(end)) {
-        end = p->db->engine->remote ? sql_statement_end(s) : s + strlen(s);
-        rc = run_text(p, slot, s, end, wait, err);
-    }
+    const char *text = p->steps.items[p->done].text;
+    int rc = p->db->engine->remote
+                 ? run_statements(p, slot, wait, err)
+                 : run_text(p, slot, "", text, text + strlen(text), "", wait, err);
     if (rc == 0 && p->db->engine->state(slot->connection) == SQL_IN_TRANSACTION) {
         return chassis_error_set(err, CHASSIS_CONFIG, "it leaves a transaction open: add COMMIT");
     }

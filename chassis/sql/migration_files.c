@@ -1,6 +1,7 @@
 #include "sql/migration_files.h"
 
 #include "auth/auth.h"
+#include "base/array.h"
 #include "base/hex.h"
 #include "base/text.h"
 #include "base/view.h"
@@ -61,6 +62,72 @@ static bool says_no_transaction(const char *text)
            strchr("\n", text[strlen(words) + strspn(text + strlen(words), " \t")]) != NULL;
 }
 
+enum mark { MARK_NONE, MARK_UP, MARK_DOWN, MARK_NO_TRANSACTION };
+
+/* The comments by which goose, sql-migrate, dbmate and tern divide a file. */
+static enum mark mark_of(const char *comment)
+{
+    static const struct {
+        const char *words;
+        enum mark mark;
+    } marks[] = {
+        {"+goose up", MARK_UP},
+        {"+goose down", MARK_DOWN},
+        {"+goose no transaction", MARK_NO_TRANSACTION},
+        {"+migrate up", MARK_UP},
+        {"+migrate down", MARK_DOWN},
+        {"migrate:up", MARK_UP},
+        {"migrate:down", MARK_DOWN},
+        {"create above / drop below", MARK_DOWN},
+    };
+    const char *text = comment + strspn(comment, "- \t");
+    for (size_t i = 0; i < ARRAY_LEN(marks); i++) {
+        size_t len = strlen(marks[i].words);
+        if (strncasecmp(text, marks[i].words, len) == 0 && strchr(" \t\n", text[len]) != NULL) {
+            return marks[i].mark;
+        }
+    }
+    return MARK_NONE;
+}
+
+static bool line_has(const char *line, const char *words)
+{
+    return memmem(line, strcspn(line, "\n"), words, strlen(words)) != NULL;
+}
+
+/* Lines keep their numbers. */
+static void blank(char *from, const char *end)
+{
+    for (; from < end; from++) {
+        *from = *from == '\n' ? '\n' : ' ';
+    }
+}
+
+/* Blanks the steps down of a file that was written for another tool, which would undo the step up.
+ * False: the file asks to run outside a transaction. */
+static bool keep_up_section(char *text)
+{
+    char *down = NULL;
+    bool in_transaction = true;
+    for (const char *c = text; (c = sql_line_comment(c)) != NULL; c += strcspn(c, "\n")) {
+        enum mark mark = mark_of(c);
+        if (mark == MARK_NO_TRANSACTION || (mark == MARK_UP && (line_has(c, "transaction:false") ||
+                                                                line_has(c, "notransaction")))) {
+            in_transaction = false;
+        }
+        if (mark == MARK_DOWN && down == NULL) {
+            down = text + (c - text);
+        } else if (mark == MARK_UP && down != NULL) {
+            blank(down, c);
+            down = NULL;
+        }
+    }
+    if (down != NULL) {
+        blank(down, down + strlen(down));
+    }
+    return in_transaction;
+}
+
 /* A COMMIT would leave half a step behind. END also closes the body of a trigger, so it only counts
  * outside of one. */
 static int check_statements(const struct sql_step *step, struct chassis_error *err)
@@ -96,12 +163,13 @@ static int read_step(const struct chassis_sql_migration *file, struct chassis_ar
         text.len--;
     }
     step->path = file->path;
-    step->text = chassis_arena_text(arena, chassis_buf_view(&text));
+    char *whole = chassis_arena_text(arena, chassis_buf_view(&text));
+    step->text = whole;
     chassis_buf_fini(&text);
     chassis_auth_sha256(chassis_view_str(step->text), hash);
     hex_encode(hash, sizeof hash, hex);
     step->checksum = chassis_arena_strdup(arena, hex);
-    step->in_transaction = !says_no_transaction(step->text);
+    step->in_transaction = keep_up_section(whole) && !says_no_transaction(whole);
     return check_statements(step, err);
 }
 

@@ -6,8 +6,9 @@
 
 struct sql_step {
     const char *path;
-    const char *text;     /* UTF-8 with '\n' */
-    const char *checksum; /* SHA-256 of the text without white space at its end, in hexadecimal */
+    const char *text; /* UTF-8 with '\n'; a section Down is blank */
+    const char
+        *checksum; /* SHA-256 of the file's text without white space at its end, in hexadecimal */
     bool in_transaction;
 };
 

@@ -166,7 +166,8 @@ static bool is_usable(struct sql_slot *slot, const struct sql_wait *wait)
         return state != SQL_BROKEN;
     }
     uint64_t now_ns = chassis_os_monotonic_ns();
-    if (state == SQL_BROKEN || now_ns - slot->opened_ns > LIFE_MS * CHASSIS_NS_PER_MS) {
+    if (state == SQL_BROKEN || now_ns - slot->opened_ns > LIFE_MS * CHASSIS_NS_PER_MS ||
+        slot->opened_ns < db->read_only_ns) {
         return false;
     }
     if (state == SQL_CONNECTING ||

@@ -128,8 +128,38 @@ enum sql_kind sql_kind_of(const char *statement)
 
 bool sql_opens_body(const char *statement)
 {
-    static const char *const begin[] = {"BEGIN", NULL};
-    return statement_has(statement, begin);
+    return sql_has_word(statement, "BEGIN");
+}
+
+bool sql_has_word(const char *statement, const char *word)
+{
+    return statement_has(statement, (const char *const[]){word, NULL});
+}
+
+bool sql_sets_session(const char *statement)
+{
+    static const char *const sets[] = {"SET", "RESET", NULL};
+    static const char *const local[] = {"LOCAL", "TRANSACTION", "CONSTRAINTS", NULL};
+    struct chassis_view first = next_token(&statement);
+    if (chassis_view_is_nocase(first, "SELECT")) {
+        return sql_has_word(statement, "SET_CONFIG");
+    }
+    return is_one_of(first, sets) && !is_one_of(next_token(&statement), local);
+}
+
+const char *sql_line_comment(const char *text)
+{
+    for (;;) {
+        text += strspn(text, " \t\r\n\f");
+        if (*text == '\0' || (text[0] == '-' && text[1] == '-')) {
+            return *text != '\0' ? text : NULL;
+        }
+        if (text[0] == '/' && text[1] == '*') {
+            text = after_comment(text);
+        } else {
+            next_token(&text);
+        }
+    }
 }
 
 const char *sql_statement_begin(const char *text)

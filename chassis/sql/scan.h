@@ -14,6 +14,12 @@ enum sql_kind {
 enum sql_kind sql_kind_of(const char *statement);
 /* Whether it has the BEGIN of a trigger's or function's body, which a later END closes. */
 bool sql_opens_body(const char *statement);
+/* Whether it changes a setting for the rest of its connection. */
+bool sql_sets_session(const char *statement);
+/* `word` is in upper case. Quoted texts and comments do not count. */
+bool sql_has_word(const char *statement, const char *word);
+/* The next "--" that begins a comment; NULL if there is none. */
+const char *sql_line_comment(const char *text);
 
 /* The first word of the next statement, after comments and semicolons; NULL if there is none. */
 const char *sql_statement_begin(const char *text);

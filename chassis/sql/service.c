@@ -28,6 +28,9 @@ static const struct chassis_config_key keys[] = {
      .help = "Most connections for statements; one more holds locks."},
     {KEY(timeout_ms, DURATION, "timeout"), .initial = "30s", .min = 1, .max = DAY_MS,
      .help = "Longest time of a statement, with the wait for a connection."},
+    {KEY(idle_timeout_ms, DURATION, "idle_timeout"), .initial = "30s", .max = DAY_MS,
+     .help = "PostgreSQL ends a transaction that sends nothing for so long, but not before the "
+             "deadline of its call; 0 = as the server says."},
     {KEY(wait_ms, DURATION, "wait"), .initial = "5m", .min = 1, .max = DAY_MS,
      .help = "How long the start waits for the database."},
     {KEY(migrate, ENUM, "migrate"), .initial = "run",
@@ -35,6 +38,9 @@ static const struct chassis_config_key keys[] = {
      .help = "At the start: run new migrations, refuse to start if there are any, or ignore them."},
     {KEY(migrate_timeout_ms, DURATION, "migrate_timeout"), .initial = "1h", .min = 1, .max = DAY_MS,
      .help = "Longest time of a migration, and of the wait for those of another process."},
+    {KEY(migrate_lock_timeout_ms, DURATION, "migrate_lock_timeout"), .initial = "2s", .max = DAY_MS,
+     .help = "How long a migration waits for a lock of PostgreSQL before it steps back and tries "
+             "again; 0 = no limit."},
     {KEY(engines, STRING, "engines"),
      .help =
          "Where sql-sqlite.so and sql-postgres.so are; unset = lib/draft beside the program, or "
@@ -101,6 +107,7 @@ static int open_all(struct chassis *c, struct chassis_error *err)
             close_all(c);
             return chassis_error_wrap(err, "%s", db->name);
         }
+        sql_warn_of_columns(db);
         db->open = true;
         sql_advertise_file(db);
     }

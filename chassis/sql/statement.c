@@ -91,6 +91,7 @@ static int execute(const struct request *r, struct sql_slot *slot)
     sql_collector_init(&k, r->arena);
     int rc = db->engine->execute(slot->connection, &r->query, &r->wait->limit, &k.rows, r->why);
     sql_observe(db, rc);
+    sql_observe_read_only(db, rc, r->why);
     slot->changed = slot->changed || k.rows.changed != 0;
     return sql_collector_finish(&k, rc, r->result, r->why);
 }
@@ -103,7 +104,7 @@ static int read_again(const struct request *r)
     int rc = sql_take(&r->wait->db->pool, r->wait, &slot, r->why);
     if (rc == 0) {
         chassis_counter_add(r->wait->db->metrics.retries, 1);
-        rc = sql_script(slot, "BEGIN READ ONLY", r->wait, NULL, r->why);
+        rc = sql_begin(slot, "BEGIN READ ONLY", r->wait, r->why);
         rc = rc == 0 ? execute(r, slot) : rc;
         sql_give(slot);
     }

@@ -1,4 +1,8 @@
 /* Transactions, and when work is run again. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/param.h>
+
 #include <chassis/trace.h>
 
 #include "sql/internal.h"
@@ -24,6 +28,26 @@ bool sql_may_retry(struct sql_wait *wait, int code, unsigned attempt)
             : code == CHASSIS_UNAVAILABLE && wait->db->engine->remote && attempt < LOST_ATTEMPTS;
     chassis_counter_add(wait->db->metrics.retries, retry);
     return retry;
+}
+
+/* The limit is idle_timeout, or the time until the call's deadline if that is longer. Without one, a
+ * process that hangs would keep its locks for as long as its machine answers keepalives. */
+int sql_begin(struct sql_slot *slot, const char *begin, struct sql_wait *wait,
+              struct chassis_error *why)
+{
+    const struct sql_database *db = wait->db;
+    uint64_t ms = db->settings.idle_timeout_ms;
+    char text[160];
+    if (!db->engine->remote || ms == 0) {
+        return sql_script(slot, begin, wait, NULL, why);
+    }
+    uint64_t left_ns = wait->call != NULL ? chassis_call_time_left_ns(wait->call) : UINT64_MAX;
+    if (left_ns != UINT64_MAX) {
+        ms = MAX(ms, left_ns / CHASSIS_NS_PER_MS + 1);
+    }
+    snprintf(text, sizeof text, "%s; %s %" PRIu64, begin, db->engine->set_idle_timeout,
+             MIN(ms, INT32_MAX));
+    return sql_script(slot, text, wait, NULL, why);
 }
 
 /* Once COMMIT is sent, the end of the call does not stop the wait for its outcome. */
@@ -53,7 +77,7 @@ static int run_once(struct sql_transaction *txn, chassis_sql_work work, void *da
     struct sql_database *db = txn->handle.db;
     struct chassis_error why = {0};
     struct sql_wait wait = sql_wait_of_call(db);
-    int rc = sql_script(txn->slot, db->engine->begin, &wait, NULL, &why);
+    int rc = sql_begin(txn->slot, db->engine->begin, &wait, &why);
     if (rc != 0) {
         rc = rc == CHASSIS_OUTCOME_UNKNOWN ? CHASSIS_UNAVAILABLE : rc;
         sql_report(db, "BEGIN", rc, &why, &txn->failure);

@@ -2,7 +2,7 @@
 #include "base/backoff.h"
 #include "sql/internal.h"
 
-enum { RETRY_FIRST_MS = 2, RETRY_MAX_MS = 250 };
+enum { RETRY_FIRST_MS = 2, RETRY_MAX_MS = 250, SLOW_MS = 200 };
 
 struct chassis_call *sql_call(void)
 {
@@ -17,6 +17,10 @@ static int check(struct sql_limit *limit)
     uint64_t left_ns = w->until_ns > now_ns ? w->until_ns - now_ns : 0;
     uint64_t call_ns = w->call != NULL ? chassis_call_time_left_ns(w->call) : UINT64_MAX;
     left_ns = call_ns < left_ns ? call_ns : left_ns;
+    if (now_ns > w->slow_ns) {
+        w->db->slow_ns = now_ns;
+        notify_progress(); /* a runner's `prepare` is a part of the start */
+    }
     if (left_ns == 0) {
         return CHASSIS_DEADLINE_EXCEEDED;
     }
@@ -34,6 +38,7 @@ struct sql_wait sql_wait_for(struct sql_database *db, uint64_t ms,
     return (struct sql_wait){.limit.check = check,
                              .db = db,
                              .until_ns = chassis_os_monotonic_ns() + ms * CHASSIS_NS_PER_MS,
+                             .slow_ns = UINT64_MAX,
                              .stop = stop};
 }
 
@@ -41,6 +46,7 @@ struct sql_wait sql_wait_of_call(struct sql_database *db)
 {
     struct sql_wait wait = sql_wait_for(db, db->settings.timeout_ms, NULL);
     wait.call = sql_call();
+    wait.slow_ns = chassis_os_monotonic_ns() + SLOW_MS * CHASSIS_NS_PER_MS;
     return wait;
 }
 

@@ -1,14 +1,16 @@
 #!/usr/bin/python3
 """Migrations, on SQLite and PostgreSQL."""
 import contextlib
+import hashlib
 import os
+import socket
 import sqlite3
 
 import lib  # noqa: F401
 import ledger
 from e2e import check, main, wait_for
 from ledger import Ledger
-from postgres_server import Postgres
+from postgres_server import Postgres, Session, pgbouncer
 
 FIRST = "CREATE TABLE runs (\n  step text -- größer\n);\nINSERT INTO runs VALUES ('one');\n"
 
@@ -16,17 +18,17 @@ FIRST = "CREATE TABLE runs (\n  step text -- größer\n);\nINSERT INTO runs VALU
 class Project:
     """A folder of migrations and a database."""
 
-    def __init__(self, running, pg=None):
+    def __init__(self, running, pg=None, port=None):
         self.running, self.pg, self.folder = running, pg, running.directory("migrations")
-        self.flags = ledger.postgres(running, pg.port) if pg else ledger.sqlite(running)
+        self.flags = ledger.postgres(running, port or pg.port) if pg else ledger.sqlite(running)
 
     def write(self, name, text):
         with open(f"{self.folder}/{name}", "wb") as f:
             f.write(text if isinstance(text, bytes) else text.encode())
 
-    def instance(self, *flags, name="ledger"):
+    def instance(self, *flags, name="ledger", **env):
         return Ledger(self.running, [*self.flags, *flags],
-                      env={"LEDGER_MIGRATIONS": self.folder, "LEDGER_NAME": name})
+                      env={"LEDGER_MIGRATIONS": self.folder, "LEDGER_NAME": name, **env})
 
     def migrate(self, code, words, text, *flags, **options):
         got, log = self.instance(*flags or ["--migrate"], **options).exit_code()
@@ -133,4 +135,77 @@ def on_postgres(running):
              lambda: pg.sql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'") == "1")
 
 
-main(on_sqlite, copying_a_table_keeps_what_refers_to_it, on_postgres)
+def only_the_step_up_of_another_tool_runs(running):
+    p = Project(running)
+    p.write("0001_runs.sql", FIRST)
+    for n, (up, down) in enumerate((("-- +goose Up", "-- +goose Down"), ("-- migrate:up", "-- migrate:down"),
+                                    ("-- +migrate Up", "-- +migrate Down"),
+                                    ("", "---- create above / drop below ----")), 2):
+        p.write(f"000{n}_a.sql", f"{up}\nINSERT INTO runs VALUES ('\n{down}\n');\n/*\n{down}\n*/\n"
+                f"INSERT INTO runs VALUES ('up');\n{down}\nDROP TABLE runs;\nCOMMIT;")
+    p.write("0006_a.sql", "-- +goose NO TRANSACTION\n-- +goose Down\nDROP TABLE runs;\n-- +goose Up\nVACUUM;")
+    p.write("0007_a.sql", "-- migrate:up transaction:false\nVACUUM;\n-- migrate:down")
+    p.migrate(0, "0007_a.sql", "files of goose, dbmate, sql-migrate and tern")
+    check(p.column("SELECT count(*) FROM runs WHERE step = 'up'") == ["4"], "marks in texts are text")
+    with open(f"{p.folder}/0002_a.sql", "rb") as f:
+        check(p.column("SELECT checksum FROM draft_migrations WHERE name = '0002_a.sql'")
+              == [hashlib.sha256(f.read()).hexdigest()], "the checksum is that of the whole file")
+    p.write("0008_a.sql", "CREATE TABLE documents (body jsonb)")
+    p.migrate(0, "documents.body", "a type that SQLite takes for a number is named")
+
+
+def a_migration_steps_back_for_a_long_reader(running):
+    pg = running.add(Postgres(timezone="Europe/Berlin"))
+    p = Project(running, pg)
+    p.write("0001_runs.sql", FIRST)
+    old = p.instance().start()
+    for name, text in (("0002_a.sql", "ALTER TABLE runs ADD a timestamp"),
+                       ("0003_b.sql", "-- no transaction\nINSERT INTO draft_inbox VALUES ('once', '', 0);"
+                        "BEGIN; INSERT INTO runs VALUES ('b'); ALTER TABLE runs ADD b int; COMMIT;"
+                        "VACUUM runs; DO $$ BEGIN COMMIT; END $$")):
+        reader = running.add(Session(pg, "BEGIN; SELECT * FROM runs"))
+        p.write(name, text)
+        new = p.instance("--databases.main.migrate_lock_timeout=100ms").service.spawn()
+        wait_for("a second attempt", lambda: new.output().count("waits for another transaction") >= 2)
+        check(old.sql("SELECT step FROM runs") == ["one"], "the running release goes on")
+        reader.remove()
+        new.listening(120).wait_ready()
+    check(p.column("SELECT step FROM runs") == ["one", "b"], "each statement has counted once")
+    check("runs.a" in new.output(), "a column without a time zone is named")
+
+
+def a_migration_leaves_no_setting_in_a_pooler(running):
+    pg = running.add(Postgres())
+    p = Project(running, pg, pgbouncer(running, pg))
+    p.write("0001_dump.sql", "SELECT pg_catalog.set_config('search_path', '', false);"
+            "CREATE TABLE public.runs (step text); CREATE SCHEMA other")
+    p.write("0002_outside.sql", "-- no transaction\nSET search_path = other; CREATE TABLE a (); BEGIN;"
+            "SET work_mem = '77MB'; CREATE TABLE b (); COMMIT; CREATE TABLE c () -- the end\n;"
+            "CREATE INDEX CONCURRENTLY ON public.runs (step)")
+    db = p.instance().start()
+    check(p.column("SELECT count(*) FROM pg_tables WHERE schemaname = 'other'") == ["3"],
+          "its settings hold for its statements")
+    check("without the settings" in db.service.output(), "or the log names the statement")
+    for _ in range(6):
+        check(db.sql("SELECT count(*), current_setting('work_mem') FROM runs") == [0, "4MB"], "and no longer")
+
+
+def a_start_that_waits_for_the_server_asks_for_more_time(running):
+    pg = running.add(Postgres())
+    p = Project(running, pg)
+    p.write("0001_slow.sql", "SELECT pg_advisory_xact_lock(1)")
+    gate = running.add(Session(pg, "SELECT pg_advisory_lock(1)"))
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind(f"\0draft-migrations-{os.getpid()}")
+        manager.settimeout(30)
+        service = p.instance("--databases.main.migrate_lock_timeout=0",
+                             NOTIFY_SOCKET=f"@draft-migrations-{os.getpid()}").service.spawn()
+        check(all(manager.recv(4096).startswith(b"EXTEND_TIMEOUT_USEC=") for _ in range(4)),
+              "again and again")
+    gate.remove()
+    service.listening(120).wait_ready()
+
+
+main(on_sqlite, copying_a_table_keeps_what_refers_to_it, on_postgres, only_the_step_up_of_another_tool_runs,
+     a_migration_steps_back_for_a_long_reader, a_migration_leaves_no_setting_in_a_pooler,
+     a_start_that_waits_for_the_server_asks_for_more_time)

@@ -11,9 +11,10 @@ import certificates
 import ledger
 import postgres_server
 import sql_suite
-from e2e import check, grpc, main, processes, refused, run, status_of, wait_for
-from ledger import Cable, Ledger, pb, statement
-from postgres_server import AS_OWNER, PASSWORD, Postgres
+from cable import Cable
+from e2e import check, grpc, main, refused, run, status_of, wait_for
+from ledger import Ledger, pb, statement
+from postgres_server import Postgres
 
 NO_SHEDDING = "--service.limits.wait=0"  # for the cases with several callers at a time
 
@@ -31,6 +32,17 @@ def on_sqlite(running):
     check(stat.S_IMODE(os.stat(f"{db.service.data}/main.sqlite").st_mode) == 0o600, "in a private file")
     check(db.sql("SELECT * FROM pragma_journal_mode, pragma_synchronous") == ["wal", 2], "WAL, FULL")
     sql_suite.run_all(db)
+
+
+def options_in_the_url_of_sqlite(running):
+    place = running.directory("db")
+    db = Ledger(running, [f"--databases.main.url=sqlite://{place}/app.db?mode=rwc"])
+    db.start().sql("INSERT INTO notes (id) VALUES ('kept')")
+    db.service.stop()
+    check(not [name for name in os.listdir(place) if "?" in name], "they are no part of the file's name")
+    os.rename(f"{place}/app.db", f"{place}/app.db?mode=rwc")
+    check(db.start().sql("SELECT id FROM notes") == ["kept"], "a file of the whole name is still used")
+    wait_for("a warning", lambda: "options in its name" in db.service.output())
 
 
 def on_postgres(running):
@@ -51,16 +63,8 @@ def on_postgres(running):
 
 
 def through_pgbouncer(running):
-    pg, place, port = running.add(Postgres()), postgres_server.directory(), processes.free_port()
-    for name, text in (("users", f'"drasi" "{PASSWORD}"\n'), ("ini", (
-            f"[databases]\nshop = host=127.0.0.1 port={pg.port}\n[pgbouncer]\nlisten_addr = 127.0.0.1\n"
-            f"listen_port = {port}\nunix_socket_dir =\nauth_type = md5\nauth_file = {place}/users\n"
-            "pool_mode = transaction\ndefault_pool_size = 3\nserver_round_robin = 1\n"))):
-        with open(f"{place}/{name}", "w", encoding="ascii") as f:
-            f.write(text)
-        os.chmod(f"{place}/{name}", 0o644)
-    running.add(processes.Server([*AS_OWNER, "/usr/sbin/pgbouncer", f"{place}/ini"], cwd="/",
-                                 log=f"{place}/log"))
+    pg = running.add(Postgres())
+    port = postgres_server.pgbouncer(running, pg)
     db = Ledger(running, [*ledger.postgres(running, port), NO_SHEDDING]).start()
     check(db.sql("SELECT count(*) FROM pg_prepared_statements") == [0], "nothing is prepared")
     sql_suite.run_all(db, pg)
@@ -186,5 +190,5 @@ def tls_and_passwords(running):
 
 
 if __name__ == "__main__":
-    main(on_sqlite, on_postgres, through_pgbouncer, lost_connections, outages, a_silent_server,
-         tls_and_passwords)
+    main(on_sqlite, options_in_the_url_of_sqlite, on_postgres, through_pgbouncer, lost_connections, outages,
+         a_silent_server, tls_and_passwords)

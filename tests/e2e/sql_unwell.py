@@ -5,8 +5,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import lib  # noqa: F401
 import ledger
+from cable import Cable
 from e2e import check, main, refused, status_of, wait_for
-from ledger import Cable, Ledger, statement
+from ledger import Ledger, statement
 from postgres_server import Postgres
 
 INSERT = "INSERT INTO notes (id) VALUES ($1)"

@@ -20,7 +20,10 @@ struct exchange {
     int refused; /* by `rows` */
     uint64_t over_ns, cancel_at_ms;
     struct job *cancel;
+    bool cancelled;    /* a request to cancel was sent */
     PGresult *failure; /* the first */
+    Oid *types;        /* gets those of a description; may be NULL */
+    int n_types;
 };
 
 /* libpq's text, on one line. */
@@ -47,7 +50,16 @@ static bool has_field(const PGresult *result, int field, const char *value)
 static void on_notice(void *data, const PGresult *notice)
 {
     struct sql_connection *c = data;
-    c->broken = c->broken || has_field(notice, PG_DIAG_SEVERITY_NONLOCALIZED, "FATAL");
+    if (has_field(notice, PG_DIAG_SEVERITY_NONLOCALIZED, "FATAL")) {
+        const char *text = PQresultErrorField(notice, PG_DIAG_MESSAGE_PRIMARY);
+        c->broken = true;
+        snprintf(c->last_words, sizeof c->last_words, ": %s", text != NULL ? text : "FATAL");
+    }
+    /* This warning has no SQLSTATE of its own, and its text is translated. */
+    if (has_field(notice, PG_DIAG_SOURCE_FUNCTION, "SyncRepWaitForLSN") &&
+        has_field(notice, PG_DIAG_SEVERITY_NONLOCALIZED, "WARNING")) {
+        c->unreplicated = true;
+    }
 }
 
 static void look_for_end(struct sql_connection *c)
@@ -56,7 +68,7 @@ static void look_for_end(struct sql_connection *c)
     if (poll(&fd, 1, 0) <= 0) {
         return;
     }
-    if (fd.revents != POLLIN || !PQconsumeInput(c->pg)) {
+    if (!PQconsumeInput(c->pg) || fd.revents != POLLIN) {
         c->broken = true;
     }
     for (PGnotify *unwanted; (unwanted = PQnotifies(c->pg)) != NULL;) { /* this parses the input */
@@ -107,6 +119,7 @@ static void cancel_if_due(struct exchange *x)
     if (over_ms(x) >= x->cancel_at_ms && (x->cancel == NULL || job_wait(x->cancel, 0))) {
         job_release(x->cancel);
         x->cancel = job_cancel(x->c->pg);
+        x->cancelled = true;
         x->cancel_at_ms = over_ms(x) + CANCEL_AGAIN_MS;
     }
 }
@@ -156,9 +169,20 @@ static bool receive(struct exchange *x)
     while (await_result(x)) {
         PGresult *result = PQgetResult(x->c->pg);
         if (result == NULL) {
-            return PQstatus(x->c->pg) == CONNECTION_OK;
+            bool connected = PQstatus(x->c->pg) == CONNECTION_OK;
+            if (!connected || PQpipelineStatus(x->c->pg) == PQ_PIPELINE_OFF) {
+                return connected;
+            }
+            continue;
         }
         ExecStatusType status = PQresultStatus(result);
+        if (status == PGRES_PIPELINE_SYNC) {
+            PQclear(result);
+            return PQexitPipelineMode(x->c->pg);
+        }
+        for (int i = 0; i < x->n_types && i < PQnparams(result); i++) {
+            x->types[i] = PQparamtype(result, i);
+        }
         if (status == PGRES_COPY_IN || status == PGRES_COPY_OUT || status == PGRES_COPY_BOTH) {
             PQclear(result);
             x->over = x->refused = CHASSIS_UNIMPLEMENTED;
@@ -177,6 +201,21 @@ static bool receive(struct exchange *x)
     return false;
 }
 
+/* A request to cancel also ends the wait for a synchronous standby. The server then answers with
+ * success and a warning, although a fail-over would lose the commit. client_min_messages can hide the
+ * warning, so no commit that such a request may have reached counts as a success. */
+static int check_confirmed(const struct exchange *x, struct chassis_error *err)
+{
+    if (x->c->unreplicated) {
+        return fail(err, CHASSIS_OUTCOME_UNKNOWN,
+                    "the commit is not replicated: no synchronous standby has confirmed it");
+    }
+    if (x->cancelled && PQtransactionStatus(x->c->pg) == PQTRANS_IDLE) {
+        return fail(err, x->over, "the statement has ended while it was being cancelled");
+    }
+    return 0;
+}
+
 static int verdict(struct exchange *x, bool complete, struct chassis_error *err)
 {
     const char *text = PQresultErrorField(x->failure, PG_DIAG_MESSAGE_PRIMARY);
@@ -191,7 +230,7 @@ static int verdict(struct exchange *x, bool complete, struct chassis_error *err)
                                    text != NULL ? text : PQerrorMessage(x->c->pg));
     }
     if (x->failure == NULL) {
-        return 0;
+        return check_confirmed(x, err);
     }
     int code = result_status(x->failure);
     x->c->broken = x->c->broken || code == CHASSIS_UNAVAILABLE; /* another host may take writes */
@@ -207,6 +246,7 @@ static int exchange(struct exchange *x, int sent, struct chassis_error *err)
     if (sent && x->rows != NULL) {
         PQsetSingleRowMode(c->pg); /* or libpq would hold a result of any size */
     }
+    c->unreplicated = false;
     bool complete = sent && receive(x);
     /* A request still on its way would cancel the next statement. */
     if (!complete || (x->cancel != NULL && !job_wait(x->cancel, CANCEL_AGAIN_MS))) {
@@ -220,7 +260,8 @@ static int check_open(struct sql_connection *c, struct chassis_error *err)
 {
     return state(c) != SQL_BROKEN
                ? 0
-               : fail(err, CHASSIS_UNAVAILABLE, "the server has closed the connection");
+               : chassis_error_set(err, CHASSIS_UNAVAILABLE,
+                                   "the server has closed the connection%s", c->last_words);
 }
 
 /* The server counts characters, from 1. */
@@ -244,6 +285,27 @@ static int script(struct sql_connection *c, const char *text, struct sql_limit *
     int rc = check_open(c, err);
     rc = rc == 0 ? exchange(&x, PQsendQuery(c->pg, text), err) : rc;
     *ret_offset = offset_of(x.failure, text);
+    PQclear(x.failure);
+    return rc;
+}
+
+int postgres_run(struct sql_connection *c, const char *text, struct sql_limit *limit,
+                 struct chassis_error *err)
+{
+    size_t offset;
+    return script(c, text, limit, NULL, &offset, err);
+}
+
+/* As a pipeline both requests reach the same connection of a pooler. */
+int postgres_describe(struct sql_connection *c, const struct chassis_sql_query *query,
+                      const Oid *types, struct sql_limit *limit, Oid *ret_types,
+                      struct chassis_error *err)
+{
+    int n = (int)query->n_values;
+    struct exchange x = {.c = c, .limit = limit, .types = ret_types, .n_types = n};
+    int sent = PQenterPipelineMode(c->pg) && PQsendPrepare(c->pg, "", query->text, n, types) &&
+               PQsendDescribePrepared(c->pg, "") && PQpipelineSync(c->pg);
+    int rc = exchange(&x, sent, err);
     PQclear(x.failure);
     return rc;
 }
@@ -299,17 +361,25 @@ static int execute(struct sql_connection *c, const struct chassis_sql_query *que
     struct chassis_arena arena;
     struct parameters p;
     char name[NAME_SIZE];
-    uint8_t room[1024];
+    uint8_t room[2048];
     chassis_arena_init(&arena, room, sizeof room, 0);
     parameters_init(&p, query, &arena);
     int rc = check_open(c, err);
-    rc = rc == 0 && c->direct ? prepare(c, query->text, &p, limit, &kept, err) : rc;
+    if (rc == 0) {
+        rc = types_choose(c, query, &p, limit, &arena, err);
+    }
+    if (rc == 0 && c->direct) {
+        rc = prepare(c, query->text, &p, limit, &kept, err);
+    }
     if (rc == 0) {
         int sent = kept != NULL ? PQsendQueryPrepared(c->pg, name_of(kept->number, name), p.n,
                                                       p.values, p.lengths, p.formats, 0)
                                 : PQsendQueryParams(c->pg, query->text, p.n, p.types, p.values,
                                                     p.lengths, p.formats, 0);
         rc = exchange(&x, sent, err);
+    }
+    if (rc == CHASSIS_INTERNAL) {
+        types_forget(c); /* a migration may have changed a column */
     }
     if (kept != NULL && rc == CHASSIS_INTERNAL && is_outdated(x.failure)) {
         chassis_table_fini(&c->prepared, free);
@@ -397,14 +467,14 @@ static void close_connection(struct sql_connection *c)
     job_release(c->connecting);
     PQfinish(c->pg);
     chassis_table_fini(&c->prepared, free);
+    types_forget(c);
     free(c);
 }
 
 static void unlock(struct sql_connection *c, struct sql_limit *limit)
 {
     struct chassis_error err = {0};
-    size_t offset;
-    c->broken = script(c, "ROLLBACK", limit, NULL, &offset, &err) != 0;
+    c->broken = postgres_run(c, "ROLLBACK", limit, &err) != 0;
 }
 
 /* The lock of a transaction, which a pooler keeps on one server connection. Idle at this level it has
@@ -430,7 +500,35 @@ static int lock(struct sql_connection *c, uint32_t key, uint32_t hold_ms, struct
     return rc;
 }
 
-__attribute__((visibility("default"))) const struct sql_engine chassis_sql_engine_1 = {
+static bool is_pooled(struct sql_connection *c)
+{
+    return !c->direct;
+}
+
+/* Such a column gets the server's local time from now(), and is read as UTC. */
+static const char find_doubtful_column[] =
+    "SELECT c.relname || '.' || a.attname, 'it is read as UTC, but now() writes the time of '"
+    " || current_setting('TimeZone') || ' into it: give the column the type timestamptz'"
+    " FROM pg_attribute a JOIN pg_class c ON c.oid = a.attrelid"
+    " WHERE (date_part('timezone', now()) <> 0"
+    "  OR date_part('timezone', now() + interval '6 months') <> 0)"
+    " AND a.atttypid = 'timestamp'::regtype AND NOT a.attisdropped AND c.relkind IN ('r', 'p')"
+    " AND pg_table_is_visible(c.oid) LIMIT 1";
+
+/* Waiters also block each other, so a blocker that does not wait itself comes first. */
+static const char find_stall[] =
+    "WITH own AS (SELECT pid, wait_event_type, wait_event, query_start FROM pg_stat_activity"
+    "  WHERE datname = current_database() AND usename = session_user"
+    "  AND application_name = current_setting('application_name')),"
+    " blockers AS (SELECT DISTINCT unnest(pg_blocking_pids(pid)) AS pid FROM own"
+    "  WHERE wait_event_type = 'Lock')"
+    " SELECT 0 AS kind, pid, pid || ' ' || query_start, 0 AS waits FROM own"
+    "  WHERE wait_event = 'SyncRep'"
+    " UNION ALL SELECT 1, pid, pid || ' ' || virtualxid, cardinality(pg_blocking_pids(pid))"
+    "  FROM blockers JOIN pg_locks USING (pid) WHERE virtualxid = virtualtransaction"
+    " ORDER BY kind, waits, pid LIMIT 1";
+
+__attribute__((visibility("default"))) const struct sql_engine chassis_sql_engine_2 = {
     .name = "postgres",
     .remote = true,
     .open = open_connection,
@@ -444,4 +542,12 @@ __attribute__((visibility("default"))) const struct sql_engine chassis_sql_engin
     .begin = "BEGIN ISOLATION LEVEL SERIALIZABLE",
     .find_table = "SELECT 1 WHERE to_regclass($1) IS NOT NULL",
     .begin_migration = "BEGIN",
+    .find_doubtful_column = find_doubtful_column,
+    .is_pooled = is_pooled,
+    .set_idle_timeout = "SET LOCAL idle_in_transaction_session_timeout =",
+    .set_lock_timeout = "SET LOCAL lock_timeout =",
+    .reset_session =
+        "RESET SESSION AUTHORIZATION; RESET ROLE; RESET ALL; SET client_encoding = 'UTF8'",
+    .find_stall = find_stall,
 };
+SQL_ENGINE_EXPORT_1;

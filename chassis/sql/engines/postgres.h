@@ -7,6 +7,20 @@
 #include "sql/engine.h"
 #include "sql/engines/prepared.h"
 
+/* Of the catalog pg_type. They never change. */
+enum {
+    OID_BOOL = 16,
+    OID_BYTEA = 17,
+    OID_INT8 = 20,
+    OID_INT2 = 21,
+    OID_INT4 = 23,
+    OID_TEXT = 25,
+    OID_FLOAT4 = 700,
+    OID_FLOAT8 = 701,
+    OID_TIMESTAMP = 1114,
+    OID_TIMESTAMPTZ = 1184,
+};
+
 struct job;
 
 struct sql_connection {
@@ -15,8 +29,19 @@ struct sql_connection {
     bool broken;
     bool direct; /* no pooler stands between: prepared statements stay with this connection */
     struct chassis_table prepared;
-    unsigned n_prepared; /* ever */
+    unsigned n_prepared;               /* ever */
+    struct chassis_table chosen_types; /* of struct prepared; each handle is an array of Oid */
+    bool unreplicated;    /* in this exchange the server has stopped waiting for its standby */
+    char last_words[128]; /* why the server has closed it while it was idle */
 };
+
+/* postgres.c */
+int postgres_run(struct sql_connection *c, const char *text, struct sql_limit *limit,
+                 struct chassis_error *err);
+/* The types that the values of a statement get. Those that are 0 in `types` are inferred. */
+int postgres_describe(struct sql_connection *c, const struct chassis_sql_query *query,
+                      const Oid *types, struct sql_limit *limit, Oid *ret_types,
+                      struct chassis_error *err);
 
 /* postgres_job.c. libpq can limit neither the lookup of a name nor a request to cancel, and it
  * tries further hosts in time only when it may block. So each of these gets a thread, which nobody
@@ -39,5 +64,11 @@ void parameters_init(struct parameters *p, const struct chassis_sql_query *query
                      struct chassis_arena *arena);
 int result_take_rows(const PGresult *result, struct sql_rows *rows);
 int result_status(const PGresult *result);
+
+/* postgres_types.c. It sets the types of the numbers that the server would take for text. */
+int types_choose(struct sql_connection *c, const struct chassis_sql_query *query,
+                 struct parameters *p, struct sql_limit *limit, struct chassis_arena *arena,
+                 struct chassis_error *err);
+void types_forget(struct sql_connection *c);
 
 #endif

@@ -93,22 +93,60 @@ static bool start(struct job *e, void *(*run)(void *data))
     return true;
 }
 
+/* `attributes` is a target_session_attrs, or NULL. */
+static PGconn *connect_with(const struct job *e, const char *attributes)
+{
+    /* The URL overrides what stands before it, and what follows overrides the URL. */
+    const char *const keys[] = {"connect_timeout",           "keepalives_idle",
+                                "keepalives_interval",       "keepalives_count",
+                                "fallback_application_name", "dbname",
+                                "client_encoding",           "password",
+                                "target_session_attrs",      NULL};
+    const char *const values[] = {"5",    "30",   "10",        "3",       e->service,
+                                  e->url, "UTF8", e->password, attributes};
+    return PQconnectdbParams(keys, values, 1);
+}
+
+static const char *option_of(const PQconninfoOption *options, const char *keyword)
+{
+    while (options != NULL && options->keyword != NULL && strcmp(options->keyword, keyword) != 0) {
+        options++;
+    }
+    return options != NULL && options->keyword != NULL ? options->val : NULL;
+}
+
+/* Whether the user has left the choice of a host open, and another may be better. A server before
+ * version 14 does not say whether it takes writes. One name may have several addresses. */
+static bool may_look_further(const struct job *e)
+{
+    const char *standby = PQparameterStatus(e->pg, "in_hot_standby");
+    const char *read_only = PQparameterStatus(e->pg, "default_transaction_read_only");
+    PQconninfoOption *written = PQconninfoParse(e->url, NULL), *used = PQconninfo(e->pg);
+    const char *attributes = option_of(used, "target_session_attrs"),
+               *hosts = option_of(used, "host");
+    bool open = option_of(written, "target_session_attrs") == NULL &&
+                (attributes == NULL || strcmp(attributes, "any") == 0);
+    bool doubtful = standby != NULL && read_only != NULL
+                        ? strcmp(standby, "on") == 0 || strcmp(read_only, "on") == 0
+                        : hosts != NULL && strchr(hosts, ',') != NULL;
+    PQconninfoFree(written);
+    PQconninfoFree(used);
+    return open && doubtful;
+}
+
+/* Prefers a host that takes writes. libpq takes the first that answers, or else insists on one that
+ * takes writes, and then a service could not even read while only standbys are left. */
 static void *run_connect(void *data)
 {
     struct job *e = data;
-    /* The URL overrides what stands before it, and what follows overrides the URL. */
-    const char *const keys[] = {"connect_timeout",
-                                "keepalives_idle",
-                                "keepalives_interval",
-                                "keepalives_count",
-                                "fallback_application_name",
-                                "dbname",
-                                "client_encoding",
-                                "password",
-                                NULL};
-    const char *const values[] = {"5", "30", "10", "3", e->service, e->url, "UTF8", e->password};
     pthread_setname_np(pthread_self(), "sql-connect");
-    e->pg = PQconnectdbParams(keys, values, 1);
+    e->pg = connect_with(e, NULL);
+    if (PQstatus(e->pg) == CONNECTION_OK && may_look_further(e)) {
+        PGconn *primary = connect_with(e, "read-write");
+        bool found = PQstatus(primary) == CONNECTION_OK;
+        PQfinish(found ? e->pg : primary);
+        e->pg = found ? primary : e->pg;
+    }
     finish(e);
     return NULL;
 }

@@ -8,19 +8,6 @@
 #include "sql/engines/postgres.h"
 #include "sql/times.h"
 
-/* Of the catalog pg_type. They never change. */
-enum {
-    OID_BOOL = 16,
-    OID_BYTEA = 17,
-    OID_INT8 = 20,
-    OID_INT2 = 21,
-    OID_INT4 = 23,
-    OID_FLOAT4 = 700,
-    OID_FLOAT8 = 701,
-    OID_TIMESTAMP = 1114,
-    OID_TIMESTAMPTZ = 1184,
-};
-
 static const char *double_text(double number, struct chassis_arena *arena)
 {
     struct chassis_buf text = {0};
@@ -55,7 +42,7 @@ static const char *value_text(const struct chassis_sql_value *v, struct chassis_
 }
 
 /* The server infers the types from the statement. So one C type fits int, bigint and numeric, and a
- * text fits uuid, jsonb and enums. */
+ * text fits uuid, jsonb and enums. postgres_types.c has the exception. */
 void parameters_init(struct parameters *p, const struct chassis_sql_query *query,
                      struct chassis_arena *arena)
 {

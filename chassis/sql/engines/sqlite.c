@@ -368,9 +368,17 @@ static enum sql_connection_state state(struct sql_connection *c)
                                            : SQL_IN_TRANSACTION;
 }
 
+/* SQLite gives a type that it does not know the affinity NUMERIC. */
+static const char find_doubtful_column[] =
+    "SELECT t.name || '.' || c.name, 'SQLite stores a text that looks like a number, such as 1e5, "
+    "as"
+    " a number here: give the column the type text, in a migration NAME.sqlite.sql'"
+    " FROM sqlite_master t, pragma_table_info(t.name) c WHERE t.type = 'table' AND t.rootpage != 0"
+    " AND lower(c.type) IN ('json', 'jsonb', 'uuid') LIMIT 1";
+
 /* A migration changes a column by copying its table. With foreign keys on, dropping the old table
  * would delete the rows that refer to it. So they are checked at the end. */
-__attribute__((visibility("default"))) const struct sql_engine chassis_sql_engine_1 = {
+__attribute__((visibility("default"))) const struct sql_engine chassis_sql_engine_2 = {
     .name = "sqlite",
     .open = open_connection,
     .connect = connect_file,
@@ -385,4 +393,6 @@ __attribute__((visibility("default"))) const struct sql_engine chassis_sql_engin
     .begin_migration = "PRAGMA foreign_keys = OFF; BEGIN IMMEDIATE",
     .check_migration = "SELECT \"table\" FROM pragma_foreign_key_check LIMIT 1",
     .end_migration = "PRAGMA foreign_keys = ON",
+    .find_doubtful_column = find_doubtful_column,
 };
+SQL_ENGINE_EXPORT_1;

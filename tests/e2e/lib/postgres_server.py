@@ -9,6 +9,7 @@ import os
 import re
 import shutil
 import signal
+import subprocess
 import tempfile
 
 from e2e import Failed, processes, run, wait_for
@@ -122,6 +123,37 @@ class Postgres:
     def remove(self):
         self.crash()
         processes.rmtree(self.directory)
+
+
+class Session:
+    """A psql that has run `text`, and keeps its transaction and its locks until it is removed."""
+
+    def __init__(self, pg, text):
+        self.process = subprocess.Popen(
+            [f"{BIN}/psql", "-XqAt", "-v", "ON_ERROR_STOP=1", "-U", "drasi", "shop"], cwd="/",
+            env=pg.environment(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.process.stdin.write(f"{text}; SELECT 'pid ' || pg_backend_pid();\n")
+        self.process.stdin.flush()
+        self.pid = next(int(line[4:]) for line in self.process.stdout if line.startswith("pid "))
+
+    def remove(self):
+        if self.process.poll() is None:
+            self.process.communicate(timeout=60)
+
+
+def pgbouncer(running, pg):
+    """The port of a pooler in transaction mode, which uses its connections in turn."""
+    place, port = directory(), processes.free_port()
+    for name, text in (("users", f'"drasi" "{PASSWORD}"\n'), ("ini", (
+            f"[databases]\nshop = host=127.0.0.1 port={pg.port}\n[pgbouncer]\nlisten_addr = 127.0.0.1\n"
+            f"listen_port = {port}\nunix_socket_dir =\nauth_type = md5\nauth_file = {place}/users\n"
+            "pool_mode = transaction\ndefault_pool_size = 3\nserver_round_robin = 1\n"))):
+        with open(f"{place}/{name}", "w", encoding="ascii") as f:
+            f.write(text)
+        os.chmod(f"{place}/{name}", 0o644)
+    running.add(processes.Server([*AS_OWNER, "/usr/sbin/pgbouncer", f"{place}/ini"], cwd="/",
+                                 log=f"{place}/log"))
+    return port
 
 
 def secret_store(running, name="files", text=PASSWORD):

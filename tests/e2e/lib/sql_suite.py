@@ -3,7 +3,7 @@ import struct
 from concurrent.futures import ThreadPoolExecutor
 
 from e2e import check, refused, status_of, wait_for
-from ledger import Timestamp, pb, statement
+from ledger import Timestamp, pb, plain, statement
 
 ENDLESS = ("WITH RECURSIVE r (i) AS (VALUES (0) UNION ALL SELECT 1 - i FROM r)"
            " SELECT count(*) FROM r")
@@ -34,6 +34,20 @@ def values(db):
     refused(lambda: db.sql("WITH RECURSIVE r (i) AS (VALUES (0) UNION ALL SELECT i + 1 FROM r"
                            " WHERE i < 80) SELECT CAST($1 AS text) FROM r", "x" * (1 << 20)),
             "RESOURCE_EXHAUSTED", "main", "a result above 64 MiB")
+
+
+def numbers(db):
+    smaller = "CASE WHEN $1 > $2 THEN $2 ELSE $1 END"
+    db.sql("INSERT INTO notes (id) VALUES ($1)", 77)
+    for text, given, wanted in (
+            (f"SELECT {smaller}", (9, 10), 9), (f"SELECT {smaller}", (9.5, 10), 9.5),
+            (f"SELECT {smaller}", ("9", "10"), "10"), ("SELECT coalesce($1, $2)", (None, 1 << 40), 1 << 40),
+            (f"SELECT {smaller} FROM notes WHERE id = $3", (9, 10, 77), 9),
+            ("SELECT substring('abcdef', $1, $2)", (2, 3), "bcd"), ("SELECT $1 || $2", (1, 2), "12"),
+            ("SELECT CAST(coalesce($1, $2) AS text)", (5, "none"), "5")):
+        got = db.transaction(statement(text, *given), statement(text, *given)).cells
+        check([plain(cell) for cell in got] == db.sql(text, *given) == [wanted], f"{text} of {given}: {got}")
+    db.sql("DELETE FROM notes WHERE id = $1", 77)
 
 
 def messages(db):
@@ -118,6 +132,7 @@ def limits(db, still_running):
 
 def run_all(db, pg=None):
     values(db)
+    numbers(db)
     messages(db)
     statuses(db)
     transactions(db)
