@@ -272,6 +272,17 @@ static int pay_owed(struct cache_redis *r, struct cache_connection *c, uint64_t 
 
 /* ---- commands ---- */
 
+/* After a fail-over the address leads to the new primary, but open connections stay with the old one.
+ * Within a script, Redis 6 puts more words in front. */
+static bool is_from_replica(const struct chassis_cache_reply *reply)
+{
+    if (reply->type != CHASSIS_CACHE_ERROR) {
+        return false;
+    }
+    const char *text = (const char *)reply->string.data;
+    return strstr(text, "READONLY ") != NULL || strstr(text, "MASTERDOWN ") != NULL;
+}
+
 /* `name` is that of the span. It says nothing of keys or values. */
 static int run(struct cache_redis *r, const char *name, struct request *q,
                struct chassis_error *err)
@@ -292,6 +303,9 @@ static int run(struct cache_redis *r, const char *name, struct request *q,
     rc = rc == 0 ? cache_connection_ask(c, q->words, q->n, until_ns, q->arena, &q->reply, err) : rc;
     if (rc == 0) {
         return_connection(r, c);
+        if (is_from_replica(&q->reply)) {
+            close_idle(r);
+        }
     } else {
         cache_connection_close(c);
         chassis_counter_add(r->errors, 1);
@@ -389,17 +403,21 @@ enum cache_found cache_redis_lease(struct cache_redis *r, struct chassis_view ke
 }
 
 /* Removes the lease and sets or deletes the value. With a `lease`, only if that one still holds, and
- * nothing is deleted. */
+ * nothing is deleted.
+ *
+ * Redis holds a script to maxmemory only until its first write, so SET comes first. If that is refused
+ * the old value goes, which would be stale. */
 static int change(struct cache_redis *r, const char *name, struct chassis_view key, uint64_t lease,
                   const struct chassis_view *value, uint64_t ttl_ms, struct chassis_error *err)
 {
     static const char script[] =
-        "if ARGV[1] == '0' then redis.call('DEL', KEYS[1], KEYS[2]) "
-        "elseif redis.call('GET', KEYS[2]) == ARGV[1] then redis.call('DEL', KEYS[2]) "
-        "else return end "
-        "if not ARGV[3] then return end "
-        "if ARGV[2] == '0' then redis.call('SET', KEYS[1], ARGV[3]) "
-        "else redis.call('SET', KEYS[1], ARGV[3], 'PX', ARGV[2]) end";
+        "if ARGV[1] ~= '0' and redis.call('GET', KEYS[2]) ~= ARGV[1] then return end "
+        "local set = {} "
+        "if ARGV[3] and ARGV[2] == '0' then set = redis.pcall('SET', KEYS[1], ARGV[3]) "
+        "elseif ARGV[3] then set = redis.pcall('SET', KEYS[1], ARGV[3], 'PX', ARGV[2]) end "
+        "if ARGV[1] == '0' and not set.ok then redis.call('DEL', KEYS[1], KEYS[2]) "
+        "else redis.call('DEL', KEYS[2]) end "
+        "if set.err then return set end";
     struct chassis_arena arena;
     struct chassis_view keys[2];
     chassis_arena_init(&arena, NULL, 0, 0);
@@ -492,6 +510,10 @@ int cache_redis_open(const char *name, const struct cache_options *options,
     if (rc != 0) {
         cache_redis_close(r);
         return rc;
+    }
+    if (r->server.url.lone_word && (options->password != NULL || options->read_password != NULL)) {
+        r->server.url.user = r->server.url.password;
+        r->server.url.password = NULL;
     }
     const struct chassis_label label = {"name", name};
     uint64_t random;

@@ -29,6 +29,7 @@ static bool take_user(const char *from, const char *end, struct chassis_arena *a
                       struct cache_url *url)
 {
     const char *colon = memchr(from, ':', (size_t)(end - from));
+    url->lone_word = colon == NULL;
     return (colon == NULL || decode(from, colon, arena, &url->user)) &&
            decode(colon != NULL ? colon + 1 : from, end, arena, &url->password);
 }

@@ -13,6 +13,7 @@ struct cache_url {
     bool tls;
     struct host_port address;
     const char *user, *password; /* NULL = none */
+    bool lone_word;              /* no colon: `password` may be meant as the user */
     const char *database;        /* digits; NULL = 0 */
 };
 

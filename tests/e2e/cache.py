@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import lib  # noqa: F401
+from cable import Cable
 from certificates import Authority
 from e2e import check, client, main, processes, refused, run, status_of, wait_for
 
@@ -145,6 +146,21 @@ def redis_down_and_silent(running):
     redis.cli("CONFIG", "SET", "maxmemory", "1")
     check(says(service, "get full 1") == "1" and "OOM" in wait_for("the cause", lambda: (
         text := readyz(service)[1]) and "OOM" in text and text), "a full Redis means loading")
+    refused(lambda: says(service, "set price newer"), "UNAVAILABLE", "OOM", "a set keeps to maxmemory")
+    check(redis.cli("EXISTS", "main:price") == "0", "and leaves no stale value")
+
+
+def a_fail_over_closes_the_connections_to_the_old_primary(running):
+    old, new = Redis(running), Redis(running)
+    address = running.add(Cable(old.port))
+    service = running.service("traced_service",
+                              [f"--caches.main.url=redis://127.0.0.1:{address.port}", PATIENT])
+    says(service, "set k 1")
+    address.target = new.port
+    old.cli("REPLICAOF", "127.0.0.1", str(new.port))
+    refused(lambda: says(service, "set k 2"), "UNAVAILABLE", "READONLY", "the old primary refuses one write")
+    says(service, "set k 3")
+    check(new.cli("GET", "main:k") == "3", "the next one reaches the new primary")
 
 
 def a_short_deadline_is_no_failure_of_redis(running):
@@ -177,6 +193,8 @@ def passwords_and_tls(running):
     for url, flags, problem in (
             (f"rediss://:s3cr%40t@{at}", [trust], None),
             (f"rediss://ann@x:h1dden@{at}", [trust], "WRONGPASS"),
+            (f"rediss://ann@{at}", [trust, "--caches.main.password=h1dden"], None),
+            (f"rediss://s3cr%40t@{at}", [trust], None),
             (f"rediss://ann:@{at}", [trust, "--caches.main.password=h1dden"], None),
             (f"rediss://{at}",
              [trust, "--caches.main.password_secret=redis", f"--secrets.a.url=file://{directory}"], None),
@@ -222,4 +240,5 @@ def bad_settings_and_a_wrong_server(running):
 
 
 main(values_and_commands, loads_across_processes, redis_down_and_silent,
+     a_fail_over_closes_the_connections_to_the_old_primary,
      a_short_deadline_is_no_failure_of_redis, passwords_and_tls, bad_settings_and_a_wrong_server)
