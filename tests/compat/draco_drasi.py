@@ -14,7 +14,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
 from draco import Hub, place_rsa_key, put, refuses  # noqa: E402
 from drasi import Rest, deletion, node, ordered, relation  # noqa: E402
-from e2e import check, dctl, dctl_ok, main, processes, wait_for  # noqa: E402
+from e2e import ALL, check, dctl, dctl_ok, main, processes, wait_for  # noqa: E402
 
 LONG = "3650.00:00:00"
 QUERIES = {
@@ -149,6 +149,27 @@ def rated_goes_on(hub, day):
           "a start counts against its rate for a year")
 
 
+def store_stopping(hub):
+    """A schedule with a dead letter, and an attempt that is being stopped."""
+    slow = hub.publish("slow", {"maxRunning": 1, "attempts": 1}, keepFor=LONG)
+    hub.call("ScheduleService/Create", name="slow", when="every 1s", skipIfRunning=True,
+             request={"extensionId": slow["id"]})
+    wait_for("a skip", lambda: hub.call("ScheduleService/Get", name="slow").get("skips"), every=0.1)
+    skips = hub.call("ScheduleService/Pause", name="slow")["skips"]
+    hub.report(*hub.take(slow), "Failed")
+    hub.call("ScheduleService/Trigger", name="slow")
+    job, = hub.take(slow)
+    hub.beat([job])
+    hub.on("Cancel", job)
+    return {"extension": slow, "skips": skips}
+
+
+def stopping_goes_on(hub, stored):
+    check(hub.call("ScheduleService/Get", name="slow")["skips"] == stored["skips"], "skips are there")
+    hub.on("Retry", *hub.executions(extensionId=stored["extension"]["id"], dead=True))
+    check(hub.take(stored["extension"], waitMs=50000), "the lease of a stopped attempt ends")
+
+
 def take_over(running, hub):
     """A second member is added and removed. It never starts. Files have rows from then on."""
     absent = running.add(processes.service("draco"))
@@ -204,7 +225,9 @@ def store(hub, api):
     job, = hub.take(pdf)
     hub.beat([job])
     hub.report(job, "Queued")
-    return {"pdf": pdf, "strict": strict, "vaulted": vaulted, "jobs": jobs, "warnings": warnings,
+    stopping = store_stopping(hub)
+    return {"stopping": stopping,
+            "pdf": pdf, "strict": strict, "vaulted": vaulted, "jobs": jobs, "warnings": warnings,
             "rated": rated, "rows": {name: api.rows(name) for name in QUERIES | QUERIES_3 | QUERIES_4}}
 
 
@@ -264,6 +287,8 @@ def data_of_earlier_releases_opens_whole(running):
         if "warnings" in expected:
             version_5_goes_on(api)
         drasi_goes_on(api, expected["rows"])
+        if "stopping" in expected and (ALL or archive.endswith("killed.tar.xz")):  # it waits for a lease
+            stopping_goes_on(hub, expected["stopping"])
         hub.node.stop()
         api.node.stop()
 
