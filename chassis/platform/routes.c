@@ -4,6 +4,8 @@
  *
  * A new or refused route is added. The others are looked for. A Fuse may not know yet what another
  * one has just stored, so a missing route is added only if the next round misses it, too.
+ * After a denial by the access rules the next round comes sooner, with exponential backoff: a process
+ * gets its `service:` name only when it has registered, and a right may be granted at any time.
  */
 #include "platform/routing_impl.h"
 #include "rpc/client/denials.h"
@@ -75,7 +77,8 @@ static void on_added(const struct chassis_reply *reply, void *data)
         routing_withdraw_begin(r);
         return;
     }
-    if (rpc_is_denial(reply->code, reply->text)) {
+    route->denied = rpc_is_denial(reply->code, reply->text);
+    if (route->denied) {
         rpc_denial_note(route, reply->text, r->options.interval_ms * 3 / 2 * CHASSIS_NS_PER_MS);
     }
     if (reply->code == 0) {
@@ -117,9 +120,27 @@ static void on_looked(const struct chassis_reply *reply, void *data)
     next_route(r);
 }
 
+/* 0 if no route is denied. */
+static uint64_t next_retry_ms(const struct chassis_routing *r)
+{
+    bool denied = false;
+    for (unsigned i = 0; i < r->n_routes; i++) {
+        denied = denied || r->routes[i].denied;
+    }
+    if (!denied) {
+        return 0;
+    }
+    uint64_t ms = r->retry_ms != 0 ? 2 * r->retry_ms : r->session.backoff.min_ms;
+    return ms < r->session.backoff.max_ms ? ms : r->session.backoff.max_ms;
+}
+
 static void end_round(struct chassis_routing *r)
 {
     uint64_t ms = r->options.interval_ms, random;
+    r->retry_ms = next_retry_ms(r);
+    if (r->retry_ms != 0 && ms > r->retry_ms) {
+        ms = r->retry_ms;
+    }
     if (count(r, ROUTE_MISSING) != 0 && ms > SECOND_LOOK_MS) {
         ms = SECOND_LOOK_MS;
     }

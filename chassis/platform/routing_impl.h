@@ -32,6 +32,7 @@ struct routing_route {
         ROUTE_REFUSED,
     } state;
     char reason[512]; /* of the last refusal */
+    bool denied;      /* that refusal came from the access rules */
 };
 
 struct chassis_routing {
@@ -48,6 +49,7 @@ struct chassis_routing {
     unsigned n_routes;
     struct session session; /* runs the rounds of routes.c, then those of withdraw.c */
     unsigned at;            /* the route being worked on */
+    uint64_t retry_ms;      /* the last pause after a round with a denial; 0 = it had none */
     bool adding;            /* AddRoute is under way */
 
     /* Finding a Fuse. */

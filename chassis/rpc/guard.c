@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "base/wire.h"
+#include "rpc/access.h"
 #include "rpc/deliver.h"
 #include "rpc/guard_impl.h"
 
@@ -199,6 +200,22 @@ static bool is_lenient(const struct chassis_call *call)
     return guard_mode(call->server) != ACCESS_ON && call->guard->access >= call->method->access;
 }
 
+/* Refuses a caller below the method's class with the status that it gets while the rules are off.
+ * A process that is not registered yet tries again after UNAUTHENTICATED, and a dry run must not
+ * turn that into a denial. */
+static int refuse_by_class(const struct chassis_call *call, const struct access_need *need,
+                           struct chassis_error *err)
+{
+    struct chassis_error denial;
+    int code = call->guard->access == CHASSIS_ACCESS_PUBLIC ? CHASSIS_UNAUTHENTICATED
+                                                            : CHASSIS_PERMISSION_DENIED;
+    access_refuse(&call->guard->caller, need, &denial);
+    return chassis_error_set(err, code,
+                             "'%s' is for callers of class %s, as without access rules, and %s",
+                             call->method->method->path, rpc_access_name(call->method->access),
+                             chassis_error_text(&denial));
+}
+
 static int decide_one(struct chassis_call *call, const struct access_need *need, bool note,
                       struct chassis_error *err)
 {
@@ -217,8 +234,11 @@ static int decide_one(struct chassis_call *call, const struct access_need *need,
     if (err == NULL) {
         return CHASSIS_PERMISSION_DENIED;
     }
-    return gc->failure != 0 ? chassis_error_set(err, gc->failure, "%s", gc->why)
-                            : access_refuse(&gc->caller, need, err);
+    if (gc->failure != 0) {
+        return chassis_error_set(err, gc->failure, "%s", gc->why);
+    }
+    return guard_mode(call->server) == ACCESS_DRY_RUN ? refuse_by_class(call, need, err)
+                                                      : access_refuse(&gc->caller, need, err);
 }
 
 int guard_decide(struct chassis_call *call, const struct access_need *need, bool note,

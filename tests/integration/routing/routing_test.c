@@ -16,6 +16,7 @@ static struct chassis_loop *loop;
 static struct fake *blueprint, *fuse, *other_fuse;
 static struct chassis_registry *registry;
 static struct chassis_routing *routing;
+static uint64_t interval_ms;
 
 #define OF_ANOTHER(name) "{'name':'" name "','endpoint':{'host':'10.9.9.9','port':9}}"
 
@@ -28,6 +29,7 @@ static void announce_fuse(void)
 static int setup(void **state)
 {
     routing = NULL;
+    interval_ms = 10;
     assert_ok(chassis_loop_start("loop", &loop, NULL));
     blueprint = fake_blueprint_start();
     fuse = fake_fuse_start();
@@ -61,7 +63,7 @@ static int open_with(const char *address, const char *entrypoint, struct chassis
         .loop = chassis_loop_executor(loop),
         .backoff_min_ms = 2,
         .backoff_max_ms = 20,
-        .interval_ms = 10,
+        .interval_ms = interval_ms,
     };
     return chassis_routing_open(&options, &routing, err);
 }
@@ -239,6 +241,17 @@ static void a_refused_route_keeps_no_other_back_and_is_tried_again(void **state)
     fake_unscript(fuse, "AddRoute");
     test_wait_until(has("bad"));
     test_wait_until(status_now().refused == 0 && status_now().told == 2);
+}
+
+static void a_denied_route_does_not_wait_for_the_next_check(void **state)
+{
+    interval_ms = 3600 * 1000;
+    fake_script(fuse, "AddRoute", .code = CHASSIS_PERMISSION_DENIED,
+                .text = "caller 'token:echo' has no right 'write' on routes '*'");
+    start_with_a_route();
+    test_wait_until(status_now().refused == 1);
+    fake_unscript(fuse, "AddRoute");
+    test_wait_until(status_now().told == 1);
 }
 
 static void withdrawing_deletes_what_is_for_this_process_alone(void **state)
@@ -431,6 +444,7 @@ int main(void)
         TEST(a_route_that_is_gone_comes_back_and_one_that_was_changed_stays),
         TEST(a_fuse_that_moved_is_found),
         TEST(a_refused_route_keeps_no_other_back_and_is_tried_again),
+        TEST(a_denied_route_does_not_wait_for_the_next_check),
         TEST(withdrawing_deletes_what_is_for_this_process_alone),
         TEST(a_process_without_routes_withdraws_too),
         TEST(without_a_fuse_nobody_waits),
