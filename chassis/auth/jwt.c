@@ -167,6 +167,12 @@ int chassis_jwt_parse(struct chassis_view token, struct chassis_arena *arena,
     if (token.len > CHASSIS_JWT_BYTES_MAX) {
         return REFUSE(err, "it is longer than %d bytes", CHASSIS_JWT_BYTES_MAX);
     }
+    if (token.len != 0 && (token.data[0] == '"' || token.data[0] == '\'')) {
+        return REFUSE(err, "it is in quotes: send it without them");
+    }
+    if (token.len > 7 && strncasecmp((const char *)token.data, "Bearer ", 7) == 0) {
+        return REFUSE(err, "the word 'Bearer' is given twice");
+    }
     const uint8_t *first = token.len != 0 ? memchr(token.data, '.', token.len) : NULL;
     const uint8_t *last = first != NULL ? memrchr(token.data, '.', token.len) : NULL;
     struct chassis_view header_json, claims_json;

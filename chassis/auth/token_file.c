@@ -43,7 +43,7 @@ static void look(struct chassis_timer *timer)
     struct chassis_token_file *file = chassis_container_of(timer, struct chassis_token_file, timer);
     struct chassis_buf token = {0};
     if (is_regular(file->path) &&
-        chassis_text_load_word(file->path, FILE_BYTES_MAX, &token, NULL) == 0 &&
+        chassis_text_load_token(file->path, FILE_BYTES_MAX, &token, NULL) == 0 &&
         !chassis_view_eq(chassis_buf_view(&token), chassis_buf_view(&file->token))) {
         pthread_mutex_lock(&file->lock);
         struct chassis_buf former = file->token;
@@ -69,7 +69,7 @@ int chassis_token_file_open(const char *path, struct chassis_token_file **ret_fi
     file->path = chassis_base_strdup(path);
     file->timer.run = look;
     pthread_mutex_init(&file->lock, NULL);
-    int rc = chassis_text_load_word(path, FILE_BYTES_MAX, &file->token, err);
+    int rc = chassis_text_load_token(path, FILE_BYTES_MAX, &file->token, err);
     if (rc == 0 && is_regular(path) &&
         (rc = chassis_os_thread_start("token", &file->thread)) != 0) {
         chassis_error_code(err, rc, "start a thread");

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <strings.h>
 #include <unistd.h>
 
 #include "base/utf8.h"
@@ -159,16 +160,22 @@ int chassis_text_load(const char *path, size_t bytes_max, struct chassis_buf *re
     return 0;
 }
 
-int chassis_text_load_word(const char *path, size_t bytes_max, struct chassis_buf *out,
-                           struct chassis_error *err)
+int chassis_text_load_token(const char *path, size_t bytes_max, struct chassis_buf *out,
+                            struct chassis_error *err)
 {
+#define AROUND_TOKEN " \t\n\"'"
+    static const char *const labels[] = {"Authorization:", "Bearer "};
     struct chassis_buf text = {0};
     int rc = chassis_text_load(path, bytes_max, &text, err);
     if (rc != 0) {
         return rc;
     }
-    const char *word = (const char *)text.data + strspn((const char *)text.data, " \t\n");
-    size_t len = strcspn(word, " \t\n");
+    const char *word = (const char *)text.data + strspn((const char *)text.data, AROUND_TOKEN);
+    for (size_t i = 0; i < sizeof labels / sizeof *labels; i++) {
+        word += strncasecmp(word, labels[i], strlen(labels[i])) == 0 ? strlen(labels[i]) : 0;
+        word += strspn(word, AROUND_TOKEN);
+    }
+    size_t len = strcspn(word, AROUND_TOKEN);
     chassis_buf_append(out, word, len);
     chassis_buf_fini(&text);
     return len != 0 ? 0 : chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "'%s' is empty", path);

@@ -20,8 +20,9 @@ void chassis_text_unify_lines(struct chassis_buf *text);
  * CHASSIS_MALFORMED. */
 int chassis_text_load(const char *path, size_t bytes_max, struct chassis_buf *ret_text,
                       struct chassis_error *err);
-/* Appends the first word of such a file, such as a token. CHASSIS_INVALID_ARGUMENT: it has none. */
-int chassis_text_load_word(const char *path, size_t bytes_max, struct chassis_buf *out,
-                           struct chassis_error *err);
+/* Appends the token in such a file: its first word, without the quotes, "Authorization:" and "Bearer"
+ * that may have been pasted with it. CHASSIS_INVALID_ARGUMENT: it has none. */
+int chassis_text_load_token(const char *path, size_t bytes_max, struct chassis_buf *out,
+                            struct chassis_error *err);
 
 #endif

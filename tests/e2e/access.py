@@ -1,12 +1,14 @@
 #!/usr/bin/python3
 """Access rules: every method, every right, and every way to a record."""
+import json
 import re
 import time
+from pathlib import Path
 
 import lib  # noqa: F401
 from e2e import SPEAK, VALUE, check, client, dctl, kv_pb, main, note, processes, sd_pb, wait_for
-from guarded import (ACTORS, ADS, DEAD, EVENTS, GROUPS, KV, NETWORKING, REFUSED, ROUTING, SD, STREAMS, Caller,
-                     Platform, batch, event, route)
+from guarded import (ACTORS, ADS, DEAD, EVENTS, GROUPS, KV, NETWORKING, OUTSIDE, REFUSED, ROUTING, SD,
+                     STREAMS, Caller, Platform, batch, event, route)
 from registered import Registered
 from resolver import Dig
 
@@ -392,5 +394,44 @@ def no_way_leads_to_a_record_that_may_not_be_read(running):
     check("Rules rules" in p.dctl("changes", "--prefix", "rules").out, "the rules have a history")
 
 
+def a_dry_run_answers_a_token_without_rights_as_before(running):
+    """A process calls with the token of its file until it is registered. UNAUTHENTICATED makes it retry."""
+    p = Platform(running, "catalyst", "fuse")
+    p.dctl("streams", "create", "orders")
+    token = p.ask("CreateToken", {"name": "early"})["token"]
+    early = running.add(Caller(token))
+    calls = [(p.fuse, f"{NETWORKING}/AddRoute", route("r", "a.test")),
+             (p.fuse, f"{ROUTING}/GetRoute", {"name": "there"}),
+             (p.catalyst, f"{EVENTS}/Publish", batch("orders", "1")),
+             (p.catalyst, f"{EVENTS}/Subscribe", {"stream": "orders"}),
+             (p.catalyst, f"{GROUPS}/Pull", {"stream": "orders", "group": "g"}),
+             (p.blueprint, f"{KV}/Set", record("k", "v"))]
+    dctl(p.fuse.address, "routes", "add", "there", "--respond", "200")
+    before = [early.call(*call)[0] for call in calls]
+    p.enable("--dry-run")
+    after = [early.call(*call)[0] for call in calls]
+    check(before == after == ["UNAUTHENTICATED"] * 5 + ["OK"], f"the same statuses: {before}, {after}")
+    wait_for("the denial", lambda: re.search(r"token:early +write +routes", p.access("denied").out))
+    p.enable()
+    check({early.call(*call)[0] for call in calls} == {"PERMISSION_DENIED"}, "the rules then deny them")
+
+
+def mistakes_in_a_pattern_or_a_pasted_token_are_met(running):
+    p = Platform(running)
+    for resource, pattern, warns in (("records", "*/x", True), ("records", "orders/**", True),
+                                     ("records", "orders/*", False), ("routes", "*.a.test", False)):
+        said = p.access("role", "grant", "r", "read", resource, pattern).err
+        check(("only a final '*' is a wildcard" in said) == warns, f"{pattern}: {said}")
+    token = p.ask("CreateToken", {"name": "pasted"})["token"]
+    p.enable()
+    path = Path(running.directory("token"), "token")
+    for text in (f"Bearer {token}", f'"{token}"', f"'Authorization: bearer {token}'"):
+        path.write_text(text + "\n", encoding="ascii")
+        said = dctl(p.blueprint.address, "--token-file", str(path), "call", "KeyValueService/Get",
+                    "-H", ": ".join(OUTSIDE), "-d", json.dumps({"key": "k", "value": {"@type": VALUE}})).err
+        check("caller 'token:pasted'" in said, f"{text.replace(token, 'TOKEN')} is understood: {said}")
+
+
 main(every_method_refuses_a_caller_without_rights, each_right_holds_for_its_names_until_it_is_revoked,
-     no_way_leads_to_a_record_that_may_not_be_read)
+     no_way_leads_to_a_record_that_may_not_be_read, a_dry_run_answers_a_token_without_rights_as_before,
+     mistakes_in_a_pattern_or_a_pasted_token_are_met)

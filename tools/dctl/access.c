@@ -144,6 +144,18 @@ static int list_roles(struct dctl *d, const char *only, struct chassis_error *er
 }
 
 /* argv: ROLE RIGHT[,RIGHT…] RESOURCE PATTERN */
+/* A key may contain "*", so such a pattern is accepted, but it is seldom what was meant. */
+static void warn_of_inner_star(struct dctl *d, const char *pattern)
+{
+    const char *star = strchr(pattern, '*');
+    if (star != NULL && star[1] != '\0') {
+        dctl_printf(d->err,
+                    "dctl: warning: only a final '*' is a wildcard, so '%s' needs a name that has "
+                    "'*' itself; '%.*s*' covers all that begin so, at any depth\n",
+                    pattern, (int)(star - pattern), pattern);
+    }
+}
+
 static int change_role(struct dctl *d, bool grant, char **argv, struct chassis_error *err)
 {
     AC(ChangeRulesRequest) req = AC_INIT(CHANGE_RULES_REQUEST);
@@ -159,6 +171,9 @@ static int change_role(struct dctl *d, bool grant, char **argv, struct chassis_e
         if (all[n]->right == DRAFT__ACCESS__V1__RIGHT__RIGHT_UNSPECIFIED) {
             return DCTL_USAGE;
         }
+    }
+    if (grant && strcmp(argv[2], "routes") != 0) { /* Blueprint checks the patterns of hosts */
+        warn_of_inner_star(d, argv[3]);
     }
     req.grant = req.revoke = all;
     *(grant ? &req.n_grant : &req.n_revoke) = n;

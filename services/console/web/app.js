@@ -29,7 +29,7 @@ function askForToken() {
   tokenAsked = true;
   function onsubmit(/** @type {Event} */ event) {
     event.preventDefault();
-    sessionStorage.setItem("token", token.trim());
+    sessionStorage.setItem("token", token.replace(/["']/g, "").trim().replace(/^(authorization:\s*)?bearer\s+/i, ""));
     tokenAsked = false;
     closeDialog();
     return page.view?.refresh();
