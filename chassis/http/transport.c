@@ -384,34 +384,57 @@ struct copying {
     size_t n, max;
 };
 
-/* The name of a header gets lower case, and its binary value is decoded. */
+/* How many pairs a header gives: binary values may be joined by commas. */
+static void count_header(void *data, const char *key, const char *value)
+{
+    size_t *n = data, len = strlen(key);
+    bool binary = len > 4 && strcasecmp(key + len - 4, "-bin") == 0;
+    for (++*n; binary && (value = strchr(value, ',')) != NULL; value++) {
+        ++*n;
+    }
+}
+
+/* Decodes in place. What is no base64 stays as it is. */
+static struct chassis_view decode_binary(char *text)
+{
+    text += strspn(text, " \t");
+    struct chassis_view view = chassis_view_str(text);
+    while (view.len != 0 && (text[view.len - 1] == ' ' || text[view.len - 1] == '\t')) {
+        view.len--;
+    }
+    struct chassis_buf raw = {0};
+    if (connect_base64_decode(view, &raw) == 0 && raw.len <= view.len) {
+        memcpy(text, raw.len != 0 ? (const char *)raw.data : "", raw.len);
+        view.len = raw.len;
+    }
+    chassis_buf_fini(&raw);
+    return view;
+}
+
+/* The name of a header gets lower case, and each of its binary values is decoded. */
 static void copy_header(void *data, const char *key, const char *value)
 {
     struct copying *c = data;
-    struct chassis_view given = chassis_view_str(value);
-    char *name = chassis_arena_strdup(c->arena, key), *text = chassis_arena_text(c->arena, given);
+    char *name = chassis_arena_strdup(c->arena, key), *text = chassis_arena_strdup(c->arena, value);
     if (name == NULL || text == NULL || c->n == c->max) {
         return;
     }
     for (char *p = name; *p != '\0'; p++) {
         *p = (char)tolower((unsigned char)*p);
     }
-    struct chassis_view view = chassis_view(text, given.len);
-    if (http_is_binary(chassis_view_str(name))) {
-        struct chassis_buf raw = {0};
-        if (connect_base64_decode(view, &raw) == 0 && raw.len <= view.len) {
-            memcpy(text, raw.len != 0 ? (const char *)raw.data : "", raw.len);
-            view.len = raw.len;
-        }
-        chassis_buf_fini(&raw);
+    if (!http_is_binary(chassis_view_str(name))) {
+        c->pairs[c->n++] = (struct chassis_pair){name, chassis_view_str(text)};
+        return;
     }
-    c->pairs[c->n++] = (struct chassis_pair){name, view};
+    while (text != NULL && c->n < c->max) {
+        c->pairs[c->n++] = (struct chassis_pair){name, decode_binary(strsep(&text, ","))};
+    }
 }
 
 static struct chassis_pair *copy_headers(struct http_exchange *x, size_t *ret_n)
 {
-    struct copying c = {.arena = chassis_call_arena(x->call),
-                        .max = x->wire->each_header(x, NULL, NULL)};
+    struct copying c = {.arena = chassis_call_arena(x->call)};
+    x->wire->each_header(x, count_header, &c.max);
     c.pairs = chassis_arena_alloc(c.arena, (c.max + 1) * sizeof *c.pairs);
     if (c.pairs != NULL) {
         x->wire->each_header(x, copy_header, &c);

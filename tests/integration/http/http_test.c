@@ -15,6 +15,8 @@ static void response_headers_and_trailers_come_back(void **state)
     assert_header("x-said", "hi");
     assert_header("x-raw-bin", "AQI");
     assert_header("trailer-x-after", "yes");
+    expect("POST", SPEAK, CONNECT "X-Say-Bin: AQI, AwQ=\r\n", "{}", 200, NULL);
+    assert_header("x-last-bin", "AwQ"); /* joined values are decoded one by one */
 }
 
 static void a_typo_is_named_for_people_and_ignored_for_connect_clients(void **state)

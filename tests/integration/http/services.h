@@ -55,6 +55,14 @@ static void speak(struct chassis_call *call, const Examples__Echo__V1__SpeakRequ
     const char *header = chassis_call_metadata(call, "x-say");
     chassis_call_set_header(call, "x-said", V(req->input));
     chassis_call_set_header(call, "x-raw-bin", chassis_view("\x01\x02", 2));
+    size_t n = 0;
+    const struct chassis_pair *all = chassis_call_all_metadata(call, &n);
+    while (n != 0 && strcmp(all[n - 1].key, "x-say-bin") != 0) {
+        n--;
+    }
+    if (n != 0) {
+        chassis_call_set_header(call, "x-last-bin", all[n - 1].value);
+    }
     chassis_call_set_trailer(call, "x-after", V("yes"));
     res.output = header != NULL ? (char *)(uintptr_t)header : req->input;
     echo_speak_reply(call, &res);
