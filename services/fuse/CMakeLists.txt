@@ -6,7 +6,7 @@ foreach(list IN LISTS lists)
 endforeach()
 
 # A library, so that tests link the very same objects.
-add_library(fuse_statics STATIC statics.c)
+add_library(fuse_statics STATIC secrets.c statics.c)
 target_include_directories(fuse_statics PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(fuse_statics PRIVATE draft_options PUBLIC fuse_resources chassis_auth)
 

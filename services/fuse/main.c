@@ -154,6 +154,11 @@ static enum chassis_check_state check_routes(void *data, struct chassis_buf *ret
     return node.started ? fuse_core_check_routes(&node.core, ret_why) : CHASSIS_CHECK_OK;
 }
 
+static enum chassis_check_state check_secrets(void *data, struct chassis_buf *ret_why)
+{
+    return node.started ? fuse_statics_check(node.statics, ret_why) : CHASSIS_CHECK_OK;
+}
+
 /* The closers also run after a start that failed, so their parts may be missing. */
 
 static void close_statics(void *data, void (*closed)(void *closed_data), void *closed_data)
@@ -204,6 +209,7 @@ int main(int argc, char **argv)
     chassis_with_readiness(c, "blueprint", synced, NULL);
     chassis_with_check(c, "blueprint_watch", check_watch, NULL);
     chassis_with_check(c, "route_records", check_routes, NULL);
+    chassis_with_check(c, "secrets", check_secrets, NULL);
     chassis_runtime_with_closer(c, close_statics, NULL); /* runs last */
     chassis_runtime_with_closer(c, close_core, NULL);
     chassis_runtime_with_closer(c, close_haproxy, NULL);

@@ -6,12 +6,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
-#include "auth/identity.h"
 #include "base/amount.h"
 #include "base/assert.h"
 #include "base/host_port.h"
 #include "base/view.h"
+#include "secrets.h"
 
 CONFIG_TABLE(fuse_statics_keys, fuse_statics_config, FUSE_STATICS_KEYS);
 
@@ -19,10 +20,11 @@ enum { PARTS = 3, LISTENERS_MAX = 64, SECRETS_MAX = 256 };
 /* Of one listener. A line of HAProxy has at most 64 words, and a certificate takes two. */
 enum { LISTENER_SECRETS_MAX = 24, TRUSTED_MAX = 256 };
 
-struct files { /* of a secret */
-    struct chassis_auth_identity *identity;
-    const struct chassis_auth_tls *tls; /* the content that the secret points to */
-    struct chassis_auth_watch watch;
+/* The secrets that a listener names. The listener itself has those that can be used. */
+struct named_secrets {
+    const char *const *names;
+    unsigned n;
+    const char **usable; /* room for all */
 };
 
 struct fuse_static_set {
@@ -30,11 +32,12 @@ struct fuse_static_set {
     struct chassis_arena arena; /* texts */
     struct fuse_socket_listener *listeners;
     struct fuse_secret_files *secrets;
-    struct files *files; /* of each secret, then Fuse's own if it has any */
+    struct named_secrets *named; /* of each listener */
+    struct fuse_secret *files;   /* of each secret, then Fuse's own if it has any */
     unsigned n_files;
     /* watching */
     struct fuse_statics_watch watch;
-    unsigned n_watched;
+    struct chassis_timer retry; /* of files that could not be used */
     struct chassis_task change;
     atomic_bool changing; /* `change` is posted, and has not begun */
     void (*stopped)(void *data);
@@ -297,17 +300,57 @@ static int open_listeners(struct fuse_static_set *set, const struct fuse_statics
 
 /* ---- secrets ---- */
 
-static void point(struct fuse_secret_files *secret, const struct files *f)
+static void point(struct fuse_secret_files *secret, const struct fuse_secret *f)
 {
-    secret->certificate = chassis_buf_view(&f->tls->certificate);
-    secret->key = chassis_buf_view(&f->tls->key);
-    secret->ca = chassis_buf_view(&f->tls->ca);
+    if (f->tls != NULL) {
+        secret->certificate = chassis_buf_view(&f->tls->certificate);
+        secret->key = chassis_buf_view(&f->tls->key);
+        secret->ca = chassis_buf_view(&f->tls->ca);
+    }
+}
+
+static const struct fuse_secret *files_of(const struct fuse_static_set *set, const char *name)
+{
+    return &set->files[fuse_secret_find(&set->statics, name) - set->secrets];
+}
+
+/* A listener serves the certificates that can be used. It is closed if there is none, or if it is to
+ * verify clients and has no authority for that. */
+static void choose_secrets(const struct fuse_static_set *set, const struct named_secrets *named,
+                           struct fuse_socket_listener *l)
+{
+    unsigned n = 0;
+    bool verifies = false, has_ca = false;
+    for (unsigned i = 0; i < named->n; i++) {
+        const struct fuse_secret *f = files_of(set, named->names[i]);
+        verifies = verifies || f->ca != NULL;
+        if (f->tls != NULL) {
+            has_ca = has_ca || f->ca != NULL;
+            named->usable[n++] = named->names[i];
+        }
+    }
+    l->closed = named->n != 0 && (n == 0 || (verifies && !has_ca));
+    l->secrets = l->closed ? named->names : named->usable;
+    l->n_secrets = l->closed ? named->n : n;
+}
+
+static void name_secrets(struct fuse_static_set *set)
+{
+    unsigned n = set->statics.n_listeners;
+    set->named = chassis_arena_alloc(&set->arena, (n + 1) * sizeof *set->named);
+    for (unsigned i = 0; i < n; i++) {
+        struct fuse_socket_listener *l = &set->listeners[i];
+        set->named[i] = (struct named_secrets){
+            l->secrets, l->n_secrets,
+            chassis_arena_alloc(&set->arena, (l->n_secrets + 1) * sizeof(const char *))};
+        choose_secrets(set, &set->named[i], l);
+    }
 }
 
 static int open_secret(struct fuse_static_set *set, const struct chassis_config_pair *pair,
                        struct chassis_error *err)
 {
-    struct files *f = &set->files[set->statics.n_secrets];
+    struct fuse_secret *f = &set->files[set->statics.n_secrets];
     struct fuse_secret_files *secret = &set->secrets[set->statics.n_secrets];
     const char *rest = pair->value, *paths[PARTS] = {NULL}; /* certificate, key, ca */
     unsigned n = 0;
@@ -321,12 +364,9 @@ static int open_secret(struct fuse_static_set *set, const struct chassis_config_
                                  "fuse.secrets.%s: expected certificate.pem,key.pem[,ca.pem]",
                                  pair->name);
     }
-    int rc = chassis_auth_identity_open(paths[2], paths[0], paths[1], &f->identity, err);
-    if (rc != 0) {
-        chassis_error_wrap(err, "fuse.secrets.%s", pair->name);
-        return rc;
-    }
-    f->tls = chassis_auth_identity_ref(f->identity);
+    *f = (struct fuse_secret){.certificate = paths[0], .key = paths[1], .ca = paths[2]};
+    fuse_secret_open(f);
+    fuse_secret_update(f);
     secret->name = chassis_arena_strdup(&set->arena, pair->name);
     point(secret, f);
     set->n_files = ++set->statics.n_secrets;
@@ -376,15 +416,20 @@ static int open_upstream(struct fuse_static_set *set, const struct fuse_statics_
             return chassis_error_set(err, CHASSIS_CONFIG,
                                      "fuse.upstream.secret: there is no fuse.secrets.%s", secret);
         }
+        const struct fuse_secret *f = files_of(set, secret);
+        if (f->identity == NULL) { /* which targets can be reached depends on it */
+            return chassis_error_set(err, f->failure.code, "fuse.secrets.%s: %s", secret,
+                                     chassis_error_text(&f->failure));
+        }
         set->statics.upstream.secret = chassis_arena_strdup(&set->arena, secret);
     }
     if (own->ca != NULL || own->certificate != NULL) {
-        struct files *f = &set->files[set->n_files];
+        struct fuse_secret *f = &set->files[set->n_files];
         int rc = chassis_auth_identity_open(own->ca, own->certificate, own->key, &f->identity, err);
         if (rc != 0) {
             return chassis_error_wrap(err, "service.network.tls");
         }
-        f->tls = chassis_auth_identity_ref(f->identity);
+        fuse_secret_update(f);
         point(&set->secrets[set->n_files++], f);
     }
     point_upstream(set);
@@ -393,7 +438,7 @@ static int open_upstream(struct fuse_static_set *set, const struct fuse_statics_
 
 /* ---- watching ---- */
 
-/* Runs on the thread `certs`. */
+/* Runs on the thread `certs`, or on the loop. */
 static void on_identity(void *data)
 {
     struct fuse_static_set *set = data;
@@ -415,11 +460,13 @@ static void change(struct chassis_task *task)
     }
     old = chassis_base_zalloc((set->n_files + 1) * sizeof *old);
     for (unsigned i = 0; i < set->n_files; i++) {
-        struct files *f = &set->files[i];
-        old[i] = f->tls;
-        f->tls = chassis_auth_identity_ref(f->identity);
+        struct fuse_secret *f = &set->files[i];
+        old[i] = fuse_secret_update(f);
         changed = changed || f->tls != old[i];
         point(&set->secrets[i], f);
+    }
+    for (unsigned i = 0; i < set->statics.n_listeners; i++) {
+        choose_secrets(set, &set->named[i], &set->listeners[i]);
     }
     point_upstream(set);
     if (changed) {
@@ -431,24 +478,56 @@ static void change(struct chassis_task *task)
     free(old);
 }
 
-void fuse_statics_watch(struct fuse_static_set *set, const struct fuse_statics_watch *watch)
+/* Watches the files that can be used, and goes on trying the others. */
+static void watch_files(struct chassis_timer *timer)
 {
-    set->watch = *watch;
-    set->change.run = change;
-    for (; set->n_watched < set->n_files; set->n_watched++) {
-        struct files *f = &set->files[set->n_watched];
-        f->watch = (struct chassis_auth_watch){.changed = on_identity, .data = set};
-        chassis_auth_watch_start(f->identity, &f->watch);
+    struct fuse_static_set *set = chassis_container_of(timer, struct fuse_static_set, retry);
+    bool all_open = true;
+    for (unsigned i = 0; i < set->n_files; i++) {
+        all_open = fuse_secret_open(&set->files[i]) && all_open;
+        fuse_secret_watch(&set->files[i], on_identity, set);
     }
-    if (set->n_watched != 0) {
+    if (!all_open) {
+        chassis_post_after(set->watch.loop, timer, CHASSIS_AUTH_LOOK_MS * CHASSIS_NS_PER_MS);
+    }
+    if (set->n_files != 0) {
         on_identity(set); /* picks up changes since the files were opened */
     }
 }
 
+void fuse_statics_watch(struct fuse_static_set *set, const struct fuse_statics_watch *watch)
+{
+    set->watch = *watch;
+    set->change.run = change;
+    set->retry.run = watch_files;
+    watch_files(&set->retry);
+}
+
+enum chassis_check_state fuse_statics_check(const struct fuse_static_set *set,
+                                            struct chassis_buf *ret_why)
+{
+    for (unsigned i = 0; i < set->statics.n_secrets; i++) {
+        const char *problem = fuse_secret_problem(&set->files[i], (int64_t)time(NULL));
+        if (problem != NULL) {
+            chassis_buf_printf(ret_why, "%sfuse.secrets.%s: %s", ret_why->len != 0 ? "; " : "",
+                               set->secrets[i].name, problem);
+        }
+    }
+    for (unsigned i = 0; i < set->statics.n_listeners; i++) {
+        if (set->listeners[i].closed) {
+            chassis_buf_printf(ret_why, "; listener '%s' is closed", set->listeners[i].name);
+        }
+    }
+    return ret_why->len != 0 ? CHASSIS_CHECK_DEGRADED : CHASSIS_CHECK_OK;
+}
+
 void fuse_statics_stop(struct fuse_static_set *set, void (*stopped)(void *data), void *data)
 {
-    while (set->n_watched > 0) {
-        chassis_auth_watch_stop(&set->files[--set->n_watched].watch);
+    if (set->retry.due_ns != 0) {
+        chassis_cancel(set->watch.loop, &set->retry);
+    }
+    for (unsigned i = 0; i < set->n_files; i++) {
+        fuse_secret_unwatch(&set->files[i]);
     }
     if (atomic_load(&set->changing)) {
         set->stopped = stopped;
@@ -472,6 +551,7 @@ int fuse_statics_open(const struct fuse_statics_config *config, struct fuse_stat
         fuse_statics_close(set);
         return rc;
     }
+    name_secrets(set);
     *ret_set = set;
     return 0;
 }
@@ -487,8 +567,7 @@ void fuse_statics_close(struct fuse_static_set *set)
         return;
     }
     for (unsigned i = 0; i < set->n_files; i++) {
-        chassis_auth_identity_unref(set->files[i].tls);
-        chassis_auth_identity_close(set->files[i].identity);
+        fuse_secret_close(&set->files[i]);
     }
     free(set->listeners);
     free(set->secrets);

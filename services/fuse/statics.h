@@ -1,5 +1,6 @@
 /* Static resources, which come from the configuration: socket listeners and TLS files. The files
- * are reloaded when they change (auth/identity.h).
+ * are reloaded when they change (auth/identity.h). A listener goes without a secret whose files
+ * cannot be used, until they can (secrets.h).
  *
  * Invariants: valid contents stay until other valid contents replace them. A secret's revision is
  * always 0, so equal files give equal secrets after a restart.
@@ -8,6 +9,7 @@
 #ifndef FUSE_STATICS_H
 #define FUSE_STATICS_H
 
+#include <chassis/chassis.h>
 #include <chassis/executor.h>
 
 #include "config/keys.h"
@@ -67,6 +69,9 @@ struct fuse_statics_watch {
     void *data;
 };
 void fuse_statics_watch(struct fuse_static_set *set, const struct fuse_statics_watch *watch);
+/* On the loop: degraded while a secret cannot be used, or is not valid now. */
+enum chassis_check_state fuse_statics_check(const struct fuse_static_set *set,
+                                            struct chassis_buf *ret_why);
 /* On the loop: calls `stopped` once no task of the set is pending. */
 void fuse_statics_stop(struct fuse_static_set *set, void (*stopped)(void *data), void *data);
 /* NULL is fine. */

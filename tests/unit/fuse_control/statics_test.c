@@ -135,8 +135,32 @@ static void what_is_wrong_is_named(void **state)
     refused("https://x:1?secret=web2", files, "no fuse.secrets.web2");
     refused(NULL, "one.pem", "fuse.secrets.web: expected");
     refused(NULL, "a,b,c,d", "fuse.secrets.web: expected");
-    refused(NULL, test_printf("%s/absent.crt,%s/one.key", test_dir(), test_dir()), "absent.crt");
-    refused(NULL, test_printf("%s/one.crt,%s/two.key", test_dir(), test_dir()), "fuse.secrets.web");
+}
+
+static void a_listener_goes_without_the_files_that_cannot_be_used(void **state)
+{
+    struct fuse_statics_config config = {
+        .listeners = PAIRS({"some", "https://x:1?secret=absent,good,mixed"},
+                           {"none", "https://x:2?secret=absent"},
+                           {"verifying", "https://x:3?secret=good,no-ca"}),
+        .secrets =
+            PAIRS({"good", files},
+                  {"absent", test_printf("%s/absent.crt,%s/one.key", test_dir(), test_dir())},
+                  {"mixed", test_printf("%s/one.crt,%s/two.key", test_dir(), test_dir())},
+                  {"no-ca", test_printf("%s,%s/absent.ca", files, test_dir())}),
+    };
+    struct fuse_static_set *set = open_set(&config);
+    const struct fuse_socket_listener *l = fuse_statics_of(set)->listeners;
+    assert_true(!l[0].closed && l[0].n_secrets == 1 && l[1].closed && l[2].closed);
+    assert_string_equal(l[0].secrets[0], "good");
+    struct chassis_buf *why = test_buf();
+    assert_int_equal(fuse_statics_check(set, why), CHASSIS_CHECK_DEGRADED);
+    assert_contains(why->data, "absent.crt");
+    assert_contains(why->data, "fuse.secrets.mixed: key");
+    assert_contains(why->data, "listener 'verifying' is closed");
+    fuse_statics_close(set);
+    config.upstream_secret = "absent";
+    assert_int_not_equal(fuse_statics_open(&config, &set, NULL), 0);
 }
 
 static void an_address_that_would_be_cut_is_refused(void **state)
@@ -223,6 +247,7 @@ int main(void)
         cmocka_unit_test(without_a_port_there_is_no_listener),
         cmocka_unit_test(parameters_add_up_and_clients_are_verified_alike),
         cmocka_unit_test(what_is_wrong_is_named),
+        cmocka_unit_test(a_listener_goes_without_the_files_that_cannot_be_used),
         cmocka_unit_test(an_address_that_would_be_cut_is_refused),
         cmocka_unit_test(changed_files_are_read_again_when_they_fit_together),
     };

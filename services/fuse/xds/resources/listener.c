@@ -30,7 +30,7 @@ const struct fuse_socket_listener *fuse_listener_find(const struct fuse_resource
     for (unsigned i = 0; i < source->statics->n_listeners; i++) {
         const struct fuse_socket_listener *listener = &source->statics->listeners[i];
         if (strcmp(listener->name, name + PREFIX_LEN) == 0 &&
-            fuse_listener_in_group(listener, fuse_snapshot_group(source->snapshot))) {
+            fuse_listener_is_served(listener, fuse_snapshot_group(source->snapshot))) {
             return listener;
         }
     }

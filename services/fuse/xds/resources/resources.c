@@ -123,7 +123,7 @@ static void each_listener(const struct fuse_resource_source *source,
 {
     for (unsigned i = 0; i < source->statics->n_listeners; i++) {
         const struct fuse_socket_listener *listener = &source->statics->listeners[i];
-        if (fuse_listener_in_group(listener, fuse_snapshot_group(source->snapshot))) {
+        if (fuse_listener_is_served(listener, fuse_snapshot_group(source->snapshot))) {
             struct chassis_arena arena;
             chassis_arena_init(&arena, NULL, 0, 0);
             each(chassis_arena_printf(&arena, "listener/%s", listener->name), data);
@@ -223,7 +223,7 @@ static void touch_route(struct touching *t, const struct fuse_entry *entry)
     }
     for (unsigned i = 0; i < t->source->statics->n_listeners; i++) {
         const struct fuse_socket_listener *listener = &t->source->statics->listeners[i];
-        if (fuse_listener_in_group(listener, group) &&
+        if (fuse_listener_is_served(listener, group) &&
             fuse_route_on_listener(route, listener->name)) {
             touch(t, FUSE_ROUTES, chassis_arena_printf(&t->arena, "listener/%s", listener->name));
         }

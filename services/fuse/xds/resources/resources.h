@@ -39,8 +39,9 @@ struct fuse_socket_listener {
     uint32_t header_bytes_max; /* of a request; 0 = the proxy's own limit */
     uint16_t https_port;       /* see fuse_entrance */
     const char *named_only;    /* with an `https_port`: FUSE_NAMED_ONLY and its name */
+    bool closed;               /* its TLS files cannot be used, so no proxy gets it */
 };
-struct fuse_secret_files { /* contents, as PEM */
+struct fuse_secret_files { /* contents, as PEM; all empty while the files cannot be used */
     const char *name;
     struct chassis_view certificate, key, ca; /* ca empty = none: clients show no certificate */
     uint64_t revision;                        /* 0: equal files, equal versions */
@@ -66,6 +67,12 @@ static inline bool fuse_listener_in_group(const struct fuse_socket_listener *lis
                                           const char *group)
 {
     return fuse_list_admits(listener->groups, listener->n_groups, group);
+}
+
+static inline bool fuse_listener_is_served(const struct fuse_socket_listener *listener,
+                                           const char *group)
+{
+    return !listener->closed && fuse_listener_in_group(listener, group);
 }
 
 /* What a snapshot takes to list the routes of this listener. One that redirects to HTTPS has only

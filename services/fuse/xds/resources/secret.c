@@ -49,7 +49,7 @@ bool fuse_secret_build(const struct fuse_resource_source *source, const char *na
     for (unsigned i = 0; i < source->statics->n_secrets; i++) {
         const struct fuse_secret_files *files = &source->statics->secrets[i];
         size_t len = strlen(files->name);
-        if (strncmp(name, files->name, len) != 0) {
+        if (strncmp(name, files->name, len) != 0 || files->certificate.len == 0) {
             continue;
         }
         bool is_ca = strcmp(name + len, "/ca") == 0;
