@@ -224,6 +224,10 @@ static int cmd_validate(struct dctl *d, int argc, char **argv, struct chassis_er
      "A header that it gets besides Authorization.", NULL, true}, \
     {"auth-copy", 0, DCTL_STRING, "NAME", \
      "A header of its answer that the target gets.", NULL, true}, \
+    {"auth-2xx", 0, DCTL_FLAG, NULL, \
+     "Any status from 200 to 299 lets the request pass; not in Envoy.", NULL, false}, \
+    {"auth-cookies", 0, DCTL_FLAG, NULL, \
+     "The client gets the cookies that it sets when it lets a request pass.", NULL, false}, \
     {"auth-grpc", 0, DCTL_FLAG, NULL, \
      "It speaks Envoy's gRPC protocol; not in HAProxy.", NULL, false}, \
     {"sticky", 0, DCTL_STRING, "COOKIE", \

@@ -193,6 +193,8 @@ static int auth_of(struct dctl *d, route_message *route)
         return dctl_usage(d, "--auth is NAME, HOST:PORT or https://HOST:PORT, not '%s'", server);
     }
     a->grpc = dctl_flag(d, "auth-grpc");
+    a->allow_2xx = dctl_flag(d, "auth-2xx");
+    a->forward_cookies = dctl_flag(d, "auth-cookies");
     a->path_prefix = dctl_field(d, "auth-prefix");
     a->request_headers = dctl_fields(d, "auth-send", &a->n_request_headers);
     a->response_headers = dctl_fields(d, "auth-copy", &a->n_response_headers);

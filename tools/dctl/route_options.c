@@ -193,6 +193,10 @@ int dctl_routes_given(struct dctl *d, const char *name, struct dctl_routes *ret_
     if (name == NULL) {
         return dctl_usage(d, "a NAME is needed, or --file");
     }
+    if (dctl_flag(d, "timeout") && !dctl_flag(d, "request-timeout")) {
+        dctl_printf(d->err, "dctl: warning: --timeout limits this command, not the route's "
+                            "requests; that is --request-timeout\n");
+    }
     route_message *route = chassis_arena_alloc(&d->arena, sizeof *route);
     int code = route_of_options(d, name, route);
     if (code == 0) {

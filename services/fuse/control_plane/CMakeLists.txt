@@ -27,6 +27,7 @@ add_library(fuse_control_plane STATIC
     route.c
     services.c
     shadow.c
+    template.c
     tree.c
     validate.c
     snapshot.c

@@ -4,6 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/view.h"
+#include "fuse/control_plane/template.h"
+
 #define MARKS "-._~/"
 /* The characters that have one spelling in a path that is not ambiguous. */
 #define PLAIN "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789" MARKS
@@ -26,15 +29,101 @@ static int decode(const char *at)
                : -1;
 }
 
-bool fuse_ambiguous_path(const char *path)
+static bool is_malformed(const char *path)
 {
     for (const char *at = path; *at != '\0' && *at != '?'; at++) {
-        if (!is_visible(*at) || is_one_of("\\;#", *at) || (at[0] == '/' && at[1] == '/') ||
-            (*at == '%' && (decode(at) <= 0 || is_one_of(PLAIN "\\", decode(at))))) {
+        if (!is_visible(*at) || *at == '#' || (*at == '%' && decode(at) <= 0)) {
             return true;
         }
     }
     return false;
+}
+
+bool fuse_ambiguous_path(const char *path)
+{
+    for (const char *at = path; *at != '\0' && *at != '?'; at++) {
+        if (is_one_of("\\;", *at) || (at[0] == '/' && at[1] == '/') ||
+            (*at == '%' && is_one_of(PLAIN "\\", decode(at)))) {
+            return true;
+        }
+    }
+    return is_malformed(path);
+}
+
+/* ---- readings ---- */
+
+/* Decodes a path up to its query string, or up to a malformed escape. Returns where that was. */
+static const char *read_path(const char *at, struct chassis_buf *out)
+{
+    for (; *at != '\0' && *at != '?' && (*at != '%' || decode(at) > 0); at += *at == '%' ? 3 : 1) {
+        int byte = *at == '%' ? decode(at) : *at;
+        chassis_buf_append_byte(out, (uint8_t)(byte == '\\' ? '/' : byte));
+    }
+    return at;
+}
+
+struct fuse_stem fuse_ambiguous_stem(const struct fuse_route *route, struct chassis_arena *arena)
+{
+    const char *path = route->path;
+    bool ends_segment = route->path_kind == FUSE_PATH_EXACT || fuse_route_needs_boundary(route);
+    if (route->path_kind == FUSE_PATH_REGEX) {
+        struct fuse_template t = fuse_template_parse(path, arena);
+        path = t.beginning;
+        ends_segment = t.is_whole && t.shape == NULL && t.tail != FUSE_TAIL_ANY;
+    }
+    struct chassis_buf text = {0};
+    bool whole = *read_path(path, &text) == '\0';
+    struct fuse_stem stem = {chassis_arena_text(arena, chassis_buf_view(&text)),
+                             ends_segment && whole};
+    chassis_buf_fini(&text);
+    return stem;
+}
+
+void fuse_ambiguous_each_reading(const struct fuse_route *route,
+                                 void (*each)(const char *prefix, void *data), void *data)
+{
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    struct fuse_stem stem = fuse_ambiguous_stem(route, &arena);
+    for (int i = 0; stem.text[i] != '\0'; i++) {
+        if (stem.text[i] == '/' && i != 0) {
+            each(chassis_arena_printf(&arena, "%.*s;", i, stem.text), data);
+        }
+        if (stem.text[i] == '/') {
+            each(chassis_arena_printf(&arena, "%.*s/;", i, stem.text), data);
+            each(chassis_arena_printf(&arena, "%.*s//", i, stem.text), data);
+        }
+    }
+    if (stem.ends_segment) {
+        for (const char *end = "/;?"; *end != '\0'; end++) {
+            each(chassis_arena_printf(&arena, "%s%c", stem.text, *end), data);
+        }
+    } else {
+        each(stem.text, data);
+    }
+    chassis_arena_fini(&arena);
+}
+
+struct search {
+    const char *text;
+    bool found; /* a prefix of it */
+};
+
+static void compare(const char *prefix, void *data)
+{
+    struct search *s = data;
+    s->found = s->found || strncmp(s->text, prefix, strlen(prefix)) == 0;
+}
+
+bool fuse_ambiguous_may_reach(const char *path, const struct fuse_route *route)
+{
+    struct chassis_buf reading = {0};
+    read_path(path, &reading);
+    chassis_buf_append_byte(&reading, '?');
+    struct search s = {(const char *)reading.data, is_malformed(path)};
+    fuse_ambiguous_each_reading(route, compare, &s);
+    chassis_buf_fini(&reading);
+    return s.found;
 }
 
 /* ---- paths of routes ---- */
@@ -141,10 +230,14 @@ static const char *after_part(const char *at)
     }
 }
 
+/* A route that answers 403 may be what closes a way around an authorization server (bypass.h), so such
+ * routes count too. But no spelling avoids the prefix "/". */
 enum fuse_strictness fuse_ambiguous_of_route(const struct fuse_route *route)
 {
-    if (route->closed == NULL) {
-        return FUSE_REFUSES_NOTHING;
+    if (!fuse_ambiguous_guards_host(route)) {
+        bool takes_all = route->path_kind == FUSE_PATH_PREFIX && strcmp(route->path, "/") == 0;
+        return fuse_route_keeps_out(route) && !takes_all ? FUSE_REFUSES_AMBIGUOUS
+                                                         : FUSE_REFUSES_NOTHING;
     }
     const char *at = route->path_kind == FUSE_PATH_REGEX ? route->path : "";
     while (at != NULL && *at != '\0') {
@@ -155,53 +248,63 @@ enum fuse_strictness fuse_ambiguous_of_route(const struct fuse_route *route)
 
 /* ---- hosts ---- */
 
-struct judgement {
-    const char *path; /* NULL = none */
-    enum fuse_strictness strictness;
-    bool misspelled;
+bool fuse_ambiguous_guards_host(const struct fuse_route *route)
+{
+    return route->closed != NULL;
+}
+
+static bool find_guard(const struct fuse_entry *entry, void *data)
+{
+    bool *found = data;
+    *found = *found || fuse_ambiguous_guards_host(entry->route);
+    return !*found;
+}
+
+bool fuse_ambiguous_host_is_guarded(const struct fuse_snapshot *snapshot, const char *host,
+                                    const char *listener)
+{
+    bool found = false;
+    fuse_snapshot_each_candidate(snapshot, host, listener, find_guard, &found);
+    return found;
+}
+
+static const char *refusal_of(const struct fuse_route *route, const char *path)
+{
+    enum fuse_strictness strictness = fuse_ambiguous_of_route(route);
+    if (strictness != FUSE_REFUSES_NOTHING && fuse_ambiguous_path(path) &&
+        fuse_ambiguous_may_reach(path, route)) {
+        return "the host has a route with external_auth, and the path is ambiguous: a target could "
+               "read it as that of a guarded route";
+    }
+    if (strictness == FUSE_REFUSES_ESCAPES && path[strcspn(path, "%?")] == '%' &&
+        fuse_ambiguous_may_reach(path, route)) {
+        return "the path has '%', and begins like a route with external_auth whose regular "
+               "expression could miss an encoded character";
+    }
+    struct search spelling = {.text = path};
+    fuse_ambiguous_each_spelling(route, compare, &spelling);
+    return spelling.found ? "the path begins like that of a route with external_auth, but is "
+                            "percent-encoded in another way"
+                          : NULL;
+}
+
+struct refusal {
+    const char *path, *why;
 };
 
-static void compare(const char *prefix, void *data)
+static bool find_refusal(const struct fuse_entry *entry, void *data)
 {
-    struct judgement *j = data;
-    j->misspelled = j->misspelled || strncmp(j->path, prefix, strlen(prefix)) == 0;
-}
-
-static bool judge(const struct fuse_entry *entry, void *data)
-{
-    struct judgement *j = data;
-    enum fuse_strictness strictness = fuse_ambiguous_of_route(entry->route);
-    j->strictness = strictness > j->strictness ? strictness : j->strictness;
-    if (j->path != NULL) {
-        fuse_ambiguous_each_spelling(entry->route, compare, j);
-    }
-    return true;
-}
-
-enum fuse_strictness fuse_ambiguous_of_host(const struct fuse_snapshot *snapshot, const char *host,
-                                            const char *listener)
-{
-    struct judgement j = {0};
-    fuse_snapshot_each_candidate(snapshot, host, listener, judge, &j);
-    return j.strictness;
+    struct refusal *r = data;
+    r->why = r->why != NULL ? r->why : refusal_of(entry->route, r->path);
+    return r->why == NULL;
 }
 
 const char *fuse_ambiguous_refusal(const struct fuse_snapshot *snapshot, const char *host,
                                    const char *listener, const char *path)
 {
-    struct judgement j = {.path = path};
-    fuse_snapshot_each_candidate(snapshot, host, listener, judge, &j);
-    if (j.strictness != FUSE_REFUSES_NOTHING && fuse_ambiguous_path(path)) {
-        return "the host has a route with external_auth, and the path is ambiguous: it has '//', "
-               "'\\', ';', '#', a stray '%' or a byte that is not visible ASCII, or "
-               "percent-encodes "
-               "NUL, a letter, a digit or one of '-._~/\\'";
+    struct refusal r = {.path = path};
+    if (fuse_ambiguous_host_is_guarded(snapshot, host, listener)) {
+        fuse_snapshot_each_candidate(snapshot, host, listener, find_refusal, &r);
     }
-    if (j.strictness == FUSE_REFUSES_ESCAPES && path[strcspn(path, "%?")] == '%') {
-        return "the path has '%', and the host has a route with external_auth whose regular "
-               "expression could miss an encoded character";
-    }
-    return j.misspelled ? "the path begins like that of a route with external_auth, but is "
-                          "percent-encoded in another way"
-                        : NULL;
+    return r.why;
 }

@@ -114,6 +114,8 @@ const struct fuse_auth *fuse_convert_auth(struct fuse_converting *c,
         to->copies_all ? 1
                        : convert_headers(c, FIELD("response_headers"), m->response_headers,
                                          m->n_response_headers, check_copied);
+    to->allows_2xx = m->allow_2xx;
+    to->forwards_cookies = m->forward_cookies;
     to->body_bytes_max = m->max_body_bytes;
     if (m->max_body_bytes > BODY_MAX) {
         fuse_problem_error(c->problems, FIELD("max_body_bytes"), "is %u: at most 65,535",
@@ -125,5 +127,7 @@ const struct fuse_auth *fuse_convert_auth(struct fuse_converting *c,
     refuse_beside_grpc(c, FIELD("path_prefix"), m->grpc && *m->path_prefix != '\0');
     refuse_beside_grpc(c, FIELD("request_headers"), m->grpc && m->n_request_headers != 0);
     refuse_beside_grpc(c, FIELD("response_headers"), m->grpc && m->n_response_headers != 0);
+    refuse_beside_grpc(c, FIELD("allow_2xx"), m->grpc && m->allow_2xx);
+    refuse_beside_grpc(c, FIELD("forward_cookies"), m->grpc && m->forward_cookies);
     return to;
 }

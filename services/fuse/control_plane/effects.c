@@ -134,8 +134,12 @@ static void tell_auth(struct telling *t, const struct fuse_auth *auth)
     if (auth->grpc) {
         tell(t, "external_auth", "Envoy asks %s by gRPC; HAProxy cannot, and answers 503", server);
     } else {
-        tell(t, "external_auth", "%s must answer 200 to %s %s%s", server, t->request->method,
-             auth->path_prefix, t->request->path);
+        tell(t, "external_auth", "%s must answer %s to %s %s%s", server,
+             auth->allows_2xx ? "2xx" : "200", t->request->method, auth->path_prefix,
+             t->request->path);
+    }
+    if (auth->forwards_cookies) {
+        tell(t, "external_auth", "the client gets the cookies that it sets");
     }
     if (auth->body_bytes_max != 0) {
         tell(t, "external_auth", "it gets the body; more than %u bytes get 413",

@@ -71,6 +71,7 @@ struct fuse_auth {
     const char *const *request_headers, *const *response_headers;
     unsigned n_request_headers, n_response_headers;
     bool copies_all; /* the only response header is "*" */
+    bool allows_2xx, forwards_cookies;
     uint32_t body_bytes_max;
     uint64_t timeout_ms;
 };

@@ -2,7 +2,7 @@
  *
  * A proxy sets X-Forwarded-Proto and X-Forwarded-Host before it chooses the route. It drops what the
  * client sent of these and their like, unless the client is a trusted proxy: then it only adds what is
- * missing. X-Forwarded-For is appended to for every client.
+ * missing. X-Forwarded-For is appended to for every client, and is one line.
  * Threads: any. */
 #ifndef FUSE_CONTROL_PLANE_FORWARDING_H
 #define FUSE_CONTROL_PLANE_FORWARDING_H

@@ -273,6 +273,12 @@ const struct fuse_target *fuse_route_destination(const struct fuse_route *route,
 const uint16_t fuse_retry_statuses[FUSE_RETRY_STATUSES] = {401, 403, 404, 408, 425,
                                                            500, 501, 502, 503, 504};
 
+bool fuse_route_keeps_out(const struct fuse_route *route)
+{
+    const struct fuse_filters *f = route->filters;
+    return f->auth != NULL || f->rate_limit.requests != 0 || f->respond.status >= 400;
+}
+
 bool fuse_route_has_policies(const struct fuse_route *route)
 {
     for (unsigned i = 0; i < route->n_targets; i++) {

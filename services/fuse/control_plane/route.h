@@ -163,6 +163,8 @@ bool fuse_route_needs_boundary(const struct fuse_route *route);
 bool fuse_route_is_fallback(const struct fuse_route *route);
 /* The targets, then those of the mirrors, then the authorization server. NULL beyond. */
 const struct fuse_target *fuse_route_destination(const struct fuse_route *route, unsigned i);
+/* True if the route has an authorization server or a rate limit, or answers with an error. */
+bool fuse_route_keeps_out(const struct fuse_route *route);
 /* True if the route's targets need clusters or backends of their own. */
 bool fuse_route_has_policies(const struct fuse_route *route);
 /* The methods without side effects (RFC 9110, 9.2.1). */

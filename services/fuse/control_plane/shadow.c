@@ -300,13 +300,13 @@ static bool is_ambiguous(const struct fuse_route *route)
     return route->path_kind != FUSE_PATH_REGEX && fuse_ambiguous_path(route->path);
 }
 
-/* True if `guard` makes a host of `route` refuse ambiguous paths, wherever `route` exists. */
+/* True if `guard` makes a host of `route` refuse its ambiguous path, wherever `route` exists. */
 static bool guards(const struct fuse_route *guard, const struct fuse_route *route)
 {
     return guard->filters->auth != NULL &&
            (strcmp(guard->host, route->host) == 0 ||
             (fuse_route_is_fallback(guard) && fuse_host_covers(guard->host, route->host))) &&
-           fuse_places_cover(guard, route);
+           fuse_places_cover(guard, route) && fuse_ambiguous_may_reach(route->path, guard);
 }
 
 struct guard_search {
@@ -332,10 +332,11 @@ static void check_ambiguous(const struct fuse_model *model, const struct fuse_ro
     struct guard_search s = {route, NULL};
     fuse_model_each_vhost(model, find_guard, &s);
     if (s.guard != NULL) {
-        fuse_problem_warning(problems, "match", s.guard->name,
-                             "gets no request: its path is ambiguous, and its host answers 400 to "
-                             "those because route '%.100s' has external_auth",
-                             s.guard->name);
+        fuse_problem_warning(
+            problems, "match", s.guard->name,
+            "gets no request: its path is ambiguous, and gets 400 because it could "
+            "reach route '%.100s', which has external_auth",
+            s.guard->name);
     }
 }
 
@@ -346,10 +347,11 @@ static void check_shut_out(const struct fuse_vhost *vhost, const struct fuse_rou
     for (unsigned i = 0; vhost != NULL && i < vhost->n_entries; i++) {
         const struct fuse_route *other = vhost->entries[i]->route;
         if (strcmp(other->name, route->name) != 0 && is_ambiguous(other) && guards(route, other)) {
-            fuse_problem_warning(problems, "match", other->name,
-                                 "with external_auth the host answers 400 to ambiguous paths, so "
-                                 "route '%.100s' gets no request",
-                                 other->name);
+            fuse_problem_warning(
+                problems, "match", other->name,
+                "with external_auth, ambiguous paths that could reach it get 400, so "
+                "route '%.100s' gets no request",
+                other->name);
             return;
         }
     }

@@ -139,9 +139,11 @@ static void advise_filters(const struct fuse_route *r, struct fuse_problems *pro
          "with the origin '*', every site can read answers in the name of your users"},
         {f->auth != NULL && f->auth->grpc, "external_auth.grpc",
          "HAProxy cannot ask such a server: it answers every request of the route with 503"},
+        {f->auth != NULL && f->auth->allows_2xx, "external_auth.allow_2xx",
+         "Envoy lets a request pass only after 200; HAProxy does as the route says"},
         {fuse_ambiguous_of_route(r) == FUSE_REFUSES_ESCAPES, "match.regex",
          "could miss a percent-encoded character, so with external_auth its host answers 400 to "
-         "every path that has '%'"},
+         "every path that has '%' and the same literal beginning"},
         {f->auth != NULL && grpc, "external_auth",
          "proxyless gRPC clients cannot ask the server: their calls of this route fail"},
         {f->rate_limit.requests != 0 && f->actions != NULL && r->n_targets > 1, "rate_limit",

@@ -10,6 +10,8 @@
 /* The buffer holds the headers, the largest body, and more. So a body that fills it is too large. */
 enum { HEAD_BYTES_MAX = 16384, SPARE_BYTES = 8192 };
 
+enum { COOKIES_MAX = 8 }; /* that the client gets of an answer that allows its request */
+
 static const uint8_t script[] = {
 #include "auth.lua.inc"
 };
@@ -87,8 +89,10 @@ void fuse_auth_write_rules(const struct fuse_auth *auth, const char *directory, 
     chassis_buf_append_str(out, "/'");
     write_names(auth->request_headers, auth->n_request_headers, out);
     write_names(auth->response_headers, auth->n_response_headers, out);
-    chassis_buf_printf(out, " %s %llu\n%s.else\n", auth->body_bytes_max != 0 ? "body" : "none",
-                       (unsigned long long)auth->timeout_ms, fuse_early_answer_service);
+    chassis_buf_printf(out, " %s %llu %d %d\n%s.else\n",
+                       auth->body_bytes_max != 0 ? "body" : "none",
+                       (unsigned long long)auth->timeout_ms, auth->allows_2xx ? 299 : 200,
+                       auth->forwards_cookies ? COOKIES_MAX : 0, fuse_early_answer_service);
     fuse_auth_write_unsupported("HAProxy needs Lua to ask an authorization server", out);
     chassis_buf_append_str(
         out, ".endif\n"
@@ -96,6 +100,12 @@ void fuse_auth_write_rules(const struct fuse_auth *auth, const char *directory, 
     fuse_early_answer_return("status 503 content-type text/plain"
                              " string \"the authorization server has failed\\n\"",
                              " !{ var(txn.y) -m found }", out);
+    for (unsigned i = 1; auth->forwards_cookies && i <= COOKIES_MAX; i++) {
+        chassis_buf_printf(out,
+                           "    http-after-response add-header set-cookie %%[var(txn.cookie%u)]"
+                           " if { var(txn.cookie%u) -m found }\n",
+                           i, i);
+    }
 }
 
 uint32_t fuse_auth_buffer(const struct fuse_auth *auth)

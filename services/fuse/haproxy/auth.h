@@ -4,12 +4,15 @@
  *
  * So the server is reached like any target: balanced, with TLS, and changed without a reload.
  * Invariants: a request passes only if the script has set txn.y. It gets 503 if the script fails, or
- * if HAProxy was built without Lua. txn.q is the outcome, for the report.
+ * if HAProxy was built without Lua. txn.q is the outcome, for the report. txn.cookie1 and those after
+ * it are the cookies that the response gets.
  * Threads: any. */
 #ifndef FUSE_HAPROXY_AUTH_H
 #define FUSE_HAPROXY_AUTH_H
 
 #include "fuse/control_plane/filters.h"
+
+enum { FUSE_AUTH_COOKIE_BYTES = 12288 }; /* of all cookies; as in auth.lua */
 
 struct chassis_view fuse_auth_script(void);
 void fuse_auth_write_frontend(const char *directory, struct chassis_buf *out);

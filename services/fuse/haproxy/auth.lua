@@ -2,6 +2,7 @@
 -- The request passes only if this sets txn.y. After any failure it gets 503. txn.q is the outcome.
 
 local ANSWER_BYTES_MAX = 14000 -- of a refusal, which must fit into one of HAProxy's buffers
+local COOKIE_BYTES_MAX = 12288 -- HAProxy keeps that much room in a response
 local CLOCK_SLACK_MS = 3 -- timers count whole milliseconds
 local ALWAYS_SENT = ",host,authorization,x-forwarded-proto,x-forwarded-host,x-draft-proxy,"
 
@@ -150,7 +151,7 @@ local function copy_headers(txn, headers, copied)
     end
     for name, values in pairs(headers) do
         local foreign = is_of_connection(name) or name:find("^content%-")
-            or has(",host,x-forwarded-for,x-draft-proxy,", name)
+            or has(",host,x-forwarded-for,x-draft-proxy,x-fuse-length,", name)
         if has(copied, name) or (copied == ",*," and not foreign) then
             added[name], replaced[dashed(name)] = #values, true
         end
@@ -170,6 +171,21 @@ local function copy_headers(txn, headers, copied)
         if #(now[name] or {}) ~= n then
             return false
         end
+    end
+    return true
+end
+
+--- Leaves the cookies of the answer for the response. False if they do not fit.
+---@param headers Headers
+---@param count_max integer 0 if the client gets none
+---@return boolean
+local function keep_cookies(txn, headers, count_max)
+    local cookies = count_max > 0 and headers["set-cookie"] or {}
+    if #cookies > count_max or #table.concat(cookies) > COOKIE_BYTES_MAX then
+        return false
+    end
+    for i, cookie in ipairs(cookies) do
+        txn:set_var("txn.cookie" .. i, cookie)
     end
     return true
 end
@@ -198,7 +214,7 @@ end
 --- The backend turns the server's own errors into 500, so the others are HAProxy's.
 local FAILURES = { [500] = "error", [503] = "unreachable", [504] = "timeout" }
 
-local function authorize(txn, address, backend, prefix, sent, copied, with_body, timeout_ms)
+local function authorize(txn, address, backend, prefix, sent, copied, with_body, timeout_ms, status_max, cookies)
     local request =
         request_of(txn, backend, prefix, sent, with_body == "body" and txn.sf:req_body() or "", timeout_ms)
     local deadline = now_ms() + tonumber(timeout_ms)
@@ -209,7 +225,8 @@ local function authorize(txn, address, backend, prefix, sent, copied, with_body,
     if asked then
         status, headers, bytes = read_head(socket, deadline)
     end
-    local refused = status and status ~= 200 and status < 500
+    local allowed = status and status <= tonumber(status_max)
+    local refused = status and not allowed and status < 500
     if refused and headers["x-fuse-length"] then
         body = read_body(socket, headers, ANSWER_BYTES_MAX - bytes)
     end
@@ -217,7 +234,7 @@ local function authorize(txn, address, backend, prefix, sent, copied, with_body,
     if refused then
         txn:set_var("txn.q", "denied")
         refuse(txn, status, headers, body)
-    elseif status == 200 and copy_headers(txn, headers, copied) then
+    elseif allowed and copy_headers(txn, headers, copied) and keep_cookies(txn, headers, tonumber(cookies)) then
         txn:set_var("txn.q", "allowed")
         txn:set_var("txn.y", 1)
     elseif not status and now_ms() + CLOCK_SLACK_MS >= deadline then
@@ -227,4 +244,4 @@ local function authorize(txn, address, backend, prefix, sent, copied, with_body,
     end
 end
 
-core.register_action("authorize", { "http-req" }, authorize, 7)
+core.register_action("authorize", { "http-req" }, authorize, 9)

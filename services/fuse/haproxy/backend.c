@@ -316,7 +316,8 @@ static const struct fuse_backend *backend_with(struct fuse_backends *backends,
         chassis_buf_clear(&head);
         fuse_filters_write_first_pass(route, of_target, &head);
         backend->first_pass = chassis_arena_strndup(&backends->arena, head.data, head.len);
-        backend->names_client = !fuse_filters_set(route, of_target, "x-forwarded-for");
+        backend->names_client = route->n_targets != 0 && auth != fuse_auth_server_lines &&
+                                !fuse_filters_set(route, of_target, "x-forwarded-for");
         backend->targets = copy_targets(backends, route, &backend->n_targets);
         backend->tls = backends->tls;
         backend->timeout_ms = fuse_deadline_ms(route);

@@ -37,7 +37,7 @@ struct fuse_backend {
     unsigned n_targets;
     uint64_t timeout_ms; /* of the first pass; 0 = none */
     bool http2;
-    bool names_client; /* in X-Forwarded-For; HAProxy adds that after the route's changes */
+    bool names_client; /* in X-Forwarded-For */
     bool retries;      /* by a policy, so also after an answer */
     bool hashed;       /* servers have stable numbers */
     bool sticky;       /* servers have cookies */

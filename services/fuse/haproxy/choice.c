@@ -1,5 +1,7 @@
 #include "fuse/haproxy/choice.h"
 
+#include <stdio.h>
+
 #include "fuse/control_plane/ambiguous.h"
 #include "fuse/haproxy/deadline.h"
 #include "fuse/haproxy/files.h"
@@ -16,11 +18,13 @@ static void write_host_rules(const struct fuse_choice *c)
 {
     struct chassis_buf *out = c->out;
     const struct fuse_lookup *l = c->lookup;
-    static const char none_yet[] = " if !{ var(txn.v) -m found }\n";
-    chassis_buf_append_str(
-        out,
-        "    http-request set-var(txn.h) req.fhdr(host),host_only\n"
-        "    http-request set-var(txn.h) 'var(txn.h),regsub(\\.$,)' if { var(txn.h) -m end . }\n");
+    bool named = l->hosts.len + l->wild.len != 0;
+    const char *none_yet = named ? " if !{ var(txn.v) -m found }\n" : "\n";
+    if (named) {
+        chassis_buf_append_str(out, "    http-request set-var(txn.h) req.fhdr(host),host_only\n"
+                                    "    http-request set-var(txn.h) 'var(txn.h),regsub(\\.$,)'"
+                                    " if { var(txn.h) -m end . }\n");
+    }
     if (l->hosts.len != 0) {
         chassis_buf_append_str(out, "    http-request set-var(txn.v) var(txn.h),map_str(");
         write_map(c, "hosts", &l->hosts);
@@ -50,60 +54,91 @@ static void write_host_rules(const struct fuse_choice *c)
 #define REFUSE_AMBIGUOUS                                                                           \
     "    http-request return status 400 content-type text/plain string \"ambiguous path\\n\" if "
 
-static void refuse_ambiguous(const struct fuse_choice *c)
+static void refuse_listed(const struct fuse_choice *c, const char *condition, const char *key,
+                          const char *kind, const struct chassis_buf *lines)
 {
-    struct chassis_buf *out = c->out;
-    if (c->lookup->guarded.len != 0) {
-        const char *map =
-            fuse_files_add(c->plan, "guarded", "map", chassis_buf_view(&c->lookup->guarded));
-        chassis_buf_printf(
-            out, REFUSE_AMBIGUOUS "{ var(txn.v),map_str(%s) -m found } { path -m reg '%s' }\n", map,
-            FUSE_AMBIGUOUS "|" FUSE_MALFORMED);
-        chassis_buf_printf(
-            out, REFUSE_AMBIGUOUS "{ var(txn.v),map_str(%s) -m str %d } { path -m sub %% }\n", map,
-            FUSE_REFUSES_ESCAPES);
-    }
-    if (c->lookup->spellings.len != 0) {
-        chassis_buf_append_str(out, REFUSE_AMBIGUOUS "{ var(txn.k),map_beg(");
-        write_map(c, "spellings", &c->lookup->spellings);
-        chassis_buf_append_str(out, ") -m found }\n");
+    if (lines->len != 0) {
+        chassis_buf_printf(c->out, REFUSE_AMBIGUOUS "%s{ var(%s),map_beg(", condition, key);
+        write_map(c, kind, lines);
+        chassis_buf_append_str(c->out, ") -m found }\n");
     }
 }
 
-/* txn.n = the place of the path (lookup.h). */
-static void write_path_rules(const struct fuse_choice *c)
+/* See ambiguous.h. txn.reading = the key of a reading, if the host is guarded and the path is not plain.
+ * The path is cut, so that the key fits into a buffer; the path of a route is shorter. */
+static void refuse_ambiguous(const struct fuse_choice *c)
 {
-    struct chassis_buf *out = c->out;
+#define NOT_PLAIN "{ var(txn.reading) -m found } "
     const struct fuse_lookup *l = c->lookup;
-    chassis_buf_append_str(out, "    http-request set-var-fmt(txn.k) %[var(txn.v)]:%[path]\n");
-    if (l->exact.len != 0) {
-        chassis_buf_append_str(out, "    http-request set-var(txn.n) var(txn.k),map_str(");
-        write_map(c, "exact", &l->exact);
-        chassis_buf_append_str(out, ")\n");
-    }
-    if (l->prefix.len != 0) {
-        chassis_buf_append_str(out, "    http-request set-var(txn.n) var(txn.k),map_beg(");
-        write_map(c, "prefix", &l->prefix);
-        chassis_buf_append_str(out, ") if !{ var(txn.n) -m found }\n");
-    }
-    if (l->classes.len == 0) {
+    if (l->guarded.len == 0) {
         return;
     }
-    static const char open[] = " if { var(txn.n) -m beg ? }";
-    chassis_buf_printf(out,
-                       "    http-request set-var(txn.g) str(g)%s"
-                       " { req.fhdr(content-type,1) -m beg application/grpc+ }\n"
-                       "    http-request set-var(txn.g) str(g)%s"
-                       " { req.fhdr(content-type,1) -m str application/grpc }"
-                       " { req.fhdr_cnt(content-type) eq 1 }\n",
-                       open, open);
-    for (unsigned i = 0; i < 2; i++) {
+    chassis_buf_append_str(c->out,
+                           "    http-request set-var-fmt(txn.reading)"
+                           " '%[var(txn.v)]:%[path,url_dec,bytes(0,1100),regsub(\\x5c,/,g),hex]3F'"
+                           " if { var(txn.v),map_str(");
+    write_map(c, "guarded", &l->guarded);
+    chassis_buf_printf(c->out, ") -m found } { path -m reg '%s' }\n", FUSE_NOT_PLAIN);
+    chassis_buf_printf(c->out, REFUSE_AMBIGUOUS NOT_PLAIN "{ path -m reg '%s' }\n", FUSE_MALFORMED);
+    refuse_listed(c, NOT_PLAIN "{ path -m reg '" FUSE_AMBIGUOUS "' } ", "txn.reading", "ambiguous",
+                  &l->ambiguous);
+    refuse_listed(c, NOT_PLAIN "{ path -m sub % } ", "txn.reading", "escaped", &l->escaped);
+    refuse_listed(c, "", "txn.k", "spellings", &l->spellings);
+}
+
+/* The text that a level examines, as a sample expression between single quotes. */
+static void write_fetch(unsigned level, struct chassis_buf *out)
+{
+    switch (level) {
+    case FUSE_LEVEL_SHAPE:
+        chassis_buf_append_str(out, "path,regsub(\"[^/]+\",x,g)");
+        break;
+    case FUSE_LEVEL_VERB: /* without a verb the path stays, and is none */
+        chassis_buf_append_str(out, "path,regsub(\"^.*[^/]:(?=[^/:]+$)\",)");
+        break;
+    case FUSE_LEVEL_METHOD:
+        chassis_buf_append_str(out, "method");
+        break;
+    case FUSE_LEVEL_GRPC:
+        chassis_buf_append_str(out, "var(txn.g)");
+        break;
+    default:
+        chassis_buf_printf(out, "path,field(%u,/)", level - FUSE_LEVEL_SEGMENT + 1);
+    }
+}
+
+static void write_level(const struct fuse_choice *c, unsigned level, const char *tree)
+{
+    struct chassis_buf *out = c->out;
+    char is_due[40];
+    snprintf(is_due, sizeof is_due, "{ var(txn.n) -m beg ?%u. }", level);
+    if (level == FUSE_LEVEL_GRPC) {
         chassis_buf_printf(out,
-                           "    http-request set-var-fmt(txn.c) %%[var(txn.n)].%%[var(txn.g)]%s%s\n"
-                           "    http-request set-var(txn.n) var(txn.c),map_str(",
-                           i == 0 ? ".%[method]" : "", open);
-        write_map(c, "classes", &l->classes);
-        chassis_buf_printf(out, ")%s\n", open);
+                           "    http-request set-var(txn.g) str(g)"
+                           " if %s { req.fhdr(content-type,1) -m beg application/grpc+ }"
+                           " || %s { req.fhdr(content-type,1) -m str application/grpc }"
+                           " { req.fhdr_cnt(content-type) eq 1 }\n",
+                           is_due, is_due);
+    }
+    chassis_buf_append_str(out, "    http-request set-var-fmt(txn.c) '%[var(txn.n)]%[");
+    write_fetch(level, out);
+    chassis_buf_printf(out,
+                       "]?' if %s\n    http-request set-var(txn.n) var(txn.c),map_beg(%s) if %s\n",
+                       is_due, tree, is_due);
+}
+
+/* txn.n = the node of the tree (lookup.h). txn.k and txn.c are its keys. */
+static void write_tree_rules(const struct fuse_choice *c)
+{
+    const char *tree = fuse_files_add(c->plan, "tree", "map", chassis_buf_view(&c->lookup->tree));
+    chassis_buf_printf(c->out,
+                       "    http-request set-var-fmt(txn.k) %%[var(txn.v)]:%%[path]?\n"
+                       "    http-request set-var(txn.n) var(txn.k),map_beg(%s)\n",
+                       tree);
+    for (unsigned level = FUSE_LEVEL_PATH + 1; level < FUSE_LEVELS; level++) {
+        if ((c->lookup->levels >> level & 1) != 0) {
+            write_level(c, level, tree);
+        }
     }
 }
 
@@ -130,26 +165,35 @@ static void write_draw(const struct fuse_choice *c)
     }
 }
 
-/* A request that the maps have decided skips the rules. */
+/* A request that the maps have decided skips the lists. */
+static void write_lists(const struct fuse_choice *c)
+{
+    const struct fuse_rule_lists *lists = &c->lookup->lists;
+    if (lists->rules.len == 0) {
+        return;
+    }
+    chassis_buf_append_str(c->out, "    http-request allow unless { var(txn.n) -m beg ! }\n");
+    chassis_buf_append_view(c->out, chassis_buf_view(&lists->headers.rules));
+    chassis_buf_append_view(c->out, chassis_buf_view(&lists->steps));
+    chassis_buf_append_view(c->out, chassis_buf_view(&lists->rules));
+    chassis_buf_append_str(c->out, "    http-request set-var(txn.n) var(txn.n),field(3,/,2)"
+                                   " if { var(txn.n) -m beg ! }\n");
+    write_draw(c);
+}
+
 void fuse_choice_write(const struct fuse_choice *c)
 {
+#define USE_BACKEND "    use_backend %%[var(txn.n),field(1,/)]"
+#define IS_TIMED    "{ var(txn.n) -m beg " FUSE_BACKEND_TIMED " }"
     struct chassis_buf *out = c->out;
     write_host_rules(c);
-    write_path_rules(c);
+    write_tree_rules(c);
     refuse_ambiguous(c);
     write_draw(c);
-    if (c->lookup->rules.len != 0) {
-        chassis_buf_append_str(out, "    http-request allow unless { var(txn.n) -m beg ! }\n");
-    }
-    chassis_buf_append_view(out, chassis_buf_view(&c->lookup->headers.rules));
-    chassis_buf_append_view(out, chassis_buf_view(&c->lookup->steps));
-    chassis_buf_append_view(out, chassis_buf_view(&c->lookup->rules));
-    if (c->lookup->rules.len != 0) {
-        write_draw(c);
-    }
-    chassis_buf_append_str(
-        out,
-        "    use_backend %[var(txn.n),field(1,/)] if { var(txn.n) -m beg " FUSE_BACKEND_PLAIN " }\n"
-        "    use_backend %[var(txn.n),field(1,/)]" FUSE_PASS_SUFFIX
-        " if { var(txn.n) -m beg " FUSE_BACKEND_TIMED " }\n");
+    write_lists(c);
+    chassis_buf_printf(out,
+                       USE_BACKEND " if { var(txn.n) -m beg " FUSE_BACKEND_PLAIN " }\n" USE_BACKEND
+                                   "-f%u if " IS_TIMED " !" FUSE_SECOND_PASS "\n" USE_BACKEND
+                                   " if " IS_TIMED "\n",
+                       c->number);
 }

@@ -15,6 +15,7 @@ struct fuse_choice {
     const struct chassis_buf *splits; /* a map: "<split> <bound>/<backend>/<bound>/<backend>…" */
     unsigned widest;                  /* the most backends of a split */
     bool has_plain;                   /* each host is followed by its routes for plain HTTP */
+    unsigned number;                  /* of the frontend */
     struct chassis_buf *out;
 };
 /* The rules end with txn.n = "<backend>/<route>", and use that backend. */

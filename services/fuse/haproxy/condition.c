@@ -178,10 +178,10 @@ static void end_one(struct fuse_conditions *conditions)
 }
 
 void fuse_conditions_init(struct fuse_conditions *conditions, const struct fuse_route *route,
-                          struct fuse_condition_headers *headers)
+                          bool with_path, struct fuse_condition_headers *headers)
 {
     *conditions = (struct fuse_conditions){0};
-    if (route->path_kind == FUSE_PATH_REGEX) {
+    if (with_path) {
         write_path(conditions, route->path);
         end_one(conditions);
     }

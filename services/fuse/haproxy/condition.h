@@ -26,8 +26,9 @@ struct fuse_conditions {
     /* A line for each regular expression: conditions that hold if HAProxy gives it up. */
     struct chassis_buf undecided;
 };
+/* `with_path`: the route has a regular expression for its path, which is a condition too. */
 void fuse_conditions_init(struct fuse_conditions *conditions, const struct fuse_route *route,
-                          struct fuse_condition_headers *headers);
+                          bool with_path, struct fuse_condition_headers *headers);
 void fuse_conditions_fini(struct fuse_conditions *conditions);
 
 #endif

@@ -25,10 +25,7 @@ void fuse_deadline_frontend(const char *directory, unsigned number, struct chass
 {
     chassis_buf_append_str(out, "    bind ");
     fuse_deadline_socket(directory, number, out);
-    chassis_buf_printf(out,
-                       " mode 600 accept-proxy name second\n"
-                       "    http-request set-var(txn.p) str(-f%u) unless " FUSE_SECOND_PASS "\n",
-                       number);
+    chassis_buf_append_str(out, " mode 600 accept-proxy name second\n");
 }
 
 static void write_server(const char *directory, unsigned number, const char *name,

@@ -18,14 +18,12 @@
 
 /* A condition of rules. */
 #define FUSE_SECOND_PASS "{ so_name second }"
-/* Follows the name of a backend with a timeout in use_backend. */
-#define FUSE_PASS_SUFFIX "%[var(txn.p)]"
 
 /* The time that the first pass gives a request of the route; 0 = it has one pass only. */
 uint64_t fuse_deadline_ms(const struct fuse_route *route);
 /* The address of the second pass of frontend `number`, as one word. */
 void fuse_deadline_socket(const char *directory, unsigned number, struct chassis_buf *out);
-/* The lines of frontend `number` that tell the passes apart. */
+/* The line of frontend `number` that takes its second passes. */
 void fuse_deadline_frontend(const char *directory, unsigned number, struct chassis_buf *out);
 /* The section of the first pass from that frontend. */
 void fuse_deadline_backend(const char *directory, unsigned number,

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/hash.h"
+#include "fuse/haproxy/auth.h"
 #include "fuse/haproxy/early_answer.h"
 #include "fuse/haproxy/no_answer.h"
 #include "fuse/haproxy/text.h"
@@ -95,6 +96,7 @@ uint32_t fuse_filters_room(const struct fuse_route *route, const struct fuse_hea
         response += bytes_added(&of_target->response);
     }
     request += f->auth != NULL && f->auth->n_response_headers != 0 ? COPIED_BYTES : 0;
+    response += f->auth != NULL && f->auth->forwards_cookies ? FUSE_AUTH_COOKIE_BYTES : 0;
     size_t most = request > response ? request : response;
     return most <= SPARE_BYTES ? 0 : (uint32_t)((most + KIB - 1) / KIB * KIB);
 }
@@ -304,13 +306,24 @@ static void write_sticky(const struct fuse_route *route, bool tls, struct chassi
     chassis_buf_append_byte(out, '\n');
 }
 
-static void write_compression(struct chassis_buf *out)
+static void write_compressed_types(const char *start, struct chassis_buf *out)
 {
-    chassis_buf_append_str(out, "    compression algo gzip\n    compression type");
+    chassis_buf_append_str(out, start);
     for (unsigned i = 0; i < FUSE_COMPRESSED_TYPES; i++) {
         chassis_buf_printf(out, " %s", fuse_compressed_types[i]);
     }
     chassis_buf_append_byte(out, '\n');
+}
+
+/* HAProxy adds Vary only to what it compresses. A cache needs it on the other answers for the same
+ * resource too: a range, a 304, and one to a client that takes no gzip (RFC 9110, 12.5.5). */
+static void write_compression(struct chassis_buf *out)
+{
+    write_compressed_types("    compression algo gzip\n    compression type", out);
+    write_compressed_types("    acl varies res.fhdr(content-type) -i -m beg", out);
+    chassis_buf_append_str(out, "    acl varies status 304\n"
+                                "    http-after-response add-header vary Accept-Encoding if varies"
+                                " !{ res.comp } !{ res.hdr(vary) -i -m str accept-encoding * }\n");
 }
 
 void fuse_filters_write(const struct fuse_route *route, const struct fuse_headers *of_target,

@@ -1,3 +1,6 @@
+#include "fuse/haproxy/lookup.h"
+
+#include <stdio.h>
 #include <stdlib.h>
 
 #include <chassis/arena.h>
@@ -5,19 +8,24 @@
 #include "base/array.h"
 #include "fuse/control_plane/ambiguous.h"
 #include "fuse/control_plane/filters.h"
-#include "fuse/haproxy/condition.h"
-#include "fuse/haproxy/lookup.h"
 
-/* A route whose path is not a regular expression. */
-struct path_ref {
-    const char *path;
-    unsigned index; /* in order of precedence */
-    bool exact;
+/* Templates with literals in different segments multiply the nodes. A host whose tree would have more
+ * lines than this gets rules for its templates instead. */
+enum { LINES_OF_A_HOST = 1000, LINES_OF_A_ROUTE = 200 };
+
+/* A route can match only if the text of that level, with its final "?", has this prefix. Of several
+ * tests of one level, one must pass. */
+struct test {
+    enum fuse_level level;
+    const char *prefix;
+    struct test *next;
 };
-/* Equal paths of one kind: refs[start … end). */
-struct span {
-    unsigned start, end;
+struct candidate {
+    struct test *tests;
+    uint32_t levels; /* a bit for each level with a test */
+    bool tests_path; /* its regular expression needs a rule */
 };
+/* Routes by their position in the order of precedence, ascending. */
 struct indexes {
     unsigned *items, n;
     size_t cap;
@@ -26,49 +34,103 @@ struct indexes {
 struct builder {
     struct fuse_lookup *lookup;
     const struct fuse_lookup_route *routes;
-    unsigned number; /* of the virtual host */
-    struct path_ref *refs;
-    unsigned n_refs;
-    unsigned *regexes;
-    unsigned n_regexes;
-    struct span *above; /* prefixes of the present path, shortest first */
-    unsigned n_above;
-    size_t above_cap;
-    struct indexes candidates, list;
-    struct chassis_arena arena; /* of paths */
+    struct candidate *candidates; /* one for each route */
+    struct fuse_texts nodes;      /* numbers of nodes and of lists, by level and routes */
+    size_t lines_left;
+    struct chassis_arena arena;
 };
 
 void fuse_lookup_fini(struct fuse_lookup *lookup)
 {
-    struct chassis_buf *bufs[] = {&lookup->hosts,  &lookup->wild,    &lookup->exact,
-                                  &lookup->prefix, &lookup->classes, &lookup->steps,
-                                  &lookup->rules,  &lookup->guarded, &lookup->spellings};
+    struct chassis_buf *bufs[] = {&lookup->hosts,    &lookup->wild,      &lookup->tree,
+                                  &lookup->guarded,  &lookup->ambiguous, &lookup->escaped,
+                                  &lookup->spellings};
     for (unsigned i = 0; i < ARRAY_LEN(bufs); i++) {
         chassis_buf_fini(bufs[i]);
     }
-    fuse_condition_headers_fini(&lookup->headers);
-    fuse_texts_fini(&lookup->lists);
+    fuse_rule_lists_fini(&lookup->lists);
 }
 
 bool fuse_lookup_is_too_large(const struct fuse_lookup *lookup)
 {
-    return lookup->n_rules > FUSE_LOOKUP_RULES_MAX;
+    return lookup->lists.n_rules > FUSE_LOOKUP_RULES_MAX;
 }
+
+/* ---- the tests of a route ---- */
+
+/* A text that no request can have makes a test that never passes. */
+static void add_test(struct builder *b, struct candidate *c, enum fuse_level level,
+                     const char *text, const char *end)
+{
+    c->levels |= 1u << level;
+    if (fuse_text_is_key(text) && strchr(text, '?') == NULL) {
+        struct test *test = chassis_arena_alloc(&b->arena, sizeof *test);
+        *test = (struct test){level, chassis_arena_printf(&b->arena, "%s%s", text, end), c->tests};
+        c->tests = test;
+    }
+}
+
+static void add_with_tail(struct builder *b, struct candidate *c, enum fuse_level level,
+                          const char *text, enum fuse_tail tail)
+{
+    add_test(b, c, level, text, tail == FUSE_TAIL_ANY ? "" : "?");
+    if (tail == FUSE_TAIL_SEGMENTS) {
+        add_test(b, c, level, text, "/");
+    }
+}
+
+static void add_expression(struct builder *b, struct candidate *c, const char *pattern,
+                           bool wildcards)
+{
+    struct fuse_template t = fuse_template_parse(pattern, &b->arena);
+    if (t.is_whole && t.shape == NULL) {
+        add_with_tail(b, c, FUSE_LEVEL_PATH, t.beginning, t.tail);
+        return;
+    }
+    add_test(b, c, FUSE_LEVEL_PATH, t.beginning, "");
+    c->tests_path = !t.is_whole || !wildcards;
+    if (c->tests_path) {
+        return;
+    }
+    add_with_tail(b, c, FUSE_LEVEL_SHAPE, t.shape, t.tail);
+    for (unsigned i = 0; i < FUSE_TEMPLATE_SEGMENTS; i++) {
+        if (t.segments[i] != NULL) {
+            add_test(b, c, (enum fuse_level)(FUSE_LEVEL_SEGMENT + i), t.segments[i], "?");
+        }
+    }
+    if (t.verb != NULL) {
+        add_test(b, c, FUSE_LEVEL_VERB, t.verb, "?");
+    }
+}
+
+/* Without `wildcards`, templates that have one are left to rules. */
+static struct candidate candidate_of(struct builder *b, const struct fuse_route *route,
+                                     bool wildcards)
+{
+    struct candidate c = {0};
+    if (route->path_kind == FUSE_PATH_REGEX) {
+        add_expression(b, &c, route->path, wildcards);
+    } else {
+        add_with_tail(b, &c, FUSE_LEVEL_PATH, route->path,
+                      route->path_kind == FUSE_PATH_EXACT ? FUSE_TAIL_NONE
+                      : fuse_route_needs_boundary(route)  ? FUSE_TAIL_SEGMENTS
+                                                          : FUSE_TAIL_ANY);
+    }
+    for (unsigned i = 0; i < route->n_methods; i++) {
+        add_test(b, &c, FUSE_LEVEL_METHOD, route->methods[i], "?");
+    }
+    if (route->grpc) {
+        add_test(b, &c, FUSE_LEVEL_GRPC, "g", "?");
+    }
+    return c;
+}
+
+/* ---- nodes ---- */
 
 static void push(struct indexes *list, unsigned index)
 {
     list->items = array_grow(list->items, &list->cap, list->n + 1, sizeof *list->items);
     list->items[list->n++] = index;
-}
-
-static bool needs_rule(const struct fuse_route *route)
-{
-    return route->path_kind == FUSE_PATH_REGEX || route->n_headers != 0 || route->n_queries != 0;
-}
-
-static bool needs_class(const struct fuse_route *route)
-{
-    return route->grpc || route->n_methods != 0;
 }
 
 static int by_number(const void *a, const void *b)
@@ -77,298 +139,224 @@ static int by_number(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-/* Collects the routes that can match at a path, in order, up to the first that always matches. */
-static void collect(struct builder *b, const struct span *own)
+/* True if a route that has passed the levels before `level` is sure to match. */
+static bool is_certain(const struct builder *b, unsigned index, unsigned level)
 {
-    struct indexes *c = &b->candidates;
-    c->n = 0;
-    for (unsigned i = 0; i < b->n_above + (own != NULL); i++) {
-        const struct span *span = i < b->n_above ? &b->above[i] : own;
-        for (unsigned r = span->start; r < span->end; r++) {
-            push(c, b->refs[r].index);
-        }
-    }
-    if (c->n > 1) {
-        qsort(c->items, c->n, sizeof *c->items, by_number);
-    }
-    unsigned limit = (unsigned)-1;
-    for (unsigned i = 0; i < c->n; i++) {
-        const struct fuse_route *route = b->routes[c->items[i]].route;
-        if (!needs_rule(route) && !needs_class(route)) {
-            limit = c->items[i];
-            c->n = i + 1;
-        }
-    }
-    unsigned before = c->n;
-    for (unsigned i = 0; i < b->n_regexes && b->regexes[i] < limit; i++) {
-        push(c, b->regexes[i]);
-    }
-    if (c->n > before && before != 0) {
-        qsort(c->items, c->n, sizeof *c->items, by_number);
-    }
+    const struct candidate *c = &b->candidates[index];
+    const struct fuse_route *route = b->routes[index].route;
+    return c->levels >> level == 0 && !c->tests_path && route->n_headers + route->n_queries == 0;
 }
 
-static bool has_method(const struct fuse_route *route, const char *method)
+/* The number that these routes have under `kind`. If they have none yet, `*counter` gives the next. */
+static unsigned number_of(struct builder *b, unsigned kind, struct indexes list, unsigned *counter,
+                          bool *ret_is_new)
 {
-    return method != NULL ? fuse_list_admits(route->methods, route->n_methods, method)
-                          : route->n_methods == 0;
+    struct chassis_buf key = {0};
+    chassis_buf_append(&key, &kind, sizeof kind);
+    chassis_buf_append(&key, list.items, list.n * sizeof *list.items);
+    unsigned number = fuse_texts_put(&b->nodes, chassis_buf_view(&key), *counter + 1, ret_is_new);
+    chassis_buf_fini(&key);
+    *counter += *ret_is_new;
+    return number;
 }
 
-/* txn.s = the last step that held, txn.w = the route that wins. */
-static void write_steps(struct fuse_lookup *l, unsigned list, const struct fuse_conditions *c)
+/* Names a node past the last level. A route that is sure to match is part of the name, not of the list
+ * of rules, so that nodes share a list. A wrong decision at a route that keeps requests out, or at an
+ * earlier one, could let a request in: those rules are strict. */
+static void name_leaf(struct builder *b, struct indexes list, struct chassis_buf *name)
 {
-    struct chassis_buf *out = &l->steps;
-    unsigned route = ++l->n_long;
-    size_t from = 0;
-    for (unsigned done = 0, step = 0; done < c->n; step++, l->n_rules++) {
-        bool last = c->n - done <= FUSE_CONDITIONS_OF_A_LINE;
-        done = last ? c->n : done + FUSE_CONDITIONS_OF_A_LINE;
-        if (last) {
-            chassis_buf_printf(out, "    http-request set-var(txn.w) str(%u) if", route);
-            chassis_buf_append_str(out, " !{ var(txn.w) -m found }");
-        } else {
-            chassis_buf_printf(out, "    http-request set-var(txn.s) str(%u.%u) if", route, step);
-        }
-        if (step == 0) {
-            chassis_buf_printf(out, " { var(txn.n) -m str !%u }", list);
-        } else {
-            chassis_buf_printf(out, " { var(txn.s) -m str %u.%u }", route, step - 1);
-        }
-        chassis_buf_append(out, c->text.data + from, c->ends[done - 1] - from);
-        chassis_buf_append_byte(out, '\n');
-        from = c->ends[done - 1];
-    }
-}
-
-static void refuse_undecided(struct fuse_lookup *l, unsigned list, const struct fuse_conditions *c)
-{
-    for (size_t at = 0, len; at < c->undecided.len; at += len, l->n_rules++) {
-        const char *line = (const char *)c->undecided.data + at;
-        len = strcspn(line, "\n") + 1;
-        chassis_buf_printf(&l->rules,
-                           "    http-request return status 400 content-type text/plain string"
-                           " \"too complex for a route's regular expression\\n\""
-                           " if { var(txn.n) -m str !%u }%.*s",
-                           list, (int)len, line);
-    }
-}
-
-/* With `strict`, a request that one of the route's regular expressions cannot decide is refused. */
-static void write_rule(struct fuse_lookup *l, unsigned list, const struct fuse_lookup_route *r,
-                       bool strict)
-{
-    struct fuse_conditions conditions;
-    fuse_conditions_init(&conditions, r->route, &l->headers);
-    if (strict) {
-        refuse_undecided(l, list, &conditions);
-    }
-    chassis_buf_printf(&l->rules,
-                       "    http-request set-var(txn.n) str(%s/%s) if { var(txn.n) -m str !%u }",
-                       r->backend, r->route->name, list);
-    if (conditions.n <= FUSE_CONDITIONS_OF_A_LINE) {
-        chassis_buf_append_view(&l->rules, chassis_buf_view(&conditions.text));
-    } else {
-        write_steps(l, list, &conditions);
-        chassis_buf_printf(&l->rules, " { var(txn.w) -m str %u }", l->n_long);
-    }
-    chassis_buf_append_byte(&l->rules, '\n');
-    l->n_rules++;
-    fuse_conditions_fini(&conditions);
-}
-
-static bool keeps_out(const struct fuse_route *route)
-{
-    const struct fuse_filters *f = route->filters;
-    return f->auth != NULL || f->rate_limit.requests != 0 || f->respond.status >= 400;
-}
-
-/* A wrong decision at a route that keeps requests out, or at an earlier one, could let a request in. */
-static void write_rules(struct builder *b, unsigned number)
-{
-    unsigned n_strict = b->list.n;
-    while (n_strict != 0 && !keeps_out(b->routes[b->list.items[n_strict - 1]].route)) {
+    unsigned n_strict = list.n;
+    while (n_strict != 0 && !fuse_route_keeps_out(b->routes[list.items[n_strict - 1]].route)) {
         n_strict--;
     }
-    for (unsigned i = 0; i < b->list.n && !fuse_lookup_is_too_large(b->lookup); i++) {
-        write_rule(b->lookup, number, &b->routes[b->list.items[i]], i < n_strict);
+    const struct fuse_lookup_route *certain = NULL;
+    if (list.n != 0 && is_certain(b, list.items[list.n - 1], FUSE_LEVELS)) {
+        certain = &b->routes[list.items[--list.n]];
+    }
+    struct fuse_rule_lists *lists = &b->lookup->lists;
+    bool is_new = false;
+    if (list.n != 0) {
+        unsigned number = number_of(b, FUSE_LEVELS + n_strict, list, &lists->n_lists, &is_new);
+        chassis_buf_printf(name, "!%u//", number);
+    }
+    for (unsigned i = 0; is_new && i < list.n && !fuse_lookup_is_too_large(b->lookup); i++) {
+        unsigned index = list.items[i];
+        fuse_rule_lists_add(
+            lists,
+            (struct fuse_rule){&b->routes[index], b->candidates[index].tests_path, i < n_strict});
+    }
+    if (certain != NULL) {
+        chassis_buf_printf(name, "%s/%s", certain->backend, certain->route->name);
+    } else {
+        chassis_buf_append_byte(name, '-');
     }
 }
 
-/* Writes the place (lookup.h) for one class of request: gRPC or not, and a method (NULL =
- * other). */
-static void write_place(struct builder *b, bool grpc, const char *method, struct chassis_buf *out)
+static void write_edges(struct builder *b, const char *node, unsigned level, struct indexes list);
+
+/* Names the node of the routes that have passed the levels before `level`, and writes it if it is new.
+ * Levels that none of them tests are skipped. */
+static void name_node(struct builder *b, unsigned level, struct indexes list,
+                      struct chassis_buf *name)
 {
-    struct fuse_lookup *l = b->lookup;
-    b->list.n = 0;
-    for (unsigned i = 0; i < b->candidates.n; i++) {
-        const struct fuse_lookup_route *r = &b->routes[b->candidates.items[i]];
-        if ((r->route->grpc && !grpc) || !has_method(r->route, method)) {
-            continue;
-        }
-        if (b->list.n == 0 && !needs_rule(r->route)) {
-            chassis_buf_printf(out, "%s/%s", r->backend, r->route->name);
-            return;
-        }
-        push(&b->list, b->candidates.items[i]);
-        if (!needs_rule(r->route)) {
-            break;
-        }
+    uint32_t levels = 0;
+    for (unsigned i = 0; i < list.n; i++) {
+        levels |= b->candidates[list.items[i]].levels;
+        list.n = is_certain(b, list.items[i], level) ? i + 1 : list.n;
     }
-    if (b->list.n == 0) {
-        chassis_buf_append_str(out, "!0"); /* nothing matches */
+    while (level < FUSE_LEVELS && (levels >> level & 1) == 0) {
+        level++;
+    }
+    if (level == FUSE_LEVELS) {
+        name_leaf(b, list, name);
         return;
     }
-    struct chassis_buf key = {0};
-    chassis_buf_printf(&key, "%u ", b->number);
-    chassis_buf_append(&key, b->list.items, b->list.n * sizeof *b->list.items);
     bool is_new = false;
-    uint32_t number = fuse_texts_put(&l->lists, chassis_buf_view(&key), l->n_lists + 1, &is_new);
-    chassis_buf_fini(&key);
+    unsigned number = number_of(b, level, list, &b->lookup->n_nodes, &is_new);
+    chassis_buf_printf(name, "?%u.%u:", level, number);
     if (is_new) {
-        l->n_lists++;
-        write_rules(b, number);
+        write_edges(b, (const char *)name->data, level, list);
     }
-    chassis_buf_printf(out, "!%u", (unsigned)number);
 }
 
-static void write_class(struct builder *b, unsigned place, bool grpc, const char *method)
+/* ---- edges ---- */
+
+struct edge {
+    const char *prefix;
+    unsigned index;
+};
+struct edges {
+    struct edge *items;
+    unsigned n;
+    size_t cap;
+};
+
+static void add_edge(struct edges *edges, const char *prefix, unsigned index)
 {
-    struct chassis_buf *out = &b->lookup->classes;
-    chassis_buf_printf(out, "?%u.%s%s%s ", place, grpc ? "g" : "", method != NULL ? "." : "",
-                       method != NULL ? method : "");
-    write_place(b, grpc, method, out);
-    chassis_buf_append_byte(out, '\n');
+    edges->items = array_grow(edges->items, &edges->cap, edges->n + 1, sizeof *edges->items);
+    edges->items[edges->n++] = (struct edge){prefix, index};
 }
 
-/* True if method m of candidate i is the first occurrence of that method. */
-static bool is_first_with(const struct builder *b, unsigned i, unsigned m)
+static int by_prefix(const void *a, const void *b)
 {
-    const char *method = b->routes[b->candidates.items[i]].route->methods[m];
-    for (unsigned before = 0; before <= i; before++) {
-        const struct fuse_route *route = b->routes[b->candidates.items[before]].route;
-        unsigned n = before < i ? route->n_methods : m;
-        for (unsigned k = 0; k < n; k++) {
-            if (strcmp(route->methods[k], method) == 0) {
-                return false;
+    return strcmp(((const struct edge *)a)->prefix, ((const struct edge *)b)->prefix);
+}
+
+/* The tests of one level, sorted. A route that has none passes with the empty prefix. */
+static struct edges edges_of(const struct builder *b, unsigned level, struct indexes list)
+{
+    struct edges edges = {0};
+    for (unsigned i = 0; i < list.n; i++) {
+        const struct candidate *c = &b->candidates[list.items[i]];
+        if ((c->levels >> level & 1) == 0) {
+            add_edge(&edges, "", list.items[i]);
+        }
+        for (const struct test *test = c->tests; test != NULL; test = test->next) {
+            if (test->level == level) {
+                add_edge(&edges, test->prefix, list.items[i]);
             }
         }
     }
-    return true;
+    if (edges.n > 1) {
+        qsort(edges.items, edges.n, sizeof *edges.items, by_prefix);
+    }
+    return edges;
 }
 
-static void write_classes(struct builder *b, unsigned place)
+/* Writes the line of one prefix. `passed` has the tests that a text with that prefix passes. */
+static void write_edge(struct builder *b, const char *node, unsigned level, const char *prefix,
+                       const struct edges *passed)
 {
-    write_class(b, place, false, NULL);
-    write_class(b, place, true, NULL);
-    for (unsigned i = 0; i < b->candidates.n; i++) {
-        const struct fuse_route *route = b->routes[b->candidates.items[i]].route;
-        for (unsigned m = 0; m < route->n_methods; m++) {
-            if (fuse_text_is_key(route->methods[m]) && is_first_with(b, i, m)) {
-                write_class(b, place, false, route->methods[m]);
-                write_class(b, place, true, route->methods[m]);
-            }
+    struct indexes list = {0};
+    struct chassis_buf next = {0};
+    for (unsigned i = 0; i < passed->n; i++) {
+        push(&list, passed->items[i].index);
+    }
+    if (list.n > 1) {
+        qsort(list.items, list.n, sizeof *list.items, by_number);
+    }
+    name_node(b, level + 1, list, &next);
+    chassis_buf_printf(&b->lookup->tree, "%s%s %s\n", node, prefix, (const char *)next.data);
+    b->lines_left -= b->lines_left != 0;
+    chassis_buf_fini(&next);
+    free(list.items);
+}
+
+static bool starts_with(const char *text, const char *prefix)
+{
+    return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+/* Writes a line for the empty prefix and for each one that is tested. In sorted order a text comes
+ * after all its prefixes, so a stack holds the tests that it passes. */
+static void write_edges(struct builder *b, const char *node, unsigned level, struct indexes list)
+{
+    struct edges edges = edges_of(b, level, list), passed = {0};
+    const char *prefix = "";
+    b->lookup->levels |= 1u << level;
+    for (unsigned at = 0; prefix != NULL && b->lines_left != 0;) {
+        while (passed.n != 0 && !starts_with(prefix, passed.items[passed.n - 1].prefix)) {
+            passed.n--;
         }
-    }
-}
-
-static void write_path(struct builder *b, const char *path, const struct span *own,
-                       struct chassis_buf *out)
-{
-    collect(b, own);
-    chassis_buf_printf(out, "%u:%s ", b->number, path);
-    bool classes = false;
-    for (unsigned i = 0; i < b->candidates.n; i++) {
-        classes = classes || needs_class(b->routes[b->candidates.items[i]].route);
-    }
-    if (classes) {
-        unsigned place = ++b->lookup->n_places;
-        chassis_buf_printf(out, "?%u", place);
-        write_classes(b, place);
-    } else {
-        write_place(b, false, NULL, out);
-    }
-    chassis_buf_append_byte(out, '\n');
-}
-
-/* By path, prefixes before the exact one, then by precedence. */
-static int by_path(const void *a, const void *b)
-{
-    const struct path_ref *x = a, *y = b;
-    int by = strcmp(x->path, y->path);
-    if (by == 0) {
-        by = (int)x->exact - (int)y->exact;
-    }
-    return by != 0 ? by : by_number(&x->index, &y->index);
-}
-
-static void leave_others(struct builder *b, const char *path)
-{
-    while (b->n_above != 0) {
-        const char *prefix = b->refs[b->above[b->n_above - 1].start].path;
-        if (strncmp(path, prefix, strlen(prefix)) == 0) {
-            return;
+        for (; at < edges.n && strcmp(edges.items[at].prefix, prefix) == 0; at++) {
+            add_edge(&passed, prefix, edges.items[at].index);
         }
-        b->n_above--;
+        write_edge(b, node, level, prefix, &passed);
+        prefix = at < edges.n ? edges.items[at].prefix : NULL;
     }
+    free(edges.items);
+    free(passed.items);
 }
 
-static void enter(struct builder *b, struct span span)
+/* False if the tree has too many lines, which only `wildcards` can cause. */
+static bool write_tree(struct fuse_lookup *lookup, const struct fuse_lookup_route *routes,
+                       unsigned n, bool wildcards)
 {
-    b->above = array_grow(b->above, &b->above_cap, b->n_above + 1, sizeof *b->above);
-    b->above[b->n_above++] = span;
-}
-
-static struct span span_from(const struct builder *b, unsigned start)
-{
-    struct span span = {start, start};
-    const struct path_ref *first = &b->refs[start];
-    while (span.end < b->n_refs && b->refs[span.end].exact == first->exact &&
-           strcmp(b->refs[span.end].path, first->path) == 0) {
-        span.end++;
-    }
-    return span;
-}
-
-static void write_paths(struct builder *b)
-{
-    unsigned start = 0;
-    if (b->n_refs != 0 && b->refs[0].path[0] == '\0' && !b->refs[0].exact) {
-        enter(b, span_from(b, 0));
-        start = b->above[0].end;
-    }
-    write_path(b, "", NULL, &b->lookup->prefix);
-    for (struct span span; start < b->n_refs; start = span.end) {
-        span = span_from(b, start);
-        const struct path_ref *first = &b->refs[start];
-        leave_others(b, first->path);
-        if (first->exact) {
-            write_path(b, first->path, &span, &b->lookup->exact);
-        } else {
-            enter(b, span);
-            write_path(b, first->path, NULL, &b->lookup->prefix);
-        }
-    }
-}
-
-static void take_apart(struct builder *b, unsigned n)
-{
-    b->refs = chassis_base_alloc(2 * (size_t)n * sizeof *b->refs);
-    b->regexes = chassis_base_alloc(n * sizeof *b->regexes);
+    struct builder b = {.lookup = lookup,
+                        .routes = routes,
+                        .candidates = chassis_base_alloc(n * sizeof *b.candidates),
+                        .lines_left =
+                            wildcards ? LINES_OF_A_HOST + (size_t)n * LINES_OF_A_ROUTE : SIZE_MAX};
+    struct indexes all = {0};
+    char root[16];
+    chassis_arena_init(&b.arena, NULL, 0, 0);
     for (unsigned i = 0; i < n; i++) {
-        const struct fuse_route *route = b->routes[i].route;
-        if (route->path_kind == FUSE_PATH_REGEX) {
-            b->regexes[b->n_regexes++] = i;
-        } else if (fuse_route_needs_boundary(route)) {
-            const char *below = chassis_arena_printf(&b->arena, "%s/", route->path);
-            b->refs[b->n_refs++] = (struct path_ref){route->path, i, true};
-            b->refs[b->n_refs++] = (struct path_ref){below, i, false};
-        } else if (fuse_text_is_key(route->path)) {
-            b->refs[b->n_refs++] =
-                (struct path_ref){route->path, i, route->path_kind == FUSE_PATH_EXACT};
-        }
+        b.candidates[i] = candidate_of(&b, routes[i].route, wildcards);
+        push(&all, i);
     }
-    qsort(b->refs, b->n_refs, sizeof *b->refs, by_path);
+    snprintf(root, sizeof root, "%u:", lookup->n_hosts);
+    write_edges(&b, root, FUSE_LEVEL_PATH, all);
+    free(all.items);
+    free(b.candidates);
+    fuse_texts_fini(&b.nodes);
+    chassis_arena_fini(&b.arena);
+    return b.lines_left != 0;
 }
+
+static void truncate_to(struct chassis_buf *buf, size_t len)
+{
+    if (len < buf->len) {
+        buf->len = len;
+        buf->data[len] = '\0';
+    }
+}
+
+static void write_routes(struct fuse_lookup *lookup, const struct fuse_lookup_route *routes,
+                         unsigned n)
+{
+    const struct fuse_lookup before = *lookup; /* for its lengths and counts */
+    if (write_tree(lookup, routes, n, true)) {
+        return;
+    }
+    truncate_to(&lookup->tree, before.tree.len);
+    truncate_to(&lookup->lists.steps, before.lists.steps.len);
+    truncate_to(&lookup->lists.rules, before.lists.rules.len);
+    lookup->lists.n_rules = before.lists.n_rules;
+    lookup->levels = before.levels;
+    write_tree(lookup, routes, n, false);
+}
+
+/* ---- hosts ---- */
 
 /* "*.a.b" is stored in `wild` as "a.b". The last 2 labels of a request's host are looked up. */
 static bool add_name(struct fuse_lookup *lookup, const char *host, unsigned number)
@@ -406,40 +394,60 @@ bool fuse_lookup_add_host(struct fuse_lookup *lookup, const char *host,
     return true;
 }
 
+struct refusals {
+    struct chassis_buf *map;
+    unsigned host;
+};
+
 static void write_spelling(const char *prefix, void *data)
 {
-    struct builder *b = data;
-    chassis_buf_printf(&b->lookup->spellings, "%u:%s 1\n", b->number, prefix);
+    const struct refusals *r = data;
+    chassis_buf_printf(r->map, "%u:%s 1\n", r->host, prefix);
 }
 
-static void write_refusals(struct builder *b, unsigned n)
+static void write_reading(const char *prefix, void *data)
 {
-    enum fuse_strictness most = FUSE_REFUSES_NOTHING;
-    for (unsigned i = 0; i < n; i++) {
-        enum fuse_strictness strictness = fuse_ambiguous_of_route(b->routes[i].route);
-        most = strictness > most ? strictness : most;
-        fuse_ambiguous_each_spelling(b->routes[i].route, write_spelling, b);
+    const struct refusals *r = data;
+    chassis_buf_printf(r->map, "%u:", r->host);
+    for (; *prefix != '\0'; prefix++) {
+        chassis_buf_printf(r->map, "%02X", (uint8_t)*prefix);
     }
-    if (most != FUSE_REFUSES_NOTHING) {
-        chassis_buf_printf(&b->lookup->guarded, "%u %d\n", b->number, (int)most);
+    chassis_buf_append_str(r->map, " 1\n");
+}
+
+static void write_refusals(struct fuse_lookup *l, const struct fuse_lookup_route *routes,
+                           unsigned n)
+{
+    bool guarded = false;
+    for (unsigned i = 0; i < n; i++) {
+        guarded = guarded || fuse_ambiguous_guards_host(routes[i].route);
+    }
+    if (!guarded) {
+        return;
+    }
+    chassis_buf_printf(&l->guarded, "%u 1\n", l->n_hosts);
+    for (unsigned i = 0; i < n; i++) {
+        const struct fuse_route *route = routes[i].route;
+        enum fuse_strictness strictness = fuse_ambiguous_of_route(route);
+        if (strictness >= FUSE_REFUSES_AMBIGUOUS) {
+            fuse_ambiguous_each_reading(route, write_reading,
+                                        &(struct refusals){&l->ambiguous, l->n_hosts});
+        }
+        if (strictness == FUSE_REFUSES_ESCAPES) {
+            fuse_ambiguous_each_reading(route, write_reading,
+                                        &(struct refusals){&l->escaped, l->n_hosts});
+        }
+        fuse_ambiguous_each_spelling(route, write_spelling,
+                                     &(struct refusals){&l->spellings, l->n_hosts});
     }
 }
 
 void fuse_lookup_add_next(struct fuse_lookup *lookup, const struct fuse_lookup_route *routes,
                           unsigned n)
 {
-    struct builder b = {.lookup = lookup, .routes = routes, .number = ++lookup->n_hosts};
-    if (n == 0) {
-        return;
+    lookup->n_hosts++;
+    if (n != 0) {
+        write_refusals(lookup, routes, n);
+        write_routes(lookup, routes, n);
     }
-    write_refusals(&b, n);
-    chassis_arena_init(&b.arena, NULL, 0, 0);
-    take_apart(&b, n);
-    write_paths(&b);
-    chassis_arena_fini(&b.arena);
-    free(b.refs);
-    free(b.regexes);
-    free(b.above);
-    free(b.candidates.items);
-    free(b.list.items);
 }

@@ -1,46 +1,52 @@
 /* The routes of one listener as maps, so that a request is looked up, not tried against each route.
  *
- *   host ──hosts, wild──▶ number of the virtual host
- *   "<number>:<path>" ──exact, then longest of prefix──▶ a place: every route that can match there
+ *   host ──hosts, wild──▶ number of the virtual host ──tree──▶ node ──tree──▶ node …
  *
- * A place is one of
- *   <backend>/<route>   its first route has no conditions: decided
- *   ?<n>     depends on the method or on gRPC: "?<n>.<g>.<method>", then "?<n>.<g>", in `classes`
- *   !<n>     depends on headers, query parameters or a regular expression: the rules of list n, in order.
- *            The first that holds makes the place "<backend>/<route>".
+ * The map `tree` is a decision tree. Each of its levels examines one text of the request. A key is a
+ * node, that text and "?", and the longest prefix in the map gives the next node. A node is one of
  *
- * A prefix of whole segments is entered twice: as an exact path, and as a prefix that ends with "/".
- * The routes of a place are precomputed: those of the exact path, of all its prefixes, and the
- * host's regular expressions. They are in order of precedence, up to the first that always matches.
+ *   <number>:           the root of a virtual host, which examines the path
+ *   ?<level>.<n>:       examines the text of that level
+ *   <backend>/<route>   decided
+ *   -                   no route
+ *   !<n>//<decided>     depends on headers, query parameters or an expression that is no template
+ *                       (template.h). The first rule of list n that holds decides (rule_list.h).
  *
- * A route with too many conditions for one HAProxy line is tested in steps. Each successful step
- * enables the next. The last step selects the route, unless an earlier route matches.
+ * A node stands for the routes that can still match, in order of precedence, up to the first that is
+ * sure to. So a request takes at most one step for each level, however many routes there are.
  *
- * Invariants: equal routes give equal texts; places with equal lists share one.
+ * Invariants: equal routes give equal texts; equal nodes of a host are written once.
  * Threads: any. Ownership: caller's memory.
  */
 #ifndef FUSE_HAPROXY_LOOKUP_H
 #define FUSE_HAPROXY_LOOKUP_H
 
 #include "fuse/control_plane/model.h"
-#include "fuse/haproxy/condition.h"
-#include "fuse/haproxy/text.h"
+#include "fuse/control_plane/template.h"
+#include "fuse/haproxy/rule_list.h"
 
 enum { FUSE_LOOKUP_RULES_MAX = 500000 };
 
-/* One route of a virtual host and the backend it goes to, or the name of its split. */
-struct fuse_lookup_route {
-    const struct fuse_route *route;
-    const char *backend;
+enum fuse_level {
+    FUSE_LEVEL_PATH,
+    FUSE_LEVEL_SHAPE,   /* as in struct fuse_template */
+    FUSE_LEVEL_SEGMENT, /* the first of FUSE_TEMPLATE_SEGMENTS */
+    FUSE_LEVEL_VERB = FUSE_LEVEL_SEGMENT + FUSE_TEMPLATE_SEGMENTS,
+    FUSE_LEVEL_METHOD,
+    FUSE_LEVEL_GRPC, /* "g" for a gRPC call, else empty */
+    FUSE_LEVELS
 };
+
 struct fuse_lookup {
-    struct chassis_buf hosts, wild, exact, prefix, classes; /* lines of maps */
-    struct chassis_buf guarded;      /* a map of virtual hosts to their enum fuse_strictness */
-    struct chassis_buf spellings;    /* a map of the prefixes that they refuse, like `prefix` */
-    struct chassis_buf steps, rules; /* lines of a frontend: steps come before the rules */
-    struct fuse_condition_headers headers;
-    struct fuse_texts lists;
-    unsigned n_hosts, n_places, n_lists, n_rules, n_long;
+    struct chassis_buf hosts, wild, tree; /* lines of maps */
+    uint32_t levels;                      /* a bit for each level that has a node */
+    struct fuse_rule_lists lists;
+    /* Maps of what ambiguous.h refuses. But for the first, their keys are "<number>:<prefix>". */
+    struct chassis_buf guarded;   /* the virtual hosts that refuse malformed paths */
+    struct chassis_buf ambiguous; /* of readings, in hexadecimal, that refuse ambiguous paths */
+    struct chassis_buf escaped;   /* the same for paths with "%" */
+    struct chassis_buf spellings; /* of paths */
+    unsigned n_hosts, n_nodes;
     unsigned any_host;            /* the number of "*"; 0 = none */
     uint8_t wild_labels[128 / 8]; /* a bit per number of labels after "*." */
 };

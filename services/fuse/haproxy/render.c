@@ -162,7 +162,8 @@ static bool add_host(const char *host, void *data)
     return true;
 }
 
-/* See forwarding.h. In the second pass the headers are our own. */
+/* See forwarding.h. In the second pass the headers are our own. CGI and its heirs read "x_real_ip" as
+ * "x-real-ip", so those spellings are dropped too. */
 static void write_forwarding(struct render *r, const struct fuse_socket_listener *listener)
 {
     struct chassis_buf *out = &r->frontends;
@@ -173,10 +174,13 @@ static void write_forwarding(struct render *r, const struct fuse_socket_listener
     }
     chassis_buf_append_str(out, "    http-request del-header '^(?:");
     for (unsigned i = 0; i < FUSE_FORWARDING_HEADERS; i++) {
-        chassis_buf_printf(out, "%s%s", i != 0 ? "|" : "", fuse_forwarding_headers[i]);
+        for (const char *c = fuse_forwarding_headers[i]; *c != '\0'; c++) {
+            chassis_buf_printf(out, *c == '-' ? "[-_]" : "%c", *c);
+        }
+        chassis_buf_append_byte(out, '|');
     }
     chassis_buf_printf(out,
-                       ")$' -m reg unless trusted\n"
+                       "x_forwarded[-_]for|x-forwarded_for)$' -m reg unless trusted\n"
                        "    http-request set-header x-forwarded-proto %s"
                        " unless { req.fhdr(x-forwarded-proto) -m found }\n"
                        "    http-request set-header x-forwarded-host %%[req.fhdr(host)]"
@@ -271,7 +275,7 @@ static int write_frontend(struct render *r, const struct fuse_socket_listener *l
                                listener->name, FUSE_LOOKUP_RULES_MAX);
     } else if (r->lookup.n_hosts != 0) {
         fuse_choice_write(&(struct fuse_choice){r->plan, &r->lookup, &r->splits, r->widest,
-                                                r->plain != NULL, &r->frontends});
+                                                r->plain != NULL, number, &r->frontends});
     }
     write_default(r);
     fuse_handover_backend(r->options, number, &r->frontends);
@@ -293,7 +297,7 @@ static int write_frontends(struct render *r, struct chassis_error *err)
     const char *group = fuse_snapshot_group(r->options->snapshot);
     int rc = 0;
     for (unsigned i = 0; i < statics->n_listeners && rc == 0; i++) {
-        if (fuse_listener_in_group(&statics->listeners[i], group)) {
+        if (fuse_listener_is_served(&statics->listeners[i], group)) {
             rc = write_frontend(r, &statics->listeners[i], i, err);
         }
     }
@@ -323,6 +327,17 @@ static int by_backend_name(const void *a, const void *b)
     return strcmp((*x)->name, (*y)->name);
 }
 
+/* Appends the client to X-Forwarded-For, after the route's changes. The result is one line, because many
+ * applications read only the first. Several lines are cut out of the header block and joined. */
+static const char name_client[] =
+    "    option forwardfor if-none\n"
+    "    http-request set-header x-forwarded-for '%[req.hdrs,"
+    "regsub(\"(?:x-forwarded-for: ([^\\r]*)|[^\\r]*)\\r\\n\",\"\\1,\",g),"
+    "regsub(\",[, ]*\",\", \",g),ltrim(\", \"),rtrim(\", \")]'"
+    " if { req.fhdr_cnt(x-forwarded-for) gt 1 }\n"
+    "    http-request replace-header x-forwarded-for .* '\\0, %[src]'"
+    " if { req.fhdr(x-forwarded-for) -m found }\n";
+
 static void write_backends(struct render *r, struct chassis_buf *structure, struct chassis_buf *out)
 {
     struct fuse_plan *plan = r->plan;
@@ -338,7 +353,7 @@ static void write_backends(struct render *r, struct chassis_buf *structure, stru
         servers->n = fuse_backend_servers(backend, model, &plan->arena, &servers->items);
         chassis_buf_printf(structure, "%s %s\n", backend->name, backend->head);
         chassis_buf_printf(out, "backend %s\n" FUSE_RULE_SKIP_ADDED "%s%s", backend->name,
-                           backend->names_client ? "    option forwardfor\n" : "", backend->head);
+                           backend->head, backend->names_client ? name_client : "");
         for (unsigned s = 0; s < servers->n; s++) {
             chassis_buf_printf(out, "    server %s ", servers->items[s].name);
             fuse_backend_server_text(backend, &servers->items[s], out);
@@ -350,11 +365,13 @@ static void write_backends(struct render *r, struct chassis_buf *structure, stru
 
 static void write_global(struct render *r, struct chassis_buf *out)
 {
-    /* No script uses httpclient. To verify, it would read all the system's CAs at each reload. */
+    /* No script uses httpclient. To verify, it would read all the system's CAs at each reload.
+     * The cache of matches costs more than our few regular expressions do. */
     chassis_buf_append_str(out, "# Made by Fuse, which replaces it when routes change.\n"
                                 "global\n"
                                 "    default-path config\n"
                                 "    noreuseport\n"
+                                "    tune.pattern.cache-size 0\n"
                                 "    httpclient.ssl.verify none\n"
                                 "    ssl-default-bind-options ssl-min-ver TLSv1.2\n"
                                 "    stats socket '");

@@ -4,6 +4,7 @@
 #include <signal.h>
 #include <sys/wait.h>
 
+#include "fuse/control_plane/ambiguous.h"
 #include "fuse/haproxy/render.h"
 #include "random.h"
 #include "unit/fuse_haproxy/nasty.h"
@@ -149,11 +150,11 @@ static void compare(const struct random_request *r)
     chassis_arena_fini(&arena);
 }
 
-static void haproxy_does_what_explain_says(void **state)
+static void compare_seeds(bool rest)
 {
-    const char *given = getenv("DRAFT_SEED");
+    const char *given = getenv("DRAFT_SEED"), *all = getenv("DRAFT_ALL");
     uint64_t first = given != NULL ? strtoull(given, NULL, 10) : 1;
-    unsigned rounds = given != NULL ? 1 : 6, matched = 0;
+    unsigned rounds = given != NULL ? 1 : all != NULL ? 60 : 6, matched = 0;
     struct lab_servers *servers = lab_servers_start(ROUTES);
     for (uint64_t seed = first; seed < first + rounds; seed++) {
         print_message("seed %llu\n", (unsigned long long)seed);
@@ -162,13 +163,15 @@ static void haproxy_does_what_explain_says(void **state)
         stage_begin();
         unsigned n = 1 + (unsigned)chassis_prng_below(&prng, ROUTES);
         for (unsigned i = 0; i < n; i++) {
-            fixture_put(stage.model, i + 1, random_route(&prng, i, lab_servers_port(servers)));
+            fixture_put(
+                stage.model, i + 1,
+                (rest ? random_rest_route : random_route)(&prng, i, lab_servers_port(servers)));
         }
         stage_render();
         stage_run();
         for (unsigned i = 0; i < REQUESTS; i++) {
             struct random_request r;
-            random_request(&prng, &r);
+            random_request(&prng, rest ? random_rest_path(&prng) : NULL, &r);
             compare(&r);
             matched += fuse_decide(stage.snapshot, "default", &r.request) != NULL;
         }
@@ -176,6 +179,90 @@ static void haproxy_does_what_explain_says(void **state)
     }
     lab_servers_stop(servers);
     assert_true(given != NULL || matched > rounds * REQUESTS / 10);
+}
+
+static void haproxy_does_what_explain_says(void **state)
+{
+    compare_seeds(false);
+}
+
+static void templates_keep_their_order_of_precedence(void **state)
+{
+    compare_seeds(true);
+}
+
+/* Each route has its literal in one of six segments, so a tree would have a node for each combination. */
+static void templates_that_overlap_too_much_become_rules(void **state)
+{
+    enum { SEGMENTS = 6, LITERALS = 10 };
+    struct lab_servers *servers = lab_servers_start(SEGMENTS * LITERALS);
+    struct chassis_prng prng;
+    chassis_prng_init(&prng, 1);
+    stage_begin();
+    for (unsigned i = 0; i < SEGMENTS * LITERALS; i++) {
+        const char *regex = "";
+        for (unsigned k = 0; k < SEGMENTS; k++) {
+            regex = k == i % SEGMENTS ? test_printf("%s/%u", regex, i / SEGMENTS)
+                                      : test_printf("%s/[^/]+", regex);
+        }
+        char address[24];
+        lab_address(i, address);
+        fixture_put(stage.model, i + 1,
+                    route(.name = test_printf("route-%u", i), .regex = regex, .address = address,
+                          .port = lab_servers_port(servers), .method = methods[i % 3]));
+    }
+    stage_render();
+    assert_contains(stage.plan->config.data, "{ path -m reg -- '^(?:/[^/]+/0/");
+    stage_run();
+    for (unsigned i = 0; i < 200; i++) {
+        const char *path = "";
+        for (unsigned k = 0; k < SEGMENTS; k++) {
+            path = test_printf("%s/%u", path, (unsigned)chassis_prng_below(&prng, 2 * LITERALS));
+        }
+        struct random_request r;
+        random_request(&prng, path, &r);
+        compare(&r);
+    }
+    stage_end();
+    lab_servers_stop(servers);
+}
+
+/* ---- ambiguous paths ---- */
+
+static void haproxy_refuses_the_paths_that_explain_refuses(void **state)
+{
+    static const char *const pieces[] = {"/",  "/",   "a", "a",   "b",   "c",  "%61", "%2F",
+                                         "\\", "%5c", ";", "%3B", "%40", "@",  "%7E", "%00",
+                                         "%",  "%3F", "+", "%2B", "/a",  "/b", "/c",  "%C3"};
+    struct fuse_route *guards[] = {
+        route(.name = "segments", .path = "/a/b", .rest.by_segments = true),
+        route(.name = "exact", .exact = "/@+"), route(.name = "escapes", .regex = "/c/.*:x")};
+    struct chassis_prng prng;
+    unsigned refused = 0, passed = 0;
+    chassis_prng_init(&prng, 1);
+    stage_begin();
+    for (unsigned i = 0; i < TEST_COUNT(guards); i++) {
+        fuse_route_make_substitute(guards[i], "a guard", false);
+        fixture_put(stage.model, i + 1, guards[i]);
+    }
+    stage_render();
+    stage_run();
+    for (unsigned i = 0; i < 3000; i++) {
+        const char *path = "/";
+        for (uint64_t n = 1 + chassis_prng_below(&prng, 4); n != 0; n--) {
+            path = test_printf("%s%s", path, OF(&prng, pieces));
+        }
+        struct lab_answer a;
+        lab_get(&stage.client, "h", path, &a);
+        bool refuses = fuse_ambiguous_refusal(stage.snapshot, "*", "default", path) != NULL;
+        if ((a.status == 400) != refuses) {
+            fail_msg("%s: '%s' gets %d", stage.dir, path, a.status);
+        }
+        refused += refuses;
+        passed += !refuses && fuse_ambiguous_path(path);
+    }
+    assert_true(refused > 300 && passed > 300);
+    stage_end();
 }
 
 /* ---- many conditions ---- */
@@ -337,6 +424,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(haproxy_does_what_explain_says),
+        cmocka_unit_test(templates_keep_their_order_of_precedence),
+        cmocka_unit_test(templates_that_overlap_too_much_become_rules),
+        cmocka_unit_test(haproxy_refuses_the_paths_that_explain_refuses),
         cmocka_unit_test(routes_may_have_all_the_conditions_that_are_allowed),
         cmocka_unit_test(haproxy_takes_the_largest_routes_that_are_allowed),
         cmocka_unit_test(no_text_of_a_route_makes_haproxy_refuse),

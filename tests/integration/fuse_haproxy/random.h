@@ -127,6 +127,52 @@ static inline struct fuse_route *random_route(struct chassis_prng *prng, unsigne
     return fixture_route(spec);
 }
 
+/* ---- paths of REST: routes and requests made of the same few segments ---- */
+
+static inline const char *random_template(struct chassis_prng *prng)
+{
+    static const char *const segments[] = {
+        "/a", "/a", "/b", "/a\\.b", "/a:do", "/[^/]+", "/[^/]+", "/[^/]+", "/[^/]+", "/", "/ab?"};
+    static const char *const ends[] = {"",      "",       "",    "",        "(?:/.*)?",    "/.*",
+                                       ".*",    ":do",    ":do", ":x",      "$",           "(/.*)?",
+                                       "|/b/a", "/(a|b)", "?",   "[(]?|/b", "(?:/.*)?:do", "[^/]+"};
+    const char *pattern = chassis_prng_chance(prng, 0.1) ? "^" : "";
+    for (uint64_t n = 1 + chassis_prng_below(prng, 3); n != 0; n--) {
+        pattern = test_printf("%s%s", pattern, OF(prng, segments));
+    }
+    return test_printf("%s%s", pattern, OF(prng, ends));
+}
+
+static inline const char *random_rest_path(struct chassis_prng *prng)
+{
+    static const char *const segments[] = {"/a",   "/a",    "/a",     "/b",    "/b",
+                                           "/a.b", "/axb",  "/ab",    "/a:do", "/:do",
+                                           "/b:x", "/::do", "/a:dox", "/"};
+    const char *path = "";
+    for (uint64_t n = 1 + chassis_prng_below(prng, 4); n != 0; n--) {
+        path = test_printf("%s%s", path, OF(prng, segments));
+    }
+    return path;
+}
+
+static inline struct fuse_route *random_rest_route(struct chassis_prng *prng, unsigned i,
+                                                   uint16_t port)
+{
+    char address[24];
+    lab_address(i, address);
+    struct fixture_spec spec = {
+        .name = test_printf("route-%u", i), .address = address, .port = port};
+    uint64_t kind = chassis_prng_below(prng, 10);
+    *(kind == 0   ? &spec.exact
+      : kind == 1 ? &spec.path
+                  : &spec.regex) = kind < 2 ? random_rest_path(prng) : random_template(prng);
+    spec.priority = (int)chassis_prng_below(prng, 4);
+    spec.method = chassis_prng_chance(prng, 0.5) ? OF(prng, methods) : NULL;
+    spec.header = chassis_prng_chance(prng, 0.15) ? OF(prng, names) : NULL;
+    spec.grpc = chassis_prng_chance(prng, 0.1);
+    return fixture_route(spec);
+}
+
 struct random_request {
     struct fuse_request request;
     struct fuse_header headers[FUSE_LIST_MAX + 1];
@@ -134,12 +180,15 @@ struct random_request {
     char head[2048]; /* as it is sent */
 };
 
-static inline void random_request(struct chassis_prng *prng, struct random_request *r)
+/* `path`: NULL = one of the alphabet. */
+static inline void random_request(struct chassis_prng *prng, const char *path,
+                                  struct random_request *r)
 {
     const char *host = OF(prng, request_hosts);
     r->request = (struct fuse_request){
         .method = OF(prng, methods), .host = host, .path = r->path, .headers = r->headers};
-    snprintf(r->path, sizeof r->path, "%s%s", OF(prng, request_paths), OF(prng, queries));
+    snprintf(r->path, sizeof r->path, "%s%s", path != NULL ? path : OF(prng, request_paths),
+             OF(prng, queries));
     unsigned n = (unsigned)chassis_prng_below(prng, 5);
     for (unsigned i = 0; i < n; i++) {
         r->headers[i] = (struct fuse_header){OF(prng, names), OF(prng, texts)};

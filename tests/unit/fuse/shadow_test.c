@@ -279,17 +279,18 @@ static struct fuse_route *guard(const char *host, const char *path, const char *
 
 static void a_path_that_its_host_refuses_is_named(void **state)
 {
-    fixture_put(model, 1, route(.name = "slash", .host = "a.b", .path = "/a%2Fb"));
+    fixture_put(model, 1, route(.name = "slash", .host = "a.b", .path = "/in%2Fb"));
     assert_string_equal(check(guard("a.b", "/in", "")), "slash match");
+    assert_string_equal(check(guard("a.b", "/other", "")), "");
     assert_string_equal(check(guard("a.b", "/in", ",'listeners':['one']")), "");
     fixture_put(model, 2, guard("*.b", "/in", ""));
-    assert_string_equal(check(route(.name = "r", .host = "*.b", .path = "/x//")), "guard match");
-    assert_string_equal(check(route(.name = "r", .host = "*.b", .path = "/x%20")), "");
-    assert_string_equal(check(route(.name = "r", .host = "a.b", .path = "/x//")), "");
+    assert_string_equal(check(route(.name = "r", .host = "*.b", .path = "/in//")), "guard match");
+    assert_string_equal(check(route(.name = "r", .host = "*.b", .path = "/in/%20")), "");
+    assert_string_equal(check(route(.name = "r", .host = "a.b", .path = "/in//")), "");
     fixture_put(model, 3, guard("*.b", "/in", ",'gatewayApi':true"));
-    assert_string_equal(check(route(.name = "r", .host = "a.b", .path = "/x//")), "guard match");
-    assert_string_equal(check(route(.name = "r", .host = "a.c", .path = "/x//")), "");
-    assert_string_equal(check(route(.name = "guard", .host = "*.b", .path = "/x//")), "");
+    assert_string_equal(check(route(.name = "r", .host = "a.b", .path = "/in//")), "guard match");
+    assert_string_equal(check(route(.name = "r", .host = "a.c", .path = "/in//")), "");
+    assert_string_equal(check(route(.name = "guard", .host = "*.b", .path = "/in//")), "");
 }
 
 static void fallbacks_times_hosts_are_limited(void **state)

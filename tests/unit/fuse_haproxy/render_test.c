@@ -269,7 +269,58 @@ static void ten_thousand_routes_need_no_rule_and_share_their_pools(void **state)
                   (double)(chassis_os_monotonic_ns() - began) / 1e6, plan->config.len);
     assert_int_equal(plan->n_routes, 10000);
     assert_int_equal(plan->backends.n, 50);
-    assert_lacks(text, "-m str !");
+    assert_lacks(text, "-m beg !");
+}
+
+static size_t lines_of(const char *text)
+{
+    size_t n = 0;
+    for (; *text != '\0'; text++) {
+        n += *text == '\n';
+    }
+    return n;
+}
+
+/* Puts the routes of services `from` to `to`, as the chassis declares them. */
+static void put_rest_services(unsigned from, unsigned to)
+{
+    static const char *const tails[] = {"", "/[^/]+", "/[^/]+:cancel", "/[^/]+/lines/[^/]+",
+                                        "/[^/]+/files(?:/.*)?"};
+    for (unsigned i = from; i < to; i++) {
+        for (unsigned k = 0; k < 2 * TEST_COUNT(tails); k++) {
+            fixture_put(model, fuse_model_revision(model) + 1,
+                        route(.name = test_printf("s%u-%u", i, k), .service = "web",
+                              .priority = 200,
+                              .regex = test_printf("/v1\\.0/s%u%s", i, tails[k / 2]),
+                              .method = k % 2 == 0 ? "GET" : "POST"));
+        }
+        fixture_put(model, fuse_model_revision(model) + 1,
+                    route(.name = test_printf("s%u", i), .service = "web",
+                          .path = test_printf("/shop.S%u/", i)));
+    }
+}
+
+static void the_rules_do_not_grow_with_the_routes_of_rest(void **state)
+{
+    fixture_put(model, 1,
+                route(.name = "canary", .service = "web", .header = "x", .priority = 900));
+    put_rest_services(0, 3);
+    size_t rules = lines_of(render()), lines = lines_of(file_of("tree-"));
+    put_rest_services(3, 300);
+    assert_int_equal(lines_of(render()), rules);
+    assert_in_range(lines_of(file_of("tree-")), lines, 100 * lines);
+}
+
+static void another_expression_is_a_rule_only_below_its_beginning(void **state)
+{
+    size_t before = 0;
+    for (unsigned i = 0; i < 101; i++) {
+        fixture_put(model, i + 1,
+                    route(.name = test_printf("r%u", i), .service = "web",
+                          .regex = test_printf("^/s%u\\.v1/(a|b)/[0-9]+", i)));
+        before = i == 0 ? lines_of(render()) : before;
+    }
+    assert_int_equal(lines_of(render()), before + 100);
 }
 
 static void a_request_of_a_split_is_not_tried_against_the_others(void **state)
@@ -333,6 +384,8 @@ int main(void)
         T(connections_are_limited_whatever_the_machine_allows),
         T(a_request_of_a_split_is_not_tried_against_the_others),
         T(ten_thousand_routes_need_no_rule_and_share_their_pools),
+        T(the_rules_do_not_grow_with_the_routes_of_rest),
+        T(another_expression_is_a_rule_only_below_its_beginning),
         T(an_internal_error_of_the_second_pass_is_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

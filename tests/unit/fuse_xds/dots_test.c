@@ -52,39 +52,58 @@ static void a_rewrite_makes_no_dot_segment(void **state)
     re2_free(regex);
 }
 
+/* The routes that refuse the ambiguous paths of a host with one guard. */
+struct refusals {
+    void *well_formed, *ambiguous, *reading;
+};
+
+static struct refusals refusals_of(size_t host)
+{
+    Envoy__Config__Route__V3__Route *first = world_route_of("listener/default", host, 0),
+                                    *second = world_route_of("listener/default", host, 1);
+    assert_true(first->direct_response->status == 400 && second->direct_response->status == 400);
+    assert_true(first->match->headers[0]->invert_match);
+    return (struct refusals){compile(first->match->headers[0]->string_match->safe_regex->regex),
+                             compile(second->match->safe_regex->regex),
+                             compile(second->match->headers[0]->string_match->safe_regex->regex)};
+}
+
+static bool refuses(struct refusals r, const char *path)
+{
+    return !re2_matches(r.well_formed, path, strlen(path)) ||
+           (re2_matches(r.ambiguous, path, strcspn(path, "?")) &&
+            re2_matches(r.reading, path, strlen(path)));
+}
+
+static void refusals_free(struct refusals r)
+{
+    re2_free(r.well_formed);
+    re2_free(r.ambiguous);
+    re2_free(r.reading);
+}
+
 static void a_host_with_an_authorization_server_refuses_ambiguous_paths(void **state)
 {
-    world_put_json(1,
-                   "{'name':'admin','match':{'host':'*.a','pathPrefix':'/admin'},'gatewayApi':true,"
-                   "'externalAuth':{'service':'guard'},'targets':[{'service':'web'}]}");
+    world_put_json(1, "{'name':'admin','match':{'host':'*.a'},'gatewayApi':true,"
+                      "'externalAuth':{'service':'guard'},'targets':[{'service':'web'}]}");
     world_put_json(2, "{'name':'heir','match':{'host':'b.a'},'targets':[{'service':'web'}]}");
     world_put_json(3, "{'name':'open','match':{'host':'c'},'targets':[{'service':'web'}]}");
     assert_string_equal(world_route_of("listener/default", 2, 0)->name, "open");
-    Envoy__Config__Route__V3__Route *refusal = world_route_of("listener/default", 1, 0);
-    assert_non_null(refusal->match->safe_regex);
-    assert_int_equal(refusal->direct_response->status, 400);
-    void *regex = compile(refusal->match->safe_regex->regex);
-    Envoy__Config__Route__V3__HeaderMatcher *form =
-        world_route_of("listener/default", 1, 1)->match->headers[0];
-    assert_true(form->invert_match);
-    void *well_formed = compile(form->string_match->safe_regex->regex);
+    struct refusals refusals = refusals_of(1);
     unsigned refused = 0;
     for (unsigned i = 0; i < 256; i++) {
         const char *paths[] = {test_printf("/%%%02x", i), test_printf("/%%%02Xa", i),
                                test_printf("/%ca", (int)i), test_printf("/%%4%c", (int)i)};
         for (size_t k = 0; k < TEST_COUNT(paths); k++) {
-            if ((re2_matches(regex, paths[k], strcspn(paths[k], "?")) ||
-                 !re2_matches(well_formed, paths[k], strlen(paths[k]))) !=
-                fuse_ambiguous_path(paths[k])) {
+            if (refuses(refusals, paths[k]) != fuse_ambiguous_path(paths[k])) {
                 fail_msg("'%s'", paths[k]);
             }
             refused += fuse_ambiguous_path(paths[k]);
         }
     }
     assert_int_equal(refused, 2 * (26 + 26 + 10 + 7) + (256 - 95 + 5) + 255);
-    assert_true(re2_matches(well_formed, "/a?%\xff", 5));
-    re2_free(regex);
-    re2_free(well_formed);
+    assert_false(refuses(refusals, "/a?%\xff"));
+    refusals_free(refusals);
 }
 
 static void guard(uint64_t version, const char *match)
@@ -92,6 +111,47 @@ static void guard(uint64_t version, const char *match)
     world_put_json(version, test_printf("{'name':'g','match':%s,'externalAuth':{'service':'guard'},"
                                         "'targets':[{'service':'web'}]}",
                                         match));
+}
+
+static void only_the_paths_that_could_reach_the_route_are_refused(void **state)
+{
+    static const char *const matches[] = {"{'pathPrefix':'/a/b'}", "{'prefix':'/ab/'}",
+                                          "{'path':'/b'}", "{'regex':'/a/[^/]+/b'}"};
+    static const char *const pieces[] = {"",    "/", "a",   "b",  "%61", "%2f",
+                                         "%3B", ";", "%7E", "\\", "?",   "%3F"};
+    enum { N = TEST_COUNT(pieces) };
+    for (size_t m = 0; m < TEST_COUNT(matches); m++) {
+        guard(m + 1, matches[m]);
+        struct refusals refusals = refusals_of(0);
+        unsigned passed = 0;
+        for (unsigned i = 0; i < N * N * N * N; i++) {
+            char path[32];
+            snprintf(path, sizeof path, "/%s%s%s%s", pieces[i % N], pieces[i / N % N],
+                     pieces[i / N / N % N], pieces[i / N / N / N]);
+            bool refused = fuse_ambiguous_refusal(world.snapshot, "*", "default", path) != NULL;
+            if (refuses(refusals, path) != refused) {
+                fail_msg("'%s' beside %s", path, matches[m]);
+            }
+            passed += !refused && fuse_ambiguous_path(path);
+        }
+        assert_true(passed > 1000);
+        refusals_free(refusals);
+    }
+}
+
+static void a_long_path_is_cut_to_fit_into_an_expression(void **state)
+{
+    static const char *const paths[] = {"/a/b/c/d/e/f/g/h", "/abcdefghijklmnopqrstuvwxyz",
+                                        "/api/v1/internal/admin", "/jklmno/jk.-_~zzz/x"};
+    for (size_t i = 0; i < TEST_COUNT(paths); i++) {
+        for (int len = 2; paths[i][len - 1] != '\0'; len++) {
+            guard(100 * i + (size_t)len, test_printf("{'path':'%.*sz'}", len, paths[i]));
+            struct refusals refusals = refusals_of(0);
+            assert_true(refuses(refusals, test_printf("%.*s%%7a", len, paths[i])));
+            assert_false(refuses(refusals, "/other/a%2Fb"));
+            refusals_free(refusals);
+        }
+    }
 }
 
 static void other_spellings_of_its_path_are_refused(void **state)
@@ -118,8 +178,8 @@ static void an_expression_that_tells_spellings_apart_refuses_every_escape(void *
         bool strict = i >= TEST_COUNT(alike);
         const char *pattern = strict ? apart[i - TEST_COUNT(alike)] : alike[i];
         guard(i + 1, test_printf("{'regex':'%s'}", pattern));
-        const char *third = world_route_of("listener/default", 0, 2)->match->safe_regex->regex;
-        if ((strcmp(third, "\\C*%\\C*") == 0) != strict) {
+        const char *second = world_route_of("listener/default", 0, 1)->match->safe_regex->regex;
+        if ((strstr(second, ";%]") != NULL) != strict) {
             fail_msg("'%s'", pattern);
         }
     }
@@ -128,8 +188,11 @@ static void an_expression_that_tells_spellings_apart_refuses_every_escape(void *
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(every_short_path_is_judged_alike), TEST(a_rewrite_makes_no_dot_segment),
+        TEST(every_short_path_is_judged_alike),
+        TEST(a_rewrite_makes_no_dot_segment),
         TEST(a_host_with_an_authorization_server_refuses_ambiguous_paths),
+        TEST(only_the_paths_that_could_reach_the_route_are_refused),
+        TEST(a_long_path_is_cut_to_fit_into_an_expression),
         TEST(other_spellings_of_its_path_are_refused),
         TEST(an_expression_that_tells_spellings_apart_refuses_every_escape)};
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -65,6 +65,17 @@ static MATCHER(ListStringMatcher) *
     return list;
 }
 
+static MATCHER(ListStringMatcher) * cookies_of(struct chassis_arena *arena)
+{
+    MATCHER(StringMatcher) *name = MATCHER_NEW(arena, string_matcher);
+    name->match_pattern_case = PATTERN(EXACT);
+    name->exact = fuse_message_text("set-cookie");
+    MATCHER(ListStringMatcher) *list = MATCHER_NEW(arena, list_string_matcher);
+    list->n_patterns = 1;
+    list->patterns = fuse_message_list(arena, name);
+    return list;
+}
+
 #define MUTATION(NAME) ENVOY__CONFIG__COMMON__MUTATION_RULES__V3__HEADER_MUTATION__ACTION_##NAME
 typedef Envoy__Config__Common__MutationRules__V3__HeaderMutation Mutation;
 
@@ -134,9 +145,13 @@ static AUTHZ(HttpService) *
     service->server_uri->cluster = fuse_message_text(cluster);
     service->server_uri->timeout = fuse_message_ms(arena, auth->timeout_ms);
     service->path_prefix = fuse_message_text(auth->path_prefix);
-    if (auth->n_response_headers != 0) {
-        service->authorization_response = AUTHZ_NEW(arena, authorization_response);
-        service->authorization_response->allowed_upstream_headers = copied_of(auth, arena);
+    if (auth->n_response_headers != 0 || auth->forwards_cookies) {
+        AUTHZ(AuthorizationResponse) *response = AUTHZ_NEW(arena, authorization_response);
+        response->allowed_upstream_headers =
+            auth->n_response_headers != 0 ? copied_of(auth, arena) : NULL;
+        response->allowed_client_headers_on_success =
+            auth->forwards_cookies ? cookies_of(arena) : NULL;
+        service->authorization_response = response;
     }
     return service;
 }

@@ -1,5 +1,6 @@
 /* RouteConfigurations. One resource can have ten thousand routes. Each route is built in its own
  * arena and appended at once, so memory use stays at the size of the result. */
+#include "base/view.h"
 #include "envoy/config/route/v3/route.pb-c.h"
 #include "fuse/control_plane/ambiguous.h"
 #include "fuse/control_plane/contract.h"
@@ -58,14 +59,21 @@ static void append_refusal(struct building *b, ROUTE(RouteMatch) * match)
 /* See dots.h. In RE2, \C is any byte. */
 #define DOTS_TO_THE_END FUSE_DOTS "(?:" FUSE_DOTS_AFTER "\\C*)?"
 
-static void refuse_paths(struct building *b, const char *pattern)
+static ROUTE(RouteMatch) * match_of_paths(const char *pattern, struct chassis_arena *arena)
 {
-    MATCHER(RegexMatcher) regex = ENVOY__TYPE__MATCHER__V3__REGEX_MATCHER__INIT;
-    regex.regex = fuse_message_text(pattern);
-    ROUTE(RouteMatch) match = ENVOY__CONFIG__ROUTE__V3__ROUTE_MATCH__INIT;
-    match.path_specifier_case = ENVOY__CONFIG__ROUTE__V3__ROUTE_MATCH__PATH_SPECIFIER_SAFE_REGEX;
-    match.safe_regex = &regex;
-    append_refusal(b, &match);
+    ROUTE(RouteMatch) *match = ROUTE_NEW(arena, route_match);
+    match->path_specifier_case = ENVOY__CONFIG__ROUTE__V3__ROUTE_MATCH__PATH_SPECIFIER_SAFE_REGEX;
+    match->safe_regex = MATCHER_NEW(arena, regex_matcher);
+    match->safe_regex->regex = fuse_message_text(pattern);
+    return match;
+}
+
+static void refuse_dots(struct building *b)
+{
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    append_refusal(b, match_of_paths("\\C*" FUSE_DOTS_BEFORE DOTS_TO_THE_END, &arena));
+    chassis_arena_fini(&arena);
 }
 
 /* Envoy limits the size of expressions, so the prefix stays out of it. */
@@ -279,8 +287,60 @@ static void refuse_prefix(const char *prefix, void *data)
     append_refusal(data, &match);
 }
 
-static bool refuse_spellings(const struct fuse_entry *entry, void *data)
+/* Appends a byte of a reading (ambiguous.h) in each of its spellings. */
+static void append_spellings(uint8_t byte, struct chassis_buf *out)
 {
+    chassis_buf_append_str(out, "(?:");
+    if (byte > ' ' && byte <= '~' && byte != '%') {
+        chassis_buf_printf(out, "\\x%02x|", byte);
+    }
+    chassis_buf_printf(out, "%%[%x%X][%x%X])", byte >> 4, byte >> 4, byte & 15, byte & 15);
+}
+
+/* The paths whose reading leads to the route, as an expression for ":path". Envoy limits its size, so a
+ * long stem is cut, and more paths are refused. The costs are instructions of RE2. */
+static const char *readings_of(const struct fuse_route *route, struct chassis_arena *arena)
+{
+#define BOUNDARY "[/\\x5c;]|%2[fF]|%5[cC]|%3[bB]"
+    enum { ROOM = 80, SLASH_COST = 21, BYTE_COST = 4, END_COST = 14 };
+    struct fuse_stem stem = fuse_ambiguous_stem(route, arena);
+    struct chassis_buf regex = {0};
+    const char *at = stem.text + (stem.text[0] == '/');
+    unsigned depth = 1, cost = 0;
+    chassis_buf_append_str(&regex, stem.text[0] == '/' ? "/(?:" BOUNDARY "|" : "(?:");
+    for (; *at != '\0' && (cost += *at == '/' ? SLASH_COST : BYTE_COST) <= ROOM; at++) {
+        if (*at == '/') {
+            chassis_buf_append_str(&regex, "(?:;|%3[bB]|" FUSE_DOTS_BEFORE "(?:" BOUNDARY "|");
+            depth += 2;
+        } else {
+            append_spellings((uint8_t)*at, &regex);
+        }
+    }
+    if (stem.ends_segment && cost + END_COST <= ROOM) {
+        chassis_buf_append_str(&regex, "(?:" BOUNDARY "|\\?|%3[fF]|$)");
+    }
+    for (; depth != 0; depth--) {
+        chassis_buf_append_byte(&regex, ')');
+    }
+    chassis_buf_append_str(&regex, "\\C*");
+    return (const char *)chassis_arena_take(arena, &regex).data;
+}
+
+static bool refuse_ambiguous(const struct fuse_entry *entry, void *data)
+{
+    enum fuse_strictness strictness = fuse_ambiguous_of_route(entry->route);
+    if (strictness == FUSE_REFUSES_NOTHING) {
+        return true;
+    }
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    ROUTE(RouteMatch) *match =
+        match_of_paths(strictness == FUSE_REFUSES_ESCAPES ? "\\C*(?://|[\\x5c;%])\\C*"
+                                                          : "\\C*" FUSE_AMBIGUOUS "\\C*",
+                       &arena);
+    fuse_match_narrow(match, ":path", readings_of(entry->route, &arena), &arena);
+    append_refusal(data, match);
+    chassis_arena_fini(&arena);
     fuse_ambiguous_each_spelling(entry->route, refuse_prefix, data);
     return true;
 }
@@ -300,14 +360,9 @@ static void refuse_malformed(struct building *b)
 
 static void append_candidates(struct building *b, const char *host, const char *listener)
 {
-    enum fuse_strictness strictness = fuse_ambiguous_of_host(b->source->snapshot, host, listener);
-    if (strictness != FUSE_REFUSES_NOTHING) {
-        refuse_paths(b, "\\C*" FUSE_AMBIGUOUS "\\C*");
+    if (fuse_ambiguous_host_is_guarded(b->source->snapshot, host, listener)) {
         refuse_malformed(b);
-        fuse_snapshot_each_candidate(b->source->snapshot, host, listener, refuse_spellings, b);
-    }
-    if (strictness == FUSE_REFUSES_ESCAPES) {
-        refuse_paths(b, "\\C*%\\C*");
+        fuse_snapshot_each_candidate(b->source->snapshot, host, listener, refuse_ambiguous, b);
     }
     fuse_snapshot_each_candidate(b->source->snapshot, host, listener, append_entry, b);
 }
@@ -316,7 +371,7 @@ static bool append_host(const char *host, void *data)
 {
     struct building *b = data;
     begin_host(b, host, host);
-    refuse_paths(b, "\\C*" FUSE_DOTS_BEFORE DOTS_TO_THE_END);
+    refuse_dots(b);
     if (b->plain != NULL) {
         b->plain_only = true;
         append_candidates(b, host, b->plain);
