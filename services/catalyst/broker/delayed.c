@@ -17,9 +17,16 @@ static void swap(struct delayed *l, uint32_t a, uint32_t b)
     l->heap[b] = event;
 }
 
+/* Events that are due at the same time keep their order. */
+static bool is_before(const struct delayed *l, uint32_t a, uint32_t b)
+{
+    const struct delayed_event *x = &l->heap[a], *y = &l->heap[b];
+    return x->due_ns != y->due_ns ? x->due_ns < y->due_ns : x->sequence < y->sequence;
+}
+
 static void up(struct delayed *l, uint32_t i)
 {
-    while (i != 0 && l->heap[i].due_ns < l->heap[(i - 1) / 2].due_ns) {
+    while (i != 0 && is_before(l, i, (i - 1) / 2)) {
         swap(l, i, (i - 1) / 2);
         i = (i - 1) / 2;
     }
@@ -30,7 +37,7 @@ static void down(struct delayed *l, uint32_t i)
     for (;;) {
         uint32_t least = i;
         for (uint32_t child = 2 * i + 1; child <= 2 * i + 2 && child < l->n; child++) {
-            least = l->heap[child].due_ns < l->heap[least].due_ns ? child : least;
+            least = is_before(l, child, least) ? child : least;
         }
         if (least == i) {
             return;

@@ -117,15 +117,17 @@ static void delayed_events_come_earliest_first(void **state)
     cat_delayed_drop_stream(&delayed, 17); /* those of 1, 4, 7 … */
     assert_int_equal(delayed.lowest, 2);
     assert_int_equal(delayed.n, 2000);
-    int64_t before = 0;
+    struct delayed_event before = {0};
     while (delayed.n != 0) {
         uint64_t lowest = UINT64_MAX;
         for (uint32_t i = 0; i < delayed.n; i++) {
             lowest = delayed.heap[i].sequence < lowest ? delayed.heap[i].sequence : lowest;
         }
         assert_int_equal(delayed.lowest, lowest);
-        assert_true(delayed.heap[0].due_ns >= before);
-        before = delayed.heap[0].due_ns;
+        assert_true(delayed.heap[0].due_ns > before.due_ns ||
+                    (delayed.heap[0].due_ns == before.due_ns &&
+                     delayed.heap[0].sequence > before.sequence));
+        before = delayed.heap[0];
         cat_delayed_pop(&delayed);
     }
     cat_delayed_fini(&delayed);
