@@ -2,7 +2,7 @@
 add_library(dctl_core STATIC
     agent_command.c agent_guard.c agents.c execution_digest.c execution_run.c executions.c extensions.c
     call.c cluster.c cluster_members.c commands.c completion.c connect.c context.c devices.c dlq.c document.c duplex.c event.c event_ask.c
-    events_consume.c events_produce.c groups.c help.c json.c kv.c kv_txn.c kv_watch.c listing.c main.c message.c message_file.c meter.c
+    events_consume.c events_produce.c events_send.c groups.c help.c json.c kv.c kv_txn.c kv_watch.c listing.c main.c message.c message_file.c meter.c
     options.c output.c probe.c probe_command.c project.c proxies.c queries.c queries_results.c sources_push.c reflect.c
     route_add.c route_explain.c route_file.c route_options.c route_show.c routes.c run.c services.c streams.c supervisor.c systemd.c
     trace.c trace_ask.c trace_tree.c value.c)

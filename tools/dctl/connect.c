@@ -386,8 +386,15 @@ bool dctl_reconnect(struct dctl *d, struct dctl_reconnect *r, bool answered, int
     }
     if (r->failures == 1) {
         dctl_printf(d->err, "dctl: %s; trying again%s\n", chassis_error_text(err), r->note);
+        r->outage_began_ns = chassis_os_monotonic_ns();
     }
     uint64_t limit = dctl_duration_ms(d, "timeout", 0), pause = pause_ms(r->failures);
+    uint64_t outage_ms = (chassis_os_monotonic_ns() - r->outage_began_ns) / CHASSIS_NS_PER_MS;
+    if (limit == 0 && r->outage_max_ms != 0 && outage_ms >= r->outage_max_ms) {
+        chassis_error_wrap(err, "gave up after %llu s (--timeout sets another limit)",
+                           (unsigned long long)(outage_ms / 1000));
+        return false;
+    }
     uint64_t spent = (chassis_os_monotonic_ns() - r->began_ns) / CHASSIS_NS_PER_MS;
     if (limit != 0 && spent + pause >= limit) {
         sleep_ms(limit > spent ? limit - spent : 0);

@@ -88,6 +88,12 @@ int dctl_duplex_open(struct dctl *d, const struct chassis_method *method,
                      struct chassis_error *err);
 /* Waits for room; false when the stream is over. */
 bool dctl_duplex_send(struct dctl_duplex *x, const void *message);
+bool dctl_duplex_send_bytes(struct dctl_duplex *x, struct chassis_view encoded);
+/* From now on the server owes a message every few seconds. If none comes while the main thread sends
+ * or waits, dctl says that it waits for `what`. With several endpoints the stream is then over, and
+ * the next one avoids this endpoint. `r` counts these moves. */
+struct dctl_reconnect;
+void dctl_duplex_expect(struct dctl_duplex *x, const char *what, struct dctl_reconnect *r);
 /* Call from `message` to wake the main thread in dctl_duplex_wait. */
 void dctl_duplex_poke(struct dctl_duplex *x);
 /* Waits for a poke, at most `ms`. False if the stream is over or `message` returned false. */
@@ -98,13 +104,18 @@ int dctl_duplex_close(struct dctl_duplex *x, bool cancel, struct chassis_error *
 /* Wait before the `attempt`-th try (from 1): 100 ms growing to 3 s. */
 void dctl_pause(unsigned attempt);
 
+enum { DCTL_OUTAGE_MAX_MS = 30000 }; /* for a command that has an end */
+
 /* A stream that is opened again after every break. --timeout counts for all attempts together. */
 struct dctl_reconnect {
     struct chassis_call_options options; /* of the next attempt */
     uint64_t began_ns;
     unsigned failures; /* in a row */
-    bool resumable;    /* a server has answered once, or the caller knows where to resume */
-    const char *note;  /* follows "trying again" */
+    unsigned silences; /* attempts that were given up because the server was silent */
+    /* Without --timeout it gives up when attempts have failed for so long; 0 = never. */
+    uint64_t outage_max_ms, outage_began_ns;
+    bool resumable;   /* a server has answered once, or the caller knows where to resume */
+    const char *note; /* follows "trying again" */
     /* dctl_watch calls it before each attempt. Its failure is the attempt's. May be NULL. */
     int (*check)(struct dctl_follower *f, const struct chassis_call_options *options,
                  struct chassis_error *err);

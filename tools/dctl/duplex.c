@@ -4,10 +4,12 @@
 
 #include "base/assert.h"
 #include "connect.h"
+#include "os/future.h"
 #include "os/os.h"
 #include "proto/message.h"
+#include "rpc/client/failover.h"
 
-enum { TRIES_MAX = 3 };
+enum { TRIES_MAX = 3, SILENCE_MS = 4000, SILENCE_DOUBLINGS_MAX = 8, SEND_WAIT_MS = 200 };
 
 /* Owner: the main thread. The executor thread uses the fields under the mutex, and the follower.
  * The stream stays open for the sender, so its end first shows as an unexpected `writable`. */
@@ -22,6 +24,11 @@ struct dctl_duplex {
     bool not_run;           /* no server ran the call, so it may go to the next instance */
     bool over;              /* the server ended it */
     bool enough;            /* the follower wants no more */
+    const char *expected;   /* what the server owes; NULL = nothing */
+    struct dctl_reconnect *reconnect;
+    uint64_t heard_ns; /* the end of the last message; UINT64_MAX during one */
+    bool reported;     /* the silence since then */
+    bool abandoned;    /* because of it */
 };
 
 /* A watch runs for long. The main thread only waits meanwhile, so its arena can be swapped. */
@@ -46,12 +53,18 @@ static void on_message(struct chassis_client_stream *stream, const void *message
         return; /* set by this thread only */
     }
     x->follower->messages++;
-    if (!deliver(x->follower, message, encoded)) {
-        pthread_mutex_lock(&x->mutex);
+    pthread_mutex_lock(&x->mutex);
+    x->heard_ns = UINT64_MAX; /* a slow output is not the server's silence */
+    pthread_mutex_unlock(&x->mutex);
+    bool more = deliver(x->follower, message, encoded);
+    pthread_mutex_lock(&x->mutex);
+    x->heard_ns = chassis_os_monotonic_ns();
+    x->reported = false;
+    if (!more) {
         x->enough = true;
         pthread_cond_signal(&x->changed);
-        pthread_mutex_unlock(&x->mutex);
     }
+    pthread_mutex_unlock(&x->mutex);
 }
 
 static void on_writable(struct chassis_client_stream *stream, void *data)
@@ -121,6 +134,51 @@ int dctl_duplex_open(struct dctl *d, const struct chassis_method *method,
     return open_stream(d, method, NULL, options, f, err);
 }
 
+void dctl_duplex_expect(struct dctl_duplex *x, const char *what, struct dctl_reconnect *r)
+{
+    pthread_mutex_lock(&x->mutex);
+    x->expected = what;
+    x->reconnect = r;
+    x->heard_ns = x->heard_ns != UINT64_MAX ? chassis_os_monotonic_ns() : UINT64_MAX;
+    pthread_mutex_unlock(&x->mutex);
+}
+
+/* The caller holds the mutex. Each move doubles the limit, so a slow link gets through in the end. */
+static void check_silence(struct dctl_duplex *x)
+{
+    const struct dctl *d = x->follower->d;
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    if (x->expected == NULL || x->reported || x->over || now_ns < x->heard_ns) {
+        return;
+    }
+    uint64_t limit_ms = (uint64_t)SILENCE_MS << x->reconnect->silences;
+    if (now_ns - x->heard_ns < limit_ms * CHASSIS_NS_PER_MS) {
+        return;
+    }
+    x->reported = true;
+    dctl_printf(d->err, "dctl: waiting for %s: no answer from %s for %llu s\n", x->expected,
+                d->target, (unsigned long long)(limit_ms / 1000));
+    if (dctl_n_endpoints(d) > 1) {
+        x->abandoned = x->over = true;
+        x->reconnect->silences += x->reconnect->silences < SILENCE_DOUBLINGS_MAX;
+    }
+}
+
+/* False if the stream was abandoned meanwhile. */
+static bool wait_for_room(struct dctl_duplex *x)
+{
+    pthread_mutex_lock(&x->mutex);
+    while (!x->writable && !x->abandoned) {
+        chassis_os_cond_wait_until(&x->changed, &x->mutex,
+                                   chassis_os_monotonic_ns() + SEND_WAIT_MS * CHASSIS_NS_PER_MS);
+        check_silence(x);
+    }
+    x->writable = false;
+    bool room = !x->abandoned;
+    pthread_mutex_unlock(&x->mutex);
+    return room;
+}
+
 /* Sends `message`, or `bytes` if `message` is NULL. Waits for room. */
 static bool send_waiting(struct dctl_duplex *x, const void *message, struct chassis_view bytes)
 {
@@ -131,13 +189,8 @@ static bool send_waiting(struct dctl_duplex *x, const void *message, struct chas
     pthread_mutex_unlock(&x->mutex);
     while ((rc = message != NULL
                      ? chassis_stream_send(x->stream, message)
-                     : chassis_stream_send_bytes(x->stream, bytes)) == CHASSIS_RESOURCE_EXHAUSTED) {
-        pthread_mutex_lock(&x->mutex);
-        while (!x->writable) {
-            pthread_cond_wait(&x->changed, &x->mutex);
-        }
-        x->writable = false;
-        pthread_mutex_unlock(&x->mutex);
+                     : chassis_stream_send_bytes(x->stream, bytes)) == CHASSIS_RESOURCE_EXHAUSTED &&
+           wait_for_room(x)) {
     }
     pthread_mutex_lock(&x->mutex);
     x->sending = false;
@@ -149,6 +202,11 @@ static bool send_waiting(struct dctl_duplex *x, const void *message, struct chas
 bool dctl_duplex_send(struct dctl_duplex *x, const void *message)
 {
     return send_waiting(x, message, chassis_view(NULL, 0));
+}
+
+bool dctl_duplex_send_bytes(struct dctl_duplex *x, struct chassis_view encoded)
+{
+    return send_waiting(x, NULL, encoded);
 }
 
 void dctl_duplex_poke(struct dctl_duplex *x)
@@ -166,25 +224,53 @@ bool dctl_duplex_wait(struct dctl_duplex *x, uint64_t ms)
     while (!x->over && !x->enough && !x->poked &&
            chassis_os_cond_wait_until(&x->changed, &x->mutex, deadline_ns)) {
     }
+    if (!x->poked) {
+        check_silence(x);
+    }
     x->poked = false;
     bool open = !x->over && !x->enough;
     pthread_mutex_unlock(&x->mutex);
     return open;
 }
 
+/* A server that hangs does not end the stream. The caller holds the mutex. */
+static void cancel_unless_it_ends(struct dctl_duplex *x)
+{
+    uint64_t deadline_ns = chassis_os_monotonic_ns() + SILENCE_MS * CHASSIS_NS_PER_MS;
+    while (!x->done && chassis_os_cond_wait_until(&x->changed, &x->mutex, deadline_ns)) {
+    }
+    if (!x->done) { /* on_closed needs the mutex, so the stream is still there */
+        chassis_stream_cancel(x->stream);
+    }
+}
+
+static void abandon(void *stream)
+{
+    rpc_stream_avoid_endpoint(stream);
+    chassis_stream_cancel(stream);
+}
+
 int dctl_duplex_close(struct dctl_duplex *x, bool cancel, struct chassis_error *err)
 {
-    if (cancel) {
+    if (x->abandoned) {
+        chassis_os_call(dctl_executor(), abandon, x->stream);
+    } else if (cancel) {
         chassis_stream_cancel(x->stream);
     } else {
         chassis_stream_half_close(x->stream);
     }
     pthread_mutex_lock(&x->mutex);
+    if (x->expected != NULL && !x->over) {
+        cancel_unless_it_ends(x);
+    }
     while (!x->done) {
         pthread_cond_wait(&x->changed, &x->mutex);
     }
     pthread_mutex_unlock(&x->mutex);
     bool asked = x->enough || cancel;
+    if (x->abandoned && !asked) {
+        chassis_error_set(&x->status, CHASSIS_UNAVAILABLE, "the server does not answer");
+    }
     int rc = x->status.code != 0 && !(asked && x->status.code == CHASSIS_CANCELLED)
                  ? chassis_error_set(err, x->status.code, "%s", x->status.text)
                  : 0;

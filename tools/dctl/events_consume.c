@@ -1,5 +1,10 @@
 /* dctl events consume and tail: events as they are stored, or as a member of a group. */
+#include <errno.h>
+#include <spawn.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "base/array.h"
 #include "broker/consumer.h"
@@ -27,9 +32,14 @@ struct consuming {
     uint32_t per_second; /* 0 = every event */
     bool quiet, opened;
     bool group;
-    answer answer;                /* to every event, but for its sequence */
-    bool silent;                  /* --answer none */
-    uint64_t answers[2 * CREDIT]; /* sequences not answered yet */
+    answer answer;    /* to every event, but for its sequence */
+    bool silent;      /* --answer none */
+    char *command;    /* --exec; NULL = print */
+    uint64_t running; /* the sequence of the event that it runs for; 0 = none */
+    struct shown {
+        uint64_t sequence;
+        bool failed;       /* its command */
+    } answers[2 * CREDIT]; /* not answered yet */
     size_t n_answers;
     answer batch[ANSWERS_MAX], *pointers[ANSWERS_MAX]; /* of one request; main thread only */
 };
@@ -47,15 +57,73 @@ static bool show(struct consuming *c, const event_delivery *delivery)
     return !ferror(c->d->out);
 }
 
+/* The event comes from a file, so a command need not read it. Returns as waitpid does, or -1. */
+static int run_with_input(char *command, const char *json)
+{
+    char shell[] = "/bin/sh", flag[] = "-c";
+    char *const argv[] = {shell, flag, command, NULL};
+    posix_spawn_file_actions_t actions;
+    posix_spawnattr_t attributes;
+    sigset_t signals;
+    pid_t pid;
+    int status = -1;
+    FILE *input = tmpfile();
+    if (input == NULL) {
+        return -1;
+    }
+    posix_spawn_file_actions_init(&actions);
+    posix_spawn_file_actions_adddup2(&actions, fileno(input), STDIN_FILENO);
+    posix_spawnattr_init(&attributes); /* this thread may block signals */
+    sigemptyset(&signals);
+    posix_spawnattr_setsigmask(&attributes, &signals);
+    sigaddset(&signals, SIGPIPE);
+    posix_spawnattr_setsigdefault(&attributes, &signals);
+    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
+    if (fprintf(input, "%s\n", json) > 0 && fflush(input) == 0 &&
+        lseek(fileno(input), 0, SEEK_SET) == 0 &&
+        posix_spawn(&pid, shell, &actions, &attributes, argv, environ) == 0) {
+        while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+        }
+    }
+    posix_spawnattr_destroy(&attributes);
+    posix_spawn_file_actions_destroy(&actions);
+    fclose(input);
+    return status;
+}
+
+/* False if the command has failed. The main thread tells the group meanwhile that it still runs. */
+static bool run_command(struct consuming *c, const event_delivery *delivery)
+{
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    c->running = delivery->sequence;
+    dctl_meter_end(&c->meter, 0, 0);
+    int status = run_with_input(c->command,
+                                dctl_json_text(&arena, dctl_event_node(&arena, delivery->event)));
+    dctl_meter_begin(&c->meter);
+    c->running = 0;
+    chassis_arena_fini(&arena);
+    if (status != 0) {
+        dctl_printf(
+            c->d->err, "dctl: the command %s for event %llu, which goes back to the group\n",
+            status < 0 ? "could not be started" : "failed", (unsigned long long)delivery->sequence);
+    }
+    return status == 0;
+}
+
 static uint64_t show_all(struct consuming *c, event_delivery *const *deliveries, size_t n)
 {
     uint64_t shown = 0;
-    for (; shown < n && c->left != 0 && show(c, deliveries[shown]); shown++, c->left--) {
-        broker_position_advance(&c->position, deliveries[shown]->sequence + 1,
-                                deliveries[shown]->epoch);
+    for (; shown < n && c->left != 0; shown++, c->left--) {
+        const event_delivery *delivery = deliveries[shown];
+        bool done = c->command != NULL ? run_command(c, delivery) : show(c, delivery);
+        if (!done && c->command == NULL) {
+            break;
+        }
+        broker_position_advance(&c->position, delivery->sequence + 1, delivery->epoch);
         c->credit -= c->credit != 0;
         if (c->group && c->n_answers < ARRAY_LEN(c->answers)) {
-            c->answers[c->n_answers++] = deliveries[shown]->sequence;
+            c->answers[c->n_answers++] = (struct shown){delivery->sequence, !done};
         }
     }
     return shown;
@@ -133,13 +201,28 @@ static bool on_joined(struct dctl_follower *f, const void *message, struct chass
 static uint64_t take_credit(struct consuming *c)
 {
     pthread_mutex_lock(&c->meter.mutex);
-    uint64_t wanted = c->left < CREDIT ? c->left : CREDIT, n = 0;
+    uint64_t most = c->command != NULL ? 1 : CREDIT;
+    uint64_t wanted = c->left < most ? c->left : most, n = 0;
     if (c->credit <= wanted / 2 && !ferror(c->d->out)) {
         n = wanted - c->credit;
         c->credit = wanted;
     }
     pthread_mutex_unlock(&c->meter.mutex);
     return n;
+}
+
+/* Restarts the ack wait of the event whose command runs. False when the stream is over. */
+static bool report_running(struct consuming *c, struct dctl_duplex *stream)
+{
+    join_request req = DRAFT__EVENTS__V1__JOIN_REQUEST__INIT;
+    answer progress = DRAFT__EVENTS__V1__ANSWER__INIT, *list = &progress;
+    pthread_mutex_lock(&c->meter.mutex);
+    progress.sequence = c->running;
+    pthread_mutex_unlock(&c->meter.mutex);
+    progress.kind = DRAFT__EVENTS__V1__ANSWER__KIND__IN_PROGRESS;
+    req.answers = &list;
+    req.n_answers = 1;
+    return progress.sequence == 0 || dctl_duplex_send(stream, &req);
 }
 
 /* Answer what was shown, and give credit. False when the stream is over. */
@@ -152,7 +235,10 @@ static bool answer_shown(struct consuming *c, struct dctl_duplex *stream)
         size_t n = c->n_answers < ANSWERS_MAX ? c->n_answers : ANSWERS_MAX;
         for (size_t i = 0; i < n; i++) {
             c->batch[i] = c->answer;
-            c->batch[i].sequence = c->answers[i];
+            c->batch[i].sequence = c->answers[i].sequence;
+            if (c->answers[i].failed) {
+                c->batch[i].kind = DRAFT__EVENTS__V1__ANSWER__KIND__NACK;
+            }
             c->pointers[i] = &c->batch[i];
         }
         c->n_answers -= n;
@@ -181,7 +267,7 @@ static int join_once(struct consuming *c, const join_request *join, struct chass
     }
     bool open = dctl_duplex_send(f.duplex, &first);
     while (open && dctl_duplex_wait(f.duplex, WAIT_MS)) {
-        open = answer_shown(c, f.duplex);
+        open = answer_shown(c, f.duplex) && report_running(c, f.duplex);
         dctl_meter_show(&c->meter);
     }
     if (open) {
@@ -204,6 +290,7 @@ static int subscribe_once(struct consuming *c, const subscribe_request *sub,
     if (rc != 0) {
         return rc;
     }
+    dctl_duplex_expect(f.duplex, "events", &c->again); /* or progress, every PROGRESS_MS */
     bool open = dctl_duplex_send(f.duplex, &first);
     while (open && dctl_duplex_wait(f.duplex, WAIT_MS)) {
         subscribe_request more = DRAFT__EVENTS__V1__SUBSCRIBE_REQUEST__INIT;
@@ -236,6 +323,7 @@ static int consume(struct consuming *c, subscribe_request *sub, join_request *jo
     int result = DCTL_OK;
     c->again = dctl_reconnect_begin(d, "");
     c->again.resumable = c->position.next != 0;
+    c->again.outage_max_ms = sub->until_end ? DCTL_OUTAGE_MAX_MS : 0;
     while (c->left != 0) {
         c->opened = false;
         c->credit = 0;
@@ -267,6 +355,18 @@ static struct consuming *consuming_new(struct dctl *d)
     return c;
 }
 
+/* What waits in a pipe is acknowledged, but is lost with the program that reads it. */
+static void warn_of_pipe(struct dctl *d)
+{
+    struct stat output;
+    if (!dctl_flag(d, "answer") && !dctl_flag(d, "exec") && !dctl_flag(d, "quiet") &&
+        fstat(fileno(d->out), &output) == 0 && S_ISFIFO(output.st_mode)) {
+        dctl_printf(d->err,
+                    "dctl: printing an event acknowledges it, so it is lost if the reader of this "
+                    "pipe fails: use --exec COMMAND, or accept that with --answer ack\n");
+    }
+}
+
 /* Consumes as a member. The request has the configuration for a group that does not exist yet. */
 static int consume_in_group(struct dctl *d, subscribe_request *sub)
 {
@@ -282,6 +382,8 @@ static int consume_in_group(struct dctl *d, subscribe_request *sub)
     broker_group_defaults(&config);
     struct consuming *c = consuming_new(d);
     c->group = true;
+    c->command = dctl_flag(d, "exec") ? dctl_field(d, "exec") : NULL;
+    warn_of_pipe(d);
     c->silent = strcmp(dctl_field(d, "answer"), "none") == 0;
     draft__events__v1__answer__init(&c->answer);
     c->answer.kind = dctl_choice(d, "answer", 0, 0); /* the choices are in the enum's order */
@@ -299,6 +401,9 @@ static int cmd_consume(struct dctl *d, int argc, char **argv, struct chassis_err
     sub.progress_ms = PROGRESS_MS;
     if (group != NULL && sub.until_end) {
         return dctl_usage(d, "--until-end is not for groups, whose end others move too");
+    }
+    if (group == NULL && dctl_flag(d, "exec")) {
+        return dctl_usage(d, "--exec needs --group, which delivers a failed event again");
     }
     if (dctl_check_32_bits(d, (const char *[]){"delay", NULL}) != 0) {
         return DCTL_USAGE;
@@ -346,8 +451,11 @@ static const struct dctl_option consume_options[] = {
     DCTL_FILTER_OPTIONS,
     DCTL_FROM_OPTION,
     {"group", 'g', DCTL_STRING, "GROUP",
-     "As a member of this group, made from the other options if it is not there.", NULL, false},
+     "As a member of this group, which is made from the other options, or widened to their filter.", NULL, false},
     {"member", 0, DCTL_STRING, "NAME", "Name in the group (the address).", NULL, false},
+    {"exec", 0, DCTL_STRING, "COMMAND",
+     "Of a member: run this shell command for each event, with its JSON as input. "
+     "If it fails, the event comes again.", NULL, false},
     {"answer", 0, DCTL_CHOICE, "ANSWER",
      "Of a member, after an event was printed: ack (default), nack, term, none.", answers,
      false},
@@ -372,8 +480,9 @@ static const struct dctl_option tail_options[] = {
 
 const struct dctl_command dctl_events_consume_commands[] = {
     {"events consume", "[STREAM]", "Print events of a stream (default) as they are stored.",
-     "After a broken connection it goes on where it stood. With --group each event goes to one\n"
-     "member and is acknowledged after it was written and flushed.", 0, 1, consume_options, cmd_consume},
+     "After a broken connection it goes on where it stood; --until-end gives up after 30 s or at\n"
+     "--timeout. With --group each event goes to one member. Printing it acknowledges it, whatever\n"
+     "becomes of the output. With --exec it is acknowledged when the command has succeeded.", 0, 1, consume_options, cmd_consume},
     {"events tail", "[STREAM]", "Print the last events of a stream and those that follow.",
      NULL, 0, 1, tail_options, cmd_tail},
     {0},

@@ -1,110 +1,34 @@
 /* dctl events produce: events from options, files or standard input, acknowledged in order. */
-#include <stdlib.h>
+#include <errno.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/text.h"
 #include "base/utf8.h"
 #include "base/view.h"
-#include "connect.h"
-#include "event.h"
-#include "meter.h"
+#include "events_send.h"
 
-typedef Draft__Events__V1__PublishRequest publish_request;
-typedef Draft__Events__V1__PublishResponse publish_response;
+enum { BATCH_MAX = 1000, READ_BYTES = 65536 };
 
-enum { BATCH_MAX = 1000, OUTSTANDING_MAX = 1024, WAIT_MS = 200, ID_MAX = 256 };
-
-/* The main thread owns the batch being filled. The meter's mutex guards the shared fields. */
 struct producing {
     struct dctl *d;
-    struct dctl_duplex *stream;
-    struct chassis_arena arena; /* of the batch */
+    struct dctl_outbox outbox;
+    struct chassis_error failure; /* of the outbox: nothing more can be sent */
+    struct chassis_arena arena;   /* of the batch */
     cloud_event **events;
     size_t n_events, batch_max;
     char *stream_name;
-    uint64_t sent; /* batches */
-    bool whole;    /* the input holds whole events, not their data */
-    bool broken, given, warned;
-    struct dctl_meter meter; /* its mutex guards what follows */
-    uint64_t answered;
-    uint64_t refused;
-    char ids[OUTSTANDING_MAX][ID_MAX]; /* of the last event of each batch under way */
-    uint64_t bytes[OUTSTANDING_MAX];
-    bool quiet;
+    bool whole; /* the input holds whole events, not their data */
+    bool given, warned;
 };
 
-static void show_refusals(struct producing *p, const publish_response *res)
+static int send_batch(struct producing *p)
 {
-    for (size_t i = 0; i < res->n_refusals; i++) {
-        dctl_printf(p->d->err, "dctl: event '%s' was refused: %s\n", res->refusals[i]->id,
-                    res->refusals[i]->text);
-    }
-    p->refused += res->n_refusals;
-}
-
-static bool on_answer(struct dctl_follower *f, const void *message, struct chassis_view encoded)
-{
-    const publish_response *res = message;
-    struct producing *p = f->data;
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, NULL, 0, 0);
-    dctl_meter_begin(&p->meter);
-    show_refusals(p, res);
-    unsigned slot = (unsigned)(p->answered % OUTSTANDING_MAX);
-    if (!p->quiet) {
-        struct dctl_node *row = dctl_map(&arena);
-        dctl_add_text(&arena, row, "id", p->ids[slot]);
-        dctl_add_u64(&arena, row, "sequence", res->last_sequence);
-        dctl_add_u64(&arena, row, "accepted", res->accepted);
-        dctl_add_u64(&arena, row, "duplicates", res->duplicates);
-        dctl_add_u64(&arena, row, "refused", res->n_refusals);
-        dctl_print_next(p->d, row);
-    }
-    p->answered++;
-    dctl_meter_end(&p->meter, res->accepted, p->bytes[slot]);
-    chassis_arena_fini(&arena);
-    dctl_duplex_poke(f->duplex);
-    return true;
-}
-
-static uint64_t under_way(struct producing *p)
-{
-    pthread_mutex_lock(&p->meter.mutex);
-    uint64_t n = p->sent - p->answered;
-    pthread_mutex_unlock(&p->meter.mutex);
-    return n;
-}
-
-/* Send the batch; waits while too many are under way. False when the stream is over. */
-static bool flush(struct producing *p)
-{
-    publish_request req = DRAFT__EVENTS__V1__PUBLISH_REQUEST__INIT;
-    Core__MessageBroker__Actors__V1__CloudEventBatch batch =
-        CORE__MESSAGE_BROKER__ACTORS__V1__CLOUD_EVENT_BATCH__INIT;
-    if (p->n_events == 0 || p->broken) {
-        return !p->broken;
-    }
-    while (under_way(p) == OUTSTANDING_MAX && !p->broken) {
-        p->broken = !dctl_duplex_wait(p->stream, WAIT_MS);
-        dctl_meter_show(&p->meter);
-    }
-    batch.events = p->events;
-    batch.n_events = p->n_events;
-    req.stream = p->stream_name;
-    req.batch = &batch;
-    req.request = p->sent + 1;
-    pthread_mutex_lock(&p->meter.mutex);
-    unsigned slot = (unsigned)(p->sent++ % OUTSTANDING_MAX);
-    snprintf(p->ids[slot], ID_MAX, "%s", p->events[p->n_events - 1]->id);
-    p->bytes[slot] = chassis_message_size(&batch.base);
-    pthread_mutex_unlock(&p->meter.mutex);
-    p->broken = p->broken || !dctl_duplex_send(p->stream, &req);
-    dctl_meter_show(&p->meter);
+    int rc = dctl_outbox_add(&p->outbox, p->stream_name, p->events, p->n_events, &p->failure);
     p->n_events = 0;
     chassis_arena_fini(&p->arena);
     chassis_arena_init(&p->arena, NULL, 0, 0);
-    return !p->broken;
+    return rc;
 }
 
 /* Adds one event. With --type the input is its data, otherwise the whole event. */
@@ -117,10 +41,7 @@ static int add_event(struct producing *p, struct chassis_view input, struct chas
         return rc;
     }
     p->events[p->n_events++] = e;
-    if (p->n_events == p->batch_max && !flush(p)) {
-        return CHASSIS_UNAVAILABLE; /* the stream's status has the reason */
-    }
-    return 0;
+    return p->n_events == p->batch_max ? send_batch(p) : 0;
 }
 
 /* Every JSON value of a text that holds whole events; a list is a batch of them. */
@@ -134,7 +55,7 @@ static int add_all(struct producing *p, struct chassis_view text, struct chassis
             while (rc == 0 && (value = dctl_json_next(&list)).len != 0) {
                 rc = chassis_view_is(value, ",") ? 0 : add_event(p, value, err);
             }
-        } else if (add_event(p, value, err) != 0) {
+        } else if ((rc = add_event(p, value, err)) != 0 && err->code != 0) {
             return chassis_error_wrap(err, "event %zu", n + 1);
         }
     }
@@ -217,28 +138,91 @@ static bool is_wide(const struct producing *p, const struct chassis_buf *line)
             (p->whole && (line->data[0] == 0 || line->data[1] == 0)));
 }
 
-/* Sends each line of standard input as it is read. UTF-16 is read to its end first, because its
- * line ends are not single bytes. */
+/* Standard input. It is read without stdio, so that the outbox can work while no line comes. */
+struct input {
+    struct chassis_buf bytes;
+    size_t taken, searched; /* of `bytes`: by lines so far, and in vain for the next line's end */
+    bool ended;
+};
+
+static int read_more(struct producing *p, struct input *in, struct chassis_error *err)
+{
+    struct chassis_buf *b = &in->bytes;
+    if (dctl_outbox_await_input(&p->outbox, fileno(stdin), &p->failure) != 0) {
+        return p->failure.code;
+    }
+    if (in->taken != 0) {
+        memmove(b->data, b->data + in->taken, b->len - in->taken);
+        b->len -= in->taken;
+        in->searched -= in->taken;
+        in->taken = 0;
+    }
+    chassis_buf_reserve(b, READ_BYTES);
+    ssize_t n = read(fileno(stdin), b->data + b->len, READ_BYTES);
+    if (n < 0 && errno != EINTR) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "cannot read standard input: %s",
+                                 strerror(errno));
+    }
+    b->len += n > 0 ? (size_t)n : 0;
+    in->ended = n == 0;
+    return 0;
+}
+
+/* Appends the next line with its end, or with `to_end` all the rest. Nothing at the end. */
+static int read_line(struct producing *p, struct input *in, bool to_end, struct chassis_buf *out,
+                     struct chassis_error *err)
+{
+    struct chassis_buf *b = &in->bytes;
+    for (;;) {
+        const uint8_t *end = to_end || in->searched == b->len
+                                 ? NULL
+                                 : memchr(b->data + in->searched, '\n', b->len - in->searched);
+        in->searched = end != NULL ? (size_t)(end - b->data) + 1 : b->len;
+        if (end != NULL || in->ended) {
+            chassis_buf_append(out, b->data + in->taken, in->searched - in->taken);
+            in->taken = in->searched;
+            return 0;
+        }
+        if (b->len - in->taken > DCTL_INPUT_MAX) {
+            return chassis_error_set(err, CHASSIS_TOO_LARGE, "more than %d bytes", DCTL_INPUT_MAX);
+        }
+        int rc = read_more(p, in, err);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+}
+
+/* UTF-16 is read to its end, because its line ends are not single bytes. */
+static int decode_start(struct producing *p, struct input *in, struct chassis_buf *line,
+                        struct chassis_error *err)
+{
+    bool wide = is_wide(p, line);
+    int rc = wide ? read_line(p, in, true, line, err) : 0;
+    if (rc != 0 || !(wide || chassis_text_is_marked(chassis_buf_view(line)))) {
+        return rc;
+    }
+    return chassis_text_decode("standard input", line, err);
+}
+
+/* Sends each line of standard input as it is read. */
 static int produce_lines(struct producing *p, struct chassis_error *err)
 {
-    char *line = NULL;
-    size_t cap = 0;
+    struct input in = {0};
     uint64_t number = 0;
-    ssize_t len;
     int rc = 0;
-    while (rc == 0 && (len = getline(&line, &cap, stdin)) >= 0) {
+    while (rc == 0 && !(in.ended && in.taken == in.bytes.len)) {
         struct chassis_buf text = {0};
-        chassis_buf_append(&text, line, (size_t)len);
-        bool wide = number == 0 && is_wide(p, &text);
-        rc = wide ? dctl_read_stream(stdin, &text) : 0;
-        if (rc == 0 && (wide || (number == 0 && chassis_text_is_marked(chassis_buf_view(&text))))) {
-            rc = chassis_text_decode("standard input", &text, err);
+        rc = read_line(p, &in, false, &text, err);
+        if (rc == 0 && number == 0) {
+            rc = decode_start(p, &in, &text, err);
         }
-        rc = rc == 0 ? add_lines(p, &text, &number, err) : rc;
+        if (rc == 0) {
+            rc = add_lines(p, &text, &number, err);
+        }
         chassis_buf_fini(&text);
-        dctl_meter_show(&p->meter);
     }
-    free(line);
+    chassis_buf_fini(&in.bytes);
     if (rc == 0 && !p->given) {
         return chassis_error_set(
             err, CHASSIS_INVALID_ARGUMENT,
@@ -276,57 +260,20 @@ static int produce_all(struct producing *p, int argc, char **argv, struct chassi
     return rc;
 }
 
+/* The events before a mistake in the input are still sent, unless they share its batch. */
 static int finish(struct producing *p, int rc, struct chassis_error *err)
 {
-    if (rc == 0) {
-        flush(p);
+    if (rc == 0 && p->n_events != 0) {
+        send_batch(p);
     }
-    while (!p->broken && under_way(p) != 0) {
-        p->broken = !dctl_duplex_wait(p->stream, WAIT_MS);
-        dctl_meter_show(&p->meter);
+    if (p->failure.code == 0) {
+        dctl_outbox_flush(&p->outbox, &p->failure);
     }
-    struct chassis_error status = {0};
-    int ended = dctl_duplex_close(p->stream, false, &status);
-    uint64_t lost = under_way(p);
-    dctl_meter_fini(&p->meter);
-    bool local = rc != 0 && err->code != 0;
-    if (local) {
-        return rc;
+    dctl_outbox_fini(&p->outbox);
+    if (p->failure.code != 0 && (rc == 0 || err->code == 0)) {
+        return chassis_error_set(err, p->failure.code, "%s", p->failure.text);
     }
-    /* A node that stops may end the stream with an error after its last answer. */
-    bool all_answered = rc == 0 && p->n_events == 0 && p->sent != 0 && lost == 0;
-    if (!all_answered && (ended != 0 || lost != 0)) {
-        chassis_error_set(err, ended != 0 ? ended : CHASSIS_UNAVAILABLE, "%s",
-                          ended != 0 ? chassis_error_text(&status) : "the server ended the stream");
-        return chassis_error_wrap(err, "%llu batches were not acknowledged",
-                                  (unsigned long long)lost);
-    }
-    return 0;
-}
-
-/* The stream is not opened again, so of several nodes it goes to the first that answers.
- * A refusal is an answer too. If none answers in time, the client chooses. */
-static int choose_node(struct dctl *d, struct chassis_error *err)
-{
-    Draft__Events__V1__GetStreamRequest req = DRAFT__EVENTS__V1__GET_STREAM_REQUEST__INIT;
-    Draft__Events__V1__GetStreamResponse *res;
-    const struct chassis_call_options brief = {.timeout_ms = DCTL_ATTEMPT_MS};
-    const char *all = d->target;
-    for (const char *at = all; *at != '\0'; at += *at == ',') {
-        size_t len = strcspn(at, ",");
-        char *one = chassis_arena_zalloc(&d->arena, len + 1);
-        memcpy(one, at, len);
-        at += len;
-        if (dctl_client_at(d, one, err) != 0) {
-            return err->code;
-        }
-        int rc = DCTL_CALL(d, events_stream_service_get, &brief, &req, &res, err);
-        chassis_error_clear(err);
-        if (rc != CHASSIS_UNAVAILABLE && rc != CHASSIS_DEADLINE_EXCEEDED) {
-            return 0;
-        }
-    }
-    return dctl_client_at(d, all, err);
+    return rc;
 }
 
 static int cmd_produce(struct dctl *d, int argc, char **argv, struct chassis_error *err)
@@ -338,8 +285,7 @@ static int cmd_produce(struct dctl *d, int argc, char **argv, struct chassis_err
     if (dctl_flag(d, "id") && dctl_number(d, "count", 1) != 1) {
         return dctl_usage(d, "--id is of one event, and --count makes several");
     }
-    if (!dctl_connect(d, &events_event_service_publish_stream_method, err) ||
-        (dctl_n_endpoints(d) > 1 && choose_node(d, err) != 0)) {
+    if (!dctl_connect(d, &events_event_service_publish_stream_method, err)) {
         return err->code;
     }
     struct producing *p = chassis_arena_zalloc(&d->arena, sizeof *p);
@@ -348,26 +294,16 @@ static int cmd_produce(struct dctl *d, int argc, char **argv, struct chassis_err
     p->events = chassis_arena_alloc(&d->arena, (size_t)batch_max * sizeof *p->events);
     p->stream_name = dctl_field(d, "stream");
     p->whole = !dctl_flag(d, "type");
-    p->quiet = dctl_flag(d, "quiet");
     chassis_arena_init(&p->arena, NULL, 0, 0);
-    dctl_meter_init(&p->meter, d, "produced");
+    dctl_outbox_init(&p->outbox, d);
     dctl_print_begin(d, "ID:36,SEQUENCE:10,ACCEPTED:8,DUPLICATES:10,REFUSED");
-    struct dctl_follower follower = {.message = on_answer, .d = d, .data = p};
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    int rc =
-        dctl_duplex_open(d, &events_event_service_publish_stream_method, &options, &follower, err);
-    if (rc != 0) {
-        return rc;
-    }
-    p->stream = follower.duplex;
-    rc = produce_all(p, argc, argv, err);
-    rc = finish(p, rc, err);
+    int rc = finish(p, produce_all(p, argc, argv, err), err);
     chassis_arena_fini(&p->arena);
     if (rc != 0) {
         int code = dctl_fail(d, err);
         return rc == CHASSIS_INVALID_ARGUMENT || rc == CHASSIS_MALFORMED ? DCTL_USAGE : code;
     }
-    return p->refused != 0 ? DCTL_FAILED : DCTL_OK;
+    return p->outbox.refused != 0 ? DCTL_FAILED : DCTL_OK;
 }
 
 /* clang-format off */
@@ -395,7 +331,8 @@ static const struct dctl_option produce_options[] = {
 const struct dctl_command dctl_events_produce_commands[] = {
     {"events produce", "[EVENT]", "Publish events; each is acknowledged when it is durable.",
      "EVENT is a CloudEvent as JSON (or a list of them), or with --type the data of one; @FILE\n"
-     "reads a file. Without any, standard input is read line by line.\n"
+     "reads a file. Without any, standard input is read line by line. After a broken\n"
+     "connection, unanswered events are sent again with their ids, for 30 s or until --timeout.\n"
      "dctl events produce --type order.placed --source /shop '{\"amount\":5}'\n"
      "dctl events consume orders -o json --from earliest --until-end |"
      " dctl events produce --stream copy", 0, 1,

@@ -87,8 +87,10 @@ static void produce_reads_whole_events_and_what_consume_prints(void **state)
 static void produce(const char *bytes, size_t len, const char *type)
 {
     FILE *before = stdin;
-    FILE *input = len != 0 ? fmemopen((void *)(uintptr_t)bytes, len, "r") : fopen("/dev/null", "r");
+    FILE *input = tmpfile();
     assert_non_null(input);
+    assert_int_equal(fwrite(bytes, 1, len, input), len);
+    rewind(input);
     stdin = input;
     if (type != NULL) {
         RUN("events", "produce", "--id", "i", "--type", type);
@@ -198,12 +200,21 @@ static void produce_says_what_is_wrong_with_an_event_before_it_is_sent(void **st
     assert_int_equal(fake_catalyst_stored(catalyst), 0);
 }
 
-static void produce_counts_what_was_not_acknowledged(void **state)
+static void produce_sends_again_what_was_not_acknowledged(void **state)
 {
-    fake_script(catalyst, "PublishStream", .skip = 1, .code = CHASSIS_UNAVAILABLE,
+    fake_script(catalyst, "PublishStream", .skip = 1, .times = 1, .code = CHASSIS_UNAVAILABLE,
                 .text = "going away");
     RUN("events", "produce", "-d", "{\"type\":\"t\"}", "-d", "{\"type\":\"t\"}", "-q");
-    assert_exit(DCTL_UNAVAILABLE, "1 batches were not acknowledged: going away");
+    assert_exit(DCTL_OK, "going away; trying again");
+    assert_int_equal(fake_catalyst_stored(catalyst), 2);
+}
+
+static void produce_counts_what_was_not_acknowledged(void **state)
+{
+    fake_script(catalyst, "PublishStream", .skip = 1, .code = CHASSIS_FAILED_PRECONDITION,
+                .text = "no more");
+    RUN("events", "produce", "-d", "{\"type\":\"t\"}", "-d", "{\"type\":\"t\"}", "-q");
+    assert_exit(DCTL_FAILED, "1 batches were not acknowledged: no more");
 }
 
 static void produce_succeeds_if_the_stream_fails_after_the_last_answer(void **state)
@@ -408,6 +419,7 @@ int main(void)
         TEST(produce_counts_and_batches),
         TEST(produce_says_which_event_was_refused_and_exits_with_1),
         TEST(produce_says_what_is_wrong_with_an_event_before_it_is_sent),
+        TEST(produce_sends_again_what_was_not_acknowledged),
         TEST(produce_counts_what_was_not_acknowledged),
         TEST(produce_succeeds_if_the_stream_fails_after_the_last_answer),
         TEST(consume_prints_events_and_goes_on_where_the_stream_broke),
