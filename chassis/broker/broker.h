@@ -16,6 +16,10 @@ int broker_encode(const struct chassis_event *event, const char *source, struct 
 /* The reverse. `ret_event` starts zeroed, and points into the arena. */
 int broker_decode_bytes(struct chassis_view encoded, struct chassis_arena *arena,
                         struct chassis_event *ret_event, struct chassis_error *err);
+/* Subscriptions that are made between the two connect together. So a group is made or widened for
+ * all of them before it passes over an event. Not on the loop. Other brokers are left alone. */
+void broker_gather_begin(struct chassis_broker *broker);
+void broker_gather_end(struct chassis_broker *broker);
 /* Makes a client of that target follow the leader, and learn the other nodes. */
 struct chassis_client;
 void chassis_broker_watch_cluster(struct chassis_client *client);

@@ -113,6 +113,24 @@ bool catalyst_is_on_loop(struct chassis_broker *broker)
            chassis_is_current(chassis_container_of(broker, struct catalyst_broker, broker)->loop);
 }
 
+static void call_on_loop(struct chassis_broker *broker, void (*run)(void *broker))
+{
+    if (broker != NULL && broker->ops->close == close_broker) {
+        struct catalyst_broker *b = chassis_container_of(broker, struct catalyst_broker, broker);
+        chassis_os_call(b->loop, run, b);
+    }
+}
+
+void broker_gather_begin(struct chassis_broker *broker)
+{
+    call_on_loop(broker, subscriptions_gather);
+}
+
+void broker_gather_end(struct chassis_broker *broker)
+{
+    call_on_loop(broker, subscriptions_start);
+}
+
 static int open_broker(const struct chassis_broker_options *o, struct chassis_broker **ret_broker,
                        struct chassis_error *err)
 {

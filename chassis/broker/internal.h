@@ -63,6 +63,7 @@ struct catalyst_broker {
     size_t outbox_bytes_max;
     struct broker_publisher publisher;
     struct chassis_list subscriptions;
+    bool gathering; /* new subscriptions do not connect yet */
     struct chassis_counter *published, *refused, *received, *failed, *gaps;
     struct chassis_gauge *waiting;
 
@@ -101,6 +102,9 @@ int subscription_open(struct chassis_broker *broker, const char *type,
                       struct chassis_error *err);
 void subscription_close(struct chassis_subscription *subscription);
 void subscriptions_problems(struct chassis_broker *broker, struct chassis_buf *ret_why);
+/* On the loop: see broker_gather_begin. */
+void subscriptions_gather(void *broker);
+void subscriptions_start(void *broker);
 /* On the loop: prevents new handlers from starting. */
 void subscriptions_refuse(void *broker);
 /* Not on the loop: waits for running handlers to return. */

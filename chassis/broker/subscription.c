@@ -8,11 +8,7 @@
 #include <stdio.h>
 
 #include "broker/subscription.h"
-#include "proto/new.h"
 
-typedef Draft__Events__V1__Filter filter;
-typedef Draft__Events__V1__Filter__Attributes filter_attributes;
-typedef Draft__Events__V1__Filter__Attributes__ValuesEntry filter_value;
 typedef Draft__Events__V1__JoinRequest join_request;
 typedef Draft__Events__V1__SubscribeRequest subscribe_request;
 
@@ -39,11 +35,30 @@ static void hear(struct subscription *s, const Draft__Events__V1__Gap *gap)
     }
 }
 
+static void note_diversion(struct subscription *s, const Draft__Events__V1__Diversion *diversion)
+{
+    if (diversion == NULL) {
+        return;
+    }
+    chassis_buf_clear(&s->diverted_to);
+    for (size_t i = 0; i < diversion->n_streams; i++) {
+        chassis_buf_printf(&s->diverted_to, "%s'%s'", i != 0 ? ", " : "", diversion->streams[i]);
+    }
+    if (diversion->n_streams != 0) {
+        chassis_log_warn(
+            s->broker->log,
+            "rules of other streams take events of a subscription that names no stream",
+            chassis_f_str("what", s->what),
+            chassis_f_view("streams", chassis_buf_view(&s->diverted_to)));
+    }
+}
+
 static void on_joined(void *data, const void *message)
 {
     struct subscription *s = data;
     const Draft__Events__V1__JoinResponse *res = message;
     hear(s, res->gap);
+    note_diversion(s, res->diversion);
     received_take(s, res->deliveries, res->n_deliveries);
     broker_position_advance(&s->position, res->next_sequence, res->epoch);
 }
@@ -53,6 +68,7 @@ static void on_subscribed(void *data, const void *message)
     struct subscription *s = data;
     const Draft__Events__V1__SubscribeResponse *res = message;
     hear(s, res->gap);
+    note_diversion(s, res->diversion);
     received_take(s, res->deliveries, res->n_deliveries);
     broker_position_progress(&s->position, res);
 }
@@ -103,32 +119,70 @@ static void set_start(const struct subscription *s, Draft__Events__V1__Start *st
     }
 }
 
-static int send_first(struct subscription *s)
+static bool shares_group(const struct subscription *s, const struct subscription *other)
+{
+    return other != s && !other->stopped && other->group != NULL &&
+           strcmp(other->group, s->group) == 0 && strcmp(other->stream, s->stream) == 0;
+}
+
+static struct broker_filters asked_by(const struct subscription *s, struct chassis_arena *arena)
+{
+    return s->filters.n != 0 ? s->filters : broker_filters_every_type(arena);
+}
+
+/* What the subscriptions of this process ask of the group together. Nothing if that is what `s` asks
+ * for. So a lone subscription with `ignore_type` takes the group as it is. */
+static struct broker_filters asked_of_group(const struct subscription *s,
+                                            struct chassis_arena *arena)
+{
+    struct broker_filters all = {0};
+    bool differ = s->every_type;
+    chassis_list_foreach (it, &s->broker->subscriptions) {
+        const struct subscription *other = chassis_list_entry(it, struct subscription, link);
+        if (other != s && !shares_group(s, other)) {
+            continue;
+        }
+        struct broker_filters asked = asked_by(other, arena);
+        differ = differ || !broker_filters_imply(other->filters, s->filters) ||
+                 !broker_filters_imply(s->filters, other->filters);
+        all = all.n != 0 ? broker_filters_either(arena, all, asked) : asked;
+    }
+    return differ ? all : (struct broker_filters){0};
+}
+
+static int send_subscribe(struct subscription *s)
 {
     Draft__Events__V1__Start start = DRAFT__EVENTS__V1__START__INIT;
+    subscribe_request req = DRAFT__EVENTS__V1__SUBSCRIBE_REQUEST__INIT;
+    size_t held = 0;
     set_start(s, &start);
-    if (s->group == NULL) {
-        subscribe_request req = DRAFT__EVENTS__V1__SUBSCRIBE_REQUEST__INIT;
-        size_t held = 0;
-        pthread_mutex_lock(&s->broker->mutex);
-        chassis_list_foreach (it, &s->held) { /* these return their credit on the new stream */
-            chassis_list_entry(it, struct received, link)->generation = s->session.generation;
-            held++;
-        }
-        pthread_mutex_unlock(&s->broker->mutex);
-        req.stream = s->stream;
-        req.start = &start;
-        req.delayed_from_sequence = s->position.delayed_from;
-        req.filters = s->filters;
-        req.n_filters = s->n_filters;
-        req.credit = held < s->in_flight ? s->in_flight - held : 1;
-        req.batch_max = s->in_flight;
-        req.progress_ms = PROGRESS_MS;
-        return chassis_stream_send(s->session.stream, &req);
+    pthread_mutex_lock(&s->broker->mutex);
+    chassis_list_foreach (it, &s->held) { /* these return their credit on the new stream */
+        chassis_list_entry(it, struct received, link)->generation = s->session.generation;
+        held++;
     }
-    Draft__Events__V1__Start resume;
+    pthread_mutex_unlock(&s->broker->mutex);
+    req.stream = s->stream;
+    req.start = &start;
+    req.delayed_from_sequence = s->position.delayed_from;
+    req.filters = s->filters.items;
+    req.n_filters = s->filters.n;
+    req.credit = held < s->in_flight ? s->in_flight - held : 1;
+    req.batch_max = s->in_flight;
+    req.progress_ms = PROGRESS_MS;
+    req.watch_rules = !s->names_stream;
+    return chassis_stream_send(s->session.stream, &req);
+}
+
+static int send_join(struct subscription *s)
+{
+    Draft__Events__V1__Start start = DRAFT__EVENTS__V1__START__INIT, resume;
     join_request req = DRAFT__EVENTS__V1__JOIN_REQUEST__INIT;
     Draft__Events__V1__GroupConfig config = DRAFT__EVENTS__V1__GROUP_CONFIG__INIT;
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    struct broker_filters together = asked_of_group(s, &arena);
+    set_start(s, &start);
     req.stream = config.stream = s->stream;
     req.group = config.name = s->group;
     req.member = s->broker->service;
@@ -136,14 +190,19 @@ static int send_first(struct subscription *s)
     req.resume = broker_position_start(&s->position, &resume);
     req.credit = s->in_flight;
     req.batch_max = s->in_flight;
+    req.group_filters = together.items;
+    req.n_group_filters = together.n;
+    req.watch_rules = !s->names_stream;
     config.start = &start;
-    config.filters = s->filters;
-    config.n_filters = s->n_filters;
+    config.filters = s->filters.items;
+    config.n_filters = s->filters.n;
     config.deliveries_max = s->deliveries;
     config.backoff_ms = s->backoff_ms;
     config.n_backoff_ms = s->n_backoff_ms;
     broker_group_defaults(&config);
-    return chassis_stream_send(s->session.stream, &req);
+    int rc = chassis_stream_send(s->session.stream, &req);
+    chassis_arena_fini(&arena);
+    return rc;
 }
 
 static void on_connect(void *data)
@@ -154,7 +213,8 @@ static void on_connect(void *data)
         return;
     }
     s->credit_due = 0;
-    (void)send_first(s); /* fails only if `lost` is due */
+    chassis_buf_clear(&s->diverted_to);
+    (void)(s->group != NULL ? send_join(s) : send_subscribe(s)); /* fails only if `lost` is due */
     if (s->group != NULL) {
         chassis_post_after(s->broker->loop, &s->still_working,
                            RECEIVED_STILL_WORKING_MS * CHASSIS_NS_PER_MS);
@@ -171,6 +231,7 @@ static void subscription_free(struct subscription *s)
     received_drop(&s->answered, true);
     chassis_list_remove(&s->link);
     chassis_arena_fini(&s->arena);
+    chassis_buf_fini(&s->diverted_to);
     pthread_mutex_lock(&s->broker->mutex);
     s->broker->subscribed--;
     pthread_cond_broadcast(&s->broker->changed);
@@ -192,6 +253,29 @@ void subscription_free_if_over(struct subscription *s)
     }
 }
 
+static void start_session(struct subscription *s)
+{
+    if (!s->started && !s->stopped) {
+        s->started = true;
+        session_start(&s->session);
+    }
+}
+
+void subscriptions_gather(void *broker)
+{
+    struct catalyst_broker *b = broker;
+    b->gathering = true;
+}
+
+void subscriptions_start(void *broker)
+{
+    struct catalyst_broker *b = broker;
+    b->gathering = false;
+    chassis_list_foreach (it, &b->subscriptions) {
+        start_session(chassis_list_entry(it, struct subscription, link));
+    }
+}
+
 static void begin_on_loop(void *data)
 {
     static const struct session_ops member = {on_connect, on_joined, on_writable, on_lost};
@@ -199,44 +283,24 @@ static void begin_on_loop(void *data)
     struct subscription *s = data;
     chassis_list_append(&s->broker->subscriptions, &s->link);
     s->session = broker_session(s->broker, s->what, s->group != NULL ? &member : &alone, s);
-    session_start(&s->session);
-}
-
-static filter *attribute_filter(struct chassis_arena *a, const char *name,
-                                struct chassis_view value, bool prefix)
-{
-    filter *f = chassis_message_new(a, &draft__events__v1__filter__descriptor);
-    filter_attributes *attributes =
-        chassis_message_new(a, &draft__events__v1__filter__attributes__descriptor);
-    filter_value *entry =
-        chassis_message_new(a, &draft__events__v1__filter__attributes__values_entry__descriptor);
-    entry->key = chassis_arena_strdup(a, name);
-    entry->value = chassis_arena_strndup(a, value.data, value.len);
-    attributes->values = chassis_arena_alloc(a, sizeof(filter_value *));
-    attributes->values[0] = entry;
-    attributes->n_values = 1;
-    f->dialect_case = prefix ? DRAFT__EVENTS__V1__FILTER__DIALECT_PREFIX
-                             : DRAFT__EVENTS__V1__FILTER__DIALECT_EXACT;
-    f->exact = attributes; /* one member of the union */
-    return f;
+    if (!s->broker->gathering) {
+        start_session(s);
+    }
 }
 
 static void make_filters(struct subscription *s, const char *type,
                          const struct chassis_subscribe_options *o)
 {
-    size_t len = type != NULL ? strlen(type) : 0;
-    bool prefix =
-        (len != 0 && type[len - 1] == '*') || (len > 1 && strcmp(type + len - 2, ".>") == 0);
-    s->filters = chassis_arena_alloc(&s->arena, (o->n_tags + 1) * sizeof *s->filters);
-    if (!o->ignore_type && len > (size_t)prefix) {
-        s->filters[s->n_filters++] =
-            attribute_filter(&s->arena, "type", chassis_view(type, len - prefix), prefix);
-    }
+    struct broker_filters *f = &s->filters;
+    f->items =
+        chassis_arena_alloc(&s->arena, (o->n_tags + 1) * sizeof(Draft__Events__V1__Filter *));
+    f->items[0] = o->ignore_type ? NULL : broker_filter_of_type(&s->arena, type);
+    f->n = f->items[0] != NULL;
     for (size_t i = 0; i < o->n_tags; i++) {
-        const char *name =
-            chassis_arena_strndup(&s->arena, o->tags[i].name.data, o->tags[i].name.len);
-        s->filters[s->n_filters++] = attribute_filter(&s->arena, name, o->tags[i].value, false);
+        const char *name = chassis_arena_text(&s->arena, o->tags[i].name);
+        f->items[f->n++] = broker_filter_of_attribute(&s->arena, name, o->tags[i].value, false);
     }
+    s->every_type = f->n == 0 && !o->ignore_type;
 }
 
 static unsigned bounded(unsigned value, unsigned otherwise, unsigned max)
@@ -301,6 +365,7 @@ int subscription_open(struct chassis_broker *broker, const char *type,
     make_filters(s, type, o);
     copy_retries(s, o);
     s->earliest = o->earliest;
+    s->names_stream = o->stream != NULL;
     s->handler = handler;
     s->data = data;
     s->executor = o->executor != NULL ? o->executor : b->workers;
@@ -366,6 +431,12 @@ void subscriptions_problems(struct chassis_broker *broker, struct chassis_buf *r
         if (s->problem[0] != '\0' && !s->stopped) {
             chassis_buf_printf(ret_why, "%sa subscription to stream '%s' gets no events: %s",
                                ret_why->len != 0 ? "; " : "", s->stream, s->problem);
+        } else if (s->diverted_to.len != 0 && !s->stopped) {
+            chassis_buf_printf(ret_why,
+                               "%sthe %s misses the events that the rules of %s take: subscribe to "
+                               "that stream, or give the stream 'default' the same rule",
+                               ret_why->len != 0 ? "; " : "", s->what,
+                               (const char *)s->diverted_to.data);
         }
     }
 }

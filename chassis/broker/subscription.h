@@ -3,6 +3,7 @@
 #define CHASSIS_BROKER_SUBSCRIPTION_H
 
 #include "broker/consumer.h"
+#include "broker/filters.h"
 #include "broker/internal.h"
 
 /* An event that was received. */
@@ -27,9 +28,9 @@ struct subscription {
     struct catalyst_broker *broker;
     char *stream, *group, *what;
     struct chassis_arena arena; /* of the options */
-    Draft__Events__V1__Filter **filters;
-    size_t n_filters;
-    bool earliest, reject_invalid;
+    struct broker_filters filters;
+    bool every_type; /* its type is "*" */
+    bool names_stream, earliest, reject_invalid;
     uint32_t deliveries, *backoff_ms; /* in the arena */
     size_t n_backoff_ms;
     chassis_event_fn handler;
@@ -42,8 +43,10 @@ struct subscription {
     struct session session;
     struct chassis_timer still_working;
     struct broker_position position;
-    char problem[256]; /* why it gets no events; "" = none */
+    char problem[256];              /* why it gets no events; "" = none */
+    struct chassis_buf diverted_to; /* the streams that take its events, as text */
     uint32_t credit_due;
+    bool started;
     bool stopped; /* no new stream is opened */
 
     /* The broker's mutex guards the fields below. */

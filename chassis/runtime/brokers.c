@@ -1,4 +1,5 @@
 /* Boot stages for brokers and subscriptions. */
+#include "broker/broker.h"
 #include "runtime/internal.h"
 
 enum { FLUSH_MS = 2000 };
@@ -78,15 +79,8 @@ static enum chassis_check_state check_publishing(void *data, struct chassis_buf 
     return ret_why->len != 0 ? CHASSIS_CHECK_DEGRADED : CHASSIS_CHECK_OK;
 }
 
-int stage_subscriptions(struct chassis *c, struct chassis_error *err)
+static int subscribe_all(struct chassis *c, struct chassis_error *err)
 {
-    for (unsigned i = 0; i < c->n_brokers; i++) {
-        if (c->brokers[i].broker != NULL) {
-            chassis_with_check(c, "subscriptions", check_subscriptions, c);
-            chassis_with_check(c, "publishing", check_publishing, c);
-            break;
-        }
-    }
     for (unsigned i = 0; i < c->n_subscriptions; i++) {
         struct runtime_subscription *s = &c->subscriptions[i];
         struct chassis_broker *broker = chassis_broker(c, s->kind);
@@ -98,11 +92,31 @@ int stage_subscriptions(struct chassis *c, struct chassis_error *err)
                                          "events ('%s')",
                                          s->kind, s->type != NULL ? s->type : "*");
         if (rc != 0) {
-            unstage_subscriptions(c);
             return rc;
         }
     }
     return 0;
+}
+
+int stage_subscriptions(struct chassis *c, struct chassis_error *err)
+{
+    for (unsigned i = 0; i < c->n_brokers; i++) {
+        if (c->brokers[i].broker != NULL) {
+            chassis_with_check(c, "subscriptions", check_subscriptions, c);
+            chassis_with_check(c, "publishing", check_publishing, c);
+            break;
+        }
+    }
+    if (c->n_subscriptions == 0) {
+        return 0;
+    }
+    broker_gather_begin(chassis_broker(c, "catalyst"));
+    int rc = subscribe_all(c, err);
+    if (rc != 0) {
+        unstage_subscriptions(c);
+    }
+    broker_gather_end(chassis_broker(c, "catalyst"));
+    return rc;
 }
 
 void unstage_subscriptions(struct chassis *c)

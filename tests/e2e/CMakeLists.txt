@@ -9,6 +9,7 @@ endforeach()
 
 chassis_service(NAME counter_mistakes SOURCES counter_mistakes.c LIBS counter_proto)
 chassis_service(NAME counter_lingers SOURCES counter_lingers.c LIBS counter_proto)
+chassis_service(NAME billing_service SOURCES billing_service.c)
 chassis_service(NAME rows_service SOURCES rows_service.c LIBS draft_proto_echo)
 chassis_service(NAME scoped_service SOURCES scoped_service.c LIBS draft_proto_echo)
 chassis_service(NAME guarded_service SOURCES guarded_service.c LIBS draft_proto_echo counter_proto)

@@ -245,10 +245,8 @@ def forms_that_the_guides_use(running):
     consume = ("events", "consume", "default", "--from", "earliest", "--group", "g", "--count", "1",
                "--timeout", "10s", "--type")
     check("order.eu.placed" in dctl(catalyst.address, *consume, "order.>").out, "'>' is the rest of a type")
-    check("another filter" not in catalyst.tail(50), "the group has its first member's filter")
     dctl(catalyst.address, "events", "produce", "--type", "order.paid", "{}")
-    dctl(catalyst.address, *consume, "order.paid")
-    wait_for("a warning", lambda: "another filter" in catalyst.tail(50))
+    check("order.paid" in dctl(catalyst.address, *consume, "order.paid").out, "a member may ask for less")
 
 
 def values_beyond_32_bits_are_refused(running):

@@ -77,6 +77,29 @@ static int apply_options(struct dctl *d, char *name, stream_config *config)
     return take_rules(d, config);
 }
 
+static int print_configured(struct dctl *d, const stream_message *stream,
+                            const Draft__Events__V1__Bypassed *bypassed)
+{
+    struct chassis_buf who = {0};
+    for (size_t i = 0; bypassed != NULL && i < bypassed->n_groups; i++) {
+        chassis_buf_printf(&who, "%sgroup '%s'", i != 0 ? ", " : "", bypassed->groups[i]);
+    }
+    if (bypassed != NULL && bypassed->subscriptions != 0) {
+        chassis_buf_printf(&who, "%s%u subscription%s without a group", who.len != 0 ? ", " : "",
+                           bypassed->subscriptions, bypassed->subscriptions == 1 ? "" : "s");
+    }
+    if (who.len != 0) {
+        dctl_printf(
+            d->err,
+            "dctl: warning: the events that '%s' takes do not reach these consumers of the "
+            "stream 'default': %s. Move them to '%s', or give 'default' the same rules with "
+            "'dctl streams update default --take RULE'\n",
+            stream->config->name, (const char *)who.data, stream->config->name);
+    }
+    chassis_buf_fini(&who);
+    return dctl_print_message(d, stream);
+}
+
 static int cmd_create(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     Draft__Events__V1__CreateStreamRequest req = DRAFT__EVENTS__V1__CREATE_STREAM_REQUEST__INIT;
@@ -88,7 +111,7 @@ static int cmd_create(struct dctl *d, int argc, char **argv, struct chassis_erro
     req.config->backend = dctl_field_or(d, "backend", req.config->backend);
     rc = rc != 0 ? rc : apply_options(d, argv[0], config);
     rc = rc != 0 ? rc : DCTL_WRITE(d, events_stream_service_create, &req, &res, err);
-    return rc != 0 ? rc : dctl_print_message(d, res->stream);
+    return rc != 0 ? rc : print_configured(d, res->stream, res->bypassed);
 }
 
 static int get_stream(struct dctl *d, char *name, stream_message **ret, struct chassis_error *err)
@@ -124,7 +147,7 @@ static int cmd_update(struct dctl *d, int argc, char **argv, struct chassis_erro
     req.config = config;
     rc = rc != 0 ? rc : apply_options(d, argv[0], config);
     rc = rc != 0 ? rc : DCTL_WRITE(d, events_stream_service_update, &req, &res, err);
-    return rc != 0 ? rc : dctl_print_message(d, res->stream);
+    return rc != 0 ? rc : print_configured(d, res->stream, res->bypassed);
 }
 
 /* A table row: the stream, with its name copied to the top level. */

@@ -1,25 +1,29 @@
 /* Catalyst in memory, for the real client of broker/: publishing, subscriptions and groups.
  *
- * There are no rules of streams: an event that names no stream is in all of them.
+ * Streams have the rules that the test gives them. An event that names no stream and that no rule
+ * takes is in all streams without a rule.
  * Threads: the fakes' loop changes the state; the test's thread reads it.
  */
 #include "base/json_text.h"
 #include "base/view.h"
 #include "broker/broker.h"
+#include "broker/filters.h"
 #include "broker/internal.h"
 #include "proto/message.h"
+#include "testing/kit/filters.h"
 #include "testing/kit/kit.h"
 
 typedef Core__MessageBroker__Actors__V1__CloudEvent cloud_event;
 typedef Draft__Events__V1__Filter filter;
 
-enum { DEDUPE_S = 120, DELIVERIES = 5, CREDIT = 100 };
+enum { DEDUPE_S = 120, DELIVERIES = 5, CREDIT = 100, UNCLAIMED_S = 300, RULES_MAX = 64 };
 
 struct stored {
     struct chassis_list link;
     cloud_event *message;
     struct chassis_event event;
     const char *stream; /* "" = all */
+    size_t n_rules;     /* there were when it was stored */
     uint64_t stored_ns, due_ns;
     bool published; /* by the service */
 };
@@ -29,14 +33,20 @@ struct reader {
     struct chassis_list link, members, pending;
     const char *stream;
     const Draft__Events__V1__GroupConfig *group; /* NULL = none */
-    filter *const *filters;
-    size_t n_filters;
+    struct broker_filters filters;
+};
+
+struct rule {
+    const char *stream;
+    struct broker_filters type;
 };
 
 struct member {
     struct chassis_list link;
     struct reader *reader;
     struct chassis_call *call;
+    struct broker_filters filters, expected; /* its own, and those of its whole client */
+    bool watches_rules;
     uint64_t credit;
 };
 
@@ -45,11 +55,14 @@ struct pending {
     const struct stored *stored;
     const struct member *sent_to; /* NULL: it waits */
     uint64_t due_ns;
+    uint64_t unclaimed_until_ns; /* no member asks for it; 0 = one does */
     unsigned deliveries, answers;
 };
 
 static struct {
     struct chassis_list events, readers;
+    struct rule rules[RULES_MAX];
+    size_t n_rules;
     uint64_t sequence;
     unsigned dead_letters;
     struct chassis_timer timer;
@@ -69,36 +82,37 @@ static void *copy_of(const void *message)
 
 /* ---- who gets what ---- */
 
-static struct chassis_view attribute(const struct chassis_event *e, const char *name)
+static bool is_in(const struct stored *s, const char *stream)
 {
-    return strcmp(name, "type") == 0              ? e->type
-           : strcmp(name, "source") == 0          ? e->source
-           : strcmp(name, "subject") == 0         ? e->subject
-           : strcmp(name, "id") == 0              ? e->id
-           : strcmp(name, "datacontenttype") == 0 ? e->content_type
-                                                  : chassis_event_attribute(e, name);
+    bool taken = false, has_rule = false;
+    if (s->stream[0] != '\0') {
+        return strcmp(s->stream, stream) == 0;
+    }
+    for (const struct rule *r = broker.rules; r < broker.rules + s->n_rules; r++) {
+        bool own = strcmp(r->stream, stream) == 0, takes = filters_pass(r->type, &s->event);
+        if (own && takes) {
+            return true;
+        }
+        taken |= takes;
+        has_rule |= own;
+    }
+    return !taken && (!has_rule || strcmp(stream, "default") == 0);
 }
 
-static bool passes(const filter *f, const struct chassis_event *event)
+static bool is_asked_for(const struct reader *r, const struct stored *s, bool or_expected)
 {
-    bool prefix = f->dialect_case == DRAFT__EVENTS__V1__FILTER__DIALECT_PREFIX, all = true;
-    if (!prefix && f->dialect_case != DRAFT__EVENTS__V1__FILTER__DIALECT_EXACT) {
-        kit_fail("the kit's Catalyst knows only the filters exact and prefix");
+    chassis_list_foreach (it, &r->members) {
+        const struct member *m = chassis_list_entry(it, struct member, link);
+        if (filters_pass(or_expected ? m->expected : m->filters, &s->event)) {
+            return true;
+        }
     }
-    for (size_t i = 0; i < f->exact->n_values; i++) {
-        struct chassis_view has = attribute(event, f->exact->values[i]->key);
-        struct chassis_view wanted = chassis_view_str(f->exact->values[i]->value);
-        all &= prefix ? chassis_view_starts_with(has, wanted) : chassis_view_eq(has, wanted);
-    }
-    return all;
+    return false;
 }
 
 static bool offer(struct reader *r, const struct stored *s)
 {
-    bool takes = s->stream[0] == '\0' || strcmp(s->stream, r->stream) == 0;
-    for (size_t i = 0; takes && i < r->n_filters; i++) {
-        takes = passes(r->filters[i], &s->event);
-    }
+    bool takes = is_in(s, r->stream) && filters_pass(r->filters, &s->event);
     if (takes) {
         struct pending *p = chassis_arena_zalloc(&kit.arena, sizeof *p);
         p->stored = s;
@@ -110,13 +124,14 @@ static bool offer(struct reader *r, const struct stored *s)
 
 /* ---- delivering ---- */
 
-static struct member *member_with_credit(struct reader *r)
+static struct member *member_with_credit(struct reader *r, const struct stored *s)
 {
     struct member *picked = NULL;
     uint64_t n = 0;
     chassis_list_foreach (it, &r->members) {
         struct member *m = chassis_list_entry(it, struct member, link);
-        if (m->credit != 0 && chassis_prng_below(threads_prng(), ++n) == 0) {
+        if (m->credit != 0 && filters_pass(m->filters, &s->event) &&
+            chassis_prng_below(threads_prng(), ++n) == 0) {
             picked = m;
         }
     }
@@ -146,6 +161,22 @@ static bool send_to(struct member *m, struct pending *p)
     return true;
 }
 
+/* As in Catalyst: a group without a filter skips an event that no member expects. Any other waits for
+ * its member, and then becomes a dead letter. Returns when to look at it again. */
+static uint64_t set_aside(const struct reader *r, struct pending *p, uint64_t now_ns)
+{
+    if (p->unclaimed_until_ns == 0) {
+        p->unclaimed_until_ns = now_ns + UNCLAIMED_S * CHASSIS_NS_PER_S;
+    }
+    bool skipped = r->filters.n == 0 && p->deliveries == 0 && !is_asked_for(r, p->stored, true);
+    if (!skipped && now_ns < p->unclaimed_until_ns) {
+        return p->unclaimed_until_ns;
+    }
+    chassis_list_remove(&p->link);
+    broker.dead_letters += !skipped;
+    return THREADS_NEVER;
+}
+
 static void deliver(struct chassis_timer *timer)
 {
     uint64_t next_ns = THREADS_NEVER, now_ns = threads_now_ns();
@@ -153,7 +184,16 @@ static void deliver(struct chassis_timer *timer)
         struct reader *r = chassis_list_entry(it, struct reader, link);
         chassis_list_foreach_safe (at, &r->pending) {
             struct pending *p = chassis_list_entry(at, struct pending, link);
-            struct member *m = p->sent_to == NULL ? member_with_credit(r) : NULL;
+            if (p->sent_to != NULL || chassis_list_empty(&r->members)) {
+                continue;
+            }
+            if (!is_asked_for(r, p->stored, false)) {
+                uint64_t again_ns = p->due_ns > now_ns ? p->due_ns : set_aside(r, p, now_ns);
+                next_ns = again_ns < next_ns ? again_ns : next_ns;
+                continue;
+            }
+            p->unclaimed_until_ns = 0;
+            struct member *m = member_with_credit(r, p->stored);
             if (m != NULL && p->due_ns > now_ns) {
                 next_ns = p->due_ns < next_ns ? p->due_ns : next_ns;
             } else if (m != NULL && !send_to(m, p)) {
@@ -245,6 +285,7 @@ static void store(void *data)
     struct stored *s = data;
     bool taken = false;
     s->event.sequence = ++broker.sequence;
+    s->n_rules = broker.n_rules;
     chassis_list_append(&broker.events, &s->link);
     chassis_list_foreach (it, &broker.readers) {
         taken |= offer(chassis_list_entry(it, struct reader, link), s);
@@ -278,13 +319,12 @@ static void on_publish(struct chassis_call *call, const Draft__Events__V1__Publi
     }
 }
 
-static struct reader *reader_new(const char *stream, filter *const *filters, size_t n_filters,
+static struct reader *reader_new(const char *stream, struct broker_filters filters,
                                  const Draft__Events__V1__Start *start)
 {
     struct reader *r = chassis_arena_zalloc(&kit.arena, sizeof *r);
     r->stream = stream[0] != '\0' ? stream : "default";
     r->filters = filters;
-    r->n_filters = n_filters;
     chassis_list_init(&r->members);
     chassis_list_init(&r->pending);
     chassis_list_append(&broker.readers, &r->link);
@@ -331,34 +371,68 @@ static struct member *member_new(struct chassis_call *call, struct reader *r, ui
     return m;
 }
 
+static bool is_kept(const struct rule *rule, struct broker_filters asked)
+{
+    for (const struct rule *r = broker.rules; r < broker.rules + broker.n_rules; r++) {
+        if (strcmp(r->stream, "default") == 0 &&
+            (broker_filters_imply(rule->type, r->type) || broker_filters_imply(asked, r->type))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void send_diversion(const struct member *m)
+{
+    Draft__Events__V1__Diversion diversion = DRAFT__EVENTS__V1__DIVERSION__INIT;
+    Draft__Events__V1__JoinResponse joined = DRAFT__EVENTS__V1__JOIN_RESPONSE__INIT;
+    Draft__Events__V1__SubscribeResponse alone = DRAFT__EVENTS__V1__SUBSCRIBE_RESPONSE__INIT;
+    struct broker_filters asked = m->filters.n != 0 ? m->filters : m->reader->filters;
+    char *streams[RULES_MAX];
+    if (!m->watches_rules || broker.n_rules == 0) {
+        return;
+    }
+    for (const struct rule *r = broker.rules; r < broker.rules + broker.n_rules; r++) {
+        if (filters_share_a_type(asked, r->type) && !is_kept(r, asked)) {
+            streams[diversion.n_streams++] = chassis_arena_strdup(&kit.arena, r->stream);
+        }
+    }
+    diversion.streams = streams;
+    joined.diversion = alone.diversion = &diversion;
+    chassis_call_send(m->call, m->reader->group != NULL ? (void *)&joined : &alone);
+}
+
 static void on_subscribe(struct chassis_call *call, const Draft__Events__V1__SubscribeRequest *req)
 {
     struct member *m = chassis_call_state(call);
     if (m == NULL) {
         req = copy_of(req);
-        m = member_new(call, reader_new(req->stream, req->filters, req->n_filters, req->start),
-                       req->credit);
+        struct broker_filters filters = {req->filters, req->n_filters};
+        m = member_new(call, reader_new(req->stream, filters, req->start), req->credit);
+        m->watches_rules = req->watch_rules;
+        send_diversion(m);
     }
     m->credit += req->credit;
     deliver(NULL);
 }
 
-static struct reader *group_of(const Draft__Events__V1__JoinRequest *req)
+static struct reader *group_of(const Draft__Events__V1__JoinRequest *req,
+                               struct broker_filters wanted)
 {
     chassis_list_foreach (it, &broker.readers) {
         struct reader *r = chassis_list_entry(it, struct reader, link);
         if (r->group != NULL && strcmp(r->group->name, req->group) == 0 &&
             strcmp(r->group->stream, req->stream) == 0) {
+            broker_filters_widen(&kit.arena, r->filters, wanted, &r->filters);
             return r;
         }
     }
     if (req->create == NULL) {
         kit_fail("the group '%s' is joined without being created", req->group);
     }
-    const Draft__Events__V1__GroupConfig *config = copy_of(req->create);
     struct reader *r =
-        reader_new(config->stream, config->filters, config->n_filters, config->start);
-    r->group = config;
+        reader_new(req->create->stream, broker_filters_plain(wanted), req->create->start);
+    r->group = req->create;
     return r;
 }
 
@@ -366,9 +440,19 @@ static void on_join(struct chassis_call *call, const Draft__Events__V1__JoinRequ
 {
     struct member *m = chassis_call_state(call);
     if (m == NULL) {
-        m = member_new(call, group_of(req), req->credit);
+        req = copy_of(req);
+        struct broker_filters own = {0}, together = {req->group_filters, req->n_group_filters};
+        if (req->create != NULL) {
+            own = (struct broker_filters){req->create->filters, req->create->n_filters};
+        }
+        together = together.n != 0 ? together : own;
+        m = member_new(call, group_of(req, together), req->credit);
+        m->filters = own;
+        m->expected = broker_filters_plain(together);
+        m->watches_rules = req->watch_rules;
         chassis_call_send(call,
                           &(Draft__Events__V1__JoinResponse)DRAFT__EVENTS__V1__JOIN_RESPONSE__INIT);
+        send_diversion(m);
     }
     for (size_t i = 0; i < req->n_answers; i++) {
         take_answer(m, req->answers[i]);
@@ -407,12 +491,38 @@ static bool awaits_first_answer(const struct stored *s)
         const struct reader *r = chassis_list_entry(it, struct reader, link);
         chassis_list_foreach (at, &r->pending) {
             const struct pending *p = chassis_list_entry(at, struct pending, link);
-            if (p->stored == s && p->answers == 0 && !chassis_list_empty(&r->members)) {
+            if (p->stored == s && p->answers == 0 && is_asked_for(r, s, false)) {
                 return true;
             }
         }
     }
     return false;
+}
+
+static void send_diversions(void *data)
+{
+    chassis_list_foreach (it, &broker.readers) {
+        chassis_list_foreach (at, &chassis_list_entry(it, struct reader, link)->members) {
+            send_diversion(chassis_list_entry(at, struct member, link));
+        }
+    }
+}
+
+void chassis_test_stream(struct chassis_test *t, const char *stream, const char *type)
+{
+    if (broker.n_rules == RULES_MAX) {
+        kit_fail("the streams have %d rules, the most", RULES_MAX);
+    }
+    struct rule *rule = &broker.rules[broker.n_rules];
+    rule->stream = chassis_arena_strdup(&kit.arena, stream);
+    rule->type.items = chassis_arena_alloc(&kit.arena, sizeof(filter *));
+    rule->type.items[0] = broker_filter_of_type(&kit.arena, type);
+    rule->type.n = rule->type.items[0] != NULL;
+    broker.n_rules++;
+    if (broker.readers.next != NULL && !chassis_list_empty(&broker.readers)) {
+        chassis_os_call(fakes_loop(), send_diversions, NULL);
+        service_settle();
+    }
 }
 
 void chassis_test_event(struct chassis_test *t, const struct chassis_event *event)

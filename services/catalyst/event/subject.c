@@ -51,15 +51,16 @@ bool cat_subject_is_exact(struct chassis_view pattern)
            memchr(pattern.data, '>', pattern.len) == NULL;
 }
 
-bool cat_subject_match(struct chassis_view pattern, struct chassis_view name)
+/* With `is_prefix` the name may go on. */
+static bool match(struct chassis_view pattern, struct chassis_view name, bool is_prefix)
 {
     const uint8_t *n = name.data;
     size_t left = name.len;
-    if (left == 0) {
-        return false;
-    }
     for (size_t i = 0; i < pattern.len; i++) {
         uint8_t c = pattern.data[i];
+        if (left == 0 && is_prefix) {
+            return true;
+        }
         if (c == '>') {
             return left > 0;
         }
@@ -87,4 +88,14 @@ bool cat_subject_match(struct chassis_view pattern, struct chassis_view name)
         left--;
     }
     return left == 0;
+}
+
+bool cat_subject_match(struct chassis_view pattern, struct chassis_view name)
+{
+    return name.len != 0 && match(pattern, name, false);
+}
+
+bool cat_subject_may_begin(struct chassis_view pattern, struct chassis_view prefix)
+{
+    return match(pattern, prefix, true);
 }

@@ -31,6 +31,8 @@ enum { CAT_SUBJECT_PATTERN_MAX = 255 }; /* bytes */
 int cat_subject_valid(struct chassis_view pattern, struct chassis_error *err);
 /* True if a name matches a valid pattern. An empty name matches none. */
 bool cat_subject_match(struct chassis_view pattern, struct chassis_view name);
+/* True if a name that begins with `prefix` can match. */
+bool cat_subject_may_begin(struct chassis_view pattern, struct chassis_view prefix);
 /* True if the pattern has no wildcard. */
 bool cat_subject_is_exact(struct chassis_view pattern);
 

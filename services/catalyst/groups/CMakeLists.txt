@@ -9,7 +9,7 @@ target_link_libraries(catalyst_groups_rows PRIVATE draft_options
     PUBLIC catalyst_groups_model catalyst_broker)
 
 # Groups, members, dead letters.
-add_library(catalyst_groups STATIC change.c config.c controller.c dead_lettering.c measure.c member.c origins.c
-    pulled.c replay.c save.c work.c)
+add_library(catalyst_groups STATIC change.c choose.c config.c controller.c dead_lettering.c measure.c member.c
+    origins.c pulled.c replay.c save.c work.c)
 target_link_libraries(catalyst_groups PRIVATE draft_options
     PUBLIC catalyst_groups_rows catalyst_broker chassis_config)

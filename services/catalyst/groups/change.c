@@ -270,6 +270,7 @@ static void apply(struct cat_group *g, struct chassis_buf *row)
     cat_group_detach(g);
     cat_filter_free(g->filter);
     g->filter = NULL;
+    cat_interests_recount(g);
     if (!chassis_view_eq(g->config.dead_letter_stream, dead_stream)) {
         cat_ranges_fini(&g->replayed); /* they refer to the old dead-letter stream */
         cat_origin_note(g);

@@ -377,6 +377,7 @@ static void groups_free(struct cat_groups *all)
     cat_groups_free_left(all); /* the consumer states no longer refer to the members */
     chassis_heap_fini(&all->due);
     chassis_buf_fini(&all->infos);
+    cat_filter_scratch_fini(&all->scratch);
     chassis_buf_fini(&all->unopened.views);
     cat_origins_free(all);
     free(all->sorted);

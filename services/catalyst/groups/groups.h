@@ -2,7 +2,8 @@
  *
  * Invariants:
  *  - Each matching event is delivered until it is acknowledged or becomes a dead letter.
- *  - It becomes one when it is terminated, or after deliveries_max deliveries.
+ *  - It becomes one when it is terminated, after deliveries_max deliveries, or when no member asks
+ *    for it (choose.c). A member gets only events that match its own filter.
  *  - A dead letter is stored before its event counts as done.
  *  - At most in_flight_max deliveries are unanswered.
  *  - With ordered_by_key, the events of a key are delivered one at a time and in order.
@@ -161,6 +162,10 @@ struct cat_member_ops {
 };
 struct cat_member_options {
     struct chassis_view stream, group, name, address;
+    /* The member gets only events that match `filter`. `expected` is what its client asks for with
+     * all of its members. Both are encoded as a group's filter; empty = all events. */
+    struct chassis_view filter, expected;
+    bool (*asks_for)(void *data, const struct cat_event *event); /* a further filter; may be NULL */
     bool push; /* the push member; a group with a push URL refuses all others */
     const struct cat_member_ops *ops;
     void *data;

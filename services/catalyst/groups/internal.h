@@ -80,6 +80,10 @@ struct cat_group {
     uint64_t due_ns;
     struct chassis_heap able; /* members with credit */
     uint64_t credit, served;
+    uint32_t n_selective;        /* members whose filter is not the group's */
+    bool has_unclaimed;          /* entries may wait for a member that asks for them */
+    bool stalled;                /* the first READY event is for members that have no credit */
+    uint64_t unclaimed_until_ns; /* unclaimed events are dead letters from then on; 0 = not begun */
     struct chassis_list unflushed; /* struct cat_member, flush_link */
     struct cat_holder pulled;      /* events that members have handed over */
     uint64_t token_base;           /* random; 0 until the first token */
@@ -101,9 +105,16 @@ struct cat_group {
     struct cat_push_info *push; /* NULL = no push state was reported */
 };
 
+struct cat_interest { /* the events that a member asks for; NULL filters match all */
+    struct cat_filter *filter, *expected;
+    struct chassis_buf encoded; /* `filter` */
+    bool (*asks_for)(void *data, const struct cat_event *event);
+};
+
 struct cat_member {
     struct cat_group *group; /* NULL once it left */
     struct cat_holder holder;
+    struct cat_interest interest;
     struct chassis_list link, flush_link;
     const struct cat_member_ops *ops;
     void *data;
@@ -146,7 +157,8 @@ struct cat_groups {
     size_t n_origins, origins_cap;
     uint64_t searches;
 
-    struct chassis_buf infos; /* members of the group that was described last */
+    struct cat_filter_scratch scratch; /* for the filters of members */
+    struct chassis_buf infos;          /* members of the group that was described last */
 
     uint32_t under_way; /* pending work; 0 = may close */
     bool closing;
@@ -220,10 +232,33 @@ void cat_groups_due(struct chassis_timer *timer);
 /* Adjusts the waits for absolute times after the wall clock was set. */
 void cat_groups_follow_wall_clock(struct cat_groups *all);
 
+/* ---- choose.c ---- */
+
+int cat_interest_init(struct cat_interest *interest, const struct cat_groups *all,
+                      const struct cat_member_options *options, struct chassis_error *err);
+void cat_interest_fini(struct cat_interest *interest);
+/* Call when the list of members has changed, and when the group's filter has. */
+void cat_interest_joined(struct cat_group *group, const struct cat_member *member);
+void cat_interest_left(struct cat_group *group, const struct cat_member *member);
+void cat_interests_recount(struct cat_group *group);
+
+enum cat_choice {
+    CAT_CHOSEN,    /* *ret_member asks for the event and has credit */
+    CAT_NO_CREDIT, /* those that ask for it have none */
+    CAT_UNCLAIMED, /* no member asks for it, but one may come */
+    CAT_UNWANTED,  /* nor is one expected */
+};
+/* `event` is NULL if the stored one has not been parsed. */
+enum cat_choice cat_group_choose(struct cat_group *group, const struct cat_log_event *stored,
+                                 const struct cat_event *event, struct cat_member **ret_member);
+/* An unclaimed entry that is READY or FETCHING waits, or becomes a dead letter. */
+void cat_group_set_aside(struct cat_group *group, struct cat_entry *entry);
+
 /* ---- member.c ---- */
 
-/* Delivers to a member with credit. There must be one. */
-void cat_group_deliver(struct cat_group *group, struct cat_entry *entry,
+bool cat_member_is_preferred(const struct cat_member *member, const struct cat_member *other);
+/* The member has credit. */
+void cat_group_deliver(struct cat_member *member, struct cat_entry *entry,
                        const struct cat_log_event *stored);
 void cat_group_flush(struct cat_group *group);
 /* Returns how many events of the holder the answer applied to. */

@@ -4,10 +4,14 @@
 #include "catalyst/groups/internal.h"
 
 /* Prefers the member with the fewest events in flight, then the one that has waited longest. */
+bool cat_member_is_preferred(const struct cat_member *x, const struct cat_member *y)
+{
+    return x->load != y->load ? x->load < y->load : x->served < y->served;
+}
+
 static bool rather(const void *a, const void *b)
 {
-    const struct cat_member *x = a, *y = b;
-    return x->load != y->load ? x->load < y->load : x->served < y->served;
+    return cat_member_is_preferred(a, b);
 }
 static const struct chassis_heap_kind by_load = {rather, offsetof(struct cat_member, at_able)};
 
@@ -16,6 +20,7 @@ static void reload(struct cat_member *m)
 {
     struct chassis_heap *able = &m->group->able;
     m->load = m->holder.in_flight.n;
+    m->group->stalled = false;
     m->group->credit -= m->usable;
     m->usable = m->holder.suspect == NULL ? m->credit : 0;
     m->group->credit += m->usable;
@@ -35,11 +40,11 @@ void cat_group_reload(struct cat_group *g)
     }
 }
 
-void cat_group_deliver(struct cat_group *g, struct cat_entry *entry,
+void cat_group_deliver(struct cat_member *m, struct cat_entry *entry,
                        const struct cat_log_event *stored)
 {
-    struct cat_member *m = chassis_heap_top(&g->able);
-    CHASSIS_ASSERT(m != NULL && m->usable != 0);
+    struct cat_group *g = m->group;
+    CHASSIS_ASSERT(m->usable != 0);
     uint32_t attempt = cat_state_deliver(&g->consumer, entry, &m->holder, cat_groups_now(g->all),
                                          cat_groups_wall_ms(g->all));
     m->credit--;
@@ -97,6 +102,8 @@ static void part(struct cat_member *m, bool lost)
     chassis_list_remove(&m->flush_link);
     chassis_list_remove(&m->link);
     g->n_members--;
+    g->stalled = false;
+    cat_interest_left(g, m);
     if (cat_state_release(&g->consumer, &m->holder, lost) != 0) {
         cat_group_dirty(g);
     }
@@ -116,6 +123,7 @@ void cat_groups_free_left(struct cat_groups *all)
         struct cat_member *m = chassis_list_entry(all->left.next, struct cat_member, link);
         chassis_list_remove(&m->link);
         chassis_heap_fini(&m->holder.in_flight);
+        cat_interest_fini(&m->interest);
         free(m->name);
         free(m->address);
         free(m);
@@ -154,18 +162,21 @@ int cat_member_join(struct cat_groups *all, const struct cat_member_options *o,
 {
     struct chassis_error own = {0};
     struct cat_group *g = cat_groups_live(all, o->stream, o->group, &own);
-    if (g == NULL || may_join(g, o, &own) != 0) {
+    struct cat_interest interest;
+    if (g == NULL || may_join(g, o, &own) != 0 || cat_interest_init(&interest, all, o, &own) != 0) {
         return chassis_error_set(err, own.code, "%s", own.text);
     }
     g->n_members++;
     if (cat_group_attend(g, &own) != 0) {
         g->n_members--;
+        cat_interest_fini(&interest);
         return chassis_error_set(err, own.code, "join group '%.*s': %s",
                                  CHASSIS_VIEW_ARG(g->config.name), own.text);
     }
     struct cat_member *m = chassis_base_zalloc(sizeof *m);
     *m = (struct cat_member){
         .group = g,
+        .interest = interest,
         .ops = o->ops,
         .data = o->data,
         .name = copy(o->name.len != 0 ? o->name : o->address),
@@ -174,6 +185,7 @@ int cat_member_join(struct cat_groups *all, const struct cat_member_options *o,
     };
     chassis_list_init(&m->flush_link);
     chassis_list_append(&g->members, &m->link);
+    cat_interest_joined(g, m);
     *ret_member = m;
     *ret_next = g->consumer.next;
     return 0;

@@ -152,7 +152,7 @@ static void make_ready(struct cat_state *p, struct cat_entry *e)
 {
     leave_state(p, e);
     e->state = CAT_ENTRY_READY;
-    e->by_wall_clock = false;
+    e->by_wall_clock = e->unclaimed = false;
     chassis_heap_put(&p->ready, &by_sequence, e);
 }
 
@@ -374,6 +374,12 @@ uint32_t cat_state_expire(struct cat_state *p, uint64_t now)
         }
     }
     return unanswered;
+}
+
+void cat_state_end_wait(struct cat_state *p, struct cat_entry *e)
+{
+    CHASSIS_ASSERT(e->state == CAT_ENTRY_WAITING);
+    make_ready(p, e);
 }
 
 void cat_state_clock_set(struct cat_state *p, int64_t by_ns)

@@ -78,6 +78,7 @@ struct cat_entry {
     uint16_t attempts;
     uint8_t state, cause;
     bool by_wall_clock; /* it waits for a time of the wall clock */
+    bool unclaimed;     /* it waits for a member that asks for it; not stored */
     bool suspect;       /* its member was lost, and it has not been delivered since */
 };
 
@@ -163,6 +164,9 @@ void cat_state_pass(struct cat_state *consumer, uint64_t next);
 
 /* Advances the entries that are due. Returns how many deliveries timed out. */
 uint32_t cat_state_expire(struct cat_state *consumer, uint64_t now);
+
+/* Makes a WAITING entry READY before its time. */
+void cat_state_end_wait(struct cat_state *consumer, struct cat_entry *entry);
 
 /* The wall clock was set forward by `by_ns`: shifts stored wall times, shortens waits for them. */
 void cat_state_clock_set(struct cat_state *consumer, int64_t by_ns);

@@ -21,10 +21,12 @@ void cat_group_touch(struct cat_group *g)
 }
 
 /* Redeliveries use the credit first. New events get only the remainder, and do not overtake
- * suspects. */
+ * suspects. If members have filters, the credit that is left may be another's, so new events wait
+ * for all redeliveries. */
 static bool may_deliver(const struct cat_group *g)
 {
-    return g->credit > (uint64_t)g->consumer.n_fetching + g->consumer.ready.n &&
+    uint64_t again = (uint64_t)g->consumer.n_fetching + g->consumer.ready.n;
+    return g->credit > again && (g->n_selective == 0 || again == 0) &&
            g->consumer.n_suspects == 0 && cat_state_may_deliver(&g->consumer);
 }
 
@@ -95,11 +97,16 @@ static int reader_event(void *data, struct chassis_view stream, const struct cat
         (event != NULL && event->attribute_count != 0 && for_another(g, event))) {
         return 0;
     }
+    struct cat_member *member;
+    enum cat_choice choice = cat_group_choose(g, stored, event, &member);
+    if (choice == CAT_UNWANTED) {
+        return 0;
+    }
     uint64_t now = cat_groups_now(g->all);
     uint32_t key = event != NULL ? cat_group_event_key(g, event) : 0;
     uint64_t due = event != NULL ? not_before(g, stored, event) : 0;
-    bool waits = due > now || cat_state_key_busy(&g->consumer, key);
-    if (waits ? !may_hold(g) : !may_take(g) || !may_deliver(g)) {
+    bool waits = due > now || cat_state_key_busy(&g->consumer, key) || choice == CAT_UNCLAIMED;
+    if (waits ? !may_hold(g) : !may_take(g) || !may_deliver(g) || choice == CAT_NO_CREDIT) {
         g->reader_waits = true;
         g->reader_holds = waits;
         return 1;
@@ -107,8 +114,10 @@ static int reader_event(void *data, struct chassis_view stream, const struct cat
     struct cat_entry *e = cat_state_take(&g->consumer, stored->sequence, key, due, now);
     e->by_wall_clock = due > now && event->has_notbefore;
     count_entries(g);
-    if (e->state == CAT_ENTRY_READY) {
-        cat_group_deliver(g, e, stored);
+    if (e->state == CAT_ENTRY_READY && choice == CAT_UNCLAIMED) {
+        cat_group_set_aside(g, e);
+    } else if (e->state == CAT_ENTRY_READY) {
+        cat_group_deliver(member, e, stored);
     }
     cat_group_dirty(g);
     cat_group_touch(g);
@@ -190,6 +199,7 @@ struct cat_fetching {
     struct cat_work work;
     struct cat_fetch fetch;
     uint64_t generation;
+    bool stalled; /* an event could not be delivered, so those behind it stay too */
     uint32_t n;
     uint64_t sequences[CAT_FETCH_MAX];
 };
@@ -221,12 +231,20 @@ static void fetched(struct cat_fetch *fetch, const struct cat_log_event *stored)
     if (e == NULL) {
         return;
     }
-    if (expired(g, stored)) {
+    struct cat_member *member;
+    enum cat_choice choice = f->stalled || g->n_members == 0
+                                 ? CAT_NO_CREDIT
+                                 : cat_group_choose(g, stored, NULL, &member);
+    if (expired(g, stored) || (choice == CAT_UNWANTED && e->attempts == 0)) {
         cat_state_done(&g->consumer, e, cat_groups_now(g->all));
-    } else if (g->able.n != 0) {
-        cat_group_deliver(g, e, stored);
+    } else if (choice == CAT_CHOSEN) {
+        cat_group_deliver(member, e, stored);
+    } else if (choice == CAT_NO_CREDIT) {
+        cat_state_fetch_failed(&g->consumer, e, cat_groups_now(g->all), 0);
+        g->stalled = g->stalled || !f->stalled;
+        f->stalled = true;
     } else {
-        cat_state_fetch_failed(&g->consumer, e, cat_groups_now(g->all), 0); /* the member left */
+        cat_group_set_aside(g, e);
     }
 }
 
@@ -238,6 +256,7 @@ static void not_fetched(struct cat_fetching *f, int status, uint64_t next,
     uint64_t now = cat_groups_now(g->all);
     bool failed = status != 0 && status != CHASSIS_NOT_FOUND;
     uint32_t lost = 0;
+    uint64_t lost_from = 0, lost_to = 0;
     for (uint32_t i = 0; i < f->n; i++) {
         struct cat_entry *e = fetching_entry(f, f->sequences[i]);
         if (e == NULL) {
@@ -249,7 +268,8 @@ static void not_fetched(struct cat_fetching *f, int status, uint64_t next,
             cat_state_fetch_failed(&g->consumer, e, now, 0);
         } else {
             cat_state_done(&g->consumer, e, now);
-            lost++;
+            lost_from = lost++ == 0 ? f->sequences[i] : lost_from;
+            lost_to = f->sequences[i] + 1;
         }
     }
     if (failed && !g->fetch_fails) {
@@ -265,6 +285,7 @@ static void not_fetched(struct cat_fetching *f, int status, uint64_t next,
         cat_group_measure(g, CAT_MEASURE_LOST, lost);
         g->lost += lost;
         g->lost_ms = cat_groups_wall_ms(g->all);
+        cat_group_notify_gap(g, lost_from, lost_to);
     }
     g->fetch_fails = failed;
 }
@@ -293,7 +314,7 @@ static void fetching_abandon(struct cat_work *work)
 /* Fetches the events of READY entries, as far as the credit allows. */
 static void redeliver(struct cat_group *g)
 {
-    if (g->fetching != NULL || g->consumer.ready.n == 0 || g->credit == 0 ||
+    if (g->fetching != NULL || g->consumer.ready.n == 0 || g->credit == 0 || g->stalled ||
         !cat_state_may_deliver(&g->consumer)) {
         return;
     }

@@ -156,6 +156,12 @@ bool cat_may_look(struct chassis_call *call, struct chassis_view stream)
     return passed(call, access_check(call, &need, &err), &err);
 }
 
+bool cat_could_look(struct chassis_call *call, struct chassis_view stream)
+{
+    const struct access_need need = to_look_at(stream);
+    return access_passes(call, &need);
+}
+
 bool cat_may_list(struct chassis_call *call)
 {
     struct chassis_error err;

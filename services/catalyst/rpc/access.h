@@ -30,6 +30,8 @@ bool cat_may_consume(struct chassis_call *call, struct chassis_view stream);
 bool cat_may_look(struct chassis_call *call, struct chassis_view stream);
 bool cat_may_list(struct chassis_call *call);
 
+/* Whether cat_may_look would pass. */
+bool cat_could_look(struct chassis_call *call, struct chassis_view stream);
 /* Whether a list has what belongs to this stream. */
 bool cat_shows(struct chassis_call *call, struct chassis_view stream);
 

@@ -2,7 +2,7 @@
  *
  * Alone, a consumer has a reader, which stands still while the client does not read.
  * With the option `group` it is a member that acknowledges what it has sent.
- * A member also acknowledges events that do not fit, so all members need the same template.
+ * A member gets the events that fit its template. The group skips those that fit no member's.
  * At most WINDOW events wait for a slow member.
  */
 #include "base/assert.h"
@@ -148,24 +148,16 @@ static void done_with(struct consumer *c, uint64_t sequence)
     c->used++;
 }
 
-static bool fits(struct consumer *c, const struct cat_log_event *stored)
+static bool asks_for(void *data, const struct cat_event *event)
 {
-    const struct cat_template *t = &c->template;
-    struct cat_event event;
-    if (t->source.len == 0 && t->type.len == 0 && t->subject.len == 0 && c->r.filter == NULL) {
-        return true;
-    }
-    return cat_event_parse(stored->bytes, &event, NULL) == 0 && cat_template_fits(t, &event) &&
-           cat_filter_matches(c->r.filter, &event, &c->scratch);
+    struct consumer *c = data;
+    return cat_template_fits(&c->template, event) &&
+           cat_filter_matches(c->r.filter, event, &c->scratch);
 }
 
 static void deliver(void *data, const struct cat_log_event *stored, uint32_t attempt)
 {
     struct consumer *c = data;
-    if (!fits(c, stored)) {
-        done_with(c, stored->sequence);
-        return;
-    }
     build_message(c, stored);
     drop_told_gaps(c);
     if (c->n == 0 && chassis_call_send_bytes(c->r.call, chassis_buf_view(&c->r.out)) == 0) {
@@ -223,11 +215,14 @@ static void join(struct chassis_call *call)
     struct consumer *c = chassis_call_state(call);
     struct chassis_error err = {0};
     uint64_t next;
+    const struct cat_template *t = &c->template;
+    bool takes_all = t->source.len + t->type.len + t->subject.len == 0 && c->r.filter == NULL;
     const char *address = chassis_call_peer(call)->address;
     const struct cat_member_options options = {.stream = c->template.stream,
                                                .group = c->template.group,
                                                .name = chassis_view_str(address),
                                                .address = chassis_view_str(address),
+                                               .asks_for = takes_all ? NULL : asks_for,
                                                .ops = &member_ops,
                                                .data = c};
     if (cat_member_join(cat_service_of(call)->groups, &options, &c->member, &next, &err) != 0) {

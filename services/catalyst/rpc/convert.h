@@ -8,6 +8,7 @@
 
 #include "base/view.h"
 #include "base/wire.h"
+#include "broker/filters.h"
 #include "catalyst/rpc/rpc.h"
 #include "draft/events/v1/events.chassis.h"
 #include "proto/new.h"
@@ -39,6 +40,9 @@ EV(Stream) * cat_stream_message(struct chassis_arena *arena, const struct cat_st
 int cat_group_config_of(struct chassis_arena *arena, const EV(GroupConfig) * config,
                         struct cat_group_config *ret_config, struct chassis_error *err);
 EV(Group) * cat_group_message(struct chassis_arena *arena, const struct cat_group_info *info);
+/* The stored form of a group's filters, and back. */
+struct chassis_view cat_filters_encoded(struct chassis_arena *arena, struct broker_filters filters);
+struct broker_filters cat_filters_decoded(struct chassis_arena *arena, struct chassis_view encoded);
 
 /* All filters of the list must match. An empty list gives NULL. */
 int cat_filter_of(struct chassis_arena *arena, EV(Filter) *const *filters, size_t n,

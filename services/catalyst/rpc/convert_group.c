@@ -5,17 +5,29 @@
 enum { FILTER_ARENA_MAX = 4 << 20 };
 
 /* The stored form of filters: a GroupConfig with nothing else. */
-static struct chassis_view filters_encoded(struct chassis_arena *arena,
-                                           const EV(GroupConfig) * config)
+struct chassis_view cat_filters_encoded(struct chassis_arena *arena, struct broker_filters filters)
 {
     EV(GroupConfig) only = EV_INIT(GROUP_CONFIG);
     struct chassis_buf out = {0};
-    only.n_filters = config->n_filters;
-    only.filters = config->filters;
+    if (filters.n == 0) {
+        return chassis_view(NULL, 0);
+    }
+    only.n_filters = filters.n;
+    only.filters = filters.items;
     draft__events__v1__group_config__encode(&only, &out);
     struct chassis_view kept = chassis_arena_copy(arena, chassis_buf_view(&out));
     chassis_buf_fini(&out);
     return kept;
+}
+
+struct broker_filters cat_filters_decoded(struct chassis_arena *arena, struct chassis_view encoded)
+{
+    EV(GroupConfig) * stored;
+    if (encoded.len == 0 ||
+        draft__events__v1__group_config__decode(encoded, arena, &stored, NULL) != 0) {
+        return (struct broker_filters){0};
+    }
+    return (struct broker_filters){stored->filters, stored->n_filters};
 }
 
 int cat_group_filter_of(struct chassis_view encoded, struct cat_filter **ret_filter,
@@ -67,7 +79,8 @@ int cat_group_config_of(struct chassis_arena *arena, const EV(GroupConfig) * con
     push_of(config->push, &c.push);
     int rc = cat_start_of(config->start, &c.start, err);
     if (rc == 0) {
-        c.filter = config->n_filters != 0 ? filters_encoded(arena, config) : c.filter;
+        c.filter =
+            cat_filters_encoded(arena, (struct broker_filters){config->filters, config->n_filters});
         *ret_config = c;
     }
     return rc;
@@ -108,15 +121,12 @@ static EV(GroupConfig) *
     config_message(struct chassis_arena *arena, const struct cat_group_config *c)
 {
     EV(GroupConfig) *m = chassis_message_new(arena, &draft__events__v1__group_config__descriptor);
-    EV(GroupConfig) * stored;
+    struct broker_filters filters = cat_filters_decoded(arena, c->filter);
     m->name = chassis_arena_text(arena, c->name);
     m->stream = chassis_arena_text(arena, c->stream);
     m->start = cat_start_message(arena, &c->start);
-    if (c->filter.len != 0 &&
-        draft__events__v1__group_config__decode(c->filter, arena, &stored, NULL) == 0) {
-        m->n_filters = stored->n_filters;
-        m->filters = stored->filters;
-    }
+    m->n_filters = filters.n;
+    m->filters = filters.items;
     m->ack_wait_ms = c->ack_wait_ms;
     m->deliveries_max = c->deliveries_max;
     m->in_flight_max = c->in_flight_max;

@@ -7,10 +7,10 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
-#include "catalyst/rpc/convert.h"
+#include "catalyst/rpc/admit.h"
+#include "catalyst/rpc/diversion.h"
 #include "catalyst/rpc/reading.h"
 #include "catalyst/rpc/start.h"
-#include "catalyst/rpc/access.h"
 
 enum {
     CREDIT_DEFAULT = 100,
@@ -27,6 +27,7 @@ struct message {
 struct member {
     struct chassis_call *call;
     struct cat_member *member; /* NULL before the first message */
+    struct cat_diversion *diversion;
     struct chassis_view stream;
     struct cat_start resume; /* where it stood on its last connection */
     uint32_t batch_max;
@@ -224,6 +225,7 @@ static void on_writable(struct chassis_call *call, void *data)
         close_out(m);
         send_waiting(m);
     }
+    cat_diversion_send(m->diversion);
     give(m);
 }
 
@@ -243,6 +245,19 @@ static void on_end(struct chassis_call *call, void *data)
     }
     chassis_buf_fini(&m->out);
     chassis_buf_fini(&m->stale);
+    cat_diversion_free(m->diversion);
+}
+
+/* A member without a filter asks for the events of its group. */
+static void watch_rules(struct member *m, const EV(JoinRequest) * req)
+{
+    struct broker_filters filters = cat_member_filters(req);
+    struct cat_group_info info;
+    if (filters.n == 0 && cat_group_get(cat_service_of(m->call)->groups, m->stream,
+                                        chassis_view_str(req->group), &info, NULL) == 0) {
+        filters = cat_filters_decoded(chassis_call_answer_arena(m->call), info.config.filter);
+    }
+    m->diversion = cat_diversion_watch(m->call, m->stream, filters);
 }
 
 static void join(struct chassis_call *call)
@@ -250,11 +265,14 @@ static void join(struct chassis_call *call)
     const EV(JoinRequest) *req = chassis_call_request(call);
     struct member *m = chassis_call_state(call);
     struct chassis_error err = {0};
+    struct chassis_arena *arena = chassis_call_answer_arena(call);
     const struct cat_member_options options = {
         .stream = cat_stream_or_default(req->stream),
         .group = chassis_view_str(req->group),
         .name = chassis_view_str(req->member),
         .address = chassis_view_str(chassis_call_peer(call)->address),
+        .filter = cat_filters_encoded(arena, cat_member_filters(req)),
+        .expected = cat_filters_encoded(arena, broker_filters_plain(cat_client_filters(req))),
         .ops = &member_ops,
         .data = m};
     if (cat_member_join(cat_service_of(call)->groups, &options, &m->member, &m->next, &err) != 0) {
@@ -264,7 +282,7 @@ static void join(struct chassis_call *call)
     m->call = call;
     m->tail = &m->head;
     m->first = true;
-    m->stream = chassis_arena_copy(chassis_call_answer_arena(call), options.stream);
+    m->stream = chassis_arena_copy(arena, options.stream);
     uint64_t next = cat_stream_resume(cat_service_of(call)->broker, m->stream, m->resume);
     if (next != m->resume.sequence) {
         m->gap_from = m->resume.sequence;
@@ -273,6 +291,9 @@ static void join(struct chassis_call *call)
     chassis_call_on_end(call, on_end, m);
     chassis_call_on_writable(call, on_writable, m);
     send_all(m);
+    if (req->watch_rules) {
+        watch_rules(m, req);
+    }
     m->credit = req->credit == 0 ? CREDIT_DEFAULT : 0;
     apply(m, req);
 }
@@ -291,11 +312,38 @@ bool cat_join_resume(struct chassis_call *call, int status, const struct chassis
     return true;
 }
 
-static void created(void *call, int status, const struct chassis_error *err)
+static void widened(void *call, int status, const struct chassis_error *err)
 {
-    if (cat_join_resume(call, status, err)) {
+    if (status == CHASSIS_BUSY) { /* mostly by another member of the same client */
+        chassis_call_fail(call, CHASSIS_UNAVAILABLE, "the group is being changed: join again");
+    } else if (cat_join_resume(call, status, err)) {
         join(call);
     }
+}
+
+/* False if there is no such group. */
+static bool join_existing(struct chassis_call *call)
+{
+    const EV(JoinRequest) *req = chassis_call_request(call);
+    struct cat_groups *groups = cat_service_of(call)->groups;
+    struct cat_group_info info;
+    if (cat_group_get(groups, cat_stream_or_default(req->stream), chassis_view_str(req->group),
+                      &info, NULL) != 0) {
+        return false;
+    }
+    if (cat_admit_widen(call, &info.config, cat_client_filters(req))) {
+        chassis_call_hold(call);
+        cat_group_update(groups, &info.config, widened, call);
+    } else {
+        join(call);
+    }
+    return true;
+}
+
+/* ALREADY_EXISTS: another member is just making the group, with another configuration. */
+static void created(void *call, int status, const struct chassis_error *err)
+{
+    widened(call, status == CHASSIS_ALREADY_EXISTS ? CHASSIS_BUSY : status, err);
 }
 
 static int first_message(struct chassis_call *call, struct member *m, const EV(JoinRequest) * req,
@@ -303,7 +351,6 @@ static int first_message(struct chassis_call *call, struct member *m, const EV(J
 {
     struct cat_groups *groups = cat_service_of(call)->groups;
     struct cat_group_config config = {0};
-    struct cat_group_info info;
     if (strlen(req->member) > CAT_NAME_MAX) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "field 'member' has %zu bytes, the limit is %d",
@@ -312,27 +359,12 @@ static int first_message(struct chassis_call *call, struct member *m, const EV(J
     int rc = cat_limit_of("batch_max", req->batch_max, CAT_BATCH_DEFAULT, CAT_BATCH_MAX,
                           &m->batch_max, err);
     rc = rc == 0 ? cat_start_of(req->resume, &m->resume, err) : rc;
-    if (rc == 0 && req->create != NULL) {
-        rc = cat_group_config_of(chassis_call_answer_arena(call), req->create, &config, err);
+    if (rc != 0 || cat_admit_config(call, req, &config, err) != 0) {
+        return err->code;
     }
-    config.stream = cat_stream_or_default(req->stream);
-    config.name = chassis_view_str(req->group);
-    rc = rc == 0 ? cat_check_consume(call, config.stream, err) : rc;
-    rc = rc == 0 ? cat_check_group(call, &config, err) : rc;
-    if (rc != 0) {
-        return rc;
-    }
-    if (req->create == NULL ||
-        cat_group_get(groups, config.stream, config.name, &info, NULL) == 0) {
-        if (req->create != NULL && config.filter.len != 0 &&
-            !chassis_view_eq(config.filter, info.config.filter)) {
-            chassis_log_warn(
-                chassis_call_logger(call),
-                "a member asks for another filter than its group has: the group's holds",
-                chassis_f_view("stream", config.stream), chassis_f_view("group", config.name));
-        }
+    if (req->create == NULL) {
         join(call);
-    } else {
+    } else if (!join_existing(call)) {
         uint64_t next = cat_stream_resume(cat_service_of(call)->broker, config.stream, m->resume);
         if (next != m->resume.sequence && config.start.kind == CAT_START_NEW) {
             config.start = (struct cat_start){.kind = CAT_START_SEQUENCE, .sequence = next};
@@ -346,7 +378,8 @@ static int first_message(struct chassis_call *call, struct member *m, const EV(J
 static bool is_more(const EV(JoinRequest) * req)
 {
     return req->stream[0] == '\0' && req->group[0] == '\0' && req->member[0] == '\0' &&
-           req->create == NULL && req->batch_max == 0 && req->resume == NULL;
+           req->create == NULL && req->batch_max == 0 && req->resume == NULL &&
+           req->n_group_filters == 0 && !req->watch_rules;
 }
 
 void cat_join_message(struct chassis_call *call, const EV(JoinRequest) * req)

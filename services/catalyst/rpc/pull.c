@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "catalyst/rpc/convert.h"
+#include "catalyst/rpc/admit.h"
 #include "catalyst/rpc/reading.h"
 #include "catalyst/rpc/access.h"
 
@@ -182,9 +182,10 @@ void cat_rpc_pull(struct chassis_call *call, const EV(PullRequest) * req)
     access_lasts(call);
     rc = rc == 0 ? cat_check_consume(call, config.stream, &err) : rc;
     rc = rc == 0 ? cat_check_group(call, &config, &err) : rc;
-    if (rc != 0 || req->create == NULL ||
-        cat_group_get(groups, config.stream, config.name, &info, NULL) == 0) {
+    if (rc != 0 || req->create == NULL) {
         join(call, rc, &err);
+    } else if (cat_group_get(groups, config.stream, config.name, &info, NULL) == 0) {
+        join(call, cat_admit_pull(call, &info.config, req->create, &err), &err);
     } else {
         cat_group_create(groups, &config, join, call);
     }

@@ -22,8 +22,9 @@ struct cat_service {
     bool closed;                     /* between terms; of the loop */
     struct chassis_streams *streams; /* NULL = no read barriers */
     struct chassis_executor *loop;
-    atomic_size_t batch_memory; /* bytes of all producer batches */
-    uint32_t heartbeat_ms;      /* of server-sent events; 0 = 15,000 */
+    struct chassis_list diversions; /* of diversion.c; zeroed = empty */
+    atomic_size_t batch_memory;     /* bytes of all producer batches */
+    uint32_t heartbeat_ms;          /* of server-sent events; 0 = 15,000 */
 };
 
 static inline struct cat_service *cat_service_of(const struct chassis_call *call)

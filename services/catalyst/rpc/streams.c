@@ -1,4 +1,5 @@
 /* StreamService. */
+#include "catalyst/rpc/diversion.h"
 #include "catalyst/rpc/reply.h"
 #include "catalyst/rpc/access.h"
 
@@ -8,7 +9,7 @@ static EV(Stream) * message_of(struct chassis_call *call, const struct cat_strea
 }
 
 /* A cat_done_cb: answers with the stream as it is now. Its name is the call's state. */
-static void reply_stream(void *call, int status, const struct chassis_error *failure)
+static void configured(void *call, int status, const struct chassis_error *failure)
 {
     struct chassis_view name = chassis_view_str(chassis_call_state(call));
     struct cat_stream_info info;
@@ -17,7 +18,16 @@ static void reply_stream(void *call, int status, const struct chassis_error *fai
         chassis_call_fail_error(call, status != 0 ? failure : &err);
         return;
     }
-    cat_reply_with(call, message_of(call, &info));
+    cat_diversions_update(cat_service_of(call), name);
+    EV(CreateStreamResponse) created = EV_INIT(CREATE_STREAM_RESPONSE);
+    EV(UpdateStreamResponse) updated = EV_INIT(UPDATE_STREAM_RESPONSE);
+    created.stream = updated.stream = message_of(call, &info);
+    created.bypassed = updated.bypassed = cat_bypassed_by(call, &info.config);
+    if (chassis_call_method(call) == &events_stream_service_create_method) {
+        events_stream_service_create_reply(call, &created);
+    } else {
+        events_stream_service_update_reply(call, &updated);
+    }
 }
 
 static void configure(struct chassis_call *call, const EV(StreamConfig) * wanted,
@@ -32,7 +42,7 @@ static void configure(struct chassis_call *call, const EV(StreamConfig) * wanted
         return;
     }
     chassis_call_set_state(call, wanted->name);
-    change(cat_service_of(call)->broker, &config, reply_stream, call);
+    change(cat_service_of(call)->broker, &config, configured, call);
 }
 
 static void create(struct chassis_call *call, const EV(CreateStreamRequest) * req)
@@ -47,10 +57,17 @@ static void update(struct chassis_call *call, const EV(UpdateStreamRequest) * re
 
 static void get(struct chassis_call *call, const EV(GetStreamRequest) * req)
 {
-    if (cat_may_look(call, chassis_view_str(req->name))) {
-        chassis_call_set_state(call, req->name);
-        reply_stream(call, 0, NULL);
+    struct chassis_view name = chassis_view_str(req->name);
+    struct cat_stream_info info;
+    struct chassis_error err = {0};
+    if (!cat_may_look(call, name)) {
+        return;
     }
+    if (cat_stream_get(cat_service_of(call)->broker, name, &info, &err) != 0) {
+        chassis_call_fail_error(call, &err);
+        return;
+    }
+    cat_reply_with(call, message_of(call, &info));
 }
 
 static void purged(void *call, int status, uint64_t n, const struct chassis_error *err)
@@ -79,13 +96,21 @@ static void purge(struct chassis_call *call, const EV(PurgeStreamRequest) * req)
                      req->keep_from_sequence, req->keep_events, purged, call);
 }
 
+static void deleted(void *call, int status, const struct chassis_error *err)
+{
+    const EV(DeleteStreamRequest) *req = chassis_call_request(call);
+    if (status == 0) {
+        cat_diversions_update(cat_service_of(call), chassis_view_str(req->name));
+    }
+    cat_reply_empty(call, status, err);
+}
+
 static void delete (struct chassis_call *call, const EV(DeleteStreamRequest) * req)
 {
     if (!access_require(call, ACCESS_MANAGE_STREAMS, chassis_view_str(req->name))) {
         return;
     }
-    cat_stream_delete(cat_service_of(call)->broker, chassis_view_str(req->name), cat_reply_empty,
-                      call);
+    cat_stream_delete(cat_service_of(call)->broker, chassis_view_str(req->name), deleted, call);
 }
 
 static int list_one(void *data, const struct cat_stream_info *info)

@@ -5,7 +5,7 @@
  * A batch that the client does not take waits, and the reader with it.
  */
 #include "base/assert.h"
-#include "catalyst/rpc/convert.h"
+#include "catalyst/rpc/diversion.h"
 #include "catalyst/rpc/reading.h"
 #include "catalyst/rpc/start.h"
 
@@ -13,6 +13,7 @@ enum { CREDIT_DEFAULT = 1000, PROGRESS_MIN_MS = 10, PROGRESS_MAX_MS = 3600000 };
 
 struct subscription {
     struct cat_reading r; /* first */
+    struct cat_diversion *diversion;
     uint32_t batch_max, progress_ms;
     bool until_end, half_closed, has_sent;
     uint64_t credit;
@@ -162,10 +163,18 @@ static void proceed(struct chassis_call *call, void *data)
     if (s->blocked && !flush(s)) {
         return;
     }
+    cat_diversion_send(s->diversion);
     if (s->credit != 0) {
         cat_reader_wake(s->r.reader);
     }
     end_if_done(s);
+}
+
+static void on_end(struct chassis_call *call, void *data)
+{
+    struct subscription *s = data;
+    cat_diversion_free(s->diversion);
+    cat_reading_fini(call, &s->r);
 }
 
 static int prepare(struct chassis_call *call, const void *request, struct chassis_error *err)
@@ -194,7 +203,7 @@ static bool is_more(const EV(SubscribeRequest) * req)
 {
     return req->stream[0] == '\0' && req->start == NULL && req->n_filters == 0 &&
            req->batch_max == 0 && req->progress_ms == 0 && !req->until_end &&
-           req->delayed_from_sequence == 0;
+           req->delayed_from_sequence == 0 && !req->watch_rules;
 }
 
 void cat_subscribe_message(struct chassis_call *call, const EV(SubscribeRequest) * req)
@@ -213,6 +222,11 @@ void cat_subscribe_message(struct chassis_call *call, const EV(SubscribeRequest)
         s->r.timer.run = on_progress;
         arm_progress(s);
         chassis_call_on_writable(call, proceed, s);
+        if (req->watch_rules) {
+            chassis_call_on_end(call, on_end, s);
+            s->diversion = cat_diversion_watch(
+                call, options.stream, (struct broker_filters){req->filters, req->n_filters});
+        }
     } else if (is_more(req)) {
         s->credit = s->credit + req->credit >= s->credit ? s->credit + req->credit : UINT64_MAX;
     } else {

@@ -13,3 +13,5 @@ chassis_test(NAME catalyst-groups-dead-letters KIND unit SOURCES dead_letter_tes
     DEPS base LIBS catalyst_groups)
 chassis_test(NAME catalyst-groups-lost-member KIND unit SOURCES lost_member_test.c rig.c
     DEPS base LIBS catalyst_groups)
+chassis_test(NAME catalyst-groups-choose KIND unit SOURCES choose_test.c rig.c
+    DEPS base LIBS catalyst_groups)

@@ -327,6 +327,8 @@ int join(struct consumer *c)
                                          .group = V(c->group),
                                          .name = V(c->name),
                                          .address = V("here:1"),
+                                         .filter = c->filter,
+                                         .expected = c->expected,
                                          .push = c->push,
                                          .ops = &member_ops,
                                          .data = c};

@@ -37,6 +37,7 @@ struct seen {
 /* A member, what it got, and how it answers. */
 struct consumer {
     const char *stream, *group, *name;
+    struct chassis_view filter, expected;
     enum { HOLD, ANSWER_ACK, ANSWER_NACK, ANSWER_TERM } policy;
     uint32_t credit, delay_ms;
     bool refill; /* credit for each event it got */

@@ -1,0 +1,16 @@
+/* The filters of the kit's Catalyst: those that the chassis' client makes.
+ *
+ * Threads: any.
+ */
+#ifndef CHASSIS_TESTING_KIT_FILTERS_H
+#define CHASSIS_TESTING_KIT_FILTERS_H
+
+#include <chassis/plugin/broker.h>
+
+#include "broker/filters.h"
+
+bool filters_pass(struct broker_filters filters, const struct chassis_event *event);
+/* Whether an event can match both. `type` has one filter of the type, or none. */
+bool filters_share_a_type(struct broker_filters filters, struct broker_filters type);
+
+#endif

@@ -1,0 +1,26 @@
+/* Subscribes a handler for each type in $TYPES, all in the group $GROUP if that is set. Each logs what
+ * it gets. $STREAM names the stream. */
+#include <stdlib.h>
+#include <string.h>
+
+#include <chassis/chassis.h>
+
+static int note(const struct chassis_event *event, void *type)
+{
+    chassis_log_info(chassis_log_module("billing"), "handled", chassis_f_str("handler", type),
+                     chassis_f_view("type", event->type), chassis_f_view("id", event->id));
+    return 0;
+}
+
+int main(int argc, char **argv)
+{
+    const struct chassis_subscribe_options options = {
+        .group = getenv("GROUP"), .stream = getenv("STREAM"), .earliest = true};
+    struct chassis *c = chassis_new("billing", argc, argv);
+    char *types = getenv("TYPES");
+    chassis_with_broker(c, &chassis_broker_catalyst);
+    for (char *type; (type = strsep(&types, " ")) != NULL;) {
+        chassis_with_subscription(c, "catalyst", type, &options, note, type);
+    }
+    return chassis_run(c);
+}
