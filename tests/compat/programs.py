@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Services written against earlier releases build with the chassis of today, call each other by name
-and hear events. They are built outside the tree from an installed copy, by the CMake package."""
+and hear events, and their projects pass their tests. They are built outside the tree from an
+installed copy, by the CMake package."""
 import glob
 import json
 import os
@@ -8,7 +9,7 @@ import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
-from e2e import check, dctl, main, processes, wait_for  # noqa: E402
+from e2e import check, dctl, main, processes, run, wait_for  # noqa: E402
 from installed import build, install  # noqa: E402
 
 
@@ -56,6 +57,17 @@ def services_of_earlier_releases_build_and_run(running):
     check(releases, f"there are programs of {len(releases)} releases")
     for release in releases:
         of_release(running, release, work, (blueprint, catalyst))
+    projects_of_earlier_releases_pass_their_tests(work)
+
+
+def projects_of_earlier_releases_pass_their_tests(work):
+    projects = sorted(glob.glob(f"{HERE}/*/projects/*"))
+    check(projects, f"there are {len(projects)} projects")
+    for number, project in enumerate(projects):
+        out = build(project, f"{work}/draft", f"{work}/project-{number}")
+        done = run(["ctest", "--test-dir", out, "--no-tests=error", "--output-on-failure"], seconds=300)
+        check(done.code == 0, f"{os.path.relpath(project, HERE)} passes its tests" +
+              f"\n{done.out}" * (done.code != 0))
 
 
 main(services_of_earlier_releases_build_and_run)
