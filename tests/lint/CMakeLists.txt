@@ -1,4 +1,4 @@
-foreach(check self outside layers order messages steps folders sources size words sleep cases format)
+foreach(check self outside layers order messages steps folders sources size words sleep cases changelog format)
     chassis_script_test(NAME ${check} KIND lint TIMEOUT 600
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check.py ${check} ${PROJECT_SOURCE_DIR})
 endforeach()

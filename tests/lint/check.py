@@ -7,12 +7,14 @@ check.py self             plants one violation of every kind in a temporary tree
 """
 from __future__ import annotations
 
+import email.utils
 import os
 import re
 import subprocess
 import sys
 import tempfile
 from collections.abc import Iterable, Iterator
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +24,10 @@ PRODUCT = ("chassis", "services", "tools", "examples")
 CLANG_FORMAT = 14  # Debian 12's; other versions break lines elsewhere
 FILE_LINES_MAX = 600
 FUNCTION_LINES_MAX = 70
+CHANGELOG_COLUMNS_MAX = 80  # lintian's
+CHANGELOG_HEAD = re.compile(r"draft \((\d+(?:\.\d+)*)\) [a-z-]+; urgency=(?:low|medium|high)")
+CHANGELOG_TRAILER = re.compile(
+    r" -- [^<>]+ <[^<>@ ]+@[^<>@ ]+\.\w+>  (\w{3}, \d\d \w{3} \d{4} \d\d:\d\d:\d\d [+-]\d{4})")
 
 # Which folder or file (a regular expression on the path) may include an outside header.
 OUTSIDE = {
@@ -289,6 +295,42 @@ def check_cases(root: str) -> Iterator[str]:
                 yield f"{path}: '{name}' never runs: add it to main()"
 
 
+def changelog_entries(path: str, text: list[str]) -> Iterator[str]:
+    """Entries have the form of deb-changelog(5), and each is newer than the one below it."""
+    versions: list[tuple[int, ...]] = []
+    dates: list[datetime] = []
+    for number, line in enumerate(text, 1):
+        head, trailer = CHANGELOG_HEAD.fullmatch(line), CHANGELOG_TRAILER.fullmatch(line)
+        if head and len(versions) == len(dates):
+            versions.append(tuple(int(part) for part in head[1].split(".")))
+            if len(versions) > 1 and versions[-1] >= versions[-2]:
+                yield f"{path}:{number}: the version is not below the one above"
+        elif trailer and len(versions) == len(dates) + 1:
+            dates.append(email.utils.parsedate_to_datetime(trailer[1]))
+            if email.utils.format_datetime(dates[-1]) != trailer[1]:
+                yield f"{path}:{number}: write the date as {email.utils.format_datetime(dates[-1])}"
+            if len(dates) == 2 and dates[1] >= dates[0]:
+                yield f"{path}:{number}: the date is not before that of the newest entry"
+        elif line and (not line.startswith("  ") or len(versions) == len(dates)):
+            yield f"{path}:{number}: this is no heading, change or trailer in its place"
+        elif len(line) > CHANGELOG_COLUMNS_MAX or line != line.rstrip() or "\t" in line:
+            yield f"{path}:{number}: over {CHANGELOG_COLUMNS_MAX} columns, a tab, or a blank at the end"
+    if len(versions) != len(dates):
+        yield f"{path}: the last entry has no trailer"
+
+
+def check_changelog(root: str) -> Iterator[str]:
+    """What dpkg or lintian would refuse in debian/changelog, and its version against the project's."""
+    path = "debian/changelog"
+    if not Path(root, path).exists():
+        return
+    text = Path(root, path).read_text(encoding="utf-8").splitlines()
+    yield from changelog_entries(path, text)
+    project = re.search(r"^project\(\w+ VERSION (\S+)", Path(root, "CMakeLists.txt").read_text("utf-8"), re.M)
+    if project is None or not text or f"({project[1]})" not in text[0]:
+        yield f"{path}:1: the version is not that of CMakeLists.txt"
+
+
 def format_stamp(path: str, full: str) -> Path:
     folders = Path(full).parents[:path.count("/") + 1]
     settings = [cached.digest(f"{folder}/{first}clang-format") for folder in folders for first in "._"]
@@ -316,6 +358,11 @@ def check_format(root: str) -> Iterator[str]:
 
 def checks() -> dict[str, Any]:
     return {name[len("check_"):]: f for name, f in globals().items() if name.startswith("check_")}
+
+
+def entry(version: str = "1.1", change: str = "  * A change.", day: str = "Tue, 02") -> str:
+    return (f"draft ({version}) bookworm; urgency=medium\n\n{change}\n\n"
+            f" -- A Name <a@example.org>  {day} Jan 2024 00:00:00 +0000\n\n")
 
 
 PLANTED = {
@@ -352,9 +399,15 @@ PLANTED = {
     "words": [("services/s/c.c", "/* TODO: later */\n"), ("chassis/low/d.c", "/* a stub */\n")],
     "sleep": [("tests/unit/a.c", "    usleep(5);\n"), ("tests/e2e/run", "sleep 1\n")],
     "cases": [("tests/e2e/a.py", "def a(running): pass\ndef b(running): pass\nmain(a)\n")],
+    "changelog": [("debian/changelog", text) for text in (
+        entry(change="  * " + "x" * 77), entry(change="* A change."), entry(change="  * A change. "),
+        entry("1.2"), entry(day="Mon, 02"), entry() + entry("1.0"), entry() + entry("1.1", day="Mon, 01"),
+        entry().replace(">  ", "> "), entry().split(" -- ")[0])],
     "format": [("chassis/low/e.c", "int   main( void ) { }\n")],
 }
 CLEAN = {
+    "CMakeLists.txt": "project(draft VERSION 1.1 LANGUAGES C)\n",
+    "debian/changelog": entry(change="  * " + "x" * 76) + entry("1.0", day="Mon, 01"),
     "chassis/low/CMakeLists.txt": "chassis_module(NAME low LAYER 1\n    SOURCES a.c)\n",
     "chassis/level/CMakeLists.txt": "chassis_module(NAME level LAYER 1 SOURCES a.c)\n",
     "chassis/high/CMakeLists.txt": "chassis_module(NAME high LAYER 2 SOURCES a.c)\n",
