@@ -246,7 +246,7 @@ static void read_again(struct chassis_auth_identity *id, const struct stamp now[
 {
     struct chassis_auth_tls tls = {0};
     struct chassis_error err = {0};
-    int rc = chassis_auth_tls_load(&id->paths, &tls, &err);
+    int rc = chassis_auth_tls_load(&id->paths, CHASSIS_AUTH_VALID_NOW, &tls, &err);
     take_stamps(id, id->seen);
     if (!same(id->seen, now)) { /* changed during the read: wait until they are stable */
         chassis_auth_tls_fini(&tls);
@@ -360,8 +360,8 @@ static void identity_free(struct chassis_auth_identity *id)
 }
 
 /* Under `looking`. */
-static int identity_new(const char *const names[PARTS], struct chassis_auth_identity **ret_identity,
-                        struct chassis_error *err)
+static int identity_new(const char *const names[PARTS], enum chassis_auth_dates dates,
+                        struct chassis_auth_identity **ret_identity, struct chassis_error *err)
 {
     struct chassis_auth_identity *id = chassis_base_zalloc(sizeof *id);
     struct chassis_auth_tls tls = {0};
@@ -371,7 +371,7 @@ static int identity_new(const char *const names[PARTS], struct chassis_auth_iden
     }
     id->paths = (struct chassis_auth_tls_paths){id->names[0], id->names[1], id->names[2]};
     take_stamps(id, id->read); /* first, so a change during the load is noticed */
-    int rc = chassis_auth_tls_load(&id->paths, &tls, err);
+    int rc = chassis_auth_tls_load(&id->paths, dates, &tls, err);
     if (rc == 0 && env.looker == NULL) {
         rc = looker_start(&env.looker, err);
     }
@@ -396,11 +396,9 @@ static int identity_new(const char *const names[PARTS], struct chassis_auth_iden
     return 0;
 }
 
-int chassis_auth_identity_open(const char *ca, const char *certificate, const char *key,
-                               struct chassis_auth_identity **ret_identity,
-                               struct chassis_error *err)
+static int open_or_share(const char *const names[PARTS], enum chassis_auth_dates dates,
+                         struct chassis_auth_identity **ret_identity, struct chassis_error *err)
 {
-    const char *names[PARTS] = {ca, certificate, key};
     int rc = 0;
     pthread_mutex_lock(&env.looking);
     struct chassis_auth_identity *id = find(names);
@@ -408,10 +406,26 @@ int chassis_auth_identity_open(const char *ca, const char *certificate, const ch
         id->refs++;
         *ret_identity = id;
     } else {
-        rc = identity_new(names, ret_identity, err);
+        rc = identity_new(names, dates, ret_identity, err);
     }
     pthread_mutex_unlock(&env.looking);
     return rc;
+}
+
+int chassis_auth_identity_open(const char *ca, const char *certificate, const char *key,
+                               struct chassis_auth_identity **ret_identity,
+                               struct chassis_error *err)
+{
+    const char *names[PARTS] = {ca, certificate, key};
+    return open_or_share(names, CHASSIS_AUTH_VALID_NOW, ret_identity, err);
+}
+
+int chassis_auth_identity_open_own(const char *ca, const char *certificate, const char *key,
+                                   struct chassis_auth_identity **ret_identity,
+                                   struct chassis_error *err)
+{
+    const char *names[PARTS] = {ca, certificate, key};
+    return open_or_share(names, CHASSIS_AUTH_ANY_DATES, ret_identity, err);
 }
 
 void chassis_auth_identity_close(struct chassis_auth_identity *identity)

@@ -10,8 +10,8 @@
  *     chassis_certificate_refused{file}                  1 while the files are refused
  *     chassis_certificate_reloads_total{file,result}     taken, refused
  *
- * Invariants: an open identity always has valid content. Content is immutable. Newer content has a
- * larger generation, across the whole process.
+ * Invariants: an open identity always has content, which is valid but for its dates. Content is
+ * immutable. Newer content has a larger generation, across the whole process.
  * Threads: any. A watch is called on `certs`, never after its stop has returned. Do not stop a
  * watch or close an identity inside `changed`, or while holding a lock that `changed` takes.
  * Ownership: open and close are counted, as are ref and unref of a content.
@@ -31,17 +31,23 @@ enum { CHASSIS_AUTH_LOOK_MS = 2000 };
 struct chassis_auth_tls {
     struct chassis_buf ca, certificate, key; /* PEM; empty = not given */
     int64_t begins_s, ends_s;                /* of the certificate, since the epoch; 0 without */
-    int64_t ca_ends_s;                       /* of the CA that expires last; 0 without */
+    int64_t ca_begins_s, ca_ends_s;          /* the earliest and the latest of the CAs; 0 without */
+    int64_t read_s;                          /* when the files were read */
     uint64_t generation;
 };
 
 struct chassis_auth_identity;
 
 /* Paths may be NULL (none); certificate and key go together. Fails if the files are invalid, unless
- * the same identity is already open with valid content. */
+ * the same identity is already open. */
 int chassis_auth_identity_open(const char *ca, const char *certificate, const char *key,
                                struct chassis_auth_identity **ret_identity,
                                struct chassis_error *err);
+/* The same for a service's own files, whose certificates may be outside their periods of validity:
+ * the clock may be wrong, and the service may have work that needs no TLS. */
+int chassis_auth_identity_open_own(const char *ca, const char *certificate, const char *key,
+                                   struct chassis_auth_identity **ret_identity,
+                                   struct chassis_error *err);
 void chassis_auth_identity_close(struct chassis_auth_identity *identity); /* NULL is fine */
 
 /* The current content. It stays valid until unref, even if the identity is closed. */

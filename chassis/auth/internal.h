@@ -29,11 +29,12 @@ int chassis_auth_file_create(const char *path, struct chassis_view text, struct 
 void chassis_auth_wipe(struct chassis_buf *buf);
 
 /* Reads the given files (NULL = none) and validates them: they are complete, key and certificate
- * match, are not weak and are valid now. The error names the file. */
+ * match and are not weak. The error names the file. */
 struct chassis_auth_tls_paths {
     const char *ca, *certificate, *key;
 };
-int chassis_auth_tls_load(const struct chassis_auth_tls_paths *paths,
+enum chassis_auth_dates { CHASSIS_AUTH_VALID_NOW, CHASSIS_AUTH_ANY_DATES };
+int chassis_auth_tls_load(const struct chassis_auth_tls_paths *paths, enum chassis_auth_dates dates,
                           struct chassis_auth_tls *ret_tls, struct chassis_error *err);
 void chassis_auth_tls_fini(struct chassis_auth_tls *tls); /* wipes the key */
 /* "2026-11-22 15:04 UTC" */

@@ -1,4 +1,5 @@
 /* Reads TLS files and validates them before use. */
+#include <sys/param.h>
 #include <time.h>
 
 #include <openssl/bio.h>
@@ -62,18 +63,23 @@ static int check_strength(const char *path, X509 *x509, struct chassis_error *er
     return 0;
 }
 
-/* Reads all certificates. Returns the first, which the caller frees, and the latest expiry. */
+struct period {
+    int64_t begins_s, ends_s;
+};
+
+/* Reads all certificates. Returns the first, which the caller frees, and the period from the
+ * earliest beginning to the latest end. */
 static int read_certificates(const char *path, const struct chassis_buf *pem, bool strong,
-                             X509 **ret_first, int64_t *ret_last_end_s, struct chassis_error *err)
+                             X509 **ret_first, struct period *ret_all, struct chassis_error *err)
 {
     unsigned n = 0;
     int rc = 0;
     X509 *first = NULL, *x509;
-    int64_t last_end_s = 0;
+    struct period all = {INT64_MAX, 0};
     BIO *bio = bio_of(pem);
     while (rc == 0 && (x509 = PEM_read_bio_X509(bio, NULL, NULL, NULL)) != NULL) {
-        int64_t end_s = seconds_of(X509_get0_notAfter(x509));
-        last_end_s = end_s > last_end_s ? end_s : last_end_s;
+        all.begins_s = MIN(all.begins_s, seconds_of(X509_get0_notBefore(x509)));
+        all.ends_s = MAX(all.ends_s, seconds_of(X509_get0_notAfter(x509)));
         rc = strong ? check_strength(path, x509, err) : 0;
         if (n++ == 0) {
             first = x509;
@@ -96,40 +102,47 @@ static int read_certificates(const char *path, const struct chassis_buf *pem, bo
         return rc;
     }
     *ret_first = first;
-    *ret_last_end_s = last_end_s;
+    *ret_all = all;
     return 0;
 }
 
-/* At least one CA must be valid now. Bundles also contain expired ones. */
 static int check_ca(const char *path, struct chassis_auth_tls *tls, struct chassis_error *err)
 {
     X509 *first = NULL;
-    int rc = read_certificates(path, &tls->ca, false, &first, &tls->ca_ends_s, err);
-    if (rc != 0) {
-        return rc;
-    }
+    struct period all = {0};
+    int rc = read_certificates(path, &tls->ca, false, &first, &all, err);
     X509_free(first);
-    return tls->ca_ends_s > (int64_t)time(NULL)
-               ? 0
-               : chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                                   "every certificate in '%s' has expired", path);
+    tls->ca_begins_s = all.begins_s;
+    tls->ca_ends_s = all.ends_s;
+    return rc;
 }
 
-static int check_dates(const char *path, const struct chassis_auth_tls *tls,
-                       struct chassis_error *err)
+/* Not every authority must be valid, because bundles also contain expired ones. */
+static int check_dates(const struct chassis_auth_tls_paths *paths,
+                       const struct chassis_auth_tls *tls, struct chassis_error *err)
 {
     char date[32];
     int64_t now_s = time(NULL);
-    if (tls->begins_s > now_s) {
+    if (paths->certificate != NULL && tls->begins_s > now_s) {
         chassis_auth_date_text(tls->begins_s, date);
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                                 "certificate '%s' is not valid before %s: check the clock", path,
-                                 date);
+                                 "certificate '%s' is not valid before %s: check the clock",
+                                 paths->certificate, date);
     }
-    if (tls->ends_s <= now_s) {
+    if (paths->ca != NULL && tls->ca_begins_s > now_s) {
+        chassis_auth_date_text(tls->ca_begins_s, date);
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "no certificate in '%s' is valid before %s: check the clock",
+                                 paths->ca, date);
+    }
+    if (paths->ca != NULL && tls->ca_ends_s <= now_s) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "every certificate in '%s' has expired", paths->ca);
+    }
+    if (paths->certificate != NULL && tls->ends_s <= now_s) {
         chassis_auth_date_text(tls->ends_s, date);
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "certificate '%s' expired %s",
-                                 path, date);
+                                 paths->certificate, date);
     }
     return 0;
 }
@@ -138,7 +151,7 @@ static int check_pair(const char *certificate, const char *key, struct chassis_a
                       struct chassis_error *err)
 {
     X509 *x509 = NULL; /* the first is ours, the chain follows */
-    int64_t ignored;
+    struct period ignored;
     int rc = read_certificates(certificate, &tls->certificate, true, &x509, &ignored, err);
     if (rc != 0) {
         return rc;
@@ -154,8 +167,6 @@ static int check_pair(const char *certificate, const char *key, struct chassis_a
     } else if (X509_check_private_key(x509, pkey) != 1) {
         rc = chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                "key '%s' does not belong to certificate '%s'", key, certificate);
-    } else {
-        rc = check_dates(certificate, tls, err);
     }
     ERR_clear_error();
     EVP_PKEY_free(pkey);
@@ -163,10 +174,10 @@ static int check_pair(const char *certificate, const char *key, struct chassis_a
     return rc;
 }
 
-int chassis_auth_tls_load(const struct chassis_auth_tls_paths *paths,
+int chassis_auth_tls_load(const struct chassis_auth_tls_paths *paths, enum chassis_auth_dates dates,
                           struct chassis_auth_tls *ret_tls, struct chassis_error *err)
 {
-    struct chassis_auth_tls tls = {0};
+    struct chassis_auth_tls tls = {.read_s = time(NULL)};
     int rc = 0;
     if ((paths->certificate == NULL) != (paths->key == NULL)) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
@@ -181,6 +192,9 @@ int chassis_auth_tls_load(const struct chassis_auth_tls_paths *paths,
         /* The group may read: certificate tools hand keys to services that way. */
         rc = rc == 0 ? chassis_auth_text_read(paths->key, 037, &tls.key, err) : rc;
         rc = rc == 0 ? check_pair(paths->certificate, paths->key, &tls, err) : rc;
+    }
+    if (rc == 0 && dates == CHASSIS_AUTH_VALID_NOW) {
+        rc = check_dates(paths, &tls, err);
     }
     if (rc != 0) {
         chassis_auth_tls_fini(&tls);

@@ -42,14 +42,17 @@ static void stop_leading(struct chassis *c, uint64_t generation)
     }
 }
 
+/* A certificate that runs out while it is in use fails the check. One that was out of date from the
+ * start only degrades it: the clock may be wrong, and the process must come up for its other work. */
 static enum chassis_check_state check_certificate(void *data, struct chassis_buf *ret_why)
 {
     struct chassis *c = data;
-    const struct chassis_auth_tls *tls = chassis_auth_identity_ref(c->identity);
+    const struct chassis_auth_tls *tls =
+        chassis_auth_identity_ref(c->identity != NULL ? c->identity : c->authorities);
     enum chassis_check_state state = CHASSIS_CHECK_OK;
     int64_t now_s = time(NULL);
     if (tls->ends_s != 0 && tls->ends_s <= now_s) {
-        state = CHASSIS_CHECK_FAILING;
+        state = tls->read_s < tls->ends_s ? CHASSIS_CHECK_FAILING : CHASSIS_CHECK_DEGRADED;
         chassis_buf_append_str(ret_why, "the certificate has expired, so new connections fail: "
                                         "replace the file of service.network.tls.certificate");
         stop_leading(c, tls->generation);
@@ -57,6 +60,11 @@ static enum chassis_check_state check_certificate(void *data, struct chassis_buf
         state = CHASSIS_CHECK_DEGRADED;
         chassis_buf_append_str(ret_why, "every authority has expired, so no peer can be verified: "
                                         "replace the file of service.network.tls.ca");
+    } else if (tls->begins_s > now_s || tls->ca_begins_s > now_s) {
+        state = CHASSIS_CHECK_DEGRADED;
+        chassis_buf_printf(ret_why, "%s, so new connections may fail: check the clock",
+                           tls->begins_s > now_s ? "the certificate is not valid yet"
+                                                 : "no authority is valid yet");
     }
     chassis_auth_identity_unref(tls);
     return state;
@@ -142,7 +150,7 @@ void checks_add(struct chassis *c)
     chassis_with_check(c, "log", check_log,
                        chassis_counter("chassis_log_dropped_records_total",
                                        "Log records that could not be written.", NULL, 0));
-    if (c->identity != NULL) {
+    if (c->identity != NULL || c->authorities != NULL) {
         chassis_with_check(c, "certificate", check_certificate, c);
     }
 }

@@ -204,6 +204,7 @@ struct chassis {
     struct chassis_auth_identity *identity; /* NULL = plaintext */
     uint64_t
         expired_generation; /* of the certificate for which leadership was given up; of the loop */
+    struct chassis_auth_identity *authorities; /* in place of `identity`, without a certificate */
     struct chassis_tls_files tls_files;
     const struct chassis_tls_files *tls; /* for clients; NULL without an identity */
     struct chassis_verifier *verifier;   /* of users' tokens; NULL = none */

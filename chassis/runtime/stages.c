@@ -139,6 +139,10 @@ int stage_tls(struct chassis *c, struct chassis_error *err)
     const struct chassis_settings *s = &c->settings;
     c->tls_files = (struct chassis_tls_files){s->tls_ca, s->tls_certificate, s->tls_key, NULL};
     if (s->tls_certificate == NULL) {
+        struct chassis_error ignored = {0}; /* a client that needs the file reports that */
+        if (s->tls_ca != NULL) {
+            chassis_auth_identity_open_own(s->tls_ca, NULL, NULL, &c->authorities, &ignored);
+        }
         return 0;
     }
     const char *plain = settings_key_with_plain_url(s);
@@ -147,13 +151,16 @@ int stage_tls(struct chassis *c, struct chassis_error *err)
                          chassis_f_str("key", plain));
     }
     c->tls = &c->tls_files;
-    return chassis_auth_identity_open(s->tls_ca, s->tls_certificate, s->tls_key, &c->identity, err);
+    return chassis_auth_identity_open_own(s->tls_ca, s->tls_certificate, s->tls_key, &c->identity,
+                                          err);
 }
 
 void unstage_tls(struct chassis *c)
 {
     chassis_auth_identity_close(c->identity);
     c->identity = NULL;
+    chassis_auth_identity_close(c->authorities);
+    c->authorities = NULL;
 }
 
 static void show_workers(int64_t (*read)(void *pool), struct chassis_pool *pool)

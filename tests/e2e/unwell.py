@@ -13,7 +13,7 @@ import time
 from pathlib import Path
 
 import lib  # noqa: F401
-from certificates import Authority, Files
+from certificates import Authority, Files, place
 from draco import Hub, put
 from e2e import check, client, dctl, dctl_ok, main, processes, release_only, run, status_of, wait_for
 
@@ -269,6 +269,32 @@ def an_expired_certificate_is_named(running):
     check('"status":"not ready"' in page(), "it is not ready")
 
 
+@release_only("it preloads a library")
+def a_service_starts_with_a_certificate_out_of_date(running):
+    def spawn(files, **env):
+        node = running.add(processes.service("echo", files.flags()))
+        node.env = env
+        return node.spawn().listening()
+    directory = running.directory("tls")
+    authority = Authority(directory)
+    files, good = Files(directory, "echo", authority, "echo"), authority.client("me")
+    early = spawn(files, FAKETIME="-20000d", FAKETIME_DONT_FAKE_MONOTONIC="1", NO_FAKE_STAT="1",
+                  FAKETIME_FORCE_MONOTONIC_FIX="0", LD_PRELOAD="/usr/$LIB/faketime/libfaketimeMT.so.1")
+    check("not valid yet" in problem(early, "certificate", 200), "a clock that is not set degrades it")
+    early.stop()
+
+    for path, live in zip(authority.issue("old", "IP:127.0.0.1", days=-1), (files.certificate, files.key)):
+        place(path, live)
+    late = spawn(files)
+    check("has expired" in problem(late, "certificate", 200), "so does an expired certificate")
+    ask = (late.address, "call", "--list")
+    check(dctl(*ask, "--timeout", "1s", *good).code != 0, "which callers refuse")
+    check("live.pem' expired" in dctl(*ask, *files.client()).err, "dctl names its own")
+    files.use(authority, "echo")
+    wait_for("the new files", lambda: readyz(late)[1]["status"] == "ready", every=0.1)
+    dctl_ok(*ask, *good)
+
+
 def a_stalled_reader_of_the_log_costs_records(running):
     for reader, writer in (os.pipe(), (s.detach() for s in socket.socketpair())):
         node = running.add(processes.service("echo", ["--service.logging.level=trace"]))
@@ -403,6 +429,7 @@ main(handlers_that_block_for_ever_are_named,
      a_leader_whose_disk_hangs_hands_over, the_watchdog_is_not_fed_while_the_disk_hangs,
      catalyst_is_not_ready_while_its_disk_hangs,
      a_loop_that_hangs_is_not_ready, a_full_disk_is_named, an_expired_certificate_is_named,
+     a_service_starts_with_a_certificate_out_of_date,
      a_stalled_reader_of_the_log_costs_records, a_name_that_fails_for_now_is_no_mistake,
      a_log_file_on_a_sick_disk_holds_nothing_up, sigterm_ends_a_process_whose_loop_hangs,
      sigterm_ends_a_process_whose_disk_hangs_unnoticed,

@@ -28,7 +28,7 @@ struct machine_tls machine_tls_paths(struct dctl *d, const char *folder)
                                 MACHINE_TEXT(d, "%s/machine.key", folder)};
 }
 
-/* With the checks that a service makes at its start. */
+/* With the checks that a service makes before it takes new files. */
 int machine_tls_load(struct dctl *d, const struct machine_tls *paths, struct machine_tls *ret_tls,
                      struct chassis_error *err)
 {

@@ -337,8 +337,8 @@ static void make_pair(const char *name, const char *days)
 static int load(const char *ca, const char *certificate, const char *key)
 {
     struct chassis_auth_tls tls = {0};
-    int rc =
-        chassis_auth_tls_load(&(struct chassis_auth_tls_paths){ca, certificate, key}, &tls, &err);
+    int rc = chassis_auth_tls_load(&(struct chassis_auth_tls_paths){ca, certificate, key},
+                                   CHASSIS_AUTH_VALID_NOW, &tls, &err);
     assert_int_equal(tls.certificate.len > 100 && tls.key.len > 50, rc == 0 && certificate);
     assert_int_equal(tls.ca.len > 100, rc == 0 && ca);
     chassis_auth_tls_fini(&tls);

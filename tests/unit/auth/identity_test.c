@@ -35,7 +35,8 @@ static int set_up(void **state)
     assert_shell(
         "for n in one two; do openssl req -x509 -newkey ed25519 -nodes -days 60 -subj /CN=$n "
         "-keyout $n.key -out $n.crt && chmod 600 $n.key || exit 1; done; "
-        "cat one.crt two.crt > both.crt");
+        "cat one.crt two.crt > both.crt; "
+        "openssl x509 -in one.crt -key one.key -days -1 -out old.crt");
     chassis_auth_look_every_ms(3);
     return 0;
 }
@@ -168,6 +169,8 @@ static void refused_files_leave_what_was_good(void **state)
         {"cp -p two.crt part && mv part live.crt", "does not belong to certificate"},
         {"head -c 200 one.crt > part && mv part live.crt", "certificate 1 in '"},
         {"rm live.crt", "live.crt'"},
+        {"cp -p old.crt part && mv part live.crt", "live.crt' expired"},
+        {"cp -p old.crt part && mv part live.ca", "live.ca' has expired"},
         {"head -c -30 both.crt > part && mv part live.ca", "live.ca' is cut off"},
         {": > live.ca", "live.ca' holds no certificate"},
         {": > live.key", "no private key"},
@@ -252,6 +255,23 @@ static void files_are_shared_by_their_names(void **state)
     assert_contains(err.text, "live.crt");
 }
 
+static void own_files_open_out_of_date_and_are_replaced(void **state)
+{
+    struct watched w = {0};
+    struct chassis_auth_identity *shared;
+    struct chassis_error err = {0};
+    put_first_files();
+    put("old.crt", "live.crt");
+    assert_error(chassis_auth_identity_open(ca, certificate, key, &shared, &err), &err,
+                 CHASSIS_FAILED_PRECONDITION, "expired");
+    assert_ok(chassis_auth_identity_open_own(ca, certificate, key, &w.identity, &err));
+    assert_ok(chassis_auth_identity_open(ca, certificate, key, &shared, &err));
+    put("one.crt", "live.crt");
+    test_wait_until(uses(&w, "one"));
+    chassis_auth_identity_close(shared);
+    chassis_auth_identity_close(w.identity);
+}
+
 static void faults_leave_nothing_behind(void *data)
 {
     struct chassis_auth_identity *identity = NULL;
@@ -278,6 +298,7 @@ int main(void)
         cmocka_unit_test(a_key_may_come_before_or_after_its_certificate),
         cmocka_unit_test(a_directory_swapped_by_a_link_is_seen),
         cmocka_unit_test(files_are_shared_by_their_names),
+        cmocka_unit_test(own_files_open_out_of_date_and_are_replaced),
         cmocka_unit_test(a_failed_open_leaves_nothing_behind),
     };
     return cmocka_run_group_tests(tests, set_up, test_dir_teardown);
