@@ -18,15 +18,22 @@ static bool origin_allowed(const struct chassis_http_options *o, const char *ori
     return false;
 }
 
-/* True for an IP address, a localhost name, or a name without a dot, which public DNS cannot
- * resolve. */
+/* The name may be absolute, as in an SRV record. */
+static bool is_in_domain(const char *host, const char *domain)
+{
+    size_t len = strlen(host), n = strlen(domain);
+    len -= len != 0 && host[len - 1] == '.';
+    return len > n && strncasecmp(host + len - n, domain, n) == 0;
+}
+
+/* True for an IP address, or a name that public DNS cannot resolve: one without a dot, below
+ * localhost, or in the default zone of Blueprint's DNS. Any other zone may be a public one. */
 static bool is_local_name(const char *host)
 {
     unsigned char addr[16];
-    size_t len = strlen(host);
     return strchr(host, '.') == NULL || inet_pton(AF_INET, host, addr) == 1 ||
-           inet_pton(AF_INET6, host, addr) == 1 ||
-           (len > 10 && strcasecmp(host + len - 10, ".localhost") == 0);
+           inet_pton(AF_INET6, host, addr) == 1 || is_in_domain(host, ".localhost") ||
+           is_in_domain(host, ".draft");
 }
 
 static bool is_own_name(const char *host)

@@ -283,6 +283,14 @@ static void browsers_of_allowed_origins_only_may_call(void **state)
            NULL);
 }
 
+static void a_name_from_the_dns_of_blueprint_is_one_of_this_machine(void **state)
+{
+    expect("POST", SPEAK, JSON "Host: echo.draft:8091\r\n", "{}", 200, "{}");
+    expect("POST", SPEAK, JSON "Host: 5f657bea.Echo.DRAFT.:8091\r\n", "{}", 200, "{}");
+    expect("POST", SPEAK, JSON "Host: echo.draft.evil.example\r\n", "{}", 403, NULL);
+    expect("POST", SPEAK, JSON "Host: echo.overdraft\r\n", "{}", 403, NULL);
+}
+
 static void a_page_behind_a_proxy_on_this_machine_may_call_its_own_site(void **state)
 {
     expect("POST", SPEAK,
@@ -369,6 +377,7 @@ int main(void)
         TEST_OF(a_client_that_hangs_up_cancels_its_call),
         TEST_OF(a_stream_whose_client_hangs_up_is_cancelled),
         TEST_OF(browsers_of_allowed_origins_only_may_call),
+        TEST_OF(a_name_from_the_dns_of_blueprint_is_one_of_this_machine),
         TEST_OF(a_page_behind_a_proxy_on_this_machine_may_call_its_own_site),
         TEST_OF(a_listener_for_both_families_knows_this_machine),
         TEST_OF(stopping_cancels_what_waits_and_waits_for_its_handler),
