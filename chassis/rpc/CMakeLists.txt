@@ -24,5 +24,5 @@ chassis_module(NAME rpc LAYER 3
 target_sources(chassis_rpc PRIVATE actions.c load.c)
 target_sources(chassis_rpc PRIVATE socket/divert.c)
 target_sources(chassis_rpc PRIVATE decide.c relay.c overload/jam.c overload/queue.c overload/rate.c overload/shed.c)
-target_sources(chassis_rpc PRIVATE actor.c client/denials.c client/reflect.c)
+target_sources(chassis_rpc PRIVATE actor.c nonces.c client/denials.c client/reflect.c)
 target_sources(chassis_rpc PRIVATE guard.c guard_caller.c guard_streams.c)

@@ -8,27 +8,23 @@
 #include "auth/auth.h"
 #include "base/array.h"
 #include "base/assert.h"
+#include "base/bytes.h"
 #include "base/hash.h"
 #include "base/hex.h"
 #include "base/prng.h"
 #include "base/view.h"
+#include "os/os.h"
 #include "rpc/actor.h"
 #include "rpc/grpc_env.h"
+#include "rpc/nonces.h"
 #include "rpc/server_impl.h"
+#include "rpc/transport.h"
 #include "rpc/guard_impl.h"
 
 enum {
     NONCE_LEN = 16,
-    NONCES_FIRST = 256,
-    NONCES_MAX = 32768, /* per generation of 2 windows */
     TOKENS = 64,
     TOKEN_TTL_S = 5, /* a verified token is cached this long */
-};
-
-struct nonce_set { /* open addressing; an all-zero slot is free */
-    uint8_t (*slots)[NONCE_LEN];
-    size_t size, used;
-    int64_t since_s;
 };
 
 struct token_entry {
@@ -44,9 +40,10 @@ struct rpc_access {
     bool operator_loopback;
     int (*verify)(void *, const char *, struct chassis_auth_claims *, struct chassis_error *);
     void *verify_data;
-    pthread_mutex_t lock;       /* guards what follows */
-    struct nonce_set nonces[2]; /* the present generation and the one before */
-    struct token_entry *tokens; /* TOKENS of them; NULL until one is kept */
+    char clock_id[RPC_CLOCK_ID_LEN + 1];
+    pthread_mutex_t lock;                            /* guards what follows */
+    struct rpc_nonces wall_nonces, monotonic_nonces; /* by the clock of their proofs */
+    struct token_entry *tokens;                      /* TOKENS of them; NULL until one is kept */
 };
 
 static char **names_copy(const char *const *names)
@@ -89,6 +86,9 @@ struct rpc_access *rpc_access_new(const struct chassis_server_options *options)
     a->operator_loopback = options->operator_loopback;
     a->verify = options->verify_token;
     a->verify_data = options->verify_token_data;
+    uint8_t id[RPC_CLOCK_ID_LEN / 2];
+    chassis_base_random_bytes(id, sizeof id);
+    hex_encode(id, sizeof id, a->clock_id);
     pthread_mutex_init(&a->lock, NULL);
     return a;
 }
@@ -111,8 +111,8 @@ void rpc_access_free(struct rpc_access *a)
         free(a->tokens[i].token);
     }
     free(a->tokens);
-    free(a->nonces[0].slots);
-    free(a->nonces[1].slots);
+    rpc_nonces_fini(&a->wall_nonces);
+    rpc_nonces_fini(&a->monotonic_nonces);
     pthread_mutex_destroy(&a->lock);
     free(a);
 }
@@ -142,87 +142,24 @@ void chassis_proof_make(struct chassis_view secret, const char *path, int64_t no
     snprintf(ret_proof, CHASSIS_PROOF_MAX, "v1.%lld.%s.%s", (long long)now_s, nonce_text, mac_text);
 }
 
-static bool nonce_find(const struct nonce_set *set, const uint8_t nonce[NONCE_LEN], size_t *ret_at)
-{
-    static const uint8_t none[NONCE_LEN];
-    if (set->size == 0) {
-        return false;
-    }
-    uint64_t at;
-    memcpy(&at, nonce, sizeof at);
-    for (at &= set->size - 1;; at = (at + 1) & (set->size - 1)) {
-        if (memcmp(set->slots[at], nonce, NONCE_LEN) == 0) {
-            return true;
-        }
-        if (memcmp(set->slots[at], none, NONCE_LEN) == 0) {
-            *ret_at = at;
-            return false;
-        }
-    }
-}
-
-static void nonce_add(struct nonce_set *set, const uint8_t nonce[NONCE_LEN])
-{
-    size_t at = 0;
-    if (set->used * 2 >= set->size) {
-        struct nonce_set old = *set;
-        set->size = old.size != 0 ? old.size * 2 : NONCES_FIRST;
-        set->slots = chassis_base_zalloc(set->size * NONCE_LEN);
-        set->used = 0;
-        static const uint8_t none[NONCE_LEN];
-        for (size_t i = 0; i < old.size; i++) {
-            if (memcmp(old.slots[i], none, NONCE_LEN) != 0) {
-                nonce_add(set, old.slots[i]);
-            }
-        }
-        free(old.slots);
-    }
-    if (!nonce_find(set, nonce, &at)) {
-        memcpy(set->slots[at], nonce, NONCE_LEN);
-        set->used++;
-    }
-}
-
-/* A proof can be replayed for at most 2 windows after it was first seen. So a generation of nonces
- * that is older is dropped as a whole. */
-static int nonce_use(struct rpc_access *a, const uint8_t nonce[NONCE_LEN], int64_t now_s,
-                     struct chassis_error *err)
-{
-    size_t at;
-    int rc = 0;
-    pthread_mutex_lock(&a->lock);
-    if (now_s - a->nonces[0].since_s > 2 * CHASSIS_PROOF_WINDOW_S || a->nonces[0].size == 0) {
-        free(a->nonces[1].slots);
-        a->nonces[1] = a->nonces[0];
-        a->nonces[0] = (struct nonce_set){.since_s = now_s};
-    }
-    if (nonce_find(&a->nonces[0], nonce, &at) || nonce_find(&a->nonces[1], nonce, &at)) {
-        rc = chassis_error_set(err, CHASSIS_UNAUTHENTICATED,
-                               "proof was used before: make a new one for every call");
-    } else if (a->nonces[0].used >= NONCES_MAX) {
-        rc = chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
-                               "more than %d proofs within %d s: try again later", NONCES_MAX,
-                               2 * CHASSIS_PROOF_WINDOW_S);
-    } else {
-        nonce_add(&a->nonces[0], nonce);
-    }
-    pthread_mutex_unlock(&a->lock);
-    return rc;
-}
-
 struct chassis_view rpc_access_secret(const struct rpc_access *a)
 {
     return chassis_buf_view(&a->secret);
 }
 
-int rpc_access_check_proof(struct rpc_access *a, const char *proof, const char *path, int64_t now_s,
-                           struct chassis_error *err)
+const char *rpc_access_clock_id(const struct rpc_access *a)
 {
-    return rpc_access_verify(a, proof, path, now_s, RPC_PROOF_ONCE, err);
+    return a->clock_id;
 }
 
-int rpc_access_verify(struct rpc_access *a, const char *proof, const char *path, int64_t now_s,
-                      enum rpc_proof_life life, struct chassis_error *err)
+static int64_t monotonic_s(void)
+{
+    return (int64_t)(chassis_os_monotonic_ns() / CHASSIS_NS_PER_S);
+}
+
+static int verify(struct rpc_access *a, struct rpc_nonces *nonces, const char *proof,
+                  const char *path, int64_t now_s, enum rpc_proof_life life,
+                  struct chassis_error *err)
 {
     uint8_t nonce[NONCE_LEN], mac[CHASSIS_AUTH_MAC_LEN], expected[CHASSIS_AUTH_MAC_LEN];
     char *end = NULL;
@@ -248,11 +185,40 @@ int rpc_access_verify(struct rpc_access *a, const char *proof, const char *path,
     }
     if (life != RPC_PROOF_FOR_EVER &&
         (seconds < now_s - CHASSIS_PROOF_WINDOW_S || seconds > now_s + CHASSIS_PROOF_WINDOW_S)) {
-        return chassis_error_set(err, CHASSIS_UNAUTHENTICATED,
+        return chassis_error_set(err, CHASSIS_OUT_OF_RANGE,
                                  "proof is %lld s away from this node's clock, %d are allowed",
                                  (long long)(now_s - seconds), CHASSIS_PROOF_WINDOW_S);
     }
-    return life == RPC_PROOF_ONCE ? nonce_use(a, nonce, now_s, err) : 0;
+    if (life != RPC_PROOF_ONCE) {
+        return 0;
+    }
+    pthread_mutex_lock(&a->lock);
+    int rc = rpc_nonces_use(nonces, chassis_get_le64(nonce),
+                            (struct rpc_nonce_times){seconds, now_s, monotonic_s()}, err);
+    pthread_mutex_unlock(&a->lock);
+    return rc;
+}
+
+int rpc_access_verify(struct rpc_access *a, const char *proof, const char *path, int64_t now_s,
+                      enum rpc_proof_life life, struct chassis_error *err)
+{
+    return verify(a, &a->wall_nonces, proof, path, now_s, life, err);
+}
+
+int rpc_access_verify_monotonic(struct rpc_access *a, const char *proof, const char *path,
+                                enum rpc_proof_life life, struct chassis_error *err)
+{
+    return verify(a, &a->monotonic_nonces, proof, path, monotonic_s(), life, err);
+}
+
+int rpc_access_check_proof(struct rpc_access *a, const char *proof, const char *path, int64_t now_s,
+                           struct chassis_error *err)
+{
+    int rc = rpc_access_verify(a, proof, path, now_s, RPC_PROOF_ONCE, err);
+    if (rc == CHASSIS_OUT_OF_RANGE && err != NULL) {
+        err->code = CHASSIS_UNAUTHENTICATED;
+    }
+    return rc == CHASSIS_OUT_OF_RANGE ? CHASSIS_UNAUTHENTICATED : rc;
 }
 
 /* ---- tokens ---- */
@@ -263,6 +229,7 @@ static bool token_cached(struct rpc_access *a, const char *token, uint64_t hash,
     pthread_mutex_lock(&a->lock);
     struct token_entry *e = a->tokens != NULL ? &a->tokens[hash % TOKENS] : NULL;
     bool hit = e != NULL && e->token != NULL && e->hash == hash && now_s < e->until_s &&
+               now_s >= e->until_s - TOKEN_TTL_S && /* the clock may have gone back */
                strcmp(e->token, token) == 0;
     if (hit) {
         *ret_claims = e->claims;
@@ -457,14 +424,23 @@ int rpc_access_check(struct rpc_access *a, struct chassis_call *call, struct cha
         [CHASSIS_ACCESS_PEER] = "use a client certificate of a listed node or the cluster secret",
     };
     enum chassis_access want = call->method->access;
-    if (want == CHASSIS_ACCESS_PUBLIC && !call->method->relayed_only) {
+    bool open = want == CHASSIS_ACCESS_PUBLIC && !call->method->relayed_only;
+    bool names_relay = call->method->intercepted && call_has_header(call, "draft-relay");
+    if (open && !names_relay) {
         return 0;
     }
     struct chassis_error why;
     chassis_error_clear(&why);
     rpc_access_resolve(a, call, &why);
+    if (names_relay && why.code == CHASSIS_UNAVAILABLE) { /* the other node tries again */
+        chassis_call_set_trailer(call, CHASSIS_NOT_RUN_TRAILER, chassis_view_str("1"));
+        return chassis_error_set(err, why.code, "%s", why.text);
+    }
+    if (open) {
+        return 0;
+    }
     if (call->method->relayed_only && !call->relayed) {
-        bool tried = why.code != 0 && call_has_header(call, "draft-relay");
+        bool tried = why.code != 0 && names_relay;
         return chassis_error_set(
             err, CHASSIS_PERMISSION_DENIED, "'%s' is only for calls that another node relays%s%s",
             call->method->method->path, tried ? ": " : "", tried ? why.text : "");

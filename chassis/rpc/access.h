@@ -36,10 +36,17 @@ void rpc_access_distrust_loopback(struct chassis_server *server);
 /* CHASSIS_UNAUTHENTICATED with the reason: form, time, mac or replay. */
 int rpc_access_check_proof(struct rpc_access *access, const char *proof, const char *path,
                            int64_t now_s, struct chassis_error *err);
-/* The same for a proof that may be used more often, or at any time. */
+/* The same for a proof that may be used more often, or at any time. A proof that is good but for
+ * its time gives CHASSIS_OUT_OF_RANGE. */
 enum rpc_proof_life { RPC_PROOF_ONCE, RPC_PROOF_IN_WINDOW, RPC_PROOF_FOR_EVER };
 int rpc_access_verify(struct rpc_access *access, const char *proof, const char *path, int64_t now_s,
                       enum rpc_proof_life life, struct chassis_error *err);
+/* The same for a proof whose time is by the monotonic clock of this process. */
+int rpc_access_verify_monotonic(struct rpc_access *access, const char *proof, const char *path,
+                                enum rpc_proof_life life, struct chassis_error *err);
+/* Random hexadecimal digits that stand for that clock. */
+enum { RPC_CLOCK_ID_LEN = 32 };
+const char *rpc_access_clock_id(const struct rpc_access *access);
 struct chassis_view rpc_access_secret(const struct rpc_access *access);
 /* Fills in call->peer. An invalid credential grants nothing; `err` (may be NULL) says why. */
 void rpc_access_resolve(struct rpc_access *access, struct chassis_call *call,

@@ -53,9 +53,20 @@ enum { RPC_RELAY_WINDOW_BYTES = 128 << 10 };
 int rpc_relay_client_new(const struct chassis_client_options *options,
                          struct chassis_client **ret_client, struct chassis_error *err);
 
-enum { RPC_RELAY_HEADERS = 3 };
+/* The monotonic clock of the node that calls go to. A node whose wall clock differs from ours refuses
+ * the first call and sends this. Zeroed, it is unknown; the owner zeroes it for another node. */
+struct rpc_relay_clock {
+    char id[33];
+    int64_t ahead_s; /* of ours */
+};
+/* Takes the clock from a reply to an attempt for `call`, if it has one. */
+void rpc_relay_learn_clock(struct chassis_call *call, const struct chassis_reply *reply,
+                           struct rpc_relay_clock *clock);
+
+enum { RPC_RELAY_HEADERS = 4 };
 /* The headers of one attempt at `path`, in `arena`. Returns their count. */
-size_t rpc_relay_headers(struct chassis_call *call, const char *path, struct chassis_arena *arena,
+size_t rpc_relay_headers(struct chassis_call *call, const char *path,
+                         const struct rpc_relay_clock *clock, struct chassis_arena *arena,
                          struct chassis_pair ret_headers[RPC_RELAY_HEADERS]);
 /* Inside the handler `message`: no further message is read, and `closed` waits, until the resume.
  * Both on the client's executor. */
@@ -64,7 +75,8 @@ void rpc_stream_resume(struct chassis_client_stream *stream);
 
 /* ---- for the module ---- */
 
-/* True if the call was relayed by a node of the cluster: call->peer is then the first caller. */
+/* True if the call was relayed by a node of the cluster: call->peer is then the first caller.
+ * `err` has CHASSIS_UNAVAILABLE if only the time of its proof was wrong. */
 bool rpc_relay_resolve(struct chassis_call *call, struct chassis_error *err);
 
 #endif

@@ -2,6 +2,7 @@
 """A follower answers as the leader would: tests of a lone Catalyst through one, and what only a relay can
 get wrong. The follower is a learner, so no election can disturb a call."""
 import contextlib
+import hmac
 import json
 import os
 import queue
@@ -12,8 +13,8 @@ import lib  # noqa: F401
 import e2e
 from catalysts import EVENTS, PATIENCE, SMALL, Catalysts, ask, batch, join, leads
 from certificates import Authority
-from e2e import (ALL, Client, check, client, dctl_ok, events_pb, grpc, main, processes, refused, status_of,
-                 wait_for)
+from e2e import (ALL, Client, check, client, dctl_ok, events_pb, grpc, main, processes, refused, release_only,
+                 status_of, wait_for)
 
 with mock.patch.object(e2e, "main"):
     import catalyst_consumers
@@ -167,8 +168,53 @@ def rights_are_those_of_the_caller(running):
         guest.close()
 
 
+@release_only("it preloads a library")
+def clocks_that_differ_refuse_no_caller(running):
+    pair = Pair(running)
+
+    def restart(node, offset):
+        node.stop()
+        node.env = {"LD_PRELOAD": "/usr/$LIB/faketime/libfaketimeMT.so.1", "FAKETIME": offset,
+                    "FAKETIME_DONT_FAKE_MONOTONIC": "1", "FAKETIME_FORCE_MONOTONIC_FIX": "0"}
+        node.start(PATIENCE)
+        pair.await_leader()
+
+    for name, node, offset in (("ahead", pair.leader, "+120"), ("behind", pair.leader, "-1d")):
+        restart(node, offset)
+        dctl_ok(pair.address, "streams", "create", name)
+        dctl_ok(pair.address, "events", "produce", "--stream", name, "--type", "t", "x")
+        check(True, f"a follower serves operators and services while the leader's clock is {name}")
+
+    with open(f"{pair.leader.data}/cluster-secret", encoding="ascii") as f:
+        secret = bytes.fromhex(f.read())
+    method, operator = f"{EVENTS}.StreamService/Create", b"\2\0" + bytes(16)
+
+    def proof(seconds, clock=None):
+        nonce, named = os.urandom(16).hex(), f"{clock}\n" if clock else ""
+        text = f"draft-proof-v1\n/{method}\n{named}{operator.hex()}\n{seconds}\n{nonce}"
+        mac = hmac.digest(secret, text.encode(), "sha256").hex()
+        return [("draft-caller-bin", operator), ("draft-relay", f"v1.{seconds}.{nonce}.{mac}"),
+                *[("draft-relay-clock", clock)] * bool(clock)]
+
+    with client(pair.leader.address) as c:
+        def relay(headers):
+            request = events_pb.CreateStreamRequest(config=events_pb.StreamConfig(name="s"))
+            try:
+                c.unary(method, request, events_pb.CreateStreamResponse, 30, headers)
+            except grpc.RpcError as error:
+                return error.code().name, dict(error.trailing_metadata())
+            return "OK", {}
+        code, trailers = relay(proof(1))
+        check(code == "UNAVAILABLE" and "draft-not-run" in trailers, "an older follower is told to try again")
+        clock, _, seconds, *_ = trailers["draft-relay-clock"].split(".")
+        once = proof(seconds, clock)
+        check([relay(once)[0] for _ in range(2)] == ["OK", "UNAUTHENTICATED"], "a proof counts once")
+        check(relay(proof(int(seconds) + 3600, clock))[0] == "UNAVAILABLE", "within its window")
+        check(relay(proof(seconds, "0" * 32))[0] == "UNAVAILABLE", "and in the process that it was made for")
+
+
 main(http_gets_the_same_answers, slow_clients_deadlines_and_cancellation, rights_are_those_of_the_caller,
-     stalled_consumers_hold_up_no_producer,
+     stalled_consumers_hold_up_no_producer, clocks_that_differ_refuse_no_caller,
      catalyst_pull.each_answer_has_its_effect, catalyst_pull.mistakes_are_named,
      dctl_events.places_and_filters_select, catalyst_gaps.more_gaps_than_fit_into_a_message,
      *[catalyst_pull.tokens_end_with_a_restart_and_a_seek,

@@ -42,6 +42,7 @@ static void retire(struct cat_leader *l)
         free_previous(&l->retire);
         memcpy(l->previous, l->clients, sizeof l->clients);
         memset(l->clients, 0, sizeof l->clients);
+        l->clock = (struct rpc_relay_clock){0};
         chassis_post_after(chassis_loop(l->chassis), &l->retire, RETIRE_MS * CHASSIS_NS_PER_MS);
     }
 }

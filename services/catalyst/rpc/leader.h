@@ -13,6 +13,8 @@
 #include <chassis/client.h>
 #include <chassis/consensus.h>
 
+#include "rpc/relay.h"
+
 enum cat_traffic { CAT_TRAFFIC_CALLS, CAT_TRAFFIC_DELIVERIES, CAT_TRAFFICS };
 
 struct cat_leader {
@@ -20,7 +22,8 @@ struct cat_leader {
     size_t users; /* set by the owner: the leader is watched while there are any */
     struct chassis_client *clients[CAT_TRAFFICS], *previous[CAT_TRAFFICS];
     char address[CHASSIS_CONSENSUS_ADDRESS_MAX];
-    uint64_t known_ns; /* when a leader was last known */
+    struct rpc_relay_clock clock; /* of the node that `clients` call */
+    uint64_t known_ns;            /* when a leader was last known */
     struct chassis_timer watch, retire;
 };
 

@@ -46,6 +46,7 @@ struct relay {
     struct cat_relays *all;
     struct chassis_call *call;
     struct chassis_client_stream *stream; /* to the leader; NULL between attempts */
+    const struct chassis_client *client;  /* of the last attempt; it may be freed */
     const char *path;
     enum phase phase;
     enum input input;
@@ -207,6 +208,11 @@ static void on_closed(struct chassis_client_stream *stream, const struct chassis
     } else if (reply->code == 0) {
         succeed(r);
     } else {
+        struct cat_leader *leader = &r->all->leader;
+        if (r->client == leader->clients[CAT_TRAFFIC_CALLS] ||
+            r->client == leader->clients[CAT_TRAFFIC_DELIVERIES]) {
+            rpc_relay_learn_clock(r->call, reply, &leader->clock);
+        }
         bool not_run = r->phase == ASKING && (reply->not_run || client_streams(r->call));
         bool only_reads = r->phase == ASKING && rpc_relay_method(r->call)->idempotent;
         if (status_of(reply) != CHASSIS_NOT_LEADER || !(not_run || only_reads) ||
@@ -308,7 +314,8 @@ static void attempt(struct chassis_timer *timer)
     chassis_arena_init(&arena, NULL, 0, 0);
     struct chassis_call_options options = {
         .parent = r->call, .headers = headers, .on_headers = on_headers};
-    options.n_headers = rpc_relay_headers(r->call, r->path, &arena, headers);
+    options.n_headers = rpc_relay_headers(r->call, r->path, &r->all->leader.clock, &arena, headers);
+    r->client = client;
     r->phase = ASKING;
     int rc = client != NULL ? chassis_stream_open_path(client, r->path, &options, &handlers, r,
                                                        &r->stream, &err)

@@ -1,6 +1,7 @@
 #include "test.h"
 
 #include "rpc/access.h"
+#include "rpc/nonces.h"
 #include "rpc/recent.h"
 #include "rpc/client/retry.h"
 
@@ -72,22 +73,47 @@ static void without_a_secret_nothing_proves(void **state)
     assert_int_equal(check_proof(proof, "/s/M", 1000), CHASSIS_UNAUTHENTICATED);
 }
 
+/* Uses `count` new nonces at that time, or as many as fit. */
+static unsigned use_nonces(struct rpc_nonces *nonces, unsigned count, int64_t wall_s,
+                           int64_t monotonic_s)
+{
+    static uint64_t last = 100;
+    struct rpc_nonce_times times = {wall_s, wall_s, monotonic_s};
+    unsigned n = 0;
+    while (n < count && rpc_nonces_use(nonces, last += 0x9e3779b97f4a7c16, times, &err) == 0) {
+        n++;
+    }
+    return n;
+}
+
 static void many_proofs_are_remembered_and_bounded(void **state)
 {
-    access_with(secret_text);
-    int rc = 0;
-    unsigned n = 0;
-    while (rc == 0 && n < 40000) {
-        chassis_proof_make(V(secret_text), "/s/M", 1000, proof);
-        rc = check_proof(proof, "/s/M", 1000);
-        n += rc == 0;
+    struct rpc_nonces nonces = {0};
+    assert_int_equal(use_nonces(&nonces, 40000, 1000, 0), 32768);
+    assert_int_equal(err.code, CHASSIS_RESOURCE_EXHAUSTED);
+    assert_int_equal(use_nonces(&nonces, 1, 1120, 120), 0);
+    assert_int_equal(use_nonces(&nonces, 40000, 1121, 121), 32768);
+    /* The clock goes back by a day. */
+    assert_int_equal(use_nonces(&nonces, 40000, 1242 - 86400, 242), 32768);
+    rpc_nonces_fini(&nonces);
+}
+
+static void a_jump_of_the_clock_lets_no_proof_count_twice(void **state)
+{
+    enum { NOW = 1800000000, DAY = 86400 };
+    struct rpc_nonces nonces = {0};
+    assert_ok(rpc_nonces_use(&nonces, 2, (struct rpc_nonce_times){NOW, NOW, 0}, &err));
+    use_nonces(&nonces, 1000, NOW + DAY, 1);
+    use_nonces(&nonces, 1000, NOW + 2 * DAY, 2);
+    assert_int_equal(rpc_nonces_use(&nonces, 2, (struct rpc_nonce_times){NOW, NOW + 3, 3}, &err),
+                     CHASSIS_UNAUTHENTICATED);
+    /* It goes back by an hour, and comes to that time again. */
+    for (int64_t s = 0; s < 3600; s += 100) {
+        assert_int_equal(use_nonces(&nonces, 500, NOW - 3600 + s, 4 + s), 500);
     }
-    assert_int_equal(rc, CHASSIS_RESOURCE_EXHAUSTED);
-    assert_int_equal(n, 32768);
-    /* the window has moved on twice */
-    chassis_proof_make(V(secret_text), "/s/M", 1200, proof);
-    assert_ok(check_proof(proof, "/s/M", 1200));
-    assert_int_equal(check_proof(proof, "/s/M", 1200), CHASSIS_UNAUTHENTICATED);
+    assert_int_equal(rpc_nonces_use(&nonces, 2, (struct rpc_nonce_times){NOW, NOW, 3604}, &err),
+                     CHASSIS_UNAUTHENTICATED);
+    rpc_nonces_fini(&nonces);
 }
 
 static void retries_end_when_the_budget_is_spent(void **state)
@@ -141,7 +167,8 @@ int main(void)
         TEST(proof_for_another_method_time_or_secret_is_refused),
         TEST(malformed_proofs_are_refused),
         TEST(without_a_secret_nothing_proves),
-        TEST(many_proofs_are_remembered_and_bounded),
+        cmocka_unit_test(many_proofs_are_remembered_and_bounded),
+        cmocka_unit_test(a_jump_of_the_clock_lets_no_proof_count_twice),
         cmocka_unit_test(retries_end_when_the_budget_is_spent),
         cmocka_unit_test(waits_between_attempts_grow_to_a_second),
         cmocka_unit_test(recent_requests_come_newest_first),
