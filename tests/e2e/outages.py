@@ -103,7 +103,7 @@ def a_member_leaves_a_node_without_a_quorum(running):
     for other in cluster.nodes:
         if other is not node:
             other.kill()
-    wait_for("it moves", lambda: logged(echo, "the node knows no leader"), 12)
+    wait_for("it moves", lambda: any("not confirmed" in r["text"] for r in logged(echo, "lost Blueprint")))
 
 
 def a_node_without_a_quorum_stops_while_calls_wait(running):

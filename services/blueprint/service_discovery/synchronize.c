@@ -10,7 +10,7 @@
 #include "convert.h"
 #include "rpc/guard.h"
 
-enum { CONFIRM_MS = 3000 }; /* longer than a failover */
+enum { CONFIRM_MS = 2000 }; /* longer than a failover, and shorter than the chassis waits */
 
 static void handle(struct bp_sd_sync *s);
 
