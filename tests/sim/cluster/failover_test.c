@@ -169,6 +169,20 @@ static void writes_go_on_within_a_second_of_a_silent_machine(void **state)
     each_seed(cut_leader);
 }
 
+static void cut_leader_until_it_steps_down(void)
+{
+    run_for(chassis_prng_below(&s.c->prng, MS(1000)));
+    s.c->notice = 0;
+    s.c->side[s.leader->index] = 1;
+    run_for(MS(1100));
+    assert_int_not_equal(status_of(s.leader).role, CHASSIS_ROLE_LEADER);
+}
+
+static void a_leader_that_is_cut_off_steps_down_after_the_election_timeout(void **state)
+{
+    each_seed(cut_leader_until_it_steps_down);
+}
+
 static void stall_leader(void)
 {
     chassis_sim_executor_freeze(s.leader->loop, MS(700));
@@ -411,6 +425,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(writes_go_on_within_half_a_second_of_a_killed_leader),
         cmocka_unit_test(writes_go_on_within_a_second_of_a_silent_machine),
+        cmocka_unit_test(a_leader_that_is_cut_off_steps_down_after_the_election_timeout),
         cmocka_unit_test(a_busy_leader_causes_no_election),
         cmocka_unit_test(a_leader_that_hangs_is_replaced_after_the_election_timeout),
         cmocka_unit_test(one_broken_link_deposes_nobody),
