@@ -87,6 +87,13 @@ static int refuse_reused_id(struct apply_entry *e)
                              "request an id of its own");
 }
 
+static int explain_lost_result(struct apply_entry *e)
+{
+    return chassis_error_set(
+        e->proposal != NULL ? &e->proposal->error : NULL, CHASSIS_ALREADY_EXISTS,
+        "this request was applied before, but its answer was too large to keep");
+}
+
 /* If this id was applied before, returns the remembered result, or refuses a command of another
  * request. False if it was not. */
 static bool duplicate_run(struct chassis_consensus *n, struct apply_entry *e,
@@ -102,7 +109,7 @@ static bool duplicate_run(struct chassis_consensus *n, struct apply_entry *e,
             *ret_status = refuse_reused_id(e);
             return true;
         }
-        *ret_status = seen.result_dropped ? CHASSIS_ALREADY_EXISTS : seen.status;
+        *ret_status = seen.result_dropped ? explain_lost_result(e) : seen.status;
         chassis_buf_append_view(ret_result, seen.result);
         chassis_counter_add(n->metrics.duplicates, 1);
         return true;

@@ -1,5 +1,7 @@
 #include "replica/request_digest.h"
 
+#include <chassis/http_route.h>
+
 #include "base/hash.h"
 #include "base/wire.h"
 #include "proto/message.h"
@@ -41,22 +43,43 @@ static uint32_t digest_encoded(const ProtobufCMessageDescriptor *type, struct ch
     return add_number(ordered, unordered);
 }
 
-static uint32_t digest_request(const struct chassis_call *call)
-{
-    const ProtobufCMessage *message = chassis_call_request(call);
-    if (message == NULL || chassis_call_method(call)->request == NULL) {
-        return add_bytes(0, chassis_call_encoded(call));
-    }
-    struct chassis_buf encoded = {0};
-    chassis_message_encode(message, &encoded);
-    uint32_t digest = digest_encoded(message->descriptor, chassis_buf_view(&encoded));
-    chassis_buf_fini(&encoded);
-    return digest;
-}
-
 static uint32_t not_zero(uint32_t digest)
 {
     return digest != 0 ? digest : 1;
+}
+
+uint32_t replica_digest_message(const void *message)
+{
+    const ProtobufCMessage *m = message;
+    struct chassis_buf encoded = {0};
+    chassis_message_encode(m, &encoded);
+    uint32_t digest = digest_encoded(m->descriptor, chassis_buf_view(&encoded));
+    chassis_buf_fini(&encoded);
+    return not_zero(digest);
+}
+
+static uint32_t digest_route(const struct chassis_call *call)
+{
+    const struct chassis_http_request *request = chassis_call_request(call);
+    uint32_t crc = add_bytes(add_bytes(0, chassis_view_str(request->path)), request->body);
+    const char *name;
+    for (size_t i = 0; (name = chassis_http_query_name(call, i)) != NULL; i++) {
+        crc = add_bytes(crc, chassis_view_str(name));
+        crc = add_bytes(crc, chassis_view_str(chassis_http_query(call, name)));
+    }
+    return crc;
+}
+
+static uint32_t digest_request(const struct chassis_call *call)
+{
+    const struct chassis_method *method = chassis_call_method(call);
+    const void *message = chassis_call_request(call);
+    if (method->request == NULL && strcmp(method->service, "http") == 0) {
+        return digest_route(call);
+    }
+    return message != NULL && method->request != NULL
+               ? replica_digest_message(message)
+               : replica_digest_bytes(chassis_call_encoded(call));
 }
 
 uint32_t replica_digest_call(const struct chassis_call *call, uint32_t command_id)

@@ -33,6 +33,19 @@ def another_write_with_the_same_id_is_refused(running):
               "the same request in JSON gets the first answer")
 
 
+def a_repetition_says_if_the_first_answer_was_too_large_to_keep(running):
+    with client(running.service("blueprint").address) as c:
+        c.set("large", "x" * 2000)
+        kind = {"type_url": VALUE}
+        request = kv_pb.TxnRequest(success=[{"get": {"key": "large", "value": kind}},
+                                            {"delete": {"key": "large", "value": kind}}])
+
+        def take():
+            return c.unary(f"{c.KV}/Txn", request, kv_pb.TxnResponse, metadata=SAME)
+        take()
+        refused(take, "ALREADY_EXISTS", "was applied before", "a transaction that read 2 kB")
+
+
 def a_service_on_the_kit_remembers_the_request_over_a_restart(running):
     counter = running.service("counter")
 
@@ -49,4 +62,5 @@ def a_service_on_the_kit_remembers_the_request_over_a_restart(running):
     check(add(1) == 1, "the first request still counts once")
 
 
-main(another_write_with_the_same_id_is_refused, a_service_on_the_kit_remembers_the_request_over_a_restart)
+main(another_write_with_the_same_id_is_refused, a_service_on_the_kit_remembers_the_request_over_a_restart,
+     a_repetition_says_if_the_first_answer_was_too_large_to_keep)
