@@ -44,10 +44,20 @@ static enum chassis_check_state check(void *data, struct chassis_buf *ret_why)
     return CHASSIS_CHECK_DEGRADED;
 }
 
+static enum chassis_check_state check_diverged(void *gauge, struct chassis_buf *ret_why)
+{
+    if (chassis_gauge_value(gauge) == 0) {
+        return CHASSIS_CHECK_OK;
+    }
+    chassis_buf_append_str(ret_why, "its events differ from the leader's: replace this node");
+    return CHASSIS_CHECK_DEGRADED;
+}
+
 void drs_health_start(struct drs_node *node, struct chassis *c)
 {
     node->failing_sources = (struct drs_failing){.node = node, .kind = DRS_KIND_SOURCE};
     node->failing_reactions = (struct drs_failing){.node = node, .kind = DRS_KIND_REACTION};
     chassis_with_check(c, "sources", check, &node->failing_sources);
     chassis_with_check(c, "reactions", check, &node->failing_reactions);
+    chassis_with_check(c, "diverged", check_diverged, drs_metrics_diverged());
 }

@@ -140,7 +140,7 @@ void drs_metrics_sample(struct drs_node *node)
     chassis_arena_fini(&s.arena);
 }
 
-static struct chassis_gauge *diverged_gauge(void)
+struct chassis_gauge *drs_metrics_diverged(void)
 {
     return chassis_gauge("drasi_diverged", "1 on a node whose events differ from the leader's.",
                          NULL, 0);
@@ -148,12 +148,12 @@ static struct chassis_gauge *diverged_gauge(void)
 
 static void diverged(void *data, uint64_t events)
 {
-    if (chassis_gauge_value(diverged_gauge()) == 0) {
+    if (chassis_gauge_value(drs_metrics_diverged()) == 0) {
         chassis_log_error(chassis_log_module("drasi"),
                           "the events of this node differ from the leader's: replace the node",
                           chassis_f_u64("events", events));
     }
-    chassis_gauge_set(diverged_gauge(), 1);
+    chassis_gauge_set(drs_metrics_diverged(), 1);
 }
 
 static void timers_ran(void *histogram, int64_t late_ns, size_t n)
@@ -165,7 +165,7 @@ static void timers_ran(void *histogram, int64_t late_ns, size_t n)
 
 struct drs_machine_hooks drs_metrics_hooks(void)
 {
-    diverged_gauge();
+    drs_metrics_diverged();
     return (struct drs_machine_hooks){
         .timers_ran = timers_ran,
         .diverged = diverged,

@@ -151,6 +151,7 @@ void drs_health_start(struct drs_node *node, struct chassis *c);
 
 /* metrics.c. Samples are taken on a worker, one at a time. */
 struct drs_machine_hooks drs_metrics_hooks(void);
+struct chassis_gauge *drs_metrics_diverged(void);
 void drs_metrics_sample(struct drs_node *node);
 
 #endif
