@@ -18,9 +18,9 @@ class Site:
             running.add(node)
         self.lan.start()
 
-    def finds(self, text, wanted, *words):
+    def finds(self, text, wanted, *words, **options):
         return finds(text, ",".join(node.address for node in self.lan.nodes), wanted,
-                     f"--cluster-secret={self.lan.secret}", "--ignore=no-access-rules", *words)
+                     f"--cluster-secret={self.lan.secret}", "--ignore=no-access-rules", *words, **options)
 
     def lists(self, text, one_may_fail, warning=""):
         def listed():
@@ -64,6 +64,22 @@ def a_node_without_its_data_is_named(running):
         "it is not connected", ["!node-down/blueprint/n3"])[0]["text"], 60, 0.3), "it has lost its data")
 
 
+def stopped_services_are_no_dead_machine(running):
+    site = Site(running)
+    lan = site.lan
+    members = ",".join(f"{m.name}@{m.host}:2220" for m in lan.machines)
+    brokers = [running.add(Service(m, "catalyst", [
+        f"--raft.node-id={m.name}", f"--raft.members={members}", f"--raft.secret_file={lan.secret}",
+        "--catalyst.replicated=true", *lan.security(m)], ports={"rpc": 2220})).spawn() for m in lan.machines]
+    env = {"DRAFT_EVENTS_ENDPOINT": ",".join(broker.address for broker in brokers)}
+    site.finds("all is well", [], env=env)
+    brokers[2].stop()
+    lan.nodes[2].stop()
+    (found,) = site.finds("both are stopped on one machine", ["!machine-down/n3"], env=env)
+    check(found["text"].startswith("No service runs") and found["reason"].endswith("blueprint, catalyst"),
+          "which still answers")
+
+
 def a_stopped_fuse_is_missed(running):
     site = Site(running)
     fuses = [running.add(Service(machine, "fuse", [site.lan.entrypoint(site.lan.nodes),
@@ -80,4 +96,4 @@ def a_stopped_fuse_is_missed(running):
 
 hosts.enter()
 main(a_voter_with_a_full_disk_does_not_count, a_broken_link_between_followers_is_named,
-     a_node_without_its_data_is_named, a_stopped_fuse_is_missed)
+     a_node_without_its_data_is_named, stopped_services_are_no_dead_machine, a_stopped_fuse_is_missed)

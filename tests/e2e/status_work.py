@@ -9,7 +9,7 @@ import lib  # noqa: F401
 import draco
 import drasi
 from door import Door
-from e2e import ALL, check, dctl_ok, main, processes, wait_for
+from e2e import ALL, check, dctl, dctl_ok, main, processes, wait_for
 from findings import finds
 
 OFTEN = "--service.report_interval=200ms"
@@ -146,6 +146,7 @@ def a_service_says_that_it_is_not_registered(running):
     echo = running.service("echo", [f"--service.entrypoint=http://{blueprint.address}", OFTEN])
     status, body = readyz(echo, "?registered")
     check(status == 503 and body["registered"] is False, f"before its first registration: {body}")
+    check(dctl(None, "probe", echo.url("/readyz?registered")).code != 0, "dctl probe sees that")
     check("has not registered" in wait_for("the check", lambda: problem(echo, "registry")), "it is degraded")
     check(readyz(echo)[0] == 200, "and ready")
     blueprint.start()

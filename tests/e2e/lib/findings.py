@@ -8,12 +8,13 @@ def findings(endpoint, *words, **options):
     return {"!" * (f["severity"] == "error") + f["id"]: f["reason"] for f in done.json()["findings"]}
 
 
-def finds(text, endpoint, wanted, *words, seconds=60):
+def finds(text, endpoint, wanted, *words, seconds=60, **options):
     """Waits until the ids are exactly these, and returns the findings."""
     seen = []
 
     def matches():
-        done = dctl(endpoint, "status", "-o", "json", "--timeout=30s", "--ignore=disk-full", *words)
+        done = dctl(endpoint, "status", "-o", "json", "--timeout=30s", "--ignore=disk-full", *words,
+                    **options)
         seen[:] = done.json()["findings"]
         return {"!" * (f["severity"] == "error") + f["id"] for f in seen} == set(wanted)
     try:
