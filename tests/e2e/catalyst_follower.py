@@ -20,6 +20,7 @@ with mock.patch.object(e2e, "main"):
     import catalyst_consumers
     import catalyst_engines
     import catalyst_gaps
+    import catalyst_members
     import catalyst_pull
     import dctl_events
     import events
@@ -218,6 +219,8 @@ main(http_gets_the_same_answers, slow_clients_deadlines_and_cancellation, rights
      catalyst_pull.each_answer_has_its_effect, catalyst_pull.mistakes_are_named,
      dctl_events.places_and_filters_select, catalyst_gaps.more_gaps_than_fit_into_a_message,
      *[catalyst_pull.tokens_end_with_a_restart_and_a_seek,
+       catalyst_members.a_new_version_widens_its_group,
+       catalyst_members.a_rule_that_takes_a_subscribers_events_is_reported,
        catalyst_pull.a_bad_event_does_not_take_others_with_it,
        catalyst_pull.a_pull_waits, catalyst_pull.the_example_is_killed_at_random,
        dctl_events.every_verb_speaks_every_format, dctl_events.what_is_printed_can_be_read_back,
