@@ -3,7 +3,7 @@ add_subdirectory(base)      # L0
 foreach(module log metrics os                        # L1
                config loop store proto auth record   # L2
                fetch trace access zones
-               journal rpc verifier otlp             # L3
+               journal net rpc verifier otlp         # L3
                http consensus broker platform        # L4
                extension cache probe
                streams                               # L5

@@ -178,13 +178,6 @@ function(chassis_script_test)
     chassis_test_properties(${ARG_KIND} ${ARG_NAME} "${ARG_TIMEOUT}")
 endfunction()
 
-# A second run of a test, in which the HTTP server serves gRPC in place of gRPC's own.
-function(chassis_one_port_test)
-    cmake_parse_arguments(ARG "" "NAME;KIND" "COMMAND" ${ARGN})
-    chassis_script_test(NAME one-port/${ARG_NAME} KIND ${ARG_KIND} COMMAND ${ARG_COMMAND})
-    set_property(TEST ${ARG_KIND}/one-port/${ARG_NAME} APPEND PROPERTY ENVIRONMENT DRAFT_TEST_ONE_PORT=1)
-endfunction()
-
 function(chassis_fuzz)
     cmake_parse_arguments(ARG "" "NAME;CORPUS" "SOURCES;DEPS;LIBS" ${ARGN})
     set(target fuzz_${ARG_NAME})

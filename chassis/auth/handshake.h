@@ -39,4 +39,10 @@ struct chassis_handshake *chassis_handshake_start(struct chassis_handshake_clien
 enum chassis_handshake_state chassis_handshake_step(struct chassis_handshake *handshake);
 void chassis_handshake_free(struct chassis_handshake *handshake);
 
+/* Give a context of OpenSSL its authorities and its own certificate, from PEM. */
+struct ssl_ctx_st;
+bool chassis_auth_ssl_trust(struct ssl_ctx_st *context, struct chassis_view ca);
+bool chassis_auth_ssl_show(struct ssl_ctx_st *context, struct chassis_view certificate,
+                           struct chassis_view key);
+
 #endif

@@ -42,12 +42,6 @@ void chassis_auth_date_text(int64_t time_s, char out[32]);
 /* Sets the polling interval of identities. For tests. */
 void chassis_auth_look_every_ms(unsigned ms);
 
-/* Give a context of OpenSSL its authorities and its own certificate, from PEM. */
-struct ssl_ctx_st;
-bool chassis_auth_ssl_trust(struct ssl_ctx_st *context, struct chassis_view ca);
-bool chassis_auth_ssl_show(struct ssl_ctx_st *context, struct chassis_view certificate,
-                           struct chassis_view key);
-
 /* Ed25519 (RFC 8032). */
 void chassis_auth_sign(const struct chassis_auth_key *key, struct chassis_view message,
                        uint8_t ret_signature[CHASSIS_AUTH_SIGNATURE_LEN]);

@@ -9,5 +9,5 @@ chassis_module(NAME consensus LAYER 4
             checkpoint_names.c proof.c recover.c staging.c survivor.c convert.c records.c
             configuration.c duty.c enter.c member_table.c members.c reconcile.c requests.c small_file.c
             founding.c proposal.c verify.c connection.c link.c link_accept.c link_dial.c transport_tcp.c
-    DEPS base log metrics os loop store journal proto auth rpc
+    DEPS base log metrics os loop store journal proto auth net rpc
     LIBS outside::raft)

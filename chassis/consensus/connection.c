@@ -1,15 +1,11 @@
 #include "consensus/connection.h"
 
-#include <errno.h>
-#include <netinet/tcp.h>
 #include <stdlib.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #include "base/assert.h"
 #include "base/prng.h"
 #include "consensus/frame.h"
-#include "rpc/socket/divert.h"
+#include "net/first_bytes.h"
 
 enum {
     PREFACE_LEN = 32,
@@ -22,7 +18,7 @@ enum {
     UNTRUSTED_BYTES = 64 << 10,
     UNTRUSTED_READ_BYTES = 4 << 10, /* frames follow the ping, and must not count as untrusted */
     READ_BYTES = 64 << 10,
-    KEPT_BYTES = 256 << 10, /* a larger buffer is freed when it is empty at a tick */
+    KEPT_BYTES = 512 << 10, /* a larger buffer is freed when it is empty at a tick */
 };
 
 static struct chassis_executor *executor_of(const struct connection *c)
@@ -39,7 +35,7 @@ static void make_preface(const struct connection *c, uint8_t out[PREFACE_LEN])
 {
     static const char plain[PREFACE_LEN] = "draft peer protocol 1 plain\r\n\r\n";
     static const char secure[PREFACE_LEN] = "draft peer protocol 1 tls13\r\n\r\n";
-    out[0] = RPC_DIVERT_BYTE;
+    out[0] = NET_PEER_BYTE;
     memcpy(out + 1, c->o.tls != NULL ? secure : plain, PREFACE_LEN - 1);
 }
 
@@ -47,9 +43,7 @@ static void make_preface(const struct connection *c, uint8_t out[PREFACE_LEN])
 
 static void release(struct connection *c)
 {
-    chassis_tls_session_free(c->tls);
     chassis_buf_fini(&c->in);
-    chassis_buf_fini(&c->out);
     chassis_buf_fini(&c->record);
     free(c);
 }
@@ -62,10 +56,7 @@ void connection_close(struct connection *c)
     c->state = CONNECTION_CLOSED;
     chassis_list_remove(&c->link);
     chassis_cancel(executor_of(c), &c->timer);
-    if (c->socket.fd >= 0) {
-        (void)chassis_socket_watch(c->o.loop, &c->socket, 0);
-        close(c->socket.fd);
-    }
+    net_connection_close(&c->net);
     if (!c->reporting) {
         release(c);
     }
@@ -86,80 +77,46 @@ static void finish_report(struct connection *c, int rc, const struct chassis_err
 
 /* --- sending ----------------------------------------------------------------------------------- */
 
-/* The reader reports it, after what has still arrived. */
-static void stop_sending(struct connection *c, int error)
+/* The first bytes that the socket takes show that it is connected. */
+static void note_connected(struct connection *c)
 {
-    c->error = error;
-    (void)shutdown(c->socket.fd, SHUT_WR);
-}
-
-/* A socket that is still connecting takes nothing. So the first send tells how that has ended. */
-static void flush(struct connection *c)
-{
-    if (c->sent < c->out.len && c->error == 0) {
-        ssize_t n = send(c->socket.fd, c->out.data + c->sent, c->out.len - c->sent,
-                         MSG_NOSIGNAL | MSG_DONTWAIT);
-        if (n < 0 && errno != EAGAIN && errno != EINTR) {
-            stop_sending(c, -errno);
-        }
-        if (n > 0 && c->state == CONNECTION_CONNECTING) {
-            c->state = CONNECTION_PREFACE;
-            set_timer(c, HANDSHAKE_MS);
-        }
-        c->sent += n > 0 ? (size_t)n : 0;
+    if (c->state == CONNECTION_CONNECTING && c->net.state != NET_CONNECTING) {
+        c->state = CONNECTION_PREFACE;
+        set_timer(c, HANDSHAKE_MS);
     }
-    if (c->sent == c->out.len || c->error != 0) {
-        c->sent = c->out.len = 0;
-    }
-    bool more = c->out.len != 0 || c->refused;
-    (void)chassis_socket_watch(c->o.loop, &c->socket,
-                               CHASSIS_SOCKET_READ | (more ? CHASSIS_SOCKET_WRITE : 0));
 }
 
 int connection_send(struct connection *c, enum record_type type, struct chassis_view body)
 {
-    struct chassis_buf *to = c->tls != NULL ? &c->record : &c->out;
-    if (c->error != 0) {
+    if (c->net.error != 0) {
         return CHASSIS_UNAVAILABLE;
     }
-    if (type == RECORD_FRAME && c->out.len != 0) {
-        c->refused = true;
+    if (type == RECORD_FRAME && net_connection_unsent(&c->net) != 0) {
+        net_connection_want_write(&c->net, true);
         return CHASSIS_RESOURCE_EXHAUSTED;
     }
-    chassis_buf_append_byte(to, (uint8_t)type);
-    chassis_buf_append_le32(to, (uint32_t)body.len);
-    chassis_buf_append_view(to, body);
-    if (c->tls != NULL && !chassis_tls_session_send(c->tls, chassis_buf_view(to), &c->out)) {
-        stop_sending(c, -EPROTO);
-    }
+    chassis_buf_append_byte(&c->record, (uint8_t)type);
+    chassis_buf_append_le32(&c->record, (uint32_t)body.len);
+    chassis_buf_append_view(&c->record, body);
+    net_connection_write(&c->net, chassis_buf_view(&c->record));
     c->record.len = 0;
     c->has_sent = true;
-    flush(c);
     return 0;
 }
 
 /* --- receiving --------------------------------------------------------------------------------- */
 
-/* `*ret_len` is 0 if there is nothing to read. */
-static int receive(struct connection *c, uint8_t *to, size_t room, size_t *ret_len,
-                   struct chassis_error *err)
+static int receive(struct connection *c, size_t max, struct chassis_error *err)
 {
-    ssize_t n = recv(c->socket.fd, to, room, MSG_DONTWAIT);
-    int error = n < 0 ? -errno : 0;
-    *ret_len = n > 0 ? (size_t)n : 0;
-    if (n > 0) {
+    uint64_t before = c->net.received;
+    int rc = net_connection_read(&c->net, &c->in, max, err);
+    if (c->net.received != before) {
         c->silent_s = 0;
-        c->received += c->state != CONNECTION_TRUSTED ? (size_t)n : 0;
-        return c->received <= UNTRUSTED_BYTES
-                   ? 0
-                   : chassis_error_set(err, CHASSIS_MALFORMED, "too many bytes before a hello");
     }
-    if (error == -EAGAIN || error == -EINTR) {
-        return 0;
+    if (rc == 0 && c->state != CONNECTION_TRUSTED && c->net.received > UNTRUSTED_BYTES) {
+        return chassis_error_set(err, CHASSIS_MALFORMED, "too many bytes before a hello");
     }
-    error = c->error != 0 ? c->error : error;
-    return chassis_error_set(err, CHASSIS_UNAVAILABLE, "%s",
-                             error != 0 ? chassis_status_text(error) : "the connection was closed");
+    return rc;
 }
 
 static void notify(struct connection *c, void (*event)(struct connection *c))
@@ -175,28 +132,14 @@ static void set_open(struct connection *c)
     notify(c, c->events->opened);
 }
 
-static int decrypt(struct connection *c, struct chassis_view bytes, struct chassis_error *err)
-{
-    size_t before = c->out.len;
-    int rc = chassis_tls_session_receive(c->tls, bytes, &c->in, &c->out, err);
-    if (c->out.len != before) {
-        flush(c);
-    }
-    if (rc == 0 && c->state == CONNECTION_SECURING && chassis_tls_session_is_open(c->tls)) {
-        set_open(c);
-    }
-    return rc;
-}
-
-static int after_preface(struct connection *c, const uint8_t *preface, struct chassis_error *err)
+static int after_preface(struct connection *c, struct chassis_error *err)
 {
     if (c->dialed) {
         memcpy(c->challenge, c->in.data + PREFACE_LEN, sizeof c->challenge);
     } else {
         chassis_base_random_bytes(c->challenge, sizeof c->challenge);
-        chassis_buf_append(&c->out, preface, PREFACE_LEN);
-        chassis_buf_append(&c->out, c->challenge, sizeof c->challenge);
-        flush(c);
+        chassis_buf_append(&c->in, c->challenge, sizeof c->challenge); /* after the same preface */
+        net_connection_write(&c->net, chassis_buf_view(&c->in));
     }
     c->in.len = 0;
     c->state = CONNECTION_SECURING;
@@ -208,25 +151,22 @@ static int after_preface(struct connection *c, const uint8_t *preface, struct ch
         set_open(c);
         return 0;
     }
-    int rc = chassis_tls_session_new(c->o.tls, !c->dialed, &c->tls, err);
-    return rc != 0 ? rc : decrypt(c, chassis_view(NULL, 0), err);
+    return net_connection_start_tls(&c->net, c->o.tls, !c->dialed, err);
 }
 
 static int read_preface(struct connection *c, struct chassis_error *err)
 {
     uint8_t preface[PREFACE_LEN];
-    size_t whole = PREFACE_LEN + (c->dialed ? sizeof c->challenge : 0), n = 0;
-    chassis_buf_reserve(&c->in, whole);
-    int rc = receive(c, c->in.data + c->in.len, whole - c->in.len, &n, err);
+    size_t whole = PREFACE_LEN + (c->dialed ? sizeof c->challenge : 0);
+    int rc = receive(c, whole - c->in.len, err);
     if (rc != 0) {
         return rc;
     }
-    c->in.len += n;
     make_preface(c, preface);
     if (memcmp(c->in.data, preface, c->in.len < PREFACE_LEN ? c->in.len : PREFACE_LEN) != 0) {
         return chassis_error_set(err, CHASSIS_MALFORMED, "it speaks another protocol");
     }
-    return c->in.len == whole ? after_preface(c, preface, err) : 0;
+    return c->in.len == whole ? after_preface(c, err) : 0;
 }
 
 static int report_records(struct connection *c, struct chassis_error *err)
@@ -251,34 +191,28 @@ static int report_records(struct connection *c, struct chassis_error *err)
 /* One read for each iteration, so that a busy peer cannot keep the loop. */
 static int read_records(struct connection *c, struct chassis_error *err)
 {
-    struct chassis_buf *to = c->tls != NULL ? &c->record : &c->in;
-    bool trusted = c->state == CONNECTION_TRUSTED;
-    chassis_buf_reserve(to, trusted ? READ_BYTES - 1 : UNTRUSTED_READ_BYTES);
-    size_t n = 0, room = trusted ? to->cap - to->len - 1 : UNTRUSTED_READ_BYTES;
-    int rc = receive(c, to->data + to->len, room, &n, err);
-    if (rc != 0 || n == 0) {
+    int rc = receive(c, c->state == CONNECTION_TRUSTED ? READ_BYTES : UNTRUSTED_READ_BYTES, err);
+    if (rc != 0) {
         return rc;
     }
-    if (c->tls != NULL) { /* it copies the bytes before anything is sent */
-        rc = decrypt(c, chassis_view(to->data, n), err);
-    } else {
-        c->in.len += n;
+    if (c->state == CONNECTION_SECURING && c->net.state == NET_OPEN) {
+        set_open(c);
     }
-    return rc != 0 ? rc : report_records(c, err);
+    return report_records(c, err);
 }
 
 static void on_ready(struct chassis_socket *socket, unsigned events)
 {
-    struct connection *c = chassis_container_of(socket, struct connection, socket);
+    struct connection *c = chassis_container_of(socket, struct connection, net.socket);
     struct chassis_error err;
     int rc = 0;
     chassis_error_clear(&err);
     c->reporting = true;
     if ((events & CHASSIS_SOCKET_WRITE) != 0) {
-        flush(c);
-        if (c->refused && c->out.len == 0) {
-            c->refused = false;
-            flush(c);
+        net_connection_flush(&c->net);
+        note_connected(c);
+        if (c->net.wants_write && net_connection_unsent(&c->net) == 0) {
+            net_connection_want_write(&c->net, false);
             c->events->writable(c);
         }
     }
@@ -304,12 +238,11 @@ static int tick(struct connection *c, struct chassis_error *err)
         return chassis_error_set(err, CHASSIS_DEADLINE_EXCEEDED, "it was silent for %d s",
                                  SILENT_S);
     }
-    if (!c->has_sent && c->out.len == 0) {
+    if (!c->has_sent && net_connection_unsent(&c->net) == 0) {
         (void)connection_send(c, RECORD_PING, chassis_view(NULL, 0));
     }
     c->has_sent = false;
     shrink(&c->in);
-    shrink(&c->out);
     shrink(&c->record);
     set_timer(c, TICK_MS);
     return 0;
@@ -320,10 +253,11 @@ static void on_timer(struct chassis_timer *timer)
     struct connection *c = chassis_container_of(timer, struct connection, timer);
     struct chassis_error err = {0};
     c->reporting = true;
-    int rc = c->state == CONNECTION_TRUSTED ? tick(c, &err)
-             : c->error != 0
-                 ? chassis_error_set(&err, CHASSIS_UNAVAILABLE, "%s", chassis_status_text(c->error))
-                 : chassis_error_set(&err, CHASSIS_DEADLINE_EXCEEDED, "no answer in time");
+    int rc =
+        c->state == CONNECTION_TRUSTED ? tick(c, &err)
+        : c->net.error != 0
+            ? chassis_error_set(&err, CHASSIS_UNAVAILABLE, "%s", chassis_status_text(c->net.error))
+            : chassis_error_set(&err, CHASSIS_DEADLINE_EXCEEDED, "no answer in time");
     finish_report(c, rc, &err);
 }
 
@@ -335,65 +269,48 @@ void connection_trust(struct connection *c)
 
 bool connection_is_with(const struct connection *c, const char *host)
 {
-    return c->tls == NULL || chassis_tls_session_is_with(c->tls, host);
+    return c->net.tls == NULL || net_tls_is_with(c->net.tls, host);
 }
 
 /* --- the beginning ----------------------------------------------------------------------------- */
 
-static void set_option(int fd, int option, int value)
+/* After an error it ends in the next iteration. */
+static void begin(struct connection *c, enum connection_state state, uint64_t limit_ms)
 {
-    (void)setsockopt(fd, IPPROTO_TCP, option, &value, sizeof value);
+    c->state = state;
+    net_connection_limit_unacknowledged(&c->net, UNACKNOWLEDGED_MS);
+    set_timer(c, net_connection_attach(&c->net, c->o.loop, on_ready) == 0 ? limit_ms : 0);
 }
 
-/* With an `error` it ends in the next iteration. */
-static struct connection *connection_new(const struct connection_options *options, int fd,
-                                         int error, const struct connection_events *events,
-                                         void *data)
+static struct connection *connection_new(const struct connection_options *options,
+                                         const struct connection_events *events, void *data)
 {
     struct connection *c = chassis_base_alloc(sizeof *c);
-    *c = (struct connection){.events = events,
-                             .data = data,
-                             .o = *options,
-                             .socket = {.fd = fd, .ready = on_ready},
-                             .timer.run = on_timer,
-                             .error = error};
+    *c = (struct connection){.events = events, .data = data, .o = *options, .timer.run = on_timer};
     chassis_list_init(&c->link);
-    if (error == 0) {
-        set_option(fd, TCP_NODELAY, 1);
-        set_option(fd, TCP_USER_TIMEOUT, UNACKNOWLEDGED_MS);
-        c->error = chassis_socket_watch(c->o.loop, &c->socket, CHASSIS_SOCKET_READ);
-    }
     return c;
 }
 
 struct connection *connection_dial(const struct connection_options *options,
-                                   const union chassis_address *address,
+                                   const union net_address *address,
                                    const struct connection_events *events, void *data)
 {
-    socklen_t len = address->any.sa_family == AF_INET ? sizeof address->v4 : sizeof address->v6;
-    int fd = socket(address->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    int error = fd < 0 ? -errno : 0;
-    if (fd >= 0) {
-        set_option(fd, TCP_DEFER_ACCEPT, 1); /* the handshake's last packet brings the preface */
-        error = connect(fd, &address->any, len) == 0 || errno == EINPROGRESS ? 0 : -errno;
-    }
-    struct connection *c = connection_new(options, fd, error, events, data);
+    uint8_t preface[PREFACE_LEN];
+    struct connection *c = connection_new(options, events, data);
     c->dialed = true;
-    set_timer(c, c->error == 0 ? CONNECT_MS : 0);
-    if (c->error == 0) {
-        uint8_t preface[PREFACE_LEN];
-        make_preface(c, preface);
-        chassis_buf_append(&c->out, preface, sizeof preface);
-        flush(c);
-    }
+    net_connection_dial(&c->net, address);
+    begin(c, CONNECTION_CONNECTING, CONNECT_MS);
+    make_preface(c, preface);
+    net_connection_write(&c->net, chassis_view(preface, sizeof preface));
+    note_connected(c);
     return c;
 }
 
 struct connection *connection_accept(const struct connection_options *options, int fd,
                                      const struct connection_events *events, void *data)
 {
-    struct connection *c = connection_new(options, fd, 0, events, data);
-    c->state = CONNECTION_PREFACE;
-    set_timer(c, c->error == 0 ? HANDSHAKE_MS : 0);
+    struct connection *c = connection_new(options, events, data);
+    net_connection_init(&c->net, fd);
+    begin(c, CONNECTION_PREFACE, HANDSHAKE_MS);
     return c;
 }

@@ -15,10 +15,8 @@
 #ifndef CHASSIS_CONSENSUS_CONNECTION_H
 #define CHASSIS_CONSENSUS_CONNECTION_H
 
-#include "auth/session.h"
 #include "base/list.h"
-#include "loop/lookup.h"
-#include "loop/socket.h"
+#include "net/connection.h"
 
 enum { CONNECTION_CHALLENGE_LEN = 16 };
 
@@ -50,7 +48,7 @@ struct connection_events {
 
 struct connection_options {
     struct chassis_loop *loop;
-    struct chassis_tls_context *tls; /* NULL = plaintext */
+    struct net_tls_context *tls; /* NULL = plaintext */
 };
 
 struct connection {
@@ -59,25 +57,20 @@ struct connection {
     struct chassis_list link;
 
     struct connection_options o;
-    struct chassis_socket socket;
+    struct net_connection net;
     struct chassis_timer timer; /* the deadline; once it is trusted, every second */
-    struct chassis_tls_session *tls;
     enum connection_state state;
     uint8_t challenge[CONNECTION_CHALLENGE_LEN];
-    struct chassis_buf in, out, record;
-    size_t sent;     /* of `out` */
-    size_t received; /* while it is not trusted */
-    int error;       /* -errno of connecting or sending */
+    struct chassis_buf in, record;
     unsigned silent_s;
     bool dialed;
     bool reporting; /* an event may be running */
-    bool refused;   /* a send, so `writable` is due */
     bool has_sent;  /* in this second */
 };
 
 /* No event runs inside these two. */
 struct connection *connection_dial(const struct connection_options *options,
-                                   const union chassis_address *address,
+                                   const union net_address *address,
                                    const struct connection_events *events, void *data);
 struct connection *connection_accept(const struct connection_options *options, int fd,
                                      const struct connection_events *events, void *data);

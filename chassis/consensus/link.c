@@ -64,7 +64,7 @@ void link_free(struct link *l)
     show(l, false);
     connection_close(l->connection);
     connection_close(l->attempt);
-    chassis_lookup_cancel(l->lookup);
+    net_lookup_cancel(l->lookup);
     chassis_cancel(l->t->self.loop, &l->timer);
     free(l);
 }

@@ -16,7 +16,6 @@
 #include "base/prng.h"
 #include "consensus/connection.h"
 #include "consensus/hello.h"
-#include "rpc/socket/divert.h"
 
 enum link_state { LINK_DOWN, LINK_TCP, LINK_GRPC };
 
@@ -48,20 +47,19 @@ struct link {
     struct hello hello; /* of the attempt, once that is open */
     struct chassis_timer timer;
     unsigned attempts; /* since it was up */
-    struct chassis_lookup *lookup;
-    struct chassis_addresses addresses; /* the last that were found */
-    unsigned at, tried;                 /* the address in use; how many have failed in a row */
-    bool reached;                       /* by an attempt, since the last connection ended */
+    struct net_lookup *lookup;
+    struct net_addresses addresses; /* the last that were found */
+    unsigned at, tried;             /* the address in use; how many have failed in a row */
+    bool reached;                   /* by an attempt, since the last connection ended */
 };
 
 struct tcp_transport {
     struct chassis_transport base;
     struct chassis_transport *grpc;
     struct chassis_logger *log;
-    struct chassis_tls_context tls;
+    struct net_tls_context tls;
     struct connection_options connections;
     bool grpc_only; /* TLS without authorities of its own */
-    struct rpc_diversion diversion;
     /* Set by start. */
     struct chassis_transport_self self;
     struct chassis_buf secret;

@@ -110,9 +110,9 @@ static void on_arrival(struct chassis_task *task)
 }
 
 /* The rate bounds the time that handshakes of TLS take from the loop. */
-void link_accept_take(struct rpc_diversion *diversion, int fd)
+void link_accept_take(void *transport, int fd)
 {
-    struct tcp_transport *t = chassis_container_of(diversion, struct tcp_transport, diversion);
+    struct tcp_transport *t = transport;
     uint64_t now_ns = chassis_os_monotonic_ns();
     pthread_mutex_lock(&t->lock);
     if (now_ns - t->second_ns >= CHASSIS_NS_PER_S) {

@@ -12,8 +12,8 @@
 
 enum { LINK_STRANGERS_MAX = 32 };
 
-/* The transport's diversion; on a server's thread. */
-void link_accept_take(struct rpc_diversion *diversion, int fd);
+/* For struct net_peers; on a listener's thread. */
+void link_accept_take(void *transport, int fd);
 /* On the loop. Starting twice is fine. */
 void link_accept_start(struct tcp_transport *t);
 void link_accept_stop(struct tcp_transport *t);

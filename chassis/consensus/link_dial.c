@@ -150,7 +150,7 @@ static void connect_now(struct link *l)
 
 /* --- addresses --------------------------------------------------------------------------------- */
 
-static bool has_address(const struct chassis_addresses *list, const union chassis_address *wanted,
+static bool has_address(const struct net_addresses *list, const union net_address *wanted,
                         unsigned *ret_at)
 {
     for (unsigned i = 0; i < list->n; i++) {
@@ -163,7 +163,7 @@ static bool has_address(const struct chassis_addresses *list, const union chassi
 }
 
 /* If a lookup fails, the last addresses stay: the resolver may have died with another machine. */
-static void on_found(void *data, const struct chassis_addresses *found, const char *why)
+static void on_found(void *data, const struct net_addresses *found, const char *why)
 {
     struct link *l = data;
     struct chassis_error err = {0};
@@ -190,8 +190,8 @@ static void on_timer(struct chassis_timer *timer)
     if (l->attempt != NULL || !link_needs_attempt(l)) {
         return;
     }
-    if (l->lookup == NULL && !chassis_lookup_numeric(&l->address, &l->addresses)) {
-        l->lookup = chassis_lookup_start(l->t->self.loop, &l->address, on_found, l);
+    if (l->lookup == NULL && !net_lookup_numeric(&l->address, &l->addresses)) {
+        l->lookup = net_lookup_start(l->t->self.loop, &l->address, on_found, l);
     }
     if (l->addresses.n != 0) {
         connect_now(l);

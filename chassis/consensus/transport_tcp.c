@@ -14,15 +14,12 @@ static struct tcp_transport *of(struct chassis_transport *base)
 /* --- events of the gRPC transport -------------------------------------------------------------- */
 
 /* The peer may have refused the preface only because it had not started yet, or because a proxy
- * sent it too late. Both sides try again, so the later attempt is expected. */
+ * sent it too late. Both sides try again. */
 static void grpc_up(void *data, uint64_t peer, uint64_t boot, uint32_t version)
 {
     struct link *l = link_find(data, peer);
     if (l->fallback != FALLBACK_FOREIGN && l->fallback != FALLBACK_CHANGED) {
         link_explain_grpc(l); /* else only if the next attempt fails too */
-    }
-    if (!l->t->grpc_only) {
-        rpc_divert_expect(&l->t->diversion);
     }
     link_set_state(l, LINK_GRPC, boot, version);
     if (l->fallback == FALLBACK_FOREIGN) {
@@ -188,24 +185,18 @@ chassis_transport_tcp_new(const struct chassis_transport_grpc_options *options,
     t->base.ops = &transport_ops;
     t->grpc = chassis_transport_grpc_new(&fallback);
     t->log = options->log != NULL ? options->log : chassis_log_module("consensus");
-    t->tls.identity = identity;
+    t->tls = (struct net_tls_context){.identity = identity, .policy = NET_TLS_PEERS};
     t->connections = (struct connection_options){options->loop, identity != NULL ? &t->tls : NULL};
     t->grpc_only = options->tls != NULL && options->tls->ca == NULL;
-    t->diversion.take = link_accept_take;
     chassis_list_init(&t->strangers);
     chassis_list_init(&t->links);
     pthread_mutex_init(&t->lock, NULL);
     return &t->base;
 }
 
-void chassis_transport_tcp_set_port(struct chassis_transport *transport, int port)
+struct net_peers chassis_transport_tcp_peers(struct chassis_transport *transport)
 {
-    struct tcp_transport *t = of(transport);
-    if (port != t->diversion.port) {
-        rpc_divert_remove(&t->diversion);
-        t->diversion.port = port;
-        rpc_divert_add(&t->diversion);
-    }
+    return (struct net_peers){link_accept_take, of(transport)};
 }
 
 struct chassis_service chassis_transport_tcp_service(struct chassis_transport *transport)
@@ -220,9 +211,8 @@ void chassis_transport_tcp_free(struct chassis_transport *transport)
     }
     struct tcp_transport *t = of(transport);
     CHASSIS_ASSERT(chassis_list_empty(&t->links));
-    rpc_divert_remove(&t->diversion);
     chassis_transport_grpc_free(t->grpc);
-    chassis_tls_context_fini(&t->tls);
+    net_tls_context_fini(&t->tls);
     chassis_buf_fini(&t->secret);
     pthread_mutex_destroy(&t->lock);
     free(t);

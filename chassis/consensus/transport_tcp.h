@@ -1,5 +1,5 @@
 /* The production transport: one TCP connection between two nodes, read and written on the loop
- * (ADR 147). It shares the port of a server (rpc/socket/divert.h).
+ * (ADR 147). It shares the port of a server (net/peers.h).
  *
  * The connection begins with the hello and the welcome of transport_grpc.h, and admits the same
  * peers. With TLS each side's certificate must be that of its host in the member list.
@@ -14,13 +14,14 @@
 
 #include "auth/identity.h"
 #include "consensus/transport_grpc.h"
+#include "net/peers.h"
 
 /* `options` must have the loop. `identity` is that of its `tls`, and borrowed. */
 struct chassis_transport *
 chassis_transport_tcp_new(const struct chassis_transport_grpc_options *options,
                           struct chassis_auth_identity *identity);
-/* Names the port that peers dial, before the start. 0 = it is not known yet. */
-void chassis_transport_tcp_set_port(struct chassis_transport *transport, int port);
+/* For the listener that peers dial. */
+struct net_peers chassis_transport_tcp_peers(struct chassis_transport *transport);
 /* The gRPC transport's, to be added to the server. */
 struct chassis_service chassis_transport_tcp_service(struct chassis_transport *transport);
 void chassis_transport_tcp_free(struct chassis_transport *transport); /* may be NULL */

@@ -71,12 +71,12 @@ static bool wants_json(const struct http_exchange *x)
            (accept != NULL && strncasecmp(accept, "application/json", 16) == 0);
 }
 
-static enum MHD_Result answer_html(struct http_exchange *x, struct chassis_buf *body)
+static enum http_result answer_html(struct http_exchange *x, struct chassis_buf *body)
 {
     return http_answer(x, 200, "text/html; charset=utf-8", body);
 }
 
-bool http_front_page(struct http_exchange *x, enum MHD_Result *ret_result)
+bool http_front_page(struct http_exchange *x, enum http_result *ret_result)
 {
     const struct chassis_http_options *o = &x->http->options;
     if (!o->links_to_console || strcmp(x->path, "/") != 0 || !http_is_get(x)) {
@@ -94,7 +94,7 @@ bool http_front_page(struct http_exchange *x, enum MHD_Result *ret_result)
     return true;
 }
 
-static enum MHD_Result page_index(struct http_exchange *x)
+static enum http_result page_index(struct http_exchange *x)
 {
     struct chassis_buf out = {0};
     const struct chassis_server *server = x->http->options.server;
@@ -202,7 +202,7 @@ static void list_open(struct chassis_server *server, bool json, struct chassis_b
     free(calls);
 }
 
-static enum MHD_Result page_requests(struct http_exchange *x)
+static enum http_result page_requests(struct http_exchange *x)
 {
     struct chassis_buf out = {0};
     bool json = wants_json(x);
@@ -255,7 +255,7 @@ static void config_row(const char *name, const char *value, const char *origin, 
     l->first = false;
 }
 
-static enum MHD_Result page_config(struct http_exchange *x)
+static enum http_result page_config(struct http_exchange *x)
 {
     if (x->http->options.config == NULL) {
         return http_answer_text(x, 404, "this process has no configuration");
@@ -304,7 +304,7 @@ static void parameter(struct http_exchange *x, const char *key, char ret_value[6
     }
 }
 
-static enum MHD_Result page_loglevel(struct http_exchange *x)
+static enum http_result page_loglevel(struct http_exchange *x)
 {
     /* Another site's page can make a browser post a form here. The Origin header reveals that. */
     const char *origin = http_header(x, "Origin"), *host = http_header(x, "Host");
@@ -331,7 +331,7 @@ static enum MHD_Result page_loglevel(struct http_exchange *x)
 
 static const struct {
     const char *path;
-    enum MHD_Result (*page)(struct http_exchange *x);
+    enum http_result (*page)(struct http_exchange *x);
     size_t form_max; /* body limit of a POST page; 0 = a GET page */
 } pages[] = {
     {"/", page_index, 0},
@@ -341,7 +341,7 @@ static const struct {
     {"/loglevel", page_loglevel, 4096},
 };
 
-static enum MHD_Result open_page(struct http_exchange *x, size_t i)
+static enum http_result open_page(struct http_exchange *x, size_t i)
 {
     bool form = pages[i].form_max != 0;
     if (form ? strcmp(x->method, "POST") != 0 : !http_is_get(x)) {
@@ -349,12 +349,12 @@ static enum MHD_Result open_page(struct http_exchange *x, size_t i)
     }
     if (form && x->phase == HTTP_HEAD) {
         x->body_max = pages[i].form_max;
-        return MHD_YES; /* called again with the body */
+        return HTTP_CONTINUE; /* called again with the body */
     }
     return pages[i].page(x);
 }
 
-bool http_admin_page(struct http_exchange *x, enum MHD_Result *ret_result)
+bool http_admin_page(struct http_exchange *x, enum http_result *ret_result)
 {
     for (size_t i = 0; i < sizeof pages / sizeof pages[0]; i++) {
         if (strcmp(pages[i].path, x->path) == 0) {

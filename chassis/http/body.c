@@ -31,14 +31,14 @@ void http_body_unreserve(struct http_exchange *x)
 }
 
 /* The rest of the body is read and discarded, so that the client receives the error. */
-static enum MHD_Result refuse(struct http_exchange *x, unsigned status, const char *why)
+static enum http_result refuse(struct http_exchange *x, unsigned status, const char *why)
 {
     chassis_buf_fini(&x->body);
     http_body_unreserve(x);
     return http_answer_error(x, CHASSIS_RESOURCE_EXHAUSTED, status, why);
 }
 
-static enum MHD_Result refuse_for_others(struct http_exchange *x)
+static enum http_result refuse_for_others(struct http_exchange *x)
 {
     return refuse(
         x, 429,
@@ -83,7 +83,7 @@ static bool reserve(struct http_exchange *x, size_t len)
     return true;
 }
 
-enum MHD_Result http_body_add(struct http_exchange *x, const char *data, size_t len)
+enum http_result http_body_add(struct http_exchange *x, const char *data, size_t len)
 {
     if (x->body.len + len > x->body_max) {
         return refuse(x, 413, "the request body is larger than this method's limit");
@@ -92,5 +92,5 @@ enum MHD_Result http_body_add(struct http_exchange *x, const char *data, size_t 
         return refuse_for_others(x);
     }
     chassis_buf_append(&x->body, data, len);
-    return MHD_YES;
+    return HTTP_CONTINUE;
 }

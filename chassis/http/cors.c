@@ -92,7 +92,7 @@ bool http_foreign_origin(const struct http_exchange *x)
     return origin != NULL && !own && !origin_allowed(&x->http->options, origin);
 }
 
-enum MHD_Result http_preflight(struct http_exchange *x)
+enum http_result http_preflight(struct http_exchange *x)
 {
     const char *origin = http_header(x, "Origin");
     const char *headers = http_header(x, "Access-Control-Request-Headers");
@@ -111,7 +111,7 @@ enum MHD_Result http_preflight(struct http_exchange *x)
             http_add_header(x, "Access-Control-Allow-Headers", headers);
         }
     }
-    http_add_header(x, MHD_HTTP_HEADER_ALLOW, (const char *)methods.data);
+    http_add_header(x, "Allow", (const char *)methods.data);
     chassis_buf_fini(&methods);
     return http_queue(x, 204);
 }

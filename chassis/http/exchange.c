@@ -87,10 +87,10 @@ void http_exchange_detach(struct http_exchange *x)
 
 const char *http_host(const struct http_exchange *x)
 {
-    return x->authority[0] != '\0' ? x->authority : http_header(x, MHD_HTTP_HEADER_HOST);
+    return x->authority[0] != '\0' ? x->authority : http_header(x, "Host");
 }
 
-static enum MHD_Result send_answer(struct http_exchange *x)
+static enum http_result send_answer(struct http_exchange *x)
 {
     http_move_phase(x, HTTP_ANSWERING);
     return x->wire->respond(x);
@@ -98,7 +98,7 @@ static enum MHD_Result send_answer(struct http_exchange *x)
 
 bool http_expects_continue(const struct http_exchange *x)
 {
-    const char *expect = http_header(x, MHD_HTTP_HEADER_EXPECT);
+    const char *expect = http_header(x, "Expect");
     return expect != NULL && strcasecmp(expect, "100-continue") == 0 && !x->old;
 }
 
@@ -110,7 +110,7 @@ void http_finish_head(struct http_exchange *x, unsigned status)
     chassis_counter_add(x->http->requests[status / 100 <= 5 ? status / 100 : 5], 1);
 }
 
-enum MHD_Result http_queue(struct http_exchange *x, unsigned status)
+enum http_result http_queue(struct http_exchange *x, unsigned status)
 {
     http_finish_head(x, status);
     /* Wait for the body: a client that is cut off while sending misses the answer (RFC 9112, 9.6).
@@ -118,7 +118,7 @@ enum MHD_Result http_queue(struct http_exchange *x, unsigned status)
     if ((x->phase == HTTP_HEAD && !http_expects_continue(x)) || x->phase == HTTP_BODY) {
         http_move_phase(x, HTTP_DECIDED);
         if (!x->wire->duplex) {
-            return MHD_YES;
+            return HTTP_CONTINUE;
         }
     }
     return send_answer(x);
@@ -130,16 +130,16 @@ void http_set_body(struct http_exchange *x, struct chassis_buf *body)
     x->response.body = chassis_buf_view(&x->response.owned);
 }
 
-enum MHD_Result http_answer(struct http_exchange *x, unsigned status, const char *content_type,
-                            struct chassis_buf *body)
+enum http_result http_answer(struct http_exchange *x, unsigned status, const char *content_type,
+                             struct chassis_buf *body)
 {
     http_set_body(x, body);
-    http_add_header(x, MHD_HTTP_HEADER_CONTENT_TYPE, content_type);
-    http_add_header(x, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
+    http_add_header(x, "Content-Type", content_type);
+    http_add_header(x, "Cache-Control", "no-store");
     return http_queue(x, status);
 }
 
-enum MHD_Result http_answer_text(struct http_exchange *x, unsigned status, const char *format, ...)
+enum http_result http_answer_text(struct http_exchange *x, unsigned status, const char *format, ...)
 {
     struct chassis_buf body = {0};
     va_list args;
@@ -150,8 +150,8 @@ enum MHD_Result http_answer_text(struct http_exchange *x, unsigned status, const
     return http_answer(x, status, "text/plain; charset=utf-8", &body);
 }
 
-enum MHD_Result http_answer_error(struct http_exchange *x, int code, unsigned status,
-                                  const char *text)
+enum http_result http_answer_error(struct http_exchange *x, int code, unsigned status,
+                                   const char *text)
 {
     struct chassis_buf body = {0};
     if (!x->connect.stream) {
@@ -163,8 +163,8 @@ enum MHD_Result http_answer_error(struct http_exchange *x, int code, unsigned st
     return http_answer(x, 200, connect_content_type(&x->connect), &body);
 }
 
-enum MHD_Result http_answer_hint(struct http_exchange *x, unsigned status, const char *header,
-                                 const char *value, const char *format, ...)
+enum http_result http_answer_hint(struct http_exchange *x, unsigned status, const char *header,
+                                  const char *value, const char *format, ...)
 {
     struct chassis_buf text = {0}, body = {0};
     va_list args;
@@ -177,10 +177,10 @@ enum MHD_Result http_answer_hint(struct http_exchange *x, unsigned status, const
     return http_answer(x, status, "application/json", &body);
 }
 
-enum MHD_Result http_wrong_method(struct http_exchange *x, const char *allowed)
+enum http_result http_wrong_method(struct http_exchange *x, const char *allowed)
 {
-    return http_answer_hint(x, 405, MHD_HTTP_HEADER_ALLOW, allowed, "%s is not for '%s': use %s",
-                            x->method, x->path, allowed);
+    return http_answer_hint(x, 405, "Allow", allowed, "%s is not for '%s': use %s", x->method,
+                            x->path, allowed);
 }
 
 bool http_is_get(const struct http_exchange *x)
@@ -188,7 +188,7 @@ bool http_is_get(const struct http_exchange *x)
     return strcmp(x->method, "GET") == 0 || strcmp(x->method, "HEAD") == 0;
 }
 
-static enum MHD_Result no_page(struct http_exchange *x)
+static enum http_result no_page(struct http_exchange *x)
 {
     bool post = strcmp(x->method, "POST") == 0;
     char text[320];
@@ -222,15 +222,15 @@ unsigned http_refusal(struct http_listener *l, const struct http_peer *from, con
     }
     /* A client certificate must be valid if present. The configuration may require one. */
     bool missing = http->options.client_certificate_required && !l->admin &&
-                   from->identity != HTTP_GOOD_CERTIFICATE;
-    *ret_why = from->identity == HTTP_BAD_CERTIFICATE
+                   from->certificate != NET_GOOD_CERTIFICATE;
+    *ret_why = from->certificate == NET_BAD_CERTIFICATE
                    ? "the client certificate is not one that this service trusts for clients"
                    : "this service wants a client certificate";
-    return missing || from->identity == HTTP_BAD_CERTIFICATE ? 403 : 0;
+    return missing || from->certificate == NET_BAD_CERTIFICATE ? 403 : 0;
 }
 
 /* The head is here, a body may follow. */
-static enum MHD_Result on_head(struct http_exchange *x)
+static enum http_result on_head(struct http_exchange *x)
 {
     const struct chassis_server *server = x->http->options.server;
     const char *why;
@@ -255,7 +255,7 @@ static enum MHD_Result on_head(struct http_exchange *x)
         !http_rest_takes_options(x)) {
         return http_preflight(x);
     }
-    enum MHD_Result result;
+    enum http_result result;
     if (x->listener->admin) {
         return http_admin_page(x, &result) ? result : no_page(x);
     }
@@ -275,7 +275,7 @@ bool http_path_has_nul(const char *target)
     return nul != NULL && nul < target + strcspn(target, "?");
 }
 
-enum MHD_Result http_exchange_head(struct http_exchange *x, const char *fault, unsigned status)
+enum http_result http_exchange_head(struct http_exchange *x, const char *fault, unsigned status)
 {
     bool crowded = !http_query_read(x);
     if (crowded || fault != NULL) {
@@ -285,25 +285,25 @@ enum MHD_Result http_exchange_head(struct http_exchange *x, const char *fault, u
         return http_answer_text(x, crowded ? 414 : status, "%s",
                                 crowded ? "the query has too many parameters" : fault);
     }
-    enum MHD_Result result = on_head(x);
+    enum http_result result = on_head(x);
     if (x->phase == HTTP_HEAD) {
         http_move_phase(x, HTTP_BODY);
     }
     return result;
 }
 
-enum MHD_Result http_exchange_body(struct http_exchange *x, const char *data, size_t len)
+enum http_result http_exchange_body(struct http_exchange *x, const char *data, size_t len)
 {
     bool in_query = x->rpc != NULL && x->route == NULL && http_is_get(x);
     if (x->phase == HTTP_DECIDED || in_query) {
-        return MHD_YES; /* discarded */
+        return HTTP_CONTINUE; /* discarded */
     }
     return http_body_add(x, data, len);
 }
 
-enum MHD_Result http_exchange_whole(struct http_exchange *x)
+enum http_result http_exchange_whole(struct http_exchange *x)
 {
-    enum MHD_Result result;
+    enum http_result result;
     if (x->phase == HTTP_DECIDED) {
         return send_answer(x);
     }
@@ -311,5 +311,5 @@ enum MHD_Result http_exchange_whole(struct http_exchange *x)
     if (x->rpc != NULL) {
         return http_rpc_begin(x);
     }
-    return http_admin_page(x, &result) ? result : MHD_NO;
+    return http_admin_page(x, &result) ? result : HTTP_ABORT;
 }

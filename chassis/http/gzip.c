@@ -29,16 +29,26 @@ static bool is_excluded(const char *parameters)
     return strncasecmp(q, "q=", 2) == 0 && strchr(", \t", q[2 + strspn(q + 2, "0.")]) != NULL;
 }
 
-bool http_accepts_gzip(const char *list)
+static bool accepts(const char *list, const char *name)
 {
     for (const char *at = list; at != NULL; at = strchr(at, ',')) {
         at += strspn(at, ", \t");
         size_t len = strcspn(at, ",; \t");
-        if (chassis_view_is_nocase(chassis_view(at, len), "gzip")) {
+        if (chassis_view_is_nocase(chassis_view(at, len), name)) {
             return !is_excluded(at + len);
         }
     }
     return false;
+}
+
+bool http_accepts_gzip(const char *list)
+{
+    return accepts(list, "gzip");
+}
+
+enum http_format http_best_format(const char *list)
+{
+    return accepts(list, "gzip") ? HTTP_GZIP : accepts(list, "deflate") ? HTTP_DEFLATE : HTTP_PLAIN;
 }
 
 int http_inflate(struct chassis_view data, size_t max, struct chassis_buf *out,
@@ -74,12 +84,12 @@ int http_inflate(struct chassis_view data, size_t max, struct chassis_buf *out,
                                                   "the compressed message is damaged or cut short");
 }
 
-void http_gzip(struct chassis_view data, struct chassis_buf *out)
+void http_compress(struct chassis_view data, enum http_format format, struct chassis_buf *out)
 {
-    CHASSIS_ASSERT(data.len <= INT_MAX);
+    CHASSIS_ASSERT(data.len <= INT_MAX && format != HTTP_PLAIN);
+    int bits = MAX_WBITS + (format == HTTP_GZIP ? GZIP : 0);
     z_stream z = {.next_in = data.data, .avail_in = (uInt)data.len};
-    int rc = deflateInit2(&z, Z_BEST_SPEED, Z_DEFLATED, MAX_WBITS + GZIP, MEMORY_LEVEL,
-                          Z_DEFAULT_STRATEGY);
+    int rc = deflateInit2(&z, Z_BEST_SPEED, Z_DEFLATED, bits, MEMORY_LEVEL, Z_DEFAULT_STRATEGY);
     CHASSIS_ASSERT(rc == Z_OK);
     z.avail_out = (uInt)deflateBound(&z, z.avail_in);
     chassis_buf_reserve(out, z.avail_out);

@@ -15,14 +15,17 @@ enum http_coding {
 };
 #define HTTP_CODINGS "gzip, deflate, identity"
 
-/* Both take the value of a header, or NULL. */
+enum http_format { HTTP_PLAIN, HTTP_GZIP, HTTP_DEFLATE };
+
+/* These take the value of a header, or NULL. */
 enum http_coding http_coding_of(const char *name);
 bool http_accepts_gzip(const char *list);
+enum http_format http_best_format(const char *list);
 
 /* Appends to `out`, also when it fails. CHASSIS_RESOURCE_EXHAUSTED as soon as the result is longer
  * than `max`; CHASSIS_INVALID_ARGUMENT if the data is damaged. */
 int http_inflate(struct chassis_view data, size_t max, struct chassis_buf *out,
                  struct chassis_error *err);
-void http_gzip(struct chassis_view data, struct chassis_buf *out);
+void http_compress(struct chassis_view data, enum http_format format, struct chassis_buf *out);
 
 #endif

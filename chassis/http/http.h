@@ -1,5 +1,5 @@
-/* The HTTP side of a service: its RPCs as gRPC, gRPC-Web, Connect and JSON, health, metrics, admin
- * pages and an embedded web application. The only user of <microhttpd.h>.
+/* The ports of a service: its RPCs as gRPC, gRPC-Web, Connect and JSON, health, metrics, admin
+ * pages and an embedded web application.
  *
  *     POST /package.Service/Method   application/json, application/proto          unary
  *                                    application/connect+json, …connect+proto     streams
@@ -12,10 +12,10 @@
  * and on the admin address only: / /requests /config /loglevel /metrics /openapi.json.
  *
  * Connect: https://connectrpc.com/docs/protocol. The public listener of a server speaks HTTP/1.1 and
- * HTTP/2, unless it has `psk` or `only`. gRPC and streams from the client need HTTP/2.
+ * HTTP/2, unless it has `psk` or `only`. gRPC and streams from the client need HTTP/2. The gRPC port
+ * and the port of peers speak only gRPC.
  *
- * Invariants: one thread runs both listeners and is the only one that touches libmicrohttpd; a
- * request waiting for its handler is suspended and costs no thread; body, headers, connections and
+ * Invariants: a request that waits for its handler costs no thread; body, headers, connections and
  * time of a request are bounded.
  * Threads: start, quiesce and stop on one thread, the rest from any.
  * Ownership: what options point to is borrowed and must outlive the server.
@@ -32,6 +32,7 @@
 #include <chassis/http_route.h>
 
 #include "auth/identity.h"
+#include "net/peers.h"
 
 struct chassis_http;
 struct chassis_loop;
@@ -49,12 +50,18 @@ struct chassis_http_file {
 };
 
 struct chassis_http_options {
-    const char *address;       /* "127.0.0.1:0", "[::1]:8091"; NULL = no public listener */
-    const char *admin_address; /* NULL = no admin listener */
-    struct chassis_auth_identity *identity; /* of the public listener; NULL = plaintext. With a ca
-                                               client certificates are asked for. New connections
-                                               use its current certificates */
-    bool client_certificate_required;       /* on the public listener: without one 403 */
+    /* The listeners: "127.0.0.1:0", "[::1]:8091", "unix:/path"; NULL = none. */
+    const char *address; /* the public one */
+    const char *admin_address;
+    const char *grpc_address;
+    const char *peer_address; /* serves only methods of access class peer */
+    /* Gets the peers that come to `peer_address`, else to `grpc_address`, else to `address`. */
+    struct net_peers peers;
+    /* Of all but the admin listener; NULL = plaintext. With a ca client certificates are asked for.
+     * New connections use its current certificates. */
+    struct chassis_auth_identity *identity;
+    /* Without one, the public listener answers 403, and the others fail the handshake. */
+    bool client_certificate_required;
     bool plaintext_beyond_loopback; /* else a plaintext address others can reach is refused */
     struct chassis_server *server;  /* whose methods are served; NULL = none */
     const struct chassis_type_registry *types; /* for Any in JSON; NULL = those the methods use */
@@ -65,7 +72,7 @@ struct chassis_http_options {
     const char *const *origins; /* allowed for browsers (CORS), "*" = any; may be NULL */
     size_t n_origins;
 
-    /* Instead of `identity`: TLS 1.2 with pre-shared keys (RFC 4279, RFC 5489). Runs on the http thread.
+    /* Instead of `identity`: TLS 1.2 with pre-shared keys (RFC 4279, RFC 5489). Runs on one thread.
      * False = there is no such key. The client's identity becomes the name of the peer. */
     bool (*psk)(void *data, const char *identity, uint8_t ret_key[CHASSIS_HTTP_PSK_LEN]);
     void *psk_data;
@@ -83,13 +90,17 @@ struct chassis_http_options {
     bool (*registered)(void *data);
     void *ready_data; /* of both */
 
-    /* This is the server's only port for clients: chassis_server_port gives it, and connections of
-     * HTTP/2 are limited by the open files alone, as those of a gRPC port are. */
+    /* The public listener is the gRPC port, too: connections of HTTP/2 are limited by the open files
+     * alone. */
     bool one_port;
-    /* Runs the connections of HTTP/2. NULL = a thread of their own, started with the first. */
+    /* Runs the connections of HTTP/2 of the port of peers and the gRPC port, or without that of the
+     * public one. NULL = the threads below do. */
     struct chassis_loop *loop;
+    /* At most so many threads for each version of HTTP. They are started as connections come.
+     * 0 = half the processors, from 1 to 8. */
+    unsigned n_threads;
 
-    uint32_t connections_max;   /* per listener and version; 0 = 1,024. Further ones get 503 */
+    uint32_t connections_max;   /* per HTTP listener and version; 0 = 1,024. Further ones get 503 */
     size_t header_bytes_max;    /* of a request, with its URL; 0 = 32 KiB */
     size_t body_bytes_max;      /* 0 = 4 MiB; a method's own limit may be lower */
     uint32_t idle_timeout_ms;   /* for the next request's headers, all of them; 0 = 30,000 */
@@ -97,11 +108,18 @@ struct chassis_http_options {
     uint32_t call_timeout_ms;   /* of unary calls that ask for none; 0 = 60,000 */
 };
 
+/* Binds the ports. Connections wait until chassis_http_serve. */
+int chassis_http_open(const struct chassis_http_options *options, struct chassis_http **ret_http,
+                      struct chassis_error *err);
+int chassis_http_serve(struct chassis_http *http, struct chassis_error *err);
+/* Both at once. */
 int chassis_http_start(const struct chassis_http_options *options, struct chassis_http **ret_http,
                        struct chassis_error *err);
 /* The bound ports; 0 where there is no listener. */
 uint16_t chassis_http_port(const struct chassis_http *http);
 uint16_t chassis_http_admin_port(const struct chassis_http *http);
+uint16_t chassis_http_grpc_port(const struct chassis_http *http); /* with one_port the public one */
+uint16_t chassis_http_peer_port(const struct chassis_http *http);
 /* Starts the drain: each answer now closes its connection. Calls and unread answers are abandoned
  * after `grace_ms`. The listener stays open until stop, so that new clients learn that this process
  * is not ready. */

@@ -7,7 +7,6 @@
 #ifndef CHASSIS_HTTP_INTERNAL_H
 #define CHASSIS_HTTP_INTERNAL_H
 
-#include <microhttpd.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -24,33 +23,23 @@
 #include "http/http.h"
 #include "http/pairs.h"
 #include "http/states.h"
+#include "net/listener.h"
 #include "os/os.h"
-#include "os/queue.h"
-#include "os/timers.h"
 #include "proto/message.h"
 #include "rpc/server.h"
 #include "rpc/transport.h"
 
 enum {
-    HTTP_ADDRESSES_MAX = 16,
-    HTTP_REFUSED_MAX = 32,  /* connections over the limit that are being told so */
-    HTTP_REFUSED_MS = 1000, /* for the request of such a connection */
-    HTTP_SCARCE_MS = 3000,  /* for the first request, while descriptors are scarce */
+    HTTP_THREADS_MAX = 64,
+    HTTP_REFUSED_MAX = 32, /* connections over the limit that are being told so */
 };
 
-/* A connection that newer ones may displace (surplus.c). Zeroed, it is none. */
-struct http_surplus {
-    struct chassis_list link;
-    bool listed;
-    int fd;
-};
+/* HTTP_ABORT breaks the connection or the stream off. */
+enum http_result { HTTP_ABORT, HTTP_CONTINUE };
+#define HTTP_SIZE_UNKNOWN UINT64_MAX
+enum { HTTP_READ_END = -1, HTTP_READ_FAILED = -2 }; /* of http_rpc_read */
 
-/* What the http thread's epoll points to. */
-struct http_watch {
-    void (*ready)(struct http_watch *watch, uint32_t events);
-};
-
-/* The executor that owns some exchanges: the http thread, or the loop of HTTP/2. */
+/* The loop that owns some exchanges. */
 struct http_home {
     struct chassis_executor *executor;
     struct chassis_list exchanges;
@@ -58,54 +47,37 @@ struct http_home {
     unsigned n_calls;           /* calls that are not freed yet */
 };
 
-struct http_listener {
-    struct chassis_http *http;
-    struct MHD_Daemon *daemons[HTTP_ADDRESSES_MAX]; /* one for each address of its host */
-    unsigned n_daemons;
-    bool admin, tls, quiesced;
-    uint16_t port;
-    unsigned n_admitted; /* connections within the limit */
-    unsigned n_sockets;  /* connections that libmicrohttpd has */
-    /* With HTTP/2 we accept the connections, and there is one daemon without a socket. */
-    struct http_watch watch;
-    int fds[HTTP_ADDRESSES_MAX];
-    unsigned n_fds;
-};
+enum http_port { HTTP_PUBLIC_PORT, HTTP_ADMIN_PORT, HTTP_GRPC_PORT, HTTP_PEER_PORT, HTTP_PORTS };
 
-enum http_identity {
-    HTTP_NOT_ASKED,
-    HTTP_NO_CERTIFICATE,
-    HTTP_BAD_CERTIFICATE, /* unknown authority, expired, or not for clients */
-    HTTP_GOOD_CERTIFICATE,
+struct http_listener {
+    struct net_listener net;
+    struct chassis_http *http;
+    enum http_port kind;
+    bool open, admin, tls, grpc_only;
+    atomic_bool quiesced;
+    uint16_t port;
+    size_t http2_max; /* connections of HTTP/2 */
+    atomic_size_t n_http2, n_http2_refused;
 };
 
 /* The client of a connection. */
 struct http_peer {
     char address[64]; /* as gRPC writes it: "ipv4:127.0.0.1:50312" */
     bool loopback;
-    bool admitted; /* else its requests are refused: there are too many connections */
-    enum http_identity identity;
+    bool admitted;   /* else its requests are refused: there are too many connections */
+    bool identified; /* the next two are set */
+    enum net_certificate certificate;
     struct chassis_auth_caller caller; /* "" without a valid certificate or pre-shared key */
-};
-
-/* One connection of HTTP/1.1; owner: the http thread. */
-struct http_socket {
-    struct chassis_http *http;
-    struct http_listener *listener;
-    struct http_peer peer;
-    int fd;
-    struct http_surplus surplus;
-    struct chassis_timer timer; /* for the next request, then for its body */
-    struct http_tls *tls;       /* its credentials; NULL = plaintext */
-    struct chassis_buf target;  /* of the present request, not decoded; kept for REST or a query */
 };
 
 struct http_rest;  /* rest.c */
 struct http_route; /* route.c */
-struct http_tls;   /* tls.c */
-struct http2;      /* http2/ */
+struct http1_server;
+struct http2_server;
 struct http2_stream;
+struct MHD_Connection;
 
+/* Constant after the start, but for the listeners' counters and what is marked. */
 struct chassis_http {
     struct chassis_http_options options; /* defaults filled in */
     struct chassis_logger *log;
@@ -116,34 +88,17 @@ struct chassis_http {
     pthread_mutex_t routes_mutex;            /* see route.c */
     struct http_rest *rests;                 /* one per REST binding */
     size_t n_rests;
-    struct http_listener listeners[2]; /* public, admin */
-    pthread_t thread;
-    int epoll_fd, wake_fd;
-    struct chassis_executor executor; /* the http thread */
-    struct http2 *http2;              /* NULL = HTTP/1.1 only */
-    _Atomic uint64_t warn_again_ns;   /* of too many connections */
-    struct http_home home;            /* from here to `timers`: http thread only */
-    struct chassis_list arrivals;
-    struct chassis_list surplus; /* the oldest first */
-    unsigned n_surplus, surplus_max;
-    int scarce_fd; /* the lowest such descriptor */
-    uint64_t surplus_warn_ns;
-    bool displaced; /* a connection is about to be closed for a newer one */
-    bool closed;    /* a connection closed since the daemons last ran */
-    struct chassis_timers timers;
+    struct net_acceptor acceptor; /* its loop's */
+    struct http_listener listeners[HTTP_PORTS];
+    struct http1_server *http1;
+    struct http2_server *http2; /* NULL = HTTP/1.1 only */
+    struct chassis_server_front front;
+    _Atomic uint64_t warn_again_ns; /* of too many connections */
     struct chassis_gauge *connections;
     struct chassis_counter *requests[6]; /* by status class */
     int64_t started_s;
     bool asks_certificates;
-    struct http_tls *tls;                       /* of new connections; NULL = plaintext */
-    const struct chassis_auth_tls *tls_refused; /* rejected by GnuTLS; or NULL */
-    uint64_t give_up_ns;                        /* after quiesce; 0 = never */
-    bool gave_up;                               /* give_up_ns has passed */
-
-    pthread_mutex_t mutex;      /* guards what follows */
-    struct chassis_queue inbox; /* news of exchanges */
-    bool quiesce, stop;
-    uint64_t grace_ms, quiesced_ns;
+    uint64_t give_up_ns; /* of the thread that stops the module; 0 = it is not quiesced */
 };
 
 /* How a REST answer separates the messages of a stream. */
@@ -172,20 +127,19 @@ struct http_response {
     struct chassis_view body;   /* in `owned`, or constant */
     struct chassis_buf owned;
     bool in_pieces; /* the body comes from http_rpc_read instead */
-    uint64_t bytes; /* of all pieces, or MHD_SIZE_UNKNOWN */
+    uint64_t bytes; /* of all pieces, or HTTP_SIZE_UNKNOWN */
 };
 
 typedef void (*http_header_fn)(void *data, const char *name, const char *value);
 
-/* What differs between HTTP/1.1 and HTTP/2. Only while the exchange is attached, and at its home.
- * Here and elsewhere the result MHD_NO breaks the connection or the stream off. */
+/* What differs between HTTP/1.1 and HTTP/2. Only while the exchange is attached, and at its home. */
 struct http_wire {
     bool duplex; /* the answer may begin before the request has ended */
     const char *(*header)(const struct http_exchange *x, const char *name);
     /* Returns their number. `visit` may be NULL. */
     size_t (*each_header)(const struct http_exchange *x, http_header_fn visit, void *data);
-    enum MHD_Result (*respond)(struct http_exchange *x); /* sends `response` */
-    void (*suspend)(struct http_exchange *x);            /* there is nothing to send */
+    enum http_result (*respond)(struct http_exchange *x); /* sends `response` */
+    void (*suspend)(struct http_exchange *x);             /* there is nothing to send */
     void (*resume)(struct http_exchange *x);
     void (*abort)(struct http_exchange *x);
 };
@@ -201,8 +155,8 @@ struct http_exchange {
     struct MHD_Connection *connection; /* of HTTP/1.1 */
     struct http2_stream *stream;       /* of HTTP/2 */
     const struct http_peer *from;
-    const char *target; /* not decoded; may be "" without REST or a query */
-    struct http_watch watch;
+    const char *target;            /* not decoded; may be "" without REST or a query */
+    struct chassis_socket hang_up; /* of HTTP/1.1 */
     enum http_phase phase;
     enum http_client_state client;
     bool suspended;
@@ -251,7 +205,7 @@ struct http_exchange {
     struct chassis_buf out_headers; /* key NUL value NUL … */
     unsigned status;                /* of a route's answer; 0 = none yet */
     bool wants_piece;               /* ops->read was called */
-    uint64_t answer_bytes;          /* of a route's answer in pieces, or MHD_SIZE_UNKNOWN */
+    uint64_t answer_bytes;          /* of a route's answer in pieces, or HTTP_SIZE_UNKNOWN */
     bool refused_send;              /* notify the call when there is room */
     int code;                       /* the call's final status */
 };
@@ -314,39 +268,21 @@ static inline struct http_codec http_codec_of(const struct http_exchange *x)
 /* states.c: asks `is` under the lock. */
 bool http_is_now(struct http_exchange *x, bool (*is)(const struct http_exchange *x));
 
-/* arrival.c: on the http thread */
-void http_arrivals_accept(struct http_watch *watch, uint32_t events); /* a listener's `ready` */
-void http_arrivals_close(struct chassis_http *http);
-
-/* surplus.c: on the http thread, or before it */
-void http_surplus_init(struct chassis_http *http);
-static inline bool http_is_scarce(const struct chassis_http *http, int fd)
-{
-    return fd >= http->scarce_fd;
-}
-/* May shut the oldest one down. Its owner sees a hang-up then. */
-void http_surplus_add(struct chassis_http *http, struct http_surplus *surplus, int fd);
-void http_surplus_remove(struct chassis_http *http, struct http_surplus *surplus);
-void http_surplus_warn(struct chassis_http *http);
-
-/* http1.c */
-void *http_on_target(void *data, const char *target, struct MHD_Connection *connection);
-enum MHD_Result http_on_request(void *data, struct MHD_Connection *connection, const char *url,
-                                const char *method, const char *version, const char *upload,
-                                size_t *upload_size, void **state);
-void http_on_completed(void *data, struct MHD_Connection *connection, void **state,
-                       enum MHD_RequestTerminationCode code);
-void http_exchange_hung_up(struct http_exchange *x);
-struct MHD_Response *http1_response(struct http_exchange *x); /* takes the body */
+/* server.c */
+void http_home_init(struct http_home *home, struct chassis_loop *loop);
+void http_peer_locate(struct http_peer *peer, const struct sockaddr *address);
+/* Asks `holds` on the loop until it says yes or the time has come. */
+void http_wait_until(struct chassis_loop *loop, int (*holds)(void *data), void *data,
+                     uint64_t until_ns);
 
 /* exchange.c. A wire calls these in this order. `url` is the decoded target without its query. */
 struct http_exchange *http_exchange_new(struct http_listener *l, struct http_home *home,
                                         const struct http_wire *wire, const char *method,
                                         const char *url);
 /* `fault`, unless it is NULL, is answered with `status`. */
-enum MHD_Result http_exchange_head(struct http_exchange *x, const char *fault, unsigned status);
-enum MHD_Result http_exchange_body(struct http_exchange *x, const char *data, size_t len);
-enum MHD_Result http_exchange_whole(struct http_exchange *x);
+enum http_result http_exchange_head(struct http_exchange *x, const char *fault, unsigned status);
+enum http_result http_exchange_body(struct http_exchange *x, const char *data, size_t len);
+enum http_result http_exchange_whole(struct http_exchange *x);
 void http_exchange_detach(struct http_exchange *x); /* answered, or the client is gone */
 
 #define HTTP_NUL_IN_PATH "a path must not contain %00"
@@ -360,16 +296,16 @@ void http_wake(struct http_exchange *x);
 void http_exchange_unref(struct http_exchange *x);
 void http_set_body(struct http_exchange *x, struct chassis_buf *body); /* takes it */
 /* Queue a whole answer; takes the body. */
-enum MHD_Result http_answer(struct http_exchange *x, unsigned status, const char *content_type,
-                            struct chassis_buf *body);
-enum MHD_Result http_answer_text(struct http_exchange *x, unsigned status, const char *format, ...)
+enum http_result http_answer(struct http_exchange *x, unsigned status, const char *content_type,
+                             struct chassis_buf *body);
+enum http_result http_answer_text(struct http_exchange *x, unsigned status, const char *format, ...)
     CHASSIS_PRINTF(3, 4);
-enum MHD_Result http_answer_error(struct http_exchange *x, int code, unsigned status,
-                                  const char *text);
+enum http_result http_answer_error(struct http_exchange *x, int code, unsigned status,
+                                   const char *text);
 /* Answers a client error, with a header and a text that say what is expected. */
-enum MHD_Result http_answer_hint(struct http_exchange *x, unsigned status, const char *header,
-                                 const char *value, const char *format, ...) CHASSIS_PRINTF(5, 6);
-enum MHD_Result http_wrong_method(struct http_exchange *x, const char *allowed);
+enum http_result http_answer_hint(struct http_exchange *x, unsigned status, const char *header,
+                                  const char *value, const char *format, ...) CHASSIS_PRINTF(5, 6);
+enum http_result http_wrong_method(struct http_exchange *x, const char *allowed);
 bool http_is_get(const struct http_exchange *x); /* or HEAD */
 /* The host that the request names, or NULL. */
 const char *http_host(const struct http_exchange *x);
@@ -377,92 +313,52 @@ bool http_expects_continue(const struct http_exchange *x);
 /* Adds the headers that every answer has, and counts the answer. */
 void http_finish_head(struct http_exchange *x, unsigned status);
 /* Adds the common headers and sends `response`, now or after the body is read. */
-enum MHD_Result http_queue(struct http_exchange *x, unsigned status);
-
-/* head.c: what is wrong with the head of a request; NULL = nothing */
-const char *http_head_fault(const struct http_exchange *x, const char *method, const char *version);
+enum http_result http_queue(struct http_exchange *x, unsigned status);
 
 /* body.c */
-enum MHD_Result http_body_add(struct http_exchange *x, const char *data, size_t len);
+enum http_result http_body_add(struct http_exchange *x, const char *data, size_t len);
 /* From now on the call, if any, accounts for the body's memory. */
 void http_body_unreserve(struct http_exchange *x);
 /* Drops the first `*begin` bytes, which are used. A large buffer that is mostly empty is given back,
  * because the limits of memory count only the rest. */
 void http_compact(struct chassis_buf *buf, size_t *begin);
 
-/* upload.c: over HTTP/1.1 */
+/* Bodies that a route gets in pieces. */
 #define HTTP_UPLOAD_TOO_SLOW  "the request body comes too slowly: try again on a faster connection"
 #define HTTP_UPLOAD_TOO_LARGE "the request body is larger than this route's limit"
 enum { HTTP_PIECE_BYTES = 64 * 1024 };
-enum MHD_Result http_upload_begin(struct http_exchange *x); /* after http_call_new */
-enum MHD_Result http_upload_step(struct http_exchange *x, const char *data, size_t len);
-void http_upload_news(struct http_exchange *x);
-void http_upload_stop_reading(struct http_exchange *x);
-
-/* listen.c: opens the sockets, sets the port, and returns their number. */
-int http_listen(struct http_listener *l, const char *address, int ret_fds[HTTP_ADDRESSES_MAX],
-                struct chassis_error *err);
-
-/* socket.c */
-/* Writes directly, bypassing libmicrohttpd. False if the socket does not take all data at once. */
-bool http_socket_write(const struct http_exchange *x, struct chassis_view data);
-bool http_is_loopback(const struct sockaddr *addr);
-void http_socket_event(void *data, struct MHD_Connection *connection, void **socket_state,
-                       enum MHD_ConnectionNotificationCode code);
-void http_socket_head(struct MHD_Connection *connection);  /* a request's head has arrived */
-void http_socket_whole(struct MHD_Connection *connection); /* its body has arrived */
-void http_socket_idle(struct MHD_Connection *connection);  /* it is answered */
-void http_socket_keep_target(struct MHD_Connection *connection, const char *target);
-const char *http_socket_target(struct MHD_Connection *connection);
-const struct http_peer *http_socket_peer(struct MHD_Connection *connection); /* at each request */
-/* Counts a connection against the limit, unless `*admitted` says that it is counted. */
-bool http_admit(struct http_listener *l, bool *admitted);
-void http_peer_locate(struct http_peer *peer, const struct sockaddr *address);
-struct gnutls_session_int;
-void http_peer_identify(struct http_peer *peer, struct gnutls_session_int *session);
 
 /* query.c */
 enum { HTTP_PARAMETERS_MAX = 1000 };
-void http_query_hide(const char *target);      /* after http_socket_keep_target */
+void http_unescape(char *text);                /* in place; a malformed escape stays as it is */
 bool http_query_read(struct http_exchange *x); /* false: too many parameters */
 const char *http_query(const struct http_exchange *x, const char *name);
 
-/* tls.c: on the http thread, or before and after it */
-enum { HTTP_PSK_OPTIONS = 4 };
-void http_tls_psk_options(struct chassis_http *http, struct MHD_OptionItem out[HTTP_PSK_OPTIONS]);
-int http_tls_open(struct chassis_http *http, struct chassis_error *err);
-void http_tls_close(struct chassis_http *http);
-/* The PEM that the daemon starts with, and that `http_tls_attach` replaces. */
-const struct chassis_auth_tls *http_tls_content(const struct chassis_http *http);
-/* Gives a new connection the current certificates. Release the result with http_tls_unref. */
-struct http_tls *http_tls_attach(struct chassis_http *http, struct gnutls_session_int *session);
-void http_tls_unref(struct http_tls *tls); /* any thread; NULL is fine */
-
 /* transcode.c: calls */
-enum MHD_Result http_rpc_accept(struct http_exchange *x); /* the head is here */
-enum MHD_Result http_unsupported_type(struct http_exchange *x, const char *types,
-                                      const char *first);
+enum http_result http_rpc_accept(struct http_exchange *x); /* the head is here */
+enum http_result http_unsupported_type(struct http_exchange *x, const char *types,
+                                       const char *first);
 /* Refuses a wrong time limit, and a body that is too long for the method. */
-enum MHD_Result http_rpc_check_limits(struct http_exchange *x);
+enum http_result http_rpc_check_limits(struct http_exchange *x);
 /* Refuse a body whose Content-Length is over the limit. */
-enum MHD_Result http_check_length(struct http_exchange *x, size_t limit);
-enum MHD_Result http_rpc_begin(struct http_exchange *x); /* the body is here */
+enum http_result http_check_length(struct http_exchange *x, size_t limit);
+enum http_result http_rpc_begin(struct http_exchange *x); /* the body is here */
 void http_call_new(struct http_exchange *x, uint64_t deadline_ns);
 /* Over HTTP/2: starts the new call at the head. The wire delivers its input. */
-enum MHD_Result http_rpc_open(struct http_exchange *x, uint64_t deadline_ns);
+enum http_result http_rpc_open(struct http_exchange *x, uint64_t deadline_ns);
 /* One message of the request, with the flags of its envelope. */
 int http_rpc_deliver(struct http_exchange *x, uint8_t flags, struct chassis_view data,
                      struct chassis_error *err);
 /* Answers with an error, unless the call has ended, and cancels it. `status` is for a route. */
 void http_rpc_cut(struct http_exchange *x, int code, unsigned status, const char *text);
 /* Sets how the request is compressed. False: that is unknown, and `*ret_result` is the answer. */
-bool http_rpc_take_coding(struct http_exchange *x, const char *name, enum MHD_Result *ret_result);
+bool http_rpc_take_coding(struct http_exchange *x, const char *name, enum http_result *ret_result);
 void http_add_call_headers(struct http_exchange *x); /* with the lock */
-/* The next piece of the answer, as a content reader of libmicrohttpd returns it. */
+/* The next piece of the answer, or HTTP_READ_END or HTTP_READ_FAILED. 0 = none yet. */
 ssize_t http_rpc_read(struct http_exchange *x, char *room, size_t max);
 /* A duplex wire calls this when it is resumed. Reading runs no handler there. */
 void http_rpc_offer_room(struct http_exchange *x);
-enum MHD_Result http_rpc_resumed(struct http_exchange *x);
+enum http_result http_rpc_resumed(struct http_exchange *x);
 void http_rpc_news(struct http_exchange *x);
 void http_rpc_closed(struct http_exchange *x); /* the connection is gone or answered */
 void http_rpc_give_up(struct http_exchange *x);
@@ -485,7 +381,7 @@ void http_wake_unless_here(struct http_exchange *x);
 int http_routes_init(struct chassis_http *http, struct chassis_error *err);
 void http_routes_fini(struct chassis_http *http);
 /* Handles a request's head. False if no route has its path. */
-bool http_route_accept(struct http_exchange *x, enum MHD_Result *ret_result);
+bool http_route_accept(struct http_exchange *x, enum http_result *ret_result);
 void http_route_deliver(struct http_exchange *x);
 /* Reports an event to the exchange's call, which need not be a route's. */
 void http_route_tell(struct http_exchange *x, void (*event)(struct chassis_call *call));
@@ -499,7 +395,7 @@ size_t http_route_reach(const struct http_exchange *x);
 
 /* rest.c; the first four as those of routes */
 int http_rest_init(struct chassis_http *http, struct chassis_error *err);
-bool http_rest_accept(struct http_exchange *x, enum MHD_Result *ret_result);
+bool http_rest_accept(struct http_exchange *x, enum http_result *ret_result);
 bool http_rest_takes_options(const struct http_exchange *x);
 void http_rest_methods(const struct http_exchange *x, struct chassis_buf *out);
 int http_rest_deliver(struct http_exchange *x, struct chassis_error *err);
@@ -512,21 +408,21 @@ void http_rest_end_stream(const struct http_exchange *x, const struct chassis_ou
                           struct chassis_buf *out);
 
 /* openapi.c */
-enum MHD_Result http_openapi_page(struct http_exchange *x);
+enum http_result http_openapi_page(struct http_exchange *x);
 
 /* cors.c */
 /* Whether the request comes from a page of another site that is not allowed. */
 bool http_foreign_origin(const struct http_exchange *x);
 /* Whether a request from this machine names a host that is not this machine (DNS rebinding). */
 bool http_foreign_host(const struct http_exchange *x);
-enum MHD_Result http_preflight(struct http_exchange *x);
+enum http_result http_preflight(struct http_exchange *x);
 void http_cors_headers(struct http_exchange *x);
 
 /* pages.c, admin.c, web.c: false when the path is none of theirs */
 bool http_is_page(const char *path);
-bool http_page(struct http_exchange *x, enum MHD_Result *ret_result);
-bool http_front_page(struct http_exchange *x, enum MHD_Result *ret_result); /* public listener */
-bool http_admin_page(struct http_exchange *x, enum MHD_Result *ret_result);
-bool http_web_file(struct http_exchange *x, enum MHD_Result *ret_result);
+bool http_page(struct http_exchange *x, enum http_result *ret_result);
+bool http_front_page(struct http_exchange *x, enum http_result *ret_result); /* public listener */
+bool http_admin_page(struct http_exchange *x, enum http_result *ret_result);
+bool http_web_file(struct http_exchange *x, enum http_result *ret_result);
 
 #endif

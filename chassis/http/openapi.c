@@ -10,7 +10,7 @@ static bool is_offered(const struct chassis_server_method *m)
            (m->binding->present == NULL || m->binding->present(m->service->handlers));
 }
 
-enum MHD_Result http_openapi_page(struct http_exchange *x)
+enum http_result http_openapi_page(struct http_exchange *x)
 {
     const struct chassis_http_options *o = &x->http->options;
     struct openapi_entry *entries = NULL;

@@ -4,7 +4,7 @@
 
 #include "http/internal.h"
 
-static enum MHD_Result page_live(struct http_exchange *x)
+static enum http_result page_live(struct http_exchange *x)
 {
     struct chassis_buf body = {0};
     chassis_buf_append_str(&body, "{\"status\":\"alive\"}\n");
@@ -22,7 +22,7 @@ static bool has_parameter(const struct http_exchange *x, const char *name)
     return false;
 }
 
-static enum MHD_Result page_ready(struct http_exchange *x)
+static enum http_result page_ready(struct http_exchange *x)
 {
     const struct chassis_http_options *o = &x->http->options;
     struct chassis_buf checks = {0}, problems = {0}, body = {0};
@@ -45,7 +45,7 @@ static enum MHD_Result page_ready(struct http_exchange *x)
     return http_answer(x, ready ? 200 : 503, "application/json", &body);
 }
 
-static enum MHD_Result page_version(struct http_exchange *x)
+static enum http_result page_version(struct http_exchange *x)
 {
     const struct chassis_http_options *o = &x->http->options;
     struct chassis_buf body = {0};
@@ -58,7 +58,7 @@ static enum MHD_Result page_version(struct http_exchange *x)
     return http_answer(x, 200, "application/json", &body);
 }
 
-static enum MHD_Result page_metrics(struct http_exchange *x)
+static enum http_result page_metrics(struct http_exchange *x)
 {
     struct chassis_buf body = {0};
     chassis_metrics_render(&body);
@@ -67,7 +67,7 @@ static enum MHD_Result page_metrics(struct http_exchange *x)
 
 static const struct {
     const char *path;
-    enum MHD_Result (*page)(struct http_exchange *x);
+    enum http_result (*page)(struct http_exchange *x);
 } pages[] = {
     {"/livez", page_live},
     {"/readyz", page_ready},
@@ -85,7 +85,7 @@ bool http_is_page(const char *path)
     return false;
 }
 
-bool http_page(struct http_exchange *x, enum MHD_Result *ret_result)
+bool http_page(struct http_exchange *x, enum http_result *ret_result)
 {
     for (size_t i = 0; i < sizeof pages / sizeof pages[0]; i++) {
         if (strcmp(pages[i].path, x->path) == 0) {

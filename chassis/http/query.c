@@ -1,16 +1,22 @@
-/* The parameters of a request's query. libmicrohttpd would keep a record for each in the memory of
- * the head. When that runs out, 0.9.75 forgets its own refusal and never answers. So it is not
- * shown the query. */
+/* The parameters of a request's query. */
 #include <strings.h>
 
+#include "base/hex.h"
 #include "http/internal.h"
 
-void http_query_hide(const char *target)
+void http_unescape(char *text)
 {
-    char *mark = strchr(target, '?'); /* in the library's own buffer, which it splits next */
-    if (mark != NULL) {
-        mark[1] = '\0';
+    char *to = text;
+    for (const char *at = text; *at != '\0'; at++) {
+        uint8_t byte = (uint8_t)*at;
+        uint8_t decoded;
+        if (byte == '%' && at[1] != '\0' && hex_decode(at + 1, 1, HEX_ANY_CASE, &decoded)) {
+            byte = decoded;
+            at += 2;
+        }
+        *to++ = (char)byte;
     }
+    *to = '\0';
 }
 
 static const char *decode(char *text)
@@ -18,7 +24,7 @@ static const char *decode(char *text)
     for (char *plus = strchr(text, '+'); plus != NULL; plus = strchr(plus, '+')) {
         *plus = ' ';
     }
-    MHD_http_unescape(text);
+    http_unescape(text);
     return text;
 }
 

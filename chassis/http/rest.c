@@ -164,7 +164,7 @@ static bool sends_json(const struct http_exchange *x)
 }
 
 /* Any page can make a browser send a POST that is not JSON, and no preflight asks us before. */
-static enum MHD_Result check_type(struct http_exchange *x)
+static enum http_result check_type(struct http_exchange *x)
 {
     if (!sends_json(x) && x->has_body && !http_is_get(x)) {
         return http_unsupported_type(x, "application/json", "application/json");
@@ -177,12 +177,12 @@ static enum MHD_Result check_type(struct http_exchange *x)
         return http_answer_error(x, CHASSIS_UNIMPLEMENTED, 0,
                                  "streams from the client need gRPC or Connect, over HTTP/2");
     }
-    enum MHD_Result result = MHD_YES;
+    enum http_result result = HTTP_CONTINUE;
     http_rpc_take_coding(x, http_header(x, "Content-Encoding"), &result);
     return result;
 }
 
-bool http_rest_accept(struct http_exchange *x, enum MHD_Result *ret_result)
+bool http_rest_accept(struct http_exchange *x, enum http_result *ret_result)
 {
     const struct http_rest *r = find(x, x->method);
     r = r == NULL && strcmp(x->method, "HEAD") == 0 ? find(x, "GET") : r;
@@ -277,7 +277,7 @@ void http_rest_end_stream(const struct http_exchange *x, const struct chassis_ou
 
 void http_rest_stream_headers(struct http_exchange *x)
 {
-    http_add_header(x, MHD_HTTP_HEADER_CONTENT_TYPE,
+    http_add_header(x, "Content-Type",
                     x->frames == HTTP_FRAMES_EVENTS ? "text/event-stream" : "application/x-ndjson");
-    http_add_header(x, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
+    http_add_header(x, "Cache-Control", "no-store");
 }

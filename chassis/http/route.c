@@ -1,4 +1,5 @@
 /* The service's own HTTP routes: matching, and the functions for their handlers. */
+#include "http/http1/http1.h"
 #include "http/internal.h"
 
 enum { BYTES_PER_S_MIN = 1024 };
@@ -212,11 +213,11 @@ static void copy_request(struct http_exchange *x)
                                                .n_headers = x->n_headers};
 }
 
-static enum MHD_Result accept_upload(struct http_exchange *x)
+static enum http_result accept_upload(struct http_exchange *x)
 {
     const struct chassis_http_route *route = &x->route->route;
     x->body_max = route->body_bytes_max;
-    enum MHD_Result result = x->body_max != 0 ? http_check_length(x, x->body_max) : MHD_YES;
+    enum http_result result = x->body_max != 0 ? http_check_length(x, x->body_max) : HTTP_CONTINUE;
     if (x->phase != HTTP_HEAD) {
         return result; /* answered */
     }
@@ -227,7 +228,7 @@ static enum MHD_Result accept_upload(struct http_exchange *x)
     return x->wire->duplex ? http_rpc_open(x, UINT64_MAX) : http_upload_begin(x);
 }
 
-bool http_route_accept(struct http_exchange *x, enum MHD_Result *ret_result)
+bool http_route_accept(struct http_exchange *x, enum http_result *ret_result)
 {
     size_t len;
     const struct http_route *r = find(x, x->method, &len);
@@ -318,7 +319,7 @@ void chassis_http_answer(struct chassis_call *call, unsigned status, const char 
 
 void chassis_http_begin(struct chassis_call *call, unsigned status, const char *content_type)
 {
-    chassis_http_begin_sized(call, status, content_type, MHD_SIZE_UNKNOWN);
+    chassis_http_begin_sized(call, status, content_type, HTTP_SIZE_UNKNOWN);
 }
 
 void chassis_http_begin_sized(struct chassis_call *call, unsigned status, const char *content_type,

@@ -1,264 +1,49 @@
-/* Listeners and the http thread. One epoll covers both libmicrohttpd daemons, the inbox and the
- * sockets of suspended connections. libmicrohttpd ignores those sockets, but a client's disconnect
- * must cancel its call. */
-#include <errno.h>
-#include <netinet/tcp.h>
+/* The listeners, and the start and stop of the module. The thread `http` accepts all connections. */
+#include <poll.h>
 #include <stdio.h>
-#include <sys/epoll.h>
-#include <sys/eventfd.h>
-#include <sys/socket.h>
+#include <sys/param.h>
+#include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
 
-#include "base/fault.h"
 #include "base/hash.h"
+#include "base/host_port.h"
+#include "http/http1/http1.h"
 #include "http/http2/http2.h"
 #include "http/internal.h"
-#include "rpc/overload/shed.h"
-#include "rpc/socket/accept.h"
 
-enum { HTTP_STACK_BYTES = 1024 * 1024, EVENTS_MAX = 64, LISTEN_AGAIN_MS = 100 };
+enum { THREADS_BY_DEFAULT_MAX = 8, GRPC_HANDSHAKE_MS = 10000, ASK_AGAIN_MS = 2 };
 
-/* ---- the http thread as an executor, without `defer` ---- */
+/* ---- for both versions of HTTP ---- */
 
-static _Thread_local const struct chassis_http *current_http;
-
-static struct chassis_http *of(struct chassis_executor *ex)
+void http_home_init(struct http_home *home, struct chassis_loop *loop)
 {
-    return chassis_container_of(ex, struct chassis_http, executor);
+    *home = (struct http_home){.executor = chassis_loop_executor(loop)};
+    chassis_list_init(&home->exchanges);
+    chassis_list_init(&home->bodies);
 }
 
-static void thread_post(struct chassis_executor *ex, struct chassis_task *task)
+void http_peer_locate(struct http_peer *peer, const struct sockaddr *address)
 {
-    struct chassis_http *http = of(ex);
-    pthread_mutex_lock(&http->mutex);
-    chassis_queue_push(&http->inbox, task);
-    if (http->inbox.n == 1) {
-        eventfd_write(http->wake_fd, 1);
+    struct host_port at = host_port_of_socket(address);
+    if (address->sa_family == AF_UNIX) {
+        snprintf(peer->address, sizeof peer->address, "unix:");
+    } else {
+        snprintf(peer->address, sizeof peer->address,
+                 at.bracketed ? "ipv6:[%.46s]:%u" : "ipv4:%.46s:%u", at.host, at.port);
     }
-    pthread_mutex_unlock(&http->mutex);
+    peer->loopback = net_is_loopback(address);
 }
 
-static void thread_post_after(struct chassis_executor *ex, struct chassis_timer *timer,
-                              uint64_t delay_ns)
+void http_wait_until(struct chassis_loop *loop, int (*holds)(void *data), void *data,
+                     uint64_t until_ns)
 {
-    chassis_timers_arm(&of(ex)->timers, timer, chassis_os_monotonic_ns() + delay_ns);
-}
-
-static void thread_cancel(struct chassis_executor *ex, struct chassis_timer *timer)
-{
-    chassis_timers_cancel(&of(ex)->timers, timer);
-}
-
-static bool thread_is_current(struct chassis_executor *ex)
-{
-    return current_http == of(ex);
-}
-
-static const struct chassis_executor_ops thread_ops = {.post = thread_post,
-                                                       .post_after = thread_post_after,
-                                                       .cancel = thread_cancel,
-                                                       .is_current = thread_is_current};
-
-/* ---- daemons ---- */
-
-static void on_mhd_log(void *data, const char *format, va_list args) CHASSIS_PRINTF(2, 0);
-static void on_mhd_log(void *data, const char *format, va_list args)
-{
-    struct chassis_http *http = data;
-    char text[256];
-    vsnprintf(text, sizeof text, format, args);
-    text[strcspn(text, "\n")] = '\0';
-    chassis_log_debug(http->log, "libmicrohttpd", chassis_f_str("text", text));
-}
-
-/* Takes over `fd`. With -1 the daemon is given its connections. */
-static int start_daemon(struct http_listener *l, int fd, struct chassis_error *err)
-{
-    struct chassis_http *http = l->http;
-    const struct chassis_http_options *o = &http->options;
-    bool tls = o->identity != NULL && !l->admin;
-    const struct chassis_auth_tls *pem = tls ? http_tls_content(http) : NULL;
-    struct MHD_OptionItem secure[] = {
-        {tls ? MHD_OPTION_HTTPS_MEM_KEY : MHD_OPTION_END, 0, tls ? pem->key.data : NULL},
-        {MHD_OPTION_HTTPS_MEM_CERT, 0, tls ? pem->certificate.data : NULL},
-        {http->asks_certificates ? MHD_OPTION_HTTPS_MEM_TRUST : MHD_OPTION_END, 0,
-         tls ? pem->ca.data : NULL},
-        {MHD_OPTION_END, 0, NULL},
-    };
-    struct MHD_OptionItem listening[] = {
-        {fd >= 0 ? MHD_OPTION_LISTEN_SOCKET : MHD_OPTION_END, fd, NULL},
-        {MHD_OPTION_END, 0, NULL},
-    };
-    struct MHD_OptionItem psk[HTTP_PSK_OPTIONS];
-    http_tls_psk_options(http, psk);
-    struct MHD_Daemon *daemon = MHD_start_daemon(
-        MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_ITC | MHD_USE_ERROR_LOG |
-            (l->tls ? MHD_USE_TLS : 0) | (fd < 0 ? MHD_USE_NO_LISTEN_SOCKET : 0),
-        0, NULL, NULL, http_on_request, l, MHD_OPTION_EXTERNAL_LOGGER, on_mhd_log, http,
-        MHD_OPTION_URI_LOG_CALLBACK, http_on_target, NULL, MHD_OPTION_ARRAY, listening,
-        MHD_OPTION_NOTIFY_COMPLETED, http_on_completed, l, MHD_OPTION_NOTIFY_CONNECTION,
-        http_socket_event, l, MHD_OPTION_CONNECTION_LIMIT,
-        (unsigned)o->connections_max + HTTP_REFUSED_MAX, MHD_OPTION_CONNECTION_TIMEOUT,
-        (unsigned)((o->idle_timeout_ms + 999) / 1000), MHD_OPTION_CONNECTION_MEMORY_LIMIT,
-        o->header_bytes_max,
-#if MHD_VERSION >= 0x01000000 /* it would unfold lines before head.c can refuse them */
-        MHD_OPTION_CLIENT_DISCIPLINE_LVL, 1,
-#endif
-        MHD_OPTION_ARRAY, l->tls && !tls ? psk : secure, MHD_OPTION_END);
-    if (daemon == NULL) {
-        if (fd >= 0) {
-            close(fd);
-        }
-        return chassis_error_set(err, CHASSIS_INTERNAL, "start http listener on port %u%s", l->port,
-                                 tls ? ": TLS key or certificate not accepted" : "");
-    }
-    const union MHD_DaemonInfo *info = MHD_get_daemon_info(daemon, MHD_DAEMON_INFO_EPOLL_FD);
-    l->daemons[l->n_daemons++] = daemon;
-    struct epoll_event ev = {.events = EPOLLIN, .data.ptr = NULL};
-    epoll_ctl(http->epoll_fd, EPOLL_CTL_ADD, info->epoll_fd, &ev);
-    return 0;
-}
-
-/* The daemons of both listeners, one after the other. NULL behind the last. */
-static struct MHD_Daemon *daemon_at(const struct chassis_http *http, unsigned i)
-{
-    const struct http_listener *own = &http->listeners[0], *admin = &http->listeners[1];
-    return i < own->n_daemons                      ? own->daemons[i]
-           : i - own->n_daemons < admin->n_daemons ? admin->daemons[i - own->n_daemons]
-                                                   : NULL;
-}
-
-/* The listener stays open. So new clients get "not ready" or a refusal, not a connection error. */
-static void quiesce_now(struct chassis_http *http, uint64_t grace_ms)
-{
-    http->listeners[0].quiesced = true;
-    http->give_up_ns = chassis_os_monotonic_ns() + grace_ms * CHASSIS_NS_PER_MS;
-}
-
-static void stop_accepting(struct chassis_http *http)
-{
-    http_arrivals_close(http);
-    for (unsigned i = 0; daemon_at(http, i) != NULL; i++) {
-        int fd = MHD_quiesce_daemon(daemon_at(http, i));
-        if (fd >= 0) {
-            close(fd);
-        }
+    while (!chassis_loop_call(loop, holds, data) && chassis_os_monotonic_ns() < until_ns) {
+        poll(NULL, 0, ASK_AGAIN_MS);
     }
 }
 
-/* True when the thread is to end. */
-static bool run_inbox(struct chassis_http *http)
-{
-    eventfd_t ignored;
-    eventfd_read(http->wake_fd, &ignored);
-    struct chassis_queue news;
-    pthread_mutex_lock(&http->mutex);
-    chassis_queue_take_all(&news, &http->inbox);
-    bool stop = http->stop, quiesce = http->quiesce;
-    uint64_t grace_ms = http->grace_ms;
-    http->quiesce = false;
-    pthread_mutex_unlock(&http->mutex);
-    chassis_queue_run(&news);
-    if (quiesce) {
-        quiesce_now(http, grace_ms);
-    }
-    return stop;
-}
-
-static int wait_ms(struct chassis_http *http)
-{
-    uint64_t wait = UINT64_MAX;
-    for (unsigned i = 0; daemon_at(http, i) != NULL; i++) {
-        MHD_UNSIGNED_LONG_LONG ms;
-        if (MHD_get_timeout(daemon_at(http, i), &ms) == MHD_YES && ms < wait) {
-            wait = ms;
-        }
-    }
-    /* libmicrohttpd stops listening when it is out of connections or descriptors. It resumes only
-     * when it is run after a connection has closed. */
-    wait = http->closed && wait > LISTEN_AGAIN_MS ? LISTEN_AGAIN_MS : wait;
-    uint64_t now = chassis_os_monotonic_ns();
-    const struct chassis_timer *first = chassis_timers_first(&http->timers);
-    uint64_t due = first != NULL ? first->due_ns : UINT64_MAX;
-    due = http->give_up_ns != 0 && http->give_up_ns < due ? http->give_up_ns : due;
-    if (due != UINT64_MAX) {
-        uint64_t ms = due > now ? (due - now + CHASSIS_NS_PER_MS - 1) / CHASSIS_NS_PER_MS : 0;
-        wait = ms < wait ? ms : wait;
-    }
-    return wait == UINT64_MAX ? -1 : wait > 60000 ? 60000 : (int)wait;
-}
-
-static void run_timers(struct chassis_http *http)
-{
-    uint64_t now = chassis_os_monotonic_ns();
-    for (struct chassis_timer *t; (t = chassis_timers_take_due(&http->timers, now)) != NULL;) {
-        t->run(t);
-    }
-    if (http->give_up_ns != 0 && now >= http->give_up_ns) {
-        http->give_up_ns = 0;
-        http->gave_up = true;
-        chassis_list_foreach_safe (it, &http->home.exchanges) {
-            http_rpc_give_up(chassis_list_entry(it, struct http_exchange, link));
-        }
-    }
-}
-
-static void run_daemons(struct chassis_http *http)
-{
-    http->closed = false;
-    for (unsigned i = 0; daemon_at(http, i) != NULL; i++) {
-        MHD_run(daemon_at(http, i));
-    }
-}
-
-static void stop_daemons(struct chassis_http *http)
-{
-    for (unsigned i = 0; daemon_at(http, i) != NULL; i++) {
-        MHD_stop_daemon(daemon_at(http, i));
-    }
-}
-
-static void iterate(struct chassis_http *http, bool *ret_stop)
-{
-    struct epoll_event events[EVENTS_MAX];
-    int n = epoll_wait(http->epoll_fd, events, EVENTS_MAX, wait_ms(http));
-    for (int i = 0; i < n; i++) {
-        struct http_watch *watch = events[i].data.ptr; /* NULL: the inbox or a daemon */
-        if (watch != NULL) {
-            watch->ready(watch, events[i].events);
-        }
-    }
-    *ret_stop = run_inbox(http);
-    run_timers(http);
-    run_daemons(http);
-    rpc_shed_thread_caught_up();
-}
-
-static void *http_main(void *data)
-{
-    struct chassis_http *http = data;
-    current_http = http;
-    pthread_setname_np(pthread_self(), "http");
-    bool stop = false;
-    while (!stop) {
-        iterate(http, &stop);
-    }
-    /* Accept no new requests. Open ones get the rest of the grace time. Then their calls are
-     * cancelled and awaited. */
-    stop_accepting(http);
-    if (!http->listeners[0].quiesced) {
-        quiesce_now(http, 0);
-    }
-    while (http->home.n_calls != 0 ||
-           (!http->gave_up && !chassis_list_empty(&http->home.exchanges))) {
-        iterate(http, &stop);
-    }
-    run_daemons(http); /* finish the resumed connections */
-    stop_daemons(http);
-    run_inbox(http); /* release the last exchanges */
-    return NULL;
-}
+/* ---- settings ---- */
 
 /* Every message type a method can send or receive, so that Any of them is readable in JSON. */
 static void add_types(struct chassis_type_registry *types, const ProtobufCMessageDescriptor *type)
@@ -296,6 +81,9 @@ static void collect_types(struct chassis_http *http)
 static void fill_defaults(struct chassis_http *http)
 {
     struct chassis_http_options *o = &http->options;
+    long half = sysconf(_SC_NPROCESSORS_ONLN) / 2;
+    o->n_threads = o->n_threads != 0 ? MIN(o->n_threads, HTTP_THREADS_MAX)
+                                     : (unsigned)MAX(1, MIN(half, THREADS_BY_DEFAULT_MAX));
     o->connections_max = o->connections_max != 0 ? o->connections_max : 1024;
     o->header_bytes_max = o->header_bytes_max != 0 ? o->header_bytes_max : 32 * 1024;
     o->body_bytes_max = o->body_bytes_max != 0 ? o->body_bytes_max : 4 * 1024 * 1024;
@@ -320,113 +108,226 @@ static void make_metrics(struct chassis_http *http)
     }
 }
 
-static void http_free(struct chassis_http *http)
+/* Catalyst's port for devices and the admin pages stay with HTTP/1.1. */
+static bool speaks_http2(const struct chassis_http_options *o, enum http_port kind)
 {
-    http2_free(http->http2);
-    chassis_type_registry_free(http->own_types);
-    chassis_timers_fini(&http->timers);
-    close(http->epoll_fd);
-    close(http->wake_fd);
-    pthread_mutex_destroy(&http->mutex);
-    http_tls_close(http);
-    http_routes_fini(http);
-    free(http->rests);
-    free(http->etags);
-    free(http);
+    return kind != HTTP_ADMIN_PORT && o->server != NULL && o->only == NULL && o->psk == NULL;
 }
 
-/* Takes over `fds`. */
-static int accept_ourselves(struct http_listener *l, const int *fds, int n,
-                            struct chassis_error *err)
+static int check_identity(struct chassis_http *http, const char *address, struct chassis_error *err)
 {
-    l->watch.ready = http_arrivals_accept;
-    for (int i = 0; i < n; i++) {
-        struct epoll_event ev = {.events = EPOLLIN, .data.ptr = &l->watch};
-        l->fds[l->n_fds++] = fds[i];
-        epoll_ctl(l->http->epoll_fd, EPOLL_CTL_ADD, fds[i], &ev);
+    const struct chassis_auth_tls *tls = chassis_auth_identity_ref(http->options.identity);
+    bool pair = tls->certificate.len != 0;
+    http->asks_certificates = tls->ca.len != 0;
+    chassis_auth_identity_unref(tls);
+    if (!pair) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "TLS at '%s' needs a certificate and a key: give both", address);
     }
-    l->http->http2 = http2_new(l);
-    if (l->http->options.one_port) {
-        rpc_accept_init();
+    if (http->options.client_certificate_required && !http->asks_certificates) {
+        return chassis_error_set(
+            err, CHASSIS_CONFIG,
+            "TLS at '%s' asks for client certificates: give the ca to check them with", address);
     }
-    return start_daemon(l, -1, err);
+    return 0;
 }
 
-static int open_listeners(struct chassis_http *http, struct chassis_error *err)
+/* ---- listeners ---- */
+
+/* With one_port a fifth of the descriptors is left to HTTP/1.1, peers and files. */
+static size_t most_of_http2(const struct http_listener *l)
 {
-    const char *addresses[2] = {http->options.address, http->options.admin_address};
-    for (unsigned i = 0; i < 2; i++) {
-        struct http_listener *l = &http->listeners[i];
-        l->http = http;
-        l->admin = i == 1;
-        l->tls = !l->admin && (http->options.identity != NULL || http->options.psk != NULL);
-        if (addresses[i] == NULL || addresses[i][0] == '\0') {
-            continue;
-        }
-        int fds[HTTP_ADDRESSES_MAX];
-        int n = http_listen(l, addresses[i], fds, err), rc = n < 0 ? n : 0;
-        const struct chassis_http_options *o = &http->options;
-        bool both = !l->admin && o->server != NULL && o->only == NULL && o->psk == NULL;
-        if (both && rc == 0) {
-            rc = accept_ourselves(l, fds, n, err);
-        }
-        for (int k = 0; !both && k < n; k++) {
-            if (rc == 0) {
-                rc = start_daemon(l, fds[k], err);
-            } else {
-                close(fds[k]);
-            }
-        }
-        if (rc != 0) {
-            return rc;
+    struct rlimit files;
+    if (!l->grpc_only && !l->http->options.one_port) {
+        return l->http->options.connections_max;
+    }
+    return !l->grpc_only && getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_cur < INT32_MAX
+               ? (size_t)files.rlim_cur / 5 * 4
+               : INT32_MAX;
+}
+
+static enum http_port port_of_peers(const struct chassis_http_options *o)
+{
+    return o->peer_address != NULL   ? HTTP_PEER_PORT
+           : o->grpc_address != NULL ? HTTP_GRPC_PORT
+                                     : HTTP_PUBLIC_PORT;
+}
+
+static struct net_listener_options net_options(struct http_listener *l)
+{
+    const struct chassis_http_options *o = &l->http->options;
+    struct net_listener_options net = {
+        .acceptor = &l->http->acceptor,
+        .http2 = speaks_http2(o, l->kind) ? http2_adopt : NULL,
+        .peers = l->kind == port_of_peers(o) ? o->peers : (struct net_peers){0},
+        .for_peers_only = l->kind == HTTP_PEER_PORT,
+        .encrypted = l->tls,
+        .identity = o->identity,
+    };
+    if (l->grpc_only) {
+        net.policy =
+            o->client_certificate_required ? NET_TLS_REQUIRE_CLIENT : NET_TLS_VERIFY_CLIENT;
+        net.connections_max = UINT32_MAX;
+        net.timeout_ms = GRPC_HANDSHAKE_MS;
+    } else {
+        net.http1 = http1_adopt;
+        net.policy = NET_TLS_REPORT_CLIENT;
+        net.connections_max = o->connections_max;
+        net.timeout_ms = o->idle_timeout_ms;
+        net.gauge = l->http->connections;
+    }
+    return net;
+}
+
+static int listener_open(struct chassis_http *http, enum http_port kind, const char *address,
+                         struct chassis_error *err)
+{
+    const struct chassis_http_options *o = &http->options;
+    struct http_listener *l = &http->listeners[kind];
+    struct net_sockets sockets;
+    l->http = http;
+    l->kind = kind;
+    l->admin = kind == HTTP_ADMIN_PORT;
+    l->grpc_only = kind == HTTP_GRPC_PORT || kind == HTTP_PEER_PORT;
+    l->tls = !l->admin && (o->identity != NULL || o->psk != NULL);
+    l->http2_max = most_of_http2(l);
+    int rc = l->tls && o->identity != NULL ? check_identity(http, address, err) : 0;
+    if (rc != 0) {
+        return rc;
+    }
+    rc = net_bind(address, l->tls || o->plaintext_beyond_loopback, &sockets, err);
+    if (rc != 0) {
+        return rc;
+    }
+    struct net_listener_options options = net_options(l);
+    net_listener_init(&l->net, &options, &sockets);
+    l->open = true;
+    l->port = sockets.port;
+    if (speaks_http2(o, kind)) {
+        http->front.exposed = http->front.exposed || !sockets.local;
+        http->http2 = http->http2 != NULL ? http->http2 : http2_server_new(http);
+    }
+    return 0;
+}
+
+/* The functions with `data` run on the acceptor's loop. */
+static int start_listeners(void *data)
+{
+    struct chassis_http *http = data;
+    int rc = 0;
+    for (unsigned i = 0; rc == 0 && i < HTTP_PORTS; i++) {
+        rc = http->listeners[i].open ? net_listener_start(&http->listeners[i].net) : 0;
+    }
+    return rc;
+}
+
+static int close_listeners(void *data)
+{
+    struct chassis_http *http = data;
+    for (unsigned i = 0; i < HTTP_PORTS; i++) {
+        if (http->listeners[i].open) {
+            net_listener_close(&http->listeners[i].net);
         }
     }
     return 0;
 }
 
-static int start_thread(struct chassis_http *http, struct chassis_error *err)
+/* HTTP/1.1 goes on, so that health checks learn that this process is not ready. */
+static int end_http2(void *data)
 {
-    pthread_attr_t attr;
-    pthread_attr_init(&attr);
-    pthread_attr_setstacksize(&attr, HTTP_STACK_BYTES);
-    int rc = CHASSIS_FAULT("http.thread") ? EAGAIN
-                                          : pthread_create(&http->thread, &attr, http_main, http);
-    pthread_attr_destroy(&attr);
-    return rc == 0 ? 0 : chassis_error_code(err, -rc, "start the http thread");
+    struct chassis_http *http = data;
+    for (struct http_listener *l = http->listeners; l < http->listeners + HTTP_PORTS; l++) {
+        l->net.http2_closed = true;
+        if (l->open && l->grpc_only) {
+            net_listener_close(&l->net);
+        }
+    }
+    return 0;
+}
+
+static void on_drained(struct chassis_server_front *front, uint64_t wait_ms)
+{
+    struct chassis_http *http = chassis_container_of(front, struct chassis_http, front);
+    chassis_loop_call(http->acceptor.loop, end_http2, http);
+    http2_close_now(http->http2, chassis_os_monotonic_ns() + wait_ms * CHASSIS_NS_PER_MS);
+}
+
+static int open_all(struct chassis_http *http, struct chassis_error *err)
+{
+    const struct chassis_http_options *o = &http->options;
+    const struct {
+        enum http_port kind;
+        const char *address;
+    } ports[] = {{HTTP_GRPC_PORT, o->grpc_address},
+                 {HTTP_PEER_PORT, o->peer_address},
+                 {HTTP_PUBLIC_PORT, o->address},
+                 {HTTP_ADMIN_PORT, o->admin_address}};
+    int rc = http_routes_init(http, err);
+    if (rc == 0) {
+        rc = http_rest_init(http, err);
+    }
+    for (unsigned i = 0; rc == 0 && i < HTTP_PORTS; i++) {
+        if (ports[i].address != NULL && ports[i].address[0] != '\0') {
+            rc = listener_open(http, ports[i].kind, ports[i].address, err);
+        }
+    }
+    if (rc == 0) {
+        rc = http1_server_new(http, &http->http1, err);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (http->http2 != NULL) {
+        http->front.close = on_drained;
+        chassis_server_add_front(o->server, &http->front);
+    }
+    return 0;
+}
+
+/* ---- start and stop ---- */
+
+int chassis_http_open(const struct chassis_http_options *options, struct chassis_http **ret_http,
+                      struct chassis_error *err)
+{
+    struct chassis_loop *loop;
+    int rc = chassis_loop_start("http", &loop, err);
+    if (rc != 0) {
+        return rc;
+    }
+    struct chassis_http *http = chassis_base_zalloc(sizeof *http);
+    http->options = *options;
+    http->log = chassis_log_module("http");
+    http->started_s = time(NULL);
+    net_acceptor_init(&http->acceptor, loop, http->log);
+    fill_defaults(http);
+    make_metrics(http);
+    collect_types(http);
+    rc = open_all(http, err);
+    if (rc != 0) {
+        chassis_http_stop(http);
+        return rc;
+    }
+    *ret_http = http;
+    return 0;
+}
+
+int chassis_http_serve(struct chassis_http *http, struct chassis_error *err)
+{
+    int rc = chassis_loop_call(http->acceptor.loop, start_listeners, http);
+    return rc == 0 ? 0 : chassis_error_code(err, rc, "watch a listening socket");
 }
 
 int chassis_http_start(const struct chassis_http_options *options, struct chassis_http **ret_http,
                        struct chassis_error *err)
 {
-    struct chassis_http *http = chassis_base_zalloc(sizeof *http);
-    http->options = *options;
-    http->log = chassis_log_module("http");
-    http->started_s = time(NULL);
-    http->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
-    http->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    CHASSIS_ASSERT(http->epoll_fd >= 0 && http->wake_fd >= 0);
-    struct epoll_event ev = {.events = EPOLLIN, .data.ptr = NULL};
-    epoll_ctl(http->epoll_fd, EPOLL_CTL_ADD, http->wake_fd, &ev);
-    http->executor = (struct chassis_executor){&thread_ops, "http"};
-    http->home.executor = &http->executor;
-    chassis_list_init(&http->home.exchanges);
-    chassis_list_init(&http->home.bodies);
-    chassis_list_init(&http->arrivals);
-    http_surplus_init(http);
-    chassis_queue_init(&http->inbox);
-    pthread_mutex_init(&http->mutex, NULL);
-    fill_defaults(http);
-    make_metrics(http);
-    collect_types(http);
-    int rc = http_routes_init(http, err);
-    rc = rc == 0 ? http_rest_init(http, err) : rc;
-    rc = rc == 0 && http->options.identity != NULL ? http_tls_open(http, err) : rc;
-    rc = rc == 0 ? open_listeners(http, err) : rc;
-    rc = rc == 0 ? start_thread(http, err) : rc;
+    struct chassis_http *http;
+    int rc = chassis_http_open(options, &http, err);
     if (rc != 0) {
-        http_arrivals_close(http);
-        stop_daemons(http);
-        http_free(http);
+        return rc;
+    }
+    rc = chassis_http_serve(http, err);
+    if (rc != 0) {
+        chassis_http_stop(http);
         return rc;
     }
     *ret_http = http;
@@ -435,31 +336,29 @@ int chassis_http_start(const struct chassis_http_options *options, struct chassi
 
 uint16_t chassis_http_port(const struct chassis_http *http)
 {
-    return http->listeners[0].port;
+    return http->listeners[HTTP_PUBLIC_PORT].port;
 }
 
 uint16_t chassis_http_admin_port(const struct chassis_http *http)
 {
-    return http->listeners[1].port;
+    return http->listeners[HTTP_ADMIN_PORT].port;
 }
 
-static void notify_thread(struct chassis_http *http, bool stop, uint64_t grace_ms)
+uint16_t chassis_http_grpc_port(const struct chassis_http *http)
 {
-    pthread_mutex_lock(&http->mutex);
-    if (stop) { /* keeps the grace time of a quiesce that the thread has not seen yet */
-        http->stop = true;
-    } else {
-        http->quiesce = true;
-        http->grace_ms = grace_ms;
-        http->quiesced_ns = chassis_os_monotonic_ns();
-    }
-    eventfd_write(http->wake_fd, 1);
-    pthread_mutex_unlock(&http->mutex);
+    return http->listeners[http->options.one_port ? HTTP_PUBLIC_PORT : HTTP_GRPC_PORT].port;
+}
+
+uint16_t chassis_http_peer_port(const struct chassis_http *http)
+{
+    return http->listeners[HTTP_PEER_PORT].port;
 }
 
 void chassis_http_quiesce(struct chassis_http *http, uint64_t grace_ms)
 {
-    notify_thread(http, false, grace_ms);
+    http->give_up_ns = chassis_os_monotonic_ns() + grace_ms * CHASSIS_NS_PER_MS;
+    http->listeners[HTTP_PUBLIC_PORT].quiesced = true;
+    http1_quiesce(http->http1, http->give_up_ns);
 }
 
 void chassis_http_stop(struct chassis_http *http)
@@ -467,10 +366,20 @@ void chassis_http_stop(struct chassis_http *http)
     if (http == NULL) {
         return;
     }
-    notify_thread(http, true, 0);
-    if (http->http2 != NULL) {
-        http2_close(http->http2, http->quiesced_ns + http->grace_ms * CHASSIS_NS_PER_MS);
+    if (http->give_up_ns == 0 && http->http1 != NULL) {
+        chassis_http_quiesce(http, 0);
     }
-    pthread_join(http->thread, NULL);
-    http_free(http);
+    chassis_loop_call(http->acceptor.loop, close_listeners, http);
+    if (http->front.close != NULL) {
+        http2_close(http->http2, http->give_up_ns);
+        chassis_server_remove_front(http->options.server, &http->front);
+    }
+    http1_server_free(http->http1);
+    http2_server_free(http->http2);
+    chassis_loop_stop(http->acceptor.loop);
+    chassis_type_registry_free(http->own_types);
+    http_routes_fini(http);
+    free(http->rests);
+    free(http->etags);
+    free(http);
 }

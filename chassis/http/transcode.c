@@ -4,17 +4,19 @@
 #include <sys/param.h>
 
 #include "http/gzip.h"
+#include "http/http1/http1.h"
 #include "http/internal.h"
 
-enum MHD_Result http_unsupported_type(struct http_exchange *x, const char *types, const char *first)
+enum http_result http_unsupported_type(struct http_exchange *x, const char *types,
+                                       const char *first)
 {
-    const char *type = http_header(x, MHD_HTTP_HEADER_CONTENT_TYPE);
+    const char *type = http_header(x, "Content-Type");
     return http_answer_hint(x, 415, "Accept-Post", types,
                             "'%s' takes no body of type '%s': send the header Content-Type: %s",
                             x->path, type != NULL ? type : "", first);
 }
 
-bool http_rpc_take_coding(struct http_exchange *x, const char *name, enum MHD_Result *ret_result)
+bool http_rpc_take_coding(struct http_exchange *x, const char *name, enum http_result *ret_result)
 {
     enum http_coding coding = http_coding_of(name);
     x->connect.compressed = coding == HTTP_COMPRESSED;
@@ -30,7 +32,7 @@ bool http_rpc_take_coding(struct http_exchange *x, const char *name, enum MHD_Re
 }
 
 /* GET of an idempotent method: the message is in the query. */
-static enum MHD_Result accept_get(struct http_exchange *x)
+static enum http_result accept_get(struct http_exchange *x)
 {
     const char *encoding = http_query(x, "encoding"), *message = http_query(x, "message");
     const char *base64 = http_query(x, "base64");
@@ -44,7 +46,7 @@ static enum MHD_Result accept_get(struct http_exchange *x)
         return http_answer_error(x, CHASSIS_UNIMPLEMENTED, 415,
                                  "the parameter encoding must be json or proto");
     }
-    enum MHD_Result result;
+    enum http_result result;
     if (!http_rpc_take_coding(x, http_query(x, "compression"), &result)) {
         return result;
     }
@@ -56,10 +58,10 @@ static enum MHD_Result accept_get(struct http_exchange *x)
     } else {
         chassis_buf_append_str(&x->body, message);
     }
-    return MHD_YES;
+    return HTTP_CONTINUE;
 }
 
-static enum MHD_Result accept_post(struct http_exchange *x)
+static enum http_result accept_post(struct http_exchange *x)
 {
     enum chassis_method_kind kind = x->rpc->method->kind;
     bool known = connect_parse_content_type(http_header(x, "Content-Type"), &x->connect);
@@ -92,23 +94,23 @@ static enum MHD_Result accept_post(struct http_exchange *x)
     const char *coding = x->connect.web      ? "grpc-encoding"
                          : x->connect.stream ? "Connect-Content-Encoding"
                                              : "Content-Encoding";
-    enum MHD_Result result = MHD_YES;
+    enum http_result result = HTTP_CONTINUE;
     http_rpc_take_coding(x, http_header(x, coding), &result);
     return result;
 }
 
-enum MHD_Result http_check_length(struct http_exchange *x, size_t limit)
+enum http_result http_check_length(struct http_exchange *x, size_t limit)
 {
-    const char *length = http_header(x, MHD_HTTP_HEADER_CONTENT_LENGTH);
+    const char *length = http_header(x, "Content-Length");
     if (length == NULL || strtoull(length, NULL, 10) <= x->body_max) {
-        return MHD_YES;
+        return HTTP_CONTINUE;
     }
     char text[128];
     snprintf(text, sizeof text, "the request has %.20s bytes, the limit is %zu", length, limit);
     return http_answer_error(x, CHASSIS_RESOURCE_EXHAUSTED, 413, text);
 }
 
-enum MHD_Result http_rpc_check_limits(struct http_exchange *x)
+enum http_result http_rpc_check_limits(struct http_exchange *x)
 {
     const char *timeout = http_header(x, "Connect-Timeout-Ms");
     uint64_t ms;
@@ -126,7 +128,7 @@ enum MHD_Result http_rpc_check_limits(struct http_exchange *x)
     if (x->connect.text) { /* head and message may be padded separately */
         x->body_max = x->body_max / 3 * 4 + 8;
     }
-    return http_client_streams(x->rpc) ? MHD_YES : http_check_length(x, limit);
+    return http_client_streams(x->rpc) ? HTTP_CONTINUE : http_check_length(x, limit);
 }
 
 /* The time limit that the client has set. False if it has set none. */
@@ -160,14 +162,14 @@ static uint64_t deadline_of(struct http_exchange *x)
     return ms != 0 ? x->began_ns + ms * CHASSIS_NS_PER_MS : UINT64_MAX;
 }
 
-enum MHD_Result http_rpc_accept(struct http_exchange *x)
+enum http_result http_rpc_accept(struct http_exchange *x)
 {
     bool post = strcmp(x->method, "POST") == 0;
     bool can_get = x->rpc->idempotent && x->rpc->method->kind == CHASSIS_UNARY;
     if (!post && !(can_get && http_is_get(x))) {
         return http_wrong_method(x, can_get ? "GET, HEAD, POST" : "POST");
     }
-    enum MHD_Result result = post ? accept_post(x) : accept_get(x);
+    enum http_result result = post ? accept_post(x) : accept_get(x);
     result = x->phase == HTTP_HEAD ? http_rpc_check_limits(x) : result;
     if (x->phase != HTTP_HEAD || !http_client_streams(x->rpc)) {
         return result;
@@ -265,7 +267,7 @@ void http_call_new(struct http_exchange *x, uint64_t deadline_ns)
     http_copy_request(x);
 }
 
-enum MHD_Result http_rpc_begin(struct http_exchange *x)
+enum http_result http_rpc_begin(struct http_exchange *x)
 {
     struct chassis_error err = {0};
     uint64_t deadline_ns = deadline_of(x);
@@ -287,13 +289,13 @@ enum MHD_Result http_rpc_begin(struct http_exchange *x)
     return http_rpc_resumed(x);
 }
 
-enum MHD_Result http_rpc_open(struct http_exchange *x, uint64_t deadline_ns)
+enum http_result http_rpc_open(struct http_exchange *x, uint64_t deadline_ns)
 {
     http_move_phase(x, HTTP_UPLOAD);
     http_move_phase(x, HTTP_CALLING);
     chassis_call_start(x->call);
     watch_deadline(x, deadline_ns);
-    return MHD_YES;
+    return HTTP_CONTINUE;
 }
 
 void http_add_call_headers(struct http_exchange *x)
@@ -312,7 +314,7 @@ void http_rpc_offer_room(struct http_exchange *x)
 ssize_t http_rpc_read(struct http_exchange *x, char *room, size_t max)
 {
     if (x->client == HTTP_CLIENT_GONE) {
-        return MHD_CONTENT_READER_END_WITH_ERROR;
+        return HTTP_READ_FAILED;
     }
     pthread_mutex_lock(&x->mutex);
     size_t n = x->out.len - x->out_begin;
@@ -338,7 +340,7 @@ ssize_t http_rpc_read(struct http_exchange *x, char *room, size_t max)
         http_rpc_offer_room(x);
     }
     if (n == 0 && over) {
-        return broken ? MHD_CONTENT_READER_END_WITH_ERROR : MHD_CONTENT_READER_END_OF_STREAM;
+        return broken ? HTTP_READ_FAILED : HTTP_READ_END;
     }
     if (n == 0) {
         x->wire->suspend(x);
@@ -346,14 +348,14 @@ ssize_t http_rpc_read(struct http_exchange *x, char *room, size_t max)
     return (ssize_t)n;
 }
 
-static enum MHD_Result answer_stream(struct http_exchange *x)
+static enum http_result answer_stream(struct http_exchange *x)
 {
     x->response.in_pieces = true;
-    x->response.bytes = x->route != NULL ? x->answer_bytes : MHD_SIZE_UNKNOWN;
+    x->response.bytes = x->route != NULL ? x->answer_bytes : HTTP_SIZE_UNKNOWN;
     if (x->rest != NULL) {
         http_rest_stream_headers(x);
     } else if (x->route == NULL) {
-        http_add_header(x, MHD_HTTP_HEADER_CONTENT_TYPE, connect_content_type(&x->connect));
+        http_add_header(x, "Content-Type", connect_content_type(&x->connect));
     }
     if (x->connect.accepts_gzip) {
         http_add_header(x, "Connect-Content-Encoding", "gzip");
@@ -365,7 +367,7 @@ static enum MHD_Result answer_stream(struct http_exchange *x)
     return http_queue(x, status);
 }
 
-static enum MHD_Result answer_whole(struct http_exchange *x)
+static enum http_result answer_whole(struct http_exchange *x)
 {
     pthread_mutex_lock(&x->mutex);
     struct chassis_buf body = chassis_buf_move(&x->out);
@@ -376,7 +378,7 @@ static enum MHD_Result answer_whole(struct http_exchange *x)
     pthread_mutex_unlock(&x->mutex);
     http_set_body(x, &body);
     if (code != 0 || x->route == NULL) {
-        http_add_header(x, MHD_HTTP_HEADER_CONTENT_TYPE,
+        http_add_header(x, "Content-Type",
                         code != 0 ? "application/json" : connect_content_type(&x->connect));
     }
     pthread_mutex_lock(&x->mutex);
@@ -387,14 +389,14 @@ static enum MHD_Result answer_whole(struct http_exchange *x)
     return http_queue(x, status);
 }
 
-enum MHD_Result http_rpc_resumed(struct http_exchange *x)
+enum http_result http_rpc_resumed(struct http_exchange *x)
 {
     if (x->client == HTTP_CLIENT_GONE) {
-        return MHD_NO;
+        return HTTP_ABORT;
     }
     if (!has_news(x)) {
         x->wire->suspend(x);
-        return MHD_YES;
+        return HTTP_CONTINUE;
     }
     if (http_is_now(x, http_in_pieces)) {
         return answer_stream(x);

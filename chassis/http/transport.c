@@ -118,7 +118,7 @@ static int encode(struct chassis_call *call, const void *message, struct chassis
     *ret_compressed = wants_gzip(x, call, out->len);
     if (*ret_compressed) {
         struct chassis_buf plain = chassis_buf_move(out);
-        http_gzip(chassis_buf_view(&plain), out);
+        http_compress(chassis_buf_view(&plain), HTTP_GZIP, out);
         chassis_buf_fini(&plain);
     }
     return 0;

@@ -22,7 +22,7 @@ static bool wants_index(const struct http_exchange *x)
            (accept == NULL || strstr(accept, "text/html") != NULL || strstr(accept, "*/*") != NULL);
 }
 
-bool http_web_file(struct http_exchange *x, enum MHD_Result *ret_result)
+bool http_web_file(struct http_exchange *x, enum http_result *ret_result)
 {
     const struct chassis_http_options *o = &x->http->options;
     const struct chassis_http_file *file = find(o, x->path);
@@ -43,9 +43,9 @@ bool http_web_file(struct http_exchange *x, enum MHD_Result *ret_result)
     /* The files live as long as the process: nothing is copied. A 304 has the headers of a 200, the length
      * too; the wire leaves the body out. */
     x->response.body = chassis_view(file->data, file->len);
-    http_add_header(x, MHD_HTTP_HEADER_ETAG, etag);
-    http_add_header(x, MHD_HTTP_HEADER_CACHE_CONTROL, "no-cache");
-    http_add_header(x, MHD_HTTP_HEADER_CONTENT_TYPE, file->content_type);
+    http_add_header(x, "ETag", etag);
+    http_add_header(x, "Cache-Control", "no-cache");
+    http_add_header(x, "Content-Type", file->content_type);
     *ret_result = http_queue(x, same ? 304 : 200);
     return true;
 }

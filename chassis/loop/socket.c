@@ -4,6 +4,7 @@
 #include "loop/socket.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -42,6 +43,32 @@ static void make_room(struct chassis_loop *loop, size_t fd)
     }
 }
 
+static uint32_t to_epoll(unsigned events)
+{
+    return ((events & CHASSIS_SOCKET_READ) != 0 ? EPOLLIN : 0U) |
+           ((events & CHASSIS_SOCKET_WRITE) != 0 ? EPOLLOUT : 0U) |
+           ((events & CHASSIS_SOCKET_ENDED) != 0 ? EPOLLRDHUP : 0U) |
+           ((events & CHASSIS_SOCKET_CHANGES) != 0 ? (uint32_t)EPOLLET : 0U);
+}
+
+/* poll has the same bits. */
+static unsigned from_epoll(uint32_t events)
+{
+    if ((events & (EPOLLERR | EPOLLHUP)) != 0) {
+        return CHASSIS_SOCKET_READ | CHASSIS_SOCKET_WRITE | CHASSIS_SOCKET_ENDED |
+               CHASSIS_SOCKET_FAILED;
+    }
+    return ((events & EPOLLIN) != 0 ? CHASSIS_SOCKET_READ : 0U) |
+           ((events & EPOLLOUT) != 0 ? CHASSIS_SOCKET_WRITE : 0U) |
+           ((events & EPOLLRDHUP) != 0 ? CHASSIS_SOCKET_ENDED : 0U);
+}
+
+unsigned chassis_socket_poll(int fd)
+{
+    struct pollfd p = {.fd = fd, .events = POLLIN | POLLOUT | POLLRDHUP};
+    return poll(&p, 1, 0) > 0 ? from_epoll((uint16_t)p.revents) : 0;
+}
+
 int chassis_socket_watch(struct chassis_loop *loop, struct chassis_socket *socket, unsigned events)
 {
     CHASSIS_ASSERT(chassis_is_current(&loop->executor));
@@ -52,10 +79,7 @@ int chassis_socket_watch(struct chassis_loop *loop, struct chassis_socket *socke
                     : events == 0        ? EPOLL_CTL_DEL
                                          : EPOLL_CTL_MOD;
     int rc = loop->epoll_fd < 0 ? open_set(loop) : 0;
-    rc = rc != 0 ? rc
-                 : control(loop->epoll_fd, operation, socket->fd,
-                           ((events & CHASSIS_SOCKET_READ) != 0 ? EPOLLIN : 0U) |
-                               ((events & CHASSIS_SOCKET_WRITE) != 0 ? EPOLLOUT : 0U));
+    rc = rc != 0 ? rc : control(loop->epoll_fd, operation, socket->fd, to_epoll(events));
     if (rc != 0) {
         CHASSIS_ASSERT(operation == EPOLL_CTL_ADD);
         return rc;
@@ -70,9 +94,7 @@ void loop_socket_report(struct chassis_loop *loop, const struct epoll_event *eve
 {
     size_t fd = (size_t)event->data.fd;
     struct chassis_socket *socket = fd < loop->n_sockets ? loop->sockets[fd] : NULL;
-    unsigned events =
-        ((event->events & (EPOLLIN | EPOLLERR | EPOLLHUP)) != 0 ? CHASSIS_SOCKET_READ : 0U) |
-        ((event->events & (EPOLLOUT | EPOLLERR | EPOLLHUP)) != 0 ? CHASSIS_SOCKET_WRITE : 0U);
+    unsigned events = from_epoll(event->events);
     if (socket != NULL && (events & socket->watched) != 0) {
         socket->ready(socket, events & socket->watched);
     }

@@ -12,7 +12,13 @@
 
 #include "loop/loop.h"
 
-enum { CHASSIS_SOCKET_READ = 1, CHASSIS_SOCKET_WRITE = 2 };
+enum {
+    CHASSIS_SOCKET_READ = 1,
+    CHASSIS_SOCKET_WRITE = 2,
+    CHASSIS_SOCKET_ENDED = 4,    /* the other side has closed its sending direction */
+    CHASSIS_SOCKET_FAILED = 8,   /* an error, or both directions are closed */
+    CHASSIS_SOCKET_CHANGES = 16, /* no event: report only changes (edge-triggered) */
+};
 
 struct chassis_socket {
     int fd;
@@ -22,5 +28,7 @@ struct chassis_socket {
 
 /* Sets the events to report; 0 stops watching. Only beginning to watch can fail, with -errno. */
 int chassis_socket_watch(struct chassis_loop *loop, struct chassis_socket *socket, unsigned events);
+/* The events that hold for a descriptor now. Any thread. */
+unsigned chassis_socket_poll(int fd);
 
 #endif

@@ -43,22 +43,13 @@ struct chassis_view chassis_call_encoded(const struct chassis_call *call)
     return call->raw_request;
 }
 
-static void cork(struct chassis_call *call, bool on)
-{
-    struct chassis_executor *ex = chassis_call_executor(call);
-    if (call->ops->cork != NULL && ex != NULL && chassis_is_current(ex)) {
-        call->ops->cork(call, on);
-    }
-}
-
+/* All that an iteration of the call's executor sends leaves together anyway. */
 void chassis_call_cork(struct chassis_call *call)
 {
-    cork(call, true);
 }
 
 void chassis_call_uncork(struct chassis_call *call)
 {
-    cork(call, false);
 }
 
 struct chassis_arena *chassis_call_arena(struct chassis_call *call)

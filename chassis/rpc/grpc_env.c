@@ -21,9 +21,6 @@ static void log_from_grpc(gpr_log_func_args *args)
     enum chassis_log_level level = args->severity == GPR_LOG_SEVERITY_ERROR  ? CHASSIS_LOG_WARN
                                    : args->severity == GPR_LOG_SEVERITY_INFO ? CHASSIS_LOG_DEBUG
                                                                              : CHASSIS_LOG_TRACE;
-    if (strcmp(args->message, "Failed accept4: Invalid argument") == 0) {
-        level = CHASSIS_LOG_DEBUG; /* we stopped listening (disconnect.h) */
-    }
     chassis_log_at(chassis_log_module("rpc.grpc"), level, args->message,
                    chassis_f_str("file", args->file), chassis_f_i64("line", args->line));
 }
@@ -46,23 +43,6 @@ static void skip_lock_order_checks(void)
     }
 }
 
-/* gRPC hands on a message whose compressed flag it could not act on. Only this function shows the
- * flag. It is in no public header, so nothing is checked if the symbol is missing. */
-static uint32_t (*message_flags)(grpc_call *call);
-
-static void find_message_flags(void)
-{
-    void *found = dlsym(RTLD_DEFAULT, "_Z37grpc_call_test_only_get_message_flagsP9grpc_call");
-    memcpy(&message_flags, &found, sizeof message_flags);
-}
-
-bool rpc_message_lacks_encoding(grpc_call *call, const grpc_byte_buffer *message)
-{
-    const uint32_t compressed = 0x80000000; /* GRPC_WRITE_INTERNAL_COMPRESS */
-    return message_flags != NULL && (message_flags(call) & compressed) != 0 &&
-           message->data.raw.compression == GRPC_COMPRESS_NONE;
-}
-
 /* Use the system resolver (getaddrinfo on a separate thread), like other programs. c-ares costs
  * memory and leaks some. A setting in the environment wins. */
 static void set_up_once(void)
@@ -70,7 +50,6 @@ static void set_up_once(void)
     setenv("GRPC_DNS_RESOLVER", "native", 0);
     gpr_set_log_function(log_from_grpc);
     skip_lock_order_checks();
-    find_message_flags();
 }
 
 void rpc_grpc_ref(void)
@@ -198,20 +177,4 @@ gpr_timespec rpc_deadline(uint64_t monotonic_ns)
     uint64_t now = chassis_os_monotonic_ns();
     int64_t left = monotonic_ns > now ? (int64_t)(monotonic_ns - now) : 0;
     return gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_nanos(left, GPR_TIMESPAN));
-}
-
-uint64_t rpc_deadline_from(gpr_timespec deadline)
-{
-    if (gpr_time_cmp(deadline, gpr_inf_future(deadline.clock_type)) == 0) {
-        return UINT64_MAX;
-    }
-    gpr_timespec left = gpr_time_sub(deadline, gpr_now(deadline.clock_type));
-    if (gpr_time_cmp(left, gpr_time_0(GPR_TIMESPAN)) <= 0) {
-        return 0;
-    }
-    if (left.tv_sec > 365LL * 86400) {
-        return UINT64_MAX;
-    }
-    return chassis_os_monotonic_ns() + (uint64_t)left.tv_sec * CHASSIS_NS_PER_S +
-           (uint64_t)left.tv_nsec;
 }

@@ -37,8 +37,6 @@ struct rpc_bytes {
 /* The bytes of a received buffer in one piece; valid until rpc_bytes_fini. */
 void rpc_bytes_init(struct rpc_bytes *bytes, grpc_byte_buffer *buffer);
 void rpc_bytes_fini(struct rpc_bytes *bytes);
-/* Whether the message that the call received last is marked as compressed without a grpc-encoding. */
-bool rpc_message_lacks_encoding(grpc_call *call, const grpc_byte_buffer *message);
 
 /* A protobuf-c message, or bytes if it is NULL, as a slice to send. */
 grpc_slice rpc_slice_of(const void *message, struct chassis_view encoded);
@@ -70,6 +68,5 @@ static inline void rpc_start_batch(grpc_call *call, const grpc_op *ops, size_t n
 }
 
 gpr_timespec rpc_deadline(uint64_t monotonic_ns);
-uint64_t rpc_deadline_from(gpr_timespec deadline);
 
 #endif

@@ -89,11 +89,7 @@ double rpc_load_quantile(const struct chassis_server *server,
 
 bool chassis_server_is_exposed(const struct chassis_server *server)
 {
-    bool exposed = server->front_exposed;
-    for (unsigned i = 0; i < server->options.n_listeners; i++) {
-        exposed = exposed || !rpc_address_is_local(server->listeners[i].address);
-    }
-    return exposed;
+    return server->front_exposed;
 }
 
 unsigned rpc_load_admitted(const struct chassis_server *server)

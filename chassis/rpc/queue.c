@@ -7,7 +7,6 @@
 #include "base/fault.h"
 #include "os/current.h"
 #include "os/os.h"
-#include "rpc/socket/coalesce.h"
 #include "rpc/grpc_env.h"
 
 enum { IN_A_ROW = 256 };
@@ -59,14 +58,13 @@ static void run_chain(struct rpc_queue *queue, struct rpc_tag *tag, bool ok)
             grpc_completion_queue_thread_local_cache_init(queue->cq);
         }
         tag_run(tag, ok);
-        struct rpc_tag *completed = cached(queue); /* always: rpc_queue_take sets it up again */
+        struct rpc_tag *completed = cached(queue);
         if (completed != NULL) {
             aside_put(queue, completed);
         }
         tag = aside_get(queue);
         ok = tag != NULL && tag->ok;
     }
-    rpc_coalesce_end();
 }
 
 /* One iteration: a completion, the completions that it causes, then the deferred tasks. */
@@ -89,41 +87,6 @@ static void run_on(struct rpc_queue *queue, struct rpc_tag *tag, bool ok)
         }
         tag = aside_get(queue);
         ok = tag != NULL && tag->ok;
-    }
-}
-
-bool rpc_queue_take(struct rpc_queue *queue, struct rpc_tag *tag, bool *ret_ok)
-{
-    struct rpc_tag *completed = cached(queue);
-    grpc_completion_queue_thread_local_cache_init(queue->cq);
-    if (completed == tag) {
-        *ret_ok = tag->ok;
-        return true;
-    }
-    if (completed != NULL) {
-        aside_put(queue, completed);
-    }
-    return false;
-}
-
-bool rpc_queue_peek(struct rpc_queue *queue, const struct rpc_tag *tag)
-{
-    struct rpc_tag *completed = cached(queue);
-    grpc_completion_queue_thread_local_cache_init(queue->cq);
-    if (completed != NULL) {
-        aside_put(queue, completed);
-    }
-    return completed == tag;
-}
-
-void rpc_queue_expect(struct rpc_queue *queue)
-{
-    struct rpc_tag *completed = cached(queue);
-    if (completed != NULL) {
-        aside_put(queue, completed);
-    }
-    if (queue->in_a_row < IN_A_ROW) {
-        grpc_completion_queue_thread_local_cache_init(queue->cq);
     }
 }
 
@@ -271,11 +234,6 @@ static void on_wake_up(struct rpc_tag *tag, bool ok)
         aside_put(queue, handed);
     }
     while ((task = chassis_queue_pop(&tasks)) != NULL) {
-        if (tasks.n != 0) {
-            rpc_coalesce_begin();
-        } else {
-            rpc_coalesce_last();
-        }
         task->run(task);
         struct rpc_tag *completed = cached(queue);
         if (completed != NULL) {
@@ -283,7 +241,6 @@ static void on_wake_up(struct rpc_tag *tag, bool ok)
         }
         grpc_completion_queue_thread_local_cache_init(queue->cq);
     }
-    rpc_coalesce_end();
 }
 
 static uint64_t queue_now_ns(struct chassis_executor *ex)

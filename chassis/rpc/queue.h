@@ -25,7 +25,7 @@ typedef void (*rpc_tag_fn)(struct rpc_tag *tag, bool ok);
  * batch is started and loaded (acquire) by the queue's thread, which makes it visible. */
 struct rpc_tag {
     _Atomic(rpc_tag_fn) run;
-    struct rpc_tag *next; /* completed, set aside by rpc_queue_take */
+    struct rpc_tag *next; /* completed, and set aside */
     bool ok;
 };
 
@@ -73,15 +73,6 @@ void rpc_queue_leave(struct rpc_queue *queue);
 struct rpc_queue *rpc_queue_current(void);
 /* Ends the wait of the queue's thread, which then looks at its timers. Any thread. */
 void rpc_queue_wake(struct rpc_queue *queue);
-/* On the queue's thread, inside a tag: whether the batch of `tag`, started just now, is complete
- * already. Then its `run` will not be called. */
-bool rpc_queue_take(struct rpc_queue *queue, struct rpc_tag *tag, bool *ret_ok);
-/* The same, but its `run` follows as usual. The cache holds one completion, so call this before the
- * batch is started, too. */
-bool rpc_queue_peek(struct rpc_queue *queue, const struct rpc_tag *tag);
-/* In place of that first peek, if the batch may also complete through the queue. After many tags in
- * a row it does, so that other completions get their turn. */
-void rpc_queue_expect(struct rpc_queue *queue);
 
 /* Start a batch from another thread. True: it is complete already and its `run` will not be called,
  * so that the queue's thread is not woken. On a queue's thread, or with NULL, always false. */

@@ -1,7 +1,4 @@
-/* The last memory limit for partial requests in gRPC.
- *
- * It covers what inflow.c cannot count, such as connections with established streams. Over its
- * quota gRPC ends arbitrary streams: one per connection, oldest connections first. So the quota is
+/* The default limit for requests that no handler has read yet. Beyond it streams are reset, so it is
  * set to act only where the process would otherwise be killed. */
 #include "rpc/quota.h"
 

@@ -3,13 +3,11 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/assert.h"
 #include "base/hash.h"
 #include "os/os.h"
 #include "rpc/deliver.h"
-#include "rpc/grpc_env.h"
 #include "rpc/method_options.h"
 #include "rpc/quota.h"
 #include "rpc/server_impl.h"
@@ -26,9 +24,6 @@ enum { GOODBYE_MS = 1000 }; /* longest wait for clients to close their side */
 
 static void defaults(struct chassis_server *server)
 {
-    long cores = sysconf(_SC_NPROCESSORS_ONLN);
-    unsigned queues = cores <= 2 ? 1 : cores >= 8 ? 4 : (unsigned)cores / 2;
-    DEFAULT(n_queues, queues);
     DEFAULT(message_bytes_max, 4UL << 20);
     DEFAULT(metadata_bytes_max, 16UL << 10);
     DEFAULT(streams_max, 1024);
@@ -49,14 +44,6 @@ int chassis_server_new(const struct chassis_server_options *options,
     server->options = *options;
     defaults(server);
     chassis_arena_init(&server->arena, NULL, 0, 0);
-    server->listeners =
-        chassis_arena_alloc(&server->arena, options->n_listeners * sizeof *server->listeners);
-    for (unsigned i = 0; i < options->n_listeners; i++) {
-        server->listeners[i] = options->listeners[i];
-        server->listeners[i].address =
-            chassis_arena_strdup(&server->arena, options->listeners[i].address);
-    }
-    server->options.listeners = server->listeners;
     server->log = chassis_log_module("rpc");
     server->access = rpc_access_new(options);
     server->guard = rpc_guard_new();
@@ -278,19 +265,13 @@ size_t chassis_server_method_count(const struct chassis_server *server)
 int chassis_server_start(struct chassis_server *server, struct chassis_error *err)
 {
     CHASSIS_ASSERT(!server->started);
-    if (server->options.n_listeners != 0) {
-        int rc = rpc_grpc_start(server, err);
-        if (rc != 0) {
-            return rc;
-        }
-    }
     server->started = true;
     return 0;
 }
 
 void chassis_server_add_front(struct chassis_server *server, struct chassis_server_front *front)
 {
-    server->front_exposed = server->front_exposed || !rpc_address_is_local(front->address);
+    server->front_exposed = server->front_exposed || front->exposed;
     front->next = server->fronts;
     server->fronts = front;
 }
@@ -307,16 +288,6 @@ void chassis_server_remove_front(struct chassis_server *server, struct chassis_s
 const struct chassis_server_options *chassis_server_limits(const struct chassis_server *server)
 {
     return &server->options;
-}
-
-uint16_t chassis_server_port(const struct chassis_server *server, unsigned listener)
-{
-    for (const struct chassis_server_front *f = server->fronts; f != NULL; f = f->next) {
-        if (f->port != 0 && listener-- == 0) {
-            return f->port;
-        }
-    }
-    return server->grpc != NULL ? rpc_grpc_port(server->grpc, listener) : 0;
 }
 
 void chassis_server_refuse(struct chassis_server *server)
@@ -345,8 +316,6 @@ void chassis_server_drain(struct chassis_server *server, uint64_t grace_ms)
     chassis_server_set_serving(server, "", false);
     rpc_health_set(server->health, NULL, false); /* ends the watchers */
     chassis_server_refuse(server);
-    /* While calls finish, new ones are answered UNAVAILABLE by the interceptor: a gRPC server that
-     * is shutting down would break them off as CANCELLED (disconnect.h). */
     wait_idle(server, grace_ms);
     if (atomic_load(&server->objects) > atomic_load(&server->lasting)) {
         rpc_open_calls_name(server, 0, "did not end within the grace time: it is cancelled");
@@ -355,18 +324,11 @@ void chassis_server_drain(struct chassis_server *server, uint64_t grace_ms)
     for (struct chassis_server_front *f = server->fronts; f != NULL; f = f->next) {
         f->close(f, goodbye_ms);
     }
-    if (server->grpc != NULL) {
-        rpc_grpc_drain(server->grpc, goodbye_ms);
-    }
     pthread_mutex_lock(&server->pool_lock);
     while (atomic_load(&server->objects) != 0) {
         pthread_cond_wait(&server->idle, &server->pool_lock);
     }
     pthread_mutex_unlock(&server->pool_lock);
-    if (server->grpc != NULL) {
-        rpc_grpc_free(server->grpc);
-        server->grpc = NULL;
-    }
 }
 
 void rpc_call_free(struct chassis_call *call)

@@ -1,4 +1,4 @@
-/* The RPC server: services, listeners, limits, drain.
+/* The RPC server: services, limits, drain.
  *
  *     chassis_server_new(&options, &server, &err)
  *     chassis_server_add(server, echo_service(&handlers, NULL), &err)
@@ -7,8 +7,8 @@
  *     chassis_server_drain(server, grace_ms)     finish what runs, refuse what comes
  *     chassis_server_free(server)
  *
- * Health (grpc.health.v1) and reflection (grpc.reflection.v1 and v1alpha) are built in. Without a
- * listener the server still serves calls that other transports (http) make with rpc/transport.h.
+ * Health (grpc.health.v1) and reflection (grpc.reflection.v1 and v1alpha) are built in. The server has
+ * no port: it serves the calls that transports (http) make with rpc/transport.h.
  *
  * Invariants: services are added before start; a call is served while the server lives: free after
  * all transports have released their calls.
@@ -56,40 +56,26 @@ struct chassis_server_method {
     struct chassis_method_metrics *metrics; /* rpc's own */
 };
 
-struct chassis_listener_options {
-    const char *address;                    /* "127.0.0.1:0", "[::]:8090", "unix:/path" */
-    struct chassis_auth_identity *identity; /* borrowed; NULL = plaintext. With a ca client
-                                               certificates are asked for and verified. New
-                                               connections use its current certificates */
-    bool client_certificate_required;       /* mTLS only: a caller without one cannot connect */
-    bool plaintext_beyond_loopback; /* else start refuses a plaintext address others can reach */
-    bool peer_only;                 /* serves methods of access class peer, nothing else */
-};
-
 struct chassis_server_options {
-    const struct chassis_listener_options *listeners;
-    unsigned n_listeners;
-    /* Where handlers that may block run; NULL: on the completion-queue (transport's) thread. */
+    /* Where handlers that may block run; NULL: on the transport's thread. */
     struct chassis_executor *workers;
     /* For methods with CHASSIS_ON_LOOP. It must run until the server is freed. */
     struct chassis_executor *loop;
-    unsigned
-        n_queues; /* completion-queue threads; 0 = 1 on up to 2 cores, else cores / 2, at most 4 */
 
     /* Texts inside an Any of these types are checked in requests; NULL = they are not. */
     const struct chassis_type_registry *types;
 
-    size_t message_bytes_max;  /* of a request; 0 = 4 MiB */
-    size_t metadata_bytes_max; /* 0 = 16 KiB */
-    uint32_t streams_max;      /* concurrent streams of one connection; 0 = 1,024 */
-    uint32_t calls_max;        /* in flight, all transports; 0 = 16,384 */
-    size_t call_bytes_max;     /* held by requests and unsent answers, all transports;
+    size_t message_bytes_max;      /* of a request; 0 = 4 MiB */
+    size_t metadata_bytes_max;     /* 0 = 16 KiB */
+    uint32_t streams_max;          /* concurrent streams of one connection; 0 = 1,024 */
+    uint32_t calls_max;            /* in flight, all transports; 0 = 16,384 */
+    size_t call_bytes_max;         /* held by requests and unsent answers, all transports;
                                       0 = 256 MiB */
-    size_t partial_bytes_max;  /* held by gRPC of requests that are not whole; 0 = a third of the
+    size_t partial_bytes_max;      /* held of requests that no handler has yet; 0 = a third of the
                                       memory that this process may use */
-    size_t queue_bytes_max;    /* send queue of one call; 0 = 1 MiB */
-    size_t arena_bytes_max;    /* memory of one call; 0 = 64 MiB */
-    uint32_t keepalive_ms;     /* 0 = 30,000 */
+    size_t queue_bytes_max;        /* send queue of one call; 0 = 1 MiB */
+    size_t arena_bytes_max;        /* memory of one call; 0 = 64 MiB */
+    uint32_t keepalive_ms;         /* 0 = 30,000 */
     uint32_t keepalive_timeout_ms; /* 0 = 5,000 */
     uint32_t slow_ms;              /* calls at least this long are kept as slow; 0 = 100 */
 
@@ -131,10 +117,8 @@ const struct chassis_server_method *
 chassis_server_add_private(struct chassis_server *server, const struct chassis_service *service,
                            const struct chassis_method_binding *binding);
 int chassis_server_start(struct chassis_server *server, struct chassis_error *err);
-/* The bound port of a listener; 0 for unix sockets. */
-uint16_t chassis_server_port(const struct chassis_server *server, unsigned listener);
 /* Refuse new calls with UNAVAILABLE, let those in flight finish for `grace_ms`, then cancel them
- * and wait until every transport has released its calls. Listeners are closed afterwards. */
+ * and wait until every transport has released its calls. */
 void chassis_server_drain(struct chassis_server *server, uint64_t grace_ms);
 /* The first step of a drain. New calls of every transport get UNAVAILABLE. Calls on the loop are
  * notified by tasks that are posted before this returns. */

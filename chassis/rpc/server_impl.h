@@ -28,14 +28,11 @@ struct chassis_method_metrics {
     const struct chassis_server_method *older; /* the list of all methods, unlisted ones too */
 };
 
-struct rpc_listener; /* one gRPC server */
-struct rpc_grpc;     /* its queues and threads */
 struct rpc_health;
 
 struct chassis_server {
     struct chassis_server_options options; /* with defaults filled in */
-    struct chassis_arena arena;            /* listeners, services and methods */
-    struct chassis_listener_options *listeners;
+    struct chassis_arena arena;            /* services and methods */
     struct chassis_logger *log;
 
     struct chassis_service **services;
@@ -53,7 +50,6 @@ struct chassis_server {
     struct rpc_actions actions;
     struct rpc_health *health;
     struct rpc_shed *shed;
-    struct rpc_grpc *grpc; /* NULL until started with listeners */
     struct chassis_server_front *fronts;
     atomic_bool front_exposed; /* one of them listens beyond loopback */
     bool started, drained;
@@ -110,11 +106,5 @@ void rpc_health_free(struct rpc_health *health);
 struct chassis_service rpc_health_service(struct rpc_health *health);
 void rpc_health_set(struct rpc_health *health, const char *service, bool serving);
 struct chassis_service rpc_reflection_service(struct chassis_server *server, bool alpha);
-
-/* grpc_server.c */
-int rpc_grpc_start(struct chassis_server *server, struct chassis_error *err);
-uint16_t rpc_grpc_port(const struct rpc_grpc *grpc, unsigned listener);
-void rpc_grpc_drain(struct rpc_grpc *grpc, uint64_t grace_ms);
-void rpc_grpc_free(struct rpc_grpc *grpc);
 
 #endif

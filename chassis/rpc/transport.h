@@ -1,4 +1,4 @@
-/* How a transport (gRPC's core here, all others in http/) serves a call.
+/* How a transport (those in http/, or the test kit) serves a call.
  *
  * The call object knows handlers, decoding, interceptors, limits and life; a transport knows
  * frames. A transport finds the method by path, makes a call, starts it, delivers what the client
@@ -58,7 +58,6 @@ struct chassis_transport_peer {
     const char *address; /* "ipv4:127.0.0.1:50312" */
     const char *name;    /* verified client certificate: SAN, else CN; NULL or "" without */
     bool encrypted;
-    bool peer_listener; /* came in by the peer-only listener */
 };
 
 /* Whether a request comes from this machine and through no proxy. Used for access and origin
@@ -110,8 +109,6 @@ struct chassis_transport_ops {
     void (*end)(struct chassis_call *call, const struct chassis_outcome *outcome);
     /* Returns the cheapest executor for the call's work, or NULL for any. Optional. */
     struct chassis_executor *(*executor)(const struct chassis_call *call);
-    /* Hold sends back until they can leave in one write; only on `executor`. May be NULL. */
-    void (*cork)(struct chassis_call *call, bool on);
     /* Discards the queued data and sends nothing more. Any thread. */
     void (*drop)(struct chassis_call *call);
     /* The method's timeout_ms has passed: tells the client, and cancels the call. On the loop.
@@ -174,8 +171,7 @@ struct chassis_server_front {
     struct chassis_server_front *next;
     /* Cancels the calls that are left and closes all connections, within `wait_ms`. */
     void (*close)(struct chassis_server_front *front, uint64_t wait_ms);
-    uint16_t port; /* unless 0, it counts as listener 0, before those of the server's options */
-    const char *address; /* where it listens; only read when it is added */
+    bool exposed; /* it listens beyond loopback */
 };
 /* On the thread that starts and drains the server. The front is borrowed until it is removed. */
 void chassis_server_add_front(struct chassis_server *server, struct chassis_server_front *front);

@@ -175,8 +175,6 @@ static int open_node(struct runtime_cluster *k, struct chassis_error *err)
         .tls = k->c->tls, .cluster_secret_file = k->secret_file, .loop = k->c->loop};
     /* A lone node may get peers. Early ones must be told apart from callers, too. */
     k->transport = chassis_transport_tcp_new(&transport, k->c->identity);
-    chassis_transport_tcp_set_port(k->transport,
-                                   (int)(s->raft_port != 0 ? s->raft_port : s->bind_port));
     struct chassis_consensus_options options = {
         .name = node_name(s),
         .members = k->members,
@@ -365,7 +363,7 @@ static void set_own_address(struct chassis *c)
     } else if (bound) {
         snprintf(address, sizeof address, "%s", c->rpc_address);
     } else {
-        host_port_join(s->raft_host, chassis_server_port(c->server, 0), address, sizeof address);
+        host_port_join(s->raft_host, chassis_http_grpc_port(c->http), address, sizeof address);
     }
     chassis_consensus_set_address(c->cluster->node, address);
 }
@@ -386,20 +384,22 @@ static void set_service_address(struct chassis *c)
     if (s->internal_host != NULL) {
         snprintf(address, sizeof address, "%s", c->rpc_address);
     } else {
-        int64_t port = s->internal_port != 0 ? s->internal_port : chassis_server_port(c->server, 0);
+        int64_t port = s->internal_port != 0 ? s->internal_port : chassis_http_grpc_port(c->http);
         snprintf(address, sizeof address, "%.*s:%lld", CHASSIS_VIEW_ARG(host), (long long)port);
     }
     chassis_consensus_set_service_address(c->cluster->node, address);
+}
+
+struct net_peers cluster_peers(struct chassis *c)
+{
+    return c->cluster != NULL ? chassis_transport_tcp_peers(c->cluster->transport)
+                              : (struct net_peers){0};
 }
 
 int stage_cluster_start(struct chassis *c, struct chassis_error *err)
 {
     int rc = lost_member_wait(c, err);
     if (rc == 0 && c->cluster != NULL) {
-        if (c->settings.raft_port == 0) { /* bind_port may be 0 */
-            chassis_transport_tcp_set_port(c->cluster->transport,
-                                           (int)chassis_server_port(c->server, 0));
-        }
         set_own_address(c);
         set_service_address(c);
         chassis_consensus_start(c->cluster->node, on_node_ready, c);

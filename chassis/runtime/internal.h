@@ -357,6 +357,7 @@ void cluster_secret_path(const struct chassis_settings *s, char *out, size_t siz
 int stage_cluster(struct chassis *c, struct chassis_error *err);
 void unstage_cluster(struct chassis *c);
 int stage_cluster_start(struct chassis *c, struct chassis_error *err);
+struct net_peers cluster_peers(struct chassis *c);
 void cluster_expire_all(struct chassis *c); /* on the loop: ends what waits for a majority */
 void cluster_leave(struct chassis *c);      /* tells the peers and the clients */
 void cluster_hand_over(struct chassis *c);  /* blocks a moment; leadership goes to another node */

@@ -51,22 +51,7 @@ static int new_server(struct chassis *c, const char **operators, const char **pe
                       struct chassis_error *err)
 {
     const struct chassis_settings *s = &c->settings;
-    char address[280], peer_address[280];
-    host_port_join(s->bind_address, (unsigned)s->bind_port, address, sizeof address);
-    host_port_join(s->bind_address, (unsigned)s->raft_port, peer_address, sizeof peer_address);
-    struct chassis_listener_options listeners[2] = {
-        {.address = address,
-         .identity = c->identity,
-         .client_certificate_required = s->tls_client_required,
-         .plaintext_beyond_loopback = s->plaintext},
-    };
-    listeners[1] = listeners[0];
-    listeners[1].address = peer_address;
-    listeners[1].peer_only = true;
-    bool second = c->machine != NULL && settings_peer_listener(s);
     struct chassis_server_options options = {
-        .listeners = listeners + s->one_port, /* the HTTP server is the first then */
-        .n_listeners = (second ? 2U : 1U) - s->one_port,
         .loop = chassis_loop_executor(c->loop),
         .workers = chassis_os_pool_executor(c->workers),
         .types = c->types,
@@ -167,21 +152,10 @@ void unstage_server(struct chassis *c)
     process_fini(c);
 }
 
-static void set_rpc_address(struct chassis *c, int64_t bound_port)
-{
-    int64_t port = c->settings.internal_port != 0 ? c->settings.internal_port : bound_port;
-    host_port_join(c->host, (unsigned)port, c->rpc_address, sizeof c->rpc_address);
-}
-
 int stage_listen(struct chassis *c, struct chassis_error *err)
 {
-    const struct chassis_settings *s = &c->settings;
     int rc = reachable_host(c, c->host, err);
-    rc = rc == 0 ? chassis_server_start(c->server, err) : rc;
-    if (rc == 0) {
-        set_rpc_address(c, s->one_port ? s->bind_port : chassis_server_port(c->server, 0));
-    }
-    return rc;
+    return rc == 0 ? chassis_server_start(c->server, err) : rc;
 }
 
 /* -1 derives the port from the configured gRPC port, so that it is predictable. If that port is 0
@@ -212,20 +186,55 @@ static bool has_registered(void *data)
     return status.was_member;
 }
 
+struct addresses {
+    char http[280], admin[280], grpc[280], peers[280];
+};
+
+/* An empty address means that there is no such listener. */
+static void make_addresses(const struct chassis *c, struct addresses *a)
+{
+    const struct chassis_settings *s = &c->settings;
+    int64_t port = derived_port(s->http_port, s->bind_port, c->http_offset);
+    host_port_join(s->bind_address, (unsigned)s->bind_port, s->one_port ? a->http : a->grpc,
+                   sizeof a->grpc);
+    if (!s->one_port) {
+        host_port_join(s->bind_address, (unsigned)port, a->http, sizeof a->http);
+    }
+    if (s->admin_address != NULL && s->admin_address[0] != '\0') {
+        host_port_join(s->admin_address, (unsigned)derived_port(s->admin_port, port, 100), a->admin,
+                       sizeof a->admin);
+    }
+    if (c->machine != NULL && settings_peer_listener(s)) {
+        host_port_join(s->bind_address, (unsigned)s->raft_port, a->peers, sizeof a->peers);
+    }
+}
+
+static const char *unless_empty(const char *text)
+{
+    return text[0] != '\0' ? text : NULL;
+}
+
+/* The addresses by which others reach this process. */
+static void set_own_addresses(struct chassis *c, int64_t grpc_port, int64_t http_port)
+{
+    const struct chassis_settings *s = &c->settings;
+    grpc_port = s->internal_port != 0 ? s->internal_port : grpc_port;
+    host_port_join(c->host, (unsigned)grpc_port, c->rpc_address, sizeof c->rpc_address);
+    host_port_join(c->host, (unsigned)(s->one_port ? grpc_port : http_port), c->http_address,
+                   sizeof c->http_address);
+}
+
 int stage_http(struct chassis *c, struct chassis_error *err)
 {
     const struct chassis_settings *s = &c->settings;
-    char address[280], admin[280] = "";
-    int64_t port = derived_port(s->http_port, s->bind_port, c->http_offset);
-    host_port_join(s->bind_address, (unsigned)(s->one_port ? s->bind_port : port), address,
-                   sizeof address);
-    if (s->admin_address != NULL && s->admin_address[0] != '\0') {
-        host_port_join(s->admin_address, (unsigned)derived_port(s->admin_port, port, 100), admin,
-                       sizeof admin);
-    }
+    struct addresses at = {0};
+    make_addresses(c, &at);
     struct chassis_http_options options = {
-        .address = address,
-        .admin_address = admin[0] != '\0' ? admin : NULL,
+        .address = at.http,
+        .admin_address = unless_empty(at.admin),
+        .grpc_address = unless_empty(at.grpc),
+        .peer_address = unless_empty(at.peers),
+        .peers = cluster_peers(c),
         .identity = c->identity,
         .client_certificate_required = s->tls_client_required,
         .plaintext_beyond_loopback = s->plaintext,
@@ -247,22 +256,24 @@ int stage_http(struct chassis *c, struct chassis_error *err)
         .ready_data = c,
         .one_port = s->one_port,
         /* Calls of a replicated service end up on the loop, so they are read there. */
-        .loop = s->one_port && c->machine != NULL ? c->loop : NULL,
+        .loop = c->machine != NULL ? c->loop : NULL,
+        .n_threads = (unsigned)s->network_threads,
         .connections_max = (uint32_t)s->connections_max,
         .header_bytes_max = c->header_bytes_max,
         .body_bytes_max = s->message_bytes_max,
     };
     show_versions();
-    int rc = chassis_http_start(&options, &c->http, err);
+    int rc = chassis_http_open(&options, &c->http, err);
     if (rc != 0) {
         return rc;
     }
-    port = s->one_port && s->internal_port != 0 ? s->internal_port : chassis_http_port(c->http);
-    host_port_join(c->host, (unsigned)port, c->http_address, sizeof c->http_address);
-    if (s->one_port && s->bind_port == 0) {
-        set_rpc_address(c, port);
+    set_own_addresses(c, chassis_http_grpc_port(c->http), chassis_http_port(c->http));
+    rc = chassis_http_serve(c->http, err);
+    if (rc != 0) {
+        chassis_http_stop(c->http);
+        c->http = NULL;
     }
-    return 0;
+    return rc;
 }
 
 void unstage_http(struct chassis *c)
@@ -277,7 +288,7 @@ void unstage_http(struct chassis *c)
 
 int stage_ports(struct chassis *c, struct chassis_error *err)
 {
-    unsigned rpc = chassis_server_port(c->server, 0), http = chassis_http_port(c->http);
+    unsigned rpc = chassis_http_grpc_port(c->http), http = chassis_http_port(c->http);
     unsigned admin = chassis_http_admin_port(c->http);
     chassis_log_info(c->log, "listening", chassis_f_str("address", c->settings.bind_address),
                      chassis_f_u64("rpc", rpc), chassis_f_u64("http", http),

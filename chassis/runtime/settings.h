@@ -58,7 +58,8 @@ enum settings_store {
     KEY(bind_address, STRING, "service.network.bind_address", "127.0.0.1", "Address that gRPC and HTTP listen on.") \
     KEY(bind_port, INT, "service.network.bind_port", "8090", "gRPC port; 0 = any free one.", .min = 0, .max = 65535) \
     KEY(http_port, INT, "service.network.http_port", "-1", "HTTP port; 0 = any free one, -1 = bind_port + 1.", .min = -1, .max = 65535) \
-    KEY(one_port, BOOL, "service.network.one_port", "false", "Serve gRPC and HTTP on bind_port alone, by the HTTP server; http_port is not opened.") \
+    KEY(one_port, BOOL, "service.network.one_port", "false", "Serve gRPC and HTTP on bind_port alone; http_port is not opened.") \
+    KEY(network_threads, INT, "service.network.threads", "0", "Most threads that serve connections, for HTTP/1.1 and HTTP/2 each; 0 = half the processors, from 1 to 8.", .min = 0, .max = 64) \
     KEY(admin_address, STRING, "service.network.admin_address", "127.0.0.1", "Address of the admin pages; empty = none.") \
     KEY(admin_port, INT, "service.network.admin_port", "-1", "Port of the admin pages; 0 = any free one, -1 = HTTP port + 100.", .min = -1, .max = 65535) \
     KEY(internal_host, STRING, "service.network.internal.host", NULL, "Host at which other services reach this one; default: bind_address, or if that is all addresses, the one towards the entrypoint.") \

@@ -8,9 +8,8 @@ architectures=(armhf s390x arm64)
 arch_libraries=(libc6-dev libgrpc-dev libprotobuf-c-dev libprotoc-dev liblmdb-dev libuv1-dev
     libmicrohttpd-dev libyaml-dev libjansson-dev libssl-dev libpcre2-dev libcmocka-dev
     libcurl4-openssl-dev libnghttp2-dev zlib1g-dev)
-# codegen and dctl_completion start foreign programs, which needs binfmt. rpc_coalesce counts packets
-# by TCP_INFO, of which qemu-user passes on only the first bytes.
-arch_left_out='^unit/(codegen|dctl_completion|rpc_coalesce)$'
+# codegen and dctl_completion start foreign programs, which needs binfmt.
+arch_left_out='^unit/(codegen|dctl_completion)$'
 
 arch_triplet() {
     case $1 in

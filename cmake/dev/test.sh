@@ -55,7 +55,7 @@ one_port_test() {
     say "release: building"
     build release
     say "one port: testing"
-    DRAFT_TEST_ONE_PORT=1 run_tests release -L '^e2e$' -E /one-port/ -R "${1:-.}"
+    DRAFT_TEST_ONE_PORT=1 run_tests release -L '^e2e$' -R "${1:-.}"
 }
 
 # compile_when_idle PRESET: only with the processor time that tests leave. Nothing is linked, because

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import lib  # noqa: F401
 from e2e import (VALUE, Client, actors_pb, check, client, grpc, kv_pb, main, processes, run, status_of,
-                 two_ports, wait_for)
+                 wait_for)
 from http2 import Http2
 
 MIB = 1 << 20
@@ -33,7 +33,7 @@ class HalfSender(threading.Thread):
         self.left = {1 + 2 * i: pieces for i in range(requests)}
         self.promised = promised
         self.windows = dict.fromkeys([0, *self.left], 65535)
-        self.resets = self.settings_acknowledged = 0
+        self.resets = 0
 
     def data(self, stream, payload):
         self.socket.sendall(frame(DATA, 0, stream, payload))
@@ -48,9 +48,7 @@ class HalfSender(threading.Thread):
         elif kind == RESET:
             self.left[stream] = 0
             self.resets += 1
-        elif kind == SETTINGS and flags:
-            self.settings_acknowledged += 1
-        elif kind == SETTINGS:
+        elif kind == SETTINGS and not flags:
             self.socket.sendall(frame(SETTINGS, 1, 0))
             for each in self.left:
                 self.windows[each] += dict(struct.iter_unpack(">HI", payload)).get(4, 65535) - 65535
@@ -69,31 +67,14 @@ class HalfSender(threading.Thread):
                     while self.may_send(stream):
                         self.data(stream, bytes(PIECE))
                         self.left[stream] -= 1
-                        self.sent_piece(answers)
                 if not any(map(self.may_send, self.left)):
                     self.listen(answers)
 
     def may_send(self, stream):
         return self.left[stream] and min(self.windows[0], self.windows[stream]) >= PIECE
 
-    def sent_piece(self, answers):
-        pass
-
     def done(self):
         return not self.is_alive() or not any(self.left.values())
-
-
-class PacedSender(HalfSender):
-    """After each MiB it waits until the server has read all. That keeps gRPC's spare read buffers small:
-    they grow with what it reads before it finds the socket empty."""
-    sent = 0
-
-    def sent_piece(self, answers):
-        self.sent += PIECE
-        if self.sent % MIB < PIECE:
-            self.socket.sendall(frame(SETTINGS, 0, 0))
-            while self.settings_acknowledged <= self.sent // MIB:
-                self.listen(answers)
 
 
 def peak(node):
@@ -115,20 +96,20 @@ def large_call(c, path):
     return status_of(lambda: c.channel.unary_unary(path)(bytes(500000), timeout=60))
 
 
-def send_half(node, connections, requests, tls=None, kind=HalfSender):
-    senders = [kind(node, requests, tls) for _ in range(connections)]
+def send_half(node, connections, requests, tls=None):
+    senders = [HalfSender(node, requests, tls) for _ in range(connections)]
     for sender in senders:
         sender.start()
     return senders
 
 
-def stay_near_the_budget(node, connections, requests, tls=None, kind=HalfSender, budgets=1.75, **options):
+def stay_near_the_budget(node, connections, requests, tls=None, budgets=1.75, **options):
     with client(node.address, **options) as watcher, client(node.address, **options) as c:
         wait_for("a write", lambda: status_of(lambda: c.set("last", "x"))[0] == "OK")
         events = watcher.watch("last", c.records()[1], 90)
         next(events)
         large_call(watcher, "/no/Method")  # bytes that never become a message
-        before, senders = peak(node), send_half(node, connections, requests, tls, kind)
+        before, senders = peak(node), send_half(node, connections, requests, tls)
 
         def served_until_done():
             c.set("small", "x" * 10000)
@@ -148,13 +129,7 @@ def on_many_connections(running):
 
 
 def on_few_connections(running):
-    """gRPC's spare read buffers may take the memory that a closed connection has freed. Then each of the
-    three touches new pages, up to the budget."""
-    stay_near_the_budget(running.cluster(1).nodes[0], 3, 100, budgets=1.75 if processes.ONE_PORT else 3.25)
-
-
-def on_few_paced_connections(running):
-    stay_near_the_budget(running.cluster(1).nodes[0], 3, 100, kind=PacedSender)
+    stay_near_the_budget(running.cluster(1).nodes[0], 3, 100, budgets=1.75)
 
 
 def under_tls(running):
@@ -192,25 +167,11 @@ def fast_clients_wait_and_lose_nothing(running):
     check(stored == 3000 and not cut_off(node), f"{stored} events are stored, nobody is cut off")
 
 
-@two_ports("the HTTP server makes such requests wait, so they never reach that limit")
 def the_last_limit_has_a_key(running):
-    node = running.cluster(1, ["--service.limits.grpc_bytes=8MiB"]).nodes[0]
-    sender, = send_half(node, 1, 6)
-    check(wait_for("a reset", lambda: sender.resets), "gRPC resets streams beyond service.limits.grpc_bytes")
-
-
-@two_ports("the HTTP server cuts off the first one already for the second")
-def whole_messages_of_requests_that_never_end_give_way(running):
-    node = running.cluster(1, ["--service.limits.call_bytes=2MiB", "--service.limits.wait=0"]).nodes[0]
-    for _ in range(2):
-        sender = HalfSender(node, 1, None, 56, 56 * PIECE)
-        sender.start()
-        wait_for("a whole message", sender.done)
-    # A write that overtook the second message would take its room.
-    wait_for("both to be held", lambda: node.tail(1000).count("a call is not answered") == 2, 60, every=0.2)
-    with client(node.address) as c:
-        wait_for("a large write in the place of one of them", lambda: status_of(
-            lambda: c.set("large", "x" * 500000))[0] == "OK" and "was cut off" in node.tail(1000), every=0.2)
+    node = running.cluster(1, ["--service.limits.grpc_bytes=1MiB",
+                               "--service.limits.call_bytes=8MiB"]).nodes[0]
+    sender, = send_half(node, 1, 60)  # all but one wait, with a window of bytes each
+    check(wait_for("a reset", lambda: sender.resets), "streams are reset beyond service.limits.grpc_bytes")
 
 
 def watches_wait_for_memory_and_miss_nothing(running):
@@ -246,7 +207,6 @@ def idle_streams_hold_nothing_of_the_budget(running):
         over.set()
 
 
-main(on_many_connections, on_few_connections, on_few_paced_connections, under_tls,
+main(on_many_connections, on_few_connections, under_tls,
      fast_clients_wait_and_lose_nothing, the_last_limit_has_a_key,
-     whole_messages_of_requests_that_never_end_give_way,
      watches_wait_for_memory_and_miss_nothing, idle_streams_hold_nothing_of_the_budget)

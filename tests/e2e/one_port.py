@@ -1,6 +1,5 @@
 #!/usr/bin/python3
-"""gRPC on the HTTP port, and service.network.one_port. ONE_PORT in register.py names the cases of other
-files that also run with that key."""
+"""gRPC on the HTTP port, and service.network.one_port."""
 import json
 import re
 from pathlib import Path

@@ -204,7 +204,7 @@ def members_behind_a_proxy_of_tcp_use_tcp(running):
     def uses_tcp():
         try:
             return wait_for("TCP", lambda: transports(a) == {"b": "tcp"}, 3, 0.05)
-        except Failed:  # a node waits only 50 ms for the proxy, which a busy machine may miss
+        except Failed:  # a node waits only 200 ms for the proxy, which a busy machine may miss
             for proxy in proxies:
                 proxy.cut()
             return False

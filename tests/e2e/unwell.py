@@ -334,11 +334,10 @@ def a_log_file_on_a_sick_disk_holds_nothing_up(running):
 
 @release_only("it preloads a library")
 def a_name_that_fails_for_now_is_no_mistake(running):
-    for flags in (["--service.network.bind_address=again.test"],
-                  ["--service.network.bind_address=0.0.0.0", "--service.entrypoint=http://again.test:2221"]):
-        node = ailing(running.add(processes.service("echo", [*flags, "--service.network.plaintext=true"])))
-        done = run(node.argv(), env=node.env, cwd=node.directory)
-        check(done.code == 1 and "again.test" in done.err, f"{flags[-1]}: exit code {done.code}")
+    flags = ["--service.network.bind_address=again.test", "--service.network.plaintext=true"]
+    node = ailing(running.add(processes.service("echo", flags)))
+    done = run(node.argv(), env=node.env, cwd=node.directory)
+    check(done.code == 1 and "again.test" in done.err, f"exit code {done.code}")
 
 
 @release_only("it preloads a library")

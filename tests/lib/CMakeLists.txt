@@ -4,7 +4,7 @@ target_link_libraries(test_support PRIVATE draft_options PUBLIC chassis_base cha
 
 add_library(test_fakes STATIC fake.c fake_blueprint.c fake_catalyst.c fake_fuse.c)
 target_link_libraries(test_fakes PRIVATE draft_options
-    PUBLIC chassis_rpc test_support draft_proto_key_value draft_proto_service_discovery
+    PUBLIC chassis_http test_support draft_proto_key_value draft_proto_service_discovery
         draft_proto_cluster draft_proto_events draft_proto_routing)
 
 add_library(test_flags STATIC flags.c)

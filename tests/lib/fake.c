@@ -6,7 +6,7 @@
 #include "core/registry/key_value/v1/key_value.chassis.h"
 #include "lib/fake_model.h"
 #include "proto/message.h"
-#include "rpc/server.h"
+#include "serve.h"
 #include "google/protobuf/wrappers.pb-c.h"
 
 struct rule {
@@ -34,6 +34,7 @@ struct method {
 enum { SERVICES_MAX = 4, METHODS_MAX = 48 };
 struct fake {
     struct chassis_server *server;
+    struct chassis_http *http;
     unsigned port;
     struct chassis_service_type services[SERVICES_MAX];
     struct chassis_method_binding bindings[METHODS_MAX];
@@ -335,22 +336,22 @@ struct fake *fake_new(const struct chassis_service_type *const *services,
 void fake_restart(struct fake *f)
 {
     struct chassis_error err = {0};
-    struct chassis_listener_options listener = {.address = fake_address(f)};
-    struct chassis_server_options options = {
-        .listeners = &listener, .n_listeners = 1, .n_queues = 1};
+    struct chassis_server_options options = {0};
+    const char *address = fake_address(f);
     fake_stop(f);
     int rc = chassis_server_new(&options, &f->server, &err);
     for (unsigned i = 0; rc == 0 && i < f->n_services; i++) {
         struct chassis_service service = {.type = &f->services[i], .handlers = f, .data = f};
         rc = chassis_server_add(f->server, service, &err);
     }
-    require(rc == 0 && chassis_server_start(f->server, &err) == 0, "start", err.text);
-    f->port = chassis_server_port(f->server, 0);
+    require(rc == 0 && serve_grpc(f->server, address, &f->http, &err) == 0, "start", err.text);
+    f->port = chassis_http_grpc_port(f->http);
 }
 
 void fake_stop(struct fake *f)
 {
-    chassis_server_free(f->server);
+    serve_end(f->server, f->http, 0);
+    f->http = NULL;
     f->server = NULL;
 }
 

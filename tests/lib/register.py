@@ -34,15 +34,6 @@ SANITIZED_IN_CI = re.compile(r"access|backup|blueprint_dns|history|members|catal
                              r"|draco_(jobs|adapters)"
                              r"|drasi_(rest|postgres|sql|dctl|limits)|console_calls|status|dctl(_events)?"
                              r"|contract|rest|rules|tokens|cache|sql_statements|tracing|typed_records")
-# The cases that run a second time with service.network.one_port, as one-port/file/case.
-ONE_PORT = re.compile(r"service/(a_drain_.*|json_and_browsers|tls_and_mtls)"
-                      r"|bad_input/(messages_no_client_would_send|strangers_at_the_peer_door)"
-                      r"|open_files/(every_port_recovers|peers_and_the_drain_.*)"
-                      r"|peers/members_behind_a_proxy_of_http2_use_grpc"
-                      r"|half_sent/(on_few_connections|fast_clients_.*)"
-                      r"|failover/a_graceful_stop_fails_no_call|routes/a_draining_service_.*"
-                      r"|catalyst_follower/(http_gets_the_same_answers|slow_clients_.*)"
-                      r"|console_calls/calls_reach_names_pids_and_nodes")
 # Long cases, as file/case without PREFIX. They start early, so that none runs alone at the end.
 LONG = re.compile(r"(production|machine_commands|dev_up|draco_kill|catalyst_disk_full)/.*"
                   r"|registry/the_living_stay_.*|routes/routes_outlive_.*|small/events_that_fill_.*"
@@ -114,8 +105,6 @@ def main(prefix: str, folder: str, environment: str) -> None:
         if "main(" in text:  # the others are modules
             for case in cases_of(ast.parse(text, str(file))):
                 print(commands(prefix, file, case, environment))
-                if ONE_PORT.fullmatch(f"{file.stem}/{case.name}"):
-                    print(commands(f"{prefix}one-port/", file, case, f"{environment};DRAFT_TEST_ONE_PORT=1"))
 
 
 if __name__ == "__main__":

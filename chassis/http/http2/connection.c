@@ -1,10 +1,5 @@
-/* A connection: its socket, its time limits, and its end. */
-#include <errno.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
+/* A connection: from bytes to frames and back, its time limits, and its end. */
 #include <sys/param.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #include "http/http2/internal.h"
 
@@ -13,6 +8,8 @@ enum {
     WRITE_BYTES = 64 << 10,
     WRITES_MAX = 4,      /* in one iteration */
     GOODBYE_MS = 1000,   /* for the answer to the last ping, and for the client's FIN */
+    GREETING_MS = 10000, /* for the SETTINGS of a client of the gRPC port */
+    QUIET_MS = 1000,     /* longest time in which bytes arrive and none leave */
     SPARE_FRAMES = 2000, /* that may wait to be sent, beyond those of open streams */
 };
 
@@ -38,6 +35,16 @@ static void close_streams(struct http2_connection *c)
     c->session = NULL;
 }
 
+/* Connections of the gRPC ports are no connections of HTTP to the user. */
+static void count(struct http2_connection *c, int change)
+{
+    struct http_listener *l = c->listener;
+    atomic_fetch_add(c->peer.admitted ? &l->n_http2 : &l->n_http2_refused, (size_t)change);
+    if (!l->grpc_only) {
+        chassis_gauge_add(l->http->connections, change);
+    }
+}
+
 void http2_connection_close(struct http2_connection *c)
 {
     struct http2 *h2 = c->h2;
@@ -45,22 +52,20 @@ void http2_connection_close(struct http2_connection *c)
         return;
     }
     c->state = HTTP2_CLOSED;
-    chassis_socket_watch(h2->loop, &c->socket, 0);
-    close(c->socket.fd);
+    net_connection_close(&c->net);
     chassis_cancel(h2->home.executor, &c->timer);
     chassis_list_remove(&c->unread);
     close_streams(c);
-    http2_tls_free(c->tls);
-    chassis_buf_fini(&c->out);
-    --*(c->peer.admitted ? &h2->n_admitted : &h2->n_refused);
-    chassis_gauge_add(h2->listener->http->connections, -1);
+    chassis_buf_fini(&c->early);
+    count(c, -1);
+    h2->n_open--;
     http2_schedule_flush(c);
 }
 
 static void cut_off(struct http2_connection *c, const char *why)
 {
-    chassis_log_debug(c->h2->listener->http->log, "connection of HTTP/2 cut off",
-                      chassis_f_str("why", why), chassis_f_str("peer", c->peer.address));
+    chassis_log_debug(c->h2->http->log, "connection of HTTP/2 cut off", chassis_f_str("why", why),
+                      chassis_f_str("peer", c->peer.address));
     http2_connection_close(c);
 }
 
@@ -78,38 +83,45 @@ static const char *parse(struct http2_connection *c, const uint8_t *data, size_t
                                                                       : NULL;
 }
 
-static const char *decrypt_and_parse(struct http2_connection *c, struct chassis_view received)
+/* On a slow link a client's ping waits behind its own large request, and would time out. But a
+ * client does not ping while it receives something. So it is sent a frame without effect. */
+static void show_life(struct http2_connection *c)
 {
-    uint8_t plain[HTTP2_TLS_RECORD_MAX];
-    const char *fault = NULL;
-    for (ssize_t n; fault == NULL && (n = http2_tls_read(c->tls, &received, plain)) != 0;) {
-        fault = n > 0 ? parse(c, plain, (size_t)n) : "TLS has ended";
+    if (c->unanswered_ns == 0) {
+        c->unanswered_ns = c->heard_ns;
+    } else if (c->heard_ns - c->unanswered_ns >= ns(QUIET_MS)) {
+        c->unanswered_ns = c->heard_ns;
+        nghttp2_submit_window_update(c->session, NGHTTP2_FLAG_NONE, 0, 1);
     }
-    return fault;
 }
 
 static void receive(struct http2_connection *c)
 {
-    uint8_t *in = c->h2->in;
-    ssize_t n = recv(c->socket.fd, in, HTTP2_READ_BYTES, 0);
-    if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) {
-        http2_connection_close(c);
+    struct chassis_buf *in = &c->h2->in;
+    uint64_t before = c->net.received;
+    chassis_buf_clear(in);
+    if (c->early.len != 0) {
+        chassis_buf_append_view(in, chassis_buf_view(&c->early));
+        chassis_buf_fini(&c->early);
     }
-    if (n <= 0 || c->state == HTTP2_LINGERING) {
-        return;
+    int rc = net_connection_read(&c->net, in, HTTP2_READ_BYTES, NULL);
+    const char *fault = NULL;
+    if (c->state != HTTP2_LINGERING && (in->len != 0 || c->net.received != before)) {
+        c->heard_ns = chassis_os_monotonic_ns();
+        c->decoded_bytes = 0;
+        show_life(c);
+        fault = parse(c, in->data, in->len);
     }
-    c->heard_ns = chassis_os_monotonic_ns();
-    c->decoded_bytes = 0;
-    const char *fault = c->tls != NULL ? decrypt_and_parse(c, chassis_view(in, (size_t)n))
-                                       : parse(c, in, (size_t)n);
     if (fault != NULL) {
         cut_off(c, fault);
+    } else if (rc != 0) {
+        http2_connection_close(c);
     }
 }
 
 static void on_ready(struct chassis_socket *socket, unsigned events)
 {
-    struct http2_connection *c = chassis_container_of(socket, struct http2_connection, socket);
+    struct http2_connection *c = chassis_container_of(socket, struct http2_connection, net.socket);
     if ((events & CHASSIS_SOCKET_READ) != 0) {
         http2_schedule_read(c);
     }
@@ -120,18 +132,7 @@ static void on_ready(struct chassis_socket *socket, unsigned events)
 
 /* ---- writing ---- */
 
-/* Removes what was sent from `bytes`. False: the connection is broken. */
-static bool send_some(struct http2_connection *c, struct chassis_buf *bytes)
-{
-    ssize_t n = send(c->socket.fd, bytes->data, bytes->len, MSG_NOSIGNAL);
-    if (n > 0) {
-        chassis_buf_consume(bytes, (size_t)n);
-        c->wrote_ns = chassis_os_monotonic_ns();
-    }
-    return n >= 0 || errno == EAGAIN || errno == EINTR;
-}
-
-/* Writes one batch of frames. `out` of the connection is empty, and keeps what the socket refuses. */
+/* Writes one batch of frames. False: the session has failed. */
 static bool write_frames(struct http2_connection *c, bool *ret_more)
 {
     struct chassis_buf *frames = &c->h2->out;
@@ -142,27 +143,15 @@ static bool write_frames(struct http2_connection *c, bool *ret_more)
         chassis_buf_append(frames, frame, (size_t)n);
     }
     *ret_more = n > 0;
-    if (n < 0 || frames->len == 0) {
-        return n == 0;
+    if (n >= 0 && frames->len != 0) {
+        net_connection_write(&c->net, chassis_buf_view(frames));
     }
-    if (c->tls != NULL) {
-        return http2_tls_write(c->tls, chassis_buf_view(frames)) && send_some(c, &c->out);
-    }
-    bool ok = send_some(c, frames);
-    if (frames->len != 0) {
-        chassis_buf_append_view(&c->out, chassis_buf_view(frames));
-    }
-    return ok;
+    return n >= 0;
 }
 
 static void linger(struct http2_connection *c)
 {
-    if (c->tls != NULL) {
-        http2_tls_end(c->tls);
-        send_some(c, &c->out);
-        chassis_buf_fini(&c->out);
-    }
-    shutdown(c->socket.fd, SHUT_WR);
+    net_connection_shutdown(&c->net);
     c->state = HTTP2_LINGERING;
     close_streams(c);
     arm(c, ns(GOODBYE_MS));
@@ -170,30 +159,30 @@ static void linger(struct http2_connection *c)
 
 static void write_all(struct http2_connection *c)
 {
+    struct net_connection *net = &c->net;
+    uint64_t before = net->sent;
     bool more = true, ok = true;
-    if (c->out.len != 0) {
-        size_t before = c->out.len;
-        ok = send_some(c, &c->out);
-        c->heard_ns = c->out.len < before ? c->wrote_ns : c->heard_ns; /* the client has read */
+    if (net_connection_unsent(net) != 0) {
+        net_connection_flush(net);
     }
-    for (unsigned i = 0; ok && more && c->out.len == 0 && i < WRITES_MAX; i++) {
+    bool has_read = net->sent != before; /* the client has made room in a full socket */
+    for (unsigned i = 0; ok && more && net_connection_unsent(net) == 0 && i < WRITES_MAX; i++) {
         ok = write_frames(c, &more);
     }
-    if (!ok) {
+    if (!ok || net->error != 0) {
         http2_connection_close(c);
         return;
     }
-    more = more || c->out.len != 0;
-    if (!more) {
-        chassis_buf_fini(&c->out);
+    if (net->sent != before) {
+        c->wrote_ns = chassis_os_monotonic_ns();
+        c->heard_ns = has_read ? c->wrote_ns : c->heard_ns;
+        c->unanswered_ns = 0;
     }
-    if (!more && !nghttp2_session_want_read(c->session) &&
+    if (!more && net_connection_unsent(net) == 0 && !nghttp2_session_want_read(c->session) &&
         !nghttp2_session_want_write(c->session)) {
         linger(c);
-    }
-    unsigned events = CHASSIS_SOCKET_READ | (more ? CHASSIS_SOCKET_WRITE : 0);
-    if (events != c->socket.watched && chassis_socket_watch(c->h2->loop, &c->socket, events) != 0) {
-        cut_off(c, "its socket cannot be watched");
+    } else {
+        net_connection_want_write(net, more);
     }
 }
 
@@ -247,21 +236,36 @@ void http2_connection_pong(struct http2_connection *c, const uint8_t data[8])
 
 /* ---- time limits; each returns when to look again ---- */
 
+/* Whether the client's machine has acknowledged bytes before `position` since the last time that
+ * this was asked. On a slow link the kernel holds what takes longer to send than our limits allow. */
+static bool is_receiving(struct http2_connection *c, uint64_t position)
+{
+    uint64_t before = c->acknowledged;
+    c->acknowledged = net_connection_acknowledged(&c->net);
+    return before < position && c->acknowledged > before;
+}
+
 static uint64_t keep_alive(struct http2_connection *c, uint64_t now_ns)
 {
     const struct chassis_server_options *o = c->h2->limits;
     /* A ping may wait behind a download, whose client has longer to read. */
-    uint64_t timeout_ms = c->carries_grpc ? o->keepalive_timeout_ms
-                                          : c->h2->listener->http->options.upload_timeout_ms;
+    uint64_t timeout_ms =
+        c->carries_grpc ? o->keepalive_timeout_ms : c->h2->http->options.upload_timeout_ms;
     c->ping_ns = c->heard_ns >= c->ping_ns ? 0 : c->ping_ns;
     if (c->ping_ns == 0 && now_ns < c->heard_ns + ns(o->keepalive_ms)) {
         return c->heard_ns + ns(o->keepalive_ms);
     }
     if (c->ping_ns == 0) {
         c->ping_ns = now_ns;
+        c->before_ping = c->net.sent + net_connection_unsent(&c->net);
+        c->acknowledged = net_connection_acknowledged(&c->net);
         nghttp2_submit_ping(c->session, NGHTTP2_FLAG_NONE, NULL);
         http2_schedule_flush(c);
-    } else if (now_ns >= c->ping_ns + ns(timeout_ms)) {
+    } else if (now_ns < c->ping_ns + ns(timeout_ms)) {
+        return c->ping_ns + ns(timeout_ms);
+    } else if (is_receiving(c, c->before_ping)) {
+        c->ping_ns = now_ns;
+    } else {
         cut_off(c, "it does not answer a ping");
     }
     return c->ping_ns + ns(timeout_ms);
@@ -298,10 +302,15 @@ static uint64_t watch_client(struct http2_connection *c, uint64_t now_ns, uint64
 
 static void check_time_limits(struct http2_connection *c)
 {
-    uint64_t idle_ns = ns(c->h2->listener->http->options.idle_timeout_ms);
+    uint64_t idle_ns = ns(c->h2->http->options.idle_timeout_ms);
     uint64_t now_ns = chassis_os_monotonic_ns(), next_ns = now_ns + ns(GOODBYE_MS);
-    if (c->out.len != 0 && now_ns >= c->wrote_ns + idle_ns) {
+    bool stuck = net_connection_unsent(&c->net) != 0 && now_ns >= c->wrote_ns + idle_ns;
+    if (stuck && is_receiving(c, c->net.sent)) {
+        c->wrote_ns = c->heard_ns = now_ns;
+    } else if (stuck) {
         cut_off(c, "it does not read");
+    } else if (c->listener->grpc_only && !c->greeted && now_ns >= c->used_ns + ns(GREETING_MS)) {
+        cut_off(c, "it does not begin with HTTP/2");
     } else if (c->state == HTTP2_NOTIFIED) {
         name_last_stream(c);
     } else if (!c->peer.admitted) {
@@ -349,7 +358,7 @@ void http2_connection_open(struct chassis_task *task)
 {
     struct http2_connection *c = chassis_container_of(task, struct http2_connection, open);
     struct http2 *h2 = c->h2;
-    struct chassis_http *http = h2->listener->http;
+    const struct http_listener *l = c->listener;
     const nghttp2_settings_entry settings[] = {
         {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, h2->limits->streams_max},
         {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
@@ -358,24 +367,24 @@ void http2_connection_open(struct chassis_task *task)
     CHASSIS_ASSERT(rc == 0);
     nghttp2_submit_settings(c->session, NGHTTP2_FLAG_NONE, settings, 2);
     nghttp2_session_set_local_window_size(c->session, NGHTTP2_FLAG_NONE, 0, WINDOW_BYTES);
-    setsockopt(c->socket.fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
-    if (c->tls != NULL) {
-        http2_tls_begin(c->tls, &c->out);
+    c->carries_grpc = l->grpc_only; /* so a channel stays open before its first call, too */
+    if (l->grpc_only) {
+        net_connection_limit_unacknowledged(&c->net, h2->limits->keepalive_timeout_ms);
     }
-    c->peer.admitted = h2->n_admitted < h2->connections_max;
-    ++*(c->peer.admitted ? &h2->n_admitted : &h2->n_refused);
-    chassis_gauge_add(http->connections, 1);
+    c->peer.admitted = l->n_http2 < l->http2_max;
+    count(c, 1);
     chassis_list_append(&h2->connections, &c->link);
     chassis_list_init(&c->unread);
     chassis_list_init(&c->unflushed);
     chassis_list_init(&c->streams);
     c->heard_ns = c->wrote_ns = c->used_ns = chassis_os_monotonic_ns();
-    c->socket.ready = on_ready;
     c->timer.run = on_timer;
-    arm(c, ns(c->peer.admitted ? MIN(http->options.idle_timeout_ms, h2->limits->keepalive_ms)
-                               : HTTP_REFUSED_MS));
-    if (h2->n_refused > HTTP_REFUSED_MAX) {
+    uint64_t first_ms = l->grpc_only ? GREETING_MS : h2->http->options.idle_timeout_ms;
+    arm(c, ns(c->peer.admitted ? MIN(first_ms, h2->limits->keepalive_ms) : NET_REFUSED_MS));
+    if (!c->peer.admitted && l->n_http2_refused > HTTP_REFUSED_MAX) {
         cut_off(c, "there are too many connections");
+    } else if (net_connection_attach(&c->net, h2->loop, on_ready) != 0) {
+        cut_off(c, "its socket cannot be watched");
     } else {
         http2_schedule_read(c);
     }

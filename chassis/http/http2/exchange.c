@@ -72,7 +72,7 @@ static ssize_t read_piece(struct http2_stream *s, uint8_t *room, size_t max, uin
     struct http_exchange *x = s->exchange;
     uint64_t bytes = x->response.bytes;
     ssize_t n = http_rpc_read(x, (char *)room, (size_t)MIN(max, bytes - s->sent));
-    if (n == MHD_CONTENT_READER_END_OF_STREAM && bytes == MHD_SIZE_UNKNOWN) {
+    if (n == HTTP_READ_END && bytes == HTTP_SIZE_UNKNOWN) {
         *flags |= NGHTTP2_DATA_FLAG_EOF;
         return 0;
     }
@@ -116,7 +116,7 @@ static void print_date(char ret_text[64])
              t.tm_min % 100, t.tm_sec % 100);
 }
 
-static enum MHD_Result respond(struct http_exchange *x)
+static enum http_result respond(struct http_exchange *x)
 {
     struct http2_stream *s = x->stream;
     const struct http_response *r = &x->response;
@@ -126,7 +126,7 @@ static enum MHD_Result respond(struct http_exchange *x)
     s->continued = true;
     s->page_bytes = x->call == NULL ? r->owned.len : 0; /* a call counts its own answer */
     if (s->state != HTTP2_STREAM_OPEN || !http2_input_count(s)) {
-        return MHD_YES;
+        return HTTP_CONTINUE;
     }
     snprintf(status, sizeof status, "%u", r->status);
     snprintf(length, sizeof length, "%llu", (unsigned long long)bytes);
@@ -134,7 +134,7 @@ static enum MHD_Result respond(struct http_exchange *x)
     head.n = 0;
     http2_head_add(&head, ":status", status);
     http2_head_add(&head, "date", date);
-    if (bytes != MHD_SIZE_UNKNOWN && r->status != 204) {
+    if (bytes != HTTP_SIZE_UNKNOWN && r->status != 204) {
         http2_head_add(&head, "content-length", length);
     }
     http2_head_add_pairs(&head, &r->headers, false);
@@ -142,7 +142,7 @@ static enum MHD_Result respond(struct http_exchange *x)
         bytes != 0 && r->status != 204 && r->status != 304 && strcmp(x->method, "HEAD") != 0;
     http2_respond(s, &head, has_body ? read_body : NULL, has_body);
     http2_schedule(s);
-    return MHD_YES;
+    return HTTP_CONTINUE;
 }
 
 static void suspend(struct http_exchange *x)
@@ -190,20 +190,20 @@ static void ask_for_body(struct http2_stream *s)
     http2_input_widen(s);
 }
 
-static enum MHD_Result feed_body(struct http2_stream *s)
+static enum http_result feed_body(struct http2_stream *s)
 {
     struct http_exchange *x = s->exchange;
     struct chassis_view in = http2_input(s);
-    enum MHD_Result result = MHD_YES;
+    enum http_result result = HTTP_CONTINUE;
     if (in.len != 0) {
         result = http_exchange_body(x, (const char *)in.data, in.len);
         http2_input_take(s, in.len);
     }
-    if (result != MHD_YES || x->phase != HTTP_BODY) {
+    if (result != HTTP_CONTINUE || x->phase != HTTP_BODY) {
         return result;
     }
     ask_for_body(s);
-    return s->input_ended ? http_exchange_whole(x) : MHD_YES;
+    return s->input_ended ? http_exchange_whole(x) : HTTP_CONTINUE;
 }
 
 static void forget_wish(struct http_exchange *x)
@@ -309,7 +309,7 @@ static void on_patience(struct chassis_timer *timer)
 {
     struct http2_stream *s = chassis_container_of(timer, struct http2_stream, patience);
     struct http_exchange *x = s->exchange;
-    uint64_t period_ms = s->h2->listener->http->options.upload_timeout_ms;
+    uint64_t period_ms = s->h2->http->options.upload_timeout_ms;
     if (s->state != HTTP2_STREAM_OPEN) { /* answered, and the client still sends */
         http2_stream_reset(s, NGHTTP2_NO_ERROR);
         return;
@@ -334,7 +334,7 @@ static const char *head_fault(const struct http2_stream *s, const char *target,
 {
     const char *authority = http2_known(s, HTTP2_AUTHORITY), *host = find(s, "host");
     *ret_status = 400;
-    if (s->head_bytes > s->h2->listener->http->options.header_bytes_max) {
+    if (s->head_bytes > s->h2->http->options.header_bytes_max) {
         *ret_status = 431;
         return "the headers of the request are too large";
     }
@@ -357,8 +357,8 @@ void http2_exchange_begin(struct http2_stream *s)
     const char *length = find(s, "content-length");
     target = target != NULL ? target : "";
     chassis_buf_append(&url, target, strcspn(target, "?"));
-    MHD_http_unescape((char *)url.data);
-    struct http_exchange *x = http_exchange_new(h2->listener, &h2->home, &wire,
+    http_unescape((char *)url.data);
+    struct http_exchange *x = http_exchange_new(s->connection->listener, &h2->home, &wire,
                                                 method != NULL ? method : "", (char *)url.data);
     chassis_buf_fini(&url);
     x->stream = s;
@@ -371,15 +371,15 @@ void http2_exchange_begin(struct http2_stream *s)
     s->patience.run = on_patience;
     http2_arm(h2, &s->patience, x->http->options.upload_timeout_ms);
     const char *fault = head_fault(s, target, &status);
-    if (http_exchange_head(x, fault, status) != MHD_YES) {
+    if (http_exchange_head(x, fault, status) != HTTP_CONTINUE) {
         http2_stream_reset(s, NGHTTP2_INTERNAL_ERROR);
     }
 }
 
-static enum MHD_Result go_on(struct http2_stream *s)
+static enum http_result go_on(struct http2_stream *s)
 {
     struct http_exchange *x = s->exchange;
-    enum MHD_Result result = MHD_YES;
+    enum http_result result = HTTP_CONTINUE;
     http_rpc_offer_room(x);
     if (x->phase == HTTP_BODY) {
         result = feed_body(s);
@@ -388,7 +388,7 @@ static enum MHD_Result go_on(struct http2_stream *s)
     } else {
         http2_input_discard(s);
     }
-    if (result == MHD_YES && x->phase == HTTP_CALLING) {
+    if (result == HTTP_CONTINUE && x->phase == HTTP_CALLING) {
         result = http_rpc_resumed(x);
     }
     http2_resume(s);
@@ -398,7 +398,7 @@ static enum MHD_Result go_on(struct http2_stream *s)
 void http2_exchange_step(struct http2_stream *s)
 {
     struct http_exchange *x = s->exchange;
-    if (s->state == HTTP2_STREAM_OPEN && go_on(s) != MHD_YES) {
+    if (s->state == HTTP2_STREAM_OPEN && go_on(s) != HTTP_CONTINUE) {
         http2_stream_reset(s, NGHTTP2_INTERNAL_ERROR);
     }
     if (s->state != HTTP2_STREAM_OPEN && x != NULL) {
@@ -407,7 +407,7 @@ void http2_exchange_step(struct http2_stream *s)
         http2_input_count(s);
         http_exchange_detach(x);
         if (s->state == HTTP2_STREAM_OVER) {
-            http2_arm(s->h2, &s->patience, s->h2->listener->http->options.upload_timeout_ms);
+            http2_arm(s->h2, &s->patience, s->h2->http->options.upload_timeout_ms);
         }
     }
 }

@@ -132,6 +132,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
     if (type == NGHTTP2_PING && (frame->hd.flags & NGHTTP2_FLAG_ACK) != 0) {
         http2_connection_pong(c, frame->ping.opaque_data);
     }
+    c->greeted = true; /* nghttp2 lets nothing else come first */
     if (type == NGHTTP2_PING || type == NGHTTP2_SETTINGS ||
         (type == NGHTTP2_DATA && frame->hd.length == frame->data.padlen && !ends_stream(frame))) {
         count_idle_frame(c);
@@ -160,7 +161,7 @@ static void end_early(struct http2_stream *s)
 {
     const struct chassis_server_method *rpc = s->grpc.codec.rpc;
     http2_stream_stop(s, HTTP2_STREAM_OVER);
-    if (s->role != HTTP2_GRPC) {
+    if (s->role == HTTP2_EXCHANGE) {
         return;
     }
     if (rpc != NULL && http_client_streams(rpc) && !s->cut_short) {

@@ -66,8 +66,9 @@ static void set_head(struct http2_stream *s, const struct chassis_call *call,
     http_pairs_add_metadata(&s->head, "", headers, n);
     add_trace(call, outcome, &s->head);
     g->has_head = true;
-    g->compresses =
-        chassis_call_compresses(call) && http_accepts_gzip(http2_known(s, HTTP2_ACCEPT_ENCODING));
+    if (chassis_call_compresses(call)) {
+        g->format = http_best_format(http2_known(s, HTTP2_ACCEPT_ENCODING));
+    }
 }
 
 /* A status alone must stay one frame: clients and proxies retry only such an answer. */
@@ -101,23 +102,23 @@ static bool compresses(struct http2_stream *s, const struct chassis_call *call)
     }
     pthread_mutex_lock(&s->lock);
     set_head(s, call, NULL);
-    bool yes = s->grpc.compresses;
+    bool yes = s->grpc.format != HTTP_PLAIN;
     unlock_and_wake(s);
     return yes;
 }
 
 /* Appends a message in its envelope. */
 static int add_message(const struct http2_stream *s, const void *message,
-                       struct chassis_view encoded, bool gzip, struct chassis_buf *out,
+                       struct chassis_view encoded, bool compressed, struct chassis_buf *out,
                        struct chassis_error *err)
 {
-    const uint8_t head[CONNECT_ENVELOPE_HEAD] = {gzip ? CONNECT_COMPRESSED : 0};
+    const uint8_t head[CONNECT_ENVELOPE_HEAD] = {compressed ? CONNECT_COMPRESSED : 0};
     struct chassis_buf plain = {0};
     size_t at = out->len;
     chassis_buf_append(out, head, sizeof head);
-    int rc = http_codec_encode(&s->grpc.codec, message, encoded, gzip ? &plain : out, err);
-    if (gzip) {
-        http_gzip(chassis_buf_view(&plain), out);
+    int rc = http_codec_encode(&s->grpc.codec, message, encoded, compressed ? &plain : out, err);
+    if (compressed) {
+        http_compress(chassis_buf_view(&plain), s->grpc.format, out);
         chassis_buf_fini(&plain);
     }
     chassis_put_be32(out->data + at + 1, (uint32_t)(out->len - at - sizeof head));
@@ -145,8 +146,8 @@ static int op_send(struct chassis_call *call, const void *message, struct chassi
     struct http2_stream *s = of(call);
     struct chassis_buf ready = {0};
     struct chassis_error err;
-    bool gzip = compresses(s, call), direct = !gzip && !s->grpc.codec.json;
-    if (!direct && add_message(s, message, encoded, gzip, &ready, &err) != 0) {
+    bool compressed = compresses(s, call), direct = !compressed && !s->grpc.codec.json;
+    if (!direct && add_message(s, message, encoded, compressed, &ready, &err) != 0) {
         chassis_log_error(chassis_call_logger(call), "message of a stream has no JSON form",
                           chassis_f_err(&err));
         chassis_buf_fini(&ready);
@@ -289,7 +290,7 @@ static void op_peer(struct chassis_call *call, struct chassis_transport_peer *re
     const struct http2_stream *s = of(call);
     const struct http_peer *peer = &s->connection->peer;
     ret_peer->address = peer->address;
-    ret_peer->encrypted = s->h2->listener->tls;
+    ret_peer->encrypted = s->connection->listener->tls;
     ret_peer->name = ret_peer->encrypted ? peer->caller.name : NULL;
 }
 
@@ -370,7 +371,8 @@ void http2_grpc_respond(struct http2_stream *s)
     struct http2_grpc *g = &s->grpc;
     struct http2_head head;
     pthread_mutex_lock(&s->lock);
-    bool has_head = g->has_head, compressed = g->compresses;
+    bool has_head = g->has_head;
+    enum http_format format = g->format;
     bool lasting = !g->has_status || queued(s) > ONE_FRAME_BYTES;
     pthread_mutex_unlock(&s->lock);
     g->responded = true;
@@ -378,8 +380,8 @@ void http2_grpc_respond(struct http2_stream *s)
     HTTP2_ADD_CONSTANT(&head, ":status", "200");
     HTTP2_ADD_CONSTANT(&head, "content-type",
                        g->codec.json ? "application/grpc+json" : "application/grpc");
-    if (compressed) {
-        HTTP2_ADD_CONSTANT(&head, "grpc-encoding", "gzip");
+    if (format != HTTP_PLAIN) {
+        HTTP2_ADD_CONSTANT(&head, "grpc-encoding", format == HTTP_GZIP ? "gzip" : "deflate");
     }
     if (g->names_codings) {
         HTTP2_ADD_CONSTANT(&head, "grpc-accept-encoding", HTTP_CODINGS);

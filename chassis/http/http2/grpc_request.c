@@ -144,7 +144,7 @@ static void keep_metadata(struct http2_stream *s)
     s->n_fields = kept;
 }
 
-/* As after a handshake that gRPC's own server refuses: the client tries elsewhere, or again. */
+/* As after a refused handshake: the client tries elsewhere, or again. */
 static void refuse_connection(struct http2_stream *s, const char *why)
 {
     const struct chassis_pair not_run = {CHASSIS_NOT_RUN_TRAILER, chassis_view_str("1")};
@@ -161,6 +161,10 @@ static int read_head(struct http2_stream *s, struct chassis_error *err)
     enum http_coding coding = http_coding_of(http2_known(s, HTTP2_ENCODING));
     uint64_t ns = UINT64_MAX;
     g->codec.rpc = chassis_server_find(s->h2->server, chassis_view_str(path));
+    if (g->codec.rpc != NULL && g->codec.rpc->access != CHASSIS_ACCESS_PEER &&
+        s->connection->listener->kind == HTTP_PEER_PORT) {
+        g->codec.rpc = NULL;
+    }
     g->compressed = coding == HTTP_COMPRESSED;
     g->names_codings = coding != HTTP_IDENTITY;
     if (g->codec.rpc == NULL) {
@@ -183,7 +187,7 @@ static int read_head(struct http2_stream *s, struct chassis_error *err)
     return 0;
 }
 
-/* The Host is not checked, as on the gRPC port: that check is against browsers, and those speak
+/* The Host is not checked: that check is against browsers, and those speak
  * HTTP/2 only under TLS. */
 bool http2_grpc_begin(struct http2_stream *s)
 {
@@ -194,14 +198,14 @@ bool http2_grpc_begin(struct http2_stream *s)
         return false;
     }
     s->role = HTTP2_GRPC;
-    g->codec.types = s->h2->listener->http->types;
+    g->codec.types = s->h2->http->types;
     g->codec.json = strncmp(subtype, "+json", 5) == 0;
     g->codec.lenient = true;
     g->deadline_ns = UINT64_MAX;
     g->deadline.run = on_deadline;
     g->wake.run = http2_grpc_on_wake;
     s->patience.run = on_patience;
-    if (http_refusal(s->h2->listener, &s->connection->peer, &why) != 0) {
+    if (http_refusal(s->connection->listener, &s->connection->peer, &why) != 0) {
         refuse_connection(s, why);
         return true;
     }
@@ -212,8 +216,8 @@ bool http2_grpc_begin(struct http2_stream *s)
         http2_grpc_cut(s, err.code, err.text);
     } else if (g->codec.rpc->method->kind != CHASSIS_UNARY || g->codec.rpc->rare ||
                s->head_bytes > s->h2->limits->metadata_bytes_max) {
-        start_call(
-            s); /* the others begin when their request is whole, so that it counts as no wait */
+        /* The others begin when their request is whole, so that its arrival counts as no wait. */
+        start_call(s);
     }
     return true;
 }
@@ -292,7 +296,7 @@ static void read_input(struct http2_stream *s)
         }
     } else if (!read_next(s) && s->patience.slot == 0) {
         s->received_mark = s->received;
-        http2_arm(s->h2, &s->patience, s->h2->listener->http->options.upload_timeout_ms);
+        http2_arm(s->h2, &s->patience, s->h2->http->options.upload_timeout_ms);
     }
 }
 

@@ -27,6 +27,29 @@ static struct http2_stream *of_permit(struct chassis_list *link)
 
 /* ---- bytes ---- */
 
+/* The quota is for all threads. Each counts its own part, so that small calls share no memory. */
+static void hold(struct http2 *h2, size_t change)
+{
+    size_t held = atomic_load_explicit(&h2->held_bytes, memory_order_relaxed);
+    atomic_store_explicit(&h2->held_bytes, held + change, memory_order_relaxed);
+}
+
+static size_t held_by_all(const struct http2_server *all)
+{
+    size_t sum = 0;
+    for (unsigned i = 0; i <= all->http->options.n_threads; i++) {
+        struct http2 *h2 = all->threads[i];
+        sum += h2 != NULL ? atomic_load_explicit(&h2->held_bytes, memory_order_relaxed) : 0;
+    }
+    return sum;
+}
+
+void http2_input_release(struct http2_stream *s)
+{
+    hold(s->h2, 0 - s->held_bytes);
+    s->connection->held_head_bytes -= s->held_head_bytes;
+}
+
 bool http2_input_count(struct http2_stream *s)
 {
     struct http2 *h2 = s->h2;
@@ -35,14 +58,16 @@ bool http2_input_count(struct http2_stream *s)
     size_t quota = h2->limits->partial_bytes_max;
     size_t head = s->text.len + s->fields_cap * sizeof *s->fields;
     s->held_bytes = head + s->page_bytes + unread - MIN(unread, s->permit_bytes);
-    h2->held_bytes += s->held_bytes - before;
+    hold(h2, s->held_bytes - before);
     c->held_head_bytes += head - s->held_head_bytes;
     s->held_head_bytes = head;
+    if (s->held_bytes <= before ||
+        (s->held_bytes <= HTTP2_SMALL_BYTES && c->n_streams <= SMALL_STREAMS_MAX)) {
+        return true;
+    }
     /* A large head costs its client almost nothing, so one connection gets a quarter for them. */
-    bool over =
-        h2->held_bytes > quota || (s->state == HTTP2_STREAM_HEAD && c->held_head_bytes > quota / 4);
-    if (over && s->held_bytes > before &&
-        (s->held_bytes > HTTP2_SMALL_BYTES || c->n_streams > SMALL_STREAMS_MAX)) {
+    if (held_by_all(h2->all) > quota ||
+        (s->state == HTTP2_STREAM_HEAD && c->held_head_bytes > quota / 4)) {
         http2_stream_reset(s, NGHTTP2_ENHANCE_YOUR_CALM);
         return false;
     }
@@ -117,6 +142,7 @@ void http2_input_end_permit(struct http2_stream *s)
     h2->n_waiting -= s->permit == HTTP2_WAITING;
     s->connection->n_waiting -= s->permit == HTTP2_WAITING;
     h2->permitted_bytes -= s->permit_bytes;
+    h2->all->permitted_bytes -= s->permit_bytes;
     s->connection->permitted_bytes -= s->permit_bytes;
     chassis_server_unreserve(h2->server, s->permit_bytes);
     chassis_list_remove(&s->permit_link);
@@ -175,10 +201,9 @@ static void on_tick(struct chassis_timer *timer)
         }
     }
     if (stalled != 0) {
-        chassis_log_warn(h2->listener->http->log,
-                         "clients with half-sent requests were cut off: memory for calls is full",
-                         chassis_f_u64("calls", stalled),
-                         chassis_f_u64("limit", h2->limits->call_bytes_max));
+        chassis_log_warn(
+            h2->http->log, "clients with half-sent requests were cut off: memory for calls is full",
+            chassis_f_u64("calls", stalled), chassis_f_u64("limit", h2->limits->call_bytes_max));
     }
     h2->progress = false;
     http2_arm(h2, timer, TICK_MS);
@@ -204,7 +229,7 @@ static void wait_for_permit(struct http2_stream *s)
     chassis_list_append(&h2->waiting, &s->permit_link);
     h2->n_waiting++;
     s->connection->n_waiting++;
-    if (h2->n_waiting > h2->limits->call_bytes_max / WINDOW_BYTES) {
+    if (h2->n_waiting > h2->limits->call_bytes_max / WINDOW_BYTES / h2->http->options.n_threads) {
         deny(last_of_the_most(h2));
     }
     if (h2->permits.slot == 0) {
@@ -213,12 +238,13 @@ static void wait_for_permit(struct http2_stream *s)
     }
 }
 
-/* Permits take at most half of the memory of calls, so that small calls go on. */
+/* Permits take at most half of the memory of calls, so that small calls go on. Each thread may have
+ * one in any case, so none waits for another. */
 static void ask_for_permit(struct http2_stream *s, size_t bytes)
 {
     struct http2 *h2 = s->h2;
-    bool room =
-        h2->permitted_bytes == 0 || h2->permitted_bytes + bytes <= h2->limits->call_bytes_max / 2;
+    bool room = h2->permitted_bytes == 0 ||
+                h2->all->permitted_bytes + bytes <= h2->limits->call_bytes_max / 2;
     if (s->permit == HTTP2_NO_PERMIT && (!room || h2->n_waiting != 0)) {
         wait_for_permit(s);
     }
@@ -236,6 +262,7 @@ static void ask_for_permit(struct http2_stream *s, size_t bytes)
     s->permit_ticks = 0;
     s->permit_mark = s->received;
     h2->permitted_bytes += bytes;
+    h2->all->permitted_bytes += bytes;
     s->connection->permitted_bytes += bytes;
     chassis_list_append(&h2->permitted, &s->permit_link);
     http2_input_widen(s);

@@ -9,9 +9,8 @@
 
 #include <nghttp2/nghttp2.h>
 
+#include "http/gzip.h"
 #include "http/http2/http2.h"
-#include "http/http2/tls.h"
-#include "loop/socket.h"
 
 enum {
     HTTP2_READ_BYTES = 64 << 10,      /* from one connection in one iteration */
@@ -21,22 +20,27 @@ enum {
     HTTP2_SMALL_BYTES = 2 << 10, /* a stream may hold this much beyond the quota */
 };
 
+struct http2_server {
+    struct chassis_http *http;
+    /* The first is on the service's loop, the others on their own. The acceptor's loop sets them. */
+    struct http2 *_Atomic threads[1 + HTTP_THREADS_MAX];
+    atomic_size_t permitted_bytes; /* of all threads */
+};
+
+/* One thread's part of the server. */
 struct http2 {
-    struct http_listener *listener;
+    struct http2_server *all;
+    struct chassis_http *http;
     struct chassis_server *server;
     const struct chassis_server_options *limits;
-    struct chassis_server_front front;
-    size_t connections_max, head_bytes_max;
-
-    pthread_mutex_t mutex;     /* guards the next two against the http thread */
-    struct chassis_loop *loop; /* NULL before the first connection */
-    bool closing;
+    size_t head_bytes_max;
+    struct chassis_loop *loop;
 
     struct http_home home;
     nghttp2_session_callbacks *callbacks;
     nghttp2_option *option;
     struct chassis_list connections;
-    size_t n_admitted, n_refused;  /* open connections */
+    atomic_uint n_open;            /* of those, and the ones that are posted; any thread */
     struct chassis_list unread;    /* connections */
     struct chassis_list due;       /* streams that wait for a step */
     struct chassis_list due_later; /* for a step after the writes */
@@ -48,11 +52,11 @@ struct http2 {
     uint64_t until_ns; /* of the steps of this iteration */
     struct chassis_list pool;
     size_t n_pooled;
-    uint8_t *in;
-    struct chassis_buf out; /* a connection keeps bytes only while its socket is full */
+    struct chassis_buf in, out; /* a connection keeps bytes only while its socket is full */
 
     /* input.c */
-    size_t held_bytes, permitted_bytes, n_waiting;
+    atomic_size_t held_bytes; /* only this thread writes it */
+    size_t permitted_bytes, n_waiting;
     struct chassis_list waiting, permitted;
     struct chassis_timer permits;
     bool progress;     /* a permit has led to a message since the timer's last run */
@@ -72,22 +76,26 @@ enum http2_connection_state {
 struct http2_connection {
     struct chassis_list link, unread, unflushed;
     struct http2 *h2;
-    struct http_peer peer; /* constant, so any thread may read it */
-    struct http2_tls *tls;
-    struct chassis_socket socket;
+    struct http_peer peer;          /* constant, so any thread may read it */
+    struct http_listener *listener; /* likewise */
+    struct net_connection net;
+    struct chassis_buf early; /* until the first read: what came with the end of the handshake */
     struct chassis_task open;
     enum http2_connection_state state;
     nghttp2_session *session;
     struct chassis_list streams; /* also closed ones whose calls still run */
     size_t n_streams;
-    struct chassis_buf out;
     struct chassis_timer timer;
     bool timer_fired;                  /* the time limits are checked after the next read */
     size_t permitted_bytes, n_waiting; /* its part of the server's */
     size_t held_head_bytes;            /* of its streams */
     size_t decoded_bytes;              /* of headers, in the present read */
     bool carries_grpc;                 /* it is kept while it answers pings */
+    bool greeted;                      /* the client's SETTINGS have come */
     uint64_t heard_ns, wrote_ns;       /* the last progress in each direction */
+    uint64_t unanswered_ns;            /* the first read since the last write; 0 = none */
+    uint64_t acknowledged;             /* by the client's machine, at the last check of a limit */
+    uint64_t before_ping;              /* bytes that were written before the unanswered ping */
     uint64_t used_ns;                  /* the end of the last stream */
     uint64_t ping_ns;                  /* 0 = none is unanswered */
     uint64_t idle_since_ns;            /* of `idle_frames` */
@@ -102,7 +110,7 @@ enum http2_stream_state {
     HTTP2_STREAM_CLOSED, /* nghttp2 has forgotten it */
 };
 
-enum http2_role { HTTP2_NO_ROLE, HTTP2_GRPC, HTTP2_EXCHANGE };
+enum http2_role { HTTP2_NO_ROLE, HTTP2_GRPC, HTTP2_EXCHANGE, HTTP2_REFUSED };
 
 enum http2_permit {
     HTTP2_NO_PERMIT,
@@ -149,9 +157,10 @@ struct http2_grpc {
 
     /* guarded by the stream's lock */
     enum http2_call_state call_state;
-    bool has_head;   /* `head` is complete; never, if the status is the whole answer */
-    bool has_status; /* `tail` is complete, and nothing more is queued. Empty = OK */
-    bool compresses, refused_send, dropped;
+    bool has_head;           /* `head` is complete; never, if the status is the whole answer */
+    bool has_status;         /* `tail` is complete, and nothing more is queued. Empty = OK */
+    enum http_format format; /* of compressed answers */
+    bool refused_send, dropped;
     bool woken;       /* `wake` is posted */
     size_t out_begin; /* bytes of `out` that are sent */
 };
@@ -284,6 +293,7 @@ void http2_input_offer_permit(struct http2 *h2); /* after a step that left `turn
 void http2_input_take(struct http2_stream *s, size_t len);
 void http2_input_widen(struct http2_stream *s);
 void http2_input_discard(struct http2_stream *s); /* and all that follows */
+void http2_input_release(struct http2_stream *s); /* when the stream is freed */
 /* Counts the stream's memory. Resets it and returns false if it has grown beyond the quota. */
 bool http2_input_count(struct http2_stream *s);
 

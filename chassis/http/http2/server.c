@@ -1,17 +1,11 @@
 /* The life of the server, and its iterations: the steps of streams, then one write for each
  * connection. */
-#include <poll.h>
 #include <sys/param.h>
-#include <sys/resource.h>
-#include <unistd.h>
 
 #include "http/http2/internal.h"
 #include "rpc/overload/shed.h"
 
-enum {
-    PHASE_MS = 5, /* for the reads, the steps and the writes of an iteration, each */
-    LOOK_AGAIN_MS = 2,
-};
+enum { PHASE_MS = 5 }; /* for the reads, the steps and the writes of an iteration, each */
 
 /* ---- iterations ---- */
 
@@ -136,51 +130,94 @@ static void on_resume(struct chassis_task *task)
     run(chassis_container_of(task, struct http2, resume));
 }
 
-/* ---- the first connection ---- */
+/* ---- threads; on the acceptor's loop ---- */
 
-/* Under the mutex. */
-static bool start_loop(struct http2 *h2)
+static struct http2 *thread_new(struct http2_server *all, struct chassis_loop *loop)
 {
-    struct chassis_http *http = h2->listener->http;
-    struct chassis_error err = {0};
-    h2->loop = http->options.loop;
-    if (h2->loop == NULL && chassis_loop_start("http2", &h2->loop, &err) != 0) {
-        chassis_log_error(http->log, "a connection of HTTP/2 is closed", chassis_f_err(&err));
-        return false;
-    }
-    h2->home.executor = chassis_loop_executor(h2->loop);
-    h2->in = chassis_base_alloc(HTTP2_READ_BYTES);
+    const struct chassis_http_options *o = &all->http->options;
+    struct http2 *h2 = chassis_base_zalloc(sizeof *h2);
+    h2->all = all;
+    h2->http = all->http;
+    h2->server = o->server;
+    h2->limits = chassis_server_limits(o->server);
+    h2->head_bytes_max = MAX(o->header_bytes_max, h2->limits->metadata_bytes_max);
+    h2->loop = loop;
+    h2->run.run = on_run;
+    h2->resume.run = on_resume;
+    http_home_init(&h2->home, loop);
+    chassis_list_init(&h2->connections);
+    chassis_list_init(&h2->unread);
+    chassis_list_init(&h2->due);
+    chassis_list_init(&h2->due_later);
+    chassis_list_init(&h2->unflushed);
+    chassis_list_init(&h2->pool);
+    chassis_list_init(&h2->waiting);
+    chassis_list_init(&h2->permitted);
     http2_frames_init(h2);
-    return true;
+    return h2;
 }
 
-void http2_adopt(struct http2 *h2, int fd, struct http2_tls *tls, const struct http_peer *peer)
+/* The thread with the fewest connections. Another is started if each has one. */
+static struct http2 *least_busy(struct http2_server *all)
 {
-    pthread_mutex_lock(&h2->mutex);
-    if (!h2->closing && (h2->loop != NULL || start_loop(h2))) {
-        struct http2_connection *c = chassis_base_alloc(sizeof *c);
-        *c = (struct http2_connection){.h2 = h2,
-                                       .peer = *peer,
-                                       .tls = tls,
-                                       .socket = {.fd = fd},
-                                       .open = {.run = http2_connection_open}};
-        chassis_post(h2->home.executor, &c->open);
-    } else {
-        http2_tls_free(tls);
-        close(fd);
+    struct http2 *best = NULL;
+    struct chassis_loop *loop;
+    struct chassis_error err = {0};
+    unsigned i = 1;
+    for (; i <= all->http->options.n_threads && all->threads[i] != NULL; i++) {
+        struct http2 *h2 = all->threads[i];
+        best = best == NULL || h2->n_open < best->n_open ? h2 : best;
     }
-    pthread_mutex_unlock(&h2->mutex);
+    if (i > all->http->options.n_threads || (best != NULL && best->n_open == 0)) {
+        return best;
+    }
+    if (chassis_loop_start("http2", &loop, &err) == 0) {
+        return all->threads[i] = thread_new(all, loop);
+    }
+    if (best == NULL) {
+        chassis_log_error(all->http->log, "a connection of HTTP/2 is closed", chassis_f_err(&err));
+    }
+    return best;
 }
 
-/* ---- closing; the functions with `data` run on the loop ---- */
-
-bool http2_is_closing(struct http2 *h2)
+static struct http2 *thread_for(const struct http_listener *l)
 {
-    pthread_mutex_lock(&h2->mutex);
-    bool closing = h2->closing;
-    pthread_mutex_unlock(&h2->mutex);
-    return closing;
+    const struct chassis_http_options *o = &l->http->options;
+    struct http2_server *all = l->http->http2;
+    if (o->loop == NULL || (!l->grpc_only && o->grpc_address != NULL)) {
+        return least_busy(all);
+    }
+    if (all->threads[0] == NULL) {
+        all->threads[0] = thread_new(all, o->loop);
+    }
+    return all->threads[0];
 }
+
+void http2_adopt(struct net_listener *listener, const struct net_arrival *arrival)
+{
+    struct http_listener *l = chassis_container_of(listener, struct http_listener, net);
+    struct http2_connection *c = chassis_base_alloc(sizeof *c);
+    *c = (struct http2_connection){.h2 = thread_for(l),
+                                   .listener = l,
+                                   .net = arrival->connection,
+                                   .early = arrival->early,
+                                   .open = {.run = http2_connection_open}};
+    if (c->h2 == NULL) {
+        net_connection_close(&c->net);
+        chassis_buf_fini(&c->early);
+        free(c);
+        return;
+    }
+    http_peer_locate(&c->peer, (const struct sockaddr *)&arrival->address);
+    if (c->net.tls != NULL) {
+        c->peer.identified = true;
+        c->peer.certificate = net_tls_client(c->net.tls, &c->peer.caller);
+    }
+    c->h2->n_open++;
+    chassis_post(c->h2->home.executor, &c->open);
+}
+
+/* ---- closing; the functions with `data` run on a thread's loop ---- */
 
 static void cut_streams(struct http2_connection *c, bool all)
 {
@@ -219,7 +256,7 @@ static int leave_now(void *data)
 static int is_closed(void *data)
 {
     const struct http2 *h2 = data;
-    return h2->n_admitted + h2->n_refused == 0;
+    return h2->n_open == 0;
 }
 
 static int close_all(void *data)
@@ -242,93 +279,62 @@ static int is_idle(void *data)
     return idle;
 }
 
-static void wait_until(struct http2 *h2, int (*holds)(void *h2), uint64_t until_ns)
+static void on_each(struct http2_server *all, int (*fn)(void *h2), uint64_t repeat_until_ns)
 {
-    while (!chassis_loop_call(h2->loop, holds, h2) && chassis_os_monotonic_ns() < until_ns) {
-        poll(NULL, 0, LOOK_AGAIN_MS);
+    for (unsigned i = 0; i <= HTTP_THREADS_MAX; i++) {
+        struct http2 *h2 = all->threads[i];
+        if (h2 != NULL) {
+            http_wait_until(h2->loop, fn, h2, repeat_until_ns);
+        }
     }
 }
 
-static void close_by(struct http2 *h2, int (*begin)(void *h2), uint64_t until_ns)
+static void close_by(struct http2_server *all, int (*begin)(void *h2), uint64_t until_ns)
 {
-    pthread_mutex_lock(&h2->mutex);
-    h2->closing = true;
-    pthread_mutex_unlock(&h2->mutex);
-    if (h2->loop != NULL) {
-        chassis_loop_call(h2->loop, begin, h2);
-        wait_until(h2, is_closed, until_ns);
-        chassis_loop_call(h2->loop, close_all, h2);
-    }
+    on_each(all, begin, 0);
+    on_each(all, is_closed, until_ns);
+    on_each(all, close_all, 0);
 }
 
-void http2_close(struct http2 *h2, uint64_t until_ns)
+void http2_close(struct http2_server *server, uint64_t until_ns)
 {
-    close_by(h2, leave_gently, until_ns);
+    close_by(server, leave_gently, until_ns);
 }
 
-static void on_drained(struct chassis_server_front *front, uint64_t wait_ms)
+void http2_close_now(struct http2_server *server, uint64_t until_ns)
 {
-    close_by(chassis_container_of(front, struct http2, front), leave_now,
-             chassis_os_monotonic_ns() + wait_ms * CHASSIS_NS_PER_MS);
+    close_by(server, leave_now, until_ns);
 }
 
-/* ---- the object ---- */
+/* ---- the server ---- */
 
-/* A fifth of the descriptors is left to HTTP/1.1, peers and files. */
-static size_t most_connections(void)
+struct http2_server *http2_server_new(struct chassis_http *http)
 {
-    struct rlimit files;
-    return getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_cur < INT32_MAX
-               ? (size_t)files.rlim_cur / 5 * 4
-               : INT32_MAX;
+    struct http2_server *server = chassis_base_zalloc(sizeof *server);
+    server->http = http;
+    return server;
 }
 
-struct http2 *http2_new(struct http_listener *listener)
+void http2_server_free(struct http2_server *server)
 {
-    const struct chassis_http_options *o = &listener->http->options;
-    struct http2 *h2 = chassis_base_zalloc(sizeof *h2);
-    h2->listener = listener;
-    h2->server = o->server;
-    h2->limits = chassis_server_limits(o->server);
-    h2->connections_max = o->one_port ? most_connections() : o->connections_max;
-    h2->head_bytes_max = MAX(o->header_bytes_max, h2->limits->metadata_bytes_max);
-    h2->run.run = on_run;
-    h2->resume.run = on_resume;
-    pthread_mutex_init(&h2->mutex, NULL);
-    chassis_list_init(&h2->home.exchanges);
-    chassis_list_init(&h2->connections);
-    chassis_list_init(&h2->home.bodies);
-    chassis_list_init(&h2->unread);
-    chassis_list_init(&h2->due);
-    chassis_list_init(&h2->due_later);
-    chassis_list_init(&h2->unflushed);
-    chassis_list_init(&h2->pool);
-    chassis_list_init(&h2->waiting);
-    chassis_list_init(&h2->permitted);
-    h2->front.close = on_drained;
-    h2->front.port = o->one_port ? listener->port : 0;
-    h2->front.address = o->address;
-    chassis_server_add_front(o->server, &h2->front);
-    return h2;
-}
-
-void http2_free(struct http2 *h2)
-{
-    if (h2 == NULL) {
+    if (server == NULL) {
         return;
     }
-    chassis_server_remove_front(h2->server, &h2->front);
-    if (h2->loop != NULL) {
-        wait_until(h2, is_idle, UINT64_MAX);
-        if (h2->loop != h2->listener->http->options.loop) {
+    on_each(server, is_idle, UINT64_MAX);
+    for (unsigned i = 0; i <= HTTP_THREADS_MAX; i++) {
+        struct http2 *h2 = server->threads[i];
+        if (h2 == NULL) {
+            continue;
+        }
+        if (i != 0) {
             chassis_loop_stop(h2->loop);
         }
         nghttp2_session_callbacks_del(h2->callbacks);
         nghttp2_option_del(h2->option);
+        http2_pool_free(h2);
+        chassis_buf_fini(&h2->in);
+        chassis_buf_fini(&h2->out);
+        free(h2);
     }
-    http2_pool_free(h2);
-    chassis_buf_fini(&h2->out);
-    pthread_mutex_destroy(&h2->mutex);
-    free(h2->in);
-    free(h2);
+    free(server);
 }

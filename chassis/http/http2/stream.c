@@ -57,8 +57,7 @@ static void stream_free(struct http2_stream *s)
     if (s->last_reset.slot != 0) {
         chassis_cancel(h2->home.executor, &s->last_reset);
     }
-    h2->held_bytes -= s->held_bytes;
-    c->held_head_bytes -= s->held_head_bytes;
+    http2_input_release(s);
     chassis_list_remove(&s->due);
     chassis_list_remove(&s->link);
     if (--c->n_streams == 0) {
@@ -250,10 +249,23 @@ void http2_stream_reset(struct http2_stream *s, uint32_t code)
     }
 }
 
+/* gRPC's protocol asks for 415, so that no other client takes the answer for a success. */
+static void refuse_other_protocol(struct http2_stream *s)
+{
+    struct http2_head head;
+    head.n = 0;
+    HTTP2_ADD_CONSTANT(&head, ":status", "415");
+    HTTP2_ADD_CONSTANT(&head, "grpc-status", "13");
+    HTTP2_ADD_CONSTANT(&head, "grpc-message", "this port serves only gRPC: use the HTTP port");
+    s->role = HTTP2_REFUSED;
+    http2_input_discard(s);
+    http2_respond(s, &head, NULL, false);
+}
+
 void http2_stream_step(struct http2_stream *s)
 {
     if (s->role == HTTP2_NO_ROLE && s->state == HTTP2_STREAM_OPEN && !http2_grpc_begin(s)) {
-        http2_exchange_begin(s);
+        (s->connection->listener->grpc_only ? refuse_other_protocol : http2_exchange_begin)(s);
     }
     bool done = s->role != HTTP2_GRPC || http2_grpc_step(s);
     if (s->role == HTTP2_EXCHANGE) {

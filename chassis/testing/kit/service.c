@@ -140,7 +140,6 @@ static int start_server(struct chassis *c, struct chassis_error *err)
         return rc;
     }
     struct chassis_server_options *o = &c->server->options, access;
-    o->n_listeners = 0;
     o->verify_token = service_verify_token;
     o->verify_user = service_verify_user;
     access = *o;

@@ -1,5 +1,5 @@
 add_executable(bench_consensus consensus_bench.c)
-target_link_libraries(bench_consensus PRIVATE draft_options chassis_consensus)
+target_link_libraries(bench_consensus PRIVATE draft_options chassis_consensus chassis_http)
 
 # The peer needs what raft_uv needs besides: libuv, and lz4 by its run-time name (no -dev package).
 add_executable(bench_raft_uv ${PROJECT_SOURCE_DIR}/tests/bench/peers/raft_uv_peer.c)

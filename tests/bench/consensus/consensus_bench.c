@@ -8,6 +8,7 @@
 #include "consensus/options.h"
 #include "consensus/transport_tcp.h"
 #include "loop/loop.h"
+#include "http/http.h"
 #include "rpc/server.h"
 
 struct driver {
@@ -114,6 +115,7 @@ static int run_node(struct harness *h)
     struct chassis_pool *pool;
     struct chassis_buf secret = {0};
     struct chassis_server *server;
+    struct chassis_http *http;
     char names[NODES][8], members[NODES][64], directory[300], secret_file[300], address[40];
     const char *list[NODES];
     d.h = h;
@@ -135,13 +137,13 @@ static int run_node(struct harness *h)
     or_die(chassis_auth_secret_open(secret_file, false, &secret, &err), &err);
     struct chassis_transport_grpc_options to = {.cluster_secret_file = secret_file, .loop = loop};
     struct chassis_transport *transport = chassis_transport_tcp_new(&to, NULL);
-    chassis_transport_tcp_set_port(transport, (int)h->ports[h->index]);
-    struct chassis_listener_options listener = {.address = address};
-    struct chassis_server_options so = {
-        .listeners = &listener, .n_listeners = 1, .cluster_secret = chassis_buf_view(&secret)};
+    struct chassis_server_options so = {.cluster_secret = chassis_buf_view(&secret)};
     or_die(chassis_server_new(&so, &server, &err), &err);
     or_die(chassis_server_add(server, chassis_transport_tcp_service(transport), &err), &err);
     or_die(chassis_server_start(server, &err), &err);
+    const struct chassis_http_options port = {
+        .server = server, .grpc_address = address, .peers = chassis_transport_tcp_peers(transport)};
+    or_die(chassis_http_start(&port, &http, &err), &err);
     struct chassis_consensus_options o = {.name = names[h->index],
                                           .members = list,
                                           .n_members = NODES,

@@ -6,7 +6,6 @@ processes, raw samples in build/bench/*.json; a run with an error or a wrong ans
 """
 from __future__ import annotations
 
-import functools
 import json
 import math
 import os
@@ -34,16 +33,9 @@ PEERS = ("etcd", "raft_uv", "jetstream", "redis", "bare", "cpp", "core")
 GENERATORS = os.environ.get("DRAFT_BENCH_GENERATORS", BIN)
 
 
-@functools.cache
-def has_key(key: str) -> bool:
-    """An older build lacks some configuration keys."""
-    return key in subprocess.run([f"{BIN}/blueprint", "--help"], capture_output=True, text=True,
-                                 check=True).stdout
-
-
 def left_out(side: str) -> bool:
     """Such a side is not started, and its figures are NaN."""
-    return OURS_ONLY and (side in PEERS or side == "one-port" and not has_key("network.one_port"))
+    return OURS_ONLY and side in PEERS
 
 
 def progress(text: str) -> None:

@@ -4,7 +4,7 @@ add_executable(bench_server bench_server.c)
 target_link_libraries(bench_server PRIVATE draft_options bench_proto chassis_rpc chassis_http)
 
 add_executable(bench_hop bench_hop.c)
-target_link_libraries(bench_hop PRIVATE draft_options chassis_rpc)
+target_link_libraries(bench_hop PRIVATE draft_options chassis_http)
 
 add_executable(bench_core_echo ../peers/core_echo.c)
 target_link_libraries(bench_core_echo PRIVATE draft_options outside::grpc)

@@ -20,7 +20,7 @@
 #include <chassis/client.h>
 
 #include "os/os.h"
-#include "rpc/server.h"
+#include "../../lib/serve.h"
 
 #define SERVICE "draft.bench.v1.Hop"
 
@@ -67,21 +67,22 @@ static void serve(int port_pipe)
     sigaddset(&end, SIGTERM);
     sigprocmask(SIG_BLOCK, &end, NULL);
     struct chassis_error err = {0};
-    const struct chassis_listener_options listener = {.address = "127.0.0.1:0"};
-    const struct chassis_server_options options = {.listeners = &listener, .n_listeners = 1};
+    const struct chassis_server_options options = {0};
     struct chassis_service service = {.type = &type, .options = method_options};
     struct chassis_server *server = NULL;
+    struct chassis_http *http = NULL;
     if (chassis_server_new(&options, &server, &err) != 0 ||
-        chassis_server_add(server, service, &err) != 0 || chassis_server_start(server, &err) != 0) {
+        chassis_server_add(server, service, &err) != 0 ||
+        serve_grpc(server, "127.0.0.1:0", &http, &err) != 0) {
         die("server", &err);
     }
-    uint16_t port = chassis_server_port(server, 0);
+    uint16_t port = chassis_http_grpc_port(http);
     if (write(port_pipe, &port, sizeof port) != sizeof port) {
         exit(1);
     }
     int signal_number;
     sigwait(&end, &signal_number);
-    chassis_server_free(server);
+    serve_end(server, http, 0);
     exit(0);
 }
 

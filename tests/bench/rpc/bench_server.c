@@ -1,6 +1,5 @@
 /* Our side of the rpc benchmark: the bench service on the chassis as any author would write it, with
- * metrics, deadline, limits and access checks on; prints its port. With the argument "one-port" the HTTP
- * server serves it in place of gRPC's. */
+ * metrics, deadline, limits and access checks on; prints its port. */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -77,10 +76,7 @@ int main(int argc, char **argv)
     sigprocmask(SIG_BLOCK, &wait_for, NULL);
 
     struct chassis_error err = {0};
-    const struct chassis_listener_options listener = {.address = "127.0.0.1:0"};
-    bool one_port = argc > 1 && strcmp(argv[1], "one-port") == 0;
-    const struct chassis_server_options options = {.listeners = &listener,
-                                                   .n_listeners = !one_port};
+    const struct chassis_server_options options = {0};
     struct chassis_service service = bench_service(&handlers, NULL);
     service.options = method_options;
     struct chassis_server *server = NULL;
@@ -90,13 +86,12 @@ int main(int argc, char **argv)
         return 1;
     }
     struct chassis_http *http = NULL;
-    const struct chassis_http_options port = {
-        .address = listener.address, .server = server, .one_port = true};
-    if (one_port && chassis_http_start(&port, &http, &err) != 0) {
+    const struct chassis_http_options port = {.grpc_address = "127.0.0.1:0", .server = server};
+    if (chassis_http_start(&port, &http, &err) != 0) {
         fprintf(stderr, "bench_server: %s\n", chassis_error_text(&err));
         return 1;
     }
-    printf("%u\n", chassis_server_port(server, 0));
+    printf("%u\n", chassis_http_grpc_port(http));
     fflush(stdout);
     int signal_number;
     sigwait(&wait_for, &signal_number);

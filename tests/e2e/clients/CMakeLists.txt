@@ -12,6 +12,5 @@ chassis_script_test(NAME contract_peers KIND e2e
 chassis_script_test(NAME console_screens KIND e2e TIMEOUT 900
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh console_screens.test.mjs)
 set_property(TEST e2e/console_screens PROPERTY PROCESSORS 2)
-chassis_one_port_test(NAME grpc_js KIND e2e COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh grpc_js.test.mjs)
 chassis_script_test(NAME web_clients KIND e2e COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh clients_page.test.mjs)
 set_property(TEST e2e/web_clients PROPERTY PROCESSORS 2)

@@ -131,7 +131,7 @@ heavy = mark  # it keeps a core busy
 background = mark  # it gets the time that other tests leave, so it must set no time limit of its own
 fixed_ports = mark  # it listens on the default ports
 release_only = mark  # not under sanitizers: it measures memory
-two_ports = mark  # not with --one-port: its subject is gRPC's own server, or the second port
+two_ports = mark  # not with --one-port: its subject is the second port
 
 
 def note_failed_thread(failure):

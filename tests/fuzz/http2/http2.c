@@ -6,7 +6,8 @@
 
 #include "http/gzip.h"
 #include "http/http2/http2.h"
-#include "http/http2/tls.h"
+#include "../../lib/adopt.h"
+#include "net/first_bytes.h"
 #include "test_service.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -76,7 +77,8 @@ static void read_as_text(struct chassis_view input)
     struct chassis_buf out = {0};
     struct chassis_error err;
     uint64_t ns;
-    http2_tls_guess(input);
+    net_protocol_of(input, true);
+    net_protocol_of(input, false);
     CHASSIS_ASSERT(http_inflate(input, 1000, &out, &err) != 0 || out.len <= 1000);
     chassis_buf_clear(&out);
     chassis_buf_append_view(&out, input);
@@ -89,7 +91,6 @@ static void read_as_text(struct chassis_view input)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0";
-    static const struct http_peer peer = {.address = "ipv4:127.0.0.1:1", .loopback = true};
     char answer[4096];
     int fds[2];
     if (server == NULL) {
@@ -98,9 +99,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     read_as_text(chassis_view(data, size));
     int rc = socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds);
     CHASSIS_ASSERT(rc == 0);
-    send(fds[0], preface, sizeof preface - 1, 0);
-    send(fds[0], data, size, 0);
-    http2_adopt(http->http2, fds[1], NULL, &peer);
+    send(fds[0], preface, sizeof preface - 1, MSG_NOSIGNAL);
+    send(fds[0], data, size, MSG_NOSIGNAL);
+    adopt_socket(http, fds[1], "127.0.0.1");
     struct pollfd readable = {.fd = fds[0], .events = POLLIN};
     do { /* after the first answer, which follows the first steps */
         CHASSIS_ASSERT(poll(&readable, 1, 60000) == 1);

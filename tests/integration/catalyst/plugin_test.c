@@ -1,6 +1,8 @@
 /* The chassis' broker plugin against a whole Catalyst: what the interface promises, kept by both. */
 #include "rig.h"
 
+#include "http/http.h"
+
 #include <chassis/plugin/broker.h>
 
 #include "integration/rpc/tunnel.h"
@@ -171,7 +173,7 @@ static void a_delayed_event_outlasts_a_broken_connection(void **state)
 {
     static struct handler all;
     struct tunnel tunnel;
-    tunnel_start(&tunnel, chassis_server_port(rig.server, 0));
+    tunnel_start(&tunnel, chassis_http_grpc_port(rig.http));
     struct chassis_broker *broker =
         open_broker_at(test_printf("127.0.0.1:%u", tunnel.port), "tester", 1000);
     rig_stream("s");

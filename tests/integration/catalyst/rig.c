@@ -77,10 +77,7 @@ static void open_all(void *data)
 static void serve(void)
 {
     struct chassis_error err = {0};
-    const struct chassis_listener_options listener = {.address = "127.0.0.1:0"};
-    struct chassis_server_options options = {.listeners = &listener,
-                                             .n_listeners = 1,
-                                             .loop = rig.loop,
+    struct chassis_server_options options = {.loop = rig.loop,
                                              .workers = chassis_os_pool_executor(rig.workers),
                                              .queue_bytes_max = rig.queue_bytes_max,
                                              .operator_loopback = true};
@@ -98,6 +95,7 @@ static void serve(void)
     cat_http_routes(&rig.service, routes);
     static const char *const origins[] = {"https://app.example"};
     struct chassis_http_options http = {.address = "127.0.0.1:0",
+                                        .grpc_address = "127.0.0.1:0",
                                         .origins = origins,
                                         .n_origins = 1,
                                         .server = rig.server,
@@ -107,7 +105,7 @@ static void serve(void)
                                         .version = "1"};
     rc = rc == 0 ? chassis_http_start(&http, &rig.http, &err) : rc;
     rig.http_port = chassis_http_port(rig.http);
-    snprintf(rig.address, sizeof rig.address, "127.0.0.1:%u", chassis_server_port(rig.server, 0));
+    snprintf(rig.address, sizeof rig.address, "127.0.0.1:%u", chassis_http_grpc_port(rig.http));
     const struct chassis_client_options client = {
         .target = rig.address, .timeout_ms = 30000, .executor = rig.reader};
     rc = rc == 0 ? chassis_client_new(&client, &rig.client, &err) : rc;

@@ -10,7 +10,7 @@
 #include "base/bytes.h"
 #include "consensus/options.h"
 #include "consensus/transport_grpc.h"
-#include "rpc/server.h"
+#include "lib/serve.h"
 #include "lib/system.h"
 #include "os/future.h"
 
@@ -20,6 +20,7 @@ struct rig_node {
     struct chassis_executor *loop, *writer, *preparer, *apply;
     struct chassis_pool *workers;
     struct chassis_server *server;
+    struct chassis_http *http;
     struct chassis_transport *transport;
     struct chassis_consensus *node;
     struct chassis_state_machine machine;
@@ -194,9 +195,7 @@ static inline int rig_start(unsigned i, struct chassis_error *err)
                                                 .tables = rig_tables,
                                                 .n_tables = n->table_versions != NULL ? 2 : 1,
                                                 .table_versions = n->table_versions};
-    struct chassis_listener_options listener = {.address = n->address};
-    struct chassis_server_options so = {
-        .listeners = &listener, .n_listeners = 1, .cluster_secret = V("a test's secret")};
+    struct chassis_server_options so = {.cluster_secret = V("a test's secret")};
     struct chassis_transport_grpc_options to = {.cluster_secret_file = NULL};
     if (rig.n > 1) {
         to.cluster_secret_file = n->secret;
@@ -206,7 +205,7 @@ static inline int rig_start(unsigned i, struct chassis_error *err)
         n->transport = chassis_transport_grpc_new(&to);
         assert_ok(chassis_server_new(&so, &n->server, err));
         assert_ok(chassis_server_add(n->server, chassis_transport_grpc_service(n->transport), err));
-        if (chassis_server_start(n->server, err) != 0) {
+        if (serve_grpc(n->server, n->address, &n->http, err) != 0) {
             print_message("%s\n", err->text);
             fail();
         }
@@ -263,8 +262,7 @@ static inline void rig_stop(unsigned i)
         n->node = NULL;
     }
     if (n->server != NULL) {
-        chassis_server_drain(n->server, 100);
-        chassis_server_free(n->server);
+        serve_end(n->server, n->http, 100);
         n->server = NULL;
     }
     chassis_os_pool_stop(n->workers);

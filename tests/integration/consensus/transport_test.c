@@ -5,17 +5,18 @@
 #include <stdatomic.h>
 
 #include "consensus/transport_tcp.h"
-#include "loop/lookup.h"
+#include "net/resolver.h"
 #include "loop/loop.h"
 #include "os/future.h"
 #include "os/os.h"
-#include "rpc/server.h"
+#include "lib/serve.h"
 
 enum { FRAME_LEN = 256 << 10 };
 
 static struct end {
     struct chassis_loop *loop;
     struct chassis_server *server;
+    struct chassis_http *http;
     struct chassis_transport *transport;
     struct chassis_consensus_member member;
     struct end *other;
@@ -123,8 +124,7 @@ static void add(void *data)
 /* The servers have no secret, so they refuse every stream of gRPC: what arrives has come by TCP. */
 static int setup(void **state)
 {
-    struct chassis_listener_options listener = {.address = "127.0.0.1:0"};
-    struct chassis_server_options options = {.listeners = &listener, .n_listeners = 1};
+    struct chassis_server_options options = {0};
     for (unsigned i = 0; i < 2; i++) {
         struct end *e = &ends[i];
         *e = (struct end){.member.id = i + 1, .other = &ends[1 - i]};
@@ -134,8 +134,12 @@ static int setup(void **state)
         assert_ok(chassis_server_new(&options, &e->server, NULL));
         assert_ok(chassis_server_add(e->server, chassis_transport_tcp_service(e->transport), NULL));
         assert_ok(chassis_server_start(e->server, NULL));
-        int port = (int)chassis_server_port(e->server, 0);
-        chassis_transport_tcp_set_port(e->transport, port);
+        const struct chassis_http_options ports = {.server = e->server,
+                                                   .grpc_address = "127.0.0.1:0",
+                                                   .peers =
+                                                       chassis_transport_tcp_peers(e->transport)};
+        assert_ok(chassis_http_start(&ports, &e->http, NULL));
+        int port = chassis_http_grpc_port(e->http);
         snprintf(e->member.name, sizeof e->member.name, "n%u", i + 1);
         snprintf(e->member.address, sizeof e->member.address, "127.0.0.1:%d", port);
         on_loop(e, start);
@@ -159,8 +163,7 @@ static int teardown(void **state)
         chassis_future_wait(stopped);
     }
     for (unsigned i = 0; i < 2; i++) {
-        chassis_server_drain(ends[i].server, 100);
-        chassis_server_free(ends[i].server);
+        serve_end(ends[i].server, ends[i].http, 100);
         chassis_transport_tcp_free(ends[i].transport);
         chassis_loop_stop(ends[i].loop);
     }
@@ -245,7 +248,7 @@ static void stall_acceptor(struct end *e)
 /* Gives it the address of the returned socket, which does not listen. */
 static int make_unreachable(struct end *e)
 {
-    union chassis_address at = {
+    union net_address at = {
         .v4 = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)}};
     socklen_t len = sizeof at.v4;
     int fd = socket(AF_INET, SOCK_STREAM, 0);

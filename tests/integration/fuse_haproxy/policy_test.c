@@ -188,7 +188,7 @@ static void websockets_pass(void **state)
     assert_int_equal(strncmp(in, "HTTP/1.1 101", 12), 0);
     site_put(route(.name = "other", .path = "/other", .service = "web"));
     site_settle(); /* the tunnel outlives its worker's time */
-    assert_int_equal(send(site.client.fd, "hello", 5, 0), 5);
+    assert_int_equal(send(site.client.fd, "hello", 5, MSG_NOSIGNAL), 5);
     assert_int_equal(recv(site.client.fd, in, 5, MSG_WAITALL), 5);
     assert_memory_equal(in, "hello", 5);
 }

@@ -13,7 +13,7 @@
 #include "fuse/xds/rpc.h"
 #include "loop/loop.h"
 #include "os/os.h"
-#include "rpc/server.h"
+#include "lib/serve.h"
 #include "unit/fuse/fixture.h"
 #include "lib/messages.h"
 
@@ -25,6 +25,7 @@ typedef Envoy__Service__Discovery__V3__DeltaDiscoveryResponse delta_response_t;
 static struct rig {
     struct chassis_loop *loop;
     struct chassis_server *server;
+    struct chassis_http *http;
     struct chassis_client *client;
     struct fuse_model *model;
     struct fuse_statics statics;
@@ -92,9 +93,7 @@ static int set_up(void **state)
 {
     memset(&rig, 0, sizeof rig);
     struct chassis_error err = {0};
-    const struct chassis_listener_options listener = {.address = "127.0.0.1:0"};
-    struct chassis_server_options options = {
-        .listeners = &listener, .n_listeners = 1, .streams_max = 4096};
+    struct chassis_server_options options = {.streams_max = 4096};
     chassis_log_set_level("", CHASSIS_LOG_ERROR);
     assert_ok(chassis_loop_start("loop", &rig.loop, &err));
     rig.model = fuse_model_new();
@@ -106,9 +105,9 @@ static int set_up(void **state)
         assert_ok(chassis_server_add(rig.server, rig.services[i], &err));
     }
     chassis_loop_call(rig.loop, loop_start, NULL);
-    assert_ok(chassis_server_start(rig.server, &err));
+    assert_ok(serve_grpc(rig.server, "127.0.0.1:0", &rig.http, &err));
     const struct chassis_client_options client = {
-        .target = test_printf("127.0.0.1:%u", chassis_server_port(rig.server, 0))};
+        .target = test_printf("127.0.0.1:%u", chassis_http_grpc_port(rig.http))};
     assert_ok(chassis_client_new(&client, &rig.client, &err));
     return 0;
 }
@@ -116,7 +115,7 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
     chassis_client_free(rig.client);
-    chassis_server_free(rig.server);
+    serve_end(rig.server, rig.http, 0);
     chassis_loop_call(rig.loop, loop_stop, NULL);
     chassis_loop_stop(rig.loop);
     return 0;

@@ -4,7 +4,8 @@
 #include <errno.h>
 #include <sys/ioctl.h>
 
-#include "rpc/socket/divert.h"
+#include "lib/adopt.h"
+#include "net/first_bytes.h"
 
 #define CONNECT               "content-type: application/connect+proto\n"
 #define BYTES(s)              chassis_view(s, sizeof(s) - 1)
@@ -24,12 +25,15 @@ static struct {
 
 static int look_on_loop(void *data)
 {
-    struct http2 *h2 = rig.http->http2;
+    struct http2 *h2 = rig.http->http2->threads[0];
     memset(&seen, 0, sizeof seen);
+    if (h2 == NULL) {
+        return 0;
+    }
     seen.permitted = h2->permitted_bytes;
     chassis_list_foreach (at, &h2->connections) {
         struct http2_connection *c = chassis_list_entry(at, struct http2_connection, link);
-        seen.unsent += c->out.len;
+        seen.unsent += net_connection_unsent(&c->net);
         chassis_list_foreach (it, &c->streams) {
             struct http2_stream *s = chassis_list_entry(it, struct http2_stream, link);
             pthread_mutex_lock(&s->lock);
@@ -58,10 +62,9 @@ static void start_on_loop(struct chassis_server_options server)
 /* The server takes the other end of the result for a client on another machine. */
 static int adopt(int *ret_other)
 {
-    static const struct http_peer peer = {.address = "ipv4:192.0.2.1:1"};
     int fds[2];
     assert_ok(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds));
-    http2_adopt(rig.http->http2, fds[1], NULL, &peer);
+    adopt_socket(rig.http, fds[1], "192.0.2.1");
     if (ret_other != NULL) {
         *ret_other = fds[1];
     }
@@ -276,7 +279,7 @@ static void few_connections_wait_beyond_the_limit(void **state)
     int fds[400], open = 0;
     START(.connections_max = 1);
     for (size_t i = 0; i < TEST_COUNT(fds); i++) {
-        const uint8_t first = i + 1 < TEST_COUNT(fds) ? 'G' : RPC_DIVERT_BYTE;
+        const uint8_t first = i + 1 < TEST_COUNT(fds) ? 'G' : NET_PEER_BYTE;
         fds[i] = raw_connect(rig.port);
         send(fds[i], &first, 1, MSG_NOSIGNAL);
     }

@@ -115,7 +115,7 @@ static void a_compressed_message_is_limited_by_its_real_size(void **state)
         struct chassis_view plain = message_of(len);
         chassis_buf_clear(&body);
         chassis_buf_append(&body, "\1....", 5);
-        http_gzip(chassis_view(plain.data + 5, len), &body);
+        http_compress(chassis_view(plain.data + 5, len), HTTP_GZIP, &body);
         chassis_put_be32(body.data + 1, (uint32_t)body.len - 5);
         fetch("POST", SERVICE "EmptyCall", GRPC "grpc-encoding: gzip\n", chassis_buf_view(&body));
         assert_contains(r->headers, len == 100000 ? "grpc-status: 0\n" : "grpc-status: 8\n");

@@ -143,8 +143,8 @@ static void half_sent_requests_share_memory(void **state)
                      SPEAK, LEN);
     for (unsigned i = 0; i < CLIENTS; i++) {
         fds[i] = raw_connect(rig.port);
-        assert_int_equal(send(fds[i], head, (size_t)n, 0), n);
-        assert_int_equal(send(fds[i], body, FIRST, 0), FIRST);
+        assert_int_equal(send(fds[i], head, (size_t)n, MSG_NOSIGNAL), n);
+        assert_int_equal(send(fds[i], body, FIRST, MSG_NOSIGNAL), FIRST);
     }
     do {
         ask(rig.port, "POST", SPEAK, JSON, body);
@@ -332,7 +332,7 @@ static void an_address_others_can_reach_needs_tls_or_a_word(void **state)
     struct chassis_http *http = NULL;
     struct chassis_error err = {0};
     o.address = "0.0.0.0:0";
-    assert_error(chassis_http_start(&o, &http, &err), &err, CHASSIS_CONFIG, "no TLS");
+    assert_error(chassis_http_start(&o, &http, &err), &err, CHASSIS_CONFIG, "in plaintext");
     o.address = "nonsense";
     assert_int_equal(chassis_http_start(&o, &http, &err), CHASSIS_CONFIG);
     assert_null(http);
@@ -350,7 +350,8 @@ static void start_again(void *data)
 }
 static void every_failure_to_start_is_reported_and_leaks_nothing(void **state)
 {
-    assert_int_equal(test_each_fault("http.", start_again, NULL), 3);
+    assert_int_equal(test_each_fault("net.", start_again, NULL), 2);
+    assert_int_equal(test_each_fault("loop.", start_again, NULL), 3);
 }
 
 int main(void)

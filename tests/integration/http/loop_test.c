@@ -102,22 +102,22 @@ static int setup(void **state)
     struct chassis_error err = {0};
     memset(&world, 0, sizeof world);
     assert_ok(chassis_loop_start("loop", &world.loop, &err));
-    const struct chassis_listener_options listener = {.address = "127.0.0.1:0"};
-    const struct chassis_server_options server = {.listeners = &listener,
-                                                  .n_listeners = 1,
-                                                  .workers = rig_workers(),
+    const struct chassis_server_options server = {.workers = rig_workers(),
                                                   .loop = chassis_loop_executor(world.loop)};
     struct chassis_service echo = echo_service(&handlers, NULL), counter = {.type = &type};
     echo.options = counter.options = options;
     assert_ok(chassis_server_new(&server, &rig.server, NULL));
     assert_ok(chassis_server_add(rig.server, echo, NULL));
     assert_ok(chassis_server_add(rig.server, counter, NULL));
-    const struct chassis_http_options http = {
-        .routes = routes, .n_routes = 2, .name = "test", .version = "1"};
+    const struct chassis_http_options http = {.grpc_address = "127.0.0.1:0",
+                                              .routes = routes,
+                                              .n_routes = 2,
+                                              .name = "test",
+                                              .version = "1"};
     rig_start(http);
     return chassis_client_new(
         &(struct chassis_client_options){
-            .target = test_printf("127.0.0.1:%u", chassis_server_port(rig.server, 0))},
+            .target = test_printf("127.0.0.1:%u", chassis_http_grpc_port(rig.http))},
         &world.client, &err);
 }
 

@@ -7,12 +7,6 @@ foreach(name rpc rpc_dispatch rpc_caller_task rpc_limits rpc_resolver rpc_held r
     chassis_test(NAME ${name} KIND integration SOURCES ${file}_test.c
         LIBS rpc_rig test_http outside::nghttp2)
 endforeach()
-target_link_options(test_integration_rpc_drain PRIVATE
-    LINKER:--wrap=grpc_server_shutdown_and_notify,--wrap=grpc_server_request_registered_call)
-foreach(name rpc rpc_dispatch rpc_caller_task rpc_held rpc_limits rpc_tls rpc_certificates rpc_drain)
-    chassis_one_port_test(NAME ${name} KIND integration COMMAND test_integration_${name})
-endforeach()
 chassis_test(NAME rpc_silence KIND integration SOURCES silence_test.c tunnel.c LIBS rpc_rig)
-chassis_one_port_test(NAME rpc_silence KIND integration COMMAND test_integration_rpc_silence)
 chassis_test(NAME rpc_foreign KIND integration SOURCES foreign_test.c foreign.c
     LIBS rpc_rig outside::nghttp2)

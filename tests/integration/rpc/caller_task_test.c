@@ -55,7 +55,8 @@ static void slow_start_as_caller_task(struct slow *slow)
 static int setup(void **state)
 {
     const struct chassis_call_options options = {.timeout_ms = 600000};
-    RIG_START(&rig, .n_queues = 1);
+    rig_start_with(&rig, (struct chassis_server_options){0},
+                   (struct chassis_http_options){.n_threads = 1});
     probe_park(rig.client, &options, &parked);
     queue = probe_parked_on();
     assert_ok(chassis_os_thread_start("slow", &blocking));

@@ -8,6 +8,7 @@
 
 #include "rpc/context.h"
 #include "rpc/span.h"
+#include "lib/serve.h"
 
 typedef Google__Protobuf__StringValue Text;
 
@@ -15,6 +16,7 @@ typedef Google__Protobuf__StringValue Text;
 struct node {
     struct chassis_pool *pool;
     struct chassis_server *server;
+    struct chassis_http *http;
     char address[32];
     void (*_Atomic act)(struct node *node, struct chassis_call *call);
     struct chassis_client *next;
@@ -118,18 +120,17 @@ static int start_nodes(void **state)
     };
     static const struct chassis_service_type type = {
         .name = "t.Node", .methods = bindings, .n_methods = TEST_COUNT(bindings)};
-    static const struct chassis_listener_options listener = {.address = "127.0.0.1:0"};
     chassis_log_set_level("rpc", CHASSIS_LOG_ERROR);
     for (struct node *n = nodes; n < nodes + TEST_COUNT(nodes); n++) {
         *n = (struct node){.act = answer};
         assert_ok(chassis_os_pool_start("worker", 2, &n->pool));
-        const struct chassis_server_options options = {
-            .workers = chassis_os_pool_executor(n->pool), .listeners = &listener, .n_listeners = 1};
+        const struct chassis_server_options options = {.workers =
+                                                           chassis_os_pool_executor(n->pool)};
         assert_ok(chassis_server_new(&options, &n->server, NULL));
         assert_ok(chassis_server_add(n->server, (struct chassis_service){.type = &type, .data = n},
                                      NULL));
-        assert_ok(chassis_server_start(n->server, NULL));
-        snprintf(n->address, sizeof n->address, "127.0.0.1:%u", chassis_server_port(n->server, 0));
+        assert_ok(serve_grpc(n->server, "127.0.0.1:0", &n->http, NULL));
+        snprintf(n->address, sizeof n->address, "127.0.0.1:%u", chassis_http_grpc_port(n->http));
     }
     return 0;
 }
@@ -139,7 +140,7 @@ static int stop_nodes(void **state)
     chassis_client_free(client);
     client = NULL;
     for (struct node *n = nodes; n < nodes + TEST_COUNT(nodes); n++) {
-        chassis_server_free(n->server);
+        serve_end(n->server, n->http, 0);
         chassis_os_pool_stop(n->pool);
         chassis_client_free(n->next);
     }

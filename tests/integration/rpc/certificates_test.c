@@ -52,9 +52,10 @@ static void site_start(bool required)
                                    test_path("server.key"), &identity, &err) != 0) {
         fail_msg("%s", err.text);
     }
-    const struct chassis_listener_options listener = {
-        .address = "localhost:0", .identity = identity, .client_certificate_required = required};
-    RIG_START(&rig, .listeners = &listener, .n_listeners = 1, .n_queues = 2);
+    rig_start_with(&rig, (struct chassis_server_options){0},
+                   (struct chassis_http_options){.grpc_address = "localhost:0",
+                                                 .identity = identity,
+                                                 .client_certificate_required = required});
 }
 
 static int site_stop(void **state)

@@ -1,6 +1,7 @@
 /* A queue whose thread waits may be run by whoever has something for it. */
 #include "fixture.h"
 
+#include "rpc/client/channel.h"
 #include "rpc/client/resolver.h"
 #include "lib/system.h"
 
@@ -120,7 +121,8 @@ static void a_server_ends_while_others_answer_for_it(void **state)
     enum { ROUNDS = 10, PARKED = 16, RELEASERS = 3 };
     for (unsigned round = 0; round < ROUNDS; round++) {
         struct result results[PARKED];
-        RIG_START(&rig, .n_queues = 2);
+        rig_start_with(&rig, (struct chassis_server_options){0},
+                       (struct chassis_http_options){.n_threads = 2});
         for (unsigned i = 0; i < PARKED; i++) {
             probe_park(rig.client, &patient, &results[i]);
         }
@@ -160,11 +162,12 @@ static void what_a_deadline_defers_on_its_queue_is_run(void **state)
     const struct chassis_call_options options = {.timeout_ms = 20};
     struct chassis_resolver silent = {silent_start, silent_stop};
     static struct result parked;
-    RIG_START(&rig, .n_queues = 1);
+    rig_start_with(&rig, (struct chassis_server_options){0},
+                   (struct chassis_http_options){.n_threads = 1});
     struct chassis_client *client =
         RIG_CLIENT(&rig, .target = "draft:///probe", .resolver = &silent);
     probe_park(rig.client, &patient, &parked);
-    struct after after = {.deferred.run = run_after, .ex = probe_parked_on()};
+    struct after after = {.deferred.run = run_after, .ex = &rpc_client_env_queue()->executor};
     chassis_client_call_bytes(client, "/draft.test.Probe/Echo", V(""), &options, defer_after,
                               &after);
     test_wait_until(after.ran);
@@ -183,5 +186,5 @@ int main(void)
         TEST_OWN_SERVER(what_a_deadline_defers_on_its_queue_is_run),
         cmocka_unit_test(a_server_ends_while_others_answer_for_it),
     };
-    return RIG_RUN(tests, NULL, NULL, "what_a_deadline_defers_on_its_queue_is_run");
+    return cmocka_run_group_tests(tests, NULL, NULL);
 }

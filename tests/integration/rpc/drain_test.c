@@ -1,8 +1,6 @@
 /* A server that goes while it is being called: what it did not run is run by another. */
 #include "rig.h"
 
-#include <grpc/grpc.h>
-
 #include "lib/system.h"
 
 /* A chain of calls, each started by the reply to the one before. */
@@ -144,56 +142,6 @@ static void no_call_is_cancelled_by_a_server_that_goes(void **state)
     }
 }
 
-/* ---- gRPC can lose a request for a call that overlaps its shutdown ---- */
-
-static atomic_bool arms_slowly, shutdown_begun, armed_late;
-
-__typeof__(grpc_server_shutdown_and_notify)
-    real_shutdown __asm__("__real_grpc_server_shutdown_and_notify"),
-    noted_shutdown __asm__("__wrap_grpc_server_shutdown_and_notify");
-__typeof__(grpc_server_request_registered_call)
-    real_arm __asm__("__real_grpc_server_request_registered_call"),
-    slow_arm __asm__("__wrap_grpc_server_request_registered_call");
-
-void noted_shutdown(grpc_server *server, grpc_completion_queue *cq, void *tag)
-{
-    shutdown_begun = true;
-    real_shutdown(server, cq, tag);
-}
-
-grpc_call_error slow_arm(grpc_server *server, void *method, grpc_call **call,
-                         gpr_timespec *deadline, grpc_metadata_array *metadata,
-                         grpc_byte_buffer **payload, grpc_completion_queue *call_cq,
-                         grpc_completion_queue *cq, void *tag)
-{
-    if (arms_slowly) {
-        poll(NULL, 0, 2);
-        armed_late = armed_late || shutdown_begun;
-    }
-    return real_arm(server, method, call, deadline, metadata, payload, call_cq, cq, tag);
-}
-
-static void no_slot_is_armed_while_grpc_shuts_down(void **state)
-{
-    for (unsigned round = 0; round < 20; round++) {
-        struct rig goes;
-        struct load load;
-        RIG_START(&goes);
-        struct chassis_client *client = RIG_CLIENT(&goes, .attempts_max = 1);
-        load_start(&load, client, false);
-        load_passes(&load, 1);
-        shutdown_begun = false;
-        arms_slowly = true;
-        chassis_server_drain(goes.server, 0);
-        arms_slowly = false;
-        load.stop = true; /* without a grace time, its calls may fail in any way */
-        test_wait_until(load.running == 0);
-        chassis_client_free(client);
-        rig_stop(&goes);
-    }
-    assert_false(armed_late);
-}
-
 /* ---- a peer that speaks just enough HTTP/2 ---- */
 
 struct peer {
@@ -224,15 +172,15 @@ static void peer_serve(struct peer *p, int fd)
     static const uint8_t ack[] = {0, 0, 0, 4, 1, 0, 0, 0, 0};
     uint8_t goaway[17] = {0, 0, 8, 7};
     uint8_t head[24], body[65536];
-    bool open = read_all(fd, head, 24) && send(fd, settings, sizeof settings, 0) > 0 &&
-                send(fd, ack, sizeof ack, 0) > 0;
+    bool open = read_all(fd, head, 24) && send(fd, settings, sizeof settings, MSG_NOSIGNAL) > 0 &&
+                send(fd, ack, sizeof ack, MSG_NOSIGNAL) > 0;
     while (open && read_all(fd, head, 9)) {
         size_t len = (size_t)head[0] << 16 | (size_t)head[1] << 8 | head[2];
         open = len <= sizeof body && read_all(fd, body, len);
         if (open && head[3] == 1) {
             goaway[12] = (uint8_t)p->last_seen;
             p->calls++;
-            open = send(fd, goaway, sizeof goaway, 0) < 0;
+            open = send(fd, goaway, sizeof goaway, MSG_NOSIGNAL) < 0;
         }
     }
     shutdown(fd, SHUT_WR);
@@ -304,11 +252,8 @@ int main(void)
         cmocka_unit_test(idempotent_calls_survive_a_server_that_goes_at_once),
         cmocka_unit_test(no_call_fails_once_callers_were_told_that_a_server_goes),
         cmocka_unit_test(no_call_is_cancelled_by_a_server_that_goes),
-        cmocka_unit_test(no_slot_is_armed_while_grpc_shuts_down),
         cmocka_unit_test(a_stream_the_server_never_saw_is_sent_to_another),
         cmocka_unit_test(a_stream_the_server_may_have_run_is_not_sent_again),
     };
-    return RIG_RUN(tests, NULL, NULL, "no_slot_is_armed_while_grpc_shuts_down",
-                   "a_stream_the_server_never_saw_is_sent_to_another",
-                   "a_stream_the_server_may_have_run_is_not_sent_again");
+    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,19 +6,19 @@
 #include <sys/socket.h>
 
 #include "lib/raw_http.h"
+#include "lib/serve.h"
 
 static struct result r; /* of the latest call */
 
 static void a_peer_listener_serves_peers_only(void **state)
 {
-    const struct chassis_listener_options listeners[] = {
-        {.address = "127.0.0.1:0"}, {.address = "127.0.0.1:0", .peer_only = true}};
     struct chassis_buf secret = {0};
     char *path = test_path("secret");
     assert_ok(chassis_auth_secret_open(path, true, &secret, NULL));
-    RIG_START(&rig, .listeners = listeners, .n_listeners = 2,
-              .cluster_secret = chassis_buf_view(&secret));
-    char *address = test_printf("127.0.0.1:%u", chassis_server_port(rig.server, 1));
+    rig_start_with(&rig,
+                   (struct chassis_server_options){.cluster_secret = chassis_buf_view(&secret)},
+                   (struct chassis_http_options){.peer_address = "127.0.0.1:0"});
+    char *address = test_printf("127.0.0.1:%u", chassis_http_peer_port(rig.http));
     struct chassis_client *stranger = RIG_CLIENT(&rig, .target = address);
     struct chassis_client *member =
         RIG_CLIENT(&rig, .target = address, .cluster_secret_file = path);
@@ -206,7 +206,7 @@ static void answers_may_have_as_much_metadata_as_requests(void **state)
     assert_int_equal(probe_calls, 1);
 }
 
-/* gRPC 1.51 ends the connection of whom sends more than it reads. Others do not notice. */
+/* Other connections do not notice. */
 static void boundless_metadata_costs_its_own_connection(void **state)
 {
     enum { VALUE = 300000, FRAME = 16000 };
@@ -219,8 +219,8 @@ static void boundless_metadata_costs_its_own_connection(void **state)
     size_t len = literal(block, "x-long", VALUE);
     memset(block + len, 'v', VALUE);
     len += VALUE;
-    int fd = raw_connect(chassis_server_port(rig.server, 0));
-    assert_true(send(fd, begin, sizeof begin - 1, 0) > 0);
+    int fd = raw_connect(chassis_http_grpc_port(rig.http));
+    assert_true(send(fd, begin, sizeof begin - 1, MSG_NOSIGNAL) > 0);
     assert_true(recv(fd, answer, sizeof answer, 0) > 0); /* its settings */
     for (size_t i = 0; i < len; i += FRAME) {            /* HEADERS, then CONTINUATION */
         size_t n = len - i < FRAME ? len - i : FRAME;
@@ -279,7 +279,7 @@ static int raw_client(const char *path, const void *message, size_t message_len,
     if (message_len != 0) {
         n += frame(out + n, 0, whole, 1, message, message_len);
     }
-    int fd = raw_connect(chassis_server_port(rig.server, 0));
+    int fd = raw_connect(chassis_http_grpc_port(rig.http));
     assert_int_equal(write(fd, out, n), (ssize_t)n);
     return fd;
 }
@@ -356,14 +356,14 @@ static void headers_leave_before_messages_and_those_are_compressed(void **state)
 /* A call of Park that sends 0.9 of the 4 MiB it promises. */
 static int half_sent(void)
 {
-    enum { PIECE = 0x4000, PIECES = 55 };
+    enum { PIECE = 0x4000, PIECES = 3 };
     static const uint8_t message[5] = {0, 0, 0x3f, 0xff, 0xff};
     static const uint8_t settings_ack[9] = {0, 0, 0, 4, 1};
     static const uint8_t piece[9 + PIECE] = {0, PIECE >> 8, 0, 0, 0, 0, 0, 0, 1};
     uint8_t settings[64];
     int fd = raw_client(PARK, message, sizeof message, false);
     assert_true(recv(fd, settings, sizeof settings, MSG_PEEK) > 0);
-    assert_int_equal(send(fd, settings_ack, sizeof settings_ack, 0), sizeof settings_ack);
+    send(fd, settings_ack, sizeof settings_ack, MSG_NOSIGNAL); /* it may be cut off already */
     for (int i = 0; i < PIECES && send(fd, piece, sizeof piece, MSG_NOSIGNAL) > 0; i++) {
     }
     return fd;
@@ -380,10 +380,11 @@ static bool is_reset(int fd)
 /* gRPC holds them before anybody hears of them. */
 static void requests_that_never_become_whole_have_a_limit(void **state)
 {
-    enum { CLIENTS = 40, MAX = 16 << 20 };
+    enum { CLIENTS = 40, MAX = 512 << 10 };
     int fds[CLIENTS];
     unsigned reset = 0;
-    RIG_START(&rig, .partial_bytes_max = MAX);
+    /* One request for each thread gets a permit. The others hold a window each. */
+    RIG_START(&rig, .partial_bytes_max = MAX, .call_bytes_max = 12 << 20);
     for (unsigned i = 0; i < CLIENTS; i++) {
         fds[i] = half_sent();
     }
@@ -499,10 +500,8 @@ static void a_stream_whose_client_is_gone_leaves_nothing(void **state)
 
 static void start_and_call(void *data)
 {
-    const struct chassis_listener_options listeners[] = {
-        {.address = "127.0.0.1:0"}, {.address = "127.0.0.1:0", .peer_only = true}};
-    const struct chassis_server_options options = {
-        .listeners = listeners, .n_listeners = 2, .n_queues = 2};
+    const struct chassis_server_options options = {0};
+    struct chassis_http *http = NULL;
     struct chassis_server *server = NULL;
     struct chassis_client *client = NULL;
     struct chassis_error err = {0};
@@ -510,9 +509,12 @@ static void start_and_call(void *data)
     int rc = chassis_server_new(&options, &server, &err);
     rc = rc != 0 ? rc : chassis_server_add(server, probe_service(), &err);
     rc = rc != 0 ? rc : chassis_server_start(server, &err);
+    const struct chassis_http_options ports = {
+        .server = server, .grpc_address = "127.0.0.1:0", .peer_address = "127.0.0.1:0"};
+    rc = rc != 0 ? rc : chassis_http_start(&ports, &http, &err);
     if (rc == 0) {
         char target[64];
-        snprintf(target, sizeof target, "127.0.0.1:%u", chassis_server_port(server, 0));
+        snprintf(target, sizeof target, "127.0.0.1:%u", chassis_http_grpc_port(http));
         const struct chassis_client_options co = {.target = target};
         rc = chassis_client_new(&co, &client, &err);
     }
@@ -525,15 +527,15 @@ static void start_and_call(void *data)
         assert_null(client);
     }
     chassis_client_free(client);
-    chassis_server_free(server);
+    serve_end(server, http, 0);
 }
 
 static void each_failure_of_start_is_an_error_and_leaves_nothing(void **state)
 {
     unsigned complete = 0;
-    /* the queue shared with the client, two listeners, a second queue, the client's target */
-    assert_int_equal(test_each_fault("rpc.", start_and_call, &complete), 5);
-    assert_int_equal(complete, 1);
+    assert_int_equal(test_each_fault("net.", start_and_call, &complete), 2); /* the listeners */
+    assert_int_equal(test_each_fault("rpc.", start_and_call, &complete), 2); /* queue and target */
+    assert_int_equal(complete, 2);
 }
 
 int main(void)
@@ -562,7 +564,5 @@ int main(void)
         TEST(a_stream_whose_client_is_gone_leaves_nothing),
         cmocka_unit_test(each_failure_of_start_is_an_error_and_leaves_nothing),
     };
-    return RIG_RUN(tests, NULL, NULL, "requests_that_never_become_whole_have_a_limit",
-                   "metadata_beyond_the_usual_limit_is_not_sent",
-                   "each_failure_of_start_is_an_error_and_leaves_nothing");
+    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -143,7 +143,7 @@ static void fail_as_asked(const void *handlers, struct chassis_call *call, const
 /* Far more than a queue and a window hold. */
 unsigned probe_flood(void)
 {
-    return rig_one_port() ? 6144 : 65536;
+    return 6144;
 }
 
 /* Sends 1 KiB messages until refused, then waits for room. */

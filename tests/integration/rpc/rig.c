@@ -1,71 +1,33 @@
 #include "rig.h"
 
-#include "loop/loop.h"
+#include "lib/serve.h"
 
 /* ---- server and client ---- */
 
-bool rig_one_port(void)
-{
-    return getenv("DRAFT_TEST_ONE_PORT") != NULL;
-}
-
-int rig_run(const struct CMUnitTest *tests, size_t n, CMFixtureFunction setup,
-            CMFixtureFunction teardown, const char *const *left_out)
-{
-    struct CMUnitTest chosen[64];
-    size_t n_chosen = 0;
-    for (size_t i = 0; i < n && n <= TEST_COUNT(chosen); i++) {
-        const char *const *name = left_out;
-        while (*name != NULL && strcmp(*name, tests[i].name) != 0) {
-            name++;
-        }
-        if (*name == NULL || !rig_one_port()) {
-            chosen[n_chosen++] = tests[i];
-        }
-    }
-    return n_chosen != 0 ? _cmocka_run_group_tests("tests", chosen, n_chosen, setup, teardown) : 1;
-}
-
-static int start_http(struct rig *rig, const struct chassis_listener_options *listener,
-                      struct chassis_error *err)
-{
-    assert_ok(chassis_loop_start("loop", &rig->loop, NULL));
-    const struct chassis_http_options options = {
-        .loop = rig->loop,
-        .address = listener->address,
-        .identity = listener->identity,
-        .client_certificate_required = listener->client_certificate_required,
-        .plaintext_beyond_loopback = listener->plaintext_beyond_loopback,
-        .server = rig->server,
-        .one_port = true,
-    };
-    return chassis_http_start(&options, &rig->http, err);
-}
-
 void rig_start(struct rig *rig, struct chassis_server_options options)
 {
+    rig_start_with(rig, options, (struct chassis_http_options){0});
+}
+
+void rig_start_with(struct rig *rig, struct chassis_server_options options,
+                    struct chassis_http_options ports)
+{
     struct chassis_error err = {0};
-    const struct chassis_listener_options listener = {.address = "127.0.0.1:0"};
     *rig = (struct rig){0};
     assert_ok(chassis_os_pool_start("worker", 4, &rig->pool));
     options.workers = chassis_os_pool_executor(rig->pool);
-    if (options.listeners == NULL) {
-        options.listeners = &listener;
-        options.n_listeners = 1;
-    }
-    const struct chassis_listener_options *first = options.listeners;
-    options.listeners += rig_one_port();
-    options.n_listeners -= rig_one_port();
-    if (chassis_server_new(&options, &rig->server, &err) != 0 ||
-        chassis_server_add(rig->server, probe_service(), &err) != 0 ||
+    assert_ok(chassis_server_new(&options, &rig->server, &err));
+    ports.server = rig->server;
+    ports.grpc_address = ports.grpc_address != NULL ? ports.grpc_address : "127.0.0.1:0";
+    ports.n_threads = ports.n_threads != 0 ? ports.n_threads : 2;
+    if (chassis_server_add(rig->server, probe_service(), &err) != 0 ||
         chassis_server_start(rig->server, &err) != 0 ||
-        (rig_one_port() && start_http(rig, first, &err) != 0)) {
+        chassis_http_start(&ports, &rig->http, &err) != 0) {
         fail_msg("%s", chassis_error_text(&err));
     }
     chassis_server_set_serving(rig->server, "", true);
-    snprintf(rig->address, sizeof rig->address, "localhost:%u",
-             chassis_server_port(rig->server, 0));
-    if (first->identity == NULL) {
+    snprintf(rig->address, sizeof rig->address, "localhost:%u", chassis_http_grpc_port(rig->http));
+    if (ports.identity == NULL) {
         rig->client = rig_client(rig, (struct chassis_client_options){0});
     }
     probe_calls = 0;
@@ -91,13 +53,8 @@ struct chassis_client *rig_client(const struct rig *rig, struct chassis_client_o
 void rig_stop(struct rig *rig)
 {
     chassis_client_free(rig->client);
-    if (rig->http != NULL) {
-        chassis_server_drain(rig->server, 0);
-        chassis_http_stop(rig->http);
-    }
-    chassis_server_free(rig->server);
+    serve_end(rig->server, rig->http, 0);
     chassis_os_pool_stop(rig->pool);
-    chassis_loop_stop(rig->loop);
 }
 
 /* ---- results ---- */

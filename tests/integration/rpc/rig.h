@@ -20,22 +20,15 @@
 struct rig {
     struct chassis_pool *pool;
     struct chassis_server *server;
-    struct chassis_http *http; /* both NULL unless rig_one_port() */
-    struct chassis_loop *loop; /* serves HTTP/2, as that of a replicated service does */
+    struct chassis_http *http;
     struct chassis_client *client;
     char address[64];
 };
 
-/* Whether DRAFT_TEST_ONE_PORT is set: then the first listener is the HTTP server's, not gRPC's. */
-bool rig_one_port(void);
-/* Runs the tests. With rig_one_port() it leaves out those that are named after the fixtures: they are
- * about gRPC's own server, or about the client alone. */
-#define RIG_RUN(tests, setup, teardown, ...)                                                       \
-    rig_run(tests, TEST_COUNT(tests), setup, teardown, (const char *const[]){__VA_ARGS__, NULL})
-int rig_run(const struct CMUnitTest *tests, size_t n, CMFixtureFunction setup,
-            CMFixtureFunction teardown, const char *const *left_out);
-/* Zeroed options get a loopback listener and four workers. */
+/* Zeroed options get a gRPC port on loopback, two threads for it, and four workers. */
 void rig_start(struct rig *rig, struct chassis_server_options options);
+void rig_start_with(struct rig *rig, struct chassis_server_options options,
+                    struct chassis_http_options ports);
 void rig_stop(struct rig *rig);
 struct chassis_client *rig_client(const struct rig *rig, struct chassis_client_options options);
 

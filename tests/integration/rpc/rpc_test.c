@@ -357,13 +357,13 @@ static void client_comes_back_after_the_server_restarts(void **state)
 {
     struct rig again;
     RIG_START(&rig);
-    char *address = test_printf("127.0.0.1:%u", chassis_server_port(rig.server, 0));
+    char *address = test_printf("127.0.0.1:%u", chassis_http_grpc_port(rig.http));
     struct chassis_client *client = RIG_CLIENT(&rig, .target = address);
     assert_ok(probe(client, "Echo", "", NULL, &r));
     rig_stop(&rig);
     assert_int_equal(probe(client, "Echo", "", NULL, &r), CHASSIS_UNAVAILABLE);
-    const struct chassis_listener_options listener = {.address = address};
-    RIG_START(&again, .listeners = &listener, .n_listeners = 1);
+    rig_start_with(&again, (struct chassis_server_options){0},
+                   (struct chassis_http_options){.grpc_address = address});
     for (int i = 0; i < 200 && r.code != 0; i++) {
         probe(client, "Echo", "", NULL, &r);
     }
@@ -505,19 +505,13 @@ static void a_token_opens_the_service_class_only(void **state)
 
 static void plaintext_beyond_loopback_and_taken_ports_are_refused(void **state)
 {
-    struct chassis_server *server = NULL;
+    struct chassis_http *http = NULL;
     struct chassis_error err = {0};
-    struct chassis_listener_options listener = {.address = "0.0.0.0:0"};
-    struct chassis_server_options options = {.listeners = &listener, .n_listeners = 1};
-    assert_ok(chassis_server_new(&options, &server, &err));
-    assert_error(chassis_server_start(server, &err), &err, CHASSIS_CONFIG, "0.0.0.0:0");
-    chassis_server_free(server);
-
     RIG_START(&rig);
-    listener.address = test_printf("127.0.0.1:%u", chassis_server_port(rig.server, 0));
-    assert_ok(chassis_server_new(&options, &server, &err));
-    assert_error(chassis_server_start(server, &err), &err, -98, "already in use");
-    chassis_server_free(server);
+    struct chassis_http_options ports = {.server = rig.server, .grpc_address = "0.0.0.0:0"};
+    assert_error(chassis_http_start(&ports, &http, &err), &err, CHASSIS_CONFIG, "0.0.0.0:0");
+    ports.grpc_address = test_printf("127.0.0.1:%u", chassis_http_grpc_port(rig.http));
+    assert_error(chassis_http_start(&ports, &http, &err), &err, -98, "already in use");
     rig_stop(&rig);
 }
 

@@ -12,7 +12,7 @@ static void an_idle_stream_notices_a_silent_break(void **state)
     struct chassis_client_stream *s = NULL;
     char target[64];
     rig_start(&rig, (struct chassis_server_options){0});
-    tunnel_start(&tunnel, chassis_server_port(rig.server, 0));
+    tunnel_start(&tunnel, chassis_http_grpc_port(rig.http));
     snprintf(target, sizeof target, "127.0.0.1:%u", tunnel.port);
     struct chassis_client *client =
         rig_client(&rig, (struct chassis_client_options){.target = target, .keepalive_ms = 1000});

@@ -36,9 +36,9 @@ static void the_client_certificate_is_the_identity(void **state)
     struct result r;
     struct chassis_peer peer;
     char name[128];
-    const struct chassis_listener_options listener = {.address = "localhost:0",
-                                                      .identity = identity};
-    RIG_START(&rig, .listeners = &listener, .n_listeners = 1, .peers = peers);
+    rig_start_with(
+        &rig, (struct chassis_server_options){.peers = peers},
+        (struct chassis_http_options){.grpc_address = "localhost:0", .identity = identity});
     const struct chassis_tls_files node = {.ca = test_path("ca.pem"),
                                            .certificate = test_path("node1.pem"),
                                            .key = test_path("node1.key")};
@@ -100,9 +100,9 @@ static void answers_of_one_turn_reach_every_connection(void **state)
 
 static void answers_of_one_turn_reach_every_connection_by_tls(void **state)
 {
-    const struct chassis_listener_options listener = {.address = "localhost:0",
-                                                      .identity = identity};
-    RIG_START(&rig, .listeners = &listener, .n_listeners = 1);
+    rig_start_with(
+        &rig, (struct chassis_server_options){0},
+        (struct chassis_http_options){.grpc_address = "localhost:0", .identity = identity});
     const struct chassis_tls_files nobody = {.ca = test_path("ca.pem")};
     answer_together(&(struct chassis_client_options){.tls = &nobody});
 }

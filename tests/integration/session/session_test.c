@@ -6,7 +6,7 @@
 #include "core/registry/key_value/v1/key_value.chassis.h"
 #include "loop/loop.h"
 #include "rpc/client/resolver.h"
-#include "rpc/server.h"
+#include "lib/serve.h"
 #include "test.h"
 
 #define KV(name)      Core__Registry__KeyValue__V1__##name
@@ -15,6 +15,7 @@
 static struct rig {
     struct chassis_loop *loop;
     struct chassis_server *server;
+    struct chassis_http *http;
     struct chassis_client *client;
     struct session *session; /* freed at its stop, so that sanitizers see a late callback */
     char trace[512];
@@ -48,16 +49,14 @@ static void serve_get(struct chassis_call *call, const KV(GetRequest) * req)
 static int setup(void **state)
 {
     static const struct key_value_handlers handlers = {.get = serve_get, .watch = serve_watch};
-    struct chassis_listener_options listener = {.address = "127.0.0.1:0"};
-    struct chassis_server_options server = {
-        .listeners = &listener, .n_listeners = 1, .n_queues = 1};
+    struct chassis_server_options server = {0};
     char target[64];
     rig = (struct rig){0};
     assert_int_equal(chassis_loop_start("loop", &rig.loop, NULL), 0);
     assert_int_equal(chassis_server_new(&server, &rig.server, NULL), 0);
     assert_int_equal(chassis_server_add(rig.server, key_value_service(&handlers, NULL), NULL), 0);
-    assert_int_equal(chassis_server_start(rig.server, NULL), 0);
-    snprintf(target, sizeof target, "127.0.0.1:%u", chassis_server_port(rig.server, 0));
+    assert_int_equal(serve_grpc(rig.server, "127.0.0.1:0", &rig.http, NULL), 0);
+    snprintf(target, sizeof target, "127.0.0.1:%u", chassis_http_grpc_port(rig.http));
     struct chassis_client_options client = {
         .target = target, .executor = chassis_loop_executor(rig.loop), .timeout_ms = 600000};
     return chassis_client_new(&client, &rig.client, NULL);
@@ -65,7 +64,7 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
-    chassis_server_free(rig.server);
+    serve_end(rig.server, rig.http, 0);
     chassis_loop_stop(rig.loop);
     return 0;
 }

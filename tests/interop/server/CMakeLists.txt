@@ -7,8 +7,6 @@ foreach(language python ruby)
     chassis_script_test(NAME ${language} KIND interop TIMEOUT 600 COMMAND /usr/bin/python3
         ${CMAKE_CURRENT_SOURCE_DIR}/../foreign_clients.py ${language} $<TARGET_FILE:interop_server>)
 endforeach()
-chassis_one_port_test(NAME python KIND interop COMMAND /usr/bin/python3
-    ${CMAKE_CURRENT_SOURCE_DIR}/../foreign_clients.py python $<TARGET_FILE:interop_server>)
 
 if(CMAKE_CXX_COMPILER AND BENCH_GRPCPP_FOUND)
     enable_language(CXX)
@@ -16,7 +14,4 @@ if(CMAKE_CXX_COMPILER AND BENCH_GRPCPP_FOUND)
     target_compile_features(interop_cpp PRIVATE cxx_std_17)
     target_compile_options(interop_cpp PRIVATE -O0 -g0)
     target_link_libraries(interop_cpp PRIVATE grpc++ gpr absl_synchronization outside::grpc)
-    chassis_one_port_test(NAME cpp KIND interop COMMAND interop_cpp $<TARGET_FILE:interop_server>)
-elseif(NOT DRAFT_SANITIZE AND NOT CMAKE_CROSSCOMPILING)
-    chassis_missing_test(NAME one-port/cpp KIND interop NEEDS "g++ and libgrpc++-dev")
 endif()

@@ -5,7 +5,7 @@
 #include <signal.h>
 #include <sys/socket.h>
 
-#include "loop/lookup.h"
+#include "net/resolver.h"
 #include "loop/socket.h"
 #include "os/future.h"
 #include "os/os.h"
@@ -164,7 +164,7 @@ static void the_loop_goes_on_while_a_task_on_its_thread_hangs(void **state)
 
 static _Atomic unsigned port_found, answers;
 
-static void on_found(void *data, const struct chassis_addresses *found, const char *why)
+static void on_found(void *data, const struct net_addresses *found, const char *why)
 {
     port_found = found->n != 0 ? host_port_of_socket(&found->list[0].any).port : 0;
     answers++;
@@ -173,16 +173,16 @@ static void on_found(void *data, const struct chassis_addresses *found, const ch
 static void look_up(void *data)
 {
     struct host_port name = {.host = "localhost", .port = 80};
-    chassis_lookup_cancel(chassis_lookup_start(ex, &name, on_found, NULL));
+    net_lookup_cancel(net_lookup_start(ex, &name, on_found, NULL));
     name.port = 81;
-    chassis_lookup_start(ex, &name, on_found, NULL);
+    net_lookup_start(ex, &name, on_found, NULL);
 }
 
 static void a_name_is_looked_up_unless_that_is_cancelled(void **state)
 {
-    struct chassis_addresses found;
-    assert_true(chassis_lookup_numeric(&(struct host_port){.host = "::1", .port = 1}, &found));
-    assert_false(chassis_lookup_numeric(&(struct host_port){.host = "localhost"}, &found));
+    struct net_addresses found;
+    assert_true(net_lookup_numeric(&(struct host_port){.host = "::1", .port = 1}, &found));
+    assert_false(net_lookup_numeric(&(struct host_port){.host = "localhost"}, &found));
     chassis_os_call(ex, look_up, NULL);
     test_wait_until(answers != 0);
     assert_int_equal(port_found, 81);

@@ -1,8 +1,5 @@
 chassis_test(NAME rpc KIND unit SOURCES rpc_test.c DEPS rpc)
-chassis_test(NAME rpc_coalesce KIND unit SOURCES coalesce_test.c DEPS rpc)
 chassis_test(NAME rpc_deliver KIND unit SOURCES deliver_test.c DEPS rpc)
-chassis_test(NAME rpc_divert KIND unit SOURCES divert_test.c DEPS rpc)
-target_link_options(test_unit_rpc_divert PRIVATE LINKER:--wrap=poll)
 chassis_test(NAME rpc_memory KIND unit SOURCES memory_test.c DEPS rpc)
 chassis_test(NAME rpc_context KIND unit SOURCES context_test.c DEPS rpc)
 chassis_test(NAME rpc_overload KIND unit SOURCES overload_test.c DEPS rpc LIBS m)

@@ -1,0 +1,29 @@
+/* The server of HTTP/1.1, as the rest of the module sees it. The only user of libmicrohttpd and
+ * GnuTLS.
+ *
+ * Connections are spread over threads. The first is the acceptor's, and the others are started
+ * when there are connections for them.
+ *
+ * Threads: new, stop and free on the thread that starts and stops the module; adopt on the
+ * acceptor's loop; quiesce on any.
+ */
+#ifndef CHASSIS_HTTP_HTTP1_H
+#define CHASSIS_HTTP_HTTP1_H
+
+#include "http/internal.h"
+
+/* After the listeners are set up, and before they start. Free the result also after a failure. */
+int http1_server_new(struct chassis_http *http, struct http1_server **ret_server,
+                     struct chassis_error *err);
+bool http1_adopt(struct net_listener *listener, const struct net_arrival *arrival);
+/* Each answer now closes its connection. Calls and unread answers are abandoned at `until_ns`. */
+void http1_quiesce(struct http1_server *server, uint64_t until_ns);
+/* After a quiesce, with the listeners closed. Waits until handlers have ended their calls. */
+void http1_server_free(struct http1_server *server); /* NULL is fine */
+
+/* For transcode.c and route.c, at the exchange's home. */
+void http_exchange_hung_up(struct http_exchange *x);
+enum http_result http_upload_begin(struct http_exchange *x); /* after http_call_new */
+void http_upload_news(struct http_exchange *x);
+
+#endif

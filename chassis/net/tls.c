@@ -1,0 +1,296 @@
+#include "net/tls.h"
+
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+#include <openssl/x509v3.h>
+
+#include "auth/handshake.h"
+#include "base/assert.h"
+
+enum { SECURITY_LEVEL = 2 }; /* 112 bits: RSA of 2048, and no SHA-1 */
+
+/* RFC 9113, 9.2.2: TLS 1.2 only with ephemeral keys and authenticated encryption. */
+#define CIPHERS_OF_TLS_1_2 "ECDHE+AESGCM:ECDHE+CHACHA20"
+
+struct net_tls {
+    SSL *ssl;
+    struct chassis_view received; /* these two are set only during a call into OpenSSL */
+    struct chassis_buf *out;
+};
+
+/* ---- OpenSSL's view of the caller's buffers ---- */
+
+static int bio_read(BIO *bio, char *room, size_t max, size_t *ret_len)
+{
+    struct net_tls *tls = BIO_get_data(bio);
+    size_t n = MIN(max, tls->received.len);
+    BIO_clear_retry_flags(bio);
+    *ret_len = n;
+    if (n == 0) {
+        BIO_set_retry_read(bio);
+        return 0;
+    }
+    memcpy(room, tls->received.data, n);
+    tls->received = chassis_view(tls->received.data + n, tls->received.len - n);
+    return 1;
+}
+
+static int bio_write(BIO *bio, const char *bytes, size_t len, size_t *ret_len)
+{
+    const struct net_tls *tls = BIO_get_data(bio);
+    chassis_buf_append(tls->out, bytes, len);
+    *ret_len = len;
+    return 1;
+}
+
+static long bio_control(BIO *bio, int command, long number, void *pointer)
+{
+    return command == BIO_CTRL_FLUSH;
+}
+
+static BIO_METHOD *bio_method;
+
+static void make_bio_method(void)
+{
+    bio_method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "chassis");
+    CHASSIS_ASSERT(bio_method != NULL);
+    BIO_meth_set_read_ex(bio_method, bio_read);
+    BIO_meth_set_write_ex(bio_method, bio_write);
+    BIO_meth_set_ctrl(bio_method, bio_control);
+}
+
+/* ---- contexts ---- */
+
+/* RFC 7301. A client that offers no "h2" gets no ALPN, and fails at the preface of HTTP/2. */
+static int choose_h2(SSL *ssl, const unsigned char **ret_name, unsigned char *ret_len,
+                     const unsigned char *offered, unsigned len, void *data)
+{
+    for (unsigned at = 0; at < len && offered[at] < len - at; at += 1U + offered[at]) {
+        if (offered[at] == 2 && memcmp(offered + at + 1, "h2", 2) == 0) {
+            *ret_name = offered + at + 1;
+            *ret_len = 2;
+            return SSL_TLSEXT_ERR_OK;
+        }
+    }
+    return SSL_TLSEXT_ERR_NOACK;
+}
+
+/* The error stays in the session's result. */
+static int accept_any(int verified, X509_STORE_CTX *store)
+{
+    return 1;
+}
+
+/* Clients choose their certificate by the names of the authorities. */
+static void name_authorities(SSL_CTX *context)
+{
+    STACK_OF(X509) *all = X509_STORE_get1_all_certs(SSL_CTX_get_cert_store(context));
+    for (int i = 0; i < sk_X509_num(all); i++) {
+        SSL_CTX_add_client_CA(context, sk_X509_value(all, i));
+    }
+    sk_X509_pop_free(all, X509_free);
+}
+
+/* The keys of tickets belong to the context, so no session is resumed after a change of the files. */
+static bool serve_http2(SSL_CTX *context, enum net_tls_policy policy, bool has_authorities)
+{
+    static const unsigned char id[] = "chassis";
+    int required = policy == NET_TLS_REQUIRE_CLIENT ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0;
+    if (has_authorities) {
+        SSL_CTX_set_verify(context, SSL_VERIFY_PEER | required,
+                           policy == NET_TLS_REPORT_CLIENT ? accept_any : NULL);
+        name_authorities(context);
+    }
+    SSL_CTX_set_alpn_select_cb(context, choose_h2, NULL);
+    SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION); /* RFC 9113, 9.2.1 */
+    SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);   /* most connections are idle */
+    SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+    SSL_CTX_set_num_tickets(context, 1);
+    return SSL_CTX_set_session_id_context(context, id, sizeof id - 1) == 1 &&
+           SSL_CTX_set_cipher_list(context, CIPHERS_OF_TLS_1_2) == 1 &&
+           SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) == 1;
+}
+
+static bool serve_peers(SSL_CTX *context)
+{
+    SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
+    SSL_CTX_set_num_tickets(context, 0); /* each session checks the certificates */
+    return SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1;
+}
+
+static SSL_CTX *prepare(const struct chassis_auth_tls *files, enum net_tls_policy policy)
+{
+    SSL_CTX *context = SSL_CTX_new(TLS_method());
+    if (context == NULL) {
+        return NULL;
+    }
+    SSL_CTX_set_security_level(context, MAX(SSL_CTX_get_security_level(context), SECURITY_LEVEL));
+    SSL_CTX_set_mode(context, SSL_MODE_NO_AUTO_CHAIN); /* the chain is that of the file */
+    if (!chassis_auth_ssl_trust(context, chassis_buf_view(&files->ca)) ||
+        !chassis_auth_ssl_show(context, chassis_buf_view(&files->certificate),
+                               chassis_buf_view(&files->key)) ||
+        !(policy == NET_TLS_PEERS ? serve_peers(context)
+                                  : serve_http2(context, policy, files->ca.len != 0))) {
+        SSL_CTX_free(context);
+        return NULL;
+    }
+    return context;
+}
+
+void net_tls_context_fini(struct net_tls_context *context)
+{
+    SSL_CTX_free(context->prepared);
+    context->prepared = NULL;
+}
+
+/* ---- sessions ---- */
+
+int net_tls_new(struct net_tls_context *context, bool server, struct net_tls **ret_tls,
+                struct chassis_error *err)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, make_bio_method);
+    const struct chassis_auth_tls *files = chassis_auth_identity_ref(context->identity);
+    if (context->prepared == NULL || context->generation != files->generation) {
+        SSL_CTX_free(context->prepared);
+        context->prepared = prepare(files, context->policy);
+        context->generation = files->generation;
+    }
+    chassis_auth_identity_unref(files);
+    SSL *ssl = context->prepared != NULL ? SSL_new(context->prepared) : NULL;
+    ERR_clear_error();
+    if (ssl == NULL) {
+        return chassis_error_set(err, CHASSIS_CONFIG, "TLS: the certificates cannot be used");
+    }
+    struct net_tls *tls = chassis_base_zalloc(sizeof *tls);
+    BIO *bio = BIO_new(bio_method);
+    CHASSIS_ASSERT(bio != NULL);
+    BIO_set_data(bio, tls);
+    BIO_set_init(bio, 1);
+    SSL_set_bio(ssl, bio, bio);
+    (server ? SSL_set_accept_state : SSL_set_connect_state)(ssl);
+    tls->ssl = ssl;
+    *ret_tls = tls;
+    return 0;
+}
+
+void net_tls_free(struct net_tls *tls)
+{
+    if (tls != NULL) {
+        SSL_free(tls->ssl);
+        free(tls);
+    }
+}
+
+static int failure(const SSL *ssl, struct chassis_error *err)
+{
+    long verified = SSL_get_verify_result(ssl);
+    const char *why = verified != X509_V_OK ? X509_verify_cert_error_string(verified)
+                                            : ERR_reason_error_string(ERR_peek_error());
+    chassis_error_set(err, CHASSIS_UNAVAILABLE, "TLS: %s", why != NULL ? why : "it was closed");
+    ERR_clear_error();
+    return CHASSIS_UNAVAILABLE;
+}
+
+int net_tls_receive(struct net_tls *tls, struct chassis_view bytes, struct chassis_buf *plain,
+                    struct chassis_buf *out, struct chassis_error *err)
+{
+    size_t n = 0, end = plain->len + bytes.len + NET_TLS_RECORD_MAX;
+    int rc;
+    CHASSIS_ASSERT(end <= plain->cap);
+    tls->received = bytes;
+    tls->out = out;
+    ERR_clear_error();
+    do {
+        rc = SSL_read_ex(tls->ssl, plain->data + plain->len, end - plain->len, &n);
+        plain->len += rc == 1 ? n : 0;
+    } while (rc == 1 && tls->received.len != 0);
+    bool fine = rc == 1 || SSL_get_error(tls->ssl, rc) == SSL_ERROR_WANT_READ;
+    tls->received = chassis_view(NULL, 0);
+    return fine ? 0 : failure(tls->ssl, err);
+}
+
+bool net_tls_is_open(const struct net_tls *tls)
+{
+    return SSL_is_init_finished(tls->ssl) != 0;
+}
+
+bool net_tls_send(struct net_tls *tls, struct chassis_view plain, struct chassis_buf *out)
+{
+    size_t n = 0;
+    tls->out = out;
+    if (SSL_write_ex(tls->ssl, plain.data, plain.len, &n) != 1) {
+        ERR_clear_error();
+        return false;
+    }
+    return true;
+}
+
+void net_tls_end(struct net_tls *tls, struct chassis_buf *out)
+{
+    tls->out = out;
+    (void)SSL_shutdown(tls->ssl);
+    ERR_clear_error();
+}
+
+/* ---- the other side ---- */
+
+/* As gRPC does it: the common name counts only in a certificate without alternative names. */
+bool net_tls_is_with(const struct net_tls *tls, const char *host)
+{
+    X509 *x509 = SSL_get0_peer_certificate(tls->ssl);
+    unsigned flags = X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS;
+    if (X509_get_ext_by_NID(x509, NID_subject_alt_name, -1) >= 0) {
+        flags |= X509_CHECK_FLAG_NEVER_CHECK_SUBJECT;
+    }
+    int found = X509_check_ip_asc(x509, host, 0);
+    if (found == -2) { /* `host` is no IP address */
+        found = X509_check_host(x509, host, 0, flags, NULL);
+    }
+    bool is = found == 1 && X509_check_purpose(x509, X509_PURPOSE_SSL_SERVER, 0) == 1;
+    ERR_clear_error();
+    return is;
+}
+
+static void offer(struct chassis_auth_caller *caller, bool alternative, const ASN1_STRING *name)
+{
+    unsigned char *text = NULL;
+    int len = ASN1_STRING_to_UTF8(&text, name);
+    if (len > 0) {
+        chassis_auth_caller_offer(caller, alternative, chassis_view(text, (size_t)len));
+    }
+    OPENSSL_free(text);
+}
+
+enum net_certificate net_tls_client(const struct net_tls *tls, struct chassis_auth_caller *caller)
+{
+    X509 *x509 = SSL_get0_peer_certificate(tls->ssl);
+    if (x509 == NULL) {
+        return NET_NO_CERTIFICATE;
+    }
+    /* A resumed session has the result of its first handshake, so the date is checked again. */
+    if (SSL_get_verify_result(tls->ssl) != X509_V_OK ||
+        X509_cmp_current_time(X509_get0_notAfter(x509)) <= 0) {
+        return NET_BAD_CERTIFICATE;
+    }
+    GENERAL_NAMES *names = X509_get_ext_d2i(x509, NID_subject_alt_name, NULL, NULL);
+    for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
+        int type;
+        const void *name = GENERAL_NAME_get0_value(sk_GENERAL_NAME_value(names, i), &type);
+        if (type == GEN_DNS || type == GEN_URI || type == GEN_EMAIL) {
+            offer(caller, true, name);
+        }
+    }
+    GENERAL_NAMES_free(names);
+    const X509_NAME *subject = X509_get_subject_name(x509);
+    int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
+    if (at >= 0) {
+        offer(caller, false, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at)));
+    }
+    ERR_clear_error();
+    return NET_GOOD_CERTIFICATE;
+}
