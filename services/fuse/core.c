@@ -171,13 +171,24 @@ static bool caller_waits(void *call)
     return !chassis_call_cancelled(call);
 }
 
-static void open_model(struct fuse_core *core)
+static void note_credentials(struct fuse_core *core)
 {
     const struct fuse_upstream *upstream = &core->options.statics->upstream;
-    core->model = fuse_model_new();
     fuse_model_set_credentials(
         core->model, (struct fuse_credentials){.ca = upstream->ca.len != 0,
                                                .certificate = upstream->certificate.len != 0});
+}
+
+void fuse_core_statics_changed(struct fuse_core *core)
+{
+    note_credentials(core);
+    fuse_xds_statics_changed(core->xds);
+}
+
+static void open_model(struct fuse_core *core)
+{
+    core->model = fuse_model_new();
+    note_credentials(core);
     core->lookups = fuse_lookups_start(&(struct fuse_lookups_options){
         .model = core->model,
         .loop = core->options.loop,

@@ -64,5 +64,7 @@ enum chassis_check_state fuse_core_check_routes(const struct fuse_core *core,
                                                 struct chassis_buf *ret_why);
 /* Call after the last RPC. `stopped` runs when no operation on Blueprint is pending. */
 void fuse_core_stop(struct fuse_core *core, void (*stopped)(void *data), void *data);
+/* After the listeners or TLS files of `statics` have changed. */
+void fuse_core_statics_changed(struct fuse_core *core);
 
 #endif

@@ -75,7 +75,7 @@ static void on_more_follow(void *data, bool more)
 
 static void on_statics_changed(void *data)
 {
-    fuse_xds_statics_changed(node.core.xds);
+    fuse_core_statics_changed(&node.core);
     fuse_handshakes_renew(&node.handshakes);
     fuse_local_haproxy_changed(&node.local, NULL);
 }

@@ -6,8 +6,8 @@ bool fuse_secret_open(struct fuse_secret *secret)
         return true;
     }
     chassis_error_clear(&secret->failure);
-    return chassis_auth_identity_open(secret->ca, secret->certificate, secret->key,
-                                      &secret->identity, &secret->failure) == 0;
+    return chassis_auth_identity_open_own(secret->ca, secret->certificate, secret->key,
+                                          &secret->identity, &secret->failure) == 0;
 }
 
 const struct chassis_auth_tls *fuse_secret_update(struct fuse_secret *secret)

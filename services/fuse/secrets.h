@@ -1,5 +1,6 @@
 /* The TLS files of one secret. Files that cannot be used are no error: they are tried again, so that
- * one site does not keep the others from being served.
+ * one site does not keep the others from being served. A certificate that is out of date is used,
+ * because this machine's clock may be the wrong one.
  *
  * Invariants: valid contents stay until other valid contents replace them (auth/identity.h).
  * Threads: one at a time. Ownership: caller's memory; the paths are borrowed. */

@@ -401,6 +401,9 @@ static void point_upstream(struct fuse_static_set *set)
     if (upstream->secret != NULL) {
         shown = fuse_secret_find(&set->statics, upstream->secret);
     }
+    if (shown != own && shown->certificate.len == 0) {
+        return; /* until its files can be used, no target with TLS is reached */
+    }
     upstream->ca = shown->ca.len != 0 ? shown->ca : own->ca;
     upstream->certificate = shown->certificate;
     upstream->key = shown->key;
@@ -416,16 +419,12 @@ static int open_upstream(struct fuse_static_set *set, const struct fuse_statics_
             return chassis_error_set(err, CHASSIS_CONFIG,
                                      "fuse.upstream.secret: there is no fuse.secrets.%s", secret);
         }
-        const struct fuse_secret *f = files_of(set, secret);
-        if (f->identity == NULL) { /* which targets can be reached depends on it */
-            return chassis_error_set(err, f->failure.code, "fuse.secrets.%s: %s", secret,
-                                     chassis_error_text(&f->failure));
-        }
         set->statics.upstream.secret = chassis_arena_strdup(&set->arena, secret);
     }
     if (own->ca != NULL || own->certificate != NULL) {
         struct fuse_secret *f = &set->files[set->n_files];
-        int rc = chassis_auth_identity_open(own->ca, own->certificate, own->key, &f->identity, err);
+        int rc =
+            chassis_auth_identity_open_own(own->ca, own->certificate, own->key, &f->identity, err);
         if (rc != 0) {
             return chassis_error_wrap(err, "service.network.tls");
         }
@@ -512,6 +511,9 @@ enum chassis_check_state fuse_statics_check(const struct fuse_static_set *set,
             chassis_buf_printf(ret_why, "%sfuse.secrets.%s: %s", ret_why->len != 0 ? "; " : "",
                                set->secrets[i].name, problem);
         }
+    }
+    if (set->statics.upstream.secret != NULL && set->statics.upstream.certificate.len == 0) {
+        chassis_buf_append_str(ret_why, "; targets with TLS get no requests");
     }
     for (unsigned i = 0; i < set->statics.n_listeners; i++) {
         if (set->listeners[i].closed) {

@@ -144,6 +144,21 @@ def the_other_sites_are_served_beside_a_broken_certificate(running):
     check(serves(clients, "good.test"), "and serves those that have a certificate")
 
 
+def targets_with_tls_wait_for_the_upstream_secret(running):
+    folder = running.directory("tls")
+    authority, paths = Authority(folder), (f"{folder}/proxy.pem", f"{folder}/proxy.key")
+    inner = running.add(Application(certificate=authority.issue("inner.test")))
+    door = Door(running, f"--fuse.secrets.proxy={','.join(paths)},{authority.ca}",
+                "--fuse.upstream.secret=proxy")
+    door.add({"name": "pages"}, {"name": "inner", "match": {"path": "/inner"},
+                                 "targets": [{**inner.targets[0], "tls_name": "inner.test"}]})
+    check((door.ask("/").status, door.ask("/inner").status) == (200, 503), "the other targets are served")
+    wait_for("the check", lambda: b"targets with TLS get no requests" in http(door.fuse.url("/readyz"))[2])
+    for source, target in zip(authority.issue("proxy"), paths):
+        place(source, target)
+    wait_for("the target", lambda: door.ask("/inner").status == 200, 60)
+
+
 def a_change_of_routes_refuses_no_request_of_http2(running):
     """The old worker's GOAWAY names no last stream, so it also answers the requests that cross it."""
     door = Door(running)
@@ -183,5 +198,6 @@ if __name__ == "__main__":
          a_route_may_pass_any_2xx_with_its_cookies,
          only_a_path_that_could_reach_a_guard_is_refused,
          the_other_sites_are_served_beside_a_broken_certificate,
+         targets_with_tls_wait_for_the_upstream_secret,
          a_change_of_routes_refuses_no_request_of_http2,
          large_cookies_and_ranges)

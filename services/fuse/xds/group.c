@@ -293,11 +293,11 @@ void fuse_group_touch(struct fuse_group *group, const struct fuse_change *change
 
 void fuse_group_touch_statics(struct fuse_group *group)
 {
-    static const enum fuse_type made[] = {FUSE_LISTENER, FUSE_ROUTES, FUSE_SECRET};
     wildcard_touch(group, FUSE_LISTENER);
-    for (unsigned i = 0; i < sizeof made / sizeof *made; i++) {
+    /* Clusters and endpoints too: the credentials decide which targets with TLS can be reached. */
+    for (unsigned type = 0; type < FUSE_N_TYPES; type++) {
         struct fuse_tree_walk walk;
-        fuse_tree_walk_begin(&walk, &group->slots[made[i]]);
+        fuse_tree_walk_begin(&walk, &group->slots[type]);
         for (struct fuse_tree_node *node; (node = fuse_tree_walk_next(&walk)) != NULL;) {
             slot_touch(fuse_tree_entry(node, struct fuse_slot, node));
         }

@@ -160,7 +160,10 @@ static void a_listener_goes_without_the_files_that_cannot_be_used(void **state)
     assert_contains(why->data, "listener 'verifying' is closed");
     fuse_statics_close(set);
     config.upstream_secret = "absent";
-    assert_int_not_equal(fuse_statics_open(&config, &set, NULL), 0);
+    config.own.ca = test_path("one.crt");
+    set = open_set(&config);
+    assert_int_equal(fuse_statics_of(set)->upstream.ca.len, 0);
+    fuse_statics_close(set);
 }
 
 static void an_address_that_would_be_cut_is_refused(void **state)
