@@ -62,17 +62,19 @@ const struct chassis_method_options *rpc_options_of(const struct chassis_service
     return ret_row;
 }
 
+static bool has_guard(const struct chassis_method_options *row)
+{
+    return row->access != CHASSIS_ACCESS_PUBLIC || row->scope != NULL;
+}
+
+/* A row with a class or a scope of its own has said who may call. */
 void rpc_options_unguarded(const struct chassis_service *service, struct chassis_buf *out)
 {
     const struct chassis_method_options *all = default_row(service);
     for (size_t i = 0; all != NULL && i < service->type->n_methods; i++) {
         const struct chassis_method *method = service->type->methods[i].method;
         const struct chassis_method_options *own = row_of(service, method->name);
-        if (own == NULL || own->inherit || own->is_public) {
-            continue;
-        }
-        if ((own->access == CHASSIS_ACCESS_PUBLIC && all->access != CHASSIS_ACCESS_PUBLIC) ||
-            (own->scope == NULL && all->scope != NULL)) {
+        if (own != NULL && has_guard(all) && !has_guard(own) && !own->inherit && !own->is_public) {
             chassis_buf_printf(out, "%s%s", out->len != 0 ? ", " : "", method->path + 1);
         }
     }

@@ -13,8 +13,8 @@
 const struct chassis_method_options *rpc_options_of(const struct chassis_service *service,
                                                     const char *method,
                                                     struct chassis_method_options *ret_row);
-/* Appends the methods whose rows lose the access class or the scope of the row "*" without saying
- * so, as "a.v1.S/Dump", with commas between them. */
+/* Appends the methods that their rows make public without saying so, although the row "*" is
+ * guarded: as "a.v1.S/Dump", with commas between them. */
 void rpc_options_unguarded(const struct chassis_service *service, struct chassis_buf *out);
 
 #endif

@@ -24,6 +24,7 @@ int main(int argc, char **argv)
     const char *row = getenv("ROW");
     options[1].inherit = row != NULL && strstr(row, "inherit") != NULL;
     options[1].is_public = row != NULL && strstr(row, "is_public") != NULL;
+    options[1].access = row != NULL && strstr(row, "access") != NULL ? CHASSIS_ACCESS_SERVICE : 0;
     struct chassis *c = chassis_new("rows", argc, argv);
     struct chassis_service service = echo_service(&handlers, NULL);
     service.options = options;

@@ -250,6 +250,7 @@ def public_key(running):
 def a_row_that_loses_the_scope_is_reported(running):
     key = public_key(running)
     for row, wanted, state, reported in (("", 200, 0, True), ("inherit", 401, 0, False),
+                                         ("access", 200, 0, False),
                                          ("is_public", 200, 0, False), ("inherit is_public", 200, 1, False)):
         node = running.service("rows_service", ["--service.identity.issuer=https://login.test",
                                                 "--service.identity.audience=rows",
