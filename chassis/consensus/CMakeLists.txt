@@ -2,7 +2,7 @@ if(NOT TARGET chassis_rpc OR NOT TARGET chassis_journal OR NOT TARGET chassis_au
     return()
 endif()
 chassis_module(NAME consensus LAYER 4
-    SOURCES apply.c apply_run.c query.c catchup.c checkpoint.c close.c core.c dedupe.c
+    SOURCES apply.c apply_run.c query.c catchup.c checkpoint.c clocks.c close.c core.c dedupe.c
             envelope.c failover.c frame.c health.c hello.c identity.c incarnations.c log.c node.c open.c peer.c
             presence.c probe.c propose.c read.c restore.c snapshot.c space.c start.c status.c store_state.c
             stores.c sum.c transport_grpc.c transport_inbound.c iteration.c upgrade.c version.c

@@ -161,6 +161,8 @@ void apply_entry_run(struct chassis_consensus *n, struct chassis_txn *txn, struc
     }
     e->entry.version = version_service(atomic_load(&n->version.cluster));
     e->entry.level = version_level(atomic_load(&n->version.cluster));
+    e->entry.time_in_doubt =
+        e->entry.level >= VERSION_LEVEL_TIME && envelope_time_in_doubt(e->entry.time_ns);
     if (e->envelope.kind == ENVELOPE_RECORDS) { /* it has no request id and no proposal */
         fatal_rc(n, n->o.machine->ops->apply(n->o.machine->data, txn, &e->entry, &result), "apply",
                  e->entry.index);

@@ -5,6 +5,7 @@
 #include "consensus/apply.h"
 #include "consensus/apply_run.h"
 #include "consensus/catchup.h"
+#include "consensus/clocks.h"
 #include "consensus/core.h"
 #include "consensus/incarnations.h"
 #include "consensus/log.h"
@@ -44,6 +45,7 @@ static void node_free(struct chassis_consensus *n)
     free(n->entries);
     free(n->frame_entries);
     store_fini(n);
+    clocks_free(n->clocks);
     pthread_mutex_destroy(&n->status_lock);
     pthread_mutex_destroy(&n->incarnations.lock);
     pthread_mutex_destroy(&n->sum.lock);

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/prng.h"
+#include "consensus/clocks.h"
 #include "consensus/configuration.h"
 #include "consensus/log.h"
 #include "consensus/peer.h"
@@ -147,6 +148,7 @@ static void meet_obligations(struct chassis_consensus *n, struct raft_update *u)
     }
     if (u->flags & (RAFT_UPDATE_ENTRIES)) {
         log_append_entries(n, u->entries.index, u->entries.batch, u->entries.n);
+        clocks_appended(n, u->entries.batch, u->entries.n);
     }
     if (u->flags & (RAFT_UPDATE_MESSAGES)) {
         for (unsigned i = 0; i < u->messages.n; i++) {
@@ -471,7 +473,7 @@ struct start_scan {
     unsigned n, cap;
     uint64_t next;
     uint64_t checkpoint_index, log_bytes; /* of the entries after it */
-    int64_t last_time_ns;
+    struct chassis_consensus *node;
     uint32_t version; /* the highest that an entry raises to */
 };
 
@@ -490,7 +492,7 @@ static int see_record(const struct chassis_journal_record *record, void *data)
         out->buf.base = out->batch = chassis_base_alloc(record->payload.len + 1);
         memcpy(out->buf.base, record->payload.data, record->payload.len);
     } else if (record->type == RAFT_COMMAND && envelope_decode(record->payload, &e) == 0) {
-        s->last_time_ns = e.time_ns > s->last_time_ns ? e.time_ns : s->last_time_ns;
+        clocks_found(s->node, e.time_ns);
         s->version = version_max(s->version, envelope_version(&e));
     }
     s->log_bytes += record->index > s->checkpoint_index ? record->payload.len + 64 : 0;
@@ -525,7 +527,7 @@ int core_start(struct chassis_consensus *n, struct chassis_error *err)
     struct raft_snapshot_metadata metadata;
     struct raft_event event = {.type = RAFT_START};
     struct chassis_journal_stream stream = chassis_journal_stream(n->journal, n->log_stream);
-    struct start_scan scan = {.checkpoint_index = n->checkpoint_index};
+    struct start_scan scan = {.node = n, .checkpoint_index = n->checkpoint_index};
     uint64_t first = stream.last_index != 0 && stream.first_index <= stream.last_index
                          ? stream.first_index
                          : n->checkpoint_index + 1;
@@ -556,7 +558,6 @@ int core_start(struct chassis_consensus *n, struct chassis_error *err)
     event.start.entries = scan.entries;
     event.start.n_entries = scan.n;
     n->log_bytes = scan.log_bytes;
-    n->last_time_ns = scan.last_time_ns;
     n->raft.current_term = n->raft.voted_for = 0;
     int rc = core_step(n, &event);
     CHASSIS_ASSERT(rc == 0);
@@ -564,6 +565,7 @@ int core_start(struct chassis_consensus *n, struct chassis_error *err)
     n->started = true;
     n->role = raft_state(&n->raft); /* libraft flags no change for a follower at start */
     n->commit = raft_commit_index(&n->raft);
+    clocks_start(n);
     return 0;
 }
 

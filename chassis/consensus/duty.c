@@ -137,8 +137,8 @@ static enum duty_progress add(struct chassis_consensus *n, struct duty *d,
     }
     row->wanted = c->learner ? MEMBER_LEARNER : MEMBER_VOTER;
     memcpy(row->token_sha256, c->token_sha256, MEMBER_HASH_LEN);
-    row->expires_s =
-        node_leader_time(n) / (int64_t)CHASSIS_NS_PER_S + (c->ttl_s != 0 ? c->ttl_s : TOKEN_TTL_S);
+    row->expires_s = chassis_consensus_time_ns(n) / (int64_t)CHASSIS_NS_PER_S +
+                     (c->ttl_s != 0 ? c->ttl_s : TOKEN_TTL_S);
     return submit(n, table);
 }
 

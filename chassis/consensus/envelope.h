@@ -9,8 +9,9 @@
  * A command with the digest of its request (digest.h) has format 3, with `digest u32` after the time.
  * It needs level 4.
  *
- * `time` is the leader's wall clock when it appends the command. The other fields come from the
- * node that accepted it. `floor` is 0 on a first submission. On a resubmission it is a lower bound
+ * `time` is that of the cluster when the leader appends the command (clocks.h). From level 4 on it is
+ * odd if it is in doubt. The other fields come from the node that accepted it.
+ * `floor` is 0 on a first submission. On a resubmission it is a lower bound
  * for the first attempt's index. If the de-duplication window does not reach back that far, the
  * command is refused, so it is never applied twice.
  *
@@ -54,6 +55,10 @@ int envelope_decode(struct chassis_view payload, struct envelope *ret_envelope);
 static inline uint32_t envelope_version(const struct envelope *envelope)
 {
     return envelope->kind == ENVELOPE_VERSION ? chassis_get_le32(envelope->command.data) : 0;
+}
+static inline bool envelope_time_in_doubt(int64_t time_ns)
+{
+    return (time_ns & 1) != 0;
 }
 /* Whether it is of the kind ENVELOPE_RECORDS. Its command then begins at a fixed offset. */
 bool envelope_has_records(struct chassis_view payload);

@@ -2,6 +2,7 @@
 
 #include "consensus/apply.h"
 #include "consensus/catchup.h"
+#include "consensus/clocks.h"
 #include "consensus/close.h"
 #include "consensus/core.h"
 #include "consensus/failover.h"
@@ -77,6 +78,7 @@ static void on_tick(struct chassis_timer *timer)
     uint64_t now = node_now(n);
     space_tick(n, now);
     propose_tick(n, now);
+    clocks_tick(n, now);
     health_tick(n, now);
     presence_tick(n, now);
     read_tick(n, now);
@@ -115,6 +117,7 @@ static void on_up(void *data, uint64_t peer, uint64_t boot, uint32_t version)
     p->commit_sent = p->commit_asked = 0;
     chassis_log_info(n->log, "peer connected", chassis_f_str("peer", p->member->name));
     incarnations_announce(n, peer);
+    clocks_connected(n, peer);
     status_send_address(n, peer);
     members_connection_changed(n, peer);
 }
@@ -133,7 +136,7 @@ static int on_message(const struct frame_message *m, void *data)
 {
     struct incoming *in = data;
     if (presence_takes(in->n, in->peer, m) || health_takes(in->n, in->peer, m) ||
-        members_takes(in->n, in->peer, m)) {
+        members_takes(in->n, in->peer, m) || clocks_handle(in->n, in->peer, m)) {
         return 0;
     }
     if (m->type == FRAME_ABOUT && m->body.len != 0 && m->body.data[0] == 0) {

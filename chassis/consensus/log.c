@@ -137,7 +137,6 @@ void log_append_entries(struct chassis_consensus *n, uint64_t index, const struc
         int64_t time_ns = 0;
         if (e[i].type == RAFT_COMMAND && payload.len > 9) {
             time_ns = (int64_t)chassis_get_le64(payload.data + ENVELOPE_TIME_OFFSET);
-            n->last_time_ns = time_ns > n->last_time_ns ? time_ns : n->last_time_ns;
         }
         n->records[i] = (struct chassis_journal_record){.index = index + i,
                                                         .term = e[i].term,

@@ -239,7 +239,7 @@ struct chassis_consensus {
     struct log_append *stalled, **stalled_last;
     unsigned appends_out;
     struct chassis_list appends;
-    int64_t last_time_ns;
+    int64_t last_time_ns; /* of the newest entry; clocks.c keeps it */
     struct chassis_journal_record *records;
     struct raft_entry *entries;
     struct frame_entry *frame_entries;
@@ -432,6 +432,7 @@ struct chassis_consensus {
         uint64_t sent_sum;         /* index of the last checksum sent */
     } incarnations;
     struct sum sum;
+    struct clocks *clocks;
     struct chassis_list transfers;
     struct chassis_list posted; /* under status_lock: transfers posted to the loop */
 
@@ -493,12 +494,6 @@ static inline bool node_stalled(const struct chassis_consensus *n)
 static inline bool node_left_behind(const struct chassis_consensus *n)
 {
     return n->health.aside && (node_stalled(n) || n->stalled != NULL);
-}
-/* The time for a new entry. It never goes back. */
-static inline int64_t node_leader_time(struct chassis_consensus *n)
-{
-    int64_t now = chassis_wall_ns(n->o.clock);
-    return now > n->last_time_ns ? now : n->last_time_ns;
 }
 /* CHASSIS_BAD_VERSION if this build is too old for `version`. Any thread. */
 static inline int node_check_version(const struct chassis_consensus *n, uint32_t version,

@@ -6,6 +6,7 @@
 #include "base/prng.h"
 #include "consensus/apply.h"
 #include "consensus/apply_run.h"
+#include "consensus/clocks.h"
 #include "consensus/core.h"
 #include "consensus/incarnations.h"
 #include "consensus/members.h"
@@ -275,6 +276,7 @@ static struct chassis_consensus *allocate(const struct chassis_consensus_options
     n->records = chassis_base_alloc(FRAME_ENTRIES_MAX * sizeof *n->records);
     n->entries = chassis_base_alloc(FRAME_ENTRIES_MAX * sizeof *n->entries);
     n->frame_entries = chassis_base_alloc(FRAME_ENTRIES_MAX * sizeof *n->frame_entries);
+    n->clocks = clocks_new();
     pthread_mutex_init(&n->status_lock, NULL);
     pthread_mutex_init(&n->incarnations.lock, NULL);
     pthread_mutex_init(&n->sum.lock, NULL);

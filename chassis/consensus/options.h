@@ -45,6 +45,7 @@ enum chassis_consensus_injected {
     CHASSIS_INJECTED_NO_BARRIER = 1 << 12, /* a new leader changes the members at once */
     CHASSIS_INJECTED_LEARNER_READS = 1 << 13,     /* learners count for a read */
     CHASSIS_INJECTED_OLD_CONFIGURATION = 1 << 14, /* a checkpoint has the one of its start */
+    CHASSIS_INJECTED_OWN_CLOCK = 1 << 20,         /* a node takes the time from its own clock */
 };
 
 struct chassis_consensus_records;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "consensus/clocks.h"
 #include "consensus/core.h"
 #include "consensus/digest.h"
 #include "consensus/peer.h"
@@ -288,7 +289,7 @@ static bool submit(struct chassis_consensus *n)
     size_t offsets[NODE_SUBMIT_ENTRIES];
     struct chassis_buf bytes = {0};
     unsigned count = 0;
-    int64_t time_ns = node_leader_time(n);
+    int64_t time_ns = clocks_entry_time(n);
     struct round r = {0};
     choose_forwarded(n, &r);
     choose_own(n, &r);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "consensus/clocks.h"
 #include "consensus/configuration.h"
 #include "consensus/core.h"
 #include "consensus/members.h"
@@ -232,7 +233,7 @@ void reconcile_submit(struct chassis_consensus *n, struct member_table *table)
     table->revision++;
     member_table_encode(table, &command);
     envelope_encode(&bytes, &(struct envelope){.kind = ENVELOPE_MEMBERS,
-                                               .time_ns = node_leader_time(n),
+                                               .time_ns = clocks_entry_time(n),
                                                .command = chassis_buf_view(&command)});
     chassis_buf_fini(&command);
     (void)submit(n, RAFT_COMMAND, &bytes);

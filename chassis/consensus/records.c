@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "consensus/clocks.h"
 #include "consensus/core.h"
 #include "consensus/peer.h"
 #include "journal/damage.h"
@@ -229,7 +230,7 @@ int chassis_consensus_append(struct chassis_consensus *n, struct chassis_buf *en
     CHASSIS_ASSERT(entry->len > CHASSIS_RECORDS_PREFIX);
     struct chassis_buf prefix = {0};
     envelope_encode(&prefix,
-                    &(struct envelope){.kind = ENVELOPE_RECORDS, .time_ns = node_leader_time(n)});
+                    &(struct envelope){.kind = ENVELOPE_RECORDS, .time_ns = clocks_entry_time(n)});
     CHASSIS_ASSERT(prefix.len == CHASSIS_RECORDS_PREFIX);
     memcpy(entry->data, prefix.data, prefix.len);
     chassis_buf_fini(&prefix);

@@ -264,7 +264,7 @@ static int check_token(struct chassis_consensus *n, const struct chassis_change 
                                  "remove the member and add it again",
                                  row->name);
     }
-    if (chassis_wall_ns(n->o.clock) / (int64_t)CHASSIS_NS_PER_S >= row->expires_s) {
+    if (chassis_consensus_time_ns(n) / (int64_t)CHASSIS_NS_PER_S >= row->expires_s) {
         return chassis_error_set(err, CHASSIS_PERMISSION_DENIED,
                                  "the join file of member '%s' has expired: add the member again",
                                  row->name);

@@ -1,5 +1,6 @@
 #include "consensus/upgrade.h"
 
+#include "consensus/clocks.h"
 #include "consensus/core.h"
 #include "consensus/incarnations.h"
 
@@ -27,7 +28,7 @@ static int submit(struct chassis_consensus *n, uint32_t version)
     struct chassis_buf bytes = {0};
     chassis_put_le32(number, version);
     envelope_encode(&bytes, &(struct envelope){.kind = ENVELOPE_VERSION,
-                                               .time_ns = node_leader_time(n),
+                                               .time_ns = clocks_entry_time(n),
                                                .command = chassis_view(number, sizeof number)});
     n->entries[0] = (struct raft_entry){
         .term = n->term, .type = RAFT_COMMAND, .buf = {bytes.data, bytes.len}, .batch = bytes.data};

@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "base/hash.h"
 #include "base/hex.h"
+#include "consensus/version.h"
 
 const struct replica_table replica_meta = {0, "meta", .layout = &replica_counter_layout};
 
@@ -239,6 +240,8 @@ void replica_change_begin(struct replica_change *change, struct chassis_txn *txn
     change->txn = txn;
     change->meta = meta;
     change->time_ns = entry->time_ns;
+    change->time_in_doubt = entry->time_in_doubt;
+    change->time_returns = entry->level >= VERSION_LEVEL_TIME;
     change->version = entry->version;
     change->result = result;
     chassis_arena_init(&change->arena, change->room, sizeof change->room, 0);

@@ -112,6 +112,8 @@ struct replica_change {
     /* Optional: writes keep this sum of the sizes of records, which is the same on all nodes. */
     uint64_t *stored_bytes;
     uint64_t put_bytes; /* total size of this command's values; needs stored_bytes */
+    bool time_in_doubt; /* as in struct chassis_entry */
+    bool time_returns;  /* every node lets `time_ns` go back after it was wrong */
     /* Private to the kit. */
     bool written;
     bool undoable;                       /* `undo` gets what each write replaces */

@@ -15,4 +15,4 @@ chassis_module(NAME runtime LAYER 6
 target_compile_definitions(chassis_runtime PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")
 set_source_files_properties(plugins.c PROPERTIES
     COMPILE_DEFINITIONS PLUGINS_INSTALLED="${CMAKE_INSTALL_PREFIX}/lib/draft")
-target_sources(chassis_runtime PRIVATE console_url.c)
+target_sources(chassis_runtime PRIVATE clock_check.c console_url.c)

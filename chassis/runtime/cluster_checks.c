@@ -1,5 +1,7 @@
 /* The checks of /readyz of a replicated node. */
+#include "consensus/clocks.h"
 #include "metrics/series.h"
+#include "runtime/clock_check.h"
 #include "runtime/internal.h"
 
 static const char disk_text[] = "the disk is nearly full: less than raft.reserve is free";
@@ -99,6 +101,11 @@ static enum chassis_check_state check_store(void *data, struct chassis_buf *ret_
     return CHASSIS_CHECK_DEGRADED;
 }
 
+static enum chassis_check_state check_clock(void *data, struct chassis_buf *ret_why)
+{
+    return chassis_runtime_check_clock(chassis_consensus_time(data), ret_why);
+}
+
 void cluster_add_checks(struct chassis *c)
 {
     struct chassis_consensus *node = chassis_consensus(c);
@@ -107,4 +114,5 @@ void cluster_add_checks(struct chassis *c)
     chassis_with_check(c, "apply", check_apply, node);
     chassis_with_check(c, "disk_space", check_disk, node);
     chassis_with_check(c, "store_space", check_store, node);
+    chassis_with_check(c, CHASSIS_CLOCK_CHECK, check_clock, node);
 }

@@ -28,10 +28,12 @@ struct chassis_consensus;
 
 struct chassis_entry {
     uint64_t index, term;
-    int64_t time_ns;             /* wall clock of the leader when proposed; same on all nodes */
+    int64_t time_ns;             /* of the cluster when proposed; same on all nodes */
     struct chassis_view command; /* borrowed for the call */
     uint32_t version;            /* the cluster version here: encode records and results in it */
     uint32_t level;              /* the cluster level here; for the chassis' own use */
+    /* The clock of a lone node has jumped, and may return: put off what cannot be undone. */
+    bool time_in_doubt;
 };
 
 /* Whether a command frees space. This decides its admission when the store is nearly full. */
@@ -141,6 +143,11 @@ void chassis_consensus_propose(struct chassis_consensus *node, struct chassis_pr
  * requests that need a newer one. It rises when all members run a build that knows the new version.
  * It never falls. Any thread. */
 uint32_t chassis_consensus_version(struct chassis_consensus *node);
+
+/* The time of the cluster, since the epoch. Use it instead of the wall clock to decide what is due.
+ * One wrong clock does not move it. It goes back if it was wrong, and so does that of entries. Any
+ * thread. */
+int64_t chassis_consensus_time_ns(struct chassis_consensus *node);
 
 /* A linearizable read: `done` with status 0 means that a read transaction begun now sees everything
  * acknowledged before the read was asked for. All waiting reads share one round. */

@@ -1,5 +1,5 @@
 # The harness as a library, so that services plug their own workloads in.
-add_library(draft_sim STATIC client.c cluster.c copies.c faults.c history.c members.c network.c node.c program.c
+add_library(draft_sim STATIC client.c clocks.c cluster.c copies.c faults.c history.c members.c network.c node.c program.c
     register.c stores.c verify.c)
 target_include_directories(draft_sim PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(draft_sim PUBLIC chassis_consensus sim_runner PRIVATE draft_options)

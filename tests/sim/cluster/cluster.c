@@ -51,6 +51,7 @@ static struct cluster *cluster_new(const struct sim_config *config, struct sim_w
     for (unsigned i = 0; i < c->n; i++) {
         node_init(c, i);
     }
+    clocks_begin(c);
     stores_open(c);
     return c;
 }
@@ -101,7 +102,7 @@ bool sim_cluster_run(const struct sim_config *config, struct sim_workload *workl
     bool failed = chassis_sim_run(c->sim, config->fault_ns, has_failed, c);
     if (!failed) {
         faults_heal(c);
-        failed = !verify(c);
+        failed = !verify(c) || !clocks_verify(c);
     }
     c->report.virtual_ns = chassis_sim_now_ns(c->sim);
     *ret_report = c->report;

@@ -29,7 +29,7 @@ enum sim_fault {
     SIM_FAULT_SLOW_SYNC,  /* the journal's disk is slow */
     SIM_FAULT_TRANSFER,   /* leadership is handed over */
     SIM_FAULT_CHECKPOINT, /* asked for now */
-    SIM_FAULT_CLOCK,      /* wall time jumps */
+    SIM_FAULT_CLOCK,      /* a wall clock jumps, is unset, or returns */
     SIM_FAULT_STORE_LOST, /* the store's files are damaged while the machine is down */
     SIM_FAULT_STALL,      /* a process stands still for a while */
     SIM_FAULT_COPY,       /* an old copy of a node's directory is put back */

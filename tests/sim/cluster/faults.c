@@ -232,7 +232,7 @@ static void lag(struct cluster *c)
     chassis_sim_at(c->sim, ms(dice(c, 5000)), lag_ends, node);
 }
 
-/* --- disks and clocks --- */
+/* --- disks --- */
 
 static void make_room(void *data)
 {
@@ -285,14 +285,6 @@ static void slow_sync(struct cluster *c)
     }
 }
 
-static void jump(struct cluster *c)
-{
-    static const int64_t scale_ns[] = {1000000, 1000000000, 3600000000000};
-    int64_t by = (int64_t)dice(c, 2001) - 1000;
-    happened(c, SIM_FAULT_CLOCK);
-    any_node(c)->clock_ns += by * scale_ns[dice(c, 3)];
-}
-
 /* --- asked of consensus --- */
 
 static void transferred(int status, const char *text, void *data)
@@ -326,7 +318,7 @@ static void checkpoint(struct cluster *c)
 static void (*const kinds[])(struct cluster *) = {
     kill_one,     power_one,    power_one,     power_all,     shut_down, lose_store, split,
     split_leader, split_leader, block_one_way, block_one_way, reset,     reset,      lag,
-    fill_one,     fill_all,     slow_sync,     jump,          transfer,  checkpoint, kill_one,
+    fill_one,     fill_all,     slow_sync,     clocks_jump,   transfer,  checkpoint, kill_one,
     split,        stall,        stall,         fail_sync,     fail_sync,
 };
 
@@ -448,6 +440,7 @@ void faults_heal(struct cluster *c)
         put_newest_back(node);
         make_room(node);
         lag_ends(node);
+        node->clock_ns = 0;
         sync_recovers(node);
         restart(node);
         if (node->closing) { /* comes back once it is down */

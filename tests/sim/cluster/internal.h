@@ -116,6 +116,11 @@ struct cluster {
     uint32_t chunk_bytes;
     struct operator_state operators[SIM_OPERATORS];
     unsigned n_named;
+    struct {
+        enum { CLOCKS_RIGHT, CLOCKS_ONE_WRONG, CLOCKS_ANY_WRONG } mode;
+        struct node *wrong; /* with CLOCKS_ONE_WRONG */
+        struct chassis_prng prng;
+    } clocks;
     struct chassis_buf checkpoints; /* index and index of the configuration, of each */
 };
 
@@ -171,6 +176,13 @@ void stores_remove(struct cluster *c);
 struct copied_file *copy_take(struct node *node);
 void copy_put_back(struct node *node, struct copied_file *files); /* takes them */
 void copy_free(struct copied_file *files);
+
+/* clocks.c */
+void clocks_begin(struct cluster *c);
+void clocks_boot(struct node *node); /* the machine may start with a wrong clock */
+void clocks_jump(struct cluster *c);
+void clocks_check_entry(struct node *node, const struct chassis_entry *entry);
+bool clocks_verify(struct cluster *c);
 
 /* verify.c */
 bool verify(struct cluster *c);

@@ -11,6 +11,7 @@ static const struct sim_injected injected[] = {
     {"counting a learner for a read", CHASSIS_INJECTED_LEARNER_READS, 0, false, false, true},
     {"a checkpoint with the configuration of its start", CHASSIS_INJECTED_OLD_CONFIGURATION, 0,
      false, false, true},
+    {"a leader takes its own clock", CHASSIS_INJECTED_OWN_CLOCK, 0, false, false, false},
 };
 
 int main(int argc, char **argv)

@@ -99,6 +99,7 @@ static int outer_apply(void *data, struct chassis_txn *txn, const struct chassis
     if (entry->version > node->applied_version) {
         node->applied_version = entry->version;
     }
+    clocks_check_entry(node, entry);
     int status = node->machine->ops->apply(node->machine->data, txn, entry, ret_result);
     compare_result(node, entry, status, chassis_buf_view(ret_result));
     return status;
@@ -290,6 +291,7 @@ void node_start(struct node *node)
     if (node->state == MACHINE_SPARE || node->state == MACHINE_DEAD) {
         return;
     }
+    clocks_boot(node);
     node->incarnation++;
     node->without_power = false;
     node->ready = node->closing = false;

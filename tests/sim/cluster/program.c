@@ -13,7 +13,8 @@ const char *__lsan_default_suppressions(void);
 const char *__lsan_default_suppressions(void)
 {
     return "leak:bp_expiry_scan\nleak:send_beats\nleak:publish_key\nleak:compact\n"
-           "leak:record_leader\nleak:chassis_consensus_checkpoint\n"
+           "leak:bp_silent_answer\nleak:ask_leader\nleak:record_leader\nleak:chassis_consensus_"
+           "checkpoint\n"
            "leak:chassis_consensus_transfer\n";
 }
 

@@ -32,6 +32,7 @@ struct sim_workload {
     unsigned n_keys;
     bool upgrades; /* its machine works in any cluster version, so the harness may change builds */
     bool fragile_installs; /* nodes often crash right after they have installed a checkpoint */
+    bool judges_time;      /* a majority of the voters must have right clocks */
     /* Set by the harness. */
     uint64_t seed;
     struct sim_history *history;

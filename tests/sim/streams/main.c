@@ -158,6 +158,7 @@ int main(int argc, char **argv)
         {"a trim is done before its commit", .workload = CHASSIS_INJECTED_EARLY_TRIM},
         {"a voter is removed while another lacks records",
          .workload = CHASSIS_INJECTED_NOTHING_MISSING, .members = true},
+        {"a leader takes its own clock", .consensus = CHASSIS_INJECTED_OWN_CLOCK},
     };
     static const struct sim_program program = {
         "streams", workload_new, workload_free, injected, sizeof injected / sizeof injected[0],

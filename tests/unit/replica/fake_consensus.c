@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "consensus/clocks.h"
 #include "consensus/digest.h"
 
 struct work {
@@ -29,6 +30,17 @@ static struct work *take(struct chassis_task *task)
 uint32_t chassis_consensus_version(struct chassis_consensus *node)
 {
     return node->version != 0 ? node->version : 1;
+}
+
+int64_t chassis_consensus_time_ns(struct chassis_consensus *node)
+{
+    return node->clock != NULL ? chassis_wall_ns(node->clock) : node->wall_ns;
+}
+
+struct chassis_time chassis_consensus_time(struct chassis_consensus *node)
+{
+    int64_t now_ns = chassis_consensus_time_ns(node);
+    return (struct chassis_time){.now_ns = now_ns, .settled_ns = now_ns, .confirmed = true};
 }
 
 static void run_proposal(struct chassis_task *task)

@@ -5,13 +5,16 @@
 
 #include <chassis/consensus.h>
 
+#include "os/os.h"
+
 struct chassis_consensus {
     struct chassis_store *store;
     struct chassis_executor *executor;
     const struct chassis_state_machine *machine;
-    bool leader;     /* ask_leader reaches this machine, or fails */
-    bool deposed;    /* commands are forwarded, unless they are `leader_only` */
-    int64_t wall_ns; /* of entries */
+    bool leader;                 /* ask_leader reaches this machine, or fails */
+    bool deposed;                /* commands are forwarded, unless they are `leader_only` */
+    int64_t wall_ns;             /* of entries */
+    struct chassis_clock *clock; /* has the time between entries; NULL = `wall_ns` */
     uint64_t applied;
     uint32_t version;       /* of the cluster; 0 = 1 */
     unsigned proposals;     /* seen */
