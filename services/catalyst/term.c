@@ -4,6 +4,8 @@
 #include "catalyst/rpc/access.h"
 #include "catalyst/rpc/relay.h"
 #include "catalyst/rpc/tunnel.h"
+#include "consensus/clocks.h"
+#include "runtime/clock_check.h"
 #include "runtime/runtime.h"
 
 enum {
@@ -261,6 +263,19 @@ static enum chassis_check_state check_broker(void *data, struct chassis_buf *ret
     return CHASSIS_CHECK_OK;
 }
 
+static int64_t cluster_time_ns(void *data)
+{
+    return chassis_consensus_time(chassis_consensus(data)).now_ns;
+}
+
+static enum chassis_check_state check_clock(void *data, struct chassis_buf *ret_why)
+{
+    struct cat_broker *broker = ((struct cat_term *)data)->service->broker;
+    return broker != NULL
+               ? chassis_runtime_check_clock(cat_clock_time(cat_broker_clock(broker)), ret_why)
+               : CHASSIS_CHECK_OK;
+}
+
 static void follow(struct cat_term *t)
 {
     static const struct chassis_streams_events events = {.begin = on_begin,
@@ -271,8 +286,11 @@ static void follow(struct cat_term *t)
                                                          .gap = on_gap,
                                                          .describe = describe,
                                                          .heard = on_heard};
-    t->broker.standby = cat_standby_new(&(struct cat_standby_options){
-        .loop = t->service->loop, .dedupe_events_max = (uint64_t)t->broker.dedupe_events_max});
+    t->broker.standby = cat_standby_new(
+        &(struct cat_standby_options){.loop = t->service->loop,
+                                      .time_ns = cluster_time_ns,
+                                      .time_data = t->chassis,
+                                      .dedupe_events_max = (uint64_t)t->broker.dedupe_events_max});
     t->serving = chassis_gauge("catalyst_leading", "1 while this node runs the broker.", NULL, 0);
     t->terms = chassis_counter("catalyst_terms_total",
                                "Times that this node opened the broker as the leader.", NULL, 0);
@@ -290,6 +308,7 @@ int cat_term_start(struct cat_term *t, struct chassis_error *err)
         return 0;
     }
     int rc;
+    chassis_with_check(t->chassis, CHASSIS_CLOCK_CHECK, check_clock, t);
     t->state = CAT_TERM_OPENING;
     t->service->broker = cat_broker_new(&t->broker);
     while ((rc = open_slice(t, err)) > 0) {

@@ -4,4 +4,4 @@ add_library(catalyst_broker STATIC appending.c unavailable.c catalog.c validate.
     refuse.c rebuild.c retention.c size_index.c sizes.c standby.c)
 target_include_directories(catalyst_broker PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(catalyst_broker PRIVATE draft_options
-    PUBLIC catalyst_event catalyst_filter chassis_config chassis_log chassis_metrics chassis_os chassis_journal chassis_streams chassis_record m)
+    PUBLIC catalyst_event catalyst_filter chassis_config chassis_log chassis_metrics chassis_os chassis_journal chassis_consensus chassis_streams chassis_record m)

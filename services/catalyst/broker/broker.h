@@ -88,8 +88,9 @@ struct cat_broker_options {
     struct cat_standby *standby; /* may be NULL */
     struct chassis_executor *loop, *workers;
     struct chassis_logger *log;
-    int64_t (*wall_ns)(void *data); /* time since the epoch */
+    int64_t (*wall_ns)(void *data); /* the clock of a lone node, since the epoch */
     void *wall_data;
+    bool injected_clock; /* as in struct cat_clock; tests only */
     /* Finds an engine other than the journal by name, when a stream needs it. May be NULL. */
     int (*engine)(void *data, struct chassis_view name, struct cat_log_engine **ret_engine,
                   struct chassis_error *err);

@@ -1,5 +1,7 @@
 #include "catalyst/broker/clock.h"
 
+#include "catalyst/broker/catalog.h"
+#include "consensus/clocks.h"
 #include "journal/journal.h"
 
 #define SET_MIN_NS (200 * (int64_t)CHASSIS_NS_PER_MS) /* smaller steps are ignored */
@@ -7,32 +9,74 @@
 /* A lag is mantissa << exponent nanoseconds. Each has six bits of CAT_MARK_LAG. */
 enum { LAG_FIELD_MAX = 63, LAG_MANTISSA_AT = 3, LAG_EXPONENT_AT = 9 };
 
-void cat_clock_init(struct cat_clock *clock, struct chassis_executor *loop,
-                    int64_t (*wall_ns)(void *data), void *wall_data)
+static struct chassis_clocks read_clocks(const struct cat_clock *clock)
 {
-    int64_t begun_ns = wall_ns(wall_data);
-    *clock = (struct cat_clock){.loop = loop,
-                                .wall_ns = wall_ns,
-                                .wall_data = wall_data,
-                                .begun_ns = begun_ns,
-                                .base_ns = begun_ns - (int64_t)chassis_now_ns(loop)};
+    int64_t wall_ns = clock->wall_ns(clock->wall_data);
+    return (struct chassis_clocks){(int64_t)chassis_now_ns(clock->loop), wall_ns};
 }
 
-void cat_clock_continue(struct cat_clock *clock, int64_t now_ns, int64_t set_ns)
+struct chassis_time cat_clock_time(struct cat_clock *clock)
 {
-    clock->begun_ns = now_ns;
-    clock->base_ns = now_ns - (int64_t)chassis_now_ns(clock->loop);
-    clock->set_ns = set_ns;
-    clock->held = true;
+    return clock->node != NULL ? chassis_consensus_time(clock->node)
+                               : chassis_timekeeper_read(&clock->lone, read_clocks(clock));
+}
+
+struct witnesses {
+    struct cat_clock *clock;
+    struct chassis_journal *journal;
+};
+
+/* The wall time of a record with the longest lag may be a jump that was never confirmed. */
+static int witness_record(const struct chassis_journal_record *record, void *data)
+{
+    struct cat_clock *clock = data;
+    bool unsure = (record->type & CAT_MARK_LAG) == cat_clock_lag_mark(INT64_MAX);
+    int64_t set_ns = unsure ? 0 : (int64_t)record->term;
+    chassis_timekeeper_witness(&clock->lone, read_clocks(clock), record->time_ns + set_ns);
+    return 1;
+}
+
+static void witness_stream(uint32_t number, void *data)
+{
+    const struct witnesses *w = data;
+    struct chassis_journal_stream s = chassis_journal_stream(w->journal, number);
+    if (number >= CAT_FIRST_STREAM && s.last_index != 0 && s.last_index >= s.first_index) {
+        chassis_journal_read(w->journal, number, s.last_index, 1, witness_record, w->clock, NULL);
+    }
+}
+
+void cat_clock_start(struct cat_clock *clock, struct chassis_streams *streams)
+{
+    clock->node = chassis_streams_node(streams);
+    if (clock->node == NULL) {
+        struct witnesses w = {clock, chassis_streams_journal(streams)};
+        chassis_journal_each_stream(w.journal, witness_stream, &w);
+    }
+    clock->begun_ns = cat_clock_time(clock).now_ns;
+    clock->base_ns = clock->begun_ns - (int64_t)chassis_now_ns(clock->loop);
+}
+
+int64_t cat_clock_settled(struct cat_clock *clock)
+{
+    struct chassis_time time = cat_clock_time(clock);
+    return cat_clock_wall(clock) - (time.now_ns - time.settled_ns);
+}
+
+/* A time that may be wrong gets the longest lag, so that no later start counts an age from it. */
+uint16_t cat_clock_mark(struct cat_clock *clock, int64_t clock_ns, int64_t later_ns)
+{
+    struct chassis_time time = cat_clock_time(clock);
+    if (!time.confirmed || chassis_time_in_doubt(&time)) {
+        return cat_clock_lag_mark(INT64_MAX);
+    }
+    int64_t true_ns = time.now_ns - (cat_clock_now(clock) - clock_ns);
+    return cat_clock_lag_mark((true_ns > clock_ns ? true_ns : clock_ns) - later_ns);
 }
 
 int64_t cat_clock_set(struct cat_clock *clock)
 {
-    if (clock->held) {
-        return clock->set_ns;
-    }
     int64_t now_ns = cat_clock_now(clock);
-    int64_t ahead_ns = clock->wall_ns(clock->wall_data) - now_ns;
+    int64_t ahead_ns = cat_clock_time(clock).now_ns - now_ns;
     int64_t by_ns = ahead_ns - clock->set_ns;
     if (by_ns >= SET_MIN_NS || by_ns <= -SET_MIN_NS) {
         int64_t pause_ns = cat_clock_now(clock) - now_ns; /* the thread may have been preempted */
@@ -57,7 +101,8 @@ int64_t cat_clock_of_record(const struct chassis_journal_record *record, int64_t
     int64_t later_ns = set_ns > 0 ? record->time_ns + set_ns : record->time_ns;
     uint64_t mantissa = record->type >> LAG_MANTISSA_AT & LAG_FIELD_MAX;
     uint64_t lag_ns = mantissa << (record->type >> LAG_EXPONENT_AT & LAG_FIELD_MAX);
-    bool past = later_ns < now_ns && lag_ns < (uint64_t)now_ns - (uint64_t)later_ns;
+    bool past = chassis_time_is_set(record->time_ns + set_ns) && later_ns < now_ns &&
+                lag_ns < (uint64_t)now_ns - (uint64_t)later_ns;
     return past ? later_ns + (int64_t)lag_ns : now_ns;
 }
 

@@ -1,6 +1,6 @@
-/* The broker's clock, for ages, delays and windows. It starts at the wall time and never jumps. If
- * the wall clock is set later, `cat_clock_set` gives the offset. Absolute times need that offset:
- * notbefore, expirytime and displayed times.
+/* The broker's clock, for ages, delays and windows. It starts at the node's time (os/timekeeper.h),
+ * and never jumps. If that time is corrected later, `cat_clock_set` gives the offset. Absolute times
+ * need that offset: notbefore, expirytime and displayed times. They are called wall times here.
  *
  * Threads: the loop. */
 #ifndef CAT_BROKER_CLOCK_H
@@ -10,26 +10,33 @@
 
 #include "catalyst/broker/log.h"
 #include "catalyst/event/event.h"
+#include "os/timekeeper.h"
+#include "streams/streams.h"
 
 struct chassis_journal_record;
 
 struct cat_clock {
     struct chassis_executor *loop;
-    int64_t (*wall_ns)(void *data);
+    struct chassis_consensus *node; /* has the time of a cluster; NULL on a lone node */
+    struct chassis_timekeeper lone;
+    int64_t (*wall_ns)(void *data); /* the clock of a lone node */
     void *wall_data;
+    bool injected;    /* a bug for tests: the wall time of a record is believed */
     int64_t begun_ns; /* wall time at the start */
     int64_t base_ns;  /* offset from the monotonic clock */
     int64_t set_ns;
-    bool held; /* `set_ns` is still the last leader's */
 };
 
-void cat_clock_init(struct cat_clock *clock, struct chassis_executor *loop,
-                    int64_t (*wall_ns)(void *data), void *wall_data);
-/* Goes on with another node's clock. Its wall clock counts until `held` is cleared. The difference
- * to this node's then looks like a clock that was set. */
-void cat_clock_continue(struct cat_clock *clock, int64_t now_ns, int64_t set_ns);
-/* When a record was stored, on the clock of a cluster. Its time may be behind that clock, and its wall
- * time may be a wrong one. The later of the two, plus the lag in its type, makes nothing early. */
+/* Fill `loop`, `wall_ns`, `wall_data` and `injected` first. */
+void cat_clock_start(struct cat_clock *clock, struct chassis_streams *streams);
+struct chassis_time cat_clock_time(struct cat_clock *clock);
+/* The wall time by which events expire. It leaves out a jump that is in doubt. */
+int64_t cat_clock_settled(struct cat_clock *clock);
+/* The bits CAT_MARK_LAG for a record that is stored at `clock_ns`, with the later of its times. */
+uint16_t cat_clock_mark(struct cat_clock *clock, int64_t clock_ns, int64_t later_ns);
+/* When a record was stored. Its time may be behind the clock, and its wall time may be a wrong one.
+ * The later of the two, plus the lag in its type, makes nothing early. A record from a clock that was
+ * unset counts as just stored. */
 int64_t cat_clock_of_record(const struct chassis_journal_record *record, int64_t now_ns);
 /* The bits CAT_MARK_LAG for a record whose two times are both `lag_ns` or more behind the clock.
  * They round up by about 3% at most. */
@@ -38,7 +45,7 @@ static inline int64_t cat_clock_now(const struct cat_clock *clock)
 {
     return clock->base_ns + (int64_t)chassis_now_ns(clock->loop);
 }
-/* Reads the wall clock and returns its lead over this clock. Changes only when it was set. */
+/* The lead of the wall time over this clock. Changes only when that time was corrected. */
 int64_t cat_clock_set(struct cat_clock *clock);
 static inline int64_t cat_clock_wall(struct cat_clock *clock)
 {

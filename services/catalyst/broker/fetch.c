@@ -191,7 +191,7 @@ void cat_stream_since(struct stream *s, int64_t clock_ns,
         ops->since(s->log, clock_ns, found, data);
         return;
     }
-    int64_t time_ns = clock_ns + cat_clock_set(&s->broker->clock);
+    int64_t time_ns = cat_clock_settled(&s->broker->clock) - (broker_now(s->broker) - clock_ns);
     struct cat_log_state state = ops->state(s->log);
     if (state.first_time_ns >= time_ns) {
         found(data, 0, state.first);

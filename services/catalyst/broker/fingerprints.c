@@ -49,13 +49,6 @@ static int64_t window_ns(const struct stream *s)
     return (int64_t)(s->config->is.dedupe_ms * CHASSIS_NS_PER_MS);
 }
 
-/* The lead of the rows' times over the broker's clock. A cluster's leaders share that clock, but not
- * their wall clocks. */
-static int64_t lead_ns(struct cat_broker *b)
-{
-    return b->replicated ? 0 : cat_clock_set(&b->clock);
-}
-
 /* ---- deleting rows ---- */
 
 static void sweep_later(struct cat_broker *b)
@@ -108,7 +101,7 @@ static void save_again(struct cat_broker *b)
 static void on_sweep(struct chassis_timer *timer)
 {
     struct cat_broker *b = chassis_container_of(timer, struct cat_broker, sweep);
-    struct sweeping w = {.broker = b, .wall_ns = broker_now(b) + lead_ns(b)};
+    struct sweeping w = {.broker = b, .wall_ns = cat_clock_settled(&b->clock)};
     cat_catalog_each(b->catalog, CAT_ROW_FINGERPRINTS, sweep_row, &w);
     if (w.cost > b->dedupe_pool.max) {
         w.excess = w.cost - b->dedupe_pool.max;
@@ -146,7 +139,7 @@ static void on_saved(struct stream *s, uint64_t end)
 /* Fills a row with unsaved entries below the floor. Returns the row's `end`, or 0 if it is empty. */
 static uint64_t gather(struct stream *s, struct cat_fingerprints_row *row, struct chassis_buf *out)
 {
-    int64_t set_ns = lead_ns(s->broker);
+    int64_t set_ns = cat_clock_set(&s->broker->clock);
     int64_t oldest_ns = broker_now(s->broker) - window_ns(s);
     uint64_t end = 0, last = cat_dedupe_end(s->dedupe);
     for (uint64_t n = last - cat_dedupe_count(s->dedupe); n < last; n++) {
@@ -280,7 +273,7 @@ int cat_fingerprints_release(struct stream *s)
 
 static void restore_row(struct stream *s, const struct cat_fingerprints_row *row, int64_t since_ns)
 {
-    int64_t set_ns = lead_ns(s->broker), now_ns = broker_now(s->broker);
+    int64_t set_ns = cat_clock_set(&s->broker->clock), now_ns = broker_now(s->broker);
     for (size_t at = 0; at + ENTRY_BYTES <= row->entries.len; at += ENTRY_BYTES) {
         const uint8_t *p = row->entries.data + at;
         struct fingerprint fingerprint = {chassis_get_le64(p), chassis_get_le64(p + 8)};

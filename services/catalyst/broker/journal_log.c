@@ -48,14 +48,11 @@ static void know_last_time(struct journal_log *log, const struct chassis_journal
     if (!log->times_known) {
         log->times_known = true;
         if (s->last_index >= s->first_index && s->last_index != 0) {
-            int64_t begun_ns = log->engine->begun_ns;
             struct chassis_journal_record last;
             log->last_time_ns = time_of(log, s->last_index, &last);
-            int64_t stored_ns = log->last_time_ns < begun_ns ? log->last_time_ns : begun_ns;
-            if (log->engine->shared_clock) {
-                stored_ns = cat_clock_of_record(&last, begun_ns);
-            }
-            log->ahead_ns = last.time_ns - stored_ns;
+            const struct cat_clock *clock = log->engine->clock;
+            int64_t stored_ns = cat_clock_of_record(&last, clock->begun_ns);
+            log->ahead_ns = last.time_ns - (clock->injected ? log->last_time_ns : stored_ns);
         }
     }
 }
@@ -140,7 +137,7 @@ static int journal_log_append(struct cat_log *base, struct cat_append *append,
     know_last_time(log, &s);
     int64_t time_ns = append->clock_ns + log->ahead_ns;
     int64_t later_ns = time_ns > append->time_ns ? time_ns : append->time_ns;
-    uint16_t lag = engine->shared_clock ? cat_clock_lag_mark(append->clock_ns - later_ns) : 0;
+    uint16_t lag = cat_clock_mark(engine->clock, append->clock_ns, later_ns);
     struct chassis_journal_record *records = records_for(engine, append->n_events);
     for (uint32_t i = 0; i < append->n_events; i++) {
         records[i] = (struct chassis_journal_record){
@@ -336,7 +333,7 @@ void cat_journal_engine_depose(struct cat_log_engine *base)
 
 struct cat_log_engine *cat_journal_engine_new(struct chassis_streams *streams,
                                               struct chassis_executor *workers,
-                                              const struct cat_clock *clock)
+                                              struct cat_clock *clock)
 {
     struct journal_engine *engine = chassis_base_zalloc(sizeof *engine);
     engine->base.ops = &engine_ops;
@@ -345,9 +342,8 @@ struct cat_log_engine *cat_journal_engine_new(struct chassis_streams *streams,
     engine->journal = chassis_streams_journal(streams);
     engine->loop = clock->loop;
     engine->workers = workers;
-    engine->begun_ns = clock->begun_ns;
+    engine->clock = clock;
     engine->replicated = chassis_streams_node(streams) != NULL;
-    engine->shared_clock = engine->replicated || clock->held;
     chassis_list_init(&engine->puts);
     chassis_list_init(&engine->logs);
     chassis_list_init(&engine->searches);

@@ -20,10 +20,10 @@
 #include "catalyst/broker/log.h"
 #include "streams/streams.h"
 
-/* Reads that would block run on `workers`. `clock` is the broker's, as it begins. */
+/* Reads that would block run on `workers`. `clock` is the broker's, and is borrowed. */
 struct cat_log_engine *cat_journal_engine_new(struct chassis_streams *streams,
                                               struct chassis_executor *workers,
-                                              const struct cat_clock *clock);
+                                              struct cat_clock *clock);
 /* The node has stopped leading: nothing is removed any more. */
 void cat_journal_engine_depose(struct cat_log_engine *engine);
 /* Free everything, as a crash would: for simulations, after the host crashed. */
@@ -60,9 +60,8 @@ struct journal_engine {
     struct chassis_streams *streams; /* for changes */
     struct chassis_journal *journal; /* for reads */
     struct chassis_executor *loop, *workers;
-    int64_t begun_ns;
+    struct cat_clock *clock;
     bool replicated, deposed;
-    bool shared_clock; /* records may come from leaders with other wall clocks */
     struct put *free_puts;
     struct chassis_journal_record *records; /* of the append being built */
     uint32_t cap_records;

@@ -10,6 +10,7 @@
 #include "journal/holes.h"
 
 enum { AWAIT_MS = 2000, FAILURES_MAX = 3 };
+#define SAME_NS ((int64_t)CHASSIS_NS_PER_S) /* two times that are this close need one search */
 
 struct search {
     struct journal_log *log;
@@ -53,6 +54,26 @@ static int find_wall_time(struct journal_log *log, int64_t time_ns, uint64_t *re
     return rc;
 }
 
+/* Lowers `*sequence` to an event that is young enough by its own wall time, if there is one with the
+ * same lead as `sample`. A wall time in the future is wrong, and does not count. */
+static int keep_young(struct journal_log *log, int64_t wall_ns, uint64_t sample, uint64_t *sequence)
+{
+    int64_t set_ns = set_at(log, sample);
+    uint64_t found;
+    int rc = find_record(log, wall_ns - set_ns, &found);
+    if (rc != 0) {
+        *sequence = found;
+        return rc;
+    }
+    if (found < *sequence && set_at(log, found) == set_ns &&
+        log->base.ops->time_of(&log->base, found) <= cat_clock_wall(log->engine->clock)) {
+        *sequence = found;
+    }
+    return 0;
+}
+
+/* An event is older than `clock_ns` only if both of its times say so. The broker's clock alone would
+ * be wrong if it began at a wrong time, or if the stream's newest record did. */
 static int find_clock_time(struct journal_log *log, int64_t clock_ns, uint64_t *ret_sequence)
 {
     struct cat_log_state state = log->base.ops->state(&log->base); /* sets ahead_ns */
@@ -62,6 +83,17 @@ static int find_clock_time(struct journal_log *log, int64_t clock_ns, uint64_t *
         state.first_time_ns != 0 && state.first_time_ns - set_at(log, state.first) >= time_ns;
     int rc = state.first > state.last || all_newer ? 0 : find_record(log, time_ns, ret_sequence);
     *ret_sequence = *ret_sequence > state.first ? *ret_sequence : state.first;
+    if (rc != 0 || *ret_sequence == state.first) {
+        return rc;
+    }
+    struct cat_clock *clock = log->engine->clock;
+    int64_t wall_ns = cat_clock_settled(clock) - (cat_clock_now(clock) - clock_ns);
+    const uint64_t samples[] = {*ret_sequence - 1, state.first};
+    for (unsigned i = 0; rc == 0 && i < 2; i++) {
+        if (wall_ns - set_at(log, samples[i]) < time_ns - SAME_NS) {
+            rc = keep_young(log, wall_ns, samples[i], ret_sequence);
+        }
+    }
     return rc;
 }
 

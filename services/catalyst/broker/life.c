@@ -204,10 +204,11 @@ struct cat_broker *cat_broker_new(const struct cat_broker_options *o)
     b->loop = o->loop;
     b->workers = o->workers;
     b->log = o->log;
-    cat_clock_init(&b->clock, o->loop, o->wall_ns, o->wall_data);
-    if (b->standby != NULL) {
-        cat_standby_continue(b->standby, &b->clock);
-    }
+    b->clock = (struct cat_clock){.loop = o->loop,
+                                  .wall_ns = o->wall_ns,
+                                  .wall_data = o->wall_data,
+                                  .injected = o->injected_clock};
+    cat_clock_start(&b->clock, b->streams);
     b->engine = o->engine;
     b->engine_data = o->engine_data;
     b->publish_bytes_max = o->publish_bytes_max != 0 ? o->publish_bytes_max : SIZE_MAX;
@@ -247,7 +248,6 @@ int cat_broker_load(struct cat_broker *b, struct chassis_error *err)
 void cat_broker_begin(struct cat_broker *b)
 {
     b->opening = OPENING_DONE;
-    b->clock.held = false;
     if (b->replicated) {
         b->dedupe_pool.roomy_until_ns = broker_now(b) + ROOMY_NS;
     }
@@ -324,7 +324,7 @@ void cat_broker_depose(struct cat_broker *b)
     cat_journal_engine_depose(b->journal_engine);
 }
 
-/* The standby hears of its own node's clock too: that node may be the next leader. */
+/* The standby hears of its own node's key too: that node may be the next leader. */
 static void leave_note(struct cat_broker *b)
 {
     struct chassis_buf note = {0};

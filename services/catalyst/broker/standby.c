@@ -1,4 +1,6 @@
-/*     note: version 1 · the broker's clock 8 · the wall clock's lead 8 · key 16 */
+/*     note: version 1 · the broker's clock 8 · the wall clock's lead 8 · key 16
+ *
+ * Only earlier builds read the two times. */
 #include "catalyst/broker/standby.h"
 
 #include <stdlib.h>
@@ -9,12 +11,13 @@
 
 enum { NOTE_VERSION = 1, AHEAD = 8 /* prefetch distance in the index, in events */ };
 #define SWEEP_NS (10 * (int64_t)CHASSIS_NS_PER_S)
+#define STEP_NS  ((int64_t)CHASSIS_NS_PER_S)
 
 struct ring {
     struct chassis_table_link chain; /* first; its hash is the stream's number */
     struct dedupe *dedupe;
     uint64_t first, next;        /* the sequences that it was fed */
-    int64_t first_ns, newest_ns; /* when they were stored, on the leader's clock */
+    int64_t first_ns, newest_ns; /* when they were stored, in the cluster's time */
     uint32_t window_ms;
 };
 
@@ -23,15 +26,10 @@ struct cat_standby {
     struct dedupe_pool pool;
     struct chassis_table rings;
     bool heard;
-    int64_t base_ns, set_ns; /* as in struct cat_clock */
+    int64_t base_ns; /* the lead of the cluster's time over the monotonic clock */
     uint8_t key[16];
     int64_t sweep_ns;
 };
-
-static int64_t now_of(const struct cat_standby *s)
-{
-    return s->base_ns + (int64_t)chassis_now_ns(s->options.loop);
-}
 
 /* ---- rings ---- */
 
@@ -69,6 +67,19 @@ void cat_standby_gap(struct cat_standby *s)
         chassis_table_fini(&s->rings, ring_free);
         s->rings = (struct chassis_table){0};
     }
+}
+
+/* The rings have times of the cluster, so they are of no use after that time was corrected. */
+static int64_t now_of(struct cat_standby *s)
+{
+    int64_t now_ns = s->options.time_ns(s->options.time_data);
+    int64_t base_ns = now_ns - (int64_t)chassis_now_ns(s->options.loop);
+    if (llabs(base_ns - s->base_ns) > STEP_NS) {
+        s->base_ns = base_ns;
+        s->sweep_ns = 0;
+        cat_standby_gap(s);
+    }
+    return now_ns;
 }
 
 /* A stream that was idle for its whole window needs no ring. */
@@ -156,9 +167,10 @@ static bool counts(const struct ring *r, const struct stream *stream)
 
 struct dedupe *cat_standby_take(struct cat_standby *s, const struct stream *stream)
 {
+    bool same_time = llabs(now_of(s) - broker_now(stream->broker)) <= STEP_NS;
     struct ring *r = ring_find(s, stream->number);
     struct dedupe *dedupe = NULL;
-    if (r != NULL && memcmp(s->key, stream->broker->dedupe_key, sizeof s->key) == 0 &&
+    if (r != NULL && same_time && memcmp(s->key, stream->broker->dedupe_key, sizeof s->key) == 0 &&
         counts(r, stream)) {
         dedupe = r->dedupe;
         r->dedupe = NULL;
@@ -182,7 +194,7 @@ void cat_standby_heard(struct cat_standby *s, struct chassis_view note)
 {
     struct chassis_reader reader = chassis_reader(note);
     uint8_t version = chassis_read_byte(&reader);
-    uint64_t now_ns = chassis_read_le64(&reader), set_ns = chassis_read_le64(&reader);
+    (void)chassis_read_bytes(&reader, 8 + 8);
     struct chassis_view key = chassis_read_bytes(&reader, sizeof s->key);
     if (reader.bad || version != NOTE_VERSION) {
         return;
@@ -192,17 +204,9 @@ void cat_standby_heard(struct cat_standby *s, struct chassis_view note)
         memcpy(s->key, key.data, key.len);
     }
     s->heard = true;
-    s->base_ns = (int64_t)(now_ns - chassis_now_ns(s->options.loop));
-    s->set_ns = (int64_t)set_ns;
-    if ((int64_t)now_ns >= s->sweep_ns) {
-        sweep(s, (int64_t)now_ns);
-    }
-}
-
-void cat_standby_continue(const struct cat_standby *s, struct cat_clock *clock)
-{
-    if (s->heard && (s->options.injected & CAT_INJECTED_OWN_CLOCK) == 0) {
-        cat_clock_continue(clock, now_of(s), s->set_ns);
+    int64_t now_ns = now_of(s);
+    if (now_ns >= s->sweep_ns) {
+        sweep(s, now_ns);
     }
 }
 

@@ -1,5 +1,5 @@
 /* What a node keeps while another one leads, for the broker that it may open: the fingerprints of
- * recent events, and the leader's clock.
+ * recent events.
  *
  * Invariants: a ring holds the events of its stream without a gap. The broker adopts it only if it
  * also reaches the end of the stream and covers the window. Any other window is read from the log.
@@ -12,11 +12,12 @@
 
 enum cat_injected { /* bugs that a simulation must find */
                     CAT_INJECTED_RING_WITH_GAP = 1,
-                    CAT_INJECTED_OWN_CLOCK = 2,
 };
 
 struct cat_standby_options {
     struct chassis_executor *loop;
+    int64_t (*time_ns)(void *data); /* of the cluster */
+    void *time_data;
     uint64_t dedupe_events_max; /* 0 = no limit */
     unsigned injected;          /* enum cat_injected; tests only */
 };
@@ -29,13 +30,11 @@ void cat_standby_committed(struct cat_standby *standby, uint32_t stream, uint32_
 void cat_standby_forgotten(struct cat_standby *standby, uint32_t stream);
 void cat_standby_gap(struct cat_standby *standby);
 void cat_standby_heard(struct cat_standby *standby, struct chassis_view note);
-/* The note that a leader sends: its clock, and the key of its fingerprints. */
+/* The note that a leader sends: the key of its fingerprints, and its clock for earlier builds. */
 void cat_broker_describe(struct cat_broker *broker, struct chassis_buf *out);
 
 /* ---- for the broker ---- */
 
-/* Continues the last leader's clock in `clock`, if one was heard. */
-void cat_standby_continue(const struct cat_standby *standby, struct cat_clock *clock);
 /* The ring of an open stream, moved to the broker's pool; NULL if none counts. */
 struct stream;
 struct dedupe *cat_standby_take(struct cat_standby *standby, const struct stream *stream);

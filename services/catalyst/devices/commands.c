@@ -127,7 +127,7 @@ void cat_commands_renew(struct cat_device *d)
             settle(d, c, "too large for a device: a type may have 31 bytes and data 64");
         } else if (c->is_change && o->has_rules != NULL && o->has_rules(o->rules_data)) {
             settle(d, c, "the access rules give a device none of Blueprint's changes");
-        } else if (c->expiry_ns <= cat_clock_wall(cat_broker_clock(d->all->options.broker)) ||
+        } else if (c->expiry_ns <= cat_clock_settled(cat_broker_clock(d->all->options.broker)) ||
                    answer(d, c, CAT_IN_PROGRESS, NULL) != 0) {
             settle(d, c, NULL); /* expired, or the group was moved past it */
         }

@@ -5,8 +5,7 @@
 #include "catalyst/devices/internal.h"
 
 enum { EXCHANGES_MAX = 4 }; /* of one device; those of dead connections stay until wait_ms */
-#define YEAR_2020_NS (1577836800 * (int64_t)CHASSIS_NS_PER_S)
-#define SKEW_NS      (2 * (int64_t)CHASSIS_NS_PER_S) /* other engines have other clocks */
+#define SKEW_NS (2 * (int64_t)CHASSIS_NS_PER_S) /* other engines have other clocks */
 
 static const char refusal[] =
     "this key is not the device's present one, or the device is unknown: see dctl devices add";
@@ -19,10 +18,10 @@ static int64_t wall_ns(const struct cat_devices *all)
 /* 0 while the clock cannot be right: a board without NTP starts in the past. */
 static uint64_t known_time_ms(const struct cat_devices *all)
 {
+    struct chassis_time time = cat_clock_time(cat_broker_clock(all->options.broker));
     int64_t now_ns = wall_ns(all);
-    return now_ns >= YEAR_2020_NS && now_ns + SKEW_NS >= all->newest_ns
-               ? (uint64_t)now_ns / CHASSIS_NS_PER_MS
-               : 0;
+    bool known = time.confirmed || time.fault == CHASSIS_CLOCK_RIGHT;
+    return known && now_ns + SKEW_NS >= all->newest_ns ? (uint64_t)now_ns / CHASSIS_NS_PER_MS : 0;
 }
 
 static void finish(struct cat_exchange *x, const struct cat_device_reply *reply,

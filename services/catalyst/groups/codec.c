@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "catalyst/broker/codec.h"
+#include "os/timekeeper.h"
 
 enum { STATE_VERSION = 3 };
 #define NS_PER_MS   UINT64_C(1000000)
@@ -136,7 +137,8 @@ struct decode_entries {
 /* The remainder of a wait that had `wait_ms` left when the row was saved. */
 static uint64_t wait_left_ns(uint64_t wait_ms, int64_t saved_ms, int64_t wall_ms)
 {
-    uint64_t passed_ms = wall_ms > saved_ms ? (uint64_t)(wall_ms - saved_ms) : 0;
+    bool was_set = saved_ms >= CHASSIS_TIME_SET_NS / (int64_t)NS_PER_MS;
+    uint64_t passed_ms = was_set && wall_ms > saved_ms ? (uint64_t)(wall_ms - saved_ms) : 0;
     uint64_t left_ms = wait_ms > passed_ms ? wait_ms - passed_ms : 0;
     return (left_ms < WAIT_MS_MAX ? left_ms : WAIT_MS_MAX) * NS_PER_MS;
 }

@@ -220,7 +220,8 @@ static bool expired(const struct cat_group *g, const struct cat_log_event *store
     struct cat_event event;
     return (stored->marks & (CAT_MARK_EXPIRES | CAT_MARK_UNKNOWN)) != 0 &&
            cat_event_parse(stored->bytes, &event, NULL) == 0 && event.has_expirytime &&
-           cat_timestamp_ms(event.expirytime) <= cat_groups_wall_ms(g->all);
+           cat_timestamp_ns(event.expirytime) <=
+               cat_clock_settled(cat_broker_clock(g->all->options.broker));
 }
 
 static void fetched(struct cat_fetch *fetch, const struct cat_log_event *stored)

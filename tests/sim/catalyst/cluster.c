@@ -2,6 +2,7 @@
  * a broker until it closes, and then look for the next. */
 #include "base/hash.h"
 #include "catalyst/broker/catalog.h"
+#include "consensus/clocks.h"
 #include "journal/holes.h"
 #include "program.h"
 #include "terms.h"
@@ -60,6 +61,11 @@ static void machine_free(struct sim_workload *base, struct chassis_state_machine
     free(m);
 }
 
+static int64_t cluster_time_ns(void *data)
+{
+    return chassis_consensus_time(chassis_streams_node(((struct machine *)data)->streams)).now_ns;
+}
+
 static int open_node(struct sim_workload *base, struct chassis_state_machine *machine,
                      struct chassis_consensus_options *o, struct chassis_consensus **ret_node,
                      struct chassis_error *err)
@@ -73,8 +79,8 @@ static int open_node(struct sim_workload *base, struct chassis_state_machine *ma
     m->loop = o->loop;
     m->worker = chassis_sim_executor(base->hosts[m->node], "reader", 200000);
     m->clock = chassis_sim_clock(base->hosts[m->node]);
-    m->standby =
-        cat_standby_new(&(struct cat_standby_options){.loop = m->loop, .injected = injected_bugs});
+    m->standby = cat_standby_new(&(struct cat_standby_options){
+        .loop = m->loop, .time_ns = cluster_time_ns, .time_data = m, .injected = injected_bugs});
     return chassis_streams_open(m->streams, o, ret_node, err);
 }
 
@@ -213,6 +219,7 @@ static struct sim_workload *workload_new(unsigned injected)
     consumers_init();
     workload = (struct sim_workload){.name = "catalyst",
                                      .fragile_installs = true,
+                                     .judges_time = true,
                                      .machine_new = machine_new,
                                      .machine_free = machine_free,
                                      .open = open_node,
@@ -238,16 +245,16 @@ static void summary(void)
 {
     printf("  %" PRIu64 " acknowledged (%" PRIu64 " duplicates, %" PRIu64 " refusals), %" PRIu64
            " delivered, %" PRIu64 " answered in groups (%" PRIu64 " redelivered), %" PRIu64
-           " terms, %" PRIu64 " clocks set\n",
+           " terms\n",
            total.published, total.duplicates, total.refused, total.delivered, total.acked,
-           total.redelivered, total.terms, total.clocks_set);
+           total.redelivered, total.terms);
 }
 
 int main(int argc, char **argv)
 {
     static const struct sim_injected injected[] = {
         {"a ring with a gap is adopted", .workload = CAT_INJECTED_RING_WITH_GAP},
-        {"a new leader takes its own clock", .workload = CAT_INJECTED_OWN_CLOCK},
+        {"a leader takes its own clock", .consensus = CHASSIS_INJECTED_OWN_CLOCK},
     };
     static const struct sim_program program = {"catalyst_cluster",
                                                workload_new,

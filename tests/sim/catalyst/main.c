@@ -38,6 +38,7 @@ int main(int argc, char **argv)
         {"a reader leaves an event out", .workload = INJECT_SKIP},
         {"a reader gets an event twice", .workload = INJECT_DOUBLE},
         {"a group forgets an event", .workload = INJECT_GROUP_SKIP},
+        {"time is counted across a wrong clock", .workload = INJECT_CLOCK},
     };
     static const struct sim_runner runner = {.name = "catalyst",
                                              .seeds = 100,

@@ -113,19 +113,13 @@ static void on_slice(struct chassis_timer *timer)
     }
 }
 
-static int64_t wall_ns(void *data)
-{
-    const struct machine *m = data;
-    return chassis_wall_ns(m->clock) + m->ahead_ns;
-}
-
-/* A node's copy of the clock lags by the time that the note took, which is less than a second. So a
- * leader that missed its predecessor's note may lag less. No other step is excused. */
+/* A node knows the clocks of the others only within a round trip, so a leader's time may be a little
+ * off, and the next one's less so. No other step is excused. */
 static void measure_step(struct machine *m)
 {
     int64_t lag_ns = chassis_wall_ns(m->clock) - cat_clock_now(cat_broker_clock(m->broker));
     int64_t step_ns = w.lag_ns - lag_ns;
-    if (lag_ns >= 0 && step_ns > 0 && step_ns < (int64_t)CHASSIS_NS_PER_S) {
+    if (step_ns > 0 && step_ns < (int64_t)CHASSIS_NS_PER_S) {
         w.stepped_ns += (uint64_t)step_ns;
     }
     w.lag_ns = lag_ns;
@@ -138,9 +132,7 @@ static void on_begin(void *data)
                                          .standby = m->standby,
                                          .loop = m->loop,
                                          .workers = m->worker,
-                                         .log = chassis_log_module("catalyst"),
-                                         .wall_ns = wall_ns,
-                                         .wall_data = m};
+                                         .log = chassis_log_module("catalyst")};
     w.report.terms++;
     m->state = TERM_OPENING;
     m->broker = cat_broker_new(&options);
@@ -175,16 +167,9 @@ static void describe(void *data, struct chassis_buf *ret_note)
     }
 }
 
-/* Only now may its clock be wrong: a node that knows no leader's clock must trust its own. */
 static void on_heard(void *data, struct chassis_view note)
 {
-    const uint64_t day_ns = 86400 * CHASSIS_NS_PER_S;
-    struct machine *m = data;
-    cat_standby_heard(m->standby, note);
-    if (chance(0.3)) {
-        m->ahead_ns = chance(0.4) ? 0 : (int64_t)(chassis_prng_below(prng(), 2 * day_ns) - day_ns);
-        w.report.clocks_set++;
-    }
+    cat_standby_heard(((struct machine *)data)->standby, note);
 }
 
 const struct chassis_streams_events term_events = {.begin = on_begin,

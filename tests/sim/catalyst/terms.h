@@ -12,8 +12,7 @@ struct machine {
     unsigned node;
     struct chassis_streams *streams;
     struct chassis_executor *loop, *worker;
-    struct chassis_clock *clock;
-    int64_t ahead_ns; /* of its wall clock */
+    struct chassis_clock *clock; /* has the true time */
     struct cat_standby *standby;
     enum term_state state;
     struct cat_broker *broker;

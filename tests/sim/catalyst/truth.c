@@ -88,6 +88,7 @@ void create_streams(void *data)
                                            .durability = w.injected == INJECT_EARLY_ACK ? CAT_MEMORY
                                                                                         : CAT_FSYNC,
                                            .dedupe_ms = 600000,
+                                           .age_max_ms = 1800000, /* longer than any run */
                                            .events_max = i == 1 ? SHORT_EVENTS_MAX : 0};
         cat_stream_create(w.broker, &config, on_created, NULL);
     }

@@ -13,6 +13,25 @@ static int64_t wall_ns(void *data)
     return chassis_wall_ns(w.clock) + w.ahead_ns;
 }
 
+/* A start trusts a clock that is ahead, because it cannot tell that from a long rest. And the
+ * first clock that is set must be right, because there is nothing to compare it with. */
+static void set_clock(bool may_be_ahead)
+{
+    const int64_t day_ns = 86400 * (int64_t)CHASSIS_NS_PER_S;
+    int64_t by_ns = 8 * day_ns + (int64_t)chassis_prng_below(prng(), 30 * (uint64_t)day_ns);
+    uint64_t what = chassis_prng_below(prng(), may_be_ahead ? 6 : 4);
+    if (w.seed % 3 == 0) {
+        what = what % 2 * 2; /* it may begin in 1970, and is never set wrongly */
+    } else if (w.report.published == 0) {
+        what = 2;
+    }
+    w.ahead_ns = what == 0   ? (int64_t)CHASSIS_NS_PER_S - chassis_wall_ns(w.clock)
+                 : what == 1 ? -by_ns
+                 : what < 4  ? 0
+                             : by_ns;
+    w.report.clocks_set++;
+}
+
 /* ---- the node ---- */
 
 static void open_now(void *data)
@@ -21,7 +40,8 @@ static void open_now(void *data)
                                         .loop = w.loop,
                                         .workers = w.worker,
                                         .log = chassis_log_module("catalyst"),
-                                        .wall_ns = wall_ns};
+                                        .wall_ns = wall_ns,
+                                        .injected_clock = w.injected == INJECT_CLOCK};
     struct cat_groups_options groups = {
         .loop = w.loop, .log = chassis_log_module("catalyst.groups"), .filter = no_filter};
     w.broker = NULL;
@@ -50,6 +70,7 @@ static void start(void)
     w.preparer = chassis_sim_executor(w.host, "prepare", 500000);
     w.worker = chassis_sim_executor(w.host, "worker", 200000);
     w.clock = chassis_sim_clock(w.host);
+    set_clock(false);
     struct chassis_journal_options options = {
         .disk = chassis_sim_disk(w.host),
         .directory = "d/j",
@@ -85,7 +106,6 @@ static void start(void)
 static void down(void)
 {
     w.up = false;
-    w.ahead_ns = 0; /* a start cannot tell a clock set forward from a long rest */
     producers_lost();
     consumers_lost();
 }
@@ -163,13 +183,6 @@ static void fault(void)
     }
 }
 
-static void set_clock(void)
-{
-    const int64_t day_ns = 86400 * (int64_t)CHASSIS_NS_PER_S;
-    w.ahead_ns = chance(0.4) ? 0 : (int64_t)chassis_prng_below(prng(), (uint64_t)day_ns);
-    w.report.clocks_set++;
-}
-
 static void heal(void)
 {
     chassis_sim_disk_limit(w.host, 0);
@@ -196,7 +209,7 @@ static void act(void)
         fault();
     }
     if (w.up && chance(0.01)) {
-        set_clock();
+        set_clock(true);
     }
     if (chance(0.002)) {
         heal();

@@ -1,7 +1,7 @@
 /* One Catalyst node on a simulated machine that is killed, loses power, restarts and runs out of disk,
  * and clients outside of it that live on: producers that repeat what was not acknowledged, consumers
  * that go on where they were, members of groups. The broker, the groups and the journal are the very
- * objects of the service. Somebody sets its wall clock forward and back while it runs.
+ * objects of the service. Its wall clock starts in 1970 or a month late, jumps and returns.
  *
  * What is checked: `truth` says which event stands at each sequence of a stream, as first seen by
  * anybody, or acknowledged; it never changes again. Threads: one.
@@ -23,7 +23,14 @@
 enum { STREAMS = 4, LATE = 3 /* a stream of delayed events */, DELAY_MS = 200 };
 enum { SEQUENCES = 40000, PRODUCERS = 4, CONSUMERS = 6, MEMBERS = 4, KEYS = 5 };
 
-enum injected { INJECT_NOTHING, INJECT_EARLY_ACK, INJECT_SKIP, INJECT_DOUBLE, INJECT_GROUP_SKIP };
+enum injected {
+    INJECT_NOTHING,
+    INJECT_EARLY_ACK,
+    INJECT_SKIP,
+    INJECT_DOUBLE,
+    INJECT_GROUP_SKIP,
+    INJECT_CLOCK
+};
 
 struct event_id { /* of a producer's event; number 0 = none */
     uint32_t producer, number;

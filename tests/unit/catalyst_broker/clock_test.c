@@ -183,6 +183,85 @@ static void a_limit_on_age_counts_true_time(void **state)
     fixture_end();
 }
 
+/* Ten events in a stream that keeps them for a week. */
+static void begin_week(void)
+{
+    fixture_begin(4, 1 << 20);
+    make_stream(.name = V("week"), .age_max_ms = 7 * 86400000ULL, .dedupe_ms = 120000);
+    publish_many("week", 0, 10, 1);
+}
+
+static void start_with(int64_t ahead_ns)
+{
+    f.ahead_ns = ahead_ns;
+    fixture_reopen(false);
+    fixture_run_ms(1000);
+}
+
+static void no_time_is_counted_across_a_clock_that_was_unset(void **state)
+{
+    begin_week();
+    start_with(30 * (int64_t)CHASSIS_NS_PER_S - chassis_wall_ns(f.clock));
+    assert_int_equal(post_one("week", "in 1970").status, 0);
+    start_with(0);
+    assert_int_equal(info_of("week").events, 11);
+    assert_true(post_one("week", "in 1970").duplicate);
+    fixture_end();
+
+    fixture_begin(4, 1 << 20); /* it has never known the time */
+    start_with(30 * (int64_t)CHASSIS_NS_PER_S - chassis_wall_ns(f.clock));
+    make_stream(.name = V("minute"), .age_max_ms = 60000);
+    publish_many("minute", 0, 10, 1);
+    start_with(0);
+    assert_int_equal(info_of("minute").events, 10);
+    fixture_run_ms(70000);
+    assert_int_equal(info_of("minute").events, 0);
+    fixture_end();
+}
+
+static void a_start_with_a_wrong_clock_removes_nothing_if_that_is_corrected(void **state)
+{
+    for (unsigned i = 0; i < 4; i++) {
+        begin_week();
+        start_with((i & 1 ? 30 : -30) * 24 * HOUR_NS);
+        assert_int_equal(post_one("week", "wrong").status, 0);
+        fixture_run_ms(300000);
+        f.ahead_ns = 0;
+        if (i & 2) {
+            fixture_reopen(false);
+        }
+        fixture_run_ms(900000);
+        assert_int_equal(post_one("week", "right").status, 0);
+        start_with(0);
+        assert_int_equal(info_of("week").events, 12);
+        fixture_end();
+    }
+}
+
+static void a_long_rest_counts_once_the_clock_has_kept_its_time(void **state)
+{
+    begin_week();
+    start_with(30 * 24 * HOUR_NS);
+    assert_int_equal(post_one("week", "fresh").status, 0);
+    fixture_run_ms(590000);
+    assert_int_equal(info_of("week").events, 11);
+    fixture_run_ms(80000);
+    assert_int_equal(info_of("week").events, 1);
+    fixture_end();
+}
+
+static void a_jump_expires_no_event_while_it_is_in_doubt(void **state)
+{
+    fixture_begin(14, 1 << 20);
+    int64_t now_s = chassis_wall_ns(f.clock) / 1000000000;
+    post_timed("soon", "expirytime", cat_value_timestamp(now_s + 60, 0));
+    f.ahead_ns = HOUR_NS;
+    struct seen *s = seen_open("default", earliest, 100);
+    assert_true(seen_wait(s, 1));
+    seen_close(s);
+    fixture_end();
+}
+
 /* A server elsewhere, whose clock is an hour ahead, with one event. */
 static struct chassis_buf far_event;
 
@@ -328,6 +407,10 @@ int main(void)
         cmocka_unit_test(a_delay_is_kept_when_the_clock_is_set_forward),
         cmocka_unit_test(an_event_comes_at_the_time_it_names_though_the_clock_was_wrong),
         cmocka_unit_test(a_limit_on_age_counts_true_time),
+        cmocka_unit_test(no_time_is_counted_across_a_clock_that_was_unset),
+        cmocka_unit_test(a_start_with_a_wrong_clock_removes_nothing_if_that_is_corrected),
+        cmocka_unit_test(a_long_rest_counts_once_the_clock_has_kept_its_time),
+        cmocka_unit_test(a_jump_expires_no_event_while_it_is_in_doubt),
         cmocka_unit_test(a_delay_is_kept_though_the_clock_of_another_server_is_ahead),
         cmocka_unit_test(duplicates_are_known_for_the_window_whatever_the_clock_says),
         cmocka_unit_test(stored_times_are_the_clocks_and_can_be_searched),

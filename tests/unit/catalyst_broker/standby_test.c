@@ -4,16 +4,20 @@
 
 #include "fixture.h"
 
-#define HOUR_NS (3600 * (int64_t)CHASSIS_NS_PER_S)
 enum { NUMBER = CAT_FIRST_STREAM + 1, WINDOW_MS = 60000 };
 
 static struct cat_standby *standby;
 
+static int64_t true_time_ns(void *data)
+{
+    return chassis_wall_ns(f.clock);
+}
+
 static void begin(unsigned injected)
 {
     fixture_begin(7, 1 << 20);
-    standby = cat_standby_new(
-        &(struct cat_standby_options){.loop = f.options.loop, .injected = injected});
+    standby = cat_standby_new(&(struct cat_standby_options){
+        .loop = f.options.loop, .time_ns = true_time_ns, .injected = injected});
     make_stream(.name = V("s"), .dedupe_ms = WINDOW_MS, .age_max_ms = 600000);
     sequence_of("s", "purged"); /* its fingerprint saves the key, as a cluster does at once */
     assert_int_equal(stream_purge("s", 0, 0, NULL), 0);
@@ -96,70 +100,16 @@ static void a_ring_with_a_gap_or_without_the_end_does_not(void **state)
     assert_false(knows_a_missed_event(CAT_INJECTED_RING_WITH_GAP, true));
 }
 
-static bool keeps_events(unsigned injected, int64_t wrong_ns)
-{
-    begin(injected);
-    sequence_of("s", "a");
-    hear();
-    for (unsigned term = 0; term < 2; term++) { /* the second leader's clock is right again */
-        f.ahead_ns = term == 0 ? wrong_ns : 0;
-        take_over();
-        fixture_run_ms(1000);
-        sequence_of("s", id_of(term));
-    }
-    bool kept = info_of("s").events == 3 && post_one("s", "a").duplicate;
-    fixture_run_ms(700000);
-    assert_true(!kept || info_of("s").events == 0);
-    end();
-    return kept;
-}
-
-static void a_leader_with_a_wrong_clock_expires_nothing(void **state)
-{
-    assert_true(keeps_events(0, HOUR_NS));
-    assert_true(keeps_events(0, -HOUR_NS));
-    assert_false(keeps_events(CAT_INJECTED_OWN_CLOCK, HOUR_NS));
-}
-
-/* A wall clock that is ahead leaves the times of later records behind the cluster's clock. Then
- * the wall time of the next leader is behind it too. */
-static void wrong_clocks_in_a_row_make_nothing_early(void **state)
-{
-    static const int64_t wrong_ns[] = {HOUR_NS, -HOUR_NS, -5 * (int64_t)CHASSIS_NS_PER_S};
-    const struct cat_attribute delay = {V("delayms"), cat_value_integer(10000)};
-    for (unsigned second = 1; second <= 2; second++) {
-        begin(0);
-        hear();
-        f.ahead_ns = wrong_ns[0];
-        take_over();
-        sequence_of("s", "ahead");
-        fixture_run_ms(30000);
-        f.ahead_ns = wrong_ns[second];
-        take_over();
-        struct post *post = post_new("s");
-        post_add(post, "delayed", NULL, &delay, 1);
-        uint64_t sequence = post_finish(post).sequence;
-        fixture_run_ms(2000);
-        f.ahead_ns = 0;
-        take_over();
-        struct seen *seen =
-            seen_open("s", (struct cat_start){.kind = CAT_START_SEQUENCE, .sequence = sequence}, 9);
-        fixture_run_ms(7500);
-        assert_int_equal(seen->n, 0);
-        fixture_run_ms(1500);
-        assert_int_equal(seen->n, 1);
-        seen_close(seen);
-        end();
-    }
-}
-
 static void a_lag_is_rounded_up_a_little(void **state)
 {
+    const int64_t at_ns = CHASSIS_TIME_SET_NS;
     for (int64_t lag_ns = 0; lag_ns < INT64_MAX / 4; lag_ns += lag_ns / 3 + 1) {
-        const struct chassis_journal_record record = {.type = cat_clock_lag_mark(lag_ns)};
+        const struct chassis_journal_record record = {.type = cat_clock_lag_mark(lag_ns),
+                                                      .time_ns = at_ns};
         assert_int_equal(record.type & ~CAT_MARK_LAG, 0);
-        assert_in_range(cat_clock_of_record(&record, INT64_MAX), lag_ns, lag_ns + lag_ns / 31);
-        assert_int_equal(cat_clock_of_record(&record, lag_ns / 2), lag_ns / 2);
+        assert_in_range(cat_clock_of_record(&record, INT64_MAX) - at_ns, lag_ns,
+                        lag_ns + lag_ns / 31);
+        assert_int_equal(cat_clock_of_record(&record, at_ns + lag_ns / 2), at_ns + lag_ns / 2);
     }
     assert_int_equal(cat_clock_lag_mark(-1), 0);
 }
@@ -207,8 +157,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_ring_counts_if_it_covers_the_window),
         cmocka_unit_test(a_ring_with_a_gap_or_without_the_end_does_not),
-        cmocka_unit_test(a_leader_with_a_wrong_clock_expires_nothing),
-        cmocka_unit_test(wrong_clocks_in_a_row_make_nothing_early),
         cmocka_unit_test(a_lag_is_rounded_up_a_little),
         cmocka_unit_test(a_deposed_broker_writes_nothing),
         cmocka_unit_test(rings_have_more_room_for_a_while),
