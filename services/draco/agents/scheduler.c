@@ -119,7 +119,7 @@ static void look(struct chassis_timer *timer)
 {
     struct replica *r = &scheduler.draco->replica;
     look_after(PERIOD_MS);
-    if (r->leader) {
+    if (r->leader && !draco_leader_in_doubt(&scheduler.draco->leader)) {
         (void)replica_store_read(r->consensus, find_due, NULL,
                                  NULL); /* the next look tries again */
     }

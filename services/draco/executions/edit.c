@@ -9,6 +9,7 @@
 #include "draco/executions/owed.h"
 #include "draco/executions/schedules.h"
 #include "draco/executions/stores.h"
+#include "draco/executions/times.h"
 #include "draco/executions/usage.h"
 
 enum {
@@ -43,10 +44,9 @@ struct chassis_view draco_timer_key(struct replica_key *key, uint64_t time_ms,
 
 void draco_edit_begin(struct draco_edit *x, struct replica_change *change)
 {
-    uint64_t time_ms = change->time_ns > 0 ? (uint64_t)change->time_ns / CHASSIS_NS_PER_MS : 0;
     *x = (struct draco_edit){.change = change};
     replica_change_get(change, &draco_meta, DRACO_TOTALS_KEY, true, &x->totals);
-    x->totals.time_ms = time_ms > x->totals.time_ms ? time_ms : x->totals.time_ms;
+    draco_times_follow(x);
 }
 
 void draco_edit_end(struct draco_edit *x)
@@ -316,6 +316,36 @@ void draco_edit_hold(struct draco_edit *x)
     replica_change_del(x->change, &draco_queue, draco_queue_key(&key, &x->id, &x->e));
     x->e.held = true;
     enqueue(x);
+}
+
+static void shift(uint64_t *time_ms, int64_t by_ms)
+{
+    *time_ms = *time_ms != 0 ? *time_ms + (uint64_t)by_ms : 0;
+}
+
+void draco_edit_shift(struct draco_edit *x, int64_t by_ms)
+{
+    struct draco_execution *e = &x->e;
+    struct draco_request request = {0};
+    struct replica_key key;
+    replica_change_get(x->change, &draco_requests, draco_id_key(&x->id), false, &request);
+    bool waits_for_date = e->delayed && request.delay_s == 0;
+    bool in_queue = e->now.status == DRACO_QUEUED && e->resume_ms == 0;
+    if (in_queue) {
+        replica_change_del(x->change, &draco_queue, draco_queue_key(&key, &x->id, e));
+    }
+    e->since_ms += (uint64_t)by_ms;
+    shift(&e->due_ms, e->now.status == DRACO_QUEUED ? by_ms : 0);
+    shift(&e->began_ms, by_ms);
+    shift(&e->start_ms, request.delay_s != 0 ? by_ms : 0);
+    shift(&e->resume_ms, waits_for_date ? 0 : by_ms);
+    e->now.deadline_ms = deadline_ms(e);
+    e->now.updated_ms = e->since_ms;
+    e->created_ms = e->created_ms < e->since_ms ? e->created_ms : e->since_ms;
+    draco_usage_shift(x);
+    if (in_queue) {
+        enqueue(x);
+    }
 }
 
 /* After a delay it joins the queue as a new execution does. So it does after an attempt that could

@@ -38,6 +38,8 @@ void draco_edit_again(struct draco_edit *edit, enum draco_setback setback, uint6
 void draco_edit_postpone(struct draco_edit *edit, uint64_t ms);
 /* It stays Queued, but goes to a line of its tenant. */
 void draco_edit_hold(struct draco_edit *edit);
+/* Moves the begin of its status, and what is counted from there. A requested date stays. */
+void draco_edit_shift(struct draco_edit *edit, int64_t by_ms);
 /* The pause or the delay is over. */
 void draco_edit_resume(struct draco_edit *edit);
 void draco_edit_save(struct draco_edit *edit, bool with_event);

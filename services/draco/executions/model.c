@@ -83,7 +83,7 @@ static int admit(struct draco_edit *x, const struct draco_id *id, unsigned what)
 
 static void start(struct draco_edit *x)
 {
-    x->e.delayed = x->e.start_ms > x->totals.time_ms;
+    x->e.delayed = x->e.start_ms > (x->change->time_in_doubt ? 0 : x->totals.time_ms);
     x->e.resume_ms = x->e.delayed ? x->e.start_ms : 0;
     x->e.start_ms = 0;
     draco_edit_move(x, x->e.policy.direct ? DRACO_DIRECT : DRACO_QUEUED, no_message);

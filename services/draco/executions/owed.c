@@ -1,5 +1,7 @@
 #include "draco/executions/owed.h"
 
+#include "base/bytes.h"
+
 enum { TIME_LEN = 8 };
 
 static struct chassis_view index_key(struct replica_key *key, const uint8_t *rest, size_t len)
@@ -29,6 +31,21 @@ void draco_owed_remove(struct draco_edit *x, struct chassis_view row)
     if (x->change->version >= DRACO_VERSION_5) {
         x->totals.hooks_indexed -= replica_change_del(
             x->change, &draco_times, index_key(&key, row.data + TIME_LEN, row.len - TIME_LEN));
+    }
+}
+
+void draco_owed_correct(struct draco_edit *x)
+{
+    uint64_t now_ms = x->totals.time_ms;
+    struct replica_key from, row, key;
+    draco_timer_key(&from, now_ms + draco_pause_ms(UINT8_MAX) + 1, chassis_view_str(""));
+    while (replica_change_seek(x->change, &draco_hooks, replica_key_view(&from), &row)) {
+        struct chassis_view rest = chassis_view(row.data + TIME_LEN, row.len - TIME_LEN);
+        struct draco_hook hook;
+        replica_change_get(x->change, &draco_hooks, replica_key_view(&row), true, &hook);
+        hook.until_ms -= chassis_get_be64(row.data) - now_ms;
+        draco_owed_remove(x, replica_key_view(&row));
+        draco_owed_add(x, draco_timer_key(&key, now_ms, rest), &hook);
     }
 }
 

@@ -12,6 +12,8 @@
 void draco_owed_add(struct draco_edit *edit, struct chassis_view row,
                     const struct draco_hook *hook);
 void draco_owed_remove(struct draco_edit *edit, struct chassis_view row);
+/* The time was corrected: rows for a time beyond the longest pause are due now. */
+void draco_owed_correct(struct draco_edit *edit);
 /* Whether the open execution has such a row. */
 bool draco_owed_any(struct draco_edit *edit);
 

@@ -208,7 +208,7 @@ RECORD_DEFINE(draco_original, 155, "idempotency key", DRACO_ORIGINAL);
 RECORD_DEFINE(draco_event, 156, "event", DRACO_EVENT);
 
 #define DRACO_TOTALS(FIELD, RECORD, LIST, LOCAL)                                                   \
-    FIELD(time_ms, U64, 1, 0) /* never goes back */                                                \
+    FIELD(time_ms, U64, 1, 0) /* see times.h */                                                    \
     FIELD(epoch, U64, 1, 0)   /* counts leaders */                                                 \
     FIELD(cluster_id, BYTES, 1, 0)                                                                 \
     FIELD(first_seen_ms, U64, 1, 0) /* of that id */                                               \

@@ -250,12 +250,43 @@ static int apply_change(struct replica_change *change, const void *command)
     return 0;
 }
 
+/* After a time that was ahead, a schedule that ran then keeps its next time, so that it repeats none.
+ * After an unset clock, no time was missed. */
+static void correct(struct draco_edit *x, struct draco_schedule *s, uint64_t before_ms)
+{
+    uint64_t now_ms = x->totals.time_ms, ms = next_ms(x, &s->plan.when);
+    bool went_back = before_ms > now_ms;
+    if (s->next_ms == 0 || (went_back && s->next_ms <= ms)) {
+        return;
+    }
+    if (went_back && s->last_ms > now_ms) {
+        s->last_error = chassis_view_str("it ran while the clock was ahead, and repeats none of "
+                                         "those times: pause and resume it to go on at once");
+    } else {
+        set_next(x->change, s, ms);
+    }
+    save(x->change, s);
+}
+
+void draco_schedules_correct(struct draco_edit *x, uint64_t before_ms)
+{
+    struct replica_key key = {0}, from = {0};
+    while (replica_change_seek(x->change, &draco_schedules, replica_key_view(&from), &key)) {
+        struct draco_schedule s;
+        replica_change_get(x->change, &draco_schedules, replica_key_view(&key), true, &s);
+        correct(x, &s, before_ms);
+        from = key;
+        replica_key_append(&from, "", 1);
+    }
+}
+
 /* --- runs --- */
 
 static int check_due(const struct draco_edit *x, const struct draco_schedule *s, uint64_t serial,
                      struct chassis_error *err)
 {
-    return s->serial == serial && s->next_ms != 0 && s->next_ms <= x->totals.time_ms
+    return s->serial == serial && !x->change->time_in_doubt && s->next_ms != 0 &&
+                   s->next_ms <= x->totals.time_ms
                ? 0
                : chassis_error_set(err, CHASSIS_ABORTED, "the schedule has changed or is not due");
 }

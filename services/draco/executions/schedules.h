@@ -108,6 +108,9 @@ uint64_t draco_schedule_overdue(const struct draco_schedule *schedule, uint64_t 
 void draco_schedule_note_active(struct draco_edit *edit, struct chassis_view tenant,
                                 struct chassis_view name, struct chassis_view key, bool active);
 
+/* The time was corrected from `before_ms`. */
+void draco_schedules_correct(struct draco_edit *edit, uint64_t before_ms);
+
 /* For a create command that names a schedule: before its first write, and after its last. */
 struct draco_target;
 int draco_schedule_check_run(struct draco_edit *edit, const struct draco_create *command,

@@ -5,6 +5,7 @@
 #include "draco/executions/model.h"
 #include "draco/executions/owed.h"
 #include "draco/executions/stopping.h"
+#include "draco/executions/times.h"
 #include "draco/executions/usage.h"
 
 enum { TICK_BYTES = 4 << 20 }; /* of rows that one tick reads */
@@ -94,9 +95,14 @@ static void time_out(struct draco_edit *x)
 static bool run_timer(struct draco_edit *x)
 {
     struct replica_key timer;
-    if (!replica_change_seek(x->change, &draco_timers, chassis_view(NULL, 0), &timer) ||
-        chassis_get_be64(timer.data) > x->totals.time_ms) {
+    struct chassis_error err;
+    int r = draco_read_due_timer(x->change->txn, x->totals.time_ms, x->change->time_in_doubt,
+                                 &timer, &err);
+    if (r == CHASSIS_NOT_FOUND) {
         return false;
+    }
+    if (r != 0) {
+        replica_change_damaged("%s", err.text);
     }
     if (!draco_edit_open(x, chassis_view(timer.data + 8, DRACO_KEY_LEN))) {
         draco_edit_tidy(x, replica_key_view(&timer));
@@ -160,7 +166,10 @@ static int apply_tick(struct replica_change *change, const void *command)
     struct draco_edit x;
     uint64_t bytes = 0;
     draco_edit_begin(&x, change);
-    x.totals.time_ms = c->time_ms > x.totals.time_ms ? c->time_ms : x.totals.time_ms;
+    if (c->time_ms > x.totals.time_ms &&
+        !(change->time_returns && draco_time_was_wrong(c->time_ms, x.totals.time_ms))) {
+        x.totals.time_ms = c->time_ms;
+    }
     compact(change, c->compact);
     for (size_t i = 0; c->epoch == x.totals.epoch && i < c->silent.n && has_room(&x, &bytes); i++) {
         end_silent(&x, &silent[i]);

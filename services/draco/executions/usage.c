@@ -176,6 +176,33 @@ void draco_usage_stopping(struct draco_edit *x, struct chassis_view extension,
     count_stopping(x, DRACO_OF_TENANT, tenant, in);
 }
 
+void draco_usage_shift(struct draco_edit *x)
+{
+    struct replica_key key;
+    if (x->e.stage == DRACO_STAGE_QUEUED) {
+        replica_change_del(x->change, &draco_times, queued_key(&key, x));
+        x->e.queued_ms = x->e.since_ms;
+        replica_change_put(x->change, &draco_times, queued_key(&key, x), &nothing);
+    }
+}
+
+void draco_usage_correct(struct draco_edit *x)
+{
+    uint64_t now_ms = x->totals.time_ms;
+    struct replica_key key = {0}, from = {0};
+    while (replica_change_seek(x->change, &draco_scope_usage, replica_key_view(&from), &key)) {
+        struct draco_usage u;
+        replica_change_get(x->change, &draco_scope_usage, replica_key_view(&key), true, &u);
+        if (u.quota.end_ms > now_ms + UINT64_C(1000) * u.quota.period_s) {
+            u.quota = (struct draco_period){0};
+        }
+        u.window = draco_window_until(u.window, now_ms + UINT64_C(1000) * u.window_s);
+        replica_change_put(x->change, &draco_scope_usage, replica_key_view(&key), &u);
+        from = key;
+        replica_key_append(&from, "", 1);
+    }
+}
+
 void draco_usage_tick(struct draco_edit *x)
 {
     const struct chassis_view prefix = chassis_view(&(uint8_t){DRACO_TIME_PERIOD}, 1);

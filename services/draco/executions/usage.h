@@ -19,5 +19,9 @@ void draco_usage_tick(struct draco_edit *edit);
 /* Counts an attempt that is being stopped in or out. */
 void draco_usage_stopping(struct draco_edit *edit, struct chassis_view extension,
                           struct chassis_view tenant, bool in);
+/* The open execution has another `since_ms`. */
+void draco_usage_shift(struct draco_edit *edit);
+/* The time was corrected: forgets what was counted for later times. */
+void draco_usage_correct(struct draco_edit *edit);
 
 #endif

@@ -15,6 +15,15 @@ uint32_t draco_window_count(struct chassis_view stored, uint64_t now_ms)
     return n;
 }
 
+struct chassis_view draco_window_until(struct chassis_view stored, uint64_t end_ms)
+{
+    size_t len = 0;
+    while (len + ENTRY <= stored.len && chassis_get_be64(stored.data + len) <= end_ms) {
+        len += ENTRY;
+    }
+    return chassis_view(stored.data, len);
+}
+
 void draco_window_init(struct draco_window *w, struct chassis_view stored, uint32_t period_s,
                        uint64_t now_ms)
 {

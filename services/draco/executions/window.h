@@ -27,5 +27,7 @@ void draco_window_init(struct draco_window *window, struct chassis_view stored, 
 uint64_t draco_window_add(struct draco_window *window);
 /* Takes back the start of that time. False if it does not count anyway. */
 bool draco_window_take_back(struct draco_window *window, uint64_t start_ms);
+/* Without the entries that count beyond `end_ms`. */
+struct chassis_view draco_window_until(struct chassis_view stored, uint64_t end_ms);
 
 #endif

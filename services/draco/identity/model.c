@@ -54,7 +54,7 @@ static int apply_token(struct replica_change *change, const void *command)
         token.created_ns = change->time_ns;
         replica_change_put(change, &draco_tokens, token.id, &token);
     }
-    for (size_t i = 0; room && i < n; i++) {
+    for (size_t i = 0; room && !change->time_in_doubt && i < n; i++) {
         if (is_over(&all[i], change->time_ns)) {
             replica_change_del(change, &draco_tokens, all[i].id);
         }

@@ -1,6 +1,8 @@
 #include "draco/node/leader.h"
 
 #include "base/bytes.h"
+#include "consensus/clocks.h"
+#include "draco/executions/times.h"
 
 enum {
     PERIOD_MS = 200,
@@ -20,10 +22,21 @@ static uint64_t now_ms(struct draco_leader *l)
     return l->awake_ms;
 }
 
+static uint64_t cluster_ms(const struct draco_leader *l)
+{
+    return (uint64_t)chassis_consensus_time_ns(l->replica->consensus) / CHASSIS_NS_PER_MS;
+}
+
 uint64_t draco_leader_time_ms(const struct draco_leader *l, const struct draco_totals *totals)
 {
-    int64_t wall_ms = chassis_wall_ns(l->clock) / (int64_t)CHASSIS_NS_PER_MS;
-    return wall_ms > (int64_t)totals->time_ms ? (uint64_t)wall_ms : totals->time_ms;
+    uint64_t time_ms = cluster_ms(l);
+    return time_ms > totals->time_ms ? time_ms : totals->time_ms;
+}
+
+bool draco_leader_in_doubt(const struct draco_leader *l)
+{
+    struct chassis_time time = chassis_consensus_time(l->replica->consensus);
+    return chassis_time_in_doubt(&time);
 }
 
 static void rest(struct draco_leader *l, uint64_t ms)
@@ -44,7 +57,8 @@ struct plan {
     uint64_t rest_ms;
 };
 
-/* Old rows go in batches: when a tick is full, or when the oldest is twice as old as needed. */
+/* Old rows go in batches: when a tick is full, or when the oldest is twice as old as needed.
+ * A row from a time that was ahead counts as old. */
 static int plan_compaction(struct chassis_txn *txn, struct plan *p, uint64_t time_ms,
                            struct chassis_error *err)
 {
@@ -61,26 +75,31 @@ static int plan_compaction(struct chassis_txn *txn, struct plan *p, uint64_t tim
             break;
         }
         uint64_t revision = replica_position_of(s.key).revision;
-        bool old = revision <= replica->retain && event.now.updated_ms + keep_ms <= time_ms;
+        uint64_t age_ms = event.now.updated_ms > time_ms ? event.now.updated_ms - time_ms
+                                                         : time_ms - event.now.updated_ms;
+        bool old = revision <= replica->retain && age_ms >= keep_ms;
         if (!old && p->totals.events - event.number < DRACO_EVENTS_MAX) {
             break;
         }
         p->tick.compact = revision;
-        p->due = p->due || n == DRACO_TICK_ROWS ||
-                 (old && event.now.updated_ms + 2 * keep_ms <= time_ms);
+        p->due = p->due || n == DRACO_TICK_ROWS || (old && age_ms >= 2 * keep_ms);
     }
     return replica_scan_end(&s, r, err);
 }
 
-/* Time never goes back. While it is ahead of the clock, ticks move it on at half speed.
- * So pauses and deadlines still end, and the clock catches up. */
+/* A tick corrects a stored time that was wrong. Beside earlier builds it cannot, but moves that time
+ * on at half speed. So pauses and deadlines still end, and the true time catches up. */
 static void plan_advance(struct plan *p)
 {
     struct draco_leader *l = p->leader;
-    int64_t wall_ms = chassis_wall_ns(l->clock) / (int64_t)CHASSIS_NS_PER_MS;
-    if (wall_ms + ADVANCE_MS < (int64_t)p->totals.time_ms && now_ms(l) >= l->advance_ms) {
+    uint64_t time_ms = cluster_ms(l);
+    if (now_ms(l) < l->advance_ms) {
+        return;
+    }
+    bool ahead = time_ms + ADVANCE_MS < p->totals.time_ms;
+    if (ahead || draco_time_was_wrong(p->totals.time_ms, time_ms)) {
         l->advance_ms = now_ms(l) + ADVANCE_MS;
-        p->tick.time_ms = p->totals.time_ms + ADVANCE_MS / 2;
+        p->tick.time_ms = ahead ? p->totals.time_ms + ADVANCE_MS / 2 : 0;
         p->due = true;
     }
 }
@@ -121,9 +140,10 @@ static int plan(struct chassis_txn *txn, void *data, struct chassis_error *err)
                           : now_ms(l) + PERIOD_MS / 2 + leases / LEASES_PER_MS;
     }
     uint64_t time_ms = draco_leader_time_ms(l, &p->totals);
-    struct replica_scan s = replica_scan_begin(txn, &draco_timers, chassis_view(NULL, 0));
-    p->due = p->tick.silent.n != 0 || (s.more && chassis_get_be64(s.key.data) <= time_ms);
-    r = replica_scan_end(&s, r, err);
+    struct replica_key timer;
+    r = r == 0 ? draco_read_due_timer(txn, time_ms, draco_leader_in_doubt(l), &timer, err) : r;
+    p->due = p->tick.silent.n != 0 || r == 0;
+    r = r == CHASSIS_NOT_FOUND ? 0 : r;
     r = r == 0 ? plan_usage(txn, p, time_ms, err) : r;
     plan_advance(p);
     return r == 0 ? plan_compaction(txn, p, time_ms, err) : r;
@@ -197,9 +217,9 @@ static void on_timer(struct chassis_timer *timer)
     look(chassis_container_of(timer, struct draco_leader, timer), false);
 }
 
-void draco_leader_init(struct draco_leader *l, struct replica *replica, struct chassis_clock *clock)
+void draco_leader_init(struct draco_leader *l, struct replica *replica)
 {
-    *l = (struct draco_leader){.replica = replica, .clock = clock, .timer.run = on_timer};
+    *l = (struct draco_leader){.replica = replica, .timer.run = on_timer};
     draco_heartbeats_init(&l->heartbeats);
 }
 

@@ -12,21 +12,19 @@
 
 struct draco_leader {
     struct replica *replica;
-    struct chassis_clock *clock;
     struct draco_heartbeats heartbeats;
     bool leading, busy;
     uint64_t awake_ms;   /* the clock of leases */
     uint64_t read_ms;    /* monotonic time when that was read */
     uint64_t barrier_ms; /* when the barrier began */
     uint64_t sweep_ms;   /* when leases are looked at next */
-    uint64_t advance_ms; /* when a time that is ahead of the clock is moved on next */
+    uint64_t advance_ms; /* when a time that is ahead of the cluster's is moved on next */
     struct chassis_timer timer;
     struct chassis_read barrier;
     struct chassis_proposal proposal;
 };
 
-void draco_leader_init(struct draco_leader *leader, struct replica *replica,
-                       struct chassis_clock *clock);
+void draco_leader_init(struct draco_leader *leader, struct replica *replica);
 /* With false it also frees its memory. */
 void draco_leader_set(struct draco_leader *leader, bool leading);
 /* Answers a draco_beat or a draco_roster. */
@@ -38,5 +36,7 @@ uint64_t draco_leader_time_ms(const struct draco_leader *leader, const struct dr
 void draco_leader_ask(struct replica *replica, struct chassis_ask *ask,
                       const struct record_layout *layout, const void *question,
                       void (*done)(struct chassis_ask *ask));
+/* Whether that time would be in doubt. */
+bool draco_leader_in_doubt(const struct draco_leader *leader);
 
 #endif

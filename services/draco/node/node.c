@@ -115,7 +115,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     d->events_behind =
         chassis_gauge("draco_events_behind", "Events not yet published; on the leader.", NULL, 0);
     draco_index_init(&d->taker_groups);
-    draco_leader_init(&d->leader, &d->replica, chassis_clock_posix());
+    draco_leader_init(&d->leader, &d->replica);
     draco_changes_init(&d->changes, &d->replica);
     return options.public_url != NULL && options.public_url[0] != '\0'
                ? set_public_url(d, options.public_url, err)

@@ -114,7 +114,9 @@ static int read_due(struct chassis_txn *txn, void *data, struct chassis_error *e
     if (r != 0) {
         return chassis_error_set(err, r, "%s", why.text);
     }
-    uint64_t clock_ms = (uint64_t)chassis_wall_ns(chassis_clock_posix()) / CHASSIS_NS_PER_MS;
+    uint64_t clock_ms =
+        (uint64_t)chassis_consensus_time_ns(chassis_consensus(draco_objects.chassis)) /
+        CHASSIS_NS_PER_MS;
     b->began_ms = clock_ms > totals.time_ms ? clock_ms : totals.time_ms;
     return draco_read_due_removals(txn, chassis_view_str(b->store->name), b->began_ms, &b->io.arena,
                                    b->due, &b->n, err);

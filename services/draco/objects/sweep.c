@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "consensus/clocks.h"
 #include "draco/objects/keeper.h"
 #include "os/os.h"
 #include "replica/store.h"
@@ -45,8 +46,9 @@ static int read_grace(struct chassis_txn *txn, void *data, struct chassis_error 
     bool seen = chassis_view_eq(totals.cluster_id,
                                 chassis_view(status.cluster_id, sizeof status.cluster_id));
     int64_t seen_ns = seen ? (int64_t)(totals.first_seen_ms * CHASSIS_NS_PER_MS) : 0;
-    s->in_grace = seen_ns == 0 || chassis_wall_ns(chassis_clock_posix()) - seen_ns <
-                                      (int64_t)(draco_objects.restore_grace_ms * CHASSIS_NS_PER_MS);
+    int64_t now_ns = chassis_consensus_time(chassis_consensus(draco_objects.chassis)).settled_ns;
+    s->in_grace = seen_ns == 0 ||
+                  now_ns - seen_ns < (int64_t)(draco_objects.restore_grace_ms * CHASSIS_NS_PER_MS);
     return rc;
 }
 

@@ -232,7 +232,8 @@ static void listed(struct draco_op *op)
 {
     const struct draco_roster *roster = ((struct question *)op->state)->answer;
     const struct draco_seen *seen = roster->agents.items;
-    uint64_t now_ms = (uint64_t)chassis_wall_ns(op->draco->leader.clock) / CHASSIS_NS_PER_MS;
+    uint64_t now_ms =
+        (uint64_t)chassis_consensus_time_ns(op->draco->replica.consensus) / CHASSIS_NS_PER_MS;
     EXT(ListAgentsResponse) m = EXT_INIT(LIST_AGENTS_RESPONSE);
     m.n_agents = roster->agents.n;
     m.agents = chassis_arena_alloc(op->arena, (m.n_agents + 1) * sizeof(void *));

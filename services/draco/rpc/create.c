@@ -41,7 +41,7 @@ static void propose(struct draco_op *op)
 {
     const struct create *c = op->state;
     const EXT(Request) *m = c->request;
-    draco_key_new(chassis_wall_ns(op->draco->leader.clock), op->id.key);
+    draco_key_new(chassis_consensus_time_ns(op->draco->replica.consensus), op->id.key);
     op->request = (struct draco_request){
         .node = chassis_view_str(draco_objects_node()),
         .idempotency_key = m->idempotency_key[0] != '\0' ? chassis_view_str(m->idempotency_key)

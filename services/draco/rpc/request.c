@@ -42,7 +42,8 @@ bool draco_request_take_start(struct draco_op *op, const EXT(Request) *m,
     if (!take_period(op, "delay", m->delay, &request->delay_s)) {
         return false;
     }
-    int64_t now_s = chassis_wall_ns(op->draco->leader.clock) / (int64_t)CHASSIS_NS_PER_S;
+    int64_t now_s =
+        chassis_consensus_time_ns(op->draco->replica.consensus) / (int64_t)CHASSIS_NS_PER_S;
     const char *mistake =
         at != NULL && request->delay_s != 0                ? "give 'delay' or 'start_at', not both"
         : at != NULL && (at->seconds < 0 || at->nanos < 0) ? "'start_at' must not be before 1970"

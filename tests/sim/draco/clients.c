@@ -314,6 +314,7 @@ int main(int argc, char **argv)
         {"starting before the first heartbeat", .workload = START_UNCONFIRMED},
         {"dropping events that are not published", .workload = COMPACT_UNPUBLISHED},
         {"acknowledging before the sync", .consensus = CHASSIS_INJECTED_ACK_BEFORE_SYNC},
+        {"a leader takes its own clock", .consensus = CHASSIS_INJECTED_OWN_CLOCK},
     };
     static const struct sim_program program = {
         "draco", world_new, world_free, injected, sizeof injected / sizeof *injected, summary};

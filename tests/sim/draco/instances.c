@@ -108,7 +108,7 @@ static void started(struct sim_workload *w, const struct sim_replica *replica)
 {
     struct instance *in = INSTANCE(replica->machine, machine);
     in->world->instances[in->node] = in;
-    draco_leader_init(&in->leader, &in->replica, replica->clock);
+    draco_leader_init(&in->leader, &in->replica);
     replica_start(&in->replica, replica->consensus, replica->loop);
 }
 

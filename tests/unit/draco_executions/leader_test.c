@@ -30,7 +30,7 @@ static void a_leader_that_is_deposed_begins_no_epoch(void **state)
                                      .executor = chassis_sim_executor(host, "loop", 0),
                                      .machine = &machine,
                                      .deposed = true};
-    draco_leader_init(&leader, &replica, chassis_sim_clock(host));
+    draco_leader_init(&leader, &replica);
     chassis_sim_call(node.executor, lead, &node);
     (void)chassis_sim_run(sim, CHASSIS_NS_PER_S, NULL, NULL);
     assert_true(node.proposals != 0);

@@ -107,7 +107,9 @@ int rig_apply_bytes(struct chassis_view command)
 {
     struct chassis_entry entry = {.time_ns = (int64_t)(rig.now_ms * CHASSIS_NS_PER_MS),
                                   .command = command,
-                                  .version = rig.version};
+                                  .version = rig.version,
+                                  .level = rig.level,
+                                  .time_in_doubt = rig.in_doubt};
     chassis_buf_clear(&rig.result);
     int r = replica_apply(&draco_schema, rig.txn, &entry, &rig.result);
     CHASSIS_ASSERT(r != CHASSIS_INTERNAL); /* refused after a write */

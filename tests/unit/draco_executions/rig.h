@@ -48,6 +48,8 @@ extern struct rig {
     uint64_t now_ms, epoch;
     uint32_t created;
     uint32_t version; /* of the cluster; at first 2 */
+    uint32_t level;
+    bool in_doubt;
 } rig;
 
 int rig_open_at(uint64_t now_ms, uint32_t version);
