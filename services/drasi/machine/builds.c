@@ -232,11 +232,11 @@ static void add_replacement(struct drs_machine *m, const struct drs_part *of)
     "forgotten earlier values: raise stepsMax of the container if that repeats"
 
 /* A bootstrap takes a few nodes at a time, so it may manage what one change set could not. */
-static void rebuild(struct drs_machine *m, struct drs_part *build)
+static void rebuild(struct drs_machine *m, struct drs_part *build, const char *warning)
 {
     struct drs_stored_part old = build->stored;
     set_state(m, build, DRS_STATE_BOOTSTRAPPING, NULL);
-    set_warning(m, build, REBUILDING);
+    set_warning(m, build, warning);
     add_replacement(m, build); /* first, so that the indexes and pipelines stay */
     struct drs_part *fresh = build->twin;
     for (struct drs_part *p = m->parts; p != NULL; p = p->next) {
@@ -256,12 +256,46 @@ static bool remembers(const struct drs_query *query)
     return false;
 }
 
+static bool reads_clock(const struct drs_query *query)
+{
+    for (const struct drs_clause *c = query->clauses; c < query->clauses + query->clause_count;
+         c++) {
+        for (size_t i = 0; c->kind == DRS_CLAUSE_REMEMBER && i < c->call_count; i++) {
+            enum drs_history_kind kind = c->calls[i].kind;
+            if (kind != DRS_PREVIOUS_VALUE && kind != DRS_PREVIOUS_DISTINCT_VALUE &&
+                kind != DRS_TRANSACTION_TIME) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+#define CORRECTING "the clock was ahead, so the query is built anew: its rows are stale until then"
+#define CORRECTED                                                                                  \
+    "the clock was ahead and the query was built anew, so its functions of history have "          \
+    "forgotten "                                                                                   \
+    "earlier values"
+
+void drs_build_correct_time(struct drs_machine *m, struct drs_part *build)
+{
+    const struct drs_stored_part *s = &build->stored;
+    if (s->type == DRS_PART_BUILD && s->phase == DRS_PHASE_READY && build->twin == NULL &&
+        reads_clock(build->plan->query)) {
+        rebuild(m, build, CORRECTING);
+    }
+}
+
 /* The warning of a rebuild stays until the next upgrade, if history was lost. */
 static void end_warning(struct drs_machine *m, const struct drs_part *build)
 {
     struct drs_resource query;
-    bool rebuilt = drs_stored_resource(m, DRS_KIND_QUERY, build->stored.name, &query) &&
-                   chassis_view_is(query.warnings, REBUILDING);
+    bool found = drs_stored_resource(m, DRS_KIND_QUERY, build->stored.name, &query);
+    if (found && chassis_view_is(query.warnings, CORRECTING)) {
+        set_warning(m, build, CORRECTED);
+        return;
+    }
+    bool rebuilt = found && chassis_view_is(query.warnings, REBUILDING);
     set_warning(m, build, rebuilt && remembers(build->plan->query) ? FORGOTTEN : "");
 }
 
@@ -301,7 +335,7 @@ static void run_through(struct drs_machine *m, struct drs_part *build, struct dr
     } else if (several && costly) {
         restart(m, build, run->mark + 1);
     } else if (costly && !run->walking && drs_can_hold(m) && !is_successor(build)) {
-        rebuild(m, build);
+        rebuild(m, build, REBUILDING);
     } else if (!drs_run_ok(run)) {
         drs_build_fail(m, build, drs_budget_failure(m, &run->eval));
     }

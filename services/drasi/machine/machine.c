@@ -9,7 +9,8 @@ static struct drs_machine *begin(struct replica_change *change)
     m->change = m->graph.change = change;
     m->meta = (struct drs_meta){0};
     replica_change_get(change, &drs_table_meta, chassis_view_str(DRS_META_KEY), false, &m->meta);
-    m->wall_ms = drs_later(m->meta.clock_ms, change->time_ns / (int64_t)CHASSIS_NS_PER_MS);
+    m->wall_ms = drs_clock_at(m->meta.clock_ms, change->time_ns / (int64_t)CHASSIS_NS_PER_MS,
+                              change->time_in_doubt);
     m->agenda_stale = false;
     m->steps = 0;
     change->stored_bytes = &m->meta.stored_bytes;

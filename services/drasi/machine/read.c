@@ -63,6 +63,7 @@ int drs_read_agenda(struct chassis_txn *txn, struct drs_agenda *ret_agenda,
         *ret_agenda = (struct drs_agenda){
             .walks = meta.walks,
             .walk = {.frees = meta.frees},
+            .clock_ms = meta.clock_ms,
             .tick_ms = meta.sample_events != 0 ? meta.clock_ms : tick_ms,
             .tick = {meta.sample_events, meta.sample_checksum, meta.store_size},
             .resources = meta.resources,

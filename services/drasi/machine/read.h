@@ -21,13 +21,18 @@ const char *drs_state_text(enum drs_state state);
 struct drs_agenda {
     bool walks; /* propose `walk` now */
     struct drs_walk walk;
-    int64_t tick_ms; /* propose `tick` when the wall clock is here; INT64_MAX: never */
+    int64_t clock_ms; /* the engine's */
+    int64_t tick_ms;  /* propose `tick` when that clock would come here; INT64_MAX: never */
     struct drs_tick tick;
     uint64_t resources; /* rises when a resource or its state changes */
     uint64_t events;    /* of all queries so far */
     uint64_t timers;    /* that wait */
     uint32_t engine; /* propose `tick` if the cluster version is higher: it upgrades the queries */
 };
+/* Where a command of `time_ms` moves the engine's clock. */
+int64_t drs_clock_at(int64_t clock_ms, int64_t time_ms, bool in_doubt);
+/* Whether a tick of `time_ms` sets the engine's clock back, if all nodes know how. */
+bool drs_clock_is_ahead(int64_t clock_ms, int64_t time_ms, bool in_doubt);
 int drs_read_agenda(struct chassis_txn *txn, struct drs_agenda *ret_agenda,
                     struct chassis_error *err);
 

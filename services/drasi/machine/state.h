@@ -130,6 +130,8 @@ void drs_selection_forget(struct drs_machine *m);
 /* builds.c */
 /* Sends held rows as one event, unless they are very many. */
 void drs_build_release(struct drs_machine *m, struct drs_part *build, size_t limit);
+/* The clock was set back: builds the query anew if it reads the clock or has timers. */
+void drs_build_correct_time(struct drs_machine *m, struct drs_part *build);
 /* Upgrades the query if it runs with an older engine than the cluster's. */
 void drs_build_renew(struct drs_machine *m, struct drs_part *build);
 void drs_builds_run(struct drs_machine *m);

@@ -1,5 +1,7 @@
 /* The engine's clock, its timers, and the command `tick`. */
+#include "drasi/machine/read.h"
 #include "drasi/machine/state.h"
+#include "os/timekeeper.h"
 
 enum { COMMAND_TIMERS = 10000, SET_TIMERS = 1000 };
 
@@ -75,6 +77,33 @@ static size_t run_moment(struct drs_machine *m, int64_t moment_ms, size_t most)
     return n;
 }
 
+/* A timer cannot be taken back, so the clock waits before a jump that is in doubt. */
+int64_t drs_clock_at(int64_t clock_ms, int64_t time_ms, bool in_doubt)
+{
+    bool jumps = time_ms - clock_ms > CHASSIS_TIME_JUMP_NS / (int64_t)CHASSIS_NS_PER_MS;
+    return in_doubt && jumps && clock_ms != 0 ? clock_ms : drs_later(clock_ms, time_ms);
+}
+
+bool drs_clock_is_ahead(int64_t clock_ms, int64_t time_ms, bool in_doubt)
+{
+    return !in_doubt && clock_ms - time_ms > CHASSIS_TIME_AGREE_NS / (int64_t)CHASSIS_NS_PER_MS;
+}
+
+/* Rows and timers that depend on the clock are wrong if it was ahead. */
+static void correct_clock(struct drs_machine *m)
+{
+    const struct replica_change *change = m->change;
+    int64_t time_ms = change->time_ns / (int64_t)CHASSIS_NS_PER_MS;
+    if (!change->time_returns ||
+        !drs_clock_is_ahead(m->meta.clock_ms, time_ms, change->time_in_doubt)) {
+        return;
+    }
+    m->meta.clock_ms = m->wall_ms = m->time_ms = time_ms;
+    for (struct drs_part *p = m->parts; p != NULL; p = p->next) {
+        drs_build_correct_time(m, p);
+    }
+}
+
 void drs_clock_advance(struct drs_machine *m)
 {
     size_t left = COMMAND_TIMERS;
@@ -100,6 +129,7 @@ int drs_do_tick(struct drs_machine *m, const struct drs_tick *command)
         meta->compared_events = command->events;
         meta->sample_events = meta->sample_checksum = 0;
     }
+    correct_clock(m);
     drs_clock_advance(m);
     return 0;
 }

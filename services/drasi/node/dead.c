@@ -61,7 +61,7 @@ static void add(struct drs_dead_batch *batch, const char *source,
 void drs_dead_take(void *node, const struct drs_dead_change *change)
 {
     struct drs_dead *dead = &((struct drs_node *)node)->dead;
-    if (!atomic_load(&dead->leads) || change->time_ms < drs_wall_ms() - AGE_MAX_MS) {
+    if (!atomic_load(&dead->leads) || change->time_ms < drs_node_time_ms(node) - AGE_MAX_MS) {
         return;
     }
     struct chassis_arena scratch;

@@ -2,6 +2,8 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "consensus/clocks.h"
+#include "consensus/version.h"
 #include "drasi/node/node.h"
 
 enum { RETRY_MS = 250, SLEEP_MAX_MS = 2000 };
@@ -42,13 +44,27 @@ static void propose(struct drs_duty *duty, const struct record_layout *layout, c
     replica_propose(replica->consensus, &duty->proposal, layout, command, replica->loop, duty_done);
 }
 
+/* Whether a tick would set the engine's clock back. */
+static bool must_correct(struct drs_node *node, int64_t time_ms, bool in_doubt)
+{
+    struct chassis_consensus_status status;
+    if (!drs_clock_is_ahead(node->agenda.clock_ms, time_ms, in_doubt)) {
+        return false;
+    }
+    chassis_consensus_status(node->replica.consensus, &status);
+    return status.level >= VERSION_LEVEL_TIME;
+}
+
 void drs_leader_step(struct drs_node *node)
 {
     const struct drs_agenda *agenda = &node->agenda;
-    int64_t now_ms = drs_wall_ms();
     if (!node->replica.leader) {
         return;
     }
+    struct chassis_time time = chassis_consensus_time(node->replica.consensus);
+    bool in_doubt = chassis_time_in_doubt(&time);
+    int64_t time_ms = drs_node_time_ms(node);
+    int64_t now_ms = drs_clock_at(agenda->clock_ms, time_ms, in_doubt);
     if (node->store_size == 0) { /* consensus does not tell it at the start */
         struct chassis_consensus_status status;
         chassis_consensus_status(node->replica.consensus, &status);
@@ -56,10 +72,11 @@ void drs_leader_step(struct drs_node *node)
     }
     bool upgraded = agenda->engine < chassis_consensus_version(node->replica.consensus);
     if (!node->tick.busy &&
-        (upgraded || agenda->tick_ms <= now_ms || agenda->tick.store_size != node->store_size)) {
+        (upgraded || agenda->tick_ms <= now_ms || must_correct(node, time_ms, in_doubt) ||
+         agenda->tick.store_size != node->store_size)) {
         struct drs_tick tick = {agenda->tick.events, agenda->tick.checksum, node->store_size};
         propose(&node->tick, &drs_tick_layout, &tick);
-    } else if (!node->tick.busy && agenda->tick_ms - now_ms < SLEEP_MAX_MS) {
+    } else if (!node->tick.busy && time_ms == now_ms && agenda->tick_ms - now_ms < SLEEP_MAX_MS) {
         look_after(&node->tick, agenda->tick_ms - now_ms);
     }
     if (!node->walk.busy && agenda->walks) {

@@ -19,6 +19,11 @@ int64_t drs_wall_ms(void)
     return chassis_wall_ns(chassis_clock_posix()) / (int64_t)CHASSIS_NS_PER_MS;
 }
 
+int64_t drs_node_time_ms(struct drs_node *node)
+{
+    return chassis_consensus_time_ns(node->replica.consensus) / (int64_t)CHASSIS_NS_PER_MS;
+}
+
 /* ---- work on other threads ---- */
 
 void drs_node_work_done(struct drs_node *node)
@@ -167,7 +172,7 @@ static void every_second(struct chassis_timer *timer)
         node->upkeep_busy = true;
         drs_node_work(node, &node->upkeep);
     }
-    drs_node_wake(node); /* the wall clock may have jumped */
+    drs_node_wake(node); /* the time may have been corrected */
     chassis_post_after(node->replica.loop, timer, CHASSIS_NS_PER_S);
 }
 

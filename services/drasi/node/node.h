@@ -115,6 +115,8 @@ static inline struct drs_node *drs_node_of(struct replica *replica)
     return chassis_container_of(replica, struct drs_node, replica);
 }
 int64_t drs_wall_ms(void);
+/* The time that a command would have now. */
+int64_t drs_node_time_ms(struct drs_node *node);
 /* Have the loop look at the store. */
 void drs_node_wake(struct drs_node *node);
 

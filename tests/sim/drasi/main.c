@@ -289,8 +289,10 @@ int main(int argc, char **argv)
         {"all nodes miscount matches", .workload = DRS_INJECTED_MATCH},
         {"one node's index ignores old values",
          .workload = ON_ONE_NODE | DRS_INJECTED_INDEX_BEFORE},
+        {"a leader takes its own clock", .consensus = CHASSIS_INJECTED_OWN_CLOCK},
     };
-    static const struct sim_program program = {"drasi", workload_new, workload_free, injected,
-                                               3,       summary};
+    static const struct sim_program program = {
+        "drasi", workload_new, workload_free, injected, sizeof injected / sizeof *injected,
+        summary};
     return sim_program_main(&program, argc, argv);
 }

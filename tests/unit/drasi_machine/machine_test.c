@@ -1,4 +1,5 @@
 /* Resources, positions, loads, long tasks and limits. */
+#include "consensus/version.h"
 #include "drasi/indexes/tables.h"
 #include "script.h"
 
@@ -292,6 +293,46 @@ static void no_change_overtakes_a_timer(void **state)
     assert_int_equal(rig_agenda(&rig).tick_ms, due_ms + 60000);
 }
 
+static void tick(void)
+{
+    assert_int_equal(rig_command(&rig, &drs_tick_layout, &(struct drs_tick){0}), 0);
+}
+
+static void a_jump_in_doubt_runs_no_timer(void **state)
+{
+    query("q", LATE);
+    push_nodes(1);
+    int64_t true_ms = rig.now_ms;
+    rig.now_ms += 86400000;
+    rig.in_doubt = true;
+    tick();
+    expect_rows("q", "(0)");
+    rig.now_ms = true_ms + 10000;
+    rig.in_doubt = false;
+    tick();
+    expect_rows("q", "(1)");
+}
+
+static void a_clock_that_was_ahead_returns(void **state)
+{
+    query("q", LATE);
+    push_nodes(1);
+    int64_t true_ms = rig.now_ms;
+    rig.now_ms += 86400000;
+    tick();
+    rig.now_ms = true_ms;
+    tick();
+    assert_int_equal(rig_agenda(&rig).clock_ms, true_ms + 86400000); /* as in earlier builds */
+    rig.level = VERSION_LEVEL_TIME;
+    tick();
+    rig_settle(&rig);
+    expect_rows("q", "(0)");
+    assert_int_not_equal(rig_resource(&rig, DRS_KIND_QUERY, "q").warnings.len, 0);
+    rig.now_ms += 10000;
+    rig_settle(&rig);
+    expect_rows("q", "(1)");
+}
+
 static void a_command_runs_ten_thousand_timers(void **state)
 {
     push_nodes(10500);
@@ -401,6 +442,8 @@ int main(void)
         SCRIPT_TEST(a_bootstrap_may_cost_more_than_a_change_set),
         SCRIPT_TEST(an_upgrade_keeps_history_and_sends_nothing),
         SCRIPT_TEST(no_change_overtakes_a_timer),
+        SCRIPT_TEST(a_jump_in_doubt_runs_no_timer),
+        SCRIPT_TEST(a_clock_that_was_ahead_returns),
         SCRIPT_TEST(a_command_runs_ten_thousand_timers),
         SCRIPT_TEST(a_tried_query_goes_unless_it_is_renewed),
         SCRIPT_TEST(the_outbox_keeps_the_newest_events),

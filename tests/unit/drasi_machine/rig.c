@@ -53,7 +53,9 @@ int rig_command(struct rig *rig, const struct record_layout *layout, const void 
     end_reading(rig);
     struct chassis_entry entry = {.time_ns = rig->now_ms * 1000000,
                                   .command = chassis_buf_view(&encoded),
-                                  .version = rig->version};
+                                  .version = rig->version,
+                                  .level = rig->level,
+                                  .time_in_doubt = rig->in_doubt};
     chassis_buf_clear(&rig->refusal);
     CHASSIS_ASSERT(chassis_store_begin(rig->store, true, &txn, NULL) == 0);
     int r = replica_apply(drs_machine_schema(rig->machine), txn, &entry, &rig->refusal);

@@ -12,8 +12,10 @@
 struct rig {
     struct chassis_store *store;
     struct drs_machine *machine;
-    int64_t now_ms;             /* the time of the next command; set it freely */
-    uint32_t version;           /* of the cluster */
+    int64_t now_ms;   /* the time of the next command; set it freely */
+    uint32_t version; /* of the cluster */
+    uint32_t level;
+    bool in_doubt;
     const char *pipeline;       /* optional: JSON for the subscriptions of rig_query */
     struct chassis_view zones;  /* optional: a table of zones/zone.h for rig_apply */
     enum drs_injected injected; /* takes effect at rig_restart */
