@@ -5,7 +5,8 @@ add_library(blueprint_core STATIC
     key_value/rules.c key_value/watch.c
     access/advice.c access/controller.c access/model.c access/platform.c
     history/changes.c history/controller.c history/model.c
-    service_discovery/controller.c service_discovery/expiry.c service_discovery/lookup.c
+    service_discovery/controller.c service_discovery/expiry.c service_discovery/silent.c
+    service_discovery/lookup.c
     service_discovery/model.c service_discovery/watch.c)
 target_include_directories(blueprint_core PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(blueprint_core PRIVATE draft_options PUBLIC chassis_replica chassis_auth)

@@ -10,6 +10,7 @@
 #include "base/hex.h"
 #include "base/utf8.h"
 #include "access/rules.h"
+#include "consensus/clocks.h"
 
 enum {
     COMPACT_STEP = 1000,     /* revisions per compaction command; bounds apply */
@@ -218,7 +219,8 @@ static void arm(struct bp_kv *kv, uint64_t delay_ms)
 
 struct compaction {
     const struct bp_kv_options *options;
-    int64_t now_ns; /* wall clock */
+    int64_t now_ns;
+    bool in_doubt; /* then nothing counts as old */
     uint64_t retain;
     bool low; /* the store is nearly full */
     uint64_t target;
@@ -264,7 +266,8 @@ static int plan_compaction(struct chassis_txn *txn, void *data, struct chassis_e
     if (c->retain < revision && revision - c->retain <= RETAIN_MAX && target > c->retain) {
         target = c->retain;
     }
-    if (r != 0 || target + (uint64_t)c->options->keep_revisions > revision || target <= floor) {
+    if (r != 0 || c->in_doubt || target + (uint64_t)c->options->keep_revisions > revision ||
+        target <= floor) {
         return r;
     }
     int64_t time_ns;
@@ -272,8 +275,7 @@ static int plan_compaction(struct chassis_txn *txn, void *data, struct chassis_e
     if (r == CHASSIS_NOT_FOUND) {
         return 0;
     }
-    /* The absolute difference: a clock reset to 1970 would never reach the times of earlier
-     * runs. */
+    /* The absolute difference: a revision from a time that was ahead would hold up all others. */
     if (r == 0 && llabs(c->now_ns - time_ns) > (int64_t)(c->options->keep_ms * CHASSIS_NS_PER_MS)) {
         c->target = target;
     }
@@ -347,9 +349,10 @@ static bool nearly_full(struct bp_kv *kv)
 
 static void compact(struct bp_kv *kv, bool low)
 {
-    /* Entries carry the leader's wall clock. This reading only chooses what to propose. */
+    struct chassis_time time = chassis_consensus_time(kv->options.consensus);
     struct compaction c = {.options = &kv->options,
-                           .now_ns = chassis_wall_ns(kv->options.clock),
+                           .now_ns = chassis_consensus_time_ns(kv->options.consensus),
+                           .in_doubt = chassis_time_in_doubt(&time),
                            .retain = kv->replica->retain,
                            .low = low,
                            .pause_ms = 1};
@@ -388,7 +391,6 @@ void bp_kv_start(struct bp_kv *kv, struct replica *replica, const struct bp_kv_o
     memset(kv, 0, sizeof *kv);
     kv->options = *options;
     kv->options.scheme = options->scheme != NULL ? options->scheme : "http";
-    kv->options.clock = options->clock != NULL ? options->clock : chassis_clock_posix();
     kv->options.compact_step = options->compact_step != 0 ? options->compact_step : COMPACT_STEP;
     kv->log = chassis_log_module("blueprint.key_value");
     kv->timer.run = tick;

@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/utf8.h"
 #include "base/hex.h"
+#include "consensus/clocks.h"
 
 enum {
     INTERVAL_MS_MAX = 5000,
@@ -100,9 +101,12 @@ int bp_sd_check_details(const struct bp_sd_details *details, struct chassis_erro
 
 /* --- tokens --- */
 
+/* Other processes check a token by their clocks, so a time that may be late is of no use. */
 static int64_t now_s(const struct bp_sd *sd)
 {
-    return chassis_wall_ns(sd->options.clock) / 1000000000;
+    struct chassis_time time = chassis_consensus_time(sd->options.consensus);
+    bool known = time.confirmed || time.fault == CHASSIS_CLOCK_UNSET;
+    return (known ? time.now_ns : chassis_wall_ns(sd->options.clock)) / 1000000000;
 }
 
 static void copy_text(char *out, size_t size, struct chassis_view text)
@@ -252,6 +256,10 @@ int bp_sd_ask(struct bp_sd *sd, struct chassis_view question, struct chassis_buf
     if (!sd->leader || sd->stopping) {
         return CHASSIS_NOT_LEADER;
     }
+    if (record_id(question) == bp_sd_ask_silent_layout.id) {
+        bp_silent_answer(&sd->silent, ret_answer);
+        return 0;
+    }
     bool beats = record_id(question) == bp_sd_heartbeats_layout.id;
     struct bp_sd_heartbeats of;
     struct chassis_arena arena;
@@ -386,6 +394,9 @@ void bp_sd_start(struct bp_sd *sd, const struct bp_sd_options *options)
     sd->expiry.again_ns = (2 * sd->options.interval_ms + RECONNECT_MS) * CHASSIS_NS_PER_MS;
     sd->scan_timer.run = scan;
     sd->key_timer.run = publish_key;
+    sd->silent = (struct bp_silent){
+        .consensus = options->consensus, .loop = options->loop, .expiry = &sd->expiry};
+    bp_silent_start(&sd->silent);
     sd->lookup_timer.run = follow_lookup;
     chassis_auth_key_public(options->key, sd->public_key);
     /* The id of a key is its first 16 bytes, which are enough to distinguish keys. */
@@ -400,6 +411,7 @@ void bp_sd_stop(struct bp_sd *sd)
     chassis_cancel(sd->options.loop, &sd->scan_timer);
     chassis_cancel(sd->options.loop, &sd->key_timer);
     chassis_cancel(sd->options.loop, &sd->lookup_timer);
+    bp_silent_stop(&sd->silent);
     bp_expiry_fini(&sd->expiry);
     bp_lookup_fini(&sd->lookup);
 }
@@ -407,7 +419,7 @@ void bp_sd_stop(struct bp_sd *sd)
 void bp_sd_leadership(struct bp_sd *sd, bool leader)
 {
     sd->leader = leader;
-    bp_expiry_reset(&sd->expiry);
+    bp_silent_leadership(&sd->silent, leader);
     if (leader && !sd->stopping) {
         sd->scan_at_ns = chassis_now_ns(sd->options.loop);
         scan(&sd->scan_timer); /* starts tracking present and future processes */

@@ -15,6 +15,7 @@
 #include "expiry.h"
 #include "lookup.h"
 #include "os/os.h"
+#include "silent.h"
 #include "watch.h"
 
 /* The actor of what Blueprint finds by itself, such as an expiry. */
@@ -62,6 +63,7 @@ struct bp_sd {
     struct bp_sd_options options;
     struct chassis_logger *log;
     struct bp_expiry expiry;
+    struct bp_silent silent;
     struct bp_lookup lookup;
     char key_id[BP_SD_KEY_ID_MAX + 1];
     uint8_t public_key[CHASSIS_AUTH_PUBLIC_KEY_LEN];

@@ -13,11 +13,13 @@ enum {
 struct bp_seen {
     struct chassis_table_link link; /* first */
     uint64_t look_ns;               /* next check; UINT64_MAX = its removal is proposed */
-    uint64_t seen_ns; /* monotonic; of the last report, or when this leader first heard of it */
-    int64_t wall_ns;  /* 0 = no report since this node leads */
-    bool came;        /* registered since this node leads */
-    uint32_t at;      /* position in the heap */
-    uint64_t gone_ns; /* when it was first seen disconnected; 0 = connected */
+    uint64_t seen_ns;   /* monotonic; of the last report, or when this leader first heard of it */
+    uint64_t before_ns; /* of silence under earlier leaders, up to `seen_ns` */
+    int64_t wall_ns;    /* 0 = no report since this node leads */
+    bool came;          /* registered since this node leads */
+    bool permanent;     /* as of its last check */
+    uint32_t at;        /* position in the heap */
+    uint64_t gone_ns;   /* when it was first seen disconnected; 0 = connected */
     size_t pid_len;
     char pid[BP_SD_PID_MAX];
 };
@@ -107,7 +109,7 @@ static void drop(struct bp_expiry *e, struct bp_seen *s)
 static void note_report(struct bp_expiry *e, struct bp_seen *s, uint64_t now_ns)
 {
     s->seen_ns = now_ns;
-    s->gone_ns = 0;
+    s->before_ns = s->gone_ns = 0;
     if (s->look_ns != UINT64_MAX && s->look_ns > now_ns + e->limits.ttl_ns) {
         look_at_ns(e, s, now_ns + e->limits.ttl_ns); /* a disconnected process is back */
     }
@@ -137,6 +139,38 @@ void bp_expiry_settled(struct bp_expiry *e, struct chassis_view pid)
     if (s != NULL) {
         look_at_ns(e, s, e->now_ns + 1);
     }
+}
+
+/* --- from one leader to the next --- */
+
+static bool is_known(const struct bp_seen *s)
+{
+    return s->wall_ns != 0 || s->came;
+}
+
+struct record_list bp_expiry_silences(const struct bp_expiry *e, uint64_t now_ns, size_t max,
+                                      struct chassis_arena *arena)
+{
+    struct bp_sd_silence *all = NULL;
+    size_t n = 0;
+    for (const struct bp_seen *s = chassis_table_next(&e->by_pid, NULL); s != NULL && n < max;
+         s = chassis_table_next(&e->by_pid, s)) {
+        uint64_t for_ns =
+            s->seen_ns < e->deaf_ns ? now_ns - e->deaf_ns : now_ns - s->seen_ns + s->before_ns;
+        if (s->gone_ns == 0 && !s->permanent && (!is_known(s) || for_ns > e->limits.ttl_ns / 2)) {
+            all = all != NULL ? all : chassis_arena_alloc(arena, max * sizeof *all);
+            all[n++] = (struct bp_sd_silence){chassis_view(s->pid, s->pid_len), for_ns};
+        }
+    }
+    return (struct record_list){all, n};
+}
+
+void bp_expiry_inherit(struct bp_expiry *e, struct chassis_view pid, uint64_t now_ns,
+                       uint64_t silent_ns)
+{
+    struct bp_seen *s = find_or_add(e, pid, now_ns);
+    s->before_ns = silent_ns;
+    look_at_ns(e, s, now_ns);
 }
 
 /* --- registered processes --- */
@@ -227,15 +261,22 @@ void bp_expiry_excuse(struct bp_expiry *e, uint64_t now_ns)
     e->deaf_ns = now_ns;
 }
 
-/* When a process that has reported expires, if it stays silent. */
+/* When a process that has reported expires, if it stays silent. A silence is listed for the next
+ * leader after half a time to live, and then may last for 1.25 of them. With the period of the scans
+ * that makes at most two. */
 static uint64_t silent_ns(const struct bp_expiry *e, const struct bp_seen *s)
 {
-    const struct bp_expiry_limits *l = &e->limits;
-    if ((s->wall_ns != 0 || s->came) && s->seen_ns >= e->deaf_ns) {
-        return s->seen_ns + l->ttl_ns;
+    uint64_t ttl_ns = e->limits.ttl_ns;
+    uint64_t grace_ns = ttl_ns > e->again_ns ? ttl_ns : e->again_ns;
+    if (s->seen_ns < e->deaf_ns) {
+        return e->deaf_ns + grace_ns;
     }
-    uint64_t since = s->seen_ns > e->deaf_ns ? s->seen_ns : e->deaf_ns;
-    return since + (l->ttl_ns > e->again_ns ? l->ttl_ns : e->again_ns);
+    if (s->before_ns == 0) {
+        return s->seen_ns + (is_known(s) ? ttl_ns : grace_ns);
+    }
+    uint64_t total_ns = ttl_ns + ttl_ns / 4 > grace_ns ? ttl_ns + ttl_ns / 4 : grace_ns;
+    uint64_t left_ns = total_ns > s->before_ns ? total_ns - s->before_ns : 0;
+    return s->seen_ns + (left_ns < grace_ns ? left_ns : grace_ns);
 }
 
 /* When `process` is to be removed, how and why. */
@@ -244,6 +285,7 @@ static uint64_t verdict(const struct bp_expiry *e, struct bp_seen *s,
                         const char **ret_reason)
 {
     *ret_removal = BP_SD_FORGOTTEN;
+    s->permanent = process->details.permanent;
     if (process->left_ns != 0) {
         s->gone_ns = s->gone_ns != 0 ? s->gone_ns : e->now_ns;
         *ret_reason = "disconnected for too long";

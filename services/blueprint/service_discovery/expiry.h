@@ -2,7 +2,8 @@
  *
  * A process expires when it is silent beyond its time to live, and is removed later. A process that
  * never reported is removed after two minutes. A new or resumed leader gives every process a full
- * time to live, or the time needed to reconnect if that is longer.
+ * time to live, or the time needed to reconnect if that is longer. But a silence that began under
+ * an earlier leader (silent.h) is counted on, so further changes of the leader prolong nothing.
  *
  * Each process has an entry in a heap, ordered by the time of its next check. A report only notes
  * the time; the check then reschedules the entry. So a scan handles only the due entries. The
@@ -53,6 +54,12 @@ int bp_expiry_scan(struct bp_expiry *expiry, struct chassis_txn *txn, uint64_t n
                    void *data, struct chassis_error *err);
 /* This leader was stopped or suspended: silence until now does not count. */
 void bp_expiry_excuse(struct bp_expiry *expiry, uint64_t now_ns);
+/* The processes that are late, or have not reported to this leader, as struct bp_sd_silence. */
+struct record_list bp_expiry_silences(const struct bp_expiry *expiry, uint64_t now_ns, size_t max,
+                                      struct chassis_arena *arena);
+/* For a new leader: the process has been silent for so long. */
+void bp_expiry_inherit(struct bp_expiry *expiry, struct chassis_view pid, uint64_t now_ns,
+                       uint64_t silent_ns);
 bool bp_expiry_more(const struct bp_expiry *expiry);
 void bp_expiry_settled(struct bp_expiry *expiry, struct chassis_view pid);
 

@@ -218,4 +218,14 @@ RECORD_DEFINE(bp_sd_seen, 0, "last report", BP_SD_SEEN_FIELDS);
     LIST(seen, bp_sd_seen, 1, BP_SD_HEARTBEATS_MAX)
 RECORD_DEFINE(bp_sd_last_seen, 82, "last reports", BP_SD_LAST_SEEN_FIELDS);
 
+#define BP_SD_SILENCE_FIELDS(FIELD, RECORD, LIST, LOCAL)                                           \
+    FIELD(pid, TEXT, 1, BP_SD_PID_MAX)                                                             \
+    FIELD(silent_ns, U64, 1, 0)
+RECORD_DEFINE(bp_sd_silence, 0, "silence", BP_SD_SILENCE_FIELDS);
+
+#define BP_SD_SILENCES_FIELDS(FIELD, RECORD, LIST, LOCAL)                                          \
+    LIST(silences, bp_sd_silence, 1, BP_SD_HEARTBEATS_MAX)
+RECORD_DEFINE(bp_sd_ask_silent, 83, "question for silent processes", BP_SD_SILENCES_FIELDS);
+RECORD_DEFINE(bp_sd_silences, 84, "silent processes", BP_SD_SILENCES_FIELDS);
+
 #endif

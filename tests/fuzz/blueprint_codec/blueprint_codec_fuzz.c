@@ -17,7 +17,7 @@ static const struct record_layout *const layouts[] = {
     &bp_sd_change_result_layout, &bp_sd_process_layout,    &bp_sd_transition_layout,
     &bp_sd_nonce_layout,         &bp_sd_key_layout,        &bp_sd_heartbeats_layout,
     &bp_sd_ask_last_seen_layout, &bp_sd_last_seen_layout,  &bp_sd_set_probed_layout,
-    &bp_sd_lose_host_layout,
+    &bp_sd_lose_host_layout,     &bp_sd_silences_layout,
 };
 
 union any_message {

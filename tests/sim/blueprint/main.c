@@ -8,6 +8,7 @@ static const struct sim_injected injected[] = {
     {"a watch swaps two changes", 0, LOAD_REORDER, false, false, false},
     {"acknowledging before the sync", CHASSIS_INJECTED_ACK_BEFORE_SYNC, 0, false, false, false},
     {"reading without asking a majority", CHASSIS_INJECTED_STALE_READ, 0, false, false, false},
+    {"a leader takes its own clock", CHASSIS_INJECTED_OWN_CLOCK, 0, false, false, false},
 };
 
 int main(int argc, char **argv)

@@ -80,6 +80,7 @@ void load_machine_free(struct sim_workload *w, struct chassis_state_machine *mac
     /* Answers of the node's own proposals that it did not live to take. */
     chassis_buf_fini(&r->blueprint.kv.proposal.result);
     chassis_buf_fini(&r->blueprint.sd.key_proposal.result);
+    chassis_buf_fini(&r->blueprint.sd.silent.ask.answer);
     for (unsigned i = 0; i < LOAD_CLIENTS; i++) {
         chassis_buf_fini(&r->heartbeats[i].question);
     }
@@ -142,7 +143,6 @@ void load_started(struct sim_workload *w, const struct sim_replica *replica)
     bp_blueprint_start(&r->blueprint,
                        &(struct bp_kv_options){.consensus = replica->consensus,
                                                .loop = replica->loop,
-                                               .clock = replica->clock,
                                                .keep_revisions = 100,
                                                .keep_ms = 500,
                                                .compact_step = 30},

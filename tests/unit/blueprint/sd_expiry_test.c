@@ -70,6 +70,37 @@ static void silence_expires_and_a_new_leader_gives_a_full_time_to_live(void **st
     assert_int_equal(due.last, BP_SD_FORGOTTEN);
 }
 
+/* The leader changes every 3 s. "p0" is dead, and "p1" reports every 5 s. */
+static void changes_of_the_leader_prolong_no_silence(void **state)
+{
+    start_expiry((struct bp_expiry_limits){S(15), S(120), S(600)});
+    start_processes(2);
+    scan(S(100));
+    bp_expiry_touch(&e, V("p0"), S(100), 1);
+    uint64_t t = 100;
+    while (t < 200 && scan(S(++t)) == 0) {
+        if (t % 5 == 0) {
+            bp_expiry_touch(&e, V("p1"), S(t), 1);
+        }
+        if (t % 3 != 2 || t < 107) {
+            continue;
+        }
+        struct record_list list = bp_expiry_silences(&e, S(t), 10, test_arena());
+        struct bp_sd_silence all[2];
+        for (size_t i = 0; i < list.n; i++) {
+            all[i] = ((const struct bp_sd_silence *)list.items)[i];
+            all[i].pid = chassis_arena_copy(test_arena(), all[i].pid);
+        }
+        bp_expiry_reset(&e);
+        for (size_t i = 0; i < list.n; i++) {
+            bp_expiry_inherit(&e, all[i].pid, S(t), all[i].silent_ns);
+        }
+        scan(S(t));
+    }
+    assert_in_range(t, 115, 130);
+    assert_int_equal(due.n, 1);
+}
+
 static void a_leader_that_stood_still_gives_time_to_find_it_again(void **state)
 {
     start_expiry((struct bp_expiry_limits){S(2), S(120), S(600)});
@@ -204,6 +235,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         EXPIRY_TEST(silence_expires_and_a_new_leader_gives_a_full_time_to_live),
+        EXPIRY_TEST(changes_of_the_leader_prolong_no_silence),
         EXPIRY_TEST(a_leader_that_stood_still_gives_time_to_find_it_again),
         EXPIRY_TEST(a_process_that_returns_through_a_follower_gets_a_time_to_live),
         EXPIRY_TEST(a_process_that_never_reported_is_removed_after_two_minutes),

@@ -70,7 +70,7 @@ void world_init(uint64_t seed, const struct bp_kv_options *kv, const struct bp_s
     w.sd = sd != NULL ? *sd : (struct bp_sd_options){0};
     w.kv.consensus = w.sd.consensus = &w.node;
     w.kv.loop = w.sd.loop = w.loop;
-    w.kv.clock = w.sd.clock = chassis_sim_clock(w.host);
+    w.node.clock = w.sd.clock = chassis_sim_clock(w.host);
     w.sd.key = w.key;
 }
 
