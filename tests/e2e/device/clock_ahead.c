@@ -1,13 +1,35 @@
-/* Preloaded into a process, it puts that process's wall clock ahead by CLOCK_AHEAD_S, or an hour. */
+/* Preloaded into a process, it puts that process's wall clock ahead by CLOCK_AHEAD_S, or an hour.
+ * With CLOCK_AHEAD_FILE the seconds are the 64 bits of that file, and may change while it runs. */
+#include <fcntl.h>
+#include <stdint.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
+static const volatile int64_t *shared_s;
+
+__attribute__((constructor)) static void map_file(void)
+{
+    const char *path = getenv("CLOCK_AHEAD_FILE");
+    if (path == NULL) {
+        return;
+    }
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    shared_s = mmap(NULL, sizeof *shared_s, PROT_READ, MAP_SHARED, fd, 0);
+    if (shared_s == MAP_FAILED) {
+        abort();
+    }
+    close(fd);
+}
+
 int clock_gettime(clockid_t clock, struct timespec *now)
 {
     int rc = (int)syscall(SYS_clock_gettime, clock, now);
-    if (clock == CLOCK_REALTIME) {
+    if (clock == CLOCK_REALTIME && shared_s != NULL) {
+        now->tv_sec += (time_t)*shared_s;
+    } else if (clock == CLOCK_REALTIME) {
         const char *seconds = getenv("CLOCK_AHEAD_S");
         now->tv_sec += seconds != NULL ? strtol(seconds, NULL, 10) : 3600;
     }
