@@ -97,7 +97,8 @@ static int compare_logs(struct chassis_consensus *n, const struct frame_message 
     return (m->index > n->last_index) - (m->index < n->last_index);
 }
 
-/* Two nodes that win their pre-votes together would split the vote. So one of them gives way. */
+/* Two nodes that win their pre-votes together would split the vote. So one of them gives way,
+ * and the others support only the first of two whose logs are equally long. */
 static bool answers_pre_vote(struct chassis_consensus *n, uint64_t peer,
                              const struct frame_message *m)
 {
@@ -108,7 +109,13 @@ static bool answers_pre_vote(struct chassis_consensus *n, uint64_t peer,
         }
         return false;
     }
+    if (node_now(n) < n->failover.held_ns && peer != n->failover.held_for &&
+        m->index == n->failover.held_index) {
+        return false;
+    }
     if (longer >= 0) {
+        n->failover.held_for = peer;
+        n->failover.held_index = m->index;
         n->failover.stand_ns = n->failover.held_ns = after_ms(n, HOLD_MS);
     }
     return true;

@@ -281,11 +281,12 @@ struct chassis_consensus {
 
     struct {
         enum failover_state state;
-        uint64_t term, suspect; /* the leader of that term; 0 once a leader is heard */
-        uint64_t stand_ns;      /* the next pre-vote */
-        uint64_t held_ns;       /* none before, as another node has got this one's */
-        uint64_t until_ns;      /* the end of the haste */
-        uint64_t led_term;      /* the last one in which this node led */
+        uint64_t term, suspect;        /* the leader of that term; 0 once a leader is heard */
+        uint64_t stand_ns;             /* the next pre-vote */
+        uint64_t held_ns;              /* none before, as another node has got this one's */
+        uint64_t held_for, held_index; /* that node, and the end of its log */
+        uint64_t until_ns;             /* the end of the haste */
+        uint64_t led_term;             /* the last one in which this node led */
     } failover;
 
     /* peers, this node too; see peer_find and peer_foreach */
