@@ -35,3 +35,4 @@ target_link_libraries(drasi_naive PRIVATE draft_options PUBLIC drasi_language)
 
 chassis_service(NAME drasi SOURCES main.c LIBS drasi_rpc drs_web)
 set_target_properties(drasi PROPERTIES ENABLE_EXPORTS TRUE) # for plugins
+target_link_options(drasi PRIVATE LINKER:--undefined=chassis_siphash) # only a plugin calls it

@@ -34,7 +34,10 @@ TYPES = [
     ("varchar(300)", "''", ""), ("tinytext", "'\\t'", "\t"), ("longtext", "'{'", "{"),
     ("varchar(9) CHARACTER SET latin1", "x'80e981'", "€é\x81"), ("text CHARACTER SET utf16", "'😀'", "😀"),
     ("char(4) CHARACTER SET utf32", "'a'", "a"), ("text CHARACTER SET cp1251", "'да'", "да"),
-    ("text CHARACTER SET sjis", "'日本'", "日本"),
+    ("text CHARACTER SET sjis", "'日本〜ｱ'", "日本〜ｱ"), ("text CHARACTER SET ujis", "'丂a'", "丂a"),
+    ("text CHARACTER SET swe7", "'åa'", "åa"), ("text CHARACTER SET utf16le", "'é😀'", "é😀"),
+    ("enum('👍', '?', '👎') COLLATE utf8mb4_bin", "3", "👎"),
+    ("set('👍', 'a?', '👎') COLLATE utf8mb4_bin", "6", ["a?", "👎"]),
     ("binary(3)", "x'ff'", "/wAA"), ("varbinary(3)", "x'ff00'", "/wA="), ("mediumblob", "x'00'", "AA=="),
     ("enum('a', 'b''s, \\\\ é')", "2", "b's, \\ é"), ("set('a', 'b', 'c')", "'c,a'", ["a", "c"]),
     (f"set({', '.join(repr(f'm{i}') for i in range(64))})", "'m0,m63'", ["m0", "m63"]),
@@ -43,6 +46,7 @@ TYPES = [
     ("int AS (id * 2) VIRTUAL", "DEFAULT", None),
     *([("json", "JSON_ARRAY(1.50, CAST('2026-01-31 10:00:00' AS DATETIME), CAST('-01:00:00' AS TIME), x'ff')",
         [1.5, "2026-01-31 10:00:00.000000", "-01:00:00.000000", "base64:type15:/w=="]),
+       ("text CHARACTER SET gb18030", "'中Ā😀'", "中Ā😀"),
        ("vector(1)", "STRING_TO_VECTOR('[1]')", "AACAPw==")] if BIN else
       [("uuid", f"'{u}'", u) for u in ("123e4567-e89b-12d3-a456-426655440000",
                                        "0189f7c2-1111-7abc-9def-0123456789ab")] +
@@ -79,7 +83,7 @@ def all_types_come_alike_by_load_and_by_log(shop):
     says(shop.rest, "continuousQueries", "types", "has left out values of 'c38'")
     shop.rest.query("case", "MATCH (t:types) WHERE t.c35 = 'A' RETURN t.id", ["shop"])
     says(shop.rest, "continuousQueries", "case", "ignores case in MySQL")
-    enum = next(i for i, t in enumerate(TYPES) if t[0].startswith("enum"))
+    enum = next(i for i, t in enumerate(TYPES) if t[0].startswith("enum('a'"))
     shop.rest.query("enum", f"MATCH (t:types) WHERE t.c{enum} STARTS WITH 'A' RETURN t.id", ["shop"])
     says(shop.rest, "continuousQueries", "enum", "ignores case in MySQL")
 
@@ -106,11 +110,9 @@ def tables_change_in_many_ways(shop):
             ("XA START 'z'; UPDATE t SET v = 11; XA END 'z'; XA COMMIT 'z' ONE PHASE", "XA in one phase"),
             *[("BEGIN; UPDATE t SET v = 12; SAVEPOINT s; UPDATE t SET v = 13; INSERT INTO plain VALUES (1);"
                "ROLLBACK TO s; COMMIT", "a rollback that is logged")] * (not BIN),  # MySQL refuses it
-            *[("SET binlog_format = STATEMENT; ANALYZE UPDATE t SET v = 15", "ANALYZE UPDATE")] * (not BIN),
-            ("SET binlog_format = STATEMENT; UPDATE t SET v = 14", "a session that logs statements")]:
+            ("UPDATE t SET v = 14", "an update after all that")]:
         shop.agrees(statements, text)
     check(shop.logged("the log lacks column") != 0, "the log says why minimal rows need a copy")
-    shop.says("another binlog_format than ROW")
     shop.sql("DROP TABLE t")
     shop.says("only the other tables are followed: table 't' does not exist")
     check(shop.rest.rows("q") == [{"id": 6, "v": 14}], "its query keeps its rows")
@@ -134,6 +136,25 @@ def tables_change_in_many_ways(shop):
     check(shop.logged("loading") == loads, "the other table was never copied")
 
 
+def statements_may_change_any_table(shop):
+    shop.agrees("""DROP TABLE t; CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0);
+        CREATE TABLE sale (n int); CREATE VIEW seen AS SELECT * FROM t;
+        CREATE TRIGGER sell AFTER INSERT ON sale FOR EACH ROW UPDATE t SET v = v + NEW.n;
+        DELIMITER //
+        CREATE FUNCTION bump() RETURNS int DETERMINISTIC BEGIN UPDATE t SET v = v + 1; RETURN 1; END //""",
+                "a table with a trigger, a view and a function")
+    for statement in ["INSERT INTO sale VALUES (3)", "UPDATE t SET v = v + 1", "UPDATE seen SET v = v + 1",
+                      "DO bump()", *["CREATE TABLE made AS SELECT bump()"] * ALL,
+                      *["SET STATEMENT sql_mode = '' FOR INSERT INTO sale VALUES (1)",
+                        "ANALYZE UPDATE seen SET v = v + 1"] * (ALL and not BIN)]:
+        shop.agrees(f"SET binlog_format = STATEMENT; {statement}", f"{statement}, logged as a statement")
+    shop.says("another binlog_format than ROW")
+    copies = shop.logged("has to be copied again")
+    shop.agrees("""CREATE TABLE mysql.beat (n int); SET binlog_format = STATEMENT;
+        INSERT INTO mysql.beat VALUES (1); SET binlog_format = ROW; UPDATE t SET v = 0""", "a heartbeat")
+    check(shop.logged("has to be copied again") == copies, "needs no copy")
+
+
 def types_and_definitions(running):
     shop = Shop(Mysql(running), drasi.single(running, [secret_store(running)]))
     shop.sql("CREATE TABLE t (id int PRIMARY KEY, v int); CREATE TABLE parent (id int PRIMARY KEY, v int)")
@@ -141,6 +162,7 @@ def types_and_definitions(running):
     shop.sql("SET GLOBAL init_connect = 'SET NAMES latin1, autocommit = 0, completion_type = 2'")
     all_types_come_alike_by_load_and_by_log(shop)
     tables_change_in_many_ways(shop)
+    statements_may_change_any_table(shop)
 
 
 class Transfers:
@@ -188,14 +210,21 @@ def transactions_count_once(running):
     shop.agrees("", "also with the altered table", "u")
 
     changes = shop.rest.status("sources", "shop")["changes"]
-    db.remove()
+    db.server.stop(seconds=120)
     db.start()
     shop.agrees("BEGIN; UPDATE t SET v = v + 1 WHERE id < 2; UPDATE u SET v = v - 2; COMMIT",
-                "it goes on after a crash of the database")
+                "it goes on after a restart of the database")
     check(shop.rest.status("sources", "shop")["changes"] == changes + 3, "and repeats nothing")
     check(shop.rest.rows("sum") == balanced and
           shop.rest.status("continuousQueries", "sum")["sequence"] == sequence,
           "no query has seen a part of a transaction, not even of one with 1,201 rows")
+
+    db.sql("SET GLOBAL innodb_flush_log_at_timeout = 600, GLOBAL innodb_flush_log_at_trx_commit = 0")
+    shop.agrees("INSERT INTO t VALUES (-1, 0)", "a commit that is logged, but not durable")
+    db.remove()
+    db.start()
+    shop.agrees("INSERT INTO t VALUES (-2, 0)", "after a crash it has the rows that the database has")
+    shop.says("has crashed and may have lost commits")
 
 
 def troubles_of_the_server(running):
@@ -206,8 +235,7 @@ def troubles_of_the_server(running):
                                   "--drasi.sources.timeout=2s", f"--drasi.sources.ca={authority.ca}"])
     shop = Shop(db, rest)
     db.sql("""CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 1);
-        CREATE TABLE keyless (a int); CREATE TABLE plain (a int PRIMARY KEY) ENGINE = MyISAM;
-        CREATE TABLE odd (a int PRIMARY KEY, b text CHARACTER SET swe7)""")
+        CREATE TABLE keyless (a int); CREATE TABLE plain (a int PRIMARY KEY) ENGINE = MyISAM""")
     for host in ("host=127.0.0.1;local-infile=1", "replication://127.0.0.1", "127.0.0.1,127.0.0.1"):
         shop.source("t", host=host)
         shop.says("'host' must be one name or IP address")
@@ -226,14 +254,13 @@ def troubles_of_the_server(running):
         shop.says(f"{name} is '{wrong}', it must be '{right}'")
         db.sql(f"SET GLOBAL {name} = {right}")
     for table, words in (("none", "table 'none' does not exist"), ("mysql.db", "lacks the privilege SELECT"),
-                         ("keyless", "has no primary key"), ("plain", "is no table of InnoDB"),
-                         ("odd", "column 'b' of table 'odd' has a type that cannot be read")):
+                         ("keyless", "has no primary key"), ("plain", "is no table of InnoDB")):
         shop.source(table)
         shop.says(words)
     if not BIN:
         db.sql("CREATE TABLE old (a year(2) PRIMARY KEY)")
         shop.source("old")
-        shop.says("cannot be read: year(2)")
+        shop.says("column 'a' of table 'old' has a type that cannot be read: year(2)")
     db.sql("ALTER USER drasi REQUIRE SSL; REVOKE REPLICATION SLAVE ON *.* FROM drasi")
     if run(["pkg-config", "--atleast-version=3.4", "libmariadb"]).code != 0:  # it checks no local name
         shop.source("t", ssl="verify-full", host="localhost")
@@ -262,6 +289,51 @@ def troubles_of_the_server(running):
     check(not any(shop.logged(secret) for secret in (PASSWORD, "hunter3", "nobody77")), "no secret is logged")
 
 
+def a_replica_without_a_log(running):
+    primary = Mysql(running, "--server-id=1")
+    replica = Mysql(running, "--server-id=2", "--log-slave-updates=0")
+    shop = Shop(replica, drasi.single(running, [secret_store(running), "--drasi.sources.timeout=4s"]))
+    word, other = ("REPLICA", "REPLICATION SOURCE TO SOURCE") if BIN else ("SLAVE", "MASTER TO MASTER")
+    prefix, words = other.split()[-1], "is 'OFF', so what it replicates is not in its binary log"
+    for db in primary, replica:
+        db.sql("SET sql_log_bin = 0; CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 1)")
+    shop.source("t")
+    shop.query("q", *T)
+    replica.sql(f"CHANGE {other}_HOST = '127.0.0.1', {prefix}_PORT = {primary.port}, {prefix}_USER = 'root';"
+                f"START {word}")
+    shop.says(words)
+    says(shop.rest, "continuousQueries", "q", "rows may be stale")
+    shop.rest.source("new", "MySQL", **replica.properties(tables=["t"]))
+    says(shop.rest, "sources", "new", words)
+    check(shop.rest.status("sources", "new")["changes"] == 0, "a new source does not load")
+    shop.agrees("INSERT INTO t VALUES (2, 2)", "the old one still follows what is written there")
+    primary.sql("INSERT INTO t VALUES (3, 3)")
+    wait_for("replication", lambda: len(replica.rows(T[1])) == 3, 60)
+    shop.agrees(f"STOP {word}", "when replication ends, the source gets what it has missed")
+    becomes(lambda: shop.rest.status("sources", "shop")["state"], "Running", "and runs")
+
+
+def every_character_is_the_servers(running):
+    shop = Shop(Mysql(running), drasi.single(running, [secret_store(running)]))
+    names = [row["Charset"] for row in shop.db.rows("SHOW CHARACTER SET") if row["Charset"] != "binary"]
+    codes = [code for code in range(32, 0x10000) if not 0xd800 <= code < 0xe000] + [0x10000, 0x10ffff]
+    shop.sql(f"""CREATE TABLE u (id int PRIMARY KEY, v text);
+        CREATE TABLE t (id int PRIMARY KEY, {", ".join(f"`{n}` text CHARACTER SET {n}" for n in names)});
+        INSERT INTO u VALUES {", ".join(f"({i}, x'{''.join(map(chr, codes[i:i + 200])).encode().hex()}')"
+                                        for i in range(0, len(codes), 200))}""")
+    shop.source("t")
+    shop.rest.query("q", f"MATCH (t:t) RETURN t.id AS id, {', '.join(f't.{n} AS {n}' for n in names)}",
+                    ["shop"])
+    shop.sql(f"SET sql_mode = ''; INSERT INTO t SELECT id{', v' * len(names)} FROM u")
+    texts = ", ".join(f"CONCAT('x', HEX(CONVERT(`{n}` USING utf8mb4))) AS `{n}`" for n in names)
+    wanted = [{name: value if name == "id" else bytes.fromhex(value[1:]).decode()
+               for name, value in row.items()} for row in shop.db.rows(f"SELECT id, {texts} FROM t")]
+    becomes(lambda: len(shop.rest.rows("q")), len(wanted), "all rows come")
+    got = {row["id"]: row for row in shop.rest.rows("q")}
+    differ = {name for row in wanted for name in names if got[row["id"]][name] != row[name]}
+    check(not differ, f"each of {len(names)} character sets gives the server's text: {differ or ''}")
+
+
 def ten_times_the_rows(running):
     shop = Shop(Mysql(running), drasi.single(running, [secret_store(running)]))
     shop.sql("CREATE TABLE t (id int PRIMARY KEY, v int)")
@@ -279,4 +351,5 @@ def ten_times_the_rows(running):
 
 
 if __name__ == "__main__":
-    main(types_and_definitions, transactions_count_once, troubles_of_the_server, *[ten_times_the_rows] * ALL)
+    main(types_and_definitions, transactions_count_once, troubles_of_the_server, a_replica_without_a_log,
+         *[every_character_is_the_servers, ten_times_the_rows] * ALL)

@@ -1,11 +1,50 @@
 #!/usr/bin/python3
-"""Drasi's tests of MariaDB, on MySQL."""
+"""Drasi's tests of MariaDB, on MySQL; and its snapshots, which have no exact position there."""
 import os
+import subprocess
 
 import lib  # noqa: F401
 
 os.environ["MYSQLBIN"] = os.path.join(os.environ["DRAFT_FOREIGN"], "bin")
 import drasi_mysql as cases  # noqa: E402
-from e2e import ALL, main  # noqa: E402
+import drasi_mysql_cascades as cascades  # noqa: E402
+from drasi import single  # noqa: E402
+from e2e import ALL, check, main, wait_for  # noqa: E402
+from mysql_server import Mysql, Shop, secret_store  # noqa: E402
 
-main(cases.types_and_definitions, *[cases.transactions_count_once, cases.troubles_of_the_server] * ALL)
+
+def a_commit_in_flight_is_not_missed(shop, table):
+    """The server delays the commit by a second after it has logged it."""
+    def end():
+        return shop.db.rows("SHOW BINARY LOG STATUS")[0]["Position"]
+    shop.sql(f"CREATE TABLE {table} LIKE t; SET GLOBAL binlog_group_commit_sync_delay = 1000000")
+    before = end()
+    with subprocess.Popen([*shop.db.client(), "-e", f"INSERT INTO {table} VALUES (1, 1)"]):
+        wait_for("the log", lambda: end() != before, 60, 0.01)
+        shop.source(table)
+    shop.sql("SET GLOBAL binlog_group_commit_sync_delay = 0")
+    shop.query(table, f"MATCH (t:{table}) RETURN t.id AS id", f"SELECT id FROM {table}")
+    shop.agrees("", "a load has a transaction that was logged, but not committed", table)
+
+
+def a_snapshot_takes_no_lock(running):
+    db = Mysql(running, "--enforce-gtid-consistency", "--gtid-mode=ON")
+    shop = Shop(db, single(running, [secret_store(running)]))
+    shop.sql("CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 1), (2, 2)")
+    with subprocess.Popen([*db.client(), "--unbuffered", "--skip-column-names"], stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE, text=True) as writer:
+        print("BEGIN; UPDATE t SET v = 3; SELECT 'open';", file=writer.stdin, flush=True)
+        check(writer.stdout.readline() == "open\n", "a transaction has written")
+        shop.source("t")
+        shop.query("q", *cases.T)
+        shop.agrees("", "the table loads meanwhile")
+        writer.communicate("COMMIT")
+    shop.agrees("", "and then gets that transaction")
+    a_commit_in_flight_is_not_missed(shop, "numbered")
+    shop.sql("SET GLOBAL gtid_mode = ON_PERMISSIVE; SET GLOBAL gtid_mode = OFF_PERMISSIVE")
+    a_commit_in_flight_is_not_missed(shop, "anonymous")
+
+
+main(cases.types_and_definitions, a_snapshot_takes_no_lock,
+     *[cases.transactions_count_once, cases.troubles_of_the_server, cases.a_replica_without_a_log,
+       cases.every_character_is_the_servers, cascades.foreign_keys_cascade] * ALL)

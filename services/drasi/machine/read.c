@@ -3,6 +3,7 @@
 #include "base/hash.h"
 #include "base/hex.h"
 #include "drasi/indexes/sorted.h"
+#include "drasi/machine/parts.h"
 
 enum { PAGE_BYTES = 1 << 20, TOKEN_DIGITS = 16 };
 enum { MESSAGE_BYTES = 3 << 20 }; /* gRPC clients take 4 MiB by default */
@@ -133,6 +134,71 @@ int drs_read_delivery(struct chassis_txn *txn, uint64_t reaction, uint64_t query
     struct replica_key key;
     return get_copy(txn, &drs_table_deliveries, drs_key_pair(&key, reaction, query), arena,
                     ret_delivery, err);
+}
+
+/* --- elements --- */
+
+int drs_read_sweep(struct chassis_txn *txn, uint64_t source, struct chassis_view label,
+                   uint64_t *ret_stamp, struct chassis_error *err)
+{
+    struct replica_scan s = replica_scan_begin(txn, &drs_table_parts, chassis_view(NULL, 0));
+    uint64_t stamp = 0;
+    int r = 0;
+    for (; r == 0 && s.more; replica_scan_next(&s)) {
+        struct drs_stored_part part;
+        r = replica_store_decode(s.table, s.key, s.value, NULL, &part, err);
+        if (r == 0 && part.type == DRS_PART_SWEEP && part.owner == source && part.stamp > stamp &&
+            (part.name.len == 0 || chassis_view_eq(part.name, label))) {
+            stamp = part.stamp;
+        }
+    }
+    r = replica_scan_end(&s, r, err);
+    if (r == 0) {
+        *ret_stamp = stamp;
+    }
+    return r;
+}
+
+static bool visit_stored(struct chassis_view body, drs_node_fn *visit, void *data)
+{
+    uint8_t room[2048];
+    struct chassis_arena arena;
+    struct chassis_reader in = chassis_reader(body);
+    chassis_arena_init(&arena, room, sizeof room, 0);
+    struct drs_element node = drs_element_decode(&in, &arena);
+    bool goes_on = visit(data, &node, &arena);
+    chassis_arena_fini(&arena);
+    return goes_on;
+}
+
+int drs_read_nodes(struct chassis_txn *txn, uint64_t source, struct chassis_view label,
+                   size_t limit, uint64_t *next, drs_node_fn *visit, void *data,
+                   struct chassis_error *err)
+{
+    struct replica_key start, key;
+    uint64_t swept = 0;
+    int r = drs_read_sweep(txn, source, label, &swept, err);
+    drs_key_begin(&start, source);
+    struct chassis_view prefix = drs_key_name(&start, label);
+    struct replica_scan s =
+        replica_scan_begin(txn, &drs_table_labels, drs_key_number(&start, *next));
+    *next = 0;
+    for (; r == 0 && drs_scan_within(&s, prefix); replica_scan_next(&s)) {
+        struct replica_counter node;
+        struct drs_stored_element stored;
+        r = replica_store_decode(s.table, s.key, s.value, NULL, &node, err);
+        if (r == 0 && limit-- == 0) {
+            *next = node.value;
+            break;
+        }
+        r = r != 0 ? r
+                   : replica_store_get(txn, &drs_table_elements, drs_key_begin(&key, node.value),
+                                       NULL, &stored, err);
+        if (r == 0 && stored.stamp > swept && !visit_stored(stored.body, visit, data)) {
+            break;
+        }
+    }
+    return replica_scan_end(&s, r, err);
 }
 
 /* --- rows and events --- */

@@ -50,6 +50,17 @@ int drs_read_source(struct chassis_txn *txn, uint64_t source, struct chassis_are
                     struct drs_source_progress *ret_progress, struct chassis_error *err);
 int drs_read_query(struct chassis_txn *txn, uint64_t query, struct drs_query_progress *ret_progress,
                    struct chassis_error *err);
+/* The stored nodes of the label whose stamps are up to this one are about to be deleted, after a
+ * load or a truncation. 0 if there are none. */
+int drs_read_sweep(struct chassis_txn *txn, uint64_t source, struct chassis_view label,
+                   uint64_t *ret_stamp, struct chassis_error *err);
+/* It returns whether to go on. The node and the arena last for the call. */
+typedef bool drs_node_fn(void *data, const struct drs_element *node, struct chassis_arena *arena);
+/* Visits up to `limit` nodes of the label, but none that is about to be deleted. `next` is 0 at
+ * first, and again at the end. */
+int drs_read_nodes(struct chassis_txn *txn, uint64_t source, struct chassis_view label,
+                   size_t limit, uint64_t *next, drs_node_fn *visit, void *data,
+                   struct chassis_error *err);
 /* Also CHASSIS_NOT_FOUND before the first delivery. */
 int drs_read_delivery(struct chassis_txn *txn, uint64_t reaction, uint64_t query,
                       struct chassis_arena *arena, struct drs_delivery *ret_delivery,

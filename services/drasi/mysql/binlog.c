@@ -4,9 +4,11 @@
 
 enum { HEADER_BYTES = 19, CHECKSUM_BYTES = 4, ARTIFICIAL = 0x20, IGNORABLE = 0x80 };
 enum { GTID_STANDALONE = 0x01, GTID_PREPARED_XA = 0x40 };
+enum { ROWS_NO_FOREIGN_KEY_CHECKS = 0x02 };
 
 enum event_type {
     QUERY = 2,
+    STOP = 3,
     ROTATE = 4,
     FORMAT_DESCRIPTION = 15,
     XID = 16,
@@ -111,7 +113,7 @@ static void parse_rows(struct chassis_reader *in, unsigned type, struct my_event
 {
     e->kind = MY_EVENT_INSERT + type - (type >= WRITE_ROWS ? WRITE_ROWS : WRITE_ROWS_V1);
     e->table_id = read_number(in, 6);
-    chassis_read_bytes(in, 2); /* flags */
+    e->unchecked = (read_number(in, 2) & ROWS_NO_FOREIGN_KEY_CHECKS) != 0;
     if (type >= WRITE_ROWS) {
         size_t extra = (size_t)read_number(in, 2); /* it counts itself */
         chassis_read_bytes(in, extra > 2 ? extra - 2 : 0);
@@ -136,6 +138,8 @@ static void parse_body(struct chassis_reader *in, unsigned type, unsigned flags,
     } else if (type == PARTIAL_UPDATE_ROWS || (type > QUERY_COMPRESSED && type <= MARIADB_NEWEST)) {
         e->kind = MY_EVENT_OPAQUE_ROWS;
         e->table_id = read_number(in, 6);
+    } else if (type == STOP) {
+        e->kind = MY_EVENT_STOP;
     } else if (type == XID) {
         e->kind = MY_EVENT_COMMIT;
     } else if (type == XA_PREPARE) {
@@ -149,6 +153,7 @@ static void parse_body(struct chassis_reader *in, unsigned type, unsigned flags,
     } else if (type == ROTATE) {
         uint64_t offset = chassis_read_le64(in);
         e->kind = MY_EVENT_ROTATE;
+        e->artificial = (flags & ARTIFICIAL) != 0;
         e->position = my_position(read_rest(in), offset);
         in->bad |= e->position == 0;
     } else if (type == INCIDENT || type == TRANSACTION_PAYLOAD || type == QUERY_COMPRESSED ||
@@ -182,7 +187,7 @@ int my_event_parse(struct chassis_view bytes, bool checksums, struct my_event *r
         return chassis_error_set(err, CHASSIS_MALFORMED,
                                  "an event of type %u in the binary log cannot be read", type);
     }
-    e.next = (flags & ARTIFICIAL) != 0 || type == ROTATE ? 0 : e.next;
+    e.next = (flags & ARTIFICIAL) != 0 || type == ROTATE || type == STOP ? 0 : e.next;
     *ret_event = e;
     return 0;
 }

@@ -50,6 +50,7 @@ enum my_event_kind {
     MY_EVENT_OTHER,
     MY_EVENT_ROTATE,
     MY_EVENT_FORMAT, /* the first of each file */
+    MY_EVENT_STOP,   /* the last of a file, when the server shuts down */
     MY_EVENT_BEGIN,
     MY_EVENT_COMMIT,
     MY_EVENT_PREPARE, /* of XA */
@@ -67,6 +68,8 @@ struct my_event {
     uint32_t time_s;
     uint32_t next;                    /* where the next one begins in the file; 0: not told */
     uint64_t position;                /* rotate */
+    bool artificial;                  /* rotate: it is in no file */
+    bool unchecked;                   /* rows: foreign_key_checks was 0, so nothing has cascaded */
     bool checksums;                   /* format: the events of this file have them */
     bool xa;                          /* begin: it will end prepared */
     bool one_phase;                   /* prepare: it commits */

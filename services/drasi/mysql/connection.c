@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 
 #include <mysql.h>
@@ -13,6 +14,7 @@
 #include "drasi/connectors/plugin.h"
 
 enum { CLIENT_ERROR_FIRST = 2000, CLIENT_ERROR_LAST = 2999, HEARTBEATS = 4 };
+enum { HEARTBEAT_MAX_MS = 2500 }; /* the stream has periodic work, which it does between events */
 
 /* None of them reads the terminal, or sends the password unencrypted. */
 #define AUTHENTICATIONS                                                                            \
@@ -252,7 +254,8 @@ const char *my_text(const struct my_connection *db, size_t column)
 int my_dump(struct my_connection *db, const char *file, uint32_t offset, uint32_t server_id,
             struct chassis_error *err)
 {
-    uint64_t period_ns = db->connector->options->sources_timeout_ms * 1000000 / HEARTBEATS;
+    uint64_t period_ns =
+        MIN(db->connector->options->sources_timeout_ms / HEARTBEATS, HEARTBEAT_MAX_MS) * 1000000;
     /* With NONE the client knows checksums, and the event before the first file has none. */
     int rc = my_run(db, err,
                     "SET @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE',"

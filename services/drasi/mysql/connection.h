@@ -11,6 +11,7 @@
 enum my_error {
     MY_SCHEMA_DENIED = 1044,
     MY_NO_SCHEMA = 1049,
+    MY_SYNTAX = 1064,
     MY_TABLE_DENIED = 1142,
     MY_COLUMN_DENIED = 1143,
     MY_NO_TABLE = 1146,
@@ -52,6 +53,17 @@ int my_next(struct my_connection *db, struct chassis_error *err);
 struct chassis_view my_field(const struct my_connection *db, size_t column);
 /* "" for those. */
 const char *my_text(const struct my_connection *db, size_t column);
+
+/* Whether the last call failed because a table is not there; or that, or the user may not see it. */
+static inline bool my_is_missing(const struct my_connection *db)
+{
+    return db->error == MY_NO_TABLE || db->error == MY_NO_SCHEMA;
+}
+static inline bool my_is_hidden(const struct my_connection *db)
+{
+    return my_is_missing(db) || db->error == MY_TABLE_DENIED || db->error == MY_SCHEMA_DENIED ||
+           db->error == MY_COLUMN_DENIED;
+}
 
 /* From here on the connection gives only events. */
 int my_dump(struct my_connection *db, const char *file, uint32_t offset, uint32_t server_id,

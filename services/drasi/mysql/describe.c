@@ -20,7 +20,7 @@ static struct drs_described_column describe_column(const struct my_table *t,
     if (column->kind == MY_ENUM) {
         c.on_order = chassis_view_str(
             "is an enum, but is ordered here as text; name its values with IN or CASE");
-    } else if (column->kind == MY_TEXT && strstr(column->collation, "_bin") == NULL) {
+    } else if (column->kind == MY_TEXT && !my_compares_bytes(column)) {
         c.on_order = chassis_view_str("has a collation, but is ordered here by code point");
     } else if (column->kind == MY_UUID || column->kind == MY_INET) {
         c.spelling = DRS_SPELLING_LOWER_CASE;

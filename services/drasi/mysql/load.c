@@ -1,10 +1,15 @@
 /* Snapshots of all tables or of some, and what is stored of them.
  *
  * The state is the time of the log's file, then for each table the hash of its label, its
- * definition and the position of its snapshot.
+ * definition and the position of its snapshot. Until the stream has passed the second bound of a
+ * snapshot, an entry without a name has that. Release 0.5.0 then loads the source.
  */
+#include <sys/param.h>
+
 #include "base/hash.h"
 #include "drasi/mysql/source.h"
+
+enum { LIMIT_FACTOR = 9, LIMIT_MIN_MS = 1000, LIMIT_MAX_MS = 600000 }; /* see my_doubts */
 
 static uint64_t hash_of(const struct my_table *t)
 {
@@ -23,13 +28,34 @@ void my_remember(struct my_source *s)
     for (size_t i = 0; i < s->catalog.n; i++) {
         const struct my_table *t = &s->catalog.tables[i];
         s->feed.labels[i] = (struct drs_feed_label){t->label, t->problem != NULL,
-                                                    t->copied != 0 ? t->copied : UINT64_MAX};
+                                                    t->copied != 0 ? t->consistent : UINT64_MAX};
         chassis_buf_append_le64(state, hash_of(t));
         /* With another definition the next attempt copies it again. */
-        chassis_buf_append_le64(state,
-                                t->definition ^ (s->doubted != 0 && t->copied == s->doubted));
+        chassis_buf_append_le64(state, t->definition ^ t->doubted);
         chassis_buf_append_le64(state, t->copied);
     }
+    if (s->consistent != 0) {
+        chassis_buf_append_le64(state, 0);
+        chassis_buf_append_le64(state, 0);
+        chassis_buf_append_le64(state, s->consistent);
+    }
+}
+
+/* Its queries first get what came before, or a table that is altered often would never be seen. */
+int my_set_altered(struct my_source *s, struct my_table *t, const char *why,
+                   struct chassis_error *err)
+{
+    if (!my_is_current(s, t)) {
+        return 0;
+    }
+    int rc = drs_feed_commit(&s->feed, false, err);
+    rc = rc == 0 ? drs_feed_await_queries(&s->feed, t->label, err) : rc;
+    chassis_log_info(s->connector->log, "a table has to be copied again",
+                     chassis_f_str("table", t->label), chassis_f_str("reason", why));
+    t->copied = 0;
+    s->altered = true;
+    my_remember(s);
+    return rc;
 }
 
 /* Gives the tables that are as they were their snapshots, and returns their number.
@@ -45,6 +71,10 @@ static size_t recall(struct my_source *s)
         uint64_t definition = chassis_read_le64(&in);
         uint64_t copied = chassis_read_le64(&in);
         struct my_table *t = s->catalog.tables;
+        if (name == 0) {
+            s->consistent = copied;
+            continue;
+        }
         while (t < end && hash_of(t) != name) {
             t++;
         }
@@ -53,6 +83,9 @@ static size_t recall(struct my_source *s)
         }
         t->copied = t->problem == NULL && t->definition == definition ? copied : 0;
         n += t->copied != 0;
+    }
+    for (struct my_table *t = s->catalog.tables; t < end; t++) {
+        t->consistent = MAX(t->copied, s->consistent);
     }
     return n;
 }
@@ -101,7 +134,8 @@ static int compare_catalog(struct my_source *s, struct chassis_error *err)
 static int copy_tables(struct my_source *s, uint64_t *ret_position, struct chassis_error *err)
 {
     struct my_table *tables = s->catalog.tables;
-    int rc = my_snapshot(s, s->feed.copying ? s->feed.committed.offset : 0, ret_position, err);
+    struct my_snapshot snapshot;
+    int rc = my_snapshot(s, s->feed.copying ? s->feed.committed.offset : 0, &snapshot, err);
     if (rc == 0) {
         drs_connector_report_start(s->connector);
     }
@@ -113,9 +147,15 @@ static int copy_tables(struct my_source *s, uint64_t *ret_position, struct chass
     if (rc != 0 || s->altered) {
         return s->altered ? 0 : rc;
     }
-    for (size_t i = 0; i < s->catalog.n; i++) {
-        tables[i].copied = my_needs_copy(&tables[i]) ? *ret_position : tables[i].copied;
+    for (struct my_table *t = tables; t < tables + s->catalog.n; t++) {
+        if (my_needs_copy(t)) {
+            t->copied = snapshot.from;
+            t->consistent = snapshot.to;
+            t->doubted = snapshot.doubted;
+        }
     }
+    s->consistent = snapshot.to != snapshot.from ? snapshot.to : s->consistent;
+    *ret_position = snapshot.from;
     my_remember(s);
     return my_run(&s->db, err, "COMMIT");
 }
@@ -126,7 +166,7 @@ static int load_all(struct my_source *s, struct chassis_error *err)
     for (size_t i = 0; i < s->catalog.n; i++) {
         s->catalog.tables[i].copied = 0;
     }
-    s->file_time_s = 0;
+    s->file_time_s = s->consistent = 0;
     my_remember(s);
     int rc = drs_feed_begin_load(&s->feed, err);
     rc = rc == 0 ? copy_tables(s, &position, err) : rc;
@@ -147,7 +187,7 @@ static int load_some(struct my_source *s, struct chassis_error *err)
     return rc;
 }
 
-int my_load(struct my_source *s, uint64_t end, struct chassis_error *err)
+static int load(struct my_source *s, uint64_t end, struct chassis_error *err)
 {
     struct drs_feed_offset at = s->feed.committed;
     if (s->feed.loaded && end < at.offset) {
@@ -160,4 +200,16 @@ int my_load(struct my_source *s, uint64_t end, struct chassis_error *err)
     }
     my_remember(s);
     return kept < s->catalog.n_followed ? load_some(s, err) : 0;
+}
+
+int my_load(struct my_source *s, uint64_t end, struct chassis_error *err)
+{
+    uint64_t begun_ms = drs_connector_now_ms();
+    int rc = load(s, end, err);
+    if (s->doubts->copying) {
+        uint64_t now_ms = drs_connector_now_ms(), pause_ms = LIMIT_FACTOR * (now_ms - begun_ms);
+        s->doubts->next_copy_ms = now_ms + MIN(MAX(pause_ms, LIMIT_MIN_MS), LIMIT_MAX_MS);
+        s->doubts->copying = false;
+    }
+    return rc;
 }

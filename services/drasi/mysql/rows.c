@@ -66,6 +66,7 @@ int my_add_row(struct my_source *s, struct my_table *t, const struct my_cell *be
         struct chassis_view old_id = id_of(t, before, &arena);
         change.old_id = chassis_view_eq(old_id, change.id) ? change.old_id : old_id;
     }
+    my_index_change(s, t, &change, after, &arena);
     int rc = drs_feed_add(&s->feed, &change, err);
     chassis_arena_fini(&arena);
     return rc;

@@ -1,15 +1,15 @@
-/* A transaction that sees exactly what the binary log has up to a position.
+/* A transaction whose place in the binary log is known. It takes no lock.
  *
- * A server logs a transaction before it commits it, and may send it in between. MySQL keeps its
- * tables locked for that time. MariaDB tells the position that fits a snapshot, but counts an
- * XA COMMIT into it as soon as that is logged.
+ * A server logs a transaction before it commits it, and may send it in between. MariaDB tells the
+ * position that fits a snapshot, but counts an XA COMMIT into it as soon as that is logged. MySQL
+ * tells none, so there the snapshot lies between two positions.
  */
 #include <stdlib.h>
 
 #include "base/hash.h"
 #include "drasi/mysql/source.h"
 
-enum { PATIENCE_MS = 2000, PAUSE_MS = 20, TRIES_MAX = 5 };
+enum { PATIENCE_MS = 2000, PAUSE_MS = 20, COMMIT_POLL_MS = 5, TRIES_MAX = 5 };
 
 static int require_position(uint64_t position, struct chassis_error *err)
 {
@@ -96,53 +96,95 @@ static int begin_in_mariadb(struct my_source *s, uint64_t *ret_position, struct 
     return rc == 0 ? require_position(*ret_position, err) : rc;
 }
 
-/* In MySQL another connection keeps writers off the tables until both are taken. */
-static int begin_in_mysql(struct my_source *s, uint64_t *ret_position, struct chassis_error *err)
+static int uncommitted(struct chassis_error *err)
 {
-    struct my_connection locker = {0};
-    struct chassis_buf names = {0};
-    for (const struct my_table *t = s->catalog.tables; t < s->catalog.tables + s->catalog.n; t++) {
-        if (my_needs_copy(t)) {
-            chassis_buf_printf(&names, "%s%s READ", names.len != 0 ? ", " : "", t->quoted);
-        }
-    }
-    int rc = my_open(&locker, s->connector, err);
-    if (rc == 0 && my_run(&locker, err, "LOCK TABLES %s", (const char *)names.data) != 0) {
-        rc = locker.error == MY_SCHEMA_DENIED
-                 ? chassis_error_set(err, err->code, "a snapshot needs the privilege LOCK TABLES")
-                 : chassis_error_wrap(err, "lock the tables for a moment");
-    }
-    rc = rc == 0 ? start_transaction(&s->db, err) : rc;
-    rc = rc == 0 ? my_read_end(&locker, ret_position, err) : rc;
-    my_close(&locker);
-    chassis_buf_fini(&names);
-    return rc;
+    return chassis_error_set(err, CHASSIS_UNAVAILABLE,
+                             "a snapshot waits for a transaction that the server has logged, but "
+                             "not committed");
 }
 
-int my_snapshot(struct my_source *s, uint64_t least, uint64_t *ret_position,
+/* In MySQL a transaction owns its GTID, or counts as anonymous, from before it is logged until it
+ * has committed. */
+static int count_committing(struct my_connection *db, uint64_t *ret_count, bool *ret_ordered,
+                            struct chassis_error *err)
+{
+    int rc = my_run(db, err, "SHOW GLOBAL STATUS LIKE 'Ongoing_anonymous_transaction_count'");
+    if (rc != 0) {
+        return rc;
+    }
+    uint64_t anonymous = my_next(db, err) > 0 ? strtoull(my_text(db, 1), NULL, 10) : 0;
+    rc = my_run(db, err,
+                "SELECT LENGTH(owned) - LENGTH(REPLACE(owned, '#', '')), @@binlog_order_commits "
+                "FROM (SELECT @@GLOBAL.gtid_owned AS owned) gtids");
+    if (rc != 0) {
+        return rc;
+    }
+    my_next(db, err);
+    *ret_count = anonymous + strtoull(my_text(db, 0), NULL, 10);
+    *ret_ordered = strcmp(my_text(db, 1), "1") == 0;
+    return 0;
+}
+
+/* Waits until all that the log has before `position`, which was its end, has committed. A busy
+ * server always has commits in flight. But those are the newest of the log, so it is enough that
+ * the log has grown by as many transactions; each new end shows at least one. */
+static int await_commits(struct my_source *s, uint64_t position, struct chassis_error *err)
+{
+    uint64_t until_ms = drs_connector_now_ms() + PATIENCE_MS, end = position, newer = 0;
+    for (;;) {
+        uint64_t committing = 0, last = end;
+        bool ordered = false;
+        int rc = count_committing(&s->db, &committing, &ordered, err);
+        if (rc != 0 || committing <= (ordered ? newer : 0)) {
+            return rc;
+        }
+        if (drs_connector_now_ms() > until_ms) {
+            return uncommitted(err);
+        }
+        rc = drs_connector_wait(s->connector, -1, 0, COMMIT_POLL_MS);
+        rc = rc == 0 ? my_read_end(&s->db, &end, err) : rc;
+        if (rc != 0) {
+            return rc;
+        }
+        if (end != last && ordered) {
+            newer++;
+            until_ms = drs_connector_now_ms() + PATIENCE_MS;
+        }
+    }
+}
+
+static int begin_in_mysql(struct my_source *s, struct my_snapshot *ret_snapshot,
+                          struct chassis_error *err)
+{
+    *ret_snapshot = (struct my_snapshot){0};
+    int rc = my_read_end(&s->db, &ret_snapshot->from, err);
+    rc = rc == 0 ? await_commits(s, ret_snapshot->from, err) : rc;
+    rc = rc == 0 ? start_transaction(&s->db, err) : rc;
+    return rc == 0 ? my_read_end(&s->db, &ret_snapshot->to, err) : rc;
+}
+
+int my_snapshot(struct my_source *s, uint64_t least, struct my_snapshot *ret_snapshot,
                 struct chassis_error *err)
 {
     if (!s->db.is_mariadb) {
-        return begin_in_mysql(s, ret_position, err);
+        return begin_in_mysql(s, ret_snapshot, err);
     }
     uint64_t until_ms = drs_connector_now_ms() + PATIENCE_MS;
     for (int tries = 1;; tries++) {
-        uint64_t before = 0, after = 0;
+        uint64_t before = 0, after = 0, position = 0;
         int rc = count_xa_commits(&s->db, &before, err);
         rc = rc == 0 ? await_prepared(s, err) : rc;
-        rc = rc == 0 ? begin_in_mariadb(s, ret_position, err) : rc;
+        rc = rc == 0 ? begin_in_mariadb(s, &position, err) : rc;
         rc = rc == 0 ? count_xa_commits(&s->db, &after, err) : rc;
         if (rc != 0) {
             return rc;
         }
-        if (*ret_position >= least && (before == after || tries >= TRIES_MAX)) {
-            s->doubted = before != after ? *ret_position : 0;
+        if (position >= least && (before == after || tries >= TRIES_MAX)) {
+            *ret_snapshot = (struct my_snapshot){position, position, before != after};
             return 0;
         }
-        if (*ret_position < least && drs_connector_now_ms() > until_ms) {
-            return chassis_error_set(err, CHASSIS_UNAVAILABLE,
-                                     "a snapshot waits for a transaction that the server has "
-                                     "logged, but not committed");
+        if (position < least && drs_connector_now_ms() > until_ms) {
+            return uncommitted(err);
         }
         rc = my_run(&s->db, err, "COMMIT");
         rc = rc == 0 ? drs_connector_wait(s->connector, -1, 0, PAUSE_MS) : rc;

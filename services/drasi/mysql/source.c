@@ -8,7 +8,7 @@ enum { PAUSE_MS = 20 };
 #define VARIABLES                                                                                  \
     "'log_bin', 'binlog_format', 'binlog_row_image', 'binlog_row_value_options',"                  \
     "'binlog_transaction_compression', 'log_bin_compress', 'server_id', 'server_uuid',"            \
-    "'lower_case_table_names', 'innodb_native_foreign_keys', 'read_only', 'log_slave_updates',"    \
+    "'lower_case_table_names', 'innodb_native_foreign_keys', 'log_slave_updates',"                 \
     "'log_replica_updates'"
 
 /* A server that lacks one of them behaves as needed. */
@@ -53,26 +53,31 @@ static int check_settings(struct my_source *s, struct drs_value settings, struct
     }
     s->ignores_case = strcmp(setting(settings, "lower_case_table_names", "0"), "0") != 0;
     s->logs_cascades = strcmp(setting(settings, "innodb_native_foreign_keys", "ON"), "OFF") == 0;
-    return 0;
+    const char *logs = setting(settings, "log_slave_updates", "ON");
+    s->logs_replication = strcmp(setting(settings, "log_replica_updates", logs), "OFF") != 0;
+    s->polled_ms = drs_connector_now_ms();
+    return s->logs_replication ? 0 : my_replication_read(&s->db, &s->replication, err);
 }
 
-static void advise(struct my_source *s, struct drs_value settings)
+void my_advise(struct my_source *s)
 {
     struct chassis_buf lines = {0};
-    const char *relays = setting(settings, "log_slave_updates", "ON");
-    if (strcmp(setting(settings, "read_only", "OFF"), "OFF") != 0 &&
-        strcmp(setting(settings, "log_replica_updates", relays), "OFF") == 0) {
-        chassis_buf_append_str(&lines, "the server is read-only and log_slave_updates is OFF, so "
-                                       "what it replicates is not followed: set it");
+    if (s->doubts->statements) {
+        chassis_buf_append_str(&lines,
+                               "a session wrote with another binlog_format than ROW, so all "
+                               "tables are copied again after such writes, and may lack "
+                               "them until then");
     }
     for (const struct my_table *t = s->catalog.tables; t < s->catalog.tables + s->catalog.n; t++) {
         for (size_t i = 0; i < t->n_parents; i++) {
-            if (t->parents[i].cascade.on_delete) {
+            const struct my_parent *p = &t->parents[i];
+            const char *obstacle = my_cascade_obstacle(t, p, &s->arena);
+            if (obstacle != NULL && p->cascade.on_delete != MY_NO_ACTION) {
                 chassis_buf_printf(&lines,
                                    "%stable '%s' is copied again after each deletion in '%s', "
-                                   "because the binary log lacks what foreign keys change",
-                                   lines.len != 0 ? "\n" : "", t->label,
-                                   t->parents[i].cascade.parent.table);
+                                   "because %s",
+                                   lines.len != 0 ? "\n" : "", t->label, p->cascade.parent.table,
+                                   obstacle);
                 break;
             }
         }
@@ -109,9 +114,12 @@ static int forget_position(struct my_source *s, uint64_t load, struct chassis_er
     if (s->feed.position.load != load) {
         return err->code;
     }
-    drs_connector_warn(s->connector,
-                       "the binary log does not go on where it was left, so the source is loaded "
-                       "again; if this repeats, raise binlog_expire_logs_seconds");
+    drs_connector_warn(
+        s->connector, "%s",
+        s->crashed
+            ? "the server has crashed and may have lost commits, so the source is loaded again"
+            : "the binary log does not go on where it was left, so the source is loaded "
+              "again; if this repeats, raise binlog_expire_logs_seconds");
     chassis_log_info(s->connector->log, "the position is lost", chassis_f_err(&cause));
     return drs_feed_begin_load(&s->feed, err);
 }
@@ -129,12 +137,13 @@ static int follow(struct my_source *s, struct chassis_error *err)
     if (rc != 0) {
         return rc;
     }
-    advise(s, settings);
-    const char *origin =
-        chassis_arena_printf(&s->arena, "%s %s %s %s", setting(settings, "server_id", ""),
-                             setting(settings, "server_uuid", ""), s->log_name, s->database);
+    my_advise(s);
+    const char *origin = chassis_arena_printf(
+        &s->arena, "%s %s %s %s%s", setting(settings, "server_id", ""),
+        setting(settings, "server_uuid", ""), s->log_name, s->database, my_replication_origin(s));
     rc = drs_feed_open(&s->feed, s->connector, origin, err);
     uint64_t load = s->feed.position.load;
+    rc = rc == 0 && s->feed.first ? my_require_logged(s, err) : rc;
     /* A first load waits for all tables, because queries would take a missing one for empty. */
     if (rc == 0 && (s->feed.first || s->catalog.n_followed == 0)) {
         rc = my_catalog_require_all(&s->catalog, err);
@@ -145,15 +154,18 @@ static int follow(struct my_source *s, struct chassis_error *err)
     return rc == CHASSIS_OUT_OF_RANGE ? forget_position(s, load, err) : rc;
 }
 
-static int run(struct drs_connector *c, struct chassis_error *err)
+static int run(struct drs_connector *c, struct my_doubts *doubts, struct my_charsets *charsets,
+               struct chassis_error *err)
 {
-    struct my_source s = {.connector = c, .feed.mirrors = true};
+    struct my_source s = {
+        .connector = c, .feed.mirrors = true, .doubts = doubts, .charsets = charsets};
     struct chassis_buf database = {0};
     chassis_arena_init(&s.arena, NULL, 0, 0);
     int rc = drs_property_secret(c, "database", &database, err);
     s.database = chassis_arena_text(&s.arena, chassis_buf_view(&database));
     chassis_secret_wipe(&database);
     rc = rc == 0 ? follow(&s, err) : rc;
+    my_close(&s.monitor);
     my_close(&s.db);
     my_catalog_fini(&s.catalog);
     drs_feed_close(&s.feed);
@@ -164,12 +176,16 @@ static int run(struct drs_connector *c, struct chassis_error *err)
 /* An altered table is no failure. */
 static int mysql_source(struct drs_connector *c, struct chassis_error *err)
 {
-    int rc = run(c, err);
+    struct my_doubts doubts = {0};
+    struct my_charsets charsets = {0};
+    chassis_arena_init(&charsets.arena, NULL, 0, 0);
+    int rc = run(c, &doubts, &charsets, err);
     while (rc == 0) {
         rc = drs_connector_wait(c, -1, 0, PAUSE_MS);
         rc = rc == 0 ? drs_connector_catch_up(c, err) : rc;
-        rc = rc == 0 ? run(c, err) : rc;
+        rc = rc == 0 ? run(c, &doubts, &charsets, err) : rc;
     }
+    chassis_arena_fini(&charsets.arena);
     return rc;
 }
 

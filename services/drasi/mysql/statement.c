@@ -133,8 +133,29 @@ static struct token object_of(struct chassis_view sql)
     return token;
 }
 
+/* What follows the first of the words. It has no data if there is none. */
+static struct chassis_view behind(struct chassis_view sql, const char *words)
+{
+    struct chassis_reader in = chassis_reader(sql);
+    for (struct token token; (token = next_token(&in)).kind != END;) {
+        if (is(token, words)) {
+            return chassis_view(in.next, chassis_reader_left(&in));
+        }
+    }
+    return chassis_view(NULL, 0);
+}
+
+/* Without MariaDB's SET STATEMENT … FOR. */
+static struct chassis_view bare(struct chassis_view sql)
+{
+    struct chassis_reader in = chassis_reader(sql);
+    bool prefixed = is(next_token(&in), "set") && is(next_token(&in), "statement");
+    return prefixed && behind(sql, "for").data != NULL ? behind(sql, "for") : sql;
+}
+
 enum my_statement_kind my_statement_kind(struct chassis_view sql, struct chassis_view *ret_rest)
 {
+    sql = bare(sql);
     struct chassis_reader in = chassis_reader(sql);
     struct token first = next_token(&in), second = next_token(&in), object = object_of(sql);
     *ret_rest = chassis_view(in.next, chassis_reader_left(&in));
@@ -156,7 +177,23 @@ enum my_statement_kind my_statement_kind(struct chassis_view sql, struct chassis
         (is(first, "create") && is(object, "index"))) {
         return MY_SQL_HARMLESS;
     }
-    return is(first, "insert replace update delete load with") ? MY_SQL_WRITES : MY_SQL_ALTERS;
+    /* A SELECT is logged when a stored function that it calls has written. */
+    bool writes = is(first, "insert replace update delete load with analyze select do call") ||
+                  (is(first, "create") && behind(sql, "select").data != NULL);
+    return writes ? MY_SQL_WRITES : MY_SQL_ALTERS;
+}
+
+bool my_statement_writes_system(struct chassis_view sql, struct chassis_view schema)
+{
+    struct chassis_reader in = chassis_reader(sql);
+    struct token token = next_token(&in);
+    if (!is(token, "insert replace update delete")) {
+        return false;
+    }
+    do {
+        token = next_token(&in);
+    } while (is(token, "ignore into from"));
+    return is(next_token(&in), ".") ? spells(token, "mysql") : chassis_view_is(schema, "mysql");
 }
 
 static bool is_ascii(const char *text)
@@ -195,26 +232,50 @@ static const char *name_of(struct token token, struct chassis_arena *arena)
     return (const char *)unquoted(token, arena).data;
 }
 
-/* What follows REFERENCES. */
-static struct my_cascade parse_reference(struct chassis_reader in, const char *schema,
-                                         struct chassis_arena *arena)
+/* The names up to the next closing parenthesis. */
+static size_t parse_names(struct chassis_reader *in, const char ***ret_names,
+                          struct chassis_arena *arena)
 {
-    struct my_cascade c = {.parent = {schema, name_of(next_token(&in), arena)}};
-    struct token token = next_token(&in);
-    if (is(token, ".")) {
+    const char **names = NULL;
+    size_t n = 0;
+    for (struct token token; (token = next_token(in)).kind != END && !is(token, ") foreign");) {
+        if (token.kind == NAME) {
+            names = drs_grow(arena, names, n, sizeof *names);
+            names[n++] = name_of(token, arena);
+        }
+    }
+    *ret_names = names;
+    return n;
+}
+
+/* InnoDB takes SET DEFAULT for RESTRICT. */
+static enum my_action parse_action(struct chassis_reader *in)
+{
+    struct token token = next_token(in);
+    return is(token, "cascade")                             ? MY_CASCADE
+           : is(token, "set") && is(next_token(in), "null") ? MY_SET_NULL
+                                                            : MY_NO_ACTION;
+}
+
+/* What follows FOREIGN. It has no action if it cannot be read. */
+static struct my_cascade parse_foreign_key(struct chassis_reader in, const char *schema,
+                                           struct chassis_arena *arena)
+{
+    struct my_cascade c = {.parent.schema = schema};
+    size_t n = parse_names(&in, &c.child_columns, arena);
+    if (!is(next_token(&in), "references")) {
+        return c;
+    }
+    c.parent.table = name_of(next_token(&in), arena);
+    if (is(next_token(&in), ".")) {
         c.parent.schema = c.parent.table;
         c.parent.table = name_of(next_token(&in), arena);
     }
-    for (; token.kind != END && !is(token, ") references"); token = next_token(&in)) {
-        if (token.kind == NAME) {
-            c.columns = drs_grow(arena, c.columns, c.n_columns, sizeof *c.columns);
-            c.columns[c.n_columns++] = name_of(token, arena);
-        }
-    }
-    while ((token = next_token(&in)).kind == WORD && !is(token, "references")) {
+    c.n_columns = parse_names(&in, &c.columns, arena);
+    for (struct token token;
+         c.n_columns == n && (token = next_token(&in)).kind == WORD && !is(token, "foreign");) {
         if (is(token, "delete update")) {
-            *(is(token, "delete") ? &c.on_delete : &c.on_update) =
-                is(next_token(&in), "cascade set");
+            *(is(token, "delete") ? &c.on_delete : &c.on_update) = parse_action(&in);
         }
     }
     return c;
@@ -226,9 +287,9 @@ struct my_definition my_definition_parse(struct chassis_view sql, const char *sc
     struct chassis_reader in = chassis_reader(sql);
     struct my_definition d = {.engine = ""};
     for (struct token token; (token = next_token(&in)).kind != END;) {
-        if (is(token, "references")) {
-            struct my_cascade c = parse_reference(in, schema, arena);
-            if (c.on_delete || c.on_update) {
+        if (is(token, "foreign")) {
+            struct my_cascade c = parse_foreign_key(in, schema, arena);
+            if (c.on_delete != MY_NO_ACTION || c.on_update != MY_NO_ACTION) {
                 d.cascades = drs_grow(arena, d.cascades, d.n_cascades, sizeof c);
                 d.cascades[d.n_cascades++] = c;
             }
@@ -245,10 +306,11 @@ struct drs_names my_texts_parse(struct chassis_view type, struct chassis_arena *
     struct chassis_reader in = chassis_reader(type);
     struct chassis_view *texts = NULL;
     size_t n = 0;
-    for (struct token token; (token = next_token(&in)).kind != END;) {
+    for (struct token token, before = {.kind = END}; (token = next_token(&in)).kind != END;
+         before = token) {
         if (token.kind == TEXT) {
             texts = drs_grow(arena, texts, n, sizeof *texts);
-            texts[n++] = unquoted(token, arena);
+            texts[n++] = is(before, "x") ? chassis_view(NULL, 0) : unquoted(token, arena);
         }
     }
     return (struct drs_names){texts, n};
@@ -266,4 +328,10 @@ char *my_quote(struct chassis_arena *arena, const char *name)
     }
     memcpy(to, "`", 2);
     return quoted;
+}
+
+char *my_quote_table(struct chassis_arena *arena, struct my_name name)
+{
+    return chassis_arena_printf(arena, "%s.%s", my_quote(arena, name.schema),
+                                my_quote(arena, name.table));
 }

@@ -14,7 +14,7 @@ struct my_name {
 
 enum my_statement_kind {
     MY_SQL_ALTERS, /* the tables that it names, or anything that is not known */
-    MY_SQL_WRITES, /* rows, but it was logged as a statement */
+    MY_SQL_WRITES, /* rows, but it was logged as a statement: by triggers, those of any table */
     MY_SQL_HARMLESS,
     MY_SQL_BEGIN,
     MY_SQL_COMMIT,
@@ -27,14 +27,18 @@ enum my_statement_kind {
 
 /* `ret_rest` is what follows its second word: the id of an XA transaction. */
 enum my_statement_kind my_statement_kind(struct chassis_view sql, struct chassis_view *ret_rest);
+/* Whether it begins as an INSERT, REPLACE, UPDATE or DELETE of a table in the schema `mysql`. */
+bool my_statement_writes_system(struct chassis_view sql, struct chassis_view schema);
 /* Whether it names the table or drops its schema. `schema` is the default one. */
 bool my_statement_names(struct chassis_view sql, struct chassis_view schema, struct my_name name);
+
+enum my_action { MY_NO_ACTION, MY_CASCADE, MY_SET_NULL };
 
 /* A foreign key that changes the rows of its table when those of `parent` change. */
 struct my_cascade {
     struct my_name parent;
-    bool on_delete, on_update;
-    const char **columns; /* of the parent */
+    enum my_action on_delete, on_update;
+    const char **columns, **child_columns; /* of the parent, and those that refer to them */
     size_t n_columns;
 };
 /* What SHOW CREATE TABLE tells. */
@@ -46,9 +50,10 @@ struct my_definition {
 };
 struct my_definition my_definition_parse(struct chassis_view sql, const char *schema,
                                          struct chassis_arena *arena);
-/* The texts in a type such as enum('a','b'). */
+/* The texts in a type such as enum('a','b'). One in hex has no data. */
 struct drs_names my_texts_parse(struct chassis_view type, struct chassis_arena *arena);
 /* In backticks. */
 char *my_quote(struct chassis_arena *arena, const char *name);
+char *my_quote_table(struct chassis_arena *arena, struct my_name name);
 
 #endif

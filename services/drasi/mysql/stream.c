@@ -35,6 +35,8 @@ struct stream {
     uint64_t file;   /* its position 0 */
     uint64_t length; /* of the file as far as it is read, or a little less */
     bool checksums, reported;
+    bool stopped;     /* the file has ended with a shutdown */
+    bool has_doubted; /* tables */
     enum { BETWEEN, IN_TRANSACTION, IN_XA } state;
     struct mapping *mappings;
     struct chassis_arena arena;             /* of the transaction */
@@ -45,48 +47,18 @@ struct stream {
 
 /* --- tables that have to be copied again --- */
 
-/* Else its snapshot has the present transaction already, or it has none. */
-static bool is_current(const struct my_source *s, const struct my_table *t)
-{
-    return t->copied != 0 && s->feed.read.offset >= t->copied;
-}
-
-/* Its queries first get what came before, or a table that is altered often would never be seen. */
-static int set_altered(struct my_source *s, struct my_table *t, const char *why,
-                       struct chassis_error *err)
-{
-    if (!is_current(s, t)) {
-        return 0;
-    }
-    int rc = drs_feed_commit(&s->feed, false, err);
-    chassis_log_info(s->connector->log, "a table has to be copied again",
-                     chassis_f_str("table", t->label), chassis_f_str("reason", why));
-    t->copied = 0;
-    s->altered = true;
-    my_remember(s);
-    return rc;
-}
-
 static int set_all_altered(struct my_source *s, bool only_touched, const char *why,
                            struct chassis_error *err)
 {
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < s->catalog.n; i++) {
         struct my_table *t = &s->catalog.tables[i];
-        rc = t->touched || !only_touched ? set_altered(s, t, why, err) : 0;
+        rc = t->touched || !only_touched ? my_set_altered(s, t, why, err) : 0;
     }
     return rc;
 }
 
 /* --- rows --- */
-
-static bool is_named(const struct my_source *s, struct my_name name, struct chassis_view schema,
-                     struct chassis_view table)
-{
-    bool (*same)(struct chassis_view, const char *) =
-        s->ignores_case ? chassis_view_is_nocase : chassis_view_is;
-    return same(table, name.table) && same(schema, name.schema);
-}
 
 static struct mapping *mapping_of(const struct stream *st, uint64_t id)
 {
@@ -115,11 +87,11 @@ static void take_table(struct stream *st, const struct my_event *e)
         return;
     }
     for (struct my_table *t = s->catalog.tables; t < s->catalog.tables + s->catalog.n; t++) {
-        if (t->problem == NULL && is_named(s, t->name, e->schema, e->text)) {
+        if (t->problem == NULL && my_is_named(s, t->name, e->schema, e->text)) {
             m.table = t;
         }
         for (size_t i = 0; i < t->n_parents; i++) {
-            m.is_parent |= is_named(s, t->parents[i].cascade.parent, e->schema, e->text);
+            m.is_parent |= my_is_named(s, t->parents[i].cascade.parent, e->schema, e->text);
         }
     }
     if (m.table != NULL || m.is_parent) {
@@ -139,41 +111,25 @@ static int touch(struct stream *st, struct my_table *t, const char *altered_by,
                  struct chassis_error *err)
 {
     t->touched = true;
-    return altered_by != NULL && st->state != IN_XA ? set_altered(st->source, t, altered_by, err)
+    return altered_by != NULL && st->state != IN_XA ? my_set_altered(st->source, t, altered_by, err)
                                                     : 0;
 }
 
-static bool changes_key(const struct my_parent *p, const struct mapping *m)
+/* Without `before`, the rows cannot be read. */
+static int cascade(struct stream *st, const struct mapping *m, const struct my_event *e,
+                   const struct my_cell *before, const struct my_cell *after,
+                   struct chassis_error *err)
 {
-    for (size_t i = 0; i < p->cascade.n_columns; i++) {
-        size_t k = p->places[i];
-        if (k >= m->n || m->before[k].state == MY_ABSENT ||
-            m->before[k].state != m->after[k].state ||
-            !chassis_view_eq(m->before[k].bytes, m->after[k].bytes)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static int follow_cascades(struct stream *st, const struct mapping *m, enum my_event_kind kind,
-                           struct chassis_error *err)
-{
-    struct my_source *s = st->source;
-    int rc = 0;
-    for (struct my_table *t = s->catalog.tables; t < s->catalog.tables + s->catalog.n; t++) {
-        for (const struct my_parent *p = t->parents;
-             rc == 0 && p != NULL && p < t->parents + t->n_parents; p++) {
-            if (is_named(s, p->cascade.parent, chassis_view_str(m->name.schema),
-                         chassis_view_str(m->name.table)) &&
-                (kind == MY_EVENT_OPAQUE_ROWS ||
-                 (kind == MY_EVENT_DELETE && p->cascade.on_delete) ||
-                 (kind == MY_EVENT_UPDATE && p->cascade.on_update && changes_key(p, m)))) {
-                rc = touch(st, t, "a foreign key cascades", err);
-            }
-        }
-    }
-    return rc;
+    struct my_row_event row = {.schema = chassis_view_str(m->name.schema),
+                               .table = chassis_view_str(m->name.table),
+                               .before = before,
+                               .after = after,
+                               .n = m->n,
+                               .time_ns = (int64_t)e->time_s * DRS_SECOND_NS,
+                               .prepared = st->state == IN_XA};
+    return m->is_parent && e->kind != MY_EVENT_INSERT && !e->unchecked
+               ? my_cascade(st->source, &row, err)
+               : 0;
 }
 
 /* The name of a column that the image of a row should have and lacks, or NULL. */
@@ -194,8 +150,8 @@ static int take_row(struct stream *st, const struct mapping *m, const struct my_
     struct my_source *s = st->source;
     const struct my_cell *before = e->kind != MY_EVENT_INSERT ? m->before : NULL;
     const struct my_cell *after = e->kind != MY_EVENT_DELETE ? m->after : NULL;
-    int rc = m->is_parent && before != NULL ? follow_cascades(st, m, e->kind, err) : 0;
-    if (rc != 0 || m->table == NULL || !is_current(s, m->table) || st->state == IN_XA) {
+    int rc = cascade(st, m, e, before, after, err);
+    if (rc != 0 || m->table == NULL || !my_is_current(s, m->table) || st->state == IN_XA) {
         return rc;
     }
     const char *column = lacking(m->table, before, true);
@@ -204,7 +160,7 @@ static int take_row(struct stream *st, const struct mapping *m, const struct my_
         const char *why = chassis_arena_printf(
             &st->arena,
             "the log lacks column '%s': it is generated, or binlog_row_image is not FULL", column);
-        return set_altered(s, m->table, why, err);
+        return my_set_altered(s, m->table, why, err);
     }
     s->feed.read.index++;
     return my_add_row(s, m->table, before, after, (int64_t)e->time_s * DRS_SECOND_NS, err);
@@ -234,15 +190,45 @@ static int take_rows(struct stream *st, const struct my_event *e, struct chassis
     }
     if (rc == 0 && in.bad) {
         rc = m->table != NULL ? touch(st, m->table, "its rows in the log cannot be read", err) : 0;
-        rc = rc == 0 ? follow_cascades(st, m, MY_EVENT_OPAQUE_ROWS, err) : rc;
+        rc = rc == 0 ? cascade(st, m, e, NULL, NULL, err) : rc;
     }
     return rc;
 }
 
 /* --- statements --- */
 
-static int take_alteration(struct stream *st, const struct my_event *e, bool writes,
-                           struct chassis_error *err)
+/* A statement may change any table, by a trigger, a view or a stored function, and the log does not
+ * tell. So all are copied again: at once, or when the limit for such copies allows it. */
+static int take_write(struct stream *st, const struct my_event *e, struct chassis_error *err)
+{
+    struct my_source *s = st->source;
+    bool waits = drs_connector_now_ms() < s->doubts->next_copy_ms, any = false;
+    int rc = 0;
+    /* Hosted servers write heartbeats there in this way. Those tables have no triggers. */
+    if (my_statement_writes_system(e->text, e->schema)) {
+        return 0;
+    }
+    for (struct my_table *t = s->catalog.tables; rc == 0 && t < s->catalog.tables + s->catalog.n;
+         t++) {
+        t->touched = true;
+        if (!my_is_current(s, t) || t->doubted || st->state == IN_XA) {
+            continue;
+        }
+        any = true;
+        t->doubted = waits;
+        rc = waits ? 0 : my_set_altered(s, t, "a statement may have changed it", err);
+    }
+    if (any) {
+        s->doubts->statements = true;
+        my_advise(s);
+        st->has_doubted |= waits;
+        s->doubts->copying |= !waits;
+        my_remember(s);
+    }
+    return rc;
+}
+
+static int take_alteration(struct stream *st, const struct my_event *e, struct chassis_error *err)
 {
     struct my_source *s = st->source;
     int rc = 0;
@@ -251,12 +237,6 @@ static int take_alteration(struct stream *st, const struct my_event *e, bool wri
         bool named = my_statement_names(e->text, e->schema, t->name);
         for (size_t i = 0; !named && i < t->n_parents; i++) {
             named = my_statement_names(e->text, e->schema, t->parents[i].cascade.parent);
-        }
-        if (named && writes && is_current(s, t)) {
-            drs_connector_warn(s->connector,
-                               "a session wrote to table '%s' with another binlog_format than ROW, "
-                               "so it was copied again",
-                               t->label);
         }
         rc = named ? touch(st, t, "a statement names it", err) : 0;
     }
@@ -304,7 +284,8 @@ static int take_statement(struct stream *st, const struct my_event *e, struct ch
     uint64_t xid = chassis_fnv1a(rest.data, rest.len);
     /* It may have made a table that was missing, or granted a privilege. */
     s->altered |= s->catalog.n_followed != s->catalog.n &&
-                  (kind == MY_SQL_ALTERS || (kind == MY_SQL_HARMLESS && st->state == BETWEEN));
+                  (kind == MY_SQL_ALTERS || kind == MY_SQL_WRITES ||
+                   (kind == MY_SQL_HARMLESS && st->state == BETWEEN));
     switch (kind) {
     case MY_SQL_BEGIN:
     case MY_SQL_XA_START:
@@ -323,8 +304,11 @@ static int take_statement(struct stream *st, const struct my_event *e, struct ch
     case MY_SQL_XA_COMMIT:
         return commit_prepared(st, xid, err);
     case MY_SQL_ALTERS:
-    case MY_SQL_WRITES:
-        return take_alteration(st, e, kind == MY_SQL_WRITES, err);
+        return take_alteration(st, e, err);
+    case MY_SQL_WRITES: {
+        int rc = take_write(st, e, err);
+        return rc == 0 ? take_alteration(st, e, err) : rc;
+    }
     case MY_SQL_HARMLESS:
         break;
     }
@@ -344,6 +328,11 @@ static void advance(struct stream *st, uint64_t position)
         s->file_time_s = 0;
         my_remember(s);
     }
+    if (s->consistent != 0 && position >= s->consistent) {
+        s->consistent = 0;
+        my_remember(s);
+    }
+    s->repeats = false;
     s->feed.read = (struct drs_feed_offset){.offset = position};
     drs_feed_end_set(&s->feed);
 }
@@ -371,7 +360,8 @@ static int take_format(struct stream *st, const struct my_event *e, struct chass
     my_remember(s);
     int rc = drs_feed_commit(&s->feed, true, err);
     if (rc == 0 && !st->reported) {
-        if (my_catalog_require_all(&s->catalog, &problem) != 0) {
+        if (my_require_logged(s, &problem) == 0 &&
+            my_catalog_require_all(&s->catalog, &problem) != 0) {
             chassis_error_wrap(&problem, "only the other tables are followed");
         }
         drs_connector_report(s->connector, problem.code != 0 ? &problem : NULL);
@@ -380,17 +370,30 @@ static int take_format(struct stream *st, const struct my_event *e, struct chass
     return rc;
 }
 
+/* A file ends with a rotation or a shutdown, or else the server has crashed. Its log and its tables
+ * may then each have lost commits that the other has, depending on settings that it had before. */
+static int take_rotation(struct stream *st, const struct my_event *e, struct chassis_error *err)
+{
+    struct my_source *s = st->source;
+    s->crashed = e->artificial && !st->stopped && e->position >> 32 != s->feed.read.offset >> 32;
+    if (s->crashed || st->state != BETWEEN) {
+        return chassis_error_set(err, CHASSIS_OUT_OF_RANGE, "a file has no proper end");
+    }
+    st->file = e->position >> 32 << 32;
+    st->length = (uint32_t)e->position;
+    st->stopped = false;
+    advance(st, e->position);
+    return 0;
+}
+
 static int take_event(struct stream *st, const struct my_event *e, struct chassis_error *err)
 {
     struct my_source *s = st->source;
     switch (e->kind) {
     case MY_EVENT_ROTATE:
-        st->file = e->position >> 32 << 32;
-        st->length = (uint32_t)e->position;
-        if (st->state != BETWEEN) {
-            return chassis_error_set(err, CHASSIS_OUT_OF_RANGE, "a file ends inside a transaction");
-        }
-        advance(st, e->position);
+        return take_rotation(st, e, err);
+    case MY_EVENT_STOP:
+        st->stopped = true;
         break;
     case MY_EVENT_FORMAT:
         return take_format(st, e, err);
@@ -437,12 +440,26 @@ static bool has_position(const struct stream *st)
     return st->state == BETWEEN && st->length <= MY_OFFSET_MAX;
 }
 
-/* Queries first get a snapshot that is in doubt, or under steady XA they would never see one. */
-static bool is_done(const struct stream *st)
+/* Ends the attempt for the doubted tables. Queries first get their snapshots, or under steady
+ * doubts they would never see one. */
+static int resolve_doubts(struct stream *st, struct chassis_error *err)
 {
-    const struct my_source *s = st->source;
-    return has_position(st) &&
-           (s->altered || (s->doubted != 0 && st->reported && s->feed.read.offset >= s->doubted));
+    struct my_source *s = st->source;
+    struct my_table *end = s->catalog.tables + s->catalog.n;
+    if (!st->has_doubted || !st->reported || drs_connector_now_ms() < s->doubts->next_copy_ms) {
+        return 0;
+    }
+    for (const struct my_table *t = s->catalog.tables; t < end; t++) {
+        if (t->doubted && s->feed.read.offset < t->consistent) {
+            return 0;
+        }
+    }
+    int rc = 0;
+    for (struct my_table *t = s->catalog.tables; rc == 0 && t < end; t++) {
+        rc = t->doubted ? my_set_altered(s, t, "it may lack changes", err) : 0;
+    }
+    s->doubts->copying = true;
+    return rc;
 }
 
 static int step(struct stream *st, struct chassis_error *err)
@@ -467,6 +484,8 @@ static int step(struct stream *st, struct chassis_error *err)
     if (rc == 0 && st->state == BETWEEN) {
         advance(st, e.next != 0 && has_position(st) ? st->file | e.next : 0);
         forget_transaction(st);
+        my_replication_poll(st->source);
+        rc = resolve_doubts(st, err);
     }
     return rc == 0 && drs_connector_now_ms() >= st->committed_ms + BATCH_MS ? commit(st, err) : rc;
 }
@@ -480,14 +499,18 @@ int my_stream(struct my_source *s, struct chassis_error *err)
     uint32_t server_id = chassis_crc32c((uint32_t)c->spec.id, c->cluster_id, 32) | 1U << 30;
     const char *file = chassis_arena_printf(&s->arena, "%s.%06" PRIu64, s->log_name, at >> 32);
     chassis_arena_init(&st.arena, NULL, 0, 0);
-    if (s->feed.read.index == 0) {
+    for (size_t i = 0; i < s->catalog.n; i++) {
+        st.has_doubted |= s->catalog.tables[i].doubted;
+    }
+    s->repeats = s->feed.read.index != 0;
+    if (!s->repeats) {
         drs_feed_end_set(&s->feed);
     }
     s->feed.read.index = 0;
     int rc = my_dump(&s->db, file, (uint32_t)at, server_id, err);
     s->db.before_waiting = commit;
     s->db.data = &st;
-    while (rc == 0 && !is_done(&st)) {
+    while (rc == 0 && !(s->altered && has_position(&st))) {
         rc = step(&st, err);
     }
     s->db.before_waiting = NULL;

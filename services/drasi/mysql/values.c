@@ -1,7 +1,6 @@
 #include "drasi/mysql/values.h"
 
 #include <arpa/inet.h>
-#include <errno.h>
 #include <inttypes.h>
 #include <math.h>
 #include <stdlib.h>
@@ -54,47 +53,18 @@ static const struct {
     {"inet6", MY_INET, MY_LOG_STRING, DRS_TEXT},
 };
 
-/* The server's names of character sets, and those of iconv. */
-static const char *const encodings[][2] = {
-    {"utf8 utf8mb3 utf8mb4 ascii", NULL},
-    {"latin1", "CP1252"},
-    {"latin2", "ISO-8859-2"},
-    {"latin5", "ISO-8859-9"},
-    {"latin7", "ISO-8859-13"},
-    {"greek", "ISO-8859-7"},
-    {"hebrew", "ISO-8859-8"},
-    {"cp850", "CP850"},
-    {"cp852", "CP852"},
-    {"cp866", "CP866"},
-    {"cp1250", "CP1250"},
-    {"cp1251", "CP1251"},
-    {"cp1256", "CP1256"},
-    {"cp1257", "CP1257"},
-    {"koi8r", "KOI8-R"},
-    {"koi8u", "KOI8-U"},
-    {"tis620", "TIS-620"},
-    {"ucs2 utf16", "UTF-16BE"},
-    {"utf16le", "UTF-16LE"},
-    {"utf32", "UTF-32BE"},
-    {"gb2312 gbk", "GBK"},
-    {"gb18030", "GB18030"},
-    {"big5", "BIG5"},
-    {"sjis cp932", "CP932"},
-    {"ujis", "EUC-JP"},
-    {"eucjpms", "EUC-JP-MS"},
-    {"euckr", "CP949"},
-};
-
-static bool find_encoding(struct my_column *column)
+static enum my_encoding encoding_of(const char *collation)
 {
-    struct chassis_view name = chassis_view(column->collation, strcspn(column->collation, "_"));
-    for (size_t i = 0; i < sizeof encodings / sizeof encodings[0]; i++) {
-        if (drs_word_index(name, encodings[i][0], " ", strncmp) >= 0) {
-            column->encoding = encodings[i][1];
-            return true;
-        }
+    static const char *const names[] = {[MY_UTF8] = "utf8 utf8mb3 utf8mb4",
+                                        [MY_UTF16] = "ucs2 utf16",
+                                        [MY_UTF16LE] = "utf16le",
+                                        [MY_UTF32] = "utf32"};
+    struct chassis_view name = chassis_view(collation, strcspn(collation, "_"));
+    enum my_encoding encoding = MY_UTF8;
+    while (encoding != MY_MAPPED && drs_word_index(name, names[encoding], " ", strncmp) < 0) {
+        encoding++;
     }
-    return false;
+    return encoding;
 }
 
 bool my_column_init(struct my_column *column, const char *type, struct chassis_arena *arena)
@@ -121,18 +91,10 @@ bool my_column_init(struct my_column *column, const char *type, struct chassis_a
         column->width = strtoul(type + name.len + 1, NULL, 10) % 256;
     }
     column->is_unsigned = strstr(type, " unsigned") != NULL;
+    column->encoding = column->kind == MY_TEXT ? encoding_of(column->collation) : MY_UTF8;
     /* A comment marks a compressed column, or a time in a format of MariaDB 5.3.
      * Of a YEAR(2), only the log has the century. */
-    return strstr(type, "/*") == NULL && strcmp(type, "year(2)") != 0 &&
-           (column->kind != MY_TEXT || find_encoding(column));
-}
-
-void my_column_fini(struct my_column *column)
-{
-    if (column->converter != NULL) {
-        iconv_close(column->converter);
-        column->converter = NULL;
-    }
+    return strstr(type, "/*") == NULL && strcmp(type, "year(2)") != 0;
 }
 
 const char *my_column_expression(const struct my_column *column, struct chassis_arena *arena)
@@ -156,7 +118,7 @@ static struct drs_value of_number(const struct my_column *column, uint64_t numbe
 {
     struct drs_names texts = column->texts;
     if (column->kind == MY_ENUM) { /* 0 stands for a text that was not allowed */
-        return number > texts.count
+        return number > texts.count || (number != 0 && texts.items[number - 1].data == NULL)
                    ? drs_null()
                    : drs_text(number != 0 ? texts.items[number - 1] : chassis_view_str(""));
     }
@@ -166,6 +128,9 @@ static struct drs_value of_number(const struct my_column *column, uint64_t numbe
     struct drs_value *items = DRS_NEW(arena, struct drs_value, texts.count);
     size_t n = 0;
     for (size_t i = 0; i < texts.count; i++, number >>= 1) {
+        if ((number & 1) != 0 && texts.items[i].data == NULL) {
+            return drs_null();
+        }
         if ((number & 1) != 0) {
             items[n++] = drs_text(texts.items[i]);
         }
@@ -324,33 +289,79 @@ static bool read_time(const struct my_column *column, const struct my_cell *cell
 
 /* --- texts --- */
 
-static struct drs_value read_text(struct my_column *column, struct chassis_view bytes,
+enum { NO_CHARACTER = 0x110000 };
+
+static int compare_codes(const void *code, const void *character)
+{
+    uint32_t a = *(const uint32_t *)code, b = ((const struct my_character *)character)->code;
+    return (a > b) - (a < b);
+}
+
+/* GB 18030 counts the characters from U+10000 on in four bytes, from 90 30 81 30. */
+static uint32_t gb18030_supplement(uint32_t code)
+{
+    uint32_t a = (code >> 24) - 0x90, b = (code >> 16 & 255) - 0x30, c = (code >> 8 & 255) - 0x81,
+             d = (code & 255) - 0x30;
+    return a < 112 && b < 10 && c < 126 && d < 10 ? 0x10000 + ((a * 10 + b) * 126 + c) * 10 + d
+                                                  : NO_CHARACTER;
+}
+
+/* No character is the beginning of another. */
+static uint32_t next_mapped(const struct my_charset *charset, struct chassis_reader *in)
+{
+    uint32_t code = 0;
+    for (unsigned len = 1; len <= charset->longest && charset->n != 0; len++) {
+        code = code << 8 | chassis_read_byte(in);
+        const struct my_character *found =
+            code < charset->n && charset->characters[code].code == code
+                ? &charset->characters[code]
+                : bsearch(&code, charset->characters, charset->n, sizeof *found, compare_codes);
+        if (found != NULL) {
+            return found->code_point;
+        }
+    }
+    return gb18030_supplement(code);
+}
+
+static uint32_t next_utf16(struct chassis_reader *in, uint64_t (*number)(struct chassis_view))
+{
+    uint32_t high = (uint32_t)number(chassis_read_bytes(in, 2));
+    if (high >> 10 != 0xd800 >> 10) {
+        return high;
+    }
+    uint32_t low = (uint32_t)number(chassis_read_bytes(in, 2));
+    return low >> 10 == 0xdc00 >> 10 ? 0x10000 + ((high & 1023) << 10 | (low & 1023))
+                                     : NO_CHARACTER;
+}
+
+static uint32_t next_character(const struct my_column *column, struct chassis_reader *in)
+{
+    if (column->encoding == MY_MAPPED) {
+        return next_mapped(column->charset, in);
+    }
+    if (column->encoding == MY_UTF32) {
+        return (uint32_t)my_big_endian(chassis_read_bytes(in, 4));
+    }
+    return next_utf16(in, column->encoding == MY_UTF16 ? my_big_endian : my_little_endian);
+}
+
+static struct drs_value read_text(const struct my_column *column, struct chassis_view bytes,
                                   struct chassis_arena *arena)
 {
-    if (column->encoding == NULL || bytes.len == 0) {
+    if (column->encoding == MY_UTF8 || bytes.len == 0) {
         return chassis_utf8_valid(bytes) ? drs_text(bytes) : drs_null();
     }
-    if (column->converter == NULL) {
-        iconv_t opened = iconv_open("UTF-8", column->encoding);
-        if ((intptr_t)opened == -1) {
+    struct chassis_reader in = chassis_reader(bytes);
+    uint8_t *text = DRS_NEW(arena, uint8_t, 4 * bytes.len);
+    size_t len = 0;
+    while (chassis_reader_left(&in) != 0) {
+        uint32_t code = next_character(column, &in);
+        if (in.bad || code == 0 || code >= NO_CHARACTER || code >> 11 == 0xd800 >> 11) {
             return drs_null();
         }
-        column->converter = opened;
+        len += chassis_utf8_put(code, text + len);
     }
-    size_t left = bytes.len, room = 4 * bytes.len;
-    char *from = (char *)(uintptr_t)bytes.data, *text = DRS_NEW(arena, char, room), *to = text;
-    while (iconv(column->converter, &from, &left, &to, &room) == (size_t)-1) {
-        if (errno != EILSEQ || strcmp(column->encoding, "CP1252") != 0) {
-            return drs_null();
-        }
-        /* The server's latin1 takes the five bytes that CP1252 lacks for their own code points. */
-        size_t n = chassis_utf8_put((uint8_t)*from++, (uint8_t *)to);
-        left--;
-        to += n;
-        room -= n;
-    }
-    struct chassis_view converted = chassis_view(text, (size_t)(to - text));
-    return chassis_utf8_valid(converted) ? drs_text(converted) : drs_null();
+    return drs_text(chassis_view(text, len));
 }
 
 static struct drs_value read_bytes(const struct my_column *column, struct chassis_view bytes,
@@ -378,7 +389,7 @@ static struct drs_value read_bytes(const struct my_column *column, struct chassi
     return drs_text(chassis_arena_take(arena, &out));
 }
 
-bool my_value_read(struct my_column *column, const struct my_cell *cell,
+bool my_value_read(const struct my_column *column, const struct my_cell *cell,
                    struct chassis_arena *arena, struct drs_value *ret_value)
 {
     struct chassis_error ignored = {0};

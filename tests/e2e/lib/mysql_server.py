@@ -35,8 +35,9 @@ class Mysql:
               "--skip-test-db", "--force"])
         self.start(*flags)
         running.add(self)
-        self.sql(f"""CREATE DATABASE shop CHARACTER SET utf8mb4; CREATE USER drasi IDENTIFIED BY '{PASSWORD}';
-            GRANT SELECT{", LOCK TABLES" if BIN else ""} ON shop.* TO drasi;
+        self.sql(f"""SET sql_log_bin = 0;
+            CREATE DATABASE shop CHARACTER SET utf8mb4; CREATE USER drasi IDENTIFIED BY '{PASSWORD}';
+            GRANT SELECT ON shop.* TO drasi;
             GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO drasi""", "mysql")
 
     def start(self, *flags):

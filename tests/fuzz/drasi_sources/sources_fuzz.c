@@ -23,8 +23,12 @@ static void read_values(struct chassis_view bytes, uint16_t size, struct chassis
     static const char *const types[] = {
         "int",  "bit(9)", "float",     "decimal(9,2)", "date", "datetime", "timestamp", "time",
         "text", "json",   "enum('a')", "set('a')",     "uuid", "inet4",    "binary(3)", "year"};
+    static const char *const collations[] = {"gb18030_bin", "utf16_bin", "utf16le_bin", "utf32_bin",
+                                             "utf8mb4_bin"};
+    static struct my_character characters[] = {{0, 0}, {'a', 'a'}, {0x8140, 0x4e02}};
+    static const struct my_charset charset = {.longest = 4, .characters = characters, .n = 3};
     for (size_t i = 0; i < 2 * (sizeof types / sizeof types[0]); i++) {
-        struct my_column column = {.collation = "latin1_bin"};
+        struct my_column column = {.collation = collations[bytes.len % 5], .charset = &charset};
         struct drs_value value;
         bool known = my_column_init(&column, types[i / 2], arena);
         CHASSIS_ASSERT(known);
@@ -32,7 +36,6 @@ static void read_values(struct chassis_view bytes, uint16_t size, struct chassis
         if (my_value_read(&column, &cell, arena, &value)) {
             drs_json_text(value, arena);
         }
-        my_column_fini(&column);
     }
 }
 
@@ -64,6 +67,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     read_values(input, 9 + 2 * 256, &arena);
     my_statement_kind(input, &rest);
     my_statement_names(input, chassis_view_str("shop"), (struct my_name){"shop", "t"});
+    my_statement_writes_system(input, chassis_view_str("shop"));
     my_definition_parse(input, "shop", &arena);
     my_texts_parse(input, &arena);
     chassis_arena_fini(&arena);

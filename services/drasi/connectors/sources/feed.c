@@ -415,6 +415,14 @@ static bool is_full(const struct drs_feed *f, size_t bytes)
     return f->n == DRS_WRITES_MAX || f->bytes + bytes > COMMAND_BYTES;
 }
 
+/* Stores the open change set as far as it goes. Those that have ended must be committed. */
+static int split_set(struct drs_feed *f, struct chassis_error *err)
+{
+    drs_feed_end_set(f);
+    f->split = true;
+    return drs_feed_commit(f, false, err);
+}
+
 static int append(struct drs_feed *f, const struct drs_feed_change *change,
                   struct chassis_error *err)
 {
@@ -422,9 +430,7 @@ static int append(struct drs_feed *f, const struct drs_feed_change *change,
     /* A hold ends with a command of its own, so that later change sets have their own events. */
     int rc = is_full(f, size_of(&e)) || ends_hold(f) ? drs_feed_commit(f, false, err) : 0;
     if (rc == 0 && is_full(f, size_of(&e))) {
-        drs_feed_end_set(f);
-        f->split = true;
-        rc = drs_feed_commit(f, false, err);
+        rc = split_set(f, err);
     }
     if (rc != 0) {
         chassis_buf_fini(&e.bytes);
@@ -476,4 +482,62 @@ int drs_feed_add(struct drs_feed *f, const struct drs_feed_change *change,
     return change->problem == NULL && f->mirrors && drs_feed_can_hold(f)
                ? add_shrunk(f, *change, err)
                : add_dead(f, change, err);
+}
+
+/* --- reading what is stored --- */
+
+enum { SCAN_NODES = 10000, SWEEP_POLL_MS = 20, SWEEP_TIMEOUT_MS = 60000 };
+
+struct scan {
+    uint64_t source;
+    struct chassis_view label;
+    drs_node_fn *visit;
+    void *data;
+    uint64_t next;  /* of drs_read_nodes */
+    uint64_t stamp; /* of drs_read_sweep */
+};
+
+static int read_nodes(struct chassis_txn *txn, void *data, struct chassis_error *err)
+{
+    struct scan *s = data;
+    return drs_read_nodes(txn, s->source, s->label, SCAN_NODES, &s->next, s->visit, s->data, err);
+}
+
+/* Only this source changes its elements, so several read transactions see the same ones. */
+int drs_feed_scan(struct drs_feed *f, const char *label, drs_node_fn *visit, void *data,
+                  struct chassis_error *err)
+{
+    struct drs_connector *c = f->connector;
+    struct scan scan = {c->spec.id, chassis_view_str(label), visit, .data = data};
+    int rc = drs_feed_commit(f, false, err);
+    if (rc == 0 && f->n != 0) {
+        rc = split_set(f, err);
+    }
+    for (bool more = true; rc == 0 && more; more = scan.next != 0) {
+        rc = c->stopping ? CHASSIS_CANCELLED
+                         : replica_store_read(c->consensus, read_nodes, &scan, err);
+    }
+    return rc;
+}
+
+static int read_sweep(struct chassis_txn *txn, void *data, struct chassis_error *err)
+{
+    struct scan *s = data;
+    return drs_read_sweep(txn, s->source, s->label, &s->stamp, err);
+}
+
+int drs_feed_await_queries(struct drs_feed *f, const char *label, struct chassis_error *err)
+{
+    struct scan scan = {f->connector->spec.id, .label = chassis_view_str(label)};
+    uint64_t until_ms = drs_connector_now_ms() + SWEEP_TIMEOUT_MS;
+    while (!f->held && drs_connector_now_ms() < until_ms) {
+        int rc = replica_store_read(f->connector->consensus, read_sweep, &scan, err);
+        if (rc != 0 || scan.stamp == 0) {
+            return rc;
+        }
+        if (drs_connector_wait(f->connector, -1, 0, SWEEP_POLL_MS) < 0) {
+            return CHASSIS_CANCELLED;
+        }
+    }
+    return 0;
 }

@@ -106,6 +106,14 @@ void drs_feed_end_set(struct drs_feed *feed);
  * end a hold. */
 int drs_feed_commit(struct drs_feed *feed, bool always, struct chassis_error *err);
 
+/* Visits the elements of a label as they are after all changes that were added. It stores those
+ * first, so queries hold their events until the open change set ends. */
+int drs_feed_scan(struct drs_feed *feed, const char *label, drs_node_fn *visit, void *data,
+                  struct chassis_error *err);
+/* Waits up to a minute until queries have got the last load or copy of the label. If the next one
+ * began earlier, they would go on holding their events. */
+int drs_feed_await_queries(struct drs_feed *feed, const char *label, struct chassis_error *err);
+
 /* Before the source adds a dead letter of one of Blueprint's changes. Stores that its data needs the
  * rights on those. That lasts as long as the source, since queries keep events from before a load. */
 int drs_feed_mark(struct drs_feed *feed, struct chassis_error *err);
