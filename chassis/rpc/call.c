@@ -1,83 +1,37 @@
+/* The state of a call, and its properties, headers, trailers and details. */
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/view.h"
 #include "os/os.h"
+#include "proto/message.h"
+#include "rpc/rank.h"
+#include "os/current.h"
 #include "proto/check.h"
 #include "rpc/context.h"
-#include "rpc/deliver.h"
-#include "rpc/interceptors.h"
 #include "rpc/server_impl.h"
-#include "rpc/guard_impl.h"
+#include "base/wire.h"
 
-enum { SEND_STANDS_MS = 30000 }; /* a worker's longest wait for a stalled client */
-
-struct chassis_call *chassis_call_new(struct chassis_server *server,
-                                      const struct chassis_server_method *method,
-                                      const struct chassis_transport_ops *ops, void *transport,
-                                      uint64_t deadline_ns)
+bool chassis_call_ended(const struct chassis_call *call)
 {
-    struct chassis_call *call = rpc_server_call_get(server, method, ops, transport);
-    call->deadline_ns = deadline_ns;
-    bool shared = rpc_client_streams(call); /* between the call itself and its messages */
-    chassis_arena_init(&call->arena, call->first, shared ? RPC_FIRST_OWN : RPC_FIRST,
-                       server->options.arena_bytes_max);
-    rpc_deliver_init(call);
-    uint64_t own_ns = rpc_deadline_after(call->started_ns, method->timeout_ms);
-    if (own_ns < deadline_ns && ops->expire != NULL) {
-        call->deadline_ns = own_ns;
-        rpc_expiry_start(call, server->options.loop);
-    }
-    return call;
+    return atomic_load_explicit(&call->ended, memory_order_acquire);
 }
 
-void chassis_call_ref(struct chassis_call *call)
+bool chassis_call_cancelled(const struct chassis_call *call)
 {
-    atomic_fetch_add_explicit(&call->refs, 1, memory_order_relaxed);
+    return atomic_load_explicit(&call->cancelled, memory_order_acquire) ||
+           (call->deadline_ns != UINT64_MAX && chassis_call_time_left_ns(call) == 0);
 }
 
-bool rpc_call_try_ref(struct chassis_call *call)
+bool chassis_call_is_context(const struct chassis_call *call)
 {
-    unsigned refs = atomic_load(&call->refs);
-    while (refs != 0 && !atomic_compare_exchange_weak(&call->refs, &refs, refs + 1)) {
-    }
-    return refs != 0;
+    return call->is_context;
 }
 
-void chassis_call_unref(struct chassis_call *call)
+struct chassis_call *chassis_current(void)
 {
-    if (atomic_fetch_sub_explicit(&call->refs, 1, memory_order_acq_rel) != 1) {
-        return;
-    }
-    CHASSIS_ASSERT(atomic_load(&call->ended));
-    rpc_children_fini(call);
-    rpc_intercept_release(call);
-    rpc_span_release(call);
-    if (call->guard != NULL) {
-        rpc_guard_release(call);
-    }
-    if (call->ops->freed != NULL) {
-        call->ops->freed(call->transport);
-    }
-    if (call->logger != NULL) {
-        chassis_log_free(call->logger);
-    }
-    free(atomic_load(&call->bad_answer));
-    rpc_deliver_fini(call);
-    chassis_arena_fini(&call->arena);
-    chassis_arena_fini(&call->answer_arena);
-    if (chassis_call_is_context(call)) {
-        rpc_call_free(call);
-    } else {
-        rpc_server_call_put(call);
-    }
+    return chassis_os_current;
 }
-
-void chassis_call_release(struct chassis_call *call)
-{
-    chassis_call_unref(call);
-}
-
-/* ---- the end ---- */
 
 void rpc_call_await_callback(struct chassis_call *call)
 {
@@ -86,34 +40,8 @@ void rpc_call_await_callback(struct chassis_call *call)
     }
 }
 
-static bool call_begin_end(struct chassis_call *call, bool must)
-{
-    pthread_mutex_lock(&call->lock);
-    if (!chassis_call_ended(call)) {
-        rpc_call_await_callback(call); /* which may end the call */
-    }
-    bool first = !atomic_load_explicit(&call->ended, memory_order_relaxed);
-    if (first) {
-        if (call->loop.started &&
-            (call->loop.preparing || !chassis_is_current(call->server->options.loop))) {
-            CHASSIS_PANIC("call of %s must be ended on the loop, and not during prepare",
-                          call->method->method->path);
-        }
-        atomic_store_explicit(&call->ended, true, memory_order_release);
-        call->on_cancel = NULL;
-        call->on_writable = NULL;
-        rpc_expiry_stop(call);
-        pthread_cond_broadcast(&call->changed);
-    }
-    pthread_mutex_unlock(&call->lock);
-    if (must && !first) {
-        CHASSIS_PANIC("call of %s ended twice", call->method->method->path);
-    }
-    return first;
-}
-
 /* A mistake of the handler. The call will end with INTERNAL, whatever the handler does next. */
-static void refuse_answer(struct chassis_call *call, const struct chassis_error *why)
+void rpc_call_refuse_answer(struct chassis_call *call, const struct chassis_error *why)
 {
     struct chassis_error *kept = chassis_base_zalloc(sizeof *kept), *none = NULL;
     chassis_error_set(kept, CHASSIS_INTERNAL, "answer of '%s': %s", call->method->method->path,
@@ -127,238 +55,333 @@ bool rpc_call_check_answer(struct chassis_call *call, const void *message)
 {
     struct chassis_error err;
     if (message != NULL && chassis_message_check(message, &err) != 0) {
-        refuse_answer(call, &err);
+        rpc_call_refuse_answer(call, &err);
     }
     return atomic_load(&call->bad_answer) == NULL;
 }
 
-static void encode_answer(struct chassis_call *call, struct chassis_outcome *out)
+const struct chassis_method *chassis_call_method(const struct chassis_call *call)
 {
-    struct chassis_error err;
-    chassis_error_clear(&err);
-    if (out->has_answer && rpc_call_check_answer(call, out->message) && call->ops->encode != NULL &&
-        call->ops->encode(call, out, &err) != 0) {
-        refuse_answer(call, &err);
+    return call->method->method;
+}
+
+void *chassis_call_data(const struct chassis_call *call)
+{
+    return call->method->service->data;
+}
+
+void *chassis_call_transport(const struct chassis_call *call)
+{
+    return call->transport;
+}
+
+void chassis_call_set_state(struct chassis_call *call, void *state)
+{
+    call->state = state;
+}
+
+void *chassis_call_state(const struct chassis_call *call)
+{
+    return call->state;
+}
+
+struct chassis_executor *chassis_call_executor(const struct chassis_call *call)
+{
+    return call->ops->executor != NULL ? call->ops->executor(call) : NULL;
+}
+
+struct chassis_view chassis_call_encoded(const struct chassis_call *call)
+{
+    CHASSIS_ASSERT(call->method->encoded || call->method->method->request == NULL);
+    return call->raw_request;
+}
+
+/* All that an iteration of the call's executor sends leaves together anyway. */
+void chassis_call_cork(struct chassis_call *call)
+{
+}
+
+void chassis_call_uncork(struct chassis_call *call)
+{
+}
+
+struct chassis_arena *chassis_call_arena(struct chassis_call *call)
+{
+    return &call->arena;
+}
+
+struct chassis_arena *chassis_call_answer_arena(struct chassis_call *call)
+{
+    if (call->answer_arena.limit == 0) {
+        chassis_arena_init(&call->answer_arena, NULL, 0, 0);
     }
-    const struct chassis_error *bad = atomic_load(&call->bad_answer);
-    if (bad != NULL) {
-        *out = (struct chassis_outcome){.code = bad->code, .text = bad->text};
+    return &call->answer_arena;
+}
+
+const void *chassis_call_request(const struct chassis_call *call)
+{
+    return call->request;
+}
+
+uint64_t chassis_call_time_left_ns(const struct chassis_call *call)
+{
+    if (call->deadline_ns == UINT64_MAX) {
+        return UINT64_MAX;
     }
+    uint64_t now = chassis_os_monotonic_ns();
+    return now < call->deadline_ns ? call->deadline_ns - now : 0;
 }
 
-/* Afterwards only holders of a reference may use the call. */
-static void call_end(struct chassis_call *call)
+enum chassis_priority chassis_call_priority(const struct chassis_call *call)
 {
-    struct chassis_outcome *out = &call->outcome;
-    encode_answer(call, out);
-    out->trailers = call->trailers.items;
-    out->n_trailers = call->trailers.n;
-    out->details = call->details;
-    out->n_details = call->n_details;
-    if (out->code != 0 && call->n_details != 0) {
-        out->status_bin = rpc_status_encode(call, chassis_status_to_grpc(out->code), out->text);
+    struct chassis_call *own = (struct chassis_call *)(uintptr_t)call;
+    struct chassis_view value;
+    if (call->priority_known) {
+        return call->priority;
     }
-    rpc_intercept_end(call);
-    struct chassis_arena answer = call->answer_arena; /* the transport may free the call */
-    call->answer_arena = (struct chassis_arena){0};
-    if (call->on_end == NULL) {
-        call->ops->end(call, out);
-    } else if (rpc_on_loop(call)) { /* on_end may free what the answer points to */
-        chassis_call_ref(call);
-        call->ops->end(call, out);
-        call->on_end(call, call->on_end_data);
-        chassis_call_unref(call);
-    } else {
-        call->on_end(call, call->on_end_data);
-        call->ops->end(call, out);
-    }
-    chassis_arena_fini(&answer);
-}
-
-static void call_fail_text(struct chassis_call *call, int code, const char *text)
-{
-    if (code == CHASSIS_SHUTTING_DOWN && (call->loop.started || call->drained) &&
-        rpc_is_stream(call)) {
-        rpc_pairs_set(call, &call->trailers, CHASSIS_NOT_RUN_TRAILER,
-                      chassis_view_str(CHASSIS_TRAILER_LEAVING));
-    }
-    rpc_children_relay(call, code);
-    if (call->relayed) {
-        rpc_pairs_set(call, &call->trailers, CHASSIS_STATUS_TRAILER,
-                      chassis_view_str(chassis_status_name(code)));
-    }
-    const char *kept = chassis_arena_strdup(&call->arena, text);
-    call->outcome.code = code != 0 ? code : CHASSIS_UNKNOWN;
-    call->outcome.text = kept != NULL ? kept : chassis_status_text(code);
-    call_end(call);
-}
-
-void chassis_call_fail(struct chassis_call *call, int code, const char *format, ...)
-{
-    struct chassis_error err;
-    va_list args;
-    va_start(args, format);
-    chassis_error_setv(&err, code, format, args);
-    va_end(args);
-    call_begin_end(call, true);
-    call_fail_text(call, code, err.text);
-}
-
-void chassis_call_fail_error(struct chassis_call *call, const struct chassis_error *err)
-{
-    call_begin_end(call, true);
-    call_fail_text(call, err->code, chassis_error_text(err));
-}
-
-void rpc_call_fail_once(struct chassis_call *call, const struct chassis_error *err)
-{
-    if (call_begin_end(call, false)) {
-        rpc_rules_add_detail(call, err->code);
-        call_fail_text(call, err->code, chassis_error_text(err));
-    }
-}
-
-void rpc_call_end_once(struct chassis_call *call, int code, const char *text)
-{
-    if (call_begin_end(call, false)) {
-        call->outcome.code = code;
-        call->outcome.text = text;
-        call_end(call);
-    }
-}
-
-void chassis_call_reject(struct chassis_call *call, const struct chassis_error *err)
-{
-    if (rpc_on_loop(call)) {
-        rpc_loop_reject(call, err, false);
-    } else {
-        rpc_call_fail_once(call, err);
-    }
-}
-
-void chassis_call_abort(struct chassis_call *call, const struct chassis_error *err)
-{
-    if (rpc_on_loop(call)) {
-        rpc_loop_reject(call, err, chassis_is_current(call->server->options.loop));
-    } else {
-        rpc_call_fail_once(call, err);
-    }
-}
-
-bool chassis_call_ended(const struct chassis_call *call)
-{
-    return atomic_load_explicit(&call->ended, memory_order_acquire);
-}
-
-void chassis_call_on_end(struct chassis_call *call, void (*cb)(struct chassis_call *, void *),
-                         void *data)
-{
-    call->on_end = cb;
-    call->on_end_data = data;
-}
-
-static void call_answer(struct chassis_call *call, const void *message, struct chassis_view encoded)
-{
-    call_begin_end(call, true);
-    call->outcome.code = 0;
-    call->outcome.text = "";
-    call->outcome.has_answer = true;
-    call->outcome.message = message;
-    call->outcome.encoded = encoded;
-    call_end(call);
-}
-
-void chassis_call_reply(struct chassis_call *call, const void *message)
-{
-    CHASSIS_ASSERT(message != NULL);
-    call_answer(call, message, chassis_view(NULL, 0));
-}
-
-void chassis_call_reply_bytes(struct chassis_call *call, struct chassis_view encoded)
-{
-    call_answer(call, NULL, encoded);
-}
-
-void chassis_call_finish(struct chassis_call *call)
-{
-    call_begin_end(call, true);
-    call->outcome.code = 0;
-    call->outcome.text = "";
-    call_end(call);
-}
-
-/* ---- sending ---- */
-
-static bool is_over(const struct chassis_call *call)
-{
-    return atomic_load_explicit(&call->cancelled, memory_order_acquire) ||
-           atomic_load_explicit(&call->ended, memory_order_acquire);
-}
-
-/* A send may block only on a worker, and only without on_writable. */
-static bool may_wait(struct chassis_call *call)
-{
-    struct chassis_executor *workers = call->server->options.workers;
-    pthread_mutex_lock(&call->lock);
-    bool alone = call->on_writable == NULL;
-    pthread_mutex_unlock(&call->lock);
-    return alone && workers != NULL && chassis_is_current(workers);
-}
-
-/* Waits until there is room, the call is over, or the client has stalled for too long. */
-static int wait_writable(struct chassis_call *call, unsigned seen)
-{
-    uint64_t until = chassis_os_monotonic_ns() + SEND_STANDS_MS * CHASSIS_NS_PER_MS;
-    until = call->deadline_ns < until ? call->deadline_ns : until;
-    pthread_mutex_lock(&call->lock);
-    while (call->n_writable == seen && !is_over(call) &&
-           chassis_os_cond_wait_until(&call->changed, &call->lock, until)) {
-    }
-    bool room = call->n_writable != seen;
-    pthread_mutex_unlock(&call->lock);
-    return chassis_call_cancelled(call) ? CHASSIS_CANCELLED : room ? 0 : CHASSIS_RESOURCE_EXHAUSTED;
-}
-
-static int call_send(struct chassis_call *call, const void *message, struct chassis_view encoded)
-{
-    int rc = rpc_call_check_answer(call, message) || is_over(call) ? 0 : CHASSIS_INTERNAL;
-    while (rc == 0) {
-        if (is_over(call)) {
-            return CHASSIS_CANCELLED;
+    if (call->ops->header(own, CHASSIS_PRIORITY_HEADER, &value)) {
+        if (chassis_view_is(value, "low")) {
+            own->priority = CHASSIS_PRIORITY_LOW;
+        } else if (chassis_view_is(value, "high") &&
+                   chassis_call_peer(call)->access != CHASSIS_ACCESS_PUBLIC) {
+            own->priority = CHASSIS_PRIORITY_HIGH;
         }
-        if (rpc_memory_is_short(call->server)) {
-            rpc_memory_drop_slowest(call->server);
-        }
-        unsigned seen = atomic_load(&call->n_writable);
-        rc = call->ops->send(call, message, encoded);
-        if (rc != CHASSIS_RESOURCE_EXHAUSTED || !may_wait(call)) {
-            return rc;
-        }
-        rc = wait_writable(call, seen);
     }
-    return rc;
+    own->priority_known = true;
+    return call->priority;
 }
 
-int chassis_call_send(struct chassis_call *call, const void *message)
+void chassis_call_waited(struct chassis_call *call, uint64_t waited_ns)
 {
-    CHASSIS_ASSERT(message != NULL);
-    return call_send(call, message, chassis_view(NULL, 0));
+    if (call != NULL) {
+        atomic_fetch_add_explicit(&call->waited_ns, waited_ns, memory_order_relaxed);
+    }
 }
 
-int chassis_call_send_bytes(struct chassis_call *call, struct chassis_view encoded)
+const char *chassis_call_metadata(const struct chassis_call *call, const char *key)
 {
-    return call_send(call, NULL, encoded);
+    struct chassis_call *own = (struct chassis_call *)(uintptr_t)call; /* only its arena is used */
+    struct chassis_view value;
+    if (!call->ops->header(own, key, &value)) {
+        return NULL;
+    }
+    return chassis_arena_strndup(&own->arena, value.data, value.len);
 }
 
-void chassis_call_count_out(struct chassis_call *call, size_t bytes)
+const struct chassis_pair *chassis_call_all_metadata(struct chassis_call *call, size_t *ret_n)
 {
-    uint64_t before = atomic_load_explicit(&call->bytes_out, memory_order_relaxed);
-    unsigned messages = atomic_load_explicit(&call->messages_out, memory_order_relaxed);
-    atomic_store_explicit(&call->bytes_out, before + bytes, memory_order_relaxed);
-    atomic_store_explicit(&call->messages_out, messages + 1, memory_order_relaxed);
+    struct rpc_pairs *all = &call->metadata;
+    struct chassis_view key, value;
+    size_t n = 0;
+    while (all->items == NULL && call->ops->header_at(call, n, &key, &value)) {
+        n++;
+    }
+    if (all->items == NULL) {
+        all->items = chassis_arena_alloc(&call->arena, (n + 1) * sizeof *all->items);
+        while (all->items != NULL && call->ops->header_at(call, all->n, &key, &value)) {
+            const char *name = chassis_arena_text(&call->arena, key);
+            const char *text = chassis_arena_text(&call->arena, value);
+            if (name == NULL || text == NULL) {
+                break; /* the call's memory is used up */
+            }
+            all->items[all->n++] = (struct chassis_pair){name, chassis_view(text, value.len)};
+        }
+    }
+    *ret_n = all->n;
+    return all->items;
 }
 
-size_t chassis_call_queued_bytes(const struct chassis_call *call)
+void chassis_call_send_headers(struct chassis_call *call)
 {
-    return call->ops->queued != NULL ? call->ops->queued(call) : 0;
+    if (call->ops->send_headers != NULL && call->method->method->kind != CHASSIS_UNARY) {
+        call->ops->send_headers(call);
+    }
+}
+
+void chassis_call_compress(struct chassis_call *call)
+{
+    call->compress = true;
+}
+
+bool chassis_call_compresses(const struct chassis_call *call)
+{
+    return call->compress;
+}
+
+void chassis_call_set_metadata_bytes(struct chassis_call *call, size_t bytes)
+{
+    call->metadata_bytes = bytes;
+}
+
+const char *chassis_call_trace_id(const struct chassis_call *call)
+{
+    struct chassis_call *own = (struct chassis_call *)(uintptr_t)call;
+    if (own->trace_text[0] == '\0') {
+        chassis_trace_id_text(&own->trace, own->trace_text);
+    }
+    return own->trace_text;
+}
+
+const char *chassis_call_traceparent(const struct chassis_call *call)
+{
+    struct chassis_call *own = (struct chassis_call *)(uintptr_t)call;
+    if (own->traceparent[0] == '\0') {
+        chassis_trace_format(&own->trace, own->traceparent);
+    }
+    return own->traceparent;
+}
+
+struct chassis_logger *chassis_call_logger(struct chassis_call *call)
+{
+    if (call->logger == NULL) {
+        char span[17];
+        chassis_trace_span_text(&call->trace, span);
+        const struct chassis_log_field fields[] = {
+            chassis_f_str("method", call->method->method->path),
+            chassis_f_str("trace_id", chassis_call_trace_id(call)),
+            chassis_f_str("span_id", span),
+        };
+        call->logger = chassis_log_child(call->server->log, fields, 3);
+    }
+    return call->logger;
+}
+
+const struct chassis_peer *chassis_call_peer(const struct chassis_call *call)
+{
+    struct chassis_call *own = (struct chassis_call *)(uintptr_t)call;
+    if (!own->peer_known) {
+        own->hooks->identify(own);
+    }
+    return &own->peer;
+}
+
+const struct chassis_pair *chassis_call_headers(const struct chassis_call *call, size_t *ret_n)
+{
+    *ret_n = call->headers.n;
+    return call->headers.items;
+}
+
+/* `items`, or a copy in the call's arena, with room for one more. NULL if a limit is reached. */
+static void *with_room(struct chassis_call *call, void *items, size_t n, size_t *cap, size_t size)
+{
+    if (n < *cap) {
+        return items;
+    }
+    size_t more = n != 0 ? n * 2 : 4;
+    void *copy =
+        more <= CHASSIS_RPC_PAIRS_MAX ? chassis_arena_alloc(&call->arena, more * size) : NULL;
+    if (copy == NULL) {
+        return NULL;
+    }
+    *cap = more;
+    return n != 0 ? memcpy(copy, items, n * size) : copy;
+}
+
+void rpc_pairs_set(struct chassis_call *call, struct rpc_pairs *pairs, const char *key,
+                   struct chassis_view value)
+{
+    struct chassis_pair *items =
+        with_room(call, pairs->items, pairs->n, &pairs->cap, sizeof *items);
+    if (items == NULL) {
+        return;
+    }
+    pairs->items = items;
+    char *name = chassis_arena_strdup(&call->arena, key);
+    struct chassis_view kept = chassis_arena_copy(&call->arena, value);
+    if (name != NULL && kept.len == value.len) {
+        pairs->items[pairs->n++] = (struct chassis_pair){name, kept};
+    }
+}
+
+/* HTTP/2 would refuse the whole batch for one key or value it cannot carry. */
+static bool pair_legal(const char *key, struct chassis_view value)
+{
+    size_t n = strlen(key);
+    bool binary = n > 4 && strcmp(key + n - 4, "-bin") == 0;
+    bool legal =
+        n != 0 && (strncmp(key, "grpc-", 5) != 0 || strcmp(key, "grpc-retry-pushback-ms") == 0);
+    for (size_t i = 0; i < n && legal; i++) {
+        char c = key[i];
+        legal =
+            (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.';
+    }
+    for (size_t i = 0; i < value.len && legal && !binary; i++) {
+        legal = value.data[i] >= 0x20 && value.data[i] <= 0x7e;
+    }
+    return legal;
+}
+
+static void set_pair(struct chassis_call *call, struct rpc_pairs *pairs, const char *key,
+                     struct chassis_view value)
+{
+    if (!pair_legal(key, value)) {
+        chassis_log_warn(chassis_call_logger(call),
+                         "response metadata dropped: not legal in a header",
+                         chassis_f_str("key", key));
+        return;
+    }
+    rpc_pairs_set(call, pairs, key, value);
+}
+
+void chassis_call_set_header(struct chassis_call *call, const char *key, struct chassis_view value)
+{
+    set_pair(call, &call->headers, key, value);
+}
+
+void chassis_call_set_trailer(struct chassis_call *call, const char *key, struct chassis_view value)
+{
+    set_pair(call, &call->trailers, key, value);
+}
+
+/* Both arguments must be in the call's arena. */
+static void keep_detail(struct chassis_call *call, const char *type_url, struct chassis_view value)
+{
+    struct chassis_status_detail *all =
+        with_room(call, call->details, call->n_details, &call->details_cap, sizeof *all);
+    if (all != NULL) {
+        call->details = all;
+        all[call->n_details++] = (struct chassis_status_detail){type_url, value};
+    }
+}
+
+void chassis_call_add_detail(struct chassis_call *call, const void *message)
+{
+    const ProtobufCMessage *m = message;
+    if (!rpc_call_check_answer(call, m)) {
+        return;
+    }
+    size_t len = chassis_message_size(m);
+    uint8_t *bytes = chassis_arena_alloc(&call->arena, len + 1);
+    char *url = chassis_arena_printf(&call->arena, "type.googleapis.com/%s", m->descriptor->name);
+    if (bytes != NULL && url != NULL) {
+        protobuf_c_message_pack(m, bytes);
+        keep_detail(call, url, chassis_view(bytes, len));
+    }
+}
+
+void chassis_call_add_detail_any(struct chassis_call *call, const char *type_url,
+                                 struct chassis_view value)
+{
+    const char *url = chassis_arena_strdup(&call->arena, type_url);
+    struct chassis_view kept = chassis_arena_copy(&call->arena, value);
+    if (url != NULL && kept.len == value.len) {
+        keep_detail(call, url, kept);
+    }
+}
+
+struct chassis_view rpc_status_encode(struct chassis_call *call, int grpc_code, const char *text)
+{
+    struct chassis_buf out = {0}, any = {0};
+    wire_append_varint(&out, 1, (uint64_t)grpc_code);
+    wire_append_bytes(&out, 2, chassis_view_str(text));
+    for (size_t i = 0; i < call->n_details; i++) {
+        chassis_buf_clear(&any);
+        wire_append_bytes(&any, 1, chassis_view_str(call->details[i].type_url));
+        wire_append_bytes(&any, 2, call->details[i].value);
+        wire_append_bytes(&out, 3, chassis_buf_view(&any));
+    }
+    struct chassis_view kept = chassis_arena_copy(&call->arena, chassis_buf_view(&out));
+    chassis_buf_fini(&out);
+    chassis_buf_fini(&any);
+    return kept;
 }

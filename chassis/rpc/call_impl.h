@@ -53,6 +53,22 @@ struct rpc_watchers {
     pthread_t thread; /* of `running` */
 };
 
+/* How the lower parts reach the higher ones (README.md has their order). deliver.c has the one table. */
+struct rpc_call_hooks {
+    void (*identify)(struct chassis_call *call); /* sets `peer`, when it is first asked for */
+    void (*ended)(struct chassis_call *call);    /* `outcome` is set, and not yet sent */
+    void (*free)(struct chassis_call *call);     /* the last reference is gone */
+};
+
+/* Of work that no client asked for (context.h). It is the call's `transport`. */
+struct rpc_context {
+    struct chassis_method method; /* these three a served call borrows from its server */
+    struct chassis_service service;
+    struct chassis_server_method registered;
+    struct chassis_executor *loop;
+    bool draining; /* under the call's lock */
+};
+
 struct chassis_call {
     /* these outlive the call: the object goes back to the server's pool */
     struct chassis_server *server;
@@ -61,6 +77,7 @@ struct chassis_call {
     bool small;             /* without room for messages in `first` */
 
     const struct chassis_server_method *method; /* zeroed from here on for reuse */
+    const struct rpc_call_hooks *hooks;
     const struct chassis_transport_ops *ops;
     void *transport;
     struct chassis_call *next_free; /* in the server's pool */
@@ -70,7 +87,8 @@ struct chassis_call {
     void (*on_end)(struct chassis_call *call,
                    void *data); /* set by the handler, before it returns */
     void *on_end_data;
-    atomic_bool cancelled, ended, ignores_cancel;
+    atomic_bool cancelled, ended;
+    bool is_context;
 
     /* guarded by lock */
     bool busy;               /* a step is posted or running */
@@ -181,6 +199,7 @@ void rpc_call_await_callback(struct chassis_call *call);
 /* Ends the call on this thread, unless it has ended. */
 void rpc_call_fail_once(struct chassis_call *call, const struct chassis_error *err);
 void rpc_call_end_once(struct chassis_call *call, int code, const char *text); /* 0 is fine */
+void rpc_call_refuse_answer(struct chassis_call *call, const struct chassis_error *why);
 /* False if this message (NULL: bytes) or an earlier one cannot be sent. The call ends with INTERNAL. */
 bool rpc_call_check_answer(struct chassis_call *call, const void *message);
 void rpc_pairs_set(struct chassis_call *call, struct rpc_pairs *pairs, const char *key,

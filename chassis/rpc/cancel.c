@@ -6,11 +6,6 @@
 #include "base/assert.h"
 #include "rpc/deliver.h"
 
-void chassis_call_ignore_cancel(struct chassis_call *call)
-{
-    atomic_store_explicit(&call->ignores_cancel, true, memory_order_relaxed);
-}
-
 bool chassis_call_watch_cancel(struct chassis_call *call, struct chassis_cancel_watch *watch)
 {
     struct rpc_watchers *w = &call->watchers;

@@ -28,8 +28,4 @@ bool chassis_call_watch_cancel(struct chassis_call *call, struct chassis_cancel_
  * Also fine inside `cancelled`, after it, and for a zeroed watch. */
 void chassis_call_unwatch_cancel(struct chassis_call *call, struct chassis_cancel_watch *watch);
 
-/* In a unary handler on the queue that will end the call soon, cancelled or not. The transport then
- * need not watch for a cancellation, which saves gRPC's server a batch. */
-void chassis_call_ignore_cancel(struct chassis_call *call);
-
 #endif

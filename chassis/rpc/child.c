@@ -144,7 +144,7 @@ static void add_detail(struct chassis_call *call, struct chassis_view any)
     }
 }
 
-void chassis_call_fail_from(struct chassis_call *call, const struct chassis_error *err)
+void rpc_children_pass_on(struct chassis_call *call, const struct chassis_error *err)
 {
     struct rpc_failure *failure = atomic_exchange(&call->children.last, NULL);
     int grpc_code = chassis_status_to_grpc(err->code);
@@ -159,5 +159,4 @@ void chassis_call_fail_from(struct chassis_call *call, const struct chassis_erro
     }
     free(failure);
     rpc_call_child_failed(call, err->code, chassis_view(NULL, 0));
-    chassis_call_fail_error(call, err);
 }

@@ -56,4 +56,7 @@ void rpc_children_cancel(struct chassis_call *call);
 void rpc_children_relay(struct chassis_call *call, int code);
 void rpc_children_fini(struct chassis_call *call);
 
+/* Before the call fails with the error of a child: takes over the details of that failure. */
+void rpc_children_pass_on(struct chassis_call *call, const struct chassis_error *err);
+
 #endif

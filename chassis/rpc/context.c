@@ -9,15 +9,6 @@
 
 enum { ARENA_BYTES_MAX = 64 << 20, QUEUE_BYTES_MAX = 1 << 20 };
 
-/* What a served call borrows from its server. It is kept in the call's arena. */
-struct context {
-    struct chassis_method method;
-    struct chassis_service service;
-    struct chassis_server_method registered;
-    struct chassis_executor *loop;
-    bool draining; /* under the call's lock */
-};
-
 /* Contexts belong to no server: no limit counts them, and no drain of a server waits for them. */
 static struct chassis_server no_server = {
     .options = {.arena_bytes_max = ARENA_BYTES_MAX,
@@ -60,13 +51,13 @@ static const struct chassis_transport_ops context_ops = {
     .expire = chassis_call_cancel,
 };
 
-static void describe(struct chassis_call *call, struct context *x,
+static void describe(struct chassis_call *call, struct rpc_context *x,
                      const struct chassis_context_options *o)
 {
     const char *name = o->name != NULL ? o->name : "";
     const char *path =
         chassis_arena_printf(&call->arena, "%s%s%.1024s", o->kind, name[0] ? " " : "", name);
-    *x = (struct context){
+    *x = (struct rpc_context){
         .method = {.name = path + strlen(o->kind) + (name[0] != '\0'),
                    .path = path,
                    .service = o->kind},
@@ -87,13 +78,15 @@ struct chassis_call *chassis_context_new(const struct chassis_context_options *o
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, no_server_init);
     struct chassis_call *call = rpc_call_alloc(&no_server, true);
+    call->hooks = &rpc_hooks;
     call->ops = &context_ops;
+    call->is_context = true;
     call->started_ns = chassis_os_monotonic_ns();
     call->deadline_ns = rpc_deadline_after(call->started_ns, o->timeout_ms);
     call->seen = call->finished = true;
     atomic_init(&call->refs, 1);
     chassis_arena_init(&call->arena, call->first, RPC_FIRST_OWN, ARENA_BYTES_MAX);
-    describe(call, chassis_arena_alloc(&call->arena, sizeof(struct context)), o);
+    describe(call, chassis_arena_alloc(&call->arena, sizeof(struct rpc_context)), o);
     rpc_span_begin(call, o->traceparent);
     return call;
 }
@@ -105,35 +98,9 @@ void chassis_context_end(struct chassis_call *call, int code)
     chassis_call_unref(call);
 }
 
-bool chassis_call_is_context(const struct chassis_call *call)
-{
-    return call->ops == &context_ops;
-}
-
-struct chassis_call *chassis_current(void)
-{
-    return chassis_os_current;
-}
-
-struct chassis_executor *rpc_context_loop(const struct chassis_call *call)
-{
-    return ((const struct context *)call->transport)->loop;
-}
-
 void chassis_context_drain(struct chassis_call *call)
 {
     pthread_mutex_lock(&call->lock);
-    ((struct context *)call->transport)->draining = true;
-    rpc_context_drain_unlock(call);
-}
-
-void rpc_context_drain_unlock(struct chassis_call *call)
-{
-    bool due = ((const struct context *)call->transport)->draining && call->on_drain != NULL &&
-               !call->drained;
-    call->drained = call->drained || due;
-    pthread_mutex_unlock(&call->lock);
-    if (due) {
-        rpc_deliver_run_on_drain(call);
-    }
+    ((struct rpc_context *)call->transport)->draining = true;
+    rpc_direct_drain_unlock(call);
 }

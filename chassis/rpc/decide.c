@@ -5,11 +5,10 @@
 #include "base/assert.h"
 #include "os/current.h"
 #include "os/os.h"
-#include "rpc/deliver.h"
-#include "rpc/interceptors.h"
 
 struct rpc_decision { /* in the call's arena */
     struct chassis_call *call;
+    const struct rpc_decision_hooks *hooks;
     struct chassis_task task;
     size_t begun; /* interceptors; under the call's lock */
     /* The return of `begin` and chassis_call_decide may come in any order. The second goes on. */
@@ -29,7 +28,7 @@ static void change_method(struct chassis_call *call, const struct chassis_server
     pthread_mutex_lock(&call->lock);
     call->method = method;
     call->state = NULL;
-    rpc_deliver_init(call);
+    call->decision->hooks->method_changed(call);
     pthread_mutex_unlock(&call->lock);
     pthread_mutex_unlock(&call->server->pool_lock);
 }
@@ -43,7 +42,7 @@ static enum progress apply_decision(struct rpc_decision *d)
     if (d->refusal == NULL) {
         return PASSED;
     }
-    chassis_call_reject(d->call, d->refusal);
+    rpc_call_fail_once(d->call, d->refusal);
     free(d->refusal);
     return REFUSED;
 }
@@ -86,7 +85,7 @@ static enum progress begin_next(struct rpc_decision *d)
     }
     if (rc != 0) {
         err.code = rc;
-        chassis_call_reject(call, &err);
+        rpc_call_fail_once(call, &err);
     }
     return rc == 0 ? PASSED : REFUSED;
 }
@@ -108,13 +107,7 @@ static void go_on(struct chassis_task *task)
     progress = progress == PASSED ? begin_all(d) : progress;
     if (progress == PASSED) {
         call->shed.queued_at_ns = chassis_os_monotonic_ns();
-        if (d->input.kind == RPC_INPUT_OPEN) {
-            rpc_deliver_open(call);
-        } else if (d->input.kind == RPC_INPUT_BYTES) {
-            chassis_call_deliver(call, d->input.bytes);
-        } else {
-            chassis_call_deliver_message(call, d->input.message, d->input.bytes.len);
-        }
+        d->hooks->repeat(call, &d->input);
     }
     if (progress != WAITS) {
         free(d->copy);
@@ -122,14 +115,15 @@ static void go_on(struct chassis_task *task)
     chassis_call_unref(call);
 }
 
-bool rpc_decide_begin(struct chassis_call *call, struct rpc_input input)
+bool rpc_decide_begin(struct chassis_call *call, struct rpc_input input,
+                      const struct rpc_decision_hooks *hooks)
 {
     struct chassis_error err;
     if (chassis_call_ended(call)) {
         return false;
     }
     /* A request that waits for a decision counts against the server's memory like any other. */
-    int rc = rpc_intercept_bytes(call, input.bytes.len, &err);
+    int rc = rpc_memory_admit(call, input.bytes.len, &err);
     call->permit_bytes = rc == 0 ? input.bytes.len : 0;
     struct rpc_decision *d = rc == 0 ? chassis_arena_alloc(&call->arena, sizeof *d) : NULL;
     if (d == NULL) {
@@ -137,10 +131,11 @@ bool rpc_decide_begin(struct chassis_call *call, struct rpc_input input)
             chassis_error_set(&err, CHASSIS_RESOURCE_EXHAUSTED,
                               "the request needs more memory than a call may use");
         }
-        chassis_call_reject(call, &err);
+        rpc_call_fail_once(call, &err);
         return false;
     }
-    *d = (struct rpc_decision){.call = call, .task = {.run = go_on}, .input = input};
+    *d =
+        (struct rpc_decision){.call = call, .hooks = hooks, .task = {.run = go_on}, .input = input};
     call->decision = d;
     chassis_call_ref(call);
     enum progress progress = begin_all(d);

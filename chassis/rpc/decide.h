@@ -15,13 +15,14 @@ struct rpc_input {
     const void *message;
 };
 
-bool rpc_decide_begin(struct chassis_call *call, struct rpc_input input);
+struct rpc_decision_hooks {
+    void (*method_changed)(struct chassis_call *call); /* under the call's lock */
+    void (*repeat)(struct chassis_call *call, const struct rpc_input *input);
+};
 
-/* False: the call was refused, or goes on later. */
-static inline bool rpc_decide(struct chassis_call *call, struct rpc_input input)
-{
-    return !call->method->intercepted || call->decision != NULL || rpc_decide_begin(call, input);
-}
+/* False: the call was refused, or goes on later. Its method has not seen it yet. */
+bool rpc_decide_begin(struct chassis_call *call, struct rpc_input input,
+                      const struct rpc_decision_hooks *hooks);
 void rpc_decide_end(struct chassis_call *call, uint64_t duration_ns);
 
 #endif

@@ -1,7 +1,6 @@
 /* How the events of a call reach the code of its method. <chassis/call.h> has the contract.
  *
- * deliver.c takes them from the transport, and runs methods on workers and on the queue.
- * deliver_loop.c runs methods on the loop.
+ * deliver.c takes them from the transport, and hands them to deliver_loop.c or deliver_direct.c.
  *
  * Threads: any, unless a function says otherwise. Ownership: the caller keeps the call alive.
  */
@@ -20,25 +19,25 @@ static inline bool rpc_is_stream(const struct chassis_call *call)
     return call->method->method->kind != CHASSIS_UNARY;
 }
 
-void rpc_deliver_init(struct chassis_call *call);
-void rpc_deliver_fini(struct chassis_call *call);
+/* deliver.c */
+extern const struct rpc_call_hooks rpc_hooks;
+void rpc_deliver_drain(struct chassis_server *server); /* the server has begun to refuse calls */
+
+/* request.c */
+int rpc_request_no_memory(struct chassis_error *err);
 /* Makes the handler's argument of `*bytes`. For a method that takes bytes, `*bytes` becomes a copy
  * in `arena` if it has to outlive the transport's buffer. */
-int rpc_deliver_decode(struct chassis_call *call, struct chassis_arena *arena,
+int rpc_request_decode(struct chassis_call *call, struct chassis_arena *arena,
                        struct chassis_view *bytes, const void **ret_request,
                        struct chassis_error *err);
+void rpc_request_end_cancelled(struct chassis_call *call);
+/* Whether the call expired, was cancelled or has waited too long before its method saw it. It is then
+ * not begun. */
+bool rpc_request_is_too_late(struct chassis_call *call, struct chassis_error *ret_why);
+
 /* rules.c: for a method with rules. The violations become a detail of the call's failure. */
 int rpc_rules_check(struct chassis_call *call, const void *message, struct chassis_error *err);
 void rpc_rules_add_detail(struct chassis_call *call, int code); /* while the call is being ended */
-void rpc_deliver_end_cancelled(struct chassis_call *call);
-/* A stream from the client has passed all interceptors. */
-void rpc_deliver_open(struct chassis_call *call);
-/* Whether the call expired, was cancelled or has waited too long before its method saw it. It is then
- * not begun. */
-bool rpc_deliver_is_too_late(struct chassis_call *call, struct chassis_error *ret_why);
-/* The server has begun to refuse calls. */
-void rpc_deliver_drain(struct chassis_server *server);
-void rpc_deliver_run_on_drain(struct chassis_call *call);
 
 /* cancel.c; all under the call's lock, which the first releases meanwhile. */
 void rpc_watchers_notify(struct chassis_call *call);
@@ -46,11 +45,17 @@ void rpc_watchers_notify(struct chassis_call *call);
 void rpc_expiry_start(struct chassis_call *call, struct chassis_executor *loop);
 void rpc_expiry_stop(struct chassis_call *call);
 
-/* context.c */
-struct chassis_executor *rpc_context_loop(const struct chassis_call *call);
-/* Releases the call's lock, and runs on_drain if that is due. */
-void rpc_context_drain_unlock(struct chassis_call *call);
+/* deliver_direct.c. The last four release the call's lock, and run what their event has made due. */
+void rpc_direct_init(struct chassis_call *call);
+void rpc_direct_fini(struct chassis_call *call);
+void rpc_direct_start(struct chassis_call *call); /* runs call->step */
+void rpc_direct_cancel_unlock(struct chassis_call *call);
+void rpc_direct_writable_unlock(struct chassis_call *call);
+void rpc_direct_resume_unlock(struct chassis_call *call);
+void rpc_direct_drain_unlock(struct chassis_call *call);
 
+/* deliver_loop.c */
+void rpc_loop_init(struct chassis_call *call);
 /* The request is in call->request, or a stream from the client was admitted. */
 void rpc_loop_start(struct chassis_call *call);
 /* A message of a stream from the client. On the transport's thread. */
@@ -59,7 +64,6 @@ void rpc_loop_message(struct chassis_call *call, struct chassis_view encoded);
 void rpc_loop_reject(struct chassis_call *call, const struct chassis_error *err, bool at_once);
 /* Releases the call's lock and starts the step or read that a change under it has made due. */
 void rpc_loop_unlock(struct chassis_call *call);
-void rpc_loop_run(struct chassis_task *task);
 void rpc_loop_fini(struct chassis_call *call);
 
 #endif

@@ -11,7 +11,6 @@
 #include "base/assert.h"
 #include "os/current.h"
 #include "rpc/deliver.h"
-#include "rpc/interceptors.h"
 #include "rpc/server_impl.h"
 
 enum { MESSAGE_ROOM = 896 }; /* most messages need no second allocation */
@@ -210,7 +209,7 @@ static void end_rejected(struct chassis_call *call, void *err)
 
 static void end_cancelled(struct chassis_call *call, void *data)
 {
-    rpc_deliver_end_cancelled(call);
+    rpc_request_end_cancelled(call);
 }
 
 static void end_drained(struct chassis_call *call, void *data)
@@ -226,7 +225,7 @@ static void run_step(struct chassis_call *call, enum step step)
     void (*on_cancel)(struct chassis_call *, void *) = call->on_cancel;
     struct chassis_error late;
     bool input = step == OPEN || step == PREPARE || step == MESSAGE || step == END;
-    if (input && rpc_deliver_is_too_late(call, &late)) {
+    if (input && rpc_request_is_too_late(call, &late)) {
         l->open_due = false;
         l->n_waiting = 0;
         set_rejection(l, &late);
@@ -271,7 +270,7 @@ static void run_step(struct chassis_call *call, enum step step)
     }
 }
 
-void rpc_loop_run(struct chassis_task *task)
+static void run(struct chassis_task *task)
 {
     struct chassis_call *call = chassis_container_of(task, struct chassis_call, task);
     /* Then yield to other calls. A message takes two steps. A drain is never delayed. */
@@ -293,6 +292,11 @@ void rpc_loop_run(struct chassis_task *task)
 
 /* ---- events ---- */
 
+void rpc_loop_init(struct chassis_call *call)
+{
+    call->task.run = run;
+}
+
 void rpc_loop_start(struct chassis_call *call)
 {
     pthread_mutex_lock(&call->lock);
@@ -309,7 +313,7 @@ void rpc_loop_start(struct chassis_call *call)
 static struct rpc_message *message_new(struct chassis_call *call, struct chassis_view encoded,
                                        struct chassis_error *err)
 {
-    if (rpc_intercept_bytes(call, encoded.len, err) != 0) {
+    if (rpc_memory_admit(call, encoded.len, err) != 0) {
         return NULL;
     }
     struct rpc_message *m = chassis_base_alloc(sizeof *m);
@@ -317,7 +321,7 @@ static struct rpc_message *message_new(struct chassis_call *call, struct chassis
     m->bytes = encoded;
     m->permit_bytes = encoded.len;
     chassis_arena_init(&m->arena, m->room, sizeof m->room, call->server->options.arena_bytes_max);
-    if (rpc_deliver_decode(call, &m->arena, &m->bytes, &m->request, err) != 0) {
+    if (rpc_request_decode(call, &m->arena, &m->bytes, &m->request, err) != 0) {
         message_free(call, m);
         return NULL;
     }

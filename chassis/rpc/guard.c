@@ -62,29 +62,6 @@ enum access_mode access_guard_mode(const struct chassis_server *server)
     return guard_mode(server);
 }
 
-void access_guard_set_rules(struct chassis_server *server, struct access_rules *rules)
-{
-    struct rpc_guard *g = server->guard;
-    enum access_mode mode = rules != NULL ? rules->mode : ACCESS_ON;
-    pthread_mutex_lock(&g->lock);
-    struct access_rules *former = g->rules;
-    if (g->memory == NULL) {
-        g->memory = chassis_base_zalloc(sizeof *g->memory);
-        g->memory->denied = chassis_counter(
-            "chassis_access_denials_total",
-            "Checks that the access rules have refused, or would have in a dry run.", NULL, 0);
-    }
-    memset(g->memory->seen, 0, sizeof g->memory->seen);
-    g->rules = rules;
-    atomic_store(&server->access_mode, mode);
-    pthread_mutex_unlock(&g->lock);
-    access_rules_free(former);
-    guard_check_streams(server);
-    chassis_gauge_set(chassis_gauge("chassis_access_rules",
-                                    "The access rules: 0 off, 1 dry run, 2 enforced.", NULL, 0),
-                      mode);
-}
-
 void access_guard_change_streams(struct chassis_server *server, struct chassis_buf *out)
 {
     struct rpc_guard *g = server->guard;
@@ -428,15 +405,6 @@ bool access_require(struct chassis_call *call, enum access_right right, struct c
     }
     chassis_call_fail_error(call, &err);
     return false;
-}
-
-int access_check_changes(struct chassis_call *call, struct chassis_error *err)
-{
-    int rc = 0;
-    for (size_t i = 0; i < ACCESS_CHANGE_NEEDS && rc == 0; i++) {
-        rc = access_check(call, &access_change_needs[i], err);
-    }
-    return rc;
 }
 
 int access_begin_filter(struct chassis_call *call, enum access_right right,

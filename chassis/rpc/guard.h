@@ -30,8 +30,6 @@ int access_check(struct chassis_call *call, const struct access_need *need,
                  struct chassis_error *err);
 /* The same for one name. False: the call has been ended with the reason. */
 bool access_require(struct chassis_call *call, enum access_right right, struct chassis_view name);
-/* What it takes to see Blueprint's changes: all records, services and routes. */
-int access_check_changes(struct chassis_call *call, struct chassis_error *err);
 /* Before the checks of a unary call that waits long: it is treated as a stream. It needs on_cancel. */
 void access_lasts(struct chassis_call *call);
 

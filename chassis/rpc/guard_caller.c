@@ -240,3 +240,9 @@ struct access_caller access_caller_of(struct chassis_call *call)
     pthread_mutex_unlock(&call->server->guard->lock);
     return caller;
 }
+
+const char *rpc_access_name(enum chassis_access access)
+{
+    static const char *const names[] = {"public", "service", "operator", "peer"};
+    return (size_t)access < ARRAY_LEN(names) ? names[access] : "unknown";
+}

@@ -97,6 +97,6 @@ uint64_t guard_fingerprint(struct chassis_call *call);
 void guard_renew(const struct rpc_guard *guard, struct guard_call *gc, uint64_t now_s);
 /* A stream is checked again for this need; NULL: for the rest. */
 void guard_keep(struct chassis_call *call, const struct access_need *need);
-void guard_check_streams(struct chassis_server *server); /* not under the lock */
+void guard_note_expiry(struct rpc_guard *g, const struct guard_call *gc);
 
 #endif

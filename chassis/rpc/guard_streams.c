@@ -6,59 +6,6 @@
 #include "rpc/deliver.h"
 #include "rpc/guard_impl.h"
 
-/* Only a stream that names something in each message has more, and each of those is checked. */
-enum { NEEDS_MAX = 256 };
-
-static bool is_same(const struct access_need *a, const struct access_need *b)
-{
-    return a->right == b->right && a->prefix == b->prefix && a->others == b->others &&
-           chassis_view_eq(a->name, b->name) && chassis_view_eq(a->type, b->type);
-}
-
-static void note_expiry(struct rpc_guard *g, const struct guard_call *gc)
-{
-    if (gc->expires_s != 0 && (g->expiry_s == 0 || gc->expires_s < g->expiry_s)) {
-        g->expiry_s = gc->expires_s;
-    }
-}
-
-void guard_keep(struct chassis_call *call, const struct access_need *need)
-{
-    struct guard_call *gc = call->guard;
-    if (gc->access >= CHASSIS_ACCESS_OPERATOR || !(rpc_is_stream(call) || call->lasts)) {
-        return;
-    }
-    gc->lasts = true;
-    note_expiry(call->server->guard, gc);
-    struct guard_need *kept = gc->needs;
-    while (need != NULL && kept != NULL && !is_same(&kept->need, need)) {
-        kept = kept->next;
-    }
-    if (need == NULL || kept != NULL || gc->n_needs == NEEDS_MAX) {
-        return;
-    }
-    kept = chassis_base_alloc(sizeof *kept + need->name.len + need->type.len);
-    *kept = (struct guard_need){gc->needs, *need};
-    kept->need.name.data = kept->texts;
-    kept->need.type.data = kept->texts + need->name.len;
-    if (need->name.len != 0) {
-        memcpy(kept->texts, need->name.data, need->name.len);
-    }
-    if (need->type.len != 0) {
-        memcpy(kept->texts + need->name.len, need->type.data, need->type.len);
-    }
-    gc->needs = kept;
-    gc->n_needs++;
-}
-
-void rpc_guard_release(struct chassis_call *call)
-{
-    for (struct guard_need *kept = call->guard->needs, *next; kept != NULL; kept = next) {
-        next = kept->next;
-        free(kept);
-    }
-}
-
 /* ---- ending ---- */
 
 struct ending {
@@ -118,7 +65,7 @@ static int check_again(struct chassis_call *call, uint64_t now_s, struct chassis
         return 0;
     }
     guard_renew(g, gc, now_s);
-    note_expiry(g, gc);
+    guard_note_expiry(g, gc);
     int rc = gc->admitted ? guard_admit(call, err) : 0;
     if (rc == GUARD_BY_CLASS && gc->access < call->method->access) {
         return gc->failure != 0 ? chassis_error_set(err, gc->failure, "%s", gc->why)
@@ -143,31 +90,38 @@ static int check_again(struct chassis_call *call, uint64_t now_s, struct chassis
     return rc;
 }
 
-void guard_check_streams(struct chassis_server *server)
+static void check_stream(struct chassis_call *call)
 {
-    size_t n = 0;
-    pthread_mutex_lock(&server->pool_lock);
-    struct chassis_call **calls =
-        chassis_base_alloc((atomic_load(&server->objects) + 1) * sizeof(struct chassis_call *));
-    chassis_list_foreach (it, &server->open) {
-        struct chassis_call *call = chassis_list_entry(it, struct chassis_call, open);
-        if (rpc_call_try_ref(call)) {
-            calls[n++] = call;
-        }
+    struct chassis_error err = {0};
+    pthread_mutex_lock(&call->server->guard->lock);
+    int rc = chassis_call_ended(call) ? 0 : check_again(call, (uint64_t)time(NULL), &err);
+    pthread_mutex_unlock(&call->server->guard->lock);
+    if (rc != 0) {
+        end(call, &err);
     }
-    pthread_mutex_unlock(&server->pool_lock);
-    uint64_t now_s = (uint64_t)time(NULL);
-    for (size_t i = 0; i < n; i++) {
-        struct chassis_error err = {0};
-        pthread_mutex_lock(&server->guard->lock);
-        int rc = chassis_call_ended(calls[i]) ? 0 : check_again(calls[i], now_s, &err);
-        pthread_mutex_unlock(&server->guard->lock);
-        if (rc != 0) {
-            end(calls[i], &err);
-        }
-        chassis_call_unref(calls[i]);
+}
+
+void access_guard_set_rules(struct chassis_server *server, struct access_rules *rules)
+{
+    struct rpc_guard *g = server->guard;
+    enum access_mode mode = rules != NULL ? rules->mode : ACCESS_ON;
+    pthread_mutex_lock(&g->lock);
+    struct access_rules *former = g->rules;
+    if (g->memory == NULL) {
+        g->memory = chassis_base_zalloc(sizeof *g->memory);
+        g->memory->denied = chassis_counter(
+            "chassis_access_denials_total",
+            "Checks that the access rules have refused, or would have in a dry run.", NULL, 0);
     }
-    free(calls);
+    memset(g->memory->seen, 0, sizeof g->memory->seen);
+    g->rules = rules;
+    atomic_store(&server->access_mode, mode);
+    pthread_mutex_unlock(&g->lock);
+    access_rules_free(former);
+    rpc_each_open_call(server, check_stream);
+    chassis_gauge_set(chassis_gauge("chassis_access_rules",
+                                    "The access rules: 0 off, 1 dry run, 2 enforced.", NULL, 0),
+                      mode);
 }
 
 void access_guard_tick(struct chassis_server *server)
@@ -178,6 +132,6 @@ void access_guard_tick(struct chassis_server *server)
     g->expiry_s = due ? 0 : g->expiry_s;
     pthread_mutex_unlock(&g->lock);
     if (due) {
-        guard_check_streams(server);
+        rpc_each_open_call(server, check_stream);
     }
 }

@@ -146,26 +146,6 @@ static int limits_begin(struct chassis_call *call, struct chassis_error *err)
     return 0;
 }
 
-int rpc_intercept_bytes(struct chassis_call *call, size_t bytes, struct chassis_error *err)
-{
-    struct chassis_server *server = call->server;
-    size_t max = call->method->request_bytes_max;
-    if (bytes > max) {
-        return chassis_error_set(
-            err, CHASSIS_RESOURCE_EXHAUSTED,
-            "message of %zu bytes to '%s' is larger than the limit of %zu bytes", bytes,
-            call->method->method->path, max);
-    }
-    if (!chassis_server_reserve(server, bytes)) {
-        return chassis_error_set(
-            err, CHASSIS_RESOURCE_EXHAUSTED,
-            "requests and answers in flight have reached the limit of %zu bytes "
-            "of this server: try again later",
-            server->options.call_bytes_max);
-    }
-    return 0;
-}
-
 static void limits_release(struct chassis_call *call)
 {
     rpc_memory_forget(call);

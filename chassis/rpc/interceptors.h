@@ -1,6 +1,6 @@
 /* What every call gets, whatever its transport: one const table in interceptors.c.
  *
- * Threads: begin and bytes on the transport's thread; end on the thread that ends the call; release on
+ * Threads: begin on the transport's thread; end on the thread that ends the call; release on
  * whichever thread drops the call last.
  */
 #ifndef CHASSIS_RPC_INTERCEPTORS_H
@@ -14,7 +14,5 @@ int rpc_intercept_begin(struct chassis_call *call, struct chassis_error *err);
 void rpc_intercept_end(struct chassis_call *call);
 /* Give back permits. */
 void rpc_intercept_release(struct chassis_call *call);
-/* Admits a message: checks its size and reserves its bytes. The caller unreserves them. */
-int rpc_intercept_bytes(struct chassis_call *call, size_t bytes, struct chassis_error *err);
 
 #endif

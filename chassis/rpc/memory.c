@@ -199,3 +199,29 @@ void rpc_memory_forget(struct chassis_call *call)
     }
     chassis_server_unreserve(call->server, call->permit_bytes);
 }
+
+size_t chassis_call_queue_max(const struct chassis_call *call)
+{
+    size_t max = call->server->options.queue_bytes_max;
+    return rpc_memory_is_short(call->server) && max > RPC_QUEUE_SHORT ? RPC_QUEUE_SHORT : max;
+}
+
+int rpc_memory_admit(struct chassis_call *call, size_t bytes, struct chassis_error *err)
+{
+    struct chassis_server *server = call->server;
+    size_t max = call->method->request_bytes_max;
+    if (bytes > max) {
+        return chassis_error_set(
+            err, CHASSIS_RESOURCE_EXHAUSTED,
+            "message of %zu bytes to '%s' is larger than the limit of %zu bytes", bytes,
+            call->method->method->path, max);
+    }
+    if (!chassis_server_reserve(server, bytes)) {
+        return chassis_error_set(
+            err, CHASSIS_RESOURCE_EXHAUSTED,
+            "requests and answers in flight have reached the limit of %zu bytes "
+            "of this server: try again later",
+            server->options.call_bytes_max);
+    }
+    return 0;
+}

@@ -83,18 +83,25 @@ static inline bool rpc_must_leave(const struct chassis_call *call)
            atomic_load(&call->dismissal) != RPC_DISMISS_NONE;
 }
 
+/* pool.c */
 struct chassis_call *rpc_call_alloc(struct chassis_server *server, bool small); /* zeroed */
 void rpc_call_free(struct chassis_call *call);
 /* Fills in the call's constant fields first, so that readers of `open` can use them. */
 struct chassis_call *rpc_server_call_get(struct chassis_server *server,
                                          const struct chassis_server_method *method,
+                                         const struct rpc_call_hooks *hooks,
                                          const struct chassis_transport_ops *ops, void *transport);
 void rpc_server_call_put(struct chassis_call *call);
+void rpc_pool_fini(struct chassis_server *server);
+/* Visits the calls that are open now, each with a reference and without a lock. */
+void rpc_each_open_call(struct chassis_server *server, void (*visit)(struct chassis_call *call));
 
 /* memory.c: whether answers have to wait for clients that read */
 bool rpc_memory_is_short(const struct chassis_server *server);
 /* Drops the calls whose clients have been stalled longest. False if none is stalled. */
 bool rpc_memory_drop_slowest(struct chassis_server *server);
+/* Admits a message: checks its size and reserves its bytes. The caller unreserves them. */
+int rpc_memory_admit(struct chassis_call *call, size_t bytes, struct chassis_error *err);
 void rpc_memory_forget(struct chassis_call *call); /* when the call is freed */
 
 /* open_calls.c: a warning for each open call that is at least so old; 0 = all, streams as well. */

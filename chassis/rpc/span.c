@@ -223,3 +223,16 @@ void rpc_span_set_state(struct chassis_call *call, struct chassis_view state)
         call->span.state = chassis_arena_text(&call->arena, state);
     }
 }
+
+bool chassis_call_names_trace(const struct chassis_call *call,
+                              const struct chassis_outcome *outcome, char ret_id[33])
+{
+    /* The header costs more than all else that tracing needs. */
+    bool succeeded = outcome != NULL && outcome->code == CHASSIS_OK;
+    if (call->span.tracing == RPC_TRACE_NOT_BEGUN ||
+        (succeeded && !rpc_span_is_wanted(call, CHASSIS_OK))) {
+        return false;
+    }
+    chassis_trace_id_text(&call->trace, ret_id); /* another thread may be making the call's text */
+    return true;
+}

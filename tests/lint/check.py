@@ -153,22 +153,44 @@ def check_layers(root: str) -> Iterator[str]:
                     yield f"{path}:{number}: service {here} includes \"{header}\" of another service"
 
 
+def parts_of(root: str, readme: str, full: str) -> tuple[list[str], dict[str, str]]:
+    """The parts of a README's table "lowest first", and the part of each file below its folder. A part is
+    a file's name without its ending, or `folder/` for all of a folder."""
+    table = "\n".join(lines(full)).partition("| part, lowest first |")[2].split("\n\n")[0]
+    parts = [part for row in table.splitlines()[2:] for part in re.findall(r"`([\w/]+)`", row.split("|")[1])]
+    folder, part_of = os.path.dirname(readme), {}
+    for path, _ in files(root, [folder] if parts else [], (".c", ".h")):
+        top = os.path.relpath(path, folder).split("/")[0] + "/"
+        part_of[path] = top if top in parts else os.path.basename(path)[:-2]
+    return parts, part_of
+
+
 def check_order(root: str) -> Iterator[str]:
-    """Where a README has a table of parts "lowest first", a part includes only earlier ones."""
+    """Where a README has a table of parts "lowest first", a part calls only functions of earlier ones, and
+    includes only their headers. A module with headers named *_impl.h shares its structs among all parts,
+    so there only the calls count."""
     for readme, full in files(root, PRODUCT, ("README.md",)):
-        table = "\n".join(lines(full)).partition("| part, lowest first |")[2].split("\n\n")[0]
-        parts = [part for row in table.splitlines()[2:]
-                 for part in re.findall(r"`(\w+)`", row.split("|")[1])]
-        folder = os.path.dirname(readme)
-        for path, source in files(root, [folder] if parts else [], (".c", ".h")):
-            part = os.path.basename(path)[:-2]
+        parts, part_of = parts_of(root, readme, full)
+        shared = {path for path in part_of if path.endswith("_impl.h")}
+        text = {path: re.sub(r"(?s)/\*.*?\*/", "", "\n".join(lines(os.path.join(root, path))))
+                for path in part_of}
+        defined = {name: part_of[path] for path in part_of if path.endswith(".c") for name in re.findall(
+            r"(?m)^(?!static)\w[^;(){}=]*?\b(\w+)\([^;{}]*\)\n\{", text[path])}
+        for path, part in part_of.items():
+            if path in shared:
+                continue
             if part not in parts:
                 yield f"{path}: give it a row in the table of {readme}"
                 continue
-            for number, _, header in includes(source):
-                where, name = os.path.split(header)
-                if where in ("", os.path.basename(folder)) \
-                        and name[:-2] in parts[parts.index(part) + 1:]:
+            higher = parts[parts.index(part) + 1:]
+            own = re.findall(r"(?m)^static[^;(){}=]*?\b(\w+)\(", text[path])
+            for name in sorted(set(re.findall(r"(?<![.>])(?<!struct )\b\w+", text[path])) - set(own)):
+                if path.endswith(".c") and defined.get(name) in higher:
+                    yield f"{path}: uses {name} of `{defined[name]}`, a higher part in {readme}"
+            for number, _, header in includes(os.path.join(root, path)) if not shared else ():
+                beside = os.path.join(os.path.dirname(path), header)
+                found = part_of.get(f"{path.split('/')[0]}/{header}", part_of.get(beside))
+                if found in higher:
                     yield f"{path}:{number}: includes \"{header}\", a higher part in {readme}"
 
 
@@ -393,6 +415,7 @@ PLANTED = {
                 ("tools/dctl/CMakeLists.txt", 'add_executable(d "${CMAKE_SOURCE_DIR}/chassis/low/a.c")\n')],
     "order": [("chassis/parts/first.c", '#include "parts/second.h"\n'),
               ("chassis/parts/second.h", '#include "third.h"\n'),
+              ("chassis/parts/first.c", "void first(void)\n{\n    second();\n}\n"),
               ("chassis/parts/unlisted.c", "int a;\n")],
     "size": [("chassis/low/c.c", "int a;\n" * 601),
              ("tools/dctl/b.c", "void f(void)\n{\n" + "    g();\n" * 69 + "}\n")],
@@ -414,7 +437,9 @@ CLEAN = {
     "chassis/high/a.c": '#include "low/b.h"\n',
     "chassis/parts/README.md": "| part, lowest first | what |\n|---|---|\n"
                                "| `first`, `second` | below `third` |\n| `third` | |\n",
-    "chassis/parts/second.c": '#include "parts/second.h"\n\n#include "parts/first.h"\n',
+    "chassis/parts/second.c": '#include "parts/second.h"\n\n#include "parts/first.h"\n\n'
+                              "void second(void)\n{\n}\n",
+    "chassis/parts/third.h": "",
     "chassis/loop/a.c": "#include <uv.h>\n",
     "chassis/include/chassis/b.h": "#include <stdint.h>\n\n#include <chassis/a.h>\n",
     "services/s/kv/rpc.c": '#include "core/kv.pb-c.h"\n\n#include "../model.h"\n',

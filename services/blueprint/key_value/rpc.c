@@ -3,7 +3,6 @@
 #include "base/utf8.h"
 #include "convert.h"
 #include "../machine.h"
-#include "rpc/cancel.h"
 #include "rpc/guard.h"
 
 /* --- the caller --- */
@@ -86,7 +85,6 @@ static void write_one(struct chassis_call *call, const struct bp_kv_op *op,
         chassis_call_fail_error(call, &err);
         return;
     }
-    chassis_call_ignore_cancel(call);
     struct bp_kv_checked_write c = {.write = {bp_kv_actor(call), *op}};
     if (!bp_kv_caller(call, &c.caller)) {
         replica_write(call, &bp_kv_write_layout, &c.write, reply);
@@ -337,7 +335,6 @@ static void rpc_get(struct chassis_call *call, const KV(GetRequest) * req)
         chassis_call_fail_error(call, &err);
         return;
     }
-    chassis_call_ignore_cancel(call);
     replica_read_quick(call, req->stale, run_get);
 }
 

@@ -1,0 +1,251 @@
+/* The answer of a call, from its handler to its transport: messages, and the end. */
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "os/os.h"
+#include "rpc/deliver.h"
+#include "rpc/server_impl.h"
+
+enum { SEND_STANDS_MS = 30000 }; /* a worker's longest wait for a stalled client */
+
+/* ---- the end ---- */
+
+static bool call_begin_end(struct chassis_call *call, bool must)
+{
+    pthread_mutex_lock(&call->lock);
+    if (!chassis_call_ended(call)) {
+        rpc_call_await_callback(call); /* which may end the call */
+    }
+    bool first = !atomic_load_explicit(&call->ended, memory_order_relaxed);
+    if (first) {
+        if (call->loop.started &&
+            (call->loop.preparing || !chassis_is_current(call->server->options.loop))) {
+            CHASSIS_PANIC("call of %s must be ended on the loop, and not during prepare",
+                          call->method->method->path);
+        }
+        atomic_store_explicit(&call->ended, true, memory_order_release);
+        call->on_cancel = NULL;
+        call->on_writable = NULL;
+        rpc_expiry_stop(call);
+        pthread_cond_broadcast(&call->changed);
+    }
+    pthread_mutex_unlock(&call->lock);
+    if (must && !first) {
+        CHASSIS_PANIC("call of %s ended twice", call->method->method->path);
+    }
+    return first;
+}
+
+static void encode_answer(struct chassis_call *call, struct chassis_outcome *out)
+{
+    struct chassis_error err;
+    chassis_error_clear(&err);
+    if (out->has_answer && rpc_call_check_answer(call, out->message) && call->ops->encode != NULL &&
+        call->ops->encode(call, out, &err) != 0) {
+        rpc_call_refuse_answer(call, &err);
+    }
+    const struct chassis_error *bad = atomic_load(&call->bad_answer);
+    if (bad != NULL) {
+        *out = (struct chassis_outcome){.code = bad->code, .text = bad->text};
+    }
+}
+
+/* Afterwards only holders of a reference may use the call. */
+static void call_end(struct chassis_call *call)
+{
+    struct chassis_outcome *out = &call->outcome;
+    encode_answer(call, out);
+    out->trailers = call->trailers.items;
+    out->n_trailers = call->trailers.n;
+    out->details = call->details;
+    out->n_details = call->n_details;
+    if (out->code != 0 && call->n_details != 0) {
+        out->status_bin = rpc_status_encode(call, chassis_status_to_grpc(out->code), out->text);
+    }
+    call->hooks->ended(call);
+    struct chassis_arena answer = call->answer_arena; /* the transport may free the call */
+    call->answer_arena = (struct chassis_arena){0};
+    if (call->on_end == NULL) {
+        call->ops->end(call, out);
+    } else if (rpc_on_loop(call)) { /* on_end may free what the answer points to */
+        chassis_call_ref(call);
+        call->ops->end(call, out);
+        call->on_end(call, call->on_end_data);
+        chassis_call_unref(call);
+    } else {
+        call->on_end(call, call->on_end_data);
+        call->ops->end(call, out);
+    }
+    chassis_arena_fini(&answer);
+}
+
+static void call_fail_text(struct chassis_call *call, int code, const char *text)
+{
+    if (code == CHASSIS_SHUTTING_DOWN && (call->loop.started || call->drained) &&
+        rpc_is_stream(call)) {
+        rpc_pairs_set(call, &call->trailers, CHASSIS_NOT_RUN_TRAILER,
+                      chassis_view_str(CHASSIS_TRAILER_LEAVING));
+    }
+    rpc_children_relay(call, code);
+    if (call->relayed) {
+        rpc_pairs_set(call, &call->trailers, CHASSIS_STATUS_TRAILER,
+                      chassis_view_str(chassis_status_name(code)));
+    }
+    const char *kept = chassis_arena_strdup(&call->arena, text);
+    call->outcome.code = code != 0 ? code : CHASSIS_UNKNOWN;
+    call->outcome.text = kept != NULL ? kept : chassis_status_text(code);
+    call_end(call);
+}
+
+void chassis_call_fail(struct chassis_call *call, int code, const char *format, ...)
+{
+    struct chassis_error err;
+    va_list args;
+    va_start(args, format);
+    chassis_error_setv(&err, code, format, args);
+    va_end(args);
+    call_begin_end(call, true);
+    call_fail_text(call, code, err.text);
+}
+
+void chassis_call_fail_error(struct chassis_call *call, const struct chassis_error *err)
+{
+    call_begin_end(call, true);
+    call_fail_text(call, err->code, chassis_error_text(err));
+}
+
+void chassis_call_fail_from(struct chassis_call *call, const struct chassis_error *err)
+{
+    rpc_children_pass_on(call, err);
+    chassis_call_fail_error(call, err);
+}
+
+void rpc_call_fail_once(struct chassis_call *call, const struct chassis_error *err)
+{
+    if (call_begin_end(call, false)) {
+        rpc_rules_add_detail(call, err->code);
+        call_fail_text(call, err->code, chassis_error_text(err));
+    }
+}
+
+void rpc_call_end_once(struct chassis_call *call, int code, const char *text)
+{
+    if (call_begin_end(call, false)) {
+        call->outcome.code = code;
+        call->outcome.text = text;
+        call_end(call);
+    }
+}
+
+void chassis_call_on_end(struct chassis_call *call, void (*cb)(struct chassis_call *, void *),
+                         void *data)
+{
+    call->on_end = cb;
+    call->on_end_data = data;
+}
+
+static void call_answer(struct chassis_call *call, const void *message, struct chassis_view encoded)
+{
+    call_begin_end(call, true);
+    call->outcome.code = 0;
+    call->outcome.text = "";
+    call->outcome.has_answer = true;
+    call->outcome.message = message;
+    call->outcome.encoded = encoded;
+    call_end(call);
+}
+
+void chassis_call_reply(struct chassis_call *call, const void *message)
+{
+    CHASSIS_ASSERT(message != NULL);
+    call_answer(call, message, chassis_view(NULL, 0));
+}
+
+void chassis_call_reply_bytes(struct chassis_call *call, struct chassis_view encoded)
+{
+    call_answer(call, NULL, encoded);
+}
+
+void chassis_call_finish(struct chassis_call *call)
+{
+    call_begin_end(call, true);
+    call->outcome.code = 0;
+    call->outcome.text = "";
+    call_end(call);
+}
+
+/* ---- sending ---- */
+
+static bool is_over(const struct chassis_call *call)
+{
+    return atomic_load_explicit(&call->cancelled, memory_order_acquire) ||
+           atomic_load_explicit(&call->ended, memory_order_acquire);
+}
+
+/* A send may block only on a worker, and only without on_writable. */
+static bool may_wait(struct chassis_call *call)
+{
+    struct chassis_executor *workers = call->server->options.workers;
+    pthread_mutex_lock(&call->lock);
+    bool alone = call->on_writable == NULL;
+    pthread_mutex_unlock(&call->lock);
+    return alone && workers != NULL && chassis_is_current(workers);
+}
+
+/* Waits until there is room, the call is over, or the client has stalled for too long. */
+static int wait_writable(struct chassis_call *call, unsigned seen)
+{
+    uint64_t until = chassis_os_monotonic_ns() + SEND_STANDS_MS * CHASSIS_NS_PER_MS;
+    until = call->deadline_ns < until ? call->deadline_ns : until;
+    pthread_mutex_lock(&call->lock);
+    while (call->n_writable == seen && !is_over(call) &&
+           chassis_os_cond_wait_until(&call->changed, &call->lock, until)) {
+    }
+    bool room = call->n_writable != seen;
+    pthread_mutex_unlock(&call->lock);
+    return chassis_call_cancelled(call) ? CHASSIS_CANCELLED : room ? 0 : CHASSIS_RESOURCE_EXHAUSTED;
+}
+
+static int call_send(struct chassis_call *call, const void *message, struct chassis_view encoded)
+{
+    int rc = rpc_call_check_answer(call, message) || is_over(call) ? 0 : CHASSIS_INTERNAL;
+    while (rc == 0) {
+        if (is_over(call)) {
+            return CHASSIS_CANCELLED;
+        }
+        if (rpc_memory_is_short(call->server)) {
+            rpc_memory_drop_slowest(call->server);
+        }
+        unsigned seen = atomic_load(&call->n_writable);
+        rc = call->ops->send(call, message, encoded);
+        if (rc != CHASSIS_RESOURCE_EXHAUSTED || !may_wait(call)) {
+            return rc;
+        }
+        rc = wait_writable(call, seen);
+    }
+    return rc;
+}
+
+int chassis_call_send(struct chassis_call *call, const void *message)
+{
+    CHASSIS_ASSERT(message != NULL);
+    return call_send(call, message, chassis_view(NULL, 0));
+}
+
+int chassis_call_send_bytes(struct chassis_call *call, struct chassis_view encoded)
+{
+    return call_send(call, NULL, encoded);
+}
+
+void chassis_call_count_out(struct chassis_call *call, size_t bytes)
+{
+    uint64_t before = atomic_load_explicit(&call->bytes_out, memory_order_relaxed);
+    unsigned messages = atomic_load_explicit(&call->messages_out, memory_order_relaxed);
+    atomic_store_explicit(&call->bytes_out, before + bytes, memory_order_relaxed);
+    atomic_store_explicit(&call->messages_out, messages + 1, memory_order_relaxed);
+}
+
+size_t chassis_call_queued_bytes(const struct chassis_call *call)
+{
+    return call->ops->queued != NULL ? call->ops->queued(call) : 0;
+}
