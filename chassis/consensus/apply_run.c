@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "consensus/propose.h"
+#include "consensus/results.h"
 #include "consensus/stores.h"
 #include "consensus/sum.h"
 #include "os/os.h"
@@ -172,8 +173,13 @@ void apply_entry_run(struct chassis_consensus *n, struct chassis_txn *txn, struc
     dedupe_advance(n->applier.dedupe, e->entry.index - 1);
     if (!duplicate_run(n, e, id, &status, &result)) {
         status = n->o.machine->ops->apply(n->o.machine->data, txn, &e->entry, &result);
+        results_add(n->results, e->entry.index, status, chassis_buf_view(&result));
         dedupe_add(n->applier.dedupe, e->entry.index, id, e->envelope.digest, status,
                    chassis_buf_view(&result));
+    }
+    if (atomic_load_explicit(&n->store_damaged, memory_order_relaxed)) {
+        status = CHASSIS_OUTCOME_UNKNOWN; /* only the other nodes know the right result */
+        chassis_buf_clear(&result);
     }
     if (e->proposal != NULL) {
         e->proposal->status = status;
@@ -194,6 +200,9 @@ static _Noreturn void commit_failed(struct chassis_consensus *n, struct chassis_
     uint64_t free_bytes;
     if (n->disk->ops->space(n->disk, n->directory, &free_bytes) == 0 && free_bytes < 1 << 20) {
         err->code = CHASSIS_NO_SPACE; /* LMDB reports a short write as an I/O error */
+    }
+    if (err->code == CHASSIS_CORRUPT) {
+        chassis_consensus_mark_damaged(n, chassis_error_text(err));
     }
     node_fatal(n, "cannot commit to the store", err);
 }
@@ -424,6 +433,7 @@ int apply_install_run(struct chassis_consensus *n, const char *path,
     }
     n->applier.applied = h.index;
     n->applier.term = h.term;
+    results_restart(n->results, h.index);
     atomic_store(&n->stored, h.index);
     atomic_store(&n->version.cluster, h.version);
     *ret_header = h;

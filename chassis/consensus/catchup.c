@@ -4,11 +4,13 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/bytes.h"
 #include "consensus/core.h"
 #include "consensus/peer.h"
 #include "consensus/snapshot.h"
 
 enum { ASK_AGAIN_MS = 1000, RETRY_MS = 1000, COMPLAIN_MS = 60000 };
+enum { ABOUT_DAMAGED = 18, COMPLAINT_LEN = 2 + 8 };
 
 static void catchup_path(struct chassis_consensus *n, char out[512])
 {
@@ -65,6 +67,21 @@ static void send_chunk(struct chassis_consensus *n, uint64_t peer, const struct 
     }
     peer_send(n, peer, &out);
     chassis_buf_fini(&data);
+}
+
+bool catchup_handle_complaint(struct chassis_consensus *n, const struct frame_message *m)
+{
+    const uint8_t *body = m->body.data;
+    if (m->type != FRAME_ABOUT || m->body.len < COMPLAINT_LEN || body[0] != 0 ||
+        body[1] != ABOUT_DAMAGED) {
+        return false;
+    }
+    if (chassis_get_le64(body + 2) == n->checkpoint_index &&
+        !atomic_exchange(&n->checkpoint_wanted, true)) {
+        chassis_log_error(n->log, "another node found this node's checkpoint damaged",
+                          chassis_f_u64("index", n->checkpoint_index));
+    }
+    return true;
 }
 
 /* --- the follower's side ----------------------------------------------------------------------- */
@@ -154,10 +171,23 @@ static void offered(struct chassis_consensus *n, uint64_t peer, const struct fra
     }
 }
 
+/* The sender does not read what it sends, and would offer the same file for ever. */
+static void complain(struct chassis_consensus *n)
+{
+    uint8_t body[COMPLAINT_LEN] = {0, ABOUT_DAMAGED};
+    chassis_put_le64(body + 2, n->fetch.index);
+    struct frame_message m = {.type = FRAME_ABOUT, .body = chassis_view(body, sizeof body)};
+    peer_send(n, n->fetch.peer, &m);
+    n->fetch_retry_ns = node_now(n) + RETRY_MS * CHASSIS_NS_PER_MS;
+}
+
 static void on_verified(struct chassis_consensus *n, struct checkpoint_header *header)
 {
     if (n->fetch.state != FETCH_VERIFYING) {
         return;
+    }
+    if (header == NULL) {
+        complain(n);
     }
     if (header == NULL || header->term != n->fetch.term) {
         fetch_drop(n);

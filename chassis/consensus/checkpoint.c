@@ -9,6 +9,7 @@
 #include "base/hash.h"
 #include "consensus/packing.h"
 #include "consensus/version.h"
+#include "store/seal.h"
 
 static const char checkpoint_magic[] = "DRFTCHKP";
 enum {
@@ -245,6 +246,7 @@ struct reader {
     size_t step;                 /* bytes in txn */
     struct packing packing;
     uint32_t n_listed; /* tables of the file */
+    unsigned n_sealed; /* of the build */
     uint32_t version;
 };
 
@@ -377,6 +379,10 @@ static int block_records(struct reader *r, uint64_t begin, uint64_t *n_records,
             !version_decode(value, &r->version)) {
             return corrupt(r, begin, "malformed cluster version", err);
         }
+        if (table + 1U < r->n_listed && table < r->n_sealed &&
+            !chassis_seal_matches(table, key, value)) {
+            return corrupt(r, begin, "wrong checksum of a record", err);
+        }
         ++*n_records;
         pack(&r->packing, table, key.len, value.len);
         if (r->store == NULL) {
@@ -478,8 +484,9 @@ int checkpoint_check_tables(struct chassis_disk *disk, const char *path, const c
     return rc;
 }
 
-int checkpoint_load(struct chassis_disk *disk, const char *path, struct chassis_store *store,
-                    struct checkpoint_header *ret_header, struct chassis_error *err)
+static int read_file(struct chassis_disk *disk, const char *path, struct chassis_store *store,
+                     unsigned n_sealed, struct checkpoint_header *ret_header,
+                     struct chassis_error *err)
 {
     struct reader r;
     struct checkpoint_header h;
@@ -489,6 +496,7 @@ int checkpoint_load(struct chassis_disk *disk, const char *path, struct chassis_
         return rc;
     }
     r.store = store;
+    r.n_sealed = n_sealed;
     rc = store != NULL ? read_header(&r, store->tables, store->n_tables, &h, err)
                        : read_header(&r, NULL, 0, &h, err);
     if (rc == 0) {
@@ -511,8 +519,20 @@ int checkpoint_load(struct chassis_disk *disk, const char *path, struct chassis_
     return rc;
 }
 
+int checkpoint_load(struct chassis_disk *disk, const char *path, struct chassis_store *store,
+                    struct checkpoint_header *ret_header, struct chassis_error *err)
+{
+    return read_file(disk, path, store, 0, ret_header, err);
+}
+
+int checkpoint_verify(struct chassis_disk *disk, const char *path, unsigned n_sealed,
+                      struct checkpoint_header *ret_header, struct chassis_error *err)
+{
+    return read_file(disk, path, NULL, n_sealed, ret_header, err);
+}
+
 int checkpoint_copy(struct chassis_disk *disk, const char *from, const char *directory,
-                    const char *const *tables, unsigned n_tables,
+                    const char *const *tables, unsigned n_tables, unsigned n_sealed,
                     const struct checkpoint_header *identity, struct checkpoint_header *ret_header,
                     struct chassis_error *err)
 {
@@ -526,6 +546,7 @@ int checkpoint_copy(struct chassis_disk *disk, const char *from, const char *dir
         return rc;
     }
     r.advice = "this backup cannot be used: take another one";
+    r.n_sealed = n_sealed;
     rc = read_header(&r, tables, n_tables, &h, err);
     if (rc == 0) {
         checkpoint_path(directory, h.index, path);

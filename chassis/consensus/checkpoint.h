@@ -51,6 +51,11 @@ int checkpoint_write(struct chassis_disk *disk, const char *directory,
 int checkpoint_load(struct chassis_disk *disk, const char *path, struct chassis_store *store,
                     struct checkpoint_header *ret_header, struct chassis_error *err);
 
+/* As checkpoint_load without a store. It also verifies the seals (store/seal.h) in the first
+ * `n_sealed` tables, because older builds copied damaged records under a fresh block checksum. */
+int checkpoint_verify(struct chassis_disk *disk, const char *path, unsigned n_sealed,
+                      struct checkpoint_header *ret_header, struct chassis_error *err);
+
 /* CHASSIS_CONFIG if there is such a file and its tables are not the first of `tables`. Reads
  * the header only. */
 int checkpoint_check_tables(struct chassis_disk *disk, const char *path, const char *const *tables,
@@ -60,7 +65,7 @@ int checkpoint_check_tables(struct chassis_disk *disk, const char *path, const c
  * and configuration come from `identity`; index and term stay. CHASSIS_CONFIG if its tables are not
  * the first of `tables`. */
 int checkpoint_copy(struct chassis_disk *disk, const char *from, const char *directory,
-                    const char *const *tables, unsigned n_tables,
+                    const char *const *tables, unsigned n_tables, unsigned n_sealed,
                     const struct checkpoint_header *identity, struct checkpoint_header *ret_header,
                     struct chassis_error *err);
 

@@ -17,6 +17,7 @@
 #include "consensus/query.h"
 #include "consensus/read.h"
 #include "consensus/requests.h"
+#include "consensus/results.h"
 #include "consensus/snapshot.h"
 #include "consensus/status.h"
 #include "consensus/store_state.h"
@@ -35,6 +36,7 @@ static void node_free(struct chassis_consensus *n)
     transfer_fini(n);
     log_fini(n);
     apply_fini(n);
+    results_free(n->results);
     if (n->lock != NULL) {
         n->disk->ops->close(n->lock);
     }

@@ -126,6 +126,13 @@ int incarnations_open(struct chassis_consensus *n, struct chassis_error *err)
         rc = chassis_error_set(err, CHASSIS_CORRUPT, "'%s' is damaged at offset %d", path,
                                SMALL_FILE_HEADER_LEN);
     }
+    if (rc == CHASSIS_CORRUPT) { /* the other members still know who has lost data */
+        chassis_log_warn(n->log, "what was known of the other nodes is dropped",
+                         chassis_f_err(err));
+        chassis_error_clear(err);
+        memset(n->incarnations.peers, 0, sizeof n->incarnations.peers);
+        rc = 0;
+    }
     incarnations_forget_removed(n);
     chassis_buf_fini(&payload);
     return rc;

@@ -18,6 +18,7 @@
 #include "consensus/read.h"
 #include "consensus/records.h"
 #include "consensus/requests.h"
+#include "consensus/results.h"
 #include "consensus/snapshot.h"
 #include "consensus/space.h"
 #include "consensus/status.h"
@@ -86,6 +87,7 @@ static void on_tick(struct chassis_timer *timer)
     catchup_tick(n, now);
     store_state_tick(n, now);
     incarnations_tick(n, now);
+    results_tick(n, now);
     members_tick(n, now);
     node_schedule(n);
     chassis_post_after(n->o.loop, &n->tick, NODE_TICK_MS * CHASSIS_NS_PER_MS);
@@ -136,6 +138,7 @@ static int on_message(const struct frame_message *m, void *data)
 {
     struct incoming *in = data;
     if (presence_takes(in->n, in->peer, m) || health_takes(in->n, in->peer, m) ||
+        results_handle(in->n, in->peer, m) || catchup_handle_complaint(in->n, m) ||
         members_takes(in->n, in->peer, m) || clocks_handle(in->n, in->peer, m)) {
         return 0;
     }

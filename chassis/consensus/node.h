@@ -394,6 +394,8 @@ struct chassis_consensus {
     uint64_t checkpoint_due_ns;      /* of replicated streams, by time; 0 = not set */
     uint64_t checkpoint_store_bytes; /* size of the store at the last one */
     uint64_t checkpoint_retry;       /* applied index when one failed */
+    atomic_bool checkpoint_wanted;   /* any thread: the store or the last one is in doubt */
+    uint64_t checkpoint_wanted_ns;   /* earliest time for the next such one */
     struct snapshot_job *job;        /* one at a time: writing or installing */
     struct chassis_list checkpoint_requests;
     struct raft_snapshot_metadata installing; /* index != 0 while the core waits for it */
@@ -434,6 +436,7 @@ struct chassis_consensus {
     } incarnations;
     struct sum sum;
     struct clocks *clocks;
+    struct results *results;
     struct chassis_list transfers;
     struct chassis_list posted; /* under status_lock: transfers posted to the loop */
 
@@ -481,6 +484,11 @@ static inline unsigned node_voters(const struct chassis_consensus *n)
 static inline bool node_only_voter(const struct chassis_consensus *n)
 {
     return node_voters(n) == 1 && node_votes(n, n->identity.id);
+}
+/* How many tables, from the first on, have values with a seal (store/seal.h). */
+static inline unsigned machine_sealed_tables(const struct chassis_state_machine *machine)
+{
+    return machine->ops->sealed ? machine->n_tables : 0;
 }
 /* The only member. */
 static inline bool node_alone(const struct chassis_consensus *n)

@@ -11,6 +11,7 @@
 #include "consensus/incarnations.h"
 #include "consensus/members.h"
 #include "consensus/records.h"
+#include "consensus/results.h"
 #include "consensus/space.h"
 #include "consensus/staging.h"
 #include "consensus/store_state.h"
@@ -114,7 +115,10 @@ static int load_checkpoint(struct chassis_consensus *n, struct chassis_error *er
     checkpoint_path(n->directory, n->checkpoint_index, path);
     chassis_log_info(n->log, "filling the store from the checkpoint",
                      chassis_f_u64("index", n->checkpoint_index));
-    int rc = apply_install_run(n, path, &h, err);
+    int rc = checkpoint_verify(n->disk, path, machine_sealed_tables(n->o.machine), NULL, err);
+    if (rc == 0) {
+        rc = apply_install_run(n, path, &h, err);
+    }
     if (rc == 0) {
         checkpoint_header_fini(&h);
     }
@@ -159,6 +163,7 @@ static int open_pieces(struct chassis_consensus *n, struct chassis_error *err)
     if (rc == 0 && n->applier.applied < n->checkpoint_index) {
         rc = load_checkpoint(n, err);
     }
+    results_restart(n->results, n->applier.applied);
     records_journal_options(n, &jo);
     return rc != 0 ? rc : chassis_journal_open(&jo, &n->journal, err);
 }
@@ -282,6 +287,7 @@ static struct chassis_consensus *allocate(const struct chassis_consensus_options
     pthread_mutex_init(&n->sum.lock, NULL);
     pthread_mutex_init(&n->members.lock, NULL);
     pthread_mutex_init(&n->stores.lock, NULL);
+    n->results = results_new();
     open_metrics(n);
     open_member_metrics(&n->metrics);
     iteration_init(n);

@@ -46,6 +46,8 @@ enum chassis_consensus_injected {
     CHASSIS_INJECTED_LEARNER_READS = 1 << 13,     /* learners count for a read */
     CHASSIS_INJECTED_OLD_CONFIGURATION = 1 << 14, /* a checkpoint has the one of its start */
     CHASSIS_INJECTED_OWN_CLOCK = 1 << 20,         /* a node takes the time from its own clock */
+    CHASSIS_INJECTED_TRUSTED_MISS = 1 << 24,      /* the store's "not found" is not verified */
+    CHASSIS_INJECTED_TRUSTED_COPY = 1 << 25,      /* nor is what scans and checkpoints read */
 };
 
 struct chassis_consensus_records;
@@ -96,6 +98,8 @@ struct chassis_consensus_options {
     int (*describe)(void *data, struct chassis_buf *ret_answer);
     void (*removed)(void *data, const char *text); /* from its cluster: close the node */
     void *data;
+    /* The store is marked as damaged: end the process. Once, on any thread. */
+    void (*damaged)(void *data, const char *text);
 };
 
 /* Reads identity, term and vote, checkpoint, store and journal. Damage is refused with file and
@@ -127,7 +131,7 @@ void chassis_consensus_set_service_address(struct chassis_consensus *node, const
  * rebuilt. At the start; blocks for a read. */
 int chassis_consensus_check_tables(struct chassis_consensus *node, struct chassis_error *err);
 /* Durably marks the store as damaged, so that the next start rebuilds it from checkpoint and log.
- * Any thread; blocks for a write. The caller must end the process soon. */
+ * From now on the node refuses commands and read transactions. Any thread; blocks for a write. */
 void chassis_consensus_mark_damaged(struct chassis_consensus *node, const char *why);
 
 /* Requests a checkpoint of everything applied so far, after any that is being written. `done` runs
@@ -135,6 +139,10 @@ void chassis_consensus_mark_damaged(struct chassis_consensus *node, const char *
  * CHASSIS_ALREADY_EXISTS if nothing was applied since the last checkpoint. */
 void chassis_consensus_checkpoint(struct chassis_consensus *node,
                                   void (*done)(int status, uint64_t index, void *data), void *data);
+/* CHASSIS_CORRUPT if that checkpoint of the node is damaged. The node then writes a new one as soon
+ * as it can. Any thread; reads the whole file. */
+int chassis_consensus_verify_checkpoint(struct chassis_consensus *node, const char *path,
+                                        struct chassis_error *err);
 /* Path of the newest checkpoint, "" if none; for backups. */
 void chassis_consensus_checkpoint_path(struct chassis_consensus *node, char out[512]);
 

@@ -153,7 +153,8 @@ static int write_pieces(const struct chassis_consensus_restore *o, const char *d
     if (rc == 0) {
         memcpy(given.cluster_id, id->cluster_id, sizeof given.cluster_id);
         core_encode_members(id, &given.configuration);
-        rc = checkpoint_copy(o->disk, o->file, directory, tables, n_tables, &given, &copied, err);
+        rc = checkpoint_copy(o->disk, o->file, directory, tables, n_tables,
+                             machine_sealed_tables(o->machine), &given, &copied, err);
     }
     rc = rc != 0 ? rc : version_check(o->name, version_of_build(o->machine), copied.version, err);
     rc = rc != 0 ? rc : check_fits(o, copied.store_bytes, err);

@@ -16,6 +16,7 @@
 
 enum { DEFAULT_ENTRIES = 100000 };
 enum { STREAMS_PERIOD_S = 60 };
+enum { DOUBT_PAUSE_S = 30 };
 enum { LOW_PAUSE_S = 5 }; /* between checkpoints that a low disk causes */
 
 struct snapshot_job {
@@ -205,6 +206,9 @@ static void write_run(struct chassis_task *task)
         }
         chassis_txn_abort(txn);
     }
+    if (job->status == CHASSIS_CORRUPT) {
+        chassis_consensus_mark_damaged(n, chassis_error_text(&job->err));
+    }
     if (job->status == 0) {
         (void)checkpoint_newest(n->disk, n->directory, true, &newest, NULL);
     }
@@ -287,6 +291,27 @@ static void cover_streams(struct chassis_consensus *n)
     }
 }
 
+/* Writing a checkpoint verifies the whole store, and replaces a checkpoint that is damaged. */
+static void resolve_doubt(struct chassis_consensus *n)
+{
+    if (atomic_load(&n->checkpoint_wanted) && !n->closing &&
+        node_now(n) >= n->checkpoint_wanted_ns && snapshot_begin(n, NULL, NULL) == 0) {
+        atomic_store(&n->checkpoint_wanted, false);
+        n->checkpoint_wanted_ns = node_now(n) + DOUBT_PAUSE_S * CHASSIS_NS_PER_S;
+    }
+}
+
+int chassis_consensus_verify_checkpoint(struct chassis_consensus *n, const char *path,
+                                        struct chassis_error *err)
+{
+    int rc = checkpoint_verify(n->disk, path, machine_sealed_tables(n->o.machine), NULL, err);
+    if (rc == CHASSIS_CORRUPT) {
+        chassis_log_error(n->log, "a checkpoint is damaged", chassis_f_err(err));
+        atomic_store(&n->checkpoint_wanted, true);
+    }
+    return rc;
+}
+
 /* A checkpoint writes the whole store. Unless an interval is given, it waits for a log as large as
  * the store was at the last one (Raft dissertation, 5.1.2). So writes grow as the log does.
  * The wait ends while the disk still has ample room for a checkpoint. */
@@ -302,6 +327,7 @@ void snapshot_iterate(struct chassis_consensus *n)
     requests_iterate(n);
     make_room(n);
     cover_streams(n);
+    resolve_doubt(n);
     if (n->checkpoint_store_bytes == 0) { /* after a start */
         n->checkpoint_store_bytes = n->space.used_bytes;
     }
@@ -476,7 +502,8 @@ static void verify_run(struct chassis_task *task)
         n->disk->ops->close(file);
     }
     job->status = rc != 0 ? chassis_error_code(&job->err, rc, "sync '%s'", part)
-                          : checkpoint_load(n->disk, part, NULL, &job->header, &job->err);
+                          : checkpoint_verify(n->disk, part, machine_sealed_tables(n->o.machine),
+                                              &job->header, &job->err);
     task->run = on_verified;
     chassis_post(n->o.loop, task);
 }

@@ -41,10 +41,14 @@ void chassis_consensus_mark_damaged(struct chassis_consensus *n, const char *why
     if (atomic_exchange(&n->store_damaged, true)) {
         return;
     }
+    atomic_store(&n->refusing, true);
     chassis_log_error(n->log, "the store is damaged: the next start rebuilds it",
                       chassis_f_str("why", why));
     if (write_state(n, 0, "damaged", &err) != 0) {
         chassis_log_error(n->log, "the store is not marked as damaged", chassis_f_err(&err));
+    }
+    if (n->o.damaged != NULL) {
+        n->o.damaged(n->o.data, why);
     }
 }
 
@@ -57,6 +61,11 @@ int store_state_read(struct chassis_consensus *n, const char **ret_why, struct c
     if (rc == CHASSIS_NOT_FOUND) {
         chassis_error_clear(err);
         return 0; /* the first start */
+    }
+    if (rc == CHASSIS_CORRUPT) { /* it may have said that the store is damaged */
+        chassis_error_clear(err);
+        *ret_why = "the file store.state is damaged";
+        return 0;
     }
     if (rc == 0 && payload.len > 1 && payload.data[0] != 1) {
         struct chassis_view boot = chassis_view(payload.data + 1, payload.len - 1);

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/fault.h"
+#include "store/checked.h"
 
 /* A replaced store that still has readers. */
 struct old_store {
@@ -64,13 +65,35 @@ static int explain(const struct chassis_consensus *n, int rc, struct chassis_err
         n->store_directory, (unsigned long long)(file_bytes_max(n) >> 20));
 }
 
-int store_open(struct chassis_consensus *n, struct chassis_error *err)
+static void on_damage(void *data, const char *text)
 {
-    struct chassis_repository_options o = {.path = n->store_directory,
+    chassis_consensus_mark_damaged(data, text);
+}
+
+static int open_checked(struct chassis_consensus *n, const char *directory,
+                        struct chassis_store **ret_store, struct chassis_error *err)
+{
+    struct chassis_repository_options o = {.path = directory,
                                            .size_max_bytes = file_bytes_max(n),
                                            .tables = n->tables,
                                            .n_tables = n->n_tables};
-    return explain(n, n->o.repository->open(&o, &n->store, err), err);
+    struct chassis_checked_options checks = {
+        .n_sealed = machine_sealed_tables(n->o.machine),
+        .adds_seals = n->o.repository == &chassis_repository_memory,
+        .damaged = on_damage,
+        .data = n,
+        .stopped = &n->store_damaged,
+        .trusts_misses = (n->o.injected & CHASSIS_INJECTED_TRUSTED_MISS) != 0,
+        .trusts_walks = (n->o.injected & CHASSIS_INJECTED_TRUSTED_COPY) != 0,
+    };
+    struct chassis_store *engine;
+    int rc = n->o.repository->open(&o, &engine, err);
+    return rc != 0 ? explain(n, rc, err) : chassis_checked_open(engine, &checks, ret_store, err);
+}
+
+int store_open(struct chassis_consensus *n, struct chassis_error *err)
+{
+    return open_checked(n, n->store_directory, &n->store, err);
 }
 
 int store_open_fresh(struct chassis_consensus *n, struct chassis_store **ret_store,
@@ -78,13 +101,9 @@ int store_open_fresh(struct chassis_consensus *n, struct chassis_store **ret_sto
 {
     char directory[420];
     fresh_directory(n, directory);
-    struct chassis_repository_options o = {.path = directory,
-                                           .size_max_bytes = file_bytes_max(n),
-                                           .tables = n->tables,
-                                           .n_tables = n->n_tables};
     int rc = remove_files(directory);
     return rc != 0 ? chassis_error_code(err, rc, "remove what is left in '%s'", directory)
-                   : explain(n, n->o.repository->open(&o, ret_store, err), err);
+                   : open_checked(n, directory, ret_store, err);
 }
 
 void store_close_fresh(struct chassis_consensus *n, struct chassis_store *store)

@@ -25,7 +25,7 @@ static int verify_term(struct chassis_disk *disk, const char *directory, struct 
     return rc;
 }
 
-static int verify_checkpoint(struct chassis_disk *disk, const char *directory,
+static int verify_checkpoint(struct chassis_disk *disk, const char *directory, unsigned n_sealed,
                              struct chassis_error *err)
 {
     struct checkpoint_header header = {0};
@@ -34,7 +34,7 @@ static int verify_checkpoint(struct chassis_disk *disk, const char *directory,
     int rc = checkpoint_newest(disk, directory, false, &index, err);
     if (rc == 0 && index != 0) {
         checkpoint_path(directory, index, path);
-        rc = checkpoint_load(disk, path, NULL, &header, err);
+        rc = checkpoint_verify(disk, path, n_sealed, &header, err);
         checkpoint_header_fini(&header);
     }
     return rc;
@@ -50,7 +50,7 @@ static int verify_identity(struct chassis_disk *disk, const char *directory,
     return rc == CHASSIS_NOT_FOUND ? 0 : rc;
 }
 
-void chassis_consensus_verify(struct chassis_disk *disk, const char *directory,
+void chassis_consensus_verify(struct chassis_disk *disk, const char *directory, unsigned n_sealed,
                               void (*fault)(const char *text, void *data), void *data)
 {
     struct chassis_error err = {0};
@@ -64,7 +64,7 @@ void chassis_consensus_verify(struct chassis_disk *disk, const char *directory,
     if (verify_term(disk, directory, &err) != 0) {
         fault(chassis_error_text(&err), data);
     }
-    if (verify_checkpoint(disk, directory, &err) != 0) {
+    if (verify_checkpoint(disk, directory, n_sealed, &err) != 0) {
         fault(chassis_error_text(&err), data);
     }
 }

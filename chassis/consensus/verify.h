@@ -6,7 +6,7 @@
 #include "os/disk.h"
 
 /* `fault` gets the text of each fault. */
-void chassis_consensus_verify(struct chassis_disk *disk, const char *directory,
+void chassis_consensus_verify(struct chassis_disk *disk, const char *directory, unsigned n_sealed,
                               void (*fault)(const char *text, void *data), void *data);
 
 #endif

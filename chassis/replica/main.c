@@ -16,12 +16,10 @@ struct program {
     const char *stream;
 };
 
-/* A damaged store is never served. It is marked, the process ends, and the next start rebuilds it. */
+/* Records that contradict each other count as damage, like those with a wrong checksum. */
 static void damaged(void *data, const char *text)
 {
-    struct chassis *c = data;
-    chassis_consensus_mark_damaged(chassis_consensus(c), text);
-    chassis_runtime_fail(c, "a record of the store is damaged: start again to have it rebuilt");
+    chassis_consensus_mark_damaged(chassis_consensus(data), text);
 }
 
 /* The service stays ready: its changes wait in the store. */

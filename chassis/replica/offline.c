@@ -14,6 +14,7 @@
 #include "runtime/runtime.h"
 #include "os/files.h"
 #include "replica/internal.h"
+#include "store/checked.h"
 
 struct job {
     struct chassis_disk *disk;
@@ -60,6 +61,19 @@ static int remove_file(const char *name, void *data)
     return disk->ops->unlink(disk, path);
 }
 
+/* Finds records that are missing or out of date. Takes the store. */
+static int verify_summary(struct chassis_store *store, unsigned n_sealed, const char *name,
+                          struct chassis_error *err)
+{
+    struct chassis_checked_options options = {.n_sealed = n_sealed};
+    int rc = chassis_checked_open(store, &options, &store, err);
+    if (rc != 0) {
+        return chassis_error_wrap(err, "%s", name);
+    }
+    chassis_store_close(store);
+    return 0;
+}
+
 static void verify_store(struct job *job, const struct replica_schema *schema, bool repair)
 {
     char path[600], data[700];
@@ -80,7 +94,11 @@ static void verify_store(struct job *job, const struct replica_schema *schema, b
     int rc = chassis_repository_lmdb.open(&options, &store, &err);
     if (rc == 0) {
         rc = replica_verify(schema, store, data, fault, job, &err);
-        chassis_store_close(store);
+        if (rc == 0 && job->faults == before) {
+            rc = verify_summary(store, n, data, &err);
+        } else {
+            chassis_store_close(store);
+        }
     }
     report(job, rc, &err);
     if (job->faults == before) {
@@ -114,7 +132,9 @@ static int verify(const struct chassis_settings *settings, void *data)
                 rc == -EBUSY ? " (is the node running? stop it first)" : "");
         return 1;
     }
-    chassis_consensus_verify(job.disk, job.directory, fault, &job);
+    const char *tables[REPLICA_TABLES_MAX];
+    chassis_consensus_verify(job.disk, job.directory, replica_schema_names(asked->schema, tables),
+                             fault, &job);
     verify_journal(&job);
     if (job.faults != 0) {
         printf("repair: %s\n", CHASSIS_CONSENSUS_REPAIR);

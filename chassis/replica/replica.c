@@ -165,6 +165,7 @@ struct chassis_state_machine replica_machine(struct replica *r)
         .recover = replica_recover,
         .missing = r->missing != NULL ? missing : NULL,
         .level = r->schema->checks_first ? 0 : REPLICA_LEVEL_UNDO,
+        .sealed = true,
     };
     unsigned n = replica_schema_names(r->schema, r->names);
     for (unsigned i = 0; i < n; i++) {

@@ -1,6 +1,7 @@
 #include "replica/schema.h"
 
 #include "base/assert.h"
+#include "store/seal.h"
 
 static int apply_published(struct replica_change *change, const void *command)
 {
@@ -123,7 +124,10 @@ int replica_verify(const struct replica_schema *schema, struct chassis_store *st
             struct chassis_arena arena;
             struct chassis_error why = {0};
             chassis_arena_init(&arena, NULL, 0, 0);
-            if (replica_store_decode(s.table, s.key, s.value, &arena, &record, &why) != 0) {
+            int rc = chassis_seal_matches(i, s.key, s.value)
+                         ? replica_store_decode(s.table, s.key, s.value, &arena, &record, &why)
+                         : chassis_seal_error(s.table->name, s.key, &why);
+            if (rc != 0) {
                 chassis_error_wrap(&why, "%s", name);
                 fault(chassis_error_text(&why), data);
             }

@@ -4,13 +4,12 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
-#include "base/hash.h"
-#include "base/hex.h"
 #include "consensus/version.h"
+#include "store/seal.h"
 
 const struct replica_table replica_meta = {0, "meta", .layout = &replica_counter_layout};
 
-enum { CRC_LEN = 4, POSITION_LEN = 10, SCRATCH_LEN = 512, RECORD_OVERHEAD = 10 };
+enum { POSITION_LEN = 10, SCRATCH_LEN = 512, RECORD_OVERHEAD = 10 };
 
 static void (*on_damage)(void *data, const char *text);
 static void *on_damage_data;
@@ -37,15 +36,6 @@ static const struct record_layout *layout_of(const struct replica_table *table,
     return prefixed ? table->prefixed : table->layout;
 }
 
-static uint32_t checksum(const struct replica_table *table, struct chassis_view key,
-                         const void *data, size_t len)
-{
-    uint8_t prefix[2] = {(uint8_t)table->number, (uint8_t)key.len};
-    uint32_t crc = chassis_crc32c(0, prefix, sizeof prefix);
-    crc = chassis_crc32c(crc, key.data, key.len);
-    return chassis_crc32c(crc, data, len);
-}
-
 int replica_store_decode(const struct replica_table *table, struct chassis_view key,
                          struct chassis_view value, struct chassis_arena *arena, void *ret_record,
                          struct chassis_error *err)
@@ -54,19 +44,8 @@ int replica_store_decode(const struct replica_table *table, struct chassis_view 
     if (err == NULL) {
         err = &local;
     }
-    if (value.len < CRC_LEN || chassis_get_le32(value.data + value.len - CRC_LEN) !=
-                                   checksum(table, key, value.data, value.len - CRC_LEN)) {
-        char text[129];
-        hex_encode(key.data, key.len < 64 ? key.len : 64, text);
-        chassis_error_set(err, CHASSIS_CORRUPT,
-                          "record %s of table '%s' is damaged (wrong checksum): the store must be "
-                          "rebuilt from checkpoint and journal",
-                          text, table->name);
-        return replica_store_damaged(err);
-    }
-    int r =
-        record_decode_trusted(layout_of(table, key), chassis_view(value.data, value.len - CRC_LEN),
-                              arena, ret_record, err);
+    value.len -= value.len < CHASSIS_SEAL_LEN ? value.len : CHASSIS_SEAL_LEN;
+    int r = record_decode_trusted(layout_of(table, key), value, arena, ret_record, err);
     if (r != CHASSIS_MALFORMED) {
         return r;
     }
@@ -363,7 +342,7 @@ static struct chassis_view encode(struct replica_change *change, const struct re
     struct chassis_buf *b = &change->scratch;
     chassis_buf_clear(b);
     record_encode(layout_of(table, key), change->version, record, b);
-    chassis_buf_append_le32(b, checksum(table, key, b->data, b->len));
+    chassis_seal_append(table->number, key, b);
     count_bytes(change, table, key, b->len);
     return chassis_buf_view(b);
 }

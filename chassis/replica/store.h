@@ -1,7 +1,7 @@
 /* Tables of records with checksums, and the change that one command makes to them.
  *
- * A value is an encoded record and a CRC-32C over table number, key and record.
- * A flipped bit is CHASSIS_CORRUPT when the record is read, never an answer.
+ * A value is an encoded record and a seal (store/seal.h). The store of consensus verifies it
+ * (store/checked.h), so a flipped bit is CHASSIS_CORRUPT, never an answer.
  * A change takes at most one revision for each 65,536 rows of histories. Revisions are the same on all nodes.
  *
  * Invariants: a failure of the store inside a change ends the process, or this node would differ.
@@ -59,7 +59,7 @@ void replica_key_append_be64(struct replica_key *key, uint64_t v);
 int replica_store_read(struct chassis_consensus *consensus,
                        int (*read)(struct chassis_txn *txn, void *data, struct chassis_error *err),
                        void *data, struct chassis_error *err);
-/* CHASSIS_NOT_FOUND, CHASSIS_BAD_VERSION, CHASSIS_CORRUPT naming table and key. */
+/* CHASSIS_NOT_FOUND, CHASSIS_BAD_VERSION, CHASSIS_CORRUPT. */
 int replica_store_get(struct chassis_txn *txn, const struct replica_table *table,
                       struct chassis_view key, struct chassis_arena *arena, void *ret_record,
                       struct chassis_error *err);

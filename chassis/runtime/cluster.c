@@ -163,6 +163,12 @@ static void on_removed(void *data, const char *text)
     chassis_stop(c);
 }
 
+/* A damaged store is never served. The process ends, and the next start rebuilds the store. */
+static void on_damaged(void *data, const char *text)
+{
+    chassis_runtime_fail(data, "the store is damaged: start again to have it rebuilt");
+}
+
 static int open_node(struct runtime_cluster *k, struct chassis_error *err)
 {
     const struct chassis_settings *s = &k->c->settings;
@@ -201,6 +207,7 @@ static int open_node(struct runtime_cluster *k, struct chassis_error *err)
         .idle_mark_ms = (unsigned)s->idle_mark_ms,
         .describe = k->c->cluster_ops != NULL ? k->c->cluster_ops->describe : NULL,
         .removed = on_removed,
+        .damaged = on_damaged,
         .data = k->c,
     };
     set_sizes(k->c, &options);
@@ -339,6 +346,7 @@ static void on_node_ready(int status, const char *text, void *data)
     pthread_mutex_lock(&c->mutex);
     c->cluster_ready = status == 0;
     c->failed = c->failed || status != 0;
+    c->hopeless = status == CHASSIS_FAILED_PRECONDITION || runtime_restart_is_futile(status);
     pthread_mutex_unlock(&c->mutex);
     if (status != 0) {
         chassis_stop(c);

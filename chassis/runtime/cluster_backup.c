@@ -22,6 +22,7 @@ struct backup {
     uint64_t offset, size, index;
     uint32_t crc;
     uint8_t *chunk;
+    char path[512];
     atomic_int parked; /* 1: a step awaits queue space; the thread that resets it posts the step */
 };
 
@@ -108,10 +109,23 @@ static void run(struct chassis_task *task)
     }
 }
 
+/* An idle node sends the checkpoint that it has had for long, and the disk may have damaged it. */
+static void verify_run(struct chassis_task *task)
+{
+    struct backup *b = chassis_container_of(task, struct backup, task);
+    struct chassis_error err = {0};
+    if (chassis_consensus_verify_checkpoint(chassis_consensus(b->c), b->path, &err) ==
+        CHASSIS_CORRUPT) {
+        end(b, CHASSIS_DATA_LOSS, "the checkpoint of this node is damaged: ask another node");
+        return;
+    }
+    task->run = run;
+    run(task);
+}
+
 static void checkpointed(int status, uint64_t index, void *data)
 {
     struct backup *b = data;
-    char path[512];
     struct chassis_consensus *node = chassis_consensus(b->c);
     if (status != 0 && status != CHASSIS_ALREADY_EXISTS) {
         end(b, status,
@@ -120,11 +134,11 @@ static void checkpointed(int status, uint64_t index, void *data)
                 : "no checkpoint could be written: see the log of the node");
         return;
     }
-    chassis_consensus_checkpoint_path(node, path);
+    chassis_consensus_checkpoint_path(node, b->path);
     struct chassis_consensus_status now;
     chassis_consensus_status(node, &now);
     b->index = now.checkpoint_index;
-    b->fd = path[0] != '\0' ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+    b->fd = b->path[0] != '\0' ? open(b->path, O_RDONLY | O_CLOEXEC) : -1;
     struct stat st;
     if (b->fd < 0 || fstat(b->fd, &st) != 0) {
         end(b, CHASSIS_UNAVAILABLE, "the checkpoint cannot be opened: see the log of the node");
@@ -155,6 +169,6 @@ void cluster_rpc_backup(struct chassis_call *call, const CL(BackupRequest) * req
     b->call = call;
     b->c = c;
     b->fd = -1;
-    b->task.run = run;
+    b->task.run = verify_run;
     chassis_consensus_checkpoint(chassis_consensus(b->c), checkpointed, b);
 }

@@ -249,6 +249,7 @@ struct chassis {
     bool stop_asked, ready, cluster_ready;
     bool stuck;         /* a check says so; only the loop writes it */
     bool failed;        /* the process ends with 1 */
+    bool hopeless;      /* its data keep the node out of its cluster: it ends with 2 as well */
     bool removed;       /* from its cluster: it ends with 2, so that it is not restarted */
     uint64_t signal_ns; /* when the first signal to stop came; 0 = none */
     struct chassis_buf checks_json;
@@ -286,6 +287,8 @@ static inline bool runtime_only_migrates(const struct chassis *c)
 }
 
 /* run.c */
+/* Whether a start that failed so would fail again. Exit code 2 tells the supervisor. */
+bool runtime_restart_is_futile(int status);
 void runtime_free(struct chassis *c);
 
 /* boot.c */

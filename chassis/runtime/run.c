@@ -243,6 +243,11 @@ void runtime_free(struct chassis *c)
     free(c);
 }
 
+bool runtime_restart_is_futile(int status)
+{
+    return status == CHASSIS_CONFIG || status == CHASSIS_CORRUPT || status == CHASSIS_BAD_VERSION;
+}
+
 static int serve(struct chassis *c)
 {
     struct chassis_error err = {0};
@@ -265,7 +270,7 @@ static int serve(struct chassis *c)
         move_to(c, LIFE_CLOSING);
         move_to(c, LIFE_DONE);
         bool clean = (rc == 0 || stopped) && !c->failed;
-        return c->removed || rc == CHASSIS_CONFIG ? 2 : clean ? 0 : 1;
+        return c->removed || c->hopeless || runtime_restart_is_futile(rc) ? 2 : clean ? 0 : 1;
     }
     move_to(c, LIFE_READY);
     notify_send("READY=1");
@@ -280,7 +285,7 @@ static int serve(struct chassis *c)
     close_in_time(c);
     move_to(c, LIFE_DONE);
     chassis_log_info(c->log, "ended");
-    return c->removed ? 2 : c->failed ? 1 : 0;
+    return c->removed || c->hopeless ? 2 : c->failed ? 1 : 0;
 }
 
 int chassis_runtime_offline(struct chassis *c,

@@ -111,7 +111,7 @@ static int verify(const struct chassis_settings *settings, void *data)
         return 1;
     }
     if (job->member) {
-        chassis_consensus_verify(disk, job->consensus, fault, job);
+        chassis_consensus_verify(disk, job->consensus, 0, fault, job);
     }
     if (chassis_journal_verify(disk, directory, fault, job, &err) != 0) {
         fault(chassis_error_text(&err), job);

@@ -11,13 +11,18 @@
 
 #include "base/fault.h"
 #include "os/disk.h"
-#include "os/files.h"
+#include "store/lmdb_env.h"
 #include "store/lmdb_pages.h"
 #include "store/lmdb_writer.h"
 #include "store/store.h"
 
-enum { READERS_MAX = 510, READERS_KEPT = 32 };
-#define SIZE_DEFAULT (16ULL << 30)
+enum { READERS_KEPT = 32 };
+
+/* What a write transaction keeps for each table. */
+struct lmdb_table {
+    struct chassis_lmdb_writer writer;
+    struct lmdb_written written;
+};
 
 struct lmdb_txn {
     struct chassis_txn base;
@@ -25,13 +30,13 @@ struct lmdb_txn {
     struct lmdb_txn *next; /* in the pool */
     unsigned n_cursors;
     uint64_t changes;
-    struct chassis_lmdb_writer writers[]; /* of a write transaction, by table */
+    struct lmdb_paths paths;
+    struct lmdb_table tables[];
 };
 
 struct lmdb_store {
     struct chassis_store base;
-    MDB_env *env;
-    MDB_dbi tables[CHASSIS_STORE_TABLES_MAX];
+    struct lmdb_env env;
     pthread_mutex_t lock;
     struct lmdb_txn *idle; /* reset read transactions; under lock, like n_idle */
     unsigned n_idle;
@@ -41,8 +46,9 @@ struct lmdb_cursor {
     struct chassis_cursor base;
     MDB_cursor *cursor;
     enum chassis_store_place place;
-    uint64_t changes; /* the transaction's count at the last move */
-    size_t key_len;   /* only in write transactions, to restore the position */
+    uint64_t changes;            /* the transaction's count at the last move */
+    struct chassis_view current; /* the key in its page, until the next change */
+    size_t key_len;              /* only in write transactions, to restore the position */
     uint8_t key[CHASSIS_STORE_KEY_MAX];
 };
 
@@ -130,8 +136,8 @@ static int lmdb_begin(struct chassis_store *store, bool write, struct chassis_tx
             free(t);
         }
     } else {
-        t = chassis_base_zalloc(sizeof *t + (write ? store->n_tables : 0) * sizeof *t->writers);
-        rc = mdb_txn_begin(s->env, NULL, write ? 0 : MDB_RDONLY, &t->txn);
+        t = chassis_base_zalloc(sizeof *t + (write ? store->n_tables : 0) * sizeof *t->tables);
+        rc = mdb_txn_begin(s->env.env, NULL, write ? 0 : MDB_RDONLY, &t->txn);
         if (rc != 0) {
             free(t);
         }
@@ -143,6 +149,9 @@ static int lmdb_begin(struct chassis_store *store, bool write, struct chassis_tx
     t->base = (struct chassis_txn){store, write};
     t->n_cursors = 0;
     t->changes = 0;
+    t->paths.map = &s->env.map;
+    t->paths.txn = t->txn;
+    t->paths.used = false;
     *ret_txn = &t->base;
     return 0;
 }
@@ -192,20 +201,20 @@ static int lmdb_commit(struct chassis_txn *txn, struct chassis_error *err)
 /* LMDB closes its cursor at the end of the transaction. */
 static int open_writer(struct lmdb_txn *t, unsigned table)
 {
-    MDB_cursor **cursor = &t->writers[table].cursor;
+    MDB_cursor **cursor = &t->tables[table].writer.cursor;
     return *cursor != NULL
                ? 0
-               : mdb_cursor_open(t->txn, store_of(t->base.store)->tables[table], cursor);
+               : mdb_cursor_open(t->txn, store_of(t->base.store)->env.tables[table], cursor);
 }
 
 static int find(struct lmdb_txn *t, unsigned table, struct chassis_view key, MDB_val *ret_value)
 {
     MDB_val k = to_val(key);
     if (!t->base.write) {
-        return mdb_get(t->txn, store_of(t->base.store)->tables[table], &k, ret_value);
+        return mdb_get(t->txn, store_of(t->base.store)->env.tables[table], &k, ret_value);
     }
     int rc = open_writer(t, table);
-    return rc != 0 ? rc : chassis_lmdb_get(&t->writers[table], k, ret_value);
+    return rc != 0 ? rc : chassis_lmdb_get(&t->tables[table].writer, k, ret_value);
 }
 
 static int lmdb_get(struct chassis_txn *txn, unsigned table, struct chassis_view key,
@@ -218,10 +227,31 @@ static int lmdb_get(struct chassis_txn *txn, unsigned table, struct chassis_view
     }
     MDB_val v;
     rc = find(txn_of(txn), table, key, &v);
-    if (rc == 0) {
-        *ret_value = to_view(v);
+    if (rc != 0) {
+        return from_lmdb(rc);
     }
-    return from_lmdb(rc);
+    if (!lmdb_value_fits(txn_of(txn)->paths.map, to_view(v))) {
+        return CHASSIS_CORRUPT;
+    }
+    *ret_value = to_view(v);
+    return 0;
+}
+
+/* Verifies the pages that LMDB will copy, unless the record is in a copy already. */
+static int prepare_write(struct lmdb_txn *t, unsigned table, struct chassis_view key, bool deletes)
+{
+    struct lmdb_table *own = &t->tables[table];
+    int rc = open_writer(t, table);
+    if (rc != 0) {
+        return rc;
+    }
+    t->changes++;
+    const void *held = deletes ? NULL : chassis_lmdb_held(&own->writer, to_val(key));
+    bool copied = held != NULL && !lmdb_map_has(t->paths.map, held);
+    return copied || lmdb_paths_write(&t->paths, t->base.store->tables[table], key, deletes,
+                                      &own->written)
+               ? 0
+               : MDB_CORRUPTED;
 }
 
 static int put_with(struct chassis_txn *txn, unsigned table, struct chassis_view key,
@@ -236,10 +266,10 @@ static int put_with(struct chassis_txn *txn, unsigned table, struct chassis_view
         return -EIO;
     }
     struct lmdb_txn *t = txn_of(txn);
-    t->changes++;
-    rc = open_writer(t, table);
+    rc = prepare_write(t, table, key, false);
     return from_lmdb(
-        rc != 0 ? rc : chassis_lmdb_put(&t->writers[table], to_val(key), to_val(value), flags));
+        rc != 0 ? rc
+                : chassis_lmdb_put(&t->tables[table].writer, to_val(key), to_val(value), flags));
 }
 
 static int lmdb_put(struct chassis_txn *txn, unsigned table, struct chassis_view key,
@@ -262,16 +292,15 @@ static int lmdb_del(struct chassis_txn *txn, unsigned table, struct chassis_view
         return rc;
     }
     struct lmdb_txn *t = txn_of(txn);
-    t->changes++;
-    rc = open_writer(t, table);
-    return from_lmdb(rc != 0 ? rc : chassis_lmdb_del(&t->writers[table], to_val(key)));
+    rc = prepare_write(t, table, key, true);
+    return from_lmdb(rc != 0 ? rc : chassis_lmdb_del(&t->tables[table].writer, to_val(key)));
 }
 
 static uint64_t lmdb_count(struct chassis_txn *txn, unsigned table)
 {
     chassis_store_check_txn(txn, table, false);
     MDB_stat stat;
-    int rc = mdb_stat(txn_of(txn)->txn, store_of(txn->store)->tables[table], &stat);
+    int rc = mdb_stat(txn_of(txn)->txn, store_of(txn->store)->env.tables[table], &stat);
     CHASSIS_ASSERT(rc == 0); /* fails only for a transaction or table that is not ours */
     return stat.ms_entries;
 }
@@ -280,8 +309,8 @@ static int lmdb_clear(struct chassis_txn *txn, unsigned table)
 {
     chassis_store_check_txn(txn, table, true);
     txn_of(txn)->changes++;
-    txn_of(txn)->writers[table].place = CHASSIS_LMDB_UNKNOWN;
-    return from_lmdb(mdb_drop(txn_of(txn)->txn, store_of(txn->store)->tables[table], 0));
+    txn_of(txn)->tables[table].writer.place = CHASSIS_LMDB_UNKNOWN;
+    return from_lmdb(mdb_drop(txn_of(txn)->txn, store_of(txn->store)->env.tables[table], 0));
 }
 
 static int lmdb_cursor_open(struct chassis_txn *txn, unsigned table,
@@ -293,7 +322,7 @@ static int lmdb_cursor_open(struct chassis_txn *txn, unsigned table,
     c->place = CHASSIS_STORE_NOWHERE;
     c->changes = 0;
     c->key_len = 0;
-    int rc = mdb_cursor_open(txn_of(txn)->txn, store_of(txn->store)->tables[table], &c->cursor);
+    int rc = mdb_cursor_open(txn_of(txn)->txn, store_of(txn->store)->env.tables[table], &c->cursor);
     if (rc != 0) {
         free(c);
         return from_lmdb(rc);
@@ -311,6 +340,19 @@ static void lmdb_cursor_close(struct chassis_cursor *cursor)
     free(c);
 }
 
+/* Verifies the pages of a move by `op` to the key `to`, which is empty past an end. */
+static bool move_is_sound(struct lmdb_cursor *c, MDB_cursor_op op, struct chassis_view to)
+{
+    struct chassis_txn *txn = c->base.txn;
+    if (op == MDB_SET_RANGE) {
+        return lmdb_paths_arrive(&txn_of(txn)->paths, to);
+    }
+    struct chassis_view from =
+        op == MDB_NEXT || op == MDB_PREV ? c->current : chassis_view(NULL, 0);
+    return lmdb_paths_step(&txn_of(txn)->paths, txn->store->tables[c->base.table], from, to,
+                           op == MDB_NEXT || op == MDB_FIRST);
+}
+
 /* Move by `op`; past an end the cursor stands at `beyond`. */
 static int move(struct lmdb_cursor *c, MDB_val *k, MDB_cursor_op op,
                 enum chassis_store_place beyond, struct chassis_view *ret_key,
@@ -320,10 +362,16 @@ static int move(struct lmdb_cursor *c, MDB_val *k, MDB_cursor_op op,
     int rc = mdb_cursor_get(c->cursor, k, &v, op);
     if (rc == MDB_NOTFOUND) {
         c->place = beyond;
+        return move_is_sound(c, op, chassis_view(NULL, 0)) ? CHASSIS_NOT_FOUND : CHASSIS_CORRUPT;
     }
     if (rc != 0) {
         return from_lmdb(rc);
     }
+    if (k->mv_size > CHASSIS_STORE_KEY_MAX || !move_is_sound(c, op, to_view(*k)) ||
+        !lmdb_value_fits(txn_of(c->base.txn)->paths.map, to_view(v))) {
+        return CHASSIS_CORRUPT;
+    }
+    c->current = to_view(*k);
     c->place = CHASSIS_STORE_AT;
     c->changes = txn_of(c->base.txn)->changes;
     if (c->base.txn->write) {
@@ -399,7 +447,7 @@ static int lmdb_prev(struct chassis_cursor *cursor, struct chassis_view *ret_key
 
 static int lmdb_sync(struct chassis_store *store, struct chassis_error *err)
 {
-    int rc = CHASSIS_FAULT("store.sync") ? EIO : mdb_env_sync(store_of(store)->env, 1);
+    int rc = CHASSIS_FAULT("store.sync") ? EIO : mdb_env_sync(store_of(store)->env.env, 1);
     return rc == 0 ? 0 : chassis_error_code(err, from_lmdb(rc), "sync the store");
 }
 
@@ -413,10 +461,10 @@ static int lmdb_space(struct chassis_store *store, struct chassis_store_space *r
     MDB_envinfo info;
     MDB_stat stat;
     uint64_t free_pages = 0;
-    mdb_env_info(store_of(store)->env, &info);
-    mdb_env_stat(store_of(store)->env, &stat);
+    mdb_env_info(store_of(store)->env.env, &info);
+    mdb_env_stat(store_of(store)->env.env, &stat);
     rc = from_lmdb(
-        chassis_lmdb_count_free_pages(store_of(store)->env, txn_of(txn)->txn, &free_pages));
+        chassis_lmdb_count_free_pages(store_of(store)->env.env, txn_of(txn)->txn, &free_pages));
     lmdb_abort(txn);
     if (rc == 0) {
         ret_space->used_bytes = (info.me_last_pgno + 1 - free_pages) * stat.ms_psize;
@@ -433,7 +481,7 @@ static void lmdb_close(struct chassis_store *store)
         mdb_txn_abort(t->txn);
         free(t);
     }
-    mdb_env_close(s->env);
+    lmdb_env_close(&s->env);
     pthread_mutex_destroy(&s->lock);
     free(s);
 }
@@ -459,70 +507,6 @@ static const struct chassis_store_ops lmdb_ops = {
     .close = lmdb_close,
 };
 
-static int open_tables(struct lmdb_store *s)
-{
-    MDB_txn *txn;
-    int rc = mdb_txn_begin(s->env, NULL, 0, &txn);
-    for (unsigned i = 0; rc == 0 && i < s->base.n_tables; i++) {
-        rc = mdb_dbi_open(txn, s->base.tables[i], MDB_CREATE, &s->tables[i]);
-        if (rc != 0) {
-            mdb_txn_abort(txn);
-        }
-    }
-    return rc == 0 ? mdb_txn_commit(txn) : rc;
-}
-
-static int open_env(struct lmdb_store *s, const struct chassis_repository_options *options)
-{
-    uint64_t size = options->size_max_bytes != 0 ? options->size_max_bytes : SIZE_DEFAULT;
-    if (size > SIZE_MAX / 4) {
-        size = SIZE_MAX / 4; /* a 32-bit address space */
-    }
-    int rc = mdb_env_create(&s->env);
-    if (rc != 0) {
-        s->env = NULL;
-        return rc;
-    }
-    rc = mdb_env_set_mapsize(s->env, (size_t)size);
-    if (rc == 0) {
-        rc = mdb_env_set_maxdbs(s->env, CHASSIS_STORE_TABLES_MAX);
-    }
-    if (rc == 0) {
-        rc = mdb_env_set_maxreaders(s->env, READERS_MAX);
-    }
-    if (rc == 0) {
-        chassis_os_files_storage_begin();
-        rc = CHASSIS_FAULT("store.open")
-                 ? EIO
-                 : mdb_env_open(s->env, options->path,
-                                MDB_NOTLS | (options->sync ? 0U : MDB_NOSYNC), 0600);
-        chassis_os_files_storage_end();
-    }
-    if (rc == 0) {
-        int dead; /* readers of processes that were killed would pin pages for ever */
-        rc = mdb_reader_check(s->env, &dead);
-    }
-    return rc == 0 ? open_tables(s) : rc;
-}
-
-static int check_tables(struct lmdb_store *s, struct chassis_error *err)
-{
-    MDB_txn *txn;
-    int rc = mdb_txn_begin(s->env, NULL, MDB_RDONLY, &txn);
-    for (unsigned i = 0; rc == 0 && i < s->base.n_tables; i++) {
-        rc = chassis_lmdb_check_table(txn, s->tables[i]);
-        if (rc != 0) {
-            chassis_error_set(err, from_lmdb(rc), "the pages of table '%s' contradict each other",
-                              s->base.tables[i]);
-            mdb_txn_abort(txn);
-        }
-    }
-    if (rc == 0) {
-        mdb_txn_abort(txn);
-    }
-    return from_lmdb(rc);
-}
-
 static int lmdb_open(const struct chassis_repository_options *options,
                      struct chassis_store **ret_store, struct chassis_error *err)
 {
@@ -536,21 +520,20 @@ static int lmdb_open(const struct chassis_repository_options *options,
     s->base = (struct chassis_store){
         .ops = &lmdb_ops, .tables = options->tables, .n_tables = options->n_tables};
     pthread_mutex_init(&s->lock, NULL);
-    struct chassis_error why = {0};
-    rc = from_lmdb(open_env(s, options));
-    rc = rc == 0 ? check_tables(s, &why) : rc;
+    rc = from_lmdb(lmdb_env_open(&s->env, options));
     if (rc == 0 && options->sync) {
         rc = disk->ops->dir_sync(disk, options->path); /* LMDB syncs its file, not its name */
     }
     if (rc < 0) {
-        if (s->env != NULL) {
-            mdb_env_close(s->env);
-        }
+        lmdb_env_close(&s->env);
         pthread_mutex_destroy(&s->lock);
         free(s);
-        return why.code == 0
-                   ? chassis_error_code(err, rc, "open store '%s'", options->path)
-                   : chassis_error_set(err, rc, "open store '%s': %s", options->path, why.text);
+        return rc == CHASSIS_CORRUPT
+                   ? chassis_error_set(err, rc,
+                                       "open store '%s': data.mdb is cut short, or its pages "
+                                       "contradict each other",
+                                       options->path)
+                   : chassis_error_code(err, rc, "open store '%s'", options->path);
     }
     *ret_store = &s->base;
     return 0;

@@ -1,6 +1,5 @@
 #include "store/lmdb_pages.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -39,30 +38,4 @@ int chassis_lmdb_count_free_pages(MDB_env *env, MDB_txn *txn, uint64_t *ret_page
     mdb_cursor_close(cursor);
     *ret_pages = pages;
     return rc == MDB_NOTFOUND ? 0 : rc;
-}
-
-/* LMDB has no checksums. A flipped bit in the page structure can hide records or revive old ones.
- * So each table is walked once: keys must ascend, be reachable from the root, and match the table's
- * count. Values are verified by the code that wrote them. */
-int chassis_lmdb_check_table(MDB_txn *txn, MDB_dbi table)
-{
-    MDB_stat stat;
-    MDB_cursor *cursor;
-    MDB_val key, value, found, before = {0, NULL};
-    int rc = mdb_stat(txn, table, &stat);
-    rc = rc == 0 ? mdb_cursor_open(txn, table, &cursor) : rc;
-    if (rc != 0) {
-        return rc;
-    }
-    size_t n = 0;
-    while (rc == 0 && (rc = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) == 0) {
-        bool rises = before.mv_data == NULL || mdb_cmp(txn, table, &before, &key) < 0;
-        before = key;
-        rc = ++n > stat.ms_entries || !rises ? MDB_CORRUPTED : mdb_get(txn, table, &key, &found);
-        if (rc == MDB_NOTFOUND || (rc == 0 && found.mv_data != value.mv_data)) {
-            rc = MDB_CORRUPTED;
-        }
-    }
-    mdb_cursor_close(cursor);
-    return rc != MDB_NOTFOUND ? rc : n == stat.ms_entries ? 0 : MDB_CORRUPTED;
 }

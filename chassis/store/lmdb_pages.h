@@ -1,4 +1,4 @@
-/* Looks at the pages of an LMDB file. Both functions return LMDB's codes.
+/* Counts the free pages of an LMDB file. It returns LMDB's codes.
  *
  * Threads: the transaction's.
  */
@@ -9,6 +9,5 @@
 #include <stdint.h>
 
 int chassis_lmdb_count_free_pages(MDB_env *env, MDB_txn *txn, uint64_t *ret_pages);
-int chassis_lmdb_check_table(MDB_txn *txn, MDB_dbi table);
 
 #endif

@@ -19,6 +19,12 @@ static int compare_current(struct chassis_lmdb_writer *w, MDB_val key, MDB_val *
                : -1;
 }
 
+const void *chassis_lmdb_held(struct chassis_lmdb_writer *w, MDB_val key)
+{
+    MDB_val value;
+    return compare_current(w, key, &value) == 0 ? value.mv_data : NULL;
+}
+
 static int search(struct chassis_lmdb_writer *w, MDB_val key, enum chassis_lmdb_place if_missed,
                   MDB_val *ret_value)
 {

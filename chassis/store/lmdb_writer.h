@@ -26,6 +26,8 @@ struct chassis_lmdb_writer {
 };
 
 int chassis_lmdb_get(struct chassis_lmdb_writer *writer, MDB_val key, MDB_val *ret_value);
+/* The value of `key` if the cursor is at that record, else NULL. */
+const void *chassis_lmdb_held(struct chassis_lmdb_writer *writer, MDB_val key);
 /* `flags` is 0 or MDB_APPEND. */
 int chassis_lmdb_put(struct chassis_lmdb_writer *writer, MDB_val key, MDB_val value,
                      unsigned flags);

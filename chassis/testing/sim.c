@@ -313,6 +313,11 @@ void chassis_sim_leave(struct chassis_executor *executor)
     leave(executor_of(executor), NULL);
 }
 
+void chassis_sim_unwind(struct chassis_sim *sim)
+{
+    sim->current = NULL;
+}
+
 void chassis_sim_call(struct chassis_executor *executor, void (*fn)(void *data), void *data)
 {
     chassis_sim_enter(executor);

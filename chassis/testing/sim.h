@@ -42,6 +42,8 @@ void chassis_sim_call(struct chassis_executor *executor, void (*fn)(void *data),
 /* The same for the code between these two calls. */
 void chassis_sim_enter(struct chassis_executor *executor);
 void chassis_sim_leave(struct chassis_executor *executor);
+/* Call after a longjmp out of a task, and then crash the task's host. */
+void chassis_sim_unwind(struct chassis_sim *sim);
 struct chassis_disk *chassis_sim_disk(struct chassis_sim_host *host);
 struct chassis_clock *chassis_sim_clock(struct chassis_sim_host *host);
 /* Tasks and timers of the host are dropped without running, open files are closed, unsynced writes

@@ -59,7 +59,8 @@ struct chassis_recovery {
 struct chassis_state_machine_ops {
     /* Apply one command inside `txn`. The return value and `ret_result` go to the proposer and into
      * the de-duplication table. A negative value rejects the command, which must then have changed
-     * nothing. A failure to apply (a full store, damage) must abort the process. */
+     * nothing. A failure to apply (a full store, damage) must abort the process. A node stops if its
+     * return value, or its result of an accepted command, differs from that of a majority. */
     int (*apply)(void *data, struct chassis_txn *txn, const struct chassis_entry *entry,
                  struct chassis_buf *ret_result);
     /* The batch up to `applied` is committed and visible to new read transactions. May be NULL. */
@@ -99,6 +100,7 @@ struct chassis_state_machine_ops {
      * It must be as pure as `apply`, but for the notes. An error leaves all as it was. May be NULL. */
     int (*recover)(void *data, struct chassis_txn *txn, const struct chassis_recovery *recovery,
                    struct chassis_error *err);
+    bool sealed; /* for the chassis' own use: leave it false */
 };
 struct chassis_state_machine {
     const struct chassis_state_machine_ops *ops;

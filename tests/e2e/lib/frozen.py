@@ -67,7 +67,7 @@ class Frozen:
         return f"{self.node.data}/{name}"
 
     def refuses(self, name, text):
-        """It ends by itself with a code that is not 0, naming the file and an offset."""
+        """It ends by itself with the code 2, naming the file and an offset."""
         self.node.spawn()
         try:
             wait_for("the node's end", lambda: not self.node.alive(), 20)
@@ -76,6 +76,6 @@ class Frozen:
             raise Failed(f"{text}: the node started ({state})") from None
         code, log = self.node.server.process.returncode, self.node.tail(100)
         base = os.path.basename(name)
-        check(code > 0 and base in log and "offset" in log,
+        check(code == 2 and base in log and "offset" in log,
               f"{text}: ends with {code}, its log {'names' if base in log else 'does not name'} "
               f"'{base}' and {'an' if 'offset' in log else 'no'} offset")

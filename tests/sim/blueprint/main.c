@@ -9,6 +9,8 @@ static const struct sim_injected injected[] = {
     {"acknowledging before the sync", CHASSIS_INJECTED_ACK_BEFORE_SYNC, 0, false, false, false},
     {"reading without asking a majority", CHASSIS_INJECTED_STALE_READ, 0, false, false, false},
     {"a leader takes its own clock", CHASSIS_INJECTED_OWN_CLOCK, 0, false, false, false},
+    {"trusting a miss of the store", CHASSIS_INJECTED_TRUSTED_MISS, 0, false, false, false},
+    {"copying records unverified", CHASSIS_INJECTED_TRUSTED_COPY, 0, false, false, false},
 };
 
 int main(int argc, char **argv)

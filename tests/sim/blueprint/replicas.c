@@ -47,7 +47,8 @@ static const struct chassis_state_machine_ops ops = {.apply = apply,
                                                      .restored = restored,
                                                      .leadership = leadership,
                                                      .ask = ask,
-                                                     .version = 1};
+                                                     .version = 1,
+                                                     .sealed = true};
 
 struct chassis_state_machine *load_machine_new(struct sim_workload *w, unsigned node)
 {

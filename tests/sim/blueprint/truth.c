@@ -128,6 +128,14 @@ static void check_leases(struct truth *t, size_t from)
     }
 }
 
+/* A node may have ended by damage while its revision was being noted. */
+static void drop_unfinished(struct truth *t)
+{
+    for (enum truth_log log = 0; log < sizeof t->logs / sizeof t->logs[0]; log++) {
+        t->logs[log].n = truth_find(t, log, t->revision + 1);
+    }
+}
+
 void truth_note(struct truth *t, struct chassis_txn *txn)
 {
     uint64_t revision, floor;
@@ -140,6 +148,7 @@ void truth_note(struct truth *t, struct chassis_txn *txn)
         truth_wrong(t, "a command took the revisions from %llu to %llu",
                     (unsigned long long)t->revision + 1, (unsigned long long)revision);
     }
+    drop_unfinished(t);
     size_t transitions = t->logs[TRUTH_TRANSITIONS].n;
     note_table(t, txn, BP_TABLE_REVS);
     note_table(t, txn, BP_TABLE_TRANSITIONS);

@@ -28,8 +28,8 @@ static bool has_failed(void *data)
 static void tick(void *data)
 {
     struct cluster *c = data;
+    chassis_sim_at(c->sim, 50 * CHASSIS_NS_PER_MS, tick, c); /* first: a node may end in the tick */
     c->workload->tick(c->workload, &c->prng);
-    chassis_sim_at(c->sim, 50 * CHASSIS_NS_PER_MS, tick, c);
 }
 
 static struct cluster *cluster_new(const struct sim_config *config, struct sim_workload *workload)
@@ -99,7 +99,8 @@ bool sim_cluster_run(const struct sim_config *config, struct sim_workload *workl
     if (config->faults) {
         faults_start(c);
     }
-    bool failed = chassis_sim_run(c->sim, config->fault_ns, has_failed, c);
+    bool failed = config->flips ? flips_run(c, config->fault_ns, has_failed)
+                                : chassis_sim_run(c->sim, config->fault_ns, has_failed, c);
     if (!failed) {
         faults_heal(c);
         failed = !verify(c) || !clocks_verify(c);

@@ -25,19 +25,22 @@ enum sim_fault {
     SIM_FAULT_RESET,      /* a session ends, with the frames under way */
     SIM_FAULT_LAG,        /* one node's network is slow */
     SIM_FAULT_DISK_FULL,
-    SIM_FAULT_ALL_FULL,   /* the disks of all nodes */
-    SIM_FAULT_SLOW_SYNC,  /* the journal's disk is slow */
-    SIM_FAULT_TRANSFER,   /* leadership is handed over */
-    SIM_FAULT_CHECKPOINT, /* asked for now */
-    SIM_FAULT_CLOCK,      /* a wall clock jumps, is unset, or returns */
-    SIM_FAULT_STORE_LOST, /* the store's files are damaged while the machine is down */
-    SIM_FAULT_STALL,      /* a process stands still for a while */
-    SIM_FAULT_COPY,       /* an old copy of a node's directory is put back */
-    SIM_FAULT_SYNC,       /* a sync fails, which ends the process, and later syncs lie */
-    SIM_FAULT_UPGRADE,    /* a node starts with a newer build */
-    SIM_FAULT_ROLLBACK,   /* … with the one before, while that is still possible */
-    SIM_FAULT_TOO_OLD,    /* … with one that is too old for its data */
-    SIM_FAULT_ADD,        /* a member is added on a spare machine */
+    SIM_FAULT_ALL_FULL,    /* the disks of all nodes */
+    SIM_FAULT_SLOW_SYNC,   /* the journal's disk is slow */
+    SIM_FAULT_TRANSFER,    /* leadership is handed over */
+    SIM_FAULT_CHECKPOINT,  /* asked for now */
+    SIM_FAULT_CLOCK,       /* a wall clock jumps, is unset, or returns */
+    SIM_FAULT_STORE_LOST,  /* the store's files are damaged while the machine is down */
+    SIM_FAULT_STALL,       /* a process stands still for a while */
+    SIM_FAULT_COPY,        /* an old copy of a node's directory is put back */
+    SIM_FAULT_SYNC,        /* a sync fails, which ends the process, and later syncs lie */
+    SIM_FAULT_UPGRADE,     /* a node starts with a newer build */
+    SIM_FAULT_ROLLBACK,    /* … with the one before, while that is still possible */
+    SIM_FAULT_TOO_OLD,     /* … with one that is too old for its data */
+    SIM_FAULT_RECORD_FLIP, /* a bit of a key or a value, in the store of a running node */
+    SIM_FAULT_PAGE_FLIP,
+    SIM_FAULT_DAMAGE_FOUND, /* … which ends the node */
+    SIM_FAULT_ADD,          /* a member is added on a spare machine */
     SIM_FAULT_PROMOTE,
     SIM_FAULT_REMOVE, /* a member that lives */
     SIM_FAULT_TOLD,   /* … learns of that */
@@ -59,6 +62,7 @@ struct sim_config {
     bool grind;   /* leaders cut off above slow disks, losses of power */
     bool copies;  /* nodes come back with old copies of their data, nothing else */
     bool members; /* they change: `n_nodes` begin, and all SIM_NODES_MAX machines are used */
+    bool flips;   /* of bits in the stores of running nodes */
     bool missing; /* every machine has the op of that name, for a script */
     bool quiet;   /* do not print what was found (injected bugs are expected) */
     bool trace;   /* print every fault and operation */

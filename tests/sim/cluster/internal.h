@@ -53,6 +53,8 @@ struct node {
     struct chassis_state_machine outer;    /* what consensus gets: the workload's, watched */
     struct chassis_state_machine_ops outer_ops;
     bool ready, closing;
+    bool miscounts;             /* its commands get other results than on the other nodes */
+    bool found_damage;          /* in a script */
     bool without_power;         /* its machine answers no probe */
     struct chassis_clock clock; /* the world's, with jumps */
     int64_t clock_ns;
@@ -171,6 +173,11 @@ void stores_open(struct cluster *c);
 void stores_lose_power(struct node *node);
 void stores_damage(struct node *node);
 void stores_remove(struct cluster *c);
+
+/* flips.c */
+/* As chassis_sim_run, while bits flip. Nodes with unread flips are down afterwards. */
+bool flips_run(struct cluster *c, uint64_t for_ns, bool (*done)(void *data));
+void flips_damaged(void *node, const char *text);
 
 /* copies.c */
 struct copied_file *copy_take(struct node *node);

@@ -12,6 +12,8 @@ static const struct sim_injected injected[] = {
     {"a checkpoint with the configuration of its start", CHASSIS_INJECTED_OLD_CONFIGURATION, 0,
      false, false, true},
     {"a leader takes its own clock", CHASSIS_INJECTED_OWN_CLOCK, 0, false, false, false},
+    {"trusting a miss of the store", CHASSIS_INJECTED_TRUSTED_MISS, 0, false, false, false},
+    {"copying records unverified", CHASSIS_INJECTED_TRUSTED_COPY, 0, false, false, false},
 };
 
 int main(int argc, char **argv)

@@ -102,6 +102,9 @@ static int outer_apply(void *data, struct chassis_txn *txn, const struct chassis
     clocks_check_entry(node, entry);
     int status = node->machine->ops->apply(node->machine->data, txn, entry, ret_result);
     compare_result(node, entry, status, chassis_buf_view(ret_result));
+    if (node->miscounts) {
+        chassis_buf_append_byte(ret_result, (uint8_t)node->index);
+    }
     return status;
 }
 
@@ -167,6 +170,7 @@ static void watch_machine(struct node *node)
         .ask = node->machine->ops->ask != NULL ? outer_ask : NULL,
         .ask_node = node->machine->ops->ask_node != NULL ? outer_ask_node : NULL,
         .version = node->build,
+        .sealed = node->machine->ops->sealed,
         .missing =
             node->machine->ops->missing != NULL || node->c->config->missing ? outer_missing : NULL,
     };
@@ -280,6 +284,7 @@ static struct chassis_consensus_options options_of(struct node *node)
         .boot_id = node->boot_id,
         .injected = c->config->injected,
         .removed = member_removed,
+        .damaged = flips_damaged,
         .data = node,
     };
 }

@@ -32,12 +32,15 @@ static struct sim_config config_of(const struct sim_run *run)
         config.storm = run->bug->storm;
         config.grind = run->bug->grind;
         config.members = run->bug->members;
+        config.flips = (config.injected &
+                        (CHASSIS_INJECTED_TRUSTED_MISS | CHASSIS_INJECTED_TRUSTED_COPY)) != 0;
         config.quiet = true;
     } else {
         config.storm = run->seed % 16 == 9;
         config.grind = run->seed % 16 == 13;
         config.copies = run->seed % 16 == 5 && run->nodes > 1;
         config.lmdb = run->seed % 10 == 3;
+        config.flips = (run->seed % 5 == 2 || run->seed % 20 == 3) && !config.copies;
         config.members = run->seed % 8 == 0 || run->seed % 8 == 3 ||
                          (getenv("DRAFT_SIM_MEMBERS") != NULL && !config.copies);
         config.storm = config.storm || run->seed % 64 == 8;

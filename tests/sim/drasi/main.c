@@ -78,7 +78,8 @@ static struct chassis_state_machine *machine_new(struct sim_workload *w, unsigne
     struct instance *i = chassis_base_alloc(sizeof *i);
     injected = injected & ON_ONE_NODE && node != 0 ? 0 : injected % ON_ONE_NODE;
     i->machine = drs_machine_new(&(struct drs_machine_hooks){.injected = injected});
-    i->ops = (struct chassis_state_machine_ops){.apply = apply, .version = first_version(w->seed)};
+    i->ops = (struct chassis_state_machine_ops){
+        .apply = apply, .version = first_version(w->seed), .sealed = true};
     i->base = (struct chassis_state_machine){
         &i->ops, i->machine, i->tables,
         replica_schema_names(drs_machine_schema(i->machine), i->tables), NULL};

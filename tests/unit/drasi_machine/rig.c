@@ -1,6 +1,7 @@
 #include "rig.h"
 
 #include "base/assert.h"
+#include "store/checked.h"
 
 static void diverged(void *data, uint64_t events)
 {
@@ -22,9 +23,15 @@ void rig_init(struct rig *rig, const char *directory)
     struct chassis_repository_options options = {
         directory, 1 << 30, false, rig->tables,
         replica_schema_names(drs_machine_schema(rig->machine), rig->tables)};
-    const struct chassis_repository *kind =
-        directory != NULL ? &chassis_repository_lmdb : &chassis_repository_memory;
-    CHASSIS_ASSERT(kind->open(&options, &rig->store, NULL) == 0);
+    if (directory == NULL) {
+        CHASSIS_ASSERT(chassis_repository_memory.open(&options, &rig->store, NULL) == 0);
+        return;
+    }
+    /* As consensus opens it, so that the benchmark includes the checks. */
+    struct chassis_checked_options checks = {.n_sealed = options.n_tables};
+    rig->tables[options.n_tables++] = "chassis";
+    CHASSIS_ASSERT(chassis_repository_lmdb.open(&options, &rig->store, NULL) == 0);
+    CHASSIS_ASSERT(chassis_checked_open(rig->store, &checks, &rig->store, NULL) == 0);
 }
 
 static void end_reading(struct rig *rig)

@@ -4,9 +4,11 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "store/seal.h"
 
 struct row {
     struct chassis_buf key, value;
+    bool flipped;
 };
 struct table {
     struct row *rows;
@@ -68,6 +70,15 @@ static void abort_txn(struct chassis_txn *txn)
     free(txn);
 }
 
+/* As the store of consensus, it refuses a record whose seal is broken. */
+static int read_row(unsigned table, const struct row *row, struct chassis_view *ret_value)
+{
+    *ret_value = chassis_buf_view(&row->value);
+    return row->flipped && !chassis_seal_matches(table, chassis_buf_view(&row->key), *ret_value)
+               ? CHASSIS_CORRUPT
+               : 0;
+}
+
 static int get(struct chassis_txn *txn, unsigned table, struct chassis_view key,
                struct chassis_view *ret_value)
 {
@@ -76,8 +87,7 @@ static int get(struct chassis_txn *txn, unsigned table, struct chassis_view key,
     if (!is_at(t, at, key)) {
         return CHASSIS_NOT_FOUND;
     }
-    *ret_value = chassis_buf_view(&t->rows[at].value);
-    return 0;
+    return read_row(table, &t->rows[at], ret_value);
 }
 
 static int put(struct chassis_txn *txn, unsigned table, struct chassis_view key,
@@ -172,8 +182,7 @@ static int show(struct array_cursor *c, struct chassis_view *ret_key,
         return CHASSIS_NOT_FOUND;
     }
     *ret_key = chassis_buf_view(&t->rows[c->at].key);
-    *ret_value = chassis_buf_view(&t->rows[c->at].value);
-    return 0;
+    return read_row(c->base.table, &t->rows[c->at], ret_value);
 }
 
 static int seek(struct chassis_cursor *cursor, struct chassis_view key,
@@ -260,6 +269,7 @@ bool array_store_flip(struct chassis_store *store, unsigned table, size_t nth, s
         return false;
     }
     struct chassis_buf *value = &t->rows[nth].value;
+    t->rows[nth].flipped = true;
     bit %= value->len * 8;
     value->data[bit / 8] ^= (uint8_t)(1u << (bit % 8));
     return true;

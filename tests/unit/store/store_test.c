@@ -9,8 +9,10 @@
 
 #include "base/prng.h"
 #include "os/os.h"
+#include "store/checked.h"
 
-static const char *const tables[] = {"alpha", "beta", "gamma"};
+static const char *const tables[] = {"alpha", "beta", "gamma", "summary"};
+static bool checked; /* the engine is wrapped */
 static const struct chassis_repository *repository;
 static char directory[256];
 static uint64_t size_max;
@@ -19,9 +21,14 @@ static struct chassis_store *store;
 static void open_store(void)
 {
     struct chassis_error err = {0};
-    struct chassis_repository_options options = {
-        .path = directory, .size_max_bytes = size_max, .tables = tables, .n_tables = 3};
-    if (repository->open(&options, &store, &err) != 0) {
+    struct chassis_repository_options options = {.path = directory,
+                                                 .size_max_bytes = size_max,
+                                                 .tables = tables,
+                                                 .n_tables = checked ? 4 : 3};
+    struct chassis_checked_options checks = {.adds_seals =
+                                                 repository == &chassis_repository_memory};
+    if (repository->open(&options, &store, &err) != 0 ||
+        (checked && chassis_checked_open(store, &checks, &store, &err) != 0)) {
         fail_msg("%s", err.text);
     }
 }
@@ -469,7 +476,7 @@ static void fault_body(void *data)
 
 static void a_failing_engine_is_an_error_and_nothing_is_held(void **state)
 {
-    assert_int_equal(test_each_fault("store.", fault_body, NULL), 4);
+    assert_int_equal(test_each_fault("store.", fault_body, NULL), checked ? 5 : 4);
     struct chassis_txn *txn = begin(true);
     assert_string_equal(get(txn, 0, "k"), "v");
     commit(txn);
@@ -477,7 +484,7 @@ static void a_failing_engine_is_an_error_and_nothing_is_held(void **state)
 
 static void puts_are_fast_enough_for_a_simulation(void **state)
 {
-    enum { N = 300000 };
+    const int N = checked ? 30000 : 300000;
     struct chassis_prng prng;
     chassis_prng_init(&prng, 1);
     uint8_t value[64] = {0};
@@ -544,5 +551,9 @@ int main(void)
     int failed = cmocka_run_group_tests_name("memory", both, NULL, NULL);
     repository = &chassis_repository_lmdb;
     failed += cmocka_run_group_tests_name("lmdb", both, NULL, NULL);
-    return failed + cmocka_run_group_tests_name("lmdb on disk", on_disk, NULL, NULL);
+    failed += cmocka_run_group_tests_name("lmdb on disk", on_disk, NULL, NULL);
+    checked = true;
+    failed += cmocka_run_group_tests_name("checked lmdb", both, NULL, NULL);
+    repository = &chassis_repository_memory;
+    return failed + cmocka_run_group_tests_name("checked memory", both, NULL, NULL);
 }

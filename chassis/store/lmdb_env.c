@@ -1,0 +1,86 @@
+#include "store/lmdb_env.h"
+
+#include <errno.h>
+
+#include "base/fault.h"
+#include "os/files.h"
+#include "store/lmdb_file.h"
+
+enum { READERS_MAX = 510 };
+#define SIZE_DEFAULT (16ULL << 30)
+
+static int open_file(struct lmdb_env *e, const struct chassis_repository_options *options)
+{
+    uint64_t size = options->size_max_bytes != 0 ? options->size_max_bytes : SIZE_DEFAULT;
+    if (size > SIZE_MAX / 4) {
+        size = SIZE_MAX / 4; /* a 32-bit address space */
+    }
+    int rc = mdb_env_create(&e->env);
+    if (rc != 0) {
+        e->env = NULL;
+        return rc;
+    }
+    rc = mdb_env_set_mapsize(e->env, (size_t)size);
+    if (rc == 0) {
+        rc = mdb_env_set_maxdbs(e->env, CHASSIS_STORE_TABLES_MAX);
+    }
+    if (rc == 0) {
+        rc = mdb_env_set_maxreaders(e->env, READERS_MAX);
+    }
+    if (rc == 0) {
+        chassis_os_files_storage_begin();
+        rc = CHASSIS_FAULT("store.open") ? EIO : chassis_lmdb_check_sizes(options->path);
+        if (rc == 0) {
+            rc = mdb_env_open(e->env, options->path, MDB_NOTLS | (options->sync ? 0U : MDB_NOSYNC),
+                              0600);
+        }
+        chassis_os_files_storage_end();
+    }
+    int dead; /* readers of processes that were killed would pin pages for ever */
+    return rc != 0 ? rc : mdb_reader_check(e->env, &dead);
+}
+
+static int open_tables(struct lmdb_env *e, const struct chassis_repository_options *options)
+{
+    MDB_txn *txn;
+    int rc = mdb_txn_begin(e->env, NULL, 0, &txn);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = chassis_lmdb_check_file(txn);
+    for (unsigned i = 0; rc == 0 && i < options->n_tables; i++) {
+        rc = mdb_dbi_open(txn, options->tables[i], MDB_CREATE, &e->tables[i]);
+    }
+    if (rc != 0) {
+        mdb_txn_abort(txn);
+        return rc;
+    }
+    return mdb_txn_commit(txn);
+}
+
+static int find_map(struct lmdb_env *e)
+{
+    MDB_txn *txn;
+    int rc = mdb_txn_begin(e->env, NULL, MDB_RDONLY, &txn);
+    if (rc == 0) {
+        rc = lmdb_map_find(txn, &e->map);
+        mdb_txn_abort(txn);
+    }
+    return rc;
+}
+
+int lmdb_env_open(struct lmdb_env *e, const struct chassis_repository_options *options)
+{
+    int rc = open_file(e, options);
+    if (rc == 0) {
+        rc = open_tables(e, options);
+    }
+    return rc != 0 ? rc : find_map(e);
+}
+
+void lmdb_env_close(struct lmdb_env *e)
+{
+    if (e->env != NULL) {
+        mdb_env_close(e->env);
+    }
+}
