@@ -201,11 +201,16 @@ int drs_rules_check_request(struct drs_request *r, struct chassis_txn *txn,
     for (size_t i = 0; rc == 0 && r->guarded && i < r->specs.n; i++) {
         const struct drs_spec *spec = &r->specs.items[i];
         struct drs_resource former;
-        struct chassis_error none = {0};
+        struct chassis_error why = {0};
         rc = drs_rules_check(r, txn, spec, err);
-        if (rc == 0 &&
-            drs_read_resource(txn, spec->kind, spec->name, &r->arena, &former, &none) == 0) {
+        if (rc != 0) {
+            return rc;
+        }
+        int read = drs_read_resource(txn, spec->kind, spec->name, &r->arena, &former, &why);
+        if (read == 0) {
             rc = drs_rules_check(r, txn, &former.spec, err);
+        } else if (read != CHASSIS_NOT_FOUND) {
+            rc = chassis_error_set(err, read, "%s", chassis_error_text(&why));
         }
     }
     return rc;
