@@ -66,6 +66,14 @@ static __attribute__((noinline)) int broken_seal(struct checked_store *s, unsign
     return report(s, &found);
 }
 
+void checked_accept(const struct checked_store *s, unsigned table, struct checked_record *r)
+{
+    r->checksum = checksum_of(s, table, r->key, r->value);
+    if (table >= s->o.n_sealed && s->o.adds_seals) {
+        r->value.len -= CHASSIS_SEAL_LEN;
+    }
+}
+
 int checked_verify(struct checked_txn *t, unsigned table, struct checked_record *r)
 {
     struct checked_store *s = checked_store_of(t);
@@ -73,11 +81,17 @@ int checked_verify(struct checked_txn *t, unsigned table, struct checked_record 
         (is_sealed(s, table) && !chassis_seal_matches(table, r->key, r->value))) {
         return broken_seal(s, table, r->key);
     }
-    r->checksum = checksum_of(s, table, r->key, r->value);
-    if (table >= s->o.n_sealed && s->o.adds_seals) {
-        r->value.len -= CHASSIS_SEAL_LEN;
-    }
+    checked_accept(s, table, r);
     return 0;
+}
+
+/* Puts a key that has a record. A search that is misled would add a second one. */
+static int replace(struct checked_txn *t, unsigned table, struct chassis_view key,
+                   struct chassis_view value)
+{
+    uint64_t before = chassis_txn_count(t->engine, table);
+    int rc = chassis_txn_put(t->engine, table, key, value);
+    return rc == 0 && chassis_txn_count(t->engine, table) != before ? CHASSIS_CORRUPT : rc;
 }
 
 /* --- the summary --- */
@@ -126,8 +140,10 @@ static int put_summary(struct checked_txn *t)
         chassis_buf_append_le32(&s->scratch, s->tables[i].totals.sum);
     }
     chassis_seal_append(last, summary_key(), &s->scratch);
-    return checked_status(
-        t, last, chassis_txn_put(t->engine, last, summary_key(), chassis_buf_view(&s->scratch)));
+    struct chassis_view row = chassis_buf_view(&s->scratch);
+    return checked_status(t, last,
+                          t->summarized ? replace(t, last, summary_key(), row)
+                                        : chassis_txn_put(t->engine, last, summary_key(), row));
 }
 
 /* --- transactions --- */
@@ -316,6 +332,14 @@ static void count_removal(struct checked_txn *t, struct checked_table *k)
     k->present = false;
 }
 
+static int confirm_insertion(struct checked_txn *t, unsigned table)
+{
+    struct checked_table *k = &checked_store_of(t)->tables[table];
+    int rc = k->cursor == NULL ? chassis_cursor_open(t->engine, table, &k->cursor) : 0;
+    return rc != 0 ? checked_status(t, table, rc)
+                   : checked_insertion(t, k->cursor, checked_key_view(&k->recent));
+}
+
 static int write_record(struct checked_txn *t, unsigned table, struct chassis_view key,
                         struct chassis_view value, bool append)
 {
@@ -337,8 +361,12 @@ static int write_record(struct checked_txn *t, unsigned table, struct chassis_vi
     struct checked_table *k = &s->tables[table];
     uint32_t checksum = checksum_of(s, table, key, value);
     bool greatest = beyond_bound(k, key);
-    rc = append || greatest ? chassis_txn_append(t->engine, table, key, value)
-                            : chassis_txn_put(t->engine, table, key, value);
+    if (append || greatest) {
+        rc = chassis_txn_append(t->engine, table, key, value);
+    } else {
+        rc = k->present ? replace(t, table, key, value)
+                        : chassis_txn_put(t->engine, table, key, value);
+    }
     if (rc == CHASSIS_INVALID_ARGUMENT && greatest) {
         return checked_damaged(t, table, "its last key has changed");
     }
@@ -348,12 +376,13 @@ static int write_record(struct checked_txn *t, unsigned table, struct chassis_vi
     if (greatest) {
         checked_key_set(&k->bound, checked_key_view(&k->recent));
     }
+    bool inserted = !append && !greatest && !k->present;
     count_removal(t, k);
     k->present = true;
     k->checksum = checksum;
     k->totals.records++;
     k->totals.sum += checksum;
-    return 0;
+    return inserted ? confirm_insertion(t, table) : 0;
 }
 
 static int checked_put(struct chassis_txn *txn, unsigned table, struct chassis_view key,
@@ -396,6 +425,7 @@ static int checked_clear(struct chassis_txn *txn, unsigned table)
         t->changes++;
         k->totals = (struct checked_totals){0};
         k->recent.len = 0;
+        t->summarized = t->summarized && table + 1 != txn->store->n_tables;
     }
     return rc;
 }

@@ -105,6 +105,29 @@ int checked_miss(struct checked_txn *t, struct chassis_cursor *engine, struct ch
     return at_end && rc != 0 ? compare_totals(t, engine->table, (struct checked_totals){0}) : 0;
 }
 
+/* The insertion has its own search, which a damaged key may mislead although that of the miss was
+ * right. A sound record in the wrong place would then vouch for wrong misses. */
+int checked_insertion(struct checked_txn *t, struct chassis_cursor *engine, struct chassis_view key)
+{
+    struct checked_record r;
+    int rc = chassis_cursor_seek(engine, key, &r.key, &r.value);
+    if (rc == CHASSIS_NOT_FOUND || (rc == 0 && !chassis_view_eq(r.key, key))) {
+        return out_of_order(t, engine->table);
+    }
+    rc = rc == 0 ? step(t, engine, FORWARD, &r) : checked_status(t, engine->table, rc);
+    if (rc == 0 && chassis_view_cmp(r.key, key) <= 0) {
+        return out_of_order(t, engine->table);
+    }
+    if (rc != 0 && rc != CHASSIS_NOT_FOUND) {
+        return rc;
+    }
+    rc = checked_status(t, engine->table, chassis_cursor_prev(engine, &r.key, &r.value));
+    if (rc == 0) {
+        rc = step_below(t, engine, key, &r);
+    }
+    return rc == CHASSIS_NOT_FOUND ? 0 : rc;
+}
+
 /* --- the user's cursor --- */
 
 int checked_cursor_open(struct chassis_txn *txn, unsigned table, struct chassis_cursor **ret_cursor)
@@ -244,9 +267,12 @@ static int move_on(struct checked_cursor *c, enum direction direction, struct ch
     if (direction == BACKWARD) {
         return step_below(t, c->engine, c->key, r);
     }
-    if (checked_store_of(t)->o.trusts_walks && !t->base.write) {
-        r->checksum = 0;
-        return chassis_cursor_next(c->engine, &r->key, &r->value);
+    if (checked_store_of(t)->o.trusts_walks) {
+        int rc = chassis_cursor_next(c->engine, &r->key, &r->value);
+        if (rc == 0) {
+            checked_accept(checked_store_of(t), c->base.table, r);
+        }
+        return rc;
     }
     int rc = step(t, c->engine, FORWARD, r);
     return rc == 0 && chassis_view_cmp(r->key, c->key) <= 0 ? out_of_order(t, c->base.table) : rc;

@@ -68,11 +68,14 @@ static inline bool checked_is_summary(const struct checked_store *s, unsigned ta
     return key.len == 1 && table + 1 == s->base.n_tables;
 }
 
+/* Sets the checksum of a record of the engine, and removes a seal that the store has added. */
+void checked_accept(const struct checked_store *s, unsigned table, struct checked_record *record);
+
 /* These report damage and return CHASSIS_CORRUPT for it. */
 int checked_damaged(struct checked_txn *t, unsigned table, const char *what);
 /* Passes on a status of the engine. */
 int checked_status(struct checked_txn *t, unsigned table, int rc);
-/* Verifies a record of the engine. Sets its checksum, and removes a seal that the store has added. */
+/* Verifies a record of the engine, and accepts it. */
 int checked_verify(struct checked_txn *t, unsigned table, struct checked_record *record);
 /* CHASSIS_NOT_FOUND if the transaction sees no summary. */
 int checked_totals(struct checked_txn *t, unsigned table, struct checked_totals *ret_totals);
@@ -80,6 +83,9 @@ int checked_totals(struct checked_txn *t, unsigned table, struct checked_totals 
  * one of the table, which is empty if there is none. Otherwise its data are NULL. */
 int checked_miss(struct checked_txn *t, struct chassis_cursor *engine, struct chassis_view key,
                  struct chassis_view *ret_last);
+/* Verifies that the engine has inserted `key` between two sound neighbours. */
+int checked_insertion(struct checked_txn *t, struct chassis_cursor *engine,
+                      struct chassis_view key);
 
 int checked_cursor_open(struct chassis_txn *txn, unsigned table,
                         struct chassis_cursor **ret_cursor);

@@ -217,7 +217,13 @@ static int mem_append(struct chassis_txn *txn, unsigned table, struct chassis_vi
         int rc = chassis_store_check_key(key);
         return rc < 0 ? rc : CHASSIS_INVALID_ARGUMENT;
     }
-    return mem_put(txn, table, key, value);
+    int rc = mem_put(txn, table, key, value);
+    if (rc != 0) {
+        return rc;
+    }
+    /* The put searches, and a damaged key may have misled it. */
+    struct tree_record *put = tree_last(&path, txn_of(txn)->snapshot->tables[table].root);
+    return put != last ? 0 : CHASSIS_CORRUPT;
 }
 
 static int mem_del(struct chassis_txn *txn, unsigned table, struct chassis_view key)

@@ -169,7 +169,9 @@ static void begin(void *data)
     memset(&client->op, 0, sizeof client->op);
     chassis_buf_clear(&client->command);
     client->op.client = client->index;
+    client->choosing = true;
     c->workload->next(c->workload, &c->prng, &client->op, &client->command);
+    client->choosing = false;
     client->op.call_ns = chassis_sim_now_ns(c->sim);
     client->with_id = chassis_prng_chance(&c->prng, 0.5);
     snprintf(client->id, sizeof client->id, "request-%llu", (unsigned long long)++c->next_id);
@@ -192,6 +194,10 @@ void client_node_down(struct cluster *c, struct node *node)
 {
     for (unsigned i = 0; i < c->config->n_clients; i++) {
         struct client *client = &c->clients[i];
+        if (client->choosing) { /* that read has found damage */
+            client->choosing = false;
+            later(client);
+        }
         if (client->busy && client->node == node) {
             client->node = NULL;
             chassis_buf_fini(&client->proposal.command);

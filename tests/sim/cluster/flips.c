@@ -89,10 +89,14 @@ static bool flip_record(struct node *node)
     struct chassis_txn *txn;
     struct chassis_view key, value;
     CHASSIS_ASSERT(chassis_store_begin(store, false, &txn, NULL) == 0);
-    bool found = choose_record(txn, (unsigned)dice(store->n_tables), &key, &value);
+    unsigned table = (unsigned)dice(store->n_tables);
+    bool found = choose_record(txn, table, &key, &value);
     if (found) {
         struct chassis_view part = value.len == 0 || dice(2) == 0 ? key : value;
         const uint8_t *byte = part.data + dice(part.len);
+        cluster_trace(node->c, "node %u: table '%s', byte %td of a %s of %zu", node->index,
+                      store->tables[table], byte - part.data,
+                      part.data == key.data ? "key" : "value", part.len);
         if (node->c->config->lmdb) {
             flip_mapped(node, key, byte);
         } else {

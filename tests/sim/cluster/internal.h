@@ -82,6 +82,7 @@ struct client {
     struct node *node; /* of the operation under way */
     struct sim_op op;
     bool busy, with_id;
+    bool choosing; /* its next operation, for which a workload may read a store */
     unsigned tries;
     uint64_t operations, succeeded;
     struct chassis_buf command;

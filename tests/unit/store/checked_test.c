@@ -273,6 +273,35 @@ static void flips_in_pages_never_become_answers(void **state)
     assert_true(reported > flips / 2);
 }
 
+/* LMDB's cursor compares a key with the first of its page before it searches, and so would put
+ * the new record before the damaged one. There it would hide all that follow. */
+static void a_damaged_key_misplaces_no_other_record(void **state)
+{
+    struct chassis_cursor *c;
+    struct chassis_view k, v;
+    off_t size;
+    fill(&chassis_repository_lmdb);
+    struct chassis_txn *txn = begin(true);
+    for (unsigned i = 14; i < KEYS; i += 2) {
+        assert_ok(chassis_txn_del(txn, 0, key_of(i)));
+    }
+    assert_ok(chassis_txn_commit(txn, NULL));
+    txn = begin(false);
+    assert_ok(chassis_cursor_open(txn, 0, &c));
+    assert_ok(chassis_cursor_next(c, &k, &v));
+    size_t offset = (uintptr_t)k.data % (size_t)sysconf(_SC_PAGESIZE);
+    const struct lmdb_page *page = (const void *)(k.data - offset);
+    int fd = open_file(&size);
+    flip(fd, (off_t)(page->number * (size_t)sysconf(_SC_PAGESIZE) + offset), 7);
+    close(fd);
+    chassis_txn_abort(txn);
+    txn = begin(true);
+    assert_ok(chassis_txn_get(txn, 0, key_of(12), &v));
+    v = value_of(11);
+    assert_int_equal(chassis_txn_put(txn, 0, key_of(11), v), CHASSIS_CORRUPT);
+    chassis_txn_abort(txn);
+}
+
 /* The record is sound by itself, as one in an old page is. */
 static void an_old_record_does_not_match_the_summary(void **state)
 {
@@ -314,6 +343,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(flips_in_memory_are_reported),
         T(flips_in_pages_never_become_answers),
+        T(a_damaged_key_misplaces_no_other_record),
         T(an_old_record_does_not_match_the_summary),
         T(a_file_that_is_cut_short_is_refused),
     };
