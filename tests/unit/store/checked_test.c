@@ -282,7 +282,7 @@ static void a_damaged_key_misplaces_no_other_record(void **state)
     off_t size;
     fill(&chassis_repository_lmdb);
     struct chassis_txn *txn = begin(true);
-    for (unsigned i = 14; i < KEYS; i += 2) {
+    for (unsigned i = 6; i < KEYS; i += 2) {
         assert_ok(chassis_txn_del(txn, 0, key_of(i)));
     }
     assert_ok(chassis_txn_commit(txn, NULL));
@@ -296,9 +296,9 @@ static void a_damaged_key_misplaces_no_other_record(void **state)
     close(fd);
     chassis_txn_abort(txn);
     txn = begin(true);
-    assert_ok(chassis_txn_get(txn, 0, key_of(12), &v));
-    v = value_of(11);
-    assert_int_equal(chassis_txn_put(txn, 0, key_of(11), v), CHASSIS_CORRUPT);
+    assert_ok(chassis_txn_get(txn, 0, key_of(4), &v));
+    v = value_of(3);
+    assert_int_equal(chassis_txn_put(txn, 0, key_of(3), v), CHASSIS_CORRUPT);
     chassis_txn_abort(txn);
 }
 
