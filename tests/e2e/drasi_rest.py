@@ -64,6 +64,7 @@ def wrong_resources_are_refused_with_the_field(running):
     for words, spec in {
         "'spec.query' is missing": {"query": ""},
         "1:32: LIMIT": {"query": "MATCH (r) RETURN r.id, r LIMIT r.id"},
+        "1:32: 1: a constant orders nothing": {"query": "MATCH (r) RETURN r.id ORDER BY 1"},
         "16": {"query": WARM + " " * 17000},
         "'spec.source' is unknown": {"source": {}},
         "'spec.queryLanguage'": {"queryLanguage": "SQL"},

@@ -95,6 +95,41 @@ static void unite(struct drs_checker *c, struct branches *b)
     drs_check_projection(c, &all, NULL, true);
 }
 
+static bool is_constant(const struct drs_expr *e)
+{
+    bool constant = e->kind == EXPR_CONSTANT || (e->kind == EXPR_CALL && e->count != 0);
+    for (size_t i = 0; constant && i < e->count; i++) {
+        constant = is_constant(e->operands[i]);
+    }
+    return constant;
+}
+
+/* The part of a projection that says most about which rows pass; NULL if it has no order or slice. */
+static const struct drs_expr *order_of(const struct drs_statement *s)
+{
+    return s->limit != NULL ? s->limit : s->skip != NULL ? s->skip : s->rank;
+}
+
+/* Notes what means something else in SQL, for the review. */
+static void note_orders(const struct drs_parser *p, struct drs_query *query)
+{
+    bool parts_have_orders = false;
+    for (const struct drs_statement *s = p->statements; s < p->statements + p->statement_count;
+         s++) {
+        const struct drs_expr *keys = s->rank != NULL ? s->rank->operands[0] : NULL;
+        for (size_t i = 0; keys != NULL && i < keys->count; i++) {
+            if (query->constant_key.len == 0 && is_constant(keys->operands[i])) {
+                query->constant_key = keys->operands[i]->text;
+            }
+        }
+        parts_have_orders |= s->kind == DRS_CLAUSE_UNION && order_of(s - 1) != NULL;
+    }
+    const struct drs_expr *last = order_of(&p->statements[p->statement_count - 1]);
+    if (query->has_union && last != NULL && !parts_have_orders) {
+        query->union_end = last->text;
+    }
+}
+
 static void check(struct drs_parser *p, struct drs_query *query)
 {
     struct drs_checker c = {.p = p, .query = query};
@@ -127,6 +162,9 @@ static void check(struct drs_parser *p, struct drs_query *query)
     }
     if (branches.word != NULL && !p->failed) {
         unite(&c, &branches);
+    }
+    if (!p->failed) {
+        note_orders(p, query);
     }
 }
 

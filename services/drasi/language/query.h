@@ -167,6 +167,9 @@ struct drs_query {
     struct {
         struct chassis_view text, name; /* empty if there is none */
     } reuse; /* an EXISTS {} whose new variable has the name of one that its WITH drops */
+    struct chassis_view
+        constant_key;              /* the first key of an ORDER BY that is a constant, or empty */
+    struct chassis_view union_end; /* an order or slice that only the last part of a union has */
     struct chassis_arena arena;
 };
 

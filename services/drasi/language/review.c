@@ -358,6 +358,9 @@ static void review_clause(struct drs_reviewer *r, const struct drs_clause *c)
     }
 }
 
+static const char constant_key_advice[] =
+    "a constant orders nothing, and a number is no position of a column; write the column's name";
+
 struct drs_findings drs_query_review(const struct drs_query *query, const struct drs_data *data,
                                      struct chassis_arena *arena)
 {
@@ -371,6 +374,15 @@ struct drs_findings drs_query_review(const struct drs_query *query, const struct
                         "'%.*s' is a new variable here, unlike in openCypher; pass the old one on "
                         "with WITH, or take another name",
                         CHASSIS_VIEW_ARG(query->reuse.name));
+    }
+    if (query->constant_key.len != 0) {
+        drs_review_note(&r, query->constant_key, false, "%s", constant_key_advice);
+    }
+    if (query->union_end.len != 0) {
+        drs_review_note(
+            &r, query->union_end, false,
+            "ORDER BY, SKIP and LIMIT apply only to the last part of a UNION, unlike in "
+            "SQL; for all its rows, use them in a query on a source of kind Query");
     }
     for (size_t i = 0; i < query->clause_count; i++) {
         review_clause(&r, &query->clauses[i]);
@@ -392,6 +404,21 @@ int drs_query_refuse(const struct drs_query *query, struct chassis_error *err)
     if (rc != 0 && err != NULL) {
         chassis_utf8_show(err->text, sizeof err->text); /* it may have been cut */
     }
+    chassis_arena_fini(&arena);
+    return rc;
+}
+
+int drs_query_admit(const struct drs_query *query, struct chassis_error *err)
+{
+    if (query->constant_key.len == 0) {
+        return 0;
+    }
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    size_t offset = (size_t)(query->constant_key.data - query->text.data);
+    int rc = chassis_error_set(
+        err, CHASSIS_INVALID_ARGUMENT, "%s: %s",
+        drs_query_place(query->text, offset, query->constant_key.len, &arena), constant_key_advice);
     chassis_arena_fini(&arena);
     return rc;
 }

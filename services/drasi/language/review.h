@@ -48,6 +48,9 @@ struct drs_findings drs_query_review(const struct drs_query *query, const struct
                                      struct chassis_arena *arena);
 /* CHASSIS_INVALID_ARGUMENT with the first fault that holds for all data. */
 int drs_query_refuse(const struct drs_query *query, struct chassis_error *err);
+/* CHASSIS_INVALID_ARGUMENT for what is refused before a new query is proposed. The machine takes it,
+ * as that of an earlier release does, and the review gives it as a warning. */
+int drs_query_admit(const struct drs_query *query, struct chassis_error *err);
 /* "LINE:COLUMN: expression", for a part of the text of a query. */
 const char *drs_query_place(struct chassis_view text, size_t offset, size_t len,
                             struct chassis_arena *arena);

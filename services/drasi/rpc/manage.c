@@ -1,5 +1,6 @@
 /* Applying, showing, deleting and waiting for resources. */
 #include "base/hex.h"
+#include "drasi/language/review.h"
 #include "drasi/rpc/request.h"
 
 enum { CLEANUP_WAIT_MS = 5000 };
@@ -115,16 +116,49 @@ static void start_apply(struct drs_request *r)
     drs_request_apply(r, m->upgrade, read_and_answer);
 }
 
+/* A text that cannot be compiled is left to the machine. */
+static int admit(const struct drs_spec *spec, struct chassis_error *err)
+{
+    struct drs_query *query;
+    if (spec->kind != DRS_KIND_QUERY ||
+        drs_query_new(spec->text, spec->gql ? DRS_GQL : DRS_CYPHER, &query, NULL) != 0) {
+        return 0;
+    }
+    int rc = drs_query_admit(query, err);
+    drs_query_free(query);
+    return rc == 0 ? 0 : chassis_error_wrap(err, "query '%.*s'", CHASSIS_VIEW_ARG(spec->name));
+}
+
+/* A stored query may be applied again as it is. */
+static int check_request(struct drs_request *r, struct chassis_txn *txn, struct chassis_error *err)
+{
+    int rc = drs_rules_check_request(r, txn, err);
+    for (size_t i = 0; rc == 0 && i < r->specs.n; i++) {
+        const struct drs_spec *spec = &r->specs.items[i];
+        struct drs_resource stored;
+        struct chassis_error none = {0};
+        if (drs_read_resource(txn, spec->kind, spec->name, &r->arena, &stored, &none) != 0 ||
+            !chassis_view_eq(stored.spec.text, spec->text)) {
+            rc = admit(spec, err);
+        }
+    }
+    return rc;
+}
+
 /* The read also brings this node the newest cluster version. */
 static void check_and_apply(struct drs_request *r)
 {
-    r->read = drs_rules_check_request;
+    r->read = check_request;
     drs_request_read(r, start_apply);
 }
 
 int drs_prepare_apply(struct drs_request *r, bool upgrade, struct chassis_error *err)
 {
     bool checks = r->guarded || r->specs.version != 0;
+    for (size_t i = 0; !checks && i < r->specs.n; i++) {
+        struct chassis_error ignored = {0};
+        checks = admit(&r->specs.items[i], &ignored) != 0;
+    }
     managing_new(r, checks ? check_and_apply : start_apply)->upgrade = upgrade;
     return r->specs.n != 0
                ? 0

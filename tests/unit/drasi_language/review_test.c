@@ -81,6 +81,10 @@ static void what_is_suspect_is_named(void **state)
          "2:7: datetime(n.x) > '2026-01-31': one side has no time zone"},
         {"WHERE date(n.y) < datetime(n.x) RETURN 1",
          "2:7: date(n.y) < datetime(n.x): one side has no time zone"},
+        {"RETURN n.x ORDER BY 1 DESC LIMIT 2", "2:21: 1: a constant orders nothing"},
+        {"WITH n ORDER BY n.x, 'n.y' RETURN n.x", "2:22: 'n.y': a constant orders nothing"},
+        {"RETURN n.x AS x UNION MATCH (k) RETURN k.x AS x ORDER BY x LIMIT 2",
+         "2:66: 2: ORDER BY, SKIP and LIMIT apply only to the last part of a UNION"},
         {"RETURN count(n) / 2", "2:8: count(n) / 2: this keeps the fraction"},
         {"RETURN toIntegerOrNull(date(n.x))",
          "2:8: toIntegerOrNull(date(n.x)): this is always null"},
@@ -111,6 +115,9 @@ static void what_can_work_passes(void **state)
         assert_string_equal(
             finding(chassis_arena_printf(&arena, "WITH *, n AS `“a”` RETURN [%s]", cases[i])), "");
     }
+    assert_string_equal(finding("RETURN n.x ORDER BY -n.x, n.y + 1 LIMIT 1"), "");
+    assert_string_equal(finding("RETURN n.x AS x LIMIT 1 UNION MATCH (k) RETURN k.x AS x LIMIT 1"),
+                        "");
 }
 
 static struct drs_facts caseless_text(void *data, struct drs_names labels, struct chassis_view name)
