@@ -174,6 +174,44 @@ def envelopes_on_a_stream(running):
     says(rest, "sources", "shop", "set 'fullNames'")
 
 
+def snapshot(*marks, **rows):
+    return [event("r", {"id": key, "v": v}, snapshot=mark) for mark, (key, v) in zip(marks, rows.items())]
+
+
+def a_snapshot_replaces_its_table(running):
+    _, rest, publish = on_a_stream(running)
+    rest.source("shop", "Debezium", stream="changes", keys={"*": ["id"]})
+    rest.query("q", ORDERS, ["shop"])
+    rest.query("lines", ORDERS.replace("orders", "lines"), ["shop"])
+    publish(event("c", {"id": "l", "v": 1}, table="lines"), *snapshot("first", "true", "last", a=1, b=1, c=1))
+    shows(rest, "the first snapshot", a=1, b=1, c=1)
+
+    def state():
+        return rest.status("sources", "shop")["changes"], rest.status("continuousQueries", "q")["sequence"]
+    changes, sequence = state()
+    publish(*snapshot("first_in_data_collection", a=2))
+    wait_for("the first row", lambda: state()[0] == changes + 2)
+    rest.node.kill()
+    rest.node.start()
+    publish(*snapshot("true", d=2))
+    wait_for("the second row", lambda: state()[0] == changes + 3)
+    publish(*snapshot("last_in_data_collection", c=1))
+    shows(rest, "the second one removes the row that it lacks", a=2, c=1, d=2)
+    check(state()[1] == sequence + 1, "in one step, also across a kill")
+    shows(rest, "other tables stay", "lines", l=1)
+    publish(*snapshot("incremental", a=3))
+    shows(rest, "an incremental snapshot removes nothing", a=3, c=1, d=2)
+    check(not rest.status("sources", "shop").get("warnings"), "without a warning so far")
+
+    publish(event("c", {"id": "x", "v": 9}, db="other"))
+    shows(rest, "another database shares the label", a=3, c=1, d=2, x=9)
+    rest.node.stop()
+    rest.node.start()
+    publish(*snapshot("first", "last", a=4, c=4))
+    shows(rest, "so a snapshot removes nothing", a=4, c=4, d=2, x=9)
+    says(rest, "sources", "shop", "cannot replace its rows")
+
+
 class Mock:
     def __init__(self):
         self.process = subprocess.Popen([f"{processes.BIN}/kafka_mock", "3", "shop.empty"],
@@ -231,6 +269,37 @@ def partitions_of_kafka(running):
     kafka.send((0, None, event("t")))
     shows(rest, "a truncation")
     says(rest, "sources", "shop", "has several partitions")
+
+
+def tables_in_topics_of_kafka(running):
+    kafka, rest = running.add(Mock()), drasi.single(running, ["--drasi.sources.timeout=2s"])
+    kafka.say("topic all 1", "topic shop.orders 1")
+
+    def send(table, op, key, v=None):
+        row = {"id": key, "v": v}
+        body = event(op, before=row, table=table) if op == "d" else event(op, row, table=table)
+        kafka.send((0, {"id": key}, body), *[(0, {"id": key}, None)] * (op == "d"), topic="all")
+    send("lines", "c", "a", 1)
+    send("items", "c", "a", 2)
+    kafka.send(put(0, "a", 1), put(0, "b", 1))
+    rest.source("shop", "Debezium", brokers=kafka.brokers, topics=["all", "shop.orders"])
+    for table in ("lines", "items", "orders"):
+        rest.query(table, f"MATCH (o:{table}) RETURN o.id AS id, o.v AS v", ["shop"])
+    rest.node.stop()
+    rest.node.start()
+    send("items", "u", "a", 3)
+    shows(rest, "two tables have the same key in one topic", "items", a=3)
+    shows(rest, "and are kept apart", "lines", a=1)
+    send("items", "d", "a")
+    send("lines", "c", "b", 4)
+    shows(rest, "a deletion and its tombstone spare the other table", "lines", a=1, b=4)
+    send("items", "c", "b", 5)
+    send("lines", "d", "b")
+    send("items", "u", "b", 6)
+    shows(rest, "a row keeps its id when the other one goes", "items", b=6)
+
+    kafka.send(*((0, {"id": "b"}, e) for e in snapshot("first", b=2)))
+    shows(rest, "a snapshot whose last mark does not come ends after the timeout", "orders", b=2)
 
 
 def crc32c(data):
@@ -335,5 +404,6 @@ def ten_times_the_events(running):
     drasi.grows_linearly(rest, "shop", "MATCH (o:orders) RETURN count(o) AS n", write, "events")
 
 
-main(envelopes_on_a_stream, partitions_of_kafka, troubles_of_kafka,
+main(envelopes_on_a_stream, a_snapshot_replaces_its_table, partitions_of_kafka, tables_in_topics_of_kafka,
+     troubles_of_kafka,
      *[ten_times_the_messages, ten_times_the_events] * ALL)

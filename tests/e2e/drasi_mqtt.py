@@ -19,13 +19,13 @@ ALL_OF_IT = "MATCH (s:Sensor) RETURN s.topic AS topic, s.room AS room, s.value A
 class Mosquitto:
     """`second` is the configuration of a second listener, on `second_port`."""
 
-    def __init__(self, running, second=""):
+    def __init__(self, running, second="", queue=30000):
         self.directory = running.directory("mosquitto")
         self.port, self.second_port = processes.free_ports(2)
         with open(f"{self.directory}/conf", "w", encoding="ascii") as f:
             # No per_listener_settings: with it, Mosquitto 2.0.12 and later queue nothing for a session.
             f.write("user root\npersistence true\nset_tcp_nodelay true\n"
-                    f"max_queued_messages 30000\npersistence_location {self.directory}/\n"
+                    f"max_queued_messages {queue}\npersistence_location {self.directory}/\n"
                     f"listener {self.port} 127.0.0.1\nallow_anonymous true\n")
             f.write(second and f"listener {self.second_port} 127.0.0.1\n{second}")
         self.start()
@@ -123,6 +123,50 @@ def each_topic_is_a_node(running):
     wait_for("the deletion", lambda: rest.call("GET", "/v1/sources/house")[0] == 404, 60)
     last = [line for line in mqtt.server.tail(100).splitlines() if " as drasi" in line][-1]
     check("c1" in last.split("(")[-1], f"a deletion ends the session: {last}")
+
+
+def retained_messages_beyond_the_queue_are_loaded(running):
+    mqtt, rest = Mosquitto(running, queue=1000), drasi.single(running)
+    with socket.create_connection(("127.0.0.1", mqtt.port)) as s, s.makefile("rb") as answers:
+        s.sendall(b"\x10\x0d\0\x04MQTT\x04\x02\0\x3c\0\x01p")
+        answers.read(4)
+        for i in range(1500):  # retained, with QoS 1
+            s.sendall(b"\x33\x0b\0\x06" + b"a/%04d" % i + b"\0\x011")
+            answers.read(4)
+    rest.source("house", "MQTT", host="127.0.0.1", port=mqtt.port, label="Sensor",
+                topics=["a/+", "$share/g/b"])
+    rest.query("q", "MATCH (s:Sensor) RETURN count(s) AS n, sum(s.value) AS sum", ["house"])
+    check(rest.rows("q") == [{"n": 1500, "sum": 1500}], f"all come with the load: {rest.rows('q')}")
+    check(rest.status("sources", "house")["changes"] == 1500, "each once")
+    says(rest, "sources", "house", "raise max_queued_messages")
+    mqtt.publish("a/1499", "2")
+    becomes(lambda: rest.rows("q"), [{"n": 1500, "sum": 1501}], "and the session goes on")
+
+
+def other_filters_keep_the_nodes_that_fit(running):
+    mqtt, rest = Mosquitto(running), drasi.single(running)
+
+    def source(*topics, label="Sensor"):
+        rest.source("house", "MQTT", host="127.0.0.1", port=mqtt.port, label=label, topics=topics)
+        rest.wait("sources", "house")
+
+    def rooms():
+        return {row["topic"]: row["room"] for row in rest.rows("q")}
+    source("door/+", "lamp/+")
+    rest.query("q", ALL_OF_IT, ["house"])
+    mqtt.publish("window/hall", "3", retain=True)
+    mqtt.publish("door/hall", str(2**64 - 1))
+    mqtt.publish("lamp/hall", "0.10000000000000001")
+    becomes(lambda: values(rest), {"door/hall": 2**64 - 1, "lamp/hall": 0.1}, "a large integer is exact")
+    source("door/+", "lamp/+", "window/+")
+    becomes(lambda: sorted(rooms()), ["door/hall", "lamp/hall", "window/hall"], "a further filter")
+    source("door/{room}", "$share/g/fan/{room}")
+    becomes(rooms, {"door/hall": "hall"}, "filters that are gone take their nodes along")
+    wait_for("the shared subscription", lambda: mqtt.publish("fan/attic", "1") or len(rooms()) == 2, 60, 0.1)
+    check(rooms()["fan/attic"] == "attic", "whose named levels have values")
+    check(not rest.status("sources", "house").get("warnings"), "no session counts as lost")
+    source("door/+", label="Door")
+    becomes(rooms, {}, "another label loads")
 
 
 def breaks_lose_and_double_nothing(running):
@@ -233,4 +277,5 @@ def ten_times_the_messages(running):
 
 
 main(each_topic_is_a_node, breaks_lose_and_double_nothing, a_stall_does_not_end_a_load,
+     retained_messages_beyond_the_queue_are_loaded, other_filters_keep_the_nodes_that_fit,
      troubles_of_the_broker, *[ten_times_the_messages] * ALL)

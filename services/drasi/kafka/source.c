@@ -31,8 +31,11 @@ struct source {
     enum { FOLLOWING, REWOUND, REPARTITIONED } state;
     /* For each partition. `reached` also counts the markers of transactions. */
     int64_t begins[KAFKA_PARTITIONS_MAX], ends[KAFKA_PARTITIONS_MAX], reached[KAFKA_PARTITIONS_MAX];
-    size_t n_behind; /* partitions that have not reached their ends */
-    bool heard;      /* since the last check */
+    uint64_t
+        deleted[KAFKA_PARTITIONS_MAX]; /* a hash of the last message's key if it deleted, or 0 */
+    size_t n_behind;                   /* partitions that have not reached their ends */
+    bool had_snapshot;                 /* a row of one, since the last check */
+    bool heard;                        /* since the last check */
 };
 
 static uint64_t get(const struct chassis_buf *slots, size_t partition, enum field field)
@@ -155,25 +158,41 @@ static uint64_t hash_of(const struct kafka_message *m)
     return (uint64_t)m->time_ms << 32 | chassis_crc32c(key, m->value.data, m->value.len) | 1;
 }
 
+/* False if the message changes nothing. That includes the tombstone behind a deletion: it names no
+ * table, so it could hit the row of another one that has the same key. */
+static bool read_record(struct source *s, const struct kafka_message *m,
+                        struct chassis_arena *arena, struct drs_feed_change *ret_change)
+{
+    bool has_time = m->time_ms > 0 && m->time_ms < INT64_MAX / 1000000;
+    struct drs_envelope envelope = {m->topic->name, m->key, m->value,
+                                    .time_ns = has_time ? m->time_ms * 1000000 : 0};
+    bool wanted = drs_debezium_read(&s->debezium, &envelope, arena, ret_change);
+    bool deletes = wanted && ret_change->op == DRS_DELETE && ret_change->problem == NULL;
+    uint64_t key = deletes ? chassis_fnv1a(m->key.data, m->key.len) | 1 : 0;
+    bool repeats = deletes && s->debezium.last.tombstone && s->deleted[m->partition] == key;
+    s->deleted[m->partition] = key;
+    return wanted && !repeats;
+}
+
 static int take_record(struct source *s, const struct kafka_message *m, struct chassis_error *err)
 {
     struct chassis_buf *slots = &s->feed.state;
     uint64_t next = get(slots, m->partition, NEXT), newest = get(slots, m->partition, NEWEST);
-    if ((uint64_t)m->offset < next) {
-        bool other = (uint64_t)m->offset + 1 == next && newest != 0 && newest != hash_of(m);
-        s->state = other ? REWOUND : s->state;
-        return 0;
-    }
-    bool has_time = m->time_ms > 0 && m->time_ms < INT64_MAX / 1000000;
-    struct drs_envelope envelope = {m->topic->name, m->key, m->value,
-                                    .time_ns = has_time ? m->time_ms * 1000000 : 0};
     struct drs_feed_change change;
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
+    bool wanted = read_record(s, m, &arena, &change);
+    if ((uint64_t)m->offset < next) {
+        bool other = (uint64_t)m->offset + 1 == next && newest != 0 && newest != hash_of(m);
+        s->state = other ? REWOUND : s->state;
+        chassis_arena_fini(&arena);
+        return 0;
+    }
     s->feed.read = (struct drs_feed_offset){(uint64_t)m->offset, get(slots, m->partition, NAME)};
-    int rc = drs_debezium_read(&s->debezium, &envelope, &arena, &change)
-                 ? drs_feed_add(&s->feed, &change, err)
+    int rc = wanted
+                 ? drs_debezium_add(&s->debezium, change, m->topic->n_partitions == 1, &arena, err)
                  : 0;
+    s->had_snapshot = s->had_snapshot || s->debezium.last.snapshot != DRS_SNAPSHOT_NONE;
     if (change.truncate && m->topic->n_partitions > 1) {
         drs_connector_warn(s->connector,
                            "'%s' was truncated, but topic '%s' has several partitions, which keep "
@@ -208,7 +227,11 @@ static int check(struct source *s, struct chassis_error *err)
     }
     /* A load goes to the ends that it began with. */
     rc = kafka_offsets(&s->client, true, s->feed.loading ? s->begins : s->ends, err);
-    s->heard = false;
+    if (!s->had_snapshot) { /* its last mark may be in a topic that is not read */
+        drs_debezium_end_snapshots(&s->debezium);
+        drs_feed_end_set(&s->feed);
+    }
+    s->heard = s->had_snapshot = false;
     s->n_behind = 0;
     for (size_t i = 0; i < s->client.n_partitions; i++) {
         s->n_behind += s->reached[i] < s->ends[i];

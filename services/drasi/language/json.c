@@ -2,22 +2,27 @@
 #include "base/json_text.h"
 #include "drasi/language/decimal.h"
 
-static int parse_value(struct lexer *l, bool exact, unsigned depth, struct drs_value *value);
+/* What becomes of a number that is no integer of 64 bits and that a float would round. */
+enum numbers { ROUNDED, EXACT_INTEGERS, EXACT };
 
-static int parse_list(struct lexer *l, bool exact, unsigned depth, struct drs_value *value)
+static int parse_value(struct lexer *l, enum numbers numbers, unsigned depth,
+                       struct drs_value *value);
+
+static int parse_list(struct lexer *l, enum numbers numbers, unsigned depth,
+                      struct drs_value *value)
 {
     struct drs_value *items = NULL;
     size_t count = 0;
     int rc = 0;
     for (bool more = lex_peek(l) != ']'; more; more = rc == 0 && lex_take(l, ',')) {
         items = drs_grow(l->arena, items, count, sizeof *items);
-        rc = parse_value(l, exact, depth + 1, &items[count++]);
+        rc = parse_value(l, numbers, depth + 1, &items[count++]);
     }
     *value = drs_list(items, count);
     return rc != 0 ? rc : lex_expect(l, ']');
 }
 
-static int parse_map(struct lexer *l, bool exact, unsigned depth, struct drs_value *value)
+static int parse_map(struct lexer *l, enum numbers numbers, unsigned depth, struct drs_value *value)
 {
     struct drs_entry *entries = NULL;
     size_t count = 0;
@@ -25,7 +30,7 @@ static int parse_map(struct lexer *l, bool exact, unsigned depth, struct drs_val
         entries = drs_grow(l->arena, entries, count, sizeof *entries);
         int rc = lex_string(l, &entries[count].key);
         rc = rc != 0 ? rc : lex_expect(l, ':');
-        rc = rc != 0 ? rc : parse_value(l, exact, depth + 1, &entries[count++].value);
+        rc = rc != 0 ? rc : parse_value(l, numbers, depth + 1, &entries[count++].value);
         if (rc != 0) {
             return rc;
         }
@@ -34,13 +39,25 @@ static int parse_map(struct lexer *l, bool exact, unsigned depth, struct drs_val
     return lex_expect(l, '}');
 }
 
-static int parse_number(struct lexer *l, bool exact, struct drs_value *value)
+/* It has at least as many digits as the largest integer of 64 bits. */
+static bool is_long_integer(struct chassis_view number)
+{
+    bool digits = number.len >= 19;
+    for (size_t i = 1; digits && i < number.len; i++) {
+        digits = number.data[i] >= '0' && number.data[i] <= '9';
+    }
+    return digits;
+}
+
+static int parse_number(struct lexer *l, enum numbers numbers, struct drs_value *value)
 {
     struct chassis_view text;
     double real;
     *value = drs_integer(0);
     int rc = lex_number(l, &text);
-    struct drs_value decimal = rc == 0 && exact ? drs_decimal_parse(text, l->arena) : drs_null();
+    bool exact =
+        rc == 0 && (numbers == EXACT || (numbers == EXACT_INTEGERS && is_long_integer(text)));
+    struct drs_value decimal = exact ? drs_decimal_parse(text, l->arena) : drs_null();
     if (decimal.type == DRS_DECIMAL) {
         *value = drs_decimal_canonical(decimal);
         return 0;
@@ -55,7 +72,8 @@ static int parse_number(struct lexer *l, bool exact, struct drs_value *value)
     return 0;
 }
 
-static int parse_value(struct lexer *l, bool exact, unsigned depth, struct drs_value *value)
+static int parse_value(struct lexer *l, enum numbers numbers, unsigned depth,
+                       struct drs_value *value)
 {
     char first = lex_peek(l);
     switch (first) {
@@ -65,13 +83,13 @@ static int parse_value(struct lexer *l, bool exact, unsigned depth, struct drs_v
             return lex_fail(l, CHASSIS_MALFORMED, "nested more than %d deep", LEX_DEPTH_MAX);
         }
         lex_take(l, first);
-        return first == '[' ? parse_list(l, exact, depth, value)
-                            : parse_map(l, exact, depth, value);
+        return first == '[' ? parse_list(l, numbers, depth, value)
+                            : parse_map(l, numbers, depth, value);
     case '"':
         value->type = DRS_TEXT;
         return lex_string(l, &value->text);
     case '-':
-        return parse_number(l, exact, value);
+        return parse_number(l, numbers, value);
     case 't':
     case 'f':
         *value = drs_boolean(first == 't');
@@ -84,12 +102,12 @@ static int parse_value(struct lexer *l, bool exact, unsigned depth, struct drs_v
     }
 }
 
-static int parse(struct chassis_view text, bool exact, struct chassis_arena *arena,
+static int parse(struct chassis_view text, enum numbers numbers, struct chassis_arena *arena,
                  struct drs_value *ret_value, struct chassis_error *err)
 {
     struct lexer l = lex_init(text, arena, err);
     struct drs_value value = drs_null();
-    int rc = parse_value(&l, exact, 0, &value);
+    int rc = parse_value(&l, numbers, 0, &value);
     if (rc == 0 && !lex_at_end(&l)) {
         rc = lex_fail(&l, CHASSIS_MALFORMED, "there is more behind the value");
     }
@@ -102,13 +120,19 @@ static int parse(struct chassis_view text, bool exact, struct chassis_arena *are
 int drs_json_parse(struct chassis_view text, struct chassis_arena *arena,
                    struct drs_value *ret_value, struct chassis_error *err)
 {
-    return parse(text, false, arena, ret_value, err);
+    return parse(text, ROUNDED, arena, ret_value, err);
 }
 
 int drs_json_parse_exact(struct chassis_view text, struct chassis_arena *arena,
                          struct drs_value *ret_value, struct chassis_error *err)
 {
-    return parse(text, true, arena, ret_value, err);
+    return parse(text, EXACT, arena, ret_value, err);
+}
+
+int drs_json_parse_exact_integers(struct chassis_view text, struct chassis_arena *arena,
+                                  struct drs_value *ret_value, struct chassis_error *err)
+{
+    return parse(text, EXACT_INTEGERS, arena, ret_value, err);
 }
 
 /* printf takes several times as long. */

@@ -292,6 +292,9 @@ int drs_json_parse(struct chassis_view text, struct chassis_arena *arena,
 /* The same, but a number that no integer or float equals is a decimal. */
 int drs_json_parse_exact(struct chassis_view text, struct chassis_arena *arena,
                          struct drs_value *ret_value, struct chassis_error *err);
+/* The same for integers only. A fraction is a float, however many digits its sender has printed. */
+int drs_json_parse_exact_integers(struct chassis_view text, struct chassis_arena *arena,
+                                  struct drs_value *ret_value, struct chassis_error *err);
 /* Times and durations are ISO text. An element is the map of its properties. 2.0 is written 2. */
 void drs_json_print(struct drs_value value, struct chassis_buf *out);
 struct chassis_view drs_json_text(struct drs_value value, struct chassis_arena *arena);

@@ -201,6 +201,35 @@ int drs_read_nodes(struct chassis_txn *txn, uint64_t source, struct chassis_view
     return replica_scan_end(&s, r, err);
 }
 
+int drs_read_node(struct chassis_txn *txn, uint64_t source, struct chassis_view id, bool loading,
+                  drs_node_fn *visit, void *data, struct chassis_error *err)
+{
+    struct replica_key key;
+    struct replica_counter node;
+    struct drs_stored_element stored;
+    struct drs_source_progress progress = {0};
+    int r =
+        replica_store_get(txn, &drs_table_ids, drs_key_named(&key, source, id), NULL, &node, err);
+    if (r == 0) {
+        r = replica_store_get(txn, &drs_table_elements, drs_key_begin(&key, node.value), NULL,
+                              &stored, err);
+    }
+    if (r == 0 && loading) {
+        struct chassis_arena arena;
+        chassis_arena_init(&arena, NULL, 0, 0);
+        r = drs_read_source(txn, source, &arena, &progress, err);
+        chassis_arena_fini(&arena);
+    }
+    if (r == 0 && stored.stamp > progress.stamp) {
+        visit_stored(stored.body, visit, data);
+    }
+    if (r == CHASSIS_NOT_FOUND) {
+        chassis_error_clear(err);
+        return 0;
+    }
+    return r;
+}
+
 /* --- rows and events --- */
 
 static int open_result(struct chassis_txn *txn, uint64_t query, struct chassis_arena *arena,

@@ -61,6 +61,10 @@ typedef bool drs_node_fn(void *data, const struct drs_element *node, struct chas
 int drs_read_nodes(struct chassis_txn *txn, uint64_t source, struct chassis_view label,
                    size_t limit, uint64_t *next, drs_node_fn *visit, void *data,
                    struct chassis_error *err);
+/* Visits the node with this id, if there is one. While the source is `loading`, only if the load has
+ * brought it. */
+int drs_read_node(struct chassis_txn *txn, uint64_t source, struct chassis_view id, bool loading,
+                  drs_node_fn *visit, void *data, struct chassis_error *err);
 /* Also CHASSIS_NOT_FOUND before the first delivery. */
 int drs_read_delivery(struct chassis_txn *txn, uint64_t reaction, uint64_t query,
                       struct chassis_arena *arena, struct drs_delivery *ret_delivery,

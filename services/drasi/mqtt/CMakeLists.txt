@@ -1,1 +1,1 @@
-drasi_plugin(mqtt libmosquitto client.c message.c source.c)
+drasi_plugin(mqtt libmosquitto client.c filters.c message.c retained.c source.c)

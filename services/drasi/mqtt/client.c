@@ -39,7 +39,7 @@ static void on_subscribe(struct mosquitto *mosq, void *data, int id, int n, cons
 {
     struct mqtt_client *m = data;
     struct drs_list topics = drs_value_get(m->connector->properties, "topics").list;
-    for (size_t i = 0; i < topics.count; i++) {
+    for (size_t i = 0; m->role == MQTT_SESSION && i < topics.count; i++) {
         if (i >= (size_t)n || granted[i] == NOT_GRANTED) {
             chassis_error_set(&m->error, CHASSIS_FAILED_PRECONDITION,
                               "the broker refuses the subscription to '%.*s'",
@@ -168,15 +168,18 @@ static void init_library(void)
     mosquitto_lib_init();
 }
 
-int mqtt_open(struct mqtt_client *m, struct drs_connector *c, bool clean, struct chassis_error *err)
+int mqtt_open(struct mqtt_client *m, struct drs_connector *c, enum mqtt_role role,
+              struct chassis_error *err)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     const char *host = drs_property(c, "host");
     int port = (int)drs_value_get(c->properties, "port").integer;
     char id[48];
     pthread_once(&once, init_library);
-    snprintf(id, sizeof id, DRS_MQTT_CLIENT_ID, c->cluster_id, (unsigned long long)c->spec.id);
-    *m = (struct mqtt_client){.connector = c, .mosq = mosquitto_new(id, clean, m)};
+    snprintf(id, sizeof id, DRS_MQTT_CLIENT_ID "%s", c->cluster_id, (unsigned long long)c->spec.id,
+             role == MQTT_RETAINED ? "r" : "");
+    *m = (struct mqtt_client){
+        .connector = c, .role = role, .mosq = mosquitto_new(id, role != MQTT_SESSION, m)};
     chassis_arena_init(&m->arena, NULL, 0, 0);
     if (m->mosq == NULL) {
         return chassis_error_code(err, -errno, "make a client of MQTT");
@@ -228,13 +231,19 @@ int mqtt_subscribe(struct mqtt_client *m, struct chassis_error *err)
 {
     struct drs_list patterns = drs_value_get(m->connector->properties, "topics").list;
     char **filters = DRS_NEW(&m->arena, char *, patterns.count);
+    int n = 0, qos = m->role == MQTT_SESSION;
     for (size_t i = 0; i < patterns.count; i++) {
-        filters[i] = mqtt_filter_of(patterns.items[i].text, &m->arena);
+        /* A shared subscription has no retained messages, and would take live ones from its group. */
+        if (m->role == MQTT_SESSION || !mqtt_is_shared(patterns.items[i].text)) {
+            filters[n++] = mqtt_filter_of(patterns.items[i].text, &m->arena);
+        }
+    }
+    if (n == 0) {
+        m->subscribed = true;
+        return 0;
     }
     await_answer(m);
-    return outcome(
-        m, mosquitto_subscribe_multiple(m->mosq, NULL, (int)patterns.count, filters, 1, 0, NULL),
-        err);
+    return outcome(m, mosquitto_subscribe_multiple(m->mosq, NULL, n, filters, qos, 0, NULL), err);
 }
 
 /* The library has no call for a ping. A broker also answers for a filter that it does not have. */

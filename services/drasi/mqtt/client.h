@@ -17,9 +17,16 @@ struct mqtt_message {
     bool retained;
 };
 
+enum mqtt_role {
+    MQTT_SESSION,
+    MQTT_DROP,     /* the broker will drop the session */
+    MQTT_RETAINED, /* another client without a session, which subscribes with QoS 0 */
+};
+
 /* Zeroed, it can be closed. */
 struct mqtt_client {
     struct drs_connector *connector;
+    enum mqtt_role role;
     bool accepted, refused, has_session, subscribed;
     bool echoed; /* see mqtt_echo */
     /* Received since mqtt_clear. */
@@ -35,13 +42,13 @@ struct mqtt_client {
     char trouble[200]; /* the first error that the library has logged */
 };
 
-/* Returns when the broker can be reached. With `clean`, it will drop the session. */
-int mqtt_open(struct mqtt_client *m, struct drs_connector *c, bool clean,
+/* Returns when the broker can be reached. */
+int mqtt_open(struct mqtt_client *m, struct drs_connector *c, enum mqtt_role role,
               struct chassis_error *err);
 /* Returns when the broker has accepted the client. */
 int mqtt_log_in(struct mqtt_client *m, struct chassis_error *err);
 void mqtt_close(struct mqtt_client *m);
-/* To all topics of the source. `subscribed` is set when the answer has come. */
+/* To the topics of the source. `subscribed` is set when the answer has come. */
 int mqtt_subscribe(struct mqtt_client *m, struct chassis_error *err);
 /* `echoed` is set when the broker has answered. What it had to send at once has come by then. */
 int mqtt_echo(struct mqtt_client *m, struct chassis_error *err);
@@ -55,7 +62,30 @@ void mqtt_clear(struct mqtt_client *m);
 struct drs_feed_change;
 /* The filter for the broker, with '+' for each named level. */
 char *mqtt_filter_of(struct chassis_view pattern, struct chassis_arena *arena);
+bool mqtt_is_shared(struct chassis_view pattern);
+/* If the topic fits a pattern, the named levels of the first such become properties. */
+bool mqtt_topic_match(struct drs_list patterns, struct chassis_view topic,
+                      struct chassis_arena *arena, struct drs_map *properties);
 void mqtt_message_read(const struct mqtt_message *message, struct drs_list patterns,
                        struct chassis_arena *arena, struct drs_feed_change *change);
+
+/* --- retained.c --- */
+
+/* The messages that the session has had since it subscribed. Zeroed, it is empty. */
+struct mqtt_seen {
+    void *hashes; /* a tree of tsearch */
+    size_t n_retained;
+};
+void mqtt_seen_add(struct mqtt_seen *seen, const struct mqtt_message *message);
+/* The session has had this message, or a live one of its topic. */
+bool mqtt_seen_covers(const struct mqtt_seen *seen, const struct mqtt_message *retained);
+void mqtt_seen_clear(struct mqtt_seen *seen);
+
+/* --- filters.c --- */
+
+struct drs_feed;
+/* Deletes the stored nodes that fit no filter, and gives the others their named levels. Counts all
+ * that had the source's label. */
+int mqtt_fit_nodes(struct drs_feed *feed, size_t *ret_n_nodes, struct chassis_error *err);
 
 #endif

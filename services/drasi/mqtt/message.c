@@ -30,11 +30,20 @@ char *mqtt_filter_of(struct chassis_view pattern, struct chassis_arena *arena)
     return drs_unconst(chassis_arena_take(arena, &filter).data);
 }
 
+bool mqtt_is_shared(struct chassis_view pattern)
+{
+    return chassis_view_starts_with(pattern, chassis_view_str("$share/"));
+}
+
 /* If the topic fits the pattern, its named levels become properties. */
 static bool match(struct chassis_view pattern, struct chassis_view topic,
                   struct chassis_arena *arena, struct drs_map *properties)
 {
     struct drs_map more = *properties;
+    if (mqtt_is_shared(pattern)) { /* topics lack "$share" and the name of the group */
+        next_level(&pattern);
+        next_level(&pattern);
+    }
     while (pattern.data != NULL && !chassis_view_is(pattern, "#")) {
         bool has_level = topic.data != NULL;
         struct chassis_view wanted = next_level(&pattern), level = next_level(&topic);
@@ -51,6 +60,17 @@ static bool match(struct chassis_view pattern, struct chassis_view topic,
     }
     *properties = more;
     return true;
+}
+
+bool mqtt_topic_match(struct drs_list patterns, struct chassis_view topic,
+                      struct chassis_arena *arena, struct drs_map *properties)
+{
+    for (size_t i = 0; i < patterns.count; i++) {
+        if (match(patterns.items[i].text, topic, arena, properties)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* "[warn] hot" and "[12:00] up" are texts. "[1, 2" and "[1, NaN]" are broken lists. */
@@ -82,7 +102,7 @@ static const char *read_payload(struct chassis_view payload, struct chassis_aren
     if (!chassis_utf8_valid(payload)) {
         return "the payload is no text in UTF-8";
     }
-    if (drs_json_parse(payload, arena, &value, &err) != 0) {
+    if (drs_json_parse_exact_integers(payload, arena, &value, &err) != 0) {
         if (looks_like_json(chassis_arena_text(arena, payload))) {
             return chassis_arena_printf(arena, "the payload is no JSON: %s", err.text);
         }
@@ -106,9 +126,5 @@ void mqtt_message_read(const struct mqtt_message *message, struct drs_list patte
     change->problem = read_payload(message->payload, arena, &change->properties);
     struct drs_entry topic = {chassis_view_str("topic"), drs_text(message->topic)};
     change->properties = drs_map_with(change->properties, topic, arena);
-    for (size_t i = 0; i < patterns.count; i++) {
-        if (match(patterns.items[i].text, message->topic, arena, &change->properties)) {
-            return;
-        }
-    }
+    mqtt_topic_match(patterns, message->topic, arena, &change->properties);
 }

@@ -17,19 +17,33 @@ enum {
     LOOK_MS = 100,
     QUIET_MS = 300,    /* without a retained message, before a load may end */
     REPEATS_MS = 2000, /* for the rest of the repeated messages to come */
+    QUEUE_MIN = 20,    /* with fewer retained messages, the broker's queue has not been full */
 };
 
 enum flag {
-    UNSURE = 1, /* the broker may have a session without the subscriptions */
-    LOST = 2,   /* a session, since the load */
+    UNSURE = 1,  /* the broker may have a session without the subscriptions */
+    LOST = 2,    /* a session, since the load */
+    FITTING = 4, /* the filters have changed, and nodes or session may not fit them yet */
+};
+
+/* After a subscription, the retained messages come in the session, and then beside it. */
+enum phase { FOLLOWING, RECEIVING, FETCHING };
+
+/* Finds the end of the retained messages of a connection. */
+struct lull {
+    uint64_t since_ms; /* when the last one came */
+    bool asked;        /* for an echo, since then */
 };
 
 struct source {
     struct drs_connector *connector;
     struct mqtt_client client;
     struct drs_feed feed;
-    uint64_t retained_ms; /* when the last retained message came */
-    bool asked;           /* for an echo, since then */
+    enum phase phase;
+    struct lull lull;
+    struct mqtt_seen seen;      /* unless FOLLOWING */
+    struct mqtt_client fetcher; /* while FETCHING */
+    size_t n_fetched;           /* messages that the session lacked */
 };
 
 static bool has_flag(const struct source *s, enum flag flag)
@@ -112,23 +126,32 @@ static int drop_repeats(struct source *s, struct chassis_error *err)
 
 /* --- following --- */
 
+static int add_message(struct source *s, const struct mqtt_message *message,
+                       struct chassis_arena *arena, struct chassis_error *err)
+{
+    struct drs_feed_change change = {.label = drs_property(s->connector, "label")};
+    mqtt_message_read(message, drs_value_get(s->connector->properties, "topics").list, arena,
+                      &change);
+    s->feed.read = (struct drs_feed_offset){s->feed.read.offset + 1, s->feed.position.load};
+    int rc = drs_feed_add(&s->feed, &change, err);
+    drs_feed_end_set(&s->feed);
+    return rc;
+}
+
 static int store_messages(struct source *s, struct chassis_error *err)
 {
     struct mqtt_client *m = &s->client;
-    struct drs_list patterns = drs_value_get(s->connector->properties, "topics").list;
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < m->n; i++) {
-        struct drs_feed_change change = {.label = drs_property(s->connector, "label")};
-        mqtt_message_read(&m->messages[i], patterns, &m->arena, &change);
-        s->feed.read = (struct drs_feed_offset){s->feed.read.offset + 1, s->feed.position.load};
-        rc = drs_feed_add(&s->feed, &change, err);
-        drs_feed_end_set(&s->feed);
+        rc = add_message(s, &m->messages[i], &m->arena, err);
         if (m->messages[i].packet_id != 0) {
             remember(s, &m->messages[i]);
         }
+        if (s->phase != FOLLOWING) {
+            mqtt_seen_add(&s->seen, &m->messages[i]);
+        }
         if (m->messages[i].retained) {
-            s->retained_ms = drs_connector_now_ms();
-            s->asked = false;
+            s->lull = (struct lull){.since_ms = drs_connector_now_ms()};
         }
     }
     rc = rc == 0 ? drs_feed_commit(&s->feed, m->n != 0, err) : rc;
@@ -136,24 +159,87 @@ static int store_messages(struct source *s, struct chassis_error *err)
     return rc;
 }
 
-/* MQTT does not say when the retained messages end. Silence may also be a stall, which an echo rules out. */
+/* Returns 1 when the retained messages have ended, which MQTT does not say. Silence may also be a
+ * stall, which an echo rules out. */
+static int has_ended(struct lull *lull, struct mqtt_client *m, uint64_t received_ms,
+                     struct chassis_error *err)
+{
+    if (!m->subscribed) {
+        lull->since_ms = drs_connector_now_ms();
+        return 0;
+    }
+    if (received_ms < lull->since_ms + QUIET_MS) {
+        return 0;
+    }
+    if (!lull->asked) {
+        lull->asked = true;
+        return mqtt_echo(m, err);
+    }
+    return m->echoed;
+}
+
+static int begin_fetching(struct source *s, struct chassis_error *err)
+{
+    s->phase = FETCHING;
+    s->lull = (struct lull){.since_ms = drs_connector_now_ms()};
+    int rc = mqtt_open(&s->fetcher, s->connector, MQTT_RETAINED, err);
+    if (rc != 0 || (rc = mqtt_log_in(&s->fetcher, err)) != 0) {
+        return rc;
+    }
+    return mqtt_subscribe(&s->fetcher, err);
+}
+
+/* One step. Returns 1 at the end. Live messages are the session's. */
+static int fetch(struct source *s, struct chassis_error *err)
+{
+    struct mqtt_client *m = &s->fetcher;
+    uint64_t now_ms = drs_connector_now_ms();
+    int rc = mqtt_send(m, err);
+    rc = rc == 0 ? mqtt_receive(m, LOOK_MS, DRS_WRITES_MAX, err) : rc;
+    for (size_t i = 0; rc == 0 && i < m->n; i++) {
+        if (!m->messages[i].retained) {
+            continue;
+        }
+        s->lull = (struct lull){.since_ms = drs_connector_now_ms()};
+        if (!mqtt_seen_covers(&s->seen, &m->messages[i])) {
+            s->n_fetched++;
+            rc = add_message(s, &m->messages[i], &m->arena, err);
+        }
+    }
+    mqtt_clear(m);
+    return rc == 0 ? has_ended(&s->lull, m, now_ms, err) : rc;
+}
+
+/* A broker may drop even messages with QoS 0 for a client that is slower than itself, and nothing
+ * shows that. So a queue that is too short is reported. */
+static int end_retained(struct source *s, struct chassis_error *err)
+{
+    if (s->n_fetched >= QUEUE_MIN) {
+        drs_connector_advise(
+            s->connector, "the broker's queue is too short for the retained messages, so they were "
+                          "fetched with QoS 0, which may lose some: raise max_queued_messages");
+    }
+    s->phase = FOLLOWING;
+    mqtt_close(&s->fetcher);
+    mqtt_seen_clear(&s->seen);
+    return s->feed.loading ? drs_feed_end_load(&s->feed, err) : 0;
+}
+
 static int settle(struct source *s, uint64_t received_ms, struct chassis_error *err)
 {
-    if (!s->client.subscribed) {
-        s->retained_ms = drs_connector_now_ms();
-        return 0;
+    int rc = 0;
+    if (s->phase != FOLLOWING) {
+        rc = s->phase == RECEIVING ? has_ended(&s->lull, &s->client, received_ms, err)
+                                   : fetch(s, err);
+        if (rc <= 0) {
+            return rc;
+        }
+        if (s->phase == RECEIVING && s->seen.n_retained >= QUEUE_MIN) {
+            return begin_fetching(s, err);
+        }
+        rc = end_retained(s, err);
     }
-    if (received_ms < s->retained_ms + QUIET_MS && s->feed.loading) {
-        return 0;
-    }
-    if (s->feed.loading && !s->asked) {
-        s->asked = true;
-        return mqtt_echo(&s->client, err);
-    }
-    if (s->feed.loading && !s->client.echoed) {
-        return 0;
-    }
-    int rc = s->feed.loading ? drs_feed_end_load(&s->feed, err) : 0;
+    rc = rc == 0 ? store_flag(s, FITTING, false, err) : rc;
     rc = rc == 0 ? store_flag(s, UNSURE, false, err) : rc;
     if (rc == 0) {
         drs_connector_report(s->connector, NULL);
@@ -169,7 +255,9 @@ static int follow(struct source *s, struct chassis_error *err)
     while (rc == 0) {
         uint64_t now_ms = drs_connector_now_ms();
         rc = m->n == 0 ? mqtt_send(m, err) : 0;
-        rc = rc == 0 ? mqtt_receive(m, m->n == 0 ? LOOK_MS : 0, BATCH_MAX, err) : rc;
+        rc = rc == 0
+                 ? mqtt_receive(m, m->n == 0 && s->phase != FETCHING ? LOOK_MS : 0, BATCH_MAX, err)
+                 : rc;
         if (rc == 0 && may_repeat && m->n != 0) {
             may_repeat = false;
             rc = drop_repeats(s, err);
@@ -184,7 +272,7 @@ static int follow(struct source *s, struct chassis_error *err)
 
 static int drop_session(struct source *s, struct chassis_error *err)
 {
-    int rc = mqtt_open(&s->client, s->connector, true, err);
+    int rc = mqtt_open(&s->client, s->connector, MQTT_DROP, err);
     rc = rc == 0 ? mqtt_log_in(&s->client, err) : rc;
     mqtt_close(&s->client);
     return rc;
@@ -198,6 +286,28 @@ static int begin_load(struct source *s, struct chassis_error *err)
     return rc == 0 ? drs_feed_begin_load(&s->feed, err) : rc;
 }
 
+/* The old session has the old filters. Without a node of the label, which may be new too, a load
+ * loses nothing. */
+static int change_filters(struct source *s, struct chassis_error *err)
+{
+    size_t n_nodes = 0;
+    s->feed.state.data[0] = (uint8_t)((s->feed.state.data[0] & LOST) | UNSURE | FITTING);
+    s->feed.state.len = 1;
+    int rc = drs_feed_commit(&s->feed, true, err);
+    if (rc != 0 || (rc = mqtt_fit_nodes(&s->feed, &n_nodes, err)) != 0) {
+        return rc;
+    }
+    return n_nodes != 0 ? drop_session(s, err) : begin_load(s, err);
+}
+
+static int prepare(struct source *s, struct chassis_error *err)
+{
+    if (!s->feed.loaded || s->feed.state.len == 0) {
+        return begin_load(s, err);
+    }
+    return s->feed.moved || has_flag(s, FITTING) ? change_filters(s, err) : 0;
+}
+
 /* A subscription brings the retained messages again, so it is repeated only if it may be missing.
  * That is stored before the broker can make an empty session. */
 static int resume(struct source *s, struct chassis_error *err)
@@ -205,13 +315,13 @@ static int resume(struct source *s, struct chassis_error *err)
     struct mqtt_client *m = &s->client;
     struct chassis_error ignored = {0};
     bool was_unsure = has_flag(s, UNSURE);
-    int rc = mqtt_open(m, s->connector, false, err);
+    int rc = mqtt_open(m, s->connector, MQTT_SESSION, err);
     rc = rc == 0 ? store_flag(s, UNSURE, true, err) : rc;
     rc = rc == 0 ? mqtt_log_in(m, err) : rc;
     if (m->refused) {
         store_flag(s, UNSURE, was_unsure, &ignored);
     }
-    if (rc == 0 && !m->has_session && !s->feed.loading) {
+    if (rc == 0 && !m->has_session && !s->feed.loading && !has_flag(s, FITTING)) {
         rc = store_flag(s, LOST, true, err);
     }
     if (has_flag(s, LOST)) {
@@ -219,12 +329,13 @@ static int resume(struct source *s, struct chassis_error *err)
                                          "messages that came while Drasi was away");
     }
     m->subscribed = m->has_session && !was_unsure;
+    s->phase = m->subscribed ? FOLLOWING : RECEIVING;
     return rc == 0 && !m->subscribed ? mqtt_subscribe(m, err) : rc;
 }
 
 static int mqtt_source(struct drs_connector *c, struct chassis_error *err)
 {
-    struct source s = {.connector = c, .feed.replays = true};
+    struct source s = {.connector = c, .feed = {.replays = true, .adapts = true}};
     struct chassis_buf origin = {0};
     drs_json_print(drs_value_get(c->properties, "topics"), &origin);
     chassis_buf_append_str(&origin, drs_property(c, "label"));
@@ -233,11 +344,13 @@ static int mqtt_source(struct drs_connector *c, struct chassis_error *err)
     if (rc == 0 && c->spec.deleting) {
         rc = s.feed.position.load != 0 ? drop_session(&s, err) : 0;
     } else if (rc == 0) {
-        rc = !s.feed.loaded || s.feed.state.len == 0 ? begin_load(&s, err) : 0;
+        rc = prepare(&s, err);
         rc = rc == 0 ? resume(&s, err) : rc;
         rc = rc == 0 ? follow(&s, err) : rc;
     }
     mqtt_close(&s.client);
+    mqtt_close(&s.fetcher);
+    mqtt_seen_clear(&s.seen);
     drs_feed_close(&s.feed);
     return rc;
 }

@@ -10,8 +10,8 @@ static void read_envelope(struct chassis_view input, struct chassis_arena *arena
 {
     struct drs_envelope envelope = {"topic", chassis_view_str("{\"id\":1}"), .value = input};
     struct drs_feed_change change;
-    struct chassis_view database;
-    if (drs_envelope_read(&envelope, drs_null(), arena, &change, &database) &&
+    struct drs_envelope_facts facts;
+    if (drs_envelope_read(&envelope, drs_null(), arena, &change, &facts) &&
         change.problem == NULL) {
         CHASSIS_ASSERT(change.truncate ? change.label[0] != '\0' : change.id.len != 0);
         drs_json_text(drs_map_value(change.properties), arena);

@@ -129,7 +129,7 @@ static struct drs_map attributes_of(const drs_cloud_event *event, struct chassis
     return drs_map_make(entries, n);
 }
 
-static void read_event(const drs_cloud_event *event, struct chassis_arena *arena,
+static void read_event(const drs_cloud_event *event, bool has_decimals, struct chassis_arena *arena,
                        struct drs_feed_change *change)
 {
     const char *ending = strrchr(event->type, '.');
@@ -141,7 +141,9 @@ static void read_event(const drs_cloud_event *event, struct chassis_arena *arena
         change->problem = "the event has no subject";
     } else if (ending != NULL && strcmp(ending, ".deleted") == 0) {
         change->op = DRS_DELETE;
-    } else if (drs_json_parse(change->data, arena, &data, &ignored) != 0 || data.type != DRS_MAP) {
+    } else if ((has_decimals ? drs_json_parse_exact_integers
+                             : drs_json_parse)(change->data, arena, &data, &ignored) != 0 ||
+               data.type != DRS_MAP) {
         change->problem = "the data of the event is no JSON object";
     } else {
         change->properties = data.map;
@@ -228,6 +230,21 @@ static int admit_dead_change(struct source *s, struct drs_feed_change *change,
     return rc < 0 ? rc : 0;
 }
 
+/* A stream has one order, so the next event of any table ends a snapshot that lacks its last mark. */
+static int add_envelope(struct source *s, struct drs_feed_change change,
+                        struct chassis_arena *arena, struct chassis_error *err)
+{
+    enum drs_snapshot_mark mark = s->debezium.last.snapshot;
+    if (mark == DRS_SNAPSHOT_NONE && change.problem == NULL) {
+        drs_debezium_end_snapshots(&s->debezium);
+    }
+    int rc = drs_debezium_add(&s->debezium, change, true, arena, err);
+    if (mark == DRS_SNAPSHOT_LAST) {
+        drs_debezium_end_snapshots(&s->debezium);
+    }
+    return rc;
+}
+
 static int take(struct source *s, const EVENTS(Delivery) * delivery, struct chassis_error *err)
 {
     struct drs_feed_change change = {.op = DRS_UPDATE,
@@ -243,7 +260,7 @@ static int take(struct source *s, const EVENTS(Delivery) * delivery, struct chas
                                         .time_ns = change.time_ns};
         wanted = drs_debezium_read(&s->debezium, &envelope, &arena, &change);
     } else {
-        read_event(delivery->event, &arena, &change);
+        read_event(delivery->event, drs_feed_can_hold(&s->feed), &arena, &change);
     }
     int rc = !s->feed.has_changes && is_dead_change(delivery->event)
                  ? admit_dead_change(s, &change, err)
@@ -256,7 +273,10 @@ static int take(struct source *s, const EVENTS(Delivery) * delivery, struct chas
         fold(s, &change, &arena);
         wanted = change.problem != NULL;
     }
-    rc = wanted ? drs_feed_add(&s->feed, &change, err) : 0;
+    if (wanted) {
+        rc = s->has_envelopes ? add_envelope(s, change, &arena, err)
+                              : drs_feed_add(&s->feed, &change, err);
+    }
     mark_read(s, delivery->sequence, delivery->event);
     drs_feed_end_set(&s->feed);
     chassis_arena_fini(&arena);

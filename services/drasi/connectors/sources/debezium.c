@@ -2,8 +2,11 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
+#include "base/assert.h"
 #include "base/hash.h"
+#include "replica/store.h"
 
 enum { LABELS_MAX = 1024, LABEL_BYTES = 16 };
 
@@ -12,7 +15,7 @@ void drs_debezium_init(struct drs_debezium *d, struct drs_connector *c, struct d
     struct chassis_buf json = {0};
     drs_json_print(drs_value_get(c->properties, "keys"), &json);
     drs_json_print(drs_value_get(c->properties, "fullNames"), &json);
-    *d = (struct drs_debezium){.connector = c};
+    *d = (struct drs_debezium){.connector = c, .feed = feed};
     snprintf(d->origin, sizeof d->origin, "%016" PRIx64, chassis_fnv1a(json.data, json.len));
     chassis_buf_fini(&json);
     feed->mirrors = feed->replays = true;
@@ -21,6 +24,8 @@ void drs_debezium_init(struct drs_debezium *d, struct drs_connector *c, struct d
 void drs_debezium_fini(struct drs_debezium *d)
 {
     chassis_buf_fini(&d->labels);
+    chassis_buf_fini(&d->replacing);
+    free(d->pending);
 }
 
 static void note_label(struct drs_debezium *d, const char *label, struct chassis_view database)
@@ -32,6 +37,7 @@ static void note_label(struct drs_debezium *d, const char *label, struct chassis
             continue;
         }
         if (chassis_get_le64(d->labels.data + at + 8) != place) {
+            d->shares_labels = true;
             drs_connector_advise(d->connector,
                                  "tables of several databases share a label, so truncating one "
                                  "empties all: set 'fullNames'");
@@ -47,11 +53,245 @@ static void note_label(struct drs_debezium *d, const char *label, struct chassis
 bool drs_debezium_read(struct drs_debezium *d, const struct drs_envelope *envelope,
                        struct chassis_arena *arena, struct drs_feed_change *ret_change)
 {
-    struct chassis_view database;
     bool wanted =
-        drs_envelope_read(envelope, d->connector->properties, arena, ret_change, &database);
+        drs_envelope_read(envelope, d->connector->properties, arena, ret_change, &d->last);
     if (ret_change->label[0] != '\0') {
-        note_label(d, ret_change->label, database);
+        note_label(d, ret_change->label, d->last.database);
     }
     return wanted;
+}
+
+/* --- tables that share a topic --- */
+
+enum { PENDING_SLOTS = 4096, PENDING_MAX = PENDING_SLOTS / 2 };
+
+struct drs_pending_id {
+    uint64_t id;    /* a hash; 0: the slot is free */
+    uint64_t label; /* a hash; 0: the element is deleted */
+};
+
+static uint64_t hash_of(struct chassis_view text)
+{
+    return chassis_fnv1a(text.data, text.len) | (uint64_t)1 << 63;
+}
+
+static struct drs_pending_id *pending_slot(const struct drs_debezium *d, uint64_t id)
+{
+    size_t at = id % PENDING_SLOTS;
+    while (d->pending[at].id != 0 && d->pending[at].id != id) {
+        at = (at + 1) % PENDING_SLOTS;
+    }
+    return &d->pending[at];
+}
+
+/* Makes room for one more. */
+static int prepare_pending(struct drs_debezium *d, struct chassis_error *err)
+{
+    if (d->pending == NULL) {
+        d->pending = chassis_base_zalloc(PENDING_SLOTS * sizeof *d->pending);
+    }
+    int rc = d->n_pending == PENDING_MAX ? drs_feed_commit(d->feed, false, err) : 0;
+    if (rc == 0 && d->n_pending != 0 && drs_feed_is_stored(d->feed)) {
+        memset(d->pending, 0, PENDING_SLOTS * sizeof *d->pending);
+        d->n_pending = 0;
+    }
+    return rc;
+}
+
+static void note_pending(struct drs_debezium *d, const struct drs_feed_change *change)
+{
+    uint64_t id = hash_of(change->id);
+    struct drs_pending_id *slot = pending_slot(d, id);
+    bool stays = change->op != DRS_DELETE && change->problem == NULL;
+    d->n_pending += slot->id == 0;
+    *slot = (struct drs_pending_id){id, stays ? hash_of(chassis_view_str(change->label)) : 0};
+}
+
+struct lookup {
+    const struct drs_feed *feed;
+    struct chassis_view id;
+    uint64_t label;
+};
+
+static bool take_label(void *data, const struct drs_element *node, struct chassis_arena *arena)
+{
+    struct lookup *l = data;
+    l->label = node->labels.count != 0 ? hash_of(node->labels.items[0]) : 0;
+    return false;
+}
+
+static int read_label(struct chassis_txn *txn, void *data, struct chassis_error *err)
+{
+    struct lookup *l = data;
+    return drs_read_node(txn, l->feed->connector->spec.id, l->id, l->feed->loading, take_label, l,
+                         err);
+}
+
+/* The hash of the label of the element with this id, or 0 if there is none. */
+static int label_at(struct drs_debezium *d, struct chassis_view id, uint64_t *ret_label,
+                    struct chassis_error *err)
+{
+    const struct drs_pending_id *slot = d->pending != NULL ? pending_slot(d, hash_of(id)) : NULL;
+    struct lookup l = {d->feed, id, slot != NULL ? slot->label : 0};
+    bool known = (slot != NULL && slot->id != 0) || id.len > DRS_ID_BYTES_MAX;
+    int rc = known ? 0 : replica_store_read(d->connector->consensus, read_label, &l, err);
+    *ret_label = l.label;
+    return rc;
+}
+
+/* The id from a message's key is TOPIC:KEY. A row whose id is taken by another table gets
+ * LABEL@TOPIC:KEY, and keeps that. So no stored element changes its id, and tombstones, which name
+ * no table, still find the rows of topics whose keys are unique. */
+static int choose_id(struct drs_debezium *d, struct drs_feed_change *change,
+                     struct chassis_arena *arena, struct chassis_error *err)
+{
+    uint64_t own = hash_of(chassis_view_str(change->label)), at_plain, at_qualified;
+    int rc = label_at(d, change->id, &at_plain, err);
+    if (rc != 0 || at_plain == own) {
+        return rc;
+    }
+    struct chassis_buf text = {0};
+    chassis_buf_printf(&text, "%s@", change->label);
+    chassis_buf_append_view(&text, change->id);
+    struct chassis_view qualified = chassis_arena_take(arena, &text);
+    rc = label_at(d, qualified, &at_qualified, err);
+    if (rc == 0 && (at_plain != 0 || at_qualified != 0)) {
+        change->id = qualified;
+    }
+    return rc;
+}
+
+/* --- snapshots --- */
+
+/* Returns the length of the list if the label is not in it. */
+static size_t find_replacing(const struct drs_debezium *d, const char *label)
+{
+    uint64_t name = hash_of(chassis_view_str(label));
+    size_t at = 0;
+    while (at < d->replacing.len && chassis_get_le64(d->replacing.data + at) != name) {
+        at += 8;
+    }
+    return at;
+}
+
+static void set_replacing(struct drs_debezium *d, const char *label, bool on)
+{
+    struct chassis_buf *list = &d->replacing;
+    size_t at = find_replacing(d, label);
+    if (on && at == list->len) {
+        chassis_buf_append_le64(list, hash_of(chassis_view_str(label)));
+    } else if (!on && at != list->len) {
+        list->len -= 8;
+        memmove(list->data + at, list->data + list->len, 8);
+    }
+    d->feed->holding = list->len != 0;
+}
+
+void drs_debezium_end_snapshots(struct drs_debezium *d)
+{
+    chassis_buf_clear(&d->replacing);
+    d->feed->holding = false;
+}
+
+struct census {
+    struct chassis_view prefix; /* of the ids of one table's rows */
+    bool any, foreign;
+};
+
+static bool count_row(void *data, const struct drs_element *node, struct chassis_arena *arena)
+{
+    struct census *c = data;
+    c->any = true;
+    c->foreign = !chassis_view_starts_with(node->id, c->prefix);
+    return !c->foreign;
+}
+
+/* Truncates the label at the first row of its table's snapshot, unless it has rows of another table.
+ * Queries hold their events until the last row, so they see only the differences. */
+static int begin_snapshot(struct drs_debezium *d, const struct drs_feed_change *first,
+                          struct chassis_error *err)
+{
+    const uint8_t *colon = memchr(first->id.data, ':', first->id.len);
+    if (colon == NULL) {
+        return 0;
+    }
+    struct census census = {.prefix =
+                                chassis_view(first->id.data, (size_t)(colon - first->id.data) + 1)};
+    int rc = drs_feed_scan(d->feed, first->label, count_row, &census, err);
+    if (rc != 0 || !census.any || census.foreign) {
+        return rc;
+    }
+    chassis_log_info(d->connector->log, "a snapshot replaces the rows of a table",
+                     chassis_f_str("label", first->label));
+    set_replacing(d, first->label, true);
+    struct drs_feed_change truncation = {
+        .truncate = true, .label = first->label, .time_ns = first->time_ns};
+    rc = drs_feed_add(d->feed, &truncation, err);
+    if (rc != 0) {
+        return rc;
+    }
+    drs_feed_end_set(d->feed);
+    return drs_feed_commit(d->feed, false, err); /* within the hold, however soon that ends */
+}
+
+/* A row that is stored already shows that its snapshot is not the first. */
+static int warn_of_snapshot(struct drs_debezium *d, const struct drs_feed_change *row,
+                            struct chassis_error *err)
+{
+    uint64_t label;
+    if (d->feed->loading || find_replacing(d, row->label) != d->replacing.len) {
+        return 0;
+    }
+    int rc = label_at(d, row->id, &label, err);
+    if (rc == 0 && label != 0) {
+        drs_connector_warn(d->connector,
+                           "a new snapshot of '%s' cannot replace its rows, so those that it lacks "
+                           "stay: rows may be stale",
+                           row->label);
+    }
+    return rc;
+}
+
+static int before_row(struct drs_debezium *d, const struct drs_feed_change *row, bool ordered,
+                      struct chassis_error *err)
+{
+    enum drs_snapshot_mark mark = d->last.snapshot;
+    if (mark == DRS_SNAPSHOT_NONE) {
+        set_replacing(d, row->label, false);
+        return 0;
+    }
+    if (mark == DRS_SNAPSHOT_FIRST && ordered && !d->last.routed && !d->shares_labels) {
+        return begin_snapshot(d, row, err);
+    }
+    if (!d->feed->loading && drs_feed_resumes_hold(d->feed)) {
+        set_replacing(d, row->label, true);
+    }
+    return 0;
+}
+
+int drs_debezium_add(struct drs_debezium *d, struct drs_feed_change change, bool ordered,
+                     struct chassis_arena *arena, struct chassis_error *err)
+{
+    const struct drs_envelope_facts *facts = &d->last;
+    bool is_row = change.label[0] != '\0' && change.id.len != 0;
+    int rc = is_row ? before_row(d, &change, ordered, err) : 0;
+    if (rc == 0 && facts->by_message_key) {
+        rc = prepare_pending(d, err);
+    }
+    if (rc == 0 && facts->by_message_key && is_row) {
+        rc = choose_id(d, &change, arena, err);
+    }
+    if (rc == 0 && is_row && facts->snapshot != DRS_SNAPSHOT_NONE) {
+        rc = warn_of_snapshot(d, &change, err);
+    }
+    if (rc != 0 || (rc = drs_feed_add(d->feed, &change, err)) != 0) {
+        return rc;
+    }
+    if (facts->by_message_key) {
+        note_pending(d, &change);
+    }
+    if (facts->snapshot == DRS_SNAPSHOT_LAST) {
+        set_replacing(d, change.label, false);
+    }
+    return 0;
 }

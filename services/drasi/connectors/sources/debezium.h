@@ -10,8 +10,16 @@
 /* Zeroed, it can be finished. */
 struct drs_debezium {
     struct drs_connector *connector;
-    char origin[17];           /* of the properties that labels and ids depend on */
-    struct chassis_buf labels; /* the hashes of each label and of its database */
+    struct drs_feed *feed;
+    char origin[17];                /* of the properties that labels and ids depend on */
+    struct drs_envelope_facts last; /* of the event that was read last */
+
+    /* Private. */
+    struct chassis_buf labels;      /* the hashes of each label and of its database */
+    bool shares_labels;             /* tables of two databases have one */
+    struct chassis_buf replacing;   /* the hashes of the labels whose snapshots are being read */
+    struct drs_pending_id *pending; /* the ids of the changes that the feed has not stored yet */
+    size_t n_pending;
 };
 
 /* Before the feed is opened. */
@@ -20,5 +28,11 @@ void drs_debezium_fini(struct drs_debezium *d);
 /* As drs_envelope_read. It warns when tables of two databases share a label. */
 bool drs_debezium_read(struct drs_debezium *d, const struct drs_envelope *envelope,
                        struct chassis_arena *arena, struct drs_feed_change *ret_change);
+/* Adds the change that was read last to the feed, which must have no open change set. `ordered`: all
+ * events of its table come in their order. */
+int drs_debezium_add(struct drs_debezium *d, struct drs_feed_change change, bool ordered,
+                     struct chassis_arena *arena, struct chassis_error *err);
+/* No more rows of a snapshot are expected. The next commit shows queries the result. */
+void drs_debezium_end_snapshots(struct drs_debezium *d);
 
 #endif

@@ -12,6 +12,7 @@ struct reading {
     struct drs_value schema, payload, attributes;
     const char *table; /* its full name */
     struct drs_feed_change change;
+    struct drs_envelope_facts facts;
 };
 
 static bool is_among(struct chassis_view word, const char *words)
@@ -72,6 +73,7 @@ static const char *read_key(struct reading *r)
         parts[i] = key.type == DRS_MAP ? key.map.entries[i].value : key;
     }
     r->change.id = drs_row_id(r->envelope->topic, parts, n, r->arena);
+    r->facts.by_message_key = true;
     return NULL;
 }
 
@@ -124,6 +126,41 @@ static struct chassis_view id_of(const struct reading *r, struct drs_list column
         }
     }
     return drs_row_id(r->table, parts, columns.count, r->arena);
+}
+
+/* Debezium ends the name of a table's own topic with SCHEMA.TABLE or DATABASE.TABLE. Its router adds
+ * a field to the key. */
+static bool is_routed(const struct reading *r)
+{
+    struct chassis_view key = r->envelope->key;
+    const char *table = strrchr(r->table, '.'), *topic = r->envelope->topic;
+    if (table == NULL || memmem(key.data, key.len, "__dbz__", strlen("__dbz__")) != NULL) {
+        return true;
+    }
+    struct chassis_view places[] = {source_text(r, "schema", "iodebeziumschema"),
+                                    r->facts.database};
+    for (size_t i = 0; i < 2; i++) {
+        const char *end =
+            chassis_arena_printf(r->arena, "%.*s%s", CHASSIS_VIEW_ARG(places[i]), table);
+        if (places[i].len != 0 && strlen(topic) >= strlen(end) &&
+            strcmp(topic + strlen(topic) - strlen(end), end) == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* The only row of a table is marked as its last, unless it is the first of the whole snapshot. */
+static enum drs_snapshot_mark mark_of(const struct reading *r)
+{
+    struct chassis_view text = source_text(r, "snapshot", "iodebeziumsnapshot");
+    if (is_among(text, "first first_in_data_collection")) {
+        return DRS_SNAPSHOT_FIRST;
+    }
+    if (is_among(text, "last last_in_data_collection")) {
+        return DRS_SNAPSHOT_LAST;
+    }
+    return chassis_view_is(text, "true") ? DRS_SNAPSHOT_MIDDLE : DRS_SNAPSHOT_NONE;
 }
 
 static const char *identify(struct reading *r)
@@ -211,6 +248,9 @@ static const char *read_change(struct reading *r, struct chassis_view op,
         return problem;
     }
     problem = identify(r);
+    r->facts.snapshot = mark_of(r);
+    r->facts.routed =
+        r->facts.snapshot != DRS_SNAPSHOT_NONE && r->facts.by_message_key && is_routed(r);
     return problem != NULL || r->change.op == DRS_DELETE ? problem : read_row(r);
 }
 
@@ -224,7 +264,7 @@ static bool is_notice(struct drs_value payload)
 
 bool drs_envelope_read(const struct drs_envelope *envelope, struct drs_value properties,
                        struct chassis_arena *arena, struct drs_feed_change *ret_change,
-                       struct chassis_view *ret_database)
+                       struct drs_envelope_facts *ret_facts)
 {
     struct reading r = {
         .envelope = envelope,
@@ -241,11 +281,12 @@ bool drs_envelope_read(const struct drs_envelope *envelope, struct drs_value pro
     struct drs_value op = drs_value_get(r.payload, "op");
     op = op.type == DRS_NULL ? drs_value_get(r.attributes, "iodebeziumop") : op;
     bool wanted = true;
-    *ret_database = source_text(&r, "db", "iodebeziumdb");
+    r.facts.database = source_text(&r, "db", "iodebeziumdb");
     if (op.type == DRS_TEXT) {
         wanted = !chassis_view_is(op.text, "m");
-        problem = wanted ? read_change(&r, op.text, *ret_database) : NULL;
-    } else if (problem == NULL && r.payload.type == DRS_NULL) { /* a tombstone */
+        problem = wanted ? read_change(&r, op.text, r.facts.database) : NULL;
+    } else if (problem == NULL && r.payload.type == DRS_NULL) {
+        r.facts.tombstone = true;
         problem = read_key(&r);
         wanted = problem != NULL || r.change.id.len != 0;
     } else if (is_notice(r.payload)) {
@@ -256,5 +297,6 @@ bool drs_envelope_read(const struct drs_envelope *envelope, struct drs_value pro
     }
     r.change.problem = problem;
     *ret_change = r.change;
+    *ret_facts = r.facts;
     return wanted;
 }

@@ -11,7 +11,7 @@
 /* Those that stand for `op` and for members of `source` in a CloudEvent. */
 #define DRS_ENVELOPE_ATTRIBUTES                                                                    \
     "iodebeziumop", "iodebeziumconnector", "iodebeziumdb", "iodebeziumschema", "iodebeziumtable",  \
-        "iodebeziumtsms"
+        "iodebeziumtsms", "iodebeziumsnapshot"
 
 struct drs_envelope {
     const char *topic; /* NULL on a stream of Catalyst */
@@ -20,11 +20,27 @@ struct drs_envelope {
     int64_t time_ns; /* counts if the event has none */
 };
 
+/* Where a row stands in the snapshot of its table. Incremental snapshots have no marks. */
+enum drs_snapshot_mark {
+    DRS_SNAPSHOT_NONE,
+    DRS_SNAPSHOT_FIRST,
+    DRS_SNAPSHOT_MIDDLE,
+    DRS_SNAPSHOT_LAST
+};
+
+struct drs_envelope_facts {
+    struct chassis_view database;
+    enum drs_snapshot_mark snapshot;
+    bool tombstone;
+    bool by_message_key; /* the id is made of the topic and the message's key */
+    bool routed;         /* of a snapshot's row: that topic may have other tables too */
+};
+
 /* `properties` are those of the source. False for an event that changes no row, such as a
  * heartbeat. One that cannot be read gives a change with a problem. */
 bool drs_envelope_read(const struct drs_envelope *envelope, struct drs_value properties,
                        struct chassis_arena *arena, struct drs_feed_change *ret_change,
-                       struct chassis_view *ret_database);
+                       struct drs_envelope_facts *ret_facts);
 
 /* --- envelope_types.c --- */
 

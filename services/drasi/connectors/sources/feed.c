@@ -54,8 +54,9 @@ static int read_progress(struct chassis_txn *txn, void *data, struct chassis_err
     f->has_changes = drs_feed_is_marked(progress.state);
     f->loaded = progress.loaded &&
                 record_decode(&stored_layout, progress.state, NULL, &stored, &ignored) == 0 &&
-                stored.origin == f->origin;
+                (stored.origin == f->origin || f->adapts);
     if (f->loaded) {
+        f->moved = stored.origin != f->origin;
         f->read = f->closed = f->committed = stored.at;
         chassis_buf_append_view(&f->state, stored.state);
     }
@@ -261,7 +262,7 @@ static void take_result(struct drs_feed *f, struct chassis_view encoded)
 /* No query may see the elements as they are behind the change sets that have ended. */
 static bool needs_hold(const struct drs_feed *f)
 {
-    return drs_feed_can_hold(f) && (f->loading || f->split);
+    return drs_feed_can_hold(f) && (f->loading || f->split || f->holding);
 }
 
 /* `waits` is NULL, or has room for all labels. */

@@ -51,6 +51,8 @@ struct drs_feed {
     /* It reads a log of changes, which may no longer have the oldest. So its load may bring any
      * changes in their order, and a restored container goes on without a load. */
     bool replays;
+    bool adapts;  /* it goes on without a load when the origin changes; see `moved` */
+    bool holding; /* queries hold their events until a commit without it */
     bool copying; /* the changes are a snapshot of the labels that they truncate first */
     struct drs_feed_label *labels; /* optional */
     size_t n_labels;
@@ -63,6 +65,7 @@ struct drs_feed {
     struct drs_feed_offset committed;
     bool loaded; /* else it must load */
     bool loading;
+    bool moved;       /* what is stored has another origin */
     bool first;       /* no load has ever ended */
     uint32_t version; /* of the cluster, when the feed was opened */
     bool has_changes; /* see drs_feed_mark */
@@ -85,6 +88,18 @@ struct drs_feed {
 static inline bool drs_feed_can_hold(const struct drs_feed *feed)
 {
     return feed->version >= DRS_VERSION_HOLDS;
+}
+
+/* Every change that was added is stored. */
+static inline bool drs_feed_is_stored(const struct drs_feed *feed)
+{
+    return feed->n == 0;
+}
+
+/* Before the first change set ends: an earlier attempt has left the queries holding. */
+static inline bool drs_feed_resumes_hold(const struct drs_feed *feed)
+{
+    return feed->split;
 }
 
 /* Reads what is stored. `origin` names the data that offsets refer to: another one needs a load.

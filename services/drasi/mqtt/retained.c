@@ -1,0 +1,55 @@
+/* Retained messages beyond the broker's queue.
+ *
+ * A broker sends the retained messages through the queue of the session, and drops those that do not
+ * fit without a word: Mosquitto all but 1,020. Messages with QoS 0 bypass that queue. So a second
+ * connection fetches them again that way, and the source takes those that the session has not had.
+ */
+#include <search.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/hash.h"
+#include "drasi/mqtt/client.h"
+
+static int compare(const void *a, const void *b)
+{
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+    return (x > y) - (x < y);
+}
+
+static uint64_t hash_of_topic(const struct mqtt_message *m)
+{
+    return chassis_fnv1a(m->topic.data, m->topic.len);
+}
+
+static uint64_t hash_of_both(const struct mqtt_message *m)
+{
+    return hash_of_topic(m) * 31 + chassis_fnv1a(m->payload.data, m->payload.len);
+}
+
+static bool has(const struct mqtt_seen *seen, uint64_t hash)
+{
+    return tfind(&hash, &seen->hashes, compare) != NULL;
+}
+
+void mqtt_seen_add(struct mqtt_seen *seen, const struct mqtt_message *message)
+{
+    uint64_t hash = message->retained ? hash_of_both(message) : hash_of_topic(message);
+    seen->n_retained += message->retained;
+    if (!has(seen, hash)) {
+        uint64_t *kept = chassis_base_alloc(sizeof *kept);
+        *kept = hash;
+        CHASSIS_ASSERT(tsearch(kept, &seen->hashes, compare) != NULL);
+    }
+}
+
+bool mqtt_seen_covers(const struct mqtt_seen *seen, const struct mqtt_message *retained)
+{
+    return has(seen, hash_of_topic(retained)) || has(seen, hash_of_both(retained));
+}
+
+void mqtt_seen_clear(struct mqtt_seen *seen)
+{
+    tdestroy(seen->hashes, free);
+    *seen = (struct mqtt_seen){0};
+}
