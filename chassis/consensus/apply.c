@@ -4,10 +4,10 @@
 
 #include "base/assert.h"
 #include "consensus/apply_run.h"
-#include "consensus/incarnations.h"
+#include "consensus/peers/incarnations.h"
 #include "consensus/propose.h"
 #include "consensus/read.h"
-#include "consensus/sum.h"
+#include "consensus/checksum.h"
 #include "consensus/upgrade.h"
 #include "os/os.h"
 

@@ -7,7 +7,7 @@
 #include "consensus/propose.h"
 #include "consensus/results.h"
 #include "consensus/stores.h"
-#include "consensus/sum.h"
+#include "consensus/checksum.h"
 #include "os/os.h"
 
 enum { META_FORMAT = 1, META_LEN = 4 + 1 + 8 + 8 };

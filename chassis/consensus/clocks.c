@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "consensus/peer.h"
+#include "consensus/peers/peer.h"
 
 enum { ABOUT_CLOCK_ASK = 40, ABOUT_CLOCK_ANSWER = 41 };
 #define ASK_NS            CHASSIS_TIME_S_NS

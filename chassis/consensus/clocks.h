@@ -11,7 +11,7 @@
 #ifndef CHASSIS_CONSENSUS_CLOCKS_H
 #define CHASSIS_CONSENSUS_CLOCKS_H
 
-#include "consensus/frame.h"
+#include "consensus/peers/frame.h"
 #include "os/timekeeper.h"
 
 struct chassis_consensus;

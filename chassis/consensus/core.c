@@ -6,9 +6,9 @@
 #include "base/assert.h"
 #include "base/prng.h"
 #include "consensus/clocks.h"
-#include "consensus/configuration.h"
+#include "consensus/members/configuration.h"
 #include "consensus/log.h"
-#include "consensus/peer.h"
+#include "consensus/peers/peer.h"
 
 enum { SLOT_FORMAT = 1, CAPACITY_UNUSED = 1024 };
 

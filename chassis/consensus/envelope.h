@@ -34,7 +34,7 @@ enum {
 enum envelope_kind {
     ENVELOPE_SERVICE,     /* for the state machine; always in format 1 */
     ENVELOPE_VERSION,     /* command: the new cluster version, u32 */
-    ENVELOPE_MEMBERS,     /* command: the new member table (member_table.h); from level 3 on */
+    ENVELOPE_MEMBERS,     /* command: the new member table (table.h); from level 3 on */
     ENVELOPE_RECORDS = 3, /* command: operations and body (journal/operations.h); no origin or id */
 };
 

@@ -2,7 +2,7 @@
 
 #include "consensus/core.h"
 #include "consensus/log.h"
-#include "consensus/peer.h"
+#include "consensus/peers/peer.h"
 
 enum {
     RANK_MS = 30,        /* for each follower that stands before this one */

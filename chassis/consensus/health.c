@@ -1,6 +1,6 @@
 #include "consensus/health.h"
 
-#include "consensus/peer.h"
+#include "consensus/peers/peer.h"
 #include "consensus/propose.h"
 #include "consensus/read.h"
 #include "consensus/status.h"

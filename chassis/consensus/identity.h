@@ -1,7 +1,7 @@
 /* The node's identity: written at the first start, checked at every later one.
  *
  * A node of a cluster's first start derives the cluster id from the member list and the secret.
- * A node that entered later was told the id (enter.h), and its list holds only itself.
+ * A node that entered later was told the id (join.h), and its list holds only itself.
  *
  * Threads: blocking; at boot.
  */
@@ -11,7 +11,7 @@
 #include <chassis/consensus.h>
 #include <chassis/log.h>
 
-#include "consensus/member_table.h"
+#include "consensus/members/table.h"
 #include "consensus/small_file.h"
 
 enum {

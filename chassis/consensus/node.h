@@ -18,10 +18,10 @@
 #include <chassis/metrics.h>
 
 #include "base/list.h"
-#include "consensus/checkpoint.h"
+#include "consensus/checkpoint/checkpoint.h"
 #include "consensus/dedupe.h"
 #include "consensus/envelope.h"
-#include "consensus/frame.h"
+#include "consensus/peers/frame.h"
 #include "consensus/identity.h"
 #include "consensus/observer.h"
 #include "consensus/options.h"
@@ -185,7 +185,7 @@ struct node_metrics {
     struct chassis_histogram *proposal, *batch, *sync;
 };
 
-/* sum.c */
+/* checksum.c */
 enum { SUM_RECENT = 4096 };
 struct sum_at {
     uint64_t base;  /* 0 = covers all entries, else the random id of a later start */

@@ -17,7 +17,7 @@
 #include <chassis/consensus.h>
 #include <chassis/log.h>
 
-#include "consensus/transport.h"
+#include "consensus/peers/transport.h"
 #include "os/disk.h"
 #include "os/os.h"
 

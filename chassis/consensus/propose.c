@@ -7,7 +7,7 @@
 #include "consensus/clocks.h"
 #include "consensus/core.h"
 #include "consensus/digest.h"
-#include "consensus/peer.h"
+#include "consensus/peers/peer.h"
 #include "consensus/space.h"
 #include "os/os.h"
 

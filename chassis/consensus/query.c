@@ -1,7 +1,7 @@
 #include "consensus/query.h"
 
 #include "base/view.h"
-#include "consensus/peer.h"
+#include "consensus/peers/peer.h"
 
 struct query_state {
     struct chassis_list link;

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "consensus/peer.h"
+#include "consensus/peers/peer.h"
 
 /* A read waiting, here or on a follower that asked us. */
 struct read_item {

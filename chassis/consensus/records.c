@@ -5,7 +5,7 @@
 #include "base/assert.h"
 #include "consensus/clocks.h"
 #include "consensus/core.h"
-#include "consensus/peer.h"
+#include "consensus/peers/peer.h"
 #include "journal/damage.h"
 
 enum { SHORT_LOG_DIVISOR = 16 };

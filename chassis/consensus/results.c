@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/hash.h"
-#include "consensus/peer.h"
+#include "consensus/peers/peer.h"
 
 enum { ABOUT_QUESTION = 16, ABOUT_ANSWER = 17 };
 enum {

@@ -2,11 +2,11 @@
 #include <stdio.h>
 
 #include "consensus/core.h"
-#include "consensus/incarnations.h"
+#include "consensus/peers/incarnations.h"
 #include "consensus/log.h"
 #include "consensus/records.h"
 #include "consensus/iteration.h"
-#include "consensus/members.h"
+#include "consensus/members/members.h"
 
 /* It entered an existing cluster and has never been a voter. */
 static bool awaits_log(const struct chassis_consensus *n)

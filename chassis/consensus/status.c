@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "consensus/core.h"
 #include "consensus/log.h"
-#include "consensus/peer.h"
+#include "consensus/peers/peer.h"
 #include "consensus/records.h"
 #include "consensus/space.h"
 

@@ -2,7 +2,7 @@
 
 #include "consensus/clocks.h"
 #include "consensus/core.h"
-#include "consensus/incarnations.h"
+#include "consensus/peers/incarnations.h"
 
 /* The newest version that all members know; not below the present one. */
 static uint32_t target(struct chassis_consensus *n, bool new_cluster)

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <sys/param.h>
 
-#include "http/gzip.h"
+#include "http/protocols/gzip.h"
 #include "http/http1/http1.h"
 #include "http/internal.h"
 

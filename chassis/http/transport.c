@@ -5,7 +5,7 @@
 #include "base/assert.h"
 #include "base/base64.h"
 #include "base/view.h"
-#include "http/gzip.h"
+#include "http/protocols/gzip.h"
 #include "http/internal.h"
 #include "rpc/span.h"
 

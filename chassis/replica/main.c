@@ -6,7 +6,7 @@
 #include "os/os.h"
 #include "replica/catalyst.h"
 #include "replica/internal.h"
-#include "runtime/cluster_service.h"
+#include "runtime/cluster/service.h"
 #include "runtime/runtime.h"
 
 struct program {

@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "consensus/restore.h"
-#include "consensus/verify.h"
+#include "consensus/recovery/restore.h"
+#include "consensus/recovery/verify.h"
 #include "journal/journal.h"
 #include "os/disk.h"
 #include "runtime/arguments.h"

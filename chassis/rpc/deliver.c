@@ -7,7 +7,7 @@
 #include "proto/message.h"
 #include "rpc/context.h"
 #include "rpc/decide.h"
-#include "rpc/guard_impl.h"
+#include "rpc/access/guard_impl.h"
 #include "rpc/interceptors.h"
 #include "rpc/server_impl.h"
 

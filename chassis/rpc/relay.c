@@ -9,7 +9,7 @@
 #include "base/hex.h"
 #include "base/view.h"
 #include "os/os.h"
-#include "rpc/guard_impl.h"
+#include "rpc/access/guard_impl.h"
 
 #define CALLER_HEADER "draft-caller-bin"
 #define PROOF_HEADER  "draft-relay"

@@ -11,7 +11,7 @@
 #include "rpc/method_options.h"
 #include "rpc/quota.h"
 #include "rpc/server_impl.h"
-#include "rpc/guard_impl.h"
+#include "rpc/access/guard_impl.h"
 
 #define DEFAULT(field, value)                                                                      \
     do {                                                                                           \

@@ -9,12 +9,12 @@
 #include <chassis/metrics.h>
 
 #include "base/list.h"
-#include "rpc/access.h"
+#include "rpc/access/access.h"
 #include "rpc/actions.h"
 #include "rpc/call_impl.h"
 #include "rpc/overload/jam.h"
 #include "rpc/overload/queue.h"
-#include "rpc/precheck.h"
+#include "rpc/access/precheck.h"
 
 enum { RPC_GRPC_CODES = 17, RPC_FREE_CALLS_MAX = 256 };
 

@@ -15,7 +15,7 @@
 #include "draft/access/v1/access.chassis.h"
 #include "platform/blueprint.h"
 #include "platform/informer.h"
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 #include "runtime/access.h"
 #include "runtime/internal.h"
 

@@ -1,4 +1,4 @@
-/* Access rules in a running service. rpc/guard.h has the checks. */
+/* Access rules in a running service. rpc/access/guard.h has the checks. */
 #ifndef CHASSIS_RUNTIME_ACCESS_H
 #define CHASSIS_RUNTIME_ACCESS_H
 

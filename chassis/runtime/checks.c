@@ -1,5 +1,5 @@
 /* The checks of /readyz that come with the chassis: the log, the certificate, and a service's own
- * journal. Those of a replicated node are in cluster_checks.c. */
+ * journal. Those of a replicated node are in checks.c. */
 #include <poll.h>
 #include <string.h>
 #include <time.h>

@@ -20,7 +20,7 @@
 #include "runtime/background.h"
 #include "runtime/databases.h"
 #include "runtime/life.h"
-#include "runtime/process.h"
+#include "runtime/process/process.h"
 #include "runtime/runtime.h"
 
 enum {
@@ -100,7 +100,7 @@ struct runtime_shared_file {
     void (*path)(const struct chassis_settings *settings, void *data, char ret_path[PATH_MAX]);
     void *data;
 };
-/* Set in cluster_service.c, so that other services do not link it. */
+/* Set in service.c, so that other services do not link it. */
 struct runtime_cluster_ops {
     int (*founding_open)(struct chassis *c, struct chassis_error *err);
     void (*founding_close)(struct chassis *c);
@@ -371,7 +371,7 @@ int cluster_add_services(struct chassis *c, struct chassis_error *err);
 /* recover.c: instead of serving; returns the exit code. */
 int runtime_survivor_run(struct chassis *c);
 
-/* cluster_checks.c */
+/* checks.c */
 void cluster_add_checks(struct chassis *c);
 const char *cluster_room(struct chassis *c); /* the member "store" of /readyz; NULL = none */
 

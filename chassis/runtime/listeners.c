@@ -9,7 +9,7 @@
 #include "probe/check.h"
 #include "runtime/console_url.h"
 #include "runtime/internal.h"
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 #include "rpc/method_options.h"
 #include "runtime/access.h"
 

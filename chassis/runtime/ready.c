@@ -7,7 +7,7 @@
 #include <chassis/metrics.h>
 
 #include "base/wire.h"
-#include "http/connect.h"
+#include "http/protocols/connect.h"
 #include "os/future.h"
 #include "rpc/memory.h"
 #include "runtime/internal.h"

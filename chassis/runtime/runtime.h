@@ -47,7 +47,7 @@ void chassis_runtime_with_closer(struct chassis *c,
                                  void *data);
 
 /* Instead of chassis_run, after the same chassis_with_… calls: make the data directory of a new
- * cluster's node from a backup; see consensus/restore.h. `id`: what the first node printed, NULL on
+ * cluster's node from a backup; see consensus/recovery/restore.h. `id`: what the first node printed, NULL on
  * the first. Prints what was done or why not, frees `c`, returns the exit code. */
 int chassis_runtime_restore(struct chassis *c, const char *file, const char *id);
 

@@ -13,7 +13,7 @@
 #include "rpc/context.h"
 #include "runtime/claim.h"
 #include "runtime/internal.h"
-#include "runtime/when.h"
+#include "runtime/cron.h"
 
 enum {
     SCHEDULES_MAX = 64,

@@ -6,7 +6,7 @@
 #include "consensus/options.h"
 #include "journal/damage.h"
 #include "journal/holes.h"
-#include "runtime/fit.h"
+#include "runtime/size_defaults.h"
 #include "runtime/internal.h"
 #include "runtime/streams_tools.h"
 

@@ -4,7 +4,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "consensus/verify.h"
+#include "consensus/recovery/verify.h"
 #include "os/files.h"
 #include "runtime/arguments.h"
 #include "runtime/internal.h"

@@ -3,7 +3,7 @@
 #define CHASSIS_RUNTIME_STREAMS_TOOLS_H
 
 #include "base/list.h"
-#include "runtime/cluster_service.h"
+#include "runtime/cluster/service.h"
 #include "runtime/streams.h"
 
 /* The backups that are being sent. On the loop. */

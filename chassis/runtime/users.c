@@ -2,7 +2,7 @@
 #include "config/keys.h"
 #include "runtime/internal.h"
 #include "verifier/verifier.h"
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 #include "runtime/access.h"
 
 /* clang-format off */

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "consensus/convert.h"
+#include "consensus/recovery/convert.h"
 #include "journal/holes.h"
 #include "streams/internal.h"
 

@@ -18,7 +18,7 @@
 #include "monitoring/controller.h"
 #include "monitoring/rpc.h"
 #include "runtime/access.h"
-#include "runtime/cluster_service.h"
+#include "runtime/cluster/service.h"
 #include "runtime/runtime.h"
 #include "service_discovery/hosts.h"
 #include "service_discovery/rpc.h"

@@ -4,7 +4,7 @@
 
 #include "core/consensus/raft/v1/raft.chassis.h"
 #include "raft.h"
-#include "runtime/cluster_service.h"
+#include "runtime/cluster/service.h"
 
 #define RAFT(name)      Core__Consensus__Raft__V1__##name
 #define RAFT_INIT(name) CORE__CONSENSUS__RAFT__V1__##name##__INIT

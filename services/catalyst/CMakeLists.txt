@@ -8,9 +8,6 @@ add_library(catalyst_core INTERFACE)
 target_link_libraries(catalyst_core INTERFACE catalyst_groups catalyst_broker catalyst_filter
     catalyst_event)
 
-if(NOT TARGET chassis_runtime)
-    return()
-endif()
 chassis_service(NAME catalyst SOURCES main.c term.c LIBS catalyst_rpc catalyst_core catalyst_push catalyst_engines)
 target_link_options(catalyst PRIVATE LINKER:--dynamic-list=${CMAKE_CURRENT_SOURCE_DIR}/engines/exports.list)
 set_property(TARGET catalyst APPEND PROPERTY LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/engines/exports.list)

@@ -10,9 +10,6 @@ add_library(fuse_statics STATIC secrets.c statics.c)
 target_include_directories(fuse_statics PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(fuse_statics PRIVATE draft_options PUBLIC fuse_resources chassis_auth)
 
-if(NOT TARGET chassis_runtime)
-    return()
-endif()
 chassis_service(NAME fuse SOURCES core.c measure.c handshakes.c local_haproxy.c lookups.c main.c
     LIBS fuse_rpc fuse_blueprint fuse_xds_rpc fuse_statics fuse_haproxy)
 draft_order_functions(fuse)

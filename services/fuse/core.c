@@ -2,7 +2,7 @@
 
 #include <chassis/metrics.h>
 
-#include "fuse/control_plane/convert.h"
+#include "fuse/control_plane/convert/convert.h"
 #include "rpc/client/denials.h"
 
 enum { MEASURE_MS = 1000, CUT_OFF_MEASURES = 3 /* an election takes less */ };

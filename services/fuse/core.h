@@ -11,7 +11,7 @@
 
 #include "fuse/blueprint/link.h"
 #include "fuse/blueprint/store.h"
-#include "fuse/control_plane/rpc.h"
+#include "fuse/control_plane/rpc/rpc.h"
 #include "fuse/lookups.h"
 #include "fuse/measure.h"
 #include "fuse/xds/rpc.h"

@@ -1,7 +1,7 @@
 /* Fakes of Blueprint, Catalyst and Fuse, on the real RPC server, on a free loopback port.
  *
  * A fake logs each request. The newest rule of the test that matches answers it. Without a rule a
- * small model of the service does. tests/e2e/contract.py compares the models with the services.
+ * small model of the service does. tests/e2e/chassis/contract.py compares the models with the services.
  *
  *     struct fake *blueprint = fake_blueprint_start();
  *     fake_script(blueprint, "Initialize", .code = CHASSIS_UNAVAILABLE, .times = 3);

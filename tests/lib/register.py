@@ -99,8 +99,15 @@ def commands(prefix: str, file: Path, case: Case, environment: str) -> str:
     return f"add_test({name} {words})\nset_tests_properties({name} PROPERTIES {values})"
 
 
+def in_topics(folder: Path) -> Iterator[Path]:
+    """The files in the folders that have a link to `lib`. The other folders list their tests in CMake."""
+    for link in folder.glob("*/lib"):
+        if link.is_symlink():
+            yield from link.parent.glob("*.py")
+
+
 def main(prefix: str, folder: str, environment: str) -> None:
-    for file in sorted(Path(folder).glob("*.py")):
+    for file in sorted([*Path(folder).glob("*.py"), *in_topics(Path(folder))]):
         text = file.read_text(encoding="utf-8")
         if "main(" in text:  # the others are modules
             for case in cases_of(ast.parse(text, str(file))):

@@ -49,7 +49,7 @@ OUTSIDE = {
     r"libpq-fe\.h": r"services/drasi/postgres/connection\.c$|chassis/sql/engines/postgres",
     r"gnutls/": r"chassis/http/http1/(socket|tls)\.c$",
     r"nghttp2/": r"chassis/http/http2/|tests/",
-    r"zlib\.h": r"chassis/http/gzip\.c$",
+    r"zlib\.h": r"chassis/http/protocols/gzip\.c$",
     r"pb(_\w+)?\.h": r"chassis/device/",
     r"mbedtls/": r"chassis/device/ports/",
     r"pcre2\.h": r"services/fuse/control_plane/regex\.c$",
@@ -63,7 +63,8 @@ WORDS = re.compile(r"\b(TODO|FIXME|XXX)\b|\bstub\b|\bplaceholder\b(?!=)|\bnot ye
 SLEEP = re.compile(r"\b(sleep|usleep|nanosleep)\b *\(|^ *sleep [0-9]")
 # Servers of tests that have to pause because their contract says so (interval_us of grpc.testing), or
 # because they stand for a handler that blocks or a slow proxy.
-MAY_PAUSE = ("tests/bench/overload/work.h", "tests/e2e/peers.py",
+MAY_PAUSE = ("tests/bench/overload/work.h", "tests/e2e/chassis/grpc_port.py",
+             "tests/e2e/cluster/peers.py",
              "tests/interop/server/test_service.c", "tests/integration/serving/service.c")
 RELEASED = re.compile(r"tests/compat/[0-9a-f]{7}/")  # users' programs, kept as they were written
 GENERATED_MESSAGES = re.compile(r"\.(pb-c|chassis)\.h$|^extension/proto\.h$")
@@ -76,8 +77,8 @@ SHAPES = {
     "console": (r"rpc/", r"traces/|targets/registry\.c$|survey/ask\w*\.[ch]$"),
     "draco": (r"(rpc|rest|agents)/", r"(adapters|hooks|http_json|io|json|objects)/"),
     "drasi": (r"rpc/", r"(connectors|formats)/"),
-    "fuse": (r"(control_plane|xds)/rpc\w*\.[ch]$",
-             r"xds/|control_plane/(convert\w*|proxies)\.[ch]$|local_haproxy\.c$"),
+    "fuse": (r"control_plane/rpc/|xds/rpc\w*\.[ch]$",
+             r"xds/|control_plane/(convert/|proxies\.[ch]$)|local_haproxy\.c$"),
 }
 WIRING = re.compile(r"services/(\w+/main\.c|fuse/core\.[ch]|catalyst/term\.[ch])$")
 CALL = re.compile(r"\bstruct chassis_call\b|\bchassis_call_\w+\(")

@@ -1,29 +1,35 @@
 # A library of everything but main(), so that tests can run commands without a process.
 add_library(dctl_core STATIC
-    agent_command.c agent_guard.c agents.c execution_digest.c execution_run.c executions.c extensions.c
-    call.c cluster.c cluster_members.c commands.c completion.c connect.c context.c devices.c dlq.c document.c duplex.c event.c event_ask.c
-    events_consume.c events_produce.c events_send.c groups.c help.c json.c kv.c kv_txn.c kv_watch.c listing.c main.c message.c message_file.c meter.c
-    options.c output.c probe.c probe_command.c project.c proxies.c queries.c queries_results.c sources_push.c reflect.c
-    route_add.c route_explain.c route_file.c route_options.c route_show.c routes.c run.c services.c streams.c supervisor.c systemd.c
-    trace.c trace_ask.c trace_tree.c value.c)
-target_sources(dctl_core PRIVATE builder.c instance.c project_environment.c proxies_bootstrap.c stamp.c supervisor_output.c)
-target_sources(dctl_core PRIVATE register.c register_run.c registration.c route_filters.c)
-target_link_libraries(dctl_core PUBLIC chassis_probe)
+    blueprint/access.c blueprint/history.c blueprint/kv.c blueprint/kv_txn.c blueprint/kv_watch.c
+    blueprint/register.c blueprint/register_run.c blueprint/registration.c blueprint/services.c
+    catalyst/devices.c catalyst/dlq.c catalyst/event.c catalyst/event_ask.c catalyst/events_consume.c
+    catalyst/events_produce.c catalyst/events_send.c catalyst/groups.c catalyst/streams.c
+    cli/commands.c cli/completion.c cli/connect.c cli/context.c cli/document.c cli/duplex.c cli/help.c
+    cli/json.c cli/listing.c cli/main.c cli/message.c cli/message_file.c cli/meter.c cli/options.c
+    cli/output.c cli/reflect.c cli/value.c
+    cluster/cluster.c cluster/members.c
+    draco/agent_command.c draco/agent_guard.c draco/agents.c draco/execution_digest.c
+    draco/execution_logs.c draco/execution_run.c draco/executions.c draco/extensions.c draco/limits.c
+    draco/schedules.c
+    drasi/queries.c drasi/queries_results.c drasi/sources_push.c
+    fuse/proxies.c fuse/proxies_bootstrap.c fuse/route_add.c fuse/route_explain.c fuse/route_file.c
+    fuse/route_filters.c fuse/route_options.c fuse/route_show.c fuse/routes.c
+    machine/certificate.c machine/config.c machine/data.c machine/host.c machine/init.c machine/join.c
+    machine/leftovers.c machine/machine.c machine/survey.c
+    project/builder.c project/environment.c project/instance.c project/new.c project/new_entry.c
+    project/new_plan.c project/project.c project/run.c project/stamp.c project/supervisor.c
+    project/supervisor_output.c project/systemd.c
+    status/call.c status/console.c status/probe.c status/probe_command.c status/status.c
+    status/status_tree.c status/top.c status/top_views.c status/trace.c status/trace_ask.c
+    status/trace_tree.c)
 target_compile_definitions(dctl_core PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")
 target_include_directories(dctl_core PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(dctl_core PRIVATE draft_options)
-target_link_libraries(dctl_core PUBLIC draft_proto_key_value draft_proto_service_discovery
-    draft_proto_cluster draft_proto_events draft_proto_routing draft_proto_health draft_proto_reflection draft_proto_crud
-    draft_proto_process draft_proto_device_admin draft_proto_queries chassis_rpc chassis_config chassis_loop)
-target_link_libraries(dctl_core PUBLIC chassis_extension)
-target_sources(dctl_core PRIVATE machine.c machine_certificate.c machine_config.c machine_data.c machine_host.c
-    machine_init.c machine_join.c machine_leftovers.c machine_survey.c)
-target_link_libraries(dctl_core PUBLIC draft_proto_certificates)
-target_sources(dctl_core PRIVATE history.c)
-target_sources(dctl_core PRIVATE execution_logs.c limits.c schedules.c)
-target_link_libraries(dctl_core PUBLIC draft_proto_history)
-target_sources(dctl_core PRIVATE status.c status_tree.c top.c top_views.c)
-target_link_libraries(dctl_core PUBLIC console_survey)
+target_link_libraries(dctl_core PRIVATE draft_options PUBLIC
+    chassis_access chassis_config chassis_extension chassis_loop chassis_probe chassis_rpc console_survey
+    console_traces draft_proto_access draft_proto_certificates draft_proto_cluster draft_proto_console
+    draft_proto_crud draft_proto_device_admin draft_proto_events draft_proto_health draft_proto_history
+    draft_proto_key_value draft_proto_process draft_proto_queries draft_proto_reflection draft_proto_routing
+    draft_proto_service_discovery)
 add_executable(dctl program.c)
 target_link_libraries(dctl PRIVATE draft_options dctl_core)
 set_property(TARGET dctl PROPERTY STATIC_GRPC ON)
@@ -41,8 +47,3 @@ foreach(template IN LISTS templates)
 endforeach()
 file(CONFIGURE OUTPUT templates.h CONTENT "@texts@" @ONLY)
 target_include_directories(dctl_core SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
-target_sources(dctl_core PRIVATE new.c new_entry.c new_plan.c)
-target_link_libraries(dctl_core PUBLIC console_traces draft_proto_console)
-target_sources(dctl_core PRIVATE console.c)
-target_sources(dctl_core PRIVATE access.c)
-target_link_libraries(dctl_core PUBLIC draft_proto_access chassis_access)

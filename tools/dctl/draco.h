@@ -2,10 +2,10 @@
 #ifndef DCTL_DRACO_H
 #define DCTL_DRACO_H
 
-#include "connect.h"
+#include "cli/connect.h"
 #include "extension/proto.h"
 #include "extension/share.h"
-#include "value.h"
+#include "cli/value.h"
 
 /* extensions.c */
 /* A message with the member names of Draco's JSON. Any thread. */

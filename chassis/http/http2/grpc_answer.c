@@ -2,7 +2,7 @@
 #include <sys/param.h>
 
 #include "base/bytes.h"
-#include "http/gzip.h"
+#include "http/protocols/gzip.h"
 #include "http/http2/internal.h"
 #include "rpc/span.h"
 

@@ -3,7 +3,7 @@
 #include <sys/param.h>
 
 #include "base/utf8.h"
-#include "http/gzip.h"
+#include "http/protocols/gzip.h"
 #include "http/http2/internal.h"
 
 enum {

@@ -9,7 +9,7 @@
 
 #include <nghttp2/nghttp2.h>
 
-#include "http/gzip.h"
+#include "http/protocols/gzip.h"
 #include "http/http2/http2.h"
 
 enum {

@@ -12,7 +12,7 @@
 #include "base/fault.h"
 #include "base/host_port.h"
 #include "os/os.h"
-#include "rpc/access.h"
+#include "rpc/access/access.h"
 #include "rpc/client/policies.h"
 #include "rpc/transport.h"
 #include "rpc/relay.h"

@@ -5,7 +5,7 @@
 #include "base/fault.h"
 #include "metrics/trace.h"
 #include "os/os.h"
-#include "rpc/access.h"
+#include "rpc/access/access.h"
 #include "rpc/call_impl.h"
 #include "rpc/client/outgoing.h"
 

@@ -1,7 +1,7 @@
 #include "controller.h"
 
 #include "replica/catalyst.h"
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 
 const char *bp_access_change_stream(const struct replica *replica)
 {

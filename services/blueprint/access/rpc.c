@@ -11,7 +11,7 @@
 #include "controller.h"
 #include "platform.h"
 #include "proto/message.h"
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 #include "runtime/runtime.h"
 
 enum { LIFE_MAX_S = 50 * 365 * 86400 };

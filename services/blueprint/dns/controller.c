@@ -6,7 +6,7 @@
 #include <chassis/metrics.h>
 
 #include "loop/port.h"
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 
 enum { IDLE_MS = 10000, ZONE_MAX = 128 };
 

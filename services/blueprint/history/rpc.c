@@ -6,7 +6,7 @@
 #include "../key_value/convert.h"
 #include "../machine.h"
 #include "draft/registry/v1/history.chassis.h"
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 
 #define HISTORY(name)      Draft__Registry__V1__##name
 #define HISTORY_INIT(name) DRAFT__REGISTRY__V1__##name##__INIT

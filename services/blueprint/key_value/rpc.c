@@ -3,7 +3,7 @@
 #include "base/utf8.h"
 #include "convert.h"
 #include "../machine.h"
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 
 /* --- the caller --- */
 

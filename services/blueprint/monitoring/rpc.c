@@ -3,7 +3,7 @@
 #include <chassis/http_route.h>
 
 #include "model.h"
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 
 static struct chassis_view prefix_of(const struct chassis_call *call)
 {

@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/host_port.h"
-#include "consensus/probe.h"
+#include "consensus/peers/probe.h"
 
 enum { PORTS_MAX = 32, ROUNDS = 8, PAUSE_MS = 100, PROBE_MS = 200 };
 

@@ -3,7 +3,7 @@
 #include "base/prng.h"
 #include "convert.h"
 #include "../key_value/convert.h"
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 
 /* --- Initialize --- */
 

@@ -8,7 +8,7 @@
  */
 #include "base/host_port.h"
 #include "convert.h"
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 
 enum { CONFIRM_MS = 2000 }; /* longer than a failover, and shorter than the chassis waits */
 

@@ -1,7 +1,4 @@
 # Everything of Catalyst that knows protobuf and calls.
-if(NOT TARGET chassis_runtime)
-    return()
-endif()
 add_library(catalyst_rpc STATIC access.c admit.c consume.c convert.c convert_group.c dead_letters.c device_port.c
     devices.c diversion.c groups.c producer_batch.c join.c post.c produce.c publish.c pull.c
     query.c read.c reading.c reply.c rpc.c sse.c start.c streams.c

@@ -6,7 +6,7 @@
 #define CAT_RPC_ACCESS_H
 
 #include "catalyst/rpc/rpc.h"
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 
 /* Before the server starts: names the methods that check rights. */
 void cat_access_start(struct chassis_server *server, struct cat_service *service);

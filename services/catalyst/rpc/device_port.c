@@ -11,7 +11,7 @@
 #include "os/disk.h"
 #include "platform/blueprint.h"
 #include "rpc/relay.h"
-#include "runtime/cluster_service.h"
+#include "runtime/cluster/service.h"
 #include "runtime/runtime.h"
 
 enum { HEADER_BYTES_MAX = 8 << 10 }; /* allocated for each connection */

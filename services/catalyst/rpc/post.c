@@ -5,7 +5,7 @@
 #include "catalyst/rpc/producer_batch.h"
 #include "catalyst/event/json.h"
 #include "catalyst/rpc/http.h"
-#include "http/connect.h"
+#include "http/protocols/connect.h"
 
 /* ---- the answer ---- */
 

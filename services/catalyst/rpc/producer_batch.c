@@ -6,7 +6,7 @@
 #include "base/utf8.h"
 #include "catalyst/event/fields.h"
 #include "rpc/transport.h"
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 
 /* The memory for `room` parsed items. */
 static size_t cost(uint32_t room)

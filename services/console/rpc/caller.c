@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "console/sessions/browser.h"
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 #include "runtime/console_url.h"
 #include "runtime/runtime.h"
 

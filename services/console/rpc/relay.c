@@ -13,7 +13,7 @@
 #include "console/targets/described.h"
 #include "console/targets/plan.h"
 #include "console/targets/redact.h"
-#include "http/connect.h"
+#include "http/protocols/connect.h"
 #include "os/os.h"
 #include "rpc/relay.h"
 

@@ -12,7 +12,7 @@
 #define CONSOLE_SESSIONS_MODEL_H
 
 #include "auth/auth.h"
-#include "rpc/actor.h"
+#include "rpc/access/actor.h"
 
 enum console_role { CONSOLE_VIEWER, CONSOLE_OPERATOR };
 const char *console_role_name(enum console_role role);

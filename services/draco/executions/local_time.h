@@ -2,7 +2,7 @@
 #ifndef DRACO_EXECUTIONS_LOCAL_TIME_H
 #define DRACO_EXECUTIONS_LOCAL_TIME_H
 
-#include "runtime/when.h"
+#include "runtime/cron.h"
 #include "zones/zone.h"
 
 /* As when_next_ms, for the five fields. A schedule for all hours follows the clock as it is.

@@ -11,7 +11,7 @@
 #define DRACO_EXECUTIONS_SCHEDULES_H
 
 #include "draco/executions/edit.h"
-#include "runtime/when.h"
+#include "runtime/cron.h"
 
 enum {
     DRACO_SCHEDULES_MAX = 10000,

@@ -5,8 +5,8 @@
 #include "draco/identity/setup.h"
 #include "os/future.h"
 #include "os/os.h"
-#include "rpc/access.h"
-#include "runtime/cluster_service.h"
+#include "rpc/access/access.h"
+#include "runtime/cluster/service.h"
 #include "runtime/runtime.h"
 
 enum { LOOK_MS = 1000, LOOK_WITHOUT_KEY_MS = 50, PATIENCE_MS = 5000 };

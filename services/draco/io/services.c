@@ -9,7 +9,7 @@
 #include "base/json_lex.h"
 #include "draco/identity/identity.h"
 #include "fetch/fetch.h"
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 #include "runtime/runtime.h"
 
 enum { SERVICES_MAX = 256, TARGET_SIZE = 160, JSON_BYTES_MAX = 256 * 1024, JSON_DEPTH_IN_JOB = 4 };

@@ -9,7 +9,7 @@
 #include "draco/node/node.h"
 #include "draco/rest/internal.h"
 #include "draco/rest/objects.h"
-#include "http/connect.h"
+#include "http/protocols/connect.h"
 
 static bool is_authority(const char *text)
 {

@@ -6,7 +6,7 @@
 #include "base/view.h"
 #include "draco/catalog/values.h"
 #include "draco/identity/setup.h"
-#include "rpc/access.h"
+#include "rpc/access/access.h"
 #include "runtime/origin.h"
 
 enum {

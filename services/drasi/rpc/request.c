@@ -1,6 +1,6 @@
 #include "drasi/rpc/request.h"
 
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 
 static void unref(struct drs_request *r)
 {

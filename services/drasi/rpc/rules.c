@@ -3,7 +3,7 @@
 #include "drasi/connectors/connector.h"
 #include "drasi/connectors/sources/feed.h"
 #include "drasi/rpc/request.h"
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 
 struct walk {
     struct drs_request *r;

@@ -12,7 +12,7 @@
 
 #include "base/hex.h"
 #include "drasi/rpc/request.h"
-#include "http/connect.h"
+#include "http/protocols/connect.h"
 
 enum {
     BATCH_EVENTS = 256,

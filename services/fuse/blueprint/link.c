@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "fuse/control_plane/convert.h"
+#include "fuse/control_plane/convert/convert.h"
 #include "fuse/control_plane/invalid.h"
 #include "store.h"
 #include "platform/blueprint.h"

@@ -10,7 +10,7 @@
 #include "fuse/control_plane/record.h"
 #include "platform/blueprint.h"
 #include "proto/new.h"
-#include "rpc/actor.h"
+#include "rpc/access/actor.h"
 
 /* One transaction holds the route, its new version, and the deletions of old versions. */
 enum { PAGE = 1000, PRUNE_MAX = 100, OPS_MAX = PRUNE_MAX + 2 };

@@ -8,9 +8,9 @@
 #include "base/backoff.h"
 #include "base/list.h"
 #include "base/prng.h"
-#include "bypass.h"
+#include "checks/bypass.h"
 #include "record.h"
-#include "shadow.h"
+#include "checks/shadow.h"
 
 CONFIG_TABLE(fuse_controller_keys, fuse_controller_config, FUSE_CONTROLLER_KEYS);
 

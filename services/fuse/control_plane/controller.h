@@ -21,7 +21,7 @@
 #include "config/keys.h"
 #include "model.h"
 #include "store.h"
-#include "validate.h"
+#include "checks/validate.h"
 
 struct fuse_controller;
 

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "fuse/control_plane/ambiguous.h"
+#include "fuse/control_plane/checks/ambiguous.h"
 #include "fuse/control_plane/decide.h"
 #include "fuse/control_plane/dots.h"
 #include "fuse/control_plane/match.h"

@@ -1,4 +1,4 @@
-#include "fuse/control_plane/convert_parts.h"
+#include "fuse/control_plane/convert/parts.h"
 
 /* protobuf-c's fields are not const; nobody writes through them. */
 static char *text_of(const char *text)

@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "fuse/control_plane/validate.h"
+#include "fuse/control_plane/checks/validate.h"
 
 bool fuse_reach_needs_lookup(const char *host)
 {

@@ -8,7 +8,7 @@
 #include "base/host_port.h"
 #include "fuse/control_plane/dots.h"
 #include "fuse/control_plane/reach.h"
-#include "fuse/control_plane/validate.h"
+#include "fuse/control_plane/checks/validate.h"
 #include "fuse/haproxy/auth.h"
 #include "fuse/haproxy/backend.h"
 #include "fuse/haproxy/deadline.h"

@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "fuse/control_plane/ambiguous.h"
+#include "fuse/control_plane/checks/ambiguous.h"
 #include "fuse/haproxy/deadline.h"
 #include "fuse/haproxy/files.h"
 #include "fuse/haproxy/filters.h"

@@ -6,7 +6,7 @@
 #include <chassis/arena.h>
 
 #include "base/array.h"
-#include "fuse/control_plane/ambiguous.h"
+#include "fuse/control_plane/checks/ambiguous.h"
 #include "fuse/control_plane/filters.h"
 
 /* Templates with literals in different segments multiply the nodes. A host whose tree would have more

@@ -10,7 +10,7 @@
 #include <chassis/message.h>
 
 #include "base/assert.h"
-#include "fuse/control_plane/convert.h"
+#include "fuse/control_plane/convert/convert.h"
 #include "fuse/xds/state.h"
 
 struct quarantine {

@@ -7,7 +7,7 @@
 #include "envoy/service/listener/v3/lds.chassis.h"
 #include "envoy/service/route/v3/rds.chassis.h"
 #include "envoy/service/secret/v3/sds.chassis.h"
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 
 static const struct {
     const struct chassis_method *method;

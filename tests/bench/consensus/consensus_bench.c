@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "consensus/options.h"
-#include "consensus/transport_tcp.h"
+#include "consensus/peers/transport_tcp.h"
 #include "loop/loop.h"
 #include "http/http.h"
 #include "rpc/server.h"

@@ -1,4 +1,4 @@
-// An OIDC issuer (oauth2-mock-server) and jose, for tests/e2e/draco_identity.py.
+// An OIDC issuer (oauth2-mock-server) and jose, for tests/e2e/draco/draco_identity.py.
 // It prints its URL. Then each line of input is [command, argument], and is answered by a line of JSON.
 import { createPublicKey, verify } from 'node:crypto';
 import { createInterface } from 'node:readline';

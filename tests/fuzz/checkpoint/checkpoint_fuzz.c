@@ -5,7 +5,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/hash.h"
-#include "consensus/checkpoint.h"
+#include "consensus/checkpoint/checkpoint.h"
 #include "testing/sim.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

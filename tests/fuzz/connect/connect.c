@@ -7,7 +7,7 @@
 
 #include "base/assert.h"
 #include "base/base64.h"
-#include "http/connect.h"
+#include "http/protocols/connect.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -4,9 +4,9 @@
 
 #include "base/hash.h"
 #include "consensus/envelope.h"
-#include "consensus/frame.h"
-#include "consensus/hello.h"
-#include "consensus/member_table.h"
+#include "consensus/peers/frame.h"
+#include "consensus/peers/hello.h"
+#include "consensus/members/table.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "fuse/control_plane/convert.h"
+#include "fuse/control_plane/convert/convert.h"
 #include "fuse/control_plane/regex.h"
 
 /* Nothing that was accepted can leave the line or the quotes it is written into. */

@@ -4,7 +4,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "http/gzip.h"
+#include "http/protocols/gzip.h"
 #include "http/http2/http2.h"
 #include "../../lib/adopt.h"
 #include "net/first_bytes.h"

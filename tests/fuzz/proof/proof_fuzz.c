@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "consensus/proof.h"
+#include "consensus/recovery/proof.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

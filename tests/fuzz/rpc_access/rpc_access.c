@@ -11,7 +11,7 @@
 
 #include "base/assert.h"
 #include "metrics/trace.h"
-#include "rpc/access.h"
+#include "rpc/access/access.h"
 #include "rpc/grpc_env.h"
 #include "rpc/transport.h"
 

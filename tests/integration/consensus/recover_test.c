@@ -1,7 +1,7 @@
 /* A recovery that fails at any step leaves the old state or the new one. */
 #include "rig.h"
 
-#include "consensus/recover.h"
+#include "consensus/recovery/recover.h"
 
 static uint8_t old_cluster[16];
 static unsigned n_old, n_new;

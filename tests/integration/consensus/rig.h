@@ -9,7 +9,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "consensus/options.h"
-#include "consensus/transport_grpc.h"
+#include "consensus/peers/transport_grpc.h"
 #include "lib/serve.h"
 #include "lib/system.h"
 #include "os/future.h"

@@ -1,8 +1,8 @@
 /* A later release adds a table: the build of version 4 has one more than that of version 3. */
 #include "rig.h"
 
-#include "consensus/checkpoint.h"
-#include "consensus/restore.h"
+#include "consensus/checkpoint/checkpoint.h"
+#include "consensus/recovery/restore.h"
 
 static const uint32_t versions[] = {1, 4};
 

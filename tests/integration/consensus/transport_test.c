@@ -4,7 +4,7 @@
 #include <semaphore.h>
 #include <stdatomic.h>
 
-#include "consensus/transport_tcp.h"
+#include "consensus/peers/transport_tcp.h"
 #include "net/resolver.h"
 #include "loop/loop.h"
 #include "os/future.h"

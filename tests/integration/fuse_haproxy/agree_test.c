@@ -4,7 +4,7 @@
 #include <signal.h>
 #include <sys/wait.h>
 
-#include "fuse/control_plane/ambiguous.h"
+#include "fuse/control_plane/checks/ambiguous.h"
 #include "fuse/haproxy/render.h"
 #include "random.h"
 #include "unit/fuse_haproxy/nasty.h"

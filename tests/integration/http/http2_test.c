@@ -1,7 +1,7 @@
 /* What only HTTP/2 can get wrong. The tests of rpc run against this server, too. */
 #include "http2_rig.h"
 
-#include "http/gzip.h"
+#include "http/protocols/gzip.h"
 #include "rpc/load.h"
 
 /* ---- as over HTTP/1.1 ---- */

@@ -1,6 +1,6 @@
 /* The promised times of a failover, in virtual time and with the default timers. A writer at a
  * follower writes without a break, and its longest wait is the pause. */
-#include "consensus/frame.h"
+#include "consensus/peers/frame.h"
 #include "consensus/observer.h"
 #include "internal.h"
 #include "log/observer.h"

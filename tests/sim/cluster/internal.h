@@ -8,7 +8,7 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "cluster.h"
-#include "consensus/change.h"
+#include "consensus/members/change.h"
 
 #define SIM_SECRET "simulated"
 enum { SIM_OPERATORS = 2, SIM_DIALS_MAX = 2 * CHASSIS_CONSENSUS_NODES_MAX };

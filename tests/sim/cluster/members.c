@@ -3,9 +3,9 @@
  * One operator adds and promotes. The other one removes and moves, so that two such changes never
  * meet. Each repeats a request until its outcome is certain, so the members at the end are known. */
 #include "auth/auth.h"
-#include "consensus/checkpoint.h"
-#include "consensus/enter.h"
-#include "consensus/frame.h"
+#include "consensus/checkpoint/checkpoint.h"
+#include "consensus/members/join.h"
+#include "consensus/peers/frame.h"
 #include "internal.h"
 
 enum { RAFT_CHANGE_ENTRY = 3 };

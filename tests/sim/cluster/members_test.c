@@ -1,5 +1,5 @@
 /* Changes of members, one scene at a time, in virtual time. */
-#include "consensus/frame.h"
+#include "consensus/peers/frame.h"
 #include "internal.h"
 #include "test.h"
 

@@ -1,4 +1,4 @@
-/* The cache in memory. tests/e2e/cache.py has Redis. */
+/* The cache in memory. tests/e2e/sql/cache.py has Redis. */
 #include "test.h"
 
 #include <pthread.h>

@@ -2,8 +2,8 @@
 
 #include "base/hash.h"
 #include "consensus/envelope.h"
-#include "consensus/frame.h"
-#include "consensus/hello.h"
+#include "consensus/peers/frame.h"
+#include "consensus/peers/hello.h"
 #include "consensus/version.h"
 
 struct seen {

@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
-#include "consensus/checkpoint.h"
+#include "consensus/checkpoint/checkpoint.h"
 #include "consensus/dedupe.h"
 #include "consensus/identity.h"
 #include "consensus/node.h"

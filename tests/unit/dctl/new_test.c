@@ -4,8 +4,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "new.h"
-#include "stamp.h"
+#include "project/new.h"
+#include "project/stamp.h"
 
 #define ENTRY(indent, end)                                                                         \
     indent "- name: b" end indent "  command: build/b" end indent "  ports: auto" end

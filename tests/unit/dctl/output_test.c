@@ -1,8 +1,8 @@
 /* Results as table, JSON and YAML; JSON read back; values as people write them. */
 #include "run.h"
 
-#include "output.h"
-#include "value.h"
+#include "cli/output.h"
+#include "cli/value.h"
 
 static struct dctl d;
 

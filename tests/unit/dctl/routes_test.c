@@ -1,7 +1,7 @@
 /* Routes as files say them: read, printed so that they read back as the same, compared. */
 #include "run.h"
 
-#include "routes.h"
+#include "fuse/routes.h"
 #include "lib/messages.h"
 
 static struct dctl d;

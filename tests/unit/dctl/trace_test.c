@@ -1,7 +1,7 @@
 /* The tree of `dctl trace`, from spans that no healthy process would send. */
 #include "test.h"
 
-#include "trace.h"
+#include "status/trace.h"
 
 static struct dctl d;
 static struct dctl_part parts[2];

@@ -3,7 +3,7 @@
 
 #include <malloc.h>
 
-#include "fuse/control_plane/convert.h"
+#include "fuse/control_plane/convert/convert.h"
 #include "fuse/control_plane/model.h"
 
 #include "fixture.h"

@@ -2,7 +2,7 @@
 #include "test.h"
 
 #include "core/control_plane/networking/v1/networking.chassis.h"
-#include "fuse/control_plane/bypass.h"
+#include "fuse/control_plane/checks/bypass.h"
 #include "fuse/control_plane/decide.h"
 #include "fuse/control_plane/invalid.h"
 

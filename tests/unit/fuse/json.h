@@ -2,7 +2,7 @@
 #ifndef TESTS_UNIT_FUSE_JSON_H
 #define TESTS_UNIT_FUSE_JSON_H
 
-#include "fuse/control_plane/convert.h"
+#include "fuse/control_plane/convert/convert.h"
 #include "proto/message.h"
 #include "test.h"
 

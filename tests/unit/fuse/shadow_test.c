@@ -3,7 +3,7 @@
 
 #include "fuse/control_plane/match.h"
 #include "fuse/control_plane/order.h"
-#include "fuse/control_plane/shadow.h"
+#include "fuse/control_plane/checks/shadow.h"
 
 #include "json.h"
 #include "random.h"

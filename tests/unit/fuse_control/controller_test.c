@@ -1,6 +1,6 @@
 /* Changing routes: what is written, what is refused, and who wins when two write at once. */
 #include "fuse/control_plane/controller.h"
-#include "fuse/control_plane/convert.h"
+#include "fuse/control_plane/convert/convert.h"
 #include "fuse/control_plane/record.h"
 #include "memory_store.h"
 #include "testing/sim.h"

@@ -1,6 +1,6 @@
 /* What a user sees as the difference of two routes. */
 #include "draft/routing/v1/routing.pb-c.h"
-#include "fuse/control_plane/diff.h"
+#include "fuse/control_plane/rpc/diff.h"
 #include "test.h"
 #include "lib/messages.h"
 

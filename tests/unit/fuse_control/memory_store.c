@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "fuse/control_plane/convert.h"
+#include "fuse/control_plane/convert/convert.h"
 
 /* One answer, or one event of the watch, on its way. */
 struct pending {

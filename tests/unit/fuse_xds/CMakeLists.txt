@@ -9,6 +9,6 @@ if(TARGET test_re2)
 elseif(NOT DRAFT_FUZZ AND NOT CMAKE_CROSSCOMPILING)
     chassis_missing_test(NAME fuse-xds-dots KIND unit NEEDS "g++ and RE2")
 endif()
-# For tests/e2e/fuse_resources.py.
+# For tests/e2e/fuse/fuse_resources.py.
 add_executable(fuse_xds_dump dump.c)
 target_link_libraries(fuse_xds_dump PRIVATE draft_options fuse_xds_world)

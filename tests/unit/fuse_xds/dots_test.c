@@ -1,5 +1,5 @@
 /* Envoy's routes refuse the paths that Fuse's own matcher refuses. RE2 judges the expressions. */
-#include "fuse/control_plane/ambiguous.h"
+#include "fuse/control_plane/checks/ambiguous.h"
 #include "fuse/control_plane/dots.h"
 #include "world.h"
 

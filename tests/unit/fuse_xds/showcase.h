@@ -1,5 +1,5 @@
 /* A world with a route of every kind: what is kept as golden files, and what foreign clients are given
- * by tests/e2e/fuse_resources.py, which says what each route does.
+ * by tests/e2e/fuse/fuse_resources.py, which says what each route does.
  */
 #ifndef TESTS_FUSE_XDS_SHOWCASE_H
 #define TESTS_FUSE_XDS_SHOWCASE_H

@@ -1,4 +1,4 @@
-/* The kit's Catalyst treats groups and rules as the real one does in tests/e2e/catalyst_members.py. */
+/* The kit's Catalyst treats groups and rules as the real one does in tests/e2e/catalyst/catalyst_members.py. */
 #include <chassis/test.h>
 
 #include "shipping.h"

@@ -1,7 +1,7 @@
 #include "test.h"
 
-#include "rpc/access.h"
-#include "rpc/nonces.h"
+#include "rpc/access/access.h"
+#include "rpc/access/nonces.h"
 #include "rpc/recent.h"
 #include "rpc/client/retry.h"
 

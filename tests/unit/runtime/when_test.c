@@ -4,7 +4,7 @@
 #include <time.h>
 
 #include "base/prng.h"
-#include "runtime/when.h"
+#include "runtime/cron.h"
 
 static const char *next(const char *text, const char *after)
 {

@@ -12,7 +12,7 @@
 #include "base/hash.h"
 #include "drasi/connectors/sources/debezium.h"
 #include "os/future.h"
-#include "rpc/guard.h"
+#include "rpc/access/guard.h"
 #include "runtime/runtime.h"
 
 #define DATA(name) CORE__MESSAGE_BROKER__ACTORS__V1__CLOUD_EVENT__DATA_##name

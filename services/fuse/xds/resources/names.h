@@ -7,7 +7,7 @@
 #include <chassis/arena.h>
 
 #include "fuse/control_plane/model.h"
-#include "fuse/control_plane/validate.h"
+#include "fuse/control_plane/checks/validate.h"
 
 enum fuse_cluster_kind {
     FUSE_CLUSTER_OF_SERVICE,

@@ -2,7 +2,7 @@
  * arena and appended at once, so memory use stays at the size of the result. */
 #include "base/view.h"
 #include "envoy/config/route/v3/route.pb-c.h"
-#include "fuse/control_plane/ambiguous.h"
+#include "fuse/control_plane/checks/ambiguous.h"
 #include "fuse/control_plane/contract.h"
 #include "fuse/control_plane/dots.h"
 #include "fuse/xds/resources/filters.h"

@@ -4,7 +4,7 @@
 
 #include "base/host_port.h"
 #include "envoy/extensions/transport_sockets/tls/v3/tls.pb-c.h"
-#include "fuse/control_plane/validate.h"
+#include "fuse/control_plane/checks/validate.h"
 
 static const char *const protocols[] = {"h2", "http/1.1"};
 static const char provider[] = "draft"; /* in the bootstrap file of a gRPC client */

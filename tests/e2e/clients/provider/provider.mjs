@@ -1,4 +1,4 @@
-// An OpenID provider (oidc-provider) on HTTPS, for tests/e2e/tokens.py:  provider.mjs CERTIFICATE KEY
+// An OpenID provider (oidc-provider) on HTTPS, for tests/e2e/access/tokens.py:  provider.mjs CERTIFICATE KEY
 // It prints its URL. Then each line of input is [command, argument], and is answered by a line of JSON.
 // The client "shop" gets access tokens from /token. A resource api://NAME/ALG has the audience
 // api://NAME and is signed with ALG.

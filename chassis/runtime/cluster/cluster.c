@@ -1,0 +1,588 @@
+/* The consensus node of a replicated service: its threads, its directory, its start and its
+ * hand-over. */
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/hex.h"
+#include "base/host_port.h"
+#include "base/prng.h"
+#include "consensus/observer.h"
+#include "consensus/recovery/restore.h"
+#include "consensus/space.h"
+#include "consensus/peers/transport_tcp.h"
+#include "os/files.h"
+#include "os/future.h"
+#include "rpc/client/failover.h"
+#include "runtime/size_defaults.h"
+#include "runtime/internal.h"
+#include "runtime/cluster/lost_member.h"
+
+enum {
+    HAND_OVER_MS = 2000,
+    LAST_CHECKPOINT_MS = 5000,
+    STORE_SMALL_MEMORY = 12 << 20,
+    STORE_32_BITS = 192 << 20, /* gives the largest possible map, 1 GiB */
+};
+
+struct runtime_cluster {
+    struct chassis *c;
+    struct chassis_executor *writer, *preparer, *apply;
+    struct chassis_consensus *node;
+    struct chassis_transport *transport;
+    char member[600], directory[512], secret_file[600], owner[64];
+    const char *members[CHASSIS_CONSENSUS_NODES_MAX];
+};
+
+/* After the node, and the server that serves the transport, are gone. */
+static void cluster_free(struct runtime_cluster *k)
+{
+    chassis_transport_tcp_free(k->transport);
+    chassis_os_thread_stop(k->apply);
+    chassis_os_thread_stop(k->writer);
+    chassis_os_thread_stop(k->preparer);
+    chassis_secret_wipe(&k->c->cluster_secret);
+    k->c->cluster = NULL;
+    free(k);
+}
+
+static int start_threads(struct runtime_cluster *k, struct chassis_error *err)
+{
+    int rc = chassis_os_thread_start_low_latency("journal", &k->writer);
+    rc = rc == 0 ? chassis_os_thread_start("prepare", &k->preparer) : rc;
+    rc = rc == 0 ? chassis_os_thread_start("apply", &k->apply) : rc;
+    return rc == 0 ? 0 : chassis_error_code(err, rc, "start the threads of consensus");
+}
+
+void cluster_secret_path(const struct chassis_settings *s, char *out, size_t size)
+{
+    if (s->raft_secret_file != NULL && s->raft_secret_file[0] != '\0') {
+        snprintf(out, size, "%s", s->raft_secret_file);
+    } else {
+        snprintf(out, size, "%s/cluster-secret", s->data_directory);
+    }
+}
+
+/* The secret proves membership of the cluster. A single or bootstrapping node creates it. The other
+ * nodes need a copy of the file, or get one when they join. */
+static int open_secret(struct runtime_cluster *k, struct chassis_error *err)
+{
+    const struct chassis_settings *s = &k->c->settings;
+    cluster_secret_path(s, k->secret_file, sizeof k->secret_file);
+    bool create = (s->raft_bootstrap || s->raft_members.n <= 1) && !settings_members_changed(s);
+    int rc = chassis_auth_secret_open(k->secret_file, create, &k->c->cluster_secret, err);
+    if (rc != 0) {
+        chassis_error_wrap(err, "raft.secret_file must name the cluster's secret");
+    }
+    return rc;
+}
+
+static const char *node_name(const struct chassis_settings *s)
+{
+    return s->node_id != NULL ? s->node_id : s->name;
+}
+
+static int list_members(struct runtime_cluster *k, unsigned *ret_n, struct chassis_error *err)
+{
+    const struct chassis_settings *s = &k->c->settings;
+    if (s->raft_members.n > CHASSIS_CONSENSUS_NODES_MAX) {
+        return chassis_error_set(err, CHASSIS_CONFIG, "raft.members: %zu nodes, at most %d",
+                                 s->raft_members.n, CHASSIS_CONSENSUS_NODES_MAX);
+    }
+    if (s->raft_members.n == 0) {
+        int64_t port = s->raft_port != 0 ? s->raft_port : s->bind_port;
+        snprintf(k->member, sizeof k->member, "%s@%s:%lld", node_name(s), s->raft_host,
+                 (long long)port);
+        k->members[0] = k->member;
+        *ret_n = 1;
+        return 0;
+    }
+    for (size_t i = 0; i < s->raft_members.n; i++) {
+        k->members[i] = s->raft_members.items[i];
+    }
+    *ret_n = (unsigned)s->raft_members.n;
+    return 0;
+}
+
+/* A small disk must hold the store, two checkpoints of it, the log and the reserve. */
+static uint64_t store_size(struct chassis *c, const char *directory)
+{
+    static const char key[] = "raft.store_size";
+    const char *origin = runtime_origin(c->config, key, strlen(key));
+    bool profile = origin != NULL && strcmp(origin, "profile small") == 0;
+    uint64_t tenth = chassis_runtime_fit(directory).tenth;
+    uint64_t most = SIZE_MAX == UINT32_MAX ? STORE_32_BITS : UINT64_MAX;
+    if (profile && c->settings.raft_store == SETTINGS_STORE_MEMORY) {
+        most = STORE_SMALL_MEMORY;
+    }
+    if ((profile || origin == NULL) && space_small_disk(tenth)) {
+        uint64_t eighth = ((tenth * 10 / 8 >> 20) + 1) << 20;
+        most = eighth < most ? eighth : most;
+    }
+    if (c->settings.store_bytes_max <= most) {
+        return c->settings.store_bytes_max;
+    }
+    chassis_log_info(chassis_log_module("consensus"), "a limit is lowered for this small machine",
+                     chassis_f_str("key", key), chassis_f_u64("bytes", most));
+    return most;
+}
+
+static bool is_default(const struct chassis *c, const char *key)
+{
+    return runtime_origin(c->config, key, strlen(key)) == NULL;
+}
+
+static void set_sizes(struct chassis *c, struct chassis_consensus_options *o)
+{
+    const struct chassis_settings *s = &c->settings;
+    struct chassis_fit fit = chassis_runtime_fit(o->directory);
+    o->segment_bytes =
+        chassis_runtime_at_most(c, "raft.segment_size", s->segment_bytes, fit.segment);
+    o->checkpoint_bytes =
+        chassis_runtime_at_most(c, "raft.checkpoint_size", s->checkpoint_bytes, fit.tenth);
+    if (is_default(c, "raft.checkpoint_entries") && is_default(c, "raft.checkpoint_size")) {
+        o->checkpoint_entries = 0; /* checkpoints follow the size */
+    }
+    o->reserve_bytes = s->reserve_bytes;
+    o->disk_tenth_bytes = fit.tenth;
+    /* A command must fit into one segment, with its envelope. */
+    uint64_t fits = o->segment_bytes - (64 << 10);
+    o->store_bytes_max = store_size(c, o->directory);
+    uint64_t stored = space_command_most(o->store_bytes_max);
+    fits = stored < fits ? stored : fits;
+    o->command_bytes_max = fits < 2 << 20 ? (uint32_t)fits : 0;
+}
+
+static void on_removed(void *data, const char *text)
+{
+    struct chassis *c = data;
+    chassis_log_fatal(c->log, "this node ends", chassis_f_str("text", text));
+    pthread_mutex_lock(&c->mutex);
+    c->removed = true;
+    pthread_mutex_unlock(&c->mutex);
+    chassis_stop(c);
+}
+
+/* A damaged store is never served. The process ends, and the next start rebuilds the store. */
+static void on_damaged(void *data, const char *text)
+{
+    chassis_runtime_fail(data, "the store is damaged: start again to have it rebuilt");
+}
+
+static int open_node(struct runtime_cluster *k, struct chassis_error *err)
+{
+    const struct chassis_settings *s = &k->c->settings;
+    unsigned n_members = 0;
+    int rc = list_members(k, &n_members, err);
+    if (rc != 0) {
+        return rc;
+    }
+    struct chassis_transport_grpc_options transport = {
+        .tls = k->c->tls, .cluster_secret_file = k->secret_file, .loop = k->c->loop};
+    /* A lone node may get peers. Early ones must be told apart from callers, too. */
+    k->transport = chassis_transport_tcp_new(&transport, k->c->identity);
+    struct chassis_consensus_options options = {
+        .name = node_name(s),
+        .members = k->members,
+        .n_members = n_members,
+        .secret = chassis_buf_view(&k->c->cluster_secret),
+        .directory = k->directory,
+        .disk = chassis_disk_posix(),
+        .clock = chassis_clock_posix(),
+        .loop = chassis_loop(k->c),
+        .writer = k->writer,
+        .preparer = k->preparer,
+        .apply = k->apply,
+        .worker = chassis_workers(k->c),
+        .repository = s->raft_store == SETTINGS_STORE_MEMORY ? &chassis_repository_memory
+                                                             : &chassis_repository_lmdb,
+        .machine = k->c->machine,
+        .transport = k->transport,
+        .election_ms = (unsigned)s->election_ms,
+        .heartbeat_ms = (unsigned)s->heartbeat_ms,
+        .probe_ms = (unsigned)s->probe_ms,
+        .no_probes = s->probe_ms == 0,
+        .stall_ms = (unsigned)s->stall_ms,
+        .checkpoint_entries = (uint64_t)s->checkpoint_entries,
+        .idle_mark_ms = (unsigned)s->idle_mark_ms,
+        .describe = k->c->cluster_ops != NULL ? k->c->cluster_ops->describe : NULL,
+        .removed = on_removed,
+        .damaged = on_damaged,
+        .data = k->c,
+    };
+    set_sizes(k->c, &options);
+    if (k->c->streams != NULL) {
+        k->c->streams->set_options(k->c, &options);
+        return k->c->streams->open(k->c, &options, &k->node, err);
+    }
+    return chassis_consensus_open(&options, &k->node, err);
+}
+
+/* All services have the same default directory, and one would apply the other's log as its own.
+ * So an empty file "owner.NAME" marks the directory. */
+#define OWNER "owner."
+
+static int note_owner(const char *file, void *data)
+{
+    struct runtime_cluster *k = data;
+    if (strncmp(file, OWNER, strlen(OWNER)) == 0) {
+        snprintf(k->owner, sizeof k->owner, "%s", file + strlen(OWNER));
+    }
+    return 0;
+}
+
+static int check_owner(struct runtime_cluster *k, struct chassis_error *err)
+{
+    struct chassis_disk *disk = chassis_disk_posix();
+    (void)disk->ops->list(disk, k->directory, note_owner, k); /* it may not exist yet */
+    if (k->owner[0] == '\0' || strcmp(k->owner, k->c->name) == 0) {
+        return 0;
+    }
+    return chassis_error_set(err, CHASSIS_CONFIG,
+                             "'%s' holds the data of %s: give %s another service.data_directory",
+                             k->directory, k->owner, k->c->name);
+}
+
+/* Only a node that got ready has shown that the data are its own. A mark that fails or is lost is
+ * made at the next start. Users' services make none, because they may be renamed. */
+static void mark_owner(const struct runtime_cluster *k)
+{
+    char path[600];
+    snprintf(path, sizeof path, "%s/" OWNER "%s", k->directory, k->c->name);
+    int fd = k->c->platform ? open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600) : -1;
+    if (fd >= 0) {
+        close(fd);
+    }
+}
+
+/* The directory and the secret. */
+static int open_directory(struct runtime_cluster *k, struct chassis_error *err)
+{
+    struct chassis_disk *disk = chassis_disk_posix();
+    const char *data = k->c->settings.data_directory;
+    snprintf(k->directory, sizeof k->directory, "%s/consensus", data);
+    int rc = disk->ops->mkdir(disk, data);
+    return rc == 0 ? open_secret(k, err) : chassis_error_code(err, rc, "make directory '%s'", data);
+}
+
+/* A service without consensus verifies proofs with a copy of the cluster secret, if it has one. */
+static void open_copy(struct chassis *c)
+{
+    const char *file = c->settings.raft_secret_file;
+    struct chassis_error err = {0};
+    if (file != NULL && file[0] != '\0' &&
+        chassis_auth_secret_open(file, false, &c->cluster_secret, &err) != 0) {
+        chassis_log_warn(c->log, "no proofs by the cluster's secret", chassis_f_err(&err));
+    }
+}
+
+int stage_cluster(struct chassis *c, struct chassis_error *err)
+{
+    int rc = lost_member_check_data(c, err);
+    if (rc != 0) {
+        return rc;
+    }
+    if (c->machine == NULL) {
+        open_copy(c);
+        return 0;
+    }
+    struct runtime_cluster *k = chassis_base_zalloc(sizeof *k);
+    k->c = c;
+    c->cluster = k;
+    rc = open_directory(k, err);
+    rc = rc == 0 ? check_owner(k, err) : rc;
+    rc = rc == 0 ? start_threads(k, err) : rc;
+    rc = rc == 0 ? open_node(k, err) : rc;
+    if (rc != 0) {
+        cluster_free(k);
+    }
+    return rc;
+}
+
+static void on_checkpoint(int status, uint64_t index, void *future)
+{
+    chassis_future_complete(status, "", future);
+}
+
+/* With it the peers can repair whatever damage the next start finds in the journal. */
+static void write_last_checkpoint(struct chassis *c)
+{
+    pthread_mutex_lock(&c->mutex);
+    bool wanted = c->streams != NULL && c->cluster_ready && !c->stuck && !c->removed;
+    pthread_mutex_unlock(&c->mutex);
+    if (wanted) {
+        struct chassis_future *written = chassis_future_new();
+        chassis_consensus_checkpoint(c->cluster->node, on_checkpoint, written);
+        (void)chassis_future_wait_for(written, LAST_CHECKPOINT_MS, "", NULL);
+    }
+}
+
+void unstage_cluster(struct chassis *c)
+{
+    struct runtime_cluster *k = c->cluster;
+    lost_member_free(c);
+    if (k == NULL) {
+        chassis_secret_wipe(&c->cluster_secret);
+        return;
+    }
+    c->cluster_ops->founding_close(c);
+    write_last_checkpoint(c);
+    struct chassis_future *closed = chassis_future_new();
+    chassis_consensus_close(k->node, chassis_future_done, closed);
+    chassis_future_wait(closed);
+    cluster_free(k);
+}
+
+/* If the node's files are inconsistent, the process logs the reason and ends. */
+static void on_node_ready(int status, const char *text, void *data)
+{
+    struct chassis *c = data;
+    if (status != 0) {
+        chassis_log_fatal(c->log, "this node cannot take part", chassis_f_code(status),
+                          chassis_f_str("text", text));
+    } else {
+        mark_owner(c->cluster);
+    }
+    pthread_mutex_lock(&c->mutex);
+    c->cluster_ready = status == 0;
+    c->failed = c->failed || status != 0;
+    c->hopeless = status == CHASSIS_FAILED_PRECONDITION || runtime_restart_is_futile(status);
+    pthread_mutex_unlock(&c->mutex);
+    if (status != 0) {
+        chassis_stop(c);
+    }
+}
+
+/* A single node without a member list takes the address that its listener was bound to. */
+static void set_own_address(struct chassis *c)
+{
+    const struct chassis_settings *s = &c->settings;
+    char address[sizeof c->rpc_address];
+    bool far = strncmp(s->bind_address, "127.", 4) != 0 && strcmp(s->bind_address, "::1") != 0 &&
+               strcmp(s->bind_address, "localhost") != 0 &&
+               strcmp(s->bind_address, "0.0.0.0") != 0 && strcmp(s->bind_address, "::") != 0;
+    if (s->raft_members.n != 0) {
+        return;
+    }
+    bool bound = far && strcmp(s->raft_host, "localhost") == 0;
+    if (settings_peer_listener(s)) {
+        host_port_join(bound ? c->host : s->raft_host, (unsigned)s->raft_port, address,
+                       sizeof address);
+    } else if (bound) {
+        snprintf(address, sizeof address, "%s", c->rpc_address);
+    } else {
+        host_port_join(s->raft_host, chassis_http_grpc_port(c->http), address, sizeof address);
+    }
+    chassis_consensus_set_address(c->cluster->node, address);
+}
+
+/* With a separate listener for peers, announce the address for clients. Unless configured, its host
+ * is the one that peers dial. */
+static void set_service_address(struct chassis *c)
+{
+    const struct chassis_settings *s = &c->settings;
+    struct chassis_consensus_status status;
+    char address[CHASSIS_CONSENSUS_ADDRESS_MAX + 32];
+    if (!settings_peer_listener(s)) {
+        return;
+    }
+    chassis_consensus_status(c->cluster->node, &status);
+    struct chassis_view host;
+    host_port_cut(chassis_consensus_member(&status, status.id)->address, &host);
+    if (s->internal_host != NULL) {
+        snprintf(address, sizeof address, "%s", c->rpc_address);
+    } else {
+        int64_t port = s->internal_port != 0 ? s->internal_port : chassis_http_grpc_port(c->http);
+        snprintf(address, sizeof address, "%.*s:%lld", CHASSIS_VIEW_ARG(host), (long long)port);
+    }
+    chassis_consensus_set_service_address(c->cluster->node, address);
+}
+
+struct net_peers cluster_peers(struct chassis *c)
+{
+    return c->cluster != NULL ? chassis_transport_tcp_peers(c->cluster->transport)
+                              : (struct net_peers){0};
+}
+
+int stage_cluster_start(struct chassis *c, struct chassis_error *err)
+{
+    int rc = lost_member_wait(c, err);
+    if (rc == 0 && c->cluster != NULL) {
+        set_own_address(c);
+        set_service_address(c);
+        chassis_consensus_start(c->cluster->node, on_node_ready, c);
+    }
+    return rc;
+}
+
+static void leave(void *node)
+{
+    chassis_consensus_leave(node);
+}
+
+void cluster_leave(struct chassis *c)
+{
+    if (c->cluster != NULL) {
+        chassis_os_call(chassis_loop(c), leave, c->cluster->node);
+    }
+}
+
+void cluster_expire_all(struct chassis *c)
+{
+    if (c->cluster != NULL) {
+        chassis_consensus_expire_all(c->cluster->node);
+    }
+}
+
+/* A hand-over may never end if the other nodes are gone, so the wait has a limit. */
+void cluster_hand_over(struct chassis *c)
+{
+    struct chassis_consensus_status status;
+    if (c->cluster == NULL) {
+        return;
+    }
+    chassis_consensus_status(c->cluster->node, &status);
+    if (status.role != CHASSIS_ROLE_LEADER || status.n_members == 1) {
+        return;
+    }
+    struct chassis_future *transferred = chassis_future_new();
+    chassis_consensus_transfer(c->cluster->node, 0, chassis_future_complete, transferred);
+    int rc = chassis_future_wait_for(transferred, HAND_OVER_MS, "", NULL);
+    chassis_log_info(c->log, "leadership handed over", chassis_f_code(rc));
+}
+
+bool cluster_ready(void *data)
+{
+    struct chassis *c = data;
+    struct chassis_consensus_status status;
+    pthread_mutex_lock(&c->mutex);
+    bool started = c->cluster_ready;
+    pthread_mutex_unlock(&c->mutex);
+    if (!started) {
+        return false;
+    }
+    chassis_consensus_status(c->cluster->node, &status);
+    return status.leader_id != 0 && !chassis_consensus_member(&status, status.id)->removing;
+}
+
+struct chassis_consensus *chassis_consensus(struct chassis *c)
+{
+    return c->cluster != NULL ? c->cluster->node : NULL;
+}
+
+int chassis_runtime_member_client_new(struct chassis *c, const char *address,
+                                      size_t response_bytes_max, struct chassis_client **ret_client,
+                                      struct chassis_error *err)
+{
+    struct chassis_client_options options = {.target = address,
+                                             .tls = c->tls,
+                                             .executor = chassis_loop(c),
+                                             .response_bytes_max = response_bytes_max,
+                                             .cluster_secret_file = c->cluster->secret_file,
+                                             .keepalive_ms = RPC_KEEPALIVE_SHORT_MS};
+    return chassis_client_new(&options, ret_client, err);
+}
+
+int cluster_add_services(struct chassis *c, struct chassis_error *err)
+{
+    int rc = lost_member_watch(c, err);
+    if (rc != 0 || c->cluster == NULL) {
+        return rc;
+    }
+    rc = chassis_server_add(c->server, chassis_transport_tcp_service(c->cluster->transport), err);
+    return rc != 0 ? rc : c->cluster_ops->founding_open(c, err);
+}
+
+/* --- restoring --------------------------------------------------------------------------------- */
+
+/* Parses 32 hexadecimal digits. Without `text` the origin is random. */
+static int read_origin(const char *text, uint8_t out[IDENTITY_ORIGIN_LEN],
+                       struct chassis_error *err)
+{
+    if (text == NULL) {
+        chassis_base_random_bytes(out, IDENTITY_ORIGIN_LEN);
+        out[0] |= 1; /* not zero */
+        return 0;
+    }
+    return strlen(text) == 2 * IDENTITY_ORIGIN_LEN &&
+                   hex_decode(text, IDENTITY_ORIGIN_LEN, HEX_LOWER_CASE, out)
+               ? 0
+               : chassis_error_set(err, CHASSIS_CONFIG,
+                                   "--restore-id '%s' is not the 32 digits that the first node "
+                                   "printed",
+                                   text);
+}
+
+static void print_id(const char *label, const uint8_t id[16])
+{
+    char digits[33];
+    hex_encode(id, 16, digits);
+    printf("%s%s\n", label, digits);
+}
+
+/* Root restores, and the service's user must be able to start. */
+static int give_to_owner(const char *data, struct chassis_error *err)
+{
+    int rc = chassis_os_give_to_owner(data, "consensus");
+    rc = rc == 0 ? chassis_os_give_to_owner(data, "cluster-secret") : rc;
+    return rc == 0 ? 0 : chassis_error_code(err, rc, "give the files to the owner of '%s'", data);
+}
+
+static int restore(struct runtime_cluster *k, const char *file, const char *origin,
+                   struct chassis_buf *notes, struct chassis_error *err)
+{
+    struct chassis_consensus_restored restored;
+    struct chassis_consensus_restore o = {
+        .file = file,
+        .name = node_name(&k->c->settings),
+        .members = k->members,
+        .directory = k->directory,
+        .disk = chassis_disk_posix(),
+        .machine = k->c->machine,
+        .repository = k->c->settings.raft_store == SETTINGS_STORE_MEMORY
+                          ? &chassis_repository_memory
+                          : &chassis_repository_lmdb,
+        .notes = notes,
+    };
+    int rc = read_origin(origin, o.origin, err);
+    rc = rc == 0 ? list_members(k, &o.n_members, err) : rc;
+    rc = rc == 0 ? open_directory(k, err) : rc;
+    o.store_bytes_max = store_size(k->c, k->directory);
+    o.secret = chassis_buf_view(&k->c->cluster_secret);
+    rc = rc == 0 ? chassis_consensus_restore(&o, &restored, err) : rc;
+    int given = give_to_owner(k->c->settings.data_directory, rc == 0 ? err : NULL);
+    rc = rc == 0 ? given : rc;
+    if (rc != 0) {
+        return rc;
+    }
+    printf("restored: node '%s' in '%s' up to log index %llu\n", o.name, k->directory,
+           (unsigned long long)restored.index);
+    print_id("cluster: ", restored.cluster_id);
+    if (o.n_members > 1 && origin == NULL) {
+        printf("on every other node, before its first start:\n");
+        print_id("    --restore FILE --restore-id ", o.origin);
+    }
+    return 0;
+}
+
+int chassis_runtime_restore(struct chassis *c, const char *file, const char *id)
+{
+    struct chassis_error err = {0};
+    CHASSIS_ASSERT(c->machine != NULL);
+    int result = runtime_load(c);
+    if (result < 0) {
+        struct runtime_cluster *k = chassis_base_zalloc(sizeof *k);
+        k->c = c;
+        struct chassis_buf notes = {0};
+        int rc = restore(k, file, id, &notes, &err);
+        fputs(rc == 0 && notes.len != 0 ? (const char *)notes.data : "", stdout);
+        chassis_buf_fini(&notes);
+        if (rc != 0) {
+            fprintf(stderr, "%s: not restored: %s\n", c->name, chassis_error_text(&err));
+        }
+        result = rc == 0 ? 0 : rc == CHASSIS_CONFIG ? 2 : 1;
+        cluster_free(k);
+    }
+    runtime_free(c);
+    return result;
+}

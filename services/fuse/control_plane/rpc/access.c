@@ -1,0 +1,164 @@
+/* The access rules for routes, which are named by their host. */
+#include "access.h"
+
+#include "base/view.h"
+#include "../convert/convert.h"
+#include "../record.h"
+
+#define NETWORKING "/core.control_plane.networking.v1.NetworkingService/"
+#define ROUTES     "/draft.routing.v1.RoutingService/"
+
+/* Any other method of class service needs the right `call` on Fuse. */
+static const char *const methods[] = {
+    NETWORKING "AddRoute",
+    NETWORKING "ListRoutes",
+    NETWORKING "DeleteRoute",
+    ROUTES "GetRoute",
+    ROUTES "Watch",
+    ROUTES "History",
+    ROUTES "Diff",
+    ROUTES "Rollback",
+    ROUTES "Explain",
+    ROUTES "Validate",
+    ROUTES "ListProxies",
+    ROUTES "GetProxy",
+    ROUTES "AwaitWithdrawn",
+    NULL,
+};
+
+void fuse_access_start(struct chassis_server *server)
+{
+    access_guard_set_methods(server, methods, 1 << ACCESS_READ_ROUTES | 1 << ACCESS_WRITE_ROUTES);
+}
+
+static struct access_need need_of(enum access_right right, const char *host)
+{
+    return (struct access_need){right, .name = chassis_view_str(host[0] != '\0' ? host : "*")};
+}
+
+static bool require(struct chassis_call *call, const struct access_need *need)
+{
+    struct chassis_error err;
+    if (access_check(call, need, &err) == 0) {
+        return true;
+    }
+    chassis_call_fail_error(call, &err);
+    return false;
+}
+
+bool fuse_may_read(struct chassis_call *call, const char *host)
+{
+    struct access_need need = need_of(ACCESS_READ_ROUTES, host);
+    need.others = 1 << ACCESS_WRITE_ROUTES;
+    return require(call, &need);
+}
+
+bool fuse_may_write(struct chassis_call *call, const char *host)
+{
+    const struct access_need need = need_of(ACCESS_WRITE_ROUTES, host);
+    return require(call, &need);
+}
+
+bool fuse_may_list(struct chassis_call *call)
+{
+    struct chassis_error err;
+    if (access_begin_filter(call, ACCESS_READ_ROUTES, &err) == 0) {
+        return true;
+    }
+    chassis_call_fail_error(call, &err);
+    return false;
+}
+
+bool fuse_may_use_version(struct chassis_call *call, const struct fuse_stored_version *version,
+                          bool (*may)(struct chassis_call *call, const char *host))
+{
+    ROUTING(RouteVersion) * m;
+    if (!access_is_on(call)) {
+        return true;
+    }
+    bool has_host = draft__routing__v1__route_version__decode(
+                        version->encoded, chassis_call_answer_arena(call), &m, NULL) == 0 &&
+                    m->route != NULL && m->route->match != NULL;
+    return may(call, has_host ? m->route->match->host : "*");
+}
+
+static bool is_own_service(struct chassis_call *call, const char *service)
+{
+    const struct chassis_view kind = chassis_view_str("service:");
+    const struct access_caller caller = access_caller_of(call);
+    bool own = false;
+    for (size_t i = 0; i < caller.n && !own; i++) {
+        struct chassis_view name = caller.names[i];
+        own = chassis_view_starts_with(name, kind) &&
+              chassis_view_is(chassis_view(name.data + kind.len, name.len - kind.len), service);
+    }
+    return own;
+}
+
+bool fuse_may_expose(struct chassis_call *call, const struct fuse_route *route)
+{
+    const struct fuse_target *target;
+    bool may = true;
+    for (unsigned i = 0;
+         may && access_is_on(call) && (target = fuse_route_destination(route, i)) != NULL; i++) {
+        const struct access_need need = {ACCESS_FIND_SERVICES,
+                                         .name = chassis_view_str(target->service),
+                                         .others = 1 << ACCESS_REGISTER_SERVICES};
+        may = need.name.len == 0 || is_own_service(call, target->service) || require(call, &need);
+    }
+    return may;
+}
+
+bool fuse_may_restore(struct chassis_call *call, const struct fuse_stored_version *version)
+{
+    struct fuse_record record;
+    struct chassis_error err = {0}; /* the controller refuses a version that cannot be used */
+    struct fuse_problems problems = {0};
+    if (!fuse_may_use_version(call, version, fuse_may_write)) {
+        return false;
+    }
+    const struct fuse_route *route = fuse_record_decode(version->encoded, &record, &err) == 0
+                                         ? fuse_route_of_bytes(record.route, &problems)
+                                         : NULL;
+    bool may = route == NULL || fuse_may_expose(call, route);
+    fuse_route_unref(route);
+    return may;
+}
+
+bool fuse_shows(struct chassis_call *call, const struct fuse_route *route)
+{
+    const struct access_need need = need_of(ACCESS_READ_ROUTES, route->host);
+    return access_shows(call, &need, false);
+}
+
+bool fuse_writes_all(struct chassis_call *call)
+{
+    const struct access_need need = need_of(ACCESS_WRITE_ROUTES, "*");
+    return access_passes(call, &need);
+}
+
+void fuse_hide_instances(struct chassis_call *call, const struct fuse_route *route,
+                         ROUTING(TargetState) *const *targets, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        const struct fuse_target *target = fuse_route_destination(route, (unsigned)i);
+        const struct access_need need = {
+            ACCESS_FIND_SERVICES, .name = chassis_view_str(target != NULL ? target->service : "")};
+        if ((target == NULL || need.name.len != 0) && !access_passes(call, &need)) {
+            targets[i]->n_endpoints = 0;
+        }
+    }
+}
+
+void fuse_hide_auth_instances(struct chassis_call *call, const struct fuse_route *route,
+                              ROUTING(TargetState) * server)
+{
+    if (server == NULL) {
+        return;
+    }
+    const struct access_need need = {
+        ACCESS_FIND_SERVICES, .name = chassis_view_str(route->filters->auth->server.service)};
+    if (need.name.len != 0 && !access_passes(call, &need)) {
+        server->n_endpoints = 0;
+    }
+}

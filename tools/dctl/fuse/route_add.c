@@ -1,0 +1,263 @@
+/* dctl routes add, validate: from files and options to Fuse. */
+#include "cli/connect.h"
+#include "routes.h"
+
+typedef Core__ControlPlane__Networking__V1__AddRouteRequest add_request;
+typedef Core__ControlPlane__Networking__V1__AddRouteResponse add_response;
+
+static const char *name_of(const route_message *route)
+{
+    return route->name[0] != '\0' ? route->name : "(no name)";
+}
+
+/* A row for json and yaml, lines for people. */
+static void show_added(struct dctl *d, struct dctl_node *list, const add_response *res)
+{
+    bool ok = res->code == CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_RESPONSE_CODE__OK;
+    const char *name = res->name;
+    if (d->format == DCTL_TABLE) {
+        if (ok) {
+            dctl_printf(d->out, "%s  version %llu\n", name, (unsigned long long)res->version);
+        }
+        for (size_t i = 0; i < res->n_problems; i++) {
+            dctl_printf(d->err, "dctl: route '%s': %s: %s\n", name, ok ? "warning" : "error",
+                        res->problems[i]);
+        }
+        if (!ok && res->n_problems == 0) {
+            dctl_printf(d->err, "dctl: route '%s': refused\n", name);
+        }
+        return;
+    }
+    dctl_add(list, NULL, dctl_message_node(&d->arena, res));
+}
+
+static int add_one(struct dctl *d, route_message *route, bool more, struct dctl_node *list)
+{
+    struct chassis_error err = {0};
+    add_request req = CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST__INIT;
+    add_response *res;
+    req.route = route;
+    req.more_follow = more;
+    if (dctl_flag(d, "expect")) {
+        req._expected_version_case =
+            CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST___EXPECTED_VERSION_EXPECTED_VERSION;
+        req.expected_version = dctl_number(d, "expect", 0);
+    }
+    if (DCTL_WRITE(d, networking_add_route, &req, &res, &err) != 0) {
+        chassis_error_wrap(&err, "route '%s'", name_of(route));
+        return dctl_fail(d, &err);
+    }
+    res->name = res->name[0] != '\0' ? res->name : (char *)(uintptr_t)name_of(route);
+    show_added(d, list, res);
+    return res->code == CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_RESPONSE_CODE__OK
+               ? DCTL_OK
+               : DCTL_FAILED;
+}
+
+/* Validates a route at Fuse. With `diff`, also shows what would change. */
+static int try_one(struct dctl *d, route_message *route, bool diff, struct dctl_node *list)
+{
+    struct chassis_error err = {0};
+    Draft__Routing__V1__ValidateRequest req = DRAFT__ROUTING__V1__VALIDATE_REQUEST__INIT;
+    Draft__Routing__V1__GetRouteRequest get = DRAFT__ROUTING__V1__GET_ROUTE_REQUEST__INIT;
+    Draft__Routing__V1__ValidateResponse *res = NULL;
+    route_state *present = NULL;
+    struct dctl_node *changes = NULL;
+    req.route = route;
+    get.name = route->name;
+    int rc = DCTL_READ(d, routing_validate, &req, &res, &err);
+    if (rc == 0 && diff && route->name[0] != '\0') {
+        rc = DCTL_READ(d, routing_get_route, &get, &present, &err);
+        rc = rc == CHASSIS_NOT_FOUND ? 0 : rc;
+    }
+    if (rc == 0 && diff) {
+        const struct dctl_node *was = present != NULL && present->route != NULL
+                                          ? dctl_message_input(&d->arena, present->route)
+                                          : NULL;
+        changes = dctl_node_diff(d, was, dctl_message_input(&d->arena, route));
+    }
+    if (rc != 0) {
+        chassis_error_wrap(&err, "route '%s'", name_of(route));
+        return dctl_fail(d, &err);
+    }
+    bool refused = dctl_print_problems(d, name_of(route), res->problems, res->n_problems);
+    if (d->format != DCTL_TABLE) {
+        struct dctl_node *row = dctl_add(list, NULL, dctl_message_node(&d->arena, res));
+        dctl_add_text(&d->arena, row, "name", route->name);
+        dctl_add_bool(&d->arena, row, "accepted", !refused);
+        if (diff) {
+            dctl_add_bool(&d->arena, row, "new", present == NULL);
+            dctl_add(row, "changes", changes);
+        }
+    } else {
+        dctl_printf(d->out, "%s  %s%s\n", name_of(route),
+                    refused                  ? "would be refused"
+                    : !diff                  ? "valid"
+                    : present == NULL        ? "would be new"
+                    : changes->first == NULL ? "would stay as it is"
+                                             : "would change",
+                    diff && !refused ? " (dry run)" : "");
+        if (diff && changes->first != NULL) {
+            dctl_print_table(d, changes, DCTL_DIFF_COLUMNS);
+        }
+    }
+    return refused ? DCTL_FAILED : DCTL_OK;
+}
+
+static int for_each(struct dctl *d, const char *name, bool validate, struct chassis_error *err)
+{
+    struct dctl_routes routes = {0};
+    bool diff = !validate && dctl_flag(d, "dry-run");
+    int code = dctl_routes_given(d, name, &routes, err);
+    if (code != 0) {
+        return code;
+    }
+    if (!dctl_connect(d, &networking_add_route_method, err)) {
+        return err->code;
+    }
+    struct dctl_node *list = dctl_list(&d->arena);
+    for (size_t i = 0; i < routes.n; i++) {
+        int one = validate || diff ? try_one(d, routes.items[i], diff, list)
+                                   : add_one(d, routes.items[i], i + 1 < routes.n, list);
+        code = one > code ? one : code;
+        if (one == DCTL_UNAVAILABLE) {
+            break; /* the remaining routes would fail too */
+        }
+    }
+    if (d->format != DCTL_TABLE && list->first != NULL) {
+        dctl_print(d, list, NULL);
+    }
+    return code;
+}
+
+static int cmd_add(struct dctl *d, int argc, char **argv, struct chassis_error *err)
+{
+    return for_each(d, argc != 0 ? argv[0] : NULL, false, err);
+}
+
+static int cmd_validate(struct dctl *d, int argc, char **argv, struct chassis_error *err)
+{
+    return for_each(d, argc != 0 ? argv[0] : NULL, true, err);
+}
+
+/* clang-format off */
+#define ROUTE \
+    {"file", 'f', DCTL_FILE, "FILE", \
+     "Routes as YAML (several documents) or JSON instead; - = standard input.", NULL, false}, \
+    {"host", 0, DCTL_STRING, "HOST", "Only requests for it: a name, *.suffix, or * (default).", \
+     NULL, false}, \
+    {"prefix", 0, DCTL_STRING, "PATH", "Paths that begin so.", NULL, false}, \
+    {"path-prefix", 0, DCTL_STRING, "PATH", \
+     "This path and all below it, by whole segments.", NULL, false}, \
+    {"path", 0, DCTL_STRING, "PATH", "Exactly this path.", NULL, false}, \
+    {"regex", 0, DCTL_STRING, "REGEX", "Paths that match as a whole.", NULL, false}, \
+    {"grpc", 0, DCTL_STRING, "SERVICE[/METHOD]", "gRPC calls of it; sets --http2.", NULL, false}, \
+    {"method", 0, DCTL_STRING, "METHOD", "Only GET, POST, …; several: any.", NULL, true}, \
+    {"header", 'H', DCTL_STRING, "NAME[: VALUE]", "Only with this request header.", NULL, true}, \
+    {"service", 's', DCTL_STRING, "NAME[=WEIGHT]", \
+     "To the instances registered under this name; several share by weight (1).", NULL, true}, \
+    {"address", 0, DCTL_STRING, "HOST:PORT[=WEIGHT]", \
+     "To a fixed address; with https:// before it, by TLS.", NULL, true}, \
+    {"http2", 0, DCTL_FLAG, NULL, "Speak HTTP/2 to the targets (gRPC does).", NULL, false}, \
+    {"priority", 0, DCTL_STRING, "N", "Higher goes first: -1000 to 1000 (0).", NULL, false}, \
+    {"rewrite", 0, DCTL_STRING, "PATH", "Replaces the matched prefix or path.", NULL, false}, \
+    {"request-timeout", 0, DCTL_DURATION, "TIME", "Of a whole request (none).", NULL, false}, \
+    {"group", 0, DCTL_STRING, "GROUP", "Only for proxies of this node group.", NULL, true}, \
+    {"listener", 0, DCTL_STRING, "NAME", "Only on this listener.", NULL, true}, \
+    {"gateway-api", 0, DCTL_FLAG, NULL, \
+     "Rank it, and fall back to it, as the Gateway API says.", NULL, false}, \
+    {"rewrite-path", 0, DCTL_STRING, "PATH", \
+     "Replaces the whole path.", NULL, false}, \
+    {"rewrite-host", 0, DCTL_STRING, "HOST", \
+     "Replaces the header Host.", NULL, false}, \
+    {"set-header", 0, DCTL_STRING, "NAME: VALUE", \
+     "Replaces a header of the request.", NULL, true}, \
+    {"add-header", 0, DCTL_STRING, "NAME: VALUE", \
+     "Adds a header to the request.", NULL, true}, \
+    {"remove-header", 0, DCTL_STRING, "NAME", \
+     "Removes a header from the request.", NULL, true}, \
+    {"set-response-header", 0, DCTL_STRING, "NAME: VALUE", \
+     "Replaces a header of the response.", NULL, true}, \
+    {"add-response-header", 0, DCTL_STRING, "NAME: VALUE", \
+     "Adds a header to the response.", NULL, true}, \
+    {"remove-response-header", 0, DCTL_STRING, "NAME", \
+     "Removes a header from the response.", NULL, true}, \
+    {"redirect-scheme", 0, DCTL_STRING, "SCHEME", \
+     "Redirect to http or https, instead of targets.", NULL, false}, \
+    {"redirect-host", 0, DCTL_STRING, "HOST", \
+     "Redirect to this host.", NULL, false}, \
+    {"redirect-port", 0, DCTL_NUMBER, "PORT", \
+     "Redirect to this port.", NULL, false}, \
+    {"redirect-path", 0, DCTL_STRING, "PATH", \
+     "Redirect to this path.", NULL, false}, \
+    {"redirect-prefix", 0, DCTL_STRING, "PATH", \
+     "Redirect with this in the place of --path-prefix.", NULL, false}, \
+    {"redirect-status", 0, DCTL_NUMBER, "STATUS", \
+     "301, 302 (default), 303, 307 or 308.", NULL, false}, \
+    {"respond", 0, DCTL_NUMBER, "STATUS", \
+     "Answer with this status, instead of targets.", NULL, false}, \
+    {"respond-body", 0, DCTL_STRING, "TEXT", \
+     "The body of that answer.", NULL, false}, \
+    {"respond-type", 0, DCTL_STRING, "TYPE", \
+     "Its content type (text/plain).", NULL, false}, \
+    {"cors-origin", 0, DCTL_STRING, "ORIGIN", \
+     "Pages of this origin may call; * = all.", NULL, true}, \
+    {"cors-method", 0, DCTL_STRING, "METHOD", \
+     "A method that they may use.", NULL, true}, \
+    {"cors-header", 0, DCTL_STRING, "NAME", \
+     "A header that they may send.", NULL, true}, \
+    {"cors-expose", 0, DCTL_STRING, "NAME", \
+     "A header that they may read.", NULL, true}, \
+    {"cors-credentials", 0, DCTL_FLAG, NULL, \
+     "They may send cookies.", NULL, false}, \
+    {"cors-max-age", 0, DCTL_DURATION, "TIME", \
+     "How long browsers remember that (5s).", NULL, false}, \
+    {"rate-limit", 0, DCTL_STRING, "REQUESTS/TIME", \
+     "Such as 100/1s; further requests get 429.", NULL, false}, \
+    {"rate-limit-by", 0, DCTL_STRING, "KEY", \
+     "Count for each address, or for each value of header:NAME.", NULL, false}, \
+    {"auth", 0, DCTL_STRING, "NAME|HOST:PORT", \
+     "Ask it whether a request may pass; with https:// before an address, by TLS.", NULL, false}, \
+    {"auth-prefix", 0, DCTL_STRING, "PATH", \
+     "Put before the path that it gets.", NULL, false}, \
+    {"auth-send", 0, DCTL_STRING, "NAME", \
+     "A header that it gets besides Authorization.", NULL, true}, \
+    {"auth-copy", 0, DCTL_STRING, "NAME", \
+     "A header of its answer that the target gets.", NULL, true}, \
+    {"auth-2xx", 0, DCTL_FLAG, NULL, \
+     "Any status from 200 to 299 lets the request pass; not in Envoy.", NULL, false}, \
+    {"auth-cookies", 0, DCTL_FLAG, NULL, \
+     "The client gets the cookies that it sets when it lets a request pass.", NULL, false}, \
+    {"auth-grpc", 0, DCTL_FLAG, NULL, \
+     "It speaks Envoy's gRPC protocol; not in HAProxy.", NULL, false}, \
+    {"sticky", 0, DCTL_STRING, "COOKIE", \
+     "Keep a client at its instance by this cookie.", NULL, false}, \
+    {"mirror", 0, DCTL_STRING, "NAME[=PERCENT]", \
+     "Copy requests to this service; not in HAProxy.", NULL, true}, \
+    {"compress", 0, DCTL_FLAG, NULL, \
+     "Compress responses that are text.", NULL, false}
+static const struct dctl_option routes_add_options[] = {
+    ROUTE,
+    {"expect", 0, DCTL_NUMBER, "VERSION", "Only if the route is at this version; 0 = is new.",
+     NULL, false},
+    {"dry-run", 0, DCTL_FLAG, NULL,
+     "Change nothing: say what Fuse would, and what would differ.", NULL, false},
+    {0},
+};
+static const struct dctl_option routes_validate_options[] = {ROUTE, {0}};
+
+const struct dctl_command dctl_route_add_commands[] = {
+    {"routes add", "[NAME]", "Create or replace routes.",
+     "dctl routes add api --prefix /api/ --service shop=90 --service shop-next=10\n"
+     "dctl routes get api -o yaml > api.yaml; dctl routes add -f api.yaml\n"
+     "Warnings and what is wrong are told with the name of the field. Each route stands alone:\n"
+     "of a file, those that are accepted are in force.", 0, 1, routes_add_options, cmd_add},
+    {0},
+};
+
+const struct dctl_command dctl_routes_validate_commands[] = {
+    {"routes validate", "[NAME]", "What routes add would say; changes nothing.", NULL, 0, 1,
+     routes_validate_options, cmd_validate},
+    {0},
+};
+/* clang-format on */

@@ -1,0 +1,57 @@
+/* Routes as people write them: YAML or JSON files, options; and what Fuse says about them.
+ *
+ * Threads: one at a time. Ownership: results live in dctl->arena.
+ */
+#ifndef DCTL_ROUTES_H
+#define DCTL_ROUTES_H
+
+#include "core/control_plane/networking/v1/networking.chassis.h"
+#include "draft/routing/v1/routing.chassis.h"
+#include "cli/value.h"
+
+typedef Core__ControlPlane__Networking__V1__Route route_message;
+typedef Core__ControlPlane__Networking__V1__RouteMatch route_match;
+typedef Draft__Routing__V1__Problem route_problem;
+typedef Draft__Routing__V1__RouteState route_state;
+typedef Draft__Routing__V1__TargetState target_state;
+
+struct dctl_routes {
+    route_message **items;
+    size_t n;
+};
+
+/* route_file.c: every route of a file ("-" = standard input): documents of YAML, values of JSON, lists
+ * of either, {"routes": […]}. `status` is left out. The error names file, line and field. */
+int dctl_routes_read(struct dctl *d, const char *file, struct dctl_routes *ret_routes,
+                     struct chassis_error *err);
+
+/* route_options.c: what --file says, or the one route of the other options. Returns as a command. */
+int dctl_routes_given(struct dctl *d, const char *name, struct dctl_routes *ret_routes,
+                      struct chassis_error *err);
+/* Splits an argument such as 'k: v' at `at`. False if the separator is missing. */
+bool dctl_split(struct dctl *d, const char *text, char at, char **ret_left, char **ret_right);
+
+/* route_filters.c: adds the filters of the options. Returns as a command. */
+int dctl_route_filters(struct dctl *d, route_message *route);
+Google__Protobuf__Duration *dctl_route_duration(struct dctl *d, uint64_t ms);
+
+/* route_show.c */
+/* The route in file form, with Fuse's state under `status`. Listings omit the `targets`. */
+struct dctl_node *dctl_route_state_node(struct dctl *d, const route_state *state, bool targets);
+/* For tables: name, host, match ("prefix /api, GET"), targets ("echo 90, next 10") and so on. */
+struct dctl_node *dctl_route_summary(struct dctl *d, const route_message *route);
+/* Lines of each target and its endpoints. */
+/* `auth` is the authorization server; NULL = none. */
+void dctl_print_targets(struct dctl *d, const target_state *auth, target_state *const *targets,
+                        size_t n);
+/* Reads "HOST:PORT", which "http://" or "https://" may precede. False if it is none. */
+bool dctl_route_address(struct dctl *d, const char *text, Draft__Routing__V1__Target *t);
+/* Lines on standard error: "route 'a': warning: match.prefix: …". True if any is an error. */
+bool dctl_print_problems(struct dctl *d, const char *route, route_problem *const *problems,
+                         size_t n);
+/* The differences between `from` (NULL = empty) and `to`, as a list of {field, from, to}. */
+struct dctl_node *dctl_node_diff(struct dctl *d, const struct dctl_node *from,
+                                 const struct dctl_node *to);
+#define DCTL_DIFF_COLUMNS "FIELD,FROM,TO"
+
+#endif
