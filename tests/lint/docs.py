@@ -1,20 +1,24 @@
 #!/usr/bin/env python3
 """The documentation against the tree it describes.
 
-docs.py CHECK [ROOT]      links, readmes, echo or reference; 0 = nothing found
+docs.py CHECK [ROOT]      links, readmes, echo, index, c or reference; 0 = nothing found
 docs.py all [ROOT]        all but reference, which needs the programs (DRAFT_BIN)
 docs.py self              plants one mistake of every kind and expects each to be reported
-docs.py write [ROOT]      writes docs/reference from the programs (in build/release, else DRAFT_BIN)
+docs.py write [ROOT]      writes docs/reference from the headers and the programs (DRAFT_BIN, else
+                          those in build/release)
 """
 from __future__ import annotations
 
 import difflib
+import functools
 import os
 import re
 import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
+
+import c_reference
 
 SKIPPED = (".git", "build", "node_modules")
 LINK = re.compile(r"(?<!!)\[[^\]]*\]\(([^)\s]+)\)|!\[[^\]]*\]\(([^)\s]+)\)")
@@ -42,26 +46,25 @@ def pages(root: str) -> Iterator[str]:
 
 def anchors(text: str) -> set[str]:
     """The names GitHub gives to headings."""
-    found = set()
-    for heading in re.findall(r"^#+ +(.*)$", FENCE.sub("", text), re.M):
-        name = re.sub(r"[^\w\- ]", "", heading.strip().lower()).replace(" ", "-")
-        found.add(name)
-    return found
+    return set(c_reference.anchors(re.findall(r"^#+ +(.*)$", FENCE.sub("", text), re.M)))
+
+
+def relative_links(path: str) -> list[str]:
+    text = re.sub(r"`[^`\n]*`", "", FENCE.sub("", read(path)))
+    return [a or b for a, b in LINK.findall(text) if not re.match(r"[a-z]+:", a or b)]
 
 
 def check_links(root: str) -> Iterator[str]:
     """Relative links lead somewhere, also to the heading they name."""
+    headings = functools.cache(lambda target: anchors(read(target)))
     for page in pages(root):
-        text = re.sub(r"`[^`\n]*`", "", FENCE.sub("", read(os.path.join(root, page))))
-        for link in (a or b for a, b in LINK.findall(text)):
-            if re.match(r"[a-z]+:", link):
-                continue
+        for link in relative_links(os.path.join(root, page)):
             path, _, anchor = link.partition("#")
             target = os.path.normpath(os.path.join(root, os.path.dirname(page), path)) if path \
                 else os.path.join(root, page)
             if not os.path.exists(target):
                 yield f"{page}: no file for the link '{link}'"
-            elif anchor and target.endswith(".md") and anchor not in anchors(read(target)):
+            elif anchor and target.endswith(".md") and anchor not in headings(target):
                 yield f"{page}: no heading for the link '{link}'"
 
 
@@ -88,6 +91,20 @@ def check_echo(root: str) -> Iterator[str]:
     source = read(os.path.join(root, "examples/echo/main.c"))
     if source not in blocks:
         yield "README.md: no C block is the same as examples/echo/main.c"
+
+
+def check_index(root: str) -> Iterator[str]:
+    """docs/README.md lists every page. The pages of a folder with a README of its own are listed there."""
+    docs = os.path.join(root, "docs")
+    for page in pages(docs):
+        folder = os.path.dirname(page)
+        if page == os.path.join(folder, "README.md") or not os.path.exists(f"{docs}/{folder}/README.md"):
+            folder = ""
+        index = os.path.join(folder, "README.md")
+        listed = {os.path.normpath(os.path.join(folder, link.partition("#")[0]))
+                  for link in relative_links(os.path.join(docs, index))}
+        if page != index and page not in listed:
+            yield f"docs/{page}: not listed in docs/{index}"
 
 
 def program(name: str, *arguments: str) -> str:
@@ -117,18 +134,32 @@ def reference() -> dict[str, str]:
             "docs/reference/dctl.md": program("dctl", "docs")}
 
 
-def check_reference(root: str) -> Iterator[str]:
-    """docs/reference is what the programs print."""
-    for path, text in reference().items():
+def stale(root: str, made: dict[str, str]) -> Iterator[str]:
+    for path, text in made.items():
         full = os.path.join(root, path)
         kept = read(full) if os.path.exists(full) else ""
         if kept != text:
             yield f"{path} is stale: run tests/lint/docs.py write"
             yield from list(difflib.unified_diff(kept.splitlines(), text.splitlines(), "kept",
-                                                 "printed", lineterm="", n=0))[:12]
+                                                 "made", lineterm="", n=0))[:12]
 
 
-CHECKS = {"links": check_links, "readmes": check_readmes, "echo": check_echo}
+def check_reference(root: str) -> Iterator[str]:
+    """docs/reference is what the programs print."""
+    yield from stale(root, reference())
+
+
+def check_c(root: str) -> Iterator[str]:
+    """docs/reference/c is what the headers say, and has no other page."""
+    made = c_reference.reference(root)
+    yield from stale(root, made)
+    for page in pages(root):
+        if os.path.dirname(page) == c_reference.FOLDER and page not in made:
+            yield f"{page}: no header has this page: delete it"
+
+
+CHECKS = {"links": check_links, "readmes": check_readmes, "echo": check_echo, "index": check_index,
+          "c": check_c}
 
 
 def write(root: str, path: str, text: str) -> None:
@@ -138,6 +169,17 @@ def write(root: str, path: str, text: str) -> None:
         f.write(text)
 
 
+HEADER = """/* A header. */
+/* Calls chassis_b. */
+struct chassis_t *chassis_a(int n,
+                            void (*done)(void));
+static inline int chassis_b(void)
+{
+    return 0;
+}
+#define CHASSIS_B(x) \\
+    (x)
+"""
 CLEAN = {
     "README.md": "# A b!\n[x](docs/a.md#the-head-of-it) [y](https://a/b) [z](#a-b) `[n](no)`\n"
                  "```c\nint a;\n```\n",
@@ -145,13 +187,22 @@ CLEAN = {
     "examples/echo/main.c": "int a;\n",
     "examples/README.md": "", "chassis/README.md": "",
     "chassis/low/a.c": "", "chassis/low/README.md": "",
-    "chassis/include/a.h": "",
+    "chassis/include/chassis/a.h": HEADER,
+    "docs/README.md": "[a](a.md#the-head-of-it) [more](more/README.md) [C](reference/c/README.md)\n"
+                      "[first](guide/first-service.md)\n",
+    "docs/more/README.md": "[b](b.md)\n", "docs/more/b.md": "",
+    "docs/guide/first-service.md": "", "chassis/include/chassis/error.h": "/* Errors. */\n",
 }
 PLANTED = {
     "links": [("docs/b.md", "[gone](c.md)\n"), ("docs/b.md", "[gone](a.md#nowhere)\n"),
               ("docs/b.md", "![gone](picture.png)\n")],
     "readmes": [("chassis/high/a.c", ""), ("services/s/main.c", ""), ("tests/sim/a.c", "")],
     "echo": [("examples/echo/main.c", "int b;\n")],
+    "index": [("docs/b.md", ""), ("docs/guide/b.md", ""), ("docs/more/c.md", ""),
+              ("docs/other/README.md", "")],
+    "c": [("chassis/include/chassis/b.h", "/* New. */\n"), ("docs/reference/c/gone.md", ""),
+          *(("chassis/include/chassis/a.h", HEADER.replace(old, "x" + old))
+            for old in ("header", "Calls", "done", "_b(void", "CHASSIS_B"))],
 }
 
 
@@ -162,6 +213,8 @@ def self_test() -> list[str]:
             with tempfile.TemporaryDirectory(dir=os.environ.get("DRAFT_TMP")) as root:
                 for clean, content in CLEAN.items():
                     write(root, clean, content)
+                for made, content in c_reference.reference(root).items():
+                    write(root, made, content)
                 if path and text is not None:
                     write(root, path, text)
                 found = list(check(root))
@@ -177,6 +230,8 @@ def main() -> None:
     root = sys.argv[2] if len(sys.argv) > 2 else os.path.join(os.path.dirname(__file__), "../..")
     root = os.path.realpath(root)
     if name == "write":
+        for path, text in c_reference.reference(root).items():
+            write(root, path, text)
         for path, text in reference().items():
             write(root, path, text)
         return
