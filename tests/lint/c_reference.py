@@ -185,6 +185,17 @@ def prose(comment: str, links: dict[str, str]) -> str:
     return "\n\n".join(out)
 
 
+def code(declarations: list[Declaration]) -> list[str]:
+    return ["```c\n" + "\n".join(d.text for d in declarations) + "\n```"] if declarations else []
+
+
+def render_entry(entry: Entry, links: dict[str, str]) -> list[str]:
+    """The comment follows the first declaration, because it need not apply to the others."""
+    if not entry.comment:
+        return code(entry.declarations)
+    return [*code(entry.declarations[:1]), prose(entry.comment, links), *code(entry.declarations[1:])]
+
+
 def render(page: Page, links: dict[str, str]) -> str:
     source = os.path.relpath(page.source, FOLDER)
     out = [MADE, f"# `{page.include}`", f"[C reference](README.md) · [index](index.md) · [source]({source})",
@@ -197,13 +208,8 @@ def render(page: Page, links: dict[str, str]) -> str:
         if entry.section != section:
             section = entry.section
             out.append(f"## {inline(section[0].upper() + section[1:] if ' ' in section else section, links)}")
-        if entry.declarations:
-            out.append(f"{'###' if section else '##'} {heading(entry)}")
-            out.append("```c\n" + "\n".join(d.text for d in entry.declarations) + "\n```")
-        else:
-            out.append("---")
-        if entry.comment:
-            out.append(prose(entry.comment, links))
+        out.append(f"{'###' if section else '##'} {heading(entry)}" if entry.declarations else "---")
+        out += render_entry(entry, links)
     return "\n\n".join(out) + "\n"
 
 
