@@ -27,6 +27,37 @@ def a_commit_in_flight_is_not_missed(shop, table):
     shop.agrees("", "a load has a transaction that was logged, but not committed", table)
 
 
+def loads_are_consistent_while_commits_are_in_flight(shop):
+    """Each writer moves amounts between two rows of its own. Row 0 only counts up."""
+    shop.sql(f"""CREATE TABLE a LIKE t; CREATE TABLE switch (running int); INSERT INTO switch VALUES (1);
+        INSERT INTO a VALUES {", ".join(f"({i}, 0)" for i in range(-6, 7))};
+        SET GLOBAL binlog_group_commit_sync_delay = 30000;
+        DELIMITER //
+        CREATE PROCEDURE move(k int) WHILE (SELECT running FROM switch) DO START TRANSACTION;
+            UPDATE a SET v = v + 1 WHERE id = k OR id = 0 AND k = 1; UPDATE a SET v = v - 1 WHERE id = -k;
+            COMMIT; DO SLEEP(k / 200); END WHILE //""")
+    writers = [subprocess.Popen([*shop.db.client(), "-e", f"CALL move({k})"]) for k in range(1, 7)]
+    try:
+        shop.source("a")
+        shop.query("a", "MATCH (a:a) RETURN a.id AS id, a.v AS v", "SELECT * FROM a")
+        shop.rest.query("sum", "MATCH (a:a) WHERE a.id <> 0 RETURN sum(a.v) AS sum", ["shop"])
+        shop.rest.query("back", "MATCH (a:a {id: 0}) WHERE a.v < drasi.previousValue(a.v) RETURN a.v",
+                        ["shop"])
+        sequences = [shop.rest.status("continuousQueries", name)["sequence"] for name in ("sum", "back")]
+        for _ in range(3):
+            runs = shop.logged('"running"')
+            shop.rest.dctl("sources", "load", "shop")
+            wait_for("a load", lambda: shop.logged('"running"') > runs, 90)
+    finally:
+        shop.sql("SET GLOBAL binlog_group_commit_sync_delay = 0; UPDATE switch SET running = 0")
+        for writer in writers:
+            writer.wait(60)
+    shop.agrees("", "loads end although commits are always in flight", "a")
+    check(shop.rest.rows("sum") == [{"sum": 0}] and
+          sequences == [shop.rest.status("continuousQueries", name)["sequence"] for name in ("sum", "back")],
+          "no query has seen a part of a transaction, or a value go back")
+
+
 def a_snapshot_takes_no_lock(running):
     db = Mysql(running, "--enforce-gtid-consistency", "--gtid-mode=ON")
     shop = Shop(db, single(running, [secret_store(running)]))
@@ -43,6 +74,7 @@ def a_snapshot_takes_no_lock(running):
     a_commit_in_flight_is_not_missed(shop, "numbered")
     shop.sql("SET GLOBAL gtid_mode = ON_PERMISSIVE; SET GLOBAL gtid_mode = OFF_PERMISSIVE")
     a_commit_in_flight_is_not_missed(shop, "anonymous")
+    loads_are_consistent_while_commits_are_in_flight(shop)
 
 
 main(cases.types_and_definitions, a_snapshot_takes_no_lock,
