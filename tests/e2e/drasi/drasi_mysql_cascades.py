@@ -142,11 +142,11 @@ def queries_go_on_between_copies(running):
     """The table in between is not followed, so each deletion above it needs a copy."""
     shop = start(running)
     shop.sql("""INSERT INTO site VALUES (0, NULL); INSERT INTO room VALUES (0, 0);
-        INSERT INTO door (id, site, room) SELECT seq, 0, 0 FROM seq_1_to_5000;
+        INSERT INTO door (id, site, room) SELECT seq, 0, 0 FROM seq_1_to_20000;
         DELIMITER //
         CREATE PROCEDURE churn() LOOP INSERT INTO site VALUES (1, NULL); DELETE FROM site WHERE id = 1;
             UPDATE door SET v = IFNULL(v, 0) + 1 WHERE id = 1; DO SLEEP(0.01); END LOOP //""")
-    shop.source("door")
+    shop.source("door", "site")
     shop.says("after each deletion in 'site', because 'room' lies between them: add it to 'tables'")
     shop.rest.query("q", "MATCH (d:door {id: 1}) RETURN coalesce(d.v, 0) AS v", ["shop"])
     with subprocess.Popen([*shop.db.client(), "-e", "CALL churn()"], stdout=subprocess.DEVNULL) as client:
