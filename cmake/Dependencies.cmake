@@ -19,15 +19,8 @@ set(ENV{PKG_CONFIG_MAXIMUM_TRAVERSE_DEPTH} 3)
 unset(OUTSIDE_grpc_FOUND CACHE) # another version may have come since
 outside_library(grpc grpc)
 unset(ENV{PKG_CONFIG_MAXIMUM_TRAVERSE_DEPTH})
-# chassis/rpc relies on how this version reports errors, polls and writes. Its core calls itself 29.
-option(DRAFT_UNTESTED_GRPC "Accept a gRPC that the tests have not passed with" OFF)
-if("$ENV{DRAFT_UNTESTED_GRPC}")
-    set_property(CACHE DRAFT_UNTESTED_GRPC PROPERTY VALUE ON)
-endif()
-if(NOT OUTSIDE_grpc_VERSION MATCHES "^29\\." AND NOT DRAFT_UNTESTED_GRPC)
-    message(FATAL_ERROR "Draft's tests have passed with gRPC 1.51 (core 29) only, and this one has "
-        "core ${OUTSIDE_grpc_VERSION}. To try it, set -DDRAFT_UNTESTED_GRPC=ON, or DRAFT_UNTESTED_GRPC=1 "
-        "for ./dev, and run the tests.")
+if(OUTSIDE_grpc_VERSION VERSION_LESS 29) # the version of its core
+    message(FATAL_ERROR "Draft needs gRPC 1.51 (core 29) or newer, and this one has core ${OUTSIDE_grpc_VERSION}.")
 endif()
 include(${CMAKE_CURRENT_LIST_DIR}/StaticGrpc.cmake)
 outside_library(protobuf_c libprotobuf-c)

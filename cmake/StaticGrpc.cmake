@@ -28,9 +28,6 @@ function(offer_static_grpc)
     record_dates("${record}" ${archives} ${abseil})
     set(CMAKE_REQUIRED_LIBRARIES -Wl,--start-group ${archives} ${abseil} -Wl,--end-group
         -l:libstdc++.so.6 -lcares -lz -lssl -lcrypto -lm)
-    # chassis/rpc/grpc_env.c looks these up by name.
-    set(CMAKE_REQUIRED_LINK_OPTIONS "LINKER:--export-dynamic-symbol=*SetMutexDeadlockDetectionMode*"
-        "LINKER:--export-dynamic-symbol=*grpc_call_test_only_get_message_flags*")
     check_c_source_compiles("void grpc_init(void); int main(void) { grpc_init(); }" DRAFT_HAS_STATIC_GRPC)
     if(NOT DRAFT_HAS_STATIC_GRPC)
         message(STATUS "gRPC cannot be linked statically here: dctl uses the shared libraries")
@@ -39,8 +36,6 @@ function(offer_static_grpc)
     set(wanted "$<BOOL:$<TARGET_PROPERTY:STATIC_GRPC>>")
     set_property(TARGET PkgConfig::OUTSIDE_grpc PROPERTY INTERFACE_LINK_LIBRARIES
         "$<${wanted}:${CMAKE_REQUIRED_LIBRARIES}>" "$<$<NOT:${wanted}>:${shared}>")
-    set_property(TARGET PkgConfig::OUTSIDE_grpc APPEND PROPERTY INTERFACE_LINK_OPTIONS
-        "$<${wanted}:${CMAKE_REQUIRED_LINK_OPTIONS}>")
     set_property(TARGET PkgConfig::OUTSIDE_grpc PROPERTY INTERFACE_LINK_DEPENDS "$<${wanted}:${record}>")
 endfunction()
 

@@ -4,7 +4,6 @@
 
 #include "base/assert.h"
 #include "metrics/registry.h"
-#include "rpc/grpc_env.h"
 #include "rpc/server_impl.h"
 
 static void add_buckets(uint64_t sums[RPC_LOAD_BUCKETS], const struct chassis_histogram *h)

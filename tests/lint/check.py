@@ -34,7 +34,7 @@ OUTSIDE = {
     r"uv(/|\.h)": r"chassis/(loop/|testing/kit/uv\.c$)",
     r"lmdb\.h": r"chassis/store/lmdb\w*\.[ch]$",
     r"raft(/|\.h)": r"chassis/consensus/",
-    r"grpc/": r"chassis/(rpc/|testing/kit/grpc\.c$)",
+    r"grpc/": r"chassis/rpc/grpc/",
     r"openssl/": r"chassis/(auth/|cache/redis/|net/tls\.c$)",
     r"hiredis": r"chassis/cache/redis/",
     r"sqlite3\.h": r"chassis/(sql/engines|testing/kit)/sqlite",

@@ -16,7 +16,7 @@
 #include "os/os.h"
 #include "rpc/access/access_impl.h"
 #include "rpc/access/actor.h"
-#include "rpc/grpc_env.h"
+#include "rpc/peer.h"
 #include "rpc/server_impl.h"
 #include "rpc/transport.h"
 #include "rpc/access/guard_impl.h"

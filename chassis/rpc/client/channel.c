@@ -1,16 +1,10 @@
 #include "rpc/client/channel.h"
 
-#include <grpc/grpc_security.h>
-#include <grpc/support/time.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <sys/param.h>
+#include <string.h>
 
 #include "base/assert.h"
 #include "os/os.h"
-#include "rpc/grpc_env.h"
-
-enum { KEEPALIVE_TIMEOUT_MS = 5000 };
 
 static struct {
     pthread_mutex_t lock;
@@ -105,19 +99,20 @@ static uint64_t timers_run(void)
 
 static int env_open(struct chassis_error *err)
 {
-    rpc_grpc_ref();
-    env.queue = chassis_base_zalloc(sizeof *env.queue);
-    rpc_queue_init(env.queue);
-    env.queue->timers = timers_run;
+    env.queue = chassis_base_alloc(sizeof *env.queue);
     atomic_store(&env.next_ns, UINT64_MAX);
-    return rpc_queue_start(env.queue, "cq0", err);
+    int rc = rpc_queue_start(env.queue, timers_run, err);
+    if (rc != 0) {
+        free(env.queue);
+        env.queue = NULL;
+    }
+    return rc;
 }
 
 static void *env_close(void *queue)
 {
-    rpc_queue_fini(queue);
+    rpc_queue_stop(queue);
     free(queue);
-    rpc_grpc_unref();
     return NULL;
 }
 
@@ -125,14 +120,7 @@ int rpc_client_env_ref(struct chassis_error *err)
 {
     pthread_mutex_lock(&env.lock);
     int rc = env.refs == 0 ? env_open(err) : 0;
-    if (rc == 0) {
-        env.refs++;
-    } else {
-        struct rpc_queue *queue = env.queue;
-        queue->timers = NULL;
-        env.queue = NULL;
-        env_close(queue);
-    }
+    env.refs += rc == 0;
     pthread_mutex_unlock(&env.lock);
     return rc;
 }
@@ -176,57 +164,6 @@ bool rpc_client_on_queue(void)
 
 /* ---- channels ---- */
 
-static grpc_arg arg_string(const char *key, const char *value)
-{
-    grpc_arg arg = {.type = GRPC_ARG_STRING, .key = (char *)(uintptr_t)key};
-    arg.value.string = (char *)(uintptr_t)value;
-    return arg;
-}
-
-static grpc_channel *channel_create(const struct rpc_channel_options *o)
-{
-    char target[512];
-    grpc_arg args[20];
-    size_t n = 0;
-    /* Retries are ours: with a budget, to another endpoint. */
-    args[n++] = rpc_arg_int(GRPC_ARG_ENABLE_RETRIES, 0);
-    args[n++] = rpc_arg_int(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 50);
-    /* Also how long one attempt to connect may take: a TLS handshake on a busy machine needs more
-     * than the 50 ms between attempts. */
-    args[n++] = rpc_arg_int(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 2000);
-    args[n++] = rpc_arg_int(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 2000);
-    args[n++] = rpc_arg_int(GRPC_ARG_KEEPALIVE_TIME_MS, o->keepalive_ms);
-    args[n++] =
-        rpc_arg_int(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, MIN(o->keepalive_ms, KEEPALIVE_TIMEOUT_MS));
-    args[n++] = rpc_arg_int(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0); /* no limit; default: 2 */
-    args[n++] = rpc_arg_int(GRPC_ARG_MAX_METADATA_SIZE, RPC_METADATA_READ_BYTES); /* of answers */
-    args[n++] = rpc_arg_int(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
-    args[n++] = rpc_arg_int(GRPC_ARG_ENABLE_CHANNELZ, 0);
-    args[n++] = rpc_arg_int(GRPC_ARG_SERVICE_CONFIG_DISABLE_RESOLUTION, 1);
-    args[n++] = rpc_arg_int(GRPC_ARG_HTTP2_BDP_PROBE, 0);
-    args[n++] = rpc_arg_int(GRPC_ARG_HTTP2_STREAM_LOOKAHEAD_BYTES, o->window_bytes);
-    args[n++] = rpc_arg_int(GRPC_ARG_MAX_RECEIVE_MESSAGE_LENGTH, o->response_bytes_max);
-    if (o->server_name != NULL && o->tls != NULL) {
-        args[n++] = arg_string(GRPC_SSL_TARGET_NAME_OVERRIDE_ARG, o->server_name);
-    }
-    grpc_channel_credentials *credentials;
-    if (o->tls != NULL) {
-        grpc_ssl_pem_key_cert_pair pair = {rpc_pem(&o->tls->key), rpc_pem(&o->tls->certificate)};
-        credentials = grpc_ssl_credentials_create_ex(
-            rpc_pem(&o->tls->ca), pair.private_key != NULL ? &pair : NULL, NULL, NULL);
-    } else {
-        credentials = grpc_insecure_credentials_create();
-    }
-    /* "dns:///" so that the peer of a call that reached no connection ("dns:///…") differs from that
-     * of one that did ("ipv4:…"). */
-    bool plain = strncmp(o->address, "unix:", 5) == 0;
-    snprintf(target, sizeof target, "%s%s", plain ? "" : "dns:///", o->address);
-    grpc_channel_args all = {n, args};
-    grpc_channel *channel = grpc_channel_create(target, credentials, &all);
-    grpc_channel_credentials_release(credentials);
-    return channel;
-}
-
 struct rpc_channel *rpc_channel_acquire(const struct rpc_channel_options *o)
 {
     struct chassis_buf key = {0};
@@ -242,7 +179,7 @@ struct rpc_channel *rpc_channel_acquire(const struct rpc_channel_options *o)
     if (c == NULL) {
         c = chassis_base_zalloc(sizeof *c);
         c->key = chassis_base_strdup((const char *)key.data);
-        c->channel = channel_create(o);
+        c->channel = rpc_client_transport->channel_new(env.queue->poller, o);
         c->next = env.channels;
         env.channels = c;
     }
@@ -265,7 +202,7 @@ void rpc_channel_release(struct rpc_channel *channel)
     }
     pthread_mutex_unlock(&env.lock);
     if (last) {
-        grpc_channel_destroy(channel->channel);
+        rpc_client_transport->channel_free(channel->channel);
         free(channel->key);
         free(channel);
     }

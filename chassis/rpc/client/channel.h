@@ -1,31 +1,20 @@
 /* Channels to endpoints, shared within the process by address, TLS identity and limits; and the
- * client side's completion queue, which lives as long as any channel user.
+ * clients' queue, which lives as long as any channel user.
  *
  * Threads: any. Ownership: acquire/release count.
  */
 #ifndef CHASSIS_RPC_CHANNEL_H
 #define CHASSIS_RPC_CHANNEL_H
 
-#include "auth/identity.h"
 #include "os/timers.h"
 #include "rpc/blocking.h"
-#include "rpc/grpc_env.h"
-#include "rpc/queue.h"
+#include "rpc/client/queue.h"
 
 struct rpc_channel {
     struct rpc_channel *next;
-    grpc_channel *channel;
+    struct rpc_transport_channel *channel;
     char *key;
     unsigned refs;
-};
-
-struct rpc_channel_options {
-    const char *address;
-    const struct chassis_auth_tls *tls; /* borrowed for the call; NULL = plaintext */
-    const char *server_name;
-    size_t response_bytes_max;
-    uint32_t keepalive_ms;
-    uint32_t window_bytes; /* of each stream */
 };
 
 /* The first ref starts the queue's thread. The last unref waits for it to end. */

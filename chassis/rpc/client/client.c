@@ -20,6 +20,7 @@
 enum {
     ENDPOINTS_MAX = 256,
     METHODS_MAX = 64,
+    WINDOW_BYTES = 1 << 20,        /* of flow control, for each stream */
     FOREIGN_KEEPALIVE_MS = 330000, /* gRPC servers take a ping every five minutes by default */
 };
 
@@ -474,7 +475,7 @@ static int client_new(const struct chassis_client_options *o, uint32_t window_by
 int chassis_client_new(const struct chassis_client_options *o, struct chassis_client **ret_client,
                        struct chassis_error *err)
 {
-    return client_new(o, RPC_WINDOW_BYTES, ret_client, err);
+    return client_new(o, WINDOW_BYTES, ret_client, err);
 }
 
 int rpc_relay_client_new(const struct chassis_client_options *o, struct chassis_client **ret_client,

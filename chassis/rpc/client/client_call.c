@@ -30,14 +30,12 @@ static void unary_unref(struct rpc_unary *u)
     }
     struct chassis_client *client = client_of(u);
     rpc_client_leave(&u->main.op);
-    rpc_bytes_fini(&u->bytes);
-    rpc_lane_clear(&u->main);
+    rpc_received_clear(&u->main.received);
     if (u->hedge != NULL) {
-        rpc_lane_clear(u->hedge);
-        rpc_metadata_fini(u->hedge_headers.items, u->hedge_headers.n);
+        rpc_received_clear(&u->hedge->received);
     }
     rpc_outgoing_fini(&u->out);
-    grpc_slice_unref(u->request);
+    rpc_payload_unref(u->request);
     chassis_arena_fini(&u->arena);
     free(u);
     rpc_client_unref(client);
@@ -69,23 +67,23 @@ static void finish(struct rpc_lane *lane, int code, const char *text)
 static void succeed(struct rpc_lane *lane)
 {
     struct rpc_unary *u = lane->u;
-    rpc_bytes_init(&u->bytes, lane->response);
-    lane->received.reply.encoded = u->bytes.view;
-    if (lane->response == NULL) { /* the code that gRPC specifies */
+    struct chassis_reply *reply = &lane->received.reply;
+    if (!rpc_client_transport->message(lane->received.call,
+                                       &reply->encoded)) { /* the code that gRPC specifies */
         finish(lane, CHASSIS_UNIMPLEMENTED, "the server sent status OK without a message");
         return;
     }
     if (u->response_type != NULL) {
         ProtobufCMessage *message;
-        int rc = chassis_message_decode(chassis_message_descriptor(u->response_type), u->bytes.view,
-                                        rpc_client_decode_limits(client_of(u)), &u->arena, &message,
-                                        &u->error);
+        int rc = chassis_message_decode(chassis_message_descriptor(u->response_type),
+                                        reply->encoded, rpc_client_decode_limits(client_of(u)),
+                                        &u->arena, &message, &u->error);
         if (rc != 0) {
             chassis_error_wrap(&u->error, "response of '%s'", u->out.path);
             finish(lane, CHASSIS_INTERNAL, u->error.text);
             return;
         }
-        lane->received.reply.message = message;
+        reply->message = message;
     }
     finish(lane, 0, "");
 }
@@ -129,7 +127,7 @@ static bool retry(struct rpc_lane *lane, const struct rpc_result *result)
     } else if (result->code == CHASSIS_UNAVAILABLE && CHASSIS_FAULT("rpc.client.retry.late")) {
         delay_ns = 3600 * CHASSIS_NS_PER_S;
     }
-    bool wanted = is_worth_a_retry(u, result, other) && u->main.op.ending == GRPC_STATUS_OK &&
+    bool wanted = is_worth_a_retry(u, result, other) && u->main.op.ending == 0 &&
                   now_ns + delay_ns < u->out.deadline_ns;
     bool paid =
         wanted && (lane->given_up || lane->op.moved || rpc_budget_take(&client->retries, now_ns));
@@ -144,17 +142,16 @@ static bool retry(struct rpc_lane *lane, const struct rpc_result *result)
 }
 
 /* The lane decides the call. Returns why that was ended here, if it was. */
-static grpc_status_code decide(struct rpc_lane *lane, struct rpc_lane *other,
-                               const struct rpc_result *result)
+static int decide(struct rpc_lane *lane, struct rpc_lane *other, const struct rpc_result *result)
 {
     struct rpc_unary *u = lane->u;
     struct chassis_client *client = client_of(u);
     uint64_t now_ns = chassis_os_monotonic_ns();
     pthread_mutex_lock(&client->lock);
-    grpc_status_code ending = lane->op.ending;
+    int ending = lane->op.ending;
     if (is_running(other)) {
         atomic_fetch_add(&u->refs, 1);
-        rpc_client_op_end(&other->op, GRPC_STATUS_CANCELLED);
+        rpc_client_op_end(&other->op, CHASSIS_CANCELLED);
     }
     if (result->verdict != RPC_CANCELLED) {
         bool refused = result->verdict == RPC_EXCUSED && result->never_run;
@@ -173,7 +170,7 @@ void rpc_unary_attempt_over(struct rpc_lane *lane)
     struct rpc_lane *other = lane == &u->main ? u->hedge : &u->main;
     struct chassis_reply *reply = &lane->received.reply;
     const struct rpc_endpoint *endpoint = lane->attempt.choice.endpoint;
-    bool ended_here = rpc_client_op_over(&lane->op, false) != GRPC_STATUS_OK;
+    bool ended_here = rpc_client_op_over(&lane->op, false) != 0;
     struct rpc_result result = rpc_received_result(&lane->received, ended_here);
     result.never_run = result.never_run && !lane->op.moved; /* it may have been on its way */
     if (u->decided != NULL) {
@@ -195,14 +192,14 @@ void rpc_unary_attempt_over(struct rpc_lane *lane)
             return; /* that one may do better */
         }
         if (retry(lane, &result)) {
-            rpc_lane_clear(&u->main);
+            rpc_received_clear(&u->main.received);
             return;
         }
     }
-    grpc_status_code ending = decide(lane, other, &result);
+    int ending = decide(lane, other, &result);
     if (result.code == 0) {
         succeed(lane);
-    } else if (result.code == CHASSIS_UNAVAILABLE && ending == GRPC_STATUS_CANCELLED) {
+    } else if (result.code == CHASSIS_UNAVAILABLE && ending == CHASSIS_CANCELLED) {
         finish(lane, CHASSIS_CANCELLED, "the call was cancelled"); /* in place of a retry */
     } else {
         rpc_received_keep_status(&lane->received);
@@ -222,8 +219,11 @@ static void lane_open(struct rpc_lane *lane, enum rpc_attempt_kind kind, uint64_
     lane->attempt.kind = kind;
     lane->attempt.before = u->attempts++;
     lane->given_up = false;
-    lane->call =
-        rpc_client_op_call(&lane->op, lane->attempt.choice.endpoint->channel, u->out.path, due_ns);
+    const struct chassis_client *client = client_of(u);
+    bool has_other =
+        kind == RPC_HEDGE || (client->balancer.n > 1 && u->attempts < client->attempts_max);
+    lane->received.call = rpc_client_op_call(&lane->op, lane->attempt.choice.endpoint->channel,
+                                             u->out.path, due_ns, has_other);
 }
 
 /* When the main lane's timer is due, and why. Under the client's lock. */
@@ -256,7 +256,7 @@ static int attempt_check(struct rpc_unary *u, uint64_t now_ns)
     if (client->closed) {
         return chassis_error_set(&u->error, CHASSIS_CANCELLED, "the client was closed");
     }
-    if (u->main.op.ending != GRPC_STATUS_OK) {
+    if (u->main.op.ending != 0) {
         return chassis_error_set(&u->error, CHASSIS_CANCELLED, "the call was cancelled");
     }
     if (client->resolved && u->out.deadline_ns <= now_ns) {
@@ -310,7 +310,10 @@ static void attempt(struct rpc_unary *u)
 
 static void on_hedge_timer(struct chassis_timer *timer)
 {
-    rpc_client_op_due(chassis_container_of(timer, struct rpc_client_op, timer));
+    struct rpc_client_op *op = chassis_container_of(timer, struct rpc_client_op, timer);
+    if (!rpc_client_op_connect_due(op)) {
+        rpc_client_op_due(op);
+    }
 }
 
 /* False: no hedge is to be sent. Under the client's lock. */
@@ -318,7 +321,7 @@ static bool hedge_open(struct rpc_unary *u, uint64_t now_ns)
 {
     struct chassis_client *client = client_of(u);
     const struct rpc_endpoint *slow = u->main.attempt.choice.endpoint;
-    /* An attempt that has not been handed to gRPC is slow because of this process. */
+    /* An attempt that has not been handed to the transport is slow because of this process. */
     if (atomic_load(&u->main.parts) == 0 ||
         rpc_throttle_sees_overload(&client->throttles[u->out.priority], now_ns) ||
         !rpc_balancer_has_other(&client->balancer, slow, now_ns) ||
@@ -342,8 +345,8 @@ static void give_up(struct rpc_lane *lane, uint64_t now_ns)
     lane->given_up =
         rpc_client_op_may_reset(&lane->op) && rpc_budget_take(&lane->op.client->retries, now_ns);
     if (lane->given_up) {
-        grpc_call_cancel_with_status(lane->call, GRPC_STATUS_UNAVAILABLE,
-                                     "the server does not answer", NULL);
+        rpc_client_transport->cancel(lane->op.call, CHASSIS_UNAVAILABLE,
+                                     "the server does not answer");
     }
 }
 
@@ -354,11 +357,11 @@ static bool alarm_rang(struct rpc_unary *u)
     struct rpc_lane *lane = &u->main;
     uint64_t now_ns = chassis_os_monotonic_ns();
     pthread_mutex_lock(&client->lock);
-    bool running = lane->op.call != NULL && lane->op.ending == GRPC_STATUS_OK;
+    bool running = lane->op.call != NULL && lane->op.ending == 0;
     enum lane_alarm alarm = running ? lane->alarm : ALARM_NONE;
     lane->alarm = ALARM_NONE;
     if (alarm != ALARM_NONE) {
-        rpc_timer_start(&lane->op.timer, u->out.deadline_ns);
+        rpc_client_op_set_due(&lane->op, u->out.deadline_ns);
     }
     if (alarm == ALARM_SILENT) {
         give_up(lane, now_ns);
@@ -383,7 +386,8 @@ static void on_timer(struct chassis_timer *timer)
     }
     if (u->failed) {
         finish(&u->main, u->error.code, u->error.text);
-    } else if (!alarm_rang(u) && !rpc_client_op_due(&u->main.op)) {
+    } else if (!rpc_client_op_connect_due(&u->main.op) && !alarm_rang(u) &&
+               !rpc_client_op_due(&u->main.op)) {
         attempt(u);
     }
 }
@@ -413,7 +417,6 @@ void rpc_unary_start(struct chassis_client *client, const struct rpc_request *r,
     u->response_type = r->method != NULL && r->form != RPC_BLOCKING ? r->method->response : NULL;
     u->done = done;
     u->data = data;
-    u->bytes.slice = grpc_empty_slice();
     chassis_arena_init(&u->arena, NULL, 0, 64UL << 20);
     rpc_lane_init(&u->main, u);
     rpc_client_enter(client, &u->main.op, on_timer);
@@ -429,7 +432,7 @@ void rpc_unary_start(struct chassis_client *client, const struct rpc_request *r,
         u->error.code = CHASSIS_INVALID_ARGUMENT; /* as the server would answer */
         rc = chassis_error_wrap(&u->error, "request of '%s'", r->path);
     }
-    u->request = rc == 0 ? rpc_slice_of(r->message, r->encoded) : grpc_empty_slice();
+    u->request = rc == 0 ? rpc_payload_new(r->message, r->encoded) : NULL;
     u->repeatable = repeatable(u, r->method, options);
     if (rc != 0) {
         fail_later(u);

@@ -20,13 +20,11 @@ struct rpc_lane {
     struct rpc_client_op op;
     struct rpc_unary *u;
     struct rpc_attempt attempt;
-    struct rpc_tag send_tag, tag; /* the attempt's two batches */
-    atomic_uint parts;            /* batches under way */
-    grpc_call *call;
+    struct rpc_tag send_tag, tag; /* of the attempt's send and its receive */
+    atomic_uint parts;            /* of these, under way */
     enum lane_alarm alarm;
     bool given_up; /* for silence; the retry is paid for */
     struct rpc_received received;
-    grpc_byte_buffer *response;
 };
 
 enum rpc_repeatable {
@@ -43,7 +41,7 @@ struct rpc_unary {
     atomic_uint refs;                                 /* the callback, and a cancelled lane */
     struct chassis_task task;                         /* the callback, on the caller's executor */
     const struct chassis_message_type *response_type; /* NULL: raw bytes */
-    grpc_slice request;
+    struct rpc_payload *request;
     enum rpc_repeatable repeatable;
     unsigned attempts, refusals, never_run;
     bool retry_forbidden; /* by the server of either lane */
@@ -53,7 +51,6 @@ struct rpc_unary {
     void *data;
     struct chassis_arena arena;
     const struct rpc_endpoint *avoid; /* only compared */
-    struct rpc_bytes bytes;
     struct chassis_error error;
 };
 
@@ -66,13 +63,11 @@ struct rpc_request {
 };
 void rpc_unary_start(struct chassis_client *client, const struct rpc_request *request,
                      const struct chassis_call_options *options, chassis_reply_cb done, void *data);
-/* Both batches of the lane's attempt are complete. */
+/* The lane's attempt is sent and answered. */
 void rpc_unary_attempt_over(struct rpc_lane *lane);
 
 void rpc_lane_init(struct rpc_lane *lane, struct rpc_unary *u);
-/* Starts the batches of the attempt. The call may be over when it returns. */
+/* Sends the attempt. The call may be over when it returns. */
 void rpc_lane_send(struct rpc_lane *lane, struct rpc_headers *headers);
-/* After each attempt: frees gRPC's part. */
-void rpc_lane_clear(struct rpc_lane *lane);
 
 #endif

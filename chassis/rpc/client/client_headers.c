@@ -36,58 +36,81 @@ static bool has_header(const struct chassis_call_options *options, const char *k
     return rpc_options_header(options, key).data != NULL;
 }
 
-/* False for an illegal header, for which gRPC would refuse the whole call. */
-static bool add(struct rpc_headers *headers, const char *key, struct chassis_view value)
+/* By the grammar of Custom-Metadata in gRPC's PROTOCOL-HTTP2.md. gRPC would refuse the whole call. */
+static bool is_legal(const char *key, struct chassis_view value)
 {
-    grpc_metadata md = rpc_metadata_of(key, value);
-    if (grpc_header_key_is_legal(md.key) &&
-        (grpc_is_binary_header(md.key) || grpc_header_nonbin_value_is_legal(md.value))) {
-        headers->items[headers->n++] = md;
+    size_t len = strspn(key, "abcdefghijklmnopqrstuvwxyz0123456789-_.");
+    if (len == 0 || key[len] != '\0') {
+        return false;
+    }
+    if (len > 4 && strcmp(key + len - 4, "-bin") == 0) {
         return true;
     }
-    rpc_metadata_fini(&md, 1);
-    return false;
+    for (size_t i = 0; i < value.len; i++) {
+        if (value.data[i] < ' ' || value.data[i] > '~') {
+            return false;
+        }
+    }
+    return true;
 }
 
-static void add_own(const struct chassis_client *client, const char *key, struct chassis_view value,
-                    struct rpc_headers *ret)
+static struct chassis_pair *add(struct rpc_headers *headers, const char *key,
+                                struct chassis_view value)
 {
-    if (!add(ret, key, value)) {
+    headers->items[headers->n] = (struct chassis_pair){key, value};
+    return &headers->items[headers->n++];
+}
+
+static void add_checked(const struct chassis_client *client, const char *key,
+                        struct chassis_view value, struct rpc_headers *ret)
+{
+    if (is_legal(key, value)) {
+        add(ret, key, value);
+    } else {
         chassis_log_warn(client->log, "request metadata dropped: not legal in a header",
                          chassis_f_str("key", key));
     }
 }
 
-static grpc_metadata traceparent_of(const struct chassis_trace *trace)
+static struct chassis_view keep(const struct chassis_outgoing *out, const char *text)
+{
+    return chassis_arena_copy(out->arena, chassis_view_str(text));
+}
+
+static struct chassis_view traceparent_of(const struct chassis_outgoing *out,
+                                          const struct chassis_trace *trace)
 {
     char text[CHASSIS_TRACE_PARENT_LEN + 1];
     chassis_trace_format(trace, text);
-    return rpc_metadata_of("traceparent", chassis_view_str(text));
+    return keep(out, text);
 }
 
-void rpc_headers_set_trace(struct rpc_headers *headers, const struct chassis_trace *trace)
+void rpc_headers_set_trace(const struct chassis_outgoing *out, struct rpc_headers *headers,
+                           const struct chassis_trace *trace)
 {
     if (headers->traceparent != NULL) {
-        rpc_metadata_fini(headers->traceparent, 1);
-        *headers->traceparent = traceparent_of(trace);
+        headers->traceparent->value = traceparent_of(out, trace);
     }
 }
 
 /* It is left out if it exceeds `room`. */
-static void add_tracestate(const struct chassis_call *parent, size_t room, struct rpc_headers *ret)
+static void add_tracestate(struct chassis_outgoing *out, const struct chassis_call *parent,
+                           size_t room)
 {
     struct chassis_buf state = {0};
     rpc_span_state(parent, &state);
-    if (state.len != 0 && state.len + sizeof "tracestate" + 32 <= room) {
-        add(ret, "tracestate", chassis_buf_view(&state));
+    if (state.len != 0 && state.len + sizeof "tracestate" + 32 <= room &&
+        is_legal("tracestate", chassis_buf_view(&state))) {
+        add(&out->headers, "tracestate", chassis_arena_copy(out->arena, chassis_buf_view(&state)));
     }
     chassis_buf_fini(&state);
 }
 
 /* Does nothing if the caller supplies this header. */
-static void add_authorization(const struct chassis_client *client,
-                              const struct chassis_call_options *options, struct rpc_headers *ret)
+static void add_authorization(struct chassis_outgoing *out,
+                              const struct chassis_call_options *options)
 {
+    const struct chassis_client *client = out->op->client;
     struct chassis_buf text = {0};
     if (has_header(options, "authorization")) {
         return;
@@ -101,72 +124,89 @@ static void add_authorization(const struct chassis_client *client,
         text.len = text.len != before ? text.len : 0;
     }
     if (text.len != 0) {
-        add_own(client, "authorization", chassis_buf_view(&text), ret);
+        add_checked(client, "authorization",
+                    chassis_arena_copy(out->arena, chassis_buf_view(&text)), &out->headers);
     }
     chassis_buf_fini(&text);
 }
 
-static void set_proof(const struct chassis_client *client, const char *path, grpc_metadata *md)
+static struct chassis_view proof_of(const struct chassis_outgoing *out)
 {
     char proof[CHASSIS_PROOF_MAX];
-    chassis_proof_make(chassis_buf_view(&client->secret), path, (int64_t)time(NULL), proof);
-    *md = rpc_metadata_of(CHASSIS_PROOF_HEADER, chassis_view_str(proof));
+    chassis_proof_make(chassis_buf_view(&out->op->client->secret), out->path, (int64_t)time(NULL),
+                       proof);
+    return keep(out, proof);
 }
 
 /* In gRPC's form: at most eight digits and a unit. */
-static void set_timeout(uint64_t deadline_ns, grpc_metadata *md)
+static struct chassis_view timeout_of(const struct chassis_outgoing *out)
 {
     uint64_t now_ns = chassis_os_monotonic_ns();
-    uint64_t ms = deadline_ns > now_ns ? (deadline_ns - now_ns) / CHASSIS_NS_PER_MS + 1 : 1;
-    char text[24];
-    snprintf(text, sizeof text, "%llu%c",
-             (unsigned long long)(ms < 100000000 ? ms : ms / 1000 % 100000000),
-             ms < 100000000 ? 'm' : 'S');
-    *md = rpc_metadata_of("grpc-timeout", chassis_view_str(text));
+    uint64_t ms =
+        out->deadline_ns > now_ns ? (out->deadline_ns - now_ns) / CHASSIS_NS_PER_MS + 1 : 1;
+    uint64_t count = ms < 100000000 ? ms : ms / 1000 % 100000000;
+    char text[12] = "", *at = &text[sizeof text - 2];
+    *at = ms < 100000000 ? 'm' : 'S';
+    do {
+        *--at = (char)('0' + count % 10);
+        count /= 10;
+    } while (count != 0);
+    return keep(out, at);
+}
+
+/* As HTTP/2 counts a list of headers (RFC 9113, 6.5.2). */
+static size_t size_of(const struct rpc_headers *headers)
+{
+    size_t bytes = 0;
+    for (size_t i = 0; i < headers->n; i++) {
+        bytes += strlen(headers->items[i].key) + headers->items[i].value.len + 32;
+    }
+    return bytes;
 }
 
 int rpc_outgoing_headers(struct chassis_outgoing *out, const struct chassis_call_options *o,
                          struct chassis_call *from, struct chassis_error *err)
 {
     const struct chassis_client *client = out->op->client;
-    const char *path = out->path;
     struct rpc_headers *ret = &out->headers;
     ret->items = chassis_arena_alloc(out->arena,
                                      (o->n_metadata + o->n_headers + OWN_MAX) * sizeof *ret->items);
     ret->n = 0;
     if (client->secret.len != 0) {
-        ret->proof = &ret->items[ret->n++];
-        set_proof(client, path, ret->proof);
+        ret->proof = add(ret, CHASSIS_PROOF_HEADER, proof_of(out));
     }
     if (out->deadline_ns != UINT64_MAX) {
-        ret->timeout = &ret->items[ret->n++];
-        set_timeout(out->deadline_ns, ret->timeout);
+        ret->timeout = add(ret, "grpc-timeout", timeout_of(out));
     }
     if (!has_header(o, "traceparent")) {
-        ret->traceparent = &ret->items[ret->n++];
-        *ret->traceparent = traceparent_of(&out->trace);
+        ret->traceparent = add(ret, "traceparent", traceparent_of(out, &out->trace));
     }
     if (out->priority != CHASSIS_PRIORITY_NORMAL && !has_header(o, CHASSIS_PRIORITY_HEADER)) {
         add(ret, CHASSIS_PRIORITY_HEADER, chassis_view_str(rpc_priority_name(out->priority)));
     }
-    add_authorization(client, o, ret);
+    add_authorization(out, o);
+    size_t borrowed = ret->n; /* from here on, until their size is known */
     for (size_t i = 0; i < o->n_metadata; i++) {
-        add_own(client, o->metadata[i].key, chassis_view_str(o->metadata[i].value), ret);
+        add_checked(client, o->metadata[i].key, chassis_view_str(o->metadata[i].value), ret);
     }
     for (size_t i = 0; i < o->n_headers; i++) {
-        add_own(client, o->headers[i].key, o->headers[i].value, ret);
+        add_checked(client, o->headers[i].key, o->headers[i].value, ret);
     }
-    size_t size = FIXED_BYTES + strlen(path) + rpc_metadata_bytes(ret->items, ret->n);
+    size_t size = FIXED_BYTES + strlen(out->path) + size_of(ret);
     /* Too much metadata may make a server close the connection, which ends other calls too. */
     if (size > RPC_METADATA_BYTES && !CHASSIS_FAULT("rpc.client.metadata")) {
         return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
                                  "the metadata of a call to '%s' has %zu bytes, the limit is %d: "
                                  "send less",
-                                 path, size, RPC_METADATA_BYTES);
+                                 out->path, size, RPC_METADATA_BYTES);
+    }
+    for (size_t i = borrowed; i < ret->n; i++) {
+        ret->items[i].key = chassis_arena_strdup(out->arena, ret->items[i].key);
+        ret->items[i].value = chassis_arena_copy(out->arena, ret->items[i].value);
     }
     /* It belongs to the trace of `from`, not to one that the caller names. */
     if (from != NULL && ret->traceparent != NULL && !has_header(o, "tracestate")) {
-        add_tracestate(from, RPC_METADATA_BYTES - size, ret);
+        add_tracestate(out, from, RPC_METADATA_BYTES - size);
     }
     return 0;
 }
@@ -175,24 +215,20 @@ void rpc_headers_renew(const struct chassis_outgoing *out, unsigned attempts_bef
                        struct rpc_headers *headers)
 {
     if (headers->proof != NULL) {
-        rpc_metadata_fini(headers->proof, 1);
-        set_proof(out->op->client, out->path, headers->proof);
+        headers->proof->value = proof_of(out);
     }
     if (headers->timeout != NULL) {
-        rpc_metadata_fini(headers->timeout, 1);
-        set_timeout(out->deadline_ns, headers->timeout);
+        headers->timeout->value = timeout_of(out);
     }
     if (attempts_before == 0) {
         return;
     }
     char text[12];
     snprintf(text, sizeof text, "%u", attempts_before);
-    if (headers->attempts != NULL) {
-        rpc_metadata_fini(headers->attempts, 1);
-    } else {
-        headers->attempts = &headers->items[headers->n++];
+    if (headers->attempts == NULL) {
+        headers->attempts = add(headers, "grpc-previous-rpc-attempts", chassis_view(NULL, 0));
     }
-    *headers->attempts = rpc_metadata_of("grpc-previous-rpc-attempts", chassis_view_str(text));
+    headers->attempts->value = keep(out, text);
 }
 
 struct rpc_headers rpc_headers_copy(const struct rpc_headers *from, struct chassis_arena *arena)
@@ -200,9 +236,8 @@ struct rpc_headers rpc_headers_copy(const struct rpc_headers *from, struct chass
     struct rpc_headers to = {.items = chassis_arena_alloc(arena, (from->n + 1) * sizeof *to.items),
                              .n = from->n};
     for (size_t i = 0; i < from->n; i++) {
-        const grpc_metadata *item = &from->items[i];
-        to.items[i] =
-            (grpc_metadata){.key = grpc_slice_ref(item->key), .value = grpc_slice_ref(item->value)};
+        const struct chassis_pair *item = &from->items[i];
+        to.items[i] = *item;
         to.proof = item == from->proof ? &to.items[i] : to.proof;
         to.timeout = item == from->timeout ? &to.items[i] : to.timeout;
         to.attempts = item == from->attempts ? &to.items[i] : to.attempts;

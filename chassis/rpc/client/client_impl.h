@@ -86,33 +86,34 @@ struct rpc_client_op {
     struct rpc_client_op *beside; /* its hedge, which is cancelled with it; not in `active` */
     /* Ends a wait or a running call. It is expired early when the awaited event comes. */
     struct chassis_timer timer;
-    grpc_call *call;         /* NULL while none is under way */
-    grpc_channel *channel;   /* of `call` */
-    grpc_status_code ending; /* reason to end; OK = none */
-    bool sent;               /* the headers went out */
-    bool kept;               /* an ended stream, not yet released */
-    bool cancelled;          /* the client is being freed */
-    bool moved;              /* `call` was ended because its node is lost */
-    bool of_session;         /* it is opened again when it is ended */
-    bool unresolved;         /* waits for the resolver's first result */
+    uint64_t due_ns;   /* when `timer` is due for `call`, apart from `leave_ns` */
+    uint64_t leave_ns; /* when `call` stops waiting for a connection; UINT64_MAX = never */
+    struct rpc_transport_call *call; /* NULL while none is under way */
+    struct rpc_channel *channel;     /* of `call` */
+    int ending;                      /* the status to end with; 0 = none */
+    bool sent;                       /* the headers went out */
+    bool kept;                       /* an ended stream, not yet released */
+    bool cancelled;                  /* the client is being freed */
+    bool moved;                      /* `call` was ended because its node is lost */
+    bool of_session;                 /* it is opened again when it is ended */
+    bool unresolved;                 /* waits for the resolver's first result */
 };
 
 /* The headers every call carries, and the caller's own. */
 struct rpc_headers {
-    grpc_metadata *items;
+    struct chassis_pair *items; /* in the arena of the call, with their texts */
     size_t n;
-    grpc_metadata *proof, *timeout; /* of the items: made anew for every attempt; NULL = none */
-    grpc_metadata *attempts;        /* the same; a later attempt appends it */
-    grpc_metadata *traceparent;
+    struct chassis_pair *proof,
+        *timeout;                  /* of the items: made anew for every attempt; NULL = none */
+    struct chassis_pair *attempts; /* the same; a later attempt appends it */
+    struct chassis_pair *traceparent;
 };
 enum { RPC_METADATA_BYTES = 16 << 10 };
 
-/* Headers and status of an attempt as gRPC reports them, and the reply that shows them. */
+/* Headers and status of an attempt as the transport reports them, and the reply that shows them. */
 struct rpc_received {
-    grpc_metadata_array initial, trailing;
-    grpc_status_code status;
-    grpc_slice details;
-    bool unsent; /* the first batch failed: a stream's headers, or the whole of a unary request */
+    struct rpc_transport_call *call; /* owned; NULL = none */
+    bool unsent; /* the first send failed: a stream's headers, or the whole of a unary request */
     struct chassis_arena *arena;
     struct chassis_reply reply;
 };
@@ -127,9 +128,8 @@ struct rpc_result {
     uint64_t pushback_ms;
 };
 void rpc_received_init(struct rpc_received *r, struct chassis_arena *arena); /* `r` is zeroed */
-/* After each attempt: frees gRPC's part. */
+/* After each attempt: frees its call. */
 void rpc_received_clear(struct rpc_received *r);
-grpc_op rpc_received_status_op(struct rpc_received *r);
 /* Puts code, text and details into the reply. */
 void rpc_received_keep_status(struct rpc_received *r);
 /* Puts `advice`, which may be NULL, before the text of the status. */
@@ -166,25 +166,30 @@ void rpc_client_leave(struct rpc_client_op *op);
 int rpc_client_wait_resolved(struct chassis_client *client, struct rpc_client_op *op,
                              uint64_t deadline_ns, struct chassis_error *err);
 
-/* A new call, under way from now on; the caller owns it. Under the client's lock. */
-grpc_call *rpc_client_op_call(struct rpc_client_op *op, struct rpc_channel *channel,
-                              const char *path, uint64_t deadline_ns);
+/* A new call, under way from now on; the caller owns it. The timer is due at `due_ns`. `has_other`:
+ * another endpoint could be tried, so a connection is not waited for long. Under the client's lock. */
+struct rpc_transport_call *rpc_client_op_call(struct rpc_client_op *op, struct rpc_channel *channel,
+                                              const char *path, uint64_t due_ns, bool has_other);
+/* Sets the timer of the call under way anew. Under the client's lock. */
+void rpc_client_op_set_due(struct rpc_client_op *op, uint64_t due_ns);
 /* The call's headers were sent. */
 void rpc_client_op_sent(struct rpc_client_op *op);
-/* Whether gRPC may reset the call under way now. Under the client's lock. */
+/* Whether the call under way may be reset now. Under the client's lock. */
 bool rpc_client_op_may_reset(const struct rpc_client_op *op);
 /* Ends the running call, or the wait before it, but not `beside`. Under the client's lock. */
-void rpc_client_op_end(struct rpc_client_op *op, grpc_status_code status);
+void rpc_client_op_end(struct rpc_client_op *op, int code);
 /* Ends the running call with CHASSIS_UNAVAILABLE, as its node is lost. Under the client's lock. */
 void rpc_client_op_move(struct rpc_client_op *op);
 /* Cancels the running call, or the wait before it. */
 void rpc_client_op_cancel(struct rpc_client_op *op);
 /* The client is being freed. Under its lock. */
 void rpc_client_op_close(struct rpc_client_op *op);
-/* Call first in the timer's callback. True if the timer belonged to a running call. */
+/* Call first in the timer's callback. True if the timer was the limit of the wait for a connection. */
+bool rpc_client_op_connect_due(struct rpc_client_op *op);
+/* Call next. True if the timer belonged to a running call. */
 bool rpc_client_op_due(struct rpc_client_op *op);
-/* gRPC is done with the call. `kept`: it is a stream. Returns `ending`. On the queue's thread. */
-grpc_status_code rpc_client_op_over(struct rpc_client_op *op, bool kept);
+/* The transport is done with the call. `kept`: it is a stream. Returns `ending`. On the queue's thread. */
+int rpc_client_op_over(struct rpc_client_op *op, bool kept);
 void rpc_client_unref(struct chassis_client *client);
 /* For a reference that is counted in `own_refs`. */
 void rpc_client_unref_own(struct chassis_client *client);

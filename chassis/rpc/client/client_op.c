@@ -14,6 +14,7 @@
 #include "rpc/transport.h"
 
 enum {
+    CONNECT_MS = 2000,   /* longest wait for a connection, if there is another endpoint */
     HEADERS_MS = 1000,   /* longest wait for the headers to be sent */
     ABANDONED_MS = 5000, /* longest wait for an opener after its client was freed */
 };
@@ -61,23 +62,23 @@ int rpc_client_wait_resolved(struct chassis_client *client, struct rpc_client_op
 
 static void end_now(struct rpc_client_op *op)
 {
-    grpc_call_cancel_with_status(
-        op->call, op->ending,
-        op->ending == GRPC_STATUS_DEADLINE_EXCEEDED ? "Deadline Exceeded" : "CANCELLED", NULL);
+    rpc_client_transport->cancel(op->call, op->ending,
+                                 op->ending == CHASSIS_DEADLINE_EXCEEDED ? "Deadline Exceeded"
+                                                                         : "CANCELLED");
 }
 
 /* Without a connection the headers are not on their way. */
 bool rpc_client_op_may_reset(const struct rpc_client_op *op)
 {
-    return op->sent || grpc_channel_check_connectivity_state(op->channel, 0) != GRPC_CHANNEL_READY;
+    return op->sent || !rpc_client_transport->is_connected(op->channel->channel);
 }
 
-void rpc_client_op_end(struct rpc_client_op *op, grpc_status_code status)
+void rpc_client_op_end(struct rpc_client_op *op, int code)
 {
-    if (op->ending != GRPC_STATUS_OK || op->kept) {
+    if (op->ending != 0 || op->kept) {
         return;
     }
-    op->ending = status;
+    op->ending = code;
     if (op->call == NULL) {
         rpc_timer_expire(&op->timer);
     } else if (rpc_client_op_may_reset(op)) {
@@ -90,18 +91,18 @@ void rpc_client_op_end(struct rpc_client_op *op, grpc_status_code status)
 /* Nothing else uses that connection any more, so the headers are not waited for. */
 void rpc_client_op_move(struct rpc_client_op *op)
 {
-    if (op->ending == GRPC_STATUS_OK && !op->moved) {
+    if (op->ending == 0 && !op->moved) {
         op->moved = true;
-        grpc_call_cancel_with_status(op->call, GRPC_STATUS_UNAVAILABLE,
-                                     "its cluster has lost this node, or has a new leader", NULL);
+        rpc_client_transport->cancel(op->call, CHASSIS_UNAVAILABLE,
+                                     "its cluster has lost this node, or has a new leader");
     }
 }
 
 static void cancel(struct rpc_client_op *op)
 {
-    rpc_client_op_end(op, GRPC_STATUS_CANCELLED);
+    rpc_client_op_end(op, CHASSIS_CANCELLED);
     if (op->beside != NULL) {
-        rpc_client_op_end(op->beside, GRPC_STATUS_CANCELLED);
+        rpc_client_op_end(op->beside, CHASSIS_CANCELLED);
     }
 }
 
@@ -124,27 +125,52 @@ void rpc_client_op_close(struct rpc_client_op *op)
 
 /* ---- progress ---- */
 
-grpc_call *rpc_client_op_call(struct rpc_client_op *op, struct rpc_channel *channel,
-                              const char *path, uint64_t deadline_ns)
+void rpc_client_op_set_due(struct rpc_client_op *op, uint64_t due_ns)
 {
-    grpc_slice method = grpc_slice_from_copied_string(path);
-    op->call = grpc_channel_create_call(channel->channel, NULL, GRPC_PROPAGATE_DEFAULTS,
-                                        rpc_client_env_queue()->cq, method, NULL,
-                                        gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
-    grpc_slice_unref(method);
-    op->channel = channel->channel;
-    op->sent = op->moved = false;
-    if (deadline_ns != UINT64_MAX) {
-        rpc_timer_start(&op->timer, deadline_ns);
+    op->due_ns = due_ns;
+    if (MIN(due_ns, op->leave_ns) != UINT64_MAX) {
+        rpc_timer_start(&op->timer, MIN(due_ns, op->leave_ns));
     }
+}
+
+struct rpc_transport_call *rpc_client_op_call(struct rpc_client_op *op, struct rpc_channel *channel,
+                                              const char *path, uint64_t due_ns, bool has_other)
+{
+    uint64_t connecting_ns;
+    op->call = rpc_client_transport->call_new(channel->channel, path, &connecting_ns);
+    op->channel = channel;
+    op->sent = op->moved = false;
+    op->leave_ns = has_other && connecting_ns != 0 ? connecting_ns + CONNECT_MS * CHASSIS_NS_PER_MS
+                                                   : UINT64_MAX;
+    rpc_client_op_set_due(op, due_ns);
     return op->call;
+}
+
+/* Ends a call that still has no connection, so that another endpoint is tried. The channel goes on
+ * connecting: a distant server needs longer than a fail-over may take. */
+bool rpc_client_op_connect_due(struct rpc_client_op *op)
+{
+    const struct rpc_client_transport *transport = rpc_client_transport;
+    pthread_mutex_lock(&op->client->lock);
+    bool due = op->call != NULL && op->ending == 0 && op->leave_ns < op->due_ns;
+    if (due) {
+        op->leave_ns = UINT64_MAX;
+        rpc_client_op_set_due(op, op->due_ns);
+    }
+    if (due && !op->sent && !transport->is_connected(op->channel->channel)) {
+        transport->cancel(op->call, CHASSIS_UNAVAILABLE, "failed to connect within 2 s");
+        /* If the connection came just now, the request may be on its way. */
+        op->moved = op->moved || transport->is_connected(op->channel->channel);
+    }
+    pthread_mutex_unlock(&op->client->lock);
+    return due;
 }
 
 void rpc_client_op_sent(struct rpc_client_op *op)
 {
     pthread_mutex_lock(&op->client->lock);
     op->sent = true;
-    if (op->ending != GRPC_STATUS_OK && op->call != NULL) {
+    if (op->ending != 0 && op->call != NULL) {
         end_now(op);
     }
     pthread_mutex_unlock(&op->client->lock);
@@ -174,8 +200,8 @@ bool rpc_client_op_due(struct rpc_client_op *op)
 {
     pthread_mutex_lock(&op->client->lock);
     bool under_way = op->call != NULL;
-    if (under_way && op->ending == GRPC_STATUS_OK) {
-        rpc_client_op_end(op, GRPC_STATUS_DEADLINE_EXCEEDED);
+    if (under_way && op->ending == 0) {
+        rpc_client_op_end(op, CHASSIS_DEADLINE_EXCEEDED);
     } else if (under_way) {
         end_now(op);
     }
@@ -183,7 +209,7 @@ bool rpc_client_op_due(struct rpc_client_op *op)
     return under_way;
 }
 
-grpc_status_code rpc_client_op_over(struct rpc_client_op *op, bool kept)
+int rpc_client_op_over(struct rpc_client_op *op, bool kept)
 {
     pthread_mutex_lock(&op->client->lock);
     rpc_timer_stop(&op->timer); /* on the queue's thread: does not wait */
@@ -192,7 +218,7 @@ grpc_status_code rpc_client_op_over(struct rpc_client_op *op, bool kept)
     if (kept && op->cancelled) {
         wait_abandoned(op);
     }
-    grpc_status_code ending = op->ending;
+    int ending = op->ending;
     pthread_mutex_unlock(&op->client->lock);
     return ending;
 }

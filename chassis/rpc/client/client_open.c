@@ -1,35 +1,28 @@
-/* Opens client streams: resolves the target and starts the first batches. */
-#include <grpc/support/alloc.h>
-
+/* Opens client streams: resolves the target and sends the headers. */
 #include "base/assert.h"
 #include "os/os.h"
 #include "rpc/client/client_stream.h"
-#include "rpc/grpc_env.h"
 
 static void stream_start(struct chassis_client_stream *s)
 {
     if (s->own == NULL) {
         rpc_attempt_begin(&s->out, &s->attempt, &s->out.headers);
     }
-    const grpc_op status = rpc_received_status_op(&s->received);
-    const grpc_op headers = {.op = GRPC_OP_SEND_INITIAL_METADATA,
-                             .data.send_initial_metadata = {.count = s->out.headers.n,
-                                                            .metadata = s->out.headers.items}};
-    const grpc_op ops[] = {
-        {.op = GRPC_OP_RECV_INITIAL_METADATA, .data.recv_initial_metadata = {&s->received.initial}},
-        {.op = GRPC_OP_RECV_MESSAGE, .data.recv_message = {&s->incoming}},
-    };
+    const struct rpc_client_transport *transport = rpc_client_transport;
+    struct rpc_transport_call *call = s->received.call;
+    const struct rpc_send headers = {.headers = s->out.headers.items,
+                                     .n_headers = s->out.headers.n};
     rpc_tag_set(&s->send_tag, rpc_stream_on_sent);
     rpc_tag_set(&s->read_tag, rpc_stream_on_read);
     rpc_tag_set(&s->status_tag, rpc_stream_on_status);
-    rpc_start_batch(s->call, &status, 1, &s->status_tag);
-    rpc_start_batch(s->call, &headers, 1, &s->send_tag);
+    transport->receive(call, RPC_STATUS, &s->status_tag);
+    transport->send(call, &headers, &s->send_tag, NULL);
     bool apart = s->report_headers != NULL; /* else they come with the first message */
     if (apart) {
         rpc_tag_set(&s->headers_tag, rpc_stream_on_headers);
-        rpc_start_batch(s->call, ops, 1, &s->headers_tag);
+        transport->receive(call, RPC_HEADERS, &s->headers_tag);
     }
-    rpc_start_batch(s->call, ops + apart, 2 - apart, &s->read_tag);
+    transport->receive(call, apart ? RPC_MESSAGE : RPC_HEADERS | RPC_MESSAGE, &s->read_tag);
 }
 
 /* Under the client's lock. */
@@ -49,15 +42,15 @@ static int stream_connect(struct chassis_client_stream *s, bool *ret_wait,
                           struct chassis_client_stream **ret_stream, struct chassis_error *err)
 {
     struct chassis_client *client = s->op.client;
-    grpc_call *call = NULL;
+    struct rpc_transport_call *call = NULL;
     pthread_mutex_lock(&client->lock);
     int rc = client->closed ? chassis_error_set(err, CHASSIS_CANCELLED, "the client is closed")
-             : s->op.ending != GRPC_STATUS_OK
+             : s->op.ending != 0
                  ? chassis_error_set(err, CHASSIS_CANCELLED, "the stream was cancelled")
                  : pick(s, err);
     if (rc == 0) {
         call = rpc_client_op_call(&s->op, s->attempt.choice.endpoint->channel, s->out.path,
-                                  s->out.deadline_ns);
+                                  s->out.deadline_ns, client->balancer.n > 1);
     }
     *ret_wait = rc == CHASSIS_BUSY;
     if (*ret_wait) {
@@ -69,7 +62,7 @@ static int stream_connect(struct chassis_client_stream *s, bool *ret_wait,
     pthread_mutex_unlock(&client->lock);
     if (call != NULL) {
         pthread_mutex_lock(&s->lock);
-        s->call = call;
+        s->received.call = call;
         pthread_mutex_unlock(&s->lock);
     }
     return rc;
@@ -86,13 +79,11 @@ void rpc_stream_avoid_endpoint(struct chassis_client_stream *s)
 
 void rpc_stream_peer(struct chassis_client_stream *s, char ret_address[HOST_PORT_SIZE])
 {
-    char *uri = grpc_call_get_peer(s->call);
     struct host_port at;
     ret_address[0] = '\0';
-    if (uri != NULL && host_port_of_peer(uri, &at)) {
+    if (rpc_client_transport->peer(s->received.call, &at)) {
         host_port_join(at.host, at.port, ret_address, HOST_PORT_SIZE);
     }
-    gpr_free(uri);
 }
 
 void rpc_stream_may_move(struct chassis_client_stream *s)
@@ -119,7 +110,7 @@ static void stream_fail(struct chassis_client_stream *s)
     if (s->headers_notice == NOTICE_AWAITED) {
         rpc_stream_move_notice(&s->headers_notice, NOTICE_NONE);
     }
-    grpc_slice_buffer_reset_and_unref(&s->queue);
+    rpc_stream_drop_queue(s);
     rpc_stream_events_post(s);
 }
 
@@ -142,7 +133,7 @@ static void on_timer(struct chassis_timer *timer)
     struct chassis_client_stream *s =
         chassis_container_of(timer, struct chassis_client_stream, op.timer);
     bool wait = false;
-    if (rpc_client_op_due(&s->op)) {
+    if (rpc_client_op_connect_due(&s->op) || rpc_client_op_due(&s->op)) {
         return;
     }
     if (s->op.kept) {
@@ -174,10 +165,7 @@ static int stream_open(struct chassis_client *client, struct rpc_endpoint *own,
     s->report_headers = options != NULL ? options->on_headers : NULL;
     s->headers_notice = s->report_headers != NULL ? NOTICE_AWAITED : NOTICE_NONE;
     rpc_received_init(&s->received, &s->arena);
-    s->outgoing.type = GRPC_BB_RAW;
-    s->outgoing.data.raw.compression = GRPC_COMPRESS_NONE;
-    grpc_slice_buffer_init(&s->outgoing.data.raw.slice_buffer);
-    grpc_slice_buffer_init(&s->queue);
+    s->queue_end = &s->queue;
     pthread_mutex_init(&s->lock, NULL);
     chassis_arena_init(&s->arena, s->first_block, sizeof s->first_block, 64UL << 20);
     chassis_arena_init(&s->message_arena, NULL, 0, 64UL << 20);

@@ -14,18 +14,32 @@ enum event { EVENT_NONE, EVENT_HEADERS, EVENT_MESSAGE, EVENT_WRITABLE, EVENT_CLO
 
 static void read_start(struct chassis_client_stream *s);
 
+/* The queue is not empty. */
+static struct rpc_payload *queue_take(struct chassis_client_stream *s)
+{
+    struct rpc_payload *first = s->queue;
+    s->queue = first->next;
+    s->queue_bytes -= first->len;
+    if (s->queue == NULL) {
+        s->queue_end = &s->queue;
+    }
+    return first;
+}
+
+void rpc_stream_drop_queue(struct chassis_client_stream *s)
+{
+    while (s->queue != NULL) {
+        rpc_payload_unref(queue_take(s));
+    }
+}
+
 void rpc_stream_free(struct chassis_client_stream *s)
 {
     struct chassis_client *client = s->op.client;
     bool own = s->own != NULL;
     rpc_client_leave(&s->op);
-    grpc_slice_buffer_destroy(&s->queue);
-    grpc_slice_buffer_destroy(&s->outgoing.data.raw.slice_buffer);
-    grpc_byte_buffer_destroy(s->message);
+    rpc_stream_drop_queue(s);
     rpc_received_clear(&s->received);
-    if (s->call != NULL) {
-        grpc_call_unref(s->call);
-    }
     rpc_outgoing_fini(&s->out);
     chassis_arena_fini(&s->arena);
     chassis_arena_fini(&s->message_arena);
@@ -62,17 +76,15 @@ static void event_closed(struct chassis_client_stream *s)
 
 static void event_message(struct chassis_client_stream *s)
 {
-    struct rpc_bytes bytes;
     ProtobufCMessage *message = NULL;
     int rc = 0;
-    rpc_bytes_init(&bytes, s->message);
     if (s->method != NULL && s->method->response != NULL) {
-        rc = chassis_message_decode(chassis_message_descriptor(s->method->response), bytes.view,
+        rc = chassis_message_decode(chassis_message_descriptor(s->method->response), s->message,
                                     rpc_client_decode_limits(s->op.client), &s->message_arena,
                                     &message, &s->error);
     }
     if (rc == 0) {
-        s->handlers.message(s, message, bytes.view, s->data);
+        s->handlers.message(s, message, s->message, s->data);
     } else {
         pthread_mutex_lock(&s->lock);
         s->local_code = CHASSIS_INTERNAL;
@@ -80,7 +92,6 @@ static void event_message(struct chassis_client_stream *s)
         chassis_error_wrap(&s->error, "message of '%s'", s->method->path);
         chassis_stream_cancel(s);
     }
-    rpc_bytes_fini(&bytes);
     chassis_arena_fini(&s->message_arena);
     chassis_arena_init(&s->message_arena, NULL, 0, 64UL << 20);
     if (!s->paused) {
@@ -97,8 +108,6 @@ void rpc_stream_resume(struct chassis_client_stream *s)
 {
     s->paused = false;
     pthread_mutex_lock(&s->lock);
-    grpc_byte_buffer_destroy(s->message);
-    s->message = NULL;
     rpc_stream_move_read(s, READ_UNDER_WAY);
     pthread_mutex_unlock(&s->lock);
     read_start(s);
@@ -226,18 +235,16 @@ void rpc_stream_on_read(struct rpc_tag *tag, bool ok)
 {
     struct chassis_client_stream *s =
         chassis_container_of(tag, struct chassis_client_stream, read_tag);
+    bool arrived = rpc_client_transport->message(s->received.call, &s->message);
     pthread_mutex_lock(&s->lock);
-    s->message = s->incoming;
-    s->incoming = NULL;
-    rpc_stream_move_read(s, s->message != NULL ? READ_ARRIVED : READ_ENDED);
+    rpc_stream_move_read(s, arrived ? READ_ARRIVED : READ_ENDED);
     rpc_stream_events_post(s);
 }
 
 static void read_start(struct chassis_client_stream *s)
 {
-    grpc_op receive = {.op = GRPC_OP_RECV_MESSAGE, .data.recv_message.recv_message = &s->incoming};
     rpc_tag_set(&s->read_tag, rpc_stream_on_read);
-    rpc_start_batch(s->call, &receive, 1, &s->read_tag);
+    rpc_client_transport->receive(s->received.call, RPC_MESSAGE, &s->read_tag);
 }
 
 void rpc_stream_on_status(struct rpc_tag *tag, bool ok)
@@ -256,89 +263,72 @@ void rpc_stream_on_status(struct rpc_tag *tag, bool ok)
 /* ---- sending ---- */
 
 /* Under the lock. */
-static bool batch_is_due(const struct chassis_client_stream *s)
+static bool send_is_due(const struct chassis_client_stream *s)
 {
     return s->send == SEND_IDLE && !has_status(s) &&
-           (s->queue.count != 0 || s->opener == OPENER_HALF_CLOSED);
+           (s->queue != NULL || s->opener == OPENER_HALF_CLOSED);
 }
 
-/* Fills `ops` with the next batch. Returns their count, or 0 if none may start. Under the lock. */
-static size_t batch_fill(struct chassis_client_stream *s, grpc_op ops[2])
+/* Takes the next send, which is due. The caller owns its message. Under the lock. */
+static struct rpc_send send_take(struct chassis_client_stream *s)
 {
-    size_t n = 0;
-    memset(ops, 0, 2 * sizeof ops[0]);
-    if (!batch_is_due(s)) {
-        return 0;
-    }
-    if (s->queue.count != 0) {
-        grpc_slice slice = grpc_slice_buffer_take_first(&s->queue);
-        s->sending_len = GRPC_SLICE_LENGTH(slice);
-        grpc_slice_buffer_add_indexed(&s->outgoing.data.raw.slice_buffer, slice);
-        ops[n].op = GRPC_OP_SEND_MESSAGE;
-        ops[n].data.send_message.send_message = &s->outgoing;
-        ops[n++].flags = s->queue.count != 0 ? GRPC_WRITE_BUFFER_HINT : 0;
-    }
-    bool last = s->opener == OPENER_HALF_CLOSED && s->queue.count == 0;
-    if (last) {
-        ops[n++].op = GRPC_OP_SEND_CLOSE_FROM_CLIENT;
-    }
-    rpc_stream_move_send(s, last ? SEND_LAST : SEND_MESSAGE);
+    struct rpc_send send = {.message = s->queue != NULL ? queue_take(s) : NULL};
+    send.more = s->queue != NULL;
+    send.last = s->opener == OPENER_HALF_CLOSED && !send.more;
+    s->sending_len = send.message != NULL ? send.message->len : 0;
+    rpc_stream_move_send(s, send.last ? SEND_LAST : SEND_MESSAGE);
     rpc_tag_set(&s->send_tag, rpc_stream_on_sent);
-    return n;
+    return send;
 }
 
-/* The batch under way is complete. Under the lock. */
+/* The send under way is complete. Under the lock. */
 static void sent(struct chassis_client_stream *s, bool ok)
 {
-    grpc_slice_buffer_reset_and_unref(&s->outgoing.data.raw.slice_buffer);
     s->sending_len = 0;
     rpc_stream_move_send(s, ok && s->send != SEND_LAST ? SEND_IDLE : SEND_ENDED);
     if (s->send == SEND_ENDED || has_status(s)) {
-        grpc_slice_buffer_reset_and_unref(&s->queue);
+        rpc_stream_drop_queue(s);
     }
-    if (s->writable_notice == NOTICE_AWAITED && s->queue.length * 2 <= QUEUE_MAX) {
+    if (s->writable_notice == NOTICE_AWAITED && s->queue_bytes * 2 <= QUEUE_MAX) {
         rpc_stream_move_notice(&s->writable_notice, NOTICE_DUE);
     }
 }
 
-/* Starts the next batch if possible, and releases the lock. If the client has an executor, a batch
+/* Starts the next send if possible, and releases the lock. If the client has an executor, a send
  * that completes at once is handled here. That saves waking the queue. */
 static void send_next(struct chassis_client_stream *s)
 {
-    grpc_op ops[2];
-    bool ok, here = rpc_stream_executor(s) != NULL;
-    for (;;) {
-        size_t n = batch_fill(s, ops);
-        if (n == 0) {
-            rpc_stream_events_post(s);
-            return;
-        }
-        grpc_call *call = s->call;
+    bool ok = false, here = rpc_stream_executor(s) != NULL;
+    while (send_is_due(s)) {
+        const struct rpc_send send = send_take(s);
+        struct rpc_transport_call *call = s->received.call;
         pthread_mutex_unlock(&s->lock);
-        if (!rpc_queue_start_batch(here ? rpc_client_env_queue() : NULL, call, ops, n, &s->send_tag,
-                                   &ok)) {
+        bool complete = rpc_client_transport->send(call, &send, &s->send_tag, here ? &ok : NULL);
+        rpc_payload_unref(send.message);
+        if (!complete) {
             return;
         }
         pthread_mutex_lock(&s->lock);
         sent(s, ok);
     }
+    rpc_stream_events_post(s);
 }
 
 void rpc_stream_on_sent(struct rpc_tag *tag, bool ok)
 {
     struct chassis_client_stream *s =
         chassis_container_of(tag, struct chassis_client_stream, send_tag);
-    if (s->send == SEND_HEADERS) { /* nobody changes it while a batch is under way */
+    if (s->send == SEND_HEADERS) { /* nobody changes it while a send is under way */
         s->received.unsent = !ok;
         rpc_client_op_sent(&s->op);
     }
     pthread_mutex_lock(&s->lock);
     sent(s, ok);
-    if (!batch_is_due(s)) {
+    if (!send_is_due(s)) {
         rpc_stream_events_post(s);
         return;
     }
-    /* A due event must be posted too. The stream cannot close while the next batch is under way. */
+    /* A due event must be posted too. The stream cannot close while the next send is under way. */
     bool due = s->writable_notice == NOTICE_DUE && !s->task_posted;
     if (!due) {
         send_next(s);
@@ -352,13 +342,13 @@ void rpc_stream_on_sent(struct rpc_tag *tag, bool ok)
 static int send_message(struct chassis_client_stream *s, const void *message,
                         struct chassis_view encoded)
 {
-    grpc_slice slice = rpc_slice_of(message, encoded);
+    struct rpc_payload *payload = rpc_payload_new(message, encoded);
     int rc = 0;
     pthread_mutex_lock(&s->lock);
-    size_t queued = s->queue.length + s->sending_len;
+    size_t queued = s->queue_bytes + s->sending_len;
     if (s->send == SEND_ENDED || has_status(s) || s->opener != OPENER_OPEN) {
         rc = CHASSIS_CANCELLED;
-    } else if (queued != 0 && queued + GRPC_SLICE_LENGTH(slice) > QUEUE_MAX) {
+    } else if (queued != 0 && queued + payload->len > QUEUE_MAX) {
         if (s->writable_notice == NOTICE_NONE) {
             rpc_stream_move_notice(&s->writable_notice, NOTICE_AWAITED);
         }
@@ -366,10 +356,12 @@ static int send_message(struct chassis_client_stream *s, const void *message,
     }
     if (rc != 0) {
         pthread_mutex_unlock(&s->lock);
-        grpc_slice_unref(slice);
+        rpc_payload_unref(payload);
         return rc;
     }
-    grpc_slice_buffer_add_indexed(&s->queue, slice);
+    *s->queue_end = payload;
+    s->queue_end = &payload->next;
+    s->queue_bytes += payload->len;
     send_next(s);
     return 0;
 }

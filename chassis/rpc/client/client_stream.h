@@ -1,15 +1,13 @@
 /* A stream from inside the module: how it runs (client_stream.c) and how it begins (client_open.c).
  *
- * Invariants: one batch of sends and one read at a time; a message is handed over only after the
+ * Invariants: one send and one read at a time; a message is handed over only after the
  * handler of the one before returned; `closed` comes after the last message, with nothing under way.
  * Until the call exists (the target is being resolved) SEND_HEADERS and READ_UNDER_WAY stand for its
- * first batches: messages queue up, and nothing closes. Only stream_states.c changes a state.
+ * first send and read: messages queue up, and nothing closes. Only stream_states.c changes a state.
  * The client's lock guards `op`, the stream's own lock the rest.
  */
 #ifndef CHASSIS_RPC_CLIENT_STREAM_H
 #define CHASSIS_RPC_CLIENT_STREAM_H
-
-#include <grpc/slice_buffer.h>
 
 #include "rpc/client/outgoing.h"
 
@@ -21,7 +19,7 @@ enum stream_send {
     SEND_HEADERS,
     SEND_IDLE,
     SEND_MESSAGE,
-    SEND_LAST, /* the batch under way has the half-close */
+    SEND_LAST, /* the send under way has the half-close */
     SEND_ENDED,
 };
 
@@ -50,7 +48,6 @@ struct chassis_client_stream {
     struct rpc_attempt attempt;
     struct chassis_arena arena, message_arena;
     uint8_t first_block[512]; /* of `arena`; most streams need no more */
-    grpc_call *call;          /* NULL until the target is resolved */
 
     pthread_mutex_t lock;
     struct chassis_task task; /* runs the events that are due, on the executor */
@@ -61,13 +58,13 @@ struct chassis_client_stream {
     enum stream_read read;
     enum stream_opener opener;
     enum stream_notice status_notice, headers_notice, writable_notice;
-    grpc_byte_buffer *incoming, *message;
-    grpc_slice_buffer queue;   /* messages that wait to be sent, a slice each */
-    grpc_byte_buffer outgoing; /* the one in the batch under way */
-    size_t sending_len;        /* counts as queued, too */
+    struct chassis_view message;            /* that has arrived */
+    struct rpc_payload *queue, **queue_end; /* messages that wait to be sent */
+    size_t queue_bytes;
+    size_t sending_len; /* of the send under way; counts as queued, too */
 
-    struct rpc_received received;
-    int local_code; /* a message that could not be decoded */
+    struct rpc_received received; /* it has no call until the target is resolved */
+    int local_code;               /* a message that could not be decoded */
     struct chassis_error error;
 };
 
@@ -94,13 +91,15 @@ static inline struct chassis_executor *rpc_stream_executor(const struct chassis_
     return s->own != NULL ? NULL : s->op.client->executor;
 }
 
-/* gRPC completions. They run on the queue's thread. */
+/* The transport's tags. They run on the queue's thread. */
 void rpc_stream_on_sent(struct rpc_tag *tag, bool ok);
 void rpc_stream_on_read(struct rpc_tag *tag, bool ok);
 void rpc_stream_on_headers(struct rpc_tag *tag, bool ok);
 void rpc_stream_on_status(struct rpc_tag *tag, bool ok);
 /* Call with the lock held; releases it. The stream may be freed afterwards. */
 void rpc_stream_events_post(struct chassis_client_stream *s);
+/* Under the lock. */
+void rpc_stream_drop_queue(struct chassis_client_stream *s);
 void rpc_stream_free(struct chassis_client_stream *s);
 
 #endif

@@ -240,7 +240,7 @@ static void end_calls(struct chassis_client *client, const struct rpc_endpoint *
 {
     chassis_list_foreach (it, &client->active) {
         struct rpc_client_op *op = chassis_list_entry(it, struct rpc_client_op, link);
-        if (op->call != NULL && (endpoint == NULL || op->channel == endpoint->channel->channel)) {
+        if (op->call != NULL && (endpoint == NULL || op->channel == endpoint->channel)) {
             rpc_client_op_move(op);
         }
     }
@@ -298,7 +298,7 @@ static void prefer_leader(struct rpc_cluster *c, const struct node *leader)
         rpc_ejection_reached(&e->ejection);
         chassis_list_foreach (it, &c->client->active) {
             struct rpc_client_op *op = chassis_list_entry(it, struct rpc_client_op, link);
-            if (op->of_session && op->call != NULL && op->channel != e->channel->channel) {
+            if (op->of_session && op->call != NULL && op->channel != e->channel) {
                 rpc_client_op_move(op);
             }
         }

@@ -156,7 +156,6 @@ void rpc_outgoing_end(struct chassis_outgoing *out, int code, struct chassis_vie
 void rpc_outgoing_fini(struct chassis_outgoing *out)
 {
     trace_span_unref(out->span);
-    rpc_metadata_fini(out->headers.items, out->headers.n);
 }
 
 /* ---- attempts ---- */
@@ -174,7 +173,7 @@ static void begin_attempt_span(const struct chassis_outgoing *out, struct rpc_at
     if (attempt->kind == RPC_HEDGE) {
         chassis_span_set_number(span, "draft.hedge", 1);
     }
-    rpc_headers_set_trace(headers, &span->trace);
+    rpc_headers_set_trace(out, headers, &span->trace);
 }
 
 void rpc_attempt_begin(struct chassis_outgoing *out, struct rpc_attempt *attempt,

@@ -68,7 +68,8 @@ int rpc_outgoing_headers(struct chassis_outgoing *out, const struct chassis_call
 void rpc_headers_renew(const struct chassis_outgoing *out, unsigned attempts_before,
                        struct rpc_headers *headers);
 /* Does nothing if the caller sends a traceparent of its own. */
-void rpc_headers_set_trace(struct rpc_headers *headers, const struct chassis_trace *trace);
+void rpc_headers_set_trace(const struct chassis_outgoing *out, struct rpc_headers *headers,
+                           const struct chassis_trace *trace);
 /* For an attempt beside another. */
 struct rpc_headers rpc_headers_copy(const struct rpc_headers *headers, struct chassis_arena *arena);
 /* The value of a header that the caller sends. `data` NULL = none. */

@@ -6,7 +6,7 @@
 
 #include "base/assert.h"
 #include "os/os.h"
-#include "rpc/grpc_env.h"
+#include "rpc/peer.h"
 #include "rpc/overload/queue.h"
 #include "rpc/overload/rate.h"
 #include "rpc/server_impl.h"

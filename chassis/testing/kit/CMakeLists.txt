@@ -1,7 +1,8 @@
 # chassis::test, the library of <chassis/test.h>.
-set(wrappers grpc.c libc.c main.c uv.c)
+set(wrappers libc.c main.c uv.c)
 add_library(chassis_test_kit STATIC EXCLUDE_FROM_ALL ${wrappers}
-    blueprint.c calls.c catalyst.c exchange.c fakes.c filters.c http.c match.c query.c service.c sqlite.c threads.c)
+    blueprint.c calls.c catalyst.c client_transport.c exchange.c fakes.c filters.c http.c match.c
+    query.c service.c sqlite.c threads.c)
 add_library(chassis::test ALIAS chassis_test_kit)
 target_link_libraries(chassis_test_kit PRIVATE draft_options PUBLIC chassis::chassis)
 

@@ -4,8 +4,8 @@
  *
  * The caller may see the end earlier, by a cancellation or the deadline.
  *
- * Threads: any, one at a time (threads.h). Calls are served on the clients' completion queue, as
- * those of gRPC are. Ownership: an exchange and all that it carried live until exchanges_close.
+ * Threads: any, one at a time (threads.h). Calls are served on the clients' queue.
+ * Ownership: an exchange and all that it carried live until exchanges_close.
  */
 #ifndef CHASSIS_TESTING_KIT_EXCHANGE_H
 #define CHASSIS_TESTING_KIT_EXCHANGE_H

@@ -80,4 +80,7 @@ void sqlite_take_over(void);
 void catalyst_open(void);
 void blueprint_open(void);
 
+/* client_transport.c */
+extern const struct rpc_client_transport kit_client_transport;
+
 #endif

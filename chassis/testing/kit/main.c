@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/view.h"
+#include "rpc/client/transport.h"
 #include "testing/kit/kit.h"
 #include "testing/kit/wrap.h"
 
@@ -295,13 +296,14 @@ static const char *service_name(void)
     return name;
 }
 
-__attribute__((used)) static const char *const wrappers[] = {&wrap_libc, &wrap_uv, &wrap_grpc};
+__attribute__((used)) static const char *const wrappers[] = {&wrap_libc, &wrap_uv};
 
 WRAP(int, main, (int argc, char **argv))
 {
     const char *only = read_flags(argv), *names = chassis_test_suite.names;
     unsigned passed = 0, failed = 0;
     static char name[256];
+    rpc_client_transport = &kit_client_transport;
     kit.name = service_name();
     run.test = name;
     for (size_t i = 0; chassis_test_suite.tests[i] != NULL; i++) {

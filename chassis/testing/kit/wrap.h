@@ -23,6 +23,6 @@
 #endif
 
 /* Naming these makes the linker take the files of wrappers out of the archive. */
-extern const char wrap_libc, wrap_uv, wrap_grpc;
+extern const char wrap_libc, wrap_uv;
 
 #endif

@@ -178,7 +178,7 @@ def up_and_down_leave_others_alone(running):
           "a process that has the number of an earlier run is not ended")
 
 
-def cmake_refuses_an_untested_grpc(running):
+def cmake_takes_grpc_from_1_51_on(running):
     work = Path(running.directory("grpc"))
     found = run(["pkg-config", "--maximum-traverse-depth=3", "--variable=pcfiledir", "grpc"])
     installed = Path(found.out.strip(), "grpc.pc").read_text()
@@ -186,18 +186,15 @@ def cmake_refuses_an_untested_grpc(running):
                                          f'include("{processes.SOURCE}/cmake/Dependencies.cmake")\n')
     configure = ["cmake", "-G", "Ninja", "-S", work, "-B", work / "build",
                  f"-DDRAFT_RAFT_ROOT={os.environ['DRAFT_LIBRAFT']}"]
-    for core, variable, options, taken in (
-            (56, "", [], False), (29, "", [], True), (56, "0", [], False), (56, "1", [], True),
-            (56, "", ["-DDRAFT_UNTESTED_GRPC=OFF"], False), (56, "", ["-DDRAFT_UNTESTED_GRPC=ON"], True)):
+    for core, taken in ((28, False), (29, True), (56, True)):
         (work / "grpc.pc").write_text(installed.replace("Version: 29.", f"Version: {core}."))
-        done = run(configure + options, env={"PKG_CONFIG_PATH": str(work), "DRAFT_UNTESTED_GRPC": variable},
-                   seconds=300)
-        check(done.code == 0 if taken else done.code != 0 and "DRAFT_UNTESTED_GRPC" in done.err,
-              f"core {core}, '{variable}', {options}: {'taken' if taken else 'refused, with the way around'}")
+        done = run(configure, env={"PKG_CONFIG_PATH": str(work)}, seconds=300)
+        check(done.code == 0 if taken else done.code != 0 and "needs gRPC 1.51" in done.err,
+              f"core {core} is {'taken' if taken else 'refused'}")
 
 
 main(debian_13_takes_an_installed_libraft, ubuntu_builds_libraft_from_its_sources,
      another_system_is_told_what_to_install,
      a_download_that_hangs_or_breaks_leaves_nothing_behind, wrong_arguments_are_named,
      up_and_down_leave_others_alone, foreign_tests_say_that_they_need_micromamba,
-     half_an_installation_is_named, micromamba_and_npm_that_hang_are_named, cmake_refuses_an_untested_grpc)
+     half_an_installation_is_named, micromamba_and_npm_that_hang_are_named, cmake_takes_grpc_from_1_51_on)

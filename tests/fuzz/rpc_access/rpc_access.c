@@ -12,7 +12,6 @@
 #include "base/assert.h"
 #include "metrics/trace.h"
 #include "rpc/access/access.h"
-#include "rpc/grpc_env.h"
 #include "rpc/transport.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -49,7 +49,8 @@ static void *tunnel_main(void *data)
     unsigned n = 0;
     while (!atomic_load(&t->stop)) {
         unsigned broken = atomic_load(&t->broken);
-        fds[2 * n] = (struct pollfd){.fd = t->listener, .events = POLLIN};
+        fds[2 * n] =
+            (struct pollfd){.fd = atomic_load(&t->held) ? -1 : t->listener, .events = POLLIN};
         poll(fds + 2 * broken, 2 * (n - broken) + 1, LOOK_MS);
         for (unsigned i = 2 * broken; i < 2 * n; i++) {
             bool readable = fds[i].fd >= 0 && fds[i].revents != 0;
@@ -62,7 +63,7 @@ static void *tunnel_main(void *data)
                 fds[i].fd = fds[i ^ 1].fd = -1;
             }
         }
-        if (fds[2 * n].revents != 0) {
+        if (fds[2 * n].revents != 0 && !atomic_load(&t->held)) {
             assert_true(n < CONNECTIONS);
             connect_one(t, &fds[2 * n++]);
             atomic_store(&t->connections, n);

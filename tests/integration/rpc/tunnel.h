@@ -16,6 +16,7 @@ struct tunnel {
     unsigned to;
     int listener;
     atomic_uint broken; /* so many connections, the first ones */
+    atomic_bool held;   /* new connections hear nothing until this is false again */
     atomic_bool stop;
     pthread_t thread;
 };
