@@ -62,10 +62,18 @@ void clocks_boot(struct node *node)
     }
 }
 
+/* All clocks jump together if their time service is wrong. */
 void clocks_jump(struct cluster *c)
 {
-    if (c->clocks.mode != CLOCKS_RIGHT) {
-        set_clock(c->clocks.mode == CLOCKS_ONE_WRONG ? c->clocks.wrong : &c->nodes[dice(c, c->n)]);
+    if (c->clocks.mode == CLOCKS_ONE_WRONG) {
+        set_clock(c->clocks.wrong);
+    } else if (c->clocks.mode == CLOCKS_ANY_WRONG) {
+        struct node *node = &c->nodes[dice(c, c->n)];
+        bool together = dice(c, 3) != 0;
+        set_clock(node);
+        for (unsigned i = 0; together && i < c->n; i++) {
+            c->nodes[i].clock_ns = node->clock_ns;
+        }
     }
 }
 
