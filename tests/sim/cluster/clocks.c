@@ -88,7 +88,13 @@ static void fail(struct node *node, const char *what, int64_t time_ns)
 
 void clocks_check_entry(struct node *node, const struct chassis_entry *entry)
 {
-    if (node->c->clocks.mode != CLOCKS_ANY_WRONG && entry->time_ns > true_ns(node) + TOLERANCE_NS) {
+    struct cluster *c = node->c;
+    if (entry->index > c->clocks.index) {
+        c->workload->time_went_back |= entry->time_ns < c->clocks.time_ns - TOLERANCE_NS;
+        c->clocks.index = entry->index;
+        c->clocks.time_ns = entry->time_ns;
+    }
+    if (c->clocks.mode != CLOCKS_ANY_WRONG && entry->time_ns > true_ns(node) + TOLERANCE_NS) {
         fail(node, "the time of an entry", entry->time_ns);
     }
 }

@@ -123,6 +123,8 @@ struct cluster {
         enum { CLOCKS_RIGHT, CLOCKS_ONE_WRONG, CLOCKS_ANY_WRONG } mode;
         struct node *wrong; /* with CLOCKS_ONE_WRONG */
         struct chassis_prng prng;
+        uint64_t index; /* of the newest entry that was applied */
+        int64_t time_ns;
     } clocks;
     struct chassis_buf checkpoints; /* index and index of the configuration, of each */
 };

@@ -38,10 +38,11 @@ struct sim_workload {
     struct sim_history *history;
     struct chassis_sim *sim;
     struct chassis_sim_host *hosts[SIM_NODES_MAX];
-    bool stopping; /* no operation begins any more */
-    bool quiet;    /* do not print what is wrong */
-    bool copies;   /* nodes will come back with old copies of their data */
-    bool healed;   /* no fault happens any more */
+    bool stopping;       /* no operation begins any more */
+    bool quiet;          /* do not print what is wrong */
+    bool copies;         /* nodes will come back with old copies of their data */
+    bool time_went_back; /* times of entries before and after that cannot be compared */
+    bool healed;         /* no fault happens any more */
 
     /* A state machine for one start of one node, and its end (with the executors already gone). */
     struct chassis_state_machine *(*machine_new)(struct sim_workload *w, unsigned node);

@@ -88,7 +88,7 @@ static void check_delay(struct world *w, struct chassis_txn *txn, uint32_t n,
     struct draco_request request = {0};
     struct draco_past_attempt first;
     draco_read(txn, &draco_requests, rig_key(n), arena, &request, NULL);
-    if (request.delay_s != 0 && !w->known[n].promoted &&
+    if (request.delay_s != 0 && !w->known[n].promoted && !w->workload.time_went_back &&
         draco_read_attempt(txn, e, 1, arena, &first, NULL) == 0) {
         world_expect(w, first.began_ms >= e->created_ms + UINT64_C(1000) * request.delay_s,
                      "began during its delay: execution", n);
@@ -110,7 +110,8 @@ void world_check_times(struct world *w, struct chassis_txn *txn)
         }
         check_delay(w, txn, n, &e, &arena);
         total_held += e.held;
-        for (uint64_t i = 0; e.now.schedule.len != 0 && i < runs; i++) {
+        for (uint64_t i = 0; e.now.schedule.len != 0 && !w->workload.time_went_back && i < runs;
+             i++) {
             world_expect(w, periods[i] != e.created_ms / EVERY_MS,
                          "a time of the schedule counted twice: execution", n);
         }
