@@ -74,6 +74,8 @@ static struct MHD_Daemon *mhd_start(struct http1_daemon *d, const struct chassis
     struct MHD_OptionItem secure[] = {
         {tls ? MHD_OPTION_HTTPS_MEM_KEY : MHD_OPTION_END, 0, tls ? pem->key.data : NULL},
         {MHD_OPTION_HTTPS_MEM_CERT, 0, tls ? pem->certificate.data : NULL},
+        /* The strength that OpenSSL demands of clients with HTTP/2: 112 bits. */
+        {MHD_OPTION_HTTPS_PRIORITIES, 0, "NORMAL:%PROFILE_MEDIUM"},
         {http->asks_certificates ? MHD_OPTION_HTTPS_MEM_TRUST : MHD_OPTION_END, 0,
          tls ? pem->ca.data : NULL},
         {MHD_OPTION_END, 0, NULL},

@@ -27,10 +27,6 @@ static int fill(gnutls_certificate_credentials_t credentials,
     if (rc >= 0 && ca.size != 0) {
         rc = gnutls_certificate_set_x509_trust_mem(credentials, &ca, GNUTLS_X509_FMT_PEM);
     }
-    /* The strength that OpenSSL demands of clients on the other ports: 112 bits. */
-    gnutls_certificate_set_verify_flags(credentials,
-                                        gnutls_certificate_get_verify_flags(credentials) |
-                                            GNUTLS_PROFILE_TO_VFLAGS(GNUTLS_PROFILE_MEDIUM));
     return rc;
 }
 
