@@ -1,6 +1,7 @@
 /* A connection: from bytes to frames and back, its time limits, and its end. */
 #include <sys/param.h>
 
+#include "base/array.h"
 #include "http/http2/internal.h"
 
 enum {
@@ -72,11 +73,17 @@ static void cut_off(struct http2_connection *c, const char *why)
 /* ---- reading ---- */
 
 /* NULL, or why the connection has to end. nghttp2 answers most errors by itself, with GOAWAY. */
-static const char *parse(struct http2_connection *c, const uint8_t *data, size_t len)
+static const char *parse(struct http2_connection *c, uint8_t *data, size_t len)
 {
+    size_t frames = http2_scan(&c->scanner, data, len);
+    http2_budget_renew(&c->budget, c->heard_ns);
     ssize_t n = nghttp2_session_mem_recv(c->session, data, len);
     if (n < 0) {
         return nghttp2_strerror((int)n);
+    }
+    /* Not in a callback: nghttp2 before 1.68.1 may then fail an assertion (CVE-2026-27135). */
+    if (!http2_budget_spend(&c->budget, frames)) {
+        nghttp2_session_terminate_session(c->session, NGHTTP2_ENHANCE_YOUR_CALM);
     }
     size_t most = 3 * c->n_streams + SPARE_FRAMES + c->h2->limits->streams_max;
     return nghttp2_session_get_outbound_queue_size(c->session) > most ? "it sends and does not read"
@@ -362,10 +369,12 @@ void http2_connection_open(struct chassis_task *task)
     const nghttp2_settings_entry settings[] = {
         {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, h2->limits->streams_max},
         {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
+        {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE,
+         (uint32_t)(HTTP2_HEAD_BYTES_MAX + h2->head_bytes_max)},
     };
     int rc = nghttp2_session_server_new2(&c->session, h2->callbacks, c, h2->option);
     CHASSIS_ASSERT(rc == 0);
-    nghttp2_submit_settings(c->session, NGHTTP2_FLAG_NONE, settings, 2);
+    nghttp2_submit_settings(c->session, NGHTTP2_FLAG_NONE, settings, ARRAY_LEN(settings));
     nghttp2_session_set_local_window_size(c->session, NGHTTP2_FLAG_NONE, 0, WINDOW_BYTES);
     c->carries_grpc = l->grpc_only; /* so a channel stays open before its first call, too */
     if (l->grpc_only) {
@@ -378,6 +387,8 @@ void http2_connection_open(struct chassis_task *task)
     chassis_list_init(&c->unflushed);
     chassis_list_init(&c->streams);
     c->heard_ns = c->wrote_ns = c->used_ns = chassis_os_monotonic_ns();
+    http2_scanner_init(&c->scanner);
+    http2_budget_init(&c->budget, c->heard_ns);
     c->timer.run = on_timer;
     uint64_t first_ms = l->grpc_only ? GREETING_MS : h2->http->options.idle_timeout_ms;
     arm(c, ns(c->peer.admitted ? MIN(first_ms, h2->limits->keepalive_ms) : NET_REFUSED_MS));

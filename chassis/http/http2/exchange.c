@@ -203,7 +203,7 @@ static enum http_result feed_body(struct http2_stream *s)
         return result;
     }
     ask_for_body(s);
-    return s->input_ended ? http_exchange_whole(x) : HTTP_CONTINUE;
+    return http2_input_is_whole(s) ? http_exchange_whole(x) : HTTP_CONTINUE;
 }
 
 static void forget_wish(struct http_exchange *x)
@@ -224,7 +224,7 @@ static bool feed_piece(struct http2_stream *s)
 {
     struct http_exchange *x = s->exchange;
     struct chassis_view in = http2_input(s);
-    if (in.len == 0 && !s->input_ended) {
+    if (in.len == 0 && !http2_input_is_whole(s)) {
         return false;
     }
     forget_wish(x);

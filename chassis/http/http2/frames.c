@@ -1,15 +1,26 @@
 /* nghttp2's callbacks, and the limits on what a client may send. */
+#include <sys/param.h>
+
+#include "base/view.h"
 #include "http/http2/internal.h"
 
 enum {
-    CONTINUATIONS_MAX = 8,
+    FRAME_BYTES = 16 << 10,
+    TYPE_BYTES_MAX = 64,
     RESETS_PER_S = 1000,    /* on average; twice the limit of streams may come at once */
     RESETS_AT_ONCE = 10000, /* and so many more */
-    IDLE_FRAMES_MAX = 500,  /* pings, settings and the like, while no data moves … */
-    IDLE_PERIOD_S = 10,     /* … within this time */
-    LONG_HEADS_MAX = 100,
     LAST_RESET_MS = 1000,
     DECODED_BYTES_MAX = 8 << 20, /* of the headers in one read; one byte can stand for 4 KiB */
+};
+
+/* In frames of the budget. */
+enum {
+    REQUEST_EARNS = 10,
+    SENT_DATA_EARNS = 10, /* and one for every BYTES_PER_FRAME */
+    BYTES_PER_FRAME = 256,
+    DRIBBLE_BYTES = 16, /* less earns nothing, if the window allowed no more */
+    LONG_HEAD_COSTS = REQUEST_EARNS + 5,
+    STREAMS_PER_FRAME = 16, /* a change of settings visits every stream */
 };
 
 static struct http2_stream *stream_of(nghttp2_session *session, int32_t id)
@@ -41,6 +52,7 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
     }
     nghttp2_session_set_stream_user_data(session, id, http2_stream_new(c, id));
+    http2_budget_earn(&c->budget, REQUEST_EARNS);
     return 0;
 }
 
@@ -69,14 +81,24 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
         s->trailer_bytes += bytes;
         return s->trailer_bytes <= max ? 0 : NGHTTP2_ERR_CALLBACK_FAILURE;
     }
+    struct chassis_view key = chassis_view(name, name_len);
+    if (s->head_bytes < max && chassis_view_is(key, HTTP2_TOO_LONG)) {
+        s->head_bytes = max;
+    }
     s->head_bytes += bytes;
+    if (s->head_bytes > max && s->known[HTTP2_CONTENT_TYPE] == 0 &&
+        chassis_view_is(key, "content-type")) { /* it chooses the form of the refusal */
+        http2_stream_add_field(s, key, chassis_view(value, MIN(value_len, TYPE_BYTES_MAX)));
+    }
     if (s->head_bytes <= max) {
-        http2_stream_add_field(s, chassis_view(name, name_len), chassis_view(value, value_len));
+        s->forwarded = s->forwarded || chassis_view_is(key, "x-forwarded-for");
+        s->has_length = s->has_length || chassis_view_is(key, "content-length");
+        http2_stream_add_field(s, key, chassis_view(value, value_len));
         if (s->head_bytes > HTTP2_SMALL_BYTES && !http2_input_count(s)) {
             return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
         }
-    } else if (s->head_bytes - bytes <= max && ++c->long_heads > LONG_HEADS_MAX) {
-        nghttp2_session_terminate_session(session, NGHTTP2_ENHANCE_YOUR_CALM);
+    } else if (s->head_bytes - bytes <= max) {
+        http2_budget_spend(&c->budget, LONG_HEAD_COSTS);
     }
     return s->head_bytes <= HTTP2_HEAD_BYTES_MAX + max ? 0 : NGHTTP2_ERR_CALLBACK_FAILURE;
 }
@@ -99,22 +121,11 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
     struct http2_stream *s = stream_of(session, id);
     nghttp2_session_consume_connection(session, len);
     if (s != NULL) {
-        s->connection->idle_frames = 0;
+        http2_budget_earn(&s->connection->budget, 1);
         http2_input_add(s, chassis_view(bytes, len));
         http2_schedule(s);
     }
     return 0;
-}
-
-static void count_idle_frame(struct http2_connection *c)
-{
-    if (c->idle_frames == 0 || c->heard_ns - c->idle_since_ns > IDLE_PERIOD_S * CHASSIS_NS_PER_S) {
-        c->idle_frames = 0;
-        c->idle_since_ns = c->heard_ns;
-    }
-    if (++c->idle_frames > IDLE_FRAMES_MAX) {
-        nghttp2_session_terminate_session(c->session, NGHTTP2_ENHANCE_YOUR_CALM);
-    }
 }
 
 static void on_head(struct http2_stream *s, const nghttp2_frame *frame)
@@ -131,11 +142,15 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
     uint8_t type = frame->hd.type;
     if (type == NGHTTP2_PING && (frame->hd.flags & NGHTTP2_FLAG_ACK) != 0) {
         http2_connection_pong(c, frame->ping.opaque_data);
+        http2_input_pong(c, frame->ping.opaque_data);
     }
     c->greeted = true; /* nghttp2 lets nothing else come first */
-    if (type == NGHTTP2_PING || type == NGHTTP2_SETTINGS ||
-        (type == NGHTTP2_DATA && frame->hd.length == frame->data.padlen && !ends_stream(frame))) {
-        count_idle_frame(c);
+    if (type == NGHTTP2_SETTINGS &&
+        !http2_budget_spend(&c->budget, c->n_streams / STREAMS_PER_FRAME)) {
+        return NGHTTP2_ERR_CALLBACK_FAILURE;
+    }
+    if (type == NGHTTP2_DATA && frame->hd.length != 0 && frame->hd.length == frame->data.padlen) {
+        http2_budget_spend(&c->budget, 1); /* it was taken for data */
     }
     struct http2_stream *s =
         is_request(frame) || ends_stream(frame) ? stream_of(session, frame->hd.stream_id) : NULL;
@@ -144,6 +159,9 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
     }
     if (s != NULL && ends_stream(frame)) {
         s->input_ended = true;
+        if (s->forwarded && !s->has_length && type == NGHTTP2_DATA && frame->hd.length == 0) {
+            s->end = HTTP2_END_DOUBTFUL;
+        }
         http2_schedule(s);
     }
     return 0;
@@ -156,20 +174,29 @@ static void on_last_reset(struct chassis_timer *timer)
 }
 
 /* The answer is complete before the request. gRPC asks for a reset then. But HAProxy, like some
- * clients, drops the answer if a reset comes while it is sending. */
+ * clients, drops the answer if a reset comes while it is sending. So the client gets time to end the
+ * stream itself. */
 static void end_early(struct http2_stream *s)
 {
-    const struct chassis_server_method *rpc = s->grpc.codec.rpc;
     http2_stream_stop(s, HTTP2_STREAM_OVER);
-    if (s->role == HTTP2_EXCHANGE) {
-        return;
-    }
-    if (rpc != NULL && http_client_streams(rpc) && !s->cut_short) {
-        http2_stream_reset(s, NGHTTP2_NO_ERROR);
-    } else {
+    if (s->role != HTTP2_EXCHANGE) {
         s->last_reset.run = on_last_reset;
         http2_arm(s->h2, &s->last_reset, LAST_RESET_MS);
     }
+}
+
+static bool is_dribble(nghttp2_session *session, const nghttp2_frame *frame)
+{
+    return frame->hd.length < DRIBBLE_BYTES &&
+           (nghttp2_session_get_remote_window_size(session) <= 0 ||
+            nghttp2_session_get_stream_remote_window_size(session, frame->hd.stream_id) <= 0);
+}
+
+/* A client that breaks the protocol gets its streams reset without sending a reset (CVE-2025-8671). */
+static bool is_provoked(uint32_t code)
+{
+    return code == NGHTTP2_PROTOCOL_ERROR || code == NGHTTP2_FLOW_CONTROL_ERROR ||
+           code == NGHTTP2_STREAM_CLOSED || code == NGHTTP2_FRAME_SIZE_ERROR;
 }
 
 static int on_sent(nghttp2_session *session, const nghttp2_frame *frame, void *data)
@@ -177,8 +204,10 @@ static int on_sent(nghttp2_session *session, const nghttp2_frame *frame, void *d
     struct http2_connection *c = data;
     if (frame->hd.type == NGHTTP2_GOAWAY) {
         http2_connection_notified(c);
-    } else if (frame->hd.type == NGHTTP2_DATA || frame->hd.type == NGHTTP2_HEADERS) {
-        c->idle_frames = 0;
+    } else if (frame->hd.type == NGHTTP2_DATA && !is_dribble(session, frame)) {
+        http2_budget_earn(&c->budget, SENT_DATA_EARNS + frame->hd.length / BYTES_PER_FRAME);
+    } else if (frame->hd.type == NGHTTP2_RST_STREAM && is_provoked(frame->rst_stream.error_code)) {
+        http2_budget_spend(&c->budget, REQUEST_EARNS);
     }
     struct http2_stream *s = ends_stream(frame) ? stream_of(session, frame->hd.stream_id) : NULL;
     if (s != NULL && !s->input_ended) { /* else nghttp2 closes the stream now */
@@ -222,7 +251,8 @@ void http2_frames_init(struct http2 *h2)
     nghttp2_option_set_no_closed_streams(h2->option, 1);
     nghttp2_option_set_no_rfc9113_leading_and_trailing_ws_validation(h2->option, 1); /* as gRPC */
     nghttp2_option_set_max_send_header_block_length(h2->option, HTTP2_HEAD_BYTES_MAX);
-    nghttp2_option_set_max_continuations(h2->option, CONTINUATIONS_MAX);
+    nghttp2_option_set_max_continuations(
+        h2->option, (HTTP2_HEAD_BYTES_MAX + h2->head_bytes_max) / FRAME_BYTES + 1);
     /* The library's own rate, 33 a second, is less than a busy client's deadlines cause. */
     nghttp2_option_set_stream_reset_rate_limit(
         h2->option, 2 * (uint64_t)h2->limits->streams_max + RESETS_AT_ONCE, RESETS_PER_S);

@@ -124,9 +124,41 @@ void http2_input_discard(struct http2_stream *s)
 {
     if (!s->discards) {
         s->discards = true;
-        s->cut_short = http2_input(s).len != 0;
         http2_input_end_permit(s);
         http2_input_take(s, http2_input(s).len);
+    }
+}
+
+/* ---- the end ---- */
+
+static const uint8_t end_ping[4] = {'e', 'n', 'd', 0}; /* the stream's id follows */
+
+/* Confirms a doubtful end with a ping. HAProxy before 3.0 passes a cancellation on as an empty frame
+ * that ends the request, followed by a reset. The two may come in different reads, but both come
+ * before the answer to the ping. */
+bool http2_input_is_whole(struct http2_stream *s)
+{
+    if (s->end == HTTP2_END_DOUBTFUL) {
+        uint8_t data[8];
+        memcpy(data, end_ping, sizeof end_ping);
+        chassis_put_be32(data + sizeof end_ping, (uint32_t)s->id);
+        nghttp2_submit_ping(s->connection->session, NGHTTP2_FLAG_NONE, data);
+        http2_schedule_flush(s->connection);
+        s->end = HTTP2_END_ASKED;
+    }
+    return s->input_ended && s->end == HTTP2_END_CERTAIN;
+}
+
+void http2_input_pong(struct http2_connection *c, const uint8_t data[8])
+{
+    if (memcmp(data, end_ping, sizeof end_ping) != 0) {
+        return;
+    }
+    int32_t id = (int32_t)(chassis_get_be32(data + sizeof end_ping) & INT32_MAX);
+    struct http2_stream *s = nghttp2_session_get_stream_user_data(c->session, id);
+    if (s != NULL && s->end == HTTP2_END_ASKED) {
+        s->end = HTTP2_END_CERTAIN;
+        http2_schedule(s);
     }
 }
 
@@ -318,6 +350,9 @@ enum http2_next http2_input_next(struct http2_stream *s, const struct chassis_se
     }
     if (!s->input_ended) {
         return await(s, CONNECT_ENVELOPE_HEAD + len, err);
+    }
+    if (!http2_input_is_whole(s)) {
+        return HTTP2_WAIT;
     }
     if (in.len != 0) {
         chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,

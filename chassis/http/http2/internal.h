@@ -16,6 +16,7 @@ enum {
     HTTP2_READ_BYTES = 64 << 10,      /* from one connection in one iteration */
     HTTP2_WIDE_WINDOW = 1 << 20,      /* of a stream that is known to send much */
     HTTP2_HEAD_BYTES_MAX = 256 << 10, /* a longer list of headers costs the connection */
+    HTTP2_FRAME_HEAD_BYTES = 9,
     HTTP2_ANSWER_FIELDS_MAX = 160,
     HTTP2_SMALL_BYTES = 2 << 10, /* a stream may hold this much beyond the quota */
 };
@@ -73,6 +74,40 @@ enum http2_connection_state {
     HTTP2_CLOSED,
 };
 
+struct http2_budget {
+    int64_t frames;
+    uint64_t raised_ns;
+};
+
+/* The name of the fields that stand for a value which nghttp2 would not take. */
+#define HTTP2_TOO_LONG "draft-too-long"
+
+/* What the next byte of a block of headers belongs to. */
+enum http2_block_state {
+    HTTP2_BLOCK_NONE, /* the block is not followed */
+    HTTP2_BLOCK_FIELD,
+    HTTP2_BLOCK_INDEX,
+    HTTP2_BLOCK_LENGTH,
+    HTTP2_BLOCK_LONG_LENGTH,
+    HTTP2_BLOCK_STRING,
+    HTTP2_BLOCK_SHORTENED,
+    HTTP2_BLOCK_FILLER,
+};
+
+struct http2_block {
+    enum http2_block_state state;
+    unsigned strings, shift; /* that the field has left; of the next byte of a length */
+    uint32_t left, excess;   /* bytes of the string; those that were taken from it */
+    bool huffman;
+};
+
+struct http2_scanner {
+    size_t left; /* bytes before the next frame */
+    size_t head_len;
+    uint8_t head[HTTP2_FRAME_HEAD_BYTES];
+    struct http2_block block;
+};
+
 struct http2_connection {
     struct chassis_list link, unread, unflushed;
     struct http2 *h2;
@@ -98,8 +133,8 @@ struct http2_connection {
     uint64_t before_ping;              /* bytes that were written before the unanswered ping */
     uint64_t used_ns;                  /* the end of the last stream */
     uint64_t ping_ns;                  /* 0 = none is unanswered */
-    uint64_t idle_since_ns;            /* of `idle_frames` */
-    unsigned idle_frames, long_heads;  /* frames that carry nothing; heads over the limit */
+    struct http2_scanner scanner;
+    struct http2_budget budget;
 };
 
 /*   HEAD --> OPEN --answered or reset by us--> OVER;   any --> CLOSED   */
@@ -118,6 +153,9 @@ enum http2_permit {
     HTTP2_PERMITTED,
     HTTP2_DENIED, /* it has waited or stalled for too long */
 };
+
+/*   CERTAIN --a proxy's empty last frame--> DOUBTFUL --ping--> ASKED --its answer--> CERTAIN   */
+enum http2_end { HTTP2_END_CERTAIN, HTTP2_END_DOUBTFUL, HTTP2_END_ASKED };
 
 /* Headers that are found without a search. Handlers of gRPC see none of them. */
 enum http2_known {
@@ -183,8 +221,10 @@ struct http2_stream {
     size_t n_fields, head_bytes, trailer_bytes;
     uint32_t known[HTTP2_OTHER]; /* where their values are in `text`; 0 = absent */
     bool ends_with_head, input_ended, discards;
-    bool cut_short; /* a part of a message was discarded */
-    bool deferred;  /* nghttp2 waits for more of the answer */
+    bool forwarded; /* by a proxy */
+    bool has_length;
+    enum http2_end end; /* of the input */
+    bool deferred;      /* nghttp2 waits for more of the answer */
 
     size_t in_begin; /* bytes of `in` that are used */
     size_t credited; /* of the others, those that the window no longer counts */
@@ -253,6 +293,17 @@ void http2_connection_notified(struct http2_connection *c); /* a GOAWAY has left
 void http2_connection_pong(struct http2_connection *c, const uint8_t data[8]);
 void http2_connection_close(struct http2_connection *c);
 
+/* budget.c; false = it is overspent */
+void http2_budget_init(struct http2_budget *b, uint64_t now_ns);
+void http2_budget_renew(struct http2_budget *b, uint64_t now_ns);
+void http2_budget_earn(struct http2_budget *b, size_t frames);
+bool http2_budget_spend(struct http2_budget *b, size_t frames);
+
+/* scan.c */
+void http2_scanner_init(struct http2_scanner *s);
+/* Gets all bytes of the client, and may change them. Returns the number of frames without data. */
+size_t http2_scan(struct http2_scanner *s, uint8_t *bytes, size_t len);
+
 /* frames.c */
 void http2_frames_init(struct http2 *h2);
 
@@ -287,6 +338,9 @@ void http2_input_add(struct http2_stream *s, struct chassis_view data);
 /* The next message in its envelope. It stays until it is taken. */
 enum http2_next http2_input_next(struct http2_stream *s, const struct chassis_server_method *rpc,
                                  struct http2_message *ret_message, struct chassis_error *err);
+/* Whether the client has ended the request in order. If that is still open, a step follows. */
+bool http2_input_is_whole(struct http2_stream *s);
+void http2_input_pong(struct http2_connection *c, const uint8_t data[8]);
 /* Before a message is delivered: the call accounts for it from then on. */
 void http2_input_end_permit(struct http2_stream *s);
 void http2_input_offer_permit(struct http2 *h2); /* after a step that left `turn_changed` */

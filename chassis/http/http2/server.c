@@ -172,7 +172,8 @@ static struct http2 *least_busy(struct http2_server *all)
         return best;
     }
     if (chassis_loop_start("http2", &loop, &err) == 0) {
-        return all->threads[i] = thread_new(all, loop);
+        all->threads[i] = thread_new(all, loop);
+        return all->threads[i];
     }
     if (best == NULL) {
         chassis_log_error(all->http->log, "a connection of HTTP/2 is closed", chassis_f_err(&err));

@@ -92,6 +92,7 @@ static void client_open(struct client *c)
     assert_ok(nghttp2_session_callbacks_new(&callbacks));
     assert_ok(nghttp2_option_new(&option));
     nghttp2_option_set_no_auto_window_update(option, 1);
+    nghttp2_option_set_max_send_header_block_length(option, 1 << 20);
     nghttp2_session_callbacks_set_on_header_callback(callbacks, note_header);
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, note_data);
     nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, note_frame);

@@ -187,7 +187,7 @@ static int fetch(const char *method, const char *path, const char *headers,
 }
 
 /* A request of TestService in its envelope, which is all one field that it does not know. */
-static struct chassis_view message_of(uint32_t len)
+static inline struct chassis_view message_of(uint32_t len)
 {
     uint32_t n = len - 6;
     const uint8_t field[] = {0xfa,

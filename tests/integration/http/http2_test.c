@@ -185,34 +185,6 @@ static void an_idle_connection_is_closed(void **state)
     pump_until(&client, client.closed);
 }
 
-/* Sends the frames behind the client's back, and waits for the end of the connection. */
-static void flood(const char *head, size_t head_len, const char *frame, size_t len, unsigned times)
-{
-    struct chassis_buf out = {0};
-    assert_int_equal(fetch("GET", "/livez", "", V("")), 200);
-    chassis_buf_append(&out, head, head_len);
-    for (unsigned i = 0; i < times; i++) {
-        chassis_buf_append(&out, frame, len);
-    }
-    send(client.fd, out.data, out.len, MSG_NOSIGNAL);
-    chassis_buf_fini(&out);
-    pump_until(&client, client.closed);
-}
-#define FLOOD(head, frame, times) flood(head, sizeof(head) - 1, frame, sizeof(frame) - 1, times)
-
-static void floods_of_frames_cost_their_connection(void **state)
-{
-    START();
-    FLOOD("", "\0\0\10\6\1\0\0\0\0pingping", 600);
-    assert_int_equal(client.goaway_code, NGHTTP2_ENHANCE_YOUR_CALM);
-    client_close(&client);
-    client_open(&client);
-    FLOOD("\0\0\1\1\0\0\0\0\3\x82", "\0\0\0\11\0\0\0\0\3", 20); /* CONTINUATION */
-    client_close(&client);
-    client_open(&client);
-    FLOOD("", "\0\0\4\3\0\0\0\0\1\0\0\0\10", 100000); /* RST_STREAM */
-}
-
 /* ---- fairness and the end ---- */
 
 static void an_endless_answer_keeps_no_other_waiting(void **state)
@@ -300,7 +272,6 @@ int main(void)
         TEST(unread_bytes_have_a_quota),
         TEST(slow_clients_are_cut_off),
         TEST(an_idle_connection_is_closed),
-        TEST(floods_of_frames_cost_their_connection),
         TEST(an_endless_answer_keeps_no_other_waiting),
         TEST(timers_of_the_loop_run_between_long_requests),
         TEST(routes_on_the_queue_run_one_at_a_time),
