@@ -265,6 +265,7 @@ static const struct row warned[] = {
     {ROUTE(",'circuitBreaker':{'maxRetries':1}"), "circuit_breaker.max_retries", "HAProxy"},
     {ROUTE(",'enableHttp2':true,'outlierDetection':{}"), "outlier_detection", "gRPC clients"},
     {MATCH("'grpcMatchOptions':{}"), "enable_http2", "set it"},
+    {"{'name':'r','enableHttp2':true,'targets':[{'host':'a','port':1}]}", "targets", "HAProxy 3.0"},
     {ROUTE(",'enableHttp2':true,'match':{'methods':['GET'],'grpcMatchOptions':{}}"),
      "match.methods", "never matches"},
     {ROUTE(",'match':{'prefix':'/a/'},'prefixRewrite':'/b'"), "prefix_rewrite", "ends with '/'"},
