@@ -2,6 +2,8 @@
 """What sets the gRPC port apart from the HTTP port, and the threads that serve both."""
 import contextlib
 import http.client
+import itertools
+import select
 import socket
 import ssl
 import threading
@@ -9,11 +11,14 @@ import time
 from pathlib import Path
 
 import lib  # noqa: F401
-from certificates import Authority, Files
-from e2e import SPEAK, check, client, main, processes, run, two_ports
+from certificates import P256, Authority, Files
+from e2e import SPEAK, actors_pb, check, client, main, processes, refused, run, two_ports, wait_for
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0"
 SETTINGS = 4
+PRODUCE = "core.message_broker.actors.v1.Producer/Produce"
+LIVEZ = b"\0\0\x15\1\5\0\0\0\1\x82\x87\1\x09localhost\4\6/livez"
+ANSWERS = (b"alive", b"certificate", b"\1\5\0\0\0\1")  # the last is the head of the gRPC port's 415
 
 
 def threads(service, name):
@@ -87,6 +92,92 @@ def tls_sessions_resume(running):
         check(reused == [False, True], f"{version.name}: the second connection resumes")
 
 
+def is_served(port, protocol, authority, pair):
+    context = ssl.create_default_context(cafile=authority.ca)
+    context.set_ciphers("DEFAULT@SECLEVEL=0")
+    context.load_cert_chain(*pair)
+    context.set_alpn_protocols([protocol])
+    request = PREFACE + LIVEZ if protocol == "h2" else b"GET /livez HTTP/1.0\r\nHost: localhost\r\n\r\n"
+    heard = b""
+    with contextlib.suppress(ssl.SSLError, ConnectionError), context.wrap_socket(
+            socket.create_connection(("127.0.0.1", port), 30), server_hostname="127.0.0.1") as tls:
+        tls.sendall(request)
+        while not any(word in heard for word in ANSWERS) and (more := tls.recv(4096)):
+            heard += more
+    return b"alive" in heard or ANSWERS[2] in heard
+
+
+def weak_client_keys_are_refused_on_every_port(running):
+    directory = running.directory("tls")
+    authority = Authority(directory)
+    flags = [*Files(directory, "echo", authority, "echo").flags(),
+             "--service.network.tls.client_required=true"]
+    echo = running.add(processes.service("echo", flags)).spawn().listening()
+    ways = [(echo.ports["rpc"], "h2"), (echo.ports["http"], "h2"), (echo.ports["http"], "http/1.1")]
+    for name, key, wanted in (("p256", P256, True), ("rsa2048", ["rsa:2048"], True),
+                              ("rsa1024", ["rsa:1024"], False)):
+        pair = authority.issue(name, key=key)
+        served = [is_served(*way, authority, pair) for way in ways]
+        check(served == [wanted] * 3, f"{name} is served: {served}")
+    served = [is_served(*way, authority, authority.issue("cipher", usage="keyEncipherment")) for way in ways]
+    check(not any(served), f"nor is a key that is not meant for signing: {served}")
+
+
+@two_ports("the HTTP port has the limit of its requests")
+def slow_beginnings_are_cut_off(running):
+    directory = running.directory("tls")
+    files = Files(directory, "echo", Authority(directory), "echo")
+    secure = running.add(processes.service("echo", files.flags())).spawn().listening()
+    plain = running.service("echo")
+    with connect(secure) as silent, connect(secure) as hello, connect(plain) as settings:
+        hello.sendall(b"\x16\3\1\x10\0")
+        settings.sendall(PREFACE[:24] + b"\0\0\xc0\4\0\0\0\0\0")
+        left = [silent, hello, settings]
+        for _ in range(150):
+            for wire in select.select(left, [], [], 0.3 if left else 0)[0]:
+                with contextlib.suppress(ConnectionError):
+                    if wire.recv(4096):
+                        continue
+                left.remove(wire)
+            for wire in set(left) - {silent}:
+                with contextlib.suppress(ConnectionError):
+                    wire.sendall(b"\1")
+        check(not left, "silence, and a handshake or settings that drip")
+
+
+def too_much_metadata_fails_alone(running):
+    with client(running.service("echo").address) as c:
+        watch = c.channel.unary_stream("/grpc.health.v1.Health/Watch")(b"")
+        next(watch)
+        for size in (20000, 70000, 250000):
+            refused(lambda: c.speak("a", metadata=[("big", "y" * size)]), "RESOURCE_EXHAUSTED", [],
+                    f"{size} bytes")
+        check("a" in c.speak("a") and not watch.done(), "the other call of the channel goes on")
+
+
+def written_by_http2(service):
+    """Bytes that its threads have written to files."""
+    return sum(int(p.with_name("io").read_text().split()[3])
+               for p in Path(f"/proc/{service.server.process.pid}/task").glob("*/comm")
+               if p.read_text().strip() == "http2")
+
+
+def catalyst_syncs_a_single_event_on_the_thread_that_read_it(running):
+    catalyst = running.service("catalyst")
+    numbers = itertools.count()
+
+    def is_written_there(c):  # not while the disk is slow, or the writer busy
+        event = actors_pb.CloudEvent(id=str(next(numbers)), source="/e2e", spec_version="1.0", type="single",
+                                     text_data="x" * 2000)
+        before = written_by_http2(catalyst)
+        assert list(c.bidi(PRODUCE, iter([actors_pb.ProduceRequest(message=event)]),
+                           actors_pb.ProduceResponse, 60))[0].id == event.id
+        return written_by_http2(catalyst) > before + 2000
+
+    with client(catalyst.address) as c:
+        wait_for("an event that a thread of HTTP/2 writes", lambda: is_written_there(c))
+
+
 class SlowUplink:
     """Takes all that one client sends, as a modem's buffer does, and passes on 25 kB a second."""
 
@@ -118,5 +209,7 @@ def a_request_may_take_longer_than_its_clients_keepalive(running):
 
 
 main(the_server_speaks_first, other_protocols_are_refused, the_limit_of_http_connections_does_not_apply,
-     connections_are_spread_over_threads, tls_sessions_resume,
+     connections_are_spread_over_threads, tls_sessions_resume, weak_client_keys_are_refused_on_every_port,
+     slow_beginnings_are_cut_off, too_much_metadata_fails_alone,
+     catalyst_syncs_a_single_event_on_the_thread_that_read_it,
      a_request_may_take_longer_than_its_clients_keepalive)

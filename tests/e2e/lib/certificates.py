@@ -23,13 +23,15 @@ class Authority:
                 "-addext", "keyUsage=critical,keyCertSign,cRLSign",
                 "-days", "60", "-subj", f"/CN={name}", "-keyout", self.key, "-out", self.ca)
 
-    def issue(self, name, *names, purpose="serverAuth,clientAuth", days=60, before=()):
+    def issue(self, name, *names, purpose="serverAuth,clientAuth", days=60, before=(), key=P256,
+              usage=None):
         """(certificate, key) for `name`, which is its first alternative name too, but for `before`."""
         base = f"{self.directory}/{name}"
         alternatives = ",".join([*before, f"DNS:{name}", *names])
         with open(base + ".ext", "w", encoding="ascii") as f:
             f.write(f"subjectAltName={alternatives}\n" + (f"extendedKeyUsage={purpose}\n" if purpose else ""))
-        openssl("req", "-newkey", *P256, "-nodes", "-subj",
+            f.write(f"keyUsage={usage}\n" if usage else "")
+        openssl("req", "-newkey", *key, "-nodes", "-subj",
                 f"/CN={name}", "-keyout", base + ".key", "-out", base + ".csr")
         openssl("x509", "-req", "-in", base + ".csr", "-CA", self.ca, "-CAkey", self.key,
                 "-CAcreateserial", "-days", str(days), "-extfile", base + ".ext", "-out",

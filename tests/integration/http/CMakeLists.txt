@@ -10,4 +10,5 @@ chassis_test(NAME http_upload KIND integration SOURCES upload_test.c DEPS http L
 chassis_test(NAME http_loop KIND integration SOURCES loop_test.c DEPS http loop LIBS draft_proto_echo test_http)
 chassis_test(NAME http2 KIND integration SOURCES http2_test.c DEPS http loop LIBS test_service test_http outside::nghttp2)
 chassis_test(NAME http2_frames KIND integration SOURCES http2_frames_test.c DEPS http loop LIBS test_service test_http outside::nghttp2)
+chassis_test(NAME http2_port KIND integration SOURCES http2_port_test.c DEPS http loop LIBS test_service test_http outside::nghttp2)
 chassis_test(NAME http2_share KIND integration SOURCES http2_share_test.c DEPS http loop LIBS test_service test_http outside::nghttp2)

@@ -12,7 +12,7 @@ struct client {
     int fd;
     nghttp2_session *session;
     bool closed, deaf; /* deaf: it opens no window */
-    unsigned goaways;
+    unsigned goaways, pings;
     uint32_t goaway_code;
 };
 
@@ -57,6 +57,8 @@ static int note_frame(nghttp2_session *session, const nghttp2_frame *frame, void
     if (frame->hd.type == NGHTTP2_GOAWAY) {
         c->goaways++;
         c->goaway_code = frame->goaway.error_code;
+    } else if (frame->hd.type == NGHTTP2_PING) {
+        c->pings++;
     } else if (frame->hd.type <= NGHTTP2_HEADERS &&
                (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0) {
         request_of(session, frame->hd.stream_id)->answered = true;

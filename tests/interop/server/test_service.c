@@ -53,6 +53,9 @@ static void unary_call(struct chassis_call *call, const Grpc__Testing__SimpleReq
     Grpc__Testing__SimpleResponse res = GRPC__TESTING__SIMPLE_RESPONSE__INIT;
     Grpc__Testing__Payload payload = GRPC__TESTING__PAYLOAD__INIT;
     echo_metadata(call);
+    if (chassis_call_metadata(call, "x-compress") != NULL) {
+        chassis_call_compress(call);
+    }
     if (req->response_status != NULL && req->response_status->code != 0) {
         chassis_call_fail(call, chassis_status_from_grpc(req->response_status->code), "%s",
                           req->response_status->message);
