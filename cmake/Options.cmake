@@ -31,7 +31,7 @@ target_compile_options(draft_options INTERFACE
     -fstack-protector-strong)
 if(CMAKE_SIZEOF_VOID_P EQUAL 4)
     # Large files, and dates after 2038. The libraries of Debian 12 keep a time_t of 32 bits: never
-    # pass them one, nor a struct that holds one (ADR 034).
+    # pass them one, nor a struct that holds one.
     add_compile_definitions(_FILE_OFFSET_BITS=64 _TIME_BITS=64)
 endif()
 # Packed relocations take about 130 kB off each program. Not every architecture's linker has them.

@@ -1,7 +1,8 @@
 # draft_order_functions(target): the functions of startup.txt come first in the program.
 #
 # The kernel maps code 64 kB at a time. Scattered over the program, the functions of a start make all
-# of it resident. The list only affects memory: unknown names are ignored (ADR 159).
+# of it resident. The list only affects memory: unknown names are ignored.
+# tests/bench/footprint/order.py rewrites it. Linkers without INSERT, such as gold and mold, keep their own order.
 include(CheckLinkerFlag)
 
 set(list "${CMAKE_CURRENT_LIST_DIR}/startup.txt")

@@ -1,6 +1,8 @@
 # With DRAFT_STATIC_DCTL, outside::grpc stands for archives in a program that has the property STATIC_GRPC.
 #
-# Loading gRPC and its C++ libraries takes most of the time of a short command (ADR 166).
+# Loading gRPC and its C++ libraries takes most of the time of a short command.
+# The program grows by 8 MB and gets an update of gRPC only with its next build, so packages leave the option off.
+# Services start once and share gRPC's pages, so they always link the shared libraries.
 include(CheckCSourceCompiles)
 
 # A package gives its files the date of its build, so Ninja would miss an update. `record` changes with one.

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs the tests of a build, as many at a time as keep the processors busy (ADR 044).
+"""Runs the tests of a build, as many at a time as keep the processors busy.
 
 scheduler.py BUILD REPORT [OPTION…]    the options select tests as for ctest; REPORT is a JUnit file
 

@@ -1,7 +1,11 @@
 #!/usr/bin/python3
 """Three machines under load, set up by the guide. One dies and is replaced, then another dies.
 
-Nothing acknowledged is lost, and no write waits for a second. docs/adr/103 says how that is measured.
+Nothing acknowledged is lost, and no write waits for a second.
+
+A pause is the time between two acknowledgements of one writer. A thread on each processor notes when it
+wakes late, and such stalls of the host are taken off. A platform that waits for a timer leaves the
+processors idle, so it still fails.
 """
 import contextlib
 import json
