@@ -14,7 +14,7 @@
 enum { KEY_LEN = 32, TEXT_MAX = 512 };
 
 /* In DER a key follows these bytes (RFC 8410). OpenSSL's encoders, decoders and random generator
- * are not used for a node's key, because their tables stay in memory (ADR 159). */
+ * are not used for a node's key, because their tables stay in memory. */
 static const uint8_t private_prefix[] = {0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06,
                                          0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20};
 static const uint8_t public_prefix[] = {0x30, 0x2a, 0x30, 0x05, 0x06, 0x03,

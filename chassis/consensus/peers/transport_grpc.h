@@ -6,7 +6,7 @@
  * peer, which needs the secret or a listed certificate. Frames of a peer's older session are
  * dropped. A member that was removed gets an answer that says so, with the same proof.
  *
- * Threads: new, service and free on the boot thread; streams arrive on completion-queue threads and
+ * Threads: new, service and free on the boot thread; streams arrive on the server's threads and
  * are passed to the loop; free only after the server that serves the service is gone.
  */
 #ifndef CHASSIS_CONSENSUS_TRANSPORT_GRPC_H

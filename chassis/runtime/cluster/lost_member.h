@@ -1,7 +1,7 @@
 /* Keeps a member that has lost its data directory from serving as a new, empty node.
  *
  * Only the other members know of it. They keep dialing it, and name it in a header. So a node without
- * data that is configured like a member first waits for such a call. See docs/adr/136.
+ * data that is configured like a member first waits for such a call.
  *
  * Threads: the boot thread. Each function does nothing in a service without ClusterService.
  */

@@ -1,7 +1,7 @@
 /* Fingerprints of events that retention or a purge removes within their dedupe window.
  *
  * After a start the window is rebuilt from the stream's events. So before the engine may free
- * such events, their fingerprints are saved in the catalog (docs/adr/049-dedupe-after-removal.md).
+ * such events, their fingerprints are saved in the catalog.
  *
  * A row covers the sequences before its `end`, and names the `end` of the row before it.
  * Its key is the stream's number and `end`. A timer deletes the rows that are out of the window.

@@ -1,4 +1,4 @@
-/* Who owns a stream on another server, and whether it is well (ADR 066).
+/* Who owns a stream on another server, and whether it is well.
  *
  * A Catalyst writes its claim, "OWNER/RUN", at each open. The checker visits the open streams in
  * turn. A claim that has changed means that somebody else has the stream now.

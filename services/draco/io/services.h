@@ -1,7 +1,7 @@
 /* Calls of registered services that a publisher names: extension services, providers and adapters.
  *
  * Invariants: a name is only looked up in the registry. It is never taken for an address.
- * Only the access rules limit who registers under it: docs/adr/163.
+ * Only the access rules limit who registers under it: docs/adr/037.
  * Threads: the loop. Ownership: a request is encoded before the function returns.
  */
 #ifndef DRACO_IO_SERVICES_H

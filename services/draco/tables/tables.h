@@ -40,14 +40,15 @@ enum draco_table {
     DRACO_TABLE_TIMES,       /* indexes by time; see executions/tables.h */
 };
 
-/* From this cluster version on, commands follow the rules of docs/adr/054 and 055. */
+/* From this cluster version on, the cause of a failed attempt decides whether it counts, and a name
+ * stays with the tenant that had it first. */
 enum { DRACO_VERSION_2 = 2 };
 /* From this one on, every member keeps the files of file/v1: docs/adr/105. */
 enum { DRACO_VERSION_3 = 3 };
-/* From this one on, an execution has a store, and retention deletes there: docs/adr/151.
- * There are attempts, limits, schedules and adapters, too: docs/adr/153 to 155. */
+/* From this one on, an execution has a store, and retention deletes there.
+ * There are attempts, limits, schedules and adapters, too. */
 enum { DRACO_VERSION_4 = 4 };
-/* From this one on, a rate is a sliding window, and schedules have time zones: docs/adr/162. */
+/* From this one on, a rate is a sliding window, and schedules have time zones. */
 enum { DRACO_VERSION_5 = 5 };
 /* From this one on, attempts count while they are being stopped, a schedule knows all its active
  * executions, and its skips are no misses. */

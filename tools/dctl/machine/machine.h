@@ -1,4 +1,4 @@
-/* What the files of `dctl machine` share. docs/adr/102 explains the order of their steps.
+/* What the files of `dctl machine` share. ../README.md explains the order of their steps.
  *
  * Invariants: a step first looks at what is so, and files are replaced whole. So a command that was
  * interrupted is run again. Names and hosts are validated where they come in, and reach no shell.
