@@ -144,8 +144,9 @@ def statements_may_change_any_table(shop):
         CREATE FUNCTION bump() RETURNS int DETERMINISTIC BEGIN UPDATE t SET v = v + 1; RETURN 1; END //""",
                 "a table with a trigger, a view and a function")
     for statement in ["INSERT INTO sale VALUES (3)", "UPDATE t SET v = v + 1", "UPDATE seen SET v = v + 1",
-                      "DO bump()", *["CREATE TABLE made AS SELECT bump()"] * ALL,
-                      *["SET STATEMENT sql_mode = '' FOR INSERT INTO sale VALUES (1)",
+                      "DO bump()",
+                      *["CREATE TABLE made AS SELECT bump()",
+                        "SET STATEMENT sql_mode = '' FOR INSERT INTO sale VALUES (1)",
                         "ANALYZE UPDATE seen SET v = v + 1"] * (ALL and not BIN)]:
         shop.agrees(f"SET binlog_format = STATEMENT; {statement}", f"{statement}, logged as a statement")
     shop.says("another binlog_format than ROW")
