@@ -99,6 +99,25 @@ void clocks_check_entry(struct node *node, const struct chassis_entry *entry)
     }
 }
 
+static bool none_in_doubt(void *data)
+{
+    struct cluster *c = data;
+    for (struct node *node = c->nodes; node != c->nodes + c->n; node++) {
+        if (node_up(node) &&
+            chassis_consensus_time(node->consensus).fault == CHASSIS_CLOCK_JUMPED) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void clocks_await_trust(struct cluster *c)
+{
+    if (!none_in_doubt(c)) {
+        chassis_sim_run(c->sim, (uint64_t)CHASSIS_TIME_JUMP_NS, none_in_doubt, c);
+    }
+}
+
 /* NULL if there is none. */
 static struct node *find_wrong(struct cluster *c)
 {

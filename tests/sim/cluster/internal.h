@@ -192,6 +192,7 @@ void clocks_begin(struct cluster *c);
 void clocks_boot(struct node *node); /* the machine may start with a wrong clock */
 void clocks_jump(struct cluster *c);
 void clocks_check_entry(struct node *node, const struct chassis_entry *entry);
+void clocks_await_trust(struct cluster *c); /* a lone node defers work after a jump */
 bool clocks_verify(struct cluster *c);
 
 /* verify.c */

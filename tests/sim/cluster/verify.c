@@ -178,6 +178,7 @@ bool verify(struct cluster *c)
     if (!chassis_sim_run(c->sim, 30 * CHASSIS_NS_PER_S, all_upgraded, c)) {
         return complain(c, "the cluster version is not that of the oldest build");
     }
+    clocks_await_trust(c);
     if (!chassis_sim_run(c->sim, 60 * CHASSIS_NS_PER_S, all_settled, c)) {
         return complain(c, "the workload does not come to rest");
     }
