@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "consensus/options.h"
 #include "draco/schema.h"
 #include "world.h"
 
@@ -104,6 +105,15 @@ static struct chassis_state_machine *machine_new(struct sim_workload *w, unsigne
     return &in->machine;
 }
 
+/* The harness allows less than a tick with many silent attempts needs. */
+static int open_node(struct sim_workload *w, struct chassis_state_machine *machine,
+                     struct chassis_consensus_options *o, struct chassis_consensus **ret_node,
+                     struct chassis_error *err)
+{
+    o->command_bytes_max = 12 << 10;
+    return chassis_consensus_open(o, ret_node, err);
+}
+
 static void started(struct sim_workload *w, const struct sim_replica *replica)
 {
     struct instance *in = INSTANCE(replica->machine, machine);
@@ -144,6 +154,7 @@ void world_with_instances(struct world *w)
 {
     described = w;
     w->workload.machine_new = machine_new;
+    w->workload.open = open_node;
     w->workload.machine_free = machine_free;
     w->workload.started = started;
     w->workload.stopped = stopped;
