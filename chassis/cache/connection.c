@@ -1,15 +1,14 @@
 #include "cache/connection.h"
 
 #include <errno.h>
-#include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "net/resolver.h"
 #include "os/os.h"
 
 static int await(int fd, short events, uint64_t until_ns, struct chassis_error *err)
@@ -30,92 +29,15 @@ static int await(int fd, short events, uint64_t until_ns, struct chassis_error *
     return chassis_error_set(err, CHASSIS_DEADLINE_EXCEEDED, "no answer in time");
 }
 
-/* ---- names: getaddrinfo has no limit, so it gets a thread that can be left behind ---- */
-
-struct lookup {
-    struct host_port address;
-    pthread_mutex_t lock; /* guards what follows */
-    pthread_cond_t changed;
-    unsigned users;
-    bool done;
-    int result;
-    struct addrinfo *list;
-};
-
-static int look_up(const struct host_port *address, int flags, struct addrinfo **ret_list)
-{
-    char port[8];
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = flags | AI_NUMERICSERV};
-    snprintf(port, sizeof port, "%u", address->port);
-    return getaddrinfo(address->host, port, &hints, ret_list);
-}
-
-/* Releases the lock. */
-static void leave_lookup(struct lookup *l)
-{
-    bool last = --l->users == 0;
-    pthread_mutex_unlock(&l->lock);
-    if (last && l->list != NULL) {
-        freeaddrinfo(l->list);
-    }
-    if (last) {
-        free(l);
-    }
-}
-
-static void *run_lookup(void *data)
-{
-    struct lookup *l = data;
-    struct addrinfo *list = NULL;
-    int result = look_up(&l->address, 0, &list);
-    pthread_mutex_lock(&l->lock);
-    l->done = true;
-    l->result = result;
-    l->list = result == 0 ? list : NULL;
-    pthread_cond_signal(&l->changed);
-    leave_lookup(l);
-    return NULL;
-}
-
-static int resolve(const struct host_port *address, uint64_t until_ns, struct addrinfo **ret_list,
-                   struct chassis_error *err)
-{
-    if (look_up(address, AI_NUMERICHOST, ret_list) == 0) {
-        return 0;
-    }
-    struct lookup *l = chassis_base_alloc(sizeof *l);
-    *l = (struct lookup){.address = *address,
-                         .lock = PTHREAD_MUTEX_INITIALIZER,
-                         .changed = PTHREAD_COND_INITIALIZER,
-                         .users = 2};
-    pthread_t thread;
-    if (pthread_create(&thread, NULL, run_lookup, l) != 0) {
-        free(l);
-        return chassis_error_set(err, CHASSIS_UNAVAILABLE, "no thread to look up its name");
-    }
-    pthread_detach(thread);
-    pthread_mutex_lock(&l->lock);
-    while (!l->done && chassis_os_cond_wait_until(&l->changed, &l->lock, until_ns)) {
-    }
-    int rc = 0;
-    if (!l->done) {
-        rc = chassis_error_set(err, CHASSIS_DEADLINE_EXCEEDED, "its name is not resolved in time");
-    } else if (l->result != 0) {
-        rc = chassis_error_set(err, CHASSIS_UNAVAILABLE, "its name: %s", gai_strerror(l->result));
-    }
-    *ret_list = l->list;
-    l->list = NULL;
-    leave_lookup(l);
-    return rc;
-}
-
 /* ---- connecting ---- */
 
-static int connect_to(const struct addrinfo *a, uint64_t until_ns, int *ret_fd,
+static int connect_to(const union net_address *a, uint64_t until_ns, int *ret_fd,
                       struct chassis_error *err)
 {
-    int fd = socket(a->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0), on = 1, rc = 0;
-    int error = fd < 0 || connect(fd, a->ai_addr, a->ai_addrlen) != 0 ? errno : 0;
+    int fd = socket(a->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0), on = 1,
+        rc = 0;
+    socklen_t size = a->any.sa_family == AF_INET ? sizeof a->v4 : sizeof a->v6;
+    int error = fd < 0 || connect(fd, &a->any, size) != 0 ? errno : 0;
     if (error == EINPROGRESS) {
         socklen_t len = sizeof error;
         rc = await(fd, POLLOUT, until_ns, err);
@@ -137,17 +59,19 @@ static int connect_to(const struct addrinfo *a, uint64_t until_ns, int *ret_fd,
 static int connect_any(const struct host_port *address, uint64_t until_ns, int *ret_fd,
                        struct chassis_error *err)
 {
-    struct addrinfo *list = NULL;
-    int rc = resolve(address, until_ns, &list, err);
+    struct net_answer found;
+    struct chassis_error why = {0};
+    int rc = net_lookup_wait(address, until_ns, &found, &why);
     if (rc != 0) {
-        return rc;
+        return chassis_error_set(err, rc, "its name%s %s",
+                                 rc == CHASSIS_DEADLINE_EXCEEDED ? " is" : ":", why.text);
     }
     rc = CHASSIS_UNAVAILABLE;
-    for (const struct addrinfo *a = list; a != NULL && rc != 0; a = a->ai_next) {
+    for (size_t i = 0; i < found.n && rc != 0; i++) {
         uint64_t half_ns = chassis_os_monotonic_ns() / 2 + until_ns / 2;
-        rc = connect_to(a, a->ai_next != NULL ? half_ns : until_ns, ret_fd, err);
+        rc = connect_to(&found.list[i], i + 1 < found.n ? half_ns : until_ns, ret_fd, err);
     }
-    freeaddrinfo(list);
+    net_answer_fini(&found);
     return rc;
 }
 

@@ -3,8 +3,6 @@
 #include <chassis/log.h>
 #include <chassis/metrics.h>
 
-#include <netdb.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -13,6 +11,7 @@
 #include "fuse/control_plane/filters.h"
 #include "fuse/control_plane/reach.h"
 #include "fuse/control_plane/tree.h"
+#include "net/resolver.h"
 
 enum { CALLS_MAX = 64, PENDING_MS = 2000 };
 
@@ -20,8 +19,10 @@ struct name {
     struct fuse_tree_node node;
     struct chassis_list link; /* in the queue, while QUEUED */
     enum { RESTING, QUEUED, CALLING } state;
-    bool answered; /* at least once */
-    bool used;     /* since the last round */
+    struct fuse_lookups *lookups;
+    struct net_lookup *call; /* while CALLING */
+    bool answered;           /* at least once */
+    bool used;               /* since the last round */
     char host[];
 };
 
@@ -32,80 +33,10 @@ struct fuse_lookups {
     struct fuse_tree names;
     struct chassis_list queue;
     struct chassis_timer round, patience;
-    unsigned n_unanswered;
+    unsigned n_unanswered, n_calls;
     bool pending;
     struct chassis_gauge *failing;
-    pthread_mutex_t mutex; /* guards the fields below */
-    unsigned n_calls;
-    bool stopped;
 };
-
-struct call {
-    struct chassis_task task;
-    struct fuse_lookups *lookups;
-    int code;                                           /* of getaddrinfo */
-    char ip[sizeof((struct fuse_host_address *)0)->ip]; /* in: the present one */
-    char host[HOST_SIZE];
-};
-
-/* ---- one call ---- */
-
-static void destroy(struct fuse_lookups *l)
-{
-    pthread_mutex_destroy(&l->mutex);
-    free(l);
-}
-
-/* False if the look-ups were stopped. They may be freed then. */
-static bool end_call(struct fuse_lookups *l)
-{
-    pthread_mutex_lock(&l->mutex);
-    bool stopped = l->stopped, last = --l->n_calls == 0;
-    pthread_mutex_unlock(&l->mutex);
-    if (stopped && last) {
-        destroy(l);
-    }
-    return !stopped;
-}
-
-static void choose(const struct addrinfo *list, struct call *call)
-{
-    struct host_port best = {0};
-    int best_rank = 0;
-    for (const struct addrinfo *a = list; a != NULL; a = a->ai_next) {
-        struct host_port at = host_port_of_socket(a->ai_addr);
-        int rank = strcmp(at.host, call->ip) == 0 ? 3 : a->ai_family == AF_INET ? 2 : 1;
-        if (at.host[0] != '\0' && rank > best_rank) {
-            best = at;
-            best_rank = rank;
-        }
-    }
-    call->code = best_rank != 0 ? 0 : EAI_NONAME;
-    snprintf(call->ip, sizeof call->ip, "%.45s", best.host);
-}
-
-static void *run_call(void *data)
-{
-    struct call *call = data;
-    struct fuse_lookups *l = call->lookups;
-    struct addrinfo *list = NULL, hints = {.ai_socktype = SOCK_STREAM};
-    call->code = getaddrinfo(call->host, NULL, &hints, &list);
-    if (call->code == 0) {
-        choose(list, call);
-        freeaddrinfo(list);
-    }
-    pthread_mutex_lock(&l->mutex);
-    bool stopped = l->stopped;
-    if (!stopped) {
-        chassis_post(l->options.loop, &call->task);
-    }
-    pthread_mutex_unlock(&l->mutex);
-    if (stopped) {
-        free(call);
-        end_call(l);
-    }
-    return NULL;
-}
 
 /* ---- answers ---- */
 
@@ -145,16 +76,49 @@ static void record(struct fuse_lookups *l, const char *host, const struct fuse_h
     }
 }
 
-static void take_answer(struct fuse_lookups *l, const struct call *call)
+/* The address in use while it is among the answers, else the first of IPv4, else the first. */
+static struct host_port choose(const struct net_answer *answer, const char *in_use)
 {
-    struct name *name = fuse_tree_entry(fuse_tree_find(&l->names, call->host), struct name, node);
-    struct fuse_host_address address = {0};
-    if (call->code == EAI_NONAME || call->code == EAI_NODATA) {
-        address.failure = "its name does not resolve";
-    } else {
-        memcpy(address.ip, call->ip, sizeof address.ip);
-        address.failure = call->code != 0 ? "its name does not resolve: the look-up failed" : NULL;
+    struct host_port best = {0};
+    int best_rank = 0;
+    for (size_t i = 0; i < answer->n; i++) {
+        const struct sockaddr *a = &answer->list[i].any;
+        struct host_port at = host_port_of_socket(a);
+        int rank = strcmp(at.host, in_use) == 0 ? 3 : a->sa_family == AF_INET ? 2 : 1;
+        if (rank > best_rank) {
+            best = at;
+            best_rank = rank;
+        }
     }
+    return best;
+}
+
+static struct fuse_host_address address_after(const struct net_answer *answer, const char *in_use)
+{
+    struct fuse_host_address address = {0};
+    switch (answer->outcome) {
+    case NET_FOUND:
+        snprintf(address.ip, sizeof address.ip, "%.45s", choose(answer, in_use).host);
+        break;
+    case NET_NO_SUCH_NAME:
+        address.failure = "its name does not resolve";
+        break;
+    case NET_LOOKUP_FAILED:
+        snprintf(address.ip, sizeof address.ip, "%s", in_use);
+        address.failure = "its name does not resolve: the look-up failed";
+        break;
+    }
+    return address;
+}
+
+static void on_answer(void *data, const struct net_answer *answer)
+{
+    struct name *name = data;
+    struct fuse_lookups *l = name->lookups;
+    const struct fuse_host_address *known = fuse_model_address(l->options.model, name->host);
+    struct fuse_host_address address = address_after(answer, known != NULL ? known->ip : "");
+    name->call = NULL;
+    l->n_calls--;
     record(l, name->host, &address);
     name->state = RESTING;
     l->n_unanswered -= !name->answered;
@@ -162,39 +126,19 @@ static void take_answer(struct fuse_lookups *l, const struct call *call)
     if (l->n_unanswered == 0) {
         settle(l);
     }
-}
-
-static void on_answer(struct chassis_task *task)
-{
-    struct call *call = chassis_container_of(task, struct call, task);
-    struct fuse_lookups *l = call->lookups;
-    if (end_call(l)) {
-        take_answer(l, call);
-        start_calls(l);
-    }
-    free(call);
+    start_calls(l);
 }
 
 static void start_calls(struct fuse_lookups *l)
 {
     while (l->n_calls < CALLS_MAX && !chassis_list_empty(&l->queue)) {
         struct name *name = chassis_list_entry(l->queue.next, struct name, link);
-        const struct fuse_host_address *known = fuse_model_address(l->options.model, name->host);
-        struct call *call = chassis_base_zalloc(sizeof *call);
-        *call = (struct call){.task.run = on_answer, .lookups = l, .code = EAI_SYSTEM};
-        snprintf(call->host, sizeof call->host, "%s", name->host);
-        snprintf(call->ip, sizeof call->ip, "%s", known != NULL ? known->ip : "");
+        struct host_port wanted = {0};
+        snprintf(wanted.host, sizeof wanted.host, "%s", name->host);
         chassis_list_remove(&name->link);
         name->state = CALLING;
-        pthread_mutex_lock(&l->mutex);
+        name->call = net_lookup_start(l->options.loop, &wanted, on_answer, name);
         l->n_calls++;
-        pthread_mutex_unlock(&l->mutex);
-        pthread_t thread;
-        if (pthread_create(&thread, NULL, run_call, call) == 0) {
-            pthread_detach(thread);
-        } else {
-            chassis_post(l->options.loop, &call->task); /* counts as a failed look-up */
-        }
     }
 }
 
@@ -213,6 +157,7 @@ static void use_host(struct fuse_lookups *l, const char *host)
     size_t size = strlen(host) + 1;
     struct name *name = chassis_base_zalloc(sizeof *name + size);
     name->node.key = memcpy(name->host, host, size);
+    name->lookups = l;
     name->used = true;
     name->state = QUEUED;
     fuse_tree_put(&l->names, &name->node);
@@ -300,7 +245,6 @@ struct fuse_lookups *fuse_lookups_start(const struct fuse_lookups_options *optio
     l->round.run = on_round;
     l->patience.run = on_patience;
     chassis_list_init(&l->queue);
-    pthread_mutex_init(&l->mutex, NULL);
     fuse_model_listen(options->model, &(struct fuse_model_listener){on_model_changed, l});
     on_round(&l->round);
     return l;
@@ -323,13 +267,9 @@ void fuse_lookups_stop(struct fuse_lookups *l)
     chassis_cancel(l->options.loop, &l->round);
     chassis_cancel(l->options.loop, &l->patience);
     for (struct fuse_tree_node *node; (node = fuse_tree_pop(&l->names)) != NULL;) {
-        free(fuse_tree_entry(node, struct name, node));
+        struct name *name = fuse_tree_entry(node, struct name, node);
+        net_lookup_cancel(name->call);
+        free(name);
     }
-    pthread_mutex_lock(&l->mutex);
-    l->stopped = true;
-    bool idle = l->n_calls == 0;
-    pthread_mutex_unlock(&l->mutex);
-    if (idle) {
-        destroy(l);
-    }
+    free(l);
 }

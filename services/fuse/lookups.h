@@ -4,8 +4,7 @@
  * A name has one address: the one in use while it is among the answers, else the first of IPv4, else
  * the first. It keeps its address while no name server answers, and loses it when it does not exist.
  *
- * Threads: the loop. getaddrinfo cannot be cancelled, so each call has a detached thread that nobody
- * waits for. Ownership: fuse_lookups_stop frees, or leaves that to the last call under way. */
+ * Threads: the loop. Ownership: fuse_lookups_stop frees. */
 #ifndef FUSE_LOOKUPS_H
 #define FUSE_LOOKUPS_H
 

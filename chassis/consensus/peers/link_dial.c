@@ -163,14 +163,15 @@ static bool has_address(const struct net_addresses *list, const union net_addres
 }
 
 /* If a lookup fails, the last addresses stay: the resolver may have died with another machine. */
-static void on_found(void *data, const struct net_addresses *found, const char *why)
+static void on_found(void *data, const struct net_answer *answer)
 {
     struct link *l = data;
     struct chassis_error err = {0};
     l->lookup = NULL;
-    if (found->n != 0) {
-        bool same = has_address(found, &l->addresses.list[l->at], &l->at);
-        l->addresses = *found;
+    if (answer->outcome == NET_FOUND) {
+        struct net_addresses found = net_answer_first(answer);
+        bool same = has_address(&found, &l->addresses.list[l->at], &l->at);
+        l->addresses = found;
         if (!same) {
             l->at = l->tried = 0;
         }
@@ -178,7 +179,8 @@ static void on_found(void *data, const struct net_addresses *found, const char *
             connect_now(l);
         }
     } else if (l->addresses.n == 0) {
-        chassis_error_set(&err, CHASSIS_UNAVAILABLE, "look up '%s': %s", l->address.host, why);
+        chassis_error_set(&err, CHASSIS_UNAVAILABLE, "look up '%s': %s", l->address.host,
+                          answer->why);
         link_warn(l, &err);
         link_dial_later(l);
     }

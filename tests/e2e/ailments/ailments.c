@@ -87,6 +87,9 @@ EXPORTED int getaddrinfo(const char *name, const char *service, const struct add
     __typeof__(getaddrinfo) *real;
     void *symbol = dlsym(RTLD_NEXT, "getaddrinfo");
     memcpy(&real, &symbol, sizeof symbol);
+    if (hints != NULL && (hints->ai_flags & AI_NUMERICHOST) != 0) { /* asks no name server */
+        return real(name, service, hints, ret);
+    }
     if (name != NULL && strcmp(name, "silent.test") == 0) {
         file(".lookup", O_WRONLY | O_CREAT);
         poll(NULL, 0, 600000);

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """<chassis/cache.h> against Debian's Redis, through traced_service.c."""
 import contextlib
+import os
 import signal
 import socket
 import threading
@@ -10,7 +11,7 @@ from pathlib import Path
 import lib  # noqa: F401
 from cable import Cable
 from certificates import Authority
-from e2e import check, client, main, processes, refused, run, status_of, wait_for
+from e2e import check, client, main, processes, refused, release_only, run, status_of, wait_for
 
 PATIENT = "--caches.main.timeout=20s"
 
@@ -239,6 +240,19 @@ def bad_settings_and_a_wrong_server(running):
             listener.shutdown(socket.SHUT_RDWR)
 
 
+@release_only("it preloads a library")
+def a_name_server_that_fails_or_is_silent(running):
+    for host, words in (("again.test", "its name: "), ("silent.test", "its name is not resolved in time")):
+        service = running.add(processes.service("traced_service", [f"--caches.main.url=redis://{host}",
+                                                                   "--caches.main.timeout=2s"]))
+        service.env = {"LD_PRELOAD": f"{os.environ['DRAFT_BUILD']}/tests/e2e/ailments/libailments.so",
+                       "AILING": service.data}
+        check(says(service.start(), "get k 1") == "1", f"{host}: the value is loaded")
+        wait_for(words, lambda: words in service.output())
+        check(service.stop() == 0, "no lookup holds up the end")
+
+
 main(values_and_commands, loads_across_processes, redis_down_and_silent,
      a_fail_over_closes_the_connections_to_the_old_primary,
-     a_short_deadline_is_no_failure_of_redis, passwords_and_tls, bad_settings_and_a_wrong_server)
+     a_short_deadline_is_no_failure_of_redis, passwords_and_tls, bad_settings_and_a_wrong_server,
+     a_name_server_that_fails_or_is_silent)

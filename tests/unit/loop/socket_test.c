@@ -164,7 +164,7 @@ static void the_loop_goes_on_while_a_task_on_its_thread_hangs(void **state)
 
 static _Atomic unsigned port_found, answers;
 
-static void on_found(void *data, const struct net_addresses *found, const char *why)
+static void on_found(void *data, const struct net_answer *found)
 {
     port_found = found->n != 0 ? host_port_of_socket(&found->list[0].any).port : 0;
     answers++;
@@ -188,6 +188,19 @@ static void a_name_is_looked_up_unless_that_is_cancelled(void **state)
     assert_int_equal(port_found, 81);
 }
 
+static void a_thread_waits_for_a_name_but_not_for_an_address(void **state)
+{
+    struct net_answer answer;
+    struct host_port name = {.host = "localhost", .port = 80}, ip = {.host = "::1", .port = 81};
+    uint64_t until_ns = chassis_os_monotonic_ns() + 60 * CHASSIS_NS_PER_S;
+    assert_int_equal(net_lookup_wait(&name, until_ns, &answer, NULL), 0);
+    assert_int_equal(host_port_of_socket(&answer.list[0].any).port, 80);
+    net_answer_fini(&answer);
+    assert_int_equal(net_lookup_wait(&ip, 0, &answer, NULL), 0);
+    assert_string_equal(host_port_of_socket(&answer.list[0].any).host, "::1");
+    net_answer_fini(&answer);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -198,6 +211,7 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(a_name_is_looked_up_unless_that_is_cancelled, setup,
                                         teardown),
+        cmocka_unit_test(a_thread_waits_for_a_name_but_not_for_an_address),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
