@@ -1,6 +1,5 @@
 #include "cache/redis.h"
 
-#include <dlfcn.h>
 #include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -18,6 +17,7 @@
 #include "base/view.h"
 #include "cache/connection.h"
 #include "os/os.h"
+#include "os/plugins.h"
 
 #define WORD(text) chassis_view_str(text)
 
@@ -477,19 +477,19 @@ int cache_redis_command(struct cache_redis *r, const struct chassis_view *words,
 
 /* ---- opening ---- */
 
-/* The plugin stays loaded: OpenSSL cannot be unloaded. */
 static int load_plugin(struct cache_redis *r, struct chassis_error *err)
 {
     char why[CACHE_WHY_SIZE];
     struct cache_server *s = &r->server;
-    void *library = dlopen(r->options.plugin, RTLD_NOW | RTLD_LOCAL);
-    s->plugin = library != NULL ? dlsym(library, CACHE_PLUGIN_SYMBOL) : NULL;
-    if (s->plugin == NULL) {
+    void *plugin;
+    struct chassis_error failure = {0};
+    if (chassis_os_plugin_load(r->options.plugin, CACHE_PLUGIN_SYMBOL, &plugin, &failure) != 0) {
         return chassis_error_set(err, CHASSIS_CONFIG,
                                  "load the plugin: %s; install the package draft-cache-redis, or "
                                  "put the file into ../lib/draft of the program",
-                                 dlerror());
+                                 failure.text);
     }
+    s->plugin = plugin;
     s->certificate = r->options.tls.certificate;
     s->key = r->options.tls.key;
     s->tls = s->url.tls ? s->plugin->tls_new(r->options.tls.ca, why) : NULL;

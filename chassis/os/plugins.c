@@ -1,5 +1,6 @@
 #include "os/plugins.h"
 
+#include <dlfcn.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -23,5 +24,22 @@ int chassis_os_plugin_directory(const char *configured, const char *key, char ou
         *slash = '\0';
     }
     snprintf(out, PATH_MAX, "%.*s/lib/draft", PATH_MAX - 16, program);
+    return 0;
+}
+
+int chassis_os_plugin_load(const char *path, const char *entry, void **ret_entry,
+                           struct chassis_error *err)
+{
+    void *object = dlopen(path, RTLD_NOW | RTLD_LOCAL);
+    if (object == NULL) {
+        return chassis_error_set(err, CHASSIS_NOT_FOUND, "%s", dlerror());
+    }
+    void *symbol = dlsym(object, entry);
+    if (symbol == NULL) {
+        int rc = chassis_error_set(err, CHASSIS_BAD_VERSION, "%s", dlerror());
+        dlclose(object);
+        return rc;
+    }
+    *ret_entry = symbol;
     return 0;
 }

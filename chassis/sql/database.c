@@ -1,10 +1,10 @@
 /* Opening a database: its engine, its pools, the first connection. */
-#include <dlfcn.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #include "base/array.h"
 #include "base/backoff.h"
+#include "os/plugins.h"
 #include "sql/internal.h"
 
 enum { BOOT_PAUSE_FIRST_MS = 50, BOOT_PAUSE_MAX_MS = 2000 };
@@ -23,7 +23,6 @@ const char *sql_engine_of(const char *url)
     return NULL;
 }
 
-/* An engine stays loaded: its threads may outlive the database. */
 static int load_engine(struct sql_database *db, struct chassis_error *err)
 {
     const char *name = sql_engine_of(db->url); /* checked with the keys */
@@ -33,15 +32,16 @@ static int load_engine(struct sql_database *db, struct chassis_error *err)
     } else {
         runtime_plugin_path(chassis_arena_printf(&db->memory, "sql-%s.so", name), path);
     }
-    void *library = dlopen(path, RTLD_NOW | RTLD_LOCAL);
-    db->engine = library != NULL ? dlsym(library, SQL_ENGINE_SYMBOL) : NULL;
-    if (db->engine == NULL) {
+    void *engine;
+    struct chassis_error why = {0};
+    if (chassis_os_plugin_load(path, SQL_ENGINE_SYMBOL, &engine, &why) != 0) {
         return chassis_error_set(
             err, CHASSIS_CONFIG,
             "load the engine: %s; install the package draft-sql-%s, put the "
             "file into ../lib/draft of the program, or set databases.%s.engines",
-            dlerror(), name, db->name);
+            why.text, name, db->name);
     }
+    db->engine = engine;
     return 0;
 }
 

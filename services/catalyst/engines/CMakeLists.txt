@@ -2,7 +2,7 @@
 # directory as after installation. A plugin takes the functions of exports.list from the service.
 add_library(catalyst_engines STATIC engines.c load.c)
 target_include_directories(catalyst_engines PUBLIC ${PROJECT_SOURCE_DIR}/services)
-target_link_libraries(catalyst_engines PRIVATE draft_options ${CMAKE_DL_LIBS}
+target_link_libraries(catalyst_engines PRIVATE draft_options
     PUBLIC catalyst_broker chassis_base chassis_config chassis_log chassis_os)
 
 function(catalyst_engine name pkg)

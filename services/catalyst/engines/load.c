@@ -1,4 +1,3 @@
-#include <dlfcn.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -9,6 +8,7 @@
 #include "base/prng.h"
 #include "catalyst/engines/plugin.h"
 #include "os/os.h"
+#include "os/plugins.h"
 
 /* Functions that plugins import from the executable. Listed so that the linker keeps them. */
 typedef void (*any_fn)(void);
@@ -44,23 +44,22 @@ int cat_engine_load(const char *directory, struct chassis_view name,
         return chassis_error_set(err, CHASSIS_CONFIG,
                                  "the engines' directory has a path of %d bytes", n);
     }
-    void *object = dlopen(path, RTLD_NOW | RTLD_LOCAL);
-    if (object == NULL) {
-        return chassis_error_set(err, CHASSIS_NOT_FOUND, "load engine '%s': %s", path, dlerror());
-    }
-    cat_engine_plugin_open_fn open;
-    void *symbol = dlsym(object, CAT_ENGINE_PLUGIN_SYMBOL);
-    if (symbol == NULL) {
-        dlclose(object);
+    void *symbol;
+    int rc = chassis_os_plugin_load(path, CAT_ENGINE_PLUGIN_SYMBOL, &symbol, err);
+    if (rc == CHASSIS_BAD_VERSION) {
         return chassis_error_set(err, CHASSIS_NOT_FOUND, "'%s' is not an engine: it has no %s",
                                  path, CAT_ENGINE_PLUGIN_SYMBOL);
     }
+    if (rc != 0) {
+        chassis_error_wrap(err, "load engine '%s'", path);
+        return rc;
+    }
+    cat_engine_plugin_open_fn open;
     memcpy(&open, &symbol, sizeof open); /* POSIX gives functions as void * */
-    int rc = open(options, ret_engine, err);
+    rc = open(options, ret_engine, err);
     if (rc != 0) {
         chassis_error_wrap(err, "open engine '%s'", path);
         chassis_config_redact_error(err);
-        dlclose(object);
     }
     return rc;
 }

@@ -1,6 +1,5 @@
 #include "drasi/connectors/plugin.h"
 
-#include <dlfcn.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -79,14 +78,14 @@ int drs_plugin_attempt(struct drs_connector *c, const char *name, struct chassis
         return rc;
     }
     snprintf(path, sizeof path, "%s/drasi-%s.so", directory, name);
-    void *object = dlopen(path, RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
-    if (object == NULL) {
+    void *symbol = NULL;
+    struct chassis_error why = {0};
+    if (chassis_os_plugin_load(path, "drs_plugin", &symbol, &why) == CHASSIS_NOT_FOUND) {
         return chassis_error_set(err, CHASSIS_NOT_FOUND,
                                  "%s: install the plugin, or set drasi.plugins.directory",
-                                 dlerror());
+                                 why.text);
     }
-    const struct drs_plugin *plugin = dlsym(object, "drs_plugin");
-    dlclose(object);
+    const struct drs_plugin *plugin = symbol;
     if (plugin == NULL || plugin->version != DRS_PLUGIN_VERSION) {
         return chassis_error_set(err, CHASSIS_BAD_VERSION,
                                  "'%s' belongs to another version of Drasi", path);
