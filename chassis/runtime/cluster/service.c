@@ -92,7 +92,7 @@ static const struct chassis_method_options cluster_options[] = {
     {.method = "Enter", .is_public = true},
     {.method = "Promote", .access = CHASSIS_ACCESS_OPERATOR},
     {.method = "Transfer", .access = CHASSIS_ACCESS_OPERATOR},
-    {.method = "Backup", .access = CHASSIS_ACCESS_OPERATOR},
+    {.method = "Backup", .access = CHASSIS_ACCESS_OPERATOR, .runs_on = CHASSIS_ON_LOOP},
     {.method = "*", .access = CHASSIS_ACCESS_PEER},
     {0},
 };

@@ -22,7 +22,7 @@
 /* Serves ClusterService also while the service runs without consensus. Status then shows this node
  * alone, and changes of members are refused. chassis_with_consensus does it, too. */
 void chassis_runtime_with_cluster_service(struct chassis *c);
-/* The same, and `backup` answers Backup, for a service that keeps data outside the store. */
+/* The same, and `backup` answers Backup on the loop, for a service that keeps data outside the store. */
 void chassis_runtime_with_backup(struct chassis *c,
                                  void (*backup)(struct chassis_call *call,
                                                 const CL(BackupRequest) * req, void *data),
@@ -43,8 +43,8 @@ int chassis_runtime_describe(struct chassis *c, struct chassis_buf *ret_answer);
 
 /* The handlers. */
 void cluster_rpc_status(struct chassis_call *call, const CL(StatusRequest) * req);
-void cluster_rpc_watch(struct chassis_call *call, const CL(WatchRequest) * req); /* on the loop */
-void cluster_rpc_backup(struct chassis_call *call, const CL(BackupRequest) * req);
+void cluster_rpc_watch(struct chassis_call *call, const CL(WatchRequest) * req);   /* on the loop */
+void cluster_rpc_backup(struct chassis_call *call, const CL(BackupRequest) * req); /* on the loop */
 void cluster_rpc_add(struct chassis_call *call, const CL(AddRequest) * req);
 void cluster_rpc_remove(struct chassis_call *call, const CL(RemoveRequest) * req);
 void cluster_rpc_update(struct chassis_call *call, const CL(UpdateRequest) * req);

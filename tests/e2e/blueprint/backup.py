@@ -5,7 +5,7 @@ import re
 import shutil
 
 import lib  # noqa: F401
-from e2e import check, client, dctl, main, processes, run, wait_for
+from e2e import Client, check, client, cluster_pb, dctl, main, processes, run, wait_for
 from frozen import flip
 
 
@@ -161,6 +161,33 @@ def a_watch_survives_a_restart_but_not_a_restore(running):
     check(watch.stop() == 1 and "restored" in watch.tail(), f"it says why: {watch.tail(1)}")
 
 
+def a_backup_waits_for_a_slow_reader(running):
+    node = running.service("blueprint", ["--service.drain_grace=5m"])
+    with client(node.address) as c:
+        for i in range(32):
+            c.set(f"k/{i}", os.urandom(150_000).hex())
+    narrow = Client(node.address, options={"grpc.http2.bdp_probe": 0})
+
+    def backup():
+        return narrow.server_stream("draft.cluster.v1.ClusterService/Backup", cluster_pb.BackupRequest(),
+                                    cluster_pb.BackupChunk, 120)
+
+    slow, abandoned = backup(), backup()
+    chunks = [next(slow)]
+    next(abandoned)
+    check(sum(len(chunk.data) for chunk in backup()) > 4 << 20, "a third reader overtakes both")
+    abandoned.cancel()
+    chunks += slow
+    check([chunk.offset for chunk in chunks] == list(range(0, chunks[0].size, 256 << 10)), "no chunk is lost")
+    check([chunk for chunk in chunks if chunk.HasField("crc32c")] == chunks[-1:], "the last has the checksum")
+    check(node.stop() == 0, "the abandoned backup does not hold up the end")
+    narrow.close()
+    fresh = running.add(processes.Cluster(1, start=False))
+    with open(f"{fresh.directory}/backup", "wb") as file:
+        file.writelines(chunk.data for chunk in chunks)
+    check(restore(fresh.nodes[0], file.name).code == 0, "the slow reader's file is restored")
+
+
 main(a_new_cluster_starts_from_a_backup, damaged_or_foreign_files_are_refused,
      a_cluster_of_three_from_a_backup, a_node_from_another_backup_is_refused,
-     a_watch_survives_a_restart_but_not_a_restore)
+     a_watch_survives_a_restart_but_not_a_restore, a_backup_waits_for_a_slow_reader)
