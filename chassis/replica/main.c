@@ -101,7 +101,6 @@ int replica_main(struct replica *replica, int argc, char **argv,
     const char *name = replica->schema->name;
     const char *stream = replica->events != NULL ? replica->events->stream : NULL;
     struct program p = {.replica = replica};
-    struct replica_offline asked = {.schema = replica->schema};
     const struct chassis_config_key keys[] = {
         {p.stream_key, CHASSIS_CONFIG_STRING, offsetof(struct program, stream),
          stream != NULL ? stream : name, 0, 0, NULL,
@@ -109,7 +108,6 @@ int replica_main(struct replica *replica, int argc, char **argv,
         {0},
     };
     snprintf(p.stream_key, sizeof p.stream_key, "%s.events.stream", name);
-    replica_offline_parse(&asked, &argc, argv);
     struct chassis *c = chassis_new(name, argc, argv);
     replica->chassis = c;
     replica->describe = describe;
@@ -122,5 +120,5 @@ int replica_main(struct replica *replica, int argc, char **argv,
     }
     chassis_with_consensus(c, &machine);
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .stop = stop, .data = &p});
-    return replica_run(c, &asked);
+    return replica_run(c, replica->schema);
 }

@@ -1,4 +1,4 @@
-/* --verify, --repair and --restore. They run on the main thread, instead of serving. */
+/* --verify, --repair and --restore for a replica; see runtime/offline/commands.h. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -6,48 +6,33 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "consensus/recovery/restore.h"
+#include "consensus/options.h"
 #include "consensus/recovery/verify.h"
 #include "journal/journal.h"
 #include "os/disk.h"
-#include "runtime/arguments.h"
-#include "runtime/runtime.h"
-#include "os/files.h"
 #include "replica/internal.h"
+#include "runtime/offline/commands.h"
 #include "store/checked.h"
 
-struct job {
-    struct chassis_disk *disk;
-    char directory[512]; /* of consensus: identity, term, checkpoints, journal/, store/ */
-    unsigned faults;
-};
-
-static void fault(const char *text, void *data)
-{
-    struct job *job = data;
-    job->faults++;
-    printf("damaged: %s\n", text);
-}
-
-static void report(struct job *job, int rc, const struct chassis_error *err)
+static void report(struct offline_job *job, int rc, const struct chassis_error *err)
 {
     if (rc != 0) {
-        fault(chassis_error_text(err), job);
+        offline_fault(chassis_error_text(err), job);
     }
 }
 
-static void verify_journal(struct job *job)
+static void verify_journal(struct offline_job *job)
 {
-    char path[600];
+    char path[PATH_MAX + 16];
     struct chassis_error err = {0};
     unsigned before = job->faults;
-    snprintf(path, sizeof path, "%s/store.state", job->directory);
+    snprintf(path, sizeof path, "%s/store.state", job->consensus);
     bool started = access(path, F_OK) == 0;
-    snprintf(path, sizeof path, "%s/journal", job->directory);
+    snprintf(path, sizeof path, "%s/journal", job->consensus);
     if (!started && access(path, F_OK) != 0 && errno == ENOENT) {
         return; /* restored, and not started yet: the checkpoint is everything */
     }
-    int rc = chassis_journal_verify(job->disk, path, fault, job, &err);
+    int rc = chassis_journal_verify(chassis_disk_posix(), path, offline_fault, job, &err);
     if (rc != 0 && job->faults == before) {
         report(job, rc, &err);
     }
@@ -55,7 +40,7 @@ static void verify_journal(struct job *job)
 
 static int remove_file(const char *name, void *data)
 {
-    char path[1200];
+    char path[2 * PATH_MAX];
     struct chassis_disk *disk = chassis_disk_posix();
     snprintf(path, sizeof path, "%s/%s", (const char *)data, name);
     return disk->ops->unlink(disk, path);
@@ -74,12 +59,12 @@ static int verify_summary(struct chassis_store *store, unsigned n_sealed, const 
     return 0;
 }
 
-static void verify_store(struct job *job, const struct replica_schema *schema, bool repair)
+static void verify_store(struct offline_job *job, const struct replica_schema *schema)
 {
-    char path[600], data[700];
+    char path[PATH_MAX + 16], data[PATH_MAX + 32];
     struct chassis_error err = {0};
     unsigned before = job->faults;
-    snprintf(path, sizeof path, "%s/store", job->directory);
+    snprintf(path, sizeof path, "%s/store", job->consensus);
     snprintf(data, sizeof data, "%s/data.mdb", path);
     FILE *f = fopen(data, "re");
     if (f == NULL) {
@@ -93,7 +78,7 @@ static void verify_store(struct job *job, const struct replica_schema *schema, b
     struct chassis_store *store;
     int rc = chassis_repository_lmdb.open(&options, &store, &err);
     if (rc == 0) {
-        rc = replica_verify(schema, store, data, fault, job, &err);
+        rc = replica_verify(schema, store, data, offline_fault, job, &err);
         if (rc == 0 && job->faults == before) {
             rc = verify_summary(store, n, data, &err);
         } else {
@@ -104,7 +89,8 @@ static void verify_store(struct job *job, const struct replica_schema *schema, b
     if (job->faults == before) {
         return;
     }
-    if (repair && job->disk->ops->list(job->disk, path, remove_file, path) == 0) {
+    struct chassis_disk *disk = chassis_disk_posix();
+    if (job->repair && disk->ops->list(disk, path, remove_file, path) == 0) {
         printf("repaired: '%s' is removed; the next start fills it from checkpoint and journal\n",
                path);
     } else {
@@ -114,52 +100,29 @@ static void verify_store(struct job *job, const struct replica_schema *schema, b
     }
 }
 
-static int verify(const struct chassis_settings *settings, void *data)
+static void verify(struct offline_job *job)
 {
-    const struct replica_offline *asked = data;
-    struct job job = {.disk = chassis_disk_posix()};
-    struct chassis_file *lock = NULL;
-    snprintf(job.directory, sizeof job.directory, "%s/consensus", settings->data_directory);
-    if (access(job.directory, F_OK) != 0 && errno == ENOENT) {
-        fprintf(stderr,
-                "no data in '%s': name the node's directory with --service.data_directory\n",
-                settings->data_directory);
-        return 1;
-    }
-    int rc = job.disk->ops->lock(job.disk, job.directory, &lock);
-    if (rc != 0) {
-        fprintf(stderr, "cannot lock '%s': %s%s\n", job.directory, chassis_status_text(rc),
-                rc == -EBUSY ? " (is the node running? stop it first)" : "");
-        return 1;
-    }
     const char *tables[REPLICA_TABLES_MAX];
-    chassis_consensus_verify(job.disk, job.directory, replica_schema_names(asked->schema, tables),
-                             fault, &job);
-    verify_journal(&job);
-    if (job.faults != 0) {
+    chassis_consensus_verify(chassis_disk_posix(), job->consensus,
+                             replica_schema_names(job->data, tables), offline_fault, job);
+    verify_journal(job);
+    if (job->faults != 0) {
         printf("repair: %s\n", CHASSIS_CONSENSUS_REPAIR);
     }
-    verify_store(&job, asked->schema, asked->repair);
-    job.disk->ops->close(lock);
-    (void)chassis_os_give_to_owner(settings->data_directory, "consensus"); /* lock files */
-    if (job.faults == 0) {
-        printf("sound: '%s'\n", job.directory);
-    }
-    return job.faults == 0 ? 0 : 1;
+    verify_store(job, job->data);
 }
 
-void replica_offline_parse(struct replica_offline *asked, int *argc, char **argv)
+static const char *directory_of(const struct offline_job *job)
 {
-    asked->restore_file = chassis_runtime_take_value(argc, argv, "--restore");
-    asked->restore_id = chassis_runtime_take_value(argc, argv, "--restore-id");
-    asked->verify = chassis_runtime_take_flag(argc, argv, "--verify");
-    asked->repair = asked->verify && chassis_runtime_take_flag(argc, argv, "--repair");
+    return job->consensus;
 }
 
-int replica_run(struct chassis *c, struct replica_offline *asked)
+int replica_run(struct chassis *c, const struct replica_schema *schema)
 {
-    return asked->restore_file != NULL
-               ? chassis_runtime_restore(c, asked->restore_file, asked->restore_id)
-           : asked->verify ? chassis_runtime_offline(c, verify, asked)
-                           : chassis_run(c);
+    static const struct offline_storage storage = {.takes_id = true,
+                                                   .takes_repair = true,
+                                                   .directory = directory_of,
+                                                   .verify = verify,
+                                                   .restore = cluster_restore};
+    return offline_run(c, &storage, schema);
 }

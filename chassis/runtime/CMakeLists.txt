@@ -3,11 +3,11 @@ chassis_module(NAME runtime LAYER 6
         access.c arguments.c background.c backup_sender.c boot.c brokers.c caches.c chassis.c checks.c claim.c
         clock_check.c command_line.c console_url.c contract_routes.c cron.c extensions.c fetch.c hung.c life.c listeners.c
         notify.c origin.c plugins.c reachable.c ready.c record_watch.c records.c registered.c routes.c run.c
-        schedules.c settings.c size_defaults.c stages.c streams.c streams_backup.c streams_offline.c tracing.c
+        schedules.c settings.c size_defaults.c stages.c streams.c streams_backup.c tracing.c
         urls.c users.c
         cluster/backup.c cluster/checks.c cluster/cluster.c cluster/founding.c cluster/join.c
         cluster/lost_member.c cluster/members.c cluster/service.c cluster/status.c cluster/watch.c
-        offline/recover.c
+        offline/commands.c offline/recover.c offline/streams.c
         process/look.c process/process.c process/series.c
     DEPS base log metrics os config loop store journal proto auth fetch verifier trace access otlp rpc http
          consensus streams broker platform extension cache probe

@@ -288,16 +288,6 @@ static int serve(struct chassis *c)
     return c->removed || c->hopeless ? 2 : c->failed ? 1 : 0;
 }
 
-int chassis_runtime_offline(struct chassis *c,
-                            int (*work)(const struct chassis_settings *settings, void *data),
-                            void *data)
-{
-    int result = runtime_load(c);
-    result = result < 0 ? work(&c->settings, data) : result;
-    runtime_free(c);
-    return result;
-}
-
 int chassis_run(struct chassis *c)
 {
     int result = runtime_load(c);

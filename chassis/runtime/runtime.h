@@ -46,17 +46,6 @@ void chassis_runtime_with_closer(struct chassis *c,
                                                void *closed_data),
                                  void *data);
 
-/* Instead of chassis_run, after the same chassis_with_… calls: make the data directory of a new
- * cluster's node from a backup; see consensus/recovery/restore.h. `id`: what the first node printed, NULL on
- * the first. Prints what was done or why not, frees `c`, returns the exit code. */
-int chassis_runtime_restore(struct chassis *c, const char *file, const char *id);
-
-/* Instead of chassis_run, after the same chassis_with_… calls: read the configuration and do `work`
- * without serving. Frees `c`, returns the exit code: that of `work`, 2 for a bad configuration. */
-int chassis_runtime_offline(struct chassis *c,
-                            int (*work)(const struct chassis_settings *settings, void *data),
-                            void *data);
-
 /* In a runner's start, after chassis_register: further metadata, such as a configured value. */
 void chassis_runtime_add_metadata(struct chassis *c, const char *key, const char *value);
 

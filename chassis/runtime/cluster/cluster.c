@@ -17,6 +17,7 @@
 #include "runtime/size_defaults.h"
 #include "runtime/internal.h"
 #include "runtime/cluster/lost_member.h"
+#include "runtime/offline/commands.h"
 
 enum {
     HAND_OVER_MS = 2000,
@@ -565,24 +566,15 @@ static int restore(struct runtime_cluster *k, const char *file, const char *orig
     return 0;
 }
 
-int chassis_runtime_restore(struct chassis *c, const char *file, const char *id)
+int cluster_restore(struct offline_job *job, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
-    CHASSIS_ASSERT(c->machine != NULL);
-    int result = runtime_load(c);
-    if (result < 0) {
-        struct runtime_cluster *k = chassis_base_zalloc(sizeof *k);
-        k->c = c;
-        struct chassis_buf notes = {0};
-        int rc = restore(k, file, id, &notes, &err);
-        fputs(rc == 0 && notes.len != 0 ? (const char *)notes.data : "", stdout);
-        chassis_buf_fini(&notes);
-        if (rc != 0) {
-            fprintf(stderr, "%s: not restored: %s\n", c->name, chassis_error_text(&err));
-        }
-        result = rc == 0 ? 0 : rc == CHASSIS_CONFIG ? 2 : 1;
-        cluster_free(k);
-    }
-    runtime_free(c);
-    return result;
+    CHASSIS_ASSERT(job->c->machine != NULL);
+    struct runtime_cluster *k = chassis_base_zalloc(sizeof *k);
+    struct chassis_buf notes = {0};
+    k->c = job->c;
+    int rc = restore(k, job->file, job->id, &notes, err);
+    fputs(rc == 0 && notes.len != 0 ? (const char *)notes.data : "", stdout);
+    chassis_buf_fini(&notes);
+    cluster_free(k);
+    return rc;
 }

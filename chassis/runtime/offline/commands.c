@@ -1,0 +1,86 @@
+#include "runtime/offline/commands.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "os/disk.h"
+#include "os/files.h"
+#include "runtime/arguments.h"
+#include "runtime/internal.h"
+
+void offline_fault(const char *text, void *job)
+{
+    ((struct offline_job *)job)->faults++;
+    printf("damaged: %s\n", text);
+}
+
+int offline_give_to_owner(const struct offline_job *job, const char *directory)
+{
+    size_t len = strlen(job->data_directory);
+    bool inside = strncmp(directory, job->data_directory, len) == 0 && directory[len] == '/';
+    return inside ? chassis_os_give_to_owner(job->data_directory, directory + len + 1)
+                  : chassis_os_give_to_owner(directory, ".");
+}
+
+static int verify(const struct offline_storage *storage, struct offline_job *job)
+{
+    struct chassis_disk *disk = chassis_disk_posix();
+    struct chassis_file *lock = NULL;
+    const char *directory = storage->directory(job);
+    if (access(directory, F_OK) != 0 && errno == ENOENT) {
+        fprintf(stderr,
+                "no data in '%s': name the node's directory with --service.data_directory\n",
+                directory == job->consensus ? job->data_directory : directory);
+        return 1;
+    }
+    int rc = disk->ops->lock(disk, directory, &lock);
+    if (rc != 0) {
+        fprintf(stderr, "cannot lock '%s': %s%s\n", directory, chassis_status_text(rc),
+                rc == -EBUSY ? " (is the node running? stop it first)" : "");
+        return 1;
+    }
+    storage->verify(job);
+    disk->ops->close(lock);
+    (void)offline_give_to_owner(job, directory); /* lock files */
+    if (job->faults != 0) {
+        return 1;
+    }
+    printf("sound: '%s'\n", directory);
+    return 0;
+}
+
+static int restore(const struct offline_storage *storage, struct offline_job *job)
+{
+    struct chassis_error err = {0};
+    int rc = storage->restore(job, &err);
+    if (rc == 0) {
+        return 0;
+    }
+    fprintf(stderr, "%s: not restored: %s\n", job->c->name, chassis_error_text(&err));
+    return rc == CHASSIS_CONFIG ? 2 : 1;
+}
+
+int offline_run(struct chassis *c, const struct offline_storage *storage, const void *data)
+{
+    struct offline_job job = {.c = c, .data = data};
+    job.file = chassis_runtime_take_value(&c->argc, c->argv, "--restore");
+    if (storage->takes_id) {
+        job.id = chassis_runtime_take_value(&c->argc, c->argv, "--restore-id");
+    }
+    bool verifies = chassis_runtime_take_flag(&c->argc, c->argv, "--verify");
+    if (verifies && storage->takes_repair) {
+        job.repair = chassis_runtime_take_flag(&c->argc, c->argv, "--repair");
+    }
+    if (job.file == NULL && !verifies) {
+        return chassis_run(c);
+    }
+    int code = runtime_load(c);
+    if (code < 0) {
+        job.data_directory = c->settings.data_directory;
+        snprintf(job.consensus, sizeof job.consensus, "%s/consensus", job.data_directory);
+        code = job.file != NULL ? restore(storage, &job) : verify(storage, &job);
+    }
+    runtime_free(c);
+    return code;
+}
