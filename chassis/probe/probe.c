@@ -71,9 +71,8 @@ static void on_fetched(struct chassis_fetch_request *request)
     char status[32];
     chassis_buf_fini(&probe->url);
     snprintf(status, sizeof status, "status %u", request->status);
-    finish(probe, request->status == 0         ? chassis_error_text(&request->error)
-                  : request->status / 100 == 2 ? ""
-                                               : status);
+    bool well = probe->own_page != NULL ? request->status == 200 : request->status / 100 == 2;
+    finish(probe, request->status == 0 ? chassis_error_text(&request->error) : well ? "" : status);
 }
 
 static void start_http(struct health_probe *probe)
@@ -86,17 +85,18 @@ static void start_http(struct health_probe *probe)
         return;
     }
     probe->url = (struct chassis_buf){0};
+    bool own = probe->own_page != NULL;
     chassis_buf_printf(&probe->url, "http://%s%s", probe->address,
-                       health_check_argument(&probe->check));
+                       own ? probe->own_page : health_check_argument(&probe->check));
     /* Whoever registers chooses the URL. With Via the request is no caller from this machine, which
      * would be an operator. */
-    probe->request =
-        (struct chassis_fetch_request){.url = (const char *)probe->url.data,
-                                       .headers = "connection: close\0via: 1.1 draft-probe\0",
-                                       .timeout_ms = probe->timeout_ms,
-                                       .at_most_once = true,
-                                       .no_proxy = true,
-                                       .done = on_fetched};
+    const char *headers = own ? "connection: close\0" : "connection: close\0via: 1.1 draft-probe\0";
+    probe->request = (struct chassis_fetch_request){.url = (const char *)probe->url.data,
+                                                    .headers = headers,
+                                                    .timeout_ms = probe->timeout_ms,
+                                                    .at_most_once = true,
+                                                    .no_proxy = true,
+                                                    .done = on_fetched};
     chassis_fetch_send(prober->fetcher, &probe->request);
 }
 

@@ -14,8 +14,11 @@ struct health_prober;
 
 struct health_probe {
     struct health_check check;
-    const char *address;                 /* IP address and port */
+    const char *address;                 /* host and port; TCP needs an IP address or localhost */
     const struct chassis_tls_files *tls; /* of gRPC; NULL = none */
+    /* HTTP: a page that this machine's own user has named, instead of the check's. It is asked for
+     * as by any local program, and must answer 200. NULL = none. */
+    const char *own_page;
     uint32_t timeout_ms;
     struct chassis_executor *executor; /* NULL = the prober's thread */
     void (*done)(struct health_probe *probe);

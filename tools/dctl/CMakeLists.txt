@@ -19,7 +19,7 @@ add_library(dctl_core STATIC
     project/builder.c project/environment.c project/instance.c project/new.c project/new_entry.c
     project/new_plan.c project/project.c project/run.c project/stamp.c project/supervisor.c
     project/supervisor_output.c project/systemd.c
-    status/call.c status/console.c status/probe.c status/probe_command.c status/status.c
+    status/call.c status/console.c status/probe_command.c status/status.c
     status/status_tree.c status/top.c status/top_views.c status/trace.c status/trace_ask.c
     status/trace_tree.c)
 target_compile_definitions(dctl_core PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")

@@ -47,7 +47,7 @@ static bool read_ports(struct instance *in)
     bool read = fscanf(f, "{\"rpc\":%5u,\"http\":%5u,\"admin\":%5u", &in->ports.rpc,
                        &in->ports.http, &in->ports.admin) == 3;
     fclose(f);
-    snprintf(in->check->address, sizeof in->check->address, "127.0.0.1:%u",
+    snprintf(in->probe_address, sizeof in->probe_address, "127.0.0.1:%u",
              in->ports.admin != 0 ? in->ports.admin : in->ports.http);
     return read;
 }
@@ -64,7 +64,7 @@ static void become_healthy(struct instance *in)
     unsigned long long ms = supervisor_ms_since(in->s, in->started_ns);
     in->state = INSTANCE_HEALTHY;
     in->was_healthy = true;
-    if (in->check->service.auto_ports) {
+    if (in->started.auto_ports) {
         voice_say(&in->voice, "healthy after %llu ms; ports: gRPC %u, HTTP %u, admin %u", ms,
                   in->ports.rpc, in->ports.http, in->ports.admin);
     } else {
@@ -79,9 +79,9 @@ static void become_healthy(struct instance *in)
 
 static void on_probe_time(struct chassis_timer *timer);
 
-static void on_probed(const char *problem, void *data)
+/* NULL: it is healthy. */
+static void note_health(struct instance *in, const char *problem)
 {
-    struct instance *in = data;
     in->probing = false;
     if (in->state == INSTANCE_STARTING && !in->s->draining) {
         if (problem == NULL) {
@@ -98,14 +98,25 @@ static void on_probed(const char *problem, void *data)
     supervisor_step(in->s);
 }
 
+static void on_probed(struct health_probe *probe)
+{
+    note_health(chassis_container_of(probe, struct instance, probe),
+                probe->problem[0] != '\0' ? probe->problem : NULL);
+}
+
 static void on_probe_time(struct chassis_timer *timer)
 {
     struct instance *in = chassis_container_of(timer, struct instance, timer);
-    if (in->check->service.auto_ports && !read_ports(in)) {
-        on_probed("it has written no port file; ports: auto is for programs on the chassis", in);
+    if (in->started.auto_ports && !read_ports(in)) {
+        note_health(in, "it has written no port file; ports: auto is for programs on the chassis");
+    } else if (in->started.health == DCTL_HEALTH_NONE) {
+        note_health(in, NULL);
     } else {
         in->probing = true;
-        dctl_probe_start(in->check->probe, on_probed, in);
+        in->probe = dctl_health_probe(&in->started);
+        in->probe.executor = in->s->executor;
+        in->probe.done = on_probed;
+        health_probe_start(in->s->prober, &in->probe);
     }
 }
 
@@ -146,7 +157,7 @@ static void on_exited(struct chassis_child *child, int exit_code, int signal, vo
     char path[PATH_MAX];
     in->child = NULL;
     chassis_cancel(in->s->executor, &in->timer);
-    if (in->check->service.auto_ports) {
+    if (in->started.auto_ports) {
         unlink(port_file(in, path));
     }
     if (signal != 0) {
@@ -195,30 +206,6 @@ static const char *const *environment_of(const struct instance *in, struct chass
                                   dctl_environment_merge(arena, in->service->environment, added));
 }
 
-static bool same_health(const struct dctl_service *a, const struct dctl_service *b)
-{
-    return a->auto_ports == b->auto_ports &&
-           strcmp(a->health_url != NULL ? a->health_url : "",
-                  b->health_url != NULL ? b->health_url : "") == 0;
-}
-
-static int prepare_check(struct instance *in, struct chassis_error *err)
-{
-    if (in->check != NULL && same_health(&in->check->service, in->service)) {
-        return 0;
-    }
-    struct health_check *check = chassis_arena_alloc(&in->s->d->arena, sizeof *check);
-    *check = (struct health_check){.service = *in->service, .older = in->check};
-    if (check->service.auto_ports) {
-        check->service.health = DCTL_HEALTH_HTTP;
-        check->service.health_address = check->address;
-        check->service.health_path = "/readyz";
-    }
-    int rc = dctl_probe_new(in->s->loop, &check->service, &check->probe, err);
-    in->check = rc == 0 ? check : in->check;
-    return rc;
-}
-
 void instance_start(struct instance *in)
 {
     struct chassis_error err = {0};
@@ -236,8 +223,13 @@ void instance_start(struct instance *in)
     in->started_ns = in->complained_ns = chassis_now_ns(in->s->executor);
     in->state = INSTANCE_STARTING;
     in->fate = FATE_KEEP;
-    int rc = prepare_check(in, &err);
-    rc = rc != 0 ? rc : chassis_child_spawn(in->s->loop, &options, &in->child, &err);
+    in->started = *in->service;
+    if (in->started.auto_ports) {
+        in->started.health = DCTL_HEALTH_HTTP;
+        in->started.health_address = in->probe_address;
+        in->started.health_path = "/readyz";
+    }
+    int rc = chassis_child_spawn(in->s->loop, &options, &in->child, &err);
     chassis_arena_fini(&arena);
     if (rc != 0) {
         in->child = NULL;
@@ -270,11 +262,4 @@ void instance_stop(struct instance *in)
     in->state = INSTANCE_STOPPING;
     chassis_child_kill(in->child, SIGTERM);
     arm(in, on_grace_over, DCTL_GRACE_MS);
-}
-
-void instance_fini(struct instance *in)
-{
-    for (const struct health_check *check = in->check; check != NULL; check = check->older) {
-        dctl_probe_free(check->probe);
-    }
 }

@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include "base/array.h"
+#include "base/assert.h"
 #include "base/spelling.h"
 #include "base/view.h"
 #include "config/yaml.h"
@@ -203,6 +204,18 @@ bool dctl_health_parse(struct chassis_arena *arena, const char *url, struct dctl
         }
     }
     return false;
+}
+
+struct health_probe dctl_health_probe(const struct dctl_service *s)
+{
+    static const enum health_check_kind kinds[] = {[DCTL_HEALTH_GRPC] = HEALTH_CHECK_GRPC,
+                                                   [DCTL_HEALTH_HTTP] = HEALTH_CHECK_HTTP,
+                                                   [DCTL_HEALTH_TCP] = HEALTH_CHECK_TCP};
+    CHASSIS_ASSERT(s->health != DCTL_HEALTH_NONE);
+    return (struct health_probe){.check.kind = kinds[s->health],
+                                 .address = s->health_address,
+                                 .own_page = s->health_path,
+                                 .timeout_ms = 1000};
 }
 
 static int read_health(const struct reading *r, const struct chassis_yaml_node *service,

@@ -8,8 +8,10 @@
 #define DCTL_PROJECT_H
 
 #include "cli/context.h"
+#include "probe/probe.h"
 
 enum { DCTL_SERVICES_MAX = 64, DCTL_WORDS_MAX = 64, DCTL_INSTANCES_MAX = 32 };
+enum { DCTL_PROBE_EVERY_MS = 100 };
 
 enum dctl_restart {
     DCTL_RESTART_ALWAYS,
@@ -58,6 +60,8 @@ struct dctl_project {
 
 /* Sets the fields about health, which borrow `url`. False if it is no URL of a health check. */
 bool dctl_health_parse(struct chassis_arena *arena, const char *url, struct dctl_service *s);
+/* The probe for a service that has a `health`. The caller adds `executor` and `done`. */
+struct health_probe dctl_health_probe(const struct dctl_service *s);
 /* CHASSIS_CONFIG with file and line. */
 int dctl_project_load(struct chassis_arena *arena, const char *file, struct dctl_project *ret,
                       struct chassis_error *err);

@@ -303,7 +303,9 @@ int dctl_supervise(struct dctl *d, const struct dctl_supervisor_options *options
         sigaddset(&ours, stop_signals[i]);
     }
     pthread_sigmask(SIG_BLOCK, &ours, NULL);
-    if (chassis_loop_start("supervisor", &s->loop, &err) != 0) {
+    if (health_prober_open(&s->prober, &err) != 0 ||
+        chassis_loop_start("supervisor", &s->loop, &err) != 0) {
+        health_prober_close(s->prober);
         return dctl_fail(d, &err);
     }
     s->executor = chassis_loop_executor(s->loop);
@@ -314,8 +316,8 @@ int dctl_supervise(struct dctl *d, const struct dctl_supervisor_options *options
     }
     for (struct instance *in = s->instances; in != NULL; in = in->next) {
         exit_code = in->failed ? DCTL_FAILED : exit_code;
-        instance_fini(in);
     }
+    health_prober_close(s->prober);
     chassis_loop_stop(s->loop);
     if (s->announced && options->ready_file != NULL) {
         unlink(options->ready_file);

@@ -2,7 +2,8 @@
 #ifndef DCTL_SUPERVISOR_IMPL_H
 #define DCTL_SUPERVISOR_IMPL_H
 
-#include "status/probe.h"
+#include "loop/loop.h"
+#include "project.h"
 #include "stamp.h"
 #include "supervisor.h"
 
@@ -30,14 +31,6 @@ enum instance_fate {
     FATE_REMOVE,  /* the project no longer has it */
 };
 
-/* A probe with what it reads. It is kept until the end, since it cannot be freed in its callback. */
-struct health_check {
-    struct dctl_service service;
-    char address[32]; /* from the port file */
-    struct dctl_probe *probe;
-    struct health_check *older;
-};
-
 /* One process of a service, through all its restarts. */
 struct instance {
     struct instance *next; /* in the order of the project, then the removed ones */
@@ -47,7 +40,9 @@ struct instance {
     unsigned number;             /* from 1 */
     uint64_t fingerprint;        /* of program and configuration */
     struct chassis_child *child; /* NULL while it does not run */
-    struct health_check *check;
+    struct dctl_service started; /* `service` as it was when the process started */
+    struct health_probe probe;
+    char probe_address[32];     /* from the port file */
     struct chassis_timer timer; /* the next probe, or the end of a pause or of the grace */
     enum instance_state state;
     enum instance_fate fate;
@@ -92,6 +87,7 @@ struct supervisor {
     const struct dctl_supervisor_options *options;
     struct chassis_loop *loop;
     struct chassis_executor *executor;
+    struct health_prober *prober;
     const struct dctl_project *project; /* what runs; NULL before the first build is done */
     unsigned n_projects;                /* applied so far */
     struct instance *instances;
@@ -123,7 +119,6 @@ const char *const *supervisor_environment(const struct supervisor *s, struct cha
 /* instance.c */
 void instance_start(struct instance *in);
 void instance_stop(struct instance *in); /* one that has a process */
-void instance_fini(struct instance *in);
 
 /* builder.c */
 void builder_start(struct supervisor *s);

@@ -3,28 +3,30 @@
 #include <limits.h>
 #include <signal.h>
 
+#include "loop/loop.h"
 #include "os/future.h"
-#include "probe.h"
+#include "project/project.h"
 
 /* Owner: the loop, until `result` is completed. */
 struct waiting {
     struct chassis_executor *executor;
-    struct dctl_probe *probe;
+    struct health_prober *prober;
+    struct health_probe probe;
     struct chassis_timer timer;
     struct chassis_future *result;
     uint64_t began_ns, wait_ms;
     pid_t pid; /* 0 = none */
 };
 
-static void on_probed(const char *problem, void *data)
+static void on_probed(struct health_probe *probe)
 {
-    struct waiting *w = data;
-    if (problem == NULL) {
+    struct waiting *w = chassis_container_of(probe, struct waiting, probe);
+    if (probe->problem[0] == '\0') {
         chassis_future_done(w->result);
     } else if (w->pid != 0 && kill(w->pid, 0) != 0 && errno == ESRCH) {
         chassis_future_complete(CHASSIS_UNAVAILABLE, "its process has ended", w->result);
     } else if ((chassis_now_ns(w->executor) - w->began_ns) / CHASSIS_NS_PER_MS >= w->wait_ms) {
-        chassis_future_complete(CHASSIS_UNAVAILABLE, problem, w->result);
+        chassis_future_complete(CHASSIS_UNAVAILABLE, probe->problem, w->result);
     } else {
         chassis_post_after(w->executor, &w->timer, DCTL_PROBE_EVERY_MS * CHASSIS_NS_PER_MS);
     }
@@ -33,7 +35,7 @@ static void on_probed(const char *problem, void *data)
 static void on_probe_time(struct chassis_timer *timer)
 {
     struct waiting *w = chassis_container_of(timer, struct waiting, timer);
-    dctl_probe_start(w->probe, on_probed, w);
+    health_probe_start(w->prober, &w->probe);
 }
 
 static void begin(void *data)
@@ -55,20 +57,23 @@ static int cmd_probe(struct dctl *d, int argc, char **argv, struct chassis_error
     if (pid > INT_MAX) {
         return dctl_usage(d, "--pid: %s is no process id", dctl_string(d, "pid"));
     }
-    if (chassis_loop_start("probe", &loop, err) != 0) {
+    if (chassis_loop_start("wait", &loop, err) != 0) {
         return err->code;
     }
     struct waiting w = {.executor = chassis_loop_executor(loop),
+                        .probe = dctl_health_probe(&service),
                         .timer.run = on_probe_time,
                         .wait_ms = dctl_duration_ms(d, "wait", 0),
                         .pid = (pid_t)pid};
-    int rc = dctl_probe_new(loop, &service, &w.probe, err);
+    w.probe.executor = w.executor;
+    w.probe.done = on_probed;
+    int rc = health_prober_open(&w.prober, err);
     if (rc == 0) {
         w.result = chassis_future_new();
         chassis_os_post_call(w.executor, begin, &w);
         rc = chassis_future_wait_for(w.result, UINT64_MAX, "", err);
     }
-    dctl_probe_free(w.probe);
+    health_prober_close(w.prober);
     chassis_loop_stop(loop);
     if (rc != 0) {
         dctl_printf(d->err, "dctl: %s is not healthy: %s\n", argv[0], chassis_error_text(err));
