@@ -46,11 +46,6 @@ struct rpc_target *rpc_target(const char *name)
     return target;
 }
 
-const char *rpc_target_name(const struct rpc_target *target)
-{
-    return target->name;
-}
-
 /* ---- endpoints ---- */
 
 /* Only a call closes a breaker, so that of an idle client counts for a while only. */
