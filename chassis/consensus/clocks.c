@@ -5,7 +5,6 @@
 #include "base/assert.h"
 #include "consensus/peers/peer.h"
 
-enum { ABOUT_CLOCK_ASK = 40, ABOUT_CLOCK_ANSWER = 41 };
 #define ASK_NS            CHASSIS_TIME_S_NS
 #define ROUND_TRIP_MAX_NS (5 * CHASSIS_TIME_S_NS) /* a slower answer says too little */
 #define VOTE_LIFE_NS      (10 * CHASSIS_TIME_S_NS)
@@ -147,24 +146,25 @@ static void hear(struct chassis_consensus *n, uint64_t peer, uint64_t asked_ns, 
     (void)chassis_consensus_time(n);
 }
 
-bool clocks_handle(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m)
+void clocks_receive_question(struct chassis_consensus *n, uint64_t peer, struct chassis_reader *r)
 {
-    struct chassis_reader r = chassis_reader(m->body);
-    if (m->type != FRAME_ABOUT || chassis_read_byte(&r) != 0) {
-        return false;
+    uint64_t asked_ns = chassis_read_le64(r);
+    if (r->bad) {
+        return;
     }
-    unsigned about = chassis_read_byte(&r);
-    uint64_t asked_ns = chassis_read_le64(&r);
-    int64_t wall_ns = about == ABOUT_CLOCK_ANSWER ? (int64_t)chassis_read_le64(&r) : 0;
-    if (!r.bad && about == ABOUT_CLOCK_ASK) {
-        answer(n, peer, asked_ns);
-        if (node_votes(n, peer) && heard_from(n, peer_find(n, peer)) == NULL) {
-            n->clocks->ask_ns = 0; /* its answer was lost while it could not send */
-        }
-    } else if (!r.bad && about == ABOUT_CLOCK_ANSWER) {
+    answer(n, peer, asked_ns);
+    if (node_votes(n, peer) && heard_from(n, peer_find(n, peer)) == NULL) {
+        n->clocks->ask_ns = 0; /* its answer was lost while it could not send */
+    }
+}
+
+void clocks_receive_answer(struct chassis_consensus *n, uint64_t peer, struct chassis_reader *r)
+{
+    uint64_t asked_ns = chassis_read_le64(r);
+    int64_t wall_ns = (int64_t)chassis_read_le64(r);
+    if (!r->bad) {
         hear(n, peer, asked_ns, wall_ns);
     }
-    return about == ABOUT_CLOCK_ASK || about == ABOUT_CLOCK_ANSWER;
 }
 
 void clocks_connected(struct chassis_consensus *n, uint64_t peer)

@@ -32,8 +32,8 @@ void clocks_appended(struct chassis_consensus *n, const struct raft_entry *entri
 /* The time for a new entry. */
 int64_t clocks_entry_time(struct chassis_consensus *n);
 void clocks_connected(struct chassis_consensus *n, uint64_t peer);
-/* True if the message was a question or an answer. */
-bool clocks_handle(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m);
+void clocks_receive_question(struct chassis_consensus *n, uint64_t peer, struct chassis_reader *r);
+void clocks_receive_answer(struct chassis_consensus *n, uint64_t peer, struct chassis_reader *r);
 void clocks_tick(struct chassis_consensus *n, uint64_t now);
 
 #endif

@@ -6,7 +6,6 @@
 #include "consensus/status.h"
 
 enum {
-    HEALTH_ABOUT = 4, /* after those of incarnations.c */
     REPORT_MS = 200,
     REPORT_LIFE_MS = 2000,
     GRACE_MS = 500,   /* for the reports of peers that have the same trouble */
@@ -51,7 +50,7 @@ static void report(struct chassis_consensus *n, uint64_t now)
     }
     *sent = is;
     sent->at_ns = now;
-    const uint8_t body[] = {0, HEALTH_ABOUT, is.stalled, (uint8_t)is.disk};
+    const uint8_t body[] = {0, ABOUT_HEALTH, is.stalled, (uint8_t)is.disk};
     struct frame_message m = {.type = FRAME_ABOUT, .body = chassis_view(body, sizeof body)};
     peer_foreach (p, n) {
         if (p->up) {
@@ -82,19 +81,21 @@ static bool majority_better_off(struct chassis_consensus *n, uint64_t now)
     return better > node_voters(n) / 2;
 }
 
-bool health_takes(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m)
+void health_receive_report(struct chassis_consensus *n, uint64_t peer, struct chassis_reader *r)
 {
-    const uint8_t *body = m->body.data;
+    uint8_t stalled = chassis_read_byte(r), disk = chassis_read_byte(r);
+    if (r->bad) {
+        return;
+    }
+    peer_find(n, peer)->health = (struct health_report){
+        .stalled = stalled != 0,
+        .disk = disk < CHASSIS_ROOM_FULL ? (enum chassis_room)disk : CHASSIS_ROOM_FULL,
+        .at_ns = node_now(n)};
+}
+
+bool health_drops(const struct chassis_consensus *n, const struct frame_message *m)
+{
     switch ((unsigned)m->type) {
-    case FRAME_ABOUT:
-        if (m->body.len < 4 || body[0] != 0 || body[1] != HEALTH_ABOUT) {
-            return false;
-        }
-        peer_find(n, peer)->health = (struct health_report){
-            .stalled = body[2] != 0,
-            .disk = body[3] < CHASSIS_ROOM_FULL ? (enum chassis_room)body[3] : CHASSIS_ROOM_FULL,
-            .at_ns = node_now(n)};
-        return true;
     case FRAME_APPEND:
     case FRAME_APPEND_RESULT:
         return n->health.journal_stalled && m->term > n->term;

@@ -134,19 +134,41 @@ struct incoming {
     uint64_t peer;
 };
 
+/* `r` is behind the subtype. These also hear a peer that is refused. */
+static void (*const about_receivers[ABOUT_END])(struct chassis_consensus *n, uint64_t peer,
+                                                struct chassis_reader *r) = {
+    [ABOUT_CLAIM] = incarnations_receive_claim,
+    [ABOUT_PROGRESS] = incarnations_receive_progress,
+    [ABOUT_CLAIM_RESULT] = incarnations_receive_result,
+    [ABOUT_HEALTH] = health_receive_report,
+    [ABOUT_RESULTS_ASK] = results_receive_question,
+    [ABOUT_RESULTS_ANSWER] = results_receive_answer,
+    [ABOUT_DAMAGED] = catchup_receive_complaint,
+    [ABOUT_LEAVING] = presence_receive_leaving,
+    [ABOUT_MEMBERS] = members_receive_report,
+    [ABOUT_CLOCK_ASK] = clocks_receive_question,
+    [ABOUT_CLOCK_ANSWER] = clocks_receive_answer,
+};
+
+static void receive_about(struct chassis_consensus *n, uint64_t peer, struct chassis_view body)
+{
+    struct chassis_reader r = chassis_reader(body);
+    (void)chassis_read_byte(&r);
+    unsigned subtype = chassis_read_byte(&r);
+    if (!r.bad && subtype < ABOUT_END && about_receivers[subtype] != NULL) {
+        about_receivers[subtype](n, peer, &r);
+    }
+}
+
 static int on_message(const struct frame_message *m, void *data)
 {
     struct incoming *in = data;
-    if (presence_takes(in->n, in->peer, m) || health_takes(in->n, in->peer, m) ||
-        results_handle(in->n, in->peer, m) || catchup_handle_complaint(in->n, m) ||
-        members_takes(in->n, in->peer, m) || clocks_handle(in->n, in->peer, m)) {
-        return 0;
-    }
+    presence_heard(in->n, in->peer, m);
     if (m->type == FRAME_ABOUT && m->body.len != 0 && m->body.data[0] == 0) {
-        incarnations_receive(in->n, in->peer, m->body);
+        receive_about(in->n, in->peer, m->body);
         return 0;
     }
-    if (peer_find(in->n, in->peer)->refused || founding_drops(in->n, m)) {
+    if (peer_find(in->n, in->peer)->refused || health_drops(in->n, m) || founding_drops(in->n, m)) {
         return 0;
     }
     switch (m->type) {

@@ -8,7 +8,6 @@
 #include "base/hash.h"
 #include "consensus/peers/peer.h"
 
-enum { ABOUT_QUESTION = 16, ABOUT_ANSWER = 17 };
 enum {
     WINDOW = 65536,         /* entries whose sums are kept */
     RANGE_MAX = WINDOW / 2, /* leaves the peers time to answer */
@@ -97,7 +96,8 @@ static uint32_t sum_of(const struct results *r, uint64_t from, uint64_t to)
 static void send_range(struct chassis_consensus *n, uint64_t peer, uint64_t from, uint64_t to,
                        const struct answer *answer)
 {
-    uint8_t body[2 + 8 + 8 + 1 + 4] = {0, answer != NULL ? ABOUT_ANSWER : ABOUT_QUESTION};
+    uint8_t body[2 + 8 + 8 + 1 + 4] = {0,
+                                       answer != NULL ? ABOUT_RESULTS_ANSWER : ABOUT_RESULTS_ASK};
     chassis_put_le64(body + 2, from);
     chassis_put_le64(body + 10, to);
     if (answer != NULL) {
@@ -210,29 +210,27 @@ static void on_answer(struct chassis_consensus *n, struct peer *p, struct answer
     }
 }
 
-bool results_handle(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m)
+void results_receive_question(struct chassis_consensus *n, uint64_t peer, struct chassis_reader *r)
 {
-    if (m->type != FRAME_ABOUT || m->body.len < 2 || m->body.data[0] != 0 ||
-        (m->body.data[1] != ABOUT_QUESTION && m->body.data[1] != ABOUT_ANSWER)) {
-        return false;
-    }
-    struct chassis_reader in = chassis_reader(chassis_view(m->body.data + 2, m->body.len - 2));
-    uint64_t from = chassis_read_le64(&in), to = chassis_read_le64(&in);
-    struct peer *p = peer_find(n, peer);
-    if (in.bad || from >= to || p->refused) {
-        return true;
-    }
-    if (m->body.data[1] == ABOUT_QUESTION) {
+    uint64_t from = chassis_read_le64(r), to = chassis_read_le64(r);
+    if (!r->bad && from < to && !peer_find(n, peer)->refused) {
         send_answer(n, peer, from, to);
-        return true;
+    }
+}
+
+void results_receive_answer(struct chassis_consensus *n, uint64_t peer, struct chassis_reader *r)
+{
+    uint64_t from = chassis_read_le64(r), to = chassis_read_le64(r);
+    struct answer answer = {.member = peer, .known = chassis_read_byte(r) != 0};
+    answer.sum = chassis_read_le32(r);
+    struct peer *p = peer_find(n, peer);
+    if (r->bad || from >= to || p->refused) {
+        return;
     }
     const struct question *q = &n->results->question;
-    struct answer answer = {.member = peer, .known = chassis_read_byte(&in) != 0};
-    answer.sum = chassis_read_le32(&in);
-    if (!in.bad && q->open && q->from == from && q->to == to) {
+    if (q->open && q->from == from && q->to == to) {
         on_answer(n, p, answer);
     }
-    return true;
 }
 
 /* Opens a question if commands were applied since the last one. */

@@ -24,7 +24,7 @@ void results_restart(struct results *r, uint64_t applied);
 /* In log order; indexes may be skipped. */
 void results_add(struct results *r, uint64_t index, int status, struct chassis_view result);
 void results_tick(struct chassis_consensus *n, uint64_t now);
-/* True if the message was a question or an answer. */
-bool results_handle(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m);
+void results_receive_question(struct chassis_consensus *n, uint64_t peer, struct chassis_reader *r);
+void results_receive_answer(struct chassis_consensus *n, uint64_t peer, struct chassis_reader *r);
 
 #endif

@@ -10,7 +10,7 @@
 #include "consensus/checkpoint/snapshot.h"
 
 enum { ASK_AGAIN_MS = 1000, RETRY_MS = 1000, COMPLAIN_MS = 60000 };
-enum { ABOUT_DAMAGED = 18, COMPLAINT_LEN = 2 + 8 };
+enum { COMPLAINT_LEN = 2 + 8 };
 
 static void catchup_path(struct chassis_consensus *n, char out[512])
 {
@@ -69,19 +69,13 @@ static void send_chunk(struct chassis_consensus *n, uint64_t peer, const struct 
     chassis_buf_fini(&data);
 }
 
-bool catchup_handle_complaint(struct chassis_consensus *n, const struct frame_message *m)
+void catchup_receive_complaint(struct chassis_consensus *n, uint64_t peer, struct chassis_reader *r)
 {
-    const uint8_t *body = m->body.data;
-    if (m->type != FRAME_ABOUT || m->body.len < COMPLAINT_LEN || body[0] != 0 ||
-        body[1] != ABOUT_DAMAGED) {
-        return false;
-    }
-    if (chassis_get_le64(body + 2) == n->checkpoint_index &&
-        !atomic_exchange(&n->checkpoint_wanted, true)) {
+    uint64_t index = chassis_read_le64(r);
+    if (!r->bad && index == n->checkpoint_index && !atomic_exchange(&n->checkpoint_wanted, true)) {
         chassis_log_error(n->log, "another node found this node's checkpoint damaged",
                           chassis_f_u64("index", n->checkpoint_index));
     }
-    return true;
 }
 
 /* --- the follower's side ----------------------------------------------------------------------- */

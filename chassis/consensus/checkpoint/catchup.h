@@ -11,8 +11,9 @@
 
 void catchup_receive(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m);
 /* FRAME_ABOUT: 0 | 18 | index u64 of a checkpoint that failed its verification. The sender of that
- * checkpoint writes a new one. True if it was this message. */
-bool catchup_handle_complaint(struct chassis_consensus *n, const struct frame_message *m);
+ * checkpoint writes a new one. */
+void catchup_receive_complaint(struct chassis_consensus *n, uint64_t peer,
+                               struct chassis_reader *r);
 void catchup_tick(struct chassis_consensus *n, uint64_t now);
 void catchup_try_install(struct chassis_consensus *n);
 void catchup_peer_reset(struct chassis_consensus *n, uint64_t peer);

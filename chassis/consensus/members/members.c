@@ -13,7 +13,7 @@
 #include "consensus/query.h"
 #include "consensus/status.h"
 
-enum { MEMBERS_ABOUT = 30, LOOK_MS = 100, REPORT_MS = 1000, SAVE_AGAIN_MS = 1000 };
+enum { LOOK_MS = 100, REPORT_MS = 1000, SAVE_AGAIN_MS = 1000 };
 
 /* --- slots ------------------------------------------------------------------------------------- */
 
@@ -318,26 +318,20 @@ static void commit_by_checkpoint(struct chassis_consensus *n, uint64_t index, ui
     }
 }
 
-bool members_takes(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m)
+void members_receive_report(struct chassis_consensus *n, uint64_t peer, struct chassis_reader *r)
 {
-    struct chassis_reader r = chassis_reader(m->body);
-    if (m->type != FRAME_ABOUT || chassis_read_byte(&r) != 0 ||
-        chassis_read_byte(&r) != MEMBERS_ABOUT) {
-        return false;
-    }
     struct peer *p = peer_find(n, peer);
-    uint64_t index = chassis_read_le64(&r), missing = chassis_read_le64(&r);
-    bool drained = chassis_read_byte(&r) != 0;
-    if (!r.bad) {
+    uint64_t index = chassis_read_le64(r), missing = chassis_read_le64(r);
+    bool drained = chassis_read_byte(r) != 0;
+    if (!r->bad) {
         p->report.index = index;
         p->report.drained = drained;
         p->member->missing = missing;
     }
-    uint64_t checkpoint_index = chassis_read_le64(&r), checkpoint_term = chassis_read_le64(&r);
-    if (!r.bad && missing != 0 && n->o.records != NULL && !p->refused) { /* 0.5.0 sends none */
+    uint64_t checkpoint_index = chassis_read_le64(r), checkpoint_term = chassis_read_le64(r);
+    if (!r->bad && missing != 0 && n->o.records != NULL && !p->refused) { /* 0.5.0 sends none */
         commit_by_checkpoint(n, checkpoint_index, checkpoint_term);
     }
-    return true;
 }
 
 static void report(struct chassis_consensus *n, uint64_t now)
@@ -355,7 +349,7 @@ static void report(struct chassis_consensus *n, uint64_t now)
     if (!due && !awaited && before == n->self->missing) {
         return;
     }
-    uint8_t body[2 + 8 + 8 + 1 + 8 + 8] = {0, MEMBERS_ABOUT};
+    uint8_t body[2 + 8 + 8 + 1 + 8 + 8] = {0, ABOUT_MEMBERS};
     chassis_put_le64(body + 2, self->report.index);
     chassis_put_le64(body + 10, n->self->missing);
     body[18] = self->report.drained;

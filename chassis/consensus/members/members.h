@@ -26,8 +26,7 @@ void members_connect(struct chassis_consensus *n);
 void members_adopt(struct chassis_consensus *n);
 void members_iterate(struct chassis_consensus *n);
 void members_tick(struct chassis_consensus *n, uint64_t now);
-/* True if the message was a report. */
-bool members_takes(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m);
+void members_receive_report(struct chassis_consensus *n, uint64_t peer, struct chassis_reader *r);
 /* The messages of the last connection to `peer` may be lost. */
 void members_connection_changed(struct chassis_consensus *n, uint64_t peer);
 

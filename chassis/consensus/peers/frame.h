@@ -39,14 +39,33 @@ enum frame_type {
     FRAME_ANSWER,
     FRAME_FETCH,
     FRAME_CHUNK,
-    FRAME_ABOUT, /* where the sender serves clients; once per stream. Beginning with 0: see incarnations.c
-                       (programs that do not know of it ignore it) */
+    FRAME_ABOUT,       /* see enum frame_about */
     FRAME_ASK_NODE,    /* a query to one node; answered by FRAME_ANSWER */
     FRAME_CHANGE = 21, /* of the members; see requests.h */
     FRAME_CHANGED = 22,
     FRAME_RANGE_ASK = 23, /* for missing records; see journal/ranges.h */
     FRAME_RANGE_ANSWER = 24,
     FRAME_TYPE_END,
+};
+
+/* The body of a FRAME_ABOUT is the address where the sender serves clients, or else
+ *
+ *   0 u8 | subtype u8 | the rest, as the header of its part says
+ *
+ * A build ignores the subtypes that it does not know, so a new one needs no cluster level. */
+enum frame_about {
+    ABOUT_CLAIM = 1, /* incarnations.h */
+    ABOUT_PROGRESS = 2,
+    ABOUT_CLAIM_RESULT = 3,
+    ABOUT_HEALTH = 4,       /* health.h */
+    ABOUT_RESULTS_ASK = 16, /* results.h */
+    ABOUT_RESULTS_ANSWER = 17,
+    ABOUT_DAMAGED = 18,   /* catchup.h */
+    ABOUT_LEAVING = 19,   /* presence.h */
+    ABOUT_MEMBERS = 30,   /* members.h */
+    ABOUT_CLOCK_ASK = 40, /* clocks.h */
+    ABOUT_CLOCK_ANSWER = 41,
+    ABOUT_END,
 };
 
 struct frame_entry {

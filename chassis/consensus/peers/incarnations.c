@@ -11,8 +11,7 @@
 
 static const char incarnations_magic[] = "DRFTPEER";
 enum { FORMAT_BY_PLACE = 2, FORMAT_NUMBERED = 3, PROGRESS_MS = 1000, WRITE_MS = 10000 };
-#define NUMBERED UINT64_MAX                                          /* no boot number is so high */
-enum about { ABOUT_SELF = 1, ABOUT_PROGRESS = 2, ABOUT_RESULT = 3 }; /* 4: health.c */
+#define NUMBERED UINT64_MAX /* no boot number is so high */
 
 /* A member's report of its own state. */
 struct claim {
@@ -230,7 +229,7 @@ static void send_about(struct chassis_consensus *n, uint64_t peer, struct chassi
     peer_send(n, peer, &m);
 }
 
-static void about(struct chassis_buf *body, enum about what)
+static void about(struct chassis_buf *body, enum frame_about what)
 {
     chassis_buf_append_byte(body, 0);
     chassis_buf_append_byte(body, (uint8_t)what);
@@ -265,7 +264,7 @@ static void send_result(struct chassis_consensus *n, uint64_t peer)
     const struct peer *p = peer_find(n, peer);
     struct chassis_error err = {0};
     struct chassis_buf body = {0};
-    about(&body, ABOUT_RESULT);
+    about(&body, ABOUT_CLAIM_RESULT);
     chassis_buf_append_le64(&body, p->start);
     if (p->refused) {
         describe(n, p->member->name, DATA_OLD, &err);
@@ -279,7 +278,7 @@ void incarnations_announce(struct chassis_consensus *n, uint64_t peer)
 {
     const struct identity *id = &n->identity;
     struct chassis_buf body = {0};
-    about(&body, ABOUT_SELF);
+    about(&body, ABOUT_CLAIM);
     chassis_buf_append_le64(&body, id->boot);
     put_held(&body, n->incarnations.started);
     put_held(&body, held_now(n));
@@ -499,30 +498,34 @@ bool incarnations_doubted(struct chassis_consensus *n, uint64_t peer)
     return peer != n->identity.id && p != NULL && p->start != 0 && !p->accepts;
 }
 
-void incarnations_receive(struct chassis_consensus *n, uint64_t peer, struct chassis_view body)
+void incarnations_receive_claim(struct chassis_consensus *n, uint64_t peer,
+                                struct chassis_reader *r)
 {
-    struct chassis_reader r = chassis_reader(body);
-    (void)chassis_read_byte(&r);
-    unsigned what = chassis_read_byte(&r);
-    if (what == ABOUT_SELF) {
-        struct claim *c = chassis_base_alloc(sizeof *c);
-        if (read_claim(&r, c) == 0) {
-            on_claim(n, peer, c);
-        }
-        free(c);
-    } else if (what == ABOUT_PROGRESS && !peer_find(n, peer)->refused) {
-        struct held now = read_held(&r);
-        struct sum_at sum = {.base = chassis_read_le64(&r)};
-        sum.index = chassis_read_le64(&r);
-        sum.value = chassis_read_le32(&r);
-        if (!r.bad) {
-            on_progress(n, peer, now, &sum);
-        }
-    } else if (what == ABOUT_RESULT) {
-        uint64_t start = chassis_read_le64(&r);
-        struct chassis_view text = chassis_read_bytes(&r, chassis_reader_left(&r));
-        if (!r.bad && start == this_start(n)) {
-            on_result(n, peer, text);
-        }
+    struct claim *c = chassis_base_alloc(sizeof *c);
+    if (read_claim(r, c) == 0) {
+        on_claim(n, peer, c);
+    }
+    free(c);
+}
+
+void incarnations_receive_progress(struct chassis_consensus *n, uint64_t peer,
+                                   struct chassis_reader *r)
+{
+    struct held now = read_held(r);
+    struct sum_at sum = {.base = chassis_read_le64(r)};
+    sum.index = chassis_read_le64(r);
+    sum.value = chassis_read_le32(r);
+    if (!r->bad && !peer_find(n, peer)->refused) {
+        on_progress(n, peer, now, &sum);
+    }
+}
+
+void incarnations_receive_result(struct chassis_consensus *n, uint64_t peer,
+                                 struct chassis_reader *r)
+{
+    uint64_t start = chassis_read_le64(r);
+    struct chassis_view text = chassis_read_bytes(r, chassis_reader_left(r));
+    if (!r->bad && start == this_start(n)) {
+        on_result(n, peer, text);
     }
 }

@@ -35,8 +35,12 @@ void incarnations_save(struct chassis_consensus *n); /* writes now, if anything 
 void incarnations_announce(struct chassis_consensus *n, uint64_t peer);
 /* Whether the peer refuses this node or has not answered yet. */
 bool incarnations_doubted(struct chassis_consensus *n, uint64_t peer);
-/* A FRAME_ABOUT whose body begins with 0. */
-void incarnations_receive(struct chassis_consensus *n, uint64_t peer, struct chassis_view body);
+void incarnations_receive_claim(struct chassis_consensus *n, uint64_t peer,
+                                struct chassis_reader *r);
+void incarnations_receive_progress(struct chassis_consensus *n, uint64_t peer,
+                                   struct chassis_reader *r);
+void incarnations_receive_result(struct chassis_consensus *n, uint64_t peer,
+                                 struct chassis_reader *r);
 int incarnations_admit(void *data, uint64_t peer, uint64_t boot, uint32_t version,
                        struct chassis_error *err);
 /* Whether the peer has ever connected. */

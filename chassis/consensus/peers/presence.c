@@ -4,7 +4,6 @@
 #include "consensus/peers/peer.h"
 
 enum {
-    LEAVING_ABOUT = 19,    /* a kind of FRAME_ABOUT, which older builds ignore */
     SILENT_HEARTBEATS = 3, /* then the probes begin */
     DEAD_PROBE_MS = 500,   /* the machine of a dead process may die too */
     STOOD_STILL_MS = 5 * NODE_TICK_MS,
@@ -140,27 +139,26 @@ void presence_tick(struct chassis_consensus *n, uint64_t now)
 
 static void tell_leaving(struct chassis_consensus *n, const struct peer *p)
 {
-    const uint8_t body[] = {0, LEAVING_ABOUT};
+    const uint8_t body[] = {0, ABOUT_LEAVING};
     struct frame_message m = {.type = FRAME_ABOUT, .body = chassis_view(body, sizeof body)};
     if (p->up) {
         peer_send(n, p->member->id, &m);
     }
 }
 
-bool presence_takes(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m)
+void presence_heard(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m)
 {
     struct peer *p = peer_find(n, peer);
     p->contact.heard_ns = p->contact.silent_since_ns = node_now(n);
     if (p->up || m->type == FRAME_APPEND) { /* else a leader could not serve its callers yet */
         find(n, p, CHASSIS_PRESENT);
     }
-    if (m->type != FRAME_ABOUT || m->body.len < 2 || m->body.data[0] != 0 ||
-        m->body.data[1] != LEAVING_ABOUT) {
-        return false;
-    }
-    p->contact.leaving = true;
+}
+
+void presence_receive_leaving(struct chassis_consensus *n, uint64_t peer, struct chassis_reader *r)
+{
+    peer_find(n, peer)->contact.leaving = true;
     n->presence.stale = true;
-    return true;
 }
 
 void presence_connected(struct chassis_consensus *n, struct peer *p, uint64_t boot)

@@ -14,8 +14,10 @@
 #include "consensus/node.h"
 
 void presence_tick(struct chassis_consensus *n, uint64_t now);
-/* Call it for every message. True if it was this part's own. */
-bool presence_takes(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m);
+/* Call it for every message. */
+void presence_heard(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m);
+/* ABOUT_LEAVING, which has no further bytes. */
+void presence_receive_leaving(struct chassis_consensus *n, uint64_t peer, struct chassis_reader *r);
 /* The stream to the peer is up, or has closed. `p->boot` is still the old one. */
 void presence_connected(struct chassis_consensus *n, struct peer *p, uint64_t boot);
 void presence_disconnected(struct chassis_consensus *n, struct peer *p);
