@@ -182,6 +182,18 @@ static bool call_header_at(const struct rpc_transport_call *c, enum rpc_part par
     return true;
 }
 
+static bool begins_with(struct chassis_view text, const char *start)
+{
+    return text.len >= strlen(start) && memcmp(text.data, start, strlen(start)) == 0;
+}
+
+/* The words differ by release. A call that may have run names the closed socket first. */
+static bool is_goaway(struct chassis_view text)
+{
+    return chassis_view_is(text, "GOAWAY received") || begins_with(text, "GOAWAY received;") ||
+           begins_with(text, "Stream removed (GOAWAY received;");
+}
+
 /* gRPC has no code for a stream beyond the last one of a GOAWAY, or for one that was reset without a
  * cause. Should their texts change, such a call counts as one that may have run. */
 static enum rpc_origin origin_of(const struct rpc_transport_call *c)
@@ -190,7 +202,7 @@ static enum rpc_origin origin_of(const struct rpc_transport_call *c)
     if (c->initial.count != 0 || c->trailing.count != 0) {
         return RPC_ANSWERED;
     }
-    if (c->code == GRPC_STATUS_UNAVAILABLE && chassis_view_is(text, "GOAWAY received")) {
+    if (c->code == GRPC_STATUS_UNAVAILABLE && is_goaway(text)) {
         return RPC_REFUSED;
     }
     if (c->code == GRPC_STATUS_CANCELLED &&

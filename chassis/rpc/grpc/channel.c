@@ -63,6 +63,8 @@ static void set_args(struct rpc_transport_channel *c, const struct rpc_channel_o
     add_int(c, GRPC_ARG_DNS_MIN_TIME_BETWEEN_RESOLUTIONS_MS, LOOKUP_MS);
     add_int(c, GRPC_ARG_KEEPALIVE_TIME_MS, o->keepalive_ms);
     add_int(c, GRPC_ARG_KEEPALIVE_TIMEOUT_MS, MIN(o->keepalive_ms, KEEPALIVE_TIMEOUT_MS));
+    /* Newer releases wait this long in its place, by default a minute. Older ones ignore it. */
+    add_int(c, "grpc.http2.ping_timeout_ms", MIN(o->keepalive_ms, KEEPALIVE_TIMEOUT_MS));
     add_int(c, GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0); /* no limit; default: 2 */
     add_int(c, GRPC_ARG_MAX_METADATA_SIZE, METADATA_BYTES);
     add_int(c, GRPC_ARG_ENABLE_HTTP_PROXY, 0);

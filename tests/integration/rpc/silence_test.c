@@ -25,8 +25,10 @@ static void an_idle_stream_notices_a_silent_break(void **state)
     unsigned before = atomic_load(&tunnel.sent);
     test_wait_until(atomic_load(&tunnel.sent) >= before + 4);
     assert_false(r.done);
+    uint64_t broken_ns = chassis_os_monotonic_ns();
     tunnel_break(&tunnel);
     test_wait_until(r.done);
+    assert_in_range(chassis_os_monotonic_ns() - broken_ns, 0, 20 * CHASSIS_NS_PER_S);
     assert_int_equal(r.code, CHASSIS_UNAVAILABLE);
     chassis_client_free(client);
     tunnel_stop(&tunnel);
