@@ -36,10 +36,18 @@ static bool has_header(const struct chassis_call_options *options, const char *k
     return rpc_options_header(options, key).data != NULL;
 }
 
+static bool is_key_character(char c)
+{
+    return (c >= 'a' && c <= 'z') || c == '-' || (c >= '0' && c <= '9') || c == '_' || c == '.';
+}
+
 /* By the grammar of Custom-Metadata in gRPC's PROTOCOL-HTTP2.md. gRPC would refuse the whole call. */
 static bool is_legal(const char *key, struct chassis_view value)
 {
-    size_t len = strspn(key, "abcdefghijklmnopqrstuvwxyz0123456789-_.");
+    size_t len = 0;
+    while (is_key_character(key[len])) {
+        len++;
+    }
     if (len == 0 || key[len] != '\0') {
         return false;
     }

@@ -9,12 +9,14 @@
 #include "rpc/grpc/internal.h"
 #include "rpc/transport.h"
 
+enum { FEW_HEADERS = 4 };
+
 struct rpc_transport_call {
     struct rpc_poller *poller;
     grpc_call *call;
 
     bool started;
-    grpc_metadata *headers;
+    grpc_metadata *headers, few[FEW_HEADERS]; /* `headers` is `few` if they fit */
     size_t n_headers;
     grpc_byte_buffer outgoing;
 
@@ -60,7 +62,9 @@ static void call_free(struct rpc_transport_call *c)
     for (size_t i = 0; i < c->n_headers; i++) {
         grpc_slice_unref(c->headers[i].value);
     }
-    free(c->headers);
+    if (c->headers != c->few) {
+        free(c->headers);
+    }
     grpc_metadata_array_destroy(&c->initial);
     grpc_metadata_array_destroy(&c->trailing);
     grpc_slice_unref(c->text);
@@ -79,7 +83,7 @@ static void call_cancel(struct rpc_transport_call *c, int code, const char *text
 /* gRPC copies a key, but may keep a value in its HPACK table beyond the call. */
 static grpc_op headers_op(struct rpc_transport_call *c, const struct chassis_pair *pairs, size_t n)
 {
-    c->headers = chassis_base_alloc((n + 1) * sizeof *c->headers);
+    c->headers = n <= FEW_HEADERS ? c->few : chassis_base_alloc(n * sizeof *c->headers);
     c->n_headers = n;
     for (size_t i = 0; i < n; i++) {
         c->headers[i].key = grpc_slice_from_static_string(pairs[i].key);

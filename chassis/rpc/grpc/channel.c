@@ -22,6 +22,13 @@ enum {
     /* gRPC 1.51 closes the whole connection when metadata exceeds its limit. So the limit is high. */
     METADATA_BYTES = 256 << 10,
     ARGS_MAX = 20,
+    METHODS_MAX = 16, /* that are registered with one channel */
+};
+
+/* A call of a registered method needs no copy of its path. */
+struct method {
+    char *path;
+    void *handle;
 };
 
 struct rpc_transport_channel {
@@ -35,6 +42,8 @@ struct rpc_transport_channel {
 
     pthread_mutex_t lock; /* guards the rest */
     grpc_channel *current;
+    struct method methods[METHODS_MAX]; /* of `current` */
+    size_t n_methods;
     uint64_t connecting_ns;  /* when a call last found `current` idle */
     grpc_channel *successor; /* NULL unless `current` is failing */
     uint64_t successor_ns;   /* when it was made */
@@ -128,6 +137,14 @@ struct rpc_transport_channel *rpc_grpc_channel_new(struct rpc_poller *poller,
     return c;
 }
 
+static void drop_current(struct rpc_transport_channel *c)
+{
+    grpc_channel_destroy(c->current);
+    while (c->n_methods != 0) {
+        free(c->methods[--c->n_methods].path);
+    }
+}
+
 static void drop_successor(struct rpc_transport_channel *c)
 {
     if (c->successor != NULL) {
@@ -139,7 +156,7 @@ static void drop_successor(struct rpc_transport_channel *c)
 void rpc_grpc_channel_free(struct rpc_transport_channel *c)
 {
     drop_successor(c);
-    grpc_channel_destroy(c->current);
+    drop_current(c);
     grpc_channel_credentials_release(c->credentials);
     pthread_mutex_destroy(&c->lock);
     free(c->server_name);
@@ -175,7 +192,7 @@ static void seek_successor(struct rpc_transport_channel *c)
     grpc_connectivity_state state =
         c->successor != NULL ? state_of(c->successor) : GRPC_CHANNEL_IDLE;
     if (state == GRPC_CHANNEL_READY) {
-        grpc_channel_destroy(c->current);
+        drop_current(c);
         c->current = c->successor;
         c->successor = NULL;
     } else if (state != GRPC_CHANNEL_CONNECTING &&
@@ -187,10 +204,43 @@ static void seek_successor(struct rpc_transport_channel *c)
     }
 }
 
+/* ---- calls ---- */
+
+/* NULL if there is no room for another. */
+static void *method_handle(struct rpc_transport_channel *c, const char *path)
+{
+    for (size_t i = 0; i < c->n_methods; i++) {
+        if (strcmp(c->methods[i].path, path) == 0) {
+            return c->methods[i].handle;
+        }
+    }
+    if (c->n_methods == METHODS_MAX) {
+        return NULL;
+    }
+    struct method *m = &c->methods[c->n_methods++];
+    m->path = chassis_base_strdup(path);
+    m->handle = grpc_channel_register_call(c->current, m->path, NULL, NULL);
+    return m->handle;
+}
+
+static grpc_call *create_call(struct rpc_transport_channel *c, const char *path)
+{
+    const gpr_timespec never = gpr_inf_future(GPR_CLOCK_MONOTONIC);
+    void *handle = method_handle(c, path);
+    if (handle != NULL) {
+        return grpc_channel_create_registered_call(c->current, NULL, GRPC_PROPAGATE_DEFAULTS,
+                                                   c->poller->cq, handle, never, NULL);
+    }
+    grpc_slice method = grpc_slice_from_copied_string(path);
+    grpc_call *call = grpc_channel_create_call(c->current, NULL, GRPC_PROPAGATE_DEFAULTS,
+                                               c->poller->cq, method, NULL, never, NULL);
+    grpc_slice_unref(method);
+    return call;
+}
+
 grpc_call *rpc_grpc_channel_call(struct rpc_transport_channel *c, const char *path,
                                  uint64_t *ret_connecting_ns)
 {
-    grpc_slice method = grpc_slice_from_copied_string(path);
     pthread_mutex_lock(&c->lock);
     grpc_connectivity_state state = state_of(c->current);
     if (state == GRPC_CHANNEL_TRANSIENT_FAILURE && c->has_name) {
@@ -203,10 +253,7 @@ grpc_call *rpc_grpc_channel_call(struct rpc_transport_channel *c, const char *pa
     }
     bool waits = state == GRPC_CHANNEL_IDLE || state == GRPC_CHANNEL_CONNECTING;
     *ret_connecting_ns = waits ? c->connecting_ns : 0;
-    grpc_call *call =
-        grpc_channel_create_call(c->current, NULL, GRPC_PROPAGATE_DEFAULTS, c->poller->cq, method,
-                                 NULL, gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
+    grpc_call *call = create_call(c, path);
     pthread_mutex_unlock(&c->lock);
-    grpc_slice_unref(method);
     return call;
 }
