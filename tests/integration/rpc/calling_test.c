@@ -336,11 +336,11 @@ static void the_server_says_when_to_retry(void **state)
     assert_int_equal(CALL(&put, 0), CHASSIS_UNAVAILABLE);
     assert_true(chassis_os_monotonic_ns() - start_ns >= 400 * CHASSIS_NS_PER_MS);
     assert_int_equal(a->calls, 3);
-    static const char *const never[] = {"-1", "soon", "100000" /* after the deadline */};
+    static const char *const never[] = {"-1", "100000" /* after the deadline */, "soon"};
     for (unsigned i = 0; i < TEST_COUNT(never); i++) {
         a->pushback = never[i];
-        int code = CALL(&put, 0); /* newer releases of gRPC cannot parse the first two */
-        assert_true(code == CHASSIS_UNAVAILABLE || (code == CHASSIS_INTERNAL && i < 2));
+        int code = CALL(&put, 0); /* newer releases of gRPC refuse a value that is no number */
+        assert_true(code == CHASSIS_UNAVAILABLE || (code == CHASSIS_INTERNAL && i == 2));
         assert_int_equal(a->calls, 4 + i);
     }
 }
