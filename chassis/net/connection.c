@@ -187,6 +187,9 @@ int net_connection_start_tls(struct net_connection *c, struct net_tls_context *c
                              struct chassis_error *err)
 {
     CHASSIS_ASSERT(c->tls == NULL);
+    if (c->error != 0) { /* bytes may have come although it never left CONNECTING */
+        return chassis_error_set(err, CHASSIS_UNAVAILABLE, "%s", chassis_status_text(c->error));
+    }
     int rc = net_tls_new(context, server, &c->tls, err);
     if (rc != 0) {
         return rc;

@@ -131,6 +131,10 @@ static void to_http1(struct pending *p)
 
 static void hand_to_http2(struct pending *p)
 {
+    if (p->listener->http2_closed) { /* during the handshake; nobody would close it any more */
+        drop(p);
+        return;
+    }
     let_go(p);
     p->listener->o.http2(p->listener, &p->arrival);
     pending_free(p);

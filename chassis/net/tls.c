@@ -18,6 +18,7 @@ enum { SECURITY_LEVEL = 2 }; /* 112 bits: RSA of 2048, and no SHA-1 */
 
 struct net_tls {
     SSL *ssl;
+    bool was_open;
     struct chassis_view received; /* these two are set only during a call into OpenSSL */
     struct chassis_buf *out;
 };
@@ -196,10 +197,13 @@ static int failure(const SSL *ssl, struct chassis_error *err)
     return CHASSIS_UNAVAILABLE;
 }
 
+/* A renegotiation ends the session (RFC 9113, 9.2.1). OpenSSL only answers it with a warning, and
+ * those would pile up for a client that does not read. Nothing else makes an open session of TLS 1.2
+ * send while it receives. */
 int net_tls_receive(struct net_tls *tls, struct chassis_view bytes, struct chassis_buf *plain,
                     struct chassis_buf *out, struct chassis_error *err)
 {
-    size_t n = 0, end = plain->len + bytes.len + NET_TLS_RECORD_MAX;
+    size_t n = 0, end = plain->len + bytes.len + NET_TLS_RECORD_MAX, out_before = out->len;
     int rc;
     CHASSIS_ASSERT(end <= plain->cap);
     tls->received = bytes;
@@ -211,7 +215,14 @@ int net_tls_receive(struct net_tls *tls, struct chassis_view bytes, struct chass
     } while (rc == 1 && tls->received.len != 0);
     bool fine = rc == 1 || SSL_get_error(tls->ssl, rc) == SSL_ERROR_WANT_READ;
     tls->received = chassis_view(NULL, 0);
-    return fine ? 0 : failure(tls->ssl, err);
+    if (!fine) {
+        return failure(tls->ssl, err);
+    }
+    if (tls->was_open && out->len != out_before && SSL_version(tls->ssl) == TLS1_2_VERSION) {
+        return chassis_error_set(err, CHASSIS_UNAVAILABLE, "TLS: renegotiation is not allowed");
+    }
+    tls->was_open = tls->was_open || net_tls_is_open(tls);
+    return 0;
 }
 
 bool net_tls_is_open(const struct net_tls *tls)
