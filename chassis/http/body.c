@@ -1,8 +1,10 @@
 /* Receives request bodies. They count against the memory limit that all calls share. */
 #include "http/internal.h"
+#include "rpc/memory.h"
 
 enum {
-    STANDS_MS = 1000,      /* a body that stalls this long may lose its memory to others */
+    STANDS_MS = 1000, /* a body that stalls this long may lose its memory to others */
+    LOOK_MS = 250,
     KEPT_BYTES = 64 << 10, /* a buffer of this size may be almost empty */
 };
 
@@ -60,6 +62,21 @@ static struct http_exchange *slowest(struct http_home *home, uint64_t now_ns)
     return NULL;
 }
 
+/* A request cannot take memory from the bodies of another thread. So while memory is full, each thread
+ * refuses its stalled ones without being asked. */
+static void look_for_stalls(struct chassis_timer *timer)
+{
+    struct http_home *home = chassis_container_of(timer, struct http_home, stalls);
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    struct http_exchange *x;
+    while ((x = slowest(home, now_ns)) != NULL && chassis_server_is_full(x->http->options.server)) {
+        refuse_for_others(x);
+    }
+    if (!chassis_list_empty(&home->bodies)) {
+        chassis_post_after(home->executor, timer, LOOK_MS * CHASSIS_NS_PER_MS);
+    }
+}
+
 /* If memory is short, takes it from stalled requests. */
 static bool reserve(struct http_exchange *x, size_t len)
 {
@@ -79,6 +96,10 @@ static bool reserve(struct http_exchange *x, size_t len)
     x->body_reserved += len;
     if (x->body_reserved != 0) {
         chassis_list_append(&x->home->bodies, &x->body_link);
+    }
+    if (x->home->stalls.slot == 0) {
+        x->home->stalls.run = look_for_stalls;
+        chassis_post_after(x->home->executor, &x->home->stalls, STANDS_MS * CHASSIS_NS_PER_MS);
     }
     return true;
 }

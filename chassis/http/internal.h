@@ -43,8 +43,9 @@ enum { HTTP_READ_END = -1, HTTP_READ_FAILED = -2 }; /* of http_rpc_read */
 struct http_home {
     struct chassis_executor *executor;
     struct chassis_list exchanges;
-    struct chassis_list bodies; /* exchanges with `body_reserved`, by `body_came_ns` */
-    unsigned n_calls;           /* calls that are not freed yet */
+    struct chassis_list bodies;  /* exchanges with `body_reserved`, by `body_came_ns` */
+    struct chassis_timer stalls; /* of those bodies; cancel it before the home is freed */
+    unsigned n_calls;            /* calls that are not freed yet */
 };
 
 enum http_port { HTTP_PUBLIC_PORT, HTTP_ADMIN_PORT, HTTP_GRPC_PORT, HTTP_PEER_PORT, HTTP_PORTS };

@@ -2,6 +2,7 @@
 #include "rpc/memory.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "os/os.h"
 #include "rpc/server_impl.h"
@@ -24,6 +25,12 @@ static bool is_above(const struct chassis_server *server, size_t max)
 bool rpc_memory_is_short(const struct chassis_server *server)
 {
     return is_above(server, server->options.call_bytes_max / 4 * 3);
+}
+
+bool chassis_server_is_full(const struct chassis_server *server)
+{
+    size_t max = server->options.call_bytes_max;
+    return is_above(server, max - MIN(server->options.message_bytes_max, max / 4));
 }
 
 static size_t set_unsent(struct chassis_call *call, size_t bytes)

@@ -12,6 +12,9 @@ struct chassis_server;
  * first, and after false tries again later: no callback follows. May cut off stalled clients. */
 bool chassis_call_has_memory(struct chassis_call *call, size_t bytes);
 
+/* Whether a request of the largest size would not fit. One above a quarter of the limit counts as that. */
+bool chassis_server_is_full(const struct chassis_server *server);
+
 /* Call this periodically, on one thread. True once after memory was short and has been freed. */
 bool chassis_server_peak_is_over(struct chassis_server *server);
 

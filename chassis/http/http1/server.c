@@ -277,6 +277,7 @@ static int stop_if_idle(void *data)
         chassis_cancel(h1->home.executor, &d->timeout);
     }
     chassis_cancel(h1->home.executor, &h1->give_up);
+    chassis_cancel(h1->home.executor, &h1->home.stalls);
     return true;
 }
 

@@ -37,13 +37,32 @@ static void close_streams(struct http2_connection *c)
 }
 
 /* Connections of the gRPC ports are no connections of HTTP to the user. */
-static void count(struct http2_connection *c, int change)
+static void show(const struct http_listener *l, int change)
 {
-    struct http_listener *l = c->listener;
-    atomic_fetch_add(c->peer.admitted ? &l->n_http2 : &l->n_http2_refused, (size_t)change);
     if (!l->grpc_only) {
         chassis_gauge_add(l->http->connections, change);
     }
+}
+
+/* Counts the connection as admitted or as refused. Other threads do the same meanwhile. */
+static void admit(struct http2_connection *c)
+{
+    struct http_listener *l = c->listener;
+    size_t n = l->n_http2;
+    while (!c->peer.admitted && n < l->http2_max) {
+        c->peer.admitted = atomic_compare_exchange_weak(&l->n_http2, &n, n + 1);
+    }
+    if (!c->peer.admitted) {
+        l->n_http2_refused++;
+    }
+    show(l, 1);
+}
+
+static void release(struct http2_connection *c)
+{
+    struct http_listener *l = c->listener;
+    atomic_fetch_sub(c->peer.admitted ? &l->n_http2 : &l->n_http2_refused, 1);
+    show(l, -1);
 }
 
 void http2_connection_close(struct http2_connection *c)
@@ -58,7 +77,7 @@ void http2_connection_close(struct http2_connection *c)
     chassis_list_remove(&c->unread);
     close_streams(c);
     chassis_buf_fini(&c->early);
-    count(c, -1);
+    release(c);
     h2->n_open--;
     http2_schedule_flush(c);
 }
@@ -380,8 +399,7 @@ void http2_connection_open(struct chassis_task *task)
     if (l->grpc_only) {
         net_connection_limit_unacknowledged(&c->net, h2->limits->keepalive_timeout_ms);
     }
-    c->peer.admitted = l->n_http2 < l->http2_max;
-    count(c, 1);
+    admit(c);
     chassis_list_append(&h2->connections, &c->link);
     chassis_list_init(&c->unread);
     chassis_list_init(&c->unflushed);

@@ -2,8 +2,8 @@
  *
  * A stream holds at most two windows of unread bytes. All of them together have a quota. A message
  * that is larger than the window needs a permit, which takes its whole size from the memory of
- * calls. Until then the window stays shut. While some wait, stalled senders lose their permits.
- * Connections take turns.
+ * calls. Until then the window stays shut. While some wait, on any thread, stalled senders lose
+ * their permits. The connections of a thread take turns.
  */
 #include <sys/param.h>
 
@@ -172,6 +172,7 @@ void http2_input_end_permit(struct http2_stream *s)
     }
     h2->progress = h2->progress || (s->permit == HTTP2_PERMITTED && !s->discards);
     h2->n_waiting -= s->permit == HTTP2_WAITING;
+    h2->all->n_waiting -= s->permit == HTTP2_WAITING;
     s->connection->n_waiting -= s->permit == HTTP2_WAITING;
     h2->permitted_bytes -= s->permit_bytes;
     h2->all->permitted_bytes -= s->permit_bytes;
@@ -210,12 +211,16 @@ static void deny(struct http2_stream *s)
     http2_schedule(s);
 }
 
-static void on_tick(struct chassis_timer *timer)
+/* Whether a stream waits for a permit, or would wait if the server had only this thread. */
+static bool is_crowded(const struct http2 *h2)
 {
-    struct http2 *h2 = chassis_container_of(timer, struct http2, permits);
-    if (h2->n_waiting == 0) {
-        return;
-    }
+    size_t permitted = h2->all->permitted_bytes;
+    return h2->all->n_waiting != 0 ||
+           (permitted > h2->limits->call_bytes_max / 2 && permitted != h2->permitted_bytes);
+}
+
+static void deny_the_slow(struct http2 *h2)
+{
     size_t stalled = 0;
     chassis_list_foreach_safe (it, &h2->permitted) {
         struct http2_stream *s = of_permit(it);
@@ -238,7 +243,27 @@ static void on_tick(struct chassis_timer *timer)
             chassis_f_u64("calls", stalled), chassis_f_u64("limit", h2->limits->call_bytes_max));
     }
     h2->progress = false;
-    http2_arm(h2, timer, TICK_MS);
+}
+
+/* Other threads do not tell this one when they make room, so each tick offers a permit. */
+static void on_tick(struct chassis_timer *timer)
+{
+    struct http2 *h2 = chassis_container_of(timer, struct http2, permits);
+    if (is_crowded(h2)) {
+        deny_the_slow(h2);
+        http2_input_offer_permit(h2);
+    }
+    if (h2->n_waiting != 0 || h2->permitted_bytes != 0) {
+        http2_arm(h2, timer, TICK_MS);
+    }
+}
+
+static void start_ticks(struct http2 *h2)
+{
+    if (h2->permits.slot == 0) {
+        h2->permits.run = on_tick;
+        http2_arm(h2, &h2->permits, TICK_MS);
+    }
 }
 
 /* The latest stream of the connection that has the most waiting. */
@@ -253,38 +278,55 @@ static struct http2_stream *last_of_the_most(struct http2 *h2)
     return last;
 }
 
+/* When too many wait, a thread keeps only its share of them. */
 static void wait_for_permit(struct http2_stream *s)
 {
     struct http2 *h2 = s->h2;
+    size_t most = h2->limits->call_bytes_max / WINDOW_BYTES;
     s->permit = HTTP2_WAITING;
     s->permit_ticks = 0;
     chassis_list_append(&h2->waiting, &s->permit_link);
     h2->n_waiting++;
     s->connection->n_waiting++;
-    if (h2->n_waiting > h2->limits->call_bytes_max / WINDOW_BYTES / h2->http->options.n_threads) {
+    if (++h2->all->n_waiting > most && h2->n_waiting > most / h2->http->options.n_threads) {
         deny(last_of_the_most(h2));
     }
-    if (h2->permits.slot == 0) {
-        h2->permits.run = on_tick;
-        http2_arm(h2, &h2->permits, TICK_MS);
-    }
+    start_ticks(h2);
 }
 
-/* Permits take at most half of the memory of calls, so that small calls go on. Each thread may have
- * one in any case, so none waits for another. */
+/* Adds to the permitted bytes of all threads, if there is room. Permits take at most half of the
+ * memory of calls, so that small calls go on. A thread without one may go up to three quarters, so
+ * that it need not wait for the others. A single permit may have any size. */
+static bool take_room(struct http2 *h2, size_t bytes)
+{
+    size_t most = h2->limits->call_bytes_max / 4 * (h2->permitted_bytes == 0 ? 3 : 2);
+    size_t permitted = h2->all->permitted_bytes;
+    while (permitted == 0 || permitted + bytes <= most) {
+        if (atomic_compare_exchange_weak(&h2->all->permitted_bytes, &permitted,
+                                         permitted + bytes)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void ask_for_permit(struct http2_stream *s, size_t bytes)
 {
     struct http2 *h2 = s->h2;
-    bool room = h2->permitted_bytes == 0 ||
-                h2->all->permitted_bytes + bytes <= h2->limits->call_bytes_max / 2;
-    if (s->permit == HTTP2_NO_PERMIT && (!room || h2->n_waiting != 0)) {
+    if (s->permit == HTTP2_NO_PERMIT && h2->n_waiting != 0) {
         wait_for_permit(s);
     }
-    if (!room || s->permit == HTTP2_DENIED ||
-        (s->permit == HTTP2_WAITING && next_in_turn(h2) != s)) {
+    if (s->permit == HTTP2_DENIED || (s->permit == HTTP2_WAITING && next_in_turn(h2) != s)) {
+        return;
+    }
+    if (!take_room(h2, bytes)) {
+        if (s->permit == HTTP2_NO_PERMIT) {
+            wait_for_permit(s);
+        }
         return;
     }
     if (!chassis_server_reserve(h2->server, bytes)) {
+        h2->all->permitted_bytes -= bytes;
         deny(s);
         return;
     }
@@ -294,9 +336,9 @@ static void ask_for_permit(struct http2_stream *s, size_t bytes)
     s->permit_ticks = 0;
     s->permit_mark = s->received;
     h2->permitted_bytes += bytes;
-    h2->all->permitted_bytes += bytes;
     s->connection->permitted_bytes += bytes;
     chassis_list_append(&h2->permitted, &s->permit_link);
+    start_ticks(h2);
     http2_input_widen(s);
 }
 

@@ -25,7 +25,7 @@ struct http2_server {
     struct chassis_http *http;
     /* The first is on the service's loop, the others on their own. The acceptor's loop sets them. */
     struct http2 *_Atomic threads[1 + HTTP_THREADS_MAX];
-    atomic_size_t permitted_bytes; /* of all threads */
+    atomic_size_t permitted_bytes, n_waiting; /* of all threads */
 };
 
 /* One thread's part of the server. */

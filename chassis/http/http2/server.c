@@ -276,6 +276,7 @@ static int is_idle(void *data)
                 !h2->run.queued && !h2->paused;
     if (idle) {
         chassis_cancel(h2->home.executor, &h2->permits);
+        chassis_cancel(h2->home.executor, &h2->home.stalls);
     }
     return idle;
 }

@@ -147,6 +147,60 @@ static void stalled_senders_give_way_and_small_calls_go_on(void **state)
     assert_contains(first->headers, "grpc-status: 8\n");
 }
 
+/* Each connection gets a thread, and no thread has a second stream that would wait. */
+static void stalled_senders_give_way_to_other_threads(void **state)
+{
+    enum { SENDERS = 4 };
+    static struct request halves[SENDERS];
+    struct client senders[SENDERS];
+    start_with((struct chassis_http_options){.n_threads = SENDERS},
+               (struct chassis_server_options){.call_bytes_max = 4 * MIB});
+    for (size_t i = 0; i < SENDERS; i++) {
+        halves[i] = (struct request){.upload = chassis_view(message_of(MIB - 5).data, MIB / 2),
+                                     .stays_open = true};
+        client_open(&senders[i]);
+        submit(&senders[i], &halves[i], "POST", SERVICE "EmptyCall", GRPC);
+        pump_until(&senders[i], halves[i].upload.len == 0);
+        assert_true(rig.http->http2->permitted_bytes <= 3 * MIB);
+    }
+    fetch("POST", SERVICE "EmptyCall", GRPC, message_of(1000));
+    assert_contains(r->headers, "grpc-status: 0\n");
+    size_t turn = 0;
+    test_wait_until((pump(&senders[++turn % SENDERS]), halves[turn % SENDERS].answered));
+    assert_contains(halves[turn % SENDERS].headers, "grpc-status: 8\n");
+    for (size_t i = 0; i < SENDERS; i++) {
+        client_close(&senders[i]);
+    }
+}
+
+/* 64 may wait for a permit, which is 8 for each thread. */
+static void one_thread_may_use_the_places_of_all(void **state)
+{
+    start_with((struct chassis_http_options){.n_threads = 8},
+               (struct chassis_server_options){.call_bytes_max = 4 * MIB});
+    for (size_t i = 0; i < 30; i++) {
+        begin("POST", SERVICE "EmptyCall", GRPC, message_of(300000), false);
+    }
+    for (size_t i = 0; i < n_requests; i++) {
+        await(&client, &requests[i]);
+        assert_contains(requests[i].headers, "grpc-status: 0\n");
+    }
+}
+
+static void a_stalled_body_gives_way_to_other_threads(void **state)
+{
+    struct client other;
+    struct request healthy = {.upload = chassis_view(large, MIB)};
+    start_with((struct chassis_http_options){.n_threads = 2, .upload_timeout_ms = 600000},
+               (struct chassis_server_options){.call_bytes_max = 4 * MIB});
+    begin("POST", "/tell", "", chassis_view(large, 4 * MIB - 1000), true);
+    assert_int_equal(await(&client, r), 429);
+    client_open(&other);
+    submit(&other, &healthy, "POST", "/tell", "");
+    assert_int_equal(await(&other, &healthy), 201);
+    client_close(&other);
+}
+
 static void unread_bytes_have_a_quota(void **state)
 {
     START_SERVER(.partial_bytes_max = 200000);
@@ -269,6 +323,9 @@ int main(void)
         TEST(an_upload_waits_for_its_handler_and_has_a_limit),
         TEST(a_compressed_message_is_limited_by_its_real_size),
         TEST(stalled_senders_give_way_and_small_calls_go_on),
+        TEST(stalled_senders_give_way_to_other_threads),
+        TEST(one_thread_may_use_the_places_of_all),
+        TEST(a_stalled_body_gives_way_to_other_threads),
         TEST(unread_bytes_have_a_quota),
         TEST(slow_clients_are_cut_off),
         TEST(an_idle_connection_is_closed),
