@@ -210,10 +210,14 @@ void clocks_found(struct chassis_consensus *n, int64_t time_ns)
     }
 }
 
-/* A jump that was in doubt when the last run ended is forgotten, unless the clock has kept to it. */
-void clocks_start(struct chassis_consensus *n)
+/* A jump that was in doubt when the last run ended is forgotten, unless the clock has kept to it for
+ * as long as a doubt lasts. So a restart does not end the doubt. Earlier builds wrote odd times
+ * that mean nothing. */
+void clocks_start(struct chassis_consensus *n, uint32_t version)
 {
-    bool kept = chassis_wall_ns(n->o.clock) >= n->last_time_ns || n->clocks->settled_ns == 0;
+    bool marks_doubt = version_level(version) >= VERSION_LEVEL_TIME;
+    int64_t kept_ns = chassis_wall_ns(n->o.clock) - n->last_time_ns;
+    bool kept = kept_ns >= (marks_doubt ? CHASSIS_TIME_JUMP_NS : 0) || n->clocks->settled_ns == 0;
     count_votes(n);
     witness(n, kept ? n->last_time_ns : n->clocks->settled_ns);
 }

@@ -26,8 +26,8 @@ struct clocks *clocks_new(void);
 void clocks_free(struct clocks *clocks);
 /* The time of an entry that the start has found, in the order of the log. */
 void clocks_found(struct chassis_consensus *n, int64_t time_ns);
-/* The log is read, and the voters are known. */
-void clocks_start(struct chassis_consensus *n);
+/* The log is read, and the voters are known. `version` is the cluster's at the end of the log. */
+void clocks_start(struct chassis_consensus *n, uint32_t version);
 void clocks_appended(struct chassis_consensus *n, const struct raft_entry *entries, unsigned count);
 /* The time for a new entry. */
 int64_t clocks_entry_time(struct chassis_consensus *n);

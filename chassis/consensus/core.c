@@ -565,7 +565,7 @@ int core_start(struct chassis_consensus *n, struct chassis_error *err)
     n->started = true;
     n->role = raft_state(&n->raft); /* libraft flags no change for a follower at start */
     n->commit = raft_commit_index(&n->raft);
-    clocks_start(n);
+    clocks_start(n, version_max(scan.version, atomic_load(&n->version.cluster)));
     return 0;
 }
 

@@ -1,5 +1,7 @@
 #include "catalyst/broker/clock.h"
 
+#include <stdlib.h>
+
 #include "catalyst/broker/catalog.h"
 #include "consensus/clocks.h"
 #include "journal/journal.h"
@@ -24,24 +26,38 @@ struct chassis_time cat_clock_time(struct cat_clock *clock)
 struct witnesses {
     struct cat_clock *clock;
     struct chassis_journal *journal;
+    bool in_doubt; /* the record that was read last */
 };
 
-/* The wall time of a record with the longest lag may be a jump that was never confirmed. */
+/* The wall time of a record with the longest lag may be a jump that was never confirmed. After a
+ * start that was ahead its other time is too, until the clock has kept to it as long as a doubt lasts. */
 static int witness_record(const struct chassis_journal_record *record, void *data)
 {
-    struct cat_clock *clock = data;
+    struct witnesses *w = data;
+    struct chassis_clocks clocks = read_clocks(w->clock);
     bool unsure = (record->type & CAT_MARK_LAG) == cat_clock_lag_mark(INT64_MAX);
     int64_t set_ns = unsure ? 0 : (int64_t)record->term;
-    chassis_timekeeper_witness(&clock->lone, read_clocks(clock), record->time_ns + set_ns);
+    w->in_doubt = unsure && llabs(clocks.wall_ns - record->time_ns) < CHASSIS_TIME_JUMP_NS &&
+                  chassis_time_is_set(clocks.wall_ns);
+    if (!w->in_doubt) {
+        chassis_timekeeper_witness(&w->clock->lone, clocks, record->time_ns + set_ns);
+    }
     return 1;
 }
 
+/* If the newest record is still in doubt, the oldest stands for the time before the jump. So a
+ * restart does not end the doubt. */
 static void witness_stream(uint32_t number, void *data)
 {
-    const struct witnesses *w = data;
+    struct witnesses *w = data;
     struct chassis_journal_stream s = chassis_journal_stream(w->journal, number);
-    if (number >= CAT_FIRST_STREAM && s.last_index != 0 && s.last_index >= s.first_index) {
-        chassis_journal_read(w->journal, number, s.last_index, 1, witness_record, w->clock, NULL);
+    if (number < CAT_FIRST_STREAM || s.last_index == 0 || s.last_index < s.first_index) {
+        return;
+    }
+    w->in_doubt = false;
+    chassis_journal_read(w->journal, number, s.last_index, 1, witness_record, w, NULL);
+    if (w->in_doubt) {
+        chassis_journal_read(w->journal, number, s.first_index, 1, witness_record, w, NULL);
     }
 }
 
@@ -49,7 +65,7 @@ void cat_clock_start(struct cat_clock *clock, struct chassis_streams *streams)
 {
     clock->node = chassis_streams_node(streams);
     if (clock->node == NULL) {
-        struct witnesses w = {clock, chassis_streams_journal(streams)};
+        struct witnesses w = {.clock = clock, .journal = chassis_streams_journal(streams)};
         chassis_journal_each_stream(w.journal, witness_stream, &w);
     }
     clock->begun_ns = cat_clock_time(clock).now_ns;

@@ -119,6 +119,29 @@ def the_time_of_draco_returns_after_a_jump(running):
     check(not hub.take(work, waitMs=500), "those for later wait")
 
 
+def a_restart_does_not_end_the_doubt_of_a_lone_node(running):
+    clock = Clock(running)
+    catalyst, jobs = running.service("catalyst", env=clock.env), draco(running, env=clock.env)
+    dctl_ok(catalyst.address, "streams", "create", "readings", "--max-age", "7d")
+    publish(catalyst, "readings", range(5))
+    work = Hub(jobs).publish("work", {})
+    for ahead_s in (30 * DAY, 30 * DAY + 60):
+        catalyst.kill()
+        jobs.kill()
+        clock.set(ahead_s)
+        reported(catalyst.start(), "30 days ahead")
+        reported(jobs.start(), "30 days ahead")
+        publish(catalyst, "readings", [ahead_s])
+        Hub(jobs).create(work)
+    with client(catalyst.address) as c:
+        check(len(stored(c, "readings")) == 7, "all readings stay")
+    catalyst.stop()
+    jobs.stop()
+    clock.set(30 * DAY + 3600)
+    trusted(catalyst.start())
+    trusted(jobs.start())
+
+
 def dctl_status_names_the_node_with_the_wrong_clock(running):
     cluster, clock = running.add(processes.Cluster(start=False)), Clock(running)
     wrong = cluster.nodes[1]
@@ -147,5 +170,5 @@ def changes_of_the_leader_prolong_no_lease(running):
 
 
 main(a_catalyst_that_leads_with_a_wrong_clock_removes_no_event, a_boot_in_1970_empties_no_stream,
-     the_time_of_draco_returns_after_a_jump, dctl_status_names_the_node_with_the_wrong_clock,
-     changes_of_the_leader_prolong_no_lease)
+     the_time_of_draco_returns_after_a_jump, a_restart_does_not_end_the_doubt_of_a_lone_node,
+     dctl_status_names_the_node_with_the_wrong_clock, changes_of_the_leader_prolong_no_lease)
