@@ -222,10 +222,17 @@ static void publish_key(struct chassis_timer *timer)
 
 /* --- heartbeats --- */
 
-static void touch(struct bp_sd *sd, struct chassis_view pid)
+/* CHASSIS_BUSY while a process is being removed. A barrier does not wait for a proposal that is not
+ * committed yet, so its report would be confirmed and the process would expire just afterwards. */
+static int note_heartbeats(struct bp_sd *sd, const struct bp_sd_heartbeats *of)
 {
-    bp_expiry_touch(&sd->expiry, pid, chassis_now_ns(sd->options.loop),
-                    chassis_wall_ns(sd->options.clock));
+    const struct bp_sd_text *pids = of->pids.items;
+    bool in_time = true;
+    for (size_t i = 0; i < of->pids.n; i++) {
+        in_time &= bp_expiry_touch(&sd->expiry, pids[i].text, chassis_now_ns(sd->options.loop),
+                                   chassis_wall_ns(sd->options.clock));
+    }
+    return in_time ? 0 : CHASSIS_BUSY;
 }
 
 void bp_sd_heartbeat(struct bp_sd *sd, struct chassis_view pid, struct chassis_ask *ask,
@@ -266,11 +273,9 @@ int bp_sd_ask(struct bp_sd *sd, struct chassis_view question, struct chassis_buf
     chassis_arena_init(&arena, NULL, 0, 64 << 20);
     int r = record_decode(beats ? &bp_sd_heartbeats_layout : &bp_sd_ask_last_seen_layout, question,
                           &arena, &of, NULL);
-    const struct bp_sd_text *pids = r == 0 ? of.pids.items : NULL;
-    for (size_t i = 0; r == 0 && beats && i < of.pids.n; i++) {
-        touch(sd, pids[i].text);
-    }
-    if (r == 0 && !beats) {
+    if (r == 0 && beats) {
+        r = note_heartbeats(sd, &of);
+    } else if (r == 0) {
         answer_last_seen(sd, &of, &arena, ret_answer);
     }
     chassis_arena_fini(&arena);

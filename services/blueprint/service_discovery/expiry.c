@@ -115,15 +115,16 @@ static void note_report(struct bp_expiry *e, struct bp_seen *s, uint64_t now_ns)
     }
 }
 
-void bp_expiry_touch(struct bp_expiry *e, struct chassis_view pid, uint64_t now_ns, int64_t wall_ns)
+bool bp_expiry_touch(struct bp_expiry *e, struct chassis_view pid, uint64_t now_ns, int64_t wall_ns)
 {
     if (pid.len == 0 || pid.len > BP_SD_PID_MAX ||
         (e->by_pid.n >= 2 * (size_t)BP_SD_PROCESSES_MAX && lookup(e, pid) == NULL)) {
-        return;
+        return true;
     }
     struct bp_seen *s = find_or_add(e, pid, now_ns);
     s->wall_ns = wall_ns;
     note_report(e, s, now_ns);
+    return s->look_ns != UINT64_MAX;
 }
 
 int64_t bp_expiry_last(const struct bp_expiry *expiry, struct chassis_view pid)

@@ -42,7 +42,8 @@ void bp_expiry_init(struct bp_expiry *expiry, const struct bp_expiry_limits *lim
 void bp_expiry_fini(struct bp_expiry *expiry);
 /* Forget everything: another node led meanwhile. */
 void bp_expiry_reset(struct bp_expiry *expiry);
-void bp_expiry_touch(struct bp_expiry *expiry, struct chassis_view pid, uint64_t now_ns,
+/* Notes a report. False if it comes too late, because the removal of the process is proposed. */
+bool bp_expiry_touch(struct bp_expiry *expiry, struct chassis_view pid, uint64_t now_ns,
                      int64_t wall_ns);
 /* Wall clock of the last report, 0 if none was seen. */
 int64_t bp_expiry_last(const struct bp_expiry *expiry, struct chassis_view pid);

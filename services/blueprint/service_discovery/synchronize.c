@@ -61,6 +61,7 @@ static void recorded(struct replica_step *step, const void *result, const struct
         chassis_call_fail_error(s->call, err);
     } else {
         s->recorded = true;
+        s->deadline_ns = 0; /* a slow disk does not use up the time for the heartbeat */
         handle(s);
     }
 }
@@ -112,7 +113,7 @@ static void refreshed(struct replica_step *step, const void *result,
     handle(s);
 }
 
-/* All barriers and heartbeats of a report share one time limit. */
+/* The barriers and heartbeats share one time limit, which begins anew after a write. */
 static uint64_t time_left_ms(struct bp_sd_sync *s)
 {
     uint64_t now_ns = chassis_now_ns(s->sd->options.loop);
@@ -163,8 +164,9 @@ static void handle(struct bp_sd_sync *s)
                 : bp_sd_authenticate(s->sd, s->token, s->report.pid, &s->claims, &err);
     r = r == 0 ? check_right(s, &err) : r;
     r = r == 0 ? replica_store_read(o->consensus, compare, s, &err) : r;
-    if (r == CHASSIS_NOT_FOUND && !s->refreshed) {
-        /* Another node may have registered the process or the key a moment ago. */
+    if ((r == CHASSIS_NOT_FOUND || (r == 0 && !s->same && !s->recorded)) && !s->refreshed) {
+        /* Another node may have registered the process or the key a moment ago. And a write at a
+         * node that is cut off would wait for as long as the call lasts. */
         refresh(s);
     } else if (r != 0) {
         if (r == CHASSIS_NOT_FOUND && s->claims.process[0] == '\0') {

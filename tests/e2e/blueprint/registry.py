@@ -207,15 +207,19 @@ def a_node_without_a_majority_confirms_no_report(running):
         with client(node.address) as c:
             unit = Registered(c, "unit")
             details = sd_pb.ClientDetails(pid=unit.pid, token=unit.token, **unit.fields)
+            changed = sd_pb.ClientDetails(pid=unit.pid, token=unit.token, running_state=RUNNING)
 
-            def report():
-                return c.unary(f"{c.SD}/Report", details, sd_pb.ClusterDetails, 30)
+            def report(request=details):
+                return c.unary(f"{c.SD}/Report", request, sd_pb.ClusterDetails, 30)
             others = [other.server for other in cluster.nodes if other is not node]
             for other in others:
                 other.freeze()
             with concurrent.futures.ThreadPoolExecutor() as pool:
                 streamed = pool.submit(status_of, unit.report)
+                written = pool.submit(refused, lambda: report(changed), "UNAVAILABLE",
+                                      "the report is not confirmed", f"a changed report at a {role}")
                 refused(report, "UNAVAILABLE", "not confirmed", f"an unchanged report at a {role}")
+                written.result()
                 check(streamed.result()[0] == "UNAVAILABLE", "a stream ends in the same way")
             unit.end()
             for other in others:

@@ -70,6 +70,19 @@ static void silence_expires_and_a_new_leader_gives_a_full_time_to_live(void **st
     assert_int_equal(due.last, BP_SD_FORGOTTEN);
 }
 
+static void a_report_comes_too_late_while_the_removal_is_proposed(void **state)
+{
+    start_expiry((struct bp_expiry_limits){S(15), S(120), S(600)});
+    reg("p", "echo", NONCE);
+    report("p", 1, BP_SD_RUNNING);
+    assert_int_equal(scan(S(50)), 0);
+    assert_true(bp_expiry_touch(&e, V("p"), S(50), 1));
+    assert_int_equal(scan(S(65)), 1);
+    assert_false(bp_expiry_touch(&e, V("p"), S(65), 1));
+    bp_expiry_settled(&e, V("p"));
+    assert_true(bp_expiry_touch(&e, V("p"), S(66), 1));
+}
+
 /* The leader changes every 3 s. "p0" is dead, and "p1" reports every 5 s. */
 static void changes_of_the_leader_prolong_no_silence(void **state)
 {
@@ -235,6 +248,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         EXPIRY_TEST(silence_expires_and_a_new_leader_gives_a_full_time_to_live),
+        EXPIRY_TEST(a_report_comes_too_late_while_the_removal_is_proposed),
         EXPIRY_TEST(changes_of_the_leader_prolong_no_silence),
         EXPIRY_TEST(a_leader_that_stood_still_gives_time_to_find_it_again),
         EXPIRY_TEST(a_process_that_returns_through_a_follower_gets_a_time_to_live),
