@@ -415,6 +415,19 @@ static void write_reading(const char *prefix, void *data)
     chassis_buf_append_str(r->map, " 1\n");
 }
 
+static void write_defended(const struct fuse_route *route, void *data)
+{
+    struct fuse_lookup *l = data;
+    fuse_ambiguous_each_reading(route, write_reading,
+                                &(struct refusals){&l->ambiguous, l->n_hosts});
+    if (fuse_ambiguous_of_route(route) == FUSE_REFUSES_ESCAPES) {
+        fuse_ambiguous_each_reading(route, write_reading,
+                                    &(struct refusals){&l->escaped, l->n_hosts});
+    }
+    fuse_ambiguous_each_spelling(route, write_spelling,
+                                 &(struct refusals){&l->spellings, l->n_hosts});
+}
+
 static void write_refusals(struct fuse_lookup *l, const struct fuse_lookup_route *routes,
                            unsigned n)
 {
@@ -426,20 +439,12 @@ static void write_refusals(struct fuse_lookup *l, const struct fuse_lookup_route
         return;
     }
     chassis_buf_printf(&l->guarded, "%u 1\n", l->n_hosts);
+    const struct fuse_route **all = chassis_base_alloc(n * sizeof(void *));
     for (unsigned i = 0; i < n; i++) {
-        const struct fuse_route *route = routes[i].route;
-        enum fuse_strictness strictness = fuse_ambiguous_of_route(route);
-        if (strictness >= FUSE_REFUSES_AMBIGUOUS) {
-            fuse_ambiguous_each_reading(route, write_reading,
-                                        &(struct refusals){&l->ambiguous, l->n_hosts});
-        }
-        if (strictness == FUSE_REFUSES_ESCAPES) {
-            fuse_ambiguous_each_reading(route, write_reading,
-                                        &(struct refusals){&l->escaped, l->n_hosts});
-        }
-        fuse_ambiguous_each_spelling(route, write_spelling,
-                                     &(struct refusals){&l->spellings, l->n_hosts});
+        all[i] = routes[i].route;
     }
+    fuse_ambiguous_each_defended(all, n, write_defended, l);
+    free(all);
 }
 
 void fuse_lookup_add_next(struct fuse_lookup *lookup, const struct fuse_lookup_route *routes,

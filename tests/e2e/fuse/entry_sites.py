@@ -92,11 +92,14 @@ def only_a_path_that_could_reach_a_guard_is_refused(running):
     guard = {**running.add(Application(lambda _: 401)).targets[0], "timeout": "60s"}
     door.add({"name": "pages"}, {"name": "g", "match": {"path_prefix": "/api/admin"}, "external_auth": guard},
              {"name": "closed", "match": {"path_prefix": "/old/admin"}, "respond": {"status": 403}},
+             {"name": "alias", "match": {"prefix": "/v1/"}, "prefix_rewrite": "/api/"},
+             {"name": "moved", "match": {"path_prefix": "/v1/admin"}, "redirect": {"prefix": "/api/admin"}},
              {"name": "last", "priority": -1000, "respond": {"status": 404}})
     served = ["/api/projects/a%2Fb", "/%7Euser/", "/app;jsessionid=1", "/proxy/http://a.test", "/x\\y",
-              "/api/administer/a%2Fb"]
+              "/v1/projects/a%2Fb", "/api/administer/a%2Fb"]
     refused = ["/api/%61dmin", "/api%2Fadmin", "//api/admin", "//host/api/admin", "/api;v=1/admin",
-               "/api/admin;x", "/api\\admin", "/old/%61dmin", "/x/%u002e%u002e/api/admin", "/x/..%00/"]
+               "/api/admin;x", "/api\\admin", "/old/%61dmin", "/x/%u002e%u002e/api/admin", "/x/..%00/",
+               "/v1/%61dmin"]
     for path in served + refused:
         status = door.ask(path).status
         check((status, bool(door.explain(path).get("refusal"))) ==

@@ -139,6 +139,36 @@ static void only_the_paths_that_could_reach_the_route_are_refused(void **state)
     }
 }
 
+static bool is_refused(const char *path)
+{
+    return fuse_ambiguous_refusal(world.snapshot, "*", "default", path) != NULL;
+}
+
+/* The redirect keeps "/pub/admin" from the target, but an ambiguous path would miss it. */
+static void a_rewrite_leads_no_ambiguous_path_to_a_guarded_one(void **state)
+{
+    guard(1, "{'pathPrefix':'/admin'}");
+    world_put_json(2, "{'name':'open','match':{'prefix':'/pub/'},'prefixRewrite':'/',"
+                      "'targets':[{'service':'web'}]}");
+    world_put_json(3, "{'name':'other','match':{'prefix':'/doc/'},'prefixRewrite':'/',"
+                      "'targets':[{'service':'docs'}]}");
+    world_put_json(4, "{'name':'moved','match':{'pathPrefix':'/pub/admin'},"
+                      "'redirect':{'host':'elsewhere'}}");
+    assert_true(is_refused("/pub/%61dmin") && is_refused("/pub//admin"));
+    assert_false(is_refused("/pub/a%2Fb") || is_refused("/doc/%61dmin"));
+    void *reading = compile(world_route_of("listener/default", 0, 2)
+                                ->match->headers[0]
+                                ->string_match->safe_regex->regex);
+    assert_true(re2_matches(reading, "/pub/%61dmin", 12));
+    re2_free(reading);
+
+    world_put_json(5, "{'name':'g','match':{'prefix':'/safe/'},'prefixRewrite':'/inner/',"
+                      "'externalAuth':{'service':'guard'},'targets':[{'service':'web'}]}");
+    world_put_json(6, "{'name':'open','match':{'prefix':'/'},'targets':[{'service':'web'}]}");
+    assert_true(is_refused("/%69nner/x"));
+    assert_false(is_refused("/outer/a%2Fb"));
+}
+
 static void a_long_path_is_cut_to_fit_into_an_expression(void **state)
 {
     static const char *const paths[] = {"/a/b/c/d/e/f/g/h", "/abcdefghijklmnopqrstuvwxyz",
@@ -192,6 +222,7 @@ int main(void)
         TEST(a_rewrite_makes_no_dot_segment),
         TEST(a_host_with_an_authorization_server_refuses_ambiguous_paths),
         TEST(only_the_paths_that_could_reach_the_route_are_refused),
+        TEST(a_rewrite_leads_no_ambiguous_path_to_a_guarded_one),
         TEST(a_long_path_is_cut_to_fit_into_an_expression),
         TEST(other_spellings_of_its_path_are_refused),
         TEST(an_expression_that_tells_spellings_apart_refuses_every_escape)};

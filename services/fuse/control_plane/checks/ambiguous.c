@@ -4,7 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/view.h"
+#include "fuse/control_plane/checks/bypass.h"
+#include "fuse/control_plane/checks/shadow.h"
+#include "fuse/control_plane/filters.h"
 #include "fuse/control_plane/template.h"
 
 #define MARKS "-._~/"
@@ -268,16 +272,88 @@ bool fuse_ambiguous_host_is_guarded(const struct fuse_snapshot *snapshot, const 
     return found;
 }
 
+struct defence {
+    fuse_defended_fn *each;
+    void *data;
+    const struct fuse_route *guarded; /* whose ways are being visited */
+};
+
+static void defend(const struct defence *d, const struct fuse_route *route)
+{
+    if (fuse_ambiguous_of_route(route) != FUSE_REFUSES_NOTHING) {
+        d->each(route, d->data);
+    }
+}
+
+static void defend_way(const struct fuse_route *way, void *data)
+{
+    const struct defence *d = data;
+    struct fuse_route guarded = *way;
+    guarded.filters = d->guarded->filters;
+    guarded.closed = NULL; /* its path was put together, and may end within an escape */
+    if (way->path_kind == FUSE_PATH_REGEX || d->guarded->path_kind == FUSE_PATH_REGEX ||
+        !fuse_path_covers(d->guarded, way)) {
+        defend(d, &guarded);
+    }
+}
+
+/* Any route may stand in such a way, also a redirect or one to another target. An ambiguous path would
+ * miss that route and reach the target. */
+static void defend_ways(struct defence *d, const struct fuse_route *guarded,
+                        const struct fuse_route *open)
+{
+    if (guarded->filters->auth != NULL && open->filters->auth == NULL) {
+        d->guarded = guarded;
+        fuse_bypass_each_way(guarded, open, defend_way, d);
+    }
+}
+
+void fuse_ambiguous_each_defended(const struct fuse_route *const *routes, size_t n,
+                                  fuse_defended_fn *each, void *data)
+{
+    struct defence d = {.each = each, .data = data};
+    for (size_t i = 0; i < n; i++) {
+        defend(&d, routes[i]);
+        bool rewrites = fuse_bypass_rewrites(routes[i]);
+        for (size_t k = 0; rewrites && k < n; k++) {
+            defend_ways(&d, routes[i], routes[k]);
+            if (routes[k]->filters->auth != NULL && !fuse_bypass_rewrites(routes[k])) {
+                defend_ways(&d, routes[k], routes[i]);
+            }
+        }
+    }
+}
+
+struct routes {
+    const struct fuse_route **items;
+    size_t n, cap;
+};
+
+static bool collect(const struct fuse_entry *entry, void *data)
+{
+    struct routes *r = data;
+    r->items = array_grow(r->items, &r->cap, r->n + 1, sizeof(void *));
+    r->items[r->n++] = entry->route;
+    return true;
+}
+
+void fuse_ambiguous_each_defended_of_host(const struct fuse_snapshot *snapshot, const char *host,
+                                          const char *listener, fuse_defended_fn *each, void *data)
+{
+    struct routes routes = {0};
+    fuse_snapshot_each_candidate(snapshot, host, listener, collect, &routes);
+    fuse_ambiguous_each_defended(routes.items, routes.n, each, data);
+    free(routes.items);
+}
+
 static const char *refusal_of(const struct fuse_route *route, const char *path)
 {
-    enum fuse_strictness strictness = fuse_ambiguous_of_route(route);
-    if (strictness != FUSE_REFUSES_NOTHING && fuse_ambiguous_path(path) &&
-        fuse_ambiguous_may_reach(path, route)) {
+    if (fuse_ambiguous_path(path) && fuse_ambiguous_may_reach(path, route)) {
         return "the host has a route with external_auth, and the path is ambiguous: a target could "
                "read it as that of a guarded route";
     }
-    if (strictness == FUSE_REFUSES_ESCAPES && path[strcspn(path, "%?")] == '%' &&
-        fuse_ambiguous_may_reach(path, route)) {
+    if (fuse_ambiguous_of_route(route) == FUSE_REFUSES_ESCAPES &&
+        path[strcspn(path, "%?")] == '%' && fuse_ambiguous_may_reach(path, route)) {
         return "the path has '%', and begins like a route with external_auth whose regular "
                "expression could miss an encoded character";
     }
@@ -292,11 +368,10 @@ struct refusal {
     const char *path, *why;
 };
 
-static bool find_refusal(const struct fuse_entry *entry, void *data)
+static void find_refusal(const struct fuse_route *route, void *data)
 {
     struct refusal *r = data;
-    r->why = r->why != NULL ? r->why : refusal_of(entry->route, r->path);
-    return r->why == NULL;
+    r->why = r->why != NULL ? r->why : refusal_of(route, r->path);
 }
 
 const char *fuse_ambiguous_refusal(const struct fuse_snapshot *snapshot, const char *host,
@@ -304,7 +379,7 @@ const char *fuse_ambiguous_refusal(const struct fuse_snapshot *snapshot, const c
 {
     struct refusal r = {.path = path};
     if (fuse_ambiguous_host_is_guarded(snapshot, host, listener)) {
-        fuse_snapshot_each_candidate(snapshot, host, listener, find_refusal, &r);
+        fuse_ambiguous_each_defended_of_host(snapshot, host, listener, find_refusal, &r);
     }
     return r.why;
 }

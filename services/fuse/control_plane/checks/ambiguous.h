@@ -9,6 +9,9 @@
  * - every malformed path, since "%u002e%u002e" or "..%00" may lead anywhere. It is malformed if it has
  *   "#", "%00", a byte that is not visible ASCII, or a "%" without two hexadecimal digits.
  *
+ * The paths of an open route count as such a route where a rewrite gives the target the same paths from
+ * them as from a route with an authorization server (bypass.h).
+ *
  * The reading of a path is the path decoded, with "/" for "\", and then "?". It leads to a route if it
  * begins with the route's literal path. It also does if it has ";" or "//" before it differs from that
  * path: servers drop parameters and merge slashes, and some take "//name" for a host.
@@ -48,6 +51,14 @@ bool fuse_ambiguous_guards_host(const struct fuse_route *route);
 bool fuse_ambiguous_host_is_guarded(const struct fuse_snapshot *snapshot, const char *host,
                                     const char *listener);
 enum fuse_strictness fuse_ambiguous_of_route(const struct fuse_route *route);
+/* Visits what a guarded host with these routes defends: routes, and parts of open ones, which live for
+ * the call. The strictness of each is at least FUSE_REFUSES_AMBIGUOUS. */
+typedef void fuse_defended_fn(const struct fuse_route *route, void *data);
+void fuse_ambiguous_each_defended(const struct fuse_route *const *routes, size_t n,
+                                  fuse_defended_fn *each, void *data);
+/* The same for the routes that are tried for this host. */
+void fuse_ambiguous_each_defended_of_host(const struct fuse_snapshot *snapshot, const char *host,
+                                          const char *listener, fuse_defended_fn *each, void *data);
 
 /* The literal beginning of a route's paths, as in a reading. */
 struct fuse_stem {

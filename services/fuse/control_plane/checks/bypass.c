@@ -176,6 +176,64 @@ static struct fuse_route part_of(const struct fuse_route *route, struct fuse_pat
     return part;
 }
 
+/* Where a target gets the same paths from two routes. The texts of the parts are in `room`. */
+struct overlap {
+    struct fuse_route part, way; /* of the guarded route, and of the open one */
+    struct chassis_buf room[4];
+};
+
+/* For target i of `g` and target k of `o`. False if neither route rewrites, or their paths do not meet.
+ * `v` must be zeroed, and is to be finished in either case. */
+static bool find_overlap(const struct fuse_route *g, unsigned i, const struct fuse_route *o,
+                         unsigned k, struct overlap *v)
+{
+    struct fuse_path_change of_g = change_of(g, i), of_o = change_of(o, k);
+    if (of_g.kind == FUSE_PATH_STAYS && of_o.kind == FUSE_PATH_STAYS) {
+        return false;
+    }
+    struct fuse_route by_g = sent_by(g, of_g, &v->room[0]), by_o = sent_by(o, of_o, &v->room[1]);
+    if (!paths_meet(&by_g, &by_o)) {
+        return false;
+    }
+    const struct fuse_route *both = fuse_path_covers(&by_o, &by_g) ? &by_g : &by_o;
+    v->part = part_of(g, of_g, &by_g, both, &v->room[2]);
+    v->way = part_of(o, of_o, &by_o, both, &v->room[3]);
+    return true;
+}
+
+static void overlap_fini(struct overlap *v)
+{
+    for (size_t n = 0; n < ARRAY_LEN(v->room); n++) {
+        chassis_buf_fini(&v->room[n]);
+    }
+}
+
+bool fuse_bypass_rewrites(const struct fuse_route *route)
+{
+    unsigned i = 0;
+    while (i < route->n_targets && change_of(route, i).kind == FUSE_PATH_STAYS) {
+        i++;
+    }
+    return i < route->n_targets;
+}
+
+void fuse_bypass_each_way(const struct fuse_route *guarded, const struct fuse_route *open,
+                          void (*each)(const struct fuse_route *way, void *data), void *data)
+{
+    for (unsigned i = 0; i < guarded->n_targets; i++) {
+        for (unsigned k = 0; k < open->n_targets; k++) {
+            if (!is_same_target(guarded, i, open, k)) {
+                continue;
+            }
+            struct overlap v = {0};
+            if (find_overlap(guarded, i, open, k, &v)) {
+                each(&v.way, data);
+            }
+            overlap_fini(&v);
+        }
+    }
+}
+
 /* ---- all routes ---- */
 
 /* A route that bars `open` from the paths of `guarded`; NULL = none. */
@@ -227,28 +285,18 @@ static bool is_way_around(struct search *s, const struct fuse_entry *guarded,
 static bool leads_by_rewrite(struct search *s, const struct fuse_entry *guarded, unsigned i,
                              const struct fuse_entry *open, unsigned k)
 {
-    const struct fuse_route *g = guarded->route, *o = open->route;
-    struct fuse_path_change of_g = change_of(g, i), of_o = change_of(o, k);
-    if (of_g.kind == FUSE_PATH_STAYS && of_o.kind == FUSE_PATH_STAYS) {
-        return false;
-    }
-    struct chassis_buf room[4] = {{0}};
-    struct fuse_route by_g = sent_by(g, of_g, &room[0]), by_o = sent_by(o, of_o, &room[1]);
-    bool leads = paths_meet(&by_g, &by_o);
+    const struct fuse_route *g = guarded->route;
+    struct overlap v = {0};
+    bool leads = find_overlap(g, i, open->route, k, &v);
     if (leads) {
-        const struct fuse_route *both = fuse_path_covers(&by_o, &by_g) ? &by_g : &by_o;
-        struct fuse_route part = part_of(g, of_g, &by_g, both, &room[2]);
-        struct fuse_route way = part_of(o, of_o, &by_o, both, &room[3]);
-        way.groups = g->groups; /* a barrier need not be where the guard is not */
-        way.n_groups = g->n_groups;
-        way.listeners = g->listeners;
-        way.n_listeners = g->n_listeners;
-        leads = is_way_around(s, guarded, &(struct fuse_entry){.route = &part}, open,
-                              &(struct fuse_entry){.route = &way});
+        v.way.groups = g->groups; /* a barrier need not be where the guard is not */
+        v.way.n_groups = g->n_groups;
+        v.way.listeners = g->listeners;
+        v.way.n_listeners = g->n_listeners;
+        leads = is_way_around(s, guarded, &(struct fuse_entry){.route = &v.part}, open,
+                              &(struct fuse_entry){.route = &v.way});
     }
-    for (size_t n = 0; n < ARRAY_LEN(room); n++) {
-        chassis_buf_fini(&room[n]);
-    }
+    overlap_fini(&v);
     return leads;
 }
 

@@ -20,4 +20,11 @@ void fuse_bypass_check(const struct fuse_model *model, const char *name,
 void fuse_bypass_explain(const struct fuse_model *model, const struct fuse_entry *winner,
                          const char *path, struct fuse_problems *problems);
 
+/* True if a target of the route gets another path than the request has. */
+bool fuse_bypass_rewrites(const struct fuse_route *route);
+/* Visits the parts of `open` that, by a rewrite in either route, give a target of `guarded` some of the
+ * paths that this gives it. Routes that stand in the way are not considered. */
+void fuse_bypass_each_way(const struct fuse_route *guarded, const struct fuse_route *open,
+                          void (*each)(const struct fuse_route *way, void *data), void *data);
+
 #endif

@@ -326,23 +326,19 @@ static const char *readings_of(const struct fuse_route *route, struct chassis_ar
     return (const char *)chassis_arena_take(arena, &regex).data;
 }
 
-static bool refuse_ambiguous(const struct fuse_entry *entry, void *data)
+static void refuse_ambiguous(const struct fuse_route *route, void *data)
 {
-    enum fuse_strictness strictness = fuse_ambiguous_of_route(entry->route);
-    if (strictness == FUSE_REFUSES_NOTHING) {
-        return true;
-    }
+    enum fuse_strictness strictness = fuse_ambiguous_of_route(route);
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
     ROUTE(RouteMatch) *match =
         match_of_paths(strictness == FUSE_REFUSES_ESCAPES ? "\\C*(?://|[\\x5c;%])\\C*"
                                                           : "\\C*" FUSE_AMBIGUOUS "\\C*",
                        &arena);
-    fuse_match_narrow(match, ":path", readings_of(entry->route, &arena), &arena);
+    fuse_match_narrow(match, ":path", readings_of(route, &arena), &arena);
     append_refusal(data, match);
     chassis_arena_fini(&arena);
-    fuse_ambiguous_each_spelling(entry->route, refuse_prefix, data);
-    return true;
+    fuse_ambiguous_each_spelling(route, refuse_prefix, data);
 }
 
 /* RE2 cannot name a byte that is no UTF-8, so the expression is for the other paths. */
@@ -362,7 +358,8 @@ static void append_candidates(struct building *b, const char *host, const char *
 {
     if (fuse_ambiguous_host_is_guarded(b->source->snapshot, host, listener)) {
         refuse_malformed(b);
-        fuse_snapshot_each_candidate(b->source->snapshot, host, listener, refuse_ambiguous, b);
+        fuse_ambiguous_each_defended_of_host(b->source->snapshot, host, listener, refuse_ambiguous,
+                                             b);
     }
     fuse_snapshot_each_candidate(b->source->snapshot, host, listener, append_entry, b);
 }
