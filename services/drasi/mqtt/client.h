@@ -85,7 +85,7 @@ void mqtt_seen_clear(struct mqtt_seen *seen);
 
 struct drs_feed;
 /* Deletes the stored nodes that fit no filter, and gives the others their named levels. Counts all
- * that had the source's label. */
+ * that a source MQTT has made with this label. */
 int mqtt_fit_nodes(struct drs_feed *feed, size_t *ret_n_nodes, struct chassis_error *err);
 
 #endif

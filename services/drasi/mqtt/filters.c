@@ -8,14 +8,24 @@ struct fitting {
     size_t n_nodes;
 };
 
+/* False for a node from the time when the source had another kind. A level may be named `topic`. */
+static bool is_of_topic(const struct drs_element *node, struct chassis_arena *arena)
+{
+    struct drs_value topic = drs_map_get(node->properties, chassis_view_str("topic"));
+    return topic.type == DRS_TEXT &&
+           strstr(chassis_arena_printf(arena, "/%.*s/", CHASSIS_VIEW_ARG(node->id)),
+                  chassis_arena_printf(arena, "/%.*s/", CHASSIS_VIEW_ARG(topic.text))) != NULL;
+}
+
 static bool fit_node(void *data, const struct drs_element *node, struct chassis_arena *arena)
 {
     struct fitting *f = data;
-    struct drs_value topic = drs_map_get(node->properties, chassis_view_str("topic"));
+    struct drs_entry topic = {chassis_view_str("topic"), drs_text(node->id)};
     struct drs_change change = {DRS_INSERT, .element = *node};
-    f->n_nodes++;
-    if (topic.type != DRS_TEXT || !chassis_view_eq(topic.text, node->id) ||
-        !mqtt_topic_match(f->patterns, node->id, arena, &change.element.properties)) {
+    bool own = is_of_topic(node, arena);
+    f->n_nodes += own;
+    change.element.properties = drs_map_with(node->properties, topic, arena);
+    if (!own || !mqtt_topic_match(f->patterns, node->id, arena, &change.element.properties)) {
         change = (struct drs_change){DRS_DELETE, .element = {.id = node->id}};
     } else if (drs_value_same(drs_map_value(change.element.properties),
                               drs_map_value(node->properties))) {

@@ -44,6 +44,11 @@ static bool match(struct chassis_view pattern, struct chassis_view topic,
         next_level(&pattern);
         next_level(&pattern);
     }
+    /* No wildcard takes a first level that begins with '$' (MQTT 3.1.1, 4.7.2). */
+    if (chassis_view_starts_with(topic, chassis_view_str("$")) &&
+        !chassis_view_starts_with(pattern, chassis_view_str("$"))) {
+        return false;
+    }
     while (pattern.data != NULL && !chassis_view_is(pattern, "#")) {
         bool has_level = topic.data != NULL;
         struct chassis_view wanted = next_level(&pattern), level = next_level(&topic);

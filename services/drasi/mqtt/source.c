@@ -286,8 +286,8 @@ static int begin_load(struct source *s, struct chassis_error *err)
     return rc == 0 ? drs_feed_begin_load(&s->feed, err) : rc;
 }
 
-/* The old session has the old filters. Without a node of the label, which may be new too, a load
- * loses nothing. */
+/* The old session has the old filters. Without a node of its own, a load loses nothing, and
+ * removes those of a former label or kind. */
 static int change_filters(struct source *s, struct chassis_error *err)
 {
     size_t n_nodes = 0;

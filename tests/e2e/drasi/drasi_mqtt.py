@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The source MQTT, against Mosquitto."""
 import contextlib
+import json
 import os
 import re
 import signal
@@ -11,7 +12,7 @@ import lib  # noqa: F401
 import drasi
 from certificates import Authority
 from consumers import becomes, catalyst, published, says
-from e2e import ALL, Failed, check, main, processes, run, wait_for
+from e2e import ALL, Failed, check, dctl_ok, main, processes, run, wait_for
 
 ALL_OF_IT = "MATCH (s:Sensor) RETURN s.topic AS topic, s.room AS room, s.value AS value"
 
@@ -168,6 +169,28 @@ def other_filters_keep_the_nodes_that_fit(running):
     source("door/+", label="Door")
     becomes(rooms, {}, "another label loads")
 
+    source("$x/+", "y/{topic}")
+    wait_for("two nodes, one with a level of the name 'topic'",
+             lambda: mqtt.publish("$x/a", "1") or mqtt.publish("y/b", "2") or
+             values(rest) == {"$x/a": 1, "b": 2}, 60, 0.1)
+    source("+/a", "+/b")
+    becomes(lambda: values(rest), {"y/b": 2}, "that node stays, and a wildcard takes no topic with '$'")
+
+
+def a_source_of_another_kind_is_loaded(running):
+    mqtt, (broker, flag) = Mosquitto(running), catalyst(running)
+    rest = drasi.single(running, [flag])
+    dctl_ok(broker.address, "streams", "create", "changes")
+    for table in ("Sensor", "Other"):
+        change = {"op": "c", "after": {"id": 1}, "source": {"table": table}}
+        dctl_ok(broker.address, "events", "produce", "--stream", "changes", "--type", "change",
+                stdin=json.dumps(change) + "\n")
+    rest.source("house", "Debezium", stream="changes", keys={"*": ["id"]})
+    rest.query("q", "MATCH (o:Other) RETURN o.id AS id", ["house"])
+    check(rest.rows("q") == [{"id": 1}], "the source has two labels")
+    rest.source("house", "MQTT", host="127.0.0.1", port=mqtt.port, label="Sensor", topics=["#"])
+    becomes(lambda: rest.rows("q"), [], "nothing of it stays when it becomes MQTT with one of them")
+
 
 def breaks_lose_and_double_nothing(running):
     mqtt = Mosquitto(running)
@@ -278,4 +301,4 @@ def ten_times_the_messages(running):
 
 main(each_topic_is_a_node, breaks_lose_and_double_nothing, a_stall_does_not_end_a_load,
      retained_messages_beyond_the_queue_are_loaded, other_filters_keep_the_nodes_that_fit,
-     troubles_of_the_broker, *[ten_times_the_messages] * ALL)
+     a_source_of_another_kind_is_loaded, troubles_of_the_broker, *[ten_times_the_messages] * ALL)
