@@ -126,6 +126,11 @@ static const char *mechanism(struct drs_value *v)
     return ONE_OF(v, "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512");
 }
 
+static const char *snapshots(struct drs_value *v)
+{
+    return ONE_OF(v, "whole, partial");
+}
+
 static const char *on_gap(struct drs_value *v)
 {
     return ONE_OF(v, "reset, skip, stop");
@@ -341,7 +346,7 @@ static const struct kind {
      {{"stream", name, OPTIONAL}, {"brokers", brokers, OPTIONAL}, {"topics", topics, OPTIONAL},
       {"keys", keys, OPTIONAL}, {"fullNames", flag, "false"}, {"user", word_or_secret, OPTIONAL},
       {"password", password, OPTIONAL}, {"mechanism", mechanism, OPTIONAL},
-      {"ssl", broker_ssl, OPTIONAL}}},
+      {"ssl", broker_ssl, OPTIONAL}, {"snapshots", snapshots, OPTIONAL}}},
     {DRS_KIND_SOURCE, "MySQL", by_mysql, NULL, DRS_VERSION_SOURCES,
      {{"host", word_or_secret, "\"localhost\""}, {"port", port, "3306"},
       {"database", word_or_secret, NULL}, {"user", word_or_secret, NULL},

@@ -151,13 +151,21 @@ def envelopes_on_a_stream(running):
     becomes(lambda: list(enumerate(rest.rows("types")[0]["v"])), list(enumerate(t[2] for t in TYPES)),
             "all logical types")
 
-    bad = {"column 'v' does not fit": with_schema(event("u", {"id": "d", "v": "x"}), v=TYPES[6][0]),
-           "value of 'text' is unavailable": event("c", {"id": "e", "text": UNAVAILABLE}),
+    publish(with_schema(event("u", {"id": "d", "v": "x"}), v=TYPES[6][0]))
+    shows(rest, "a value that does not fit its schema is left out, not its row", c=None, d=None)
+    says(rest, "sources", "shop", "values of 'v' in 'orders' that cannot be read")
+    publish(event("c", {"id": "e", "v": 1, "text": UNAVAILABLE}))
+    shows(rest, "so is one that is unavailable in a new row", c=None, d=None, e=1)
+    says(rest, "sources", "shop", "values of 'text' in 'orders' that cannot be read")
+    says(rest, "continuousQueries", "text", "has left out")
+    publish(event("d", before={"id": "e"}))
+
+    bad = {"its 'op' is not": event("x", {"id": "d"}),
            "no element that has them": event("u", {"id": "f", "text": UNAVAILABLE}),
            "lacks a column that 'keys' names": event("c", {"v": 1}),
            "message: it is no env": {"id": 1, "v": 1}}
     publish(*bad.values(), event("c", {"id": "g", "v": 6}))
-    shows(rest, "a dead change removes its row and holds up no other", c=None, g=6)
+    shows(rest, "a dead change holds up no other", c=None, d=None, g=6)
 
     def reasons():
         texts = [e.attributes["deadreason"].ce_string for e in published(broker, "drasi.dead")]
@@ -180,7 +188,7 @@ def snapshot(*marks, **rows):
 
 def a_snapshot_replaces_its_table(running):
     _, rest, publish = on_a_stream(running)
-    rest.source("shop", "Debezium", stream="changes", keys={"*": ["id"]})
+    rest.source("shop", "Debezium", stream="changes", keys={"*": ["id"]}, snapshots="whole")
     rest.query("q", ORDERS, ["shop"])
     rest.query("lines", ORDERS.replace("orders", "lines"), ["shop"])
     publish(event("c", {"id": "l", "v": 1}, table="lines"), *snapshot("first", "true", "last", a=1, b=1, c=1))
@@ -210,6 +218,22 @@ def a_snapshot_replaces_its_table(running):
     publish(*snapshot("first", "last", a=4, c=4))
     shows(rest, "so a snapshot removes nothing", a=4, c=4, d=2, x=9)
     says(rest, "sources", "shop", "cannot replace its rows")
+
+
+def a_snapshot_may_be_partial(running):
+    _, rest, publish = on_a_stream(running)
+    publish(*snapshot("first", "true", "last", a=1, b=1, c=1), *snapshot("first", "last", a=2, b=2))
+    rest.source("shop", "Debezium", stream="changes", keys={"*": ["id"]})
+    rest.query("q", ORDERS, ["shop"])
+    shows(rest, "a snapshot with a filter looks like a whole one", a=2, b=2)
+    says(rest, "sources", "shop", "has removed the rows of 'orders' that it lacks")
+
+    rest.source("shop", "Debezium", stream="changes", keys={"*": ["id"]}, snapshots="partial")
+    rest.dctl("sources", "load", "shop")
+    shows(rest, "told so, a load brings the rows back", a=2, b=2, c=1)
+    publish(*snapshot("first", "last", b=3, c=3))
+    shows(rest, "and no snapshot removes any", a=2, b=3, c=3)
+    becomes(lambda: rest.status("sources", "shop").get("warnings") or [], [], "or is warned of")
 
 
 class Mock:
@@ -405,5 +429,5 @@ def ten_times_the_events(running):
 
 
 main(envelopes_on_a_stream, a_snapshot_replaces_its_table, partitions_of_kafka, tables_in_topics_of_kafka,
-     troubles_of_kafka,
+     a_snapshot_may_be_partial, troubles_of_kafka,
      *[ten_times_the_messages, ten_times_the_events] * ALL)

@@ -207,7 +207,10 @@ static bool count_row(void *data, const struct drs_element *node, struct chassis
 }
 
 /* Truncates the label at the first row of its table's snapshot, unless it has rows of another table.
- * Queries hold their events until the last row, so they see only the differences. */
+ * Queries hold their events until the last row, so they see only the differences.
+ *
+ * A snapshot with a filter, or of one shard, has the same marks as a whole one. So the status warns,
+ * unless the property `snapshots` says which they are. */
 static int begin_snapshot(struct drs_debezium *d, const struct drs_feed_change *first,
                           struct chassis_error *err)
 {
@@ -223,6 +226,13 @@ static int begin_snapshot(struct drs_debezium *d, const struct drs_feed_change *
     }
     chassis_log_info(d->connector->log, "a snapshot replaces the rows of a table",
                      chassis_f_str("label", first->label));
+    if (drs_property(d->connector, "snapshots")[0] == '\0') {
+        drs_connector_warn(d->connector,
+                           "a snapshot has removed the rows of '%s' that it lacks, if any. If it "
+                           "had a filter, set 'snapshots' to partial and load the source; else set "
+                           "it to whole",
+                           first->label);
+    }
     set_replacing(d, first->label, true);
     struct drs_feed_change truncation = {
         .truncate = true, .label = first->label, .time_ns = first->time_ns};
@@ -274,15 +284,21 @@ int drs_debezium_add(struct drs_debezium *d, struct drs_feed_change change, bool
 {
     const struct drs_envelope_facts *facts = &d->last;
     bool is_row = change.label[0] != '\0' && change.id.len != 0;
-    int rc = is_row ? before_row(d, &change, ordered, err) : 0;
+    bool may_replace = is_row && strcmp(drs_property(d->connector, "snapshots"), "partial") != 0;
+    int rc = may_replace ? before_row(d, &change, ordered, err) : 0;
     if (rc == 0 && facts->by_message_key) {
         rc = prepare_pending(d, err);
     }
     if (rc == 0 && facts->by_message_key && is_row) {
         rc = choose_id(d, &change, arena, err);
     }
-    if (rc == 0 && is_row && facts->snapshot != DRS_SNAPSHOT_NONE) {
+    if (rc == 0 && may_replace && facts->snapshot != DRS_SNAPSHOT_NONE) {
         rc = warn_of_snapshot(d, &change, err);
+    }
+    for (size_t i = 0; rc == 0 && i < facts->n_unreadable; i++) {
+        drs_feed_omit_unreadable(
+            d->feed, (struct drs_omission){chassis_view_str(change.label), facts->unreadable[i]},
+            change.id);
     }
     if (rc != 0 || (rc = drs_feed_add(d->feed, &change, err)) != 0) {
         return rc;

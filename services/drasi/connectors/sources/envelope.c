@@ -212,22 +212,22 @@ static const char *read_row(struct reading *r)
         is_among(source_text(r, "connector", "iodebeziumconnector"), "mysql mariadb"), r->arena};
     struct drs_entry *entries = DRS_NEW(r->arena, struct drs_entry, after.map.count);
     size_t n = 0;
+    r->facts.unreadable = DRS_NEW(r->arena, struct chassis_view, after.map.count);
     for (size_t i = 0; i < after.map.count; i++) {
         struct drs_entry entry = after.map.entries[i];
+        bool known = true;
         if (drs_envelope_is_unavailable(entry.value)) { /* REPLICA IDENTITY FULL has it before */
             entry.value = before.type == DRS_MAP ? drs_map_get(before.map, entry.key) : drs_null();
-            if (drs_envelope_is_filler(entry.value) || drs_envelope_is_unavailable(entry.value)) {
-                if (r->change.op != DRS_UPDATE) {
-                    return chassis_arena_printf(r->arena, "the value of '%.*s' is unavailable",
-                                                CHASSIS_VIEW_ARG(entry.key));
-                }
-                r->change.partial = true;
-                continue;
-            }
+            known =
+                !drs_envelope_is_filler(entry.value) && !drs_envelope_is_unavailable(entry.value);
         }
-        if (!drs_envelope_type(&typing, drs_map_get(schemas, entry.key), &entry.value)) {
-            return chassis_arena_printf(r->arena, "column '%.*s' does not fit its schema",
-                                        CHASSIS_VIEW_ARG(entry.key));
+        if (!known && r->change.op == DRS_UPDATE) {
+            r->change.partial = true;
+            continue;
+        }
+        if (!known || !drs_envelope_type(&typing, drs_map_get(schemas, entry.key), &entry.value)) {
+            r->facts.unreadable[r->facts.n_unreadable++] = entry.key;
+            entry.value = drs_null();
         }
         entries[n++] = entry;
     }

@@ -32,8 +32,10 @@ struct drs_envelope_facts {
     struct chassis_view database;
     enum drs_snapshot_mark snapshot;
     bool tombstone;
-    bool by_message_key; /* the id is made of the topic and the message's key */
-    bool routed;         /* of a snapshot's row: that topic may have other tables too */
+    bool by_message_key;             /* the id is made of the topic and the message's key */
+    bool routed;                     /* of a snapshot's row: that topic may have other tables too */
+    struct chassis_view *unreadable; /* the columns that are null for that reason */
+    size_t n_unreadable;
 };
 
 /* `properties` are those of the source. False for an event that changes no row, such as a
