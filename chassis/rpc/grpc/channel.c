@@ -19,6 +19,7 @@ enum {
     KEEPALIVE_TIMEOUT_MS = 5000,
     CONNECT_MS = 8000, /* for TCP, TLS and SETTINGS, which take four round trips */
     LOOKUP_MS = 1000,  /* between two lookups of a name that leads to no connection */
+    NUDGE_MS = 5000,   /* of failure, after which gRPC's pause before its next attempt is ended */
     /* gRPC 1.51 closes the whole connection when metadata exceeds its limit. So the limit is high. */
     METADATA_BYTES = 256 << 10,
     ARGS_MAX = 20,
@@ -45,6 +46,7 @@ struct rpc_transport_channel {
     struct method methods[METHODS_MAX]; /* of `current` */
     size_t n_methods;
     uint64_t connecting_ns;  /* when a call last found `current` idle */
+    uint64_t nudge_ns;       /* 0 unless `current` is failing */
     grpc_channel *successor; /* NULL unless `current` is failing */
     uint64_t successor_ns;   /* when it was made */
 };
@@ -204,6 +206,20 @@ static void seek_successor(struct rpc_transport_channel *c)
     }
 }
 
+/* Makes a channel that keeps failing try again, without relying on gRPC's timers. Their threads sleep
+ * until a time of the wall clock, so after that clock is set back by a day they stand for a day. */
+static void nudge(struct rpc_transport_channel *c)
+{
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    if (now_ns < c->nudge_ns) {
+        return;
+    }
+    if (c->nudge_ns != 0) {
+        grpc_channel_reset_connect_backoff(c->current);
+    }
+    c->nudge_ns = now_ns + NUDGE_MS * CHASSIS_NS_PER_MS;
+}
+
 /* ---- calls ---- */
 
 /* NULL if there is no room for another. */
@@ -243,6 +259,11 @@ grpc_call *rpc_grpc_channel_call(struct rpc_transport_channel *c, const char *pa
 {
     pthread_mutex_lock(&c->lock);
     grpc_connectivity_state state = state_of(c->current);
+    if (state == GRPC_CHANNEL_TRANSIENT_FAILURE) {
+        nudge(c);
+    } else {
+        c->nudge_ns = 0;
+    }
     if (state == GRPC_CHANNEL_TRANSIENT_FAILURE && c->has_name) {
         seek_successor(c);
     } else {

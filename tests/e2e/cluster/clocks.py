@@ -142,6 +142,19 @@ def a_restart_does_not_end_the_doubt_of_a_lone_node(running):
     trusted(jobs.start())
 
 
+def a_service_connects_again_after_its_clock_was_set_back(running):
+    """While the clock is ahead, gRPC's timers go to sleep until a time that is then a day away."""
+    clock = Clock(running)
+    clock.set(DAY)
+    blueprint = running.add(processes.service("blueprint"))
+    echo = running.service("echo", [f"--service.entrypoint=http://{blueprint.address}"],
+                           env={**clock.env, "CLOCK_AHEAD_GETTIMEOFDAY": "1"})
+    wait_for("a failed attempt", lambda: b'"registry":false' in processes.http(echo.url("/readyz"))[2])
+    clock.set(0)
+    blueprint.start()
+    wait_for("the registration", lambda: processes.http(echo.url("/readyz?registered"))[0] == 200, 30)
+
+
 def dctl_status_names_the_node_with_the_wrong_clock(running):
     cluster, clock = running.add(processes.Cluster(start=False)), Clock(running)
     wrong = cluster.nodes[1]
@@ -171,4 +184,5 @@ def changes_of_the_leader_prolong_no_lease(running):
 
 main(a_catalyst_that_leads_with_a_wrong_clock_removes_no_event, a_boot_in_1970_empties_no_stream,
      the_time_of_draco_returns_after_a_jump, a_restart_does_not_end_the_doubt_of_a_lone_node,
-     dctl_status_names_the_node_with_the_wrong_clock, changes_of_the_leader_prolong_no_lease)
+     dctl_status_names_the_node_with_the_wrong_clock, changes_of_the_leader_prolong_no_lease,
+     a_service_connects_again_after_its_clock_was_set_back)

@@ -1,10 +1,13 @@
 /* Preloaded into a process, it puts that process's wall clock ahead by CLOCK_AHEAD_S, or an hour.
- * With CLOCK_AHEAD_FILE the seconds are the 64 bits of that file, and may change while it runs. */
+ * With CLOCK_AHEAD_FILE the seconds are the 64 bits of that file, and may change while it runs.
+ * With CLOCK_AHEAD_GETTIMEOFDAY that function is ahead too. Abseil makes the kernel's deadlines
+ * from it, so its threads oversleep as they do when the machine's clock is set back. */
 #include <fcntl.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
+#include <sys/time.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -32,6 +35,15 @@ int clock_gettime(clockid_t clock, struct timespec *now)
     } else if (clock == CLOCK_REALTIME) {
         const char *seconds = getenv("CLOCK_AHEAD_S");
         now->tv_sec += seconds != NULL ? strtol(seconds, NULL, 10) : 3600;
+    }
+    return rc;
+}
+
+int gettimeofday(struct timeval *restrict now, void *restrict zone)
+{
+    int rc = (int)syscall(SYS_gettimeofday, now, zone);
+    if (shared_s != NULL && getenv("CLOCK_AHEAD_GETTIMEOFDAY") != NULL) {
+        now->tv_sec += (time_t)*shared_s;
     }
     return rc;
 }
