@@ -64,6 +64,7 @@ static enum survey_cause cause_of(const char *check)
         {"changes", SURVEY_CAUSE_CATALYST},    {"disk_space", SURVEY_CAUSE_DISK},
         {"objects", SURVEY_CAUSE_DISK},        {"log", SURVEY_CAUSE_DISK},
         {"sources", SURVEY_CAUSE_CONNECTOR},   {"reactions", SURVEY_CAUSE_CONNECTOR},
+        {"clock", SURVEY_CAUSE_CLOCK},
     };
     for (size_t i = 0; i < sizeof causes / sizeof causes[0]; i++) {
         if (strcmp(causes[i].check, check) == 0) {

@@ -34,6 +34,7 @@ enum survey_cause {
     SURVEY_CAUSE_CATALYST = 4,
     SURVEY_CAUSE_DISK = 8,
     SURVEY_CAUSE_CONNECTOR = 16,
+    SURVEY_CAUSE_CLOCK = 32,
 };
 
 struct survey_process {

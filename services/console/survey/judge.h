@@ -30,6 +30,8 @@ const char *judge_list(const struct judge *j, const char *list, const char *item
 void judge_machines(struct judge *j);
 bool judge_is_on_dead_machine(const struct judge *j, const char *address);
 bool judge_is_on_full_disk(const struct judge *j, const char *address);
+/* Whether an earlier process of its machine reports the same about the clock, and nothing else. */
+bool judge_repeats_wrong_clock(const struct judge *j, const struct survey_process *process);
 /* Whether a finding says that the machines of the two addresses do not reach each other. */
 bool judge_link_is_down(const struct judge *j, const char *from, const char *to);
 

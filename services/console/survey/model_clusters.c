@@ -210,5 +210,5 @@ bool judge_is_explained(const struct judge *j, const struct survey_process *p)
     for (size_t i = 0; c != NULL && i < c->n_nodes && !explained; i++) {
         explained = !c->nodes[i].connected && strcmp(c->nodes[i].address, p->address) == 0;
     }
-    return explained || has_known_causes(j, p);
+    return explained || has_known_causes(j, p) || judge_repeats_wrong_clock(j, p);
 }

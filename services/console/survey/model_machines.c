@@ -188,6 +188,21 @@ bool judge_is_on_full_disk(const struct judge *j, const char *address)
     return shortage_at(j, address).n != 0;
 }
 
+bool judge_repeats_wrong_clock(const struct judge *j, const struct survey_process *p)
+{
+    if (p->causes != SURVEY_CAUSE_CLOCK || p->not_ready) {
+        return false;
+    }
+    const char *host = host_of(j, p->address);
+    for (const struct survey_process *other = j->facts->processes; other < p; other++) {
+        if (other->causes == SURVEY_CAUSE_CLOCK && is_on(other->address, host) &&
+            strcmp(other->problems, p->problems) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* The finding is named after the first node of the machine. */
 static void judge_disk(struct judge *j, const struct survey_cluster *c, const struct survey_node *n)
 {

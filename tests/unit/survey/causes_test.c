@@ -55,6 +55,17 @@ static void a_full_disk_is_one_finding(void **state)
     assert_found("!disk-full/blueprint/n2 instance-degraded/shop/p1 instance-degraded/shop/p2");
 }
 
+static void a_wrong_clock_is_told_once_for_each_machine(void **state)
+{
+    degrade(&w.p[SHOP1], SURVEY_CAUSE_CLOCK);
+    degrade(&w.p[SHOP2], SURVEY_CAUSE_CLOCK);
+    assert_found("instance-degraded/shop/p1 instance-degraded/shop/p2");
+    w.p[SHOP2].address = "h1:81";
+    assert_found("instance-degraded/shop/p1");
+    w.p[SHOP2].problems = "another check fails";
+    assert_found("instance-degraded/shop/p1 instance-degraded/shop/p2");
+}
+
 static void a_broken_link_is_one_finding(void **state)
 {
     w.nodes[2].unreachable = 1 << 1;
@@ -180,6 +191,7 @@ int main(void)
         CASE(a_node_that_runs_is_not_told_to_start),
         CASE(fuse_is_missed_on_a_machine),
         CASE(a_full_disk_is_one_finding),
+        CASE(a_wrong_clock_is_told_once_for_each_machine),
         CASE(a_broken_link_is_one_finding),
         CASE(an_outage_is_not_told_again_by_those_who_depend_on_it),
         CASE(instances_have_their_own_files),
