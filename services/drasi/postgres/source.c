@@ -84,10 +84,10 @@ static int require_free(struct pg_source *s, const struct pg_slot *slot, struct 
     "can "                                                                                         \
     "fill the database's disk: set it"
 #define SYNCHRONOUS                                                                                \
-    "synchronous_standby_names matches 'drasi', so the application's commits can wait for Drasi: " \
-    "name the standbys instead"
+    "synchronous_standby_names matches 'drasi', so the application's commits can wait for Drasi, " \
+    "and be acknowledged although no standby has them: name the standbys instead"
 
-static int advise(struct pg_source *s, struct chassis_error *err)
+int pg_advise(struct pg_source *s, struct chassis_error *err)
 {
     static const char *const lines[] = {"", UNLIMITED, SYNCHRONOUS, UNLIMITED "\n" SYNCHRONOUS};
     int rc = pg_run(&s->sql, err,
@@ -145,7 +145,7 @@ static int follow(struct pg_source *s, struct chassis_error *err)
     struct pg_slot slot = {0};
     int rc = connect_to(s, &s->sql, err);
     rc = rc == 0 ? open_replication(s, err) : rc;
-    rc = rc == 0 ? advise(s, err) : rc;
+    rc = rc == 0 ? pg_advise(s, err) : rc;
     rc = rc == 0 ? read_free_slot(s, &slot, err) : rc;
     /* Keys come before the publication: a published table without one cannot be updated. */
     rc = rc == 0 ? pg_catalog_read(s, &s->arena, &s->catalog, err) : rc;

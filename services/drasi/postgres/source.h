@@ -79,6 +79,9 @@ struct pg_slot {
     uint64_t confirmed_lsn;
 };
 
+/* source.c: warns of settings of the server. A reload can change them at any time. */
+int pg_advise(struct pg_source *s, struct chassis_error *err);
+
 /* catalog.c */
 int pg_catalog_read(struct pg_source *s, struct chassis_arena *arena,
                     struct pg_catalog *ret_catalog, struct chassis_error *err);

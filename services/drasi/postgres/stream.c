@@ -185,6 +185,7 @@ static int keep_up(struct pg_source *s, struct times *last, struct chassis_error
     }
     if (rc == 0 && now_ms >= last->confirmed_ms + MIN(timeout_ms, CONFIRM_MS)) {
         rc = confirm(s, true, err);
+        rc = rc == 0 ? pg_advise(s, err) : rc;
         if (rc == 0) { /* for what pg_watch does not see, such as a renamed schema */
             rc = pg_compare(s, err);
             rc = strcmp(s->sql.sqlstate, LOCK_NOT_AVAILABLE) == 0 ? 0 : rc;

@@ -96,6 +96,16 @@ def one_table_at_a_time(running):
     check(shop.rest.metric('drasi_source_failing{source="shop"}') == 0, "as does the metric")
 
 
+def drasi_becomes_a_synchronous_standby(running):
+    shop = Shop(running, synchronous_commit="local")
+    shop.sql("CREATE TABLE t (id int PRIMARY KEY, n int)")
+    shop.source("t")
+    shop.query("q", *COUNT)
+    shop.agrees("INSERT INTO t VALUES (1)", "the source runs")
+    shop.sql("ALTER SYSTEM SET synchronous_standby_names = '*'; SELECT pg_reload_conf()", "postgres")
+    shop.says("although no standby has them")
+
+
 def publications_of_the_owner(running):
     shop = Shop(running, max_slot_wal_keep_size="1GB")
     shop.sql("""CREATE TABLE t (id int PRIMARY KEY);
@@ -261,4 +271,5 @@ def a_hub_changes(running):
 
 if __name__ == "__main__":
     main(one_table_at_a_time, publications_of_the_owner, a_rewrite_ends_while_the_catalog_is_read,
-         silent_servers, behind_a_pool, secrets_stay_at_home, a_hub_changes)
+         silent_servers, behind_a_pool, secrets_stay_at_home, a_hub_changes,
+         drasi_becomes_a_synchronous_standby)
