@@ -56,6 +56,7 @@ struct draft_memory {
     void *data;
 };
 
+/* A command for the device, as the callback `command` receives it. */
 struct draft_command {
     const char *type;
     const uint8_t *data;

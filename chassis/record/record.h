@@ -36,6 +36,7 @@ enum record_type {
     RECORD_LIST,   /* count, the fields of each element */
     RECORD_NESTED, /* its fields */
 };
+/* The C type of a field of each type. */
 #define RECORD_C_BOOL  bool
 #define RECORD_C_U32   uint32_t
 #define RECORD_C_U64   uint64_t
@@ -44,6 +45,7 @@ enum record_type {
 #define RECORD_C_BYTES struct chassis_view
 #define RECORD_C_TEXT  struct chassis_view
 
+/* The value of a LIST field: an array of `n` structs of the element's type. */
 struct record_list {
     const void *items;
     size_t n;
@@ -88,6 +90,7 @@ uint32_t record_version(const struct record_layout *layout);
 
 /* clang-format off */
 /* NOLINTBEGIN(bugprone-macro-parentheses): the arguments are names */
+/* Used by RECORD_DEFINE: they turn a list of fields into struct members and rows of the layout. */
 #define RECORD_MEMBER_FIELD(name, type, since, max) RECORD_C_##type name;
 #define RECORD_MEMBER_NESTED(name, of, since)       struct of name;
 #define RECORD_MEMBER_LIST(name, of, since, max)    struct record_list name;

@@ -98,6 +98,7 @@ struct replica_feed {
     unsigned watchers;                   /* written on the executor, read by notify: atomic */
 };
 
+/* Set up the change feed of one history. replica_start calls it. */
 void replica_feed_init(struct replica_feed *feed, struct replica *replica,
                        const struct replica_history *history);
 /* Whether there is a watcher. From any thread. */

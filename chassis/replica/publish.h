@@ -71,7 +71,9 @@ struct replica_sink {
     struct chassis_logger *log;
 };
 
+/* The most batches in flight to the broker, and the size of an event's id. */
 enum { REPLICA_BATCHES_MAX = 32, REPLICA_EVENT_ID_MAX = 64 };
+/* A batch that was sent and is not yet acknowledged. */
 struct replica_publisher_batch {
     struct replica_position last;
     unsigned n, own;
@@ -99,6 +101,7 @@ struct replica_publisher {
     struct chassis_gauge *behind;
 };
 
+/* replica_start calls it if the replica has a sink. */
 void replica_publisher_init(struct replica_publisher *publisher, struct replica *replica);
 /* Starts or stops publishing. Waits for nothing: the next leader finds what is not stored. */
 void replica_publisher_leadership(struct replica_publisher *publisher, bool leader);

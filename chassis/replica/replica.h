@@ -48,9 +48,12 @@ struct replica {
     void (*restored)(struct replica *replica); /* apply thread; also before the start */
 };
 
+/* The state machine to give to consensus. It refers to `replica`. */
 struct chassis_state_machine replica_machine(struct replica *replica);
+/* Set up the change feeds and the publisher, and enable the callbacks. */
 void replica_start(struct replica *replica, struct chassis_consensus *consensus,
                    struct chassis_executor *loop);
+/* Stop publishing, and close the change feeds. */
 void replica_stop(struct replica *replica);
 
 /* Append a command or question in the cluster's version. Any thread.

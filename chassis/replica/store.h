@@ -27,8 +27,10 @@ struct replica_table {
 extern const struct replica_table replica_meta;
 #define REPLICA_COUNTER_REVISION "revision"
 
+/* A record of one number. */
 #define REPLICA_COUNTER(FIELD, RECORD, LIST, LOCAL) FIELD(value, U64, 1, 0)
 RECORD_DEFINE(replica_counter, 128, "counter", REPLICA_COUNTER);
+/* A record of one byte string, at most as long as a key. */
 #define REPLICA_TEXT(FIELD, RECORD, LIST, LOCAL) FIELD(text, BYTES, 1, CHASSIS_STORE_KEY_MAX)
 RECORD_DEFINE(replica_text, 129, "text record", REPLICA_TEXT);
 /* The position of a history row: its revision and its number within that revision. */
@@ -43,12 +45,15 @@ struct replica_key {
     uint8_t data[CHASSIS_STORE_KEY_MAX + 1]; /* a longer key is cut, and is still too long */
     size_t len;
 };
+/* The bytes of a key, borrowed from it. */
 static inline struct chassis_view replica_key_view(const struct replica_key *key)
 {
     return chassis_view(key->data, key->len);
 }
+/* Set `key` to the key of a history row, and decode such a key. These keys sort by position. */
 void replica_key_position(struct replica_key *key, struct replica_position position);
 struct replica_position replica_position_of(struct chassis_view key);
+/* Append bytes or a number to a key. Numbers are big-endian, so that keys sort numerically. */
 void replica_key_append(struct replica_key *key, const void *data, size_t len);
 void replica_key_append_be32(struct replica_key *key, uint32_t v);
 void replica_key_append_be64(struct replica_key *key, uint64_t v);
@@ -124,6 +129,8 @@ struct replica_change {
     struct chassis_buf *result, scratch, undo;
     uint8_t room[1024]; /* the arena's first block */
 };
+/* Enclose the application of one command. `end` stores the new revision, if the command took one,
+ * and frees the change's memory. It does not commit `txn`. */
 void replica_change_begin(struct replica_change *change, struct chassis_txn *txn,
                           const struct replica_table *meta, const struct chassis_entry *entry,
                           struct chassis_buf *result);

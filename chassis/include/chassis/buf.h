@@ -27,6 +27,8 @@ struct chassis_buf {
     size_t cap; /* bytes allocated */
 };
 
+/* A view of bytes, of a string without its NUL, or of a buf. Nothing is copied. A NULL string gives
+ * an empty view. The view of a buf is valid until the buf changes. */
 static inline struct chassis_view chassis_view(const void *data, size_t len)
 {
     struct chassis_view v = {(const uint8_t *)data, len};
@@ -40,6 +42,7 @@ static inline struct chassis_view chassis_buf_view(const struct chassis_buf *buf
 {
     return chassis_view(buf->data, buf->len);
 }
+/* Whether both have the same length and the same bytes. */
 bool chassis_view_eq(struct chassis_view a, struct chassis_view b);
 /* Byte order; a prefix sorts first (as LMDB and memcmp do). */
 int chassis_view_cmp(struct chassis_view a, struct chassis_view b);
@@ -48,6 +51,7 @@ bool chassis_view_starts_with(struct chassis_view v, struct chassis_view prefix)
 /* For printf("%.*s", CHASSIS_VIEW_ARG(v)). */
 #define CHASSIS_VIEW_ARG(v) (int)(v).len, (const char *)((v).len != 0 ? (const void *)(v).data : "")
 
+/* `init` makes an empty buf. `fini` frees the memory and leaves the buf empty and usable. */
 void chassis_buf_init(struct chassis_buf *buf);
 void chassis_buf_fini(struct chassis_buf *buf);
 /* Take everything from `from`, which is left empty. */

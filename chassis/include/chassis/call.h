@@ -76,6 +76,7 @@ enum chassis_priority {
  * request and no metadata, and their peer is empty. */
 struct chassis_call *chassis_current(void);
 
+/* The description of the method that was called. */
 const struct chassis_method *chassis_call_method(const struct chassis_call *call);
 /* The `data` the service was registered with. */
 void *chassis_call_data(const struct chassis_call *call);
@@ -90,9 +91,9 @@ struct chassis_arena *chassis_call_arena(struct chassis_call *call);
 /* Memory to build the answer in. It has no limit, so allocations never fail: the handler bounds the
  * size of its answer. It is freed when the call ends. */
 struct chassis_arena *chassis_call_answer_arena(struct chassis_call *call);
-/* The cheapest executor to answer from: the thread of the call's completion queue. Its tasks must
- * not block. Callbacks and CHASSIS_ON_QUEUE handlers run there too, so state that only they use
- * needs no lock. It supports post and defer. A deferred task runs after the messages already
+/* The cheapest executor to answer from: the event loop that reads the call's connection. Its tasks
+ * must not block. Callbacks and CHASSIS_ON_QUEUE handlers run there too, so state that only they
+ * use needs no lock. It supports post and defer. A deferred task runs after the messages already
  * received. NULL: any thread will do. */
 struct chassis_executor *chassis_call_executor(const struct chassis_call *call);
 /* For methods with `encoded`: the protobuf bytes of the request or current message, also if it came
@@ -177,9 +178,8 @@ void chassis_call_reply_bytes(struct chassis_call *call, struct chassis_view enc
  * s. It never waits on other threads or if on_writable is set: retry from on_writable then. */
 int chassis_call_send(struct chassis_call *call, const void *message);
 int chassis_call_send_bytes(struct chassis_call *call, struct chassis_view encoded);
-/* Coalesce the sends of a task on chassis_call_executor() into few writes. They leave at the latest
- * on uncork. Handlers and callbacks on that thread are corked already. On other threads these
- * functions do nothing. The call may be ended between the two. */
+/* These do nothing, and remain for programs that call them. All that is sent in one iteration of
+ * chassis_call_executor() is written together anyway. */
 void chassis_call_cork(struct chassis_call *call);
 void chassis_call_uncork(struct chassis_call *call);
 /* Bytes waiting to be written to this client. */

@@ -110,6 +110,7 @@ void chassis_with_check(struct chassis *c, const char *name,
                         enum chassis_check_state (*check)(void *data, struct chassis_buf *ret_why),
                         void *data);
 
+/* One entry of the metadata that a process registers with. */
 struct chassis_metadata_pair {
     const char *key, *value;
 };

@@ -84,11 +84,13 @@ struct chassis_client_options {
     size_t n_interceptors;
 };
 enum { CHASSIS_KEEPALIVE_MS = 30000 }; /* for servers made with the chassis */
+/* A client with options of its own. The caller frees it with chassis_client_free. */
 int chassis_client_new(const struct chassis_client_options *options,
                        struct chassis_client **ret_client, struct chassis_error *err);
 /* Calls under way end with CHASSIS_CANCELLED first. NULL is fine. */
 void chassis_client_free(struct chassis_client *client);
 
+/* A request header. */
 struct chassis_metadata {
     const char *key, *value;
 };
@@ -129,6 +131,7 @@ struct chassis_reply {
     const struct chassis_pair *(*all_headers)(const struct chassis_reply *reply, size_t *ret_n);
     const struct chassis_pair *(*all_trailers)(const struct chassis_reply *reply, size_t *ret_n);
 };
+/* Receives the result of a call. `reply` is valid until the callback returns. */
 typedef void (*chassis_reply_cb)(const struct chassis_reply *reply, void *data);
 
 /* `request` is a protobuf-c struct of method->request. */

@@ -28,10 +28,12 @@ enum chassis_config_type {
     CHASSIS_CONFIG_ENUM,     /* int: index into `choices` */
     CHASSIS_CONFIG_LIST,     /* struct chassis_config_list: YAML sequence or comma-separated */
 };
+/* The value of a SECRET key is printed as ***. Loading fails if a REQUIRED key is unset or empty. */
 enum chassis_config_flags {
     CHASSIS_CONFIG_SECRET = 1,
     CHASSIS_CONFIG_REQUIRED = 2,
 };
+/* The value of a key of type CHASSIS_CONFIG_LIST. */
 struct chassis_config_list {
     const char *const *items;
     size_t n;
@@ -86,6 +88,7 @@ void chassis_config_free(struct chassis_config *config);
 struct chassis_config_file {
     const char *path; /* NULL = there was none */
 };
+/* The file that the configuration was read from. */
 struct chassis_config_file chassis_config_file(const struct chassis_config *config);
 /* YAML of every key with its value and, as a comment, where it came from. Secrets as ***. */
 void chassis_config_print(const struct chassis_config *config, struct chassis_buf *out);

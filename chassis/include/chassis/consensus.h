@@ -189,8 +189,10 @@ void chassis_consensus_ask_node(struct chassis_consensus *node, uint64_t member,
 struct chassis_store *chassis_consensus_store_acquire(struct chassis_consensus *node);
 void chassis_consensus_store_release(struct chassis_consensus *node, struct chassis_store *store);
 
+/* The most members of a cluster, learners included, and the size of an address with its NUL. */
 enum { CHASSIS_CONSENSUS_NODES_MAX = 9, CHASSIS_CONSENSUS_ADDRESS_MAX = 256 };
 
+/* The Raft role of a node. */
 enum chassis_consensus_role {
     CHASSIS_ROLE_STARTING,
     CHASSIS_ROLE_FOLLOWER,
@@ -230,6 +232,7 @@ struct chassis_consensus_status {
     bool aside; /* stalled or short of disk space, while a majority of members is better off */
     bool left_behind; /* `aside`, and it cannot apply what the others commit */
 };
+/* Copies this node's latest status. Any thread; no other node is asked. */
 void chassis_consensus_status(struct chassis_consensus *node,
                               struct chassis_consensus_status *ret_status);
 /* NULL if there is no such member. A node that was away may not know its leader's row yet. */

@@ -92,6 +92,7 @@ struct chassis_oneof_rule {
     bool required;
 };
 
+/* The validation rules of one message type. */
 struct chassis_message_rules {
     const struct chassis_field_rules *fields;
     size_t n_fields;
@@ -120,6 +121,7 @@ struct chassis_openapi_operation {
     const char *members;     /* of the Operation Object: JSON without the braces */
 };
 
+/* A named schema of an OpenAPI document, as JSON. */
 struct chassis_openapi_schema {
     const char *name, *json;
 };

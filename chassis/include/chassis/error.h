@@ -61,6 +61,7 @@ enum chassis_error_class {
     X(CONFIG, -1113, 3, CALLER, "bad configuration")
 /* clang-format on */
 
+/* CHASSIS_OK, and a negative code CHASSIS_<name> for each row of CHASSIS_STATUS_TABLE. */
 enum chassis_status {
     CHASSIS_OK = 0,
 #define CHASSIS_X(name, code, grpc, class_, text) CHASSIS_##name = (code),
@@ -78,6 +79,7 @@ enum chassis_error_class chassis_status_class(int code);
 int chassis_status_to_grpc(int code);
 int chassis_status_from_grpc(int grpc);
 
+/* The size of an error's text with its NUL. */
 enum { CHASSIS_ERROR_TEXT_MAX = 512 };
 
 struct chassis_error {
@@ -85,6 +87,8 @@ struct chassis_error {
     char text[CHASSIS_ERROR_TEXT_MAX]; /* cut at the end, never overrun */
 };
 
+/* Has the compiler check a printf format. `fmt` and `first` are the positions of the format and of
+ * its first argument, counted from 1. */
 #if defined(__GNUC__)
 #define CHASSIS_PRINTF(fmt, first) __attribute__((format(printf, fmt, first)))
 #else

@@ -26,6 +26,7 @@ struct chassis_executor;
 struct chassis_task;
 struct chassis_timer;
 
+/* What a task or a timer runs. It gets the task or timer itself, which is embedded in its object. */
 typedef void (*chassis_task_fn)(struct chassis_task *task);
 typedef void (*chassis_timer_fn)(struct chassis_timer *timer);
 
@@ -58,6 +59,7 @@ struct chassis_executor {
     const char *name; /* "loop", "journal" …; for logs and asserts */
 };
 
+/* Queue `task` to run on `ex`. Any thread. */
 static inline void chassis_post(struct chassis_executor *ex, struct chassis_task *task)
 {
     ex->ops->post(ex, task);
@@ -94,6 +96,7 @@ static inline bool chassis_is_current(struct chassis_executor *ex)
     return ex->ops->is_current(ex);
 }
 
+/* Nanoseconds in a millisecond and in a second. */
 #define CHASSIS_NS_PER_MS 1000000ULL
 #define CHASSIS_NS_PER_S  1000000000ULL
 

@@ -20,6 +20,7 @@
 #include <chassis/buf.h>
 #include <chassis/error.h>
 
+/* In order of severity. A module logs the records of its level and above; with OFF it logs none. */
 enum chassis_log_level {
     CHASSIS_LOG_TRACE,
     CHASSIS_LOG_DEBUG,
@@ -54,6 +55,8 @@ struct chassis_log_field {
     } value;
 };
 
+/* Fields of a record, one function for each type. Strings and views are borrowed. `hex` prints
+ * bytes in hexadecimal, and `code` prints the name of a status under the key "code". */
 static inline struct chassis_log_field chassis_f_str(const char *key, const char *value)
 {
     return (struct chassis_log_field){.key = key, .type = CHASSIS_LOG_STR, .value.str = value};
@@ -115,10 +118,12 @@ void chassis_log_set_level(const char *module, enum chassis_log_level level);
 int chassis_log_level_parse(const char *text, enum chassis_log_level *ret_level);
 const char *chassis_log_level_name(enum chassis_log_level level);
 
+/* Whether records of `level` are logged. */
 static inline bool chassis_log_on(const struct chassis_logger *log, enum chassis_log_level level)
 {
     return (int)level >= __atomic_load_n(log->level, __ATOMIC_RELAXED);
 }
+/* Write a record from an array of fields. The caller checks the level with chassis_log_on. */
 void chassis_log_write(struct chassis_logger *log, enum chassis_log_level level,
                        const char *message, const struct chassis_log_field *fields, size_t n);
 
@@ -132,6 +137,7 @@ void chassis_log_write(struct chassis_logger *log, enum chassis_log_level level,
         }                                                                                          \
     } while (0)
 
+/* Log a message, followed by any number of fields, at the level in the macro's name. */
 #define chassis_log_trace(log, ...) chassis_log_at(log, CHASSIS_LOG_TRACE, __VA_ARGS__)
 #define chassis_log_debug(log, ...) chassis_log_at(log, CHASSIS_LOG_DEBUG, __VA_ARGS__)
 #define chassis_log_info(log, ...)  chassis_log_at(log, CHASSIS_LOG_INFO, __VA_ARGS__)

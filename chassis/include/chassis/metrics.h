@@ -25,6 +25,8 @@ struct chassis_label {
     const char *value; /* copied */
 };
 
+/* The metric with this name and these labels, created on first use. A counter only rises; a gauge
+ * rises and falls. */
 struct chassis_counter *chassis_counter(const char *name, const char *help,
                                         const struct chassis_label *labels, size_t n_labels);
 struct chassis_gauge *chassis_gauge(const char *name, const char *help,
@@ -34,11 +36,13 @@ struct chassis_histogram *chassis_histogram(const char *name, const char *help,
                                             const double *bounds, size_t n_bounds,
                                             const struct chassis_label *labels, size_t n_labels);
 
+/* Update or read a counter or a gauge. */
 void chassis_counter_add(struct chassis_counter *counter, uint64_t n);
 uint64_t chassis_counter_value(const struct chassis_counter *counter);
 void chassis_gauge_set(struct chassis_gauge *gauge, int64_t value);
 void chassis_gauge_add(struct chassis_gauge *gauge, int64_t delta);
 int64_t chassis_gauge_value(const struct chassis_gauge *gauge);
+/* Record one observation. A duration is given in seconds. */
 void chassis_histogram_observe(struct chassis_histogram *histogram, double value);
 /* The count so far, and the value below which `quantile` of the observations lie (interpolated). */
 uint64_t chassis_histogram_count(const struct chassis_histogram *histogram);

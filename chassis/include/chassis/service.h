@@ -18,6 +18,7 @@ struct chassis_message_rules;
 struct chassis_openapi;
 struct chassis_rest_binding;
 
+/* Which sides of a method send a stream of messages: neither, the server, the client or both. */
 enum chassis_method_kind {
     CHASSIS_UNARY,
     CHASSIS_SERVER_STREAM,
@@ -104,8 +105,8 @@ typedef int (*chassis_prepare_fn)(struct chassis_call *call, const void *request
                                   struct chassis_error *err);
 
 /* Options of a method. The row "*" is for all methods that have no row of their own. Any other row
- * replaces it, unless it has `inherit`. A row that thereby loses the `access` or the `scope` of "*"
- * is reported at the start and by the check `method_access`, unless it has `is_public`. */
+ * replaces it, unless it has `inherit`. A row that thereby makes its method public although "*" is
+ * guarded is reported at the start and by the check `method_access`, unless it has `is_public`. */
 struct chassis_method_options {
     const char *method;
     enum chassis_access access;

@@ -73,6 +73,8 @@ struct chassis_sql_value {
     };
 };
 
+/* Values for the parameters of a statement. Text and bytes are borrowed. A time is in microseconds
+ * since the epoch. */
 struct chassis_sql_value chassis_sql_null(void);
 struct chassis_sql_value chassis_sql_text(const char *text); /* NULL gives NULL */
 struct chassis_sql_value chassis_sql_text_view(struct chassis_view text);

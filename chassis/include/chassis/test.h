@@ -119,6 +119,8 @@ struct chassis *chassis_test_chassis(struct chassis_test *t);
 
 /* ---- checks and texts ---- */
 
+/* Each ends the test as failed: `check` if the condition is false, `equal` if the numbers differ,
+ * `match` if the JSON does not match the pattern, and `fail` always. */
 #define chassis_test_check(t, condition)                                                           \
     ((condition) ? (void)0 : chassis_test_fail(t, "this is false: %s", #condition))
 void chassis_test_equal(struct chassis_test *t, int64_t actual, int64_t expected);
@@ -149,6 +151,7 @@ struct chassis_test *chassis_test_at(struct chassis_test *t, const char *file, i
 
 #ifndef CHASSIS_TEST_NO_MACROS
 /* clang-format off: a table */
+/* The macros that wrap the test functions use this, so that a failure names its line. */
 #define CHASSIS_TEST_AT(t)                chassis_test_at(t, __FILE__, __LINE__)
 #define chassis_test_config(t, ...)       chassis_test_config(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_secret(t, ...)       chassis_test_secret(CHASSIS_TEST_AT(t), __VA_ARGS__)

@@ -30,6 +30,7 @@ void chassis_span_set_number(struct chassis_span *span, const char *key, int64_t
 /* `code`: 0 or a status of <chassis/error.h>. */
 void chassis_span_end(struct chassis_span *span, int code);
 
+/* The size of a `traceparent` value with its NUL. */
 enum { CHASSIS_TRACEPARENT_SIZE = 56 };
 /* The header `traceparent` (W3C Trace Context) that continues this thread's trace elsewhere. False
  * outside a trace. */

@@ -111,10 +111,12 @@ struct chassis_broker_ops {
     void (*outbox_problems)(struct chassis_broker *broker, struct chassis_buf *ret_why);
 };
 
+/* The common part of every engine's broker. */
 struct chassis_broker {
     const struct chassis_broker_ops *ops;
 };
 
+/* The common part of every engine's subscription. */
 struct chassis_subscription {
     struct chassis_broker *broker;
 };

@@ -19,6 +19,7 @@ struct chassis_log_record {
     struct chassis_view inherited; /* the logger's own fields: `,"key":value` … */
 };
 
+/* A destination for log records. Install one with chassis_log_set_sink. */
 struct chassis_log_sink {
     void (*write)(struct chassis_log_sink *sink, const struct chassis_log_record *record);
     void (*flush)(struct chassis_log_sink *sink);

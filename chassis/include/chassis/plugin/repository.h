@@ -21,6 +21,7 @@
 #include <chassis/buf.h>
 #include <chassis/error.h>
 
+/* The most tables of a store, and the most bytes of a key. */
 enum { CHASSIS_STORE_TABLES_MAX = 32, CHASSIS_STORE_KEY_MAX = 511 };
 
 struct chassis_store;
@@ -73,11 +74,13 @@ struct chassis_store {
     unsigned n_tables;
 };
 
+/* The common part of every engine's transaction. */
 struct chassis_txn {
     struct chassis_store *store;
     bool write;
 };
 
+/* The common part of every engine's cursor: a position in one table. */
 struct chassis_cursor {
     struct chassis_txn *txn;
     unsigned table;
@@ -97,6 +100,7 @@ struct chassis_repository {
                 struct chassis_error *err);
 };
 
+/* Begin a read or write transaction, and end it. Commit and abort free it, even if the commit fails. */
 static inline int chassis_store_begin(struct chassis_store *store, bool write,
                                       struct chassis_txn **ret_txn, struct chassis_error *err)
 {
@@ -110,6 +114,8 @@ static inline void chassis_txn_abort(struct chassis_txn *txn)
 {
     txn->store->ops->abort(txn);
 }
+/* Read or write one record. `table` is an index into the store's `tables`. `get` returns
+ * CHASSIS_NOT_FOUND for an absent key, and `put` replaces an existing value. */
 static inline int chassis_txn_get(struct chassis_txn *txn, unsigned table, struct chassis_view key,
                                   struct chassis_view *ret_value)
 {
@@ -120,23 +126,29 @@ static inline int chassis_txn_put(struct chassis_txn *txn, unsigned table, struc
 {
     return txn->store->ops->put(txn, table, key, value);
 }
+/* A faster put, for a key greater than every key of the table. */
 static inline int chassis_txn_append(struct chassis_txn *txn, unsigned table,
                                      struct chassis_view key, struct chassis_view value)
 {
     return txn->store->ops->append(txn, table, key, value);
 }
+/* Remove one record. */
 static inline int chassis_txn_del(struct chassis_txn *txn, unsigned table, struct chassis_view key)
 {
     return txn->store->ops->del(txn, table, key);
 }
+/* The number of records in a table. */
 static inline uint64_t chassis_txn_count(struct chassis_txn *txn, unsigned table)
 {
     return txn->store->ops->count(txn, table);
 }
+/* Remove every record of a table. */
 static inline int chassis_txn_clear(struct chassis_txn *txn, unsigned table)
 {
     return txn->store->ops->clear(txn, table);
 }
+/* A cursor reads a table in the order of its keys. Close it before the transaction ends. Closing
+ * NULL is fine. */
 static inline int chassis_cursor_open(struct chassis_txn *txn, unsigned table,
                                       struct chassis_cursor **ret_cursor)
 {
@@ -148,6 +160,8 @@ static inline void chassis_cursor_close(struct chassis_cursor *c)
         c->txn->store->ops->cursor_close(c);
     }
 }
+/* Each moves the cursor and returns the record there, or CHASSIS_NOT_FOUND past an end. `seek` moves
+ * to the first key at or after `key_at_least`. */
 static inline int chassis_cursor_seek(struct chassis_cursor *c, struct chassis_view key_at_least,
                                       struct chassis_view *ret_key, struct chassis_view *ret_value)
 {
@@ -168,10 +182,12 @@ static inline int chassis_cursor_prev(struct chassis_cursor *c, struct chassis_v
 {
     return c->txn->store->ops->prev(c, ret_key, ret_value);
 }
+/* Make committed transactions durable, for a store that was opened without `sync`. */
 static inline int chassis_store_sync(struct chassis_store *store, struct chassis_error *err)
 {
     return store->ops->sync(store, err);
 }
+/* Close and free the store. NULL is fine. */
 static inline void chassis_store_close(struct chassis_store *store)
 {
     if (store != NULL) {

@@ -18,12 +18,16 @@ struct chassis_secret_store_ops {
                struct chassis_error *err);
     void (*close)(struct chassis_secret_store *store);
 };
+/* The common part of every secret store. */
 struct chassis_secret_store {
     const struct chassis_secret_store_ops *ops;
 };
 
+/* Open a store in which each secret is the file of its name in `directory`. */
 int chassis_secret_store_file(const char *directory, struct chassis_secret_store **ret_store,
                               struct chassis_error *err);
+/* Open a store in which each secret is an environment variable: `prefix`, then the name in upper
+ * case with '_' for '.' and '-'. CHASSIS_INVALID_ARGUMENT if the prefix is empty or contains '='. */
 int chassis_secret_store_environment(const char *prefix, struct chassis_secret_store **ret_store,
                                      struct chassis_error *err);
 /* Overwrite with zeros (not optimised away) and free. */
