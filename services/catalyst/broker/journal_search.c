@@ -54,47 +54,60 @@ static int find_wall_time(struct journal_log *log, int64_t time_ns, uint64_t *re
     return rc;
 }
 
-/* Lowers `*sequence` to an event that is young enough by its own wall time, if there is one with the
- * same lead as `sample`. A wall time in the future is wrong, and does not count. */
-static int keep_young(struct journal_log *log, int64_t wall_ns, uint64_t sample, uint64_t *sequence)
+/* The first record after `from` that has another lead; `limit` at most. */
+static uint64_t end_of_lead(const struct journal_log *log, uint64_t from, uint64_t limit)
 {
-    int64_t set_ns = set_at(log, sample);
-    uint64_t found;
-    int rc = find_record(log, wall_ns - set_ns, &found);
-    if (rc != 0) {
-        *sequence = found;
-        return rc;
+    int64_t set_ns = set_at(log, from);
+    while (limit - from > 1) {
+        uint64_t middle = from + (limit - from) / 2;
+        *(set_at(log, middle) == set_ns ? &from : &limit) = middle;
     }
-    if (found < *sequence && set_at(log, found) == set_ns &&
-        log->base.ops->time_of(&log->base, found) <= cat_clock_wall(log->engine->clock)) {
-        *sequence = found;
+    return limit;
+}
+
+/* Lowers `*sequence` to the first event that is young enough by its own wall time. Wall times rise
+ * only among records of one lead, so each such range is searched. A wall time in the future is wrong,
+ * and does not count. `time_ns` is the limit by which `*sequence` was found. */
+static int keep_young(struct journal_log *log, int64_t wall_ns, int64_t time_ns, uint64_t from,
+                      uint64_t *sequence)
+{
+    for (uint64_t end; from < *sequence; from = end) {
+        int64_t young_ns = wall_ns - set_at(log, from);
+        uint64_t found;
+        end = end_of_lead(log, from, *sequence);
+        if (young_ns >= time_ns - SAME_NS) {
+            continue;
+        }
+        int rc = find_record(log, young_ns, &found);
+        if (rc != 0) {
+            *sequence = found;
+            return rc;
+        }
+        found = found > from ? found : from;
+        if (found < end &&
+            log->base.ops->time_of(&log->base, found) <= cat_clock_wall(log->engine->clock)) {
+            *sequence = found;
+        }
     }
     return 0;
 }
 
 /* An event is older than `clock_ns` only if both of its times say so. The broker's clock alone would
- * be wrong if it began at a wrong time, or if the stream's newest record did. */
+ * be wrong if it began at a wrong time, or if the stream's newest record did. If it began ahead of the
+ * settled time, it has counted the rest before the start too long by that much. */
 static int find_clock_time(struct journal_log *log, int64_t clock_ns, uint64_t *ret_sequence)
 {
     struct cat_log_state state = log->base.ops->state(&log->base); /* sets ahead_ns */
-    int64_t time_ns = clock_ns + log->ahead_ns;
+    struct cat_clock *clock = log->engine->clock;
+    int64_t wall_ns = cat_clock_settled(clock) - (cat_clock_now(clock) - clock_ns);
+    bool overcounted = clock_ns < clock->begun_ns && wall_ns < clock_ns - SAME_NS;
+    int64_t time_ns = (overcounted ? wall_ns : clock_ns) + log->ahead_ns;
     *ret_sequence = state.first;
     bool all_newer =
         state.first_time_ns != 0 && state.first_time_ns - set_at(log, state.first) >= time_ns;
     int rc = state.first > state.last || all_newer ? 0 : find_record(log, time_ns, ret_sequence);
     *ret_sequence = *ret_sequence > state.first ? *ret_sequence : state.first;
-    if (rc != 0 || *ret_sequence == state.first) {
-        return rc;
-    }
-    struct cat_clock *clock = log->engine->clock;
-    int64_t wall_ns = cat_clock_settled(clock) - (cat_clock_now(clock) - clock_ns);
-    const uint64_t samples[] = {*ret_sequence - 1, state.first};
-    for (unsigned i = 0; rc == 0 && i < 2; i++) {
-        if (wall_ns - set_at(log, samples[i]) < time_ns - SAME_NS) {
-            rc = keep_young(log, wall_ns, samples[i], ret_sequence);
-        }
-    }
-    return rc;
+    return rc != 0 ? rc : keep_young(log, wall_ns, time_ns, state.first, ret_sequence);
 }
 
 static void on_awaited(struct chassis_journal_await *await, int status);

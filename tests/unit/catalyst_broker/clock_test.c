@@ -238,6 +238,46 @@ static void a_start_with_a_wrong_clock_removes_nothing_if_that_is_corrected(void
     }
 }
 
+/* Each correction of the clock gives the events after it another lead. */
+static void a_start_ahead_removes_nothing_whatever_clocks_stored_the_events(void **state)
+{
+    for (int corrected = 0; corrected < 2; corrected++) {
+        fixture_begin(4, 1 << 20);
+        start_with(30 * (int64_t)CHASSIS_NS_PER_S - chassis_wall_ns(f.clock));
+        make_stream(.name = V("week"), .age_max_ms = 7 * 86400000ULL);
+        for (unsigned i = 0; i < 4; i++) {
+            publish_many("week", i, 1, 1);
+            f.ahead_ns = i * (int64_t)CHASSIS_NS_PER_S;
+            fixture_run_ms(1000);
+        }
+        start_with(30 * 24 * HOUR_NS);
+        assert_int_equal(info_of("week").events, 4);
+        if (corrected != 0) {
+            f.ahead_ns = 0;
+            fixture_run_ms(900000);
+            assert_int_equal(info_of("week").events, 4);
+        } else { /* a new record makes the jump part of the stream's times */
+            publish_many("week", 4, 1, 1);
+            start_with(0);
+            assert_int_equal(info_of("week").events, 4); /* all but that of 1970 */
+        }
+        fixture_end();
+    }
+}
+
+static void a_second_start_ends_no_doubt(void **state)
+{
+    begin_week();
+    start_with(30 * 24 * HOUR_NS);
+    assert_int_equal(post_one("week", "wrong").status, 0);
+    assert_int_equal(post_one("default", "the first of its stream").status, 0);
+    start_with(30 * 24 * HOUR_NS);
+    assert_int_equal(info_of("week").events, 11);
+    fixture_run_ms(670000);
+    assert_int_equal(info_of("week").events, 1);
+    fixture_end();
+}
+
 static void a_long_rest_counts_once_the_clock_has_kept_its_time(void **state)
 {
     begin_week();
@@ -409,6 +449,8 @@ int main(void)
         cmocka_unit_test(a_limit_on_age_counts_true_time),
         cmocka_unit_test(no_time_is_counted_across_a_clock_that_was_unset),
         cmocka_unit_test(a_start_with_a_wrong_clock_removes_nothing_if_that_is_corrected),
+        cmocka_unit_test(a_start_ahead_removes_nothing_whatever_clocks_stored_the_events),
+        cmocka_unit_test(a_second_start_ends_no_doubt),
         cmocka_unit_test(a_long_rest_counts_once_the_clock_has_kept_its_time),
         cmocka_unit_test(a_jump_expires_no_event_while_it_is_in_doubt),
         cmocka_unit_test(a_delay_is_kept_though_the_clock_of_another_server_is_ahead),
