@@ -110,13 +110,17 @@ static const char *parse(struct http2_connection *c, uint8_t *data, size_t len)
 }
 
 /* On a slow link a client's ping waits behind its own large request, and would time out. But a
- * client does not ping while it receives something. So it is sent a frame without effect. */
+ * client does not ping while it receives something. So it is sent a frame without effect.
+ * Its machine's acknowledgements wait there too. If they do, only our ping judges the connection. */
 static void show_life(struct http2_connection *c)
 {
     if (c->unanswered_ns == 0) {
         c->unanswered_ns = c->heard_ns;
     } else if (c->heard_ns - c->unanswered_ns >= ns(QUIET_MS)) {
         c->unanswered_ns = c->heard_ns;
+        if (net_connection_acknowledged(&c->net) < c->net.sent) {
+            net_connection_limit_unacknowledged(&c->net, 0);
+        }
         nghttp2_submit_window_update(c->session, NGHTTP2_FLAG_NONE, 0, 1);
     }
 }
