@@ -9,6 +9,7 @@ enum {
     WRITE_BYTES = 64 << 10,
     WRITES_MAX = 4,      /* in one iteration */
     GOODBYE_MS = 1000,   /* for the answer to the last ping, and for the client's FIN */
+    GOODBYE_BYTES = 256, /* the frames that end a connection take less */
     GREETING_MS = 10000, /* for the SETTINGS of a client of the gRPC port */
     QUIET_MS = 1000,     /* longest time in which bytes arrive and none leave */
     SPARE_FRAMES = 2000, /* that may wait to be sent, beyond those of open streams */
@@ -184,7 +185,9 @@ static void linger(struct http2_connection *c)
     net_connection_shutdown(&c->net);
     c->state = HTTP2_LINGERING;
     close_streams(c);
-    arm(c, ns(GOODBYE_MS));
+    c->acknowledged = net_connection_acknowledged(&c->net);
+    arm(c,
+        ns(http2_connection_is_delivering(c) ? c->h2->limits->keepalive_timeout_ms : GOODBYE_MS));
 }
 
 static void write_all(struct http2_connection *c)
@@ -273,6 +276,14 @@ static bool is_receiving(struct http2_connection *c, uint64_t position)
     uint64_t before = c->acknowledged;
     c->acknowledged = net_connection_acknowledged(&c->net);
     return before < position && c->acknowledged > before;
+}
+
+/* If the socket were closed now, the client's next frame would get a reset, and with it the kernel
+ * would drop the answers that it still holds. */
+bool http2_connection_is_delivering(const struct http2_connection *c)
+{
+    return c->state != HTTP2_CLOSED &&
+           net_connection_acknowledged(&c->net) + GOODBYE_BYTES < c->net.sent;
 }
 
 static uint64_t keep_alive(struct http2_connection *c, uint64_t now_ns)
@@ -366,7 +377,10 @@ void http2_connection_read(struct http2_connection *c)
 static void on_timer(struct chassis_timer *timer)
 {
     struct http2_connection *c = chassis_container_of(timer, struct http2_connection, timer);
-    if (c->state == HTTP2_LINGERING || (!c->peer.admitted && c->state != HTTP2_OPEN)) {
+    if (c->state == HTTP2_LINGERING && is_receiving(c, c->net.sent) &&
+        http2_connection_is_delivering(c)) {
+        arm(c, ns(c->h2->limits->keepalive_timeout_ms));
+    } else if (c->state == HTTP2_LINGERING || (!c->peer.admitted && c->state != HTTP2_OPEN)) {
         http2_connection_close(c);
     } else { /* a read comes first: our own delay must not count against the client */
         c->timer_fired = true;

@@ -288,6 +288,7 @@ void http2_connection_open(struct chassis_task *task);
 void http2_connection_read(struct http2_connection *c);
 void http2_connection_flush(struct http2_connection *c); /* frees it when nothing is left */
 void http2_connection_carries_grpc(struct http2_connection *c);
+bool http2_connection_is_delivering(const struct http2_connection *c);
 void http2_connection_leave(struct http2_connection *c);    /* open streams go on */
 void http2_connection_notified(struct http2_connection *c); /* a GOAWAY has left */
 void http2_connection_pong(struct http2_connection *c, const uint8_t data[8]);

@@ -260,6 +260,17 @@ static int is_closed(void *data)
     return h2->n_open == 0;
 }
 
+static int has_delivered(void *data)
+{
+    struct http2 *h2 = data;
+    chassis_list_foreach (it, &h2->connections) {
+        if (http2_connection_is_delivering(chassis_list_entry(it, struct http2_connection, link))) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static int close_all(void *data)
 {
     struct http2 *h2 = data;
@@ -295,6 +306,7 @@ static void close_by(struct http2_server *all, int (*begin)(void *h2), uint64_t 
 {
     on_each(all, begin, 0);
     on_each(all, is_closed, until_ns);
+    on_each(all, has_delivered, all->http->give_up_ns); /* on a slow link */
     on_each(all, close_all, 0);
 }
 
