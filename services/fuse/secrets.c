@@ -1,5 +1,7 @@
 #include "secrets.h"
 
+#include <string.h>
+
 bool fuse_secret_open(struct fuse_secret *secret)
 {
     if (secret->identity != NULL) {
@@ -50,6 +52,13 @@ const char *fuse_secret_problem(const struct fuse_secret *secret, int64_t now_s)
         return "its certificate is not valid yet: check the clock";
     }
     return tls->ca.len != 0 && tls->ca_ends_s <= now_s ? "its authorities have expired" : NULL;
+}
+
+bool fuse_secret_same_authority(const struct fuse_secret *a, const struct fuse_secret *b)
+{
+    return strcmp(a->ca, b->ca) == 0 ||
+           (a->tls != NULL && b->tls != NULL &&
+            chassis_view_eq(chassis_buf_view(&a->tls->ca), chassis_buf_view(&b->tls->ca)));
 }
 
 void fuse_secret_close(struct fuse_secret *secret)

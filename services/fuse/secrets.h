@@ -27,6 +27,8 @@ void fuse_secret_watch(struct fuse_secret *secret, void (*changed)(void *data), 
 void fuse_secret_unwatch(struct fuse_secret *secret);
 /* Why clients cannot use the secret; NULL if they can. */
 const char *fuse_secret_problem(const struct fuse_secret *secret, int64_t now_s);
+/* Both have a `ca`. False also if that is not known, because files cannot be used. */
+bool fuse_secret_same_authority(const struct fuse_secret *a, const struct fuse_secret *b);
 void fuse_secret_close(struct fuse_secret *secret);
 
 #endif

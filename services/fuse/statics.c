@@ -314,22 +314,35 @@ static const struct fuse_secret *files_of(const struct fuse_static_set *set, con
     return &set->files[fuse_secret_find(&set->statics, name) - set->secrets];
 }
 
-/* A listener serves the certificates that can be used. It is closed if there is none, or if it is to
- * verify clients and has no authority for that. */
+/* True if the secrets name no authority, or all name the same one and it can be used. */
+static bool verify_alike(const struct fuse_static_set *set, const struct named_secrets *named)
+{
+    const struct fuse_secret *verifier = NULL;
+    for (unsigned i = 0; i < named->n && verifier == NULL; i++) {
+        const struct fuse_secret *f = files_of(set, named->names[i]);
+        verifier = f->ca != NULL && f->tls != NULL ? f : NULL;
+    }
+    for (unsigned i = 0; i < named->n; i++) {
+        const struct fuse_secret *f = files_of(set, named->names[i]);
+        if (f->ca != NULL && (verifier == NULL || !fuse_secret_same_authority(verifier, f))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A listener serves the certificates that can be used. It opens once there is one, and its secrets
+ * verify alike. It then stays open, since the files of an authority are replaced one by one. */
 static void choose_secrets(const struct fuse_static_set *set, const struct named_secrets *named,
                            struct fuse_socket_listener *l)
 {
     unsigned n = 0;
-    bool verifies = false, has_ca = false;
     for (unsigned i = 0; i < named->n; i++) {
-        const struct fuse_secret *f = files_of(set, named->names[i]);
-        verifies = verifies || f->ca != NULL;
-        if (f->tls != NULL) {
-            has_ca = has_ca || f->ca != NULL;
+        if (files_of(set, named->names[i])->tls != NULL) {
             named->usable[n++] = named->names[i];
         }
     }
-    l->closed = named->n != 0 && (n == 0 || (verifies && !has_ca));
+    l->closed = l->closed && (n == 0 || !verify_alike(set, named));
     l->secrets = l->closed ? named->names : named->usable;
     l->n_secrets = l->closed ? named->n : n;
 }
@@ -343,6 +356,7 @@ static void name_secrets(struct fuse_static_set *set)
         set->named[i] = (struct named_secrets){
             l->secrets, l->n_secrets,
             chassis_arena_alloc(&set->arena, (l->n_secrets + 1) * sizeof(const char *))};
+        l->closed = l->n_secrets != 0;
         choose_secrets(set, &set->named[i], l);
     }
 }
@@ -516,8 +530,11 @@ enum chassis_check_state fuse_statics_check(const struct fuse_static_set *set,
         chassis_buf_append_str(ret_why, "; targets with TLS get no requests");
     }
     for (unsigned i = 0; i < set->statics.n_listeners; i++) {
-        if (set->listeners[i].closed) {
-            chassis_buf_printf(ret_why, "; listener '%s' is closed", set->listeners[i].name);
+        bool closed = set->listeners[i].closed, alike = verify_alike(set, &set->named[i]);
+        if (closed || !alike) {
+            chassis_buf_printf(ret_why, "%slistener '%s' is %s%s", ret_why->len != 0 ? "; " : "",
+                               set->listeners[i].name, closed ? "closed" : "open",
+                               alike ? "" : ": its authorities are missing or differ");
         }
     }
     return ret_why->len != 0 ? CHASSIS_CHECK_DEGRADED : CHASSIS_CHECK_OK;

@@ -243,6 +243,45 @@ static void changed_files_are_read_again_when_they_fit_together(void **state)
     fuse_statics_close(w.set);
 }
 
+/* Opens a listener whose first secret lacks its certificate. True if it is closed at the start. */
+static bool closed_around_a_late_secret(const char *ca, bool *ret_closed_after)
+{
+    struct watched w = {.begin.run = begin, .end.run = end};
+    assert_ok(test_shell("rm -f '%s'", test_path("late.crt")));
+    struct fuse_statics_config config = {
+        .listeners = PAIRS({"l", "https://x:1?secret=late,good"}),
+        .secrets = PAIRS({"late", test_printf("%s,%s,%s", test_path("late.crt"),
+                                              test_path("one.key"), test_path(ca))},
+                         {"good", test_printf("%s,%s", files, test_path("one.crt"))})};
+    w.set = open_set(&config);
+    const struct fuse_socket_listener *l = fuse_statics_of(w.set)->listeners;
+    bool closed = l->closed;
+    copy_file("one.crt", "late.crt");
+    assert_int_equal(chassis_os_thread_start("loop", &w.loop), 0);
+    chassis_post(w.loop, &w.begin);
+    test_wait_until(__atomic_load_n(&w.changes, __ATOMIC_ACQUIRE) == 1);
+    chassis_post(w.loop, &w.end);
+    test_wait_until(__atomic_load_n(&w.stopped, __ATOMIC_ACQUIRE) == 1);
+    chassis_os_thread_stop(w.loop);
+    *ret_closed_after = l->closed;
+    assert_int_equal(fuse_statics_check(w.set, test_buf()),
+                     l->closed ? CHASSIS_CHECK_DEGRADED : CHASSIS_CHECK_OK);
+    fuse_statics_close(w.set);
+    return closed;
+}
+
+static void no_authority_verifies_the_clients_of_a_missing_one(void **state)
+{
+    bool closed_after;
+    copy_file("one.crt", "copy.crt");
+    assert_true(closed_around_a_late_secret("two.crt", &closed_after));
+    assert_true(closed_after);
+    assert_true(closed_around_a_late_secret("copy.crt", &closed_after));
+    assert_false(closed_after);
+    assert_false(closed_around_a_late_secret("one.crt", &closed_after));
+    assert_false(closed_after);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -253,6 +292,7 @@ int main(void)
         cmocka_unit_test(a_listener_goes_without_the_files_that_cannot_be_used),
         cmocka_unit_test(an_address_that_would_be_cut_is_refused),
         cmocka_unit_test(changed_files_are_read_again_when_they_fit_together),
+        cmocka_unit_test(no_authority_verifies_the_clients_of_a_missing_one),
     };
     return cmocka_run_group_tests(tests, set_up, test_dir_teardown);
 }
