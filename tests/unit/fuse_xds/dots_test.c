@@ -1,6 +1,8 @@
 /* Envoy's routes refuse the paths that Fuse's own matcher refuses. RE2 judges the expressions. */
 #include "fuse/control_plane/checks/ambiguous.h"
 #include "fuse/control_plane/dots.h"
+#include "fuse/control_plane/invalid.h"
+#include "unit/fuse/json.h"
 #include "world.h"
 
 void *re2_compile(const char *pattern, int *ret_size);
@@ -169,6 +171,38 @@ static void a_rewrite_leads_no_ambiguous_path_to_a_guarded_one(void **state)
     assert_false(is_refused("/outer/a%2Fb"));
 }
 
+static void find_way(const struct fuse_route *route, void *data)
+{
+    *(bool *)data |= fuse_ambiguous_may_reach("/pub/%61dmin", route);
+}
+
+static void the_ways_to_a_withheld_guard_stay_refused(void **state)
+{
+    world_put_json(1, "{'name':'open','match':{'prefix':'/pub/'},'prefixRewrite':'/',"
+                      "'targets':[{'service':'web'}]}");
+    struct fuse_route *g = json_accepted("{'name':'g','match':{'pathPrefix':'/admin'},"
+                                         "'externalAuth':{'service':'guard'},"
+                                         "'targets':[{'service':'web'}]}");
+    fixture_put(world.model, 2, fuse_invalid_covering("g", "cause", g->encoded));
+    assert_true(is_refused("/pub/%61dmin"));
+    assert_false(is_refused("/pub/a%20b"));
+    struct refusals refusals = refusals_of(0);
+    assert_true(refuses(refusals, "/pub/%61dmin"));
+    refusals_free(refusals);
+
+    struct fuse_route *open = json_accepted("{'name':'open','match':{'prefix':'/pub/'},"
+                                            "'prefixRewrite':'/','targets':[{'service':'web'}]}");
+    bool found = false;
+    fuse_ambiguous_each_defended((const struct fuse_route *[]){g->closed, open}, 2, find_way,
+                                 &found);
+    assert_true(found);
+    fuse_route_unref(open);
+    fuse_route_unref(g);
+
+    guard(3, "{'pathPrefix':'/admin'}");
+    assert_false(is_refused("/pub/a%2Fb"));
+}
+
 static void a_long_path_is_cut_to_fit_into_an_expression(void **state)
 {
     static const char *const paths[] = {"/a/b/c/d/e/f/g/h", "/abcdefghijklmnopqrstuvwxyz",
@@ -223,6 +257,7 @@ int main(void)
         TEST(a_host_with_an_authorization_server_refuses_ambiguous_paths),
         TEST(only_the_paths_that_could_reach_the_route_are_refused),
         TEST(a_rewrite_leads_no_ambiguous_path_to_a_guarded_one),
+        TEST(the_ways_to_a_withheld_guard_stay_refused),
         TEST(a_long_path_is_cut_to_fit_into_an_expression),
         TEST(other_spellings_of_its_path_are_refused),
         TEST(an_expression_that_tells_spellings_apart_refuses_every_escape)};

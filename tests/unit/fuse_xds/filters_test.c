@@ -259,11 +259,11 @@ static void a_withheld_route_with_a_server_is_closed(void **state)
     world_put_json(4, "{'name':'new','match':{'host':'h','regex':'/"
                       "n+'},'externalAuth':{'service':'guard'}," TO_WEB "}");
     assert_int_equal(world_route_of("listener/default", 0, 0)->direct_response->status, 400);
-    assert_json(world_match("listener/default", 0, 3), "{'path':'/a'}");
-    assert_int_equal(world_route_of("listener/default", 0, 3)->direct_response->status, 503);
-    assert_string_equal(route_name("listener/default", 0, 4), "rest"); /* the rank stays */
-    assert_json(world_match("listener/default", 0, 5), "{'prefix':'/'}");
-    assert_int_equal(world_route_of("listener/default", 0, 5)->direct_response->status, 503);
+    assert_json(world_match("listener/default", 0, 4), "{'path':'/a'}");
+    assert_int_equal(world_route_of("listener/default", 0, 4)->direct_response->status, 503);
+    assert_string_equal(route_name("listener/default", 0, 5), "rest"); /* the rank stays */
+    assert_json(world_match("listener/default", 0, 6), "{'prefix':'/'}");
+    assert_int_equal(world_route_of("listener/default", 0, 6)->direct_response->status, 503);
     assert_json(world_action("h", 0, 0), "{'cluster':'route/closed'}");
     assert_lacks(world_json(FUSE_ROUTES, "listener/default"), "guard");
     fuse_snapshot_release(world.snapshot, "a");

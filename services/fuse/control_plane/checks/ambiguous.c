@@ -308,10 +308,33 @@ static void defend_ways(struct defence *d, const struct fuse_route *guarded,
     }
 }
 
+/* A substitute or a closed form has no targets and no rewrite, so any open route may be a way to what
+ * it guards. Then all paths are defended. */
+static void defend_unknown_ways(const struct defence *d, const struct fuse_route *const *routes,
+                                size_t n)
+{
+    const struct fuse_route *withheld = NULL;
+    bool any_open = false;
+    for (size_t i = 0; i < n; i++) {
+        if (routes[i]->closed == NULL) {
+            any_open = any_open || routes[i]->n_targets != 0;
+        } else if (routes[i]->filters->auth == NULL) {
+            withheld = routes[i];
+        }
+    }
+    if (withheld != NULL && any_open) {
+        struct fuse_route all = *withheld;
+        all.path_kind = FUSE_PATH_PREFIX;
+        all.path = "/";
+        defend(d, &all);
+    }
+}
+
 void fuse_ambiguous_each_defended(const struct fuse_route *const *routes, size_t n,
                                   fuse_defended_fn *each, void *data)
 {
     struct defence d = {.each = each, .data = data};
+    defend_unknown_ways(&d, routes, n);
     for (size_t i = 0; i < n; i++) {
         defend(&d, routes[i]);
         bool rewrites = fuse_bypass_rewrites(routes[i]);
