@@ -1,5 +1,7 @@
 #include "sql/migration_files.h"
 
+#include <ctype.h>
+
 #include "auth/auth.h"
 #include "base/array.h"
 #include "base/hex.h"
@@ -90,6 +92,31 @@ static enum mark mark_of(const char *comment)
     return MARK_NONE;
 }
 
+/* node-pg-migrate divides a file by plain words. A sentence that begins with them is no mark. */
+static bool is_heading(const char *comment, const char *direction)
+{
+    static const char noun[] = "migration";
+    const char *text = comment + strspn(comment, "- \t");
+    if (strncasecmp(text, direction, strlen(direction)) != 0) {
+        return false;
+    }
+    text += strlen(direction);
+    text += strspn(text, " \t");
+    if (strncasecmp(text, noun, strlen(noun)) != 0) {
+        return false;
+    }
+    text += strlen(noun);
+    return !isalnum((unsigned char)text[strspn(text, " \t")]);
+}
+
+static bool has_up_heading(const char *c)
+{
+    while ((c = sql_line_comment(c)) != NULL && !is_heading(c, "up")) {
+        c += strcspn(c, "\n");
+    }
+    return c != NULL;
+}
+
 static bool line_has(const char *line, const char *words)
 {
     return memmem(line, strcspn(line, "\n"), words, strlen(words)) != NULL;
@@ -108,9 +135,12 @@ static void blank(char *from, const char *end)
 static bool keep_up_section(char *text)
 {
     char *down = NULL;
-    bool in_transaction = true;
+    bool in_transaction = true, by_headings = has_up_heading(text);
     for (const char *c = text; (c = sql_line_comment(c)) != NULL; c += strcspn(c, "\n")) {
         enum mark mark = mark_of(c);
+        if (by_headings && mark == MARK_NONE) {
+            mark = is_heading(c, "up") ? MARK_UP : is_heading(c, "down") ? MARK_DOWN : MARK_NONE;
+        }
         if (mark == MARK_NO_TRANSACTION || (mark == MARK_UP && (line_has(c, "transaction:false") ||
                                                                 line_has(c, "notransaction")))) {
             in_transaction = false;

@@ -152,6 +152,13 @@ def only_the_step_up_of_another_tool_runs(running):
               == [hashlib.sha256(f.read()).hexdigest()], "the checksum is that of the whole file")
     p.write("0008_a.sql", "CREATE TABLE documents (body jsonb)")
     p.migrate(0, "documents.body", "a type that SQLite takes for a number is named")
+    insert = "INSERT INTO runs VALUES ('node');"
+    p.write("0009_a.sql", f"-- Up Migration\n{insert}\n-- Down Migration\nDROP TABLE runs;")
+    p.write("0010_a.sql", f"--- down  migration: undo\nDROP TABLE runs;\n-- UP MIGRATION --\n{insert}")
+    p.write("0011_a.sql", f"-- Up Migration\n-- Down migration is not possible.\n{insert}")
+    p.write("0012_a.sql", f"-- Down Migration\n{insert}")
+    p.migrate(0, "0012_a.sql", "files of node-pg-migrate")
+    check(p.column("SELECT count(*) FROM runs WHERE step = 'node'") == ["4"], "other comments are no marks")
 
 
 def a_migration_steps_back_for_a_long_reader(running):
