@@ -19,4 +19,4 @@ function(sql_engine name package)
 endfunction()
 sql_engine(sqlite sqlite3>=3.38 engines/sqlite.c)
 sql_engine(postgres libpq>=14 engines/postgres.c engines/postgres_job.c engines/postgres_types.c
-    engines/postgres_values.c)
+    engines/postgres_values.c scan.c)

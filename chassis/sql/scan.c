@@ -1,5 +1,7 @@
 #include "sql/scan.h"
 
+#include <stdlib.h>
+
 #include "base/view.h"
 
 static bool is_letter(char c)
@@ -145,6 +147,40 @@ bool sql_sets_session(const char *statement)
         return sql_has_word(statement, "SET_CONFIG");
     }
     return is_one_of(first, sets) && !is_one_of(next_token(&statement), local);
+}
+
+void sql_find_positions(const char *statement, size_t n, bool *ret_positions)
+{
+    enum { DEPTH_MAX = 64 };
+    static const char *const names[] = {"SUBSTRING", "\"substring\"", NULL};
+    static const char *const separators[] = {",", "FROM", "FOR", NULL};
+    static const char *const before_key[] = {"-", "[", NULL};
+    struct level {
+        bool of_substring, in_position;
+    } levels[DEPTH_MAX] = {{0}}, *level = levels;
+    struct chassis_view token, before = chassis_view_str("");
+    memset(ret_positions, true, n);
+    for (; (token = next_token(&statement)).len != 0; before = token) {
+        if (chassis_view_is(token, "(")) {
+            if (++level == levels + DEPTH_MAX) {
+                memset(ret_positions, false, n);
+                return;
+            }
+            level->of_substring = is_one_of(before, names);
+            level->in_position = !level->of_substring && level[-1].in_position;
+        } else if (chassis_view_is(token, ")")) {
+            level -= level != levels;
+        } else if (level->of_substring && is_one_of(token, separators)) {
+            level->in_position = true;
+        } else if (is_one_of(token, before_key)) {
+            level->in_position = false;
+        } else if (chassis_view_is(token, "$") && !level->in_position) {
+            size_t number = strtoul(statement, NULL, 10);
+            if (number >= 1 && number <= n) {
+                ret_positions[number - 1] = false;
+            }
+        }
+    }
 }
 
 const char *sql_line_comment(const char *text)

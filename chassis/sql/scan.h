@@ -18,6 +18,9 @@ bool sql_opens_body(const char *statement);
 bool sql_sets_session(const char *statement);
 /* `word` is in upper case. Quoted texts and comments do not count. */
 bool sql_has_word(const char *statement, const char *word);
+/* For each of the parameters $1 to $n: whether it is used only for positions and lengths of substring.
+ * One that follows "-", "->" or "[" in such an argument is not, as it may be a key of JSON. */
+void sql_find_positions(const char *statement, size_t n, bool *ret_positions);
 /* The next "--" that begins a comment; NULL if there is none. */
 const char *sql_line_comment(const char *text);
 

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "sql/engines/postgres.h"
+#include "sql/scan.h"
 
 enum { SINGLE_TRIALS_MAX = 64 }; /* each costs two round trips */
 
@@ -16,9 +17,10 @@ struct search {
     struct sql_connection *c;
     const struct chassis_sql_query *query;
     struct sql_limit *limit;
-    Oid *types;    /* the best so far */
-    Oid *untyped;  /* what the server infers if no number has a type */
-    Oid *inferred; /* in the last trial */
+    Oid *types;      /* the best so far */
+    Oid *untyped;    /* what the server infers if no number has a type */
+    Oid *inferred;   /* in the last trial */
+    bool *positions; /* of substring */
     Oid integer;
 };
 
@@ -29,7 +31,8 @@ static bool is_number(enum chassis_sql_type type)
 
 static bool is_candidate(const struct search *s, size_t i)
 {
-    return is_number(s->query->values[i].type) && s->untyped[i] == OID_TEXT && s->types[i] == 0;
+    return is_number(s->query->values[i].type) && s->untyped[i] == OID_TEXT && s->types[i] == 0 &&
+           (s->integer != OID_INT4 || s->positions[i]);
 }
 
 static bool others_are_unchanged(const struct search *s)
@@ -104,11 +107,13 @@ static int search(struct search *s, struct chassis_error *err)
         return rc;
     }
     rc = try_all(s, OID_INT8, err);
-    /* It takes no bigint, and a text would be a pattern. */
-    if (rc == 0 && strcasestr(s->query->text, "substring") != NULL) {
-        rc = try_all(s, OID_INT4, err);
+    if (rc != 0) {
+        return rc;
     }
-    return rc;
+    /* substring takes no bigint, and a text would be a pattern. Elsewhere an int could turn a key of
+     * JSON into an index. */
+    sql_find_positions(s->query->text, s->query->n_values, s->positions);
+    return try_all(s, OID_INT4, err);
 }
 
 static void free_choice(void *item)
@@ -160,6 +165,7 @@ int types_choose(struct sql_connection *c, const struct chassis_sql_query *query
                        .query = query,
                        .limit = limit,
                        .types = p->types,
+                       .positions = chassis_arena_alloc(arena, n * sizeof(bool)),
                        .untyped = chassis_arena_zalloc(arena, n * sizeof(Oid)),
                        .inferred = chassis_arena_zalloc(arena, n * sizeof(Oid))};
     int rc = search(&s, err);

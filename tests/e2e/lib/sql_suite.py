@@ -50,6 +50,16 @@ def numbers(db):
     db.sql("DELETE FROM notes WHERE id = $1", 77)
 
 
+def keys_beside_substring(db):
+    body = """CAST('{"1": "abcdef"}' AS jsonb)"""
+    for text, given, wanted in (
+            (f"SELECT {body} ->> $1 AS substring", (1,), ["abcdef"]),
+            (f"SELECT CAST({body} - $1 AS text), substring('abc', $2)", (1, 2), ["{}", "bc"]),
+            (f"SELECT substring({body} ->> $1 FROM $2 FOR greatest($3, $4))", (1, 2, 3, 1), ["bcd"]),
+            (f"SELECT substring('abcdefg', length({body} ->> $1))", (1,), ["fg"])):
+        check(db.sql(text, *given) == wanted, f"an integer stays a key in {text}")
+
+
 def messages(db):
     got = db.get("""SELECT -2147483648 AS i32, -2 AS s32, -3 AS sf32, 4294967295 AS u32, 5 AS f32,
         -6 AS i64, sum(CAST(7 AS bigint)) AS s64, '8' AS sf64, '18446744073709551615' AS u64, 10 AS f64,
@@ -133,6 +143,8 @@ def limits(db, still_running):
 def run_all(db, pg=None):
     values(db)
     numbers(db)
+    if pg:
+        keys_beside_substring(db)
     messages(db)
     statuses(db)
     transactions(db)
