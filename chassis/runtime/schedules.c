@@ -13,13 +13,12 @@
 #include "rpc/context.h"
 #include "runtime/claim.h"
 #include "runtime/internal.h"
-#include "runtime/cron.h"
+#include "runtime/due.h"
 
 enum {
     SCHEDULES_MAX = 64,
     NAME_MAX_BYTES = 100,
-    LOOK_MS = 60000,           /* the wall clock may be set while a timer waits */
-    SET_BACK_MAX_MS = 3600000, /* a clock that is set back by less repeats no run */
+    LOOK_MS = 60000, /* the wall clock may be set while a timer waits */
     PAUSE_MIN_MS = 250,
     PAUSE_MAX_MS = 5000,
     LEASE_LOOK_MS = 500,
@@ -32,8 +31,9 @@ struct schedule {
     struct chassis *c;
     struct when when;
     enum { IDLE, CLAIMING, PAUSING, RUNNING } state;
-    int64_t next_ms, due_ms; /* of the next run; of the one that is claimed */
-    unsigned pauses, skips;  /* skips: for the sake of the present step */
+    struct due times;
+    int64_t due_ms;         /* of the run that is claimed */
+    unsigned pauses, skips; /* skips: for the sake of the present step */
     struct chassis_timer due, pause, lease;
     struct chassis_call *call; /* of the step, with a reference */
     char pid[64];              /* that claims and runs it */
@@ -63,6 +63,12 @@ struct runtime_schedules {
 static int64_t wall_ms(void)
 {
     return chassis_wall_ns(chassis_clock_posix()) / (int64_t)CHASSIS_NS_PER_MS;
+}
+
+static struct chassis_clocks read_clocks(void)
+{
+    return (struct chassis_clocks){.monotonic_ns = (int64_t)chassis_os_monotonic_ns(),
+                                   .wall_ns = chassis_wall_ns(chassis_clock_posix())};
 }
 
 static bool is_leased(const struct schedule *s)
@@ -257,18 +263,21 @@ static void begin(struct schedule *s, int64_t due_ms)
 static void on_due(struct chassis_timer *timer)
 {
     struct schedule *s = chassis_container_of(timer, struct schedule, due);
-    int64_t now_ms = wall_ms(), next_ms = when_next_ms(&s->when, now_ms);
-    if (now_ms >= s->next_ms) {
-        begin(s, s->next_ms);
+    struct chassis_clocks clocks = read_clocks();
+    int64_t now_ms = clocks.wall_ns / (int64_t)CHASSIS_NS_PER_MS, due_ms;
+    bool was_held = s->times.held;
+    if (due_look(&s->times, &s->when, clocks, &due_ms)) {
+        begin(s, due_ms);
     }
-    if (now_ms >= s->next_ms || s->next_ms - next_ms > SET_BACK_MAX_MS) {
-        s->next_ms = next_ms;
+    if (s->times.held && !was_held) {
+        chassis_log_warn(s->c->log, "a schedule waits: the clock went back",
+                         chassis_f_str("schedule", s->given.name));
     }
     pthread_mutex_lock(&s->c->mutex);
-    s->shown.next_ms = s->next_ms;
+    s->shown.next_ms = s->times.next_ms;
     pthread_mutex_unlock(&s->c->mutex);
     chassis_post_after(chassis_loop(s->c), timer,
-                       (uint64_t)MIN(s->next_ms - now_ms, LOOK_MS) * CHASSIS_NS_PER_MS);
+                       (uint64_t)MIN(s->times.next_ms - now_ms, LOOK_MS) * CHASSIS_NS_PER_MS);
 }
 
 static bool run_now(struct chassis *c, const char *name, struct chassis_call *call)
@@ -309,6 +318,9 @@ static enum chassis_check_state check_runs(void *data, struct chassis_buf *ret_w
                    (s->skips >= SKIPS_SHOWN || chassis_call_time_left_ns(s->call) == 0)) {
             chassis_buf_printf(ret_why, "%s'%s' does not end: %u later runs were left out",
                                ret_why->len != 0 ? "; " : "", s->given.name, s->skips);
+        } else if (s->times.held) {
+            chassis_buf_printf(ret_why, "%s'%s' waits: the clock went back",
+                               ret_why->len != 0 ? "; " : "", s->given.name);
         }
     }
     return ret_why->len != 0 ? CHASSIS_CHECK_DEGRADED : CHASSIS_CHECK_OK;
@@ -338,7 +350,7 @@ static void start_all(void *data)
         s->pause.run = on_pause_over;
         s->lease.run = on_lease_look;
         s->done.run = on_step_done;
-        s->next_ms = when_next_ms(&s->when, wall_ms());
+        due_init(&s->times, &s->when, read_clocks());
         on_due(&s->due);
     }
 }
