@@ -103,7 +103,7 @@ static void fetch_fail(struct chassis_consensus *n, int rc)
     }
 }
 
-static void on_installed(struct chassis_consensus *n, struct checkpoint_header *header)
+static void on_installed(struct chassis_consensus *n, int status, struct checkpoint_header *header)
 {
     fetch_drop(n);
 }
@@ -175,15 +175,19 @@ static void complain(struct chassis_consensus *n)
     n->fetch_retry_ns = node_now(n) + RETRY_MS * CHASSIS_NS_PER_MS;
 }
 
-static void on_verified(struct chassis_consensus *n, struct checkpoint_header *header)
+static void on_verified(struct chassis_consensus *n, int status, struct checkpoint_header *header)
 {
     if (n->fetch.state != FETCH_VERIFYING) {
         return;
     }
-    if (header == NULL) {
+    if (status != 0 && status != CHASSIS_CORRUPT) {
+        fetch_fail(n, status);
+        return;
+    }
+    if (status == CHASSIS_CORRUPT) {
         complain(n);
     }
-    if (header == NULL || header->term != n->fetch.term) {
+    if (status != 0 || header->term != n->fetch.term) {
         fetch_drop(n);
         return;
     }

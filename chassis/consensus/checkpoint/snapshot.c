@@ -440,7 +440,7 @@ static void on_installed(struct chassis_task *task)
     (void)core_step(n, &event); /* takes the configuration */
     chassis_counter_add(n->metrics.installs, 1);
     chassis_log_info(n->log, "checkpoint installed", chassis_f_u64("index", n->applied));
-    job->fetched(n, &job->header);
+    job->fetched(n, 0, &job->header);
     read_applied(n);
     propose_installed(n);
     job_end(n);
@@ -486,7 +486,8 @@ static void on_verified(struct chassis_task *task)
     if (job->status != 0) {
         chassis_log_warn(n->log, "a fetched checkpoint was dropped", chassis_f_err(&job->err));
     }
-    job->fetched(n, job->status == 0 && job->header.index == n->fetch.index ? &job->header : NULL);
+    bool misnamed = job->status == 0 && job->header.index != n->fetch.index;
+    job->fetched(n, misnamed ? CHASSIS_CORRUPT : job->status, &job->header);
     job_end(n);
 }
 

@@ -8,8 +8,9 @@
 
 #include "consensus/node.h"
 
-/* On the loop. `header` is NULL if the fetched file is unusable. */
-typedef void (*snapshot_cb)(struct chassis_consensus *n, struct checkpoint_header *header);
+/* On the loop. `header` is valid if `status` is 0. CHASSIS_CORRUPT: the fetched file is damaged. */
+typedef void (*snapshot_cb)(struct chassis_consensus *n, int status,
+                            struct checkpoint_header *header);
 
 void snapshot_iterate(struct chassis_consensus *n);
 /* The core wants the fetched file installed. */

@@ -4,3 +4,4 @@ chassis_test(NAME consensus_health KIND integration SOURCES health_test.c DEPS c
 chassis_test(NAME consensus_tables KIND integration SOURCES tables_test.c DEPS consensus http)
 chassis_test(NAME consensus_recover KIND integration SOURCES recover_test.c DEPS consensus http)
 chassis_test(NAME consensus_transport KIND integration SOURCES transport_test.c DEPS consensus http)
+chassis_test(NAME consensus_catchup KIND integration SOURCES catchup_test.c DEPS consensus http)

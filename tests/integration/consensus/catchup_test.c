@@ -1,0 +1,67 @@
+/* A fetched checkpoint that fails its verification: whose fault it is. */
+#include <errno.h>
+
+#include "rig.h"
+
+#include "consensus/node.h"
+
+static atomic_bool fails_once, cuts_once;
+
+/* A fetched checkpoint is opened for writing once more, to be synced before it is verified. */
+static int open_badly(struct chassis_disk *disk, const char *path, unsigned flags,
+                      struct chassis_file **ret_file)
+{
+    if (flags == CHASSIS_DISK_WRITE && strstr(path, "incoming.part") != NULL) {
+        if (atomic_exchange(&fails_once, false)) {
+            return -EIO;
+        }
+        CHASSIS_ASSERT(!atomic_exchange(&cuts_once, false) || truncate(path, 30) == 0);
+    }
+    return chassis_disk_posix()->ops->open(disk, path, flags, ret_file);
+}
+
+/* True if another node doubted its own checkpoint while one that was away caught up. */
+static bool sender_is_blamed_for(atomic_bool *fault)
+{
+    static struct chassis_disk_ops ops;
+    static struct chassis_disk disk = {&ops};
+    ops = *chassis_disk_posix()->ops;
+    ops.open = open_badly;
+    start_cluster(3);
+    unsigned lead = leader(), away = (lead + 1) % 3, third = (lead + 2) % 3;
+    rig_stop(away);
+    for (int i = 0; i < 30; i++) {
+        assert_ok(propose(lead, test_printf("key=%d", i)));
+    }
+    test_wait_until(strcmp(get(third, "key"), "29") == 0);
+    checkpoint(lead);
+    checkpoint(third);
+    *fault = true;
+    rig.nodes[away].disk = &disk;
+    start_one(away);
+    test_wait_until(strcmp(get(away, "key"), "29") == 0);
+    assert_false(*fault);
+    const struct chassis_consensus *a = rig.nodes[lead].node, *b = rig.nodes[third].node;
+    return a->checkpoint_wanted || a->checkpoint_wanted_ns != 0 || b->checkpoint_wanted ||
+           b->checkpoint_wanted_ns != 0;
+}
+
+static void a_failing_disk_of_the_follower_is_no_damage_of_the_sender(void **state)
+{
+    assert_false(sender_is_blamed_for(&fails_once));
+}
+
+static void the_sender_hears_of_a_damaged_checkpoint(void **state)
+{
+    assert_true(sender_is_blamed_for(&cuts_once));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_failing_disk_of_the_follower_is_no_damage_of_the_sender),
+        TEST(the_sender_hears_of_a_damaged_checkpoint),
+    };
+    chassis_log_set_level("", getenv("VERBOSE") != NULL ? CHASSIS_LOG_DEBUG : CHASSIS_LOG_ERROR);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
