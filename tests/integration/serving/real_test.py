@@ -178,6 +178,30 @@ def a_run_that_never_ends_is_named_and_holds_up_no_stop(running):
     check(service.stop() == 1, "the process ends with 1")
 
 
+def a_schedule_waits_while_the_clock_is_back(running):
+    program = Path(p.BIN, "serving_service").read_bytes()
+    if b"__asan_init" in program or b"__tsan_init" in program:
+        print("  skipped: libfaketime cannot be preloaded beside a sanitizer")
+        return
+    clock = Path(running.directory("clock"), "offset")
+
+    def set_clock(offset):
+        clock.with_suffix(".new").write_text(offset)
+        clock.with_suffix(".new").replace(clock)
+
+    def waits():
+        return b"'tick' waits: the clock went back" in p.http(service.url("/readyz"))[2]
+
+    set_clock("+0")
+    service = serving(running, SERVING_WHEN="every 100ms", FAKETIME_TIMESTAMP_FILE=str(clock),
+                      FAKETIME_NO_CACHE="1", FAKETIME_DONT_FAKE_MONOTONIC="1", NO_FAKE_STAT="1",
+                      FAKETIME_FORCE_MONOTONIC_FIX="0",
+                      LD_PRELOAD="/usr/$LIB/faketime/libfaketimeMT.so.1").start()
+    wait_for("a run", lambda: '"msg":"tick"' in service.output(), every=0.1)
+    set_clock("-30m")
+    wait_for("the check of the schedule", waits, every=0.1)
+
+
 def a_bad_expression_refuses_the_start(running):
     done = run([f"{p.BIN}/serving_service"], env={"SERVING_WHEN": "0 24 * * *"}, cwd=running.directory("bad"))
     check(done.code == 2 and "schedule 'tick' at '0 24 * * *': the hour '24'" in done.err, done.err)
@@ -188,4 +212,4 @@ main(a_run_that_never_ends_is_named_and_holds_up_no_stop,
      a_caller_above_its_rate_is_told_when_to_go_on, a_method_limits_its_time_on_both_transports,
      interceptors_decide_later_on_both_transports, a_drain_waits_for_background_work_and_then_cancels_it,
      a_stop_before_ready_lets_requests_finish, one_of_three_runs_a_schedule_and_another_takes_over,
-     a_bad_expression_refuses_the_start)
+     a_schedule_waits_while_the_clock_is_back, a_bad_expression_refuses_the_start)
