@@ -26,46 +26,61 @@ struct chassis_time cat_clock_time(struct cat_clock *clock)
 struct witnesses {
     struct cat_clock *clock;
     struct chassis_journal *journal;
-    bool in_doubt; /* the record that was read last */
 };
 
-/* The wall time of a record with the longest lag may be a jump that was never confirmed. After a
- * start that was ahead its other time is too, until the clock has kept to it as long as a doubt lasts. */
-static int witness_record(const struct chassis_journal_record *record, void *data)
+struct stored_time {
+    int64_t ns, wall_ns;
+    bool unsure;
+};
+
+/* The wall time of a record with the longest lag may be a jump that was never confirmed. */
+static int take_time(const struct chassis_journal_record *record, void *data)
 {
-    struct witnesses *w = data;
-    struct chassis_clocks clocks = read_clocks(w->clock);
-    bool unsure = (record->type & CAT_MARK_LAG) == cat_clock_lag_mark(INT64_MAX);
-    int64_t set_ns = unsure ? 0 : (int64_t)record->term;
-    w->in_doubt = unsure && llabs(clocks.wall_ns - record->time_ns) < CHASSIS_TIME_JUMP_NS &&
-                  chassis_time_is_set(clocks.wall_ns);
-    if (!w->in_doubt) {
-        chassis_timekeeper_witness(&w->clock->lone, clocks, record->time_ns + set_ns);
-    }
+    struct stored_time *time = data;
+    time->unsure = (record->type & CAT_MARK_LAG) == cat_clock_lag_mark(INT64_MAX);
+    time->wall_ns = record->time_ns + (int64_t)record->term;
+    time->ns = time->unsure ? record->time_ns : time->wall_ns;
     return 1;
 }
 
-/* If the newest record is still in doubt, the oldest stands for the time before the jump. So a
- * restart does not end the doubt. */
+static struct stored_time time_at(struct chassis_journal *journal, uint32_t number, uint64_t index)
+{
+    struct stored_time time = {0};
+    chassis_journal_read(journal, number, index, 1, take_time, &time, NULL);
+    return time;
+}
+
+/* The last run may have begun with a jump forward, and ended while that was in doubt. Its records
+ * vouch for the clock only once that has kept to them as long as a doubt lasts. Until then a record
+ * from before the doubt is taken. So a restart does not end the doubt. */
 static void witness_stream(uint32_t number, void *data)
 {
-    struct witnesses *w = data;
+    const struct witnesses *w = data;
     struct chassis_journal_stream s = chassis_journal_stream(w->journal, number);
     if (number < CAT_FIRST_STREAM || s.last_index == 0 || s.last_index < s.first_index) {
         return;
     }
-    w->in_doubt = false;
-    chassis_journal_read(w->journal, number, s.last_index, 1, witness_record, w, NULL);
-    if (w->in_doubt) {
-        chassis_journal_read(w->journal, number, s.first_index, 1, witness_record, w, NULL);
+    struct chassis_clocks clocks = read_clocks(w->clock);
+    struct stored_time time = time_at(w->journal, number, s.last_index);
+    uint64_t recent;
+    if (time.unsure && chassis_time_is_set(clocks.wall_ns) &&
+        llabs(clocks.wall_ns - time.wall_ns) < CHASSIS_TIME_JUMP_NS &&
+        chassis_journal_at_time(w->journal, number, time.ns - CHASSIS_TIME_JUMP_NS, &recent,
+                                NULL) == 0) {
+        bool has_earlier = recent > s.first_index;
+        time = time_at(w->journal, number, has_earlier ? recent - 1 : s.first_index);
+        if (time.unsure && !has_earlier) {
+            return;
+        }
     }
+    chassis_timekeeper_witness(&w->clock->lone, clocks, time.ns);
 }
 
 void cat_clock_start(struct cat_clock *clock, struct chassis_streams *streams)
 {
     clock->node = chassis_streams_node(streams);
     if (clock->node == NULL) {
-        struct witnesses w = {.clock = clock, .journal = chassis_streams_journal(streams)};
+        struct witnesses w = {clock, chassis_streams_journal(streams)};
         chassis_journal_each_stream(w.journal, witness_stream, &w);
     }
     clock->begun_ns = cat_clock_time(clock).now_ns;

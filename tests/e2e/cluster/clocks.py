@@ -155,6 +155,24 @@ def a_service_connects_again_after_its_clock_was_set_back(running):
     wait_for("the registration", lambda: processes.http(echo.url("/readyz?registered"))[0] == 200, 30)
 
 
+def a_doubt_outlasts_a_restart_after_a_boot_in_1970(running):
+    clock = Clock(running)
+    clock.unset()
+    node = running.service("catalyst", env=clock.env)
+    dctl_ok(node.address, "streams", "create", "readings", "--max-age", "7d")
+    publish(node, "readings", [0])
+    clock.set(0)
+    trusted(node)
+    publish(node, "readings", range(1, 5))
+    for number in (5, 6):
+        node.kill()
+        clock.set(30 * DAY)
+        reported(node.start(), "30 days ahead")
+        publish(node, "readings", [number])
+    with client(node.address) as c:
+        check(len(stored(c, "readings")) >= 6, "the readings that have a time stay")
+
+
 def dctl_status_names_the_node_with_the_wrong_clock(running):
     cluster, clock = running.add(processes.Cluster(start=False)), Clock(running)
     wrong = cluster.nodes[1]
@@ -184,5 +202,6 @@ def changes_of_the_leader_prolong_no_lease(running):
 
 main(a_catalyst_that_leads_with_a_wrong_clock_removes_no_event, a_boot_in_1970_empties_no_stream,
      the_time_of_draco_returns_after_a_jump, a_restart_does_not_end_the_doubt_of_a_lone_node,
+     a_doubt_outlasts_a_restart_after_a_boot_in_1970,
      dctl_status_names_the_node_with_the_wrong_clock, changes_of_the_leader_prolong_no_lease,
      a_service_connects_again_after_its_clock_was_set_back)
