@@ -71,7 +71,8 @@ struct broker_filters broker_filters_every_type(struct chassis_arena *arena)
 
 struct broker_filters broker_filters_plain(struct broker_filters filters)
 {
-    return filters.n == 1 && is_every_type(filters.items[0]) ? (struct broker_filters){0} : filters;
+    const struct broker_filters none = {0};
+    return filters.n == 1 && is_every_type(filters.items[0]) ? none : filters;
 }
 
 /* ---- implication ---- */

@@ -332,8 +332,7 @@ int reachable_host(struct chassis *c, char ret_host[256], struct chassis_error *
 int stage_server(struct chassis *c, struct chassis_error *err);
 void unstage_server(struct chassis *c);
 int stage_listen(struct chassis *c, struct chassis_error *err);
-int stage_http(struct chassis *c, struct chassis_error *err);
-void unstage_http(struct chassis *c);
+void unstage_listen(struct chassis *c);
 int stage_ports(struct chassis *c, struct chassis_error *err);
 int stage_registry(struct chassis *c, struct chassis_error *err);
 void unstage_registry(struct chassis *c);

@@ -152,12 +152,6 @@ void unstage_server(struct chassis *c)
     process_fini(c);
 }
 
-int stage_listen(struct chassis *c, struct chassis_error *err)
-{
-    int rc = reachable_host(c, c->host, err);
-    return rc == 0 ? chassis_server_start(c->server, err) : rc;
-}
-
 /* -1 derives the port from the configured gRPC port, so that it is predictable. If that port is 0
  * (any free one), so is the result. */
 static int64_t derived_port(int64_t configured, int64_t base, unsigned offset)
@@ -224,7 +218,7 @@ static void set_own_addresses(struct chassis *c, int64_t grpc_port, int64_t http
                    sizeof c->http_address);
 }
 
-int stage_http(struct chassis *c, struct chassis_error *err)
+static int open_ports(struct chassis *c, struct chassis_error *err)
 {
     const struct chassis_settings *s = &c->settings;
     struct addresses at = {0};
@@ -276,7 +270,16 @@ int stage_http(struct chassis *c, struct chassis_error *err)
     return rc;
 }
 
-void unstage_http(struct chassis *c)
+int stage_listen(struct chassis *c, struct chassis_error *err)
+{
+    int rc = reachable_host(c, c->host, err);
+    if (rc == 0) {
+        rc = chassis_server_start(c->server, err);
+    }
+    return rc == 0 ? open_ports(c, err) : rc;
+}
+
+void unstage_listen(struct chassis *c)
 {
     if (c->life.state == LIFE_BOOT) { /* there was no drain, and requests may be under way */
         chassis_server_refuse(c->server);

@@ -160,8 +160,8 @@ static void add_thread(struct http1_server *server, struct chassis_loop *loop)
     for (unsigned i = 0; i < HTTP1_LISTENERS; i++) {
         h1->daemons[i] = (struct http1_daemon){.h1 = h1,
                                                .listener = &server->http->listeners[i],
-                                               .ready = {.ready = on_ready},
-                                               .run = {.run = on_run},
+                                               .ready.ready = on_ready,
+                                               .run.run = on_run,
                                                .timeout = {.run = on_timeout}};
     }
     server->threads[server->n_threads++] = h1;

@@ -194,7 +194,6 @@ static const struct runtime_stage stages[] = {
     {"rpc", start_server, unstage_server},
     {"registry", start_registry, unstage_registry},
     {"listen", start_serving, NULL},
-    {"http", leave_out, NULL},
     {"ports", leave_out, NULL},
     {"routes", leave_out, NULL},
     {"agents", leave_out, NULL},

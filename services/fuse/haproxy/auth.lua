@@ -214,7 +214,8 @@ end
 --- The backend turns the server's own errors into 500, so the others are HAProxy's.
 local FAILURES = { [500] = "error", [503] = "unreachable", [504] = "timeout" }
 
-local function authorize(txn, address, backend, prefix, sent, copied, with_body, timeout_ms, status_max, cookies)
+local function authorize(txn, address, backend, prefix, sent, copied, with_body, timeout_ms, status_max,
+                         cookies)
     local request =
         request_of(txn, backend, prefix, sent, with_body == "body" and txn.sf:req_body() or "", timeout_ms)
     local deadline = now_ms() + tonumber(timeout_ms)
@@ -234,7 +235,8 @@ local function authorize(txn, address, backend, prefix, sent, copied, with_body,
     if refused then
         txn:set_var("txn.q", "denied")
         refuse(txn, status, headers, body)
-    elseif allowed and copy_headers(txn, headers, copied) and keep_cookies(txn, headers, tonumber(cookies)) then
+    elseif allowed and copy_headers(txn, headers, copied)
+        and keep_cookies(txn, headers, tonumber(cookies)) then
         txn:set_var("txn.q", "allowed")
         txn:set_var("txn.y", 1)
     elseif not status and now_ms() + CLOCK_SLACK_MS >= deadline then

@@ -3,12 +3,11 @@
 import datetime
 import json
 import time
-from unittest import mock
 
 import lib  # noqa: F401
-import e2e
 from catalysts import EVENTS, PATIENCE, SMALL, ask, batch, join, leads
 from e2e import VALUE, check, client, dctl, dctl_ok, events_pb, main, processes, refused, wait_for
+from mock_cluster import Kafka
 from nats_server import Nats
 from registered import stop_in_order
 
@@ -101,8 +100,6 @@ def tail_of(catalyst, stream):
 
 
 def a_tail_of_each_kind_of_stream(running):
-    with mock.patch.object(e2e, "main"):
-        from catalyst_kafka import Kafka  # skips the case in a build without librdkafka
     nats, kafka = running.add(Nats()).start(), running.add(Kafka())
     node = running.service("catalyst", [*SMALL, f"--catalyst.engines.nats.url={nats.url}",
                                         f"--catalyst.engines.kafka.url={kafka.servers}"])

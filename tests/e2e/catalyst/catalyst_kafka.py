@@ -2,39 +2,16 @@
 """A stream that lives in Kafka, through Catalyst's own calls: produced with acknowledgements,
 subscribed to, in a group, over restarts and a kill -9 of Catalyst. The cluster is librdkafka's mock,
 three brokers in a process of its own, since Debian has no Kafka."""
-import subprocess
 import threading
 
 import lib  # noqa: F401
 from catalysts import PATIENCE, Catalysts, Load
-from e2e import Client, Failed, actors_pb, check, dctl, events_pb, grpc, main, processes, wait_for
+from e2e import Client, Failed, actors_pb, check, dctl, events_pb, grpc, main, wait_for
+from mock_cluster import Kafka
 from streams import ids, wait_for_stream
 
 PRODUCE = "core.message_broker.actors.v1.Producer/Produce"
 SUBSCRIBE = "draft.events.v1.EventService/Subscribe"
-
-
-class Kafka:
-    """Three brokers that know the topic of the stream `far`."""
-
-    name = "kafka_mock"
-
-    def __init__(self):
-        self.process = subprocess.Popen([f"{processes.BIN}/kafka_mock", "3", "draft-far"],
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        self.servers = self.process.stdout.readline().strip()
-        if not self.servers:
-            raise Failed("kafka_mock did not start")
-
-    def say(self, command):
-        self.process.stdin.write(command + "\n")
-        self.process.stdin.flush()
-        if self.process.stdout.readline() != "ok\n":
-            raise Failed(f"kafka_mock does not obey '{command}'")
-
-    def remove(self):
-        self.process.stdin.close()
-        self.process.wait(20)
 
 
 def event(n):

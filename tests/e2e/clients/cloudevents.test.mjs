@@ -74,7 +74,7 @@ test("events sent in binary, structured and batched mode come back as they were"
   });
   assert.deepEqual([batch.status, batch.accepted, batch.lastSequence], [200, 2, 4]);
   const events = await follow("modes", "start=earliest", 4);
-  assert.deepEqual(events.map((e) => e.id), ["1", "2", "3", "4"]);
+  assert.deepEqual(events.map((e) => e.id.split("@")[0]), ["1", "2", "3", "4"]);
   for (const [i, { event }] of events.entries()) {
     assert.equal(event.id, `${i + 1}`);
     assert.equal(event.source, "https://shop.example/orders");

@@ -124,7 +124,8 @@ def half_an_installation_is_named(running):
     system = System(running, "bookworm")
     system.install_raft()
     check("dpkg does not list: " in system.dev("build").err, "apt-get has installed nothing")
-    system.program("micromamba", 'mkdir -p "$5/conda-meta"; touch "$5/conda-meta/coredns-1.8.4-0.json"')
+    system.program("micromamba", 'mkdir -p "$5/conda-meta"; cd "$5/conda-meta"; '
+                                 'touch coredns-1.8.4-0.json grpcurl-1.9.3-0.json')
     done = system.dev("test", "--foreign")
     check(done.code == 1 and "has left out minio-server" in done.err, done.err.strip())
     check(not (system.deps / "foreign/installed").exists(), "the next run installs again")

@@ -39,7 +39,7 @@ static void advise_tls(struct dctl *d, const char *text)
     }
     if (tls.certificate != NULL || strstr(text, "failed to connect") == NULL ||
         (strstr(text, "Socket closed") == NULL && strstr(text, "reset by peer") == NULL &&
-         strstr(text, "Broken pipe") == NULL)) {
+         strstr(text, "Broken pipe") == NULL && strstr(text, "read failed") == NULL)) {
         return;
     }
     dctl_printf(d->err, "dctl: the server hung up; if it %s\n",
