@@ -52,10 +52,11 @@ const struct chassis_method_options *rpc_options_of(const struct chassis_service
                                                     struct chassis_method_options *ret_row)
 {
     const struct chassis_method_options *own = row_of(service, method), *all = default_row(service);
-    if (own == NULL && all == NULL) {
+    const struct chassis_method_options *row = own != NULL ? own : all;
+    if (row == NULL) {
         return NULL;
     }
-    *ret_row = own != NULL ? *own : *all;
+    *ret_row = *row;
     if (ret_row->inherit && all != NULL) {
         inherit(ret_row, all);
     }

@@ -49,8 +49,8 @@ void sql_stall_check(struct sql_database *db, struct sql_stall *stall)
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
     /* A server that does not answer is the matter of the keeper's probe. */
-    if (sql_run(&wait, CHASSIS_SQL(db->engine->find_stall), &arena, &found, &why) == 0 &&
-        found.n_rows != 0) {
+    int rc = sql_run(&wait, CHASSIS_SQL(db->engine->find_stall), &arena, &found, &why);
+    if (rc == 0 && found.n_rows != 0) {
         note(db, stall, found.cells);
     }
     chassis_arena_fini(&arena);

@@ -133,16 +133,13 @@ static int lmdb_begin(struct chassis_store *store, bool write, struct chassis_tx
         rc = mdb_txn_renew(t->txn);
         if (rc != 0) {
             mdb_txn_abort(t->txn);
-            free(t);
         }
     } else {
         t = chassis_base_zalloc(sizeof *t + (write ? store->n_tables : 0) * sizeof *t->tables);
         rc = mdb_txn_begin(s->env.env, NULL, write ? 0 : MDB_RDONLY, &t->txn);
-        if (rc != 0) {
-            free(t);
-        }
     }
     if (rc != 0) {
+        free(t);
         return chassis_error_code(err, from_lmdb(rc), "begin a %s transaction",
                                   write ? "write" : "read");
     }

@@ -143,6 +143,7 @@ struct rpc_transport_call *rpc_client_op_call(struct rpc_client_op *op, struct r
     op->leave_ns = has_other && connecting_ns != 0 ? connecting_ns + CONNECT_MS * CHASSIS_NS_PER_MS
                                                    : UINT64_MAX;
     rpc_client_op_set_due(op, due_ns);
+    // cppcheck-suppress returnDanglingLifetime ; the call keeps no pointer to connecting_ns
     return op->call;
 }
 

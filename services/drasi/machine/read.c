@@ -206,7 +206,7 @@ int drs_read_node(struct chassis_txn *txn, uint64_t source, struct chassis_view 
 {
     struct replica_key key;
     struct replica_counter node;
-    struct drs_stored_element stored;
+    struct drs_stored_element stored = {0};
     struct drs_source_progress progress = {0};
     int r =
         replica_store_get(txn, &drs_table_ids, drs_key_named(&key, source, id), NULL, &node, err);

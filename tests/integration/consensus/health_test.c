@@ -126,11 +126,17 @@ static void a_command_that_computes_is_no_stall(void **state)
     static struct rig_proposal r = {.p.done = rig_proposed};
     chassis_buf_append_str(&r.p.command, "-a");
     chassis_consensus_propose(rig.nodes[0].node, &r.p);
-    uint64_t cpu_ns = chassis_os_thread_cpu_ns(rig.nodes[0].apply);
-    while (chassis_os_thread_cpu_ns(rig.nodes[0].apply) - cpu_ns <
-           2 * STALL_MS * CHASSIS_NS_PER_MS) {
-        assert_false(status_of(0).apply_stalled);
-        poll(NULL, 0, 10);
+    /* On a busy machine the thread may get no processor for long, and that is a stall. */
+    bool starved = false;
+    for (unsigned step = 0; step < 2 * STALL_MS / 20; step++) {
+        uint64_t began_ns = chassis_os_monotonic_ns();
+        uint64_t cpu_ns = chassis_os_thread_cpu_ns(rig.nodes[0].apply);
+        while (chassis_os_thread_cpu_ns(rig.nodes[0].apply) - cpu_ns < 20 * CHASSIS_NS_PER_MS) {
+            bool stalled = status_of(0).apply_stalled;
+            starved |= chassis_os_monotonic_ns() - began_ns > STALL_MS / 3 * CHASSIS_NS_PER_MS;
+            assert_true(!stalled || starved);
+            poll(NULL, 0, 10);
+        }
     }
     ailing[0].computes = false;
     test_wait_until(r.done);
