@@ -73,7 +73,8 @@ static void print_line(struct dctl *d, char sign, const struct dctl_node *before
         chassis_buf_clear(&now);
     }
     dctl_write_plain(chassis_buf_view(&line), false, &now);
-    fprintf(d->out, "%c%.*s\n", sign, CHASSIS_VIEW_ARG(chassis_buf_view(&now)));
+    struct chassis_view plain = chassis_buf_view(&now);
+    fprintf(d->out, "%c%.*s\n", sign, CHASSIS_VIEW_ARG(plain));
     chassis_buf_fini(&line);
     chassis_buf_fini(&old);
     chassis_buf_fini(&now);
