@@ -28,7 +28,9 @@ cmd_package() {
     [ $# = 0 ] || usage_error "package: takes no arguments"
     package_build
     say "checking them with lintian"
-    lintian --allow-root --display-info --fail-on error,warning,info "$package_dir"/*.changes ||
+    # Bytes of machine code can look like a misspelt word, and they differ from build to build.
+    lintian --allow-root --display-info --fail-on error,warning,info \
+        --suppress-tags spelling-error-in-binary "$package_dir"/*.changes ||
         die "fix what lintian found, or explain it in debian/PACKAGE.lintian-overrides"
     (cd "$root" && find build/package -maxdepth 1 -name '*.deb' ! -name '*-dbgsym_*' | sort)
 }

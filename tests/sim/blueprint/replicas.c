@@ -84,6 +84,7 @@ void load_machine_free(struct sim_workload *w, struct chassis_state_machine *mac
     chassis_buf_fini(&r->blueprint.sd.silent.ask.answer);
     for (unsigned i = 0; i < LOAD_CLIENTS; i++) {
         chassis_buf_fini(&r->heartbeats[i].question);
+        chassis_buf_fini(&r->heartbeats[i].answer);
     }
     free(r);
 }
@@ -200,6 +201,7 @@ static void make_room(void *data)
 
 static void beat_done(struct chassis_ask *ask)
 {
+    chassis_buf_fini(&ask->answer);
     ask->done = NULL;
 }
 
