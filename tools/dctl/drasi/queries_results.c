@@ -74,7 +74,7 @@ static void print_line(struct dctl *d, char sign, const struct dctl_node *before
     }
     dctl_write_plain(chassis_buf_view(&line), false, &now);
     struct chassis_view plain = chassis_buf_view(&now);
-    fprintf(d->out, "%c%.*s\n", sign, CHASSIS_VIEW_ARG(plain));
+    fprintf(d->out, "%c%.*s\n", sign, (int)plain.len, (const char *)plain.data);
     chassis_buf_fini(&line);
     chassis_buf_fini(&old);
     chassis_buf_fini(&now);
