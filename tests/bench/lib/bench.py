@@ -28,7 +28,8 @@ SECONDS = float(os.environ.get("DRAFT_BENCH_SECONDS", "5"))
 WANT_JSON = "--json" in sys.argv
 # For comparing two builds: these peers get no load, and their figures are NaN.
 OURS_ONLY = "--ours-only" in sys.argv
-PEERS = ("etcd", "raft_uv", "jetstream", "redis", "bare", "cpp", "core", "go", "fastify", "h2load")
+PEERS = ("etcd", "raft_uv", "jetstream", "redis", "bare", "cpp", "core", "go", "fastify", "h2load",
+         "d2ts", "postgres", "beanstalkd", "bullmq")
 # Where the load generators are. Two builds are driven by the same ones.
 GENERATORS = os.environ.get("DRAFT_BENCH_GENERATORS", BIN)
 
