@@ -158,6 +158,8 @@ struct cat_stream_listener {
     void (*deleted)(void *data, uint32_t number, struct chassis_view name);
     /* A stream on a remote server continues at `next`, even if later sequences were read. */
     void (*rewound)(void *data, struct chassis_view name, uint64_t next);
+    /* As cat_broker_centre_time_changed. May be NULL. */
+    void (*centre_time_changed)(void *data);
     void *data;
 };
 /* One listener; zeroed = none. */
@@ -171,11 +173,16 @@ void cat_broker_on_stream_opened(struct cat_broker *broker,
 struct cat_forwarder {
     /* The oldest event of a stream that its limit on age must spare; UINT64_MAX = none. */
     uint64_t (*first_unsent)(void *data, struct chassis_view stream, uint32_t number);
+    void (*held)(void *data); /* as cat_broker_report_hold; may be NULL */
     void *data;
 };
 void cat_broker_set_forwarder(struct cat_broker *broker, struct cat_forwarder forwarder);
-/* Clears `awaits_centre` of the clock. Readers that have stopped because of it go on. */
-void cat_broker_stop_awaiting_centre(struct cat_broker *broker);
+/* An event was held back from a consumer: see cat_clock_hold_ns. */
+void cat_broker_report_hold(struct cat_broker *broker);
+/* Readers that have stopped at a held event judge it again. */
+void cat_broker_retry_held(struct cat_broker *broker);
+/* What the clock knows of the centre's time has changed. All that waits for it is judged again. */
+void cat_broker_centre_time_changed(struct cat_broker *broker);
 /* In order of names after `after`; `each` returns non-zero to stop. */
 void cat_stream_list(struct cat_broker *broker, struct chassis_view prefix,
                      struct chassis_view after,
@@ -275,7 +282,7 @@ struct cat_reader_options {
     struct cat_start start;
     uint64_t delayed_from; /* also deliver the delayed events from here up to `start`; 0 = none */
     const struct cat_filter *filter; /* NULL = all; must outlive the reader */
-    /* Deliver delayed events at once; the consumer keeps them until they are due. Consumer groups
+    /* Deliver delayed and held events at once; the consumer keeps them until they are due. Groups
      * do so durably. Events withheld by the reader would fall behind its position. */
     bool delayed_at_once;
     /* The consumer needs no parsed event: without a filter, `event` may get NULL for it. */

@@ -6,7 +6,8 @@
 #include "consensus/clocks.h"
 #include "journal/journal.h"
 
-#define SET_MIN_NS (200 * (int64_t)CHASSIS_NS_PER_MS) /* smaller steps are ignored */
+#define SET_MIN_NS  (200 * (int64_t)CHASSIS_NS_PER_MS) /* smaller steps are ignored */
+#define HOLD_MAX_NS (86400 * CHASSIS_TIME_S_NS)
 
 /* A lag is mantissa << exponent nanoseconds. Each has six bits of CAT_MARK_LAG. */
 enum { LAG_FIELD_MAX = 63, LAG_MANTISSA_AT = 3, LAG_EXPONENT_AT = 9 };
@@ -93,18 +94,36 @@ int64_t cat_clock_settled(struct cat_clock *clock)
     return cat_clock_wall(clock) - (time.now_ns - time.settled_ns);
 }
 
-int64_t cat_clock_expiry(struct cat_clock *clock, const struct cat_event *event)
+int64_t cat_clock_expiry_of(struct cat_clock *clock, int64_t expiry_ns, bool forwarded)
 {
-    if (!event->has_expirytime) {
-        return INT64_MAX;
-    }
-    int64_t expiry_ns = cat_timestamp_ns(event->expirytime), own_ns;
-    if (!clock->has_centre || !cat_event_is_forwarded(event)) {
+    if (expiry_ns == INT64_MAX || !forwarded || !(clock->has_centre || clock->awaits_centre)) {
         return expiry_ns;
     }
-    int64_t centre_ns = clock->centre_ns + (int64_t)chassis_now_ns(clock->loop);
+    int64_t centre_ns = clock->centre_ns + (int64_t)chassis_now_ns(clock->loop), own_ns;
     bool far = __builtin_sub_overflow(expiry_ns, centre_ns - cat_clock_settled(clock), &own_ns);
     return far ? expiry_ns : own_ns;
+}
+
+int64_t cat_clock_expiry(struct cat_clock *clock, const struct cat_event *event)
+{
+    return event->has_expirytime ? cat_clock_expiry_of(clock, cat_timestamp_ns(event->expirytime),
+                                                       cat_clock_is_by_centre(clock, event))
+                                 : INT64_MAX;
+}
+
+int64_t cat_clock_hold_ns(const struct cat_clock *clock, const struct cat_event *event,
+                          bool was_due)
+{
+    bool timed = event->has_expirytime || (event->has_notbefore && !was_due);
+    if (!clock->awaits_centre || !timed || !cat_event_is_forwarded(event)) {
+        return 0;
+    }
+    int64_t bound_ns = clock->centre_ns + (int64_t)chassis_now_ns(clock->loop);
+    int64_t end_ns = cat_timestamp_ns(event->has_expirytime ? event->expirytime : event->notbefore);
+    if (end_ns <= bound_ns) {
+        return 0;
+    }
+    return end_ns < bound_ns + HOLD_MAX_NS ? end_ns - bound_ns : HOLD_MAX_NS;
 }
 
 /* A time that may be wrong gets the longest lag, so that no later start counts an age from it. */

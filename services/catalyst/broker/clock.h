@@ -32,9 +32,10 @@ struct cat_clock {
     int64_t begun_ns; /* wall time at the start */
     int64_t base_ns;  /* offset from the monotonic clock */
     int64_t set_ns;
-    bool has_centre;    /* this is a site, and its centre has sent its time */
-    int64_t centre_ns;  /* the lead of that time over the monotonic clock */
-    bool awaits_centre; /* it has not, and this site's own clock is known to be wrong */
+    /* At a site. With neither flag, the centre's events follow this machine's clock. */
+    bool has_centre;    /* the centre's time is known */
+    bool awaits_centre; /* only a lower bound of it is */
+    int64_t centre_ns;  /* the lead of that time or bound over the monotonic clock */
 };
 
 /* Fill `loop`, `wall_ns`, `wall_data` and `injected` first. */
@@ -45,19 +46,25 @@ int64_t cat_clock_settled(struct cat_clock *clock);
 /* When an event expires, by cat_clock_settled; INT64_MAX = never. An event from the centre expires
  * by the centre's time, because the clock of a site is often wrong. */
 int64_t cat_clock_expiry(struct cat_clock *clock, const struct cat_event *event);
-/* Whether its `notbefore` follows this machine's wall clock, and not the centre's time. */
+/* The same for an `expirytime` that was kept without its event. */
+int64_t cat_clock_expiry_of(struct cat_clock *clock, int64_t expiry_ns, bool forwarded);
+/* Whether its times are judged by the centre's time. */
+static inline bool cat_clock_is_by_centre(const struct cat_clock *clock,
+                                          const struct cat_event *event)
+{
+    return (clock->has_centre || clock->awaits_centre) && cat_event_is_forwarded(event);
+}
+/* Whether its `notbefore` follows this machine's wall clock. */
 static inline bool cat_clock_is_by_wall(const struct cat_clock *clock,
                                         const struct cat_event *event)
 {
-    return event->has_notbefore && !(clock->has_centre && cat_event_is_forwarded(event));
+    return event->has_notbefore && !cat_clock_is_by_centre(clock, event);
 }
-/* Whether it is unknown if the event is due or has expired. It is then neither given nor dropped. */
-static inline bool cat_clock_cannot_judge(const struct cat_clock *clock,
-                                          const struct cat_event *event)
-{
-    return clock->awaits_centre && (event->has_expirytime || event->has_notbefore) &&
-           cat_event_is_forwarded(event);
-}
+/* An event is held while the lower bound of the centre's time does not show whether it is due, or
+ * has expired. It is then neither delivered nor dropped. Returns the time after which to ask again;
+ * 0 = it is not held. `was_due`: it has been delivered before. */
+int64_t cat_clock_hold_ns(const struct cat_clock *clock, const struct cat_event *event,
+                          bool was_due);
 /* The bits CAT_MARK_LAG for a record that is stored at `clock_ns`, with the later of its times. */
 uint16_t cat_clock_mark(struct cat_clock *clock, int64_t clock_ns, int64_t later_ns);
 /* When a record was stored. Its time may be behind the clock, and its wall time may be a wrong one.

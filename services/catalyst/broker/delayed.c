@@ -70,7 +70,7 @@ void cat_delayed_add(struct delayed *l, struct delayed_event event)
 void cat_delayed_pin(struct delayed *l)
 {
     l->heap[0].due_ns = 0;
-    l->heap[0].by_wall_clock = false;
+    l->heap[0].by_wall_clock = l->heap[0].by_centre = false;
 }
 
 void cat_delayed_pop(struct delayed *l)
@@ -100,6 +100,16 @@ void cat_delayed_clock_set(struct delayed *l, int64_t by_ns)
         int64_t *due_ns = &l->heap[i].due_ns;
         if (l->heap[i].by_wall_clock && __builtin_sub_overflow(*due_ns, by_ns, due_ns)) {
             *due_ns = INT64_MAX; /* still out of range */
+        }
+    }
+    order(l);
+}
+
+void cat_delayed_centre_time_changed(struct delayed *l)
+{
+    for (uint32_t i = 0; i < l->n; i++) {
+        if (l->heap[i].by_centre) {
+            l->heap[i].due_ns = 1; /* behind one that is pinned */
         }
     }
     order(l);

@@ -15,6 +15,7 @@ struct delayed_event {
     uint64_t sequence;
     uint32_t stream;    /* its number */
     bool by_wall_clock; /* the event gives an absolute time */
+    bool by_centre;     /* it gives one that the centre's time judges */
 };
 struct delayed {
     struct delayed_event *heap;
@@ -34,6 +35,8 @@ void cat_delayed_pin(struct delayed *delayed);
 void cat_delayed_pop(struct delayed *delayed);
 /* The wall clock was set forward by `by_ns`: events with `by_wall_clock` are due earlier. */
 void cat_delayed_clock_set(struct delayed *delayed, int64_t by_ns);
+/* Events with `by_centre` become due, so that they are judged again. */
+void cat_delayed_centre_time_changed(struct delayed *delayed);
 /* Removes the events of one stream. */
 void cat_delayed_drop_stream(struct delayed *delayed, uint32_t stream);
 

@@ -201,16 +201,43 @@ void cat_reader_wake(struct cat_reader *r)
     }
 }
 
-void cat_broker_stop_awaiting_centre(struct cat_broker *b)
+void cat_broker_report_hold(struct cat_broker *b)
 {
-    for (uint32_t i = 0; b->clock.awaits_centre && i < b->n_streams; i++) {
-        chassis_list_foreach (link, &b->sorted[i]->readers) {
-            struct cat_reader *r = chassis_list_entry(link, struct cat_reader, link);
+    if (b->forwarder.held != NULL) {
+        b->forwarder.held(b->forwarder.data);
+    }
+}
+
+static void judge_again(struct chassis_list *readers, bool delayed_too)
+{
+    chassis_list_foreach (link, readers) {
+        struct cat_reader *r = chassis_list_entry(link, struct cat_reader, link);
+        if (delayed_too) {
+            cat_delayed_centre_time_changed(&r->delayed);
+        }
+        if (delayed_too || r->held) {
             r->held = false;
             cat_reader_run_soon(r);
         }
     }
-    b->clock.awaits_centre = false;
+}
+
+void cat_broker_retry_held(struct cat_broker *b)
+{
+    for (uint32_t i = 0; i < b->n_streams; i++) {
+        judge_again(&b->sorted[i]->readers, false);
+    }
+}
+
+void cat_broker_centre_time_changed(struct cat_broker *b)
+{
+    for (uint32_t i = 0; i < b->n_streams; i++) {
+        judge_again(&b->sorted[i]->readers, true);
+    }
+    judge_again(&b->all_streams, true);
+    if (b->listener.centre_time_changed != NULL) {
+        b->listener.centre_time_changed(b->listener.data);
+    }
 }
 
 void cat_reader_close(struct cat_reader *r)

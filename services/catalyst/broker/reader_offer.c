@@ -35,18 +35,37 @@ void cat_reader_on_due(struct chassis_timer *timer)
 
 /* Remembers an event that is not due yet. */
 static enum offer put_off(struct cat_reader *r, struct stream *s,
-                          const struct cat_log_event *stored, int64_t due, bool by_wall_clock)
+                          const struct cat_log_event *stored, const struct cat_event *event,
+                          int64_t due)
 {
+    const struct cat_clock *clock = &r->broker->clock;
+    bool absolute = event->has_notbefore || cat_clock_hold_ns(clock, event, false) != 0;
     if (cat_delayed_full(&r->delayed)) {
         return OFFER_REFUSED; /* goes on when some are due */
     }
     follow_wall_clock(r);
-    cat_delayed_add(&r->delayed, (struct delayed_event){.due_ns = due,
-                                                        .sequence = stored->sequence,
-                                                        .stream = s->number,
-                                                        .by_wall_clock = by_wall_clock});
+    cat_delayed_add(
+        &r->delayed,
+        (struct delayed_event){.due_ns = due,
+                               .sequence = stored->sequence,
+                               .stream = s->number,
+                               .by_wall_clock = cat_clock_is_by_wall(clock, event),
+                               .by_centre = absolute && cat_clock_is_by_centre(clock, event)});
     cat_reader_arm(r);
     return OFFER_DONE;
+}
+
+/* A reader of one stream keeps the order, so it stops. Others may overtake an event with `notbefore`
+ * in any case, and a reader of all streams must not stop for one of them. */
+static enum offer hold(struct cat_reader *r, struct stream *s, const struct cat_log_event *stored,
+                       const struct cat_event *event, int64_t hold_ns)
+{
+    cat_broker_report_hold(r->broker);
+    if (event->has_notbefore || r->all_streams) {
+        return put_off(r, s, stored, event, broker_now(r->broker) + hold_ns);
+    }
+    r->held = true;
+    return OFFER_REFUSED;
 }
 
 enum offer cat_reader_offer(struct cat_reader *r, struct stream *s,
@@ -71,11 +90,11 @@ enum offer cat_reader_offer(struct cat_reader *r, struct stream *s,
     if (r->o.filter != NULL && !cat_filter_matches(r->o.filter, event, &b->scratch)) {
         return OFFER_DONE;
     }
-    if (timed != 0 && !r->all_streams && cat_clock_cannot_judge(&b->clock, event)) {
-        r->held = true;
-        return OFFER_REFUSED;
-    }
     if (timed != 0) {
+        int64_t hold_ns = r->o.delayed_at_once ? 0 : cat_clock_hold_ns(&b->clock, event, false);
+        if (hold_ns != 0) {
+            return hold(r, s, stored, event, hold_ns);
+        }
         if (event->has_expirytime &&
             cat_clock_expiry(&b->clock, event) <= cat_clock_settled(&b->clock)) {
             return OFFER_DONE;
@@ -83,7 +102,7 @@ enum offer cat_reader_offer(struct cat_reader *r, struct stream *s,
         bool at_once = r->o.delayed_at_once || (waited && !event->has_notbefore);
         int64_t due = at_once ? 0 : cat_clock_due(&b->clock, stored, event);
         if (due > broker_now(b)) {
-            return put_off(r, s, stored, due, cat_clock_is_by_wall(&b->clock, event));
+            return put_off(r, s, stored, event, due);
         }
     }
     int refused = r->o.ops->event(r->o.data, stream_name(s), stored, event);

@@ -11,8 +11,8 @@ enum { PREFETCH = CAT_ENTRIES_EACH, ACK_WAIT_MS = 3600000 };
 struct command {
     struct chassis_list link;
     struct cat_device_command is;
-    int64_t expiry_ns;
-    bool fits, sent;
+    int64_t expiry_ns; /* as in the event; INT64_MAX = none */
+    bool fits, sent, forwarded;
     bool is_change; /* a dead letter of one of Blueprint's changes */
 };
 
@@ -74,7 +74,8 @@ static void on_deliver(void *data, const struct cat_log_event *stored, uint32_t 
               e.data.len <= CAT_DEVICE_COMMAND_MAX;
     if (c->fits) {
         c->is_change = is_dead_change(&e);
-        c->expiry_ns = cat_clock_expiry(cat_broker_clock(d->all->options.broker), &e);
+        c->expiry_ns = e.has_expirytime ? cat_timestamp_ns(e.expirytime) : INT64_MAX;
+        c->forwarded = cat_event_is_forwarded(&e);
         c->is.len = (uint32_t)e.data.len;
         memcpy(c->is.type, e.type.data, e.type.len);
     }
@@ -117,6 +118,7 @@ static bool is_removed(const struct cat_device *d, const struct command *c)
 void cat_commands_renew(struct cat_device *d)
 {
     const struct cat_devices_options *o = &d->all->options;
+    struct cat_clock *clock = cat_broker_clock(o->broker);
     chassis_list_foreach_safe (link, &d->commands) {
         struct command *c = chassis_list_entry(link, struct command, link);
         if (is_removed(d, c)) {
@@ -127,7 +129,8 @@ void cat_commands_renew(struct cat_device *d)
             settle(d, c, "too large for a device: a type may have 31 bytes and data 64");
         } else if (c->is_change && o->has_rules != NULL && o->has_rules(o->rules_data)) {
             settle(d, c, "the access rules give a device none of Blueprint's changes");
-        } else if (c->expiry_ns <= cat_clock_settled(cat_broker_clock(d->all->options.broker)) ||
+        } else if (cat_clock_expiry_of(clock, c->expiry_ns, c->forwarded) <=
+                       cat_clock_settled(clock) ||
                    answer(d, c, CAT_IN_PROGRESS, NULL) != 0) {
             settle(d, c, NULL); /* expired, or the group was moved past it */
         }

@@ -406,7 +406,8 @@ struct cat_groups *cat_groups_new(const struct cat_groups_options *options)
     chassis_list_init(&all->left);
     cat_catalog_rows(all->catalog, CAT_ROW_GROUP, &all->unopened);
     cat_broker_listen(options->broker,
-                      (struct cat_stream_listener){cat_groups_stream_deleted, on_rewound, all});
+                      (struct cat_stream_listener){cat_groups_stream_deleted, on_rewound,
+                                                   cat_groups_centre_time_changed, all});
     return all;
 }
 

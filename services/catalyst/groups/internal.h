@@ -242,6 +242,7 @@ void cat_groups_iteration(struct chassis_task *task);
 void cat_groups_due(struct chassis_timer *timer);
 /* Adjusts the waits for absolute times after the wall clock was set. */
 void cat_groups_follow_wall_clock(struct cat_groups *all);
+void cat_groups_centre_time_changed(void *groups);
 
 /* ---- choose.c ---- */
 

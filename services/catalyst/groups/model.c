@@ -156,7 +156,7 @@ static void make_ready(struct cat_state *p, struct cat_entry *e)
 {
     leave_state(p, e);
     e->state = CAT_ENTRY_READY;
-    e->by_wall_clock = e->unclaimed = false;
+    e->by_wall_clock = e->by_centre = e->unclaimed = false;
     chassis_heap_put(&p->ready, &by_sequence, e);
 }
 
@@ -353,6 +353,24 @@ void cat_state_clock_set(struct cat_state *p, int64_t by_ns)
             }
         }
     }
+}
+
+bool cat_state_centre_time_changed(struct cat_state *p)
+{
+    bool any = false;
+    for (size_t i = p->head; i < p->head + p->n_slots; i++) {
+        struct cat_entry *e = p->slots[i].entry;
+        if (e == NULL || !e->by_centre) {
+            continue;
+        }
+        any = true;
+        if (e->state == CAT_ENTRY_WAITING) {
+            make_ready(p, e);
+        } else if (e->state == CAT_ENTRY_BLOCKED) {
+            e->due_ns = 0;
+        }
+    }
+    return any;
 }
 
 /* ---- delivery ---- */

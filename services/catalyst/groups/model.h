@@ -82,6 +82,7 @@ struct cat_entry {
     uint16_t attempts;
     uint8_t state, cause;
     bool by_wall_clock; /* it waits for a time of the wall clock */
+    bool by_centre;     /* or for the centre's time; the wait is not stored, but judged again */
     bool unclaimed;     /* it waits for a member that asks for it; not stored */
     bool suspect;       /* its member was lost, and it has not been delivered since */
 };
@@ -176,6 +177,9 @@ void cat_state_end_wait(struct cat_state *consumer, struct cat_entry *entry);
 
 /* The wall clock was set forward by `by_ns`: shifts stored wall times, shortens waits for them. */
 void cat_state_clock_set(struct cat_state *consumer, int64_t by_ns);
+
+/* Ends the waits of the entries with `by_centre`. False if there is none. */
+bool cat_state_centre_time_changed(struct cat_state *consumer);
 
 /* ---- delivery ---- */
 

@@ -46,7 +46,7 @@ void cat_state_each(const struct cat_state *p, uint64_t now,
         bool waits = e->state == CAT_ENTRY_WAITING || e->state == CAT_ENTRY_BLOCKED;
         struct cat_state_item item = {
             .sequence = e->sequence,
-            .wait_ns = waits && e->due_ns > now ? e->due_ns - now : 0,
+            .wait_ns = waits && !e->by_centre && e->due_ns > now ? e->due_ns - now : 0,
             .first_ms = e->first_ms,
             .letter = e->letter,
             .key = e->key.hash,

@@ -74,13 +74,29 @@ uint32_t cat_group_event_key(const struct cat_group *g, const struct cat_event *
     return key.len != 0 ? cat_state_key(key) : 0;
 }
 
-/* Monotonic; 0 = no delay. */
-static uint64_t not_before(const struct cat_group *g, const struct cat_log_event *stored,
-                           const struct cat_event *event)
+/* The time until an event is due, or until its hold is judged again; 0 = it need not wait. */
+static uint64_t wait_of(const struct cat_group *g, const struct cat_log_event *stored,
+                        const struct cat_event *event, bool was_due)
 {
     struct cat_clock *clock = cat_broker_clock(g->all->options.broker);
-    int64_t due_ns = cat_clock_due(clock, stored, event), now_ns = cat_clock_now(clock);
-    return due_ns > now_ns ? cat_groups_now(g->all) + (uint64_t)(due_ns - now_ns) : 0;
+    int64_t hold_ns = cat_clock_hold_ns(clock, event, was_due);
+    if (hold_ns != 0) {
+        cat_broker_report_hold(g->all->options.broker);
+        return (uint64_t)hold_ns;
+    }
+    int64_t due_ns = was_due ? 0 : cat_clock_due(clock, stored, event);
+    int64_t now_ns = cat_clock_now(clock);
+    return due_ns > now_ns ? (uint64_t)(due_ns - now_ns) : 0;
+}
+
+/* Notes which clock an entry waits for. */
+static void note_clock(const struct cat_group *g, struct cat_entry *e,
+                       const struct cat_event *event)
+{
+    const struct cat_clock *clock = cat_broker_clock(g->all->options.broker);
+    bool absolute = event->has_notbefore || cat_clock_hold_ns(clock, event, false) != 0;
+    e->by_wall_clock = cat_clock_is_by_wall(clock, event);
+    e->by_centre = absolute && cat_clock_is_by_centre(clock, event);
 }
 
 /* True for a dead letter that was published again for another group. */
@@ -112,7 +128,8 @@ static int reader_event(void *data, struct chassis_view stream, const struct cat
     }
     uint64_t now = cat_groups_now(g->all);
     uint32_t key = event != NULL ? cat_group_event_key(g, event) : 0;
-    uint64_t due = event != NULL ? not_before(g, stored, event) : 0;
+    uint64_t wait_ns = event != NULL ? wait_of(g, stored, event, false) : 0;
+    uint64_t due = wait_ns != 0 ? now + wait_ns : 0;
     bool leased = is_leased(g, key);
     bool waits =
         due > now || leased || cat_state_key_busy(&g->consumer, key) || choice == CAT_UNCLAIMED;
@@ -122,8 +139,9 @@ static int reader_event(void *data, struct chassis_view stream, const struct cat
         return 1;
     }
     struct cat_entry *e = cat_state_take(&g->consumer, stored->sequence, key, due, now);
-    e->by_wall_clock =
-        due > now && cat_clock_is_by_wall(cat_broker_clock(g->all->options.broker), event);
+    if (wait_ns != 0) {
+        note_clock(g, e, event);
+    }
     count_entries(g);
     if (e->state == CAT_ENTRY_READY && leased) {
         cat_state_lease(&g->consumer, e);
@@ -237,12 +255,24 @@ static bool expired(const struct cat_group *g, const struct cat_log_event *store
            cat_clock_expiry(clock, &event) <= cat_clock_settled(clock);
 }
 
-static bool cannot_be_judged(const struct cat_group *g, const struct cat_log_event *stored)
+/* The times of an event from the centre are judged at each delivery, because a saved wait is only as
+ * right as the site's clock. True if the entry waits again. */
+static bool waits_for_centre(struct cat_group *g, struct cat_entry *e,
+                             const struct cat_log_event *stored)
 {
     struct cat_event event;
-    const struct cat_clock *clock = cat_broker_clock(g->all->options.broker);
-    return clock->awaits_centre && cat_event_parse(stored->bytes, &event, NULL) == 0 &&
-           cat_clock_cannot_judge(clock, &event);
+    if ((stored->marks & (CAT_MARK_EXPIRES | CAT_MARK_DELAYED | CAT_MARK_UNKNOWN)) == 0 ||
+        cat_event_parse(stored->bytes, &event, NULL) != 0 ||
+        !(event.has_expirytime || event.has_notbefore) || !cat_event_is_forwarded(&event)) {
+        return false;
+    }
+    uint64_t wait_ns = wait_of(g, stored, &event, e->attempts != 0);
+    if (wait_ns == 0) {
+        return false;
+    }
+    cat_state_fetch_failed(&g->consumer, e, cat_groups_now(g->all), wait_ns);
+    note_clock(g, e, &event);
+    return true;
 }
 
 static void fetched(struct cat_fetch *fetch, const struct cat_log_event *stored)
@@ -250,12 +280,7 @@ static void fetched(struct cat_fetch *fetch, const struct cat_log_event *stored)
     struct cat_fetching *f = chassis_container_of(fetch, struct cat_fetching, fetch);
     struct cat_group *g = f->work.group;
     struct cat_entry *e = fetching_entry(f, stored->sequence);
-    if (e == NULL) {
-        return;
-    }
-    if (cannot_be_judged(g, stored)) {
-        cat_state_fetch_failed(&g->consumer, e, cat_groups_now(g->all),
-                               CAT_RETRY_MS * CHASSIS_NS_PER_MS);
+    if (e == NULL || waits_for_centre(g, e, stored)) {
         return;
     }
     struct cat_member *member;
@@ -466,6 +491,16 @@ void cat_groups_follow_wall_clock(struct cat_groups *all)
         cat_state_clock_set(&all->sorted[i]->consumer, by_ns);
         cat_group_dirty(all->sorted[i]);
         cat_group_touch(all->sorted[i]);
+    }
+}
+
+void cat_groups_centre_time_changed(void *groups)
+{
+    struct cat_groups *all = groups;
+    for (size_t i = 0; !all->closing && i < all->n; i++) {
+        if (cat_state_centre_time_changed(&all->sorted[i]->consumer)) {
+            cat_group_touch(all->sorted[i]);
+        }
     }
 }
 

@@ -76,6 +76,7 @@ static int open_site(struct cat_site_role *r, struct chassis_error *err)
                                                  .file = r->file,
                                                  .callable = r->callable,
                                                  .report_ms = r->report_ms,
+                                                 .trusts_clock = r->trusts_clock,
                                                  .update_file = r->update_file,
                                                  .directory = r->directory,
                                                  .started_ns = r->started_ns,

@@ -29,6 +29,9 @@
     KEY(report_ms, DURATION, "catalyst.site.report-interval", "1m",                                \
         "Least time between two reports of this site. One is sent only after a change.",           \
         .min = 100, .max = 86400000)                                                               \
+    KEY(trusts_clock, BOOL, "catalyst.site.trust-clock", "false",                                  \
+        "This site has a reliable clock, such as an RTC or GPS. Without this key, commands with "  \
+        "an expirytime or a notbefore wait for the link after a reboot.")                          \
     KEY(update_file, STRING, "catalyst.site.update-file", "/var/lib/draft/updates/result",         \
         "Where dctl machine pull notes what became of the last update, for those reports.")
 

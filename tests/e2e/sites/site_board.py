@@ -1,17 +1,21 @@
 #!/usr/bin/python3
 """dctl sites join on a board with the packages' folders, and what its updates tell the centre.
+Commands after a reboot without a link.
 
 The board is made of namespaces, and a script stands in for systemd."""
+import uuid
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import lib  # noqa: F401
 import hosts
 from catalysts import PATIENCE, SMALL
-from e2e import check, dctl, main, processes
+from e2e import check, dctl, main, processes, wait_for
 from follower import Board
-from sites import QUICK, Centre
+from sites import QUICK, Centre, events
 
 hosts.enter()
+BOOT_ID = "/proc/sys/kernel/random/boot_id"
 
 
 def a_board_joins_offline_and_reports_its_update(running):
@@ -44,4 +48,40 @@ def a_board_joins_offline_and_reports_its_update(running):
     centre.until("a", "the centre learns of its update", lambda s: deployment(s) == ("field", 1, "applied"))
 
 
-main(a_board_joins_offline_and_reports_its_update)
+def commands_are_held_after_a_reboot(running):
+    hosts.shell("ip link set lo up")
+    centre = Centre(running)
+    centre.ask("sites", "class", "set", "shop", "--down", "commands")
+    site = centre.site("a")
+    centre.ask("events", "produce", "--stream", "commands", "--type", "t", "-x", "site=a",
+               "-x", "expirytime=2200-01-01T00:00:00Z", "{}")
+    wait_for("the command", lambda: events(site, "commands"), PATIENCE, 0.1)
+    centre.catalyst.stop()
+    site.catalyst.stop()
+    site.catalyst.start(PATIENCE)
+    check(len(events(site, "commands")) == 1, "a restart of Catalyst alone holds nothing")
+
+    site.catalyst.stop()
+    other = Path(running.directory("boot"), "id")
+    other.write_text(f"{uuid.uuid4()}\n", encoding="ascii")
+    hosts.shell(f"mount -n --bind {other} {BOOT_ID}")
+    try:
+        site.catalyst.spawn(["--catalyst.site.trust-clock=true"]).listening(PATIENCE).wait_ready(PATIENCE)
+        check(len(events(site, "commands")) == 1, "nor does a reboot of a site that trusts its clock")
+        site.catalyst.stop()
+        site.catalyst.start(PATIENCE)
+    finally:
+        hosts.shell(f"umount -n {BOOT_ID}")
+    with ThreadPoolExecutor() as pool:
+        consumer = pool.submit(dctl, site.address, "events", "consume", "commands", "--from", "earliest",
+                               "-n", "1", "-o", "json", seconds=PATIENCE)
+        wait_for("the hold", lambda: "are held until the centre" in site.readiness(), PATIENCE, 0.1)
+        check(site.catalyst.metric("catalyst_site_holding_commands") == 1 and site.catalyst.ready(),
+              "any other holds the command, and says so")
+        wait_for("the warning", lambda: "are held" in site.catalyst.output(), PATIENCE, 0.1)
+        centre.catalyst.start(PATIENCE)
+        check("2200-01-01" in consumer.result().out, "it is delivered when the link is back")
+    check(site.catalyst.metric("catalyst_site_holding_commands") == 0, "and the hold is over")
+
+
+main(a_board_joins_offline_and_reports_its_update, commands_are_held_after_a_reboot)

@@ -5,6 +5,7 @@ import os
 import socket
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 
 import lib  # noqa: F401
 from catalysts import PATIENCE, SMALL, Catalysts, ask
@@ -15,7 +16,7 @@ from guarded import Caller
 from sites import QUICK, Centre, Site, blueprint_flags, events, findings_of
 
 sys.path.insert(0, f"{processes.SOURCE}/tests/e2e/device")
-from fleet import PLAIN, Device  # noqa: E402
+from fleet import PLAIN, Device, pb  # noqa: E402
 
 CLASS = ("sites", "class", "set", "shop", "--up", "readings", "--down", "commands")
 SERVICE = "draft.site.v1.SiteService"
@@ -151,6 +152,10 @@ def records_flow_down(running):
     in_one_transaction(centre.blueprint, second)
     centre.until("a", "too many are reported", lambda s: "127 records" in findings_of(s).get("behind", ""))
     check(site.value("n0") is None, "and none of them is sent")
+    wait_for("the site's own check", lambda: "the centre sends no records" in site.readiness(), PATIENCE, 0.1)
+    in_one_transaction(centre.blueprint, {}, second)
+    wait_for("its end, without a new set", lambda: "sends no records" not in site.readiness(), PATIENCE, 0.1)
+    in_one_transaction(centre.blueprint, second)
     in_one_transaction(centre.blueprint, {}, first)
     wanted = {"tax", "local", *(f"n{n}" for n in range(125))}
     wait_for("the others", lambda: set(records_of(site)) == wanted, PATIENCE, 0.1)
@@ -357,6 +362,47 @@ def sites_outlive_a_leader(running):
     check(works("7"), "the next leader knows it, and sends its records")
 
 
+def a_site_that_is_a_cluster_outlives_its_leader(running):
+    centre = Centre(running)
+    centre.ask(*CLASS)
+    file = Path(running.directory("site"), "site")
+    file.write_text(centre.add("a"), encoding="ascii")
+    nodes = Catalysts(running, [f"--catalyst.site.file={file}", *QUICK])
+    site = SimpleNamespace(address=",".join(node.address for node in nodes.nodes))
+
+    def exchange(ids):
+        centre.ask("events", "produce", "--stream", "commands", "--type", "t", "--id", ids[-1],
+                   "-x", "site=a", "{}")
+        wait_for("the streams", lambda: all(dctl(site.address, "streams", "get", name).code == 0
+                                            for name in ("readings", "commands")), PATIENCE, 0.1)
+        ask(site.address, "events", "produce", "--stream", "readings", "--type", "t", "--id", ids[-1], "{}")
+
+        def copies():
+            return [[e["id"] for e in events(*copy)] for copy in ((centre, "readings"), (site, "commands"))]
+        wait_for("the events", lambda: all(ids[-1] in got for got in copies()), PATIENCE, 0.1)
+        return copies() == [ids, ids]
+    check(exchange(["1"]), "events flow both ways")
+    leader = nodes.led()
+    leader.kill()
+    site.address = ",".join(node.address for node in nodes.nodes if node is not leader)
+    check(exchange(["1", "2"]), "the next leader has the link, and nothing is stored twice")
+
+
+def the_events_of_devices_go_up(running):
+    centre = Centre(running)
+    centre.ask(*CLASS)
+    port = processes.free_port()
+    site = centre.site("a", flags=[f"--catalyst.devices.port={port}", *PLAIN])
+    centre.ask(*CLASS, "--up", "devices")
+    wait_for("the stream", lambda: dctl(site.address, "streams", "get", "devices").code == 0,
+             PATIENCE, 0.1)
+    sensor = Device(port, site.ask("devices", "add", "sensor", "-o", "json").json()["token"])
+    sensor(events=[pb.Event(sequence=1, type="degrees", data=b"21")])
+    got = wait_for("the reading", lambda: events(centre, "devices"), PATIENCE, 0.1)
+    check([(e["site"], e["source"]) for e in got] == [("a", "/devices/sensor")]
+          and not events(site, "readings"), "by a change of the class alone, and in no other stream")
+
+
 def a_centre_is_restored_with_its_sites(running):
     centre = Centre(running)
     centre.ask(*CLASS)
@@ -422,4 +468,5 @@ def records_reach_devices_under_access_rules(running):
 main(classes_and_files_are_checked, records_flow_down, the_centre_sees_and_calls_a_site,
      a_call_does_not_get_the_rights_of_catalysts_certificate, a_stolen_board_is_shut_out,
      a_site_is_spared_what_goes_wrong_beside_it,
+     a_site_that_is_a_cluster_outlives_its_leader, the_events_of_devices_go_up,
      sites_outlive_a_leader, a_centre_is_restored_with_its_sites, records_reach_devices_under_access_rules)

@@ -111,6 +111,7 @@ static int open_broker(struct machine *m, struct chassis_error *err)
     if (rc != 0) {
         return rc;
     }
+    snprintf(m->boot_id, sizeof m->boot_id, "%u", m->boots);
     const struct cat_links_options links = {.centre = m == &w.centre,
                                             .broker = m->broker,
                                             .loop = m->loop,
@@ -118,6 +119,8 @@ static int open_broker(struct machine *m, struct chassis_error *err)
                                             .ops = &ops,
                                             .data = m,
                                             .site = m->identity,
+                                            .boot_id = m->boot_id,
+                                            .trusts_clock = m->trusts_clock,
                                             .first_routes = &w.routes,
                                             .memory_max = w.memory_max,
                                             .seed = chassis_prng_next(chassis_sim_prng(w.sim)) | 1,
@@ -164,6 +167,7 @@ static void produced_free(struct produced *p)
 void machine_crash(struct machine *m, bool power)
 {
     chassis_sim_host_crash(m->host, power);
+    m->boots += power ? 1 : 0;
     chassis_journal_abandon(m->journal);
     cat_links_abandon(m->links);
     cat_broker_abandon(m->broker);

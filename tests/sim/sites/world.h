@@ -49,6 +49,9 @@ struct machine {
     struct cat_links *links; /* NULL = it is down */
     struct chassis_list publishes;
     int64_t ahead_ns; /* of its clock */
+    bool trusts_clock;
+    char boot_id[16];
+    unsigned boots;
     uint64_t last_id;
     bool offline; /* it does not dial */
     struct cable *cable;

@@ -53,6 +53,7 @@ struct cat_site_copying {
     size_t n_missing;
     char *problem;
     uint64_t offered, filled; /* the hash that was last sent without and with records */
+    uint64_t refused;         /* the hash of the refusal that was sent after them; 0 = none */
     size_t bytes;             /* of the records that were sent and are not answered */
 };
 

@@ -4,6 +4,7 @@
  */
 #include <chassis/message.h>
 
+#include "base/hash.h"
 #include "catalyst/sites/centre/internal.h"
 #include "draft/site/v1/messages.chassis.h"
 
@@ -68,7 +69,7 @@ static void send_due(struct cat_centre *c, const struct cat_record_tree *tree,
     struct cat_site_copying *copying = &site->copying;
     struct cat_record_set set;
     bool fills = copying->offer == site->wanted;
-    bool has_it = copying->hash == site->wanted && copying->offer == 0;
+    bool has_it = copying->hash == site->wanted && copying->offer == 0 && copying->refused == 0;
     if (!copying->heard || has_it || (fills ? copying->filled : copying->offered) == site->wanted) {
         return;
     }
@@ -83,10 +84,36 @@ static void send_due(struct cat_centre *c, const struct cat_record_tree *tree,
     encode(&set, fills ? copying : NULL, &bytes);
     if (cat_links_send(c->links, site->identity.name, CAT_LINK_RECORDS, chassis_buf_view(&bytes),
                        NULL) == 0) {
+        copying->refused = 0;
         copying->offered = site->wanted;
         copying->filled = fills ? site->wanted : 0;
         copying->bytes += bytes.len;
         c->copying_bytes += bytes.len;
+    }
+    chassis_buf_fini(&bytes);
+}
+
+/* So that the site's own status shows it too. An offer ends the refusal, also one of the set that the
+ * site has. */
+static void refuse(struct cat_centre *c, struct cat_site *site)
+{
+    struct cat_site_copying *copying = &site->copying;
+    SITE(Records) message = DRAFT__SITE__V1__RECORDS__INIT;
+    site->facts.records = CAT_RECORDS_FAILING;
+    message.refusal = site->facts.records_problem;
+    if (!copying->heard || message.refusal == NULL) {
+        return;
+    }
+    uint64_t hash = chassis_fnv1a(message.refusal, strlen(message.refusal)) | 1;
+    if (hash == copying->refused) {
+        return;
+    }
+    struct chassis_buf bytes = {0};
+    chassis_encode(&message, &bytes);
+    if (cat_links_send(c->links, site->identity.name, CAT_LINK_RECORDS, chassis_buf_view(&bytes),
+                       NULL) == 0) {
+        copying->refused = hash;
+        copying->offered = copying->filled = 0;
     }
     chassis_buf_fini(&bytes);
 }
@@ -116,12 +143,12 @@ void cat_site_copy_records(struct cat_centre *c, struct cat_site *site)
     }
     if (cat_feed_is_vacant(c->feed) && site->copying.hash > cat_digests_hash(NULL, 0)) {
         cat_site_set_text(&f->records_problem, VACANT);
-        f->records = CAT_RECORDS_FAILING;
+        refuse(c, site);
         return;
     }
     update_wanted(tree, site);
     if (site->wanted == 0) {
-        f->records = CAT_RECORDS_FAILING;
+        refuse(c, site);
         return;
     }
     if (f->state.records_hash == site->wanted) {

@@ -72,10 +72,25 @@ static void on_created(void *data, int status, const struct chassis_error *err)
     cat_links_release(stream->all);
 }
 
+/* A class brings up the events of microcontrollers by naming this stream, so that nobody has to give
+ * each board a rule. */
+static bool is_for_devices(const struct cat_copied *stream)
+{
+    const struct cat_link_routes *routes = stream->all->routes; /* a centre has none */
+    for (uint32_t i = 0; routes != NULL && i < routes->n; i++) {
+        if (routes->list[i].up && strcmp(routes->list[i].stream, stream->named.name) == 0) {
+            return strcmp(stream->named.name, "devices") == 0;
+        }
+    }
+    return false;
+}
+
 static void create(struct cat_copied *stream)
 {
+    struct cat_selection devices = {.source = chassis_view_str("/devices/>")};
     struct cat_links *all = stream->all;
     const struct cat_stream_config config = {.name = chassis_view_str(stream->named.name),
+                                             .takes = {&devices, is_for_devices(stream) ? 1 : 0},
                                              .bytes_max = all->o.stream_bytes_max,
                                              .dedupe_ms = DEDUPE_MS};
     stream->creating = true;

@@ -1,35 +1,8 @@
-/* How a link begins: who is admitted, which streams are copied, and what time it is. */
+/* How a link begins: who is admitted, and which streams are copied. */
 #include "base/view.h"
 #include "catalyst/sites/link/internal.h"
 
-#define NEWER       "a newer link has the same key"
-#define TIME_MAX_MS ((uint64_t)INT64_MAX / CHASSIS_NS_PER_MS / 2)
-
-enum { LAG_MIN_S = 60 }; /* less may be the delay of a slow link */
-
-uint64_t cat_links_time_ms(struct cat_links *all)
-{
-    int64_t time_ns = cat_clock_settled(cat_broker_clock(all->o.broker));
-    return chassis_time_is_set(time_ns) ? (uint64_t)time_ns / CHASSIS_NS_PER_MS : 0;
-}
-
-void cat_links_learn_time(struct cat_links *all, uint64_t time_ms)
-{
-    struct cat_clock *clock = cat_broker_clock(all->o.broker);
-    if (!all->o.centre && time_ms != 0 && time_ms < TIME_MAX_MS) {
-        clock->has_centre = true;
-        clock->centre_ns =
-            (int64_t)(time_ms * CHASSIS_NS_PER_MS) - (int64_t)chassis_now_ns(all->o.loop);
-    }
-}
-
-int64_t cat_links_lag_s(const struct cat_links *all)
-{
-    struct cat_clock *clock = cat_broker_clock(all->o.broker);
-    int64_t centre_ns = clock->centre_ns + (int64_t)chassis_now_ns(all->o.loop);
-    int64_t lag_s = (centre_ns - cat_clock_settled(clock)) / CHASSIS_TIME_S_NS;
-    return clock->has_centre && llabs(lag_s) >= LAG_MIN_S ? lag_s : 0;
-}
+#define NEWER "a newer link has the same key"
 
 void cat_hello_append(struct cat_link *link, struct chassis_buf *out)
 {
@@ -180,7 +153,6 @@ static int greet_centre(struct cat_link *link, const struct cat_fields *hello,
                                  CAT_LINK_ROUTES_MAX);
     }
     cat_links_learn_time(link->all, hello->number[HELLO_TIME]);
-    cat_broker_stop_awaiting_centre(link->all->o.broker);
     int rc = cat_links_save_name(link->all, err);
     if (rc != 0) {
         return rc;

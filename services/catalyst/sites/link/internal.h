@@ -182,9 +182,12 @@ struct cat_links {
     unsigned n_causes;    /* that were logged since the last link */
     int64_t own_clock_ns; /* the lead of the machine's clock over the monotonic one, at the start */
     bool clock_was_set;
-    bool clock_wrong; /* as saved: it was, when the centre's time was last known */
+    bool clock_wrong;       /* as saved: it was, when the centre's time was last known */
+    int64_t centre_lead_ns; /* of the centre's time, or its lower bound, over the time since boot */
+    int64_t saved_lead_ns;  /* as saved in this boot; 0 = none was */
+    bool holding_commands;
     struct {
-        struct chassis_gauge *links, *memory;
+        struct chassis_gauge *links, *memory, *holding;
         struct chassis_counter *sent, *received, *stored, *lost;
     } metrics;
     void (*closed)(void *data); /* not NULL = closing */
@@ -233,10 +236,17 @@ int cat_link_admit(struct cat_link *link, struct chassis_error *err);
 int cat_hello_received(struct cat_link *link, const struct cat_fields *hello,
                        struct chassis_error *err);
 void cat_link_begin(struct cat_link *link); /* its peer has no other */
-/* At a site: how far its clock is behind the centre's; 0 = not known, or less than a minute. */
-int64_t cat_links_lag_s(const struct cat_links *all);
+
+/* time.c */
 uint64_t cat_links_time_ms(struct cat_links *all);
 void cat_links_learn_time(struct cat_links *all, uint64_t time_ms);
+/* At a site: how far its clock is behind the centre's; 0 = not known, or less than a minute. */
+int64_t cat_links_lag_s(const struct cat_links *all);
+/* These four only at a site. */
+int cat_links_load_time(struct cat_links *all, struct chassis_error *err);
+void cat_links_save_time(struct cat_links *all);
+void cat_links_check_time(struct cat_links *all); /* periodically */
+void cat_links_held(void *links);
 
 /* messages.c */
 bool cat_messages_append(struct cat_link *link, struct chassis_buf *out); /* one piece, if any */

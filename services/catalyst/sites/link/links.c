@@ -185,6 +185,7 @@ void cat_links_status(struct cat_links *all, const char *name, struct cat_link_s
     if (peer != NULL && peer->why != NULL) {
         snprintf(out->why, sizeof out->why, "%s", peer->why);
     }
+    out->holding_commands = all->holding_commands;
     out->has_offset = clock->has_centre;
     if (out->has_offset) {
         int64_t centre_ns = clock->centre_ns + (int64_t)chassis_now_ns(all->o.loop);
@@ -226,6 +227,7 @@ static void links_free(struct cat_links *all)
     chassis_buf_fini(&all->records.bytes);
     chassis_gauge_set(all->metrics.links, 0);
     chassis_gauge_set(all->metrics.memory, 0);
+    chassis_gauge_set(all->metrics.holding, 0);
     free(all->routes);
     free(all);
 }
@@ -266,6 +268,9 @@ void cat_links_close(struct cat_links *all, void (*closed)(void *data), void *da
     all->closed = closed;
     all->closed_data = data;
     chassis_cancel(all->o.loop, &all->timer);
+    if (!all->o.centre) {
+        cat_links_save_time(all);
+    }
     while (!chassis_list_empty(&all->links)) {
         cat_link_refuse(chassis_list_entry(all->links.next, struct cat_link, of_all),
                         "Catalyst is stopping, or its leader is changing");
@@ -305,23 +310,14 @@ static void on_task(struct chassis_task *task)
     }
 }
 
-static bool trusts_own_clock(const struct cat_links *all)
-{
-    const struct cat_clock *clock = cat_broker_clock(all->o.broker);
-    return all->o.centre ||
-           (!all->clock_wrong && chassis_time_is_set(clock->wall_ns(clock->wall_data)));
-}
-
 static void on_timer(struct chassis_timer *timer)
 {
     struct cat_links *all = chassis_container_of(timer, struct cat_links, timer);
-    if (trusts_own_clock(all)) {
-        cat_broker_stop_awaiting_centre(all->o.broker);
-    }
     if (all->routes_unsaved) {
         cat_links_save_routes(all);
     }
     if (!all->o.centre) {
+        cat_links_check_time(all);
         cat_links_save_name(all, NULL);
         prepare_routes(all);
     }
@@ -359,6 +355,9 @@ static void register_metrics(struct cat_links *all)
     all->metrics.memory =
         chassis_gauge("catalyst_site_link_memory_bytes",
                       "Bytes that have arrived on the links of sites and are not stored.", NULL, 0);
+    all->metrics.holding = chassis_gauge(
+        "catalyst_site_holding_commands",
+        "1 while this site holds commands until it learns the centre's time.", NULL, 0);
     all->metrics.sent = bytes_that_are("sent");
     all->metrics.received = bytes_that_are("received");
     all->metrics.stored = events_that_are("stored");
@@ -409,8 +408,8 @@ int cat_links_open(const struct cat_links_options *options, struct cat_links **r
         cat_catalog_before_removal(cat_broker_catalog(options->broker), CAT_SAVER_SITES,
                                    cat_links_checkpoint, all);
     }
-    cat_broker_set_forwarder(options->broker, (struct cat_forwarder){first_unsent, all});
-    cat_broker_clock(options->broker)->awaits_centre = !trusts_own_clock(all);
+    cat_broker_set_forwarder(options->broker,
+                             (struct cat_forwarder){first_unsent, cat_links_held, all});
     chassis_post_after(options->loop, &all->timer, 0);
     *ret_links = all;
     return 0;

@@ -69,6 +69,10 @@ struct cat_links_options {
     const struct cat_links_ops *ops;
     void *data;
     const char *site; /* at a site: its name; borrowed until the close */
+    /* At a site. The id is borrowed; NULL = every start counts as a reboot. */
+    const char *boot_id;
+    uint64_t (*since_boot_ns)(void); /* NULL = the time of the loop */
+    bool trusts_clock;               /* after a reboot, until the centre has sent its time */
     /* At a site: the routes until the centre has sent others. May be NULL. */
     const struct cat_link_routes *first_routes;
     uint64_t stream_bytes_max; /* of a stream that is created because it is missing; 0 = no limit */
@@ -102,6 +106,7 @@ struct cat_link_status {
     uint64_t heard_ns; /* chassis_now_ns of the last received byte; 0 = none in this term */
     char address[CAT_LINK_ADDRESS_SIZE]; /* of the other end, while connected */
     char why[CAT_LINK_TEXT_SIZE];        /* the last link or attempt ended so; empty = none did */
+    bool holding_commands; /* at a site: some were held, and the centre's time is still unknown */
     bool has_offset;
     int64_t offset_ms; /* at a site: the centre's time less that of this machine */
     uint32_t n_streams;

@@ -444,6 +444,9 @@ int cat_links_load(struct cat_links *all, struct chassis_error *err)
     if (l.rc == 0 && !all->o.centre) {
         l.rc = load_name(all, err);
     }
+    if (l.rc == 0 && !all->o.centre) {
+        l.rc = cat_links_load_time(all, err);
+    }
     if (l.rc != 0 || all->name == NAME_CHANGED) {
         return l.rc;
     }

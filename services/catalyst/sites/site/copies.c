@@ -3,6 +3,7 @@
  *     row: version 1 · a draft.site.v1.Records with all records
  */
 #include "base/bytes.h"
+#include "base/utf8.h"
 #include "catalyst/broker/codec.h"
 #include "catalyst/sites/site/internal.h"
 
@@ -79,6 +80,12 @@ static int adopt(struct cat_copies *c, struct chassis_view bytes, struct chassis
     SITE(Records) *message = NULL;
     chassis_arena_init(&arena, NULL, 0, ARENA_MAX);
     int rc = draft__site__v1__records__decode(bytes, &arena, &message, err);
+    snprintf(c->refusal, sizeof c->refusal, "%s", rc == 0 ? message->refusal : "");
+    chassis_utf8_show(c->refusal, sizeof c->refusal);
+    if (c->refusal[0] != '\0') {
+        chassis_arena_fini(&arena);
+        return 0;
+    }
     if (rc == 0) {
         rc = assemble(c, message, &set, err);
         c->offer = c->n_missing != 0 ? cat_digests_hash(message->digests, message->n_digests) : 0;
@@ -101,6 +108,9 @@ void cat_copies_take(struct cat_own_site *s, struct chassis_view records)
     uint64_t before = c->hash;
     if (adopt(c, records, &err) != 0) {
         chassis_log_warn(s->log, "records of the centre are refused", chassis_f_err(&err));
+    }
+    if (c->refusal[0] != '\0') {
+        chassis_log_warn(s->log, "the centre sends no records", chassis_f_str("why", c->refusal));
     }
     if (c->hash == before) {
         cat_copies_tell(s);

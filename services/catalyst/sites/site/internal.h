@@ -47,6 +47,7 @@ struct cat_copies {
     bool applied;
     uint64_t checked; /* the revision at which Blueprint had the set; 0 = none */
     char problem[CHASSIS_ERROR_TEXT_MAX];
+    char refusal[CAT_LINK_TEXT_SIZE]; /* why the centre sends none, as said on this link */
     uint64_t undone, undone_ns;
     char undone_key[256];
     bool untold; /* the centre lacks some of this */
@@ -70,6 +71,7 @@ struct cat_own_site {
     struct cat_links *links;
     struct cat_dialer *dialer;
     bool connected;
+    char boot_id[37];
     struct cat_copies copies;
     struct cat_reports reports;
     struct chassis_list calls;

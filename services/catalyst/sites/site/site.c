@@ -1,5 +1,8 @@
 /* Opening and closing, and what the link brings. */
+#include <time.h>
+
 #include "catalyst/sites/site/internal.h"
+#include "os/os.h"
 #include "runtime/runtime.h"
 #include "runtime/size_defaults.h"
 
@@ -19,6 +22,7 @@ static void on_down(void *data, const char *peer, const char *why)
 {
     struct cat_own_site *s = data;
     s->connected = false;
+    s->copies.refusal[0] = '\0';
     cat_reports_stop(s);
     cat_calls_cancel(s);
 }
@@ -37,11 +41,20 @@ static void on_message(void *data, const char *peer, enum cat_link_kind kind,
 bool cat_own_site_is_well(struct cat_own_site *s, struct chassis_buf *ret_why)
 {
     struct cat_link_status link;
-    if (s->copies.problem[0] != '\0') {
+    cat_links_status(s->links, CAT_LINK_CENTRE, &link);
+    if (link.holding_commands) {
+        chassis_buf_append_str(ret_why, "commands with an expirytime or a notbefore are held until "
+                                        "the centre has sent its time");
+        chassis_buf_append_str(ret_why,
+                               link.connected ? ": its clock is not set" : ", and there is ");
+    }
+    if (link.holding_commands && link.connected) {
+        return false;
+    }
+    if (!link.holding_commands && s->copies.problem[0] != '\0') {
         chassis_buf_printf(ret_why, "the centre's records are not applied: %s", s->copies.problem);
         return false;
     }
-    cat_links_status(s->links, CAT_LINK_CENTRE, &link);
     if (!link.connected && link.why[0] == '\0') {
         chassis_buf_printf(ret_why, "no link to the centre: %s has not answered yet",
                            s->options.file->addresses[0]);
@@ -49,6 +62,10 @@ bool cat_own_site_is_well(struct cat_own_site *s, struct chassis_buf *ret_why)
     }
     if (!link.connected) {
         chassis_buf_printf(ret_why, "no link to the centre: %s", link.why);
+        return false;
+    }
+    if (s->copies.refusal[0] != '\0') {
+        chassis_buf_printf(ret_why, "the centre sends no records: %s", s->copies.refusal);
         return false;
     }
     for (uint32_t i = 0; i < link.n_streams; i++) {
@@ -74,15 +91,27 @@ static uint64_t stream_bytes_max(const struct cat_own_site_options *o)
     return share < STREAM_BYTES_MAX ? share : STREAM_BYTES_MAX;
 }
 
+/* Unlike the monotonic clock, this one goes on while the machine is suspended. */
+static uint64_t since_boot_ns(void)
+{
+    struct timespec t = {0};
+    clock_gettime(CLOCK_BOOTTIME, &t);
+    return (uint64_t)t.tv_sec * CHASSIS_NS_PER_S + (uint64_t)t.tv_nsec;
+}
+
 static int open_links(struct cat_own_site *s, struct chassis_error *err)
 {
     static const struct cat_links_ops ops = {.up = on_up, .down = on_down, .message = on_message};
+    bool has_boot_id = chassis_os_boot_id(s->boot_id) == 0;
     const struct cat_links_options options = {.broker = s->options.broker,
                                               .loop = s->loop,
                                               .log = s->log,
                                               .ops = &ops,
                                               .data = s,
                                               .site = s->options.file->identity.name,
+                                              .boot_id = has_boot_id ? s->boot_id : NULL,
+                                              .since_boot_ns = since_boot_ns,
+                                              .trusts_clock = s->options.trusts_clock,
                                               .first_routes = &s->options.file->routes,
                                               .stream_bytes_max = stream_bytes_max(&s->options),
                                               .memory_max = s->options.memory_max};

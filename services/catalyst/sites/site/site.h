@@ -23,6 +23,7 @@ struct cat_own_site_options {
     const struct cat_site_file *file;
     struct chassis_config_list callable;
     uint64_t report_ms;
+    bool trusts_clock;
     const char *update_file;
     const char *directory; /* of the journal */
     uint64_t started_ns;   /* of the process, as chassis_now_ns */
