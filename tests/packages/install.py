@@ -149,6 +149,25 @@ def extensions_and_queries(c):
     c.sh("dpkg --purge draft-draco draft-drasi draft-console")
 
 
+def joins_a_centre(c):
+    """The centre is a second Catalyst on this machine. The machine leaves it again."""
+    centre = "--endpoint 127.0.0.1:3220"
+    c.sh("mkdir -m 700 /opt/centre; systemd-run -u centre /usr/bin/draft-catalyst"
+         " --service.data_directory=/opt/centre --service.network.bind_port=3220"
+         " --service.network.http_port=0 --service.network.admin_port=0 --catalyst.sites.port=2620;"
+         "dctl probe --wait 60s grpc://127.0.0.1:3220")
+    c.sh(f"dctl sites class set shop --up readings {centre};"
+         f"dctl sites add a --class shop {centre} >/opt/centre/file")
+    check("this is site a" in c.sh("dctl sites join /opt/centre/file"), "it joins")
+    check(c.sh("stat -c %U:%G:%a /etc/draft/site") == "root:draft:640", "only the services read the key")
+    eventually(c, f"dctl sites list {centre} | grep -E '^a .*healthy'", "the centre has its link")
+    eventually(c, "dctl events produce --stream readings --type till.closed 5", "it has made its stream")
+    eventually(c, f"dctl events consume readings --from earliest --until-end {centre} | grep till.closed",
+               "an event goes up")
+    c.sh("systemctl stop centre; rm -r /opt/centre /etc/draft/site; systemctl restart draft-catalyst")
+    data_is_kept(c)
+
+
 def upgrade(c):
     before = pids(c)
     c.sh("echo '# mine' >>/etc/draft/blueprint.yaml; mkdir /next")
@@ -197,7 +216,7 @@ def purge(c):
 
 def main(tar, folder):
     boots = [[platform, own_service, units_do_what_dctl_run_does, haproxy_in_the_unit_of_fuse,
-              extensions_and_queries, upgrade, small],
+              extensions_and_queries, joins_a_centre, upgrade, small],
              [second_boot, removal, purge]]
     with unpacked(tar) as c:
         (c.root / "debs").mkdir()

@@ -215,6 +215,34 @@ def force_replaces_a_platform(running):
         check(shell("dctl kv get color") == "blue\n", "the two platforms stay apart")
 
 
+def a_centre_and_a_site_are_restored(running):
+    def arrives(reading):
+        until("a reading is stored", lambda: "stored" in on("n2", "dctl events produce --stream readings "
+              f"--id {reading} --type {reading} 1 >/dev/null && echo stored || true"))
+        until(f"'{reading}' is at the centre", lambda: reading in on(
+            "n1", "dctl events consume readings --from earliest --until-end || true"))
+
+    with machines("machine-sites"):
+        first_machine("blueprint", "catalyst")
+        install("n2", "blueprint", "catalyst")
+        on("n2", f"dctl machine init {at('n2')}")
+        on("n1", "echo 'catalyst: {sites: {port: 2620}}' >>/etc/draft/catalyst.yaml; "
+                 "systemctl restart draft-catalyst")
+        until("the site is added", lambda: "added" in on(
+            "n1", "dctl sites class set shop --up readings && dctl sites add a --class shop "
+                  ">/mnt/home/a.site && echo added || true"))
+        refused("n1", "dctl sites join /mnt/home/a.site", "part of a centre")
+        check("site" not in on("n1", "ls /etc/draft").split(), "and writes nothing")
+        on("n2", "dctl sites join /mnt/home/a.site")
+        arrives("before.backup")
+        for host, lose, warning in (("n1", "sed -i /2620/d catalyst.yaml", "goes back to the records"),
+                                    ("n2", "rm site", "this is a site")):
+            archive = json.loads(on(host, "dctl machine backup -o json"))["file"]
+            printed = on(host, f"cd /etc/draft; {lose}; dctl machine restore {archive} {at(host)} --force")
+            check(warning in printed, printed)
+        arrives("after.restore")
+
+
 def the_timer_keeps_seven_and_trouble_is_a_finding(running):
     with machines("machine-timer"):
         host_clocks.begin()
@@ -268,4 +296,5 @@ def init_keeps_a_restored_authority(running):
 
 
 main(the_platform_returns_on_another_machine, a_damaged_archive_is_refused, force_replaces_a_platform,
-     the_timer_keeps_seven_and_trouble_is_a_finding, init_keeps_a_restored_authority)
+     a_centre_and_a_site_are_restored, the_timer_keeps_seven_and_trouble_is_a_finding,
+     init_keeps_a_restored_authority)

@@ -14,7 +14,6 @@
 #define TYPE_PREFIX "type.googleapis.com/"
 #define TEXT_TYPE   "core.registry.key_value.v1.Value"
 #define BYTES_TYPE  "google.protobuf.BytesValue"
-#define SITE_FILE   MACHINE_ETC "/site"
 
 /* ---- classes ---- */
 
@@ -199,6 +198,28 @@ static int cmd_remove(struct dctl *d, int argc, char **argv, struct chassis_erro
 
 /* ---- joining ---- */
 
+/* Refuses a machine whose Catalyst would ignore the file. If its configuration cannot be read, the
+ * restart shows why. */
+static int check_would_be_read(struct dctl *d, struct chassis_error *err)
+{
+    const char *yaml = machine_yaml(d, MACHINE_CATALYST);
+    struct machine_config config = {0};
+    if (machine_config_read(d, MACHINE_CATALYST, yaml, &config, &(struct chassis_error){0}) != 0) {
+        return 0;
+    }
+    if (config.centre) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "this machine is part of a centre (catalyst.sites.port), which "
+                                 "cannot be a site: run this command on the board");
+    }
+    if (config.site_file != NULL && strcmp(config.site_file, MACHINE_SITE) != 0) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "catalyst.site.file names '%s': remove that key, or use --to",
+                                 config.site_file);
+    }
+    return 0;
+}
+
 static int install(struct dctl *d, struct chassis_view text, struct chassis_error *err)
 {
     if (access(machine_yaml(d, MACHINE_CATALYST), F_OK) != 0) {
@@ -210,10 +231,13 @@ static int install(struct dctl *d, struct chassis_view text, struct chassis_erro
     if (lock < 0) {
         return lock;
     }
-    int rc = machine_write(SITE_FILE, text, 0640, true, err);
+    int rc = check_would_be_read(d, err);
+    if (rc == 0) {
+        rc = machine_write(MACHINE_SITE, text, 0640, true, err);
+    }
     if (rc == 0 &&
         machine_systemctl(d, "try-restart", machine_unit(d, MACHINE_CATALYST), err) != 0) {
-        rc = chassis_error_wrap(err, "%s is in place, but Catalyst has not read it", SITE_FILE);
+        rc = chassis_error_wrap(err, "%s is in place, but Catalyst has not read it", MACHINE_SITE);
     }
     close(lock);
     return rc;
@@ -240,7 +264,7 @@ static int cmd_join(struct dctl *d, int argc, char **argv, struct chassis_error 
     struct dctl_node *map = dctl_map(&d->arena);
     dctl_add_text(&d->arena, map, "site", file.identity.name);
     dctl_add_text(&d->arena, map, "class", file.routes.class_name);
-    dctl_add_text(&d->arena, map, "file", to != NULL ? to : SITE_FILE);
+    dctl_add_text(&d->arena, map, "file", to != NULL ? to : MACHINE_SITE);
     return dctl_print_or(d, map, "this is site %s of class %s; it dials %s%s\n", file.identity.name,
                          file.routes.class_name, file.addresses[0],
                          file.n_addresses > 1 ? " and others" : "");

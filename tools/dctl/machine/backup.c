@@ -164,6 +164,10 @@ static int find_services(struct dctl *d, struct saving *s, struct chassis_error 
             note_members(s, i);
         }
     }
+    const char *site_file = s->configs[MACHINE_CATALYST].site_file;
+    if (site_file != NULL && strncmp(site_file, MACHINE_ETC "/", strlen(MACHINE_ETC "/")) != 0) {
+        dctl_printf(d->err, "dctl: save the site file %s yourself\n", site_file);
+    }
     if (s->survey.others != NULL) {
         dctl_printf(d->err, "dctl: save %s yourself, with dctl cluster backup\n", s->survey.others);
     }

@@ -345,6 +345,8 @@ int machine_config_read(struct dctl *d, enum machine_service s, const char *yaml
                                 : value_of(d, printed, "draco.objects.directory",
                                            MACHINE_TEXT(d, "%s/objects", data)),
         .journal = value_of(d, printed, "catalyst.journal.directory", NULL),
+        .centre = strcmp(value_of(d, printed, "catalyst.sites.port", "0"), "0") != 0,
+        .site_file = value_of(d, printed, "catalyst.site.file", NULL),
         .first_operator = value_of(d, printed, "service.network.operators", NULL),
         .peers = peers_of(d, printed),
         .tls_files = {value_of(d, printed, "service.network.tls.ca", NULL),

@@ -15,7 +15,8 @@
 
 #define MACHINE_ETC      "/etc/draft"
 #define MACHINE_ENV      MACHINE_ETC "/machine.env"
-#define MACHINE_TLS      MACHINE_ETC "/machine"  /* a link to the folder with the three TLS files */
+#define MACHINE_TLS      MACHINE_ETC "/machine" /* a link to the folder with the three TLS files */
+#define MACHINE_SITE     MACHINE_ETC "/site"
 #define MACHINE_OPERATOR MACHINE_ETC "/operator" /* root's context */
 /* The authority's key, from before the first certificate until Blueprint has it. */
 #define MACHINE_PENDING_KEY MACHINE_ETC "/authority.key.pending"
@@ -107,6 +108,8 @@ struct machine_config {
     const char *node_id, *data, *port, *secret_file, *draco_keys, *devices_secret;
     const char *draco_objects;    /* NULL = the directory is shared */
     const char *journal;          /* Catalyst's; NULL = within `data` */
+    bool centre;                  /* Catalyst's: it has a port for sites */
+    const char *site_file;        /* Catalyst's; NULL = the usual one, if there is any */
     const char *first_operator;   /* NULL = none is named */
     const char *peers;            /* "a,b", with MACHINE_HOLDER */
     struct machine_tls tls_files; /* paths, or NULL */

@@ -437,6 +437,28 @@ static int start(struct dctl *d, const struct restoring *r, bool *ret_signs,
     return machine_sync_folder(MACHINE_ETC, err);
 }
 
+/* Reads the restored configuration, because a run after an interruption has not read any. */
+static void warn_of_sites(struct dctl *d, const struct restoring *r)
+{
+    struct machine_config c = {0};
+    if (!r->archive.has[MACHINE_CATALYST] ||
+        machine_config_read(d, MACHINE_CATALYST, machine_yaml(d, MACHINE_CATALYST), &c,
+                            &(struct chassis_error){0}) != 0) {
+        return;
+    }
+    if (c.centre) {
+        dctl_printf(d->err,
+                    "dctl: this is a centre: each site that connects goes back to the records of "
+                    "the backup, so repeat the later changes below site/ and site-class/\n"
+                    "dctl: the keys of sites are those of the backup: add again the sites that "
+                    "were added or got a new key since, and remove again those that were "
+                    "removed\n");
+    } else if (c.site_file != NULL || access(MACHINE_SITE, F_OK) == 0) {
+        dctl_printf(d->err, "dctl: this is a site: the centre sends it the commands since the "
+                            "backup again; if it got a new key since, join with that file\n");
+    }
+}
+
 static int print_result(struct dctl *d, const struct restoring *r, bool signs)
 {
     struct dctl_node *map = dctl_map(&d->arena);
@@ -446,6 +468,7 @@ static int print_result(struct dctl *d, const struct restoring *r, bool signs)
     dctl_printf(d->err,
                 "dctl: certificates and tokens that were revoked since the backup are valid "
                 "again: revoke them once more\n");
+    warn_of_sites(d, r);
     if (d->format == DCTL_TABLE) {
         dctl_printf(d->out, "restored %s as of %.19sZ\n", archive_contents(d, &r->archive),
                     (const char *)map->last->text.data);
