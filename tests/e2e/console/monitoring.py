@@ -175,7 +175,8 @@ def prometheus_watches_a_platform(running):
     check(len(metrics) > 25 and until_none(metrics, without_data), f"the {len(metrics)} metrics of the rules")
     queries = [target["expr"].replace("$service", ".*").replace("$__rate_interval", "1m")
                for panel in json.loads(read("dashboard.json"))["panels"]
-               for target in panel.get("targets", [])]
+               for target in panel.get("targets", [])
+               if "catalyst_site" not in target["expr"]]  # these need a site: sites_guide
     check(len(queries) > 25 and until_none(queries, without_data), f"{len(queries)} queries of the dashboard")
     check(until_none(['catalyst_stream_events{stream="orders"} == 1', 'catalyst_stream_bytes{stream="brief"}',
                       'name:blueprint_instances_healthy:leader{name="echo"} == 1', "blueprint_processes == 5",

@@ -37,6 +37,9 @@ def the_metrics(running):
     page = Path(processes.SOURCE, "docs/reference/sites.md").read_text(encoding="utf-8")
     listed = set(re.findall(r"^\| `(catalyst_site\w+)`", page, re.M))
     check(served <= listed, f"the reference lacks {sorted(served - listed) or 'no metric'}")
+    dashboard = Path(processes.SOURCE, "monitoring/dashboard.json").read_text(encoding="utf-8")
+    shown = set(re.findall(r"catalyst_site\w+", dashboard))
+    check(shown and shown <= served, f"the dashboard's metrics of sites are served: {sorted(shown)}")
 
 
 main(the_guide, the_metrics)
