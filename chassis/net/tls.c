@@ -13,6 +13,7 @@
 #include "base/assert.h"
 
 enum { SECURITY_LEVEL = 2 }; /* 112 bits: RSA of 2048, and no SHA-1 */
+enum { GROUP_X25519 = 29 };  /* RFC 8446, 4.2.7 */
 
 /* RFC 9113, 9.2.2: TLS 1.2 only with ephemeral keys and authenticated encryption. */
 #define CIPHERS_OF_TLS_1_2 "ECDHE+AESGCM:ECDHE+CHACHA20"
@@ -179,6 +180,23 @@ static unsigned find_psk(SSL *ssl, const char *identity, unsigned char *key, uns
     return NET_PSK_LEN;
 }
 
+/* Refuses a ClientHello without a share of X25519 (RFC 8446, 4.2.8), which our clients always send.
+ * It would get a HelloRetryRequest, and OpenSSL would then allocate as much as a second ClientHello
+ * announces. The owner of the socket can limit only the first. */
+static int require_share(SSL *ssl, int *ret_alert, void *data)
+{
+    const unsigned char *shares = NULL;
+    size_t len = 0;
+    SSL_client_hello_get0_ext(ssl, TLSEXT_TYPE_key_share, &shares, &len);
+    for (size_t at = 2; at + 4 <= len; at += 4 + (size_t)(shares[at + 2] << 8 | shares[at + 3])) {
+        if ((shares[at] << 8 | shares[at + 1]) == GROUP_X25519) {
+            return SSL_CLIENT_HELLO_SUCCESS;
+        }
+    }
+    *ret_alert = SSL_AD_HANDSHAKE_FAILURE;
+    return SSL_CLIENT_HELLO_ERROR;
+}
+
 /* A client trusts no authority, so a server that shows a certificate instead of the key fails. */
 static SSL_CTX *prepare_psk(bool server)
 {
@@ -188,6 +206,7 @@ static SSL_CTX *prepare_psk(bool server)
     }
     if (server) {
         SSL_CTX_set_psk_server_callback(context, find_psk);
+        SSL_CTX_set_client_hello_cb(context, require_share, NULL);
     } else {
         SSL_CTX_set_psk_client_callback(context, offer_psk);
         SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
