@@ -321,7 +321,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} sites have been without a link for longer than their class allows."
+          summary: "{{ $value }} sites have not been heard for longer than their class allows."
           description: "dctl sites list --finding silent shows which."
       - alert: DraftSitesInTrouble
         expr: max without (instance) (catalyst_site_findings{kind=~"unhealthy|behind"}) > 0

@@ -137,7 +137,7 @@ static void on_opened(struct cat_socket *socket)
         socket->link = cat_link_new(p->links, &socket->transport, identity, c->address);
     } else if (p->relay == NULL ||
                !cat_relayed_begin(p->relay, &c->relayed, socket, identity, c->address)) {
-        cat_socket_close(socket, "Catalyst has no leader");
+        cat_socket_close(socket, "Catalyst has no leader, or that does not keep up");
     }
 }
 

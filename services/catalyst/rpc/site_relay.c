@@ -1,4 +1,5 @@
-/* A trunk is one end of the call. The windows of the links bound what waits in it. */
+/* A trunk is one end of the call. Each connection has a window in each direction, so a site that sends
+ * too much or reads too little holds up only itself. */
 #include "catalyst/rpc/site_relay.h"
 
 #include <stdio.h>
@@ -16,8 +17,11 @@ enum { RELAYED_PARTS = 1 };
 enum { PART_CONNECTION = 1, PART_DATA, PART_IDENTITY, PART_ADDRESS, PART_WRITTEN, PART_END };
 enum {
     MESSAGE_BYTES = 128 << 10,
-    QUEUED_MAX = 64 << 20,  /* at a follower whose leader is slow */
-    AHEAD_BYTES = 64 << 10, /* of one link, at the follower or on the way there */
+    QUEUED_MAX = 64 << 20,          /* at a follower whose leader is slow */
+    AHEAD_BYTES = 64 << 10,         /* of one link, at the follower or on the way there */
+    PASSED_BYTES = CAT_LINK_WINDOW, /* of one link, on the way to the leader or paused there */
+    TAKEN_BYTES = 8 << 10,          /* the leader reports when it has taken so many more */
+    PART_BYTES = 16, /* are added to each part for the leader, because it may be empty */
 };
 
 struct trunk {
@@ -122,7 +126,10 @@ struct remote {
     struct cat_transport transport;
     struct trunk *trunk;
     struct cat_link *link;
-    uint64_t id, sent, written;
+    uint64_t id;
+    uint64_t sent, written;   /* bytes for the site */
+    uint64_t taken, reported; /* bytes from it */
+    bool paused;
 };
 
 static struct remote *find_remote(const struct trunk *t, uint64_t id)
@@ -150,9 +157,25 @@ static void close_remote(struct cat_transport *transport, const char *why)
     free(r);
 }
 
+static void report_taken(struct remote *r)
+{
+    if (!r->paused && r->taken - r->reported >= TAKEN_BYTES) {
+        r->reported = r->taken;
+        wire_append_varint(begin_part(r->trunk, r->id), PART_WRITTEN, r->taken);
+        send_part(r->trunk);
+    }
+}
+
+static void pause_remote(struct cat_transport *transport, bool paused)
+{
+    struct remote *r = chassis_container_of(transport, struct remote, transport);
+    r->paused = paused;
+    report_taken(r);
+}
+
 static void begin_remote(struct trunk *t, const struct cat_fields *part)
 {
-    static const struct cat_transport_ops ops = {write_remote, close_remote};
+    static const struct cat_transport_ops ops = {write_remote, close_remote, pause_remote};
     char identity[NET_PSK_IDENTITY_MAX + 1], address[CAT_LINK_ADDRESS_SIZE];
     uint64_t id = part->number[PART_CONNECTION];
     if (*t->relay->links == NULL) {
@@ -188,7 +211,9 @@ static void on_parts(struct chassis_call *call, const Draft__Site__V1__Relayed *
                 cat_link_writable(r->link);
             }
         } else {
-            cat_link_received(r->link, part.bytes[PART_DATA]);
+            r->taken += PART_BYTES + part.bytes[PART_DATA].len;
+            report_taken(r);
+            cat_link_received(r->link, part.bytes[PART_DATA]); /* it may free `r` */
         }
     }
 }
@@ -231,13 +256,24 @@ static struct cat_relayed *find_relayed(const struct trunk *t, uint64_t id)
     return c;
 }
 
+static bool is_full(const struct trunk *t)
+{
+    return t->queue.len - t->queue_at > QUEUED_MAX;
+}
+
+/* A socket is not read while its window is full. The window is the smallest that still gets a report
+ * if the trunk is full, and at first, so that dialling again gains a site little. */
+static void apply_window(struct cat_relayed *c)
+{
+    uint64_t window = c->taken == 0 || is_full(c->trunk) ? TAKEN_BYTES : PASSED_BYTES;
+    cat_socket_pause(c->socket, c->passed - c->taken >= window);
+}
+
 void cat_relayed_received(struct cat_relayed *c, struct chassis_view bytes)
 {
-    if (c->trunk->queue.len - c->trunk->queue_at > QUEUED_MAX) {
-        cat_socket_close(c->socket, "the leader does not keep up");
-    } else {
-        send_field(c->trunk, c->id, PART_DATA, bytes);
-    }
+    send_field(c->trunk, c->id, PART_DATA, bytes);
+    c->passed += PART_BYTES + bytes.len;
+    apply_window(c);
 }
 
 void cat_relayed_writable(struct cat_relayed *c)
@@ -268,6 +304,9 @@ static void on_answer(struct chassis_client_stream *stream, const void *unused,
         struct cat_relayed *c = find_relayed(t, part.number[PART_CONNECTION]);
         if (c != NULL && part.bytes[PART_END].len != 0) {
             cat_socket_close(c->socket, "the leader has ended the link");
+        } else if (c != NULL && part.number[PART_WRITTEN] != 0) {
+            c->taken = part.number[PART_WRITTEN];
+            apply_window(c);
         } else if (c != NULL && part.bytes[PART_DATA].len != 0) {
             c->written += part.bytes[PART_DATA].len;
             if (cat_socket_write(c->socket, part.bytes[PART_DATA])) {
@@ -357,7 +396,7 @@ static bool open_trunk(struct cat_site_relay *relay)
 bool cat_relayed_begin(struct cat_site_relay *relay, struct cat_relayed *c,
                        struct cat_socket *socket, const char *identity, const char *address)
 {
-    if (!follow(relay) || (relay->trunk == NULL && !open_trunk(relay))) {
+    if (!follow(relay) || (relay->trunk == NULL && !open_trunk(relay)) || is_full(relay->trunk)) {
         return false;
     }
     *c = (struct cat_relayed){.socket = socket, .trunk = relay->trunk, .id = ++relay->last_id};

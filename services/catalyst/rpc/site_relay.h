@@ -22,9 +22,11 @@ struct cat_relayed { /* zeroed at first */
     struct chassis_table_link chain;
     struct cat_socket *socket;
     struct trunk *trunk; /* NULL = it is not relayed */
-    uint64_t id, written, reported;
+    uint64_t id;
+    uint64_t written, reported; /* bytes for the site */
+    uint64_t passed, taken;     /* bytes for the leader */
 };
-/* False if no other node is known to lead. */
+/* False if no other node is known to lead, or that does not keep up. */
 bool cat_relayed_begin(struct cat_site_relay *relay, struct cat_relayed *connection,
                        struct cat_socket *socket, const char *identity, const char *address);
 /* What its socket reports. */

@@ -1,7 +1,10 @@
 #!/usr/bin/python3
 """The link of sites between real processes: the centre's port, the relay of a follower, and kills."""
+import contextlib
 import json
 import re
+import select
+import signal
 import socket
 import ssl
 import subprocess
@@ -10,8 +13,12 @@ import lib  # noqa: F401
 from catalysts import PATIENCE, Catalysts, ask
 from certificates import Authority
 from e2e import check, main, processes, wait_for
-from sites import Centre, Site
+from sites import Centre, Site, findings_of
 from streams import consumed, ids, wait_for_stream
+
+HELLO, PING, TOO_LONG = b"\x04\x0a\x02\x08\x01", b"\x02\x1a\x00", b"\x81\x80\x01"
+REFUSED = b"a frame must have 1 to 16384 bytes"
+PAST_THE_BUDGET = HELLO + (b"\x84\x7d\xa2\x01\x80\x7d" + bytes(16000)) * 320  # 5 MB of an unknown kind
 
 
 def post(node, stream, numbers, data="x", **attributes):
@@ -45,11 +52,33 @@ def is_closed(connection):
     return True
 
 
-def by_openssl(port, identity, key, frames):
-    done = subprocess.run(["openssl", "s_client", "-connect", f"127.0.0.1:{port}", "-tls1_3", "-quiet",
-                           "-psk_identity", identity, "-psk", key], input=frames, capture_output=True,
+def openssl(port, identity, key, groups="X25519"):
+    return ["openssl", "s_client", "-connect", f"127.0.0.1:{port}", "-tls1_3", "-quiet",
+            "-psk_identity", identity, "-psk", key, "-groups", groups]
+
+
+def by_openssl(port, identity, key, frames, **options):
+    done = subprocess.run(openssl(port, identity, key, **options), input=frames, capture_output=True,
                           timeout=PATIENCE, check=False)
     return done.stdout + done.stderr
+
+
+def holds_back_a_flood(port, text, meanwhile):
+    """The centre takes about 50 KB of pings a second, and the rest fills the buffers of the sockets."""
+    site = port, field(text, "identity"), field(text, "key")
+    wait_for("a link that is read again after a pause",
+             lambda: REFUSED in by_openssl(*site, PAST_THE_BUDGET + TOO_LONG), PATIENCE, 0.2)
+    with subprocess.Popen(openssl(*site), stdin=subprocess.PIPE, stdout=subprocess.DEVNULL,
+                          stderr=subprocess.DEVNULL, bufsize=0) as flooder:
+        try:
+            sent, most = flooder.stdin.write(HELLO), 60 << 20
+            with contextlib.suppress(BrokenPipeError):  # an election ends all links
+                while sent < most and select.select([], [flooder.stdin], [], 1)[1]:
+                    sent += flooder.stdin.write(PING * 1365)
+            check(sent < most, f"a flood is held back after {sent} bytes")
+            meanwhile()
+        finally:
+            flooder.kill()
 
 
 def the_port_refuses_strangers_and_a_site_refuses_an_impostor(running):
@@ -63,11 +92,12 @@ def the_port_refuses_strangers_and_a_site_refuses_an_impostor(running):
         stranger = socket.create_connection(("127.0.0.1", centre.port))
         stranger.sendall(first)
         check(is_closed(stranger), f"{what} is refused")
-    hello = b"\x04\x0a\x02\x08\x01"
-    check(b"alert" in by_openssl(centre.port, identity, "00" * 32, hello), "a wrong key fails the handshake")
-    check(b"alert" in by_openssl(centre.port, "nobody", key, hello), "so does an unknown identity")
-    said = by_openssl(centre.port, identity, key, hello + b"\x81\x80\x01")
-    check(b"a frame must have 1 to 16384 bytes" in said, "with the key, a frame is refused by its length")
+    check(b"alert" in by_openssl(centre.port, identity, "00" * 32, HELLO), "a wrong key fails the handshake")
+    check(b"alert" in by_openssl(centre.port, "nobody", key, HELLO), "so does an unknown identity")
+    said = by_openssl(centre.port, identity, key, HELLO + TOO_LONG)
+    check(REFUSED in said, "with the key, a frame is refused by its length")
+    said = by_openssl(centre.port, identity, key, HELLO + TOO_LONG, groups="P-256:X25519")
+    check(b"alert" in said and REFUSED not in said, "a second ClientHello is never asked for")
 
     spoilt = re.sub("(?m)^check:.*", "", text).replace(key, "00" * 32)
     wrong = Site(running, re.sub("(?m)^centre:.*", f"\\g<0>, 127.0.0.1:{processes.free_port()}", spoilt),
@@ -89,8 +119,11 @@ def the_port_refuses_strangers_and_a_site_refuses_an_impostor(running):
             opened = False
     check(not opened, "a site does not take a certificate for the key")
     wait_for_stream(site.catalyst, "readings", PATIENCE)
-    post(site.catalyst, "readings", [1])
-    has_all(centre.catalyst, "readings", 1)
+
+    def reading():
+        post(site.catalyst, "readings", [1])
+        has_all(centre.catalyst, "readings", 1)
+    holds_back_a_flood(centre.port, centre.add("stolen"), reading)
     check(is_closed(silent), "a silent connection is closed")
     wait_for("the count of strangers",
              lambda: centre.catalyst.metric("catalyst_site_link_refused_total") >= 6, PATIENCE)
@@ -113,10 +146,14 @@ def events_pass_a_follower_and_outlast_kills_at_both_ends(running):
         wait_for_stream(site, stream, PATIENCE)
 
     large = "y" * 1000000
-    post(site, "readings", [1], large)
-    post(follower, "commands", [1], large, site="shop-7")
-    has_all(follower, "readings", 1)
-    has_all(site, "commands", 1)
+    stolen = ask(follower.address, "sites", "add", "stolen", "--class", "shop").out
+
+    def exchange():
+        post(site, "readings", [1], large)
+        post(follower, "commands", [1], large, site="shop-7")
+        has_all(follower, "readings", 1)
+        has_all(site, "commands", 1)
+    holds_back_a_flood(ports[follower.name], stolen, exchange)
     check(consumed(site, "commands")[0]["data"] == large, "a large command arrives whole")
 
     def send(numbers):
@@ -133,5 +170,30 @@ def events_pass_a_follower_and_outlast_kills_at_both_ends(running):
     has_all(site, "commands", 3000)
 
 
+def a_site_that_hangs_is_silent_after_the_time_of_its_class(running):
+    centre = Centre(running)
+    centre.ask("sites", "class", "set", "shop", "--up", "readings")
+    site = centre.site("a").catalyst
+    wait_for_stream(site, "readings", PATIENCE)
+    post(site, "readings", [1])
+    has_all(centre.catalyst, "readings", 1)
+    centre.ask("sites", "class", "set", "shop", "--up", "readings", "--silence", "1s")
+    site.server.freeze()
+    try:
+        shown = centre.until("a", "it is silent", lambda s: s["health"] == "silent")
+        check(shown["connected"] and "nothing arrives" in findings_of(shown)["silent"], "with a link")
+        listed = centre.ask("sites", "list").out
+        check(re.search(r"^a +shop +((9|\d\d+) s|\d+ min) ago +silent", listed, re.M),
+              "it was seen when its last byte arrived")
+        wait_for("the metric", lambda: centre.catalyst.metric('catalyst_sites{health="silent"}'), PATIENCE)
+    finally:
+        site.server.process.send_signal(signal.SIGCONT)
+    centre.until("a", "it is back", lambda s: s["health"] != "silent" and s["flows"][0]["stored"] == 1)
+    centre.ask("sites", "remove", "a")
+    centre.add("a")
+    check(centre.show("a")["flows"][0]["stored"] == 0, "a later site of its name has counts of its own")
+
+
 main(the_port_refuses_strangers_and_a_site_refuses_an_impostor,
-     events_pass_a_follower_and_outlast_kills_at_both_ends)
+     events_pass_a_follower_and_outlast_kills_at_both_ends,
+     a_site_that_hangs_is_silent_after_the_time_of_its_class)

@@ -56,7 +56,7 @@ static void end_here(struct end *end)
 {
     end->link = NULL;
     end->closed = true;
-    end->blocked = false;
+    end->blocked = end->paused = false;
     if (end->machine->cable == cable_of(end)) {
         end->machine->cable = NULL;
         end->machine->dial_ns = now_ns() + SECOND;
@@ -70,6 +70,12 @@ static void close_end(struct cat_transport *transport, const char *why)
     w.writes++;
     end_here(end);
     send_packet(end, (const uint8_t *)"", 0);
+}
+
+static void pause_end(struct cat_transport *transport, bool paused)
+{
+    chassis_container_of(transport, struct end, transport)->paused = paused;
+    w.writes++;
 }
 
 static void reset(struct end *end)
@@ -118,7 +124,7 @@ void cables_forget(struct machine *m)
 
 static void dial(struct machine *site)
 {
-    static const struct cat_transport_ops ops = {write_end, close_end};
+    static const struct cat_transport_ops ops = {write_end, close_end, pause_end};
     struct cable *c = chassis_base_zalloc(sizeof *c);
     c->at_site = (struct end){.transport.ops = &ops, .machine = site, .other = &c->at_centre};
     c->at_centre = (struct end){.transport.ops = &ops, .machine = &w.centre, .other = &c->at_site};
@@ -178,7 +184,7 @@ static void deliver(struct end *to, const struct packet *p)
 
 static void advance(struct end *end)
 {
-    while (!chassis_list_empty(&end->packets)) {
+    while (!chassis_list_empty(&end->packets) && !end->other->paused) {
         struct packet *p = chassis_list_entry(end->packets.next, struct packet, link);
         if (p->due_ns > now_ns()) {
             break;
@@ -198,7 +204,7 @@ static void advance(struct end *end)
 static uint64_t due_of(const struct end *end)
 {
     uint64_t due_ns = end->blocked ? end->free_ns - AHEAD_NS : UINT64_MAX;
-    return chassis_list_empty(&end->packets)
+    return chassis_list_empty(&end->packets) || end->other->paused
                ? due_ns
                : MIN(due_ns, chassis_list_entry(end->packets.next, struct packet, link)->due_ns);
 }

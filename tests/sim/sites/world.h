@@ -31,7 +31,7 @@ struct end { /* of a cable */
     struct end *other;
     struct chassis_list packets; /* on their way to the other end */
     uint64_t free_ns;            /* when all of them will have left */
-    bool blocked, opened, closed;
+    bool blocked, paused, opened, closed;
 };
 struct cable {
     struct chassis_list link;

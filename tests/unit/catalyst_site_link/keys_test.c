@@ -50,7 +50,7 @@ static void note_closed(struct cat_transport *transport, const char *why)
 /* A connection that has proved its key, and sends nothing. */
 static struct mute *mute_new(void)
 {
-    static const struct cat_transport_ops ops = {discard, note_closed};
+    static const struct cat_transport_ops ops = {.write = discard, .close = note_closed};
     struct mute *m = test_alloc(sizeof *m);
     m->transport.ops = &ops;
     chassis_sim_enter(centre->loop);
@@ -118,8 +118,8 @@ static void frames_past_their_limits_end_the_link(void **state)
     refuses(FRAME_EVENTS, V("\x10\x01\x2a\x05\x18\x80\x80\x80\x01"), 1, "do not fit"); /* 2 MiB */
     refuses(FRAME_EVENTS, V("\x10\x01\x2a\x02\x28\x09"), 1, "do not fit"); /* 9 of 1 are lost */
     refuses(FRAME_DEFLATED, V("\x0a\x02\x78\x01"), 1, "one frame of Events");
-    refuses(FRAME_EVENTS, V("\x10\x01"), 200000, "bytes ahead");
-    refuses(FRAME_EVENTS, V("\x10\x07"), 200000, "bytes ahead"); /* of no round */
+    refuses(FRAME_EVENTS, V(test_repeat("\x10\x01", 100)), 2000, "bytes ahead");
+    refuses(FRAME_EVENTS, V(test_repeat("\x10\x07", 100)), 2000, "bytes ahead"); /* of no round */
     assert_int_equal(count(centre, "up"), 0);
 }
 
@@ -156,6 +156,98 @@ static void many_losses_cost_the_centre_few_writes_and_few_events(void **state)
                      "{\"site\":\"a\",\"stream\":\"up\",\"lost\":999,\"total\":1000}");
 }
 
+enum flood { PINGS, DEFLATED_PIECES, EMPTY_ENTRIES, RESUMES, REPORTS };
+
+/* The n-th part of a flood: frames that keep to the protocol, and store nothing. */
+static void append_flood(struct chassis_buf *out, enum flood flood, uint64_t n)
+{
+    static const uint8_t zeros[16000];
+    struct chassis_buf head = {0}, entry = {0};
+    switch (flood) {
+    case PINGS:
+        for (unsigned i = 0; i < 100; i++) {
+            cat_frame_append(out, FRAME_PING, V(""), V(""));
+        }
+        break;
+    case DEFLATED_PIECES: /* always the first of an event */
+        wire_append_varint(&entry, ENTRY_SIZE, 1 << 20);
+        wire_append_bytes(&entry, ENTRY_EVENT, chassis_view(zeros, sizeof zeros));
+        wire_append_bytes(&head, EVENTS_ENTRIES, chassis_buf_view(&entry));
+        cat_frame_append(out, FRAME_EVENTS, V("\x10\x01"), chassis_buf_view(&head));
+        cat_frame_deflate(out, 0);
+        break;
+    case EMPTY_ENTRIES:
+        wire_append_varint(&head, EVENTS_AFTER, 100 * n);
+        for (unsigned i = 0; i < 100; i++) {
+            wire_append_bytes(&head, EVENTS_ENTRIES, V(""));
+        }
+        cat_frame_append(out, FRAME_EVENTS, V("\x10\x01"), chassis_buf_view(&head));
+        break;
+    case RESUMES:
+        wire_append_varint(&head, FLOW_ROUND, n + 2);
+        cat_frame_append(out, FRAME_RESUME, V("\x08\x01"), chassis_buf_view(&head));
+        break;
+    case REPORTS:
+        cat_frame_append(out, FRAME_PIECE + CAT_LINK_REPORT, V(""), V(""));
+        break;
+    }
+    chassis_buf_fini(&head);
+    chassis_buf_fini(&entry);
+}
+
+/* A part is offered each millisecond for 5 s. The budget is 4 MB, and 1 MB for each second. */
+static void frames_that_store_nothing_are_read_slowly_and_other_sites_go_on(void **state)
+{
+    static const unsigned costs[] = {[PINGS] = 6700,
+                                     [DEFLATED_PIECES] = 16200,
+                                     [EMPTY_ENTRIES] = 6700,
+                                     [RESUMES] = 65600,
+                                     [REPORTS] = 4200};
+    struct chassis_buf *frames = test_buf();
+    start();
+    machine_start(b);
+    struct end *at_centre = &a->cable->at_centre;
+    a->cable->cut = true; /* the site would refuse the answers */
+    for (enum flood flood = PINGS; flood <= REPORTS; flood++) {
+        uint64_t n = 0;
+        world_run(5 * SECOND);
+        for (unsigned ms = 0; ms < 5000; ms++) {
+            assert_non_null(at_centre->link);
+            if (!at_centre->paused) {
+                chassis_buf_clear(frames);
+                append_flood(frames, flood, n++);
+                chassis_sim_enter(centre->loop);
+                cat_link_received(at_centre->link, chassis_buf_view(frames));
+                chassis_sim_leave(centre->loop);
+            }
+            if (ms == 4900) {
+                produce(b, "up", 1, NULL, 0, NULL);
+            }
+            world_run(MS);
+        }
+        assert_in_range(n * costs[flood], 8500000, 9500000);
+        assert_int_equal(count(centre, "up"), flood + 1);
+    }
+    assert_true(b->cables == 1 && centre->downs == 0);
+}
+
+static void stored_events_and_answers_to_calls_are_not_slowed(void **state)
+{
+    w.segment_bytes = 4 << 20;
+    a->offline = true;
+    start();
+    produce_up(200, 60000);
+    a->offline = false;
+    world_run(3 * SECOND);
+    assert_int_equal(count(centre, "up"), 200);
+    for (unsigned i = 1; i <= 30; i++) {
+        send_message(centre, "a", CAT_LINK_CALL, 1, 0);
+        send_message(a, CAT_LINK_CENTRE, CAT_LINK_ANSWER, 256 << 10, 0);
+        world_run(20 * MS);
+        assert_int_equal(centre->messages[CAT_LINK_ANSWER], i);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -165,6 +257,8 @@ int main(void)
         SCENE(a_site_cannot_speak_for_another),
         SCENE(frames_past_their_limits_end_the_link),
         SCENE(many_losses_cost_the_centre_few_writes_and_few_events),
+        SCENE(frames_that_store_nothing_are_read_slowly_and_other_sites_go_on),
+        SCENE(stored_events_and_answers_to_calls_are_not_slowed),
     };
     chassis_log_set_level("", CHASSIS_LOG_FATAL);
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -33,9 +33,17 @@ static void records_go_on_after_a_cut(void **state)
     }
 }
 
+static void set_silence(uint64_t ns)
+{
+    chassis_sim_enter(centre->loop);
+    cat_links_set_silence(centre->links, "a", ns / MS);
+    chassis_sim_leave(centre->loop);
+}
+
 static void an_idle_link_is_cheap_and_writes_nothing(void **state)
 {
     start();
+    set_silence(5 * MINUTE); /* from here on, the centre does not ping */
     produce_up(1, 60);
     world_run(MINUTE);
     uint64_t bytes = w.bytes, syncs = chassis_sim_disk_syncs(a->host);
@@ -56,6 +64,39 @@ static void a_silent_link_is_given_up_at_both_ends(void **state)
     assert_false(connected(a) || status_of(centre, "a").connected);
     assert_true(a->downs == 1 && centre->downs == 1);
     send_message(centre, "a", CAT_LINK_CALL, 1, CHASSIS_UNAVAILABLE);
+}
+
+static void notices_a_cut(uint64_t silence_ns, uint64_t after_ns)
+{
+    w.delay_ns = SECOND;
+    start();
+    world_run(3 * MINUTE);
+    set_silence(silence_ns);
+    for (unsigned s = 0; s < 600; s++) {
+        assert_false(status_of(centre, "a").silent);
+        world_run(SECOND);
+    }
+    cable_cut(a->cable, false, false);
+    uint64_t heard_ns = status_of(centre, "a").heard_ns;
+    world_run(heard_ns + after_ns - SECOND - chassis_now_ns(centre->loop));
+    assert_false(status_of(centre, "a").silent);
+    world_run(2 * SECOND);
+    struct cat_link_status status = status_of(centre, "a");
+    assert_true(status.silent && status.connected && status.heard_ns == heard_ns);
+    a->cable->cut = false;
+    produce_up(1, 1);
+    world_run(2 * SECOND);
+    assert_true(!status_of(centre, "a").silent && a->cables == 1);
+}
+
+static void an_idle_link_is_silent_after_the_time_of_its_class(void **state)
+{
+    notices_a_cut(30 * SECOND, 30 * SECOND);
+}
+
+static void a_link_has_at_least_10_s_to_be_heard(void **state)
+{
+    notices_a_cut(SECOND, 10 * SECOND);
 }
 
 static void a_site_that_waits_for_stored_notices_a_cut_early(void **state)
@@ -119,6 +160,8 @@ int main(void)
         SCENE(records_go_on_after_a_cut),
         SCENE(an_idle_link_is_cheap_and_writes_nothing),
         SCENE(a_silent_link_is_given_up_at_both_ends),
+        SCENE(an_idle_link_is_silent_after_the_time_of_its_class),
+        SCENE(a_link_has_at_least_10_s_to_be_heard),
         SCENE(a_site_that_waits_for_stored_notices_a_cut_early),
         SCENE(an_end_that_waits_for_stored_gives_up_a_mute_link),
         SCENE(a_link_of_1200_bits_is_not_taken_for_mute),

@@ -108,7 +108,8 @@ static void a_stream_that_is_created_again_flows(void **state)
     assert_int_equal(count(centre, "up"), 1);
 }
 
-static void a_stream_that_is_replaced_while_it_cannot_be_read_flows_from_its_start(void **state)
+/* The site has six events, and cannot read the last three. */
+static void fail_to_read(void)
 {
     start();
     produce_up(3, 1);
@@ -124,6 +125,47 @@ static void a_stream_that_is_replaced_while_it_cannot_be_read_flows_from_its_sta
         world_run(MS / 10);
     }
     chassis_fault_disarm();
+}
+
+static void the_centre_knows_why_a_site_cannot_send(void **state)
+{
+    fail_to_read();
+    world_run(20 * MS);
+    assert_string_not_equal(status_of(centre, "a").streams[UP].refusal, "");
+    assert_string_equal(status_of(centre, "a").streams[UP].refusal,
+                        status_of(a, CAT_LINK_CENTRE).streams[UP].refusal);
+    world_run(SECOND);
+    assert_int_equal(count(centre, "up"), 6);
+    assert_string_equal(status_of(centre, "a").streams[UP].refusal, "");
+}
+
+static void a_later_site_of_a_name_counts_its_own_losses(void **state)
+{
+    a->offline = true;
+    start();
+    stream_set(a, (struct cat_stream_config){.name = V("up"), .events_max = 10});
+    produce_up(25, 1);
+    a->offline = false;
+    world_run(SECOND);
+    go_offline(a);
+    assert_int_equal(status_of(centre, "a").streams[UP].lost, 15);
+    chassis_sim_enter(centre->loop);
+    cat_links_reset_counts(centre->links, "a");
+    chassis_sim_leave(centre->loop);
+    world_run(SECOND);
+    machine_crash(centre, true);
+    machine_start(centre);
+    produce_up(12, 1);
+    a->offline = false;
+    world_run(5 * SECOND);
+    assert_view_text(newest(centre, "default")->data,
+                     "{\"site\":\"a\",\"stream\":\"up\",\"lost\":2,\"total\":2}");
+    assert_int_equal(status_of(centre, "a").streams[UP].stored, 10);
+}
+
+static void a_stream_that_is_replaced_while_it_cannot_be_read_flows_from_its_start(void **state)
+{
+    fail_to_read();
     stream_delete(a, "up");
     stream_set(a, (struct cat_stream_config){.name = V("up")});
     produce_up(10, 1);
@@ -246,6 +288,8 @@ int main(void)
         SCENE(the_limit_on_age_spares_unsent_events_also_after_a_restart),
         SCENE(a_refused_stream_waits_for_free_and_the_others_go_on),
         SCENE(a_stream_that_is_created_again_flows),
+        SCENE(the_centre_knows_why_a_site_cannot_send),
+        SCENE(a_later_site_of_a_name_counts_its_own_losses),
         SCENE(a_stream_that_is_replaced_while_it_cannot_be_read_flows_from_its_start),
         SCENE(a_clone_gets_its_own_commands_and_repeats_no_reading),
         SCENE(a_new_board_or_class_gets_no_earlier_command),

@@ -165,7 +165,11 @@ static void silence_counts_from_the_last_link(void **state)
     struct cat_site_facts f = {.added_ms = NOW, .records = CAT_RECORDS_CURRENT};
     assert_string_equal(judged(&f, NOW + SILENCE - 1, NOW), "unseen");
     assert_string_equal(judged(&f, NOW + SILENCE, NOW), "unseen unseen");
-    f.connected = true;
+    f.connected = f.mute = true;
+    f.state.seen_ms = NOW;
+    assert_string_equal(judged(&f, NOW + SILENCE, 0), "silent silent");
+    assert_int_equal(f.state.seen_ms, NOW);
+    f.mute = false;
     assert_string_equal(judged(&f, NOW, NOW), "healthy");
     f.connected = false;
     assert_string_equal(judged(&f, NOW + SILENCE - 1, NOW), "away");
@@ -178,7 +182,8 @@ static void silence_counts_from_the_last_link(void **state)
 
 static void a_site_is_behind_after_a_while_and_losses_age(void **state)
 {
-    struct cat_site_facts f = {.connected = true, .records = CAT_RECORDS_CURRENT, .up = 1000};
+    struct cat_site_facts f = {
+        .state.seen_ms = NOW, .connected = true, .records = CAT_RECORDS_CURRENT, .up = 1000};
     assert_string_equal(judged(&f, NOW, NOW), "healthy");
     assert_string_equal(judged(&f, NOW + SILENCE, NOW), "healthy behind");
     f.up = 999;

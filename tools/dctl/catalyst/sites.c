@@ -305,7 +305,7 @@ static const struct dctl_option class_options[] = {
      "Copy the events of this stream to the site that their attribute site or siteclass names.", NULL, true},
     {"type", 0, DCTL_STRING, "TYPE",
      "Copy the records of this type: text (default), bytes, or a message's full name.", NULL, true},
-    {"silence", 0, DCTL_DURATION, "TIME", "A site without a link is reported after this long (15m).", NULL, false},
+    {"silence", 0, DCTL_DURATION, "TIME", "A site that is not heard for this long is reported (15m).", NULL, false},
     {0},
 };
 static const struct dctl_option add_options[] = {

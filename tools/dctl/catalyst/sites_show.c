@@ -30,9 +30,12 @@ static const char *ago(struct dctl *d, uint64_t then_ns)
                : TEXT(d, "%s ago", sites_duration(d, now_ms > then_ms ? now_ms - then_ms : 0));
 }
 
+/* When its last byte arrived. Within a minute that is "now", unless the site is known to be gone. */
 static const char *seen(struct dctl *d, const SITE(Site) * site)
 {
-    return site->connected ? "now" : ago(d, site->seen_time_ns);
+    bool answers = site->connected && strcmp(site->health, "silent") != 0;
+    bool lately = (uint64_t)time(NULL) < site->seen_time_ns / 1000000000 + 60;
+    return answers && lately ? "now" : ago(d, site->seen_time_ns);
 }
 
 static const char *deployment_of(struct dctl *d, const SITE(Report) * report)
@@ -160,7 +163,8 @@ static int print_site(struct dctl *d, const SITE(Site) * site)
     dctl_add_text(a, map, "class", site->class_);
     dctl_add_text(a, map, "health", site->health);
     dctl_add_text(a, map, "seen",
-                  site->connected ? TEXT(d, "now, from %s", site->address) : seen(d, site));
+                  site->connected ? TEXT(d, "%s, from %s", seen(d, site), site->address)
+                                  : seen(d, site));
     if (!site->connected && site->last_error[0] != '\0') {
         dctl_add_text(a, map, "link ended", site->last_error);
     }

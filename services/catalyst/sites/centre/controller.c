@@ -12,6 +12,13 @@ static void disconnect(struct cat_centre *c, const struct cat_site *site, const 
     }
 }
 
+static void apply_silence(struct cat_centre *c, const struct cat_site *site)
+{
+    if (c->links != NULL) {
+        cat_links_set_silence(c->links, site->identity.name, site->class->silence_ms);
+    }
+}
+
 /* ---- classes ---- */
 
 static bool add_kinds(const struct cat_site_class *class, const char **kinds, size_t *n)
@@ -101,6 +108,7 @@ static void replace_class(struct cat_centre *c, struct cat_site_class *class,
             continue;
         }
         c->sites[i]->wanted = c->sites[i]->wanted_version = 0;
+        apply_silence(c, c->sites[i]);
         if (!same_routes) {
             disconnect(c, c->sites[i], "the streams of its class have changed");
         }
@@ -218,6 +226,9 @@ int cat_centre_add(struct cat_centre *c, const char *name, const char *class_nam
     }
     chassis_log_info(c->options.log, site != NULL ? "site has a new key" : "site added",
                      chassis_f_str("site", name), chassis_f_str("class", class->routes.class_name));
+    if (site == NULL && c->links != NULL) {
+        cat_links_reset_counts(c->links, name);
+    }
     bool enters = site == NULL || site->class != class;
     site = site != NULL ? site : cat_centre_new_site(c, name, class);
     if (enters) {
@@ -307,19 +318,17 @@ static void on_up(void *data, const char *name)
     site->facts.connected = true;
     state->seen_ms = cat_centre_now_ms(data);
     state->silent = false;
+    apply_silence(data, site);
 }
 
 static void on_down(void *data, const char *name, const char *why)
 {
     struct cat_centre *c = data;
     struct cat_site *site = cat_centre_site(c, name, NULL);
-    uint64_t heard_ns = 0, now_ms = cat_centre_now_ms(c);
     if (site == NULL || !site->facts.connected) {
         return;
     }
-    cat_links_connected(c->links, name, &heard_ns);
-    uint64_t quiet_ms = (chassis_now_ns(c->options.loop) - heard_ns) / CHASSIS_NS_PER_MS;
-    site->facts.state.seen_ms = heard_ns != 0 && quiet_ms < now_ms ? now_ms - quiet_ms : now_ms;
+    cat_centre_note_seen(c, site);
     site->facts.connected = false;
     site->unsaved = true;
     cat_site_copying_reset(c, site);

@@ -86,6 +86,8 @@ void cat_site_take_answer(struct cat_site *site, struct chassis_view bytes);
 void cat_site_fail_calls(struct cat_site *site, const char *why);
 
 /* watch.c */
+/* Of a site with a link: it was seen when its last byte arrived. */
+void cat_centre_note_seen(struct cat_centre *c, struct cat_site *site);
 /* Starts the ticks if there are sites. */
 void cat_centre_watch(struct cat_centre *c);
 void cat_centre_unwatch(struct cat_centre *c);

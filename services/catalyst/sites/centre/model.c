@@ -202,11 +202,13 @@ void cat_site_age(struct cat_site_facts *f, uint64_t silence_ms, uint64_t now_ms
                   uint64_t listening_ms)
 {
     struct cat_site_state *s = &f->state;
-    if (f->connected || s->seen_ms > now_ms) {
+    if (s->seen_ms > now_ms) {
         s->seen_ms = now_ms;
     }
     bool could_return = listening_ms >= (silence_ms < RETURN_MS ? silence_ms : RETURN_MS);
-    s->silent = has_lasted(s->seen_ms, now_ms, silence_ms) && (s->silent || could_return);
+    s->silent = f->connected
+                    ? f->mute
+                    : has_lasted(s->seen_ms, now_ms, silence_ms) && (s->silent || could_return);
     track(&f->backlog_ms, f->up >= CAT_SITE_BEHIND_EVENTS || f->down >= CAT_SITE_BEHIND_EVENTS,
           now_ms);
     track(&f->pending_ms, f->records != CAT_RECORDS_CURRENT, now_ms);
@@ -214,7 +216,7 @@ void cat_site_age(struct cat_site_facts *f, uint64_t silence_ms, uint64_t now_ms
 
 enum cat_site_health cat_site_health(const struct cat_site_facts *f)
 {
-    if (f->connected) {
+    if (f->connected && !f->state.silent) {
         return f->problems != NULL ? CAT_SITE_UNHEALTHY : CAT_SITE_HEALTHY;
     }
     if (f->state.seen_ms == 0) {
@@ -261,6 +263,15 @@ static bool is_behind(const struct cat_site_facts *f, uint64_t silence_ms, uint6
                                                    : "its records are not current");
 }
 
+static const char *why_silent(const struct cat_site_facts *f)
+{
+    if (f->connected) {
+        return "nothing arrives on its link";
+    }
+    return f->added_ms > f->state.seen_ms ? "it has not connected with its new key"
+                                          : "it has no link to the centre";
+}
+
 /* Of a silent or unseen site, only that is said, and what the centre knows without it. */
 static bool judge(const struct cat_site_facts *f, enum cat_site_finding finding,
                   uint64_t silence_ms, uint64_t now_ms, struct verdict *v)
@@ -272,10 +283,7 @@ static bool judge(const struct cat_site_facts *f, enum cat_site_finding finding,
         return health == CAT_SITE_UNSEEN && has_lasted(f->added_ms, now_ms, silence_ms) &&
                found(v, f->added_ms, "it was added, and has never connected");
     case CAT_FINDING_SILENT:
-        return health == CAT_SITE_SILENT &&
-               found(v, f->state.seen_ms, "%s",
-                     f->added_ms > f->state.seen_ms ? "it has not connected with its new key"
-                                                    : "it has no link to the centre");
+        return health == CAT_SITE_SILENT && found(v, f->state.seen_ms, "%s", why_silent(f));
     case CAT_FINDING_UNHEALTHY:
         return present && f->problems != NULL && found(v, 0, "%s", f->problems);
     case CAT_FINDING_BEHIND:

@@ -101,6 +101,7 @@ struct cat_site_facts {
     struct cat_site_state state;
     uint64_t added_ms;
     bool connected;
+    bool mute; /* it has a link, but that has been silent for as long as its class allows */
     uint64_t up, down;
     enum cat_site_records records;
     char *problems, *refusal, *records_problem;

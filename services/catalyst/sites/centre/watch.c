@@ -3,6 +3,14 @@
 
 enum { TICK_SITES = 500 };
 
+void cat_centre_note_seen(struct cat_centre *c, struct cat_site *site)
+{
+    uint64_t heard_ns = 0, now_ms = cat_centre_now_ms(c);
+    cat_links_connected(c->links, site->identity.name, &heard_ns);
+    uint64_t quiet_ms = (chassis_now_ns(c->options.loop) - heard_ns) / CHASSIS_NS_PER_MS;
+    site->facts.state.seen_ms = heard_ns != 0 && quiet_ms < now_ms ? now_ms - quiet_ms : now_ms;
+}
+
 void cat_centre_refresh(struct cat_centre *c, struct cat_site *site,
                         struct cat_link_status *ret_link)
 {
@@ -15,6 +23,10 @@ void cat_centre_refresh(struct cat_centre *c, struct cat_site *site,
     } else {
         cat_links_status(c->links, site->identity.name, ret_link);
     }
+    if (f->connected) {
+        cat_centre_note_seen(c, site);
+    }
+    f->mute = ret_link->silent;
     f->down = 0;
     for (uint32_t i = 0; i < ret_link->n_streams; i++) {
         const struct cat_link_stream_status *s = &ret_link->streams[i];
@@ -118,10 +130,9 @@ void cat_centre_watch(struct cat_centre *c)
 /* The next leader reports the sites. */
 void cat_centre_unwatch(struct cat_centre *c)
 {
-    uint64_t now_ms = cat_centre_now_ms(c);
     for (size_t i = 0; i < c->n_sites; i++) {
         if (c->sites[i]->facts.connected) {
-            c->sites[i]->facts.state.seen_ms = now_ms;
+            cat_centre_note_seen(c, c->sites[i]);
         }
     }
     if (c->tick.due_ns != 0) {

@@ -161,10 +161,12 @@ void cat_flow_changed(struct cat_flow *f)
 static void set_refusal(struct cat_flow *f, const char *text)
 {
     cat_text_set(&f->refusal, text);
-    if (!f->sends) {
+    if (f->sends) {
+        f->out.refuses = f->refusal != NULL;
+    } else {
         f->in.stored_due = true;
-        cat_link_wake(f->link);
     }
+    cat_link_wake(f->link);
 }
 
 void cat_flow_wait(struct cat_flow *f, const struct chassis_error *why)

@@ -127,6 +127,7 @@ static bool take_entries(struct cat_flow *f, const struct cat_fields *events)
     struct cat_fields entry;
     while (cat_fields_next(&reader, EVENTS_ENTRIES, &entry)) {
         uint64_t step = entry.number[ENTRY_STEP];
+        cat_budget_charge(f->peer, COST_ENTRY);
         if (origin.sequence >= INT64_MAX || step >= INT64_MAX - origin.sequence) {
             return false;
         }
@@ -180,6 +181,15 @@ int cat_inflow_received(struct cat_flow *f, const struct cat_fields *events,
 
 /* ---- Resume and Stored ---- */
 
+void cat_inflow_sender_refuses(struct cat_flow *f, const struct cat_fields *stored)
+{
+    char text[CAT_LINK_TEXT_SIZE];
+    if (stored->number[FLOW_ROUND] == f->round) {
+        cat_frame_text(stored->bytes[STORED_REFUSAL], text, sizeof text);
+        cat_text_set(&f->in.sender_refusal, text);
+    }
+}
+
 static struct chassis_buf *begin_frame(const struct cat_flow *f)
 {
     struct chassis_buf *head = &f->peer->all->head;
@@ -194,6 +204,7 @@ static void append_resume(struct cat_flow *f, struct chassis_buf *out)
     struct cat_inflow *in = &f->in;
     in->state = INFLOW_OPEN;
     in->received = in->taken = in->reported = in->last = in->settled = 0;
+    cat_text_set(&in->sender_refusal, NULL);
     f->round++;
     struct chassis_buf *head = begin_frame(f);
     for (uint32_t i = 0; i < f->marks.n; i++) {

@@ -63,6 +63,7 @@ struct cat_inflow {
     uint64_t last, settled;             /* sequences of this round */
     uint64_t ignored;                   /* bytes of this link */
     bool stored_due, announcing;
+    char *sender_refusal; /* at a centre: why the site cannot send */
     uint32_t saving; /* commits of cat_flow_save. Nothing more is stored until they are durable. */
     size_t charged;  /* to the memory of all */
     uint64_t progress_ns, warn_again_ns, announce_again_ns;
@@ -73,6 +74,7 @@ struct cat_outflow {
     enum { OUTFLOW_IDLE, OUTFLOW_ASKED /* its start is not known yet */, OUTFLOW_OPEN } state;
     struct cat_reader *reader; /* a centre has none while no event waits for the site */
     bool asleep;               /* the reader has had an event refused */
+    bool refuses, told;        /* the flow's refusal is this end's own; as the centre knows it */
     uint64_t next, last;       /* sequences: to be read, and in the last entry */
     uint64_t class_from;       /* as in struct cat_recipient */
     uint64_t run_epoch;        /* of the events that this process has stored; 0 = not known */
@@ -124,6 +126,7 @@ struct cat_peer {
     struct cat_link *link, *rival, *greeting; /* by their states */
     bool announced;                           /* `up` has run, and `down` has not */
     uint64_t heard_ns;
+    uint64_t repaid_ns; /* when its budget will be full again */
     char *why;
 };
 
@@ -138,14 +141,15 @@ struct cat_link {
     enum cat_link_state state;
     struct chassis_list of_all, woken;
     char *identity, address[CAT_LINK_ADDRESS_SIZE], class_name[CAT_LINK_NAME_MAX + 1];
-    struct chassis_buf in; /* an incomplete frame */
-    bool blocked, hello_due, ping_due, answer_due;
-    struct chassis_timer timer;
+    struct chassis_buf in; /* an incomplete frame; while it is paused, also whole ones */
+    bool blocked, paused, hello_due, ping_due, answer_due;
+    struct chassis_timer timer, pause;
     uint64_t began_ns, heard_ns, sent_ns;
     uint64_t pinged_ns; /* 0 = no ping waits for a sign of life */
     uint64_t awaits_ns; /* since when it waits for Stored; 0 = it did not at the last check */
     uint64_t probed_ns; /* a rival's: when the other link was last checked */
     uint64_t asked_ns;  /* a site's: when it last pinged, which also asks for the time */
+    uint64_t period_ns; /* at a centre: it pings after so much silence; 0 = only the site does */
     uint64_t instance;
     uint32_t n_flows, turn;
     struct cat_flow *flows[CAT_LINK_ROUTES_MAX];
@@ -227,7 +231,20 @@ void cat_link_write(struct cat_link *link);
 /* Sends Goodbye, and ends the link. */
 void cat_link_refuse(struct cat_link *link, const char *why);
 void cat_link_free(struct cat_link *link);
+void cat_link_set_silence(struct cat_link *link, uint64_t silence_ns);
+bool cat_link_is_silent(const struct cat_link *link);
 void cat_peer_report_down(struct cat_peer *peer);
+
+/* budget.c. Work that does not grow with the size is counted as so many bytes. */
+enum {
+    COST_FRAME = 64,
+    COST_ENTRY = 64,
+    COST_REPORT = 4 << 10,  /* it may be answered with records */
+    COST_RESUME = 64 << 10, /* it makes the sender read */
+};
+void cat_budget_charge(struct cat_peer *peer, size_t bytes);
+void cat_budget_refund(struct cat_peer *peer, size_t bytes);
+uint64_t cat_budget_wait_ns(const struct cat_link *link); /* 0 = it may take the next frame */
 
 /* hello.c */
 void cat_hello_append(struct cat_link *link, struct chassis_buf *out);
@@ -259,6 +276,8 @@ void cat_inflow_init(struct cat_flow *f);
 void cat_inflow_attached(struct cat_flow *f);
 int cat_inflow_received(struct cat_flow *f, const struct cat_fields *events,
                         struct chassis_error *err);
+/* A Stored that comes from the sender. */
+void cat_inflow_sender_refuses(struct cat_flow *f, const struct cat_fields *stored);
 void cat_inflow_append(struct cat_flow *f, struct chassis_buf *out); /* Resume and Stored */
 void cat_inflow_charge(struct cat_flow *f);                          /* its buffers have changed */
 /* Whether so many more bytes may be kept. It may drop what stalled flows have. */
@@ -291,6 +310,7 @@ int cat_outflow_resume(struct cat_flow *f, const struct cat_fields *resume,
 int cat_outflow_stored(struct cat_flow *f, const struct cat_fields *stored,
                        struct chassis_error *err);
 bool cat_outflow_append(struct cat_flow *f, struct chassis_buf *out); /* one frame, if any */
+void cat_outflow_append_refusal(struct cat_flow *f, struct chassis_buf *out); /* if it is news */
 void cat_outflow_advance(struct cat_flow *f);
 void cat_outflow_stop(struct cat_flow *f);
 

@@ -7,6 +7,8 @@
 #define ANSWER_NS     (60 * CHASSIS_NS_PER_S)
 #define HELLO_NS      (30 * CHASSIS_NS_PER_S)
 #define PROBE_NS      (10 * CHASSIS_NS_PER_S)
+#define PERIOD_MIN_NS (5 * CHASSIS_NS_PER_S) /* an answer on a slow link takes seconds */
+#define PAUSE_MIN_NS  (100 * CHASSIS_NS_PER_MS)
 #define TWICE         "another link with this key is up: does a second board use the same site file?"
 
 enum { DEFLATE_BYTES_MIN = 512, DEFLATE_BYTES_PER_S = 512 << 10, SLOWEST_BYTES_PER_S = 250 };
@@ -47,6 +49,7 @@ static void detach(struct cat_link *link, const char *why)
             cat_flow_goes_on(f);
         } else {
             f->in.state = INFLOW_IDLE;
+            cat_text_set(&f->in.sender_refusal, NULL);
         }
     }
     peer->link = NULL;
@@ -75,6 +78,7 @@ void cat_link_lost(struct cat_link *link, const char *why)
         link->peer->greeting = NULL;
     }
     chassis_cancel(all->o.loop, &link->timer);
+    chassis_cancel(all->o.loop, &link->pause);
     chassis_list_remove(&link->woken);
     chassis_list_remove(&link->of_all);
     chassis_list_append(&all->ended, &link->of_all);
@@ -166,6 +170,43 @@ static uint64_t check_stored(struct cat_link *link)
     return now_ns + STORED_NS;
 }
 
+/* If a class allows less silence than the site's own pings reveal, the centre pings after half of it.
+ * The link is silent while that ping has waited for the other half. It is not ended for that, because
+ * it may only be slow. */
+void cat_link_set_silence(struct cat_link *link, uint64_t silence_ns)
+{
+    uint64_t period_ns =
+        silence_ns < PING_AFTER_NS + ANSWER_NS ? MAX(silence_ns / 2, PERIOD_MIN_NS) : 0;
+    if (period_ns != link->period_ns) {
+        link->period_ns = period_ns;
+        chassis_post_after(link->all->o.loop, &link->timer, 0);
+    }
+}
+
+bool cat_link_is_silent(const struct cat_link *link)
+{
+    return link->period_ns != 0 && link->pinged_ns > link->heard_ns &&
+           now_of(link) - link->pinged_ns >= link->period_ns;
+}
+
+/* Returns when to check again. */
+static uint64_t check_period(struct cat_link *link)
+{
+    uint64_t now_ns = now_of(link);
+    if (link->period_ns == 0) {
+        return UINT64_MAX;
+    }
+    if (now_ns < link->heard_ns + link->period_ns) {
+        return link->heard_ns + link->period_ns;
+    }
+    if (link->pinged_ns == 0) {
+        link->pinged_ns = now_ns;
+        link->ping_due = true;
+        cat_link_wake(link);
+    }
+    return now_ns + link->period_ns;
+}
+
 /* A site pings when either direction has been silent for four minutes. That keeps the entry in a
  * NAT, and lets the centre end a link of which it has heard nothing for longer. */
 static void check_silence(struct cat_link *link)
@@ -180,6 +221,8 @@ static void check_silence(struct cat_link *link)
                           centre ? "nothing has arrived for 5 minutes" : "a ping got no answer");
             return;
         }
+        uint64_t period_due_ns = check_period(link);
+        due_ns = MIN(due_ns, period_due_ns);
     } else {
         due_ns = MIN(MIN(link->heard_ns, link->sent_ns) + PING_AFTER_NS, link->asked_ns + TIME_NS);
         if (now_ns >= due_ns) {
@@ -243,6 +286,10 @@ static int on_flow_frame(struct cat_link *link, const struct cat_frame *frame,
 {
     uint64_t route = frame->fields.number[FLOW_STREAM];
     struct cat_flow *f = route < link->n_flows ? link->flows[route] : NULL;
+    if (f != NULL && !f->sends && frame->kind == FRAME_STORED && link->all->o.centre) {
+        cat_inflow_sender_refuses(f, &frame->fields);
+        return 0;
+    }
     if (f == NULL || f->sends == (frame->kind == FRAME_EVENTS)) {
         return chassis_error_set(err, CHASSIS_PERMISSION_DENIED,
                                  "a frame names a stream that is not copied in its direction");
@@ -251,6 +298,7 @@ static int on_flow_frame(struct cat_link *link, const struct cat_frame *frame,
     case FRAME_EVENTS:
         return cat_inflow_received(f, &frame->fields, err);
     case FRAME_RESUME:
+        cat_budget_charge(link->peer, COST_RESUME);
         return cat_outflow_resume(f, &frame->fields, err);
     default:
         return cat_outflow_stored(f, &frame->fields, err);
@@ -264,6 +312,7 @@ static int on_deflated(struct cat_link *link, const struct cat_fields *deflated,
     struct cat_frame frame = {0};
     int rc = cat_frame_inflate(deflated, &room, &frame, err);
     if (rc == 0) {
+        cat_budget_charge(link->peer, room.len);
         rc = on_flow_frame(link, &frame, err);
     }
     chassis_buf_fini(&room);
@@ -307,26 +356,42 @@ static int on_frame(struct cat_link *link, const struct cat_frame *frame, struct
     }
 }
 
-void cat_link_received(struct cat_link *link, struct chassis_view bytes)
+/* Handles the frames at the front of `bytes`. If the budget ends before they do, `pause` is set. */
+static int take_frames(struct cat_link *link, struct chassis_view *bytes, struct chassis_error *err)
+{
+    while (link->state != LINK_ENDED && bytes->len != 0) {
+        uint64_t wait_ns = cat_budget_wait_ns(link);
+        if (wait_ns != 0) {
+            chassis_post_after(link->all->o.loop, &link->pause, MAX(wait_ns, PAUSE_MIN_NS));
+            return 0;
+        }
+        struct cat_frame frame;
+        size_t before = bytes->len;
+        int rc = cat_frame_next(bytes, &frame, err);
+        if (rc <= 0) {
+            return rc;
+        }
+        if (link->state == LINK_UP) {
+            cat_budget_charge(link->peer, COST_FRAME + before - bytes->len);
+        }
+        rc = on_frame(link, &frame, err);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    return 0;
+}
+
+/* `bytes` follow those that the link has kept. */
+static void take_bytes(struct cat_link *link, struct chassis_view bytes)
 {
     struct chassis_error err = {0};
-    struct cat_frame frame;
     bool buffered = link->in.len != 0;
-    int rc = 0;
-    link->heard_ns = now_of(link);
-    chassis_counter_add(link->all->metrics.received, bytes.len);
     if (buffered) {
         chassis_buf_append_view(&link->in, bytes);
         bytes = chassis_buf_view(&link->in);
     }
-    while (rc == 0 && link->state != LINK_ENDED &&
-           (rc = cat_frame_next(&bytes, &frame, &err)) > 0) {
-        rc = on_frame(link, &frame, &err);
-    }
-    if (link->state == LINK_UP) {
-        link->peer->heard_ns = link->heard_ns;
-    }
-    if (rc < 0 && link->state != LINK_ENDED) {
+    if (take_frames(link, &bytes, &err) != 0 && link->state != LINK_ENDED) {
         cat_link_refuse(link, chassis_error_text(&err));
     } else if (bytes.len == 0) {
         chassis_buf_fini(&link->in);
@@ -334,6 +399,29 @@ void cat_link_received(struct cat_link *link, struct chassis_view bytes)
         chassis_buf_consume(&link->in, link->in.len - bytes.len);
     } else {
         chassis_buf_append_view(&link->in, bytes);
+    }
+    if (link->state != LINK_ENDED && link->paused != (link->pause.due_ns != 0)) {
+        link->paused = !link->paused;
+        link->transport->ops->pause(link->transport, link->paused);
+    }
+}
+
+static void on_pause_over(struct chassis_timer *timer)
+{
+    take_bytes(chassis_container_of(timer, struct cat_link, pause), chassis_view(NULL, 0));
+}
+
+void cat_link_received(struct cat_link *link, struct chassis_view bytes)
+{
+    link->heard_ns = now_of(link);
+    if (link->state == LINK_UP) {
+        link->peer->heard_ns = link->heard_ns;
+    }
+    chassis_counter_add(link->all->metrics.received, bytes.len);
+    if (link->paused) {
+        chassis_buf_append_view(&link->in, bytes);
+    } else {
+        take_bytes(link, bytes);
     }
 }
 
@@ -362,7 +450,9 @@ static void append_control(struct cat_link *link, struct chassis_buf *out)
     }
     link->hello_due = link->answer_due = link->ping_due = false;
     for (uint32_t i = 0; i < link->n_flows; i++) {
-        if (!link->flows[i]->sends) {
+        if (link->flows[i]->sends) {
+            cat_outflow_append_refusal(link->flows[i], out);
+        } else {
             cat_inflow_append(link->flows[i], out);
         }
     }
@@ -437,6 +527,7 @@ struct cat_link *cat_link_new(struct cat_links *all, struct cat_transport *trans
     link->transport = transport;
     link->began_ns = link->asked_ns = link->heard_ns = link->sent_ns = now_of(link);
     link->timer.run = on_timer;
+    link->pause.run = on_pause_over;
     cat_text_set(&link->identity, identity);
     cat_frame_text(chassis_view_str(address), link->address, sizeof link->address);
     for (unsigned i = 0; i < CAT_LINK_KINDS; i++) {

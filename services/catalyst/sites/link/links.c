@@ -111,6 +111,26 @@ void cat_links_skip_class(struct cat_links *all, const char *site)
     }
 }
 
+void cat_links_reset_counts(struct cat_links *all, const char *site)
+{
+    const struct cat_peer *peer = find_peer(all, site);
+    for (struct cat_flow *f = peer != NULL ? peer->flows : NULL; f != NULL; f = f->next) {
+        if (f->row.stored != 0 || f->row.lost != 0) {
+            f->row.stored = f->row.lost = f->row.announced = 0;
+            cat_flow_changed(f);
+            cat_flow_save(f, NULL);
+        }
+    }
+}
+
+void cat_links_set_silence(struct cat_links *all, const char *site, uint64_t silence_ms)
+{
+    const struct cat_peer *peer = find_peer(all, site);
+    if (peer != NULL && peer->link != NULL) {
+        cat_link_set_silence(peer->link, silence_ms * CHASSIS_NS_PER_MS);
+    }
+}
+
 /* With several addresses the cause changes at each attempt, and an outage may last for weeks. */
 void cat_links_unreachable(struct cat_links *all, const char *why)
 {
@@ -166,9 +186,10 @@ static void describe_streams(struct cat_links *all, const char *name, struct cat
                 backlog_of(all, f, stream, (struct cat_recipient){name, routes.class_name, 0});
         }
         if (f != NULL) {
+            const char *refusal = f->refusal != NULL || sends ? f->refusal : f->in.sender_refusal;
             s->stored = f->row.stored;
             s->lost = f->row.lost;
-            snprintf(s->refusal, sizeof s->refusal, "%s", f->refusal != NULL ? f->refusal : "");
+            snprintf(s->refusal, sizeof s->refusal, "%s", refusal != NULL ? refusal : "");
         }
     }
 }
@@ -180,6 +201,7 @@ void cat_links_status(struct cat_links *all, const char *name, struct cat_link_s
     struct cat_link_status *out = memset(ret_status, 0, sizeof *ret_status);
     out->connected = cat_links_connected(all, name, &out->heard_ns);
     if (out->connected) {
+        out->silent = cat_link_is_silent(peer->link);
         memcpy(out->address, peer->link->address, sizeof out->address);
     }
     if (peer != NULL && peer->why != NULL) {
@@ -210,6 +232,7 @@ static void peer_free(void *item)
             chassis_buf_fini(&f->in.batch);
             chassis_buf_fini(&f->in.partial);
             free(f->in.storing);
+            free(f->in.sender_refusal);
         }
         free(f->refusal);
         free(f);

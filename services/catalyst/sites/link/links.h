@@ -100,9 +100,14 @@ void cat_links_disconnect(struct cat_links *links, const char *peer, const char 
 void cat_links_skip_settled(struct cat_links *links, const char *site);
 /* The site has just entered its class: it does not get the earlier events for that class. */
 void cat_links_skip_class(struct cat_links *links, const char *site);
+/* At a centre: the site is new, so what was stored and lost under its name is counted from 0. */
+void cat_links_reset_counts(struct cat_links *links, const char *site);
+/* At a centre, for the site's present link: its status shall be `silent` when nothing has arrived for
+ * so long, or for 10 s if that is longer. After 5 minutes any link ends. */
+void cat_links_set_silence(struct cat_links *links, const char *site, uint64_t silence_ms);
 
 struct cat_link_status {
-    bool connected;
+    bool connected, silent;
     uint64_t heard_ns; /* chassis_now_ns of the last received byte; 0 = none in this term */
     char address[CAT_LINK_ADDRESS_SIZE]; /* of the other end, while connected */
     char why[CAT_LINK_TEXT_SIZE];        /* the last link or attempt ended so; empty = none did */

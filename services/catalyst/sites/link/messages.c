@@ -52,6 +52,9 @@ int cat_links_send(struct cat_links *all, const char *name, enum cat_link_kind k
         m->sent = continues && link->records_bytes < m->len ? (size_t)link->records_bytes : 0;
         link->records_digest = 0;
     }
+    if (kind == CAT_LINK_CALL) { /* for the answer to an earlier one */
+        cat_budget_refund(link->peer, CAT_LINK_MESSAGE_MAX);
+    }
     chassis_list_append(&link->messages[kind], &m->link);
     link->message_bytes += sizeof *m + m->len;
     cat_link_wake(link);
@@ -108,6 +111,7 @@ static void forget(struct cat_links *all, struct cat_partial *partial)
 static void deliver(struct cat_link *link, enum cat_link_kind kind, struct chassis_view bytes)
 {
     const struct cat_links_options *o = &link->all->o;
+    cat_budget_charge(link->peer, kind == CAT_LINK_REPORT ? COST_REPORT : 0);
     if (o->ops->message != NULL) {
         o->ops->message(o->data, link->peer->named.name, kind, bytes);
     }

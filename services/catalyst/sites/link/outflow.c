@@ -135,6 +135,22 @@ bool cat_outflow_append(struct cat_flow *f, struct chassis_buf *to)
     return true;
 }
 
+void cat_outflow_append_refusal(struct cat_flow *f, struct chassis_buf *to)
+{
+    struct chassis_buf *head = &f->peer->all->head;
+    if (f->out.refuses == f->out.told || f->peer->all->o.centre) {
+        return;
+    }
+    f->out.told = f->out.refuses;
+    chassis_buf_clear(head);
+    wire_append_nonzero(head, FLOW_STREAM, f->route);
+    wire_append_nonzero(head, FLOW_ROUND, f->round);
+    if (f->out.refuses) {
+        wire_append_bytes(head, STORED_REFUSAL, chassis_view_str(f->refusal));
+    }
+    cat_frame_append(to, FRAME_STORED, chassis_buf_view(head), chassis_view(NULL, 0));
+}
+
 /* ---- reading ---- */
 
 static bool is_of_this_run(struct cat_flow *f, uint64_t epoch)
@@ -361,6 +377,9 @@ static int open_reader(struct cat_flow *f, struct chassis_error *err)
         if (cat_outflow_stream(f, &info, err) != 0) {
             return err->code;
         }
+        if (f->out.refuses) {
+            cat_flow_goes_on(f);
+        }
         f->out.state = OUTFLOW_OPEN;
         f->out.class_from = cat_outflow_above(f, FLOOR_CLASS);
         f->out.next = resume_point(f, info.log.first);
@@ -460,6 +479,8 @@ int cat_outflow_stored(struct cat_flow *f, const struct cat_fields *stored,
     if (f->retry.due_ns == 0) { /* otherwise this end has a refusal of its own */
         cat_frame_text(stored->bytes[STORED_REFUSAL], refusal, sizeof refusal);
         cat_text_set(&f->refusal, refusal);
+        f->out.refuses = false;
+        cat_link_wake(f->out.told ? f->link : NULL);
     }
     if (f->row.lost != MIN(stored->number[STORED_LOST], INT64_MAX)) {
         f->row.lost = MIN(stored->number[STORED_LOST], INT64_MAX);

@@ -106,13 +106,29 @@ static void on_ready(struct chassis_socket *socket, unsigned events)
     }
 }
 
+void cat_socket_pause(struct cat_socket *s, bool paused)
+{
+    struct net_connection *c = &s->connection;
+    if (paused) {
+        net_connection_detach(c);
+    } else if (c->loop == NULL && net_connection_attach(c, s->loop, on_ready) != 0) {
+        cat_socket_close(s, chassis_status_text(c->error));
+    }
+}
+
+static void pause_transport(struct cat_transport *transport, bool paused)
+{
+    cat_socket_pause(chassis_container_of(transport, struct cat_socket, transport), paused);
+}
+
 void cat_socket_start(struct cat_socket *s, struct chassis_loop *loop, struct net_tls_context *tls,
                       bool server)
 {
-    static const struct cat_transport_ops ops = {write_transport, close_transport};
+    static const struct cat_transport_ops ops = {write_transport, close_transport, pause_transport};
     struct net_connection *c = &s->connection;
     struct chassis_error err = {0};
     s->transport.ops = &ops;
+    s->loop = loop;
     net_connection_limit_unsent(c, UNSENT_BYTES);
     net_connection_limit_unacknowledged(c, UNACKNOWLEDGED_MS);
     net_connection_attach(c, loop, on_ready); /* the next call reports a failure */

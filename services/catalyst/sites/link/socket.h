@@ -27,6 +27,7 @@ struct cat_socket {
     struct cat_link *link;
 
     struct cat_transport transport;
+    struct chassis_loop *loop;
     bool opened, blocked;
     char *closing; /* while it handles an event: room for the reason of a close */
 };
@@ -36,6 +37,8 @@ void cat_socket_start(struct cat_socket *socket, struct chassis_loop *loop,
                       struct net_tls_context *tls, bool server);
 /* As `write` of a transport. */
 bool cat_socket_write(struct cat_socket *socket, struct chassis_view bytes);
+/* As `pause` of a transport. It reads nothing, and what it could not write at once waits, too. */
+void cat_socket_pause(struct cat_socket *socket, bool paused);
 /* Also ends its link. */
 void cat_socket_close(struct cat_socket *socket, const char *why);
 

@@ -58,7 +58,7 @@ static void on_announced(struct cat_publish *publish)
     struct cat_flow *f = a->flow;
     f->in.announcing = false;
     if (a->event.status == 0) {
-        f->row.announced = a->total;
+        f->row.announced = MIN(a->total, f->row.lost); /* the count may have been reset */
         cat_flow_changed(f);
         if ((f->peer->all->o.planted & CAT_PLANTED_LOSS_UNSAVED) == 0) {
             cat_flow_save(f, NULL);
@@ -178,6 +178,8 @@ void cat_inflow_settle(struct cat_flow *f)
            s->events[s->n_settled].sequence != 0) {
         item = item_at(f, f->in.batch_at);
         cat_link_marks_raise(&f->marks, item.origin);
+        /* With a margin for the frames that have brought it. */
+        cat_budget_refund(f->peer, 2 * ((size_t)item.len + COST_FRAME + COST_ENTRY));
         f->in.batch_at += sizeof item + item.len;
         s->n_settled++;
     }

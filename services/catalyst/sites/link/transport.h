@@ -14,6 +14,8 @@ struct cat_transport_ops {
     /* Takes all bytes. False if it wants no more until cat_link_writable. */
     bool (*write)(struct cat_transport *transport, struct chassis_view bytes);
     void (*close)(struct cat_transport *transport, const char *why);
+    /* While it is paused, it passes on only a bounded amount more. Going on may end the link. */
+    void (*pause)(struct cat_transport *transport, bool paused);
 };
 struct cat_transport {
     const struct cat_transport_ops *ops;

@@ -19,8 +19,12 @@ const ask = (method, request) => call("catalyst", `draft.site.v1.SiteService/${m
 /** A site chooses some of these words. @param {string} [word] */
 const stateOf = (word = "") => state(Object.hasOwn(TONES, word) ? TONES[word] : "idle", clip(word, 20));
 
-/** @param {Message} site */
-const seenOf = (site) => site.connected ? "now" : site.seenTimeNs ? `${age(site.seenTimeNs)} ago` : "never";
+/** When its last byte arrived, as dctl says it. @param {Message} site */
+function seenOf({ connected, health, seenTimeNs }) {
+  if (!seenTimeNs) return "never";
+  const lately = Date.now() - Number(seenTimeNs) / 1e6 < 60000;
+  return connected && health !== "silent" && lately ? "now" : `${age(seenTimeNs)} ago`;
+}
 
 /** @param {Message} site */
 function deploymentOf({ report }) {
