@@ -152,6 +152,8 @@ static void an_interrupted_deployment_keeps_its_number(void **state)
                         "n1 runs deployment 8, n2 runs deployment 7, n3 runs deployment 7");
     records[0]->status = DEPLOY_STATUS(FAILED);
     assert_string_equal(plan_of(deployment(0, 'b')), "9 -ss");
+    switch_first(1, deployment(9, 'a'), DEPLOY_STATUS(DONE));
+    assert_contains(deploy_describe_machines(d, &targets), "the same release and configuration");
 }
 
 static void a_replaced_machine_is_repaired(void **state)

@@ -232,6 +232,17 @@ const char *deploy_status_word(deploy_status status)
     return (size_t)status < ARRAY_LEN(words) ? words[status] : "unknown";
 }
 
+const char *deploy_replace(struct dctl *d, const char *text, const char *from, const char *to)
+{
+    struct chassis_buf out = {0};
+    for (const char *at; (at = strstr(text, from)) != NULL; text = at + strlen(from)) {
+        chassis_buf_printf(&out, "%.*s%s", (int)(at - text), text, to);
+    }
+    const char *result = DEPLOY_TEXT(d, "%s%s", out.len != 0 ? (const char *)out.data : "", text);
+    chassis_buf_fini(&out);
+    return result;
+}
+
 void deploy_add_line(struct dctl *d, char ***lines, size_t *n, const char *text)
 {
     struct chassis_buf plain = {0};

@@ -29,6 +29,8 @@ typedef Draft__Deploy__V1__Status deploy_status;
 #define DEPLOY_TEXT(d, ...)  chassis_arena_printf(&(d)->arena, __VA_ARGS__)
 
 #define DEPLOY_PLATFORM "platform" /* stands for Draft's own services in the history */
+/* In a machine's messages, for the file that only the deployer knows. */
+#define DEPLOY_CONFIG_NAME "<config>"
 
 enum {
     DEPLOY_CONFIG_MAX = 64 << 10, /* bytes */
@@ -70,6 +72,8 @@ const char *deploy_outcome_word(deploy_outcome outcome);
 const char *deploy_status_word(deploy_status status);
 /* Appends a copy of untrusted text, as one line of UTF-8, to a repeated field. */
 void deploy_add_line(struct dctl *d, char ***lines, size_t *n, const char *text);
+/* A copy of the text, with `to` for each `from`. */
+const char *deploy_replace(struct dctl *d, const char *text, const char *from, const char *to);
 
 /* The keys of a YAML configuration, each as the variable that would set it. */
 struct deploy_key {

@@ -5,11 +5,12 @@
 
 #include <chassis/message.h>
 
+#include "base/array.h"
 #include "cli/connect.h"
 #include "core/registry/key_value/v1/key_value.chassis.h"
 #include "os/os.h"
 
-enum { PAGE_SIZE = 100, DROPPED_MAX = 8 /* in one transaction */ };
+enum { PAGE_SIZE = 100, DROPPED_MAX = 8, CLOSED_MAX = 8 /* in one transaction */ };
 
 static int newest_first(const void *a, const void *b)
 {
@@ -115,7 +116,7 @@ int deploy_history_write(struct dctl *d, struct deploy_lock *lock, struct deploy
                          deploy_record *record, struct chassis_error *err)
 {
     deploy_summary *summary = DEPLOY_NEW(d, summary);
-    struct deploy_change changes[2 + DROPPED_MAX] = {
+    struct deploy_change changes[2 + DROPPED_MAX + CLOSED_MAX] = {
         {DEPLOY_TYPE(record), key_of(d, record), record},
         {DEPLOY_TYPE(summary), record->service, summary}};
     size_t n = 2;
@@ -133,6 +134,14 @@ int deploy_history_write(struct dctl *d, struct deploy_lock *lock, struct deploy
             changes[n++] =
                 (struct deploy_change){DEPLOY_TYPE(record), key_of(d, h->records[i]), NULL};
             memmove(h->records + i, h->records + i + 1, (--h->n - i) * sizeof(deploy_record *));
+        }
+    }
+    /* The commands of earlier records have died, or this one would not have the lock. */
+    for (size_t i = 0; i < h->n && n < ARRAY_LEN(changes); i++) {
+        deploy_record *earlier = h->records[i];
+        if (earlier->number < record->number && earlier->status == DEPLOY_STATUS(RUNNING)) {
+            earlier->status = DEPLOY_STATUS(UNFINISHED);
+            changes[n++] = (struct deploy_change){DEPLOY_TYPE(record), key_of(d, earlier), earlier};
         }
     }
     return deploy_lock_write(lock, changes, n, err);

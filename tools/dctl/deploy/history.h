@@ -62,7 +62,8 @@ deploy_result *deploy_record_machine(struct dctl *d, deploy_record *record, cons
                                      const char *host);
 /* Of the record draft.deploy.v1.Damage. */
 const char *deploy_damage_key(struct dctl *d, const char *service, const char *machine);
-/* Adds or replaces the record in Blueprint and in `history`, and drops the oldest ones. */
+/* Adds or replaces the record in Blueprint and in `history`, and drops the oldest ones. Earlier
+ * ones that are still RUNNING become UNFINISHED. */
 int deploy_history_write(struct dctl *d, struct deploy_lock *lock, struct deploy_history *history,
                          deploy_record *record, struct chassis_error *err);
 

@@ -3,17 +3,22 @@
 #include "cli/value.h"
 #include "rollout.h"
 
-/* "n1 n2 n3", with the outcome of each machine that has not simply switched. */
+/* "n1 n2 n3", with the outcome of each machine that has not simply switched. A removal without a
+ * summary has found nothing to stop. */
 static const char *machines_text(struct dctl *d, const deploy_record *record)
 {
     const char *text = "";
     for (size_t i = 0; i < record->n_machines; i++) {
         const deploy_result *m = record->machines[i];
         bool plain = m->outcome == DEPLOY_OUTCOME(SWITCHED);
-        text = DEPLOY_TEXT(d, "%s%s%s%s%s", text, i != 0 ? " " : "", m->machine, plain ? "" : ":",
-                           plain ? "" : deploy_outcome_word(m->outcome));
+        bool untouched = m->outcome == DEPLOY_OUTCOME(PENDING) && deploy_has_ended_badly(record);
+        const char *word = untouched ? "untouched" : deploy_outcome_word(m->outcome);
+        if (m->outcome != DEPLOY_OUTCOME(REMOVED) || m->summary[0] != '\0') {
+            text = DEPLOY_TEXT(d, "%s%s%s%s%s", text, text[0] != '\0' ? " " : "", m->machine,
+                               plain ? "" : ":", plain ? "" : word);
+        }
     }
-    return text;
+    return text[0] != '\0' ? text : NULL;
 }
 
 static void add_lines(struct dctl *d, struct dctl_node *map, const char *key, char *const *lines,
@@ -122,7 +127,7 @@ void deploy_list(struct deploy_rollout *r)
     for (size_t i = 0; i < r->history.n; i++) {
         const deploy_record *record = r->history.records[i];
         struct dctl_node *row = dctl_add(r->run->records, NULL, deploy_record_node(d, record));
-        bool kept = is_kept(d, &r->targets, record);
+        bool kept = !deploy_has_ended_badly(record) && is_kept(d, &r->targets, record);
         if (d->format == DCTL_TABLE) {
             dctl_add_text(&d->arena, row, "kept", kept ? "yes" : "no");
         } else {

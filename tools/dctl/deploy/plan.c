@@ -58,7 +58,7 @@ static enum deploy_action action_of(struct dctl *d, const deploy_deployment *p,
                : DEPLOY_SWITCH;
 }
 
-static bool has_ended_badly(const deploy_record *record)
+bool deploy_has_ended_badly(const deploy_record *record)
 {
     return record->status == DEPLOY_STATUS(FAILED) || record->status == DEPLOY_STATUS(WITHDRAWN);
 }
@@ -66,7 +66,7 @@ static bool has_ended_badly(const deploy_record *record)
 const char *deploy_history_environment(const struct deploy_history *history)
 {
     size_t i = 0;
-    while (i < history->n && has_ended_badly(history->records[i])) {
+    while (i < history->n && deploy_has_ended_badly(history->records[i])) {
         i++;
     }
     for (size_t k = 0; i < history->n && k < history->records[i]->n_machines; k++) {
@@ -82,8 +82,8 @@ const char *deploy_history_environment(const struct deploy_history *history)
 static bool can_continue(const deploy_record *record, const deploy_deployment *p,
                          const char *digest, const struct deploy_targets *targets, uint64_t last)
 {
-    if (record->number != last || has_ended_badly(record) || strcmp(record->digest, digest) != 0 ||
-        (record->restores != 0) != (p->restores != 0)) {
+    if (record->number != last || deploy_has_ended_badly(record) ||
+        strcmp(record->digest, digest) != 0 || (record->restores != 0) != (p->restores != 0)) {
         return false;
     }
     for (const struct deploy_target *t = targets->items; t != targets->items + targets->n; t++) {
@@ -98,7 +98,7 @@ static bool is_recorded(const struct deploy_history *history, const char *digest
                         const struct deploy_targets *targets)
 {
     size_t i = 0, n_listed = 0;
-    while (i < history->n && has_ended_badly(history->records[i])) {
+    while (i < history->n && deploy_has_ended_badly(history->records[i])) {
         i++;
     }
     const deploy_record *record = i < history->n ? history->records[i] : NULL;
@@ -263,11 +263,13 @@ static const char *what_runs(struct dctl *d, const struct deploy_target *t)
 const char *deploy_describe_machines(struct dctl *d, const struct deploy_targets *targets)
 {
     const char *text = "";
-    bool alike = targets->n != 0;
+    bool alike = targets->n != 0, same = alike;
     for (size_t i = 0; i < targets->n; i++) {
         const struct deploy_target *t = &targets->items[i];
         alike = alike && t->report != NULL &&
                 deploy_number_of(good_of(t)) == deploy_number_of(good_of(targets->items));
+        same = same && good_of(t) != NULL &&
+               deploy_same(d, good_of(t)->deployment, good_of(targets->items)->deployment);
         text = DEPLOY_TEXT(d, "%s%s%s %s%s", text, i != 0 ? ", " : "", t->machine.name,
                            t->report != NULL ? "runs " : "is unknown",
                            t->report != NULL ? what_runs(d, t) : "");
@@ -275,5 +277,9 @@ const char *deploy_describe_machines(struct dctl *d, const struct deploy_targets
     if (targets->n == 0 || (alike && good_of(targets->items) == NULL)) {
         return "no machine runs the service";
     }
-    return alike ? DEPLOY_TEXT(d, "all machines run %s", what_runs(d, targets->items)) : text;
+    if (alike) {
+        return DEPLOY_TEXT(d, "all machines run %s", what_runs(d, targets->items));
+    }
+    return same ? DEPLOY_TEXT(d, "all machines run the same release and configuration (%s)", text)
+                : text;
 }

@@ -33,6 +33,8 @@ struct deploy_plan {
     bool settled; /* there is nothing to do, and the history says so */
 };
 
+/* It has failed or was withdrawn, so no machine runs it. */
+bool deploy_has_ended_badly(const deploy_record *record);
 /* Whether the history shows that the machine may still run the service. */
 bool deploy_history_names(const struct deploy_history *history, const char *machine);
 /* The environment from which the service was deployed. NULL if no machine runs it. */

@@ -102,6 +102,11 @@ static int ask(struct deploy_rollout *r, const struct deploy_target *t, const ch
                                  "%s: its dctl is too old for deployments: upgrade the package",
                                  t->machine.name);
     }
+    if (rc != 0 && r->blobs != NULL && r->service->config_file != NULL) { /* it has been read */
+        return chassis_error_set(
+            err, rc, "%s",
+            deploy_replace(d, err->text, DEPLOY_CONFIG_NAME, r->service->config_file));
+    }
     return rc != 0 ? rc
                    : chassis_error_set(err, CHASSIS_MALFORMED,
                                        "%s: `%s` printed no report that this dctl can read",

@@ -165,6 +165,27 @@ static int check_prepared(struct deploy_rollout *r, const struct deploy_target *
     return 0;
 }
 
+/* The history names the machine that has refused the deployment, and the cause. */
+static int note_refusal(struct deploy_rollout *r, const struct deploy_target *t,
+                        const struct chassis_error *err)
+{
+    struct dctl *d = r->run->d;
+    deploy_result *entry = deploy_record_machine(d, r->record, t->machine.name, t->machine.host);
+    char **lines = NULL;
+    size_t n = 0;
+    if (err->code == CHASSIS_UNAVAILABLE || deploy_interrupted()) {
+        return err->code;
+    }
+    for (char *rest = DEPLOY_TEXT(d, "%s", chassis_error_text(err)); rest != NULL;) {
+        deploy_add_line(d, &lines, &n, strsep(&rest, "\n"));
+    }
+    entry->outcome = DEPLOY_OUTCOME(FAILED);
+    entry->summary = lines[0];
+    entry->details = lines + 1;
+    entry->n_details = n - 1;
+    return err->code;
+}
+
 static int prepare(struct deploy_rollout *r, uint64_t *sent, struct chassis_error *err)
 {
     bool warned = false;
@@ -174,9 +195,12 @@ static int prepare(struct deploy_rollout *r, uint64_t *sent, struct chassis_erro
             continue;
         }
         deploy_progress(r->run->d, "%s: preparing", t->machine.name);
-        if (may_go_on(r, err) != 0 || deploy_send(r, t, &sent[t - r->targets.items], err) != 0 ||
-            deploy_step(r, t, "prepare", err) != 0 || check_prepared(r, t, &warned, err) != 0) {
+        if (may_go_on(r, err) != 0) {
             return dctl_code_of(err);
+        }
+        if (deploy_send(r, t, &sent[t - r->targets.items], err) != 0 ||
+            deploy_step(r, t, "prepare", err) != 0 || check_prepared(r, t, &warned, err) != 0) {
+            return note_refusal(r, t, err);
         }
     }
     return 0;
