@@ -27,6 +27,12 @@ int rename(const char *from, const char *to)
     return renameat(AT_FDCWD, from, AT_FDCWD, to);
 }
 
+int renameat2(int from_folder, const char *from, int to_folder, const char *to, unsigned flags)
+{
+    pause_at(to);
+    return (int)syscall(SYS_renameat2, from_folder, from, to_folder, to, flags);
+}
+
 int fdatasync(int fd)
 {
     char link[64], path[4096] = "";

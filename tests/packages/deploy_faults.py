@@ -12,18 +12,53 @@ from three_nodes import until
 def a_disk_that_fills_during_the_trial(site, lab):
     good = lab.fresh()
     site.on("n1", f"""cp -a {APPS}/subject /root/saved
-                      mount -t tmpfs -o size=1m,mode=755 small {APPS}/subject
+                      mount -t tmpfs -o size=2m,mode=755 small {APPS}/subject
                       cp -a /root/saved/. {APPS}/subject""")
     lab.describe(watch="4s")
     lab.start()
     try:
         wait_for("the trial", lambda: len(lab.units("n1")) == 2, 120, 0.2)
-        site.on("n1", f"cat /dev/zero >{APPS}/subject/filler || true")
-        code, printed = lab.ended()
+        site.on("n1", f"""systemd-run -u filler sh -c \\
+                              'while :; do cat /dev/zero >>{APPS}/subject/filler 2>&-; sleep 0.05; done'""")
+        wait_for("a full disk", lambda: site.on("n1", f"stat -f -c %a {APPS}/subject") == "0")
+        check(lab.ended()[0] == 0 and lab.units("n1") == [good + 1], "the commit needs no room")
+        lab.dctl("rollback test")
+        lab.dctl(f"rollback test --to {good + 1}")
+        check(lab.units("n1") == [good + 3], "nor do two rollbacks")
     finally:
-        site.on("n1", f"umount --lazy {APPS}/subject; rm -rf /root/saved")
-    says(printed, r"n1  .*[Nn]o space.*stopped")
-    check(code == 1 and lab.units("n1") == [good], "the old deployment runs alone")
+        site.on("n1", f"""systemctl stop filler || true; cp {APPS}/subject/state /root/saved
+                          umount --lazy {APPS}/subject; cp /root/saved/state {APPS}/subject
+                          rm -rf /root/saved""")
+
+
+def a_restart_by_systemd_verifies(site, lab):
+    good = lab.fresh()
+    unit, release = f"draft-app-subject@{good}", lab.state("n2")["good"]["deployment"]["release"]
+    program = f"/var/lib/draft/releases/subject-{release}/usr/bin/subject"
+    damage = f"cp -p {program} {program}.copy; echo >>{program}.copy; mv {program}.copy {program}"
+    intact = site.on("n2", f"sha256sum <{program}")
+
+    def runs_intact():
+        return site.on("n2", f"sha256sum /proc/$(systemctl show --value -p MainPID {unit})/exe 2>&- || true"
+                       )[:64] == intact[:64]
+
+    site.on("n2", f"{damage}; systemctl kill --signal=KILL {unit}")
+    wait_for("the restart", lambda: site.on("n2", f"systemctl show --value -p NRestarts {unit}") == "1" and
+             lab.units("n2") == [good], 120, 0.3)
+    check(runs_intact(), "after a crash the release is repaired")
+    site.on("n2", f"{damage}; flock {APPS}/.lock systemctl restart {unit}")
+    check(runs_intact(), "and by systemctl restart, while a step has the lock")
+    site.on("n2", f"{damage}; mv /var/lib/draft/blobs /var/lib/draft/away")
+    try:
+        started = site.machines["n2"].succeeds(f"systemctl restart {unit}")
+    finally:
+        site.on("n2", "mv /var/lib/draft/away /var/lib/draft/blobs")
+    check(not started and lab.units("n2") == [], "without its blobs it is not started")
+    until("the journal has the cause", lambda: "is damaged, and is not started" in site.on(
+        "n2", f"journalctl -o cat -u draft-verify-subject@{good}"))
+    site.on("n2", f"systemctl start {unit}")
+    check(runs_intact(), "with them it starts again")
+    until("it has registered", lambda: len(running(site)) == 3)
 
 
 def damage_is_reported_and_repaired(site, lab):

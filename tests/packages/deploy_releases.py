@@ -31,11 +31,11 @@ def bad_releases_stop_at_the_first_machine(site, lab):
     good = lab.fresh()
     for fault, cause, harms in (
             ("crash", r"the process ended with exit code 1; stopped\n +the table of prices", False),
-            ("unregistered", "did not register within 4 s; stopped", False),
+            ("unregistered", "did not register within 8 s; stopped", False),
             ("events", r"[1-9]\d* of \d+ events failed", False),
             ("crash-later", "the process ended", True)):
         lab.describe(config=f"# fault: {fault}", watch="5s",
-                     ready_within="4s" if fault == "unregistered" else "60s")
+                     ready_within="8s" if fault == "unregistered" else "60s")
         with lab.load(may_fail=harms):
             printed = lab.deploy(code=1)
         says(printed, f"n1  .*{cause}")

@@ -40,8 +40,8 @@ target_link_libraries(dctl_core PRIVATE draft_options PUBLIC
     draft_proto_service_discovery)
 target_sources(dctl_core PRIVATE
     apps/certificate.c apps/commands.c apps/damage.c apps/detach.c apps/gate.c apps/log.c
-    apps/packages.c apps/prepare.c apps/state.c apps/store.c apps/systemd.c apps/trial.c
-    apps/unit.c apps/watch.c
+    apps/packages.c apps/prepare.c apps/state.c apps/state_file.c apps/store.c apps/systemd.c
+    apps/trial.c apps/unit.c apps/watch.c
     deploy/commands.c deploy/deployment.c deploy/environment.c deploy/history.c deploy/list.c
     deploy/lock.c deploy/plan.c deploy/progress.c deploy/remote.c deploy/rollback.c deploy/rollout.c
     deploy/registry.c deploy/routes.c deploy/ssh.c)

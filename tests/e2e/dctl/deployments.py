@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""dctl deploy restart, and the repair of damage. tests/packages has the real ssh and systemd."""
+"""dctl deploy restart and list, and the repair of damage. tests/packages has the real ssh and systemd."""
 import json
 
 import lib  # noqa: F401
@@ -28,4 +28,24 @@ def a_restart_keeps_what_runs(running):
           "the machine that has switched no longer counts as damaged")
 
 
-main(a_restart_keeps_what_runs)
+def the_history_says_what_happened(running):
+    deployer = Deployer(running)
+    record = {"service": "echo", "number": 1, "environment": "production", "status": "STATUS_RUNNING",
+              "machines": [{"machine": "a"}]}
+    deployer.ok("kv", "set", f"echo/{1:020}", json.dumps(record), "--type=draft.deploy.v1.Record")
+    record.update(number=2, status="STATUS_FAILED",
+                  machines=[{"machine": "a"}, {"machine": "never", "outcome": "OUTCOME_REMOVED"}])
+    deployer.ok("kv", "set", f"echo/{2:020}", json.dumps(record), "--type=draft.deploy.v1.Record")
+    (deployer.folder / "echo.yaml").write_text("service.wrokers: 1\n")
+    done = deployer.dctl("deploy", "production", "--release", deployer.board.project.releases / "1")
+    check(done.code == 1 and "echo.yaml:1" in done.err and "@check" not in done.err,
+          f"a mistake is in the user's file: {done.err}")
+    rows = deployer.ok("deploy", "list", "production").out.splitlines()[1:]
+    check([(row.split()[2], row.split()[-1]) for row in rows] ==
+          [("failed", "a:failed"), ("failed", "a:untouched"), ("unfinished", "a:pending")],
+          f"no ended deployment is running or pending: {rows}")
+    newest = deployer.ok("deploy", "list", "production", "-o", "json").json()[0]
+    check("wrokers" in str(newest["machines"][0]["details"]), "the record has the cause")
+
+
+main(a_restart_keeps_what_runs, the_history_says_what_happened)

@@ -3,14 +3,19 @@
 
 The machine is made of namespaces, and a script stands in for systemd. tests/board has the real one."""
 import base64
+import contextlib
 import fcntl
 import json
 import os
 import shutil
+import sys
+import threading
+import time
 from pathlib import Path
 
 import lib  # noqa: F401
 import hosts
+from certificates import Authority
 from e2e import check, dctl_ok, main, processes, run
 from follower import Board
 from updates import Project
@@ -97,6 +102,10 @@ def following(running):
     shutil.move(p.www / "field", p.folder / "stick")
     check("second  removed" in board.ok("pull", "--from", p.folder / "stick"), "a stick drops a service")
     check(board.running() == {"echo@2": echo}, "the unchanged one was not restarted")
+    source = (UPDATES / "source").read_text()
+    (UPDATES / "source").write_text(source.replace("127.0.0.1", "127.0.0.3"))
+    board.refuses("source' is damaged", "follow")
+    (UPDATES / "source").write_text(source)
     (UPDATES / "state").write_text("{")
     board.refuses("is damaged: run dctl machine follow")
     board.ok("follow", p.folder / "stick", "--public-key", p.public_key, "--environment", "field")
@@ -233,6 +242,95 @@ def a_damaged_release_is_not_started(running):
           state.with_suffix(".damaged").exists(), "with a damaged state, the update is applied again")
 
 
+def a_restart_by_systemd_verifies(running):
+    board = Board(running)
+    board.project.publish(1)
+    board.ok("pull")
+    program = next(Path("/var/lib/draft/releases").glob("*/usr/bin/echo"))
+    good, unit = program.read_bytes(), "draft-app-echo@1.service"
+
+    def damage_and_restart():
+        board.stop_units()
+        program.write_bytes(good[:-1] + bytes([good[-1] ^ 1]))
+        run(["systemctl", "start", unit], env=board.env)
+        return Path(f"/run/units/{unit}.verified").read_text()
+
+    with open("/var/lib/draft/apps/.lock") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        check("its hash differs" in damage_and_restart() and program.read_bytes() == good and
+              list(board.running()) == ["echo@1"], "it is repaired, also while a step has the lock")
+    hosts.shell(f"rm {BLOBS}/*")
+    said = damage_and_restart()
+    check("is not started" in said and not board.running(), f"without blobs it is refused: {said}")
+    board.ok("pull")
+    check(program.read_bytes() == good and list(board.running()) == ["echo@2"], "the next pull fetches it")
+    left = [path.name for path in Path("/run").glob("*/*/*echo@1*")]
+    check(not left, f"nothing of the old unit is left {left}")
+
+
+def a_wrong_clock_postpones_the_trial(running):
+    board = Board(running)
+    p, clock = board.project, Path("/run/clock")
+    authority = Authority(str(p.folder))
+    certificate, key = authority.issue("app")
+    Path("/etc/draft/machine.env").write_text(
+        f"DRAFT_SERVICE_NETWORK_TLS_CA={authority.ca}\nDRAFT_SERVICE_NETWORK_TLS_CERTIFICATE={certificate}\n")
+    for name in ("echo", "second"):
+        hosts.shell(f"""install -D {certificate} /var/lib/draft/apps/{name}/tls/service.pem
+                        install -m 600 {key} /var/lib/draft/apps/{name}/tls/service.key""")
+    config = f"service.network.tls.ca: {authority.ca}\n"
+    unset = (86400 - int(time.time())).to_bytes(8, sys.byteorder, signed=True)
+    clock.write_bytes(unset)
+    board.env.update(LD_PRELOAD=f"{processes.BIN}/libclock_ahead.so", CLOCK_AHEAD_FILE=str(clock),
+                     CLOCK_AHEAD_TIME="1")
+
+    p.publish(2, services=("echo", "second"), config=config)
+    for _ in range(3):
+        board.refuses("postponed until the clock", "pull", "--scheduled")
+    check(board.state()["state"] == "pending" and "is not valid yet" in board.state()["refusal"],
+          "the update waits, and follow says why")
+    clock.write_bytes(bytes(8))
+    board.server.budget = 0
+    board.ok("pull", "--scheduled", "--timeout", "1s")
+    check(set(board.running()) == {"echo@1", "second@1"}, "the next run applies it, and all was fetched")
+
+    board.server.repair()
+    p.publish(2, config=config + "service.env: other\n", overlap=True, ports=[8090, 8092])
+    Path("/run/instead").write_text(f"open('{clock}', 'r+b').write({unset})")
+    board.refuses("postponed until the clock", "pull", "--scheduled")
+    Path("/run/instead").unlink()
+    clock.write_bytes(bytes(8))
+    check("update 2 of field is applied" in board.ok("pull", "--scheduled"),
+          "a trial that has failed while the clock went wrong is repeated")
+
+
+@contextlib.contextmanager
+def full_disk():
+    """A writer takes each block of /var/lib that becomes free."""
+    ended = threading.Event()
+
+    def fill():
+        with contextlib.suppress(OSError):
+            while True:
+                filler.write(bytes(65536))
+
+    def keep_full():
+        while not ended.wait(0.002):
+            fill()
+
+    hosts.shell(f"mount -n -o remount,size={shutil.disk_usage('/var/lib').used + 100_000} /var/lib")
+    with open("/var/lib/filler", "wb", buffering=0) as filler:
+        fill()
+        writer = threading.Thread(target=keep_full)
+        writer.start()
+        try:
+            yield
+        finally:
+            ended.set()
+            writer.join()
+    hosts.shell("rm /var/lib/filler; mount -n -o remount,size=400m /var/lib")
+
+
 DENIED = """
 import http.server, json, os
 class Pages(http.server.BaseHTTPRequestHandler):
@@ -248,18 +346,24 @@ http.server.HTTPServer(("127.0.0.1", 8191), Pages).serve_forever()
 def a_full_disk_and_a_missing_right(running):
     board = Board(running)
     p = board.project
-    for config in ("", "service.env: other\n"):
+    for config in (f"# {'large ' * 10000}\n", "service.env: other\n"):
         p.publish(1, config=config)
         board.ok("pull")
     p.publish(2)
-    hosts.shell("mount -n -o remount,size=8m /var/lib; cat /dev/zero >/var/lib/filler || true")
     (p.folder / "next").write_text(p.update.read_text().splitlines()[2])
-    report = board.machine("apply", p.folder / "next", "--step", "inspect", "-o", "json").json()
-    check("MB are free" in report["lackOfRoom"], "a deployer learns of a full disk before it sends")
-    board.ok("rollback", "echo", "--foreground")
-    check(list(board.running()) == ["echo@3"], "a rollback has room of its own")
+    with full_disk():
+        report = board.machine("apply", p.folder / "next", "--step", "inspect", "-o", "json").json()
+        check("MB are free" in report["lackOfRoom"], "a deployer learns of a full disk before it sends")
+        board.ok("rollback", "echo", "--foreground")
+        check(list(board.running()) == ["echo@3"], "a rollback needs no room")
+        board.ok("rollback", "echo", "--to", 2, "--foreground")
+        check(list(board.running()) == ["echo@4"], "nor does the next")
+        (p.folder / "undone").write_text('{"service": "echo", "number": 4}')
+        board.ok("apply", p.folder / "undone", "--step", "undo", "--foreground")
+        check(list(board.running()) == ["echo@3"], "nor an undo")
+        board.reboot()
+        check(list(board.running()) == ["echo@3"], "which is recorded")
 
-    hosts.shell("rm /var/lib/filler; mount -n -o remount,size=400m /var/lib")
     Path("/run/instead").write_text(DENIED)
     done = board.machine("pull")
     check(done.code == 1 and "access rules deny it" in done.err and "no right 'write'" in done.out and
@@ -342,5 +446,5 @@ def trials_and_their_events(running):
 
 
 main(publishing, following, downloads_go_on_after_a_cut, bad_updates_are_refused,
-     a_damaged_release_is_not_started, a_full_disk_and_a_missing_right, a_deployed_service_is_left_alone,
-     trials_and_their_events)
+     a_damaged_release_is_not_started, a_restart_by_systemd_verifies, a_wrong_clock_postpones_the_trial,
+     a_full_disk_and_a_missing_right, a_deployed_service_is_left_alone, trials_and_their_events)

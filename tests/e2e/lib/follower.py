@@ -25,6 +25,7 @@ class Board:
                         mount -n --rbind /etc {own}/real; mount -n --bind /var/lib/dpkg {own}/dpkg
                         mount -n --bind {own}/etc /etc
                         mount -n -t tmpfs run /run; mkdir -p /run/systemd/system
+                        ln -s {processes.BIN}/dctl /run/dctl
                         mount -n -t tmpfs -o size=400m flash /var/lib; ln -s {own}/dpkg /var/lib/dpkg""")
         self.env = {"PATH": f"{processes.SOURCE}/tests/e2e/hosts/follower:{os.environ['PATH']}"}
         running.add(self)

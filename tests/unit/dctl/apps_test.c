@@ -109,16 +109,38 @@ static void a_state_with_any_flipped_bit_is_refused(void **state)
     deploy_state *s = app_state_new(d, "orders"), *read;
     switch_to(s, deployment(1, 'a'));
     app_state_conclude(d, s, 1, DEPLOY_OUTCOME(FAILED), "not UTF-8: \xff\n");
-    char *text = test_printf("%s", app_state_encode(d, s));
+    char *text = test_printf("%s", app_state_encode(d, s, 0));
     assert_ok(app_state_decode(d, text, &read, &err));
-    assert_string_equal(app_state_encode(d, read), text);
+    assert_string_equal(app_state_encode(d, read, 0), text);
     for (size_t i = 0, len = strlen(text); i < len; i++) {
         text[i] ^= 1;
         assert_int_equal(app_state_decode(d, text, &read, &err), CHASSIS_CORRUPT);
         text[i] ^= 1;
     }
     s->format++;
-    assert_int_equal(app_state_decode(d, app_state_encode(d, s), &read, &err), CHASSIS_BAD_VERSION);
+    assert_int_equal(app_state_decode(d, app_state_encode(d, s, 0), &read, &err),
+                     CHASSIS_BAD_VERSION);
+}
+
+static void rollbacks_fit_into_the_room_of_a_state(void **state)
+{
+    deploy_state *s = app_state_new(d, "orders"), *read;
+    deploy_deployment *large = deployment(1, 'a');
+    large->config = test_printf("# %020000d\n", 0);
+    switch_to(s, large);
+    switch_to(s, deployment(2, 'b'));
+    size_t room = app_state_room(d, s);
+    for (uint64_t number = 3; number < 3 + 2 * APP_DEPLOYMENTS_KEPT; number++) {
+        deploy_deployment *back = deploy_copy(d, large);
+        back->number = number;
+        back->restores = 1;
+        s->prepared = instance_of(back);
+        app_state_begin(d, s, s->prepared);
+        assert_int_equal(strlen(app_state_encode(d, s, room)), room);
+        app_state_commit(d, s);
+    }
+    assert_ok(app_state_decode(d, app_state_encode(d, s, room), &read, &err));
+    assert_string_equal(app_state_encode(d, read, 0), app_state_encode(d, s, 0));
 }
 
 /* A renamed field would be ignored in silence, so the text must come back whole. */
@@ -128,7 +150,7 @@ static void a_state_of_the_first_format_opens_whole(void **state)
         test_read_file(test_printf("%s/tests/unit/dctl/state-1.txt", getenv("DRAFT_SOURCE"))));
     deploy_state *s;
     assert_ok(app_state_decode(d, text, &s, &err));
-    assert_string_equal(app_state_encode(d, s), text);
+    assert_string_equal(app_state_encode(d, s, 0), text);
 }
 
 static void a_deployment_cannot_put_text_into_a_unit(void **state)
@@ -209,6 +231,14 @@ static void a_failure_shows_each_error_once(void **state)
     assert_string_equal(lines[2], "info m: ready");
 }
 
+static void a_complaint_loses_its_carriage_returns(void **state)
+{
+    struct machine_run failing = {
+        .argv = (const char *[]){"sh", "-c", "printf 'a\\r\\nb\\r\\n' >&2; exit 1", NULL}};
+    assert_int_equal(machine_run(d, &failing, &err), CHASSIS_FAILED_PRECONDITION);
+    assert_string_equal(err.text, "'sh' failed: a\nb");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -218,11 +248,13 @@ int main(void)
         TEST(three_releases_are_kept),
         TEST(a_number_cannot_fall_or_change_its_meaning),
         TEST(a_state_with_any_flipped_bit_is_refused),
+        TEST(rollbacks_fit_into_the_room_of_a_state),
         TEST(a_state_of_the_first_format_opens_whole),
         TEST(a_deployment_cannot_put_text_into_a_unit),
         TEST(the_configuration_wins_over_the_machine),
         TEST(a_unit_has_the_sandbox_of_the_platform),
         TEST(a_failure_shows_each_error_once),
+        TEST(a_complaint_loses_its_carriage_returns),
     };
     return cmocka_run_group_tests_name("dctl_apps", tests, NULL, NULL);
 }

@@ -22,6 +22,15 @@
 /* Makes the folders, and waits for another step on this machine. Close the result. The steps below
  * need it. */
 int app_lock(struct dctl *d, struct chassis_error *err);
+/* Whether APP_BLOBS has the blob, intact. A damaged one is removed. */
+bool app_has_blob(struct dctl *d, const deploy_blob *blob);
+/* CHASSIS_NO_SPACE unless the missing blobs and the unpacked release fit. */
+int app_check_room(struct dctl *d, const deploy_deployment *deployment, struct chassis_error *err);
+/* Removes the releases and blobs that no state names. */
+void app_collect_garbage(struct dctl *d);
+
+/* --- state_file.c --- */
+
 /* A service that was never deployed here has an empty state. CHASSIS_CORRUPT. */
 int app_state_read(struct dctl *d, const char *service, deploy_state **ret_state,
                    struct chassis_error *err);
@@ -29,12 +38,6 @@ int app_state_read(struct dctl *d, const char *service, deploy_state **ret_state
 int app_state_set_aside(struct dctl *d, const char *service, struct chassis_error *err);
 /* Their names, sorted. The list ends with NULL. */
 const char *const *app_services(struct dctl *d);
-/* Whether APP_BLOBS has the blob, intact. A damaged one is removed. */
-bool app_has_blob(struct dctl *d, const deploy_blob *blob);
-/* CHASSIS_NO_SPACE unless the missing blobs and the unpacked release fit. */
-int app_check_room(struct dctl *d, const deploy_deployment *deployment, struct chassis_error *err);
-/* Removes the releases and blobs that no state names. */
-void app_collect_garbage(struct dctl *d);
 
 /* --- prepare.c --- */
 
@@ -76,7 +79,8 @@ int app_resume(struct dctl *d, const char *service, deploy_state **ret_state,
 
 /* Whether its process runs, or is starting. */
 bool app_unit_is_up(struct dctl *d, const deploy_instance *instance);
-/* After app_resume, the good deployment lacks its unit only if its release cannot be repaired. */
+/* Whether it has a unit that may start. After app_resume, the good deployment lacks one only if its
+ * release cannot be repaired. */
 bool app_unit_exists(struct dctl *d, const deploy_instance *instance);
 
 /* --- commands.c --- */
@@ -94,6 +98,9 @@ void app_report_damage(struct dctl *d, const char *machine);
 
 /* --- certificate.c --- */
 
+/* Why the service could not use TLS at the present time of this machine's clock; NULL = it could, or
+ * it has no TLS. The text stays the same while the clock runs. */
+const char *app_clock_problem(struct dctl *d, const deploy_deployment *deployment);
 /* Renews the services' certificates that are due, or with `force` all. */
 int app_renew_certificates(struct dctl *d, bool force, struct chassis_error *err);
 /* For a rotation, which signs by itself. The file need not exist. */

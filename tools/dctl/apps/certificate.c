@@ -122,6 +122,35 @@ int app_certificate_ensure(struct dctl *d, const char *service, struct chassis_e
     return condition_of(d, service) == UNUSABLE ? issue(d, service, err) : 0;
 }
 
+/* A file that cannot be read is not the clock's fault, and is reported by the next steps. */
+static const char *clock_problem_of(struct dctl *d, const char *path)
+{
+    const char *text = path != NULL ? machine_read(d, path, NULL) : NULL;
+    struct authority_facts facts;
+    int64_t now_s = time(NULL);
+    if (text == NULL ||
+        authority_describe(chassis_view_str(text), &facts, &(struct chassis_error){0}) != 0 ||
+        (facts.begins_s <= now_s && now_s < facts.ends_s)) {
+        return NULL;
+    }
+    return DEPLOY_TEXT(d, "by this machine's clock the certificate '%s' %s", path,
+                       now_s < facts.begins_s ? "is not valid yet" : "has expired");
+}
+
+/* The machine's certificate stands for its Blueprint, and for the one that it signs for the service.
+ * The configuration may name another. */
+const char *app_clock_problem(struct dctl *d, const deploy_deployment *p)
+{
+    static const char variable[] = "DRAFT_SERVICE_NETWORK_TLS_CERTIFICATE";
+    const char *problem = clock_problem_of(d, machine_env_get(d, variable));
+    const struct deploy_key *keys;
+    if (problem != NULL ||
+        deploy_keys_read(d, p->config, p->service, &keys, &(struct chassis_error){0}) != 0) {
+        return problem;
+    }
+    return clock_problem_of(d, deploy_key_value(keys, variable));
+}
+
 int app_renew_certificates(struct dctl *d, bool force, struct chassis_error *err)
 {
     int rc = 0;

@@ -9,9 +9,9 @@
 #include "cli/value.h"
 #include "internal.h"
 
-enum step { ALL, INSPECT, PREPARE, MIGRATE, START, CANARY, SWITCH, UNDO, REMOVE };
-static const char *const steps[] = {"all",    "inspect", "prepare", "migrate", "start",
-                                    "canary", "switch",  "undo",    "remove",  NULL};
+enum step { ALL, INSPECT, PREPARE, MIGRATE, START, CANARY, SWITCH, UNDO, REMOVE, VERIFY };
+static const char *const steps[] = {"all",    "inspect", "prepare", "migrate", "start", "canary",
+                                    "switch", "undo",    "remove",  "verify",  NULL};
 
 void app_result_print(FILE *to, const char *subject, const deploy_result *r)
 {
@@ -120,6 +120,9 @@ static int cmd_apply(struct dctl *d, int argc, char **argv, struct chassis_error
         d->format = d->format == DCTL_TABLE ? DCTL_YAML : d->format;
         return app_inspect(d, p, &report, err) != 0 ? dctl_code_of(err)
                                                     : print_report(d, report, err);
+    }
+    if (step == VERIFY) { /* the holder of the lock may be waiting for the unit that runs this */
+        return app_repair(d, p, err);
     }
     signal(SIGPIPE, SIG_IGN); /* a step goes on without its reader */
     if (step != PREPARE && step != MIGRATE && !dctl_flag(d, "foreground")) {
@@ -304,7 +307,7 @@ static int cmd_store_secret(struct dctl *d, int argc, char **argv, struct chassi
 #define FOREGROUND {"foreground", 0, DCTL_FLAG, NULL, "Run in this process, not in a unit of its own.", NULL, false}
 static const struct dctl_option apply_options[] = {
     {"step", 0, DCTL_CHOICE, "STEP",
-     "Only inspect, prepare, migrate, start, canary, switch, undo or remove.", steps, false},
+     "Only inspect, prepare, migrate, start, canary, switch, undo, remove or verify.", steps, false},
     FOREGROUND,
     {0},
 };

@@ -12,10 +12,9 @@
 
 /* Whether another process holds the lock. */
 bool app_is_locked(void);
-int app_state_write(struct dctl *d, const deploy_state *state, struct chassis_error *err);
-/* A file that keeps room for the states of a rollback. The second removes it if the disk is full. */
-void app_reserve_make(void);
-void app_reserve_use(void);
+/* For changes of APP_RELEASES. Its holder waits for no unit, so a unit can wait for it, which it
+ * cannot for app_lock. Close the result. */
+int app_lock_releases(struct dctl *d, struct chassis_error *err);
 /* Copies the stream into the store, under its digest. */
 int app_receive(struct dctl *d, FILE *from, struct release_blob *ret_blob,
                 struct chassis_error *err);
@@ -26,6 +25,12 @@ int app_secret_write(struct dctl *d, const char *service, const char *name,
 const char *const *app_list_folder(struct dctl *d, const char *folder);
 /* Gives a file or folder to the group of APP_USER. */
 int app_share(const char *path, struct chassis_error *err);
+
+/* --- state_file.c --- */
+
+int app_state_write(struct dctl *d, const deploy_state *state, struct chassis_error *err);
+/* After a write: CHASSIS_NO_SPACE unless the files have the room for its rollbacks. */
+int app_state_check_room(struct dctl *d, const deploy_state *state, struct chassis_error *err);
 
 /* --- systemd.c --- */
 
@@ -71,7 +76,8 @@ int app_certificate_ensure(struct dctl *d, const char *service, struct chassis_e
 
 /* --- prepare.c --- */
 
-/* Verifies the unpacked release, and unpacks it again from the blobs if it is damaged. */
+/* Verifies the unpacked release, and unpacks it again from the blobs if it is damaged. Until that
+ * has succeeded, the deployment's unit does not start. It does not need app_lock. */
 int app_repair(struct dctl *d, const deploy_deployment *deployment, struct chassis_error *err);
 /* Changes nothing, and needs no lock. */
 int app_inspect(struct dctl *d, const deploy_deployment *deployment, deploy_report **ret_report,

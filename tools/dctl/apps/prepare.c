@@ -112,24 +112,35 @@ static int unpack(struct dctl *d, const deploy_deployment *p, struct chassis_err
                                  release.service, release.name);
     }
     const struct release_image *image = release_image(&release, release_architecture(), err);
+    int lock = image != NULL ? app_lock_releases(d, err) : dctl_code_of(err);
+    if (lock < 0) {
+        return lock;
+    }
     deploy_progress(d, "unpacking %s %s", p->service, release.name);
-    return image == NULL
-               ? dctl_code_of(err)
-               : release_unpack(d, &release, image, first_layer(p), app_release_folder(d, p), err);
+    int rc = release_unpack(d, &release, image, first_layer(p), app_release_folder(d, p), err);
+    close(lock);
+    return rc;
 }
 
+/* The mark is made before the repair, which may be killed. Without APP_RUN there is no unit yet. */
 int app_repair(struct dctl *d, const deploy_deployment *p, struct chassis_error *err)
 {
+    const char *mark = app_damage_mark(d, p);
     struct chassis_error damage = {0};
     if (verify(d, p, &damage) == 0) {
+        unlink(mark);
         return 0;
     }
+    (void)machine_write(mark, chassis_view_str(""), 0644, false, &(struct chassis_error){0});
     dctl_printf(d->err, "dctl: %s; unpacking %s again\n", chassis_error_text(&damage), p->service);
     int rc = unpack(d, p, err);
     deploy_progress_end(d);
-    return rc == 0 ? 0
-                   : chassis_error_wrap(err, "%s is damaged, and is not started; deploy it again",
-                                        p->service);
+    if (rc != 0) {
+        return chassis_error_wrap(err, "%s is damaged, and is not started; deploy it again",
+                                  p->service);
+    }
+    unlink(mark);
+    return 0;
 }
 
 static bool is_of_database(const char *variable, const char *ending)
@@ -195,20 +206,17 @@ int app_prepare(struct dctl *d, const deploy_deployment *p, struct chassis_error
         app_state_admit(d, state, p, err) != 0) {
         return dctl_code_of(err);
     }
-    if (p->restores != 0) {
-        app_reserve_use();
-    }
     int rc = check(d, instance, err);
     deploy_progress_end(d);
     if (rc != 0) {
         return rc;
     }
-    if (p->restores == 0) {
-        app_reserve_make();
-    }
     state->prepared = instance;
     state->last_number = p->number;
-    return app_state_write(d, state, err);
+    if (app_state_write(d, state, err) != 0) {
+        return dctl_code_of(err);
+    }
+    return p->restores == 0 ? app_state_check_room(d, state, err) : 0;
 }
 
 int app_migrate(struct dctl *d, const deploy_deployment *p, struct chassis_error *err)

@@ -8,6 +8,12 @@
 #include "base/assert.h"
 #include "release/release.h"
 
+enum {
+    INSTANCE_BYTES = 768, /* beyond its deployment, whose numbers may get longer too */
+    RESULT_BYTES = 16 << 10,
+    BLOCK_BYTES = 4096,
+};
+
 deploy_state *app_state_new(struct dctl *d, const char *service)
 {
     deploy_state *state = DEPLOY_NEW(d, state);
@@ -16,10 +22,25 @@ deploy_state *app_state_new(struct dctl *d, const char *service)
     return state;
 }
 
-const char *app_state_encode(struct dctl *d, const deploy_state *state)
+const char *app_state_encode(struct dctl *d, const deploy_state *state, size_t bytes_min)
 {
     const char *json = deploy_json(d, state);
+    size_t len = strlen(json) + RELEASE_DIGEST_DIGITS + 2;
+    json = DEPLOY_TEXT(d, "%s%*s", json, len < bytes_min ? (int)(bytes_min - len) : 0, "");
     return DEPLOY_TEXT(d, "%s\n%s\n", json, release_hash(d, chassis_view_str(json)));
+}
+
+/* A rollback only copies deployments that the state has, so all places may come to hold the
+ * largest. */
+size_t app_state_room(struct dctl *d, const deploy_state *state)
+{
+    size_t largest = 0;
+    for (deploy_instance **i = app_state_instances(d, state); *i != NULL; i++) {
+        size_t len = strlen(deploy_json(d, (*i)->deployment));
+        largest = MAX(largest, len);
+    }
+    return roundup((3 + APP_DEPLOYMENTS_KEPT) * (largest + INSTANCE_BYTES) + RESULT_BYTES,
+                   BLOCK_BYTES);
 }
 
 deploy_instance **app_state_instances(struct dctl *d, const deploy_state *state)

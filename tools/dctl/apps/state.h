@@ -17,8 +17,10 @@ enum {
 };
 
 deploy_state *app_state_new(struct dctl *d, const char *service);
-/* A line of JSON, and a line with its SHA-256. */
-const char *app_state_encode(struct dctl *d, const deploy_state *state);
+/* A line of JSON, and a line with its SHA-256. Spaces after the JSON fill up `bytes_min`. */
+const char *app_state_encode(struct dctl *d, const deploy_state *state, size_t bytes_min);
+/* The most bytes that the encoding of this state needs after any number of rollbacks. */
+size_t app_state_room(struct dctl *d, const deploy_state *state);
 /* CHASSIS_CORRUPT, or CHASSIS_BAD_VERSION for a later format. */
 int app_state_decode(struct dctl *d, const char *text, deploy_state **ret_state,
                      struct chassis_error *err);

@@ -1,4 +1,4 @@
-/* The files below APP_STORE: states, secrets, blobs and unpacked releases. */
+/* The files below APP_STORE: locks, secrets, blobs and unpacked releases. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -12,37 +12,26 @@
 
 #include <chassis/plugin/secret_store.h>
 
-#include "base/text.h"
 #include "cli/value.h"
 #include "deploy/progress.h"
 #include "internal.h"
 #include "os/os.h"
 
 /* Whoever can open a file can lock it. So it is not the folder, which the services can read. */
-#define LOCK    APP_FOLDERS "/.lock"
-#define RESERVE APP_FOLDERS "/.reserve"
+#define LOCK          APP_FOLDERS "/.lock"
+#define RELEASES_LOCK APP_FOLDERS "/.releases-lock"
 
 enum {
     LOCK_MS = 30 * 60 * 1000,
-    STATE_MAX = 8 << 20,
     RESERVE_MAX = 128 << 20,
-    ROLLBACK_BYTES = 256 << 10,
     SPARE_BYTES = 1 << 20, /* for the state, and for folders */
 };
 
-int app_lock(struct dctl *d, struct chassis_error *err)
+static int take_lock(struct dctl *d, const char *path, struct chassis_error *err)
 {
-    if (geteuid() != 0) {
-        return chassis_error_set(err, CHASSIS_PERMISSION_DENIED, "run this command as root");
-    }
-    if (machine_make_folder(d, APP_FOLDERS, 0755, err) != 0 ||
-        machine_make_folder(d, APP_RELEASES, 0755, err) != 0 ||
-        machine_make_folder(d, APP_BLOBS, 0700, err) != 0) {
-        return dctl_code_of(err);
-    }
-    int fd = open(LOCK, O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
+    int fd = open(path, O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
     if (fd < 0) {
-        return chassis_error_code(err, -errno, "open '%s'", LOCK);
+        return chassis_error_code(err, -errno, "open '%s'", path);
     }
     uint64_t began_ns = chassis_os_monotonic_ns();
     while (flock(fd, LOCK_EX | LOCK_NB) != 0) {
@@ -54,6 +43,24 @@ int app_lock(struct dctl *d, struct chassis_error *err)
     }
     deploy_progress_end(d);
     return fd;
+}
+
+int app_lock(struct dctl *d, struct chassis_error *err)
+{
+    if (geteuid() != 0) {
+        return chassis_error_set(err, CHASSIS_PERMISSION_DENIED, "run this command as root");
+    }
+    if (machine_make_folder(d, APP_FOLDERS, 0755, err) != 0 ||
+        machine_make_folder(d, APP_RELEASES, 0755, err) != 0 ||
+        machine_make_folder(d, APP_BLOBS, 0700, err) != 0) {
+        return dctl_code_of(err);
+    }
+    return take_lock(d, LOCK, err);
+}
+
+int app_lock_releases(struct dctl *d, struct chassis_error *err)
+{
+    return take_lock(d, RELEASES_LOCK, err);
 }
 
 bool app_is_locked(void)
@@ -104,106 +111,6 @@ int app_share(const char *path, struct chassis_error *err)
     return chown(path, (uid_t)-1, user->pw_gid) == 0
                ? 0
                : chassis_error_code(err, -errno, "give '%s' to the group " APP_USER, path);
-}
-
-/* --- states --- */
-
-static const char *state_path(struct dctl *d, const char *service)
-{
-    return DEPLOY_TEXT(d, APP_FOLDERS "/%s/state", service);
-}
-
-const char *const *app_services(struct dctl *d)
-{
-    const char **names = (const char **)(uintptr_t)app_list_folder(d, APP_FOLDERS);
-    size_t n = 0;
-    for (size_t i = 0; names[i] != NULL; i++) {
-        if (deploy_is_name(names[i]) && access(state_path(d, names[i]), F_OK) == 0) {
-            names[n++] = names[i];
-        }
-    }
-    names[n] = NULL;
-    return names;
-}
-
-int app_state_read(struct dctl *d, const char *service, deploy_state **ret_state,
-                   struct chassis_error *err)
-{
-    if (!deploy_is_name(service)) {
-        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "'%.80s' is no name of a service",
-                                 service);
-    }
-    const char *path = state_path(d, service);
-    struct chassis_buf text = {0};
-    int rc = chassis_text_load(path, STATE_MAX, &text, err);
-    if (rc == -ENOENT) {
-        chassis_error_clear(err);
-        *ret_state = app_state_new(d, service);
-        return 0;
-    }
-    if (rc == 0) {
-        rc = app_state_decode(d, text.len != 0 ? (const char *)text.data : "", ret_state, err);
-    }
-    chassis_buf_fini(&text);
-    if (rc == CHASSIS_CORRUPT || rc == CHASSIS_MALFORMED) {
-        err->code = CHASSIS_CORRUPT;
-        return chassis_error_wrap(err, "'%s' is damaged; remove it, and deploy again", path);
-    }
-    if (rc == 0 && strcmp((*ret_state)->service, service) != 0) {
-        return chassis_error_set(err, CHASSIS_CORRUPT, "'%s' is of another service", path);
-    }
-    return rc;
-}
-
-int app_state_set_aside(struct dctl *d, const char *service, struct chassis_error *err)
-{
-    const char *path = state_path(d, service);
-    dctl_printf(d->err, "dctl: '%s' is damaged, and is set aside\n", path);
-    return rename(path, DEPLOY_TEXT(d, "%s.damaged", path)) == 0
-               ? 0
-               : chassis_error_code(err, -errno, "rename '%s'", path);
-}
-
-/* The parents are synced too, because a first deployment has just made them. */
-static int make_service_folder(struct dctl *d, const char *service, struct chassis_error *err)
-{
-    const char *folder = DEPLOY_TEXT(d, APP_FOLDERS "/%s", service);
-    if (access(state_path(d, service), F_OK) == 0) {
-        return 0;
-    }
-    if (machine_make_folder(d, folder, 0755, err) != 0 ||
-        machine_sync_folder(APP_FOLDERS, err) != 0 || machine_sync_folder(APP_STORE, err) != 0) {
-        return dctl_code_of(err);
-    }
-    return machine_sync_folder("/var/lib", err);
-}
-
-int app_state_write(struct dctl *d, const deploy_state *state, struct chassis_error *err)
-{
-    int rc = make_service_folder(d, state->service, err);
-    return rc != 0 ? rc
-                   : machine_write(state_path(d, state->service),
-                                   chassis_view_str(app_state_encode(d, state)), 0600, false, err);
-}
-
-void app_reserve_make(void)
-{
-    int fd = open(RESERVE, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0) {
-        return;
-    }
-    if (posix_fallocate(fd, 0, ROLLBACK_BYTES) != 0) {
-        unlink(RESERVE);
-    }
-    close(fd);
-}
-
-void app_reserve_use(void)
-{
-    struct statvfs fs;
-    if (statvfs(APP_FOLDERS, &fs) == 0 && (uint64_t)fs.f_bavail * fs.f_frsize < ROLLBACK_BYTES) {
-        unlink(RESERVE);
-    }
 }
 
 /* --- secrets --- */
@@ -389,6 +296,11 @@ void app_collect_garbage(struct dctl *d)
             add_used(d, (*i)->deployment, &used);
         }
     }
+    int lock = app_lock_releases(d, &err);
+    if (lock < 0) {
+        chassis_buf_fini(&used);
+        return;
+    }
     for (const char *const *name = app_list_folder(d, APP_RELEASES); *name != NULL; name++) {
         if (strstr((const char *)used.data, DEPLOY_TEXT(d, "/%s/", *name)) == NULL) {
             (void)release_remove_tree(DEPLOY_TEXT(d, APP_RELEASES "/%s", *name), &err);
@@ -399,5 +311,6 @@ void app_collect_garbage(struct dctl *d)
             unlink(release_blob_path(d, APP_STORE, *name));
         }
     }
+    close(lock);
     chassis_buf_fini(&used);
 }

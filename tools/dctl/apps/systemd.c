@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "deploy/progress.h"
 #include "internal.h"
 #include "os/os.h"
@@ -104,27 +105,46 @@ static const char *unit_path(struct dctl *d, const deploy_instance *i, enum app_
 
 bool app_unit_exists(struct dctl *d, const deploy_instance *instance)
 {
-    return access(unit_path(d, instance, APP_UNIT_SERVE), F_OK) == 0;
+    return access(unit_path(d, instance, APP_UNIT_SERVE), F_OK) == 0 &&
+           access(app_damage_mark(d, instance->deployment), F_OK) != 0;
 }
 
 /* systemd finds a new file by itself. Only a changed one needs a reload, which is slow. */
-static int write_unit(struct dctl *d, const deploy_instance *instance, enum app_unit_kind kind,
-                      struct chassis_error *err)
+static int install(struct dctl *d, const char *path, const char *text, struct chassis_error *err)
 {
-    const struct app_machine machine = app_machine_read(d);
-    const deploy_deployment *p = instance->deployment;
-    const char *path = unit_path(d, instance, kind), *old = machine_read(d, path, NULL);
-    const char *text = app_unit_text(d, &machine, instance, kind);
-    const char *config = DEPLOY_TEXT(d, APP_RUN "/%s.yaml", app_unit_stem(d, p, kind));
-    if (machine_make_folder(d, APP_RUN, 0750, err) != 0 || app_share(APP_RUN, err) != 0 ||
-        machine_write(config, chassis_view_str(p->config), 0644, false, err) != 0) {
-        return dctl_code_of(err);
-    }
+    const char *old = machine_read(d, path, NULL);
     if (old != NULL && strcmp(old, text) == 0) {
         return 0;
     }
     int rc = machine_write(path, chassis_view_str(text), 0644, false, err);
     return rc != 0 || old == NULL ? rc : machine_systemctl(d, "daemon-reload", NULL, err);
+}
+
+/* It gets a copy of the deployment, so that a service with a damaged state can still restart. */
+static int write_verify_unit(struct dctl *d, const deploy_deployment *p, struct chassis_error *err)
+{
+    const char *stem = app_unit_stem(d, p, APP_UNIT_SERVE);
+    if (machine_write(DEPLOY_TEXT(d, APP_RUN "/%s.json", stem), chassis_view_str(deploy_json(d, p)),
+                      0600, false, err) != 0) {
+        return dctl_code_of(err);
+    }
+    return install(d, DEPLOY_TEXT(d, UNITS "/" APP_VERIFY_PREFIX "%s.service", stem),
+                   app_verify_unit_text(d, p), err);
+}
+
+static int write_unit(struct dctl *d, const deploy_instance *instance, enum app_unit_kind kind,
+                      struct chassis_error *err)
+{
+    const struct app_machine machine = app_machine_read(d);
+    const deploy_deployment *p = instance->deployment;
+    const char *config = DEPLOY_TEXT(d, APP_RUN "/%s.yaml", app_unit_stem(d, p, kind));
+    if (machine_make_folder(d, APP_RUN, 0750, err) != 0 || app_share(APP_RUN, err) != 0 ||
+        machine_write(config, chassis_view_str(p->config), 0644, false, err) != 0 ||
+        (kind == APP_UNIT_SERVE && write_verify_unit(d, p, err) != 0)) {
+        return dctl_code_of(err);
+    }
+    return install(d, unit_path(d, instance, kind), app_unit_text(d, &machine, instance, kind),
+                   err);
 }
 
 int app_unit_start(struct dctl *d, const deploy_instance *instance, struct chassis_error *err)
@@ -138,10 +158,12 @@ int app_unit_start(struct dctl *d, const deploy_instance *instance, struct chass
 
 static void remove_files(struct dctl *d, const char *stem)
 {
+    static const char *const endings[] = {"yaml", "json", "damaged", "out", "err"};
     unlink(DEPLOY_TEXT(d, UNITS "/" APP_UNIT_PREFIX "%s.service", stem));
-    unlink(DEPLOY_TEXT(d, APP_RUN "/%s.yaml", stem));
-    unlink(DEPLOY_TEXT(d, APP_RUN "/%s.out", stem));
-    unlink(DEPLOY_TEXT(d, APP_RUN "/%s.err", stem));
+    unlink(DEPLOY_TEXT(d, UNITS "/" APP_VERIFY_PREFIX "%s.service", stem));
+    for (size_t i = 0; i < ARRAY_LEN(endings); i++) {
+        unlink(DEPLOY_TEXT(d, APP_RUN "/%s.%s", stem, endings[i]));
+    }
 }
 
 static bool is_unit_of(struct dctl *d, const char *unit, const deploy_instance *instance)
@@ -175,9 +197,13 @@ int app_units_stop_others(struct dctl *d, const char *service, const deploy_inst
             strcmp(status.ending, "timeout") == 0) {
             *killed = true;
         }
+        const char *stem = DEPLOY_TEXT(d, "%s@%.*s", service, (int)digits, number);
+        struct machine_run reset = {
+            .argv = (const char *[]){"systemctl", "reset-failed", *unit,
+                                     DEPLOY_TEXT(d, APP_VERIFY_PREFIX "%s.service", stem), NULL}};
         /* It fails for a unit that has ended well. */
-        (void)machine_systemctl(d, "reset-failed", *unit, &(struct chassis_error){0});
-        remove_files(d, DEPLOY_TEXT(d, "%s@%.*s", service, (int)digits, number));
+        (void)machine_run(d, &reset, &(struct chassis_error){0});
+        remove_files(d, stem);
     }
     return 0;
 }
@@ -242,7 +268,9 @@ int app_unit_run(struct dctl *d, const deploy_instance *instance, enum app_unit_
     char **lines = NULL;
     size_t n = 0;
     const char *text = DEPLOY_TEXT(d, "%s", chassis_error_text(err));
-    app_log_select(d, complaint != NULL ? complaint : "", &lines, &n);
+    complaint = deploy_replace(d, complaint != NULL ? complaint : "",
+                               DEPLOY_TEXT(d, APP_RUN "/%s.yaml", stem), DEPLOY_CONFIG_NAME);
+    app_log_select(d, complaint, &lines, &n);
     for (size_t i = 0; i < n; i++) {
         text = DEPLOY_TEXT(d, "%s\n    %s", text, lines[i]);
     }

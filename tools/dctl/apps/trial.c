@@ -261,7 +261,6 @@ int app_undo(struct dctl *d, const char *service, uint64_t number, deploy_state 
     if (resume_for(d, service, number, ret_state, err) != 0) {
         return dctl_code_of(err);
     }
-    app_reserve_use();
     struct trial t = {.state = *ret_state, .number = number, .returns = true, .offline = true};
     if (t.state->trial != NULL) {
         return withdraw(d, t.state, err);

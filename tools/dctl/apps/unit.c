@@ -52,6 +52,11 @@ const char *app_release_folder(struct dctl *d, const deploy_deployment *p)
                        p->machine_libraries ? "-program" : "");
 }
 
+const char *app_damage_mark(struct dctl *d, const deploy_deployment *p)
+{
+    return DEPLOY_TEXT(d, APP_RUN "/%s.damaged", app_unit_stem(d, p, APP_UNIT_SERVE));
+}
+
 static const struct deploy_key *keys_of(struct dctl *d, const deploy_deployment *p)
 {
     const struct deploy_key *keys = NULL;
@@ -183,6 +188,13 @@ const char *app_unit_text(struct dctl *d, const struct app_machine *m,
                        "[Unit]\nDescription=%s %s, deployment %" PRIu64
                        "\nStartLimitIntervalSec=0\n",
                        p->service, p->service, deploy_release_name(d, p), p->number);
+    if (kind == APP_UNIT_SERVE) {
+        const char *stem = app_unit_stem(d, p, kind);
+        chassis_buf_printf(&out,
+                           "Wants=" APP_VERIFY_PREFIX "%s.service\n"
+                           "After=" APP_VERIFY_PREFIX "%s.service\nAssertPathExists=!%s\n",
+                           stem, stem, app_damage_mark(d, p));
+    }
     /* At a shutdown the service leaves the registry and the proxies while they still run. */
     chassis_buf_append_str(&out, "After=network.target draft-blueprint.service "
                                  "draft-catalyst.service draft-fuse.service\n\n[Service]\n");
@@ -200,4 +212,20 @@ const char *app_unit_text(struct dctl *d, const struct app_machine *m,
     put_supervision(d, &out, instance, kind);
     chassis_buf_printf(&out, "\n%s", sandbox);
     return (const char *)chassis_arena_take(&d->arena, &out).data;
+}
+
+/* It is no ExecStartPre, because even a command with "+" has the release's /usr, and so no dctl.
+ * The service only wants it, and is refused by the mark. systemd does not repeat a start whose
+ * requirement has failed, so a dctl that cannot run for a moment would stop the service for good.
+ * Later releases of dctl must take this command. */
+const char *app_verify_unit_text(struct dctl *d, const deploy_deployment *p)
+{
+    return DEPLOY_TEXT(d,
+                       "# Written by dctl from " APP_FOLDERS "/%s/state.\n"
+                       "[Unit]\nDescription=Verify the release of %s, deployment %" PRIu64 "\n"
+                       "StartLimitIntervalSec=0\n\n[Service]\nType=oneshot\n"
+                       "ExecStart=/usr/bin/dctl machine apply --step verify " APP_RUN "/%s.json\n"
+                       "TimeoutStartSec=30min\nNoNewPrivileges=yes\n"
+                       "ProtectSystem=yes\nProtectHome=read-only\n",
+                       p->service, p->service, p->number, app_unit_stem(d, p, APP_UNIT_SERVE));
 }

@@ -8,7 +8,8 @@
 
 #include "deploy/deployment.h"
 
-#define APP_UNIT_PREFIX "draft-app-"
+#define APP_UNIT_PREFIX   "draft-app-"
+#define APP_VERIFY_PREFIX "draft-verify-"
 
 enum app_unit_kind {
     APP_UNIT_SERVE,
@@ -32,11 +33,16 @@ const char *app_unit_name(struct dctl *d, const deploy_deployment *deployment,
                           enum app_unit_kind kind);
 /* The folder of the unpacked release. */
 const char *app_release_folder(struct dctl *d, const deploy_deployment *deployment);
+/* The file that keeps the deployment's unit from starting while its release is damaged. */
+const char *app_damage_mark(struct dctl *d, const deploy_deployment *deployment);
 /* Whether the machine has TLS, and the configuration names no certificate of its own. */
 bool app_needs_certificate(struct dctl *d, const struct app_machine *machine,
                            const deploy_deployment *deployment);
 /* The deployment must be valid. */
 const char *app_unit_text(struct dctl *d, const struct app_machine *machine,
                           const deploy_instance *instance, enum app_unit_kind kind);
+/* Of the unit APP_VERIFY_PREFIX STEM, which runs before each start of the deployment's own. It reads
+ * the deployment from APP_RUN/STEM.json. */
+const char *app_verify_unit_text(struct dctl *d, const deploy_deployment *deployment);
 
 #endif

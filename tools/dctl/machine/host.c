@@ -25,7 +25,7 @@ enum { FILE_MAX = 1 << 20, RUN_MS = 300000, COMPLAINT_MAX = 400 };
 const char *const machine_services[MACHINE_SERVICES] = {"blueprint", "catalyst", "draco", "drasi",
                                                         "fuse"};
 
-static int write_all(int fd, struct chassis_view data)
+int machine_write_all(int fd, struct chassis_view data)
 {
     for (size_t done = 0; done < data.len;) {
         ssize_t n = pwrite(fd, data.data + done, data.len - done, (off_t)done);
@@ -38,7 +38,7 @@ static int write_all(int fd, struct chassis_view data)
 }
 
 /* The last bytes of a file, at most `max`, without white space at the end. */
-static const char *tail_of(struct dctl *d, int fd, size_t max)
+static char *tail_of(struct dctl *d, int fd, size_t max)
 {
     off_t size = lseek(fd, 0, SEEK_END);
     size_t len = size <= 0 ? 0 : (uint64_t)size < max ? (size_t)size : max;
@@ -66,6 +66,19 @@ static int wait_for(pid_t pid, uint64_t limit_ms)
     return status;
 }
 
+/* ssh ends its lines with CR LF. */
+static const char *complaint_of(struct dctl *d, int fd)
+{
+    char *text = tail_of(d, fd, COMPLAINT_MAX), *to = text;
+    for (const char *from = text; *from != '\0'; from++) {
+        if (*from != '\r' || (from[1] != '\n' && from[1] != '\0')) {
+            *to++ = *from;
+        }
+    }
+    *to = '\0';
+    return text;
+}
+
 static int run_with(struct dctl *d, struct machine_run *run, const int fds[3],
                     struct chassis_error *err)
 {
@@ -89,7 +102,7 @@ static int run_with(struct dctl *d, struct machine_run *run, const int fds[3],
     if (status == 0) {
         return 0;
     }
-    const char *complaint = tail_of(d, fds[2], COMPLAINT_MAX);
+    const char *complaint = complaint_of(d, fds[2]);
     return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "'%s' %s%s%s", run->argv[0],
                              status < 0 ? "did not end in time" : "failed",
                              complaint[0] != '\0' ? ": " : "", complaint);
@@ -103,7 +116,7 @@ int machine_run(struct dctl *d, struct machine_run *run, struct chassis_error *e
         fds[i] = memfd_create("dctl", MFD_CLOEXEC);
         rc = fds[i] < 0 ? -errno : rc;
     }
-    rc = rc != 0 ? rc : write_all(fds[0], chassis_view_str(run->input));
+    rc = rc != 0 ? rc : machine_write_all(fds[0], chassis_view_str(run->input));
     rc = rc != 0 ? chassis_error_code(err, rc, "run '%s'", run->argv[0])
                  : run_with(d, run, fds, err);
     for (int i = 0; i < 3; i++) {
@@ -190,7 +203,7 @@ int machine_write(const char *path, struct chassis_view data, mode_t mode, bool 
     }
     snprintf(part, sizeof part, "%s.XXXXXX", path);
     int fd = mkostemp(part, O_CLOEXEC);
-    int rc = fd < 0 ? -errno : write_all(fd, data);
+    int rc = fd < 0 ? -errno : machine_write_all(fd, data);
     if (rc == 0 && ((user != NULL && fchown(fd, (uid_t)-1, user->pw_gid) != 0) ||
                     fchmod(fd, mode) != 0 || fsync(fd) != 0 || rename(part, path) != 0)) {
         rc = -errno;

@@ -72,6 +72,8 @@ const char *machine_unit(struct dctl *d, enum machine_service s);
 int machine_lock(struct chassis_error *err);
 /* NULL after an error, which may be ignored by a NULL `err`. */
 const char *machine_read(struct dctl *d, const char *path, struct chassis_error *err);
+/* From the start of the file. 0, or -errno. */
+int machine_write_all(int fd, struct chassis_view data);
 /* Replaces the file atomically. With `for_services` it gets their group. */
 int machine_write(const char *path, struct chassis_view data, mode_t mode, bool for_services,
                   struct chassis_error *err);

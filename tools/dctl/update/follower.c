@@ -106,6 +106,29 @@ static int write_map(struct dctl *d, const char *path, const struct dctl_node *m
     return machine_write(path, chassis_view_str(text), 0600, false, err);
 }
 
+static struct dctl_node *map_of(struct dctl *d, const struct follower_source *source)
+{
+    struct chassis_arena *a = &d->arena;
+    struct dctl_node *map = new_map(d);
+    dctl_add_text(a, map, "url", source->url);
+    dctl_add_text(a, map, "environment", source->environment);
+    struct dctl_node *keys = dctl_add(map, "public_keys", dctl_list(a));
+    for (size_t i = 0; i < source->n_keys; i++) {
+        char digits[2 * CHASSIS_AUTH_PUBLIC_KEY_LEN + 1];
+        hex_encode(source->keys[i].bytes, CHASSIS_AUTH_PUBLIC_KEY_LEN, digits);
+        dctl_add_text(a, keys, NULL, digits);
+    }
+    dctl_add_text(a, map, "ca", source->tls.ca);
+    dctl_add_text(a, map, "certificate", source->tls.certificate);
+    dctl_add_text(a, map, "key", source->tls.key);
+    return map;
+}
+
+static const char *checksum_of(struct dctl *d, const struct follower_source *source)
+{
+    return release_hash(d, chassis_view_str(dctl_json_text(&d->arena, map_of(d, source))));
+}
+
 int follower_source_read(struct dctl *d, struct follower_source *ret_source,
                          struct chassis_error *err)
 {
@@ -130,7 +153,9 @@ int follower_source_read(struct dctl *d, struct follower_source *ret_source,
             return damaged(FOLLOWER_SOURCE, err);
         }
     }
-    if (s.n_keys == 0 || s.url[0] == '\0' || !deploy_is_name(s.environment)) {
+    const char *checksum = text_of(map, "checksum", NULL); /* early files have none */
+    if (s.n_keys == 0 || s.url[0] == '\0' || !deploy_is_name(s.environment) ||
+        (checksum != NULL && strcmp(checksum, checksum_of(d, &s)) != 0)) {
         return damaged(FOLLOWER_SOURCE, err);
     }
     *ret_source = s;
@@ -140,19 +165,8 @@ int follower_source_read(struct dctl *d, struct follower_source *ret_source,
 int follower_source_write(struct dctl *d, const struct follower_source *source,
                           struct chassis_error *err)
 {
-    struct chassis_arena *a = &d->arena;
-    struct dctl_node *map = new_map(d);
-    dctl_add_text(a, map, "url", source->url);
-    dctl_add_text(a, map, "environment", source->environment);
-    struct dctl_node *keys = dctl_add(map, "public_keys", dctl_list(a));
-    for (size_t i = 0; i < source->n_keys; i++) {
-        char digits[2 * CHASSIS_AUTH_PUBLIC_KEY_LEN + 1];
-        hex_encode(source->keys[i].bytes, CHASSIS_AUTH_PUBLIC_KEY_LEN, digits);
-        dctl_add_text(a, keys, NULL, digits);
-    }
-    dctl_add_text(a, map, "ca", source->tls.ca);
-    dctl_add_text(a, map, "certificate", source->tls.certificate);
-    dctl_add_text(a, map, "key", source->tls.key);
+    struct dctl_node *map = map_of(d, source);
+    dctl_add_text(&d->arena, map, "checksum", checksum_of(d, source));
     return write_map(d, FOLLOWER_SOURCE, map, err);
 }
 

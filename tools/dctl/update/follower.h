@@ -73,8 +73,10 @@ struct dctl_node *follower_describe(struct dctl *d, const struct follower_source
 /* Adds the event draft.update.`what` to the state, if this machine has a Catalyst. */
 void follower_add_event(struct dctl *d, const struct follower_source *source,
                         struct follower_state *state, const char *what);
-/* Sends the state's events. They stay in it if Catalyst does not store them. */
-void follower_send_events(struct dctl *d, struct follower_state *state);
+/* Sends the state's events. They stay in it if Catalyst does not store them. Problems are
+ * printed, unless the command's own error `reported` has the same. */
+void follower_send_events(struct dctl *d, struct follower_state *state,
+                          const struct chassis_error *reported);
 
 /* --- pull.c --- */
 

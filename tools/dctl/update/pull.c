@@ -19,7 +19,8 @@ struct pull {
     struct follower_source source;
     struct follower_state state;
     struct download download;
-    FILE *log; /* where the steps are shown */
+    FILE *log;      /* where the steps are shown */
+    bool postponed; /* the error of this run is that the trials wait for the clock */
 };
 
 /* --- pauses. They count runs of the timer and live in /run, so they need no clock and no flash. --- */
@@ -346,6 +347,61 @@ static int try_all(struct pull *p, const enum step steps[UPDATE_SERVICES_MAX],
     return rc;
 }
 
+/* Why a service that is to be tried could not use TLS now; NULL = all could. */
+static const char *clock_problem(struct pull *p, const enum step steps[UPDATE_SERVICES_MAX])
+{
+    const char *problem = NULL;
+    for (size_t i = 0; problem == NULL && i < p->state.update.n_deployments; i++) {
+        if (steps[i] == STEP_TRY) {
+            problem = app_clock_problem(p->d, p->state.update.deployments[i]);
+        }
+    }
+    return problem;
+}
+
+static int postpone(struct pull *p, const char *problem, struct chassis_error *err)
+{
+    p->postponed = true;
+    return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                             "it is fetched, and its trial is postponed until the clock or the "
+                             "certificate is right: %s",
+                             problem);
+}
+
+/* Fetches all services, and prepares them unless the clock is wrong. */
+static int get_ready(struct pull *p, const enum step steps[UPDATE_SERVICES_MAX],
+                     struct chassis_error *err)
+{
+    const struct update *u = &p->state.update;
+    const char *problem = clock_problem(p, steps);
+    for (size_t i = 0; i < u->n_deployments; i++) {
+        const deploy_deployment *deployment = u->deployments[i];
+        if (steps[i] == STEP_TRY && (fetch(p, deployment, err) != 0 ||
+                                     (problem == NULL && prepare(p, deployment, err) != 0))) {
+            if (err->code == CHASSIS_NO_SPACE || err->code == -ENOSPC) {
+                give_room_back(p);
+            }
+            return chassis_error_wrap(err, "%s", deployment->service);
+        }
+    }
+    return problem != NULL ? postpone(p, problem, err) : 0;
+}
+
+/* Under a wrong clock every release with TLS fails, so the update is not to blame. If the clock has
+ * gone wrong during the trials, the update begins again, under a number that has no failure. */
+static int try_update(struct pull *p, const enum step steps[UPDATE_SERVICES_MAX],
+                      struct chassis_error *err)
+{
+    if (get_ready(p, steps, err) != 0 || try_all(p, steps, err) != 0) {
+        return dctl_code_of(err);
+    }
+    const char *problem = p->state.failure[0] != '\0' ? clock_problem(p, steps) : NULL;
+    if (problem == NULL) {
+        return 0;
+    }
+    return begin(p, err) != 0 ? dctl_code_of(err) : postpone(p, problem, err);
+}
+
 /* Takes a pending update to `applied` or `failed`. After an error it is still pending. */
 static int apply(struct pull *p, struct chassis_error *err)
 {
@@ -355,17 +411,7 @@ static int apply(struct pull *p, struct chassis_error *err)
         return dctl_code_of(err);
     }
     remove_parts(&s->update);
-    for (size_t i = 0; i < s->update.n_deployments && s->failure[0] == '\0'; i++) {
-        const deploy_deployment *deployment = s->update.deployments[i];
-        if (steps[i] == STEP_TRY &&
-            (fetch(p, deployment, err) != 0 || prepare(p, deployment, err) != 0)) {
-            if (err->code == CHASSIS_NO_SPACE || err->code == -ENOSPC) {
-                give_room_back(p);
-            }
-            return chassis_error_wrap(err, "%s", deployment->service);
-        }
-    }
-    if (s->failure[0] == '\0' && try_all(p, steps, err) != 0) {
+    if (s->failure[0] == '\0' && try_update(p, steps, err) != 0) {
         return dctl_code_of(err);
     }
     s->phase = s->failure[0] == '\0' ? FOLLOWER_APPLIED : FOLLOWER_FAILED;
@@ -383,7 +429,7 @@ static bool is_refusal(int code)
            code != CHASSIS_BUSY;
 }
 
-/* Each refusal doubles the pause. Only a new reason is written, and is an event. */
+/* Each refusal doubles the pause, but the clock is looked at in every run. Only a new reason is written, and is an event. */
 static void note_refusal(struct pull *p, const struct chassis_error *err)
 {
     struct dctl *d = p->d;
@@ -392,7 +438,7 @@ static void note_refusal(struct pull *p, const struct chassis_error *err)
                      &plain);
     const char *refusal = MACHINE_TEXT(d, "%.*s", CHASSIS_VIEW_ARG(plain));
     chassis_buf_fini(&plain);
-    if (err->code == 0) {
+    if (err->code == 0 || p->postponed) {
         unlink(FOLLOWER_PAUSE);
     } else if (is_refusal(err->code)) {
         uint64_t refusals = MIN(pause_read(d).refusals, (uint64_t)PAUSE_RUNS_MAX);
@@ -457,7 +503,7 @@ static int attempt(struct pull *p, struct chassis_error *err)
     }
     bool pending = s->update.number != 0 && s->phase == FOLLOWER_PENDING;
     if (pending && apply(p, err) != 0) {
-        if (source_err.code != 0) {
+        if (source_err.code != 0 && strstr(err->text, source_err.text) == NULL) {
             dctl_printf(p->d->err, "dctl: %s\n", chassis_error_text(&source_err));
         }
         return chassis_error_wrap(err, "update %" PRIu64 " is not applied", s->update.number);
@@ -483,7 +529,7 @@ static int run(struct pull *p, struct chassis_error *err)
     }
     int rc = attempt(p, err);
     note_refusal(p, err);
-    follower_send_events(d, s);
+    follower_send_events(d, s, err);
     if (rc != 0) {
         return rc;
     }

@@ -133,7 +133,8 @@ static int send_event(struct dctl *d, const struct dctl_node *node, struct chass
                : chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "%s", res->refusals[0]->text);
 }
 
-void follower_send_events(struct dctl *d, struct follower_state *state)
+void follower_send_events(struct dctl *d, struct follower_state *state,
+                          const struct chassis_error *reported)
 {
     struct chassis_error err = {0};
     const struct dctl_node *first = state->events->first;
@@ -152,7 +153,8 @@ void follower_send_events(struct dctl *d, struct follower_state *state)
     if (state->events->first == NULL) {
         state->events = dctl_list(&d->arena);
     }
-    if (state->events->first != first && follower_state_write(d, state, &err) != 0) {
+    if (state->events->first != first && follower_state_write(d, state, &err) != 0 &&
+        strstr(reported->text, err.text) == NULL) {
         dctl_printf(d->err, "dctl: %s\n", chassis_error_text(&err));
     }
 }
