@@ -13,6 +13,7 @@ import statistics
 import subprocess
 import sys
 import time
+import traceback
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -25,6 +26,7 @@ from processes import (BIN, SOURCE, TMP, Failed, Server, free_ports,  # noqa: E4
 processes.BACK_OFF_S = 0  # some waits are measured
 ROUNDS = int(os.environ.get("DRAFT_BENCH_ROUNDS", "5"))
 SECONDS = float(os.environ.get("DRAFT_BENCH_SECONDS", "5"))
+WARM_UP_S = 0.25  # of h2_load and events_load, where a case does not say otherwise
 WANT_JSON = "--json" in sys.argv
 # For comparing two builds: these peers get no load, and their figures are NaN.
 OURS_ONLY = "--ours-only" in sys.argv
@@ -51,6 +53,8 @@ def load(servers: Sequence[Server], program: str = "h2_load", **options: Any) ->
     """One run of a load generator; adds cpu_us: server CPU per operation (per message for
     streams)."""
     argv = [f"{GENERATORS}/{program}"]
+    if program in ("h2_load", "events_load"):
+        options.setdefault("warmup", WARM_UP_S)
     for name, value in options.items():
         if value is True:
             argv.append(f"--{name}")
@@ -89,7 +93,33 @@ def median(samples: Any, key: str) -> float:
 
 def spread(samples: Any, key: str) -> float:
     values = [s[key] for s in samples]
-    return (max(values) - min(values)) / 2 / statistics.median(values) if any(values) else 0.0
+    middle = statistics.median(values)
+    return (max(values) - min(values)) / 2 / middle if middle else 0.0
+
+
+def number(value: float) -> str:
+    """Three significant digits, which is more than two runs agree on."""
+    rounded = float(f"{value:.3g}")
+    return f"{rounded:,.0f}" if abs(rounded) >= 100 else f"{rounded:g}"
+
+
+def plus_minus(samples: Any, key: str) -> str:
+    """The spread, for a note. A percentage says little once a round lies far out."""
+    share, values = spread(samples, key), [s[key] for s in samples]
+    if share >= 1:
+        return f"from {number(min(values))} to {number(max(values))}"
+    return f"±{100 * share:.{1 if share < 0.01 else 0}f} %"
+
+
+def against(ours: Any, peer: Any, key: str, divisor: float = 1) -> str:
+    """Both medians, for a note."""
+    return f"{number(median(ours, key) / divisor)} against {number(median(peer, key) / divisor)}"
+
+
+def rate_note(ours: Any, peer: Any) -> str:
+    """For a row of events a second. A replay has no latency."""
+    latency = f"p99 {against(ours, peer, 'p99_us', 1000)} ms; " if median(ours, "p99_us") else ""
+    return f"{plus_minus(ours, 'per_s')}; {latency}CPU {against(ours, peer, 'cpu_us')} us"
 
 
 def processor_ticks() -> tuple[int, int]:
@@ -106,6 +136,7 @@ class Table:
         self.bench = bench
         self.rows: list[tuple[dict[str, Any], str]] = []
         self.samples: dict[str, Any] = {}
+        self.failed: list[str] = []  # cases
         self.ticks = processor_ticks()
 
     def row(self, case: str, ours: float, unit: str, peer: float | None = None, peer_name: str | None = None,
@@ -113,13 +144,13 @@ class Table:
             samples: Any = None) -> None:
         reference = peer if goal is None else goal
         assert reference is not None, f"{case}: neither a peer nor a goal"
-        ratio = reference / ours if lower_is_better else ours / reference
+        above, below = (reference, ours) if lower_is_better else (ours, reference)
         row = {"bench": self.bench, "case": case, "ours": round(ours, 3)}
         if goal is None:
             row.update(peer=round(reference, 3), peer_name=peer_name)
         else:
             row.update(goal=goal)
-        row.update(unit=unit, ratio=round(ratio, 3))
+        row.update(unit=unit, ratio=round(above / below, 3) if below else None)
         if OURS_ONLY:
             row.update(lower_is_better=lower_is_better)
         self.rows.append((row, note))
@@ -133,7 +164,7 @@ class Table:
         with open(f"{SOURCE}/build/bench/{self.bench}.json", "w", encoding="utf-8") as f:
             json.dump({"rows": [r for r, _ in self.rows], "notes": [note for _, note in self.rows],
                        "samples": self.samples, "machine": machine(), "steal": steal,
-                       "date": time.strftime("%Y-%m-%d")}, f, indent=1)
+                       "failed": self.failed, "date": time.strftime("%Y-%m-%d")}, f, indent=1)
         if WANT_JSON:
             for row, _ in self.rows:
                 print(json.dumps(row))
@@ -141,10 +172,9 @@ class Table:
         print(f"{machine()} · {filesystem(TMP)} · steal {steal:.0%} · {time.strftime('%Y-%m-%d')}")
         print(f"{'case':24} {'ours':>12} {'peer or goal':>24} {'unit':>10} {'ratio':>7}  note")
         for row, note in self.rows:
-            against = (f"{row['goal']:g} (goal)" if "goal" in row
-                       else f"{row['peer']:g} ({row['peer_name']})")
-            print(f"{row['case']:24} {row['ours']:>12g} {against:>24} {row['unit']:>10} "
-                  f"{row['ratio']:>7.2f}  {note}")
+            other = f"{row['goal']:g} (goal)" if "goal" in row else f"{row['peer']:g} ({row['peer_name']})"
+            ratio = "" if row["ratio"] is None else f"{row['ratio']:.2f}"
+            print(f"{row['case']:24} {row['ours']:>12g} {other:>24} {row['unit']:>10} {ratio:>7}  {note}")
 
 
 def machine() -> str:
@@ -166,18 +196,24 @@ def filesystem(path: str) -> str:
 
 
 def main(bench: str, cases: Sequence[Callable[[Any], None]]) -> int:
-    """Run the cases, or those named on the command line; a failed one is reported, the rest still
-    run, the exit code is 1."""
-    table, failed = Table(bench), []
+    """Run the cases, or those named on the command line, but for any --without=CASE; a failed one is
+    reported, the rest still run, the exit code is 1."""
+    table = Table(bench)
     wanted = [word for word in sys.argv[1:] if not word.startswith("-")]
+    if unknown := set(wanted) - {case.__name__ for case in cases}:
+        sys.exit(f"bench {bench}: no case {', '.join(sorted(unknown))}; "
+                 f"there are {', '.join(case.__name__ for case in cases)}")
     for case in cases:
-        if wanted and case.__name__ not in wanted:
+        name, began = case.__name__, time.monotonic()
+        if (wanted and name not in wanted) or f"--without={name}" in sys.argv:
             continue
-        progress(case.__name__.replace("_", " "))
+        progress(name.replace("_", " "))
         try:
             case(table)
-        except Failed as error:
-            failed.append(f"{case.__name__}: {error}")
-            print(f"bench {bench}: {failed[-1]}", file=sys.stderr)
+            progress(f"{name} took {time.monotonic() - began:.0f} s")
+        except Exception as error:
+            table.failed.append(name)
+            why = error if isinstance(error, Failed) else traceback.format_exc()
+            print(f"bench {bench}: {name}: {why}", file=sys.stderr)
     table.finish()
-    return 1 if failed else 0
+    return 1 if table.failed else 0
