@@ -21,6 +21,8 @@ GENERATED = "tests/unit/codegen/golden.chassis.h.txt"
 SINGLE_HEADERS = (
     ("Replicated services", "chassis/record/record.h", "<record/record.h>", "replica-record.md"),
     ("Devices", "chassis/device/draft_device.h", '"draft_device.h"', "device.md"),
+    ("Devices", "chassis/device/ports/draft_posix.h", '"ports/draft_posix.h"', "device-posix.md"),
+    ("Devices", "chassis/device/ports/draft_mbedtls.h", '"ports/draft_mbedtls.h"', "device-mbedtls.md"),
     ("Generated code", GENERATED, '"FILE.chassis.h"', "generated.md"))
 MADE = "<!-- Made by tests/lint/docs.py write. Change the header's comments, not this page. -->"
 LISTS = {"Functions": ("function",), "Types": ("type", "opaque"), "Macros": ("macro",),
@@ -159,7 +161,7 @@ def inline(text: str, links: dict[str, str]) -> str:
         return f"[`{name}`]({links[name]})" if name in links else f"`{name}`"
 
     return re.sub(r"`[^`]+`|<\w+/[\w/]+\.h>|docs/[\w/-]+\.md|(?:struct )?\b(?i:chassis|replica|record|draft)"
-                  r"_\w+\*?|[<*$\[\\]", replace, text)
+                  r"_\w+(?:\*|\.h\b)?|[<*$\[\\]", replace, text)
 
 
 def prose(comment: str, links: dict[str, str]) -> str:
