@@ -1,3 +1,4 @@
+/* The course of calls and streams between a client and a server. */
 #include "fixture.h"
 
 #include <google/protobuf/wrappers.pb-c.h>
@@ -108,114 +109,6 @@ static void freeing_the_client_ends_its_calls_first(void **state)
     chassis_client_free(client);
     assert_true(r.done);
     assert_int_equal(r.code, CHASSIS_CANCELLED);
-}
-
-static void metadata_that_no_header_can_carry_is_dropped(void **state)
-{
-    static const char bytes[] = {0x01, 0x1f, ' ', '~', 0x7f, (char)0x80, (char)0xff};
-    for (size_t at = 1; at <= 10; at += 3) {
-        for (size_t i = 0; i < sizeof bytes; i++) {
-            char value[] = "twelve bytes";
-            value[at] = bytes[i];
-            const struct chassis_metadata md = {"x-probe", value};
-            const struct chassis_call_options options = {.metadata = &md, .n_metadata = 1};
-            assert_ok(probe(rig.client, "Echo", "x", &options, &r));
-            assert_string_equal(r.details, bytes[i] == ' ' || bytes[i] == '~' ? value : "");
-        }
-    }
-}
-
-static void metadata_trace_and_details_travel(void **state)
-{
-    const struct chassis_metadata md[] = {
-        {"x-probe", "value"},
-        {"traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}};
-    const struct chassis_call_options options = {.metadata = md, .n_metadata = 1};
-    probe(rig.client, "Echo", "x", &options, &r);
-    assert_string_equal(r.details, "value");
-    assert_int_equal(strlen(r.trailer), 32);
-    assert_int_equal(probe(rig.client, "Fail", "5", NULL, &r), CHASSIS_NOT_FOUND);
-    assert_string_equal(r.text, "failed with 5 as asked");
-    assert_true(r.details_len > 0);
-    probe(rig.client, "Fail", "5\xfc\x1b", NULL, &r); /* what a client sent is shown to it */
-    assert_string_equal(r.text, "failed with 5\\xfc\\x1b as asked");
-    assert_non_null(memmem(r.details, r.details_len, "google.protobuf.StringValue", 27));
-    assert_non_null(memmem(r.details, r.details_len, "detail of it", 12));
-}
-
-static void a_handler_sees_every_header_and_passes_on_an_any(void **state)
-{
-    const struct chassis_metadata md[] = {{"x-many", "one"}, {"x-many", "two"}};
-    const struct chassis_call_options options = {.metadata = md, .n_metadata = 2};
-    assert_ok(probe(rig.client, "Tell", "", &options, &r));
-    assert_string_equal(r.first, "one;two;");
-    assert_int_equal(probe(rig.client, "Tell", "", NULL, &r), CHASSIS_NOT_FOUND);
-    assert_non_null(memmem(r.details, r.details_len, "type.googleapis.com/a.B\x12\3\1\0\2", 28));
-}
-
-/* W3C Trace Context: with the trace it came with, several headers as one. */
-static void the_tracestate_goes_on_with_the_trace(void **state)
-{
-    const struct chassis_metadata md[] = {{"tracestate", "congo=t61rcWkgMzE"},
-                                          {"tracestate", "rojo=00f067aa0ba902b7"}};
-    const struct chassis_call_options in = {.metadata = md, .n_metadata = 2};
-    static struct result parked;
-    probe_park(rig.client, &in, &parked);
-    const struct chassis_call_options out = {.parent = probe_parked_call()};
-    assert_ok(probe(rig.client, "Tell", "", &out, &r));
-    assert_string_equal(r.first, "congo=t61rcWkgMzE,rojo=00f067aa0ba902b7;");
-    probe_release();
-    result_wait(&parked);
-}
-
-static void request_headers_may_repeat_and_take_any_bytes(void **state)
-{
-    const struct chassis_pair headers[] = {
-        {"x-many", V("one")}, {"x-many", V("two")}, {"x-raw-bin", chassis_view("\0\1\2", 3)}};
-    const struct chassis_call_options options = {.headers = headers, .n_headers = 3};
-    struct chassis_client_stream *s = probe_open(rig.client, "Tell", &options, &r);
-    assert_ok(chassis_stream_send_bytes(s, V("")));
-    chassis_stream_half_close(s);
-    assert_ok(result_wait(&r));
-    assert_int_equal(r.raw_len, 12);
-    assert_memory_equal(r.raw, "one;two;\0\1\2;", 12);
-}
-
-struct early {
-    struct result r; /* first: what the other callbacks fill in */
-    atomic_uint headers, messages_before;
-};
-
-static void on_early_headers(struct chassis_client_stream *stream,
-                             const struct chassis_pair *headers, size_t n, void *data)
-{
-    struct early *e = data;
-    assert_true(n >= 1);
-    assert_string_equal(headers[0].key, "x-early");
-    e->messages_before = e->r.messages;
-    e->headers++;
-}
-
-static void headers_are_read_before_the_first_message(void **state)
-{
-    const struct chassis_call_options options = {.on_headers = on_early_headers};
-    for (unsigned i = 0; i < 2; i++) { /* with nothing behind them yet, and with a message */
-        struct early e = {0};
-        struct chassis_client_stream *s = NULL;
-        result_init(&e.r);
-        assert_ok(chassis_stream_open_path(rig.client, "/draft.test.Probe/Early", &options,
-                                           &result_stream, &e, &s, NULL));
-        assert_ok(chassis_stream_send_bytes(s, V(i == 0 ? "" : "more")));
-        test_wait_until(e.headers == 1);
-        assert_int_equal(e.messages_before, 0);
-        if (i == 0) {
-            assert_false(e.r.done);
-            chassis_stream_cancel(s);
-        }
-        assert_int_equal(result_wait(&e.r), i == 0 ? CHASSIS_CANCELLED : 0);
-        assert_int_equal(e.r.messages, i);
-    }
-    test_wait_until(probe_parked() == 0);
 }
 
 static void a_call_can_be_cancelled(void **state)
@@ -455,81 +348,6 @@ static void calls_go_round_and_past_a_dead_endpoint(void **state)
     rig_stop(&a);
 }
 
-static void a_stranger_is_no_operator_and_no_peer(void **state)
-{
-    static const char *const methods[] = {"Operate", "Peer", "Service"};
-    RIG_START(&rig, .cluster_secret = V("secret"));
-    for (int i = 0; i < 3; i++) {
-        assert_int_equal(probe(rig.client, methods[i], "", NULL, &r), CHASSIS_UNAUTHENTICATED);
-    }
-    assert_int_equal(probe_calls, 0);
-    rig_stop(&rig);
-
-    struct chassis_buf secret = {0};
-    char *path = test_path("secret");
-    assert_ok(chassis_auth_secret_open(path, true, &secret, NULL));
-    RIG_START(&rig, .cluster_secret = chassis_buf_view(&secret));
-    struct chassis_client *member = RIG_CLIENT(&rig, .cluster_secret_file = path);
-    for (int i = 0; i < 3; i++) {
-        assert_ok(probe(member, methods[i], "", NULL, &r));
-    }
-    chassis_client_free(member);
-    chassis_buf_fini(&secret);
-    rig_stop(&rig);
-
-    RIG_START(&rig, .operator_loopback = true);
-    assert_ok(probe(rig.client, "Operate", "", NULL, &r));
-    assert_int_equal(probe(rig.client, "Peer", "", NULL, &r), CHASSIS_PERMISSION_DENIED);
-    rig_stop(&rig);
-}
-
-static void a_caller_through_a_proxy_is_not_one_of_this_machine(void **state)
-{
-    static const char *const headers[] = {"forwarded", "via", "x-forwarded-for"};
-    RIG_START(&rig, .operator_loopback = true);
-    for (int i = 0; i < 3; i++) {
-        const struct chassis_metadata md = {headers[i], "for=192.0.2.7"};
-        const struct chassis_call_options options = {.metadata = &md, .n_metadata = 1};
-        assert_int_equal(probe(rig.client, "Operate", "", &options, &r), CHASSIS_UNAUTHENTICATED);
-    }
-    assert_int_equal(probe_calls, 0);
-}
-
-static int verify(void *data, const char *token, struct chassis_auth_claims *ret_claims,
-                  struct chassis_error *err)
-{
-    if (strcmp(token, "good") != 0) {
-        return chassis_error_set(err, CHASSIS_UNAUTHENTICATED, "token is not good");
-    }
-    *ret_claims = (struct chassis_auth_claims){.process = "pid-1", .name = "tester"};
-    return 0;
-}
-
-static void a_token_opens_the_service_class_only(void **state)
-{
-    RIG_START(&rig, .verify_token = verify);
-    struct chassis_client *good = RIG_CLIENT(&rig, .token = "good");
-    struct chassis_client *bad = RIG_CLIENT(&rig, .token = "bad");
-    assert_ok(probe(good, "Service", "", NULL, &r));
-    assert_int_equal(probe(good, "Operate", "", NULL, &r), CHASSIS_PERMISSION_DENIED);
-    assert_int_equal(probe(bad, "Service", "", NULL, &r), CHASSIS_UNAUTHENTICATED);
-    assert_contains(r.text, "token is not good");
-    chassis_client_free(good);
-    chassis_client_free(bad);
-}
-
-static void plaintext_beyond_loopback_and_taken_ports_are_refused(void **state)
-{
-    struct chassis_http *http = NULL;
-    struct chassis_error err = {0};
-    RIG_START(&rig);
-    struct chassis_http_options ports = {.server = rig.server, .grpc_address = "0.0.0.0:0"};
-    assert_error(chassis_http_start(&ports, &http, &err), &err, CHASSIS_CONFIG, "0.0.0.0:0");
-    ports.grpc_address = test_printf("127.0.0.1:%u", chassis_http_grpc_port(rig.http));
-    assert_error(chassis_http_start(&ports, &http, &err), &err, -98, "already in use");
-    rig_stop(&rig);
-}
-
 static void health_and_reflection_answer(void **state)
 {
     probe_start(rig.client, "/grpc.health.v1.Health/Check", "", NULL, &r);
@@ -576,13 +394,7 @@ int main(void)
         TEST(deadline_ends_a_call_on_both_sides),
         TEST(cancel_from_the_client_reaches_the_handler),
         TEST(freeing_the_client_ends_its_calls_first),
-        TEST(metadata_trace_and_details_travel),
-        TEST(metadata_that_no_header_can_carry_is_dropped),
-        TEST(the_tracestate_goes_on_with_the_trace),
-        TEST(request_headers_may_repeat_and_take_any_bytes),
-        TEST(headers_are_read_before_the_first_message),
         TEST(a_call_can_be_cancelled),
-        TEST(a_handler_sees_every_header_and_passes_on_an_any),
         TEST_OWN_SERVER(oversize_and_unknown_are_refused_by_name),
         TEST(slow_reader_is_bounded_and_loses_nothing),
         TEST(a_loop_can_send_a_long_stream_to_a_slow_reader),
@@ -593,10 +405,6 @@ int main(void)
         TEST(only_what_may_be_repeated_is_retried),
         cmocka_unit_test(what_the_contract_calls_idempotent_is_retried),
         cmocka_unit_test(calls_go_round_and_past_a_dead_endpoint),
-        TEST_IN_DIR(a_stranger_is_no_operator_and_no_peer),
-        TEST_OWN_SERVER(a_caller_through_a_proxy_is_not_one_of_this_machine),
-        TEST_OWN_SERVER(a_token_opens_the_service_class_only),
-        cmocka_unit_test(plaintext_beyond_loopback_and_taken_ports_are_refused),
         TEST(health_and_reflection_answer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
