@@ -28,7 +28,9 @@ static void timer_arm(struct chassis_timer *timer, uint64_t due_ns)
         return;
     }
     atomic_store(&env.next_ns, due_ns);
-    if (!rpc_client_on_queue()) {
+    if (rpc_client_on_queue()) {
+        rpc_queue_recall(env.queue); /* a caller may have it */
+    } else {
         rpc_queue_wake(env.queue);
     }
 }

@@ -57,6 +57,7 @@ static void finish(struct rpc_lane *lane, int code, const char *text)
     lane->received.reply.code = code;
     lane->received.reply.text = text;
     rpc_outgoing_end(&u->out, code, lane->received.reply.details);
+    rpc_queue_call_ends(rpc_client_env_queue(), u->ended != NULL);
     if (u->ended != NULL) {
         chassis_future_done(u->ended);
     } else if (executor != NULL) {
@@ -412,6 +413,18 @@ static enum rpc_repeatable repeatable(const struct rpc_unary *u,
                : RPC_ONLY_UNSENT;
 }
 
+/* Only if the queue is lent. Its thread may have ended the call just before. */
+static void read_own_answer(const struct rpc_unary *u)
+{
+    struct rpc_queue *queue = rpc_client_env_queue();
+    if (rpc_queue_borrow(queue)) {
+        if (u->decided == NULL) {
+            rpc_queue_poll_for(queue, &u->main.tag);
+        }
+        rpc_queue_give_back(queue);
+    }
+}
+
 void rpc_unary_start(struct chassis_client *client, const struct rpc_request *r,
                      const struct chassis_call_options *options, chassis_reply_cb done, void *data)
 {
@@ -424,6 +437,7 @@ void rpc_unary_start(struct chassis_client *client, const struct rpc_request *r,
     u->data = data;
     chassis_arena_init(&u->arena, u->first, FIRST_BYTES, 64UL << 20);
     rpc_lane_init(&u->main, u);
+    rpc_queue_call_begins(rpc_client_env_queue(), ended != NULL);
     rpc_client_enter(client, &u->main.op, on_timer);
     if (options != NULL && options->ret_id != NULL) {
         *options->ret_id = u->main.op.id;
@@ -447,6 +461,7 @@ void rpc_unary_start(struct chassis_client *client, const struct rpc_request *r,
     /* The thread that has made the call also frees it. The queue would do that while this thread makes
      * its next call, and the two would contend for the locks of the connection and the heap. */
     if (ended != NULL) {
+        read_own_answer(u);
         chassis_future_wait(ended);
         call_back(&u->task);
     }

@@ -62,6 +62,7 @@ int rpc_client_wait_resolved(struct chassis_client *client, struct rpc_client_op
 
 static void end_now(struct rpc_client_op *op)
 {
+    rpc_queue_recall(rpc_client_env_queue());
     rpc_client_transport->cancel(op->call, op->ending,
                                  op->ending == CHASSIS_DEADLINE_EXCEEDED ? "Deadline Exceeded"
                                                                          : "CANCELLED");

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <signal.h>
+#include <sys/param.h>
 
 #include "base/assert.h"
 #include "base/fault.h"
@@ -9,11 +10,139 @@
 
 #define THREAD_NAME "cq0"
 
+enum {
+    SERIES = 4,            /* calls in a row, after which the queue is lent */
+    PAUSE_NS = 1000 * 1000 /* from the end of one to that of the next, at most */
+};
+
 static _Thread_local struct rpc_queue *current;
 
 struct rpc_queue *rpc_queue_current(void)
 {
     return current;
+}
+
+/* ---- lending ---- */
+
+static bool can_lend(void)
+{
+    return rpc_client_transport->poll_for != NULL;
+}
+
+static bool in_series(const struct rpc_queue *queue)
+{
+    return atomic_load(&queue->series) == SERIES;
+}
+
+/* Nobody reads the connections between two calls, so this limits the delay of a stream's message. */
+static uint64_t series_end_ns(const struct rpc_queue *queue)
+{
+    return queue->ended_ns + queue->pause_ns;
+}
+
+static void recall_locked(struct rpc_queue *queue)
+{
+    atomic_store(&queue->series, 0);
+    if (queue->holder == RPC_QUEUE_NOBODY) {
+        pthread_cond_signal(&queue->recalled);
+    }
+}
+
+void rpc_queue_recall(struct rpc_queue *queue)
+{
+    if (atomic_load(&queue->series) != 0) {
+        pthread_mutex_lock(&queue->inbox_lock);
+        recall_locked(queue);
+        pthread_mutex_unlock(&queue->inbox_lock);
+    }
+}
+
+void rpc_queue_call_begins(struct rpc_queue *queue, bool blocking)
+{
+    if (!can_lend()) {
+        return;
+    }
+    pthread_mutex_lock(&queue->inbox_lock);
+    if (++queue->calls > 1 || !blocking) {
+        recall_locked(queue);
+    }
+    pthread_mutex_unlock(&queue->inbox_lock);
+}
+
+void rpc_queue_call_ends(struct rpc_queue *queue, bool blocking)
+{
+    CHASSIS_ASSERT(current == queue);
+    if (!can_lend()) {
+        return;
+    }
+    pthread_mutex_lock(&queue->inbox_lock);
+    if (--queue->calls == 0 && blocking) {
+        uint64_t now_ns = chassis_os_monotonic_ns();
+        unsigned before = now_ns < series_end_ns(queue) ? atomic_load(&queue->series) : 0;
+        atomic_store(&queue->series, MIN(before + 1, SERIES));
+        queue->ended_ns = now_ns;
+    }
+    pthread_mutex_unlock(&queue->inbox_lock);
+}
+
+bool rpc_queue_borrow(struct rpc_queue *queue)
+{
+    if (current != NULL || !in_series(queue)) {
+        return false;
+    }
+    pthread_mutex_lock(&queue->inbox_lock);
+    bool lent = queue->holder == RPC_QUEUE_NOBODY && in_series(queue);
+    if (lent) {
+        queue->holder = RPC_QUEUE_CALLER;
+        current = queue;
+    }
+    pthread_mutex_unlock(&queue->inbox_lock);
+    return lent;
+}
+
+void rpc_queue_poll_for(struct rpc_queue *queue, const struct rpc_tag *tag)
+{
+    CHASSIS_ASSERT(current == queue);
+    rpc_client_transport->poll_for(queue->poller, tag, queue->lent_until_ns);
+}
+
+void rpc_queue_give_back(struct rpc_queue *queue)
+{
+    pthread_mutex_lock(&queue->inbox_lock);
+    CHASSIS_ASSERT(current == queue && queue->holder == RPC_QUEUE_CALLER);
+    current = NULL;
+    queue->holder = RPC_QUEUE_NOBODY;
+    if (queue->calls != 0 || queue->deferred.n != 0 || !in_series(queue)) {
+        recall_locked(queue);
+    }
+    pthread_mutex_unlock(&queue->inbox_lock);
+}
+
+/* Leaves the queue to the callers while their series lasts, but not beyond `until_ns`. False if it has
+ * not. A call that has begun may already be waiting for this thread. */
+static bool lend(struct rpc_queue *queue, uint64_t until_ns)
+{
+    if (!in_series(queue)) {
+        return false;
+    }
+    pthread_mutex_lock(&queue->inbox_lock);
+    if (queue->calls != 0) {
+        pthread_mutex_unlock(&queue->inbox_lock);
+        return false;
+    }
+    queue->holder = RPC_QUEUE_NOBODY;
+    queue->lent_until_ns = until_ns;
+    while (in_series(queue) && chassis_os_monotonic_ns() < MIN(series_end_ns(queue), until_ns)) {
+        chassis_os_cond_wait_until(&queue->recalled, &queue->inbox_lock,
+                                   MIN(series_end_ns(queue), until_ns));
+    }
+    atomic_store(&queue->series, 0);
+    while (queue->holder == RPC_QUEUE_CALLER) {
+        pthread_cond_wait(&queue->recalled, &queue->inbox_lock);
+    }
+    queue->holder = RPC_QUEUE_THREAD;
+    pthread_mutex_unlock(&queue->inbox_lock);
+    return true;
 }
 
 /* ---- tasks ---- */
@@ -39,6 +168,7 @@ static void on_wake_up(struct rpc_tag *tag, bool ok)
 
 static void wake_locked(struct rpc_queue *queue)
 {
+    recall_locked(queue);
     if (!queue->woken) {
         queue->woken = true;
         rpc_client_transport->post(queue->poller, &queue->wake_up);
@@ -98,7 +228,10 @@ static void *queue_main(void *data)
         chassis_queue_take_all(&tasks, &queue->deferred);
         run_tasks(&tasks);
         until_ns = queue->timers();
-    } while (rpc_client_transport->poll(queue->poller, queue->deferred.n != 0 ? 0 : until_ns));
+        if (queue->deferred.n != 0 || lend(queue, until_ns)) {
+            until_ns = 0;
+        }
+    } while (rpc_client_transport->poll(queue->poller, until_ns));
     return NULL;
 }
 
@@ -106,8 +239,10 @@ int rpc_queue_start(struct rpc_queue *queue, uint64_t (*timers)(void), struct ch
 {
     *queue = (struct rpc_queue){.executor = {&queue_ops, "cq"},
                                 .poller = rpc_client_transport->poller_new(),
-                                .timers = timers};
+                                .timers = timers,
+                                .pause_ns = PAUSE_NS};
     pthread_mutex_init(&queue->inbox_lock, NULL);
+    pthread_cond_init(&queue->recalled, NULL);
     chassis_queue_init(&queue->inbox);
     chassis_queue_init(&queue->deferred);
     rpc_tag_set(&queue->wake_up, on_wake_up);
@@ -122,6 +257,7 @@ int rpc_queue_start(struct rpc_queue *queue, uint64_t (*timers)(void), struct ch
         while (rpc_client_transport->poll(queue->poller, UINT64_MAX)) {
         }
         rpc_client_transport->poller_free(queue->poller);
+        pthread_cond_destroy(&queue->recalled);
         pthread_mutex_destroy(&queue->inbox_lock);
         return chassis_error_code(err, -rc, "start thread '%s'", THREAD_NAME);
     }
@@ -131,8 +267,10 @@ int rpc_queue_start(struct rpc_queue *queue, uint64_t (*timers)(void), struct ch
 
 void rpc_queue_stop(struct rpc_queue *queue)
 {
+    rpc_queue_recall(queue);
     rpc_client_transport->poller_shutdown(queue->poller);
     pthread_join(queue->thread, NULL);
     rpc_client_transport->poller_free(queue->poller);
+    pthread_cond_destroy(&queue->recalled);
     pthread_mutex_destroy(&queue->inbox_lock);
 }

@@ -6,7 +6,7 @@
  *
  * Invariants: each send and receive completes its tag once. A call has one send under way at most, and
  * one receive of each part.
- * Threads: `poll` on the queue's thread, which runs the tags. All else on any.
+ * Threads: `poll` and `poll_for` on the thread that has the queue, which runs the tags. All else on any.
  * Ownership: a poller outlives its channels. A channel outlives the tags of its calls.
  */
 #ifndef CHASSIS_RPC_CLIENT_TRANSPORT_H
@@ -98,6 +98,8 @@ struct rpc_client_transport {
     /* Waits until `until_ns` (monotonic) for a complete tag, and runs it. False: the poller was shut
      * down, and all tags have run. */
     bool (*poll)(struct rpc_poller *poller, uint64_t until_ns);
+    /* The same for one tag. If another comes first, it is left for the next `poll`. May be NULL. */
+    void (*poll_for)(struct rpc_poller *poller, const struct rpc_tag *tag, uint64_t until_ns);
     /* Completes a tag that stands for no operation. */
     void (*post)(struct rpc_poller *poller, struct rpc_tag *tag);
     /* Nothing may be started or posted afterwards. */

@@ -234,6 +234,7 @@ static bool call_peer(struct rpc_transport_call *c, struct host_port *ret_addres
 const struct rpc_client_transport rpc_grpc_transport = {
     .poller_new = rpc_grpc_poller_new,
     .poll = rpc_grpc_poll,
+    .poll_for = rpc_grpc_poll_for,
     .post = rpc_grpc_post,
     .poller_shutdown = rpc_grpc_poller_shutdown,
     .poller_free = rpc_grpc_poller_free,

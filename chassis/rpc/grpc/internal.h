@@ -10,6 +10,7 @@ struct rpc_poller {
     grpc_completion_queue *cq;
     grpc_channel *lame;
     grpc_call *idle; /* never started: an empty batch on it completes at once */
+    grpc_event held; /* by poll_for, for the next poll; its tag is NULL if there is none */
 };
 
 /* library.c: grpc_init and its counterpart, counted. */
@@ -22,6 +23,7 @@ void rpc_grpc_skip_lock_order_checks(void);
 /* poller.c */
 struct rpc_poller *rpc_grpc_poller_new(void);
 bool rpc_grpc_poll(struct rpc_poller *poller, uint64_t until_ns);
+void rpc_grpc_poll_for(struct rpc_poller *poller, const struct rpc_tag *tag, uint64_t until_ns);
 void rpc_grpc_post(struct rpc_poller *poller, struct rpc_tag *tag);
 void rpc_grpc_poller_shutdown(struct rpc_poller *poller);
 void rpc_grpc_poller_free(struct rpc_poller *poller);

@@ -9,7 +9,7 @@
 struct rpc_poller *rpc_grpc_poller_new(void)
 {
     rpc_grpc_ref();
-    struct rpc_poller *poller = chassis_base_alloc(sizeof *poller);
+    struct rpc_poller *poller = chassis_base_zalloc(sizeof *poller);
     poller->cq = grpc_completion_queue_create_for_next(NULL);
     poller->lame = grpc_lame_client_channel_create("wake-up", GRPC_STATUS_UNAVAILABLE, "wake-up");
     poller->idle = grpc_channel_create_call(poller->lame, NULL, 0, poller->cq,
@@ -42,17 +42,36 @@ static gpr_timespec deadline_of(uint64_t monotonic_ns)
     return gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_nanos(left, GPR_TIMESPAN));
 }
 
+static void run_tag(grpc_event event)
+{
+    struct rpc_tag *tag = event.tag;
+    rpc_tag_fn run = rpc_tag_get(tag);
+    bool ok = event.success != 0 && !tag->failed;
+    tag->failed = false;
+    run(tag, ok);
+}
+
 bool rpc_grpc_poll(struct rpc_poller *poller, uint64_t until_ns)
 {
-    grpc_event event = grpc_completion_queue_next(poller->cq, deadline_of(until_ns), NULL);
+    grpc_event event = poller->held.tag != NULL
+                           ? poller->held
+                           : grpc_completion_queue_next(poller->cq, deadline_of(until_ns), NULL);
+    poller->held.tag = NULL;
     if (event.type == GRPC_OP_COMPLETE) {
-        struct rpc_tag *tag = event.tag;
-        rpc_tag_fn run = rpc_tag_get(tag);
-        bool ok = event.success != 0 && !tag->failed;
-        tag->failed = false;
-        run(tag, ok);
+        run_tag(event);
     }
     return event.type != GRPC_QUEUE_SHUTDOWN;
+}
+
+void rpc_grpc_poll_for(struct rpc_poller *poller, const struct rpc_tag *tag, uint64_t until_ns)
+{
+    CHASSIS_ASSERT(poller->held.tag == NULL);
+    grpc_event event = grpc_completion_queue_next(poller->cq, deadline_of(until_ns), NULL);
+    if (event.type == GRPC_OP_COMPLETE && event.tag == tag) {
+        run_tag(event);
+    } else if (event.type == GRPC_OP_COMPLETE) {
+        poller->held = event;
+    }
 }
 
 static void start(grpc_call *call, const grpc_op *ops, size_t n, struct rpc_tag *tag)

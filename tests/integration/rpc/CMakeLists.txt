@@ -3,7 +3,7 @@ target_link_libraries(rpc_rig PRIVATE draft_options
     PUBLIC chassis_rpc chassis_http chassis_loop draft_proto_wkt test_support)
 
 foreach(name rpc rpc_dispatch rpc_caller_task rpc_limits rpc_resolver rpc_held rpc_tls rpc_calling rpc_certificates rpc_drain
-        rpc_metadata rpc_access)
+        rpc_metadata rpc_access rpc_lending)
     string(REGEX REPLACE "^rpc_(.+)$" "\\1" file ${name})
     chassis_test(NAME ${name} KIND integration SOURCES ${file}_test.c
         LIBS rpc_rig test_http outside::nghttp2)
