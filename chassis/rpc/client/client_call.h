@@ -6,7 +6,8 @@
  * answer decides the call, and the other is cancelled.
  *
  * Invariants: the callback does not wait for a cancelled lane, and that lane no longer uses the arena.
- * Threads: the first attempt begins on the caller's thread. All else runs on the queue's.
+ * Threads: the first attempt begins on the caller's thread. All else runs on the queue, which a
+ * blocking caller may borrow.
  */
 #ifndef CHASSIS_RPC_CLIENT_CALL_H
 #define CHASSIS_RPC_CLIENT_CALL_H

@@ -188,7 +188,7 @@ void rpc_client_op_close(struct rpc_client_op *op);
 bool rpc_client_op_connect_due(struct rpc_client_op *op);
 /* Call next. True if the timer belonged to a running call. */
 bool rpc_client_op_due(struct rpc_client_op *op);
-/* The transport is done with the call. `kept`: it is a stream. Returns `ending`. On the queue's thread. */
+/* The transport is done with the call. `kept`: it is a stream. Returns `ending`. On the queue. */
 int rpc_client_op_over(struct rpc_client_op *op, bool kept);
 void rpc_client_unref(struct chassis_client *client);
 /* For a reference that is counted in `own_refs`. */

@@ -214,7 +214,7 @@ bool rpc_client_op_due(struct rpc_client_op *op)
 int rpc_client_op_over(struct rpc_client_op *op, bool kept)
 {
     pthread_mutex_lock(&op->client->lock);
-    rpc_timer_stop(&op->timer); /* on the queue's thread: does not wait */
+    rpc_timer_stop(&op->timer); /* on the queue: does not wait */
     op->call = NULL;
     op->kept = kept;
     if (kept && op->cancelled) {
