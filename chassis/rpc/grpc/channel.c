@@ -83,7 +83,9 @@ static void set_args(struct rpc_transport_channel *c, const struct rpc_channel_o
     add_int(c, GRPC_ARG_ENABLE_HTTP_PROXY, 0);
     add_int(c, GRPC_ARG_ENABLE_CHANNELZ, 0);
     /* Each filter costs every call. Deadlines are ours, and a call names its authority itself. */
+#ifdef GRPC_ARG_ENABLE_DEADLINE_CHECKS /* newer releases have no such filter */
     add_int(c, GRPC_ARG_ENABLE_DEADLINE_CHECKS, 0);
+#endif
     add_int(c, GRPC_ARG_DISABLE_CLIENT_AUTHORITY_FILTER, 1);
     add_int(c, GRPC_ARG_SERVICE_CONFIG_DISABLE_RESOLUTION, 1);
     /* A fixed window: gRPC's tuning sends a ping for nearly every read. */
