@@ -43,7 +43,7 @@ static void write_host_rules(const struct fuse_choice *c)
         }
     }
     if (l->any_host != 0) {
-        chassis_buf_printf(out, "    http-request set-var(txn.v) str(%u)%s", l->any_host, none_yet);
+        chassis_buf_printf(out, "    http-request set-var(txn.v) int(%u)%s", l->any_host, none_yet);
     }
     if (c->has_plain) {
         chassis_buf_append_str(out, "    http-request set-var(txn.v) var(txn.v),add(1)"
@@ -51,6 +51,8 @@ static void write_host_rules(const struct fuse_choice *c)
     }
 }
 
+/* The key of the path at the root of the tree. */
+#define PATH_KEY "var(txn.v),concat(:,txn.k,?)"
 #define REFUSE_AMBIGUOUS                                                                           \
     "    http-request return status 400 content-type text/plain string \"ambiguous path\\n\" if "
 
@@ -58,7 +60,7 @@ static void refuse_listed(const struct fuse_choice *c, const char *condition, co
                           const char *kind, const struct chassis_buf *lines)
 {
     if (lines->len != 0) {
-        chassis_buf_printf(c->out, REFUSE_AMBIGUOUS "%s{ var(%s),map_beg(", condition, key);
+        chassis_buf_printf(c->out, REFUSE_AMBIGUOUS "%s{ %s,map_beg(", condition, key);
         write_map(c, kind, lines);
         chassis_buf_append_str(c->out, ") -m found }\n");
     }
@@ -80,60 +82,57 @@ static void refuse_ambiguous(const struct fuse_choice *c)
     write_map(c, "guarded", &l->guarded);
     chassis_buf_printf(c->out, ") -m found } { path -m reg '%s' }\n", FUSE_NOT_PLAIN);
     chassis_buf_printf(c->out, REFUSE_AMBIGUOUS NOT_PLAIN "{ path -m reg '%s' }\n", FUSE_MALFORMED);
-    refuse_listed(c, NOT_PLAIN "{ path -m reg '" FUSE_AMBIGUOUS "' } ", "txn.reading", "ambiguous",
-                  &l->ambiguous);
-    refuse_listed(c, NOT_PLAIN "{ path -m sub % } ", "txn.reading", "escaped", &l->escaped);
-    refuse_listed(c, "", "txn.k", "spellings", &l->spellings);
+    refuse_listed(c, NOT_PLAIN "{ path -m reg '" FUSE_AMBIGUOUS "' } ", "var(txn.reading)",
+                  "ambiguous", &l->ambiguous);
+    refuse_listed(c, NOT_PLAIN "{ path -m sub % } ", "var(txn.reading)", "escaped", &l->escaped);
+    refuse_listed(c, "", PATH_KEY, "spellings", &l->spellings);
 }
 
-/* The text that a level examines, as a sample expression between single quotes. */
-static void write_fetch(unsigned level, struct chassis_buf *out)
+/* Sets txn.c to the text that a level examines. It stays unset if the request has none. */
+static void write_text(unsigned level, const char *is_due, struct chassis_buf *out)
 {
+    chassis_buf_append_str(out, "    http-request set-var(txn.c) ");
     switch (level) {
     case FUSE_LEVEL_SHAPE:
-        chassis_buf_append_str(out, "path,regsub(\"[^/]+\",x,g)");
+        chassis_buf_printf(out, "'path,regsub(\"[^/]+\",x,g)' if %s\n", is_due);
         break;
     case FUSE_LEVEL_VERB: /* without a verb the path stays, and is none */
-        chassis_buf_append_str(out, "path,regsub(\"^.*[^/]:(?=[^/:]+$)\",)");
+        chassis_buf_printf(out, "'path,regsub(\"^.*[^/]:(?=[^/:]+$)\",)' if %s\n", is_due);
         break;
-    case FUSE_LEVEL_METHOD:
-        chassis_buf_append_str(out, "method");
+    case FUSE_LEVEL_METHOD: /* as a text: a variable garbles a method that HAProxy does not know */
+        chassis_buf_printf(out, "method,concat() if %s\n", is_due);
         break;
     case FUSE_LEVEL_GRPC:
-        chassis_buf_append_str(out, "var(txn.g)");
+        chassis_buf_printf(out,
+                           "str(g) if %s { req.fhdr(content-type,1) -m beg application/grpc+ }"
+                           " || %s { req.fhdr(content-type,1) -m str application/grpc }"
+                           " { req.fhdr_cnt(content-type) eq 1 }\n",
+                           is_due, is_due);
         break;
     default:
-        chassis_buf_printf(out, "path,field(%u,/)", level - FUSE_LEVEL_SEGMENT + 1);
+        chassis_buf_printf(out, "path,field(%u,/) if %s\n", level - FUSE_LEVEL_SEGMENT + 1, is_due);
     }
 }
 
 static void write_level(const struct fuse_choice *c, unsigned level, const char *tree)
 {
-    struct chassis_buf *out = c->out;
     char is_due[40];
     snprintf(is_due, sizeof is_due, "{ var(txn.n) -m beg ?%u. }", level);
-    if (level == FUSE_LEVEL_GRPC) {
-        chassis_buf_printf(out,
-                           "    http-request set-var(txn.g) str(g)"
-                           " if %s { req.fhdr(content-type,1) -m beg application/grpc+ }"
-                           " || %s { req.fhdr(content-type,1) -m str application/grpc }"
-                           " { req.fhdr_cnt(content-type) eq 1 }\n",
-                           is_due, is_due);
-    }
-    chassis_buf_append_str(out, "    http-request set-var-fmt(txn.c) '%[var(txn.n)]%[");
-    write_fetch(level, out);
-    chassis_buf_printf(out,
-                       "]?' if %s\n    http-request set-var(txn.n) var(txn.c),map_beg(%s) if %s\n",
-                       is_due, tree, is_due);
+    write_text(level, is_due, c->out);
+    chassis_buf_printf(c->out,
+                       "    http-request set-var(txn.n)"
+                       " var(txn.n),concat(,txn.c,?),unset-var(txn.c),map_beg(%s) if %s\n",
+                       tree, is_due);
 }
 
-/* txn.n = the node of the tree (lookup.h). txn.k and txn.c are its keys. */
+/* txn.n = the node of the tree (lookup.h), txn.k = the path. Keys are joined by concat, which costs
+ * less than set-var-fmt. */
 static void write_tree_rules(const struct fuse_choice *c)
 {
     const char *tree = fuse_files_add(c->plan, "tree", "map", chassis_buf_view(&c->lookup->tree));
     chassis_buf_printf(c->out,
-                       "    http-request set-var-fmt(txn.k) %%[var(txn.v)]:%%[path]?\n"
-                       "    http-request set-var(txn.n) var(txn.k),map_beg(%s)\n",
+                       "    http-request set-var(txn.k) path\n"
+                       "    http-request set-var(txn.n) " PATH_KEY ",map_beg(%s)\n",
                        tree);
     for (unsigned level = FUSE_LEVEL_PATH + 1; level < FUSE_LEVELS; level++) {
         if ((c->lookup->levels >> level & 1) != 0) {

@@ -91,3 +91,9 @@ core.register_converters("stop_filter", function(sample)
     end
     return sample
 end)
+
+--- HAProxy 2.6 makes objects for all backends and servers, which no script uses. Each round of the
+--- collector would go through them, and as much garbage of the filter would pile up between two rounds.
+core.register_init(function()
+    core.proxies, core.frontends, core.backends = nil, nil, nil
+end)

@@ -183,9 +183,9 @@ static void write_forwarding(struct render *r, const struct fuse_socket_listener
     }
     chassis_buf_printf(out,
                        "x_forwarded[-_]for|x-forwarded_for)$' -m reg unless trusted\n"
-                       "    http-request set-header x-forwarded-proto %s"
+                       "    http-request add-header x-forwarded-proto %s"
                        " unless { req.fhdr(x-forwarded-proto) -m found }\n"
-                       "    http-request set-header x-forwarded-host %%[req.fhdr(host)]"
+                       "    http-request add-header x-forwarded-host %%[req.fhdr(host)]"
                        " if { req.fhdr(host) -m found } !{ req.fhdr(x-forwarded-host) -m found }\n",
                        fuse_listener_has_tls(listener) ? "https" : "http");
     if (r->options->statics->upstream.certificate.len != 0) {

@@ -14,7 +14,7 @@
 enum word {
     MARK,
     LISTENER,
-    ROUTE,
+    NODE, /* of lookup.h; workers of earlier releases write the route */
     STATUS,
     DURATION,
     END, /* the first of the details */
@@ -43,8 +43,7 @@ void fuse_report_global(struct chassis_buf *out)
 static void write_format(unsigned number, bool details, const char *duration, const char *bytes,
                          struct chassis_buf *out)
 {
-    chassis_buf_printf(out, "'request%%{+M}o %u %%[var(txn.n),field(2,/)] %%ST %s", number,
-                       duration);
+    chassis_buf_printf(out, "'request%%{+M}o %u %%[var(txn.n)] %%ST %s", number, duration);
     if (details) {
         chassis_buf_printf(
             out,
@@ -126,6 +125,13 @@ static struct chassis_view next_field(struct chassis_view *rest)
     struct chassis_view field = up_to(*rest, ',');
     *rest = after(*rest, field.len);
     return field;
+}
+
+/* HAProxy would take longer to cut the route out than to write the whole node. */
+static struct chassis_view route_of(struct chassis_view node)
+{
+    size_t backend = up_to(node, '/').len;
+    return backend < node.len ? up_to(after(node, backend), '/') : node;
 }
 
 /* To the first pass, an error page of the second one is an ordinary answer. */
@@ -236,7 +242,7 @@ bool fuse_report_parse(struct chassis_view line, struct fuse_report *ret_report)
         return false;
     }
     struct fuse_report report = {.listener = number_of(words[LISTENER]),
-                                 .route = words[ROUTE],
+                                 .route = route_of(words[NODE]),
                                  .auth = n > auth ? words[auth] : chassis_view("", 0),
                                  .status = number_of(words[STATUS]),
                                  .duration_ms = number_of(words[DURATION]),

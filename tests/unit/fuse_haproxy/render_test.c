@@ -369,12 +369,24 @@ static void a_reset_that_did_not_fit_is_reported(void **state)
     assert_false(fuse_report_parse(V("request 0 a 200 3 - CD,40,-,-,-,-,0,second"), &r));
 }
 
+static void a_report_names_the_route_of_its_node(void **state)
+{
+    static const char *const cases[][2] = {
+        {"p-web.0123/api", "api"}, {"api", "api"}, {"-", ""}, {"!3//p-web.0123/api", ""}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct fuse_report r;
+        assert_true(fuse_report_parse(V(test_printf("request 0 %s 200 3", cases[i][0])), &r));
+        assert_view_text(r.route, cases[i][1]);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
         T(a_configuration_is_what_it_always_was),
         T(a_reset_that_did_not_fit_is_reported),
+        T(a_report_names_the_route_of_its_node),
         T(the_same_routes_in_another_order_give_the_same_bytes),
         T(instances_do_not_change_the_structure),
         T(what_instances_say_of_themselves_cannot_get_into_the_text),
