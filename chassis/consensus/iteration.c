@@ -64,11 +64,35 @@ static void run_parts(struct chassis_consensus *n)
     presence_iterate(n);
 }
 
+/* True if no peer and no caller depends on the next tick. */
+static bool is_idle(struct chassis_consensus *n)
+{
+    bool reads = !chassis_list_empty(&n->reads_waiting) || !chassis_list_empty(&n->reads_round) ||
+                 !chassis_list_empty(&n->reads_apply);
+    bool writes = atomic_load(&n->outstanding) != 0 || n->applied < n->last_index ||
+                  n->appends_out != 0 || n->stalled != NULL;
+    bool chores = n->job != NULL || !chassis_list_empty(&n->checkpoint_requests) ||
+                  !chassis_list_empty(&n->members.requests);
+    return node_alone(n) && n->leading && !n->closing && !reads && !writes && !chores &&
+           n->space.disk == CHASSIS_ROOM_ENOUGH && n->space.store == CHASSIS_ROOM_ENOUGH;
+}
+
+/* Waking up for ticks is most of what an idle node costs. */
+static void arm_tick(struct chassis_consensus *n)
+{
+    n->idle = is_idle(n);
+    uint64_t delay_ms = n->idle ? NODE_IDLE_TICK_MS : NODE_TICK_MS;
+    chassis_post_after(n->o.loop, &n->tick, delay_ms * CHASSIS_NS_PER_MS);
+}
+
 static void on_iteration(struct chassis_task *task)
 {
     struct chassis_consensus *n = chassis_container_of(task, struct chassis_consensus, iteration);
     if (n->started) {
         run_parts(n);
+        if (n->idle && !is_idle(n)) {
+            arm_tick(n);
+        }
     } else if (n->presence.leaving) {
         read_fail_all(n, CHASSIS_SHUTTING_DOWN); /* it never starts, so no tick would end them */
     }
@@ -94,7 +118,7 @@ static void on_tick(struct chassis_timer *timer)
     snapshot_tick(n);
     members_tick(n, now);
     node_schedule(n);
-    chassis_post_after(n->o.loop, &n->tick, NODE_TICK_MS * CHASSIS_NS_PER_MS);
+    arm_tick(n);
 }
 
 static void on_raft_timer(struct chassis_timer *timer)

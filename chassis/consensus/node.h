@@ -51,6 +51,7 @@ enum {
     NODE_INFLIGHT_ENTRIES = 4096,
     NODE_INFLIGHT_BYTES = 8 * 1024 * 1024,
     NODE_TICK_MS = 10,
+    NODE_IDLE_TICK_MS = 100, /* of the only member, while it has no work */
     /* For the members that this node knows of, and for those that were added while it was away. */
     NODE_SLOTS = 2 * CHASSIS_CONSENSUS_NODES_MAX,
 };
@@ -249,6 +250,7 @@ struct chassis_consensus {
     /* scheduling */
     struct chassis_task iteration;
     struct chassis_timer tick;
+    bool idle; /* `tick` is armed with NODE_IDLE_TICK_MS */
 
     struct {
         uint64_t checked_ns;

@@ -1,4 +1,5 @@
 /* Changes of members, one scene at a time, in virtual time. */
+#include "consensus/node.h"
 #include "consensus/peers/frame.h"
 #include "internal.h"
 #include "test.h"
@@ -484,6 +485,35 @@ static void nothing_changes_without_a_majority(void **state)
     play(3, 1, no_majority);
 }
 
+static bool ticks_seldom(void *node)
+{
+    return ((struct node *)node)->consensus->idle;
+}
+
+static bool ticks_often(void *node)
+{
+    return !ticks_seldom(node);
+}
+
+static void rest_write_and_grow(void)
+{
+    static struct chassis_proposal p;
+    struct node *n = c->nodes;
+    run_until(ticks_seldom, &n[0]);
+    propose(&n[0], &p);
+    run_until(ticks_often, &n[0]);
+    assert_false(answer.done);
+    run_until(is_true, &answer.done);
+    run_until(ticks_seldom, &n[0]);
+    add_voter(&n[0], &n[1]);
+    assert_false(chassis_sim_run(c->sim, MS(2000), ticks_seldom, &n[0]));
+}
+
+static void only_an_idle_node_without_peers_ticks_seldom(void **state)
+{
+    play(1, 2, rest_write_and_grow);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -499,6 +529,7 @@ int main(void)
         cmocka_unit_test(only_complete_members_are_relied_on),
         cmocka_unit_test(a_learner_does_not_confirm_a_read),
         cmocka_unit_test(nothing_changes_without_a_majority),
+        cmocka_unit_test(only_an_idle_node_without_peers_ticks_seldom),
     };
     chassis_log_set_level("", getenv("VERBOSE") != NULL ? CHASSIS_LOG_DEBUG : CHASSIS_LOG_FATAL);
     return cmocka_run_group_tests(tests, NULL, NULL);
