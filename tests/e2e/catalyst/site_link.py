@@ -8,6 +8,7 @@ import signal
 import socket
 import ssl
 import subprocess
+import time
 
 import lib  # noqa: F401
 from catalysts import PATIENCE, Catalysts, ask
@@ -72,8 +73,9 @@ def holds_back_a_flood(port, text, meanwhile):
                           stderr=subprocess.DEVNULL, bufsize=0) as flooder:
         try:
             sent, most = flooder.stdin.write(HELLO), 60 << 20
+            end = time.monotonic() + 10  # with small buffers, the trickle may never pause for a second
             with contextlib.suppress(BrokenPipeError):  # an election ends all links
-                while sent < most and select.select([], [flooder.stdin], [], 1)[1]:
+                while sent < most and time.monotonic() < end and select.select([], [flooder.stdin], [], 1)[1]:
                     sent += flooder.stdin.write(PING * 1365)
             check(sent < most, f"a flood is held back after {sent} bytes")
             meanwhile()

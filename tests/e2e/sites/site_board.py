@@ -13,6 +13,7 @@ from catalysts import PATIENCE, SMALL
 from e2e import check, dctl, main, processes, wait_for
 from follower import Board
 from sites import QUICK, Centre, events
+from streams import wait_for_stream
 
 hosts.enter()
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
@@ -53,6 +54,7 @@ def commands_are_held_after_a_reboot(running):
     centre = Centre(running)
     centre.ask("sites", "class", "set", "shop", "--down", "commands")
     site = centre.site("a")
+    wait_for_stream(site, "commands", PATIENCE)
     centre.ask("events", "produce", "--stream", "commands", "--type", "t", "-x", "site=a",
                "-x", "expirytime=2200-01-01T00:00:00Z", "{}")
     wait_for("the command", lambda: events(site, "commands"), PATIENCE, 0.1)
