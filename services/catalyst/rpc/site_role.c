@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "platform/blueprint.h"
+#include "runtime/cluster/service.h"
 #include "runtime/runtime.h"
 
 #define PACKAGED_CONFIG "catalyst.yaml"
@@ -172,6 +173,16 @@ static bool find_file(const struct cat_site_role *r, char ret_path[PATH_MAX])
     snprintf(ret_path, PATH_MAX, "%.*ssite", (int)(name - config), config);
     return strcmp(name, PACKAGED_CONFIG) == 0 && stat(ret_path, &info) == 0 &&
            S_ISREG(info.st_mode);
+}
+
+/* For dctl machine join. A node that has no usable file neither gives nor takes one. */
+static void shared_path(const struct chassis_settings *settings, void *data,
+                        char ret_path[PATH_MAX])
+{
+    const struct cat_site_role *r = data;
+    if (r->file == NULL || !find_file(r, ret_path)) {
+        ret_path[0] = '\0';
+    }
 }
 
 static int read_file(const char *path, struct cat_site_file *file, struct chassis_error *err)
@@ -350,6 +361,7 @@ void cat_site_role_add(struct chassis *c, struct cat_service *catalyst,
     chassis_with_config(c, cat_site_keys, r);
     chassis_with_runner(c, &(struct chassis_runner){.start = start_port, .data = r});
     chassis_runtime_with_closer(c, stop_port, r);
+    chassis_runtime_with_shared_file(c, "site", shared_path, r);
     chassis_with_check(c, "sites", check_sites, r);
     chassis_with_rpc_handler(c, cat_site_service(catalyst));
 }

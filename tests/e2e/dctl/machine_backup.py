@@ -235,12 +235,25 @@ def a_centre_and_a_site_are_restored(running):
         check("site" not in on("n1", "ls /etc/draft").split(), "and writes nothing")
         on("n2", "dctl sites join /mnt/home/a.site")
         arrives("before.backup")
-        for host, lose, warning in (("n1", "sed -i /2620/d catalyst.yaml", "goes back to the records"),
-                                    ("n2", "rm site", "this is a site")):
+        restore = {}
+        for host in ("n1", "n2"):
             archive = json.loads(on(host, "dctl machine backup -o json"))["file"]
-            printed = on(host, f"cd /etc/draft; {lose}; dctl machine restore {archive} {at(host)} --force")
-            check(warning in printed, printed)
+            restore[host] = f"dctl machine restore {archive} {at(host)} --force"
+        on("n1", "sed -i /2620/d /etc/draft/catalyst.yaml")
+        refused("n1", restore["n1"], "then give --centre")
+        check("2620" not in on("n1", "cat /etc/draft/catalyst.yaml"), "before anything changes")
+        printed = on("n1", f"{restore['n1']} --centre")
+        check("goes back to the records" in printed, printed)
+        printed = on("n2", f"rm /etc/draft/site; {restore['n2']}")
+        check("this is a site" in printed, printed)
         arrives("after.restore")
+
+        install("n3", "blueprint", "catalyst")
+        until("an invitation", lambda: "invited" in on(
+            "n2", f"dctl machine add {at('n3')} >/mnt/home/n3.join && echo invited || true"))
+        on("n3", "dctl machine join /mnt/home/n3.join")
+        look = "stat -c %U:%G:%a /etc/draft/site; sha256sum /etc/draft/site"
+        check(on("n3", look) == on("n2", look), "a machine that is added to a site gets its file")
 
 
 def the_timer_keeps_seven_and_trouble_is_a_finding(running):

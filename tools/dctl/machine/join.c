@@ -36,6 +36,7 @@ struct joining {
     enum part parts[MACHINE_SERVICES];
     struct machine_config configs[MACHINE_SERVICES]; /* as they will be */
     struct chassis_view yamls[MACHINE_SERVICES];     /* the platform's; empty = ours stays */
+    struct chassis_view site_file;                   /* empty unless the platform is a site */
 };
 
 static const struct join_service *invited(const struct joining *j, enum machine_service s)
@@ -136,6 +137,8 @@ static int fetch_yamls(struct dctl *d, struct joining *j, enum machine_service s
             j->yamls[s] = content;
         } else if (s == MACHINE_BLUEPRINT && strcmp(res->files[i]->name, "fuse") == 0) {
             j->yamls[MACHINE_FUSE] = content;
+        } else if (s == MACHINE_CATALYST && strcmp(res->files[i]->name, "site") == 0) {
+            j->site_file = content;
         }
     }
     for (size_t i = 0; rc == 0 && i < res->n_secret_stores; i++) {
@@ -257,14 +260,28 @@ static int stop_services(struct dctl *d, const struct joining *j, bool all,
 }
 
 /* The file may hold passwords, so only the services can read it. The machine's own is kept. */
-static int take_yaml(struct dctl *d, const struct joining *j, enum machine_service s,
+static int take_file(struct dctl *d, const char *path, struct chassis_view content,
                      struct chassis_error *err)
 {
-    const char *path = machine_yaml(d, s), *kept = MACHINE_TEXT(d, "%s.before-join", path);
-    if (link(path, kept) != 0 && errno != EEXIST) {
+    const char *kept = MACHINE_TEXT(d, "%s.before-join", path);
+    if (link(path, kept) != 0 && errno != EEXIST && errno != ENOENT) {
         return chassis_error_code(err, -errno, "keep '%s'", kept);
     }
-    return machine_write(path, j->yamls[s], 0640, true, err);
+    return machine_write(path, content, 0640, true, err);
+}
+
+/* Without the file, a site has no link while this machine leads. */
+static int take_site_file(struct dctl *d, const struct joining *j, struct chassis_error *err)
+{
+    const char *named = j->configs[MACHINE_CATALYST].site_file;
+    if (j->site_file.len == 0) {
+        return 0;
+    }
+    if (named != NULL && strcmp(named, MACHINE_SITE) != 0) {
+        dctl_printf(d->err, "dctl: catalyst needs the site file %s, which is not copied\n", named);
+        return 0;
+    }
+    return take_file(d, MACHINE_SITE, j->site_file, err);
 }
 
 static int prepare(struct dctl *d, const struct joining *j, enum machine_service s,
@@ -276,7 +293,10 @@ static int prepare(struct dctl *d, const struct joining *j, enum machine_service
         rc = machine_data_move_aside(d, data, err);
         rc = rc != 0 ? rc : note(d, stage_line(d, j, s, "cleared"), err);
     }
-    rc = rc == 0 && j->yamls[s].len != 0 ? take_yaml(d, j, s, err) : rc;
+    rc = rc == 0 && j->yamls[s].len != 0 ? take_file(d, machine_yaml(d, s), j->yamls[s], err) : rc;
+    if (rc == 0 && s == MACHINE_CATALYST) {
+        rc = take_site_file(d, j, err);
+    }
     rc = rc != 0 ? rc : machine_make_folder(d, data, 0700, err);
     return rc != 0 ? rc : machine_give_away(data, err);
 }

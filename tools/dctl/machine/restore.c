@@ -205,10 +205,23 @@ static int choose_tls(struct dctl *d, struct restoring *r, struct chassis_error 
     return machine_tls_check_holder(&r->tls, r->configs[MACHINE_BLUEPRINT].peers, err);
 }
 
+/* Sites dial at once when Catalyst starts, so a warning afterwards would be too late. */
+static int check_centre(struct dctl *d, const struct restoring *r, struct chassis_error *err)
+{
+    if (!r->configs[MACHINE_CATALYST].centre || r->stage != STAGE_NONE || dctl_flag(d, "centre")) {
+        return 0;
+    }
+    return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                             "this is the archive of a centre, and each site that connects goes "
+                             "back to its records and keys: if those have changed since, block "
+                             "catalyst.sites.port; then give --centre");
+}
+
 static int check(struct dctl *d, struct restoring *r, struct chassis_error *err)
 {
     bool careful = r->stage == STAGE_NONE && !dctl_flag(d, "force");
-    if (read_configs(d, r, err) != 0 || choose_tls(d, r, err) != 0 ||
+    if (read_configs(d, r, err) != 0 || check_centre(d, r, err) != 0 ||
+        choose_tls(d, r, err) != 0 ||
         (careful && (check_former_members(d, r, err) != 0 || check_empty(d, r, err) != 0))) {
         return dctl_code_of(err);
     }
