@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "consensus/version.h"
+#include "replica/batch.h"
 #include "store/seal.h"
 
 const struct replica_table replica_meta = {0, "meta", .layout = &replica_counter_layout};
@@ -321,6 +322,14 @@ bool replica_change_seek(struct replica_change *change, const struct replica_tab
     return s.more && change->bad_key == NULL;
 }
 
+static void count_new(struct replica_change *change, struct chassis_view key, size_t len)
+{
+    if (change->stored_bytes != NULL && len != 0) {
+        change->put_bytes += len;
+        *change->stored_bytes += RECORD_OVERHEAD + key.len + len;
+    }
+}
+
 /* The key is about to get a value of `len` bytes; 0 if it is deleted. */
 static void count_bytes(struct replica_change *change, const struct replica_table *table,
                         struct chassis_view key, size_t len)
@@ -332,8 +341,7 @@ static void count_bytes(struct replica_change *change, const struct replica_tabl
     if (find(change->txn, table, key, &old) == 0) {
         *change->stored_bytes -= RECORD_OVERHEAD + key.len + old.len;
     }
-    change->put_bytes += len;
-    *change->stored_bytes += len != 0 ? RECORD_OVERHEAD + key.len + len : 0;
+    count_new(change, key, len);
 }
 
 static struct chassis_view encode(struct replica_change *change, const struct replica_table *table,
@@ -343,7 +351,6 @@ static struct chassis_view encode(struct replica_change *change, const struct re
     chassis_buf_clear(b);
     record_encode(layout_of(table, key), change->version, record, b);
     chassis_seal_append(table->number, key, b);
-    count_bytes(change, table, key, b->len);
     return chassis_buf_view(b);
 }
 
@@ -419,8 +426,9 @@ void replica_change_put(struct replica_change *change, const struct replica_tabl
                         struct chassis_view key, const void *record)
 {
     if (admit(change, table, key)) {
-        must(chassis_txn_put(change->txn, table->number, key, encode(change, table, key, record)),
-             "write", table);
+        struct chassis_view value = encode(change, table, key, record);
+        count_bytes(change, table, key, value.len);
+        must(chassis_txn_put(change->txn, table->number, key, value), "write", table);
     }
 }
 
@@ -428,10 +436,61 @@ void replica_change_append(struct replica_change *change, const struct replica_t
                            struct chassis_view key, const void *record)
 {
     if (admit(change, table, key)) {
-        must(
-            chassis_txn_append(change->txn, table->number, key, encode(change, table, key, record)),
-            "append to", table);
+        struct chassis_view value = encode(change, table, key, record);
+        count_bytes(change, table, key, value.len);
+        must(chassis_txn_append(change->txn, table->number, key, value), "append to", table);
     }
+}
+
+static void join_batch(struct replica_batch *batch, struct chassis_view key,
+                       struct chassis_view value)
+{
+    chassis_buf_append_block(&batch->records, key);
+    chassis_buf_append_block(&batch->records, value);
+    batch->n++;
+}
+
+void replica_batch_add(struct replica_batch *batch, struct replica_change *change,
+                       const struct replica_table *table, struct chassis_view key,
+                       const void *record)
+{
+    if (admit(change, table, key)) {
+        struct chassis_view value = encode(change, table, key, record);
+        count_new(change, key, value.len);
+        join_batch(batch, key, value);
+    }
+}
+
+void replica_batch_del(struct replica_batch *batch, struct replica_change *change,
+                       const struct replica_table *table, struct chassis_view key)
+{
+    if (admit(change, table, key)) {
+        count_bytes(change, table, key, 0);
+        join_batch(batch, key, chassis_view("", 0));
+    }
+}
+
+void replica_batch_write(struct replica_batch *batch, struct replica_change *change,
+                         const struct replica_table *table)
+{
+    struct chassis_reader in = chassis_reader(chassis_buf_view(&batch->records));
+    for (size_t i = 0; i < batch->n; i++) {
+        struct chassis_view key = chassis_read_block(&in);
+        struct chassis_view value = chassis_read_block(&in); /* a record has at least its seal */
+        if (value.len != 0) {
+            must(chassis_txn_put(change->txn, table->number, key, value), "write", table);
+        } else {
+            int r = chassis_txn_del(change->txn, table->number, key);
+            must(r != CHASSIS_NOT_FOUND ? r : 0, "delete from", table);
+        }
+    }
+    replica_batch_fini(batch);
+}
+
+void replica_batch_fini(struct replica_batch *batch)
+{
+    chassis_buf_fini(&batch->records);
+    *batch = (struct replica_batch){0};
 }
 
 bool replica_change_del(struct replica_change *change, const struct replica_table *table,

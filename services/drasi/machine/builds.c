@@ -8,6 +8,7 @@
 enum {
     SAMPLE_EVENTS = 1000,
     TRIM_MAX = 1000, /* events that leave an outbox at once, after it was made smaller */
+    EVENT_BATCH_BYTES = 8 << 10,
     /* Of one run of a bootstrap. */
     RUN_NODES_MAX = 1000,
     RUN_NODES_FEW = 30,
@@ -44,18 +45,23 @@ static bool outbox_overflows(struct drs_machine *m, const struct drs_query_progr
                room / chassis_txn_count(m->change->txn, drs_table_positions.number);
 }
 
-/* NULL removes the event. */
+/* NULL removes the event. Writes go in batches, because queries that take turns would each search
+ * the table anew. */
 static void store_event(struct drs_machine *m, struct drs_part *build, uint64_t sequence,
                         const struct drs_stored_event *event)
 {
     struct replica_key room;
     struct chassis_view key = drs_key_pair(&room, build->stored.owner, sequence);
+    struct replica_batch *batch = event != NULL ? &build->sent : &build->trimmed;
     uint64_t before = m->meta.stored_bytes;
     if (event != NULL) {
-        replica_change_put(m->change, &drs_table_events, key, event);
+        replica_batch_add(batch, m->change, &drs_table_events, key, event);
         add_to_checksum(&m->meta, key, event);
     } else {
-        replica_change_del(m->change, &drs_table_events, key);
+        replica_batch_del(batch, m->change, &drs_table_events, key);
+    }
+    if (batch->records.len >= EVENT_BATCH_BYTES) {
+        replica_batch_write(batch, m->change, &drs_table_events);
     }
     build->progress.outbox_bytes += m->meta.stored_bytes - before;
     m->meta.outbox_bytes += m->meta.stored_bytes - before;
@@ -67,6 +73,10 @@ static void send_event(struct drs_machine *m, struct drs_part *build, struct drs
     store_event(m, build, ++progress->sequence, &event);
     progress->results += event.count;
     for (int i = 0; i < TRIM_MAX && outbox_overflows(m, progress); i++) {
+        if (progress->sequence - progress->floor <=
+            build->sent.n) { /* the oldest is in the batch */
+            replica_batch_write(&build->sent, m->change, &drs_table_events);
+        }
         store_event(m, build, ++progress->floor, NULL);
     }
 }

@@ -112,6 +112,8 @@ static void part_free(struct drs_part *part)
     }
     chassis_buf_fini(&part->name);
     chassis_buf_fini(&part->text);
+    replica_batch_fini(&part->sent);
+    replica_batch_fini(&part->trimmed);
     free(part);
 }
 
@@ -344,6 +346,8 @@ void drs_part_flush(struct drs_machine *m, struct drs_part *build)
 {
     if (build->has_progress) {
         struct replica_key key;
+        replica_batch_write(&build->trimmed, m->change, &drs_table_events);
+        replica_batch_write(&build->sent, m->change, &drs_table_events);
         replica_change_put(m->change, &drs_table_positions,
                            drs_key_progress(&key, DRS_OF_QUERY, build->stored.owner),
                            &build->progress);

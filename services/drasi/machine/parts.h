@@ -19,6 +19,7 @@
 
 #include "drasi/middleware/pipeline.h"
 #include "drasi/operators/run.h"
+#include "replica/batch.h"
 
 /* The numbers of both are stored. */
 enum drs_part_type {
@@ -62,6 +63,8 @@ struct drs_part {
     struct drs_items candidates; /* what it looks at then */
     struct drs_query_progress progress;
     bool has_progress; /* read by this command, and written at its end */
+    /* Events that come to its outbox and leave it. They are written with `progress` at the latest. */
+    struct replica_batch sent, trimmed;
 };
 
 struct drs_machine;

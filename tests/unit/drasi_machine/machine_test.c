@@ -377,6 +377,29 @@ static void the_outbox_keeps_the_newest_events(void **state)
     assert_int_equal(records_in(&drs_table_events), 2);
 }
 
+/* The sizes are below and above what a batch of events holds. The teardown checks the counted bytes. */
+static void one_command_fills_and_trims_several_outboxes(void **state)
+{
+    enum { SETS = 900 };
+    static const uint64_t sizes[] = {1, 7, 500, 1000};
+    struct drs_write writes[SETS];
+    uint64_t sequence = 3;
+    query("p", VALUES);
+    query("q", TOTAL);
+    for (int i = 0; i < SETS; i++) {
+        writes[i] = write_of(text_of("a:N {'v': %d}", i));
+        writes[i].joined = false;
+    }
+    for (const uint64_t *size = sizes; size < sizes + sizeof sizes / sizeof *sizes; size++) {
+        limit(*size, 0);
+        assert_int_equal(send(writes, SETS, anywhere), 0);
+        sequence += SETS;
+        assert_int_equal(records_in(&drs_table_events), 2 * *size);
+        assert_int_equal(rig_events(&rig, "p", sequence - *size).n, *size);
+        assert_int_equal(rig_events(&rig, "q", sequence - *size).n, *size);
+    }
+}
+
 static void outboxes_and_queries_stay_within_the_store(void **state)
 {
     assert_int_equal(rig_command(&rig, &drs_tick_layout, &(struct drs_tick){.store_size = 1 << 20}),
@@ -447,6 +470,7 @@ int main(void)
         SCRIPT_TEST(a_command_runs_ten_thousand_timers),
         SCRIPT_TEST(a_tried_query_goes_unless_it_is_renewed),
         SCRIPT_TEST(the_outbox_keeps_the_newest_events),
+        SCRIPT_TEST(one_command_fills_and_trims_several_outboxes),
         SCRIPT_TEST(outboxes_and_queries_stay_within_the_store),
         SCRIPT_TEST(a_node_with_other_events_notices),
     };
