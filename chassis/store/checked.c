@@ -355,17 +355,28 @@ static void count_removal(struct checked_txn *t, struct checked_table *k)
     k->present = false;
 }
 
-static int confirm_insertion(struct checked_txn *t, unsigned table)
+/* A key that fell into the known gap is in its place if it follows the gap's lower end. Then the
+ * rest of the gap is known again. `above_len` is what `above` had in that case, else 0. */
+static int confirm_insertion(struct checked_txn *t, unsigned table, size_t above_len)
 {
     struct checked_table *k = &checked_store_of(t)->tables[table];
     int rc = k->cursor == NULL ? chassis_cursor_open(t->engine, table, &k->cursor) : 0;
     if (rc != 0) {
         return checked_status(t, table, rc);
     }
-    struct chassis_view above;
-    rc = checked_insertion(t, k->cursor, checked_key_view(&k->recent), &above);
+    struct chassis_view key = checked_key_view(&k->recent), above;
+    rc = above_len != 0 ? checked_follows(t, k->cursor, key, checked_key_view(&k->below))
+                        : CHASSIS_NOT_FOUND;
     if (rc == 0) {
-        checked_key_set(&k->below, checked_key_view(&k->recent));
+        checked_key_set(&k->below, key);
+        k->above.len = above_len;
+    }
+    if (rc != CHASSIS_NOT_FOUND) {
+        return rc;
+    }
+    rc = checked_insertion(t, k->cursor, key, &above);
+    if (rc == 0) {
+        checked_key_set(&k->below, key);
         checked_key_set(&k->above, above);
     }
     return rc;
@@ -393,7 +404,8 @@ static int write_record(struct checked_txn *t, unsigned table, struct chassis_vi
     uint32_t checksum = checksum_of(s, table, key, value);
     bool greatest = beyond_bound(k, key);
     t->read_from = NULL;
-    if (!k->present && in_gap(k, key)) {
+    size_t above_len = !k->present && in_gap(k, key) ? k->above.len : 0;
+    if (above_len != 0) {
         k->above.len = 0;
     }
     if (append || greatest) {
@@ -416,7 +428,7 @@ static int write_record(struct checked_txn *t, unsigned table, struct chassis_vi
     k->checksum = checksum;
     k->totals.records++;
     k->totals.sum += checksum;
-    return inserted ? confirm_insertion(t, table) : 0;
+    return inserted ? confirm_insertion(t, table, above_len) : 0;
 }
 
 static int checked_put(struct chassis_txn *txn, unsigned table, struct chassis_view key,

@@ -131,6 +131,18 @@ int checked_insertion(struct checked_txn *t, struct chassis_cursor *engine, stru
     return rc == CHASSIS_NOT_FOUND ? 0 : rc;
 }
 
+int checked_follows(struct checked_txn *t, struct chassis_cursor *engine, struct chassis_view key,
+                    struct chassis_view below)
+{
+    struct checked_record r;
+    int rc = chassis_cursor_seek(engine, key, &r.key, &r.value);
+    if (rc != 0 || !store_key_same(r.key, key)) {
+        return rc != 0 ? checked_status(t, engine->table, rc) : CHASSIS_NOT_FOUND;
+    }
+    rc = step(t, engine, BACKWARD, &r);
+    return rc == 0 && !store_key_same(r.key, below) ? CHASSIS_NOT_FOUND : rc;
+}
+
 /* --- the user's cursor --- */
 
 int checked_cursor_open(struct chassis_txn *txn, unsigned table, struct chassis_cursor **ret_cursor)

@@ -93,6 +93,9 @@ int checked_miss(struct checked_txn *t, struct chassis_cursor *engine, struct ch
  * greater one, and is empty if there is none. */
 int checked_insertion(struct checked_txn *t, struct chassis_cursor *engine, struct chassis_view key,
                       struct chassis_view *ret_above);
+/* Verifies that `key` stands right behind a sound record `below`. CHASSIS_NOT_FOUND if it does not. */
+int checked_follows(struct checked_txn *t, struct chassis_cursor *engine, struct chassis_view key,
+                    struct chassis_view below);
 
 int checked_cursor_open(struct chassis_txn *txn, unsigned table,
                         struct chassis_cursor **ret_cursor);

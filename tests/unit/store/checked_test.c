@@ -310,6 +310,26 @@ static void a_damaged_key_misplaces_no_other_record(void **state)
     chassis_txn_abort(txn);
 }
 
+/* The same for a key in the known gap, whose miss needs no search. */
+static void a_damaged_key_misplaces_no_record_of_a_queue(void **state)
+{
+    struct chassis_view v = value_of(4);
+    fill(&chassis_repository_lmdb);
+    struct chassis_txn *txn = begin(true);
+    for (unsigned i = 4; i < KEYS - 2; i += 2) {
+        assert_ok(chassis_txn_del(txn, 0, key_of(i)));
+    }
+    assert_ok(chassis_txn_put(txn, 0, key_of(4), v));
+    assert_ok(chassis_txn_commit(txn, NULL));
+    flip_key(0, 0, 7);
+    txn = begin(true);
+    assert_ok(chassis_txn_get(txn, 0, key_of(KEYS - 2), &v));
+    v = value_of(5);
+    int rc = chassis_txn_put(txn, 0, key_of(5), v);
+    chassis_txn_abort(txn);
+    assert_int_equal(rc, CHASSIS_CORRUPT);
+}
+
 /* The key that was inserted last turns into the next one of its queue, which lies in the known gap. */
 static void an_insertion_overwrites_no_damaged_record(void **state)
 {
@@ -372,6 +392,7 @@ int main(void)
         T(flips_in_memory_are_reported),
         T(flips_in_pages_never_become_answers),
         T(a_damaged_key_misplaces_no_other_record),
+        T(a_damaged_key_misplaces_no_record_of_a_queue),
         T(an_insertion_overwrites_no_damaged_record),
         T(an_old_record_does_not_match_the_summary),
         T(a_file_that_is_cut_short_is_refused),
