@@ -9,7 +9,7 @@
 
 #include "drasi/indexes/tables.h"
 
-enum { DRS_ROW_CACHE_SLOTS = 8191, DRS_CACHED_ROW_BYTES = 102 }; /* 1 MiB in all */
+enum { DRS_CACHED_ROW_BYTES = 102 }; /* a slot has 128 */
 
 struct drs_cached_row {
     uint64_t query; /* 0: the slot is empty */
@@ -19,7 +19,9 @@ struct drs_cached_row {
 };
 
 struct drs_row_cache {
-    struct drs_cached_row *slots;
+    struct drs_cached_row *slots; /* 1 MiB at first, and 8 MiB once most of that is taken */
+    uint32_t n_slots, n_taken;
+    uint32_t collisions;
 };
 
 /* NULL if it is not there. */
@@ -28,7 +30,8 @@ const struct drs_cached_row *drs_row_cache_get(const struct drs_row_cache *cache
 /* Has the processor load the slot of a row that will be looked up soon. */
 void drs_row_cache_prefetch(const struct drs_row_cache *cache, uint64_t query,
                             struct chassis_view identity);
-/* Without columns, or with too long ones, the row is dropped instead. */
+/* Without columns, or with too long ones, the row is dropped instead. A row that is not there yet may
+ * be left out. */
 void drs_row_cache_put(struct drs_row_cache *cache, uint64_t query, struct chassis_view identity,
                        struct drs_stored_signature stored, struct chassis_view columns);
 /* It also frees the memory. */

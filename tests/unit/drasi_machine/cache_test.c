@@ -1,5 +1,6 @@
 /* The caches of elements and rows stay within their bytes, and never outlive the store. */
 #include "drasi/indexes/cache.h"
+#include "drasi/operators/row_cache.h"
 #include "script.h"
 
 static struct drs_cache cache;
@@ -96,6 +97,40 @@ static void a_timer_runs_without_the_machine(void **state)
     expect_rows("q", "(false)");
 }
 
+/* Changes `n` rows in turn, three times. Returns how many were found the last time. */
+static uint64_t rows_found(struct drs_row_cache *rows, uint64_t n)
+{
+    uint64_t found = 0;
+    for (uint8_t round = 0; round < 3; round++) {
+        found = 0;
+        for (uint64_t i = 0; i < n; i++) {
+            struct replica_key key;
+            uint64_t query = 1 + i % 20;
+            struct chassis_view identity = drs_key_begin(&key, 1000 + i / 20);
+            const struct drs_cached_row *row = drs_row_cache_get(rows, query, identity);
+            if (row != NULL) {
+                assert_int_equal(row->stored.signature, i);
+                assert_int_equal(drs_cached_columns(row).data[0], round - 1);
+                found++;
+            }
+            drs_row_cache_put(rows, query, identity, (struct drs_stored_signature){.signature = i},
+                              chassis_view(&round, 1));
+        }
+    }
+    return found;
+}
+
+static void many_rows_that_take_turns_are_still_found(void **state)
+{
+    struct drs_row_cache rows = {0};
+    assert_in_range(rows_found(&rows, 2000), 1000, 2000);
+    assert_in_range(rows.n_slots * sizeof *rows.slots, 1, 1 << 20);
+    drs_row_cache_clear(&rows);
+    assert_in_range(rows_found(&rows, 200000), 30000, 200000);
+    assert_in_range(rows.n_slots * sizeof *rows.slots, 1, 8 << 20);
+    drs_row_cache_clear(&rows);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -104,6 +139,7 @@ int main(void)
         SCRIPT_TEST(an_element_outgrows_the_cache),
         SCRIPT_TEST(the_store_moves_on_without_the_machine),
         SCRIPT_TEST(a_row_outgrows_the_cache),
+        SCRIPT_TEST(many_rows_that_take_turns_are_still_found),
         SCRIPT_TEST(a_timer_runs_without_the_machine),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
