@@ -73,8 +73,8 @@ static void send_event(struct drs_machine *m, struct drs_part *build, struct drs
     store_event(m, build, ++progress->sequence, &event);
     progress->results += event.count;
     for (int i = 0; i < TRIM_MAX && outbox_overflows(m, progress); i++) {
-        if (progress->sequence - progress->floor <=
-            build->sent.n) { /* the oldest is in the batch */
+        bool oldest_unwritten = progress->sequence - progress->floor <= build->sent.n;
+        if (oldest_unwritten) {
             replica_batch_write(&build->sent, m->change, &drs_table_events);
         }
         store_event(m, build, ++progress->floor, NULL);
