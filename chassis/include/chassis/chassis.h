@@ -134,7 +134,11 @@ struct chassis_executor *chassis_loop(struct chassis *c);
 struct chassis_executor *chassis_workers(struct chassis *c);
 struct chassis_consensus *chassis_consensus(struct chassis *c); /* NULL without */
 struct chassis_store *chassis_repository(struct chassis *c, const char *kind);
-struct chassis_broker *chassis_broker(struct chassis *c, const char *kind); /* NULL: no url */
+/* The broker of that kind ("catalyst") from chassis_with_broker. NULL if brokers.KIND.url is not
+ * set. The chassis owns it. */
+struct chassis_broker *chassis_broker(struct chassis *c, const char *kind);
+/* Reads a secret from the first secret store that has it. May block while it reads a file. Free the
+ * result with chassis_secret_wipe. CHASSIS_NOT_FOUND if no store has it. */
 int chassis_secret(struct chassis *c, const char *name, struct chassis_buf *ret_secret,
                    struct chassis_error *err);
 struct chassis_logger *chassis_logger(struct chassis *c);

@@ -145,7 +145,7 @@ static void judge_down(struct judge *j, const struct survey_process *p, enum sta
         .address = JUDGE_TEXT(j, "#/services/%s", judge_part(j, p->name)),
         .command = p->pid[0] != '\0' ? list_command(j, p->name) : NULL,
         .advice = state == EXPIRED ? "Start it. If it runs, its log says why it cannot register."
-                  : silent         ? "Start it, or check its address."
+                  : silent         ? "Start it, or check its address. If it runs, it may hang."
                                    : "Read its log."};
     judge_explain_denial(j, p->name, p, &f);
     judge_add(j, f);
