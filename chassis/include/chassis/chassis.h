@@ -134,6 +134,7 @@ struct chassis_executor *chassis_loop(struct chassis *c);
 struct chassis_executor *chassis_workers(struct chassis *c);
 struct chassis_consensus *chassis_consensus(struct chassis *c); /* NULL without */
 struct chassis_store *chassis_repository(struct chassis *c, const char *kind);
+struct chassis_logger *chassis_logger(struct chassis *c);
 /* The broker of that kind ("catalyst") from chassis_with_broker. NULL if brokers.KIND.url is not
  * set. The chassis owns it. */
 struct chassis_broker *chassis_broker(struct chassis *c, const char *kind);
@@ -141,7 +142,6 @@ struct chassis_broker *chassis_broker(struct chassis *c, const char *kind);
  * result with chassis_secret_wipe. CHASSIS_NOT_FOUND if no store has it. */
 int chassis_secret(struct chassis *c, const char *name, struct chassis_buf *ret_secret,
                    struct chassis_error *err);
-struct chassis_logger *chassis_logger(struct chassis *c);
 /* A client of another service by name ("echo") or fixed addresses, with the chassis' TLS and token.
  * "blueprint" stands for service.entrypoint. The same target gives the same client, which the
  * chassis frees. */
