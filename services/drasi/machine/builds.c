@@ -46,7 +46,7 @@ static bool outbox_overflows(struct drs_machine *m, const struct drs_query_progr
 }
 
 /* NULL removes the event. Writes go in batches, because queries that take turns would each search
- * the table anew. */
+ * the table again. */
 static void store_event(struct drs_machine *m, struct drs_part *build, uint64_t sequence,
                         const struct drs_stored_event *event)
 {
