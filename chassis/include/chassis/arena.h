@@ -10,6 +10,10 @@
 
 #include <chassis/buf.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis_arena_block;
 
 struct chassis_arena {
@@ -32,4 +36,9 @@ char *chassis_arena_strndup(struct chassis_arena *arena, const void *text, size_
 char *chassis_arena_printf(struct chassis_arena *arena, const char *format, ...)
     CHASSIS_PRINTF(2, 3);
 struct chassis_view chassis_arena_copy(struct chassis_arena *arena, struct chassis_view view);
+
+#ifdef __cplusplus
+}
+#endif
+
 #endif

@@ -16,6 +16,10 @@
 
 #include <chassis/error.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis_view {
     const uint8_t *data; /* may be NULL when len is 0 */
     size_t len;          /* bytes */
@@ -67,4 +71,9 @@ void chassis_buf_printf(struct chassis_buf *buf, const char *format, ...) CHASSI
 void chassis_buf_vprintf(struct chassis_buf *buf, const char *format, va_list args);
 /* Drop `len` bytes from the front. */
 void chassis_buf_consume(struct chassis_buf *buf, size_t len);
+
+#ifdef __cplusplus
+}
+#endif
+
 #endif

@@ -21,6 +21,10 @@
 #include <chassis/buf.h>
 #include <chassis/error.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis;
 struct chassis_cache;
 
@@ -72,5 +76,9 @@ struct chassis_cache_reply {
 int chassis_cache_command(struct chassis_cache *cache, const struct chassis_view *words,
                           size_t n_words, struct chassis_arena *arena,
                           struct chassis_cache_reply *ret_reply, struct chassis_error *err);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

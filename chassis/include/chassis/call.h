@@ -46,6 +46,10 @@
 #include <chassis/log.h>
 #include <chassis/service.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis_call;
 
 /* A header or trailer. */
@@ -208,5 +212,9 @@ void chassis_call_end(struct chassis_call *call, int code, const void *message,
  * Callbacks still run. A stream that is held may be ended without a resume. */
 void chassis_call_hold(struct chassis_call *call);
 void chassis_call_resume(struct chassis_call *call);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -50,6 +50,10 @@
 #include <chassis/trace.h>
 #include <chassis/uuid.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis;
 
 /* Never NULL. `--help`, `--version`, `--check-config` and `--print-config` are answered by
@@ -150,5 +154,9 @@ int chassis_client(struct chassis *c, const char *target, struct chassis_client 
 /* host:port at which others reach this process, valid from READY on. */
 const char *chassis_rpc_address(struct chassis *c);
 const char *chassis_http_address(struct chassis *c);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -26,6 +26,10 @@
 #include <chassis/executor.h>
 #include <chassis/service.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis_client;
 struct chassis_client_stream;
 
@@ -178,5 +182,9 @@ int chassis_stream_send_bytes(struct chassis_client_stream *stream, struct chass
 void chassis_stream_half_close(struct chassis_client_stream *stream);
 /* `closed` still follows. */
 void chassis_stream_cancel(struct chassis_client_stream *stream);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

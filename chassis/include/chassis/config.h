@@ -19,6 +19,10 @@
 #include <chassis/buf.h>
 #include <chassis/error.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 enum chassis_config_type {
     CHASSIS_CONFIG_STRING,   /* const char * */
     CHASSIS_CONFIG_BOOL,     /* bool */
@@ -104,5 +108,9 @@ void chassis_config_each(const struct chassis_config *config,
 /* Append `text`, made safe for logs and answers: `user:password@` in every URL becomes ***@. */
 void chassis_config_redact(struct chassis_view text, struct chassis_buf *out);
 void chassis_config_redact_error(struct chassis_error *err);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

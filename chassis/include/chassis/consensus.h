@@ -24,6 +24,10 @@
 #include <chassis/executor.h>
 #include <chassis/plugin/repository.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis_consensus;
 
 struct chassis_entry {
@@ -251,5 +255,9 @@ chassis_consensus_member(const struct chassis_consensus_status *status, uint64_t
  * CHASSIS_NOT_LEADER. `done` runs on the loop when another leader is known or it failed. */
 void chassis_consensus_transfer(struct chassis_consensus *node, uint64_t target,
                                 void (*done)(int status, const char *text, void *data), void *data);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -16,6 +16,10 @@
 
 #include <chassis/error.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /* ---- buf.validate ---- */
 
 enum chassis_rule_kind {
@@ -167,5 +171,9 @@ struct chassis_openapi {
     const struct chassis_openapi_schema *schemas;
     const char *servers, *license; /* the Server Objects as a list, the License Object; or NULL */
 };
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

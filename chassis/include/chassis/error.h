@@ -17,6 +17,10 @@
 #include <stdarg.h>
 #include <stddef.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /* What a caller can do about an error. */
 enum chassis_error_class {
     CHASSIS_CLASS_NONE,     /* no error */
@@ -110,4 +114,20 @@ int chassis_error_wrap(struct chassis_error *err, const char *format, ...) CHASS
 void chassis_error_clear(struct chassis_error *err);
 /* The text, or the short text of the code if no text was written. */
 const char *chassis_error_text(const struct chassis_error *err);
+
+/* Evaluate `step` once, and return its status from the calling function unless it is 0:
+ *     CHASSIS_TRY(load_author(call, &author, err));
+ * It releases nothing, so use it where the function holds nothing that it must release. */
+#define CHASSIS_TRY(step)                                                                          \
+    do {                                                                                           \
+        const int chassis_status_ = (step);                                                        \
+        if (chassis_status_ != 0) {                                                                \
+            return chassis_status_;                                                                \
+        }                                                                                          \
+    } while (0)
+
+#ifdef __cplusplus
+}
+#endif
+
 #endif

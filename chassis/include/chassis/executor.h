@@ -22,6 +22,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis_executor;
 struct chassis_task;
 struct chassis_timer;
@@ -103,4 +107,9 @@ static inline bool chassis_is_current(struct chassis_executor *ex)
 /* The struct that holds `member`: from a task back to the object it is embedded in. */
 #define chassis_container_of(ptr, type, member)                                                    \
     ((type *)(void *)((char *)(ptr)-offsetof(type, member)))
+
+#ifdef __cplusplus
+}
+#endif
+
 #endif

@@ -19,6 +19,10 @@
 
 #include <chassis/error.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis;
 struct chassis_job;
 
@@ -68,5 +72,9 @@ int chassis_job_fail(struct chassis_job *job, int code, const char *format, ...)
 int chassis_job_decline(struct chassis_job *job, const char *format, ...) CHASSIS_PRINTF(2, 3);
 /* The execution was canceled, the lease has ended, or the agent stops. Return an error soon. */
 bool chassis_job_stopped(const struct chassis_job *job);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -16,6 +16,10 @@
 
 #include <chassis/client.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis;
 
 struct chassis_fetch {
@@ -45,5 +49,9 @@ struct chassis_fetch {
 int chassis_fetch(struct chassis *c, const struct chassis_fetch *request,
                   struct chassis_arena *arena, unsigned *ret_status, struct chassis_view *ret_body,
                   struct chassis_error *err);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

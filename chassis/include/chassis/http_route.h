@@ -38,6 +38,10 @@
 #include <chassis/buf.h>
 #include <chassis/call.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis_http_request {
     const char *method; /* "POST" */
     const char *path;   /* whole, percent-decoded, without the query */
@@ -82,5 +86,9 @@ void chassis_http_begin(struct chassis_call *call, unsigned status, const char *
 /* The same with Content-Length: the pieces must add up to `bytes`. */
 void chassis_http_begin_sized(struct chassis_call *call, unsigned status, const char *content_type,
                               uint64_t bytes);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -13,6 +13,10 @@
 
 #include <chassis/error.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis;
 struct chassis_call;
 
@@ -30,5 +34,9 @@ void chassis_with_interceptor(struct chassis *c, const struct chassis_intercepto
 /* Exactly once after CHASSIS_BUSY, from any thread, also for a call that was cancelled meanwhile.
  * The call lives until then. `err` NULL = go on. */
 void chassis_call_decide(struct chassis_call *call, const struct chassis_error *err);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

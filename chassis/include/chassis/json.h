@@ -19,6 +19,10 @@
 #include <chassis/buf.h>
 #include <chassis/error.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /* An object or an array. The functions accept NULL, which stands for a full arena. */
 struct chassis_json;
 
@@ -42,5 +46,9 @@ struct chassis_json *chassis_json_add_array(struct chassis_json *to, const char 
  * name, an item with one, or more than 64 levels. CHASSIS_RESOURCE_EXHAUSTED: the arena is full. */
 int chassis_json_finish(const struct chassis_json *json, struct chassis_view *ret_text,
                         struct chassis_error *err);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -20,6 +20,10 @@
 #include <chassis/buf.h>
 #include <chassis/error.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /* In order of severity. A module logs the records of its level and above; with OFF it logs none. */
 enum chassis_log_level {
     CHASSIS_LOG_TRACE,
@@ -59,35 +63,51 @@ struct chassis_log_field {
  * bytes in hexadecimal, and `code` prints the name of a status under the key "code". */
 static inline struct chassis_log_field chassis_f_str(const char *key, const char *value)
 {
-    return (struct chassis_log_field){.key = key, .type = CHASSIS_LOG_STR, .value.str = value};
+    struct chassis_log_field field = {key, CHASSIS_LOG_STR, {NULL}};
+    field.value.str = value;
+    return field;
 }
 static inline struct chassis_log_field chassis_f_view(const char *key, struct chassis_view value)
 {
-    return (struct chassis_log_field){.key = key, .type = CHASSIS_LOG_VIEW, .value.view = value};
+    struct chassis_log_field field = {key, CHASSIS_LOG_VIEW, {NULL}};
+    field.value.view = value;
+    return field;
 }
 static inline struct chassis_log_field chassis_f_i64(const char *key, int64_t value)
 {
-    return (struct chassis_log_field){.key = key, .type = CHASSIS_LOG_I64, .value.i64 = value};
+    struct chassis_log_field field = {key, CHASSIS_LOG_I64, {NULL}};
+    field.value.i64 = value;
+    return field;
 }
 static inline struct chassis_log_field chassis_f_u64(const char *key, uint64_t value)
 {
-    return (struct chassis_log_field){.key = key, .type = CHASSIS_LOG_U64, .value.u64 = value};
+    struct chassis_log_field field = {key, CHASSIS_LOG_U64, {NULL}};
+    field.value.u64 = value;
+    return field;
 }
 static inline struct chassis_log_field chassis_f_f64(const char *key, double value)
 {
-    return (struct chassis_log_field){.key = key, .type = CHASSIS_LOG_F64, .value.f64 = value};
+    struct chassis_log_field field = {key, CHASSIS_LOG_F64, {NULL}};
+    field.value.f64 = value;
+    return field;
 }
 static inline struct chassis_log_field chassis_f_bool(const char *key, bool value)
 {
-    return (struct chassis_log_field){.key = key, .type = CHASSIS_LOG_BOOL, .value.boolean = value};
+    struct chassis_log_field field = {key, CHASSIS_LOG_BOOL, {NULL}};
+    field.value.boolean = value;
+    return field;
 }
 static inline struct chassis_log_field chassis_f_hex(const char *key, struct chassis_view value)
 {
-    return (struct chassis_log_field){.key = key, .type = CHASSIS_LOG_HEX, .value.view = value};
+    struct chassis_log_field field = {key, CHASSIS_LOG_HEX, {NULL}};
+    field.value.view = value;
+    return field;
 }
 static inline struct chassis_log_field chassis_f_code(int code)
 {
-    return (struct chassis_log_field){.key = "code", .type = CHASSIS_LOG_CODE, .value.i64 = code};
+    struct chassis_log_field field = {"code", CHASSIS_LOG_CODE, {NULL}};
+    field.value.i64 = code;
+    return field;
 }
 /* The text of an error, under the key "error". */
 static inline struct chassis_log_field chassis_f_err(const struct chassis_error *err)
@@ -131,7 +151,8 @@ void chassis_log_write(struct chassis_logger *log, enum chassis_log_level level,
 #define chassis_log_at(log, level, message, ...)                                                   \
     do {                                                                                           \
         if (chassis_log_on((log), (level))) {                                                      \
-            const struct chassis_log_field chassis_fields_[] = {{.key = NULL}, __VA_ARGS__};       \
+            const struct chassis_log_field chassis_fields_[] = {{NULL, CHASSIS_LOG_STR, {NULL}},   \
+                                                                __VA_ARGS__};                      \
             chassis_log_write((log), (level), (message), chassis_fields_ + 1,                      \
                               sizeof chassis_fields_ / sizeof chassis_fields_[0] - 1);             \
         }                                                                                          \
@@ -145,5 +166,9 @@ void chassis_log_write(struct chassis_logger *log, enum chassis_log_level level,
 #define chassis_log_error(log, ...) chassis_log_at(log, CHASSIS_LOG_ERROR, __VA_ARGS__)
 /* Logs only; ending the process is the caller's next line. */
 #define chassis_log_fatal(log, ...) chassis_log_at(log, CHASSIS_LOG_FATAL, __VA_ARGS__)
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

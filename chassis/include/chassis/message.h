@@ -17,6 +17,10 @@
 #include <chassis/buf.h>
 #include <chassis/error.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /* Appends to `out`. */
 void chassis_encode(const void *message, struct chassis_buf *out);
 /* `descriptor` is the type's ProtobufCMessageDescriptor. CHASSIS_MALFORMED or CHASSIS_TOO_LARGE with
@@ -38,5 +42,9 @@ enum chassis_json_unknown {
 int chassis_from_json(const void *descriptor, struct chassis_view json,
                       enum chassis_json_unknown unknown, struct chassis_arena *arena,
                       void **ret_message, struct chassis_error *err);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -16,6 +16,10 @@
 
 #include <chassis/buf.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis_counter;
 struct chassis_gauge;
 struct chassis_histogram;
@@ -56,5 +60,9 @@ void chassis_gauge_fn(const char *name, const char *help, const struct chassis_l
 
 /* Append every metric in the text format 0.0.4, families sorted by name. */
 void chassis_metrics_render(struct chassis_buf *out);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -21,6 +21,10 @@
 #include <chassis/arena.h>
 #include <chassis/error.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis;
 
 struct chassis_record {
@@ -67,5 +71,9 @@ typedef void (*chassis_record_fn)(const struct chassis_record *record, void *dat
  * degraded. `keys` is borrowed. */
 void chassis_with_record_watch(struct chassis *c, const void *type, const char *keys,
                                chassis_record_fn changed, void *data);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -21,6 +21,10 @@
 #include <chassis/buf.h>
 #include <chassis/error.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis_call;
 struct Google__Protobuf__FieldMask;
 
@@ -64,5 +68,9 @@ int chassis_page_read(struct chassis_call *call, struct chassis_paging paging,
  * lives in the answer arena. */
 char *chassis_page_token(struct chassis_call *call, struct chassis_paging paging,
                          struct chassis_view key);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -21,6 +21,10 @@
 
 #include <chassis/buf.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis_route {
     const char *name; /* its identity among all routes; NULL = "<service.domain>-<service.name>" */
     const char *host; /* "shop.example.com", "*.example.com"; NULL = every host */
@@ -48,5 +52,9 @@ struct chassis_route {
      * fill in missing fields. The other members above are ignored. */
     struct chassis_view encoded;
 };
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

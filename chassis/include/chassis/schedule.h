@@ -17,6 +17,10 @@
 
 #include <chassis/error.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis;
 
 /* A run that is due while the one before still works is left out. So are runs that were due while
@@ -40,5 +44,9 @@ void chassis_with_schedule(struct chassis *c, const struct chassis_schedule *sch
  * From any thread, from a runner's `start` on. `name` is copied. `run` is always called, once: after
  * the grace time its call is cancelled from the start. */
 void chassis_background(struct chassis *c, const char *name, void (*run)(void *data), void *data);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

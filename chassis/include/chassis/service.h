@@ -11,6 +11,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis_call;
 struct chassis_error;
 /* <chassis/contract.h> */
@@ -149,5 +153,9 @@ struct chassis_service {
 struct chassis_service chassis_service_rebind(const struct chassis_service_type *type,
                                               const chassis_invoke_fn *invoke, const void *handlers,
                                               void *data);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -37,6 +37,10 @@
 #include <chassis/error.h>
 #include <chassis/resource.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis;
 struct chassis_call;
 struct chassis_event;
@@ -299,5 +303,9 @@ CHASSIS_SQL_AT_(chassis_sql_f64_at_, double, chassis_sql_f64)
 #define CHASSIS_SQL_NAME_(n)   CHASSIS_SQL_JOIN_(n)
 #define CHASSIS_SQL_EACH_(...) CHASSIS_SQL_NAME_(CHASSIS_SQL_COUNT_(__VA_ARGS__))(__VA_ARGS__)
 /* clang-format on */
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -30,6 +30,10 @@
 
 #include <chassis/chassis.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis_test;
 
 /* ---- before the service starts ---- */
@@ -184,6 +188,10 @@ struct chassis_test *chassis_test_at(struct chassis_test *t, const char *file, i
 #define chassis_test_fail(t, ...)         chassis_test_fail(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_value(t, ...)        chassis_test_value(CHASSIS_TEST_AT(t), __VA_ARGS__)
 /* clang-format on */
+#endif
+
+#ifdef __cplusplus
+}
 #endif
 
 #endif

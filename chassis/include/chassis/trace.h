@@ -18,6 +18,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis_span;
 
 /* A part of the work that this thread does. Where it does none, a new trace begins. */
@@ -35,5 +39,9 @@ enum { CHASSIS_TRACEPARENT_SIZE = 56 };
 /* The header `traceparent` (W3C Trace Context) that continues this thread's trace elsewhere. False
  * outside a trace. */
 bool chassis_traceparent(char ret_header[CHASSIS_TRACEPARENT_SIZE]);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -28,6 +28,10 @@
 #include <chassis/error.h>
 #include <chassis/executor.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis_event_attribute {
     struct chassis_view name, value; /* lower-case letters and digits; the value as text */
 };
@@ -182,5 +186,9 @@ int chassis_event_set(struct chassis_event *event, const void *message, struct c
  * protobuf. Unknown fields are ignored. All errors are of CHASSIS_CLASS_CALLER. */
 int chassis_event_get(const struct chassis_event *event, void *message, struct chassis_arena *arena,
                       struct chassis_error *err);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

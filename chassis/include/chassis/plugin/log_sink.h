@@ -8,6 +8,10 @@
 
 #include <chassis/log.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis_log_record {
     int64_t time_ns; /* since the epoch */
     enum chassis_log_level level;
@@ -30,5 +34,9 @@ struct chassis_log_sink *chassis_log_sink_json(int fd);
 struct chassis_log_sink *chassis_log_sink_console(int fd, bool colour);
 /* Replace the present sink (at first: console on standard error, coloured on a terminal). */
 void chassis_log_set_sink(struct chassis_log_sink *sink);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -21,6 +21,10 @@
 #include <chassis/buf.h>
 #include <chassis/error.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /* The most tables of a store, and the most bytes of a key. */
 enum { CHASSIS_STORE_TABLES_MAX = 32, CHASSIS_STORE_KEY_MAX = 511 };
 
@@ -199,5 +203,9 @@ static inline void chassis_store_close(struct chassis_store *store)
  * simulations and caches. */
 extern const struct chassis_repository chassis_repository_lmdb;
 extern const struct chassis_repository chassis_repository_memory;
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -10,6 +10,10 @@
 #include <chassis/buf.h>
 #include <chassis/error.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct chassis_secret_store;
 
 struct chassis_secret_store_ops {
@@ -32,5 +36,9 @@ int chassis_secret_store_environment(const char *prefix, struct chassis_secret_s
                                      struct chassis_error *err);
 /* Overwrite with zeros (not optimised away) and free. */
 void chassis_secret_wipe(struct chassis_buf *secret);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif
