@@ -75,6 +75,9 @@ void chassis_with_subscription(struct chassis *c, const char *kind, const char *
                                chassis_event_fn handler, void *data);
 void chassis_with_secret_store(struct chassis *c, struct chassis_secret_store *store);
 void chassis_with_log_sink(struct chassis *c, struct chassis_log_sink *sink);
+/* `hook` runs on a thread that has crashed, after the crash record is written. It may call only
+ * async-signal-safe functions. The process then dies of `signal`, after 10 seconds at the latest. */
+void chassis_with_crash_hook(struct chassis *c, void (*hook)(int signal, void *data), void *data);
 /* One file of an embedded single-page application; unknown paths fall back to "/index.html". */
 struct chassis_web_file {
     const char *path; /* "/index.html" */

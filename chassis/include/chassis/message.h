@@ -27,6 +27,8 @@ void chassis_encode(const void *message, struct chassis_buf *out);
  * a text that names the field. */
 int chassis_decode(const void *descriptor, struct chassis_view encoded, struct chassis_arena *arena,
                    void **ret_message, struct chassis_error *err);
+/* A deep copy. NULL for NULL, or if the arena's limit is reached. */
+void *chassis_message_copy(const void *message, struct chassis_arena *arena);
 
 /* Appends protobuf's standard JSON to `out`, or the form of the option (draft.api.message_json).
  * CHASSIS_MALFORMED for a message that has no JSON form, such as one with a string that is not UTF-8;

@@ -44,6 +44,9 @@ void chassis_with_schedule(struct chassis *c, const struct chassis_schedule *sch
  * From any thread, from a runner's `start` on. `name` is copied. `run` is always called, once: after
  * the grace time its call is cancelled from the start. */
 void chassis_background(struct chassis *c, const char *name, void (*run)(void *data), void *data);
+/* As chassis_background. `run` gets a copy of `message`, which is freed when it has returned. */
+void chassis_background_with(struct chassis *c, const char *name, void (*run)(const void *message),
+                             const void *message);
 
 #ifdef __cplusplus
 }
