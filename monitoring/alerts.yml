@@ -166,7 +166,10 @@ groups:
           summary: "{{ $value }} automatic certificates have the state {{ $labels.state }}."
           description: "dctl routes certificates has the authority's words."
       - alert: DraftAcmeExpiring
-        expr: max without (instance) (fuse_certificate_not_after_seconds) - time() < 2 * 86400
+        expr: >-
+          max without (instance) (fuse_certificate_not_after_seconds) - time() < 2 * 86400
+          unless max without (instance) ((fuse_certificate_not_after_seconds - time())
+          / (fuse_certificate_not_after_seconds - fuse_certificate_not_before_seconds)) > 0.25
         for: 5m
         labels: {severity: critical}
         annotations:

@@ -13,7 +13,7 @@
 #include "os/os.h"
 #include "records.h"
 
-enum { JOB_S = 180, POLL_MIN_MS = 250, POLL_MAX_MS = 5000 };
+enum { JOB_S = 180, POLL_MIN_MS = 250, POLL_MAX_MS = 5000, REVALIDATION_S = 15 };
 
 int acme_client_open(struct acme_client *c, struct chassis_error *err)
 {
@@ -111,6 +111,31 @@ static bool find_challenge(struct acme_client *c, struct chassis_jwt_object *ret
     return acme_fail(c, "the authority offers no challenge by HTTP (http-01)");
 }
 
+/* An authority may note a failure in the challenge, and leave the authorization pending. While the
+ * challenge is "processing" it tries again (RFC 8555, 8.2). Other hosts wait meanwhile, so that gets
+ * little time. */
+static bool poll_authorization(struct acme_client *c, const char *url)
+{
+    uint64_t end_ns = chassis_os_monotonic_ns() + REVALIDATION_S * CHASSIS_NS_PER_S;
+    for (unsigned i = 0; has_status(c, "pending"); i++) {
+        struct chassis_jwt_object challenge, problem;
+        if (!find_challenge(c, &challenge)) {
+            return false;
+        }
+        struct chassis_view status = jose_text(&challenge, "status");
+        bool may_pass = jose_is(status, "valid") ||
+                        (jose_is(status, "processing") && chassis_os_monotonic_ns() < end_ns);
+        if (!may_pass && jose_object_parse(jose_member(&challenge, "error"), &c->arena, &problem)) {
+            return acme_fail_with_problem(c, jose_member(&challenge, "error"),
+                                          "the challenge has failed");
+        }
+        if (!acme_pause(c, backoff_ceiling(POLL_MIN_MS, POLL_MAX_MS, i)) || !acme_read(c, url)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* An authorization may be valid from an earlier order, or its challenge be under way from one. */
 static bool authorize(struct acme_client *c, const char *url)
 {
@@ -126,7 +151,7 @@ static bool authorize(struct acme_client *c, const char *url)
           acme_read(c, url))) {
         return false;
     }
-    if (!poll_while(c, url, "pending")) {
+    if (!poll_authorization(c, url)) {
         return false;
     }
     if (has_status(c, "valid")) {
@@ -222,4 +247,10 @@ void acme_client_ask_window(struct acme_client *c)
         c->window_start_s = start_s;
         c->window_end_s = end_s;
     }
+}
+
+bool acme_client_was_cut_off(const struct acme_client *c)
+{
+    bool has_directory = c->nonce_url != NULL && c->nonce_url[0] != '\0';
+    return c->failure.len != 0 && (c->request.status == 0 || !has_directory);
 }

@@ -44,6 +44,8 @@ void acme_client_close(struct acme_client *client);
 void acme_client_order(struct acme_client *client);
 /* Sets the window, if the authority has one. */
 void acme_client_ask_window(struct acme_client *client);
+/* Whether the job has failed on its way to the authority, so that another machine may succeed. */
+bool acme_client_was_cut_off(const struct acme_client *client);
 /* The job ends at once, with a failure. */
 void acme_client_cancel(struct acme_client *client);
 

@@ -225,6 +225,25 @@ static void on_member_written(int code, const struct chassis_error *err, uint64_
     wake(a);
 }
 
+static bool may_write_member(const struct fuse_acme *a, uint64_t now_ns)
+{
+    return !a->member.writing && now_ns >= a->member.due_ns &&
+           a->informer.revision >= a->member.written;
+}
+
+/* The oldest member leads. So one that deletes its record, and then writes it again, is the last in line. */
+static void resign(struct fuse_acme *a, const char *pid)
+{
+    a->orderer.resigns = false;
+    if (acme_cache_peer(&a->cache, pid) != NULL) {
+        a->member.writing = true;
+        acme_store_write(&a->store, &(struct acme_write){.prefix = ACME_KEY_MEMBER,
+                                                         .name = pid,
+                                                         .done = on_member_written,
+                                                         .data = a});
+    }
+}
+
 /* Keeps this Fuse's record true. What it says about challenges changes only once HAProxy has that.
  * Returns false while it waits for HAProxy. */
 static bool publish_member(struct fuse_acme *a, const char *pid, uint64_t now_ns)
@@ -245,8 +264,7 @@ static bool publish_member(struct fuse_acme *a, const char *pid, uint64_t now_ns
     }
     if (own != NULL && stored.can_order == wanted.can_order && (has_all || waits)) {
         chassis_error_clear(&a->member.problem);
-    } else if (!a->member.writing && now_ns >= a->member.due_ns &&
-               a->informer.revision >= a->member.written) {
+    } else if (may_write_member(a, now_ns)) {
         a->member.writing = true;
         acme_store_write(&a->store, &(struct acme_write){ACME_KEY_MEMBER, pid, &acme_member_layout,
                                                          &wanted, NULL, pid, on_member_written, a});
@@ -283,6 +301,9 @@ static bool take_part(struct fuse_acme *a, uint64_t now_ns)
     if (!a->known || a->informer.state != INFORMER_WATCHING ||
         !a->options.model_is_current(a->options.data) || !a->options.pid(a->options.data, pid)) {
         return false;
+    }
+    if (a->orderer.resigns && may_write_member(a, now_ns)) {
+        resign(a, pid);
     }
     if (!publish_member(a, pid, now_ns)) {
         chassis_post_after(a->options.loop, &a->step, PROXY_STEP_MS * CHASSIS_NS_PER_MS);

@@ -215,6 +215,7 @@ static void on_ordered(struct acme_orderer *o)
 {
     const struct acme_client *c = o->client;
     o->state = ACME_UNSAVED;
+    o->resigns = acme_client_was_cut_off(c);
     if (c->failure.len == 0) {
         chassis_counter_add(o->obtained, 1);
         chassis_log_info(o->log, "obtained a certificate", chassis_f_str("host", c->host));

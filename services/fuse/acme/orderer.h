@@ -40,6 +40,7 @@ struct acme_orderer {
     } state;
     uint64_t written;             /* the revision of its last write; the owner may reset it */
     struct chassis_error problem; /* of the last write, if Blueprint refused it */
+    bool resigns; /* another Fuse should have the next attempt; the owner resets it */
 
     /* Private. */
     bool stopping;

@@ -178,7 +178,7 @@ enum chassis_check_state fuse_acme_check_orders(const struct fuse_acme *a,
 
 struct counting {
     unsigned n_by_state[FUSE_CERTIFICATE_STATES_END];
-    struct chassis_series *ends; /* NULL = they are as before */
+    struct chassis_series *begins, *ends; /* `ends` NULL = they are as before */
 };
 
 static void count(const struct fuse_certificate *c, void *data)
@@ -186,6 +186,8 @@ static void count(const struct fuse_certificate *c, void *data)
     struct counting *counting = data;
     counting->n_by_state[c->state]++;
     if (counting->ends != NULL && c->ends_s != 0) {
+        chassis_series_add(counting->begins, &(struct chassis_label){"host", c->host}, 1,
+                           c->begins_s);
         chassis_series_add(counting->ends, &(struct chassis_label){"host", c->host}, 1, c->ends_s);
     }
 }
@@ -194,14 +196,18 @@ void acme_measure(struct fuse_acme *a, bool leads)
 {
     static const char *const states[FUSE_CERTIFICATE_STATES_END] = {NULL, "pending", "valid",
                                                                     "renewal_failed", "failed"};
+    struct chassis_series begins = {.name = "fuse_certificate_not_before_seconds",
+                                    .help = "When an automatic certificate begins, in Unix time.",
+                                    .greatest = true};
     struct chassis_series ends = {.name = "fuse_certificate_not_after_seconds",
                                   .help = "When an automatic certificate ends, in Unix time.",
                                   .greatest = true};
-    struct counting counting = {.ends = a->records_changed ? &ends : NULL};
+    struct counting counting = {.begins = &begins, .ends = a->records_changed ? &ends : NULL};
     if (!each_certificate(&a->certificates, count, &counting)) {
         return;
     }
     if (counting.ends != NULL) {
+        chassis_series_publish(&begins);
         chassis_series_publish(&ends);
         a->records_changed = false;
     }

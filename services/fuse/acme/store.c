@@ -70,9 +70,11 @@ static void send_delete(struct acme_store *store, const struct acme_write *write
     KV(DeleteRequest) req = KV_INIT(DELETE_REQUEST);
     req.key = op->key;
     req.value = &kind;
-    req._expected_revision_case =
-        CORE__REGISTRY__KEY_VALUE__V1__DELETE_REQUEST___EXPECTED_REVISION_EXPECTED_REVISION;
-    req.expected_revision = *write->expected;
+    if (write->expected != NULL) {
+        req._expected_revision_case =
+            CORE__REGISTRY__KEY_VALUE__V1__DELETE_REQUEST___EXPECTED_REVISION_EXPECTED_REVISION;
+        req.expected_revision = *write->expected;
+    }
     key_value_delete(store->client, &req, options, on_reply, op);
 }
 

@@ -76,17 +76,32 @@ static bool list_secrets(struct fuse_plan *plan, const struct fuse_statics *stat
     return true;
 }
 
-/* The first secret is for clients that name no host, or an unknown one. Without secrets those are
- * refused, so that a scan of addresses learns no names. */
+/* Of the certificates for a name HAProxy takes the first, so the automatic ones go before the files.
+ * The very first line is for clients that name no host, or an unknown one; "!*" gives it no names. */
+static void list_certificates(struct fuse_plan *plan, const struct fuse_plan_options *options,
+                              const struct fuse_socket_listener *listener, struct chassis_buf *list)
+{
+    struct chassis_buf files = {0}, automatic = {0};
+    if (list_secrets(plan, options->statics, listener, &files)) {
+        fuse_automatic_list(plan, options, listener->name, &automatic);
+        if (files.len != 0 && automatic.len != 0) {
+            chassis_buf_append(list, files.data, strcspn((const char *)files.data, "\n"));
+            chassis_buf_append_str(list, " !*\n");
+        }
+        chassis_buf_append_view(list, chassis_buf_view(&automatic));
+        chassis_buf_append_view(list, chassis_buf_view(&files));
+    }
+    chassis_buf_fini(&files);
+    chassis_buf_fini(&automatic);
+}
+
+/* Without secrets, clients that name no known host are refused, so that a scan of addresses learns no
+ * names. */
 static bool write_tls(struct fuse_plan *plan, const struct fuse_plan_options *options,
                       const struct fuse_socket_listener *listener, struct chassis_buf *out)
 {
     struct chassis_buf list = {0};
-    if (list_secrets(plan, options->statics, listener, &list)) {
-        fuse_automatic_list(plan, options, listener->name, &list);
-    } else {
-        chassis_buf_clear(&list);
-    }
+    list_certificates(plan, options, listener, &list);
     bool has_any = list.len != 0;
     if (has_any) {
         chassis_buf_printf(out, " ssl crt-list %s%s alpn h2,http/1.1",

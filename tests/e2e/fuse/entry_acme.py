@@ -11,7 +11,8 @@ from http.client import HTTPConnection
 
 import lib  # noqa: F401
 from authorities import Front, Pebble
-from e2e import Failed, check, client, dctl, dctl_ok, kv_pb, main, note, wait_for
+from certificates import Authority
+from e2e import Failed, check, client, dctl, dctl_ok, kv_pb, main, note, run, wait_for
 from findings import findings
 from processes import free_port
 
@@ -242,6 +243,55 @@ def failures_are_told_and_pauses_grow(running):
     check(dctl(site.fuses[0].address, "routes", "renew", "b.test").code != 0, "only for hosts that ask")
 
 
+def the_error_of_a_pending_challenge_is_reported(running):
+    pebble = Pebble(running)
+    front = running.add(Front(pebble))
+    front.keeps_pending = True
+    site = Site(running, pebble, directory=front.directory)
+    pebble.point("typo.test", "127.0.0.9")
+    site.add("typo.test")
+    failure = wait_for("the failure", lambda: site.state("typo.test").get("failure"), 90, 0.3)
+    check("the authority says: connection" in failure, failure)
+    site.add("a.test")
+    site.served("a.test")
+
+
+def a_fuse_that_is_cut_off_lets_another_order(running):
+    site = Site(running, Pebble(running), 2)
+    cut_off, other = site.fuses
+    for fuse in site.fuses:
+        fuse.stop()
+    stranger = Authority(site.folder)
+    cut_off.flags = [flag.replace(site.pebble.ca, stranger.ca) for flag in cut_off.flags]
+    cut_off.start()
+    check(site.leader() is cut_off, "the leader's connections to the authority fail")
+    other.start()
+    site.add("a.test")
+    site.served("a.test")
+    check(cut_off.metric('fuse_acme_orders_total{result="failed"}') >= 1 and site.leader() is other,
+          "after its attempt the other Fuse leads")
+
+
+def an_automatic_certificate_wins_over_a_file(running):
+    site = Site(running, Pebble(running))
+    fuse, files = site.fuses[0], (f"{site.folder}/shop.pem", f"{site.folder}/shop.key")
+    run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+         "-subj", "/CN=a.test", "-addext", "subjectAltName=DNS:a.test,DNS:www.a.test",
+         "-out", files[0], "-keyout", files[1]])
+    fuse.stop()
+    fuse.flags = [flag + "?secret=shop" * ("listeners.sites" in flag) for flag in fuse.flags]
+    fuse.flags.append(f"--fuse.secrets.shop={','.join(files)}")
+    fuse.start()
+    site.add("a.test")
+    site.served("a.test")
+    trust = ssl.create_default_context(cafile=files[0])
+    trust.check_hostname = False
+    for host in ("www.a.test", "unknown.test", None):
+        with trust.wrap_socket(socket.create_connection(("127.0.0.1", site.port), 30),
+                               server_hostname=host) as wire:
+            check(("DNS", "www.a.test") in wire.getpeercert()["subjectAltName"], f"{host} gets the file")
+
+
 def a_fuse_with_another_secret_harms_nothing(running):
     site = Site(running, Pebble(running), 2)
     site.add("a.test")
@@ -288,5 +338,8 @@ if __name__ == "__main__":
          a_fuse_that_cannot_verify_the_authority_orders_nothing,
          certificates_are_renewed_before_their_end,
          failures_are_told_and_pauses_grow,
+         the_error_of_a_pending_challenge_is_reported,
+         a_fuse_that_is_cut_off_lets_another_order,
+         an_automatic_certificate_wins_over_a_file,
          a_fuse_with_another_secret_harms_nothing,
          a_listener_takes_many)

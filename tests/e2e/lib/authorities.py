@@ -76,6 +76,7 @@ class Front:
         self.orders = []  # (time, body)
         self.limits = []  # Retry-After of the next refusals
         self.early = 0  # so many certificates are to be renewed at once
+        self.keeps_pending = False  # a failed challenge and its authorization, as step-ca does
         front = self
 
         class Handler(BaseHTTPRequestHandler):
@@ -90,6 +91,8 @@ class Front:
                     front.orders.append(order)
                 if self.path == "/dir":
                     body = json.dumps({**json.loads(body), "renewalInfo": f"{front.url}/window"}).encode()
+                if front.keeps_pending:
+                    body = body.replace(b'"invalid"', b'"pending"')
                 self.send_response_only(status)
                 headers.pop("Transfer-Encoding", None)
                 for line in {**headers, "Content-Length": len(body)}.items():
