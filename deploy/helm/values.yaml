@@ -45,7 +45,7 @@ drasi:
 fuse:
   enabled: true
   replicas: 2
-  service: # of the entry port
+  service: # of the entry port; it also takes loadBalancerSourceRanges, externalTrafficPolicy and the like
     type: ClusterIP
     annotations: {}
     ports:

@@ -33,6 +33,20 @@ def helm_refuses_mistakes(running):
           "a large number stays as it was written")
 
 
+def helm_passes_values_on_as_they_were_written(running):
+    def install(values):
+        return run(["helm", "install", "draft", str(SOURCE / "deploy/helm"), "--dry-run=client",
+                    "--set=image.repository=draft", "--values=-"], stdin=values)
+    check('image: "draft:20261229"' in install("image: {tag: 20261229}").out, "a tag of many digits")
+    check("put it in quotes" in install("image: {tag: 1.10}").err, "a tag that would lose a digit is refused")
+    out = install("fuse: {service: {loadBalancerSourceRanges: [192.0.2.0/24], externalTrafficPolicy: Local,"
+                  " externalTraficPolicy: Local}}").out
+    check('loadBalancerSourceRanges: ["192.0.2.0/24"]' in out and 'externalTrafficPolicy: "Local"' in out,
+          "the restrictions of a load balancer")
+    check(out.count("WARNING") == 1 and "fuse.service.externalTraficPolicy has no effect" in out,
+          "a misspelt key is named")
+
+
 def start_api_server(running):
     """The start of a command of kubectl."""
     must("openssl", "genrsa", "-out", WORK / "accounts.key", "2048")
@@ -77,4 +91,5 @@ def kubernetes_accepts_the_chart_and_its_upgrade(running):
 
 sandbox.enter()
 main(the_files_name_this_version, nomad_accepts_the_job, helm_refuses_mistakes,
+     helm_passes_values_on_as_they_were_written,
      kubernetes_accepts_the_chart_and_its_upgrade)

@@ -14,6 +14,22 @@ console: {grpc: 2200, http: 2300}
 {{ .Release.Name }}.{{ .Release.Namespace }}.svc
 {{- end }}
 
+{{/* The keys of fuse.service that go into the spec of the entry port's Service. */}}
+{{- define "draft.serviceKeys" -}}
+[type, ports, loadBalancerSourceRanges, externalTrafficPolicy, internalTrafficPolicy, loadBalancerClass,
+ loadBalancerIP, healthCheckNodePort, ipFamilyPolicy, sessionAffinity]
+{{- end }}
+
+{{/* Helm has lost the spelling of a number: 1.10 arrives as 1.1. */}}
+{{- define "draft.tag" -}}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
+{{- if kindIs "float64" $tag -}}
+{{- $tag = toJson $tag -}}
+{{- if not (regexMatch "^[0-9]{1,15}$" $tag) }}{{ fail (printf "image.tag was read as the number %s: put it in quotes" $tag) }}{{ end -}}
+{{- end -}}
+{{ $tag }}
+{{- end }}
+
 {{/* The following take (dict "root" $ "name" SERVICE). */}}
 
 {{/* These labels can never change, so they hold no version. */}}
@@ -83,6 +99,7 @@ DRAFT_CATALYST_DEVICES_SECRET: /etc/draft/platform/devices.secret
 DRAFT_DRACO_KEYS: /etc/draft/draco-keys
 {{- else if eq .name "fuse" }}
 DRAFT_FUSE_LISTENER_ADDRESS: 0.0.0.0
+DRAFT_FUSE_ACME_SECRET_FILE: /etc/draft/acme-key/acme.secret
 DRAFT_FUSE_HAPROXY_ENABLED: "true"
 DRAFT_FUSE_HAPROXY_STOP: "true"
 {{- else if eq .name "console" }}
@@ -142,7 +159,7 @@ spec:
     {{- end }}
   containers:
     - name: {{ .name }}
-      image: {{ printf "%s:%v" (required "set image.repository to where you have pushed the image" $root.Values.image.repository) ($root.Values.image.tag | default $root.Chart.AppVersion) | quote }}
+      image: {{ printf "%s:%v" (required "set image.repository to where you have pushed the image" $root.Values.image.repository) (include "draft.tag" $root) | quote }}
       imagePullPolicy: {{ $root.Values.image.pullPolicy }}
       command: [/usr/bin/{{ .name }}]
       {{- if eq .name "console" }}
@@ -188,6 +205,8 @@ spec:
         - {name: platform, mountPath: /etc/draft/platform, readOnly: true}
         {{- if eq .name "draco" }}
         - {name: draco-keys, mountPath: /etc/draft/draco-keys, readOnly: true}
+        {{- else if eq .name "fuse" }}
+        - {name: draft-acme, mountPath: /etc/draft/acme-key, readOnly: true}
         {{- else if eq .name "console" }}
         - {name: context, mountPath: /etc/draft/context, readOnly: true}
         {{- end }}
@@ -212,6 +231,13 @@ spec:
       secret:
         secretName: {{ $root.Values.secrets.dracoKeys | default (printf "%s-draco-keys" $root.Release.Name) | quote }}
         defaultMode: 288
+    {{- else if eq .name "fuse" }}
+    - name: draft-acme
+      secret:
+        secretName: {{ $root.Values.secrets.platform | default (printf "%s-platform" $root.Release.Name) | quote }}
+        defaultMode: 288
+        optional: true # only automatic certificates need it
+        items: [{key: acme.secret, path: acme.secret}]
     {{- else if eq .name "console" }}
     - name: context
       configMap: {name: {{ $root.Release.Name }}-context}

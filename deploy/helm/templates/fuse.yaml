@@ -34,7 +34,11 @@ metadata:
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  type: {{ .Values.fuse.service.type }}
   selector: {{- include "draft.selector" $service | nindent 4 }}
-  ports: {{- toYaml .Values.fuse.service.ports | nindent 4 }}
+  {{- $known := include "draft.serviceKeys" . | fromYamlArray }}
+  {{- range $key, $value := .Values.fuse.service }}
+  {{- if has $key $known }}
+  {{ $key }}: {{ toJson $value }}
+  {{- end }}
+  {{- end }}
 {{- end }}
