@@ -35,11 +35,28 @@ cmd_package() {
     (cd "$root" && find build/package -maxdepth 1 -name '*.deb' ! -name '*-dbgsym_*' | sort)
 }
 
+# Sets DRAFT_PREVIOUS to the packages of the latest release, which its own ./dev builds once.
+previous_packages() {
+    local commit source
+    commit=$(tail -n 1 tests/compat/releases.txt)
+    export DRAFT_PREVIOUS=$root/build/releases/$commit-packages
+    [ ! -d "$DRAFT_PREVIOUS" ] || return 0
+    source=$DRAFT_PREVIOUS.source
+    say "building the packages of the release $commit"
+    mkdir -p "$source/debs"
+    git archive "$commit" | tar -x -C "$source" || die "$commit is not in the history: run git fetch --unshallow"
+    DRAFT_LIBRAFT=$(raft_prefix) "$source/dev" package
+    mv "$source"/build/package/*.deb "$source/debs"
+    mv "$source/debs" "$DRAFT_PREVIOUS"
+    rm -rf "$source"
+}
+
 # ./dev test --packages
 test_packages() {
     [ "$(id -u)" = 0 ] || die "test --packages needs root, for its namespaces: run it with sudo"
     debian_root "$system" systemd-sysv
     cmd_package
+    [ -n "${DRAFT_PREVIOUS:-}" ] || previous_packages
     local name programs
     for name in install three_nodes deploy upgrade follow; do
         programs=/usr/bin

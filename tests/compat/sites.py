@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """A centre and a site that an earlier build has left go on: key, class, report, marks and records."""
 import glob
+import json
 import os
 import re
 import sys
@@ -31,10 +32,7 @@ def a_centre_and_a_site_go_on(running):
         with tarfile.open(archive) as tar:
             tar.extractall(folder)
         centre = Centre(running)
-        centre.catalyst.stop()
-        processes.rmtree(centre.catalyst.data)
-        os.rename(folder / "centre", centre.catalyst.data)
-        centre.catalyst.start(PATIENCE)
+        start_with(centre.catalyst, folder / "centre")
         shown = centre.show("a")
         check(shown["class"] == "shop" and shown["seen_time"] and shown["report"]["version"], "its report")
         shop = centre.ask("sites", "class", "list", "-o", "json").json()[0]
@@ -46,6 +44,37 @@ def a_centre_and_a_site_go_on(running):
         site.catalyst.start(PATIENCE)
         wait_for("the stored record", lambda: site.value("tax") == "19", PATIENCE, 0.1)
         exchange(centre, site, 3)
+
+
+def start_with(node, data):
+    node.stop()
+    if os.path.exists(node.data):
+        processes.rmtree(node.data)
+    os.rename(data, node.data)
+    node.start(PATIENCE)
+
+
+def the_backlogs_of_killed_ones_arrive(running):
+    archives = sorted(glob.glob(f"{HERE}/*/sites/killed.tar.xz"))
+    check(archives, f"there are {len(archives)} sets")
+    for archive in archives:
+        folder = Path(running.directory("sites"))
+        with tarfile.open(archive) as tar:
+            tar.extractall(folder)
+        expected = json.loads((folder / "expected.json").read_text("ascii"))
+        centre = Centre(running, records=True)
+        start_with(centre.blueprint, folder / "centre-blueprint")
+        start_with(centre.catalyst, folder / "centre")
+        text = re.sub(r"centre: .*", f"centre: 127.0.0.1:{centre.port}", (folder / "file").read_text("ascii"))
+        site = Site(running, text, records=True, start=False)
+        start_with(site.blueprint, folder / "site-blueprint")
+        start_with(site.catalyst, folder / "site")
+        for node, stream, numbers in ((centre, "readings", expected["readings_at_centre"]),
+                                      (site, "commands", expected["commands_at_site"])):
+            wait_for(stream, lambda: len(events(node, stream)) >= len(numbers), PATIENCE, 0.1)
+            check([event["data"] for event in events(node, stream)] == numbers, f"{stream}: {numbers}")
+        check(centre.show("a")["lost"] == expected["lost"], "the loss is still counted")
+        check(site.value("tax") == expected["tax_at_site"], "the site has its record")
 
 
 def make(running):
@@ -69,4 +98,4 @@ def make(running):
 
 if "DRAFT_COMPAT_NEW" in os.environ:
     main(make)
-main(a_centre_and_a_site_go_on)
+main(a_centre_and_a_site_go_on, the_backlogs_of_killed_ones_arrive)

@@ -12,7 +12,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from e2e import Failed, check, main, processes  # noqa: E402
 from google.protobuf.descriptor_pb2 import FileDescriptorSet  # noqa: E402
 
-RELEASES = ["6492e35", "c907a7e", "a9f4f58"]
+RELEASES = Path(__file__).with_name("releases.txt").read_text("ascii").split()
 FOLDERS = ["chassis/include", "proto", "docs/reference"]
 
 

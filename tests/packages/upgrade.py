@@ -1,7 +1,6 @@
 """upgrade.py ROOT.tar FOLDER: dctl machine upgrade and restart on three machines with systemd and ssh.
 
-They begin with the packages in the folder DRAFT_PREVIOUS, which are those of an earlier release. Without it
-they begin with the same programs under a lower version."""
+They begin with the packages in the folder DRAFT_PREVIOUS, which are those of an earlier release."""
 import contextlib
 import json
 import os
@@ -56,8 +55,8 @@ def image(tar, folder, previous):
         version = version_of(new[0])
         repack(new, version, home / "new")
         repack(new, f"{version}+broken", home / "broken", break_drasi)
-        old = [next(previous.glob(f"{name}_*.deb")) for name in PACKAGES] if previous else new
-        repack(old, version_of(old[0]) if previous else f"{version}~earlier", home / "old")
+        old = [next(previous.glob(f"{name}_*.deb")) for name in PACKAGES]
+        repack(old, version_of(old[0]), home / "old")
         tools = ["openssh-server", "openssh-client", "haproxy"]
         for name in ("old", "new"):
             c.download(tar.with_suffix(".machine-debs"), [*map(str, (home / name).iterdir()), *tools])
@@ -224,8 +223,8 @@ def the_deployer_and_a_machine_die_in_the_middle(site):
     check(all("draft-machine" in site.on(n, "cat /etc/draft/machine.env") and
               "haproxy" in site.on(n, "cat /etc/draft/fuse.yaml") for n in MACHINES),
           "the configuration is kept")
-    if site.earlier:
-        until("the cluster level rises", lambda: min(levels(site)) > max(site.levels))
+    until("the nodes agree on a cluster level", lambda: len(levels(site)) == 1)
+    check(min(levels(site)) >= max(site.levels), "which has not fallen")
     fails(site, "upgrade --undo", "no upgrade is unfinished")
     fails(site, "upgrade --packages old", "is not newer")
     check(site.on("n1", "ls /var/cache/draft/packages").split() == site.operator("ls new").split(),
@@ -265,11 +264,10 @@ STEPS = (three_machines_of_the_earlier_release, refusals_change_nothing,
 
 
 def main(tar, folder):
-    previous = os.environ.get("DRAFT_PREVIOUS")
-    print(f"making a machine with {previous or 'the same programs under a lower version'}", flush=True)
-    with image(tar, folder, previous and Path(previous).resolve()) as empty, contextlib.ExitStack() as stack:
+    previous = Path(os.environ["DRAFT_PREVIOUS"]).resolve()
+    print(f"making a machine with {previous}", flush=True)
+    with image(tar, folder, previous) as empty, contextlib.ExitStack() as stack:
         site = Site(stack, empty)
-        site.earlier = bool(previous)
         for step in STEPS:
             print(step.__name__.replace("_", " "), flush=True)
             try:

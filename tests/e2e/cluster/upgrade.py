@@ -7,47 +7,17 @@ The releases are built from the history, once, below build/releases."""
 import json
 import os
 import shutil
-import subprocess
 import threading
 
 import grpc
 import lib  # noqa: F401
-from e2e import (ALL, VALUE, Client, Failed, check, client, dctl, heavy, main, note, processes, run,
+from earlier import programs_of
+from e2e import (ALL, VALUE, Client, Failed, check, client, dctl, heavy, main, processes, run,
                  status_of, two_ports, wait_for)
 from secure import SecureCluster
 from transports import all_use, transports
 
 FLAGS = ["--raft.segment_size=1MiB", "--raft.checkpoint_size=1MiB"]
-
-
-def release(commit):
-    """The path of its blueprint."""
-    home = f"{processes.SOURCE}/build/releases/{commit}"
-    program, source = f"{home}/blueprint", f"{home}/source"
-    if os.path.exists(program):
-        return program
-    archive = subprocess.run(["git", "-C", processes.SOURCE, "archive", commit],
-                             capture_output=True, check=False)
-    if archive.returncode != 0:
-        raise Failed(f"commit {commit} is not in the history of {processes.SOURCE}: run `git fetch "
-                     f"--unshallow`, or put a build of it at {program} ({archive.stderr.decode()})")
-    note(f"building {commit}")
-    os.makedirs(f"{source}/build", exist_ok=True)
-    subprocess.run(["tar", "-x", "-C", source], input=archive.stdout, check=True)
-    cached = {"CMAKE_C_COMPILER_LAUNCHER": "ccache",
-              "CCACHE_BASEDIR": source} if shutil.which("ccache") else {}
-    # To save time: no walk through all of Abseil to find gRPC, and a build type that does not optimise.
-    env = {"PKG_CONFIG_MAXIMUM_TRAVERSE_DEPTH": "3", **cached}
-    for step in (["--preset", "release", "-DDRAFT_TESTS=OFF", "-DDRAFT_WERROR=OFF",
-                  "-DCMAKE_BUILD_TYPE=None",
-                  f"-DDRAFT_RAFT_ROOT={os.environ['DRAFT_LIBRAFT']}"],
-                 ["--build", "build/release", "--target", "blueprint", f"-j{os.cpu_count()}"]):
-        done = run(["cmake", *step], cwd=source, seconds=900, env=env)
-        if done.code != 0:
-            raise Failed(f"{commit} does not build:\n{done.out[-2000:]}{done.err[-2000:]}")
-    os.rename(f"{source}/build/release/bin/blueprint", program)
-    processes.rmtree(source)
-    return program
 
 
 class Writer(threading.Thread):
@@ -234,7 +204,7 @@ def all_have_what_was_written(cluster, writers, credentials=None):
 @heavy("it builds the first release")
 @two_ports("the old release has no one_port")
 def a_cluster_under_load_is_upgraded_twice(running):
-    old = release("6492e35")
+    old = programs_of("6492e35", "blueprint") + "/blueprint"
     cluster = running.add(processes.Cluster(3, FLAGS, start=False))
     for node in cluster.nodes:
         node.program = old
@@ -266,7 +236,7 @@ def a_cluster_under_load_is_upgraded_twice(running):
 @heavy("it builds a release")
 @two_ports("the old release has no one_port")
 def peers_change_from_grpc_to_tcp_as_they_are_upgraded(running):
-    old = release("c907a7e")
+    old = programs_of("c907a7e", "blueprint") + "/blueprint"
     cluster = running.add(SecureCluster(3, FLAGS))
     a, b, c = cluster.nodes
     for node in cluster.nodes:
