@@ -18,15 +18,17 @@ static void unknown(struct chassis_config *config, const char *where, const char
         chassis_config_problem(config, "%s: unknown key '%.128s'; did you mean '%s'?", where, name,
                                nearest);
     } else {
-        chassis_config_problem(config, "%s: unknown key '%.128s'; --help lists all", where, name);
+        chassis_config_problem(config, "%s: unknown key '%.128s'; --help-all lists all", where,
+                               name);
     }
 }
 
 /* An unknown flag may be a misspelling of a built-in flag. */
 static void unknown_flag(struct chassis_config *config, const char *name)
 {
-    static const char *const asked[] = {
-        "help", "version", "check-config", "print-config", "config-reference", "man", "config"};
+    static const char *const asked[] = {"help",         "help-all",     "version",
+                                        "check-config", "print-config", "config-reference",
+                                        "man",          "config"};
     for (size_t i = 0; i < sizeof asked / sizeof asked[0]; i++) {
         if (chassis_config_distance(name, asked[i]) <= 2) {
             chassis_config_problem(config,

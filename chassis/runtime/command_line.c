@@ -18,28 +18,37 @@ const char *runtime_release(const struct chassis *c)
     return release != NULL && release[0] != '\0' ? release : NULL;
 }
 
+enum { OWN_KEY_LINES_MAX = 22 }; /* so that --help fits 60 lines */
+enum shown { SHOWN_NEVER, SHOWN_ALWAYS, SHOWN_WITH_SQL, SHOWN_IN_CLUSTER }; /* by --help */
+
 static const struct {
     const char *flag, *help;
+    enum shown shown;
 } usage[] = {
-    {"--help", "list the flags and keys, end"},
-    {"--version", "the version of the service"},
-    {"--check-config", "read the configuration, report every mistake, end"},
-    {"--print-config", "print every key with its value and where it came from, end"},
-    {"--config-reference", "print the table of all keys as Markdown, end"},
-    {"--man", "print the manual page, end"},
-    {"--migrate", "run the migrations of the service's SQL databases, end"},
-    {"--join FILE", "make the data directory of a new member of a replicated service, end"},
-    {"--restore FILE", "a service that has backups: make its data directory from one, end"},
-    {"--verify", "a service that has backups: check the data of a stopped node, end"},
-    {"--log-end", "a stopped node of a cluster: print where its log ends, end"},
+    {"--help", "list the common flags and keys, end", SHOWN_NEVER},
+    {"--help-all", "list every flag and key, with its type and variable, end", SHOWN_ALWAYS},
+    {"--version", "the version of the service", SHOWN_ALWAYS},
+    {"--check-config", "read the configuration, report every mistake, end", SHOWN_ALWAYS},
+    {"--print-config", "print every key with its value and where it came from, end", SHOWN_ALWAYS},
+    {"--config-reference", "print the table of all keys as Markdown, end", SHOWN_NEVER},
+    {"--man", "print the manual page, end", SHOWN_NEVER},
+    {"--migrate", "run the migrations of the service's SQL databases, end", SHOWN_WITH_SQL},
+    {"--join FILE", "make the data directory of a new member of a replicated service, end",
+     SHOWN_IN_CLUSTER},
+    {"--restore FILE", "a service that has backups: make its data directory from one, end",
+     SHOWN_IN_CLUSTER},
+    {"--verify", "a service that has backups: check the data of a stopped node, end",
+     SHOWN_IN_CLUSTER},
+    {"--log-end", "a stopped node of a cluster: print where its log ends, end", SHOWN_NEVER},
     {"--recover [PROOF]...",
-     "after a lost majority: begin a new cluster with this node's data, end"},
-    {"--config FILE", "instead of $DRAFT_CONFIG or ./config.yaml"},
-    {"--KEY=VALUE", "any key below; also as variable: service.name is DRAFT_SERVICE_NAME"},
+     "after a lost majority: begin a new cluster with this node's data, end", SHOWN_NEVER},
+    {"--config FILE", "instead of $DRAFT_CONFIG or ./config.yaml", SHOWN_ALWAYS},
+    {"--KEY=VALUE", "any key below; also as variable: service.name is DRAFT_SERVICE_NAME",
+     SHOWN_ALWAYS},
 };
 
 struct flags {
-    bool help, version, check, print, reference, man, migrate;
+    bool help, help_all, version, check, print, reference, man, migrate;
     const char *join; /* "" if the file is missing */
     struct runtime_survivor survivor;
 };
@@ -72,6 +81,7 @@ static struct flags take_flags(int argc, char **argv, char **ret_argv, int *ret_
         bool *flag;
     } known[] = {
         {"--help", &flags.help},
+        {"--help-all", &flags.help_all},
         {"-h", &flags.help},
         {"--version", &flags.version},
         {"--check-config", &flags.check},
@@ -146,6 +156,29 @@ static const char *program_name(const struct chassis *c)
 
 static void print_help(struct chassis *c, struct chassis_buf *out)
 {
+    const bool shown[] = {[SHOWN_ALWAYS] = true,
+                          [SHOWN_WITH_SQL] = c->databases != NULL,
+                          [SHOWN_IN_CLUSTER] = c->cluster_ops != NULL || c->streams != NULL};
+    struct chassis_buf own = {0};
+    chassis_buf_printf(out, "usage: %s [flags]\n\n", c->name);
+    for (size_t i = 0; i < ARRAY_LEN(usage); i++) {
+        if (shown[usage[i].shown]) {
+            chassis_buf_printf(out, "  %-34s %s\n", usage[i].flag, usage[i].help);
+        }
+    }
+    config_summary_own(c->tables + 1, OWN_KEY_LINES_MAX, &own);
+    if (own.len != 0) {
+        chassis_buf_printf(out, "\nKeys of %s\n%s", c->name, (const char *)own.data);
+    }
+    chassis_buf_fini(&own);
+    chassis_buf_append_str(out, "\nCommon keys\n");
+    config_summary_common(c->tables[0],
+                          CONFIG_COMMON | (shown[SHOWN_IN_CLUSTER] ? CONFIG_COMMON_IN_CLUSTER : 0),
+                          out);
+}
+
+static void print_help_all(struct chassis *c, struct chassis_buf *out)
+{
     chassis_buf_printf(out, "usage: %s [flags]\n\n", c->name);
     for (size_t i = 0; i < ARRAY_LEN(usage); i++) {
         chassis_buf_printf(out, "  %-26s %s\n", usage[i].flag, usage[i].help);
@@ -184,7 +217,7 @@ static void complain(struct chassis *c, const struct chassis_buf *problems,
     } else {
         fprintf(stderr, "%s\n", chassis_error_text(err));
     }
-    fprintf(stderr, "(%s --help lists every key)\n", program_name(c));
+    fprintf(stderr, "(%s --help-all lists every key)\n", program_name(c));
 }
 
 struct origin_search {
@@ -292,7 +325,9 @@ int runtime_load(struct chassis *c)
     }
     int result = 0;
     struct chassis_buf out = {0};
-    if (flags.help) {
+    if (flags.help_all) {
+        print_help_all(c, &out);
+    } else if (flags.help) {
         print_help(c, &out);
     } else if (flags.man) {
         print_man(c, &out);

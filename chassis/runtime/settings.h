@@ -6,6 +6,7 @@
 #define CHASSIS_RUNTIME_SETTINGS_H
 
 #include "config/keys.h"
+#include "config/summary.h"
 
 enum settings_log_format {
     SETTINGS_LOG_AUTO, /* console on a terminal, else JSON */
@@ -28,13 +29,13 @@ enum settings_store {
 
 /* clang-format off */
 #define SETTINGS_KEYS(KEY) \
-    KEY(name, STRING, "service.name", NULL, "Name of the service; default: that of the program.") \
+    KEY(name, STRING, "service.name", NULL, "Name of the service; default: that of the program.", .flags = CONFIG_COMMON) \
     KEY(domain, STRING, "service.domain", "default", "Domain the service belongs to.") \
-    KEY(env, STRING, "service.env", "local", "Environment: local, staging, production or a name of yours.") \
+    KEY(env, STRING, "service.env", "local", "Environment: local, staging, production or a name of yours.", .flags = CONFIG_COMMON) \
     KEY(release, STRING, "service.release", NULL, "Id of the release that this program came in; its image or dctl deploy sets it.") \
-    KEY(profile, ENUM, "service.profile", "standard", "Set of defaults; small: for boards with little memory and flash. Every key can still be set.", .choices = CONFIG_CHOICES("standard", "small")) /* applied by config/profile.c */ \
-    KEY(entrypoints, LIST, "service.entrypoint", NULL, "Blueprint nodes to register with, as http://host:port or https://host:port.") \
-    KEY(data_directory, STRING, "service.data_directory", "data", "Directory of everything the service keeps on disk.") \
+    KEY(profile, ENUM, "service.profile", "standard", "Set of defaults; small: for boards with little memory and flash. Every key can still be set.", .choices = CONFIG_CHOICES("standard", "small"), .flags = CONFIG_COMMON) /* applied by config/profile.c */ \
+    KEY(entrypoints, LIST, "service.entrypoint", NULL, "Blueprint nodes to register with, as http://host:port or https://host:port.", .flags = CONFIG_COMMON) \
+    KEY(data_directory, STRING, "service.data_directory", "data", "Directory of everything the service keeps on disk.", .flags = CONFIG_COMMON) \
     KEY(drain_grace_ms, DURATION, "service.drain_grace", "5s", "Time that calls have to finish on shutdown.", .min = 0, .max = 600000) \
     KEY(stall_ms, DURATION, "service.stall_timeout", "2s", "Time without progress of the journal or the apply thread after which the process is not ready and a leader hands over.", .min = 100, .max = 3600000) \
     KEY(report_interval_ms, DURATION, "service.report_interval", "5s", "Time between reports to Blueprint.", .min = 100, .max = 60000) \
@@ -49,20 +50,20 @@ enum settings_store {
     KEY(client_retries, INT, "service.clients.retries", "10", "Retries that a client may make, in percent of its calls, beyond 10 a second; 0 = none.", .min = 0, .max = 1000) \
     KEY(client_hedges, INT, "service.clients.hedges", "5", "Second attempts of slow calls without side effects, in percent of a client's calls; 0 = none.", .min = 0, .max = 100) \
     \
-    KEY(log_level, ENUM, "service.logging.level", "info", "Records below this level are not written.", .choices = CONFIG_CHOICES("trace", "debug", "info", "warn", "error", "fatal", "off")) /* enum chassis_log_level */ \
-    KEY(log_format, ENUM, "service.logging.format", "auto", "How records are written; auto: console on a terminal, else json.", .choices = CONFIG_CHOICES("auto", "console", "json")) /* enum settings_log_format */ \
+    KEY(log_level, ENUM, "service.logging.level", "info", "Records below this level are not written.", .choices = CONFIG_CHOICES("trace", "debug", "info", "warn", "error", "fatal", "off"), .flags = CONFIG_COMMON) /* enum chassis_log_level */ \
+    KEY(log_format, ENUM, "service.logging.format", "auto", "How records are written; auto: console on a terminal, else json.", .choices = CONFIG_CHOICES("auto", "console", "json"), .flags = CONFIG_COMMON) /* enum settings_log_format */ \
     KEY(log_modules, LIST, "service.logging.modules", NULL, "Levels of single modules, as module=level.") \
     \
     KEY(tracing_rate, INT, "service.tracing.rate", "10", "New traces that are sampled in a second. Slow and failed calls are kept anyway.", .min = 0, .max = 1000000) \
     KEY(tracing_slow_ms, DURATION, "service.tracing.slow", "100ms", "A span that takes this long is kept; 0 = none is kept for its time.", .min = 0, .max = 86400000) \
     KEY(tracing_bytes, SIZE, "service.tracing.memory", "1MiB", "Most memory for spans; log records get half as much again. 0 = none are kept.", .min = 0, .max = 64LL << 20) \
-    KEY(tracing_url, STRING, "service.tracing.url", NULL, "Collector that gets the kept spans by OTLP over HTTP: http://host:4318.") \
+    KEY(tracing_url, STRING, "service.tracing.url", NULL, "Collector that gets the kept spans by OTLP over HTTP: http://host:4318.", .flags = CONFIG_COMMON) \
     KEY(tracing_headers, LIST, "service.tracing.headers", NULL, "Headers for the collector, as name=value.", .flags = CHASSIS_CONFIG_SECRET) \
     KEY(tracing_interval_ms, DURATION, "service.tracing.interval", "5s", "Longest time that a span waits for its export.", .min = 10, .max = 3600000) \
     \
-    KEY(bind_address, STRING, "service.network.bind_address", "127.0.0.1", "Address that gRPC and HTTP listen on.") \
-    KEY(bind_port, INT, "service.network.bind_port", "8090", "gRPC port; 0 = any free one.", .min = 0, .max = 65535) \
-    KEY(http_port, INT, "service.network.http_port", "-1", "HTTP port; 0 = any free one, -1 = bind_port + 1.", .min = -1, .max = 65535) \
+    KEY(bind_address, STRING, "service.network.bind_address", "127.0.0.1", "Address that gRPC and HTTP listen on.", .flags = CONFIG_COMMON) \
+    KEY(bind_port, INT, "service.network.bind_port", "8090", "gRPC port; 0 = any free one.", .min = 0, .max = 65535, .flags = CONFIG_COMMON) \
+    KEY(http_port, INT, "service.network.http_port", "-1", "HTTP port; 0 = any free one, -1 = bind_port + 1.", .min = -1, .max = 65535, .flags = CONFIG_COMMON) \
     KEY(one_port, BOOL, "service.network.one_port", "false", "Serve gRPC and HTTP on bind_port alone; http_port is not opened.") \
     KEY(network_threads, INT, "service.network.threads", "0", "Most threads that serve connections, for HTTP/1.1 and HTTP/2 each; 0 = half the processors, from 1 to 8.", .min = 0, .max = 64) \
     KEY(admin_address, STRING, "service.network.admin_address", "127.0.0.1", "Address of the admin pages; empty = none.") \
@@ -75,9 +76,9 @@ enum settings_store {
     KEY(operator_loopback, ENUM, "service.network.operator_loopback", "auto", "Callers from this machine are operators; auto: if service.env is local.", .choices = CONFIG_CHOICES("auto", "always", "never")) /* enum settings_when */ \
     KEY(operators, LIST, "service.network.operators", NULL, "Certificate names that are operators (mTLS).") \
     KEY(peers, LIST, "service.network.peers", NULL, "Certificate names of the other nodes of the cluster (mTLS).") \
-    KEY(tls_ca, STRING, "service.network.tls.ca", NULL, "PEM file of the authorities that callers and servers are checked against. Read again when it changes, as the next two.") \
-    KEY(tls_certificate, STRING, "service.network.tls.certificate", NULL, "PEM file of the service's certificate.") \
-    KEY(tls_key, STRING, "service.network.tls.key", NULL, "PEM file of its private key, mode 0600.") \
+    KEY(tls_ca, STRING, "service.network.tls.ca", NULL, "PEM file of the authorities that callers and servers are checked against. Read again when it changes, as the next two.", .flags = CONFIG_COMMON) \
+    KEY(tls_certificate, STRING, "service.network.tls.certificate", NULL, "PEM file of the service's certificate.", .flags = CONFIG_COMMON) \
+    KEY(tls_key, STRING, "service.network.tls.key", NULL, "PEM file of its private key, mode 0600.", .flags = CONFIG_COMMON) \
     KEY(tls_client_required, BOOL, "service.network.tls.client_required", "false", "Refuse clients without a certificate.") \
     \
     KEY(message_bytes_max, SIZE, "service.limits.message", "4MiB", "Largest request, bytes.", .min = 1LL << 10, .max = 1LL << 30) \
@@ -88,12 +89,12 @@ enum settings_store {
     KEY(caller_rate, INT, "service.limits.caller_rate", "0", "Calls a second of one caller (certificate, process or address); 0 = no limit.", .min = 0, .max = 10000000) \
     KEY(connections_max, INT, "service.limits.connections", "1024", "Connections of each HTTP listener, for HTTP/1.1 and HTTP/2 each; those beyond get 503. With one_port, only those of HTTP/1.1.", .min = 1, .max = 1000000) \
     \
-    KEY(node_id, STRING, "raft.node-id", NULL, "Name of this node in its cluster.") \
+    KEY(node_id, STRING, "raft.node-id", NULL, "Name of this node in its cluster.", .flags = CONFIG_COMMON_IN_CLUSTER) \
     KEY(raft_host, STRING, "raft.host", "localhost", "Host that the other nodes dial.") \
     KEY(raft_port, INT, "raft.port", "0", "Port that the other nodes dial; 0 = the gRPC port.", .min = 0, .max = 65535) \
     KEY(raft_scheme, STRING, "raft.scheme", "http", "http or https, as the other nodes write this node's address.") \
     KEY(raft_bootstrap, BOOL, "raft.bootstrap", "false", "This node makes the cluster's secret at its first start.") \
-    KEY(raft_members, LIST, "raft.members", NULL, "Nodes of a new cluster, as name@host:port, the same on all; default: this one alone. Ignored once members were added or removed.") \
+    KEY(raft_members, LIST, "raft.members", NULL, "Nodes of a new cluster, as name@host:port, the same on all; default: this one alone. Ignored once members were added or removed.", .flags = CONFIG_COMMON_IN_CLUSTER) \
     KEY(raft_new_cluster, BOOL, "raft.new_cluster", "true", "An empty data directory begins a new cluster. Unless this is set, a node with raft.node-id or raft.host first waits 5 s for a cluster that has it as a member. With false, a node that has lost its disk does not start until --join has run, or with raft.join: auto waits for its cluster.") \
     KEY(raft_join, ENUM, "raft.join", "manual", "auto: a node without usable data founds or joins its cluster by itself, and replaces its former member when that is safe.", .choices = CONFIG_CHOICES("manual", "auto")) /* enum settings_join */ \
     KEY(repair_pause_ms, DURATION, "raft.repair_pause", "1h", "Least time between two replacements of its member by a node with raft.join: auto.", .min = 0, .max = 31536000000) \
@@ -115,8 +116,8 @@ enum settings_store {
     KEY(fuse_address, STRING, "fuse.address", NULL, "Fuse's URL; default: a process registered as fuse, else the record fuse_address of Blueprint.") \
     KEY(repository_paths, PAIRS, "repositories.*.path", NULL, "Directory of a repository; default: its name in the data directory.") \
     KEY(repository_engines, PAIRS, "repositories.*.engine", NULL, "Engine of a repository, if another than the service's own choice: lmdb or memory.") \
-    KEY(broker_urls, PAIRS, "brokers.*.url", NULL, "A message broker: http://host:port or https://host:port, several by commas, or for catalyst a registered name.") \
-    KEY(secret_urls, PAIRS, "secrets.*.url", NULL, "A secret store: file:///directory, file:relative/directory, env:PREFIX_, or systemd: for the credentials of the unit.")
+    KEY(broker_urls, PAIRS, "brokers.*.url", NULL, "A message broker: http://host:port or https://host:port, several by commas, or for catalyst a registered name.", .flags = CONFIG_COMMON) \
+    KEY(secret_urls, PAIRS, "secrets.*.url", NULL, "A secret store: file:///directory, file:relative/directory, env:PREFIX_, or systemd: for the credentials of the unit.", .flags = CONFIG_COMMON)
 /* clang-format on */
 
 struct chassis_settings {

@@ -16,7 +16,7 @@ def man_pages_say_what_help_says(running):
         page = run([f"{BIN}/{name}", *(["docs"] if name == "dctl" else []), "--man"]).out
         shown = run(["groff", "-k", "-man", "-ww", "-Tutf8", "-P-cbou", "-rLL=2000n"], stdin=page)
         check(shown.code == 0 and shown.err == "", f"{name}: groff has no warning {shown.err}")
-        helped = run([f"{BIN}/{name}", "--help"]).out
+        helped = run([f"{BIN}/{name}", "--help" if name == "dctl" else "--help-all"]).out
         helped += dctl(None, "help", "run").out if name == "dctl" else ""
         helped = re.sub(r"  --config <file>\n.*\n", "", helped)  # is there twice
         lines = [" ".join(line.split()) for line in helped.splitlines() if line.startswith("  ")]
@@ -24,6 +24,15 @@ def man_pages_say_what_help_says(running):
         missing = [line for line in lines if line not in text]
         check(len(lines) > 50 and not missing,
               f"{name}: all {len(lines)} lines of the help are in it {missing[:3]}")
+
+
+def the_first_help_is_short(running):
+    for name in (*SERVICES, "echo"):
+        text = run([f"{BIN}/{name}", "--help"]).out
+        check(len(text.splitlines()) <= 60, f"{name}: {len(text.splitlines())} lines")
+        check((f"--{name}." in text) == (name in SERVICES), "with its own keys")
+        check(("--raft." in text) == (name in ("blueprint", "catalyst", "draco", "drasi")),
+              "and with those of Raft only if it can use them")
 
 
 def zsh_completes_at_the_first_tab(running):
@@ -158,6 +167,7 @@ def probe(running):
     check(dctl(None, "probe", "127.0.0.1").code == 2, "no URL is wrong usage")
 
 
-main(man_pages_say_what_help_says, units_and_configuration_of_the_packages, emitted_units_keep_the_order,
+main(the_first_help_is_short,
+     man_pages_say_what_help_says, units_and_configuration_of_the_packages, emitted_units_keep_the_order,
      zsh_completes_at_the_first_tab, text_stays_text, what_systemd_cannot_take_is_refused, probe,
      what_is_missing_here_is_named, the_journal_gets_priorities)

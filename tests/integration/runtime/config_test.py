@@ -74,7 +74,10 @@ def what_is_printed_loads_again_as_the_same(running):
 
 def help_is_grouped_and_lists_every_key(running):
     for program in PROGRAMS:
-        code, text, _ = ask(program, "--help")
+        short = ask(program, "--help")[1]
+        expect(f"{program} --help fits 60 lines", len(short.splitlines()) <= 60, True)
+        expect_in(f"{program} --help", "--service.network.bind_port ", short)
+        code, text, _ = ask(program, "--help-all")
         expect("exit code", code, 0)
         for group in ("service", "service.logging", "service.network", "raft"):
             expect(f"headings '{group}' in the help of {program}",
