@@ -94,7 +94,8 @@ void received_run_worker(struct chassis_task *task)
     r->begun = true;
     pthread_mutex_unlock(&b->mutex);
     chassis_counter_add(b->received, 1);
-    r->result = broker_run_handler(&r->event, s->group, s->handler, s->data);
+    r->result = broker_run_handler(&r->event, s->group, s->handler, s->data, s->stats);
+    chassis_counter_add(r->result == 0 ? s->succeeded : s->failed, 1);
     if (r->result != 0) {
         chassis_counter_add(b->failed, 1);
         chassis_log_debug(b->log, "a handler did not take an event", chassis_f_str("what", s->what),

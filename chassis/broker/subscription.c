@@ -269,6 +269,7 @@ static void subscription_free(struct subscription *s)
     chassis_list_remove(&s->link);
     chassis_arena_fini(&s->arena);
     chassis_buf_fini(&s->diverted_to);
+    handler_stats_reset(s->stats);
     pthread_mutex_lock(&s->broker->mutex);
     s->broker->subscribed--;
     pthread_cond_broadcast(&s->broker->changed);
@@ -381,6 +382,17 @@ static void copy_retries(struct subscription *s, const struct chassis_subscribe_
     }
 }
 
+static void init_metrics(struct subscription *s, const char *name)
+{
+    static const char metric[] = "chassis_broker_handled_total";
+    static const char help[] = "Events whose handler has returned, by subscription and result.";
+    struct chassis_label labels[] = {{"subscription", name}, {"result", "ok"}};
+    s->succeeded = chassis_counter(metric, help, labels, 2);
+    labels[1].value = "failed";
+    s->failed = chassis_counter(metric, help, labels, 2);
+    s->stats = handler_stats_get(HANDLER_SUBSCRIPTION, name);
+}
+
 int subscription_open(struct chassis_broker *broker, const char *type,
                       const struct chassis_subscribe_options *o, chassis_event_fn handler,
                       void *data, struct chassis_subscription **ret_subscription,
@@ -397,10 +409,13 @@ int subscription_open(struct chassis_broker *broker, const char *type,
     s->broker = b;
     s->stream = chassis_base_strdup(o->stream != NULL ? o->stream : "default");
     s->group = o->group != NULL ? chassis_base_strdup(o->group) : NULL;
-    snprintf(what, sizeof what, "subscription %s of %s%s%s at %s", type != NULL ? type : "*",
-             s->stream, s->group != NULL ? "/" : "", s->group != NULL ? s->group : "", b->url);
-    s->what = chassis_base_strdup(what);
     chassis_arena_init(&s->arena, NULL, 0, 0);
+    const char *name =
+        chassis_arena_printf(&s->arena, "%s of %s%s%s", type != NULL ? type : "*", s->stream,
+                             s->group != NULL ? "/" : "", s->group != NULL ? s->group : "");
+    snprintf(what, sizeof what, "subscription %s at %s", name, b->url);
+    s->what = chassis_base_strdup(what);
+    init_metrics(s, name);
     make_filters(s, type, o);
     copy_retries(s, o);
     s->earliest = o->earliest;

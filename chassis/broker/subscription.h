@@ -5,6 +5,7 @@
 #include "broker/consumer.h"
 #include "broker/filters.h"
 #include "broker/internal.h"
+#include "metrics/handlers.h"
 
 enum { SUBSCRIPTION_PARALLEL_MAX = 64 };
 
@@ -41,6 +42,8 @@ struct subscription {
     unsigned in_flight;
     struct worker *workers;
     unsigned n_workers;
+    struct handler_stats *stats;
+    struct chassis_counter *succeeded, *failed;
 
     struct session session;
     struct chassis_timer still_working;

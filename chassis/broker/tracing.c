@@ -6,6 +6,8 @@
 #include <chassis/log.h>
 
 #include "base/assert.h"
+#include "os/os.h"
+#include "rpc/child.h"
 #include "rpc/context.h"
 #include "rpc/span.h"
 
@@ -87,7 +89,7 @@ int broker_publish_traced(struct chassis_broker *broker, const struct chassis_ev
 /* ---- handling ---- */
 
 int broker_run_handler(const struct chassis_event *event, const char *group,
-                       chassis_event_fn handler, void *data)
+                       chassis_event_fn handler, void *data, struct handler_stats *stats)
 {
     char type[TYPE_SIZE] = "";
     if (event->type.len != 0) {
@@ -103,7 +105,18 @@ int broker_run_handler(const struct chassis_event *event, const char *group,
     struct chassis_call *before = chassis_current_swap(call);
     struct chassis_event given = *event;
     given.group = chassis_view_str(group != NULL ? group : "");
+    struct handler_run run;
+    handler_stats_begin(stats, &run, chassis_os_monotonic_ns());
     int rc = handler(&given, data);
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    handler_stats_end(stats, &run, now_ns);
+    if (rc == 0) {
+        handler_stats_succeed(stats);
+    } else if (event->attempt ==
+               1) { /* the retries of one bad event say little about the handler */
+        handler_stats_fail(stats, now_ns, chassis_status_text(rc), chassis_call_trace_id(call),
+                           rpc_children_blame(call, rc));
+    }
     chassis_current_swap(before);
     struct chassis_span *span = rpc_span_if_kept(call, rc);
     if (span != NULL) {

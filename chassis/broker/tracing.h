@@ -7,6 +7,8 @@
 
 #include <chassis/plugin/broker.h>
 
+#include "metrics/handlers.h"
+
 /* The broker's `publish`. Within a trace it makes a span, and gives that to the event as its
  * attribute `traceparent`. An event that has this attribute keeps it. */
 int broker_publish_traced(struct chassis_broker *broker, const struct chassis_event *event,
@@ -14,6 +16,6 @@ int broker_publish_traced(struct chassis_broker *broker, const struct chassis_ev
                           void *data, struct chassis_error *err);
 /* Runs the handler in a context that continues the event's trace. `group` may be NULL. */
 int broker_run_handler(const struct chassis_event *event, const char *group,
-                       chassis_event_fn handler, void *data);
+                       chassis_event_fn handler, void *data, struct handler_stats *stats);
 
 #endif

@@ -1,2 +1,2 @@
-chassis_module(NAME metrics LAYER 1 SOURCES registry.c value.c render.c process.c trace.c
+chassis_module(NAME metrics LAYER 1 SOURCES handlers.c registry.c value.c render.c process.c trace.c
     DEPS base LIBS m)

@@ -82,8 +82,9 @@ struct chassis_call {
     const struct chassis_transport_ops *ops;
     void *transport;
     struct chassis_call *next_free; /* in the server's pool */
-    struct chassis_list open;       /* the shard's lock guards this and `named` */
-    bool named;                     /* was logged as overdue, or is never so */
+    struct chassis_list open;       /* the shard's lock guards this and the next two */
+    bool named;                     /* was logged as overdue */
+    bool long_poll;                 /* is never overdue */
     atomic_uint refs;
     void (*on_end)(struct chassis_call *call,
                    void *data); /* set by the handler, before it returns */

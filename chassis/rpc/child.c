@@ -71,6 +71,9 @@ void rpc_child_end(struct rpc_child *child, int code, struct chassis_view detail
     pthread_mutex_lock(child->lock);
     chassis_list_remove(&child->link);
     rpc_call_child_failed(child->parent, code, details);
+    if (child->parent != NULL && code != 0) {
+        child->parent->children.callee = child->callee;
+    }
     pthread_mutex_unlock(child->lock);
     child->lock = NULL;
 }
@@ -117,6 +120,12 @@ void rpc_call_child_failed(struct chassis_call *call, int code, struct chassis_v
     }
     atomic_fetch_or(&call->children.failed, 1U << grpc_code);
     free(atomic_exchange(&call->children.last, failure));
+}
+
+const char *rpc_children_blame(const struct chassis_call *call, int code)
+{
+    bool relayed = (atomic_load(&call->children.failed) & 1U << chassis_status_to_grpc(code)) != 0;
+    return relayed ? call->children.callee : NULL;
 }
 
 void rpc_children_relay(struct chassis_call *call, int code)

@@ -25,6 +25,7 @@ struct rpc_child {
     struct chassis_call *parent; /* NULL once it is gone */
     pthread_mutex_t *lock;       /* guards the two above; NULL = it has no parent */
     void (*cancel)(struct rpc_child *child);
+    const char *callee; /* the service that it calls, in lasting memory; may be NULL */
 };
 
 /* The call whose trace new work continues, or NULL. `ret_bound`: the work is also its child, with its
@@ -50,10 +51,13 @@ struct rpc_children { /* zero = none */
     bool listed;                      /* `list` is initialised */
     atomic_uint failed;               /* a bit for each gRPC status */
     struct rpc_failure *_Atomic last; /* the latest failure, if it had details */
+    const char *_Atomic callee;       /* of the latest child that failed */
 };
 void rpc_children_cancel(struct chassis_call *call);
 /* The call is ending with `code`. Adds the trailer if that is due. */
 void rpc_children_relay(struct chassis_call *call, int code);
+/* The service whose failure the call passes on by ending with `code`; NULL = none. */
+const char *rpc_children_blame(const struct chassis_call *call, int code);
 void rpc_children_fini(struct chassis_call *call);
 
 /* Before the call fails with the error of a child: takes over the details of that failure. */

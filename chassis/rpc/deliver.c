@@ -355,7 +355,7 @@ void chassis_call_on_drain(struct chassis_call *call, void (*cb)(struct chassis_
 {
     /* A call that must hear of a drain waits on purpose, as a long poll does. */
     pthread_mutex_lock(&call->shard->lock);
-    call->named = call->named || cb != NULL;
+    call->long_poll = call->long_poll || cb != NULL;
     pthread_mutex_unlock(&call->shard->lock);
     pthread_mutex_lock(&call->lock);
     call->on_drain = cb;

@@ -9,6 +9,7 @@
 #include "metrics/trace.h"
 #include "os/os.h"
 #include "rpc/decide.h"
+#include "rpc/load.h"
 #include "rpc/recent.h"
 #include "rpc/server_impl.h"
 
@@ -46,6 +47,7 @@ static void metrics_end(struct chassis_call *call, uint64_t duration_ns)
         atomic_store_explicit(&m->handled[code], counter, memory_order_release);
     }
     chassis_counter_add(counter, 1);
+    rpc_load_add_result(call, duration_ns);
     chassis_histogram_observe(m->seconds,
                               (double)rpc_span_latency_ns(&call->span, duration_ns) / 1e9);
 }

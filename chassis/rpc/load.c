@@ -1,10 +1,16 @@
 #include "rpc/load.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/assert.h"
+#include "metrics/handlers.h"
 #include "metrics/registry.h"
 #include "rpc/server_impl.h"
+
+/* When a call hangs: if its caller has given up, and in any case. */
+#define ABANDONED_NS (10 * CHASSIS_NS_PER_S)
+#define ENDLESS_NS   (300 * CHASSIS_NS_PER_S)
 
 static void add_buckets(uint64_t sums[RPC_LOAD_BUCKETS], const struct chassis_histogram *h)
 {
@@ -94,4 +100,59 @@ bool chassis_server_is_exposed(const struct chassis_server *server)
 unsigned rpc_load_admitted(const struct chassis_server *server)
 {
     return rpc_shed_admitted(server->shed);
+}
+
+/* ---- methods that fail or hang ---- */
+
+static struct handler_stats *stats_of(const struct chassis_server_method *m)
+{
+    if (m->metrics->stats == NULL) { /* a name has one entry, so a race is harmless */
+        m->metrics->stats = handler_stats_get(HANDLER_METHOD, m->method->path);
+    }
+    return m->metrics->stats;
+}
+
+void rpc_load_add_result(struct chassis_call *call, uint64_t duration_ns)
+{
+    const struct chassis_server_method *m = call->method;
+    uint64_t now_ns = call->started_ns + duration_ns;
+    bool unary = m->method->kind == CHASSIS_UNARY;
+    bool late = unary && now_ns > call->deadline_ns;
+    int code = call->outcome.code;
+    if ((code == 0 && !late && m->metrics->stats == NULL) || code == CHASSIS_SHUTTING_DOWN) {
+        return;
+    }
+    code = chassis_status_from_grpc(chassis_status_to_grpc(code));
+    bool failed = is_error(code, unary);
+    if ((failed || (late && code == 0)) && is_counted(m->method->path)) {
+        char text[240];
+        snprintf(text, sizeof text, "%.30s: %.200s", chassis_status_name(code), call->outcome.text);
+        handler_stats_fail(stats_of(m), now_ns,
+                           failed ? text : "the answer came after the deadline",
+                           chassis_call_trace_id(call), rpc_children_blame(call, code));
+    } else if (m->metrics->stats != NULL && code != CHASSIS_CANCELLED &&
+               code != CHASSIS_RESOURCE_EXHAUSTED) {
+        handler_stats_succeed(m->metrics->stats);
+    }
+}
+
+static bool add_if_unfinished(struct chassis_call *call, void *data)
+{
+    const struct chassis_server_method *m = call->method;
+    uint64_t now_ns = *(const uint64_t *)data;
+    if (now_ns < call->started_ns + CHASSIS_NS_PER_S) {
+        return false; /* those after it are younger */
+    }
+    if (m->method->kind == CHASSIS_UNARY && !call->long_poll && !atomic_load(&call->ended) &&
+        m->access != CHASSIS_ACCESS_PEER && is_counted(m->method->path)) {
+        uint64_t age_ns = now_ns - call->started_ns;
+        uint64_t limit_ns = atomic_load(&call->cancelled) ? ABANDONED_NS : ENDLESS_NS;
+        handler_stats_add_unfinished(stats_of(m), age_ns, age_ns >= limit_ns);
+    }
+    return true;
+}
+
+void rpc_load_add_unfinished(struct chassis_server *server, uint64_t now_ns)
+{
+    rpc_pool_scan(server, add_if_unfinished, &now_ns);
 }

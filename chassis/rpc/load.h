@@ -1,6 +1,6 @@
 /* What a server has done since the process began, summed from the metrics of its methods.
  *
- * Invariants: calls pay nothing for it. The services that the chassis itself adds are not counted.
+ * Invariants: the services that the chassis itself adds are not counted.
  * Threads: any.
  */
 #ifndef CHASSIS_RPC_LOAD_H
@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct chassis_call;
 struct chassis_server;
 
 enum { RPC_LOAD_BUCKETS = 18 }; /* of a histogram with the default bounds */
@@ -28,5 +29,9 @@ double rpc_load_quantile(const struct chassis_server *server,
 bool chassis_server_is_exposed(const struct chassis_server *server);
 /* Per mille of the calls that arrive now. */
 unsigned rpc_load_admitted(const struct chassis_server *server);
+
+/* Both report to metrics/handlers.h: a call that has ended, and the unary calls that have not. */
+void rpc_load_add_result(struct chassis_call *call, uint64_t duration_ns);
+void rpc_load_add_unfinished(struct chassis_server *server, uint64_t now_ns);
 
 #endif

@@ -59,7 +59,8 @@ static bool is_late(const struct chassis_call *call, uint64_t age_ns)
 {
     bool all = age_ns == 0;
     return !atomic_load(&call->ended) && call->method->access != CHASSIS_ACCESS_PEER &&
-           (all || (!call->named && call->method->method->kind == CHASSIS_UNARY));
+           (all ||
+            (!call->named && !call->long_poll && call->method->method->kind == CHASSIS_UNARY));
 }
 
 static bool add_if_late(struct chassis_call *call, void *data)

@@ -23,6 +23,7 @@ enum { RPC_GRPC_CODES = 17, RPC_FREE_CALLS_MAX = 256 };
 struct chassis_method_metrics {
     _Atomic(struct chassis_counter *) handled[RPC_GRPC_CODES]; /* by gRPC code, made on first use */
     struct chassis_histogram *seconds;
+    _Atomic(struct handler_stats *) stats; /* made when a call fails or lasts (load.c) */
     struct overload_method overload;
     struct overload_jam jam;
     struct rpc_brevity brevity;

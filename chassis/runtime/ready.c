@@ -8,6 +8,7 @@
 
 #include "base/wire.h"
 #include "http/protocols/connect.h"
+#include "metrics/handlers.h"
 #include "os/future.h"
 #include "rpc/memory.h"
 #include "runtime/internal.h"
@@ -79,6 +80,9 @@ static void run_check(struct chassis *c, struct runtime_check *k, struct finding
         }
         if (k->state != was) {
             log_change(c, k, text);
+        }
+        if (k->state != was && k->state == CHASSIS_CHECK_OK) {
+            handler_stats_reset_all();
         }
     }
     chassis_buf_fini(&why);

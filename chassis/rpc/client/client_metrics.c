@@ -147,6 +147,11 @@ void rpc_targets_each_endpoint(void (*each)(const struct rpc_endpoint_info *endp
     pthread_mutex_unlock(&all.lock);
 }
 
+const char *rpc_target_name(const struct rpc_target *target)
+{
+    return target->name;
+}
+
 void rpc_target_add_client(struct rpc_target *target, struct chassis_client *client)
 {
     static const char *const names[] = {"used", "ejected", "leaving", "former"};

@@ -15,6 +15,7 @@ enum rpc_attempt_kind { RPC_FIRST_ATTEMPT, RPC_RETRY, RPC_HEDGE };
 enum rpc_failed_fast { RPC_NO_BUDGET, RPC_THROTTLED };
 
 struct rpc_target *rpc_target(const char *name);
+const char *rpc_target_name(const struct rpc_target *target);
 /* Between these two the client's endpoints are counted. */
 void rpc_target_add_client(struct rpc_target *target, struct chassis_client *client);
 void rpc_target_remove_client(struct chassis_client *client);

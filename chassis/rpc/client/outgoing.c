@@ -152,6 +152,7 @@ void rpc_outgoing_end(struct chassis_outgoing *out, int code, struct chassis_vie
     }
     chassis_span_set_number(out->span, "rpc.grpc.status_code", chassis_status_to_grpc(code));
     chassis_span_end(out->span, code);
+    out->child.callee = rpc_target_name(client->metrics);
     rpc_child_end(&out->child, code, details);
 }
 

@@ -5,6 +5,7 @@
 
 #include "auth/identity.h"
 #include "base/wire.h"
+#include "metrics/handlers.h"
 #include "metrics/registry.h"
 #include "rpc/actions.h"
 #include "rpc/client/client_metrics.h"
@@ -119,6 +120,39 @@ static void add_endpoint(const struct rpc_endpoint_info *e, void *data)
     process_append_message(all->out, LOOK_ENDPOINTS, &message);
 }
 
+static void add_handler(const struct handler_status *h, void *out)
+{
+    enum {
+        KIND = 1,
+        NAME,
+        FAILURES,
+        RESULTS,
+        FIRST_AGE,
+        LAST_AGE,
+        FAILURE,
+        TRACE,
+        HANGING,
+        OLDEST,
+        CALLEE
+    };
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    struct chassis_buf message = {0};
+    wire_append_varint(&message, KIND, h->kind);
+    process_append_text(&message, NAME, h->name);
+    if (h->failing) {
+        wire_append_varint(&message, FAILURES, h->failures);
+        wire_append_varint(&message, RESULTS, h->results);
+        wire_append_varint(&message, FIRST_AGE, now_ns - h->first_failure_ns);
+        wire_append_varint(&message, LAST_AGE, now_ns - h->last_failure_ns);
+        process_append_text(&message, FAILURE, h->failure);
+        process_append_text(&message, TRACE, h->trace_id);
+        process_append_text(&message, CALLEE, h->callee);
+    }
+    wire_append_nonzero(&message, HANGING, h->backlog.hanging);
+    wire_append_nonzero(&message, OLDEST, h->backlog.oldest_ns);
+    process_append_message(out, LOOK_HANDLERS, &message);
+}
+
 void process_look(struct chassis *c, uint64_t after_ns, struct chassis_buf *out)
 {
     uint64_t now_ns = (uint64_t)chassis_wall_ns(chassis_clock_posix());
@@ -135,6 +169,8 @@ void process_look(struct chassis *c, uint64_t after_ns, struct chassis_buf *out)
     wire_append_nonzero(out, LOOK_BEYOND_LOOPBACK, chassis_server_is_exposed(c->server));
     wire_append_nonzero(out, LOOK_ACCESS_RULES,
                         (uint64_t)(highest_gauge("chassis_access_rules") + 1));
+    int64_t lost_s = highest_gauge("chassis_data_lost_timestamp_seconds");
+    wire_append_nonzero(out, LOOK_DATA_LOST, lost_s > 0 ? (uint64_t)lost_s * CHASSIS_NS_PER_S : 0);
     pthread_mutex_lock(&c->mutex);
     wire_append_nonzero(out, LOOK_READY, c->ready);
     chassis_buf_append_view(out, chassis_buf_view(&c->checks_encoded));
@@ -143,6 +179,7 @@ void process_look(struct chassis *c, uint64_t after_ns, struct chassis_buf *out)
     series_encode(c->process.series, after_ns, out);
     pthread_mutex_unlock(&c->process.lock);
     rpc_targets_each_endpoint(add_endpoint, &(struct endpoints){out, now_ns, 0});
+    handler_stats_each_unhealthy(add_handler, out);
     rpc_actions_encode(c->server, LOOK_ACTIONS, out);
     add_own_certificates(c, out);
     add_other_certificates(c, out);

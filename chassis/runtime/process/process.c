@@ -4,6 +4,8 @@
 #include "base/utf8.h"
 #include "base/wire.h"
 #include "draft/process/v1/process.chassis.h"
+#include "metrics/handlers.h"
+#include "rpc/load.h"
 #include "runtime/internal.h"
 #include "runtime/trust.h"
 #include "trace/logs.h"
@@ -258,6 +260,12 @@ void process_fini(struct chassis *c)
 
 void process_poll(struct chassis *c)
 {
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    if (now_ns >= c->process.handlers_due_ns) {
+        c->process.handlers_due_ns = now_ns + CHASSIS_NS_PER_S;
+        rpc_load_add_unfinished(c->server, now_ns);
+        handler_stats_publish(now_ns);
+    }
     pthread_mutex_lock(&c->process.lock);
     series_sample(c->process.series);
     chassis_list_foreach (it, &c->process.followers) {

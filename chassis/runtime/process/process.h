@@ -17,7 +17,8 @@ struct chassis;
 struct chassis_call;
 
 struct runtime_process {
-    pthread_mutex_t lock; /* guards all */
+    uint64_t handlers_due_ns; /* only the loop uses it */
+    pthread_mutex_t lock;     /* guards the rest */
     struct runtime_series *series;
     struct chassis_list followers; /* of the log */
     unsigned n_followers;
@@ -43,6 +44,8 @@ enum {
     LOOK_CERTIFICATES,
     LOOK_BEYOND_LOOPBACK,
     LOOK_ACCESS_RULES,
+    LOOK_HANDLERS = 20,
+    LOOK_DATA_LOST,
 };
 
 /* On the main thread, before the server listens and after it is gone. */

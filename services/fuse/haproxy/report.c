@@ -219,6 +219,8 @@ static bool parse_ending(struct chassis_view word, struct fuse_report *r)
     } else if (unanswered == 1 && is_one_of(flags.data[1], "-D")) { /* no headers have come */
         r->ended = chassis_view_str(flags.data[0] == 's' ? "sH" : "SH");
     }
+    r->client_left = by_client && (r->status < 0 || is_one_of(flags.data[1], "RQCH"));
+    r->unconnected = flags.data[1] == 'C';
     r->failed_inside = chassis_view_is(flags, "IH") || chassis_view_is(r->ended, "IH");
     /* The script's line has no count of bytes yet. */
     bool unfinished = unanswered == 1 ? length > FUSE_AWAITED_BYTES : received < length && !normal;

@@ -31,6 +31,8 @@ struct fuse_report {
     struct chassis_view route;
     struct chassis_view auth; /* what came of asking the authorization server (auth.lua) */
     bool may_be_lost;         /* the answer came before the end of the upload (early_answer.h) */
+    bool client_left;         /* before the answer began */
+    bool unconnected;         /* it ended without a connection to the target */
     bool failed_inside;       /* of HAProxy, while it waited for the answer */
     bool may_seem_whole;      /* the answer was cut off, and the stream not reset (no_answer.h) */
     bool is_duplicate; /* another line reports the request; this one adds only may_seem_whole */

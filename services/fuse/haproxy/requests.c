@@ -19,6 +19,7 @@
 #include "fuse/haproxy/report.h"
 #include "fuse/haproxy/runtime.h"
 #include "fuse/haproxy/text.h"
+#include "metrics/handlers.h"
 #include "os/future.h"
 #include "os/os.h"
 
@@ -28,6 +29,7 @@ enum {
     ASK_EVERY_MS = 5000,  /* for dropped reports, while reports come */
     ASK_TIMEOUT_MS = 200,
     WARN_EVERY_MS = 10000, /* of each cause */
+    CONNECT_MS = 1000,     /* more than a connection to a healthy target takes */
     ROUTES_MAX = 998,      /* with metrics of their own; a family has 1,000 members */
     NAMES_MAX = 100000,    /* that are remembered */
 };
@@ -49,6 +51,7 @@ enum { AUTH_FAILURES = sizeof auth_failures / sizeof *auth_failures };
 struct route_metrics {
     struct chassis_counter *requests, *client_errors, *errors;
     struct chassis_histogram *seconds;
+    struct handler_stats *stats;
 };
 struct access_log {
     struct fuse_access_log *file; /* NULL = none */
@@ -85,7 +88,8 @@ static struct route_metrics metrics_named(const char *route)
         chassis_counter("fuse_route_client_errors_total", "Those with a status of 4xx.", &label, 1),
         chassis_counter("fuse_route_errors_total", "Those with a status of 5xx.", &label, 1),
         chassis_histogram("fuse_route_request_seconds", "From their first byte to their end.",
-                          bounds, sizeof bounds / sizeof *bounds, &label, 1)};
+                          bounds, sizeof bounds / sizeof *bounds, &label, 1),
+        handler_stats_get(HANDLER_ROUTE, route)};
 }
 
 static const struct route_metrics *metrics_of(struct fuse_requests *q, struct chassis_view route)
@@ -105,6 +109,24 @@ static const struct route_metrics *metrics_of(struct fuse_requests *q, struct ch
     return &q->routes[at];
 }
 
+/* A client that leaves before the answer may have ended a long poll, so it counts only if the target
+ * could not be connected meanwhile. */
+static void add_result(struct handler_stats *stats, const struct fuse_report *report)
+{
+    char text[32] = "no connection to the target";
+    if (report->client_left && (!report->unconnected || report->duration_ms < CONNECT_MS)) {
+        return;
+    }
+    if (!report->unconnected && report->status / 100 != 5) {
+        handler_stats_succeed(stats);
+        return;
+    }
+    if (!report->unconnected) {
+        snprintf(text, sizeof text, "status %d", (int)report->status);
+    }
+    handler_stats_fail(stats, chassis_os_monotonic_ns(), text, "", NULL);
+}
+
 static void count(struct fuse_requests *q, const struct fuse_report *report)
 {
     const struct route_metrics *m = metrics_of(q, report->route);
@@ -113,6 +135,7 @@ static void count(struct fuse_requests *q, const struct fuse_report *report)
     if (report->duration_ms >= 0) {
         chassis_histogram_observe(m->seconds, (double)report->duration_ms / 1000);
     }
+    add_result(m->stats, report);
     chassis_counter_add(m->requests, 1);
 }
 
