@@ -147,6 +147,7 @@ static bool is_platform_record(const struct bp_change *c)
         {"type.googleapis.com/draft.routing.v1.Quarantine", NULL},
         {"type.googleapis.com/draft.fuse.Acme", NULL},
         {"type.googleapis.com/draft.access.v1.Denial", NULL},
+        {"type.googleapis.com/draft.machines.v1.Notifications", NULL},
     };
     for (size_t i = 0; i < ARRAY_LEN(own); i++) {
         if (chassis_view_eq(c->kind, chassis_view_str(own[i].kind)) &&

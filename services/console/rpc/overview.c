@@ -32,6 +32,9 @@ static void put_findings(CONSOLE(OverviewResponse) * res, const struct survey_re
         to->address = console_text(from->address);
         to->command = console_text(from->command);
         to->advice = console_text(from->advice);
+        to->cause = console_text(from->cause);
+        to->stack = (char **)(uintptr_t)from->stack;
+        to->n_stack = from->n_frames;
     }
 }
 
@@ -137,6 +140,7 @@ void console_rpc_overview(struct chassis_call *call, const CONSOLE(OverviewReque
     }
     const struct survey_report *report = survey_get(console->survey);
     res.time_ns = report->time_ns;
+    res.backup_ns = report->backup_ns;
     put_findings(&res, report, arena);
     res.n_services = report->n_services;
     res.services = messages(arena, &draft__console__v1__service__descriptor, res.n_services);

@@ -1,6 +1,7 @@
 # The model is a library of its own, so that its tests need no network code.
 add_library(console_survey_model STATIC
-    model.c model_access.c model_clusters.c model_deployments.c model_jobs.c model_machines.c
+    model.c model_access.c model_causes.c model_clusters.c model_crashes.c model_deployments.c
+    model_handlers.c model_jobs.c model_machines.c
     model_processes.c model_services.c model_sites.c model_trust.c model_upkeep.c model_work.c)
 target_include_directories(console_survey_model PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(console_survey_model PRIVATE draft_options PUBLIC chassis_base)

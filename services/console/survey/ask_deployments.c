@@ -5,6 +5,7 @@
 
 #include "core/registry/key_value/v1/key_value.chassis.h"
 #include "draft/deploy/v1/deploy.pb-c.h"
+#include "draft/machines/v1/machines.pb-c.h"
 #include "proto/message.h"
 #include "round.h"
 #include "survey.h"
@@ -18,6 +19,8 @@ void survey_add_deployment_types(struct chassis_type_registry *types)
     chassis_type_registry_add(types, &draft__deploy__v1__record__descriptor);
     chassis_type_registry_add(types, &draft__deploy__v1__lock__descriptor);
     chassis_type_registry_add(types, &draft__deploy__v1__damage__descriptor);
+    chassis_type_registry_add(types, &draft__machines__v1__backup__descriptor);
+    chassis_type_registry_add(types, &draft__machines__v1__notifications__descriptor);
 }
 
 static const KV(ListResponse) * list(struct survey_round *r, const ProtobufCMessageDescriptor *type)

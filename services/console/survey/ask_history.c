@@ -1,4 +1,4 @@
-/* Reads from Blueprint's history how the last process of each service ended. */
+/* Reads from Blueprint's history how the last processes of each service ended. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -35,15 +35,18 @@ static int by_name_then_newest(const void *a, const void *b)
     return order != 0 ? order : (x->revision < y->revision) - (x->revision > y->revision);
 }
 
-static void keep_newest(struct survey_history *h, uint64_t since_ns)
+/* Keeps the newest departure of each service, and all from `recent_ns` on. */
+static void keep_newest(struct survey_history *h, uint64_t since_ns, uint64_t recent_ns)
 {
     size_t n = 0;
     if (h->n != 0) {
         qsort(h->items, h->n, sizeof *h->items, by_name_then_newest);
     }
     for (size_t i = 0; i < h->n; i++) {
-        if (h->items[i].time_ns < since_ns ||
-            (n != 0 && strcmp(h->items[n - 1].name, h->items[i].name) == 0)) {
+        const struct survey_left *left = &h->items[i];
+        bool superseded = n != 0 && strcmp(h->items[n - 1].name, left->name) == 0;
+        bool repeated = superseded && h->items[n - 1].revision == left->revision;
+        if (left->time_ns < since_ns || repeated || (superseded && left->time_ns < recent_ns)) {
             free(h->items[i].name);
         } else {
             h->items[n++] = h->items[i];
@@ -82,15 +85,23 @@ static void read_changes(struct survey_round *r, struct survey_history *h, uint6
 void survey_ask_history(struct survey_round *r, struct survey_history *h, bool stale)
 {
     uint64_t now_ns = survey_now_ns(), since_ns = now_ns - MIN(now_ns, SURVEY_GONE_NS);
+    uint64_t recent_ns = now_ns - MIN(now_ns, SURVEY_HOUR_NS);
     struct survey_facts *f = &r->facts;
     read_changes(r, h, since_ns, stale);
-    keep_newest(h, since_ns);
+    keep_newest(h, since_ns, recent_ns);
     f->departures = chassis_arena_alloc(&r->arena, (h->n + 1) * sizeof *f->departures);
     for (size_t i = 0; i < h->n; i++) {
         const struct survey_left *left = &h->items[i];
+        if (i != 0 && strcmp(left[-1].name, left->name) == 0) {
+            continue;
+        }
         struct survey_departure d = {.name = chassis_arena_strdup(&r->arena, left->name),
                                      .time_ns = left->time_ns,
                                      .expired = left->expired};
+        for (size_t k = i; k < h->n && h->items[k].expired && strcmp(h->items[k].name, d.name) == 0;
+             k++) {
+            d.n_expiries += h->items[k].time_ns >= recent_ns;
+        }
         for (enum survey_part part = 0; part < SURVEY_PARTS; part++) {
             d.platform |= strcmp(d.name, survey_part_names[part]) == 0;
         }
@@ -102,6 +113,6 @@ void survey_ask_history(struct survey_round *r, struct survey_history *h, bool s
 
 void survey_history_fini(struct survey_history *h)
 {
-    keep_newest(h, UINT64_MAX);
+    keep_newest(h, UINT64_MAX, UINT64_MAX);
     free(h->items);
 }

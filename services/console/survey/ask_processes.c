@@ -64,14 +64,16 @@ static enum survey_cause cause_of(const char *check)
         {"changes", SURVEY_CAUSE_CATALYST},    {"disk_space", SURVEY_CAUSE_DISK},
         {"objects", SURVEY_CAUSE_DISK},        {"log", SURVEY_CAUSE_DISK},
         {"sources", SURVEY_CAUSE_CONNECTOR},   {"reactions", SURVEY_CAUSE_CONNECTOR},
-        {"clock", SURVEY_CAUSE_CLOCK},
+        {"clock", SURVEY_CAUSE_CLOCK},         {"centre", SURVEY_CAUSE_CENTRE},
+        {"workers", SURVEY_CAUSE_RESOURCE},    {"overload", SURVEY_CAUSE_RESOURCE},
+        {"issuer", SURVEY_CAUSE_RESOURCE},
     };
     for (size_t i = 0; i < sizeof causes / sizeof causes[0]; i++) {
         if (strcmp(causes[i].check, check) == 0) {
             return causes[i].cause;
         }
     }
-    return SURVEY_CAUSE_OWN;
+    return strncmp(check, "database_", 9) == 0 ? SURVEY_CAUSE_RESOURCE : SURVEY_CAUSE_OWN;
 }
 
 /* Checks that have a finding of their own are left out, unless they make the process unready. */
@@ -106,6 +108,55 @@ static void take_ejections(struct survey_round *r, struct survey_process *p,
         }
     }
     p->ejections = all;
+}
+
+static void take_handlers(struct survey_round *r, struct survey_process *p,
+                          const PR(LookResponse) * look)
+{
+    struct survey_handler *all =
+        chassis_arena_alloc(&r->arena, (look->n_handlers + 1) * sizeof *all);
+    for (size_t i = 0; i < look->n_handlers; i++) {
+        const PR(Handler) *h = look->handlers[i];
+        int kind = (int)h->kind;
+        if (kind < SURVEY_METHOD || kind > SURVEY_ROUTE) {
+            continue;
+        }
+        all[p->n_handlers++] = (struct survey_handler){
+            .kind = (enum survey_handler_kind)kind,
+            .name = h->name,
+            .failure = h->failure,
+            .trace_id = h->trace_id,
+            .callee = h->callee[0] != '\0' ? h->callee : NULL,
+            .unconnected = kind == SURVEY_ROUTE && strncmp(h->failure, "status ", 7) != 0,
+            .failures = h->failures,
+            .results = h->results,
+            .hanging = h->hanging,
+            .first_age_ns = h->first_failure_age_ns,
+            .last_age_ns = h->last_failure_age_ns,
+            .oldest_age_ns = h->oldest_age_ns};
+    }
+    p->handlers = all;
+}
+
+static void take_ends(struct survey_round *r, struct survey_process *p,
+                      const PR(LookResponse) * look)
+{
+    enum { ENDS_MAX = 32, FRAMES_MAX = 64 };
+    size_t n = MIN(look->n_unclean_ends, ENDS_MAX);
+    struct survey_end *all = chassis_arena_alloc(&r->arena, (n + 1) * sizeof *all);
+    for (size_t i = 0; i < n; i++) {
+        const PR(UncleanEnd) *e = look->unclean_ends[i];
+        all[i] = (struct survey_end){.kind = (enum survey_end_kind)e->cause,
+                                     .time_ns = e->time_ns,
+                                     .version = e->version,
+                                     .signal = e->signal,
+                                     .method = e->method,
+                                     .trace_id = e->trace_id,
+                                     .frames = (const char *const *)e->frames,
+                                     .n_frames = MIN(e->n_frames, FRAMES_MAX)};
+    }
+    p->ends = all;
+    p->n_ends = n;
 }
 
 static bool is_in_history(const char *method)
@@ -189,6 +240,9 @@ static void take_look(struct survey_round *r, struct survey_entry *e,
     if (look->load != NULL) {
         take_load(p, look->load);
     }
+    p->data_lost_ns = look->data_lost_ns;
+    take_handlers(r, p, look);
+    take_ends(r, p, look);
     take_ejections(r, p, look);
     take_actions(r, p, look);
     if (r->peers->options->series) {

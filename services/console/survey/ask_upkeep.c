@@ -77,6 +77,20 @@ static void ask_backups(struct survey_round *r)
     }
 }
 
+static void ask_notifications(struct survey_round *r)
+{
+    size_t n;
+    const struct record *all =
+        list_records(r, "notifications", draft__machines__v1__notifications__descriptor.name, &n);
+    Draft__Machines__V1__Notifications *state;
+    if (n != 0 &&
+        draft__machines__v1__notifications__decode(all->value, &r->arena, &state, NULL) == 0 &&
+        state->failure[0] != '\0') {
+        r->facts.notifier = state->sender;
+        r->facts.notify_failure = state->failure;
+    }
+}
+
 static void ask_access_tokens(struct survey_round *r)
 {
     Draft__Access__V1__GetRulesRequest req = DRAFT__ACCESS__V1__GET_RULES_REQUEST__INIT;
@@ -148,6 +162,7 @@ void survey_round_expiry(struct survey_round *r, enum survey_credential kind, co
 void survey_ask_upkeep(struct survey_round *r)
 {
     ask_backups(r);
+    ask_notifications(r);
     ask_access_tokens(r);
     ask_issued(r);
 }

@@ -29,6 +29,9 @@ static struct survey_group group_of(const EV(Group) * g)
         .lost = g->lost,
         .lost_ns = g->lost_time_ns,
         .n_members = g->n_members,
+        .in_flight = g->in_flight,
+        .waiting = g->waiting,
+        .consumer = g->n_members != 0 ? g->members[0]->name : NULL,
         .missing_members = g->lease_wait != NULL ? g->lease_wait->missing_members : 0,
         .leased_keys = g->lease_wait != NULL ? g->lease_wait->keys : 0,
         .push = push == DRAFT__EVENTS__V1__PUSH_STATE__PUSH_STATE_UNVERIFIED
@@ -148,6 +151,7 @@ static void add_auth(struct survey_round *r, const RT(TargetState) * t, struct s
         }
     }
     route->n_usable = 0;
+    route->target = t->target;
     route->unseen = t->n_endpoints == 0 ? t->target : NULL;
     route->unusable_reason = chassis_arena_printf(
         &r->arena, "its authorization server, %s: %s", t->target,
@@ -170,6 +174,9 @@ static struct survey_route route_of(struct survey_round *r, const char *name,
         }
         route.n_endpoints += t->n_endpoints;
         route.n_usable += t->share != 0 ? n_usable : 0;
+        if (t->share != 0 && (n_usable == 0 || route.target == NULL)) {
+            route.target = t->target;
+        }
         if (n_usable == 0 && t->share != 0) {
             route.unseen = t->n_endpoints == 0 ? t->target : NULL;
             route.unusable_reason = chassis_arena_printf(
@@ -180,6 +187,10 @@ static struct survey_route route_of(struct survey_round *r, const char *name,
     if (s->authorization_server != NULL) {
         add_auth(r, s->authorization_server, &route);
     }
+    if (route.target != NULL && strncmp(route.target, "service ", strlen("service ")) == 0) {
+        route.service = route.target + strlen("service ");
+    }
+    route.changed_ns = survey_time_ns(s->time);
     if (s->n_quarantines != 0) {
         const RT(Quarantine) *q = s->quarantines[0];
         route.quarantined = true;

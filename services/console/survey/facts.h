@@ -35,6 +35,8 @@ enum survey_cause {
     SURVEY_CAUSE_DISK = 8,
     SURVEY_CAUSE_CONNECTOR = 16,
     SURVEY_CAUSE_CLOCK = 32,
+    SURVEY_CAUSE_RESOURCE = 64, /* something that calls need */
+    SURVEY_CAUSE_CENTRE = 128,
 };
 
 struct survey_process {
@@ -64,6 +66,34 @@ struct survey_process {
     bool open;    /* other machines can reach it, and it enforces no access rules */
     bool dry_run; /* of the access rules */
     bool denied;  /* they keep it from its work; `problems` says how */
+    const struct survey_handler *handlers;
+    size_t n_handlers;
+    const struct survey_end *ends;
+    size_t n_ends;
+    uint64_t data_lost_ns;
+};
+
+enum survey_handler_kind { SURVEY_METHOD = 1, SURVEY_SUBSCRIPTION, SURVEY_ROUTE };
+
+/* One that fails or hangs, as in draft.process.v1.Handler. */
+struct survey_handler {
+    enum survey_handler_kind kind;
+    const char *name, *failure, *trace_id;
+    const char *callee; /* may be NULL */
+    bool unconnected;   /* the proxy got no connection to the target */
+    uint64_t failures, results, hanging;
+    uint64_t first_age_ns, last_age_ns, oldest_age_ns;
+};
+
+enum survey_end_kind { SURVEY_END_CRASH = 1, SURVEY_END_KILL, SURVEY_END_MEMORY };
+
+/* How an earlier process ended, as in draft.process.v1.UncleanEnd. */
+struct survey_end {
+    enum survey_end_kind kind;
+    uint64_t time_ns;
+    const char *version, *signal, *method, *trace_id;
+    const char *const *frames;
+    size_t n_frames;
 };
 
 /* A database that is a file of SQLite. */
@@ -75,11 +105,12 @@ struct survey_ejection {
     const char *target, *address, *reason;
 };
 
-/* The last process of a service that has none in the registry. */
+/* The last process of a service that has left the registry. */
 struct survey_departure {
     const char *name;
     uint64_t time_ns;
     bool expired, platform;
+    size_t n_expiries; /* in the last hour, since an instance was last stopped */
 };
 
 struct survey_proxy {
@@ -237,6 +268,7 @@ struct survey_facts {
     uint64_t rotation_ns; /* when an unfinished rotation began; 0 = there is none */
     struct survey_backup *backups;
     size_t n_backups;
+    const char *notifier, *notify_failure; /* of a delivery that has failed; else NULL */
     struct survey_expiry *expiries;
     size_t n_expiries;
     struct survey_site_trouble *site_troubles;

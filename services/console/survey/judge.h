@@ -25,6 +25,11 @@ const char *judge_operand(struct judge *j, const char *text); /* the same, but n
 const char *judge_part(struct judge *j, const char *text);    /* as one part of an address */
 /* Adds an item to a list for people, which ends with "…" when it gets long. */
 const char *judge_list(const struct judge *j, const char *list, const char *item);
+const char *judge_method_name(const char *path); /* "Get" of "/shop.v1.Orders/Get" */
+void judge_sort(void *items, size_t n, size_t size, int (*cmp)(const void *, const void *));
+
+/* model_causes.c: last. */
+void judge_causes(struct judge *j);
 
 /* model_machines.c: first. What is wrong with a machine is said once for all its services. */
 void judge_machines(struct judge *j);
@@ -64,8 +69,15 @@ void judge_denials(struct judge *j, const struct survey_report *report);
 void judge_instances(struct judge *j, const struct survey_process *processes, size_t n);
 void judge_all_processes(struct judge *j);
 
+/* model_crashes.c, model_handlers.c: of the processes of one service. */
+void judge_crashes(struct judge *j, const struct survey_process *all, size_t n);
+void judge_handlers(struct judge *j, const struct survey_process *all, size_t n);
+
 /* model_deployments.c */
 void judge_deployments(struct judge *j);
+/* Both take a registered name. NULL = it was not deployed. */
+const struct survey_deployment *judge_find_deployment(const struct judge *j, const char *service);
+const char *judge_logs_command(struct judge *j, const char *service);
 
 /* model_trust.c: removed machines, and the rotation. */
 void judge_trust(struct judge *j);
@@ -78,9 +90,10 @@ void judge_jobs(struct judge *j);
 
 /* model_sites.c */
 void judge_sites(struct judge *j);
+const char *judge_link_advice(const char *problem); /* on a site, for its check "centre" */
 
 /* model_upkeep.c: backups, and the ends of what no process reports. */
-void judge_upkeep(struct judge *j);
+void judge_upkeep(struct judge *j, struct survey_report *report);
 
 /* model_work.c: streams, groups, routes, proxies, and Drasi's resources. */
 void judge_work(struct judge *j, const struct survey_report *report);

@@ -113,6 +113,11 @@ const char *judge_list(const struct judge *j, const char *list, const char *item
     return JUDGE_TEXT(j, "%s, %s", list, len < LIST_MAX ? item : "…");
 }
 
+const char *judge_method_name(const char *path)
+{
+    return path[0] == '/' ? strrchr(path, '/') + 1 : path;
+}
+
 /* ---- findings ---- */
 
 /* Texts of other processes may be cut within a character, and no answer can carry such a text. */
@@ -234,7 +239,7 @@ static int newest_first(const void *a, const void *b)
     return (x->time_ns < y->time_ns) - (x->time_ns > y->time_ns);
 }
 
-static void sort(void *items, size_t n, size_t size, int (*cmp)(const void *, const void *))
+void judge_sort(void *items, size_t n, size_t size, int (*cmp)(const void *, const void *))
 {
     if (n != 0) {
         qsort(items, n, size, cmp);
@@ -257,7 +262,7 @@ static void take_findings(struct judge *j, struct survey_report *r)
     struct survey_finding *all = (void *)j->findings.data;
     size_t n = j->findings.len / sizeof *all;
     struct survey_finding *kept = chassis_arena_alloc(j->arena, (n + 1) * sizeof *kept);
-    sort(all, n, sizeof *all, survey_finding_cmp);
+    judge_sort(all, n, sizeof *all, survey_finding_cmp);
     for (size_t i = 0; i < n; i++) {
         if (i == 0 || survey_finding_cmp(&all[i - 1], &all[i]) != 0) {
             kept[r->n_findings++] = all[i];
@@ -271,8 +276,8 @@ void survey_judge(struct survey_facts *facts, const struct survey_facts *before,
                   struct chassis_arena *arena, struct survey_report *ret_report)
 {
     struct judge j = {.facts = facts, .before = before, .arena = arena};
-    sort(facts->processes, facts->n_processes, sizeof *facts->processes, by_name_and_time);
-    sort(facts->actions, facts->n_actions, sizeof *facts->actions, newest_first);
+    judge_sort(facts->processes, facts->n_processes, sizeof *facts->processes, by_name_and_time);
+    judge_sort(facts->actions, facts->n_actions, sizeof *facts->actions, newest_first);
     *ret_report = (struct survey_report){.time_ns = facts->time_ns,
                                          .clusters = facts->clusters,
                                          .n_clusters = facts->n_clusters,
@@ -297,9 +302,10 @@ void survey_judge(struct survey_facts *facts, const struct survey_facts *before,
     judge_jobs(&j);
     judge_sites(&j);
     judge_deployments(&j);
-    judge_upkeep(&j);
+    judge_upkeep(&j, ret_report);
     judge_skipped(&j);
     judge_gaps(&j);
+    judge_causes(&j);
     take_findings(&j, ret_report);
     chassis_buf_fini(&j.findings);
     chassis_buf_fini(&j.dead_hosts);

@@ -11,6 +11,25 @@ static bool is_platform(const struct survey_deployment *d)
     return strcmp(d->service, "platform") == 0;
 }
 
+const struct survey_deployment *judge_find_deployment(const struct judge *j, const char *service)
+{
+    for (size_t i = 0; i < j->facts->n_deployments; i++) {
+        if (strcmp(j->facts->deployments[i].registered_name, service) == 0) {
+            return &j->facts->deployments[i];
+        }
+    }
+    return NULL;
+}
+
+/* With an environment the command also has the records of dead processes. */
+const char *judge_logs_command(struct judge *j, const char *service)
+{
+    const struct survey_deployment *d = judge_find_deployment(j, service);
+    return d != NULL ? JUDGE_TEXT(j, "dctl logs --env %s %s", judge_word(j, d->environment),
+                                  judge_operand(j, d->service))
+                     : JUDGE_TEXT(j, "dctl logs %s", judge_operand(j, service));
+}
+
 static struct survey_finding about(struct judge *j, const char *kind,
                                    const struct survey_deployment *d)
 {
@@ -148,6 +167,7 @@ void judge_deployments(struct judge *j)
                                 d->service);
             f.reason = reason;
             f.advice = "Run dctl deploy again.";
+            f.origin = (struct survey_origin){SURVEY_INCOMPLETE, .service = d->registered_name};
             judge_add(j, f);
         }
     }

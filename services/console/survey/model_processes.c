@@ -5,6 +5,7 @@
 #include "judge.h"
 
 #define CERTIFICATE_NS (14 * SURVEY_DAY_NS)
+#define REPAIRED_NS    (3 * SURVEY_DAY_NS)
 enum { ERRORS_PERCENT = 5, CALLS_MIN = 3 }; /* fewer failed or refused calls are chance */
 
 static struct survey_finding about(struct judge *j, const char *kind, const char *service)
@@ -31,6 +32,7 @@ static void judge_calls(struct judge *j, const struct survey_process *all, size_
         f.reason = JUDGE_TEXT(j, "%" PRIu64 " of %" PRIu64 " in the last seconds", errors, calls);
         f.command = command;
         f.advice = "Read its log.";
+        f.origin = (struct survey_origin){SURVEY_SYMPTOM, .service = all->name};
         judge_add(j, f);
     }
     if (refused >= CALLS_MIN) {
@@ -39,6 +41,7 @@ static void judge_calls(struct judge *j, const struct survey_process *all, size_
         f.reason = JUDGE_TEXT(j, "%" PRIu64 " of %" PRIu64 " in the last seconds", refused, calls);
         f.command = command;
         f.advice = "If it is overloaded, add instances. Else a limit was reached.";
+        f.origin = (struct survey_origin){SURVEY_SYMPTOM, .service = all->name};
         judge_add(j, f);
     }
 }
@@ -190,6 +193,7 @@ static void judge_ejections(struct judge *j, const struct survey_process *p)
                              p->name, e->address, e->target);
         f.reason = e->reason;
         f.advice = "Check that instance, and the network between the two.";
+        f.origin = (struct survey_origin){SURVEY_SYMPTOM, .service = e->target};
         judge_add(j, f);
     }
 }
@@ -233,14 +237,30 @@ static void judge_files(struct judge *j, const struct survey_process *all, size_
     }
 }
 
+static void judge_lost_data(struct judge *j, const struct survey_process *p)
+{
+    if (p->data_lost_ns != 0 && judge_age_ns(j, p->data_lost_ns) < REPAIRED_NS) {
+        struct survey_finding f = about(j, "node-repaired", p->name);
+        f.id = JUDGE_TEXT(j, "%s/%s", f.id, p->address);
+        f.text = JUDGE_TEXT(j, "Node %s of %s has repaired itself", p->address, p->name);
+        f.reason = "its data had vanished, and it has fetched them from the other members";
+        f.since_ns = p->data_lost_ns;
+        f.advice = "Unless somebody has replaced or emptied its disk, that disk may be failing.";
+        judge_add(j, f);
+    }
+}
+
 void judge_instances(struct judge *j, const struct survey_process *all, size_t n)
 {
+    judge_crashes(j, all, n);
+    judge_handlers(j, all, n);
     judge_calls(j, all, n);
     judge_certificates(j, all, n);
     judge_versions(j, all, n);
     judge_files(j, all, n);
     for (size_t i = 0; i < n; i++) {
         judge_ejections(j, &all[i]);
+        judge_lost_data(j, &all[i]);
         if (all[i].reply == SURVEY_OUT_OF_REACH) {
             struct survey_finding f = about(j, "unchecked", all->name);
             f.text = JUDGE_TEXT(j, "Cannot check %s from here", all->name);

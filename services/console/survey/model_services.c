@@ -98,6 +98,16 @@ static const char *list_command(struct judge *j, const char *name)
                : JUDGE_TEXT(j, "dctl services list --name %s", judge_word(j, name));
 }
 
+static struct survey_origin origin_of(const struct survey_process *p, enum state state)
+{
+    if (state != DEGRADED) {
+        return (struct survey_origin){SURVEY_INCOMPLETE, .service = p->name};
+    }
+    bool impaired = (p->causes & SURVEY_CAUSE_RESOURCE) != 0;
+    return (struct survey_origin){impaired ? SURVEY_IMPAIRED : SURVEY_INCOMPLETE, p->name,
+                                  .signature = p->problems};
+}
+
 static void judge_instance(struct judge *j, const struct survey_process *p, enum state state)
 {
     static const char *const verbs[] = {[DEGRADED] = "is degraded",
@@ -126,9 +136,21 @@ static void judge_instance(struct judge *j, const struct survey_process *p, enum
                            : list_command(j, p->name),
         .advice = state == EXPIRED ? "Start it again, or end its registration with dctl "
                                      "services remove."
-                                   : "Read its log."};
+                                   : "Read its log.",
+        .origin = origin_of(p, state)};
+    if (p->causes == SURVEY_CAUSE_CENTRE) {
+        f.advice = judge_link_advice(p->problems);
+    }
     judge_explain_denial(j, p->name, p, &f);
     judge_add(j, f);
+}
+
+/* The log of a dead process can be read only if it was deployed. */
+static const char *down_command(struct judge *j, const char *name, bool answers,
+                                const char *otherwise)
+{
+    return answers || judge_find_deployment(j, name) != NULL ? judge_logs_command(j, name)
+                                                             : otherwise;
 }
 
 static void judge_down(struct judge *j, const struct survey_process *p, enum state state)
@@ -143,7 +165,9 @@ static void judge_down(struct judge *j, const struct survey_process *p, enum sta
                              why_unwell(j, p, state)),
         .since_ns = p->left_ns,
         .address = JUDGE_TEXT(j, "#/services/%s", judge_part(j, p->name)),
-        .command = p->pid[0] != '\0' ? list_command(j, p->name) : NULL,
+        .command =
+            p->pid[0] != '\0' ? down_command(j, p->name, !silent, list_command(j, p->name)) : NULL,
+        .origin = {SURVEY_DOWN, .service = p->name},
         .advice = state == EXPIRED ? "Start it. If it runs, its log says why it cannot register."
                   : silent         ? "Start it, or check its address. If it runs, it may hang."
                                    : "Read its log."};
@@ -241,12 +265,14 @@ const struct survey_service *judge_find_service(const struct survey_report *r, c
 
 static struct survey_finding gone(struct judge *j, const char *name)
 {
-    return (struct survey_finding){
-        .id = JUDGE_TEXT(j, "service-gone/%s", name),
-        .text = JUDGE_TEXT(j, "Service %s is gone", name),
-        .address = JUDGE_TEXT(j, "#/services/%s", judge_part(j, name)),
-        .command = JUDGE_TEXT(j, "dctl changes --since 7d --service %s", judge_word(j, name)),
-        .advice = "Start it again, unless it is no longer wanted."};
+    const char *changes =
+        JUDGE_TEXT(j, "dctl changes --since 7d --service %s", judge_word(j, name));
+    return (struct survey_finding){.id = JUDGE_TEXT(j, "service-gone/%s", name),
+                                   .text = JUDGE_TEXT(j, "Service %s is gone", name),
+                                   .address = JUDGE_TEXT(j, "#/services/%s", judge_part(j, name)),
+                                   .command = down_command(j, name, false, changes),
+                                   .origin = {SURVEY_DOWN, .service = name},
+                                   .advice = "Start it again, unless it is no longer wanted."};
 }
 
 /* Nothing says which services should run, so the finding fades: one that was stopped may be meant to. */

@@ -70,6 +70,29 @@ static void judge_many(struct judge *j, const struct survey_site_trouble *t)
                   .advice = w->advice});
 }
 
+const char *judge_link_advice(const char *problem)
+{
+    static const struct {
+        const char *words, *advice;
+    } remedies[] = {
+        {"this key is void", "Add the site again at the centre, and join with the new file."},
+        {"site file is unusable", "Add the site again at the centre, and join with the new file."},
+        {"another link with this key", "Two boards have one file. Add a site for each."},
+        {"the key is refused",
+         "The key is damaged, or the centre has another secret. Restore that secret, "
+         "or add the site again."},
+        {"no link until", "Finish the upgrade."},
+        {"no link", "Check the line centre of /etc/draft/site, the firewall, and "
+                    "catalyst.sites.address at the centre."},
+    };
+    for (size_t i = 0; i < ARRAY_LEN(remedies); i++) {
+        if (strstr(problem, remedies[i].words) != NULL) {
+            return remedies[i].advice;
+        }
+    }
+    return "At the centre, dctl sites show has the state of the link and of each stream.";
+}
+
 void judge_sites(struct judge *j)
 {
     for (size_t i = 0; i < j->facts->n_site_troubles; i++) {

@@ -1,4 +1,4 @@
-/* Findings about backups, and about the ends of access tokens and of issued certificates. */
+/* Findings about backups, notifications, and the ends of access tokens and of issued certificates. */
 #include "judge.h"
 
 #define AHEAD_NS (14 * SURVEY_DAY_NS)
@@ -25,7 +25,7 @@ static void judge_failure(struct judge *j, const struct survey_backup *b)
 
 /* Each archive holds the whole platform, so one machine that makes them is enough. A machine that
  * has just joined gets no time of its own for the first one. */
-static void judge_backups(struct judge *j)
+static void judge_backups(struct judge *j, struct survey_report *report)
 {
     const struct survey_backup *last = NULL, *first = NULL;
     for (size_t i = 0; i < j->facts->n_backups; i++) {
@@ -35,6 +35,7 @@ static void judge_backups(struct judge *j)
         last = made && (last == NULL || b->made_ns > last->made_ns) ? b : last;
         first = first == NULL || b->since_ns < first->since_ns ? b : first;
     }
+    report->backup_ns = last != NULL ? last->made_ns : 0;
     if (first == NULL || (last != NULL ? !is_overdue(j, last->made_ns, last->period_ns)
                                        : !is_overdue(j, first->since_ns, first->period_ns))) {
         return;
@@ -83,9 +84,24 @@ static void judge_issued(struct judge *j, const struct survey_expiry *e)
                             "not needed. An operator's context renews itself when it is used."});
 }
 
-void judge_upkeep(struct judge *j)
+static void judge_notifications(struct judge *j)
 {
-    judge_backups(j);
+    if (j->facts->notify_failure != NULL) {
+        judge_add(j, (struct survey_finding){
+                         .id = "notify-failed",
+                         .text = JUDGE_TEXT(j, "Machine %s cannot deliver a notification",
+                                            j->facts->notifier),
+                         .reason = j->facts->notify_failure,
+                         .address = "#/cluster",
+                         .advice = "It tries again every minute. Check it there with dctl machine "
+                                   "notify --test."});
+    }
+}
+
+void judge_upkeep(struct judge *j, struct survey_report *report)
+{
+    judge_backups(j, report);
+    judge_notifications(j);
     for (size_t i = 0; i < j->facts->n_expiries; i++) {
         const struct survey_expiry *e = &j->facts->expiries[i];
         if (e->end_ns >= j->facts->time_ns + AHEAD_NS ||

@@ -8,6 +8,8 @@
 #define CAUGHT_UP_NS     (240 * SURVEY_SECOND_NS)
 #define OUT_OF_DATE_NS   (10 * SURVEY_SECOND_NS)
 #define STREAM_BYTES_MIN (UINT64_C(64) << 20)
+#define STALLED_NS       (20 * SURVEY_SECOND_NS)
+enum { STALLED_EVENTS_MIN = 5 };
 
 /* Consumers work in bursts, so two rounds cannot tell whether a group catches up. The lower limit
  * keeps the finding steady while the age moves around the upper one. */
@@ -50,13 +52,34 @@ static void blame_leases(struct judge *j, struct survey_finding *f, const struct
                 "a handler that does not return.";
 }
 
+/* A few events that wait for a retry are normal. */
+static bool is_stalled(const struct judge *j, const struct survey_group *g)
+{
+    return !g->pushes && g->n_members != 0 && g->in_flight == 0 &&
+           g->waiting >= STALLED_EVENTS_MIN && g->missing_members == 0 && g->leased_keys == 0 &&
+           g->oldest_ns != 0 && judge_age_ns(j, g->oldest_ns) > STALLED_NS;
+}
+
+static void judge_stalled(struct judge *j, struct survey_finding f, const char *name,
+                          const struct survey_group *g)
+{
+    f.id = JUDGE_TEXT(j, "group-stalled/%s", name);
+    f.text = JUDGE_TEXT(j, "The members of group %s do not take its events", name);
+    f.reason = JUDGE_TEXT(j, "%u events wait while all members are idle", g->waiting);
+    f.since_ns = g->oldest_ns;
+    f.advice =
+        "Check the type that they subscribe to. If it is right, the events wait for a retry.";
+    judge_add(j, f);
+}
+
 static void judge_group(struct judge *j, struct survey_group *g)
 {
     g->behind = is_behind(j, g);
     bool lost = g->lost != 0 && (g->lost_ns == 0 || judge_age_ns(j, g->lost_ns) < SURVEY_DAY_NS);
     bool dead = g->dead_letters != 0 &&
                 (g->last_dead_ns == 0 || judge_age_ns(j, g->last_dead_ns) < SURVEY_DAY_NS);
-    if (!g->behind && !lost && !dead && g->push == SURVEY_PUSH_FINE) {
+    bool stalled = is_stalled(j, g);
+    if (!g->behind && !stalled && !lost && !dead && g->push == SURVEY_PUSH_FINE) {
         return;
     }
     const char *name = JUDGE_TEXT(j, "%s/%s", g->stream, g->name);
@@ -66,6 +89,11 @@ static void judge_group(struct judge *j, struct survey_group *g)
             JUDGE_TEXT(j, "#/streams/%s/%s", judge_part(j, g->stream), judge_part(j, g->name)),
         .command = JUDGE_TEXT(j, "dctl groups get %s", args)};
     struct survey_finding f = common;
+    f.origin = (struct survey_origin){SURVEY_SYMPTOM, g->consumer != NULL ? g->consumer : g->name,
+                                      .signature = name};
+    if (stalled) {
+        judge_stalled(j, f, name, g);
+    }
     if (g->behind && g->push == SURVEY_PUSH_FINE) {
         f.id = JUDGE_TEXT(j, "group-behind/%s", name);
         f.text = JUDGE_TEXT(j, "Group %s is %s behind", name,
@@ -84,6 +112,7 @@ static void judge_group(struct judge *j, struct survey_group *g)
         f.text =
             JUDGE_TEXT(j, "Group %s has %s", name, judge_count(j, g->dead_letters, "dead letter"));
         f.reason = NULL;
+        f.origin.signature = stalled ? name : NULL;
         f.command = JUDGE_TEXT(j, "dctl dlq peek %s", args);
         f.advice = "Replay or purge them.";
         judge_add(j, f);
@@ -139,6 +168,8 @@ static void judge_route(struct judge *j, const struct survey_report *report,
         f.reason = r->unusable_reason;
         f.advice = "Start its service, or delete the route.";
         struct survey_finding explained = f;
+        explained.origin =
+            (struct survey_origin){SURVEY_SYMPTOM, r->service, .signature = r->target};
         explain_unseen(j, report, r->unseen, &explained);
         judge_add(j, explained);
     }

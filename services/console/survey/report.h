@@ -14,14 +14,43 @@
 #define SURVEY_SECOND_NS UINT64_C(1000000000)
 #define SURVEY_STEP_NS   (10 * SURVEY_SECOND_NS) /* of a series */
 
+/* What a finding says about a service. Deeper causes come first. */
+enum survey_condition {
+    SURVEY_UNRELATED, /* it is neither a cause nor an effect */
+    SURVEY_CRASHING,
+    SURVEY_DOWN,
+    SURVEY_HANGING,
+    SURVEY_IMPAIRED, /* it lacks something that calls need, such as its database */
+    SURVEY_FAILING,
+    SURVEY_INCOMPLETE, /* some instances are missing */
+    SURVEY_SYMPTOM,    /* what others notice */
+    SURVEY_CONDITIONS,
+};
+
+/* By this the model finds the cause of a finding. These texts may be NULL. */
+struct survey_origin {
+    enum survey_condition condition;
+    const char *service;
+    const char *callee;    /* the service whose failure it passes on */
+    const char *signature; /* findings of one condition and signature have one cause */
+};
+
+enum { SURVEY_EFFECTS_MAX = 5 };
+
 struct survey_finding {
     const char *id; /* "KIND/SUBJECT"; the same while the finding lasts */
     bool error;     /* else a warning */
     const char *text, *reason;
     uint64_t since_ns;
-    const char *address; /* of the console's screen: "#/routes/shop" */
-    const char *command; /* of dctl, which shows more */
-    const char *advice;  /* what to do */
+    const char *address;      /* of the console's screen: "#/routes/shop" */
+    const char *command;      /* of dctl, which shows more */
+    const char *advice;       /* what to do */
+    const char *const *stack; /* of a crash, innermost first */
+    size_t n_frames;
+    struct survey_origin origin;
+    const char *cause; /* the id of the finding that it follows from, which has none; "" = none */
+    const char *effects[SURVEY_EFFECTS_MAX]; /* after survey_fold: the texts of the first ones */
+    size_t n_effects;
 };
 
 /* The series of ProcessService.Look, with its units. */
@@ -101,6 +130,8 @@ struct survey_group {
     const char *push_reason;
     bool pushes; /* to a webhook */
     bool behind; /* set when it is judged */
+    uint32_t in_flight, waiting;
+    const char *consumer; /* the name of a member; may be NULL */
 };
 
 struct survey_route {
@@ -110,7 +141,10 @@ struct survey_route {
     bool quarantined;
     const char *quarantine_reason;
     uint64_t quarantined_ns;
-    const char *unseen; /* an unusable target of which Fuse knows no instance; may be NULL */
+    const char *unseen;  /* an unusable target of which Fuse knows no instance; may be NULL */
+    const char *target;  /* an unusable one, or else the first; may be NULL */
+    const char *service; /* of `target`; NULL for an address */
+    uint64_t changed_ns;
 };
 
 /* A call by which an operator changed something. Changes of records, routes and registrations are
@@ -153,6 +187,15 @@ struct survey_report {
     size_t n_actions;
     const struct survey_expiry *expiries; /* in any order */
     size_t n_expiries;
+    uint64_t backup_ns; /* of the last one */
 };
+
+/* A copy with one finding for each cause. That is an error if one of its effects is. */
+struct chassis_arena;
+struct survey_report survey_fold(const struct survey_report *report, struct chassis_arena *arena);
+/* `pattern` is an id, or its beginning up to a slash. */
+bool survey_id_matches(const char *id, const char *pattern);
+/* False for warnings about how the platform was set up, and for those that pass by themselves. */
+bool survey_is_actionable(const struct survey_finding *finding);
 
 #endif

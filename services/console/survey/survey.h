@@ -47,7 +47,7 @@ void survey_free(struct survey *survey);
 const struct survey_report *survey_get(struct survey *survey);
 void survey_release(const struct survey_report *report); /* NULL is fine */
 
-/* Adds the kinds of the records that `dctl deploy` writes. */
+/* Adds the kinds of the records that `dctl deploy` and `dctl machine` write. */
 struct chassis_type_registry;
 void survey_add_deployment_types(struct chassis_type_registry *types);
 

@@ -1,6 +1,6 @@
 // The console's page: all screens in one frame.
 import { start } from "./app.js";
-import { CONSOLE, findings, platform, services } from "./platform.js";
+import { byCause, CONSOLE, findings, platform, services } from "./platform.js";
 import { call, codeOf, reason } from "./rpc.js";
 import { access } from "./screens/access.js";
 import { cluster } from "./screens/cluster.js";
@@ -38,12 +38,13 @@ function showCaller({ name, role, via, expiresNs, version }) {
 }
 
 function status() {
-  const errors = findings().filter((finding) => finding.error).length;
+  const causes = byCause(findings());
+  const errors = causes.filter((finding) => finding.error).length;
   const who = caller.value;
   const trouble = codeOf(platform.error) === "unauthenticated" ? "Not signed in" : "Not connected";
   return [
     platform.error ? link("#/overview", state("warn", trouble)) : platform.value && link("#/overview", errors > 0 ? state("bad", plural(errors, "error"))
-      : findings().length > 0 ? state("warn", plural(findings().length, "warning")) : state("ok", "All is well")),
+      : causes.length > 0 ? state("warn", plural(causes.length, "warning")) : state("ok", "All is well")),
     who && button(who.role, () => showCaller(who), { class: "user", title: who.name }),
   ];
 }

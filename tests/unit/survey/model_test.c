@@ -215,15 +215,15 @@ static void a_service_that_is_gone_fades(void **state)
         {false, true, 23 * HOUR, "!service-gone/x"},
         {false, true, 25 * HOUR, ""},
     };
-    struct survey_departure d[] = {{"shop", NOW - S, true, false}, {"x", 0, false, false}};
+    struct survey_departure d[] = {{"shop", NOW - S, true, false, 0}, {"x", 0, false, false, 0}};
     w.facts.departures = d;
     w.facts.n_departures = 2;
     for (size_t i = 0; i < TEST_COUNT(rows); i++) {
-        d[1] =
-            (struct survey_departure){"x", NOW - rows[i].ago_ns, rows[i].expired, rows[i].platform};
+        d[1] = (struct survey_departure){"x", NOW - rows[i].ago_ns, rows[i].expired,
+                                         rows[i].platform, 0};
         assert_found(rows[i].ids);
     }
-    d[1] = (struct survey_departure){"x", NOW - S, false, false};
+    d[1] = (struct survey_departure){"x", NOW - S, false, false, 0};
     w.facts.expected = (const char *[]){"shop", "x", NULL};
     assert_found("!service-gone/x");
 }
@@ -441,7 +441,7 @@ static void a_service_may_not_register(void **state)
     w.facts.n_processes = SHOP1;
     d.caller = "token:shop";
     assert_found("denied/shop");
-    w.facts.departures = &(struct survey_departure){"shop", NOW - S, true, false};
+    w.facts.departures = &(struct survey_departure){"shop", NOW - S, true, false, 0};
     w.facts.n_departures = 1;
     assert_found("!service-gone/shop");
     assert_advises_a_grant();

@@ -50,18 +50,19 @@ static struct survey_process *add(const char *name, const char *pid, const char 
 
 static int well(void **state)
 {
-    w = (struct world){.facts = {.time_ns = NOW,
-                                 .processes = w.p,
-                                 .clusters = w.clusters,
-                                 .n_clusters = 1,
-                                 .registry_read = true,
-                                 .groups = &w.group,
-                                 .n_groups = 1,
-                                 .routes = &w.route,
-                                 .n_routes = 1},
-                       .clusters = {{"blueprint", "n1", w.nodes, 3}},
-                       .group = {.stream = "orders", .name = "billing", .push_reason = ""},
-                       .route = {"shop", 1, 2, 2, "", false, "", 0, NULL}};
+    w = (struct world){
+        .facts = {.time_ns = NOW,
+                  .processes = w.p,
+                  .clusters = w.clusters,
+                  .n_clusters = 1,
+                  .registry_read = true,
+                  .groups = &w.group,
+                  .n_groups = 1,
+                  .routes = &w.route,
+                  .n_routes = 1},
+        .clusters = {{"blueprint", "n1", w.nodes, 3}},
+        .group = {.stream = "orders", .name = "billing", .push_reason = ""},
+        .route = {"shop", 1, 2, 2, "", false, "", .target = "service shop", .service = "shop"}};
     for (int i = 0; i < 3; i++) {
         w.nodes[i] = (struct survey_node){.name = test_printf("n%d", i + 1),
                                           .address = test_printf("h%d:2221", i + 1),

@@ -9,6 +9,7 @@ import { recordAddress, ROUTE, RULES, summary } from "./values.js";
 /** @typedef {import("../ui.js").Child} Child */
 /** @typedef {{key: string, timeNs?: string, actor?: string, what: () => Child, details: () => Child}} Line */
 
+const BACKUP = "type.googleapis.com/draft.machines.v1.Backup";
 const NAMED_PER_REVISION = 3;
 const SUMMARIES_KEPT = 500;
 const OWN_REASONS = ["initialized", "reported", "finalized"];
@@ -24,6 +25,12 @@ const ACTIONS = { SetLogLevel: "set the log level", RunNow: "started a schedule"
 const summaries = new Map();
 let reading = Promise.resolve();
 
+/** @param {{madeS?: string, failedS?: string}} backup */
+function backupResult({ madeS, failedS }) {
+  if (failedS) return "failed to make a backup";
+  return madeS ? "made a backup" : "will make backups";
+}
+
 /** Reads the values around a change, once and only when it is shown. @param {Change} change */
 function summaryOf({ revision, kind, key }) {
   const name = `${revision} ${kind} ${key}`;
@@ -32,7 +39,9 @@ function summaryOf({ revision, kind, key }) {
     summaries.set(name, "");
     const get = async (/** @type {bigint} */ at) =>
       (await call("blueprint", `${KEY_VALUE}/Get`, { key, value: { "@type": kind }, atRevision: String(at) })).value;
-    reading = reading.then(async () => void summaries.set(name, summary(await get(big(revision) - 1n), await get(big(revision)))))
+    const describe = async () => kind === BACKUP ? backupResult(await get(big(revision)))
+      : summary(await get(big(revision) - 1n), await get(big(revision)));
+    reading = reading.then(async () => void summaries.set(name, await describe()))
       .then(redraw, () => {}); // the older value may be gone; the line is complete without it
   }
   return summaries.get(name);
@@ -48,6 +57,7 @@ function sentence({ what, kind = "", key = "", pid, name = "", revision, version
   if (pid) return state(PROCESS_CHANGES[what]?.[0] ?? "idle", h("span.plain", {}, instanceLink(name, pid), " ", PROCESS_CHANGES[what]?.[1] ?? what));
   const verb = what === "deleted" ? "deleted" : version === "1" ? "created" : "changed";
   const href = kind === ROUTE && what !== "deleted" ? address(["routes", key]) : recordAddress(kind, key, { version: revision });
+  if (kind === BACKUP && what === "set") return state("busy", h("span", {}, link(href, key), " ", summaryOf({ what, revision, kind, key }) || "noted a backup"));
   return state("busy", h("span", {}, verb, kind === ROUTE ? " route " : kind === RULES ? " the access " : " ", link(href, key)));
 }
 
@@ -66,7 +76,7 @@ export function changeLines(changes) {
     key: `revision ${first.revision}`, timeNs: first.timeNs, actor: actorOf(first),
     what: () => [[first, ...others].slice(0, NAMED_PER_REVISION).map((change) => h("div", {}, sentence(change))),
       others.length >= NAMED_PER_REVISION && h("div.note", {}, `and ${count(others.length + 1 - NAMED_PER_REVISION)} more`)],
-    details: () => (!OWN_REASONS.includes(first.reason ?? "") && first.reason) || (others.length === 0 && first.what === "set" && first.version !== "1" && h("span.mono", {}, summaryOf(first))),
+    details: () => (!OWN_REASONS.includes(first.reason ?? "") && first.reason) || (others.length === 0 && first.what === "set" && first.version !== "1" && first.kind !== BACKUP && h("span.mono", {}, summaryOf(first))),
   }));
 }
 

@@ -1,6 +1,6 @@
 // Overview: what needs attention, how the services are, and what has changed.
-import { platform } from "../platform.js";
-import { checkbox, dctl, h, heading, input, link, loaded, notice, plural, sameWithDctl, section, state } from "../ui.js";
+import { byCause, platform } from "../platform.js";
+import { checkbox, dctl, h, heading, input, link, loaded, notice, plural, sameWithDctl, section, state, time } from "../ui.js";
 import { actionLines, changeLines, changesCard, changeTable } from "./changes.js";
 import { findingList } from "./findings.js";
 import { serviceTable } from "./load.js";
@@ -11,11 +11,12 @@ function verdict(findings, services) {
   const tone = findings.length === 0 ? "ok" : findings.some((finding) => finding.error) ? "bad" : "warn";
   return h("div.verdict", { role: "status" },
     state(tone, findings.length === 0 ? "All is well" : `${plural(findings.length, "thing needs", "things need")} attention`),
-    h("span.note", {}, `${plural(services.length, "service")}, ${plural(instances, "instance")}`));
+    h("span.note", {}, `${plural(services.length, "service")}, ${plural(instances, "instance")}`,
+      platform.value?.backupNs && [", last backup ", time(platform.value.backupNs)]));
 }
 
 function describeOverview() {
-  return [heading("Overview", { beside: platform.value && !platform.error && verdict(platform.value.findings ?? [], platform.value.services ?? []) }),
+  return [heading("Overview", { beside: platform.value && !platform.error && verdict(byCause(platform.value.findings ?? []), platform.value.services ?? []) }),
     loaded(platform, ({ findings = [], services = [], changes = [], changesError, actions = [] }) => [
       findingList(findings),
       section("Services", {}, serviceTable(services, { pageRows: 15, empty: "No service is known." })),
