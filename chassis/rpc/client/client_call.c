@@ -10,6 +10,8 @@
 #include "proto/check.h"
 #include "proto/message.h"
 
+enum { LOST_MAX = 2 };
+
 static void attempt(struct rpc_unary *u);
 
 static struct chassis_client *client_of(const struct rpc_unary *u)
@@ -168,6 +170,25 @@ static int decide(struct rpc_lane *lane, struct rpc_lane *other, const struct rp
     return ending;
 }
 
+/* A request that crashes its handler would otherwise end one instance after the other. */
+static void count_lost_connection(struct rpc_lane *lane, const struct rpc_result *result)
+{
+    struct rpc_unary *u = lane->u;
+    bool lost = result->verdict == RPC_UNREACHABLE && !result->never_run && !result->broken_off &&
+                !lane->given_up && !lane->op.moved;
+    if (!lost || ++u->lost != LOST_MAX) {
+        return;
+    }
+    char trace_id[33];
+    chassis_trace_id_text(&u->out.trace, trace_id);
+    u->retry_forbidden = true;
+    chassis_log_warn(
+        client_of(u)->log,
+        "a call has lost two connections and is not sent again: it may crash its server",
+        chassis_f_str("target", client_of(u)->name), chassis_f_str("method", u->out.path),
+        chassis_f_str("trace_id", trace_id));
+}
+
 void rpc_unary_attempt_over(struct rpc_lane *lane)
 {
     struct rpc_unary *u = lane->u;
@@ -192,6 +213,7 @@ void rpc_unary_attempt_over(struct rpc_lane *lane)
     u->refusals += result.verdict == RPC_EXCUSED && result.never_run;
     rpc_attempt_end(&u->out, &lane->attempt, &result);
     if (result.verdict != RPC_SERVED && !ended_here) {
+        count_lost_connection(lane, &result);
         if (is_running(other)) {
             return; /* that one may do better */
         }

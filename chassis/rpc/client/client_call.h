@@ -46,7 +46,8 @@ struct rpc_unary {
     struct rpc_payload *request;
     enum rpc_repeatable repeatable;
     unsigned attempts, refusals, never_run;
-    bool retry_forbidden; /* by the server of either lane */
+    unsigned lost;        /* connections, after the request was sent */
+    bool retry_forbidden; /* by the server of either lane, or because of `lost` */
     bool failed;          /* with `error`, before an attempt could be started */
     bool throttled;       /* that was the reason */
     chassis_reply_cb done;
