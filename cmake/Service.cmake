@@ -6,9 +6,18 @@
 # TESTS files… are tests with <chassis/test.h>. They become the program n_test.
 # MIGRATIONS dir holds the migrations of its SQL databases.
 # PLUGINS … are what it loads with dlopen, so that `dctl release` packs them (see Release.cmake).
+# -DCHASSIS_SANITIZE=address,undefined builds the services and their tests with these sanitizers.
 include_guard(GLOBAL)
 include(${CMAKE_CURRENT_LIST_DIR}/Migrations.cmake)
 include(${CMAKE_CURRENT_LIST_DIR}/Release.cmake)
+
+# For the project's own libraries. A service gets them in any folder.
+if(CHASSIS_SANITIZE)
+    set(CHASSIS_SANITIZE_OPTIONS -fsanitize=${CHASSIS_SANITIZE} -fno-sanitize-recover=all
+        -fno-omit-frame-pointer -g CACHE INTERNAL "")
+    add_compile_options(${CHASSIS_SANITIZE_OPTIONS})
+    add_link_options(${CHASSIS_SANITIZE_OPTIONS})
+endif()
 
 function(chassis_service)
     cmake_parse_arguments(ARG "" "NAME;PREFIX;MIGRATIONS" "SOURCES;PROTOS;LIBS;TESTS;PLUGINS" ${ARGN})
@@ -33,6 +42,14 @@ const char chassis_service_version[] = \"${PROJECT_VERSION}\";
     endif()
     if(DRAFT_TREE)
         target_link_libraries(${ARG_NAME} PRIVATE draft_options)
+    else()
+        # For the stack of a crash.
+        target_compile_options(${ARG_NAME} PRIVATE -funwind-tables)
+        target_link_options(${ARG_NAME} PRIVATE -Wl,--build-id)
+    endif()
+    if(CHASSIS_SANITIZE)
+        target_compile_options(${ARG_NAME} PRIVATE ${CHASSIS_SANITIZE_OPTIONS})
+        target_link_options(${ARG_NAME} PRIVATE ${CHASSIS_SANITIZE_OPTIONS})
     endif()
     target_link_libraries(${ARG_NAME} PRIVATE ${ARG_LIBS} chassis::chassis)
     chassis_release_describe(${ARG_NAME} MIGRATIONS "${ARG_MIGRATIONS}" PLUGINS ${ARG_PLUGINS})

@@ -5,14 +5,20 @@
 
 #include <chassis/arena.h>
 
+#include "base/arena_checks.h"
 #include "base/assert.h"
 
 enum { ALIGNMENT = _Alignof(max_align_t) /* as malloc */, BLOCK_MIN = 4096, BLOCK_MAX = 1 << 20 };
+enum { RED_ZONE = 32 };
 
 struct chassis_arena_block {
     struct chassis_arena_block *next;
-    size_t pad; /* aligns the data after this header */
+    size_t room;
+    size_t taken; /* only with the sanitizer */
+    _Alignas(max_align_t) uint8_t data[];
 };
+
+void (*chassis_arena_free_hook)(void *block, size_t len);
 
 void chassis_arena_init(struct chassis_arena *arena, void *first, size_t first_len, size_t limit)
 {
@@ -29,7 +35,11 @@ void chassis_arena_fini(struct chassis_arena *arena)
     struct chassis_arena_block *block = arena->blocks;
     while (block != NULL) {
         struct chassis_arena_block *next = block->next;
-        free(block);
+        if (chassis_arena_free_hook != NULL) {
+            chassis_arena_free_hook(block, sizeof *block + block->room);
+        } else {
+            free(block);
+        }
         block = next;
     }
     *arena = (struct chassis_arena){0};
@@ -43,17 +53,44 @@ static void *take(struct chassis_arena *arena, size_t step)
     return p;
 }
 
-/* A block of its own for a large piece, else a block as large as all that is used so far.
- * Out of line, so that the usual path saves no registers. */
-__attribute__((noinline)) static void *take_from_new_block(struct chassis_arena *arena, size_t step)
+/* A block of its own for a large piece, else a block as large as all that is used so far. */
+static struct chassis_arena_block *add_block(struct chassis_arena *arena, size_t step)
 {
     size_t room = MAX(arena->used, BLOCK_MIN);
     room = MAX(MIN(room, BLOCK_MAX), step);
     struct chassis_arena_block *block = chassis_base_alloc(sizeof *block + room);
-    block->next = arena->blocks;
+    *block = (struct chassis_arena_block){.next = arena->blocks, .room = room};
     arena->blocks = block;
-    arena->next = (uint8_t *)(block + 1);
-    arena->end = arena->next + room;
+    return block;
+}
+
+/* The arena shows no free room, so every allocation comes here and the usual path has no test for
+ * the sanitizer. Red zones do not count towards the limit. */
+static void *take_with_red_zone(struct chassis_arena *arena, size_t len, size_t step)
+{
+    struct chassis_arena_block *block = arena->blocks;
+    if (block == NULL || step + RED_ZONE > block->room - block->taken) {
+        block = add_block(arena, step + RED_ZONE);
+        asan_poison(block->data, block->room);
+    }
+    void *p = block->data + block->taken;
+    asan_unpoison(p, len);
+    block->taken += step + RED_ZONE;
+    arena->used += step;
+    arena->next = arena->end = NULL;
+    return p;
+}
+
+/* Out of line, so that the usual path saves no registers. */
+__attribute__((noinline)) static void *take_without_room(struct chassis_arena *arena, size_t len,
+                                                         size_t step)
+{
+    if (arena_has_sanitizer()) {
+        return take_with_red_zone(arena, len, step);
+    }
+    struct chassis_arena_block *block = add_block(arena, step);
+    arena->next = block->data;
+    arena->end = block->data + block->room;
     return take(arena, step);
 }
 
@@ -65,7 +102,7 @@ static inline void *alloc(struct chassis_arena *arena, size_t len)
     }
     return arena->next != NULL && step <= (size_t)(arena->end - arena->next)
                ? take(arena, step)
-               : take_from_new_block(arena, step);
+               : take_without_room(arena, len, step);
 }
 
 void *chassis_arena_alloc(struct chassis_arena *arena, size_t len)

@@ -69,3 +69,9 @@ bool member_is_set(const ProtobufCMessage *message, const ProtobufCFieldDescript
     }
     return *(const protobuf_c_boolean *)quantifier != 0;
 }
+
+bool member_is_own(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field)
+{
+    bool in_oneof = (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0;
+    return (field->label == PROTOBUF_C_LABEL_NONE && !in_oneof) || member_is_set(message, field);
+}

@@ -18,6 +18,9 @@ size_t member_count(const ProtobufCMessage *message, const ProtobufCFieldDescrip
 const void *member_item(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field,
                         size_t i);
 bool member_is_zero(const ProtobufCFieldDescriptor *field, const void *member);
+/* Of a singular field: false if the member belongs to another field of a oneof, or is an unset value
+ * of proto2. It follows no pointer. */
+bool member_is_own(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field);
 /* A field without presence counts as set unless it is zero or empty. */
 bool member_is_set(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field);
 

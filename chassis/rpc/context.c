@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/arena_checks.h"
 #include "base/assert.h"
 #include "os/os.h"
 #include "rpc/deliver.h"
@@ -85,7 +86,7 @@ struct chassis_call *chassis_context_new(const struct chassis_context_options *o
     call->deadline_ns = rpc_deadline_after(call->started_ns, o->timeout_ms);
     call->seen = call->finished = true;
     atomic_init(&call->refs, 1);
-    chassis_arena_init(&call->arena, call->first, RPC_FIRST_OWN, ARENA_BYTES_MAX);
+    arena_init_checked(&call->arena, call->first, RPC_FIRST_OWN, ARENA_BYTES_MAX);
     describe(call, chassis_arena_alloc(&call->arena, sizeof(struct rpc_context)), o);
     rpc_span_begin(call, o->traceparent);
     return call;

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/arena_checks.h"
 #include "base/assert.h"
 #include "proto/message.h"
 #include "rpc/context.h"
@@ -59,7 +60,7 @@ struct chassis_call *chassis_call_new(struct chassis_server *server,
     struct chassis_call *call = rpc_server_call_get(server, method, &rpc_hooks, ops, transport);
     call->deadline_ns = deadline_ns;
     bool shared = rpc_client_streams(call); /* between the call itself and its messages */
-    chassis_arena_init(&call->arena, call->first, shared ? RPC_FIRST_OWN : RPC_FIRST,
+    arena_init_checked(&call->arena, call->first, shared ? RPC_FIRST_OWN : RPC_FIRST,
                        server->options.arena_bytes_max);
     bind_method(call);
     uint64_t own_ns = rpc_deadline_after(call->started_ns, method->timeout_ms);

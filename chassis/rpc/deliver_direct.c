@@ -1,5 +1,6 @@
 /* Calls whose method runs on a worker, or on the thread that received them. One step is under way at a
  * time, and callbacks run on the thread that reports their event. */
+#include "base/arena_checks.h"
 #include "base/assert.h"
 #include "os/current.h"
 #include "os/short_tasks.h"
@@ -10,7 +11,7 @@
 
 static void message_arena_init(struct chassis_call *call)
 {
-    chassis_arena_init(&call->message_arena, call->small ? NULL : call->first + RPC_FIRST_OWN,
+    arena_init_checked(&call->message_arena, call->small ? NULL : call->first + RPC_FIRST_OWN,
                        call->small ? 0 : RPC_FIRST - RPC_FIRST_OWN,
                        call->server->options.arena_bytes_max);
 }

@@ -8,6 +8,7 @@
  */
 #include <stdlib.h>
 
+#include "base/arena_checks.h"
 #include "base/assert.h"
 #include "os/current.h"
 #include "rpc/deliver.h"
@@ -320,7 +321,7 @@ static struct rpc_message *message_new(struct chassis_call *call, struct chassis
     m->next = NULL;
     m->bytes = encoded;
     m->permit_bytes = encoded.len;
-    chassis_arena_init(&m->arena, m->room, sizeof m->room, call->server->options.arena_bytes_max);
+    arena_init_checked(&m->arena, m->room, sizeof m->room, call->server->options.arena_bytes_max);
     if (rpc_request_decode(call, &m->arena, &m->bytes, &m->request, err) != 0) {
         message_free(call, m);
         return NULL;

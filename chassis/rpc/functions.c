@@ -4,11 +4,18 @@
 #include <chassis/call.h>
 
 #include "base/assert.h"
+#include "rpc/functions.h"
+
+void (*rpc_response_hook)(const struct chassis_call *call, const void *message,
+                          const void *live_stack);
 
 void chassis_call_end(struct chassis_call *call, int code, const void *message,
                       const struct chassis_error *err)
 {
     if (code == 0) {
+        if (rpc_response_hook != NULL) {
+            rpc_response_hook(call, message, __builtin_dwarf_cfa());
+        }
         chassis_call_reply(call, message);
     } else if (err != NULL && err->code == code) {
         chassis_call_fail_error(call, err);

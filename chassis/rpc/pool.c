@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/arena_checks.h"
 #include "base/assert.h"
 #include "os/os.h"
 #include "rpc/server_impl.h"
@@ -96,7 +97,9 @@ void rpc_server_call_put(struct chassis_call *call)
     pthread_mutex_lock(&shard->lock);
     chassis_list_remove(&call->open);
     call_reset(call);
-    bool small = call->small, keep = shard->pool_n[small] < RPC_FREE_CALLS_MAX;
+    bool small = call->small;
+    /* The sanitizer sees the use of an ended call only if that is freed. */
+    bool keep = shard->pool_n[small] < RPC_FREE_CALLS_MAX && !arena_has_sanitizer();
     if (keep) {
         call->next_free = shard->pool[small];
         shard->pool[small] = call;

@@ -108,6 +108,31 @@ void chassis_background(struct chassis *c, const char *name, void (*run)(void *d
     start_authors((struct authors){c, .run = run, .data = data}, options);
 }
 
+struct with_message {
+    void (*run)(const void *message);
+    const void *message;
+    struct chassis_arena arena;
+};
+
+static void run_with_message(void *data)
+{
+    struct with_message *w = data;
+    w->run(w->message);
+    chassis_arena_fini(&w->arena);
+    free(w);
+}
+
+void chassis_background_with(struct chassis *c, const char *name, void (*run)(const void *message),
+                             const void *message)
+{
+    CHASSIS_ASSERT(run != NULL);
+    struct with_message *w = chassis_base_alloc(sizeof *w);
+    chassis_arena_init(&w->arena, NULL, 0, 0);
+    w->run = run;
+    w->message = chassis_message_copy(message, &w->arena);
+    chassis_background(c, name, run_with_message, w);
+}
+
 void background_announce_ready(struct chassis *c)
 {
     for (unsigned i = 0; i < c->n_runners; i++) {

@@ -53,10 +53,44 @@ static void an_event_carries_a_message(void **state)
                  "'text/xml' is neither");
 }
 
+static void a_copy_shares_nothing(void **state)
+{
+    static const char json[] =
+        "{\"fInt64\":7,\"fString\":\"a\",\"fBytes\":\"AAE=\",\"maybe\":0,\"numbers\":[1,2],"
+        "\"chosen\":{\"all\":{\"text\":\"\"}},\"words\":[\"\",\"b\"],\"inners\":[{},{\"number\":3}]"
+        ","
+        "\"byName\":{\"c\":4},\"values\":[1.5,\"d\",{\"e\":[true]}]}";
+    static char memory[16 << 10];
+    Draft__Test__V1__All *all = NULL;
+    struct chassis_buf *bytes = test_buf(), *again = test_buf();
+    struct chassis_arena arena, *of_copy = arena_of(0);
+    struct chassis_error err = {0};
+    chassis_arena_init(&arena, memory, sizeof memory, sizeof memory);
+    assert_ok(draft__test__v1__all__from_json(V(json), &arena, &all, &err));
+    ProtobufCMessageUnknownField unknown = {
+        .tag = 999, .len = 1, .data = chassis_arena_zalloc(&arena, 1)};
+    all->base.n_unknown_fields = 1;
+    all->base.unknown_fields = &unknown;
+    chassis_encode(all, bytes);
+    const void *copy = chassis_message_copy(all, of_copy);
+    for (size_t limit = 1; limit < of_copy->used; limit += 16) {
+        struct chassis_arena small;
+        chassis_arena_init(&small, NULL, 0, limit);
+        assert_null(chassis_message_copy(all, &small));
+        chassis_arena_fini(&small);
+    }
+    chassis_arena_fini(&arena);
+    memset(memory, 0xdd, sizeof memory);
+    chassis_encode(copy, again);
+    assert_true(chassis_view_eq(chassis_buf_view(bytes), chassis_buf_view(again)));
+    assert_null(chassis_message_copy(NULL, of_copy));
+}
+
 int public_tests(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_message_goes_to_json_and_back),
+        cmocka_unit_test(a_copy_shares_nothing),
         cmocka_unit_test(an_event_carries_a_message),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
