@@ -2,10 +2,10 @@
 #include "fetch/internal.h"
 
 #include <pthread.h>
-#include <signal.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/threads.h"
 
 enum { POLL_MS = 60000, CONNECTIONS_MAX = 1024, KEPT_MAX = 64 };
 
@@ -183,11 +183,7 @@ int chassis_fetch_open(struct chassis_executor *executor, const char *user_agent
     f->multi = fetch_curl.multi_init();
     CHASSIS_ASSERT(f->multi != NULL);
     fetch_curl.multi_setopt(f->multi, CURLMOPT_MAX_TOTAL_CONNECTIONS, (long)CONNECTIONS_MAX);
-    sigset_t all, old; /* signals are for the program's own thread */
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &old);
-    rc = pthread_create(&f->thread, NULL, thread_main, f);
-    pthread_sigmask(SIG_SETMASK, &old, NULL);
+    rc = chassis_thread_create(&f->thread, NULL, thread_main, f);
     if (rc != 0) {
         fetch_free(f);
         return chassis_error_code(err, -rc, "start the thread of the HTTP client");

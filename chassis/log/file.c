@@ -3,11 +3,12 @@
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
+
+#include "base/threads.h"
 
 enum { WAIT_MS = 200, RETRY_MS = 250, EXIT_WAIT_MS = 1000, NS_PER_MS = 1000000 };
 
@@ -87,17 +88,13 @@ void chassis_log_file_flush(void)
 /* The thread may be older than the process's handling of signals, and must take none. */
 static void start(void)
 {
-    sigset_t all, before;
     pthread_t thread;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    if (pthread_create(&thread, NULL, run, NULL) == 0) {
+    if (chassis_thread_create(&thread, NULL, run, NULL) == 0) {
         pthread_setname_np(thread, "log");
         pthread_detach(thread);
         owner = getpid();
         (void)atexit(chassis_log_file_flush);
     }
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
 }
 
 bool chassis_log_file_start(void)

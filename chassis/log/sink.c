@@ -55,7 +55,7 @@ static void emit(struct fd_sink *sink, const char *line, size_t len, const char 
 }
 
 /* systemd.exec(5): JOURNAL_STREAM has the device and inode of the journal's socket. */
-static bool is_journal(int fd)
+bool chassis_log_is_journal(int fd)
 {
     const char *stream = getenv("JOURNAL_STREAM");
     struct stat st;
@@ -191,7 +191,7 @@ static struct chassis_log_sink *sink_new(int fd, bool colour,
     sink->base.write = write_record;
     sink->fd = fd;
     sink->colour = colour;
-    sink->journal = is_journal(fd);
+    sink->journal = chassis_log_is_journal(fd);
     sink->next = __atomic_load_n(&all, __ATOMIC_RELAXED);
     while (!__atomic_compare_exchange_n(&all, &sink->next, sink, false, __ATOMIC_RELEASE,
                                         __ATOMIC_RELAXED)) {

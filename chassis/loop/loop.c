@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/fault.h"
+#include "base/threads.h"
 #include "loop/internal.h"
 #include "os/current.h"
 #include "os/os.h"
@@ -399,19 +400,15 @@ static int init_handles(struct chassis_loop *loop)
 static int start_thread(struct chassis_loop *loop)
 {
     pthread_attr_t attr;
-    sigset_t blocked, before;
     size_t usual_bytes = 0;
     pthread_attr_init(&attr);
-    sigemptyset(&blocked);
     if (loop->serving) {
         pthread_attr_getstacksize(&attr, &usual_bytes);
-        sigfillset(&blocked);
     }
     pthread_attr_setstacksize(&attr, MAX(usual_bytes, (size_t)LOOP_STACK_BYTES));
-    pthread_sigmask(SIG_BLOCK, &blocked, &before);
-    int rc = CHASSIS_FAULT("loop.thread") ? EAGAIN
-                                          : pthread_create(&loop->thread, &attr, loop_main, loop);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    int rc = CHASSIS_FAULT("loop.thread")
+                 ? EAGAIN
+                 : chassis_thread_create(&loop->thread, &attr, loop_main, loop);
     pthread_attr_destroy(&attr);
     if (rc != 0) {
         uv_walk(&loop->uv, close_handle, NULL);

@@ -2,11 +2,11 @@
 
 #include <netdb.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/threads.h"
 #include "os/os.h"
 
 struct net_lookup {
@@ -120,11 +120,7 @@ static void *lookup_main(void *data)
 static void start_thread(struct net_lookup *lookup)
 {
     pthread_t thread;
-    sigset_t all, before;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    int rc = pthread_create(&thread, NULL, lookup_main, lookup);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    int rc = chassis_thread_create(&thread, NULL, lookup_main, lookup);
     if (rc == 0) {
         pthread_detach(thread);
     } else {

@@ -1,9 +1,9 @@
 #include "os/backup_poller.h"
 
 #include <errno.h>
-#include <signal.h>
 
 #include "base/fault.h"
+#include "base/threads.h"
 #include "os/os.h"
 
 enum { LOOK_MS = 10 };
@@ -66,13 +66,9 @@ static void *backup_poller_main(void *data)
 
 static bool start(struct chassis_backup_poller *s)
 {
-    sigset_t all, old;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &old);
     int rc = CHASSIS_FAULT("os.backup_poller")
                  ? EAGAIN
-                 : pthread_create(&s->thread, NULL, backup_poller_main, s);
-    pthread_sigmask(SIG_SETMASK, &old, NULL);
+                 : chassis_thread_create(&s->thread, NULL, backup_poller_main, s);
     if (rc == 0) {
         pthread_setname_np(s->thread, "backup_poller");
     }

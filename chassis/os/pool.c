@@ -1,7 +1,6 @@
 #include <errno.h>
 #include <pthread.h>
 #include <sched.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +9,7 @@
 
 #include "base/assert.h"
 #include "base/fault.h"
+#include "base/threads.h"
 #include "os/backlog.h"
 #include "os/os.h"
 #include "os/queue.h"
@@ -70,13 +70,9 @@ static bool take_place(struct chassis_pool *pool)
 static int worker_start(struct worker *worker)
 {
     struct chassis_pool *pool = worker->pool;
-    sigset_t all, before;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
     int rc = CHASSIS_FAULT("os.pool.start")
                  ? EAGAIN
-                 : pthread_create(&worker->thread, NULL, pool_main, worker);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
+                 : chassis_thread_create(&worker->thread, NULL, pool_main, worker);
     worker->state = rc == 0 ? WORKER_RUNS : WORKER_NONE;
     pool->n_threads += rc == 0;
     if (rc == 0) {

@@ -8,7 +8,6 @@
 #include <errno.h>
 #include <pthread.h>
 #include <sched.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,6 +15,7 @@
 
 #include "base/assert.h"
 #include "base/fault.h"
+#include "base/threads.h"
 #include "os/os.h"
 #include "os/queue.h"
 #include "os/timers.h"
@@ -303,12 +303,7 @@ static int start(const char *name, bool low_latency, struct chassis_executor **r
     pthread_mutex_init(&t->lock, NULL);
     pthread_cond_init(&t->wake, NULL);
 
-    /* The loop handles signals. The kernel must not deliver SIGTERM to an executor's thread. */
-    sigset_t all, before;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    int rc = pthread_create(&t->handle, NULL, thread_main, t);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    int rc = chassis_thread_create(&t->handle, NULL, thread_main, t);
     if (rc != 0) {
         pthread_cond_destroy(&t->wake);
         pthread_mutex_destroy(&t->lock);

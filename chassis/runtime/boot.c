@@ -2,6 +2,7 @@
 #include "base/fault.h"
 #include "runtime/internal.h"
 #include "runtime/access.h"
+#include "runtime/crash/ends.h"
 
 /* Jobs may use everything else, so agents start last. The drain stops them first. */
 static int stage_agents(struct chassis *c, struct chassis_error *err)
@@ -90,6 +91,7 @@ static int stage_join(struct chassis *c, struct chassis_error *err)
 static const struct runtime_stage stages[] = {
     {"log", stage_log, NULL},
     {"loop", stage_loop, unstage_loop},
+    {"crashes", stage_crashes, unstage_crashes},
     {"secrets", stage_secrets, unstage_secrets},
     {"tls", stage_tls, unstage_tls},
     {"tracing", stage_tracing, unstage_tracing},
@@ -106,6 +108,7 @@ static const struct runtime_stage stages[] = {
     {"brokers", stage_brokers, unstage_brokers},
     {"outboxes", stage_outboxes, unstage_outboxes},
     {"runners", stage_runners, unstage_runners},
+    {"running", stage_running, NULL},
     {"listen", stage_listen, unstage_listen},
     {"ports", stage_ports, NULL},
     {"join", stage_join, NULL},

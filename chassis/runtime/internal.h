@@ -211,6 +211,8 @@ struct chassis {
     struct runtime_record_watches *record_watches; /* one block; NULL = none */
     struct chassis_secret_store *secret_store;     /* the author's own */
     struct chassis_log_sink *log_sink;
+    void (*crash_hook)(int signal, void *data);
+    void *crash_hook_data;
     struct chassis_http_route routes[RUNTIME_ROUTES_MAX];
     unsigned n_routes;
     struct chassis_http_file *files;
@@ -237,6 +239,7 @@ struct chassis {
     const struct chassis_tls_files *tls; /* for clients; NULL without an identity */
     struct chassis_verifier *verifier;   /* of users' tokens; NULL = none */
     struct otlp_exporter *exporter;      /* NULL = spans are not exported */
+    struct runtime_ends *ends;
     struct chassis_loop *loop;
     struct chassis_pool *workers;
     struct chassis_executor *closing; /* limits the time for closing */
@@ -334,6 +337,7 @@ void runtime_unboot(struct chassis *c); /* undoes the started stages in reverse 
 void runtime_plugin_path(const char *file, char out[PATH_MAX]);
 
 /* stages.c */
+bool runtime_logs_for_people(const struct chassis *c); /* and not as JSON */
 int stage_log(struct chassis *c, struct chassis_error *err);
 int stage_secrets(struct chassis *c, struct chassis_error *err);
 void unstage_secrets(struct chassis *c);

@@ -9,6 +9,7 @@
 #include "os/future.h"
 #include "os/stall.h"
 #include "log/file.h"
+#include "runtime/children.h"
 #include "runtime/drain.h"
 #include "runtime/hung.h"
 #include "runtime/internal.h"
@@ -64,6 +65,7 @@ static void block_signals(struct chassis *c)
     sigaddset(&set, SIGHUP);
     pthread_sigmask(SIG_BLOCK, &set, NULL);
     signal(SIGPIPE, SIG_IGN);
+    children_reset_signals();
 }
 
 static void wait_for_stop(struct chassis *c)

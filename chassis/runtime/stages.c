@@ -13,14 +13,19 @@
 
 enum { ONE_SIGNAL_MS = 1000 };
 
+bool runtime_logs_for_people(const struct chassis *c)
+{
+    const struct chassis_settings *s = &c->settings;
+    return s->log_format == SETTINGS_LOG_CONSOLE ||
+           (s->log_format == SETTINGS_LOG_AUTO && isatty(STDERR_FILENO));
+}
+
 int stage_log(struct chassis *c, struct chassis_error *err)
 {
     const struct chassis_settings *s = &c->settings;
-    bool console = s->log_format == SETTINGS_LOG_CONSOLE ||
-                   (s->log_format == SETTINGS_LOG_AUTO && isatty(STDERR_FILENO));
     if (c->log_sink != NULL) {
         chassis_log_set_sink(c->log_sink);
-    } else if (console) {
+    } else if (runtime_logs_for_people(c)) {
         bool colour = isatty(STDERR_FILENO) && getenv("NO_COLOR") == NULL;
         chassis_log_set_sink(chassis_log_sink_console(STDERR_FILENO, colour));
     } else {

@@ -1,11 +1,11 @@
 #include "rpc/client/queue.h"
 
 #include <errno.h>
-#include <signal.h>
 #include <sys/param.h>
 
 #include "base/assert.h"
 #include "base/fault.h"
+#include "base/threads.h"
 #include "os/os.h"
 
 #define THREAD_NAME "cq0"
@@ -246,12 +246,9 @@ int rpc_queue_start(struct rpc_queue *queue, uint64_t (*timers)(void), struct ch
     chassis_queue_init(&queue->inbox);
     chassis_queue_init(&queue->deferred);
     rpc_tag_set(&queue->wake_up, on_wake_up);
-    sigset_t all, old;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &old);
-    int rc = CHASSIS_FAULT("rpc.thread") ? EAGAIN
-                                         : pthread_create(&queue->thread, NULL, queue_main, queue);
-    pthread_sigmask(SIG_SETMASK, &old, NULL);
+    int rc = CHASSIS_FAULT("rpc.thread")
+                 ? EAGAIN
+                 : chassis_thread_create(&queue->thread, NULL, queue_main, queue);
     if (rc != 0) {
         rpc_client_transport->poller_shutdown(queue->poller);
         while (rpc_client_transport->poll(queue->poller, UINT64_MAX)) {

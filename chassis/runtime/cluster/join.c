@@ -12,6 +12,7 @@
 #include "consensus/members/join.h"
 #include "os/files.h"
 #include "runtime/cluster/service.h"
+#include "runtime/crash/ends.h"
 #include "runtime/internal.h"
 #include "runtime/repair/files.h"
 
@@ -62,8 +63,9 @@ static bool is_no_data(const struct joining *j, const char *name)
     snprintf(path, sizeof path, "%s/%s", j->data, name);
     return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || strcmp(name, "node.key") == 0 ||
            strcmp(name, "lost+found") == 0 || strcmp(name, "revocations") == 0 ||
-           strncmp(name, "aside-", 6) == 0 || strcmp(name, CLUSTER_JOINING_MARK ".new") == 0 ||
-           strcmp(name, REPAIR_STATE_FILE) == 0 || (secret != NULL && strcmp(secret, path) == 0);
+           strcmp(name, ENDS_FOLDER) == 0 || strncmp(name, "aside-", 6) == 0 ||
+           strcmp(name, CLUSTER_JOINING_MARK ".new") == 0 || strcmp(name, REPAIR_STATE_FILE) == 0 ||
+           (secret != NULL && strcmp(secret, path) == 0);
 }
 
 static int check_empty(const struct joining *j, struct chassis_error *err)

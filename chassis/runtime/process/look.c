@@ -10,6 +10,7 @@
 #include "rpc/actions.h"
 #include "rpc/client/client_metrics.h"
 #include "rpc/load.h"
+#include "runtime/crash/ends.h"
 #include "runtime/internal.h"
 
 enum { ENDPOINTS_MAX = 1000 };
@@ -183,6 +184,7 @@ void process_look(struct chassis *c, uint64_t after_ns, struct chassis_buf *out)
     rpc_actions_encode(c->server, LOOK_ACTIONS, out);
     add_own_certificates(c, out);
     add_other_certificates(c, out);
+    ends_encode(c, out);
     if (c->schedules_ops != NULL) {
         c->schedules_ops->encode(c, out);
     }

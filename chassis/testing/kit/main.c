@@ -11,7 +11,9 @@
 #include "base/view.h"
 #include "rpc/client/transport.h"
 #include "rpc/server.h"
+#include "runtime/children.h"
 #include "testing/kit/kit.h"
+#include "testing/kit/mistakes.h"
 #include "testing/kit/wrap.h"
 
 enum {
@@ -179,6 +181,8 @@ static void run_here(void (*test)(struct chassis_test *t))
     setitimer(ITIMER_REAL, &(struct itimerval){.it_interval.tv_sec = 1, .it_value.tv_sec = 1},
               NULL);
     chassis_arena_init(&kit.arena, NULL, 0, 0);
+    mistakes_watch();
+    children_reset_signals();
     threads_start(run.seed, kit_stuck);
     run.began_ns = threads_now_ns();
     chassis_test_date(&kit, "2030-01-01T00:00:00Z");

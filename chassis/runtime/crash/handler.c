@@ -1,0 +1,204 @@
+#include "runtime/crash/handler.h"
+
+#include <poll.h>
+#include <setjmp.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <sys/prctl.h>
+#include <time.h>
+#include <unistd.h>
+
+#include <chassis/call.h>
+#include <chassis/service.h>
+
+#include "base/array.h"
+#include "base/threads.h"
+#include "metrics/trace.h"
+#include "rpc/span.h"
+
+enum {
+    READER_S = 1, /* for room on standard error */
+    RECORD_S = 10,
+    EARLIER_S = 60, /* a sanitizer reads debug information for its report */
+};
+
+static const int signals[] = {CHASSIS_FATAL_SIGNALS};
+static pthread_mutex_t install_lock = PTHREAD_MUTEX_INITIALIZER;
+
+static struct {
+    struct crash_options options;
+    pid_t process;
+    struct sigaction earlier[ARRAY_LEN(signals)];
+
+    _Atomic pid_t thread; /* that has crashed first; it owns what follows */
+    siginfo_t *info;
+    ucontext_t *context;
+    sigjmp_buf step;
+    struct crash_record record;
+} crash;
+
+static void mask(int how, int number)
+{
+    sigset_t set;
+    sigemptyset(&set);
+    sigaddset(&set, number);
+    pthread_sigmask(how, &set, NULL);
+}
+
+/* The signal is delivered when the handler returns, so a core dump shows the fault itself. */
+static void die_on_return(void)
+{
+    int number = crash.record.signal;
+    if (getpid() == 1) { /* the first process of a container cannot signal itself */
+        _exit(128 + number);
+    }
+    signal(number, SIG_DFL);
+    mask(SIG_BLOCK, number);
+    raise(number);
+}
+
+static void on_timeout(int number)
+{
+    die_on_return();
+    mask(SIG_UNBLOCK, crash.record.signal);
+}
+
+/* ---- the steps ---- */
+
+static void describe_signal(void)
+{
+    struct crash_record *r = &crash.record;
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    r->time_ns = (uint64_t)now.tv_sec * CHASSIS_NS_PER_S + (uint64_t)now.tv_nsec;
+    prctl(PR_GET_NAME, r->thread);
+    if (crash.info->si_code > 0) {
+        r->has_address = crash.info->si_code != SI_KERNEL;
+        r->address = (uintptr_t)crash.info->si_addr;
+    } else if (crash.info->si_pid != getpid()) {
+        r->sender = crash.info->si_pid;
+    }
+}
+
+static void describe_call(void)
+{
+    struct crash_record *r = &crash.record;
+    const struct chassis_call *call = chassis_current();
+    if (call == NULL || r->sender != 0) { /* a signal from outside hits any thread */
+        return;
+    }
+    const char *path = chassis_call_method(call)->path;
+    memcpy(r->method, path, strnlen(path, sizeof r->method - 1));
+    const struct chassis_trace *trace = rpc_span_trace(call);
+    if (trace != NULL) {
+        chassis_trace_id_text(trace, r->trace_id);
+    }
+}
+
+static void take_frames(void)
+{
+    crash_frames_take(&crash.record.frames, crash.info, crash.context);
+}
+
+static void write_record(void)
+{
+    char text[CRASH_RECORD_MAX];
+    struct chassis_log_render out = {.text = text, .limit = sizeof text};
+    chassis_log_render_puts(&out, crash.options.journal ? "<2>" : "");
+    crash_record_render(&crash.record, crash.options.format, &out);
+    /* Not poll(), which the test kit replaces with one that runs other threads. */
+    if (ppoll(&(struct pollfd){.fd = STDERR_FILENO, .events = POLLOUT}, 1,
+              &(struct timespec){.tv_sec = READER_S}, NULL) != 0) {
+        (void)!write(STDERR_FILENO, text, out.len);
+    }
+}
+
+static void call_recorded(void)
+{
+    if (crash.options.recorded != NULL && getpid() == crash.process) {
+        crash.options.recorded(&crash.record, crash.options.data);
+    }
+}
+
+static void call_earlier_handler(void)
+{
+    for (size_t i = 0; i < ARRAY_LEN(signals); i++) {
+        const struct sigaction *earlier = &crash.earlier[i];
+        if (signals[i] != crash.record.signal || earlier->sa_handler == SIG_DFL ||
+            earlier->sa_handler == SIG_IGN) {
+            continue;
+        }
+        alarm(EARLIER_S);
+        if ((earlier->sa_flags & SA_SIGINFO) != 0) {
+            earlier->sa_sigaction(signals[i], crash.info, crash.context);
+        } else {
+            earlier->sa_handler(signals[i]);
+        }
+    }
+}
+
+static void run_step(void (*step)(void))
+{
+    if (sigsetjmp(crash.step, 1) == 0) {
+        step();
+    }
+}
+
+static void on_fatal_signal(int number, siginfo_t *info, void *context)
+{
+    pid_t first = 0;
+    if (!atomic_compare_exchange_strong(&crash.thread, &first, gettid())) {
+        if (first == gettid()) {
+            siglongjmp(crash.step, 1);
+        }
+        for (;;) { /* until the first thread, or its alarm, ends the process */
+            pause();
+        }
+    }
+    crash.record.signal = number;
+    crash.info = info;
+    crash.context = context;
+    signal(SIGALRM, on_timeout);
+    mask(SIG_UNBLOCK, SIGALRM);
+    alarm(RECORD_S);
+    mcontext_t registers = crash.context->uc_mcontext;
+    run_step(describe_signal);
+    run_step(describe_call);
+    run_step(take_frames);
+    crash.context->uc_mcontext = registers;
+    run_step(write_record);
+    run_step(call_recorded);
+    run_step(call_earlier_handler);
+    die_on_return();
+}
+
+/* ---- installing ---- */
+
+void crash_handler_install(const struct crash_options *options)
+{
+    const struct sigaction ours = {.sa_sigaction = on_fatal_signal,
+                                   .sa_flags = SA_SIGINFO | SA_ONSTACK | SA_NODEFER};
+    pthread_mutex_lock(&install_lock);
+    crash.options = *options;
+    crash.process = getpid();
+    snprintf(crash.record.version, sizeof crash.record.version, "%s", options->version);
+    crash_build_id(crash.record.build_id);
+    (void)chassis_signal_stack_open(); /* it stays, as the handler does */
+    for (size_t i = 0; i < ARRAY_LEN(signals); i++) {
+        struct sigaction before;
+        if (sigaction(signals[i], &ours, &before) == 0 && before.sa_sigaction != on_fatal_signal) {
+            crash.earlier[i] = before;
+        }
+        mask(SIG_UNBLOCK, signals[i]);
+    }
+    pthread_mutex_unlock(&install_lock);
+}
+
+void crash_handler_forget(const void *data)
+{
+    pthread_mutex_lock(&install_lock);
+    if (crash.options.data == data) {
+        crash.options.recorded = NULL;
+    }
+    pthread_mutex_unlock(&install_lock);
+}

@@ -1,0 +1,158 @@
+#!/usr/bin/python3
+"""A crash explains itself and stays small, and mistakes with memory are found."""
+import json
+import os
+import re
+import resource
+import signal
+from datetime import datetime
+from pathlib import Path
+
+import lib  # noqa: F401
+from e2e import check, main, processes, run, wait_for
+
+PROGRAM = f"{processes.BIN}/careless"
+METHOD = "/careless.v1.Careless/Make"
+TRACE = "4bf92f3577b34da6a3ce929d0e0e4736"
+SOURCE = Path(processes.SOURCE, "tests/e2e/careless/careless.c").read_text(encoding="utf-8")
+PLACE = "careless.c:" + str(len(SOURCE.partition("the line of the crash")[0].splitlines()))
+
+
+def start(running, program="careless", flags=(), **options):
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    processes.expect_crash("the process crashed")
+    return running.service(program, ["--service.release=0123456789ab", *flags], **options)
+
+
+def make(node, mistake, **fields):
+    headers = {"content-type": "application/json", "traceparent": f"00-{TRACE}-00f067aa0ba902b7-01"}
+    status, _, body = processes.http(node.url(METHOD), json.dumps({"mistake": mistake, **fields}).encode(),
+                                     headers, seconds=60)
+    return status, body.decode()
+
+
+def crash(node, mistake, **fields):
+    """The record, and the signal of which the process has died."""
+    before = len(node.output())
+    make(node, mistake, **fields)
+    wait_for("the end", lambda: not node.alive(), 60)
+    [line] = [line for line in node.output()[before:].splitlines() if "the process crashed" in line]
+    return json.loads(line), -node.stop()
+
+
+def ends_of(node):
+    look = processes.http(node.url("/draft.process.v1.ProcessService/Look"), b"{}",
+                          {"content-type": "application/json"}, seconds=60)
+    check(look[0] == 200, "Look answers")
+    return json.loads(look[2]).get("uncleanEnds", [])
+
+
+def a_crash_leaves_one_record(running):
+    node = start(running)
+    for status in Path(f"/proc/{node.server.pid}/task").glob("*/status"):
+        blocked = int(re.search(r"SigBlk:\s*(\w+)", status.read_text())[1], 16)
+        check(not any(blocked >> (s - 1) & 1 for s in (*processes.CRASHES, signal.SIGSYS, signal.SIGPROF)),
+              "a thread blocks no fatal signal")
+    record, number = crash(node, "null", text="private")
+    check(number == signal.SIGSEGV and record["level"] == "fatal" and record["trace_id"] == TRACE and
+          record["version"].endswith("+0123456789ab") and int(record["address"], 16) < 100, f"{record}")
+    check(abs(datetime.fromisoformat(record["time"]).timestamp() - os.path.getmtime(node.log)) < 30,
+          "its time")
+    check(f"Build ID: {record['build_id']}\n" in run(["readelf", "-n", PROGRAM]).out, "its build id")
+    check("private" not in node.output(), "nothing of the request is written")
+    check("the hook ran" in node.output(), "the hook runs, and its own crash changes nothing")
+    for mistake, function in (("null function", "make"), ("recursion", "recurse"), ("stack", "damage_stack"),
+                              ("heap", "damage_heap"), ("background", "log_part")):
+        record, number = crash(node.start(), mistake)
+        own = next(frame for frame in record["frames"].split() if frame.startswith("0x"))
+        check(run(["addr2line", "-fe", PROGRAM, own]).out.split()[0] == function and
+              record["signal"] == signal.Signals(number).name and
+              record["method"] == ("background mail" if mistake == "background" else METHOD),
+              f"{mistake}: {record['signal']} in {function}")
+    for sent in (signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGTRAP, signal.SIGSYS):
+        record, number = crash(node.start(), "signal", text=str(int(sent)))
+        check(number == sent and record["signal"] == sent.name, f"it dies of {sent.name}")
+    check(node.output().count("the earlier handler ran") == 1, "an earlier handler gets its signal")
+
+
+def the_next_start_reports_unclean_ends(running):
+    node = start(running)
+    node.stop()
+    check(not os.path.exists(node.data), "a service without data gets no data directory")
+    crash(node.start(), "heap")
+    record, _ = crash(node.start(), "null")
+    node.start().kill()
+    node.start().stop()
+    ends = ends_of(node.start())
+    check(ends[0]["cause"] in ("CAUSE_KILLED", "CAUSE_OUT_OF_MEMORY") and  # other tests run out of memory
+          [(end["cause"], end["signal"]) for end in ends[1:]] ==
+          [("CAUSE_CRASHED", "SIGSEGV"), ("CAUSE_CRASHED", "SIGABRT")], f"{ends}")
+    check(ends[1]["method"] == METHOD and ends[1]["traceId"] == TRACE and
+          ends[1]["frames"] == record["frames"].split() and not ends[2].get("frames"), "the last record")
+    check(node.output().count("an earlier process") == 3, "each end is logged once")
+    check(node.metric('chassis_unclean_ends{cause="crashed"}') == 2, "the metric counts them")
+    beside = [f"--service.data_directory={node.data}"]
+    newer = start(running, flags=[*beside, "--service.release=ba9876543210"])
+    check(ends_of(newer) == ends and newer.metric('chassis_unclean_ends{cause="crashed"}') == 0,
+          "a process that runs is no end, and a new release begins to count anew")
+    check(not ends_of(start(running, flags=[*beside, "--service.name=other"])), "other services have theirs")
+
+
+def old_and_damaged_files_are_removed(running):
+    node = start(running)
+    crash(node, "null")
+    folder = Path(node.data, "unclean-ends")
+    [first] = folder.iterdir()
+    text = first.read_bytes()
+    for name, content in {"reboot": b"boot_id=other\noom_kills=0\n", "empty": b"",
+                          "noise": b"\xff\0=\n" * 9999, "old": b"time_ns=5\nsignal=SIGSEGV\n"}.items():
+        Path(f"{first}{name}").write_bytes(content)
+    check(len(ends_of(node.start())) == 1, "only the crash is reported")
+    node.stop()
+    for i in range(40):
+        Path(f"{first}{i}").write_bytes(text)
+    check(len(ends_of(node.start())) == 32 and len(list(folder.iterdir())) == 33, "32 ends are kept")
+
+
+def a_deadly_request_ends_two_instances(running):
+    front, *backs = (start(running) for _ in range(4))
+    target = ",".join(back.address for back in backs)
+    check(make(front, "pass on", text=target, part={"mistake": "null"})[0] == 503, "the call fails")
+    check(sum("the process crashed" in back.output() for back in backs) == 2, "it was retried once")
+    check(re.search(f"has lost two connections.*{METHOD}.*{TRACE}", front.output()), "the caller warns")
+    wait_for("an answer of the third", lambda: make(front, "pass on", text=target, part={})[0] == 200)
+
+
+def a_child_can_be_stopped(running):
+    node = start(running)
+    check("stopped" in make(node, "child")[1], "SIGTERM stops the child of a handler")
+    check(node.ready() and "draining" not in node.output(), "and not its parent")
+
+
+def asan_sees_into_the_plain_library(running):
+    def report_of(mistake, **fields):
+        node = start(running, "careless_asan")
+        check(make(node, "index", text="4")[0] == make(node, "keep", text="Ann")[0] ==
+              make(node, "background", part={"text": "Bob"})[0] == 200, "correct calls pass")
+        wait_for("the work with a copy", lambda: '"text":"Bob"' in node.output())
+        wait_for("the report", lambda: make(node, mistake, **fields)[0] == 0, 60)
+        node.stop()
+        return processes.BAD_ENDS.pop()
+    check("heap-use-after-free" in report_of("use"), "a use after the reply")
+    check("use-after-poison" in report_of("index", text="5"), "one byte too far in an arena")
+    check("use-after-poison" in report_of("index", text="16"), "where the next allocation would be")
+    check(PLACE in report_of("null"), "a null pointer")
+
+
+def the_kit_names_the_mistake(running):
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    for test, text in {"null": f"{METHOD}.*\nmake at .*{PLACE}", "event": 'method="event order.placed"',
+                       "after_the_reply": "field 'text' is not valid UTF-8",
+                       "local": r"field 'part.parts\[1\].text' .* points into the stack"}.items():
+        done = run([f"{PROGRAM}_mistakes", test])
+        check(done.code == 1 and re.search(text, done.err), f"{test}: {done.err[:600]}")
+
+
+main(a_crash_leaves_one_record, the_next_start_reports_unclean_ends, old_and_damaged_files_are_removed,
+     a_deadly_request_ends_two_instances, a_child_can_be_stopped, asan_sees_into_the_plain_library,
+     the_kit_names_the_mistake)
