@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/base64.h"
+#include "base/decimal.h"
 #include "base/view.h"
 
 void text_print_string(struct chassis_view text, struct chassis_buf *out)
@@ -68,13 +69,13 @@ static bool print_special(double value, struct chassis_buf *out)
 
 void text_print_double(double value, struct chassis_buf *out)
 {
-    char text[40];
+    char text[DECIMAL_SIZE];
     if (print_special(value, out)) {
         return;
     }
     for (int digits = 15; digits <= 17; digits++) {
-        snprintf(text, sizeof text, "%.*g", digits, value);
-        if (strtod(text, NULL) == value) {
+        decimal_print(value, digits, text);
+        if (decimal_parse(text, NULL) == value) {
             break;
         }
     }
@@ -83,13 +84,13 @@ void text_print_double(double value, struct chassis_buf *out)
 
 void text_print_float(float value, struct chassis_buf *out)
 {
-    char text[40];
+    char text[DECIMAL_SIZE];
     if (print_special((double)value, out)) {
         return;
     }
     for (int digits = 6; digits <= 9; digits++) {
-        snprintf(text, sizeof text, "%.*g", digits, (double)value);
-        if (strtof(text, NULL) == value) {
+        decimal_print((double)value, digits, text);
+        if (decimal_parse_float(text) == value) {
             break;
         }
     }
@@ -149,7 +150,7 @@ bool text_parse_double(struct chassis_view text, bool names, double *ret_value)
     }
     memcpy(copy, text.data, text.len);
     copy[text.len] = '\0';
-    double value = strtod(copy, NULL);
+    double value = decimal_parse(copy, NULL);
     if (!isfinite(value)) {
         return false;
     }

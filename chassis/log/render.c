@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "base/assert.h"
+#include "base/decimal.h"
 #include "base/utf8.h"
 #include "base/hex.h"
 
@@ -98,15 +99,15 @@ void chassis_log_render_text(struct chassis_log_render *r, struct chassis_view t
 /* The shorter of two forms that reads back as the same number; JSON has no NaN and no infinity. */
 static void render_f64(struct chassis_log_render *r, double value)
 {
-    char text[40];
+    char text[DECIMAL_SIZE];
     if (isnan(value)) {
         snprintf(text, sizeof text, "\"NaN\"");
     } else if (isinf(value)) {
         snprintf(text, sizeof text, "\"%sInf\"", value < 0 ? "-" : "+");
     } else {
-        snprintf(text, sizeof text, "%.15g", value);
-        if (strtod(text, NULL) != value) {
-            snprintf(text, sizeof text, "%.17g", value);
+        decimal_print(value, 15, text);
+        if (decimal_parse(text, NULL) != value) {
+            decimal_print(value, 17, text);
         }
     }
     chassis_log_render_puts(r, text);

@@ -5,10 +5,11 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/decimal.h"
 #include "metrics/registry.h"
 
 /* The shorter of two forms that reads back as the same number. */
-static const char *number(double value, char out[40])
+static const char *number(double value, char out[DECIMAL_SIZE])
 {
     if (isnan(value)) {
         return "NaN";
@@ -16,9 +17,9 @@ static const char *number(double value, char out[40])
     if (isinf(value)) {
         return value < 0 ? "-Inf" : "+Inf";
     }
-    snprintf(out, 40, "%.15g", value);
-    if (strtod(out, NULL) != value) {
-        snprintf(out, 40, "%.17g", value);
+    decimal_print(value, 15, out);
+    if (decimal_parse(out, NULL) != value) {
+        decimal_print(value, 17, out);
     }
     return out;
 }
@@ -40,7 +41,7 @@ static void put_histogram(struct chassis_buf *out, const struct chassis_metrics_
                           const struct chassis_metrics_member *m)
 {
     const struct chassis_histogram *h = m->is.histogram;
-    char text[40], le[64];
+    char text[DECIMAL_SIZE], le[64];
     uint64_t sum_bits = atomic_load_explicit(&h->sum_bits, memory_order_relaxed);
     uint64_t count = 0;
     for (size_t i = 0; i <= h->n_bounds; i++) {
@@ -61,7 +62,7 @@ static void put_histogram(struct chassis_buf *out, const struct chassis_metrics_
 static void put_member(struct chassis_buf *out, const struct chassis_metrics_family *family,
                        const struct chassis_metrics_member *m)
 {
-    char text[40];
+    char text[DECIMAL_SIZE];
     if (family->kind == CHASSIS_METRICS_HISTOGRAM) {
         put_histogram(out, family, m);
         return;

@@ -4,6 +4,7 @@
 
 #include <chassis/log.h>
 
+#include "base/decimal.h"
 #include "base/hex.h"
 #include "base/view.h"
 #include "fetch/fetch.h"
@@ -131,7 +132,7 @@ static double read_ratio(void)
     static const char name[] = "OTEL_TRACES_SAMPLER_ARG";
     const char *text = otlp_variable(name);
     char *end = NULL;
-    double ratio = text != NULL ? strtod(text, &end) : 1;
+    double ratio = text != NULL ? decimal_parse(text, &end) : 1;
     if (text != NULL && (*end != '\0' || !(ratio >= 0 && ratio <= 1))) {
         ignore(name, "it must be a number from 0 to 1");
         return 1;

@@ -6,6 +6,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 
+#include "base/decimal.h"
 #include "base/json_lex.h"
 #include "base/json_text.h"
 #include "base/view.h"
@@ -130,7 +131,7 @@ static bool is_zero(const struct value *v)
         return v->first == NULL;
     }
     return v->kind == 'n' || v->kind == 'f' || v->text[0] == '\0' ||
-           (v->kind == '-' && strtod(v->text, NULL) == 0);
+           (v->kind == '-' && decimal_parse(v->text, NULL) == 0);
 }
 
 /* Protobuf writes integers of 64 bits as strings. */
