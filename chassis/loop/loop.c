@@ -160,6 +160,7 @@ static int wait_without_set(struct chassis_loop *loop, struct epoll_event *ret_e
         eventfd_t count;
         (void)eventfd_read(loop->wake_fd, &count); /* before the inbox, so that none is missed */
     }
+    ret_event->events = EPOLLIN;
     ret_event->data.fd = fds[1].revents != 0 ? fds[1].fd : fds[0].fd;
     return 1;
 }
