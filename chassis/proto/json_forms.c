@@ -193,6 +193,10 @@ static int parse_field_mask(struct parser *p)
         p->style & (CHASSIS_STYLE_PROTO_NAMES | SCHEMA_STYLE_FIXED | SCHEMA_STYLE_UPDATE);
     struct chassis_view text;
     int rc = lex_string(&p->l, &text);
+    if (rc == 0 && text.len == 1 && text.data[0] == '*') { /* all fields (AIP-134) */
+        wire_append_bytes(p->out, 1, text);
+        return 0;
+    }
     for (size_t from = 0, to; rc == 0 && from < text.len; from = to + 1) {
         wire_append_tag(p->out, 1, WIRE_BYTES);
         size_t begin = parse_block_begin(p->out);

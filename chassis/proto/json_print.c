@@ -419,7 +419,9 @@ static int print_field_mask(struct printer *p, const ProtobufCMessageDescriptor 
     chassis_buf_append_byte(p->out, '"');
     for (size_t i = 0; i < items.n && rc == 0; i++) {
         chassis_buf_append_str(p->out, i != 0 ? "," : "");
-        if (!append_path(items.v[i].wire.bytes, p->out)) {
+        if (items.n == 1 && chassis_view_eq(items.v[i].wire.bytes, chassis_view_str("*"))) {
+            chassis_buf_append_byte(p->out, '*');
+        } else if (!append_path(items.v[i].wire.bytes, p->out)) {
             rc = chassis_error_set(p->err, CHASSIS_MALFORMED,
                                    "path '%.*s' of a field mask has no JSON form",
                                    CHASSIS_VIEW_ARG(items.v[i].wire.bytes));
