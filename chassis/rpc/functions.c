@@ -4,6 +4,7 @@
 #include <chassis/call.h>
 
 #include "base/assert.h"
+#include "log/mistake.h"
 #include "rpc/functions.h"
 
 void (*rpc_response_hook)(const struct chassis_call *call, const void *message,
@@ -20,6 +21,12 @@ void chassis_call_end(struct chassis_call *call, int code, const void *message,
     } else if (err != NULL && err->code == code) {
         chassis_call_fail_error(call, err);
     } else { /* any text in `err` is about another failure */
+        if (code == -1) {
+            log_mistake(
+                "a function has returned -1, which is -EPERM, so its caller is refused with "
+                "PERMISSION_DENIED (403): return chassis_error_set(err, CHASSIS_INTERNAL, ...)",
+                "method", chassis_call_method(call)->path);
+        }
         code = code < 0 ? code : CHASSIS_UNKNOWN;
         chassis_call_fail(call, code, "%s", chassis_status_text(code));
     }

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/view.h"
+#include "log/mistake.h"
 #include "rpc/client/transport.h"
 #include "rpc/server.h"
 #include "runtime/children.h"
@@ -67,7 +68,7 @@ static _Noreturn void report(const char *file, int line, const char *text)
     fprintf(stderr, "%s\n", text);
     print_repeat(run.seed);
     if (postgres_schemas() != NULL && !run.forked) {
-        fprintf(stderr, "  the data: in the schemas %s_*, which are yours to drop\n",
+        fprintf(stderr, "  the data: in the schemas or databases %s_*, which are yours to drop\n",
                 postgres_schemas());
     }
     if (run.log.len != 0) {
@@ -148,6 +149,10 @@ static void log_write(struct chassis_log_sink *sink, const struct chassis_log_re
     if (run.verbose || record->level == CHASSIS_LOG_FATAL) { /* the process may end next */
         fputs((const char *)run.log.data, run.verbose ? stdout : stderr);
         chassis_buf_clear(&run.log);
+    }
+    if (!run.verbose && (run.seed == 1 || !run.forked) &&
+        strcmp(record->module, LOG_MISTAKE_MODULE) == 0) {
+        printf("warning in %s: {%.*s\n", run.test, (int)(end - rest), rest);
     }
     while (run.log.len > LOG_BYTES) {
         chassis_buf_consume(&run.log, strcspn((const char *)run.log.data, "\n") + 1);
