@@ -13,7 +13,8 @@ struct runtime_databases {
     void (*free)(struct chassis *c);
     /* Under the test kit: the URL of an empty database that is this run's own. NULL = one in memory. */
     const char *(*test_url)(const char *name);
-    bool migrate_only; /* --migrate: the boot ends after `open` */
+    const struct chassis_sql_migration *migrations; /* may be NULL */
+    bool migrate_only;                              /* --migrate: the boot ends after `open` */
 };
 
 #endif

@@ -48,23 +48,72 @@ static struct chassis_view print_list(const struct chassis_sql_items *items, boo
     return chassis_arena_take(arena, &out);
 }
 
-/* If "($N)" comes next and that value is a list, takes it off the text and returns N. Else 0. */
-static size_t take_list(const char **at, const struct chassis_sql_query *query)
+/* If "$N" comes next and that value is a list, takes it off the text and returns N. Else 0. */
+static size_t take_list_parameter(const char **at, const struct chassis_sql_query *query)
 {
     const char *p = *at;
     char *end;
-    if (!chassis_view_is(sql_next_token(&p), "(") || !chassis_view_is(sql_next_token(&p), "$") ||
-        *p < '1' || *p > '9') {
+    if (!chassis_view_is(sql_next_token(&p), "$") || *p < '1' || *p > '9') {
         return 0;
     }
     size_t number = strtoul(p, &end, 10);
-    p = end;
-    if (number > query->n_values || query->values[number - 1].type != CHASSIS_SQL_ITEMS ||
-        !chassis_view_is(sql_next_token(&p), ")")) {
+    if (number > query->n_values || query->values[number - 1].type != CHASSIS_SQL_ITEMS) {
+        return 0;
+    }
+    *at = end;
+    return number;
+}
+
+/* The same for "($N)". */
+static size_t take_list(const char **at, const struct chassis_sql_query *query)
+{
+    const char *p = *at;
+    size_t number = chassis_view_is(sql_next_token(&p), "(") ? take_list_parameter(&p, query) : 0;
+    if (number == 0 || !chassis_view_is(sql_next_token(&p), ")")) {
         return 0;
     }
     *at = p;
     return number;
+}
+
+/* The number of a list that is an item in the parentheses at `p`; 0 if none is. */
+static size_t find_list_item(const char *p, const struct chassis_sql_query *query)
+{
+    int depth = 0;
+    do {
+        struct chassis_view token = sql_next_token(&p);
+        if (token.len == 0 || (depth == 1 && chassis_view_is_nocase(token, "SELECT"))) {
+            return 0;
+        }
+        depth += chassis_view_is(token, "(") - chassis_view_is(token, ")");
+        bool begins_item =
+            depth == 1 && (chassis_view_is(token, "(") || chassis_view_is(token, ","));
+        const char *next = p;
+        size_t number = begins_item ? take_list_parameter(&next, query) : 0;
+        token = sql_next_token(&next);
+        if (number != 0 && (chassis_view_is(token, ",") || chassis_view_is(token, ")"))) {
+            return number;
+        }
+    } while (depth > 0);
+    return 0;
+}
+
+int sql_check_lists(const struct chassis_sql_query *query, struct chassis_error *why)
+{
+    const char *p = query->text;
+    for (struct chassis_view token; (token = sql_next_token(&p)).len != 0;) {
+        if (!chassis_view_is_nocase(token, "IN") || take_list(&p, query) != 0) {
+            continue;
+        }
+        size_t number = find_list_item(p, query);
+        if (number != 0) {
+            return chassis_error_set(
+                why, CHASSIS_INTERNAL,
+                "the list $%zu must be alone in IN (...): give the other values an IN of their own",
+                number);
+        }
+    }
+    return 0;
 }
 
 static const char *rewrite_in(const struct chassis_sql_query *query, bool postgres,

@@ -1,12 +1,23 @@
 /* The constraint at which this thread's last statement has failed, and what callers are told of it. */
+#include <stdio.h>
 #include <strings.h>
 
 #include "sql/internal.h"
 
 static _Thread_local struct chassis_sql_violation last;
+/* The traceparent of the call that ran the statement. A pointer would not do: calls are reused. */
+static _Thread_local char owner[64];
+
+static const char *current_owner(void)
+{
+    return chassis_current() != NULL ? chassis_call_traceparent(chassis_current()) : "";
+}
 
 struct chassis_sql_violation chassis_sql_violation(void)
 {
+    if (last.kind != CHASSIS_SQL_NO_VIOLATION && strcmp(owner, current_owner()) != 0) {
+        return (struct chassis_sql_violation){CHASSIS_SQL_NO_VIOLATION, ""};
+    }
     return last;
 }
 
@@ -28,6 +39,7 @@ void sql_violation_note(struct sql_slot *slot, const struct chassis_sql_query *q
     sql_violation_clear();
     if (code == CHASSIS_ALREADY_EXISTS || code == CHASSIS_FAILED_PRECONDITION) {
         wait->db->engine->violation(slot->connection, query, &wait->limit, &last);
+        snprintf(owner, sizeof owner, "%s", current_owner());
     }
 }
 

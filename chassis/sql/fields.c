@@ -1,6 +1,5 @@
 #include "sql/fields.h"
 
-#include <ctype.h>
 #include <float.h>
 #include <inttypes.h>
 #include <math.h>
@@ -13,6 +12,7 @@
 #include "proto/new.h"
 #include "proto/schema.h"
 #include "sql/internal.h"
+#include "sql/nested.h"
 #include "sql/times.h"
 
 size_t sql_value_size(const ProtobufCFieldDescriptor *field)
@@ -68,28 +68,14 @@ static bool set_float(const struct chassis_sql_value *v, float *place)
     return true;
 }
 
-/* STATE_PAID of the enum State is also "paid". */
-static bool is_short_name(const char *enum_name, const char *name, struct chassis_view text)
-{
-    for (; *enum_name != '\0'; enum_name++) {
-        name += *name == '_';
-        if (toupper((unsigned char)*enum_name) != (unsigned char)*name++) {
-            return false;
-        }
-    }
-    return *name == '_' && chassis_view_is_nocase(text, name + 1);
-}
-
 static bool set_enum(const ProtobufCEnumDescriptor *type, const struct chassis_sql_value *v,
                      int *place)
 {
-    for (unsigned i = 0; v->type == CHASSIS_SQL_TEXT && i < type->n_value_names; i++) {
-        const ProtobufCEnumValueIndex *named = &type->values_by_name[i];
-        if (chassis_view_is_nocase(v->view, named->name) ||
-            is_short_name(type->short_name, named->name, v->view)) {
-            *place = type->values[named->index].value;
-            return true;
-        }
+    const ProtobufCEnumValue *named =
+        v->type == CHASSIS_SQL_TEXT ? sql_enum_value(type, v->view) : NULL;
+    if (named != NULL) {
+        *place = named->value;
+        return true;
     }
     return set_integer(v, INT32_MIN, INT32_MAX, sizeof *place, place);
 }
@@ -188,8 +174,7 @@ bool sql_set_value(const ProtobufCFieldDescriptor *field, const struct chassis_s
                     ? set_timestamp(v, (Google__Protobuf__Timestamp *)(void *)inner)
                     : set_scalar(type->fields, v, arena, (char *)inner + type->fields->offset));
     } else {
-        fits = v->type == CHASSIS_SQL_TEXT &&
-               chassis_json_parse(type, v->view, NULL, true, arena, &inner, NULL) == 0;
+        fits = v->type == CHASSIS_SQL_TEXT && sql_parse_nested(type, v->view, arena, &inner);
     }
     if (fits) {
         *(ProtobufCMessage **)place = inner;
@@ -249,25 +234,19 @@ static bool set_repeated(ProtobufCMessage *message, const ProtobufCFieldDescript
     if (schema_map_entry(message->descriptor, field) == NULL && v->view.data[0] == '{') {
         return set_from_array(message, field, v->view, arena);
     }
-    if (field->type == PROTOBUF_C_TYPE_ENUM && set_from_array(message, field, v->view, arena)) {
-        return true; /* the parser would ignore 'paid' as an unknown name */
-    }
     chassis_buf_printf(&json, "{\"%s\":", field->name);
     chassis_buf_append_view(&json, v->view);
     chassis_buf_append_byte(&json, '}');
-    int rc = chassis_json_parse(message->descriptor, chassis_buf_view(&json), NULL, true, arena,
-                                &parsed, NULL);
+    bool fits = sql_parse_nested(message->descriptor, chassis_buf_view(&json), arena, &parsed);
     chassis_buf_fini(&json);
-    if (rc == 0) {
+    if (fits) {
         memcpy((char *)message + field->offset, (char *)parsed + field->offset, sizeof(void *));
         memcpy((char *)message + field->quantifier_offset,
                (char *)parsed + field->quantifier_offset, sizeof(size_t));
     }
-    /* SQLite writes truth values and times in other forms than protobuf. */
-    bool has_other_form =
-        field->type == PROTOBUF_C_TYPE_BOOL || (field->type == PROTOBUF_C_TYPE_MESSAGE &&
-                                                schema_form(field->descriptor) == FORM_TIMESTAMP);
-    return rc == 0 || (has_other_form && set_from_array(message, field, v->view, arena));
+    /* The items of an array of truth values may also be texts, such as "t". */
+    return fits ||
+           (field->type == PROTOBUF_C_TYPE_BOOL && set_from_array(message, field, v->view, arena));
 }
 
 static bool is_oneof(const ProtobufCFieldDescriptor *field)

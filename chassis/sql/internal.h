@@ -203,6 +203,8 @@ int sql_report_violation(struct sql_database *db, const char *statement, int cod
 extern const struct chassis_sql_migration sql_page_migrations[];
 
 /* arrays.c */
+/* Refuses a list beside other values in IN (…), where the engines would compare it as one text. */
+int sql_check_lists(const struct chassis_sql_query *query, struct chassis_error *why);
 /* Turns the lists of a checked query into what the engine takes. `arena` has no limit. */
 void sql_bind_lists(struct chassis_sql_query *query, bool postgres, struct chassis_arena *arena);
 /* The items of an array of PostgreSQL, or of a JSON array of scalars, as texts. False if it is neither,

@@ -1,5 +1,6 @@
 /* Rows as messages. */
 #include "base/view.h"
+#include "log/mistake.h"
 #include "proto/new.h"
 #include "proto/schema.h"
 #include "sql/fields.h"
@@ -10,10 +11,27 @@ static int arena_full(struct chassis_error *why)
     return chassis_error_set(why, CHASSIS_RESOURCE_EXHAUSTED, "the result fills its arena");
 }
 
+static void warn_of_equal_names(const struct chassis_sql_result *result)
+{
+    for (size_t i = 1; i < result->n_columns; i++) {
+        const char *name = result->columns[i];
+        for (size_t k = 0; k < i; k++) {
+            if (name[0] == result->columns[k][0] && strcmp(name, result->columns[k]) == 0) {
+                log_mistake("two columns of a result have one name, and the last fills the field: "
+                            "select only one",
+                            "column", name);
+            }
+        }
+    }
+}
+
 static int fill(const struct chassis_sql_result *result, size_t row, struct chassis_arena *arena,
                 ProtobufCMessage *message, struct chassis_error *why)
 {
     int rc = 0;
+    if (row == 0) {
+        warn_of_equal_names(result);
+    }
     for (size_t i = 0; rc == 0 && i < result->n_columns; i++) {
         rc = sql_set_field(message, result->columns[i], &result->cells[row * result->n_columns + i],
                            arena, why);

@@ -158,6 +158,21 @@ static bool keep_up_section(char *text)
     return in_transaction;
 }
 
+/* Blanks each line that follows the mark of the other engine. */
+static void keep_lines_of(const char *engine, char *text)
+{
+    const char *mark = strcmp(engine, "sqlite") == 0 ? "draft:postgres" : "draft:sqlite";
+    for (const char *c = text; (c = sql_line_comment(c)) != NULL; c += strcspn(c, "\n")) {
+        char *word = text + (c - text) + strspn(c, "- \t");
+        size_t len = strcspn(word, " \t\n");
+        char *end = word + len + strspn(word + len, " \t");
+        if (*end == '\n' && chassis_view_is_nocase(chassis_view(word, len), mark)) {
+            end += strspn(end, " \t\n");
+            blank(end, end + strcspn(end, "\n"));
+        }
+    }
+}
+
 /* A COMMIT would leave half a step behind. END also closes the body of a trigger, so it only counts
  * outside of one. */
 static int check_statements(const struct sql_step *step, struct chassis_error *err)
@@ -177,8 +192,8 @@ static int check_statements(const struct sql_step *step, struct chassis_error *e
     return 0;
 }
 
-static int read_step(const struct chassis_sql_migration *file, struct chassis_arena *arena,
-                     struct sql_step *step, struct chassis_error *err)
+static int read_step(const struct chassis_sql_migration *file, const char *engine,
+                     struct chassis_arena *arena, struct sql_step *step, struct chassis_error *err)
 {
     struct chassis_buf text = {0};
     char hex[2 * CHASSIS_AUTH_MAC_LEN + 1];
@@ -199,6 +214,7 @@ static int read_step(const struct chassis_sql_migration *file, struct chassis_ar
     chassis_auth_sha256(chassis_view_str(step->text), hash);
     hex_encode(hash, sizeof hash, hex);
     step->checksum = chassis_arena_strdup(arena, hex);
+    keep_lines_of(engine, whole);
     step->in_transaction = keep_up_section(whole) && !says_no_transaction(whole);
     return check_statements(step, err);
 }
@@ -251,7 +267,7 @@ int sql_migration_steps(const struct chassis_sql_migration *files, const char *d
     for (size_t i = 0; rc == 0 && i < highest; i++) {
         const struct choice *c = &choices[i];
         if (c->own != NULL || c->common != NULL) {
-            rc = read_step(c->own != NULL ? c->own : c->common, arena, &steps[i], err);
+            rc = read_step(c->own != NULL ? c->own : c->common, engine, arena, &steps[i], err);
         } else if (c->other != NULL) {
             rc = chassis_error_set(err, CHASSIS_CONFIG,
                                    "migration '%s' has no file for %s: add one, which may be empty",

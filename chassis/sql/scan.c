@@ -127,6 +127,12 @@ enum sql_kind sql_kind_of(const char *statement)
                                         : SQL_WRITES;
 }
 
+bool sql_may_return_rows(const char *statement)
+{
+    static const char *const words[] = {"SELECT", "RETURNING", "FETCH", NULL};
+    return sql_kind_of(statement) == SQL_READS || statement_has(statement, words);
+}
+
 bool sql_opens_body(const char *statement)
 {
     return sql_has_word(statement, "BEGIN");

@@ -12,7 +12,6 @@ extern const struct chassis_sql_migration chassis_service_migrations[] __attribu
 struct databases {
     struct runtime_databases stages;
     struct sql_database *first;
-    const struct chassis_sql_migration *migrations;
 };
 
 #define KEY(member, type_, name_)                                                                  \
@@ -85,7 +84,7 @@ static void close_all(struct chassis *c)
 
 static int open_all(struct chassis *c, struct chassis_error *err)
 {
-    const struct chassis_sql_migration *files = of(c)->migrations;
+    const struct chassis_sql_migration *files = c->databases->migrations;
     for (const struct chassis_sql_migration *f = files; f != NULL && f->path != NULL; f++) {
         struct chassis_view name = sql_migration_database(f->path);
         if (find(c, name) == NULL) {
@@ -152,7 +151,7 @@ static struct databases *add_stages(struct chassis *c)
                                                  .start = start_all,
                                                  .stop = stop_all,
                                                  .free = free_all};
-        all->migrations = chassis_service_migrations;
+        all->stages.migrations = chassis_service_migrations;
         c->databases = &all->stages;
     }
     return of(c);
@@ -160,7 +159,8 @@ static struct databases *add_stages(struct chassis *c)
 
 void chassis_with_migrations(struct chassis *c, const struct chassis_sql_migration *files)
 {
-    add_stages(c)->migrations = files;
+    add_stages(c);
+    c->databases->migrations = files;
 }
 
 static void add_keys(struct sql_database *db)

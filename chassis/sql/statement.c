@@ -87,14 +87,16 @@ static int check_query(const struct chassis_sql_query *query, struct chassis_err
         return chassis_error_set(why, CHASSIS_INVALID_ARGUMENT, "%zu values, at most %d",
                                  query->n_values, VALUES_MAX);
     }
+    bool has_list = false;
     for (size_t i = 0; i < query->n_values; i++) {
         const struct chassis_sql_value *v = &query->values[i];
         const char *fault = v->type == CHASSIS_SQL_ITEMS ? fault_in_list(v->items) : fault_of(v);
         if (fault != NULL) {
             return chassis_error_set(why, CHASSIS_INVALID_ARGUMENT, "value $%zu %s", i + 1, fault);
         }
+        has_list = has_list || v->type == CHASSIS_SQL_ITEMS;
     }
-    return 0;
+    return has_list ? sql_check_lists(query, why) : 0;
 }
 
 struct request {

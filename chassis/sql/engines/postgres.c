@@ -6,6 +6,7 @@
 
 #include "os/os.h"
 #include "sql/engines/postgres.h"
+#include "sql/scan.h"
 
 /* Since the limit. A short statement ends by itself before a request to cancel could reach it. */
 enum { CANCEL_AFTER_MS = 10, CANCEL_AGAIN_MS = 250, GIVE_UP_MS = 1000, LOOK_MS = 5 };
@@ -16,8 +17,9 @@ struct exchange {
     struct sql_limit *limit;
     struct sql_rows *rows; /* may be NULL */
     bool has_columns;
-    int over;    /* why the statement should end; 0 = it may go on */
-    int refused; /* by `rows` */
+    struct sql_rows *next_rows; /* of the second statement of a pipeline; may be NULL */
+    int over;                   /* why the statement should end; 0 = it may go on */
+    int refused;                /* by `rows` */
     uint64_t over_ns, cancel_at_ms;
     struct job *cancel;
     bool cancelled;    /* a request to cancel was sent */
@@ -179,6 +181,9 @@ static bool receive(struct exchange *x)
             bool connected = PQstatus(x->c->pg) == CONNECTION_OK;
             if (!connected || PQpipelineStatus(x->c->pg) == PQ_PIPELINE_OFF) {
                 return connected;
+            }
+            if (x->rows == NULL && (x->rows = x->next_rows) != NULL) {
+                PQsetSingleRowMode(x->c->pg);
             }
             continue;
         }
@@ -363,6 +368,21 @@ static bool is_outdated(const PGresult *failure)
             has_field(failure, PG_DIAG_SOURCE_FUNCTION, "RevalidateCachedQuery"));
 }
 
+/* A pipeline is one transaction, so the setting reaches the statement and no other user of a pooler. */
+static int send_unnamed(struct exchange *x, const struct parameters *p)
+{
+    static const char exact[] = "SELECT set_config('extra_float_digits', '3', true)";
+    PGconn *pg = x->c->pg;
+    if (!x->c->rounds_floats || !sql_may_return_rows(p->text)) {
+        return PQsendQueryParams(pg, p->text, p->n, p->types, p->values, p->lengths, p->formats, 0);
+    }
+    x->next_rows = x->rows;
+    x->rows = NULL;
+    return PQenterPipelineMode(pg) && PQsendQueryParams(pg, exact, 0, NULL, NULL, NULL, NULL, 0) &&
+           PQsendQueryParams(pg, p->text, p->n, p->types, p->values, p->lengths, p->formats, 0) &&
+           PQpipelineSync(pg);
+}
+
 static int execute(struct sql_connection *c, const struct chassis_sql_query *query,
                    struct sql_limit *limit, struct sql_rows *rows, struct chassis_error *err)
 {
@@ -379,13 +399,12 @@ static int execute(struct sql_connection *c, const struct chassis_sql_query *que
         rc = types_choose(c, query, &p, limit, &arena, err);
     }
     if (rc == 0 && c->direct) {
-        rc = prepare(c, query->text, &p, limit, &kept, err);
+        rc = prepare(c, p.text, &p, limit, &kept, err);
     }
     if (rc == 0) {
         int sent = kept != NULL ? PQsendQueryPrepared(c->pg, name_of(kept->number, name), p.n,
                                                       p.values, p.lengths, p.formats, 0)
-                                : PQsendQueryParams(c->pg, query->text, p.n, p.types, p.values,
-                                                    p.lengths, p.formats, 0);
+                                : send_unnamed(&x, &p);
         rc = exchange(&x, sent, err);
     }
     if (rc == CHASSIS_INTERNAL) {
@@ -430,13 +449,19 @@ static int ask_number(struct sql_connection *c, const char *text, struct sql_lim
 static int set_up(struct sql_connection *c, struct sql_limit *limit, struct chassis_error *err)
 {
     const char *style = PQparameterStatus(c->pg, "DateStyle");
-    int64_t pid;
+    int64_t pid, digits;
     int rc = ask_number(c,
                         style != NULL && strncmp(style, "ISO", 3) == 0
                             ? "SELECT pg_backend_pid()"
                             : "SET DateStyle = ISO; SELECT pg_backend_pid()",
                         limit, &pid, err);
     c->direct = pid == PQbackendPID(c->pg);
+    if (rc == 0) {
+        const char *text = c->direct ? "SELECT set_config('extra_float_digits', '3', false)::int"
+                                     : "SELECT current_setting('extra_float_digits')::int";
+        rc = ask_number(c, text, limit, &digits, err);
+        c->rounds_floats = digits < 1;
+    }
     c->broken = c->broken || rc != 0;
     return rc == CHASSIS_OUTCOME_UNKNOWN ? (err->code = CHASSIS_UNAVAILABLE) : rc;
 }

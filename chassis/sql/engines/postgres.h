@@ -29,9 +29,11 @@ struct sql_connection {
     bool broken;
     uint64_t looked_ns; /* when its socket was last read, or found to have nothing */
     bool direct; /* no pooler stands between: prepared statements stay with this connection */
+    bool rounds_floats; /* by the server's setting, which we cannot change for a pooler's session */
     struct chassis_table prepared;
-    unsigned n_prepared;               /* ever */
-    struct chassis_table chosen_types; /* of struct prepared; each handle is an array of Oid */
+    unsigned n_prepared; /* ever */
+    struct chassis_table
+        chosen_types;  /* of struct prepared; each handle has the Oids and the text */
     bool unreplicated; /* in this exchange the server has stopped waiting for its standby */
     struct chassis_sql_violation violation; /* by the last failure */
     char last_words[128];                   /* why the server has closed it while it was idle */
@@ -57,6 +59,7 @@ void job_release(struct job *job); /* NULL is fine */
 
 /* postgres_values.c */
 struct parameters {
+    const char *text; /* of the statement, as it is sent */
     int n;
     Oid *types;
     const char **values;

@@ -8,6 +8,7 @@
  */
 #include <stdlib.h>
 
+#include "base/view.h"
 #include "sql/engines/postgres.h"
 #include "sql/scan.h"
 
@@ -116,6 +117,59 @@ static int search(struct search *s, struct chassis_error *err)
     return try_all(s, OID_INT4, err);
 }
 
+/* If "$N" comes next, as a whole operand, and is an integer that the server takes for a text: takes it
+ * off the statement and returns N. Else 0. */
+static size_t take_integer_key(const struct search *s, const char **at)
+{
+    const char *p = *at;
+    char *end = NULL;
+    size_t number = chassis_view_is(sql_next_token(&p), "$") ? strtoul(p, &end, 10) : 0;
+    if (number == 0 || number > s->query->n_values ||
+        !is_number(s->query->values[number - 1].type) || s->untyped[number - 1] != OID_TEXT ||
+        s->types[number - 1] != 0) {
+        return 0;
+    }
+    p = end;
+    if (chassis_view_is(sql_next_token(&p), ":")) {
+        return 0; /* a cast */
+    }
+    *at = end;
+    return number;
+}
+
+/* In "body -> $1" a text finds nothing in an array, and an int nothing in an object. An element of the
+ * path of "#>" is an index in the one and a key in the other. Types such as hstore lack that operator. */
+static int use_json_paths(struct search *s, struct chassis_arena *arena, const char **ret_text,
+                          struct chassis_error *err)
+{
+    struct chassis_sql_query changed = *s->query;
+    struct chassis_buf out = {0};
+    const char *p = changed.text, *copied = p;
+    for (struct chassis_view token; (token = sql_next_token(&p)).len != 0;) {
+        size_t arrows = chassis_view_is(token, "-") ? strspn(p, ">") : 0;
+        p += arrows;
+        size_t number = arrows != 0 ? take_integer_key(s, &p) : 0;
+        if (number != 0) {
+            chassis_buf_append(&out, copied, (size_t)((const char *)token.data - copied));
+            chassis_buf_printf(&out, "%s ARRAY[$%zu]", arrows == 1 ? "#>" : "#>>", number);
+            copied = p;
+        }
+    }
+    if (out.len == 0) {
+        return 0;
+    }
+    chassis_buf_append_str(&out, copied);
+    changed.text = (const char *)chassis_arena_take(arena, &out).data;
+    struct search trial = *s;
+    bool good = false;
+    trial.query = &changed;
+    CHASSIS_TRY(fits(&trial, &good, err));
+    if (good) {
+        *ret_text = changed.text;
+    }
+    return 0;
+}
+
 static void free_choice(void *item)
 {
     free(((struct prepared *)item)->handle);
@@ -136,8 +190,9 @@ static void remember(struct sql_connection *c, struct chassis_view key, const st
     if (c->chosen_types.n >= PREPARED_MAX) {
         types_forget(c);
     }
-    prepared_add(&c->chosen_types, key)->handle =
-        memcpy(chassis_base_alloc(bytes), p->types, bytes);
+    char *choice = memcpy(chassis_base_alloc(bytes + strlen(p->text) + 1), p->types, bytes);
+    memcpy(choice + bytes, p->text, strlen(p->text) + 1);
+    prepared_add(&c->chosen_types, key)->handle = choice;
 }
 
 int types_choose(struct sql_connection *c, const struct chassis_sql_query *query,
@@ -159,6 +214,7 @@ int types_choose(struct sql_connection *c, const struct chassis_sql_query *query
     const struct prepared *known = prepared_find(&c->chosen_types, key);
     if (known != NULL) {
         memcpy(p->types, known->handle, n * sizeof *p->types);
+        p->text = (const char *)known->handle + n * sizeof *p->types;
         return 0;
     }
     struct search s = {.c = c,
@@ -169,6 +225,9 @@ int types_choose(struct sql_connection *c, const struct chassis_sql_query *query
                        .untyped = chassis_arena_zalloc(arena, n * sizeof(Oid)),
                        .inferred = chassis_arena_zalloc(arena, n * sizeof(Oid))};
     int rc = search(&s, err);
+    if (rc == 0) {
+        rc = use_json_paths(&s, arena, &p->text, err);
+    }
     if (rc == 0) {
         remember(c, key, p);
     }

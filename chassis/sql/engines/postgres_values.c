@@ -49,6 +49,7 @@ void parameters_init(struct parameters *p, const struct chassis_sql_query *query
                      struct chassis_arena *arena)
 {
     size_t room = query->n_values + 1;
+    p->text = query->text;
     p->n = (int)query->n_values;
     p->types = chassis_arena_zalloc(arena, room * sizeof *p->types);
     p->values = chassis_arena_zalloc(arena, room * sizeof *p->values);

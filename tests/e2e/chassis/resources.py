@@ -16,8 +16,8 @@ CRATE = {"id": "a", "shelfNumber": 4, "size": "SIZE_LARGE", "maybe": 0, "tags": 
 
 
 class Depot:
-    def __init__(self, running, *flags):
-        self.service = running.service("depot", flags)
+    def __init__(self, running, *flags, **options):
+        self.service = running.service("depot", flags, **options)
         self.connection = http.client.HTTPConnection("127.0.0.1", self.service.ports["http"], timeout=30)
 
     def __call__(self, line, body=None, kind="application/json"):
@@ -234,26 +234,61 @@ def the_guides_and_the_kit_on_postgresql(running):
     url = f"postgres://drasi:{quote(PASSWORD, '')}@127.0.0.1:{pg.port}/shop?sslmode=disable"
     follow_guides(running, f"--databases.main.url={url}")
 
-    def kit(program, *words, url=url):
-        return run([f"{processes.BIN}/{program}", *words], env={"CHASSIS_TEST_POSTGRES": url}, seconds=200)
+    def kit(program, *words, url=url, **env):
+        return run([f"{processes.BIN}/{program}", *words], env={"CHASSIS_TEST_POSTGRES": url, **env},
+                   seconds=200)
     for program in ("depot_test", "shows_test", "orders_test"):
         done = kit(program, "--seeds", "1")
         check(done.code == 0, f"{program} passes beside tables of the same names {done.err}")
     schemas = "SELECT count(*) FROM pg_namespace WHERE nspname LIKE 'test%'"
     check(pg.sql(schemas) == "0" and "shelf_is_positive" in pg.server.tail(2000),
           "they ran there, and left nothing")
+    pg.sql("CREATE EXTENSION citext")
+    for right in ("NOCREATEDB", "CREATEDB"):
+        pg.sql(f"ALTER ROLE drasi {right}", "postgres")
+        done = kit("depot_test", "mistakes_are_warned_of", "--seeds=1", "--patience=100",
+                   DEPOT_MIGRATION='CREATE EXTENSION IF NOT EXISTS "citext"; CREATE TABLE users (a citext)')
+        check(done.code == 0 if right == "CREATEDB" else "may not create a database" in done.err,
+              f"an extension with {right} {done.err}")
+    check(pg.sql("SELECT count(*) FROM pg_database WHERE datname LIKE 'test%'") == "0", "no database is left")
     pg.sql("CREATE FUNCTION no() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN RAISE 'not here'; END$$;"
            "CREATE EVENT TRIGGER no ON ddl_command_end WHEN TAG IN ('CREATE INDEX') EXECUTE FUNCTION no()",
            "postgres")
     done = kit("shows_test")
     check(done.code == 1 and "not here" in done.err and pg.sql(schemas) == "0", "nor does a test that fails")
     done = kit("shows_test", "the_last_seat_is_sold_once", "--seed", "1")
-    check("the schemas test_" in done.err and pg.sql(schemas) == "1", "unless it is repeated alone")
+    check("or databases test_" in done.err and pg.sql(schemas) == "1", "unless it is repeated alone")
     done = kit("shows_test", url=url.replace(quote(PASSWORD, ""), "wr0ng"))
     check(done.code == 1 and "CHASSIS_TEST_POSTGRES: cannot" in done.err and "wr0ng" not in done.err,
           "a server that refuses fails the test")
 
 
-main(a_patch_is_a_merge_patch, a_mask_chooses_and_is_checked, styles_and_unknown_input, patterns,
+def the_kit_prints_each_mistake_once(running):
+    done = run([f"{processes.BIN}/depot_test", "mistakes_are_warned_of", "--seeds=2"])
+    for words in ('"method":"/depot.v1.Depot/Violate"', '"column":"id"', '"enum":"depot.v1.Size"'):
+        check(done.code == 0 and done.out.count(words) == 1, f"{words} {done.out}")
+
+
+def a_star_in_the_body_masks_all(running):
+    depot = Depot(running)
+    depot("PUT /crate", CRATE)
+    got = depot("POST /depot.v1.Depot/Update", {"crate": {"id": "b"}, "updateMask": "*"})
+    check(got[0] == 200 and got[1]["crate"] == {"id": "b"}, f"the crate is replaced: {got}")
+
+
+def numbers_ignore_the_locale(running):
+    work = processes.workdir("locale")
+    run(["localedef", "-c", "-f", "ANSI_X3.4-1968", f"{work}/comma"],
+        stdin='LC_NUMERIC\ndecimal_point ","\nthousands_sep "."\ngrouping 3\nEND LC_NUMERIC\n')
+    depot = Depot(running, env={"LOCPATH": work, "DEPOT_LOCALE": "comma"})
+    for line, body in (("POST /standard", {"ratio": 19.75}), ("GET /standard?ratio=19.75", None)):
+        check(depot(line, body) == (200, {"ratio": 19.75}), line)
+    depot.connection.request("GET", "/metrics")
+    text = depot.connection.getresponse().read().decode()
+    check('le="0.' in text and not re.search(r"\d,\d+$", text, re.M), "metrics have points")
+
+
+main(the_kit_prints_each_mistake_once, a_star_in_the_body_masks_all, numbers_ignore_the_locale,
+     a_patch_is_a_merge_patch, a_mask_chooses_and_is_checked, styles_and_unknown_input, patterns,
      a_second_answer_is_logged, a_route_that_answers_5xx_has_an_error_span, page_tokens_are_signed,
      what_is_not_used_is_not_linked, the_guides_on_sqlite, the_guides_and_the_kit_on_postgresql)

@@ -1,5 +1,6 @@
 #include "depot.h"
 
+#include <locale.h>
 #include <stdlib.h>
 
 struct chassis_sql *db;
@@ -58,6 +59,18 @@ static int relay(struct chassis_call *call, const Depot__V1__Foreign *req, Depot
     return 0;
 }
 
+static int violate(struct chassis_call *call, const Depot__V1__Query *req, Depot__V1__Page *res,
+                   struct chassis_error *err)
+{
+    CHASSIS_TRY(req->page_size);
+    if (req->page_token[0] != '\0') {
+        chassis_sql_exec(db, CHASSIS_SQL(req->page_token), NULL);
+    }
+    struct chassis_sql_violation violation = chassis_sql_violation();
+    res->next_page_token = chassis_arena_strdup(chassis_call_answer_arena(call), violation.name);
+    return 0;
+}
+
 static void twice(struct chassis_call *call, const Depot__V1__Query *req)
 {
     Depot__V1__Page res = DEPOT__V1__PAGE__INIT;
@@ -86,12 +99,22 @@ void setup(struct chassis *c)
     static const struct depot_names_functions names = {.echo = echo};
     static const struct depot_numbers_functions numbers = {.echo = echo};
     static const struct depot_all_functions all = {.echo = echo};
-    static const struct depot_depot_functions depot = {
-        .put = put, .update = update, .list = list, .relay = relay, .handlers.twice = twice};
+    static const struct depot_depot_functions depot = {.put = put,
+                                                       .update = update,
+                                                       .list = list,
+                                                       .relay = relay,
+                                                       .violate = violate,
+                                                       .handlers.twice = twice};
     static const struct chassis_sql_constraint constraints[] = {
         {"by_weight", "too alike", CHASSIS_OUT_OF_RANGE}, {"heir_exists", "no such heir", 0}, {0}};
     db = chassis_database(c, "main");
     chassis_sql_constraints(db, constraints);
+    const char *migration = getenv("DEPOT_MIGRATION");
+    if (migration != NULL) {
+        static struct chassis_sql_migration files[2];
+        files[0] = (struct chassis_sql_migration){"0001_other.sql", migration, strlen(migration)};
+        chassis_with_migrations(c, files);
+    }
     chassis_with_http_route(
         c, &(struct chassis_http_route){.method = "GET", .path = "/status", .handle = status});
     chassis_with_rpc_handler(c, depot_standard_service_from(&standard, NULL));
@@ -104,6 +127,9 @@ void setup(struct chassis *c)
 
 int main(int argc, char **argv)
 {
+    if (getenv("DEPOT_LOCALE") != NULL && setlocale(LC_NUMERIC, getenv("DEPOT_LOCALE")) == NULL) {
+        return 1;
+    }
     struct chassis *c = chassis_new("depot", argc, argv);
     setup(c);
     return chassis_run(c);

@@ -111,6 +111,22 @@ void lists_are_parameters(struct chassis_test *t)
     run(t, "INSERT INTO crates (id, shelf, weight) VALUES ('a\"\\,{}', 1, 1.5), ('NULL', 2, 2), "
            "('', 3, 3), ('z', 4, 4)");
     many[39999] = 4;
+    chassis_test_equal(
+        t,
+        chassis_sql_exec(db, CHASSIS_SQL(COUNT "id NOT IN ($1, 'z')", CHASSIS_SQL_LIST(ids, 4)),
+                         NULL),
+        CHASSIS_INTERNAL);
+    chassis_test_equal(
+        t,
+        chassis_sql_exec(db, CHASSIS_SQL(COUNT "id IN (lower('Z'), $1)", CHASSIS_SQL_LIST(ids, 4)),
+                         NULL),
+        CHASSIS_INTERNAL);
+    chassis_test_equal(
+        t,
+        number(t, CHASSIS_SQL(COUNT
+                              "id IN ($2, 'z') OR id IN (SELECT id FROM crates WHERE id IN ($1))",
+                              CHASSIS_SQL_LIST(ids, 1), "")),
+        3);
     run(t, "UPDATE crates SET code = '4' WHERE id = 'z'");
     chassis_test_equal(
         t, number(t, CHASSIS_SQL(COUNT "code IN ($1)", CHASSIS_SQL_LIST(many + 39999, 1))), 1);
@@ -182,6 +198,60 @@ void arrays_fill_repeated_fields(struct chassis_test *t)
     fills(t, "SELECT '{{a},{b}}' AS tags", NULL);
     fills(t, "SELECT '{\"a' AS tags", NULL);
     fills(t, "SELECT '{x}' AS counts", NULL);
+}
+
+void json_has_the_spellings_of_columns(struct chassis_test *t)
+{
+    static const char rows[] =
+        "[{\"id\": 7, \"size\": \"large\", \"is_open\": 1, \"packed_at\": \"2030-01-31 "
+        "12:00:00.25\","
+        " \"sizes\": \"[\\\"small\\\", 2]\", \"seal\": \"\\\\x00ff\", \"gone\": [{}], \"maybe\": "
+        "null,"
+        " \"moves\": [60, \"2030-01-01T00:00:00.000000001Z\"], \"labels\": {\"a\": 1}}]";
+    Depot__V1__Page page = DEPOT__V1__PAGE__INIT;
+    struct chassis_buf json = {0};
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    chassis_test_chassis(t);
+    chassis_test_equal(
+        t, chassis_sql_get(db, CHASSIS_SQL("SELECT $1 AS crates", rows), &arena, &page, NULL), 0);
+    chassis_test_equal(t, chassis_to_json(page.crates[0], &json, NULL), 0);
+    chassis_test_match(
+        t, (const char *)json.data,
+        "{\"id\":\"7\",\"size\":\"SIZE_LARGE\",\"isOpen\":true,\"seal\":\"AP8=\","
+        "\"packedAt\":\"2030-01-31T12:00:00.250Z\",\"sizes\":[\"SIZE_SMALL\",\"SIZE_LARGE\"],"
+        "\"moves\":[\"1970-01-01T00:01:00Z\",\"2030-01-01T00:00:00.000000001Z\"],"
+        "\"labels\":{\"a\":\"1\"}}");
+    chassis_buf_fini(&json);
+    chassis_arena_fini(&arena);
+    fills(t, "SELECT '[2]' AS checks", NULL);
+    fills(t, "SELECT '{\"cents\":1,}' AS price", NULL);
+}
+
+void a_violation_belongs_to_its_call(struct chassis_test *t)
+{
+    fill(t);
+    for (int i = 0; i < 4; i++) {
+        chassis_test_call(t, "Violate", "{\"pageToken\":\"UPDATE crates SET shelf = 0\"}", 0,
+                          "{\"nextPageToken\":\"shelf_is_positive\"}");
+        chassis_test_call(t, "Violate", "{}", 0, "{\"nextPageToken\":\"\"}");
+    }
+}
+
+/* chassis/resources.py reads the warnings. */
+void mistakes_are_warned_of(struct chassis_test *t)
+{
+    for (int i = 0; i < 2; i++) {
+        chassis_test_call(t, "Violate", "{\"pageSize\":-1}", CHASSIS_PERMISSION_DENIED, NULL);
+        fills(t, "SELECT 'a' AS id, 'b' AS id", "{\"id\":\"b\"}");
+        fills(t, "SELECT '[\"huge\", \"small\"]' AS sizes", "{\"sizes\":[\"SIZE_SMALL\"]}");
+    }
+}
+
+void a_marked_line_is_for_one_engine(struct chassis_test *t)
+{
+    chassis_test_query(t, "main", "INSERT INTO tickets DEFAULT VALUES RETURNING id, note",
+                       "[{\"id\":1,\"note\":\"-- draft:postgres\\nis no mark here\"}]");
 }
 
 static void fill_shelves(struct chassis_test *t)

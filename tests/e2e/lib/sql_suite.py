@@ -20,7 +20,7 @@ def values(db):
         db.sql("DELETE FROM files")
         db.sql("INSERT INTO files (data) VALUES ($1)", data)
         check(db.sql("SELECT data FROM files") == [data], f"bytes: {data and data[:8]!r}")
-    numbers = [-1 << 63, (1 << 63) - 1, 0.1, -1e300, float("inf")]
+    numbers = [-1 << 63, (1 << 63) - 1, 0.1 + 0.2, -1e300, float("inf")]
     check(db.sql("SELECT CAST($1 AS bigint), CAST($2 AS bigint), CAST($3 AS float), CAST($4 AS float),"
                  " CAST($5 AS float)", *numbers) == numbers, "numbers at their limits")
     check(db.sql("SELECT $1 AND true, $2 AND true", True, False) == [1, 0], "truth values")
@@ -58,6 +58,9 @@ def keys_beside_substring(db):
             (f"SELECT substring({body} ->> $1 FROM $2 FOR greatest($3, $4))", (1, 2, 3, 1), ["bcd"]),
             (f"SELECT substring('abcdefg', length({body} ->> $1))", (1,), ["fg"])):
         check(db.sql(text, *given) == wanted, f"an integer stays a key in {text}")
+    for _ in range(2):
+        check(db.sql("""SELECT CAST('[5, {"7": [6]}]' AS jsonb)->$1 -> $2 ->> $3, '-> $1'""", 1, 7, -1)
+              == ["6", "-> $1"], "in an array it is an index")
 
 
 def messages(db):

@@ -46,7 +46,8 @@ def options_in_the_url_of_sqlite(running):
 
 
 def on_postgres(running):
-    pg = running.add(Postgres(timezone="Europe/Amsterdam", datestyle="German", bytea_output="escape"))
+    pg = running.add(Postgres(timezone="Europe/Amsterdam", datestyle="German", bytea_output="escape",
+                              extra_float_digits=0))
     db = Ledger(running, [*ledger.postgres(running, pg.port), NO_SHEDDING]).start()
     check(libraries(db.service) == ["libpq"], "only the engine of the URL is loaded")
     prepared = db.transaction(statement("SELECT 41"), statement(
@@ -63,7 +64,7 @@ def on_postgres(running):
 
 
 def through_pgbouncer(running):
-    pg = running.add(Postgres())
+    pg = running.add(Postgres(extra_float_digits=0))
     port = postgres_server.pgbouncer(running, pg)
     db = Ledger(running, [*ledger.postgres(running, port), NO_SHEDDING]).start()
     check(db.sql("SELECT count(*) FROM pg_prepared_statements") == [0], "nothing is prepared")

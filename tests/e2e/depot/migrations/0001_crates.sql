@@ -15,3 +15,11 @@ CREATE TABLE crates (
 CREATE UNIQUE INDEX by_label ON crates (lower(label));
 CREATE UNIQUE INDEX by_weight ON crates (weight);
 CREATE TABLE lists (tags text[], counts bigint[], sizes integer[]);
+CREATE TABLE tickets (
+    -- draft:sqlite
+    id integer PRIMARY KEY,
+    -- draft:postgres
+    id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+    note text DEFAULT '-- draft:postgres
+is no mark here'
+);
