@@ -1,5 +1,8 @@
 /* The checks "integrity" and "moved_aside": see integrity.h. */
 #include <stdio.h>
+#include <sys/stat.h>
+
+#include <chassis/metrics.h>
 
 #include "auth/keyring.h"
 #include "consensus/integrity.h"
@@ -80,9 +83,20 @@ static enum chassis_check_state check_moved_aside(void *data, struct chassis_buf
     return CHASSIS_CHECK_DEGRADED;
 }
 
+static void report_loss(const struct chassis *c)
+{
+    char path[PATH_MAX + sizeof REPAIR_LOSS_FILE];
+    struct stat info;
+    snprintf(path, sizeof path, "%s/" REPAIR_LOSS_FILE, c->settings.data_directory);
+    chassis_gauge_set(chassis_gauge("chassis_data_lost_timestamp_seconds",
+                                    "When this node last found its data gone; 0 = never.", NULL, 0),
+                      stat(path, &info) == 0 ? info.st_mtime : 0);
+}
+
 void integrity_add_checks(struct chassis *c)
 {
     char path[PATH_MAX];
+    report_loss(c);
     chassis_with_check(c, "integrity", check_integrity, c);
     c->repair.n_aside = find_aside(c, path);
     if (c->repair.n_aside != 0) {

@@ -49,6 +49,17 @@ static int call_leader(const struct entry *e, const struct chassis_method *metho
                                                     method->name, leader->name, call.error.text);
 }
 
+/* Nothing is moved aside, so only this file tells that the disk may be failing. */
+static void note_loss(const struct joiner *j)
+{
+    char path[PATH_MAX + sizeof REPAIR_LOSS_FILE];
+    snprintf(path, sizeof path, "%s/" REPAIR_LOSS_FILE, j->folders.data);
+    FILE *file = fopen(path, "we");
+    if (file != NULL) {
+        fclose(file);
+    }
+}
+
 /* After the removal no member dials this node, and its name is not in the table. So it first writes
  * down that it may add itself, and whom to ask. */
 static int note_beginning(struct joiner *j, const struct join_decision *d,
@@ -72,7 +83,11 @@ static int note_beginning(struct joiner *j, const struct join_decision *d,
     for (size_t i = 0; i < status->n_nodes; i++) {
         repair_peers_add(&s->peers, status->nodes[i]->name, status->nodes[i]->peer_address);
     }
-    return repair_state_write(j->folders.data, s, err);
+    int rc = repair_state_write(j->folders.data, s, err);
+    if (rc == 0 && !begun && d->former != NULL && j->data == JOIN_DATA_NONE) {
+        note_loss(j);
+    }
+    return rc;
 }
 
 /* By number, so that a request that is delayed cannot hit a successor. A refusal changes nothing, and

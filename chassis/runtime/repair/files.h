@@ -2,6 +2,7 @@
  *
  *   DATA/repair            how far joining has come, whom to ask, and when the last repair was
  *   DATA/consensus/unfit   why a node that ran has given up its data
+ *   DATA/data-lost         empty; made when a member found its data gone
  *   DATA/aside-repair-…/   what was moved aside
  *
  * Both files are small files (consensus/small_file.h) of format 1. A damaged one counts as absent.
@@ -22,6 +23,7 @@
 #include "runtime/repair/rules.h"
 
 #define REPAIR_STATE_FILE "repair"
+#define REPAIR_LOSS_FILE  "data-lost"
 enum { REPAIR_PEERS_MAX = 3 * CHASSIS_CONSENSUS_NODES_MAX };
 
 struct repair_peer {

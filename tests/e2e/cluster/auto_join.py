@@ -78,7 +78,7 @@ def one_empty_disk_is_repaired_and_two_wait(running):
     writer.finish()
     has(leader, writer.acknowledged)
     check(not aside(leader), "nothing is moved aside")
-    finds("nothing is left for a person", cluster.endpoint, [])
+    finds("a warning is left", cluster.endpoint, [f"node-repaired/blueprint/{leader.address}"])
     wipe(a, b)
     for node in (a, b):
         node.spawn()

@@ -141,8 +141,9 @@ def a_year_passes(running):
         writer.stop()
         recovers("the year is over")
         has_all(writer.records, writer.events)
-        until("the only finding is of data that a repair has moved aside",
-              lambda: {f["reason"].split(":")[0] for f in found().values()} == {"moved_aside"})
+        until("the only findings are of repairs",
+              lambda: {f["reason"].split(":")[0] for f in found().values()
+                       if not f["id"].startswith("node-repaired/")} == {"moved_aside"})
 
         on(saver, "cp $(ls /var/backups/draft/*.tar | tail -n 1) /mnt/home/last.tar")
         for host in NAMES:
