@@ -104,6 +104,40 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the calls to {{ $labels.service }} fail."
           description: "dctl top shows the instances, and their admin pages the failed calls."
+      - alert: DraftMethodFailing
+        expr: >-
+          (sum without (instance, code) (increase(draft_rpc_server_handled_total{code=~"UNKNOWN|INTERNAL|UNAVAILABLE|DATA_LOSS|DEADLINE_EXCEEDED", service!~"blueprint|catalyst|fuse|draco|drasi|console"}[5m])) >= 5)
+          / sum without (instance, code) (increase(draft_rpc_server_handled_total[5m])) > 0.5
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Most calls of {{ $labels.method }} fail."
+          description: "dctl status has the last error."
+      - alert: DraftSubscriptionFailing
+        expr: >-
+          (sum without (instance, result) (increase(chassis_broker_handled_total{result="failed"}[5m])) >= 5)
+          / sum without (instance, result) (increase(chassis_broker_handled_total[5m])) > 0.5
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.service }} fails on most events {{ $labels.subscription }}."
+          description: "dctl status has the last error."
+      - alert: DraftHandlerHanging
+        expr: sum without (instance) (chassis_handler_hanging{service!~"blueprint|catalyst|fuse|draco|drasi|console"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.service }} hangs in {{ $labels.handler }}."
+          description: "Look for a deadlock or a missing reply, then restart it."
+      - alert: DraftCrashing
+        expr: >-
+          sum without (instance) (
+            (chassis_unclean_ends{cause!="killed"} > 0 or chassis_unclean_ends >= 5)
+            and ignoring (cause) time() - chassis_unclean_end_timestamp_seconds < 3600)
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} has ended uncleanly {{ $value }} times ({{ $labels.cause }})."
+          description: "dctl status has the last crash, and dctl stack its lines."
       - alert: DraftCallsRefused
         expr: rate(draft_rpc_server_refused_total[2m]) > 0 or max without (check) (chassis_check_state{check="overload"}) > 0
         for: 5m
@@ -258,6 +292,12 @@ groups:
         annotations:
           summary: "{{ $labels.service }} at {{ $labels.instance }} does not apply what the other nodes commit."
           description: "Check its disk and its log."
+      - alert: DraftNodeRepaired
+        expr: time() - (chassis_data_lost_timestamp_seconds > 0) < 3 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The data of {{ $labels.service }} at {{ $labels.instance }} had vanished."
+          description: "The node has repaired itself. Its disk may be failing."
       - alert: DraftStoreFilling
         expr: chassis_consensus_store_used_bytes / chassis_consensus_store_limit_bytes > 0.8 < 0.9
         for: 2m
@@ -355,6 +395,16 @@ groups:
         annotations:
           summary: "Route {{ $labels.route }} has no usable instance."
           description: "dctl routes get {{ $labels.route }} says why for each instance."
+      - alert: DraftRouteFailing
+        expr: >-
+          (sum without (instance) (increase(fuse_route_errors_total[5m])) >= 5)
+          / sum without (instance) (increase(fuse_route_requests_total[5m])) > 0.5
+          unless max without (instance) (max_over_time(fuse_route_unusable[5m])) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Most requests of route {{ $labels.route }} fail."
+          description: "dctl status names the cause."
       - alert: DraftRouteQuarantined
         expr: max without (instance) (fuse_xds_quarantines) > 0
         for: 1m

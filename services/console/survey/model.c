@@ -257,6 +257,15 @@ bool survey_needs_two_rounds(const struct survey_facts *facts)
     return behind;
 }
 
+static bool is_partial(const struct survey_facts *facts)
+{
+    bool partial = !facts->registry_read || facts->n_gaps != 0;
+    for (size_t i = 0; i < facts->n_clusters; i++) {
+        partial |= facts->clusters[i].leader[0] == '\0';
+    }
+    return partial;
+}
+
 static void take_findings(struct judge *j, struct survey_report *r)
 {
     struct survey_finding *all = (void *)j->findings.data;
@@ -279,6 +288,7 @@ void survey_judge(struct survey_facts *facts, const struct survey_facts *before,
     judge_sort(facts->processes, facts->n_processes, sizeof *facts->processes, by_name_and_time);
     judge_sort(facts->actions, facts->n_actions, sizeof *facts->actions, newest_first);
     *ret_report = (struct survey_report){.time_ns = facts->time_ns,
+                                         .partial = is_partial(facts),
                                          .clusters = facts->clusters,
                                          .n_clusters = facts->n_clusters,
                                          .groups = facts->groups,

@@ -187,6 +187,7 @@ struct survey_report {
     size_t n_actions;
     const struct survey_expiry *expiries; /* in any order */
     size_t n_expiries;
+    bool partial;       /* a part of the platform has not answered, so findings may be missing */
     uint64_t backup_ns; /* of the last one */
 };
 

@@ -53,6 +53,8 @@ CALLS, PERSIST = "draft_rpc_server_handled_total method=M", "chassis_consensus_p
 BEHIND = "catalyst_group_behind_seconds stream=s group=g"
 ACCESS_TOKEN = "blueprint_access_token_not_after_seconds token=t"
 BACKUP_PERIOD = "blueprint_backup_period_seconds"
+REQUESTS, HANDLED = "fuse_route_requests_total route=r", "chassis_broker_handled_total subscription=s"
+ENDED = "chassis_unclean_end_timestamp_seconds"
 BLIP = "0+0x19 1"  # too short for an alert
 ONCE = "3+0x10 4+0x9"
 LINKED = "chassis_consensus_peer_connected"
@@ -161,6 +163,22 @@ ROWS = [
     Row("SitesLostEvents", {**SERVICE, "kind": "lost"}, {"catalyst_site_findings kind=lost": (1, 0)}),
     Row("SiteKeyUsedTwice", {**SERVICE, "kind": "twice"}, {"catalyst_site_findings kind=twice": (1, 0)}),
     Row("RouteUnusable", {**SERVICE, "route": "r"}, {"fuse_route_unusable route=r": (1, "1+0x18 stale")}),
+    Row("RouteFailing", {**SERVICE, "route": "r"},
+        {"fuse_route_errors_total route=r": ("0+6x20", "0+4x20"), REQUESTS: "0+10x20"}),
+    Row("RouteFailing", {**SERVICE, "route": "r"},
+        {"fuse_route_errors_total route=r": "0+9x20", REQUESTS: "0+9x20",
+         "fuse_route_unusable route=r": (0, 1)}),
+    Row("MethodFailing", {**JOB, "service": "shop", "method": "M"},
+        {f"{CALLS} service=shop code=INTERNAL": ("0+6x20", "0+4x20"),
+         f"{CALLS} service=shop code=OK": "0+5x20"}),
+    Row("SubscriptionFailing", {**SERVICE, "subscription": "s"},
+        {f"{HANDLED} result=failed": ("0+6x20", "0+4x20"), f"{HANDLED} result=ok": "0+5x20"}),
+    Row("HandlerHanging", {**JOB, "service": "shop", "handler": "M"},
+        {"chassis_handler_hanging service=shop handler=M": (1, BLIP)}),
+    Row("Crashing", {**SERVICE, "cause": "killed"}, {"chassis_unclean_ends cause=killed": (5, 4), ENDED: 1}),
+    Row("Crashing", {**SERVICE, "cause": "crashed"},
+        {"chassis_unclean_ends cause=crashed": 1, ENDED: (1, -3600)}),
+    Row("NodeRepaired", NODE, {"chassis_data_lost_timestamp_seconds": (1, 0)}),
     Row("RouteQuarantined", SERVICE, {"fuse_xds_quarantines": (1, BLIP)}),
     Row("ProxyBehind", NODE, {"fuse_proxies_behind": (1, BLIP)}),
     Row("DeadExecutions", SERVICE, {"draco_dead_total": (ONCE, 3)}),

@@ -169,6 +169,8 @@ def prometheus_watches_a_platform(running):
     rules = [rule for group in prometheus.get("rules")["groups"] for rule in group["rules"]]
     metrics = {name for rule in rules for name in METRIC.findall(rule["query"])} - {"chassis_version"}
     # These need backups, tokens or automatic certificates: machine_backup, machine_expiry, entry_acme.
+    metrics -= {"chassis_handler_hanging", "chassis_broker_handled_total", "fuse_route_errors_total",
+                "fuse_route_requests_total"}  # these need an application: sicknesses
     metrics -= {"catalyst_site_findings"}  # needs a site: site_centre
     metrics = {name for name in metrics if not re.match(
         r"blueprint_(backup_|certificate_not|access_token_not)|draco_agent_token_not|fuse_certificate", name)}
