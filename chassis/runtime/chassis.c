@@ -386,6 +386,12 @@ static int new_client(struct chassis *c, const char *target, uint32_t keepalive_
     return rc;
 }
 
+struct chassis_client_options chassis_runtime_credentials(struct chassis *c)
+{
+    return (struct chassis_client_options){
+        .tls = c->tls, .token_now = c->token_now, .token_data = c->registry};
+}
+
 int chassis_runtime_client_new(struct chassis *c, const char *target,
                                struct chassis_executor *executor,
                                struct chassis_client **ret_client, struct chassis_error *err)

@@ -62,6 +62,8 @@ struct chassis_view chassis_runtime_cluster_secret(struct chassis *c);
 struct chassis_loop *chassis_runtime_loop(struct chassis *c);
 /* brokers.<kind>.url; NULL when it is not set. */
 const char *chassis_runtime_broker_url(struct chassis *c, const char *kind);
+/* Options with only the TLS files and the token of this process, for clients that a library makes. */
+struct chassis_client_options chassis_runtime_credentials(struct chassis *c);
 /* As chassis_client, with callbacks on `executor`. */
 int chassis_runtime_client(struct chassis *c, const char *target, struct chassis_executor *executor,
                            struct chassis_client **ret_client, struct chassis_error *err);

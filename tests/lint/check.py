@@ -67,6 +67,7 @@ MAY_PAUSE = ("tests/bench/overload/work.h", "tests/e2e/chassis/grpc_port.py",
              "tests/e2e/cluster/peers.py",
              "tests/interop/server/test_service.c", "tests/integration/serving/service.c")
 RELEASED = re.compile(r"tests/compat/[0-9a-f]{7}/")  # users' programs, kept as they were written
+SURVEY = "console/survey/survey.h"  # a library with the rules of findings, which a site applies to itself
 GENERATED_MESSAGES = re.compile(r"\.(pb-c|chassis)\.h$|^extension/proto\.h$")
 # The files of each service (a regular expression on the path within it) that may know calls, and the
 # further ones that may know protobuf because they are clients or write a format. Other services get "".
@@ -150,7 +151,7 @@ def check_layers(root: str) -> Iterator[str]:
             elif top == "services":
                 other = header.split("/")[1] if folder == "services" else folder
                 if other != here and os.path.isdir(os.path.join(root, "services", other)) \
-                        and other not in layers:
+                        and other not in layers and header != SURVEY:
                     yield f"{path}:{number}: service {here} includes \"{header}\" of another service"
 
 

@@ -11,8 +11,8 @@ target_link_libraries(catalyst_site_model PRIVATE draft_options PUBLIC catalyst_
 
 add_library(catalyst_sites STATIC centre/calls.c centre/controller.c centre/copying.c centre/feed.c
     centre/notices.c centre/save.c centre/table.c centre/watch.c
-    site/apply.c site/calls.c site/copies.c site/report.c site/site.c)
+    site/apply.c site/calls.c site/copies.c site/findings.c site/report.c site/site.c)
 target_compile_definitions(catalyst_sites PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")
 target_link_libraries(catalyst_sites PRIVATE draft_options
     PUBLIC catalyst_devices catalyst_site_link catalyst_site_model chassis_fetch chassis_runtime
-        draft_proto_deploy draft_proto_site_messages)
+        console_survey draft_proto_deploy draft_proto_site_messages)

@@ -53,6 +53,9 @@ struct cat_copies {
     bool untold; /* the centre lacks some of this */
 };
 
+struct survey_report;
+typedef void (*cat_findings_cb)(struct cat_own_site *s, const struct survey_report *report);
+
 struct cat_reports {
     struct session session;
     struct chassis_arena arena;
@@ -62,6 +65,11 @@ struct cat_reports {
     uint64_t due_ns;
     uint64_t gist, disk_free_bytes; /* of the last one sent */
     int64_t offset_ms;
+    /* Of the report that is being made. */
+    const SITE(LastDeployment) * update; /* as its file has it; may be NULL */
+    cat_findings_cb on_findings;         /* while it waits for them */
+    size_t n_findings;                   /* its last problems */
+    uint64_t findings_gist;
 };
 
 struct cat_own_site {
@@ -74,6 +82,7 @@ struct cat_own_site {
     char boot_id[37];
     struct cat_copies copies;
     struct cat_reports reports;
+    struct cat_findings *findings; /* from the first report on */
     struct chassis_list calls;
     size_t n_calls;                  /* without the cancelled ones */
     struct chassis_fetcher *fetcher; /* from the first call on */
@@ -119,6 +128,10 @@ void cat_copies_take(struct cat_own_site *s, struct chassis_view records);
 int cat_copies_store(struct cat_own_site *s, struct chassis_error *err);
 /* Sends their state to the centre. */
 void cat_copies_tell(struct cat_own_site *s);
+
+/* findings.c. `done` runs later, unless `on_findings` has been cleared by then. */
+int cat_findings_ask(struct cat_own_site *s, cat_findings_cb done, struct chassis_error *err);
+void cat_findings_free(struct cat_findings *f); /* when nothing holds the site; NULL is fine */
 
 /* apply.c: making Blueprint have them */
 void cat_copies_start(struct cat_own_site *s);

@@ -7,6 +7,7 @@
 #include "base/utf8.h"
 #include "base/view.h"
 #include "catalyst/sites/site/internal.h"
+#include "console/survey/survey.h"
 #include "draft/deploy/v1/deploy.pb-c.h"
 #include "os/disk.h"
 #include "runtime/clock_check.h"
@@ -28,6 +29,8 @@ enum {
 
 static const struct chassis_call_options reading = {.timeout_ms = CAT_LOCAL_CALL_MS,
                                                     .idempotent = true};
+
+static const struct survey_report no_findings;
 
 static char *cut(struct cat_reports *r, const char *text, size_t size)
 {
@@ -118,23 +121,36 @@ static void take_link(struct cat_reports *r, const struct cat_link_status *link)
     }
 }
 
+static void take_findings(struct cat_reports *r, const struct survey_report *found)
+{
+    for (size_t i = 0; i < found->n_findings && r->report.n_problems < PROBLEMS_MAX; i++) {
+        const struct survey_finding *f = &found->findings[i];
+        add_problem(r, "%s%s%s", f->text, f->reason[0] != '\0' ? ": " : "", f->reason);
+        r->findings_gist ^= chassis_fnv1a(f->id, strlen(f->id));
+        r->n_findings++;
+    }
+}
+
 /* ---- sending ---- */
 
-static uint64_t gist_of(SITE(Report) report)
+/* Findings count by their ids, because the ages and numbers in their texts change all the time. */
+static uint64_t gist_of(const struct cat_reports *r)
 {
+    SITE(Report) report = r->report;
+    report.n_problems -= r->n_findings;
     struct chassis_buf bytes = {0};
     report.uptime_ms = report.disk_free_bytes = 0;
     report.clock_offset_ms = 0;
     chassis_encode(&report, &bytes);
     uint64_t gist = chassis_fnv1a(bytes.data, bytes.len);
     chassis_buf_fini(&bytes);
-    return gist;
+    return gist ^ r->findings_gist;
 }
 
 static bool has_changed(const struct cat_reports *r)
 {
     uint64_t now = r->report.disk_free_bytes, then = r->disk_free_bytes;
-    return r->first || gist_of(r->report) != r->gist ||
+    return r->first || gist_of(r) != r->gist ||
            (now > then ? now - then : then - now) > then / 10 ||
            llabs(r->report.clock_offset_ms - r->offset_ms) > OFFSET_CHANGE_MS;
 }
@@ -147,7 +163,7 @@ static void send_report(struct cat_own_site *s)
     if (cat_own_site_send(s, CAT_LINK_REPORT, &notice) == 0) {
         r->draining = r->first && r->report.n_backlogs != 0;
         r->first = false;
-        r->gist = gist_of(r->report);
+        r->gist = gist_of(r);
         r->disk_free_bytes = r->report.disk_free_bytes;
         r->offset_ms = r->report.clock_offset_ms;
     }
@@ -157,11 +173,14 @@ static void forget(struct cat_reports *r)
 {
     chassis_arena_fini(&r->arena);
     r->arena = (struct chassis_arena){0};
+    r->update = NULL;
+    r->on_findings = NULL;
+    r->findings_gist = r->n_findings = 0;
 }
 
 /* While a board boots its processes are not ready, and a report of that would stand for a whole
  * interval. So the first report waits a little for such problems to end. */
-static void finish(struct cat_own_site *s)
+static void finish(struct cat_own_site *s, const struct survey_report *found)
 {
     struct cat_reports *r = &s->reports;
     struct chassis_disk *disk = chassis_disk_posix();
@@ -169,7 +188,8 @@ static void finish(struct cat_own_site *s)
     const SITE(LastDeployment) *last = r->report.deployment;
     uint64_t now_ns = chassis_now_ns(s->loop), pause_ms = s->options.report_ms;
     take_checks(s);
-    if (r->first && r->report.n_problems != 0 && now_ns - s->options.started_ns < BOOT_NS) {
+    if (r->first && r->report.n_problems + found->n_findings != 0 &&
+        now_ns - s->options.started_ns < BOOT_NS) {
         forget(r);
         session_pause(&r->session, SOON_MS * CHASSIS_NS_PER_MS);
         return;
@@ -180,6 +200,7 @@ static void finish(struct cat_own_site *s)
         add_problem(r, "an update was refused: %s", last->reason);
     }
     take_devices(s);
+    take_findings(r, found);
     cat_links_status(s->links, CAT_LINK_CENTRE, &link);
     take_link(r, &link);
     r->report.version = UNCONST(DRAFT_VERSION);
@@ -201,6 +222,15 @@ static void finish(struct cat_own_site *s)
     r->due_ns = now_ns + pause_ms * CHASSIS_NS_PER_MS;
     pause_ms = r->draining && pause_ms > SOON_MS ? SOON_MS : pause_ms;
     session_pause(&r->session, pause_ms * CHASSIS_NS_PER_MS);
+}
+
+static void ask_findings(struct cat_own_site *s)
+{
+    struct chassis_error err = {0};
+    if (cat_findings_ask(s, finish, &err) != 0) {
+        add_problem(&s->reports, "its services cannot be checked: %s", chassis_error_text(&err));
+        finish(s, &no_findings);
+    }
 }
 
 /* ---- the last deployment ---- */
@@ -228,6 +258,7 @@ static void take_update(struct cat_own_site *s)
         chassis_from_json(&draft__site__v1__last_deployment__descriptor, chassis_buf_view(&text),
                           CHASSIS_JSON_IGNORE_UNKNOWN, &r->arena, &update, &ignored) == 0) {
         set_deployment(r, update);
+        r->update = update;
     }
     chassis_buf_fini(&text);
 }
@@ -274,7 +305,7 @@ static void on_deployments(const struct chassis_reply *reply, void *data)
     if (newest != NULL) {
         take_record(&s->reports, newest);
     }
-    finish(s);
+    ask_findings(s);
 }
 
 static void ask_deployments(struct cat_own_site *s)
@@ -336,25 +367,23 @@ static void take_processes(struct cat_reports *r, const SD(QueryResponse) * res)
         p->release = cut(r, cat_process_metadata(all[i], "draft.release"), NAME_SIZE);
         p->state = UNCONST(state);
         r->report.processes[r->report.n_processes++] = p;
-        if (expired || strcmp(state, "unhealthy") == 0) {
-            add_problem(r, "%s %s", p->name, expired ? "has expired" : "is unhealthy");
-        }
     }
 }
 
 static void on_processes(const struct chassis_reply *reply, void *data)
 {
     struct cat_own_site *s = data;
-    if (reply->code == 0) {
-        take_processes(&s->reports, reply->message);
-    } else {
+    if (reply->code != 0) {
         add_problem(&s->reports, "its Blueprint cannot be asked: %s",
                     chassis_status_text(reply->code));
+        finish(s, &no_findings);
+        return;
     }
-    if (s->reports.report.deployment == NULL && reply->code == 0) {
+    take_processes(&s->reports, reply->message);
+    if (s->reports.report.deployment == NULL) {
         ask_deployments(s);
     } else {
-        finish(s);
+        ask_findings(s);
     }
 }
 
@@ -383,7 +412,7 @@ static void look(void *data)
     r->report.problems = chassis_arena_alloc(&r->arena, PROBLEMS_MAX * sizeof(char *));
     take_update(s);
     if (s->options.blueprint == NULL) {
-        finish(s);
+        finish(s, &no_findings);
         return;
     }
     all.attribute_case = CORE__REGISTRY__SERVICE_DISCOVERY__V1__FILTER__ATTRIBUTE_ALL;

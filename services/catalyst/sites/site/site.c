@@ -167,6 +167,7 @@ static void on_released(struct chassis_task *task)
     void (*closed)(void *) = s->closed;
     void *data = s->closed_data;
     CHASSIS_ASSERT(chassis_list_empty(&s->calls));
+    cat_findings_free(s->findings);
     cat_record_set_clear(&s->copies.set);
     free(s);
     closed(data);
