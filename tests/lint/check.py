@@ -167,6 +167,9 @@ def parts_of(root: str, readme: str, full: str) -> tuple[list[str], dict[str, st
     return parts, part_of
 
 
+NOT_CODE = re.compile(r"""/\*.*?\*/|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])'""", re.S)
+
+
 def check_order(root: str) -> Iterator[str]:
     """Where a README has a table of parts "lowest first", a part calls only functions of earlier ones, and
     includes only their headers. A module with headers named *_impl.h shares its structs among all parts,
@@ -174,8 +177,7 @@ def check_order(root: str) -> Iterator[str]:
     for readme, full in files(root, PRODUCT, ("README.md",)):
         parts, part_of = parts_of(root, readme, full)
         shared = {path for path in part_of if path.endswith("_impl.h")}
-        text = {path: re.sub(r"(?s)/\*.*?\*/", "", "\n".join(lines(os.path.join(root, path))))
-                for path in part_of}
+        text = {path: NOT_CODE.sub("", "\n".join(lines(os.path.join(root, path)))) for path in part_of}
         defined = {name: part_of[path] for path in part_of if path.endswith(".c") for name in re.findall(
             r"(?m)^(?!static)\w[^;(){}=]*?\b(\w+)\([^;{}]*\)\n\{", text[path])}
         for path, part in part_of.items():
@@ -191,7 +193,8 @@ def check_order(root: str) -> Iterator[str]:
                     yield f"{path}: uses {name} of `{defined[name]}`, a higher part in {readme}"
             for number, _, header in includes(os.path.join(root, path)) if not shared else ():
                 beside = os.path.join(os.path.dirname(path), header)
-                found = part_of.get(f"{path.split('/')[0]}/{header}", part_of.get(beside))
+                within = part_of.get(beside, part_of.get(f"{os.path.dirname(readme)}/{header}"))
+                found = part_of.get(f"{path.split('/')[0]}/{header}", within)
                 if found in higher:
                     yield f"{path}:{number}: includes \"{header}\", a higher part in {readme}"
 

@@ -95,14 +95,15 @@ struct dctl {
 
 /* commands.c */
 const struct dctl_command *dctl_commands(void); /* all of them */
-extern const struct dctl_option dctl_global_options[];
 
 /* main.c: parse and run; `argv[0]` is the program. Testable without a process. */
 int dctl_main(int argc, char **argv, FILE *out, FILE *err);
 
-/* options.c */
-/* Parses and runs the command; the result is that of its `run`. */
+/* dispatch.c: parses and runs the command; the result is that of its `run`. */
 int dctl_dispatch(struct dctl *d, int argc, char **argv, struct chassis_error *err);
+
+/* options.c */
+extern const struct dctl_option dctl_global_options[];
 /* The value given last for an option of the command or a global one; NULL without. */
 const char *dctl_string(const struct dctl *d, const char *name);
 /* True if the option was given, with or without a value. */
@@ -124,6 +125,10 @@ int dctl_check_32_bits(struct dctl *d, const char *const *names);
 const char *dctl_repeated(const struct dctl *d, const char *name, unsigned nth);
 int dctl_parse_number(const char *text, uint64_t *ret_number);
 int dctl_parse_duration_ms(const char *text, uint64_t *ret_ms);
+/* An RFC 3339 time, or a duration ago ("10m"). */
+bool dctl_parse_time_ns(const char *text, uint64_t *ret_ns);
+/* Splits an argument such as 'k: v' at `at`. False if the separator is missing. */
+bool dctl_split(struct dctl *d, const char *text, char at, char **ret_left, char **ret_right);
 
 /* help.c */
 void dctl_help(FILE *out, const char *prefix); /* "" = all; "kv" = a group; "kv get" = one */

@@ -233,9 +233,9 @@ static void a_failure_shows_each_error_once(void **state)
 
 static void a_complaint_loses_its_carriage_returns(void **state)
 {
-    struct machine_run failing = {
+    struct host_run failing = {
         .argv = (const char *[]){"sh", "-c", "printf 'a\\r\\nb\\r\\n' >&2; exit 1", NULL}};
-    assert_int_equal(machine_run(d, &failing, &err), CHASSIS_FAILED_PRECONDITION);
+    assert_int_equal(host_run(d, &failing, &err), CHASSIS_FAILED_PRECONDITION);
     assert_string_equal(err.text, "'sh' failed: a\nb");
 }
 

@@ -3,7 +3,7 @@
 
 #include <unistd.h>
 
-#include "project/project.h"
+#include "cli/project.h"
 
 static struct dctl_project p;
 static struct chassis_error err;

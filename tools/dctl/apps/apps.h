@@ -8,7 +8,7 @@
 #ifndef DCTL_APPS_APPS_H
 #define DCTL_APPS_APPS_H
 
-#include "deploy/deployment.h"
+#include "deployment/deployment.h"
 
 #define APP_STORE    "/var/lib/draft" /* has blobs/sha256/DIGEST, as a release's layout */
 #define APP_BLOBS    APP_STORE "/blobs/sha256"

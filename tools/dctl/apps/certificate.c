@@ -42,18 +42,18 @@ static int install(struct dctl *d, const char *service, const struct machine_tls
     bool first = readlink(link, target, sizeof target - 1) > 0 && strcmp(target, "tls.1") == 0;
     const char *name = first ? "tls.2" : "tls.1", *folder = path_of(d, service, name);
     const char *key = DEPLOY_TEXT(d, "%s/service.key", folder);
-    if (machine_make_folder(d, folder, 0755, err) != 0 ||
-        machine_write(key, chassis_view_str(tls->key), 0640, false, err) != 0 ||
+    if (host_make_folder(d, folder, 0755, err) != 0 ||
+        host_write(key, chassis_view_str(tls->key), 0640, false, err) != 0 ||
         app_share(key, err) != 0 ||
-        machine_write(DEPLOY_TEXT(d, "%s/service.pem", folder), chassis_view_str(tls->certificate),
-                      0644, false, err) != 0) {
+        host_write(DEPLOY_TEXT(d, "%s/service.pem", folder), chassis_view_str(tls->certificate),
+                   0644, false, err) != 0) {
         return dctl_code_of(err);
     }
     unlink(fresh);
     if (symlink(name, fresh) != 0 || rename(fresh, link) != 0) {
         return chassis_error_code(err, -errno, "make the link '%s'", link);
     }
-    int rc = machine_sync_folder(path_of(d, service, ""), err);
+    int rc = host_sync_folder(path_of(d, service, ""), err);
     return rc != 0 ? rc : release_remove_tree(path_of(d, service, first ? "tls.1" : "tls.2"), err);
 }
 
@@ -111,7 +111,7 @@ static int issue(struct dctl *d, const char *service, struct chassis_error *err)
 {
     struct machine_tls tls = {0};
     if (sign(d, service, &tls, err) != 0 ||
-        machine_make_folder(d, path_of(d, service, ""), 0755, err) != 0) {
+        host_make_folder(d, path_of(d, service, ""), 0755, err) != 0) {
         return chassis_error_wrap(err, "get a certificate for %s", service);
     }
     return app_certificate_install(d, service, &tls, err);
@@ -125,7 +125,7 @@ int app_certificate_ensure(struct dctl *d, const char *service, struct chassis_e
 /* A file that cannot be read is not the clock's fault, and is reported by the next steps. */
 static const char *clock_problem_of(struct dctl *d, const char *path)
 {
-    const char *text = path != NULL ? machine_read(d, path, NULL) : NULL;
+    const char *text = path != NULL ? host_read(d, path, NULL) : NULL;
     struct authority_facts facts;
     int64_t now_s = time(NULL);
     if (text == NULL ||

@@ -3,7 +3,7 @@
 #include <unistd.h>
 
 #include "core/registry/key_value/v1/key_value.chassis.h"
-#include "deploy/history.h"
+#include "deployment/history.h"
 #include "internal.h"
 #include "os/os.h"
 

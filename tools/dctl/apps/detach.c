@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "deploy/progress.h"
+#include "deployment/progress.h"
 #include "internal.h"
 #include "os/os.h"
 
@@ -66,8 +66,8 @@ static int start(struct dctl *d, const char *service, const char *unit, const ch
         argv[n++] = *words++;
     }
     argv[n] = "--foreground";
-    struct machine_run run = {.argv = argv};
-    return machine_run(d, &run, err);
+    struct host_run run = {.argv = argv};
+    return host_run(d, &run, err);
 }
 
 /* The step's exit code, once app_note_exit has written it. */
@@ -78,10 +78,10 @@ static int await_exit(struct dctl *d, const char *unit, const char *folder,
     uint64_t end_ns = chassis_os_monotonic_ns() + STEP_MS * CHASSIS_NS_PER_MS;
     size_t offset = 0;
     for (unsigned polls = 1; access(done, F_OK) != 0; polls++) {
-        struct machine_run active = {
+        struct host_run active = {
             .argv = (const char *[]){"systemctl", "show", "--value", "-pActiveState", unit, NULL}};
         if (chassis_os_monotonic_ns() > end_ns ||
-            (polls % POLLS_PER_CHECK == 0 && machine_run(d, &active, NULL) == 0 &&
+            (polls % POLLS_PER_CHECK == 0 && host_run(d, &active, NULL) == 0 &&
              strcmp(active.printed, "inactive") == 0)) {
             break;
         }
@@ -90,14 +90,14 @@ static int await_exit(struct dctl *d, const char *unit, const char *folder,
     }
     relay(d, log, &offset);
     deploy_progress_end(d);
-    const char *code = machine_read(d, done, NULL);
+    const char *code = host_read(d, done, NULL);
     if (code == NULL || code[0] < '0' || code[0] > '9') {
         return chassis_error_set(err, CHASSIS_UNAVAILABLE,
                                  "the step was interrupted: see dctl machine apps, and journalctl "
                                  "-u %s",
                                  unit);
     }
-    const char *printed = machine_read(d, DEPLOY_TEXT(d, "%s/out", folder), NULL);
+    const char *printed = host_read(d, DEPLOY_TEXT(d, "%s/out", folder), NULL);
     fputs(printed != NULL ? printed : "", d->out);
     return (int)strtol(code, NULL, 10);
 }
@@ -110,8 +110,8 @@ int app_detach(struct dctl *d, const char *service, const char *const *words, co
     if (geteuid() != 0) {
         return chassis_error_set(err, CHASSIS_PERMISSION_DENIED, "run this command as root");
     }
-    if (release_remove_tree(folder, err) != 0 || machine_make_folder(d, folder, 0700, err) != 0 ||
-        machine_write(DEPLOY_TEXT(d, "%s/in", folder), chassis_view_str(input), 0600, false, err) !=
+    if (release_remove_tree(folder, err) != 0 || host_make_folder(d, folder, 0700, err) != 0 ||
+        host_write(DEPLOY_TEXT(d, "%s/in", folder), chassis_view_str(input), 0600, false, err) !=
             0) {
         return dctl_code_of(err);
     }
@@ -132,6 +132,6 @@ bool app_step_has_exited(void)
 void app_note_exit(struct dctl *d, const char *folder)
 {
     const char *status = app_step_has_exited() ? getenv("EXIT_STATUS") : "killed";
-    (void)machine_write(DEPLOY_TEXT(d, "%s/exit", folder), chassis_view_str(status), 0600, false,
-                        &(struct chassis_error){0});
+    (void)host_write(DEPLOY_TEXT(d, "%s/exit", folder), chassis_view_str(status), 0600, false,
+                     &(struct chassis_error){0});
 }

@@ -3,7 +3,7 @@
 #define DCTL_APPS_INTERNAL_H
 
 #include "apps.h"
-#include "machine/machine.h"
+#include "member/member.h"
 #include "release/release.h"
 #include "state.h"
 #include "unit.h"

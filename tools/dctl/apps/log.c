@@ -70,14 +70,14 @@ void app_log_select(struct dctl *d, const char *log, char ***lines, size_t *n)
 void app_log_add(struct dctl *d, const char *unit, deploy_result *result)
 {
     struct chassis_error err = {0};
-    struct machine_run sync = {.argv = (const char *[]){"journalctl", "--sync", NULL},
-                               .limit_ms = 10000};
-    struct machine_run read = {
+    struct host_run sync = {.argv = (const char *[]){"journalctl", "--sync", NULL},
+                            .limit_ms = 10000};
+    struct host_run read = {
         .argv = (const char *[]){"journalctl", "--boot", "--quiet", "--no-pager", "--output=cat",
                                  "--lines=200", DEPLOY_TEXT(d, "_SYSTEMD_UNIT=%s", unit), NULL},
         .limit_ms = 20000};
-    (void)machine_run(d, &sync, &err);
-    if (machine_run(d, &read, &err) == 0) {
+    (void)host_run(d, &sync, &err);
+    if (host_run(d, &read, &err) == 0) {
         app_log_select(d, read.printed, &result->details, &result->n_details);
     }
 }

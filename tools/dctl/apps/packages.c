@@ -12,8 +12,8 @@ static const char *installed_packages(struct dctl *d, const struct release_conte
     for (size_t i = 0; i < c->n_packages; i++) {
         argv[4 + i] = c->packages[i].name;
     }
-    struct machine_run run = {.argv = argv, .printed = ""};
-    (void)machine_run(d, &run, &(struct chassis_error){0}); /* it fails if one is unknown */
+    struct host_run run = {.argv = argv, .printed = ""};
+    (void)host_run(d, &run, &(struct chassis_error){0}); /* it fails if one is unknown */
     return run.printed;
 }
 
@@ -30,9 +30,9 @@ static const char *version_of(struct dctl *d, const char *installed, const char 
 
 static bool is_older(struct dctl *d, const char *a, const char *b)
 {
-    struct machine_run run = {.argv =
-                                  (const char *[]){"dpkg", "--compare-versions", a, "lt", b, NULL}};
-    return strcmp(a, b) != 0 && machine_run(d, &run, &(struct chassis_error){0}) == 0;
+    struct host_run run = {.argv =
+                               (const char *[]){"dpkg", "--compare-versions", a, "lt", b, NULL}};
+    return strcmp(a, b) != 0 && host_run(d, &run, &(struct chassis_error){0}) == 0;
 }
 
 /* Debian's revisions keep a library's interface. */

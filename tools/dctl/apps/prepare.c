@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "base/amount.h"
-#include "deploy/progress.h"
+#include "deployment/progress.h"
 #include "internal.h"
 
 /* A release whose files are damaged has no contract. It must not block its successor. */
@@ -131,7 +131,7 @@ int app_repair(struct dctl *d, const deploy_deployment *p, struct chassis_error 
         unlink(mark);
         return 0;
     }
-    (void)machine_write(mark, chassis_view_str(""), 0644, false, &(struct chassis_error){0});
+    (void)host_write(mark, chassis_view_str(""), 0644, false, &(struct chassis_error){0});
     dctl_printf(d->err, "dctl: %s; unpacking %s again\n", chassis_error_text(&damage), p->service);
     int rc = unpack(d, p, err);
     deploy_progress_end(d);

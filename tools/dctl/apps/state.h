@@ -8,7 +8,7 @@
 #ifndef DCTL_APPS_STATE_H
 #define DCTL_APPS_STATE_H
 
-#include "deploy/deployment.h"
+#include "deployment/deployment.h"
 
 enum {
     APP_STATE_FORMAT = 1,

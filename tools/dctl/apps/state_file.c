@@ -88,11 +88,11 @@ int app_state_set_aside(struct dctl *d, const char *service, struct chassis_erro
 /* The parents are synced too, because a first deployment has just made them. */
 static int make_service_folder(struct dctl *d, const char *folder, struct chassis_error *err)
 {
-    if (machine_make_folder(d, folder, 0755, err) != 0 ||
-        machine_sync_folder(APP_FOLDERS, err) != 0 || machine_sync_folder(APP_STORE, err) != 0) {
+    if (host_make_folder(d, folder, 0755, err) != 0 || host_sync_folder(APP_FOLDERS, err) != 0 ||
+        host_sync_folder(APP_STORE, err) != 0) {
         return dctl_code_of(err);
     }
-    return machine_sync_folder("/var/lib", err);
+    return host_sync_folder("/var/lib", err);
 }
 
 static size_t size_of(const char *path)
@@ -114,7 +114,7 @@ static void make_spare(const char *path, size_t room)
 static int overwrite(const char *path, const char *text, struct chassis_error *err)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    int rc = fd < 0 ? -errno : machine_write_all(fd, chassis_view_str(text));
+    int rc = fd < 0 ? -errno : host_write_all(fd, chassis_view_str(text));
     if (rc == 0 && (ftruncate(fd, (off_t)strlen(text)) != 0 || fsync(fd) != 0)) {
         rc = -errno;
     }
@@ -132,8 +132,7 @@ int app_state_write(struct dctl *d, const deploy_state *state, struct chassis_er
     const char *path = state_path(d, state->service), *spare = spare_path(d, state->service);
     size_t room = app_state_room(d, state);
     bool first = access(path, F_OK) != 0;
-    if ((first && make_service_folder(d, folder, err) != 0) ||
-        machine_sync_folder(folder, err) != 0) {
+    if ((first && make_service_folder(d, folder, err) != 0) || host_sync_folder(folder, err) != 0) {
         return dctl_code_of(err);
     }
     make_spare(spare, room);
@@ -146,7 +145,7 @@ int app_state_write(struct dctl *d, const deploy_state *state, struct chassis_er
         rename(spare, path) != 0) {
         return chassis_error_code(err, -errno, "rename '%s'", spare);
     }
-    if (machine_sync_folder(folder, err) != 0) {
+    if (host_sync_folder(folder, err) != 0) {
         return dctl_code_of(err);
     }
     make_spare(spare, room);

@@ -13,7 +13,7 @@
 #include <chassis/plugin/secret_store.h>
 
 #include "cli/value.h"
-#include "deploy/progress.h"
+#include "deployment/progress.h"
 #include "internal.h"
 #include "os/os.h"
 
@@ -50,9 +50,9 @@ int app_lock(struct dctl *d, struct chassis_error *err)
     if (geteuid() != 0) {
         return chassis_error_set(err, CHASSIS_PERMISSION_DENIED, "run this command as root");
     }
-    if (machine_make_folder(d, APP_FOLDERS, 0755, err) != 0 ||
-        machine_make_folder(d, APP_RELEASES, 0755, err) != 0 ||
-        machine_make_folder(d, APP_BLOBS, 0700, err) != 0) {
+    if (host_make_folder(d, APP_FOLDERS, 0755, err) != 0 ||
+        host_make_folder(d, APP_RELEASES, 0755, err) != 0 ||
+        host_make_folder(d, APP_BLOBS, 0700, err) != 0) {
         return dctl_code_of(err);
     }
     return take_lock(d, LOCK, err);
@@ -147,11 +147,11 @@ int app_secret_write(struct dctl *d, const char *service, const char *name,
     }
     state->secrets_changed = state->good != NULL || state->trial != NULL;
     if (app_state_write(d, state, err) != 0 ||
-        machine_make_folder(d, app_secret_path(d, service, ""), 0700, err) != 0 ||
-        machine_sync_folder(DEPLOY_TEXT(d, APP_FOLDERS "/%s", service), err) != 0) {
+        host_make_folder(d, app_secret_path(d, service, ""), 0700, err) != 0 ||
+        host_sync_folder(DEPLOY_TEXT(d, APP_FOLDERS "/%s", service), err) != 0) {
         return dctl_code_of(err);
     }
-    return machine_write(path, value, 0600, false, err);
+    return host_write(path, value, 0600, false, err);
 }
 
 /* --- blobs --- */
@@ -198,7 +198,7 @@ int app_receive(struct dctl *d, FILE *from, struct release_blob *ret_blob,
     if (rename(part, release_blob_path(d, APP_STORE, ret_blob->digest)) != 0) {
         return chassis_error_code(err, -errno, "rename '%s'", part);
     }
-    return machine_sync_folder(APP_BLOBS, err);
+    return host_sync_folder(APP_BLOBS, err);
 }
 
 /* An unfinished download has taken a part of its room already. */

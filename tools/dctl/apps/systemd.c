@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "base/array.h"
-#include "deploy/progress.h"
+#include "deployment/progress.h"
 #include "internal.h"
 #include "os/os.h"
 
@@ -15,7 +15,7 @@ enum { STOP_MS = 15 * 60 * 1000, RUN_MS = 3 * 3600 * 1000 };
 
 static const char *const *variables_of_machine(struct dctl *d)
 {
-    const char *text = machine_read(d, MACHINE_ENV, NULL);
+    const char *text = host_read(d, MACHINE_ENV, NULL);
     char *rest = DEPLOY_TEXT(d, "%s", text != NULL ? text : "");
     const char **names = chassis_arena_zalloc(&d->arena, (strlen(rest) / 2 + 1) * sizeof *names);
     for (size_t n = 0; rest != NULL;) {
@@ -32,7 +32,7 @@ static const char *const *variables_of_machine(struct dctl *d)
 
 struct app_machine app_machine_read(struct dctl *d)
 {
-    const char *blueprint = machine_read(d, machine_yaml(d, MACHINE_BLUEPRINT), NULL);
+    const char *blueprint = host_read(d, machine_yaml(d, MACHINE_BLUEPRINT), NULL);
     const struct deploy_key *keys;
     struct app_machine m = {.variables = variables_of_machine(d),
                             .blueprint = blueprint != NULL,
@@ -74,9 +74,8 @@ int app_unit_status(struct dctl *d, const char *unit, struct app_status *ret_sta
 {
     static const char properties[] =
         "--property=SubState,Job,MainPID,NRestarts,Result,ExecMainCode,ExecMainStatus";
-    struct machine_run run = {.argv =
-                                  (const char *[]){"systemctl", "show", properties, unit, NULL}};
-    if (machine_run(d, &run, err) != 0) {
+    struct host_run run = {.argv = (const char *[]){"systemctl", "show", properties, unit, NULL}};
+    if (host_run(d, &run, err) != 0) {
         return dctl_code_of(err);
     }
     const char *state = property(d, run.printed, "SubState");
@@ -112,20 +111,20 @@ bool app_unit_exists(struct dctl *d, const deploy_instance *instance)
 /* systemd finds a new file by itself. Only a changed one needs a reload, which is slow. */
 static int install(struct dctl *d, const char *path, const char *text, struct chassis_error *err)
 {
-    const char *old = machine_read(d, path, NULL);
+    const char *old = host_read(d, path, NULL);
     if (old != NULL && strcmp(old, text) == 0) {
         return 0;
     }
-    int rc = machine_write(path, chassis_view_str(text), 0644, false, err);
-    return rc != 0 || old == NULL ? rc : machine_systemctl(d, "daemon-reload", NULL, err);
+    int rc = host_write(path, chassis_view_str(text), 0644, false, err);
+    return rc != 0 || old == NULL ? rc : host_systemctl(d, "daemon-reload", NULL, err);
 }
 
 /* It gets a copy of the deployment, so that a service with a damaged state can still restart. */
 static int write_verify_unit(struct dctl *d, const deploy_deployment *p, struct chassis_error *err)
 {
     const char *stem = app_unit_stem(d, p, APP_UNIT_SERVE);
-    if (machine_write(DEPLOY_TEXT(d, APP_RUN "/%s.json", stem), chassis_view_str(deploy_json(d, p)),
-                      0600, false, err) != 0) {
+    if (host_write(DEPLOY_TEXT(d, APP_RUN "/%s.json", stem), chassis_view_str(deploy_json(d, p)),
+                   0600, false, err) != 0) {
         return dctl_code_of(err);
     }
     return install(d, DEPLOY_TEXT(d, UNITS "/" APP_VERIFY_PREFIX "%s.service", stem),
@@ -138,8 +137,8 @@ static int write_unit(struct dctl *d, const deploy_instance *instance, enum app_
     const struct app_machine machine = app_machine_read(d);
     const deploy_deployment *p = instance->deployment;
     const char *config = DEPLOY_TEXT(d, APP_RUN "/%s.yaml", app_unit_stem(d, p, kind));
-    if (machine_make_folder(d, APP_RUN, 0750, err) != 0 || app_share(APP_RUN, err) != 0 ||
-        machine_write(config, chassis_view_str(p->config), 0644, false, err) != 0 ||
+    if (host_make_folder(d, APP_RUN, 0750, err) != 0 || app_share(APP_RUN, err) != 0 ||
+        host_write(config, chassis_view_str(p->config), 0644, false, err) != 0 ||
         (kind == APP_UNIT_SERVE && write_verify_unit(d, p, err) != 0)) {
         return dctl_code_of(err);
     }
@@ -150,10 +149,10 @@ static int write_unit(struct dctl *d, const deploy_instance *instance, enum app_
 int app_unit_start(struct dctl *d, const deploy_instance *instance, struct chassis_error *err)
 {
     const char *unit = app_unit_name(d, instance->deployment, APP_UNIT_SERVE);
-    struct machine_run run = {.argv =
-                                  (const char *[]){"systemctl", "start", "--no-block", unit, NULL}};
+    struct host_run run = {.argv =
+                               (const char *[]){"systemctl", "start", "--no-block", unit, NULL}};
     int rc = write_unit(d, instance, APP_UNIT_SERVE, err);
-    return rc != 0 ? rc : machine_run(d, &run, err);
+    return rc != 0 ? rc : host_run(d, &run, err);
 }
 
 static void remove_files(struct dctl *d, const char *stem)
@@ -186,10 +185,10 @@ int app_units_stop_others(struct dctl *d, const char *service, const deploy_inst
             is_unit_of(d, *unit, b)) {
             continue;
         }
-        struct machine_run stop = {.argv = (const char *[]){"systemctl", "stop", *unit, NULL},
-                                   .limit_ms = STOP_MS};
+        struct host_run stop = {.argv = (const char *[]){"systemctl", "stop", *unit, NULL},
+                                .limit_ms = STOP_MS};
         deploy_progress(d, "stopping %s", *unit);
-        if (machine_run(d, &stop, err) != 0) {
+        if (host_run(d, &stop, err) != 0) {
             return dctl_code_of(err);
         }
         struct app_status status;
@@ -198,11 +197,11 @@ int app_units_stop_others(struct dctl *d, const char *service, const deploy_inst
             *killed = true;
         }
         const char *stem = DEPLOY_TEXT(d, "%s@%.*s", service, (int)digits, number);
-        struct machine_run reset = {
+        struct host_run reset = {
             .argv = (const char *[]){"systemctl", "reset-failed", *unit,
                                      DEPLOY_TEXT(d, APP_VERIFY_PREFIX "%s.service", stem), NULL}};
         /* It fails for a unit that has ended well. */
-        (void)machine_run(d, &reset, &(struct chassis_error){0});
+        (void)host_run(d, &reset, &(struct chassis_error){0});
         remove_files(d, stem);
     }
     return 0;
@@ -211,11 +210,11 @@ int app_units_stop_others(struct dctl *d, const char *service, const deploy_inst
 /* Starts the unit, and shows progress until it has ended. */
 static int await_job(struct dctl *d, const char *unit, const char *what, struct chassis_error *err)
 {
-    struct machine_run run = {.argv =
-                                  (const char *[]){"systemctl", "start", "--no-block", unit, NULL}};
+    struct host_run run = {.argv =
+                               (const char *[]){"systemctl", "start", "--no-block", unit, NULL}};
     struct app_status status = {.starting = true};
     uint64_t began_ns = chassis_os_monotonic_ns();
-    if (machine_run(d, &run, err) != 0) {
+    if (host_run(d, &run, err) != 0) {
         return dctl_code_of(err);
     }
     do {
@@ -237,8 +236,8 @@ static int await_job(struct dctl *d, const char *unit, const char *what, struct 
 static void forget(struct dctl *d, const char *unit)
 {
     struct chassis_error ignored = {0};
-    if (machine_systemctl(d, "reset-failed", unit, &ignored) == 0) {
-        (void)machine_systemctl(d, "stop", unit, &ignored);
+    if (host_systemctl(d, "reset-failed", unit, &ignored) == 0) {
+        (void)host_systemctl(d, "stop", unit, &ignored);
     }
 }
 
@@ -257,8 +256,8 @@ int app_unit_run(struct dctl *d, const deploy_instance *instance, enum app_unit_
         return dctl_code_of(err);
     }
     int rc = await_job(d, unit, what, err);
-    const char *complaint = machine_read(d, DEPLOY_TEXT(d, APP_RUN "/%s.err", stem), NULL);
-    const char *printed = machine_read(d, DEPLOY_TEXT(d, APP_RUN "/%s.out", stem), NULL);
+    const char *complaint = host_read(d, DEPLOY_TEXT(d, APP_RUN "/%s.err", stem), NULL);
+    const char *printed = host_read(d, DEPLOY_TEXT(d, APP_RUN "/%s.out", stem), NULL);
     *ret_printed = printed != NULL ? printed : "";
     forget(d, unit);
     remove_files(d, stem);

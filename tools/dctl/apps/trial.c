@@ -4,7 +4,7 @@
  * half, so it finishes any step that was interrupted. */
 #include <inttypes.h>
 
-#include "deploy/progress.h"
+#include "deployment/progress.h"
 #include "internal.h"
 
 struct trial {

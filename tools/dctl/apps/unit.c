@@ -6,7 +6,7 @@
 #include "base/array.h"
 #include "base/assert.h"
 #include "base/view.h"
-#include "machine/machine.h"
+#include "member/member.h"
 
 enum { STOP_S = 15 }; /* beyond the drain: to leave the registry and the proxies, and to close */
 

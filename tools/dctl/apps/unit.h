@@ -6,7 +6,7 @@
 #ifndef DCTL_APPS_UNIT_H
 #define DCTL_APPS_UNIT_H
 
-#include "deploy/deployment.h"
+#include "deployment/deployment.h"
 
 #define APP_UNIT_PREFIX   "draft-app-"
 #define APP_VERIFY_PREFIX "draft-verify-"

@@ -5,7 +5,7 @@
 #include <sys/param.h>
 
 #include "base/view.h"
-#include "deploy/progress.h"
+#include "deployment/progress.h"
 #include "fetch/fetch.h"
 #include "gate.h"
 #include "internal.h"

@@ -2,8 +2,8 @@
 #include <string.h>
 
 #include "cli/connect.h"
+#include "cli/value.h"
 #include "draft/registry/v1/history.chassis.h"
-#include "catalyst/event.h"
 #include "kv.h"
 
 enum { CHANGES_DEFAULT = 50, PAGE_MAX = 1000 };

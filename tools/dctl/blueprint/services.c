@@ -6,7 +6,6 @@
 #include "cli/connect.h"
 #include "core/registry/service_discovery/v1/service_discovery.chassis.h"
 #include "cli/value.h"
-#include "platform/server_name.h"
 
 typedef Core__Registry__ServiceDiscovery__V1__Process process;
 typedef Core__Registry__ServiceDiscovery__V1__Filter filter;
@@ -168,40 +167,6 @@ static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error 
     int rc = filter_of_options(d, &f);
     rc = rc != 0 ? rc : query(d, &f, &list, err);
     return rc != 0 ? rc : dctl_print_table(d, list, "NAME,STATE,HEALTH,ADDRESS,GROUP,PID,RELEASE");
-}
-
-/* A client verifies one server name, so it gets the processes that agree with the first. */
-int dctl_client_switch(struct dctl *d, const char *service, struct chassis_error *err)
-{
-    void **all;
-    size_t n;
-    const char *target = NULL, *server_name = "";
-    filter f = CORE__REGISTRY__SERVICE_DISCOVERY__V1__FILTER__INIT;
-    filter_by(&f, CORE__REGISTRY__SERVICE_DISCOVERY__V1__FILTER__ATTRIBUTE_NAME, service);
-    int rc = find(d, &f, &all, &n, err);
-    if (rc != 0) {
-        return rc;
-    }
-    for (size_t i = 0; i < n; i++) {
-        const struct dctl_node *p = process_node(d, all[i]);
-        const struct dctl_node *state = dctl_find(p, "state"), *address = dctl_find(p, "address");
-        if (!chassis_view_eq(state->text, chassis_view_str("running")) || address->text.len == 0) {
-            continue;
-        }
-        const char *text = (const char *)address->text.data;
-        if (target == NULL) {
-            target = text;
-            server_name = registry_server_name(all[i]);
-        } else if (strcmp(server_name, registry_server_name(all[i])) == 0) {
-            target = chassis_arena_printf(&d->arena, "%s,%s", target, text);
-        }
-    }
-    if (target == NULL) {
-        return chassis_error_set(err, CHASSIS_NOT_FOUND,
-                                 "no running process of '%s' is registered%s", service,
-                                 n != 0 ? ": dctl services get shows why" : "");
-    }
-    return dctl_client_named(d, target, server_name, err);
 }
 
 static bool looks_like_pid(const char *text)

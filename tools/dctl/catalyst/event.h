@@ -27,8 +27,6 @@ struct dctl_node *dctl_event_node(struct chassis_arena *arena, const cloud_event
 struct dctl_node *dctl_delivery_node(struct dctl *d, struct chassis_arena *arena,
                                      const event_delivery *delivery);
 
-/* An RFC 3339 time, or a duration ago ("10m"). */
-bool dctl_parse_time_ns(const char *text, uint64_t *ret_ns);
 /* "new", "earliest", a sequence, an RFC 3339 time, or a duration ago ("10m"). NULL without a text. */
 int dctl_start_parse(struct dctl *d, const char *text, Draft__Events__V1__Start **ret_start,
                      struct chassis_error *err);

@@ -14,30 +14,6 @@ typedef Draft__Events__V1__Filter__Attributes__ValuesEntry filter_value;
 
 enum { FILTERS_MAX = 16 };
 
-static uint64_t now_ns(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
-}
-
-bool dctl_parse_time_ns(const char *text, uint64_t *ret_ns)
-{
-    int64_t seconds;
-    int32_t nanos;
-    uint64_t ms;
-    if (text_parse_timestamp(chassis_view_str(text), &seconds, &nanos) && seconds >= 0 &&
-        (uint64_t)seconds < UINT64_MAX / 1000000000) {
-        *ret_ns = (uint64_t)seconds * 1000000000 + (uint64_t)nanos;
-        return true;
-    }
-    if (dctl_parse_duration_ms(text, &ms) == 0 && ms < now_ns() / 1000000) {
-        *ret_ns = now_ns() - ms * 1000000;
-        return true;
-    }
-    return false;
-}
-
 int dctl_start_parse(struct dctl *d, const char *text, Draft__Events__V1__Start **ret_start,
                      struct chassis_error *err)
 {

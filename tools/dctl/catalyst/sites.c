@@ -8,7 +8,7 @@
 #include "catalyst/sites.h"
 #include "catalyst/sites/file.h"
 #include "cli/value.h"
-#include "machine/machine.h"
+#include "member/member.h"
 #include "os/disk.h"
 
 #define TYPE_PREFIX "type.googleapis.com/"
@@ -233,10 +233,9 @@ static int install(struct dctl *d, struct chassis_view text, struct chassis_erro
     }
     int rc = check_would_be_read(d, err);
     if (rc == 0) {
-        rc = machine_write(MACHINE_SITE, text, 0640, true, err);
+        rc = host_write(MACHINE_SITE, text, 0640, true, err);
     }
-    if (rc == 0 &&
-        machine_systemctl(d, "try-restart", machine_unit(d, MACHINE_CATALYST), err) != 0) {
+    if (rc == 0 && host_systemctl(d, "try-restart", machine_unit(d, MACHINE_CATALYST), err) != 0) {
         rc = chassis_error_wrap(err, "%s is in place, but Catalyst has not read it", MACHINE_SITE);
     }
     close(lock);
@@ -255,7 +254,7 @@ static int cmd_join(struct dctl *d, int argc, char **argv, struct chassis_error 
     if (cat_site_file_parse(text, &file, err) != 0) {
         return chassis_error_wrap(err, "%s", dctl_file_name(argv[0]));
     }
-    if ((to != NULL ? machine_write(to, text, 0600, false, err) : install(d, text, err)) != 0) {
+    if ((to != NULL ? host_write(to, text, 0600, false, err) : install(d, text, err)) != 0) {
         return dctl_code_of(err);
     }
     if (to != NULL) {

@@ -18,7 +18,7 @@
 #include "rpc/access/actor.h"
 #include "rpc/client/cluster.h"
 #include "rpc/client/failover.h"
-#include "status/status.h"
+#include "console/survey/survey.h"
 
 enum { DEFAULT_TIMEOUT_MS = 10000, WATCH_AFTER_MS = 100 };
 

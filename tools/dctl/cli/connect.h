@@ -53,8 +53,12 @@ int dctl_client_at(struct dctl *d, const char *target, struct chassis_error *err
 /* The same for processes that have registered this server name. NULL or "" = none. */
 int dctl_client_named(struct dctl *d, const char *target, const char *server_name,
                       struct chassis_error *err);
-/* From here on talk to the processes registered as `service` (services.c finds them). */
+/* From here on talk to the processes registered as `service`. */
 int dctl_client_switch(struct dctl *d, const char *service, struct chassis_error *err);
+struct survey_options;
+/* The endpoints and credentials of this run. */
+int dctl_survey_options(struct dctl *d, struct survey_options *ret_options,
+                        struct chassis_error *err);
 /* The number of addresses in d->target. */
 unsigned dctl_n_endpoints(const struct dctl *d);
 /* True if a call that failed with `code` is worth retrying. */

@@ -9,7 +9,7 @@
 
 #include "config/yaml.h"
 #include "output.h"
-#include "project/project.h"
+#include "project.h"
 
 /* The remembered list: {default: name, contexts: {name: folder}}. */
 struct contexts {

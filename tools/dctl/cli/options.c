@@ -1,15 +1,47 @@
-/* From argv to a command, its options and its arguments, by the tables of commands. */
+/* The global options; parsing options, and their values. */
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/amount.h"
 #include "base/array.h"
-#include "base/spelling.h"
 #include "base/assert.h"
+#include "base/json_text.h"
+#include "base/spelling.h"
 #include "base/view.h"
 #include "config/entry.h"
 #include "dctl.h"
+#include "options.h"
+#include "os/os.h"
+
+static const char *const formats[] = {"table", "json", "yaml", NULL}; /* as in enum dctl_format */
+
+const struct dctl_option dctl_global_options[] = {
+    {"output", 'o', DCTL_CHOICE, "FORMAT", "How results are printed: table (default), json, yaml.",
+     formats, false},
+    {"endpoint", 0, DCTL_STRING, "HOST:PORT[,…]",
+     "Where the command's service listens; else its variable, the context, the registry of a "
+     "configured Blueprint, its port on 127.0.0.1. Blueprint: DRAFT_ENDPOINT, 2221. Catalyst: "
+     "DRAFT_EVENTS_ENDPOINT, 2220. Fuse: DRAFT_ROUTES_ENDPOINT, 18000. Draco: "
+     "DRAFT_EXTENSIONS_ENDPOINT, 2230. Drasi: DRAFT_QUERIES_ENDPOINT, 2240.",
+     NULL, false},
+    {"context", 0, DCTL_STRING, "NAME",
+     "The project to act for; else the nearest draft.yaml upward, then the default context.", NULL,
+     false},
+    {"timeout", 0, DCTL_DURATION, "TIME",
+     "Give up after this long: 500ms, 5s, 2m (10s; watches and streams: none).", NULL, false},
+    {"ca", 0, DCTL_FILE, "FILE", "PEM certificates to trust; turns TLS on.", NULL, false},
+    {"cert", 0, DCTL_FILE, "FILE", "PEM certificate of this client.", NULL, false},
+    {"key", 0, DCTL_FILE, "FILE", "PEM key of this client.", NULL, false},
+    {"server-name", 0, DCTL_STRING, "NAME", "Name to expect in the server's certificate.", NULL,
+     false},
+    {"token-file", 0, DCTL_FILE, "FILE",
+     "Bearer token: of dctl access token create, a process, an agent or a user.", NULL, false},
+    {"cluster-secret", 0, DCTL_FILE, "FILE", "Prove operator rights with the cluster's secret.",
+     NULL, false},
+    {"help", 'h', DCTL_FLAG, NULL, "Help for a command or a group.", NULL, false},
+    {0},
+};
 
 int dctl_usage(struct dctl *d, const char *format, ...)
 {
@@ -41,13 +73,6 @@ int dctl_parse_duration_ms(const char *text, uint64_t *ret_ms)
 {
     bool valid = strspn(text, "0123456789") <= 12 && amount_parse_ms(text, 1000, ret_ms);
     return valid ? 0 : CHASSIS_INVALID_ARGUMENT;
-}
-
-/* Is `name` a whole word (or several) at the beginning of `command`? */
-static bool has_words(const char *command, const char *name)
-{
-    size_t n = strlen(name);
-    return strncmp(command, name, n) == 0 && (command[n] == '\0' || command[n] == ' ');
 }
 
 static const struct dctl_option *find_in(const struct dctl_option *table, const char *name,
@@ -137,14 +162,7 @@ static const char *nearest_option(const struct dctl_command *command, const char
     return best;
 }
 
-/* Options begin with '-' and no digit: -5 is a value. */
-static bool is_option(const char *word)
-{
-    return word[0] == '-' && word[1] != '\0' && strchr("0123456789.", word[1]) == NULL;
-}
-
-/* argv[*at] is an option: take it with its value, moving *at to the last word used. */
-static int parse_option(struct dctl *d, int argc, char **argv, int *at)
+int dctl_parse_option(struct dctl *d, int argc, char **argv, int *at)
 {
     const char *word = argv[*at], *value = NULL;
     const struct dctl_option *o;
@@ -179,114 +197,12 @@ static int parse_option(struct dctl *d, int argc, char **argv, int *at)
     return take(d, o, value);
 }
 
-/* True if this option, given before the command, has its value in the next word. */
-static bool value_follows(const char *word)
+bool dctl_value_follows(const char *word)
 {
     const struct dctl_option *o =
         word[1] == '-' ? find_in(dctl_global_options, word + 2, strlen(word + 2), 0)
                        : (word[2] == '\0' ? find_in(dctl_global_options, "", 0, word[1]) : NULL);
     return o != NULL && o->value != DCTL_FLAG;
-}
-
-/* The command is the first one or two words that are not options. They are marked in `used`. For a
- * command group alone ("kv"), fills `group` and returns NULL. */
-static const struct dctl_command *find_command(int argc, char **argv, bool *used, char group[64])
-{
-    int first = 0, second = 0;
-    for (int i = 1; i < argc && second == 0; i++) {
-        if (is_option(argv[i])) {
-            i += value_follows(argv[i]);
-        } else if (first == 0) {
-            first = i;
-        } else {
-            second = i;
-        }
-    }
-    group[0] = '\0';
-    if (first == 0) {
-        return NULL;
-    }
-    char both[64];
-    snprintf(both, sizeof both, "%s%s%s", argv[first], second != 0 ? " " : "",
-             second != 0 ? argv[second] : "");
-    const struct dctl_command *single = NULL;
-    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
-        if (strcmp(c->name, both) == 0) {
-            used[first] = used[second] = true;
-            return c;
-        }
-        if (strcmp(c->name, argv[first]) == 0) {
-            single = c;
-        } else if (has_words(c->name, argv[first])) {
-            snprintf(group, 64, "%s", argv[first]);
-        }
-    }
-    if (single != NULL) {
-        used[first] = true;
-    } else if (group[0] == '\0' || second != 0) {
-        snprintf(group, 64, "?%.62s", both);
-    }
-    return single;
-}
-
-/* No command was named: prints the help if it was requested, else a usage error. */
-static int without_command(struct dctl *d, const char *group)
-{
-    if (group[0] == '?') {
-        return dctl_no_command(d, group + 1);
-    }
-    bool help = dctl_flag(d, "help");
-    dctl_help(help ? d->out : d->err, group);
-    return help ? DCTL_OK : DCTL_USAGE;
-}
-
-int dctl_dispatch(struct dctl *d, int argc, char **argv, struct chassis_error *err)
-{
-    char group[64];
-    bool *used = chassis_arena_zalloc(&d->arena, (size_t)argc * sizeof *used);
-    char **rest = chassis_arena_zalloc(&d->arena, ((size_t)argc + 1) * sizeof *rest);
-    int n = 0;
-    /* Only as the first word: some commands have an option of that name. */
-    static char version[] = "version";
-    if (argc > 1 && strcmp(argv[1], "--version") == 0) {
-        char **words = chassis_arena_zalloc(&d->arena, ((size_t)argc + 1) * sizeof *words);
-        argv = memcpy(words, argv, (size_t)argc * sizeof *words);
-        argv[1] = version;
-    }
-    d->command = find_command(argc, argv, used, group);
-    bool options_end = false;
-    for (int i = 1; i < argc; i++) {
-        if (used[i]) {
-            continue;
-        }
-        if (!options_end && strcmp(argv[i], "--") == 0) {
-            options_end = true;
-        } else if (!options_end && is_option(argv[i])) {
-            if (d->command == NULL && group[0] == '?') {
-                break; /* report the unknown command instead */
-            }
-            int rc = parse_option(d, argc, argv, &i);
-            if (rc != 0) {
-                return rc;
-            }
-        } else {
-            rest[n++] = argv[i];
-        }
-    }
-    if (d->command == NULL) {
-        return without_command(d, group);
-    }
-    if (dctl_flag(d, "help")) {
-        dctl_help(d->out, d->command->name);
-        return DCTL_OK;
-    }
-    if (n < (int)d->command->args_min || n > (int)d->command->args_max) {
-        return dctl_usage(d, n < (int)d->command->args_min ? "%s needs %s" : "%s takes only %s",
-                          d->command->name,
-                          d->command->args[0] != '\0' ? d->command->args : "options");
-    }
-    d->format = dctl_choice(d, "output", DCTL_TABLE, DCTL_TABLE);
-    return d->command->run(d, n, rest, err);
 }
 
 static const struct dctl_given *find_given(const struct dctl *d, const char *name, unsigned nth)
@@ -381,4 +297,33 @@ char **dctl_fields(struct dctl *d, const char *name, size_t *ret_n)
     }
     *ret_n = n;
     return values;
+}
+
+bool dctl_split(struct dctl *d, const char *text, char at, char **ret_left, char **ret_right)
+{
+    const char *found = strchr(text, at);
+    if (found == NULL) {
+        return false;
+    }
+    *ret_left = chassis_arena_strndup(&d->arena, text, (size_t)(found - text));
+    *ret_right = chassis_arena_strdup(&d->arena, found + 1 + strspn(found + 1, " "));
+    return true;
+}
+
+bool dctl_parse_time_ns(const char *text, uint64_t *ret_ns)
+{
+    int64_t seconds;
+    int32_t nanos;
+    uint64_t now_ns = (uint64_t)chassis_wall_ns(chassis_clock_posix());
+    uint64_t ms;
+    if (text_parse_timestamp(chassis_view_str(text), &seconds, &nanos) && seconds >= 0 &&
+        (uint64_t)seconds < UINT64_MAX / 1000000000) {
+        *ret_ns = (uint64_t)seconds * 1000000000 + (uint64_t)nanos;
+        return true;
+    }
+    if (dctl_parse_duration_ms(text, &ms) == 0 && ms < now_ns / 1000000) {
+        *ret_ns = now_ns - ms * 1000000;
+        return true;
+    }
+    return false;
 }

@@ -11,7 +11,7 @@
 #include "cli/connect.h"
 #include "draft/cluster/v1/cluster.chassis.h"
 #include "os/disk.h"
-#include "cli/stop.h"
+#include "host/stop.h"
 #include "cli/value.h"
 
 typedef Draft__Cluster__V1__NodeStatus node_status;

@@ -9,7 +9,7 @@
 #include "cli/connect.h"
 #include "cli/context.h"
 #include "config/yaml.h"
-#include "ssh.h"
+#include "deployment/ssh.h"
 
 enum { READY_WITHIN_MS = 60000, WATCH_MS = 30000, SERVICES_MAX = 256 };
 

@@ -6,7 +6,7 @@
 #ifndef DCTL_DEPLOY_ENVIRONMENT_H
 #define DCTL_DEPLOY_ENVIRONMENT_H
 
-#include "deployment.h"
+#include "deployment/deployment.h"
 #include "release/release.h"
 
 struct deploy_service {

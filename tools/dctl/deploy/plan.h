@@ -7,8 +7,8 @@
 #ifndef DCTL_DEPLOY_PLAN_H
 #define DCTL_DEPLOY_PLAN_H
 
-#include "history.h"
-#include "ssh.h"
+#include "deployment/history.h"
+#include "deployment/ssh.h"
 
 enum deploy_action { DEPLOY_NOTHING, DEPLOY_SWITCH, DEPLOY_REMOVE };
 

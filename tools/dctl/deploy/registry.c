@@ -3,7 +3,7 @@
 #include <strings.h>
 
 #include "blueprint/registration.h"
-#include "machine/machine.h"
+#include "member/member.h"
 #include "rollout.h"
 
 /* It is at one of the deployment's ports, at which its machine now runs nothing. */

@@ -6,9 +6,9 @@
 #include <chassis/message.h>
 
 #include "apps/state.h"
-#include "machine/machine.h"
+#include "member/member.h"
 #include "os/os.h"
-#include "progress.h"
+#include "deployment/progress.h"
 #include "rollout.h"
 
 enum {

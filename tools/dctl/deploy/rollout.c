@@ -4,7 +4,7 @@
 #include <inttypes.h>
 
 #include "apps/apps.h"
-#include "progress.h"
+#include "deployment/progress.h"
 
 #define EACH_TARGET(t, r)                                                                          \
     for (struct deploy_target *t = (r)->targets.items; t != (r)->targets.items + (r)->targets.n;   \

@@ -9,17 +9,6 @@ typedef Draft__Routing__V1__Target target;
 
 enum { TARGETS_MAX = 16 };
 
-bool dctl_split(struct dctl *d, const char *text, char at, char **ret_left, char **ret_right)
-{
-    const char *found = strchr(text, at);
-    if (found == NULL) {
-        return false;
-    }
-    *ret_left = chassis_arena_strndup(&d->arena, text, (size_t)(found - text));
-    *ret_right = chassis_arena_strdup(&d->arena, found + 1 + strspn(found + 1, " "));
-    return true;
-}
-
 /* "NAME", "NAME=WEIGHT". */
 static int weight_of(struct dctl *d, const char *option, char *text, uint32_t *ret_weight)
 {

@@ -28,8 +28,6 @@ int dctl_routes_read(struct dctl *d, const char *file, struct dctl_routes *ret_r
 /* route_options.c: what --file says, or the one route of the other options. Returns as a command. */
 int dctl_routes_given(struct dctl *d, const char *name, struct dctl_routes *ret_routes,
                       struct chassis_error *err);
-/* Splits an argument such as 'k: v' at `at`. False if the separator is missing. */
-bool dctl_split(struct dctl *d, const char *text, char at, char **ret_left, char **ret_right);
 
 /* route_filters.c: adds the filters of the options. Returns as a command. */
 int dctl_route_filters(struct dctl *d, route_message *route);

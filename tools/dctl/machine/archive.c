@@ -15,12 +15,13 @@
 #include <unistd.h>
 
 #include "auth/digest.h"
-#include "authority.h"
 #include "base/hex.h"
-#include "cli/stop.h"
+#include "host/stop.h"
+#include "machine.h"
 #include "os/disk.h"
 #include "os/files.h"
 #include "os/os.h"
+#include "member/authority.h"
 
 #define TOP "draft-backup"
 
@@ -39,7 +40,7 @@ enum {
 
 int archive_lock(struct dctl *d, const char *folder, struct chassis_error *err)
 {
-    if (machine_make_folder(d, folder, 0700, err) != 0) {
+    if (host_make_folder(d, folder, 0700, err) != 0) {
         return dctl_code_of(err);
     }
     int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -189,8 +190,8 @@ static int run_alone(struct dctl *d, const char *const *argv, struct chassis_err
             *next++ = environ[i];
         }
     }
-    struct machine_run run = {.argv = argv, .environment = kept, .limit_ms = PROGRAM_MS};
-    int rc = machine_run(d, &run, err);
+    struct host_run run = {.argv = argv, .environment = kept, .limit_ms = PROGRAM_MS};
+    int rc = host_run(d, &run, err);
     if (rc != 0 && run.printed != NULL && run.printed[0] != '\0') {
         dctl_printf(d->err, "%s\n", run.printed); /* --verify lists the damage there */
     }
@@ -376,7 +377,7 @@ int archive_pack(struct dctl *d, struct archive *a, const char *file, struct cha
 {
     struct chassis_buf text = {0};
     manifest_print(a, &text);
-    int rc = machine_write(in_tree(d, a, "manifest"), chassis_buf_view(&text), 0600, false, err);
+    int rc = host_write(in_tree(d, a, "manifest"), chassis_buf_view(&text), 0600, false, err);
     chassis_buf_fini(&text);
     const char *argv[] = {"tar", "--create", "--force-local", "--file", file, "-C", a->work,
                           TOP,   NULL};
@@ -480,8 +481,7 @@ static int verify_service(struct dctl *d, const struct archive *a, enum machine_
                           "--restore",
                           state,
                           NULL};
-    if (machine_write(yaml, chassis_view_str("raft: {store_size: 1TiB}\n"), 0600, false, err) !=
-            0 ||
+    if (host_write(yaml, chassis_view_str("raft: {store_size: 1TiB}\n"), 0600, false, err) != 0 ||
         run_alone(d, argv, err) != 0) {
         return chassis_error_wrap(err, "restore %s", name);
     }

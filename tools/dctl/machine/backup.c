@@ -15,13 +15,14 @@
 
 #include "apps/apps.h"
 #include "archive.h"
-#include "authority.h"
 #include "base/array.h"
-#include "cli/stop.h"
 #include "cli/value.h"
 #include "cluster/cluster.h"
 #include "draft/machines/v1/machines.chassis.h"
+#include "host/stop.h"
+#include "machine.h"
 #include "os/os.h"
+#include "member/authority.h"
 
 #define BACKUP_TYPE "draft.machines.v1.Backup"
 #define NAME_FORMAT "draft-%Y-%m-%dT%H%M%S.tar"
@@ -431,7 +432,7 @@ static int make_archive(struct dctl *d, struct saving *s, struct chassis_error *
     }
     s->bytes = (uint64_t)st.st_size;
     s->contents = archive_contents(d, a);
-    return machine_sync_folder(s->folder, err);
+    return host_sync_folder(s->folder, err);
 }
 
 static int save_in_folder(struct dctl *d, struct saving *s, struct chassis_error *err)

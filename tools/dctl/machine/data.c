@@ -67,8 +67,8 @@ int machine_data_move_aside(struct dctl *d, const char *data, struct chassis_err
         return chassis_error_code(err, rc, "move the files of '%s' aside", data);
     }
     dctl_printf(d->err, "moved the old data to %s\n", aside);
-    rc = machine_sync_folder(aside, err);
-    return rc != 0 ? rc : machine_sync_folder(data, err);
+    rc = host_sync_folder(aside, err);
+    return rc != 0 ? rc : host_sync_folder(data, err);
 }
 
 /* --- The packages start each service alone, so every new machine has data. These functions count
@@ -152,7 +152,7 @@ bool machine_data_unused(struct dctl *d, enum machine_service s, const char *por
     struct chassis_error err = {0};
     uint64_t began_ns = chassis_os_monotonic_ns();
     machine_call_with(d, NULL, NULL);
-    int rc = machine_systemctl(d, "start", machine_unit(d, s), &err);
+    int rc = host_systemctl(d, "start", machine_unit(d, s), &err);
     rc = rc != 0 ? rc : dctl_client_at(d, machine_address(d, "127.0.0.1", port), &err);
     if (rc != 0) {
         return false;

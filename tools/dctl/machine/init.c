@@ -6,9 +6,10 @@
 
 #include <chassis/plugin/secret_store.h>
 
-#include "authority.h"
 #include "draft/certificates/v1/certificates.chassis.h"
+#include "machine.h"
 #include "os/os.h"
+#include "member/authority.h"
 
 enum { ASK_MS = 3000 };
 
@@ -76,7 +77,7 @@ static int check_may_move(struct dctl *d, const struct init *in, struct chassis_
 static int certify_new_address(struct dctl *d, struct init *in, struct chassis_error *err)
 {
     const char *secret = machine_secret_file(&in->configs[MACHINE_BLUEPRINT]);
-    const char *ca = machine_read(d, MACHINE_TLS "/ca.pem", err);
+    const char *ca = host_read(d, MACHINE_TLS "/ca.pem", err);
     struct machine_authority a;
     in->made = "renewed";
     if (ca == NULL || machine_authority_load(d, MACHINE_AUTHORITY, secret, &a, err) != 0 ||
@@ -97,7 +98,7 @@ static int check_alone(struct dctl *d, const struct init *in, struct chassis_err
     Draft__Cluster__V1__StatusRequest req = DRAFT__CLUSTER__V1__STATUS_REQUEST__INIT;
     machine_cluster *cluster;
     machine_call_with(d, NULL, NULL);
-    if (machine_systemctl(d, "start", machine_unit(d, MACHINE_BLUEPRINT), err) != 0 ||
+    if (host_systemctl(d, "start", machine_unit(d, MACHINE_BLUEPRINT), err) != 0 ||
         dctl_client_at(d, own, err) != 0 ||
         DCTL_READ(d, cluster_status, &req, &cluster, err) != 0) {
         return chassis_error_wrap(err, "ask this machine's Blueprint");
@@ -160,13 +161,13 @@ static int keep_or_make_authority(struct dctl *d, struct init *in, struct chassi
 static int take_authority_key(struct dctl *d, struct init *in, const char *file,
                               struct chassis_error *err)
 {
-    const char *ca = in->tls.ca != NULL ? in->tls.ca : machine_read(d, MACHINE_TLS "/ca.pem", NULL);
+    const char *ca = in->tls.ca != NULL ? in->tls.ca : host_read(d, MACHINE_TLS "/ca.pem", NULL);
     if (ca == NULL) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "--authority-key needs the files of this machine: give "
                                  "--machine-ca, --machine-cert and --machine-key");
     }
-    in->authority_key = machine_read(d, file, err);
+    in->authority_key = host_read(d, file, err);
     struct authority a = {chassis_view_str(ca), chassis_view_str(in->authority_key)};
     return in->authority_key == NULL || authority_check(&a, time(NULL), err) != 0
                ? chassis_error_wrap(err, "--authority-key")
@@ -218,7 +219,7 @@ static int plan_operators(struct dctl *d, struct init *in, struct chassis_error 
         if (c.program == NULL || c.first_operator != NULL) {
             continue;
         }
-        const char *text = machine_read(d, machine_yaml(d, s), err);
+        const char *text = host_read(d, machine_yaml(d, s), err);
         if (text == NULL) {
             return dctl_code_of(err);
         }
@@ -227,7 +228,7 @@ static int plan_operators(struct dctl *d, struct init *in, struct chassis_error 
             "%s%s# Certificates with these names are operators.\nservice.network.operators: [%s]\n",
             text, text[0] != '\0' && text[strlen(text) - 1] != '\n' ? "\n" : "",
             name != NULL && authority_name_valid(name) ? name : "operator");
-        int rc = machine_write(trial, chassis_view_str(in->yamls[s]), 0600, false, err);
+        int rc = host_write(trial, chassis_view_str(in->yamls[s]), 0600, false, err);
         rc = rc != 0 ? rc : machine_config_read(d, s, trial, &c, err);
         unlink(trial);
         if (rc != 0) {
@@ -248,8 +249,7 @@ static int each_unit(struct dctl *d, const struct init *in, const char *verb,
     int rc = 0;
     for (enum machine_service i = 0; rc == 0 && i < MACHINE_SERVICES; i++) {
         enum machine_service s = strcmp(verb, "stop") == 0 ? stops[i] : i;
-        rc = in->configs[s].program != NULL ? machine_systemctl(d, verb, machine_unit(d, s), err)
-                                            : 0;
+        rc = in->configs[s].program != NULL ? host_systemctl(d, verb, machine_unit(d, s), err) : 0;
     }
     return rc;
 }
@@ -275,7 +275,7 @@ static int fit_units(struct dctl *d, const struct init *in, struct chassis_error
             rc = machine_fit_unit(d, s, in->configs[s].data, needs_guard(d, in, s), err);
         }
     }
-    return rc != 0 ? rc : machine_systemctl(d, "daemon-reload", NULL, err);
+    return rc != 0 ? rc : host_systemctl(d, "daemon-reload", NULL, err);
 }
 
 /* It keeps its mode and its owner: it may hold a password. */
@@ -284,7 +284,7 @@ static int replace_yaml(const char *path, const char *text, struct chassis_error
     struct stat old;
     int rc = stat(path, &old) != 0
                  ? chassis_error_code(err, -errno, "read '%s'", path)
-                 : machine_write(path, chassis_view_str(text), old.st_mode & 0777, true, err);
+                 : host_write(path, chassis_view_str(text), old.st_mode & 0777, true, err);
     return rc == 0 && chown(path, old.st_uid, old.st_gid) != 0
                ? chassis_error_code(err, -errno, "change the owner of '%s'", path)
                : rc;
@@ -307,8 +307,7 @@ static int write_files(struct dctl *d, const struct init *in, struct chassis_err
     }
     int rc = fit_units(d, in, err);
     if (rc == 0 && in->authority_key != NULL) {
-        rc = machine_write(MACHINE_PENDING_KEY, chassis_view_str(in->authority_key), 0600, false,
-                           err);
+        rc = host_write(MACHINE_PENDING_KEY, chassis_view_str(in->authority_key), 0600, false, err);
     } else if (!begun) {
         unlink(MACHINE_PENDING_KEY);
     }
@@ -329,7 +328,7 @@ static int write_files(struct dctl *d, const struct init *in, struct chassis_err
     const char *env = machine_env_text(d, &in->machine, in->configs[MACHINE_BLUEPRINT].peers,
                                        own_address(d, in, MACHINE_BLUEPRINT),
                                        own_address(d, in, MACHINE_CATALYST));
-    return machine_write(MACHINE_ENV, chassis_view_str(env), 0644, false, err);
+    return host_write(MACHINE_ENV, chassis_view_str(env), 0644, false, err);
 }
 
 static int await_services(struct dctl *d, const struct init *in, struct chassis_error *err)
@@ -358,8 +357,8 @@ static int hand_over_authority(struct dctl *d, struct chassis_error *err)
     if (access(MACHINE_PENDING_KEY, F_OK) != 0) {
         return 0;
     }
-    const char *key = machine_read(d, MACHINE_PENDING_KEY, err);
-    const char *ca = key != NULL ? machine_read(d, MACHINE_TLS "/ca.pem", err) : NULL;
+    const char *key = host_read(d, MACHINE_PENDING_KEY, err);
+    const char *ca = key != NULL ? host_read(d, MACHINE_TLS "/ca.pem", err) : NULL;
     if (ca == NULL || machine_call_as_self(d, err) != 0) {
         return dctl_code_of(err);
     }
@@ -374,7 +373,7 @@ static int hand_over_authority(struct dctl *d, struct chassis_error *err)
         return chassis_error_wrap(err, "give the authority to Blueprint");
     }
     unlink(MACHINE_PENDING_KEY);
-    return machine_sync_folder(MACHINE_ETC, err);
+    return host_sync_folder(MACHINE_ETC, err);
 }
 
 /* The console cannot leave a Blueprint that now has TLS, and a stop may have been cut short.

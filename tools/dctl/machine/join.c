@@ -70,16 +70,16 @@ static const char *used_line(struct dctl *d, const struct joining *j)
 
 static bool is_noted(struct dctl *d, const char *line)
 {
-    const char *text = machine_read(d, JOINED, NULL);
+    const char *text = host_read(d, JOINED, NULL);
     return text != NULL && strstr(text, line) != NULL;
 }
 
 static int note(struct dctl *d, const char *line, struct chassis_error *err)
 {
-    const char *text = machine_read(d, JOINED, NULL);
+    const char *text = host_read(d, JOINED, NULL);
     text = MACHINE_TEXT(d, "%s%s", text != NULL ? text : "# How far dctl machine join has come.\n",
                         line);
-    return is_noted(d, line) ? 0 : machine_write(JOINED, chassis_view_str(text), 0644, false, err);
+    return is_noted(d, line) ? 0 : host_write(JOINED, chassis_view_str(text), 0644, false, err);
 }
 
 /* --- looking --- */
@@ -186,7 +186,7 @@ static int look_at_data(struct dctl *d, struct joining *j, enum machine_service 
 {
     const struct machine_config now = j->configs[s], *then = &j->configs[s];
     if (j->yamls[s].len != 0) {
-        int rc = machine_write(TRIAL, j->yamls[s], 0600, false, err);
+        int rc = host_write(TRIAL, j->yamls[s], 0600, false, err);
         rc = rc != 0 ? rc : machine_config_read(d, s, TRIAL, &j->configs[s], err);
         unlink(TRIAL);
         if (rc != 0) {
@@ -250,11 +250,11 @@ static int stop_services(struct dctl *d, const struct joining *j, bool all,
         } else if (j->parts[s] == PART_SURPLUS) {
             dctl_printf(d->err, "dctl: the platform has no %s, so it is switched off here\n",
                         machine_services[s]);
-            rc = machine_systemctl(d, "disable", machine_unit(d, s), err);
+            rc = host_systemctl(d, "disable", machine_unit(d, s), err);
         } else if (j->parts[s] == PART_ABSENT || (!all && j->yamls[s].len == 0)) {
             continue;
         }
-        rc = rc != 0 ? rc : machine_systemctl(d, "stop", machine_unit(d, s), err);
+        rc = rc != 0 ? rc : host_systemctl(d, "stop", machine_unit(d, s), err);
     }
     return rc;
 }
@@ -267,7 +267,7 @@ static int take_file(struct dctl *d, const char *path, struct chassis_view conte
     if (link(path, kept) != 0 && errno != EEXIST && errno != ENOENT) {
         return chassis_error_code(err, -errno, "keep '%s'", kept);
     }
-    return machine_write(path, content, 0640, true, err);
+    return host_write(path, content, 0640, true, err);
 }
 
 /* Without the file, a site has no link while this machine leads. */
@@ -297,22 +297,22 @@ static int prepare(struct dctl *d, const struct joining *j, enum machine_service
     if (rc == 0 && s == MACHINE_CATALYST) {
         rc = take_site_file(d, j, err);
     }
-    rc = rc != 0 ? rc : machine_make_folder(d, data, 0700, err);
-    return rc != 0 ? rc : machine_give_away(data, err);
+    rc = rc != 0 ? rc : host_make_folder(d, data, 0700, err);
+    return rc != 0 ? rc : host_give_away(data, err);
 }
 
 static int enter(struct dctl *d, const struct joining *j, enum machine_service s,
                  struct chassis_error *err)
 {
     const struct machine_config *c = &j->configs[s];
-    struct machine_run run = {.argv = (const char *[]){c->program, "--join", "/dev/stdin",
-                                                       "--config", machine_yaml(d, s), NULL},
-                              .environment = machine_environment(d),
-                              .input = j->text};
-    int rc = machine_run(d, &run, err);
-    rc = rc != 0 ? rc : machine_give_away(c->data, err);
+    struct host_run run = {.argv = (const char *[]){c->program, "--join", "/dev/stdin", "--config",
+                                                    machine_yaml(d, s), NULL},
+                           .environment = machine_environment(d),
+                           .input = j->text};
+    int rc = host_run(d, &run, err);
+    rc = rc != 0 ? rc : host_give_away(c->data, err);
     if (rc == 0 && c->draco_keys != NULL && access(c->draco_keys, F_OK) == 0) {
-        rc = machine_give_away(c->draco_keys, err);
+        rc = host_give_away(c->draco_keys, err);
     }
     return rc != 0 ? rc : note(d, stage_line(d, j, s, "entered"), err);
 }
@@ -344,16 +344,16 @@ static int change(struct dctl *d, const struct joining *j, struct chassis_error 
         rc = j->parts[s] >= PART_STAYS ? prepare(d, j, s, err) : 0;
     }
     rc = rc != 0 ? rc : take_tls(d, j, again, err);
-    rc = rc != 0 ? rc : machine_write(MACHINE_ENV, chassis_view_str(env), 0644, false, err);
-    rc = rc != 0 ? rc : machine_systemctl(d, "daemon-reload", NULL, err);
+    rc = rc != 0 ? rc : host_write(MACHINE_ENV, chassis_view_str(env), 0644, false, err);
+    rc = rc != 0 ? rc : host_systemctl(d, "daemon-reload", NULL, err);
     for (enum machine_service s = 0; rc == 0 && s < MACHINE_SERVICES; s++) {
         rc = j->parts[s] == PART_JOINS ? enter(d, j, s, err) : 0;
     }
     rc = rc != 0 ? rc : machine_renew(d, err);
     for (enum machine_service s = 0; rc == 0 && s < MACHINE_SERVICES; s++) {
         if (j->parts[s] >= PART_STAYS) {
-            rc = machine_systemctl(d, "enable", machine_unit(d, s), err);
-            rc = rc != 0 ? rc : machine_systemctl(d, "start", machine_unit(d, s), err);
+            rc = host_systemctl(d, "enable", machine_unit(d, s), err);
+            rc = rc != 0 ? rc : host_systemctl(d, "start", machine_unit(d, s), err);
         }
     }
     if (rc == 0) {

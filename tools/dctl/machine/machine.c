@@ -46,11 +46,11 @@ static int run_there(struct dctl *d, const char *command, const char *input,
 {
     const char *to = dctl_string(d, "ssh");
     const char *line = MACHINE_TEXT(d, "$(test \"$(id -u)\" = 0 || echo sudo -n) %s", command);
-    struct machine_run run = {.argv = (const char *[]){"ssh", "-T", "--", to, line, NULL},
-                              .input = input,
-                              .shown = true,
-                              .limit_ms = SSH_MS};
-    return machine_run(d, &run, err) == 0
+    struct host_run run = {.argv = (const char *[]){"ssh", "-T", "--", to, line, NULL},
+                           .input = input,
+                           .shown = true,
+                           .limit_ms = SSH_MS};
+    return host_run(d, &run, err) == 0
                ? 0
                : chassis_error_wrap(
                      err, "`%s` on %s (run this command again once the cause above is gone)",
@@ -103,7 +103,7 @@ static int check_members(struct dctl *d, const struct adding *a, struct chassis_
 static int certify(struct dctl *d, struct adding *a, struct chassis_error *err)
 {
     const char *names[] = {a->machine.name, a->machine.host}, *own = dctl_tls().ca;
-    const char *trusted = own != NULL ? machine_read(d, own, NULL) : NULL;
+    const char *trusted = own != NULL ? host_read(d, own, NULL) : NULL;
     int rc = machine_tls_of_options(d, &a->tls, err);
     if (rc != 0 || a->tls.ca != NULL) {
         return rc != 0 ? rc : machine_tls_check(&a->tls, a->machine.host, err);

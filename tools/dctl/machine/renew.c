@@ -3,11 +3,12 @@
 #include <unistd.h>
 
 #include "apps/apps.h"
-#include "authority.h"
 #include "backup.h"
 #include "cli/value.h"
 #include "draft/certificates/v1/certificates.chassis.h"
+#include "machine.h"
 #include "os/os.h"
+#include "member/authority.h"
 #include "trust/trust.h"
 
 enum { DAY_S = 24 * 3600, SOON_S = 30 * DAY_S };
@@ -36,7 +37,7 @@ static bool is_valid_now(const struct authority_facts *facts)
 static int describe_file(struct dctl *d, const char *file, struct authority_facts *ret_facts,
                          struct chassis_error *err)
 {
-    const char *text = machine_read(d, file, err);
+    const char *text = host_read(d, file, err);
     return text == NULL || authority_describe(chassis_view_str(text), ret_facts, err) != 0
                ? chassis_error_wrap(err, "read '%s'", file)
                : 0;
@@ -56,7 +57,7 @@ static int refuse_revoked(struct dctl *d, const struct machine_authority *a, con
 {
     struct certificate_id id;
     bool revoked = a->revocations != NULL &&
-                   certificate_id_of_pem(chassis_view_str(machine_read(d, file, NULL)), &id) &&
+                   certificate_id_of_pem(chassis_view_str(host_read(d, file, NULL)), &id) &&
                    trust_list_covers(a->revocations, &id);
     return revoked ? chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "it is revoked") : 0;
 }
@@ -81,7 +82,7 @@ static int sign_here(struct dctl *d, struct renewal *r, struct chassis_error *er
 {
     struct machine_tls fresh, paths = machine_tls_paths(d, MACHINE_TLS);
     struct machine_authority a;
-    const char *ca = machine_read(d, paths.ca, err);
+    const char *ca = host_read(d, paths.ca, err);
     if (ca == NULL || describe_file(d, paths.certificate, &r->facts, err) != 0) {
         return dctl_code_of(err);
     }
@@ -219,7 +220,7 @@ static int renew_operator(struct dctl *d, const struct renewal *r, bool force,
             return dctl_code_of(err);
         }
         tls.ca = r->tls.ca;
-        if (machine_make_folder(d, MACHINE_OPERATOR, 0700, err) != 0 ||
+        if (host_make_folder(d, MACHINE_OPERATOR, 0700, err) != 0 ||
             machine_tls_write(&paths, &tls, false, err) != 0) {
             return dctl_code_of(err);
         }
@@ -258,8 +259,8 @@ static void start_timer(struct dctl *d, const char *name)
 {
     struct chassis_error err = {0};
     const char *timer = MACHINE_TEXT(d, "draft-%s.timer", name);
-    if (machine_systemctl(d, "enable", timer, &err) != 0 ||
-        machine_systemctl(d, "start", timer, &err) != 0) {
+    if (host_systemctl(d, "enable", timer, &err) != 0 ||
+        host_systemctl(d, "start", timer, &err) != 0) {
         dctl_printf(d->err, "dctl: %s\ndctl: make sure that `dctl machine %s` runs daily\n",
                     err.text, name);
     }

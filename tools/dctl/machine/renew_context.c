@@ -5,10 +5,11 @@
 
 #include "auth/certificate_id.h"
 #include "auth/renewal.h"
-#include "authority.h"
 #include "base/view.h"
+#include "cli/project.h"
 #include "draft/certificates/v1/certificates.chassis.h"
-#include "project/project.h"
+#include "machine.h"
+#include "member/authority.h"
 
 enum { DAY_S = 24 * 3600, WARN_S = 14 * DAY_S, SIGN_MS = 3000 };
 
@@ -29,7 +30,7 @@ static bool find_context(struct dctl *d, const char *certificate, struct dctl_co
     const char *slash = strrchr(certificate, '/');
     const char *file = MACHINE_TEXT(
         d, "%.*sdraft.yaml", slash != NULL ? (int)(slash + 1 - certificate) : 0, certificate);
-    const char *text = machine_read(d, file, NULL);
+    const char *text = host_read(d, file, NULL);
     return text != NULL && strstr(text, MACHINE_ENDPOINT_MARK) != NULL &&
            dctl_project_context(&d->arena, file, ret_context, &ignored) == 0 &&
            ret_context->endpoint != NULL && ret_context->ca != NULL && ret_context->key != NULL &&
@@ -76,11 +77,10 @@ static int renew(struct dctl *d, const struct dctl_context *c, struct authority_
     if (facts->begins_s > time(NULL)) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "Blueprint's clock is ahead");
     }
-    if (strcmp(ca, tls.ca) != 0 &&
-        machine_write(c->ca, chassis_view_str(ca), 0644, false, err) != 0) {
+    if (strcmp(ca, tls.ca) != 0 && host_write(c->ca, chassis_view_str(ca), 0644, false, err) != 0) {
         return dctl_code_of(err);
     }
-    return machine_write(c->certificate, certificate, 0644, false, err);
+    return host_write(c->certificate, certificate, 0644, false, err);
 }
 
 void machine_renew_context(struct dctl *d)
@@ -93,7 +93,7 @@ void machine_renew_context(struct dctl *d)
     if (file == NULL || stat(file, &st) != 0 || !S_ISREG(st.st_mode)) {
         return;
     }
-    const char *text = machine_read(d, file, NULL);
+    const char *text = host_read(d, file, NULL);
     if (text == NULL || authority_describe(chassis_view_str(text), &facts, &err) != 0 ||
         !is_due(&facts) || !find_context(d, file, c)) {
         return;

@@ -19,11 +19,12 @@
 
 #include "apps/apps.h"
 #include "archive.h"
-#include "authority.h"
 #include "backup.h"
 #include "cli/value.h"
+#include "machine.h"
 #include "os/files.h"
 #include "os/os.h"
+#include "member/authority.h"
 #include "trust/trust.h"
 
 #define RESTORING   MACHINE_ETC "/restoring"
@@ -51,7 +52,7 @@ static const char *stage_line(struct dctl *d, const struct restoring *r, enum st
 
 static enum stage noted_stage(struct dctl *d, const struct restoring *r)
 {
-    const char *text = machine_read(d, RESTORING, NULL);
+    const char *text = host_read(d, RESTORING, NULL);
     for (enum stage s = STAGE_REPLACING; text != NULL && s <= STAGE_STARTING; s++) {
         if (strcmp(text, stage_line(d, r, s)) == 0) {
             return s;
@@ -63,7 +64,7 @@ static enum stage noted_stage(struct dctl *d, const struct restoring *r)
 static int note_stage(struct dctl *d, const struct restoring *r, enum stage stage,
                       struct chassis_error *err)
 {
-    return machine_write(RESTORING, chassis_view_str(stage_line(d, r, stage)), 0644, false, err);
+    return host_write(RESTORING, chassis_view_str(stage_line(d, r, stage)), 0644, false, err);
 }
 
 /* --- checking --- */
@@ -188,7 +189,7 @@ static int sign_from_archive(struct dctl *d, struct restoring *r, struct chassis
                                  "the platform had an authority of your own: give --machine-ca, "
                                  "--machine-cert and --machine-key");
     }
-    const char *ca = machine_read(d, archive_file(d, a, ARCHIVE_CA), err);
+    const char *ca = host_read(d, archive_file(d, a, ARCHIVE_CA), err);
     if (ca == NULL || machine_authority_load(d, file, secret, &authority, err) != 0) {
         return dctl_code_of(err);
     }
@@ -243,8 +244,8 @@ static int stop_services(struct dctl *d, const struct restoring *r, struct chass
                         machine_services[s]);
         }
         /* A reboot must not start a service on half of its data. */
-        if (machine_systemctl(d, "disable", unit, err) != 0 ||
-            machine_systemctl(d, "stop", unit, err) != 0) {
+        if (host_systemctl(d, "disable", unit, err) != 0 ||
+            host_systemctl(d, "stop", unit, err) != 0) {
             return dctl_code_of(err);
         }
     }
@@ -289,7 +290,7 @@ static int write_env(struct dctl *d, const struct restoring *r, struct chassis_e
     if (machine_env_get(d, "DRAFT_RAFT_MEMBERS") == NULL) {
         env = MACHINE_TEXT(d, "%sDRAFT_RAFT_MEMBERS=\" \"\n", env);
     }
-    return machine_write(MACHINE_ENV, chassis_view_str(env), 0644, false, err);
+    return host_write(MACHINE_ENV, chassis_view_str(env), 0644, false, err);
 }
 
 static int restore_configuration(struct dctl *d, struct restoring *r, struct chassis_error *err)
@@ -320,7 +321,7 @@ static int extract_with_parents(struct dctl *d, const struct restoring *r, const
 {
     const char *slash = strrchr(target, '/');
     if (slash != NULL && slash != target &&
-        machine_make_folder(d, MACHINE_TEXT(d, "%.*s", (int)(slash - target), target), 0755, err) !=
+        host_make_folder(d, MACHINE_TEXT(d, "%.*s", (int)(slash - target), target), 0755, err) !=
             0) {
         return dctl_code_of(err);
     }
@@ -369,18 +370,18 @@ static int restore_service(struct dctl *d, const struct restoring *r, enum machi
     const struct machine_config *c = &r->configs[s];
     const char *state =
         archive_file(d, &r->archive, MACHINE_TEXT(d, "%s/" ARCHIVE_STATE, machine_services[s]));
-    struct machine_run run = {.argv = (const char *[]){c->program, "--restore", state, "--config",
-                                                       machine_yaml(d, s), NULL},
-                              .environment = machine_environment(d),
-                              .limit_ms = RESTORE_MS};
+    struct host_run run = {.argv = (const char *[]){c->program, "--restore", state, "--config",
+                                                    machine_yaml(d, s), NULL},
+                           .environment = machine_environment(d),
+                           .limit_ms = RESTORE_MS};
     if (machine_data_move_aside(d, c->data, err) != 0 ||
         (c->journal != NULL && machine_data_move_aside(d, c->journal, err) != 0) ||
-        machine_make_folder(d, c->data, 0700, err) != 0 || restore_files(d, r, s, err) != 0 ||
-        machine_run(d, &run, err) != 0 ||
-        (c->journal != NULL && machine_give_away(c->journal, err) != 0)) {
+        host_make_folder(d, c->data, 0700, err) != 0 || restore_files(d, r, s, err) != 0 ||
+        host_run(d, &run, err) != 0 ||
+        (c->journal != NULL && host_give_away(c->journal, err) != 0)) {
         return dctl_code_of(err);
     }
-    return machine_give_away(c->data, err);
+    return host_give_away(c->data, err);
 }
 
 static int replace(struct dctl *d, struct restoring *r, struct chassis_error *err)
@@ -436,18 +437,18 @@ static int start(struct dctl *d, const struct restoring *r, bool *ret_signs,
                  struct chassis_error *err)
 {
     for (enum machine_service s = 0; s < MACHINE_SERVICES; s++) {
-        if (r->archive.has[s] && machine_systemctl(d, "enable", machine_unit(d, s), err) != 0) {
+        if (r->archive.has[s] && host_systemctl(d, "enable", machine_unit(d, s), err) != 0) {
             return dctl_code_of(err);
         }
     }
-    if (machine_systemctl(d, "daemon-reload", NULL, err) != 0 ||
-        machine_systemctl(d, "start", machine_unit(d, MACHINE_BLUEPRINT), err) != 0 ||
+    if (host_systemctl(d, "daemon-reload", NULL, err) != 0 ||
+        host_systemctl(d, "start", machine_unit(d, MACHINE_BLUEPRINT), err) != 0 ||
         forget_former_members(d, r, err) != 0 ||
         machine_init(d, &r->machine, ret_signs, err) != 0) {
         return dctl_code_of(err);
     }
     unlink(RESTORING);
-    return machine_sync_folder(MACHINE_ETC, err);
+    return host_sync_folder(MACHINE_ETC, err);
 }
 
 /* Reads the restored configuration, because a run after an interruption has not read any. */

@@ -59,14 +59,14 @@ static int make_authority(struct dctl *d, const struct secrets *s, const char *c
     }
     authority_make(time(NULL), &certificate, &key);
     const char *certificate_text = take_text(d, &certificate), *key_text = take_text(d, &key);
-    int rc = machine_make_folder(d, MACHINE_TEXT(d, "%s/authority", s->folder), 0700, err);
+    int rc = host_make_folder(d, MACHINE_TEXT(d, "%s/authority", s->folder), 0700, err);
     if (rc != 0) {
         return rc;
     }
-    rc = machine_write(key_file, chassis_view_str(key_text), 0600, false, err);
-    return rc != 0 ? rc
-                   : machine_write(certificate_file, chassis_view_str(certificate_text), 0644,
-                                   false, err);
+    rc = host_write(key_file, chassis_view_str(key_text), 0600, false, err);
+    return rc != 0
+               ? rc
+               : host_write(certificate_file, chassis_view_str(certificate_text), 0644, false, err);
 }
 
 static int open_authority(struct dctl *d, struct secrets *s, struct chassis_error *err)
@@ -77,8 +77,8 @@ static int open_authority(struct dctl *d, struct secrets *s, struct chassis_erro
         make_authority(d, s, certificate_file, key_file, err) != 0) {
         return dctl_code_of(err);
     }
-    const char *certificate = machine_read(d, certificate_file, err);
-    const char *key = certificate != NULL ? machine_read(d, key_file, err) : NULL;
+    const char *certificate = host_read(d, certificate_file, err);
+    const char *key = certificate != NULL ? host_read(d, key_file, err) : NULL;
     if (key == NULL) {
         return dctl_code_of(err);
     }
@@ -133,8 +133,8 @@ static int sign(struct dctl *d, const struct secrets *s, const struct holder *h,
     chassis_buf_fini(&request);
     struct chassis_view key_text = chassis_view_str(take_text(d, &key));
     struct chassis_view text = chassis_view_str(take_text(d, &certificate));
-    if (rc != 0 || machine_write(paths.key, key_text, 0600, false, err) != 0 ||
-        machine_write(paths.certificate, text, 0644, false, err) != 0) {
+    if (rc != 0 || host_write(paths.key, key_text, 0600, false, err) != 0 ||
+        host_write(paths.certificate, text, 0644, false, err) != 0) {
         return dctl_code_of(err);
     }
     return authority_describe(text, facts, err);
@@ -146,15 +146,15 @@ static int keep_certificate(struct dctl *d, const struct secrets *s, const struc
 {
     struct authority_facts facts = {0};
     struct machine_tls paths = paths_of(d, h);
-    const char *trusted = machine_read(d, paths.ca, NULL);
+    const char *trusted = host_read(d, paths.ca, NULL);
     if (trusted != NULL && strstr(trusted, (const char *)s->authority.certificate.data) == NULL) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "'%s' is of another authority than '%s/authority/ca.pem'",
                                  paths.ca, s->folder);
     }
-    if (machine_make_folder(d, h->folder, 0700, err) != 0 ||
+    if (host_make_folder(d, h->folder, 0700, err) != 0 ||
         (trusted == NULL &&
-         machine_write(paths.ca, s->authority.certificate, 0644, false, err) != 0)) {
+         host_write(paths.ca, s->authority.certificate, 0644, false, err) != 0)) {
         return dctl_code_of(err);
     }
     bool existed = access(paths.certificate, F_OK) == 0, good = existed && is_good(d, s, h, &facts);
@@ -177,7 +177,7 @@ static int keep_secrets(struct dctl *d, const char *platform, struct chassis_err
     /* Draco's first key may have been replaced by a later one, and must not come back. */
     bool has_keys = !machine_data_empty(keys);
     bool has_first = access(MACHINE_TEXT(d, "%s/0.pem", keys), F_OK) == 0;
-    int rc = machine_make_folder(d, keys, 0700, err);
+    int rc = host_make_folder(d, keys, 0700, err);
     if (rc == 0 && !has_keys) {
         struct chassis_rsa *rsa = NULL;
         rc = chassis_rsa_open(MACHINE_TEXT(d, "%s/0.pem", keys), true, &rsa, err);
@@ -211,7 +211,7 @@ static int keep_context(struct dctl *d, const struct secrets *s, const char *fol
     dctl_add_text(&d->arena, tls, "certificate", "operator.pem");
     dctl_add_text(&d->arena, tls, "key", "operator.key");
     dctl_write_yaml(top, &text);
-    int rc = machine_write(file, chassis_buf_view(&text), 0644, false, err);
+    int rc = host_write(file, chassis_buf_view(&text), 0644, false, err);
     chassis_buf_fini(&text);
     return rc;
 }
@@ -287,7 +287,7 @@ static int keep_all(struct dctl *d, struct secrets *s, struct chassis_error *err
 static int read_hosts(struct dctl *d, struct secrets *s)
 {
     const char *host,
-        *present = machine_read(d, MACHINE_TEXT(d, "%s/platform/machine.pem", s->folder), NULL);
+        *present = host_read(d, MACHINE_TEXT(d, "%s/platform/machine.pem", s->folder), NULL);
     for (; (host = dctl_repeated(d, "host", (unsigned)s->n_hosts)) != NULL; s->n_hosts++) {
         if (s->n_hosts == HOSTS_MAX) {
             return dctl_usage(d, "at most %d --host fit a certificate: use a wildcard", HOSTS_MAX);
@@ -341,7 +341,7 @@ static int cmd_secrets(struct dctl *d, int argc, char **argv, struct chassis_err
 {
     struct secrets s = {.rows = dctl_list(&d->arena)};
     int rc = read_options(d, &s);
-    if (rc != 0 || (rc = machine_make_folder(d, s.folder, 0755, err)) != 0) {
+    if (rc != 0 || (rc = host_make_folder(d, s.folder, 0755, err)) != 0) {
         return rc;
     }
     int lock = open(s.folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

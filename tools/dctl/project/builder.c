@@ -1,10 +1,10 @@
-/* The builds of dctl run, and --watch: see supervisor_impl.h. */
+/* The builds of dctl run, and --watch: see supervisor_internal.h. */
 #include <signal.h>
 #include <string.h>
 
 #include "base/hash.h"
 #include "os/os.h"
-#include "supervisor_impl.h"
+#include "supervisor_internal.h"
 
 enum {
     LOOK_MS = 100,

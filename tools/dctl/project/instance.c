@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "base/backoff.h"
-#include "supervisor_impl.h"
+#include "supervisor_internal.h"
 
 enum {
     PAUSE_FIRST_MS = 250,

@@ -10,7 +10,7 @@
 #include "base/array.h"
 #include "new.h"
 #include "cli/output.h"
-#include "project.h"
+#include "cli/project.h"
 #include "templates.h"
 
 enum { BLUEPRINT_PORT = 2221, ENTRY_PORT = 8080, NAME_BYTES_MAX = 40 };

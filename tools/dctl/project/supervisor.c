@@ -8,7 +8,7 @@
 
 #include "base/array.h"
 #include "os/future.h"
-#include "supervisor_impl.h"
+#include "supervisor_internal.h"
 
 enum { ONE_SIGNAL_MS = 1000 }; /* signals within this time count as one */
 

@@ -15,7 +15,7 @@
 #define DCTL_SUPERVISOR_H
 
 #include "loop/loop.h"
-#include "project.h"
+#include "cli/project.h"
 
 enum { DCTL_GRACE_MS = 15000 }; /* between SIGTERM and SIGKILL */
 

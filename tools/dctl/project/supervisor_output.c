@@ -1,9 +1,9 @@
-/* The merged output of dctl run: see supervisor_impl.h. */
+/* The merged output of dctl run: see supervisor_internal.h. */
 #include <string.h>
 
 #include "base/array.h"
 #include "cli/output.h"
-#include "supervisor_impl.h"
+#include "supervisor_internal.h"
 
 /* The length of a leading colour sequence such as "ESC [ 1 ; 32 m"; 0 if there is none. */
 static size_t colour_len(struct chassis_view text)

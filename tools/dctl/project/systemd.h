@@ -7,7 +7,7 @@
 #ifndef DCTL_SYSTEMD_H
 #define DCTL_SYSTEMD_H
 
-#include "project.h"
+#include "cli/project.h"
 
 struct dctl_systemd_options {
     const char *directory; /* made if it is missing */

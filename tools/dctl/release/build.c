@@ -7,7 +7,7 @@
 #include "base/view.h"
 #include "cmake.h"
 #include "layout.h"
-#include "machine/machine.h"
+#include "member/member.h"
 #include "pack.h"
 
 /* One service, with a target for each architecture. */
@@ -107,8 +107,8 @@ static int check_contract(struct dctl *d, const struct release_request *request,
 static const char *ask_git(struct dctl *d, const char *const *argv)
 {
     struct chassis_error ignored = {0};
-    struct machine_run run = {.argv = argv};
-    return machine_run(d, &run, &ignored) == 0 ? run.printed : NULL;
+    struct host_run run = {.argv = argv};
+    return host_run(d, &run, &ignored) == 0 ? run.printed : NULL;
 }
 
 /* The date is that of the commit, so that a second build of it has the same digests too. */

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "machine/machine.h"
+#include "member/member.h"
 #include "project/supervisor.h"
 #include "target.h"
 
@@ -63,11 +63,11 @@ static int run_cmake(struct dctl *d, const struct release_words *argv, const cha
                                                         path != NULL ? path : DCTL_SYSTEM_PATH),
                                            "SOURCE_DATE_EPOCH=0");
     const char *const *all = dctl_environment_merge(&d->arena, (const char *const *)environ, own);
-    struct machine_run run = {.argv = argv->items,
-                              .environment = (char **)(uintptr_t)all,
-                              .shown = true,
-                              .limit_ms = BUILD_MS};
-    int rc = machine_run(d, &run, err);
+    struct host_run run = {.argv = argv->items,
+                           .environment = (char **)(uintptr_t)all,
+                           .shown = true,
+                           .limit_ms = BUILD_MS};
+    int rc = host_run(d, &run, err);
     if (rc != 0) {
         chassis_error_wrap(err, "%s", what);
     }
@@ -136,7 +136,7 @@ static int prepare_folder(struct dctl *d, const char *build, const struct releas
     }
     text = RELEASE_TEXT(d, "%s# options %s\n", text, release_hash(d, chassis_buf_view(&all)));
     chassis_buf_fini(&all);
-    const char *before = machine_read(d, file, NULL);
+    const char *before = host_read(d, file, NULL);
     if (before != NULL && strcmp(before, text) == 0) {
         return release_remove_tree(RELEASE_TEXT(d, "%s/" RELEASE_TARGETS, build),
                                    err); /* former services */
@@ -151,13 +151,13 @@ static int prepare_folder(struct dctl *d, const char *build, const struct releas
     if (rc != 0) {
         return rc;
     }
-    rc = machine_make_folder(d, build, 0755, err);
+    rc = host_make_folder(d, build, 0755, err);
     if (rc != 0) {
         return rc;
     }
-    rc = machine_write(RELEASE_TEXT(d, "%s/.gitignore", build), chassis_view_str("*\n"), 0644,
-                       false, err);
-    return rc != 0 ? rc : machine_write(file, chassis_view_str(text), 0644, false, err);
+    rc = host_write(RELEASE_TEXT(d, "%s/.gitignore", build), chassis_view_str("*\n"), 0644, false,
+                    err);
+    return rc != 0 ? rc : host_write(file, chassis_view_str(text), 0644, false, err);
 }
 
 static int configure(struct dctl *d, const struct release_request *request, bool foreign,

@@ -7,8 +7,8 @@
 #include <sys/stat.h>
 
 #include "base/view.h"
-#include "machine/machine.h"
-#include "project/project.h"
+#include "member/member.h"
+#include "cli/project.h"
 
 enum { FILE_MAX = 32 << 20, RUN_MS = 30 * 60 * 1000 /* tar on a slow board */ };
 
@@ -92,7 +92,7 @@ int release_make_parents(struct dctl *d, const char *path, struct chassis_error 
     if (slash == NULL || slash == path) {
         return 0;
     }
-    return machine_make_folder(d, RELEASE_TEXT(d, "%.*s", (int)(slash - path), path), 0755, err);
+    return host_make_folder(d, RELEASE_TEXT(d, "%.*s", (int)(slash - path), path), 0755, err);
 }
 
 /* `prefix` is empty or ends with a slash. */
@@ -142,9 +142,9 @@ int release_run(struct dctl *d, const char *const *argv, const char **ret_printe
     const char *path = getenv("PATH");
     char *environment[] = {RELEASE_TEXT(d, "PATH=%s", path != NULL ? path : DCTL_SYSTEM_PATH),
                            NULL};
-    struct machine_run run = {
+    struct host_run run = {
         .argv = argv, .environment = environment, .limit_ms = RUN_MS, .printed = ""};
-    int rc = machine_run(d, &run, err);
+    int rc = host_run(d, &run, err);
     if (ret_printed != NULL) {
         *ret_printed = run.printed;
     }

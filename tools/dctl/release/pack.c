@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "layout.h"
-#include "machine/machine.h"
+#include "member/member.h"
 
 /* Marks the folder as ours, and keeps it out of git. */
 #define IGNORE_TEXT "# Written by dctl release.\n*\n"
@@ -62,7 +62,7 @@ static int claim(struct release_packer *p, struct chassis_error *err)
 {
     struct dctl *d = p->d;
     const char *ignore = RELEASE_TEXT(d, "%s/.gitignore", p->folder);
-    const char *text = machine_read(d, ignore, NULL);
+    const char *text = host_read(d, ignore, NULL);
     bool marked = text != NULL && strcmp(text, IGNORE_TEXT) == 0;
     struct chassis_error why = {0};
     if (release_layout_open(d, p->folder, &p->before, &why) == 0) {
@@ -78,7 +78,7 @@ static int claim(struct release_packer *p, struct chassis_error *err)
         dctl_printf(d->err, "dctl: warning: %s; the folder is rewritten\n",
                     chassis_error_text(&why));
     }
-    return marked ? 0 : machine_write(ignore, chassis_view_str(IGNORE_TEXT), 0644, false, err);
+    return marked ? 0 : host_write(ignore, chassis_view_str(IGNORE_TEXT), 0644, false, err);
 }
 
 static int prepare(struct release_packer *p, struct chassis_error *err)
@@ -100,8 +100,8 @@ static int prepare(struct release_packer *p, struct chassis_error *err)
     if (rc != 0) {
         return rc;
     }
-    rc = machine_make_folder(p->d, RELEASE_TEXT(p->d, "%s/blobs/sha256", p->folder), 0755, err);
-    return rc != 0 ? rc : machine_make_folder(p->d, p->work, 0755, err);
+    rc = host_make_folder(p->d, RELEASE_TEXT(p->d, "%s/blobs/sha256", p->folder), 0755, err);
+    return rc != 0 ? rc : host_make_folder(p->d, p->work, 0755, err);
 }
 
 int release_packer_open(struct dctl *d, const char *folder, struct release_packer *ret_packer,
@@ -109,7 +109,7 @@ int release_packer_open(struct dctl *d, const char *folder, struct release_packe
 {
     struct release_packer p = {.d = d, .folder = folder, .commit = "", .created = ""};
     p.work = RELEASE_TEXT(d, "%s%s/.work", folder[0] == '/' ? "" : "./", folder);
-    int rc = machine_make_folder(d, folder, 0755, err);
+    int rc = host_make_folder(d, folder, 0755, err);
     if (rc != 0) {
         return rc;
     }
@@ -176,7 +176,7 @@ static int stage_entry(const struct release_entry *e, const char *path)
 static int stage(struct dctl *d, const struct release_tree *t, enum release_layer layer,
                  const char *root, struct chassis_error *err)
 {
-    int rc = machine_make_folder(d, RELEASE_TEXT(d, "%s/usr", root), 0755, err);
+    int rc = host_make_folder(d, RELEASE_TEXT(d, "%s/usr", root), 0755, err);
     for (size_t i = 0; rc == 0 && i < t->n; i++) {
         const char *path = RELEASE_TEXT(d, "%s%s", root, t->entries[i].path);
         if (t->entries[i].layer != layer) {
@@ -213,7 +213,7 @@ static int make_archive(struct release_packer *p, const struct release_tree *t,
         rc = run_tar(d, "--create", archive, root, ".", 0, err);
     }
     if (rc == 0 && layer == RELEASE_LIBRARIES &&
-        (rc = machine_make_folder(d, RELEASE_TEXT(d, "%s/data", root), 0755, err)) == 0) {
+        (rc = host_make_folder(d, RELEASE_TEXT(d, "%s/data", root), 0755, err)) == 0) {
         rc = run_tar(d, "--append", archive, root, "./data", RELEASE_USER, err);
     }
     return rc != 0 ? rc : release_remove_tree(root, err);
@@ -303,8 +303,8 @@ static int store_json(struct release_packer *p, const struct dctl_node *json,
     *ret_blob = (struct release_blob){release_hash(p->d, text), text.len};
     return release_blob_verify(p->d, p->folder, *ret_blob, NULL) == 0
                ? 0
-               : machine_write(release_blob_path(p->d, p->folder, ret_blob->digest), text, 0644,
-                               false, err);
+               : host_write(release_blob_path(p->d, p->folder, ret_blob->digest), text, 0644, false,
+                            err);
 }
 
 static struct dctl_node *new_document(struct dctl *d, const char *media_type)
@@ -487,17 +487,17 @@ int release_packer_commit(struct release_packer *p, const struct release *releas
         struct dctl_node *m = add_descriptor(d, manifests, NULL, OCI_INDEX, r->index);
         json_add_text(d, json_add_map(d, m, "annotations"), OCI_ANNOTATION("ref.name"), r->service);
     }
-    int rc = machine_sync_folder(release_blob_path(d, p->folder, ""), err);
+    int rc = host_sync_folder(release_blob_path(d, p->folder, ""), err);
     if (rc != 0) {
         return rc;
     }
-    rc = machine_write(RELEASE_TEXT(d, "%s/oci-layout", p->folder),
-                       chassis_view_str("{\"imageLayoutVersion\":\"1.0.0\"}"), 0644, false, err);
+    rc = host_write(RELEASE_TEXT(d, "%s/oci-layout", p->folder),
+                    chassis_view_str("{\"imageLayoutVersion\":\"1.0.0\"}"), 0644, false, err);
     if (rc != 0) {
         return rc;
     }
-    rc = machine_write(RELEASE_TEXT(d, "%s/index.json", p->folder),
-                       chassis_view_str(dctl_json_text(&d->arena, index)), 0644, false, err);
+    rc = host_write(RELEASE_TEXT(d, "%s/index.json", p->folder),
+                    chassis_view_str(dctl_json_text(&d->arena, index)), 0644, false, err);
     if (rc == 0) {
         remove_unused(p, releases, n);
     }

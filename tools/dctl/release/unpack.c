@@ -8,7 +8,7 @@
 
 #include "base/view.h"
 #include "files.h"
-#include "machine/machine.h"
+#include "member/member.h"
 #include "os/files.h"
 
 /* Holds the digest of the program's layer, whose list of parts names every other file. */
@@ -183,8 +183,8 @@ static int fill(struct dctl *d, const struct release *release, const struct rele
     if (rc != 0) {
         return rc;
     }
-    return machine_write(RELEASE_TEXT(d, "%s" MARK, root),
-                         chassis_view_str(image->diff_ids[RELEASE_PROGRAM]), 0644, false, err);
+    return host_write(RELEASE_TEXT(d, "%s" MARK, root),
+                      chassis_view_str(image->diff_ids[RELEASE_PROGRAM]), 0644, false, err);
 }
 
 /* One sync of the file system costs less than one for each of some hundred files. A folder that
@@ -206,7 +206,7 @@ static int publish(const char *part, const char *root, const char *parent,
             return chassis_error_code(err, -errno, "rename '%s'", part);
         }
     }
-    return machine_sync_folder(parent, err);
+    return host_sync_folder(parent, err);
 }
 
 int release_unpack(struct dctl *d, const struct release *release, const struct release_image *image,
@@ -227,7 +227,7 @@ int release_unpack(struct dctl *d, const struct release *release, const struct r
         return rc;
     }
     struct release_words others = list_releases(d, parent);
-    rc = machine_make_folder(d, part, 0755, err);
+    rc = host_make_folder(d, part, 0755, err);
     if (rc == 0) {
         rc = fill(d, release, image, first, part, &others, err);
     }

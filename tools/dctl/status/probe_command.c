@@ -5,7 +5,7 @@
 
 #include "loop/loop.h"
 #include "os/future.h"
-#include "project/project.h"
+#include "cli/project.h"
 
 /* Owner: the loop, until `result` is completed. */
 struct waiting {

@@ -5,12 +5,9 @@
 #ifndef DCTL_STATUS_H
 #define DCTL_STATUS_H
 
-#include "console/survey/survey.h"
+#include "cli/connect.h"
 #include "cli/output.h"
-
-/* connect.c: the endpoints and credentials of this run. */
-int dctl_survey_options(struct dctl *d, struct survey_options *ret_options,
-                        struct chassis_error *err);
+#include "console/survey/survey.h"
 
 /* status.c */
 /* Each call may take `timeout_ms`, unless --timeout is given. */

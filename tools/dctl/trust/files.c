@@ -67,21 +67,20 @@ const char *trust_authorities_for(struct dctl *d, const char *present, const cha
 int trust_update_authorities(struct dctl *d, const char *path, const struct trust_plan *plan,
                              bool drop, struct chassis_error *err)
 {
-    const char *ca = machine_read(d, path, err);
+    const char *ca = host_read(d, path, err);
     if (ca == NULL) {
         return dctl_code_of(err);
     }
     const char *changed = trust_authorities(d, ca, plan, drop);
-    return strcmp(changed, ca) == 0
-               ? 0
-               : machine_write(path, chassis_view_str(changed), 0644, false, err);
+    return strcmp(changed, ca) == 0 ? 0
+                                    : host_write(path, chassis_view_str(changed), 0644, false, err);
 }
 
 bool trust_is_former(struct dctl *d, const char *path, const struct trust_plan *plan)
 {
     struct certificate_id id;
     return plan->former != NULL && path != NULL &&
-           certificate_id_of_pem(chassis_view_str(machine_read(d, path, NULL)), &id) &&
+           certificate_id_of_pem(chassis_view_str(host_read(d, path, NULL)), &id) &&
            strcmp(id.issuer, plan->former) == 0;
 }
 
@@ -131,7 +130,7 @@ int trust_reissue(struct dctl *d, const struct trust_plan *plan, const char *pat
 {
     struct authority_facts facts;
     struct certificate_id id;
-    const char *names[AUTHORITY_NAMES_MAX], *pem = machine_read(d, path, err);
+    const char *names[AUTHORITY_NAMES_MAX], *pem = host_read(d, path, err);
     size_t n = 1;
     if (pem == NULL || authority_describe(chassis_view_str(pem), &facts, err) != 0 ||
         !certificate_id_of_pem(chassis_view_str(pem), &id)) {
@@ -156,15 +155,15 @@ int trust_reissue_files(struct dctl *d, const struct trust_plan *plan,
     const char *certificate = MACHINE_TEXT(d, "%s.new", paths->certificate);
     struct machine_tls tls = {0};
     if (trust_reissue(d, plan, paths->certificate, of_machine, &tls, err) != 0 ||
-        machine_write(key, chassis_view_str(tls.key), 0600, false, err) != 0 ||
-        machine_write(certificate, chassis_view_str(tls.certificate), 0644, false, err) != 0) {
+        host_write(key, chassis_view_str(tls.key), 0600, false, err) != 0 ||
+        host_write(certificate, chassis_view_str(tls.certificate), 0644, false, err) != 0) {
         return dctl_code_of(err);
     }
     if (rename(key, paths->key) != 0 || rename(certificate, paths->certificate) != 0) {
         return chassis_error_code(err, -errno, "replace '%s'", paths->certificate);
     }
     const char *slash = strrchr(paths->key, '/');
-    return machine_sync_folder(
+    return host_sync_folder(
         slash != NULL ? MACHINE_TEXT(d, "%.*s", (int)(slash + 1 - paths->key), paths->key) : ".",
         err);
 }
@@ -191,7 +190,7 @@ int trust_sign_ahead(struct dctl *d, const char *const *names, size_t n_names, u
     if (plan.former == NULL) {
         return 0;
     }
-    const char *ca = machine_read(d, MACHINE_TLS "/ca.pem", err);
+    const char *ca = host_read(d, MACHINE_TLS "/ca.pem", err);
     if (ca == NULL || trust_sign(d, &plan, names, n_names, lifetime_s, ret_tls, err) != 0) {
         return dctl_code_of(err);
     }

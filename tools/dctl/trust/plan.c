@@ -97,7 +97,7 @@ int trust_plan_load(struct dctl *d, struct trust_plan *ret_plan, struct chassis_
     if (access(TRUST_PLAN, R_OK) != 0) {
         return chassis_error_set(err, CHASSIS_NOT_FOUND, "there is no '%s'", TRUST_PLAN);
     }
-    const char *text = machine_read(d, TRUST_PLAN, err);
+    const char *text = host_read(d, TRUST_PLAN, err);
     if (text == NULL) {
         return dctl_code_of(err);
     }

@@ -126,10 +126,10 @@ int trust_run(struct dctl *d, const struct trust_machine *machine, const char *w
     for (size_t n = 2; rest != NULL && n < WORDS_MAX - 1; n++) {
         here[n] = strsep(&rest, " ");
     }
-    struct machine_run run = {.argv = machine->destination != NULL ? there : here,
-                              .input = input,
-                              .limit_ms = strcmp(words, "backup") == 0 ? BACKUP_MS : STEP_MS};
-    if (machine_run(d, &run, err) != 0) {
+    struct host_run run = {.argv = machine->destination != NULL ? there : here,
+                           .input = input,
+                           .limit_ms = strcmp(words, "backup") == 0 ? BACKUP_MS : STEP_MS};
+    if (host_run(d, &run, err) != 0) {
         return chassis_error_wrap(err, "`dctl machine %s` on %s", words, machine->name);
     }
     if (ret_printed != NULL) {

@@ -63,7 +63,7 @@ static int detach_context(struct dctl *d, const char *name, struct chassis_error
     const char *here = machine_env_get(d, "DRAFT_RAFT_NODE_ID");
     struct certificate_id id;
     if (own.certificate == NULL || (here != NULL && strcmp(here, name) == 0) ||
-        !certificate_id_of_pem(chassis_view_str(machine_read(d, own.certificate, NULL)), &id) ||
+        !certificate_id_of_pem(chassis_view_str(host_read(d, own.certificate, NULL)), &id) ||
         strcmp(id.machine, name) != 0) {
         return 0;
     }

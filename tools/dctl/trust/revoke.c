@@ -73,8 +73,7 @@ static int check_own(struct dctl *d, const struct revoking *r, struct chassis_er
 {
     const char *file = dctl_tls().certificate;
     struct certificate_id id;
-    if (file == NULL ||
-        !certificate_id_of_pem(chassis_view_str(machine_read(d, file, NULL)), &id) ||
+    if (file == NULL || !certificate_id_of_pem(chassis_view_str(host_read(d, file, NULL)), &id) ||
         !names(r, id.holder, id.machine, id.serial)) {
         return 0;
     }

@@ -332,7 +332,7 @@ static int list_unreached(struct dctl *d, struct rotation *r, struct dctl_node *
         return dctl_code_of(err);
     }
     if (r->context.certificate != NULL) {
-        (void)certificate_id_of_pem(chassis_view_str(machine_read(d, r->context.certificate, NULL)),
+        (void)certificate_id_of_pem(chassis_view_str(host_read(d, r->context.certificate, NULL)),
                                     &own);
     }
     for (size_t i = 0; i < n; i++) {

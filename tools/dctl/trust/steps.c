@@ -92,9 +92,9 @@ static int update_machine(struct dctl *d, const struct trust_plan *plan, bool dr
 {
     struct machine_tls paths = machine_tls_paths(d, MACHINE_TLS), tls;
     const char *ca, *folder;
-    if ((ca = machine_read(d, paths.ca, err)) == NULL ||
-        (tls.certificate = machine_read(d, paths.certificate, err)) == NULL ||
-        (tls.key = machine_read(d, paths.key, err)) == NULL) {
+    if ((ca = host_read(d, paths.ca, err)) == NULL ||
+        (tls.certificate = host_read(d, paths.certificate, err)) == NULL ||
+        (tls.key = host_read(d, paths.key, err)) == NULL) {
         return dctl_code_of(err);
     }
     tls = pair != NULL ? *pair : tls;
@@ -120,7 +120,7 @@ static int update_authorities(struct dctl *d, const struct trust_plan *plan, boo
 static int add(struct dctl *d, const struct order *o, struct chassis_error *err)
 {
     const char *text = dctl_json_text(&d->arena, trust_plan_node(d, &o->plan));
-    int rc = machine_write(TRUST_PLAN, chassis_view_str(text), 0600, false, err);
+    int rc = host_write(TRUST_PLAN, chassis_view_str(text), 0600, false, err);
     return rc != 0 ? rc : update_authorities(d, &o->plan, false, err);
 }
 
@@ -168,7 +168,7 @@ static int replace_secret(struct dctl *d, const char *path, struct chassis_view 
     if (stat(path, &old) != 0) {
         return chassis_error_code(err, -errno, "look at '%s'", path);
     }
-    int rc = machine_write(part, text, old.st_mode & 0770, false, err);
+    int rc = host_write(part, text, old.st_mode & 0770, false, err);
     if (rc != 0) {
         return rc;
     }
@@ -177,7 +177,7 @@ static int replace_secret(struct dctl *d, const char *path, struct chassis_view 
         unlink(part);
         return rc;
     }
-    return machine_sync_folder(
+    return host_sync_folder(
         slash != NULL ? MACHINE_TEXT(d, "%.*s", (int)(slash + 1 - path), path) : ".", err);
 }
 
@@ -257,14 +257,14 @@ static int change_devices(struct dctl *d, const struct order *o, struct chassis_
     int rc = replace_secret(d, c.devices_secret, chassis_view(text, sizeof text), err);
     explicit_bzero(secret, sizeof secret);
     explicit_bzero(text, sizeof text);
-    return rc != 0 ? rc : machine_systemctl(d, "restart", machine_unit(d, MACHINE_CATALYST), err);
+    return rc != 0 ? rc : host_systemctl(d, "restart", machine_unit(d, MACHINE_CATALYST), err);
 }
 
 static int clean(struct chassis_error *err)
 {
     return unlink(TRUST_PLAN) != 0 && errno != ENOENT
                ? chassis_error_code(err, -errno, "delete '%s'", TRUST_PLAN)
-               : machine_sync_folder(MACHINE_ETC, err);
+               : host_sync_folder(MACHINE_ETC, err);
 }
 
 /* --- the order --- */

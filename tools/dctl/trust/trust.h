@@ -10,7 +10,7 @@
 #include "auth/certificate_id.h"
 #include "draft/certificates/v1/certificates.chassis.h"
 #include "draft/process/v1/process.chassis.h"
-#include "machine/machine.h"
+#include "member/member.h"
 
 #define TRUST_PLAN MACHINE_ETC "/rotation" /* from rotate until its --finish */
 

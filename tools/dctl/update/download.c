@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "machine/machine.h"
+#include "member/member.h"
 #include "os/os.h"
 
 enum {
@@ -321,7 +321,7 @@ int download_blob(struct download *dl, const char *folder, struct release_blob b
     struct part p = {.blob = blob,
                      .name = MACHINE_TEXT(d, "blobs/sha256/%s", blob.digest),
                      .path = MACHINE_TEXT(d, "%s.part", path)};
-    if (machine_make_folder(d, parent, 0755, err) != 0) {
+    if (host_make_folder(d, parent, 0755, err) != 0) {
         return dctl_code_of(err);
     }
     p.fd = open(p.path, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
@@ -339,6 +339,6 @@ int download_blob(struct download *dl, const char *folder, struct release_blob b
     if (rc == CHASSIS_CORRUPT || rc == -ENOSPC || p.size == 0) {
         unlink(p.path);
     }
-    return rc == 0 ? machine_sync_folder(parent, err)
+    return rc == 0 ? host_sync_folder(parent, err)
                    : chassis_error_wrap(err, "get blob %.12s from %s", blob.digest, dl->source);
 }

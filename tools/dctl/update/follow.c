@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "follower.h"
-#include "machine/machine.h"
+#include "member/member.h"
 
 #define TIMER "draft-pull.timer"
 
@@ -117,10 +117,10 @@ static int store(struct dctl *d, const struct follower_source *s, struct chassis
     }
     chassis_error_clear(err);
     unlink(FOLLOWER_PAUSE);
-    if (machine_sync_folder(FOLLOWER_FOLDER "/..", err) != 0) {
+    if (host_sync_folder(FOLLOWER_FOLDER "/..", err) != 0) {
         return dctl_code_of(err);
     }
-    if (machine_systemctl(d, "restart", TIMER, err) != 0) {
+    if (host_systemctl(d, "restart", TIMER, err) != 0) {
         dctl_printf(d->err, "dctl: nothing pulls by itself yet: %s\n", chassis_error_text(err));
         chassis_error_clear(err);
     }
@@ -137,10 +137,10 @@ static int stop(struct dctl *d, struct chassis_error *err)
         return chassis_error_code(err, -errno, "remove '%s'", FOLLOWER_SOURCE);
     }
     unlink(FOLLOWER_RESULT);
-    if (machine_sync_folder(FOLLOWER_FOLDER, err) != 0) {
+    if (host_sync_folder(FOLLOWER_FOLDER, err) != 0) {
         return dctl_code_of(err);
     }
-    machine_systemctl(d, "stop", TIMER, &(struct chassis_error){0}); /* it has nothing to start */
+    host_systemctl(d, "stop", TIMER, &(struct chassis_error){0}); /* it has nothing to start */
     return dctl_print_or(d, dctl_map(&d->arena),
                          "this machine follows no updates; its services go on\n");
 }

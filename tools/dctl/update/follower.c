@@ -9,7 +9,7 @@
 #include "base/hex.h"
 #include "base/text.h"
 #include "base/view.h"
-#include "machine/machine.h"
+#include "member/member.h"
 
 enum { FORMAT = 1, FILE_MAX = 4 * UPDATE_BYTES_MAX };
 
@@ -25,7 +25,7 @@ int follower_lock(struct dctl *d, struct chassis_error *err)
     if (geteuid() != 0) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "run this command as root");
     }
-    if (machine_make_folder(d, FOLLOWER_FOLDER, 0755, err) != 0) {
+    if (host_make_folder(d, FOLLOWER_FOLDER, 0755, err) != 0) {
         return dctl_code_of(err);
     }
     int fd = open(FOLLOWER_FOLDER "/lock", O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
@@ -103,7 +103,7 @@ static int write_map(struct dctl *d, const char *path, const struct dctl_node *m
                      struct chassis_error *err)
 {
     const char *text = MACHINE_TEXT(d, "%s\n", dctl_json_text(&d->arena, map));
-    return machine_write(path, chassis_view_str(text), 0600, false, err);
+    return host_write(path, chassis_view_str(text), 0600, false, err);
 }
 
 static struct dctl_node *map_of(struct dctl *d, const struct follower_source *source)
@@ -268,9 +268,9 @@ static void write_result(struct dctl *d, const struct follower_state *state)
     dctl_add_text(a, map, "state", refused ? "refused" : phases[state->phase]);
     dctl_add_text(a, map, "reason", refused ? state->refusal : state->failure);
     const char *text = MACHINE_TEXT(d, "%s\n", dctl_json_text(a, map));
-    const char *before = machine_read(d, FOLLOWER_RESULT, NULL);
+    const char *before = host_read(d, FOLLOWER_RESULT, NULL);
     if (before == NULL || strcmp(before, text) != 0) {
-        machine_write(FOLLOWER_RESULT, chassis_view_str(text), 0640, true, &ignored);
+        host_write(FOLLOWER_RESULT, chassis_view_str(text), 0640, true, &ignored);
     }
 }
 

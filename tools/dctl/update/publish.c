@@ -9,7 +9,7 @@
 
 #include "deploy/environment.h"
 #include "download.h"
-#include "machine/machine.h"
+#include "member/member.h"
 #include "release/build.h"
 #include "update.h"
 
@@ -34,7 +34,7 @@ static int cmd_key(struct dctl *d, int argc, char **argv, struct chassis_error *
     struct chassis_buf pem = {0};
     int rc = signature_key_create(private, &pem, err);
     if (rc == 0) {
-        rc = machine_write(public, chassis_buf_view(&pem), 0644, false, err);
+        rc = host_write(public, chassis_buf_view(&pem), 0644, false, err);
     }
     chassis_buf_fini(&pem);
     if (rc != 0) {
@@ -288,8 +288,8 @@ static int publish(struct dctl *d, struct publishing *p, struct chassis_error *e
         }
     }
     const char *text = update_sign(d, &p->next, p->key, err);
-    if (text == NULL || machine_write(MACHINE_TEXT(d, "%s/" UPDATE_FILE, p->folder),
-                                      chassis_view_str(text), 0644, false, err) != 0) {
+    if (text == NULL || host_write(MACHINE_TEXT(d, "%s/" UPDATE_FILE, p->folder),
+                                   chassis_view_str(text), 0644, false, err) != 0) {
         return dctl_code_of(err);
     }
     remove_old_blobs(d, p);
@@ -309,7 +309,7 @@ static int publish_locked(struct dctl *d, struct publishing *p, const char *envi
         return dctl_code_of(err);
     }
     p->folder = MACHINE_TEXT(d, "%s/%s", dctl_string(d, "to"), e.name);
-    if (machine_make_folder(d, p->folder, 0755, err) != 0) {
+    if (host_make_folder(d, p->folder, 0755, err) != 0) {
         return dctl_code_of(err);
     }
     int fd = open(p->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -8,9 +8,9 @@
 
 #include "apps/apps.h"
 #include "base/backoff.h"
-#include "deploy/ssh.h"
+#include "deployment/ssh.h"
 #include "follower.h"
-#include "machine/machine.h"
+#include "member/member.h"
 
 enum { TRIALS_MAX = 3, PAUSE_RUNS_MAX = 16 };
 
@@ -33,7 +33,7 @@ struct pause {
 static struct pause pause_read(struct dctl *d)
 {
     struct pause pause = {0};
-    const char *text = machine_read(d, FOLLOWER_PAUSE, NULL);
+    const char *text = host_read(d, FOLLOWER_PAUSE, NULL);
     char *rest = MACHINE_TEXT(d, "%s", text != NULL ? text : "0 0");
     bool valid = dctl_parse_number(strsep(&rest, " "), &pause.refusals) == 0 && rest != NULL &&
                  dctl_parse_number(rest, &pause.runs) == 0;
@@ -44,8 +44,8 @@ static void pause_write(struct dctl *d, struct pause pause)
 {
     struct chassis_error ignored = {0}; /* the timer's own period still holds */
     const char *text = MACHINE_TEXT(d, "%" PRIu64 " %" PRIu64, pause.refusals, pause.runs);
-    machine_make_folder(d, "/run/draft", 0755, &ignored);
-    machine_write(FOLLOWER_PAUSE, chassis_view_str(text), 0644, false, &ignored);
+    host_make_folder(d, "/run/draft", 0755, &ignored);
+    host_write(FOLLOWER_PAUSE, chassis_view_str(text), 0644, false, &ignored);
 }
 
 /* --- accepting --- */

@@ -6,7 +6,7 @@
 #include "apps/apps.h"
 #include "catalyst/event.h"
 #include "follower.h"
-#include "machine/machine.h"
+#include "member/member.h"
 
 enum { EVENTS_MAX = 16, SEND_MS = 5000 };
 

@@ -9,7 +9,7 @@
 #define DCTL_UPDATE_UPDATE_H
 
 #include "auth/signature.h"
-#include "deploy/deployment.h"
+#include "deployment/deployment.h"
 #include "release/release.h"
 
 #define UPDATE_FILE       "update"                  /* its name in a published folder */

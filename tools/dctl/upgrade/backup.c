@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "cluster/cluster.h"
-#include "deploy/progress.h"
+#include "deployment/progress.h"
 #include "os/files.h"
 #include "rolling.h"
 
@@ -65,7 +65,7 @@ static int save_all(struct rolling *r, const char *folder, uint64_t *bytes,
             return chassis_error_wrap(err, "back up %s", machine_services[order[i]]);
         }
     }
-    return machine_sync_folder(folder, err);
+    return host_sync_folder(folder, err);
 }
 
 /* The folder gets its name when it is complete. */
@@ -80,8 +80,7 @@ int rolling_back_up(struct rolling *r, struct chassis_error *err)
     strftime(when, sizeof when, "%Y-%m-%dT%H%M%S", gmtime_r(&now, &tm));
     const char *folder = DEPLOY_TEXT(d, "%s/draft-backup-%s", parent, when);
     char *part = DEPLOY_TEXT(d, "%s.part.XXXXXX", folder);
-    if (parent[0] == '\0' || machine_make_folder(d, parent, 0700, err) != 0 ||
-        mkdtemp(part) == NULL) {
+    if (parent[0] == '\0' || host_make_folder(d, parent, 0700, err) != 0 || mkdtemp(part) == NULL) {
         return chassis_error_code(err, parent[0] == '\0' ? -ENOENT : -errno,
                                   "make a folder for the backups in '%s' (see --backups)", parent);
     }
@@ -94,5 +93,5 @@ int rolling_back_up(struct rolling *r, struct chassis_error *err)
         return rc;
     }
     rolling_say(r, "backups of %.1f MB are in %s\n", (double)bytes / 1e6, folder);
-    return machine_sync_folder(parent, err);
+    return host_sync_folder(parent, err);
 }

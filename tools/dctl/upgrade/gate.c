@@ -3,7 +3,7 @@
 #include <poll.h>
 #include <strings.h>
 
-#include "deploy/progress.h"
+#include "deployment/progress.h"
 #include "draft/routing/v1/routing.chassis.h"
 #include "os/os.h"
 #include "rolling.h"

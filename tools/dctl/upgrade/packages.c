@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <sys/stat.h>
 
-#include "deploy/progress.h"
+#include "deployment/progress.h"
 #include "release/release.h"
 #include "rolling.h"
 
@@ -48,10 +48,10 @@ static int read_package(struct dctl *d, const char *path, struct rolling_package
 {
     static const char format[] =
         "--showformat=${source:Package} ${Package}_${Version}_${Architecture}.deb";
-    struct machine_run run = {.argv =
-                                  (const char *[]){"dpkg-deb", "--show", format, "--", path, NULL}};
+    struct host_run run = {.argv =
+                               (const char *[]){"dpkg-deb", "--show", format, "--", path, NULL}};
     struct release_blob blob;
-    if (machine_run(d, &run, err) != 0) {
+    if (host_run(d, &run, err) != 0) {
         return chassis_error_wrap(err, "read '%s'", path);
     }
     if (strncmp(run.printed, "draft ", 6) != 0) {
@@ -120,9 +120,9 @@ static int check_newer(struct dctl *d, const struct rolling_machine *m,
                        const struct rolling_package *installed, const char *version,
                        struct chassis_error *err)
 {
-    struct machine_run run = {.argv = (const char *[]){"dpkg", "--compare-versions", version, "gt",
-                                                       installed->version, NULL}};
-    return machine_run(d, &run, err) == 0
+    struct host_run run = {.argv = (const char *[]){"dpkg", "--compare-versions", version, "gt",
+                                                    installed->version, NULL}};
+    return host_run(d, &run, err) == 0
                ? 0
                : chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                    "%s has %s %s, and %s is not newer; --undo is the way back from "

@@ -1,5 +1,5 @@
 /* dctl machine restart. */
-#include "deploy/progress.h"
+#include "deployment/progress.h"
 #include "rolling.h"
 
 /* Those of the machine that are to be restarted. NULL = none. */

@@ -3,7 +3,7 @@
 #include <time.h>
 
 #include "cli/value.h"
-#include "deploy/progress.h"
+#include "deployment/progress.h"
 #include "os/os.h"
 #include "upgrade_step.h"
 

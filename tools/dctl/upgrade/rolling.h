@@ -8,9 +8,9 @@
 #ifndef DCTL_UPGRADE_ROLLING_H
 #define DCTL_UPGRADE_ROLLING_H
 
-#include "deploy/history.h"
-#include "deploy/ssh.h"
-#include "machine/machine.h"
+#include "deployment/history.h"
+#include "deployment/ssh.h"
+#include "member/member.h"
 
 #define ROLLING_PLAN_FORMAT "1"
 

@@ -1,5 +1,5 @@
 /* dctl machine upgrade, and the table of upgrade and restart. */
-#include "deploy/progress.h"
+#include "deployment/progress.h"
 #include "rolling.h"
 
 enum { FIRST_CHECK_MS = 15000 };

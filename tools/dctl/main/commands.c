@@ -1,38 +1,9 @@
-/* The global options, and the tables of all commands joined into one. */
+/* The tables of all commands joined into one. */
 #include "base/array.h"
 #include "dctl.h"
 
 #include "base/assert.h"
 #include "machine/backup.h"
-
-static const char *const formats[] = {"table", "json", "yaml", NULL}; /* as in enum dctl_format */
-
-const struct dctl_option dctl_global_options[] = {
-    {"output", 'o', DCTL_CHOICE, "FORMAT", "How results are printed: table (default), json, yaml.",
-     formats, false},
-    {"endpoint", 0, DCTL_STRING, "HOST:PORT[,…]",
-     "Where the command's service listens; else its variable, the context, the registry of a "
-     "configured Blueprint, its port on 127.0.0.1. Blueprint: DRAFT_ENDPOINT, 2221. Catalyst: "
-     "DRAFT_EVENTS_ENDPOINT, 2220. Fuse: DRAFT_ROUTES_ENDPOINT, 18000. Draco: "
-     "DRAFT_EXTENSIONS_ENDPOINT, 2230. Drasi: DRAFT_QUERIES_ENDPOINT, 2240.",
-     NULL, false},
-    {"context", 0, DCTL_STRING, "NAME",
-     "The project to act for; else the nearest draft.yaml upward, then the default context.", NULL,
-     false},
-    {"timeout", 0, DCTL_DURATION, "TIME",
-     "Give up after this long: 500ms, 5s, 2m (10s; watches and streams: none).", NULL, false},
-    {"ca", 0, DCTL_FILE, "FILE", "PEM certificates to trust; turns TLS on.", NULL, false},
-    {"cert", 0, DCTL_FILE, "FILE", "PEM certificate of this client.", NULL, false},
-    {"key", 0, DCTL_FILE, "FILE", "PEM key of this client.", NULL, false},
-    {"server-name", 0, DCTL_STRING, "NAME", "Name to expect in the server's certificate.", NULL,
-     false},
-    {"token-file", 0, DCTL_FILE, "FILE",
-     "Bearer token: of dctl access token create, a process, an agent or a user.", NULL, false},
-    {"cluster-secret", 0, DCTL_FILE, "FILE", "Prove operator rights with the cluster's secret.",
-     NULL, false},
-    {"help", 'h', DCTL_FLAG, NULL, "Help for a command or a group.", NULL, false},
-    {0},
-};
 
 /* In the order of the help and the reference. */
 static const struct dctl_command *const tables[] = {dctl_status_commands,

@@ -84,7 +84,7 @@ int machine_authority_copy(struct dctl *d, const char *file, struct chassis_erro
     }
     bool same = read_copy(d, file, &present, &(struct chassis_error){0}) == 0 &&
                 chassis_view_eq(present, record);
-    return same ? 0 : machine_write(file, record, 0600, false, err);
+    return same ? 0 : host_write(file, record, 0600, false, err);
 }
 
 static int open_record(struct dctl *d, struct chassis_view record, const char *secret_file,
@@ -185,7 +185,7 @@ int machine_authority_prolong(struct dctl *d, const struct machine_authority *a,
                               struct chassis_error *err)
 {
     const struct authority signer = {chassis_view_str(a->certificate), chassis_view_str(a->key)};
-    const char *former = machine_read(d, file, err);
+    const char *former = host_read(d, file, err);
     struct chassis_buf certificate = {0};
     struct authority_facts facts;
     struct machine_tls tls = {0};

@@ -2,8 +2,8 @@
  *
  * Threads: the main thread; dctl_stop_asked on any.
  */
-#ifndef DCTL_CLI_STOP_H
-#define DCTL_CLI_STOP_H
+#ifndef DCTL_HOST_STOP_H
+#define DCTL_HOST_STOP_H
 
 #include <stdbool.h>
 

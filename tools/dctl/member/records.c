@@ -1,6 +1,6 @@
-/* The records in Blueprint that dctl machine reads and writes: see machine.h. */
+/* The records in Blueprint that dctl machine reads and writes: see member.h. */
 #include "core/registry/key_value/v1/key_value.chassis.h"
-#include "machine.h"
+#include "member.h"
 
 #define KV(name) Core__Registry__KeyValue__V1__##name
 

@@ -1,7 +1,7 @@
-/* What services leave in Blueprint when their machine gets another address, or goes: see machine.h. */
+/* What services leave in Blueprint when their machine gets another address, or goes: see member.h. */
 #include "core/registry/key_value/v1/key_value.chassis.h"
 #include "core/registry/service_discovery/v1/service_discovery.chassis.h"
-#include "machine.h"
+#include "member.h"
 
 #define KV(name)      Core__Registry__KeyValue__V1__##name
 #define SD(name)      Core__Registry__ServiceDiscovery__V1__##name

@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "base/view.h"
-#include "machine/machine.h"
+#include "member/member.h"
 #include "os/os.h"
 #include "progress.h"
 

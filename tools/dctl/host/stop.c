@@ -1,4 +1,4 @@
-#include "cli/stop.h"
+#include "stop.h"
 
 #include <signal.h>
 #include <stdatomic.h>

@@ -6,7 +6,7 @@
 #include "config/entry.h"
 #include "config/man.h"
 #include "dctl.h"
-#include "output.h"
+#include "cli/output.h"
 
 static const char *const exit_codes = "0 done, 1 failed, 2 wrong usage, 3 not found, 4 the "
                                       "platform cannot be reached, 5 the context or a "

@@ -1,9 +1,9 @@
 /* The parts of the supervisor. Owner of everything: the loop. */
-#ifndef DCTL_SUPERVISOR_IMPL_H
-#define DCTL_SUPERVISOR_IMPL_H
+#ifndef DCTL_SUPERVISOR_INTERNAL_H
+#define DCTL_SUPERVISOR_INTERNAL_H
 
 #include "loop/loop.h"
-#include "project.h"
+#include "cli/project.h"
 #include "stamp.h"
 #include "supervisor.h"
 

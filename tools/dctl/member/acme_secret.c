@@ -6,7 +6,7 @@
 
 #include "auth/auth.h"
 #include "base/hex.h"
-#include "machine.h"
+#include "member.h"
 
 #define ACME_SECRET MACHINE_ETC "/acme-secret"
 
@@ -25,7 +25,7 @@ static const char *line_of(struct dctl *d, struct chassis_view cluster_secret)
 /* The lines of the file, each with its end. */
 static const char *read_lines(struct dctl *d, struct chassis_error *err)
 {
-    const char *text = access(ACME_SECRET, F_OK) == 0 ? machine_read(d, ACME_SECRET, err) : "";
+    const char *text = access(ACME_SECRET, F_OK) == 0 ? host_read(d, ACME_SECRET, err) : "";
     return text == NULL || text[0] == '\0' || text[strlen(text) - 1] == '\n'
                ? text
                : MACHINE_TEXT(d, "%s\n", text);
@@ -33,7 +33,7 @@ static const char *read_lines(struct dctl *d, struct chassis_error *err)
 
 static int write_lines(const char *text, struct chassis_error *err)
 {
-    return machine_write(ACME_SECRET, chassis_view_str(text), 0640, true, err);
+    return host_write(ACME_SECRET, chassis_view_str(text), 0640, true, err);
 }
 
 /* Former secrets stay below the new one. Fuse needs them to read the keys that it then replaces. */

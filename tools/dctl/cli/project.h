@@ -7,7 +7,7 @@
 #ifndef DCTL_PROJECT_H
 #define DCTL_PROJECT_H
 
-#include "cli/context.h"
+#include "context.h"
 #include "probe/probe.h"
 
 enum { DCTL_SERVICES_MAX = 64, DCTL_WORDS_MAX = 64, DCTL_INSTANCES_MAX = 32 };

@@ -11,7 +11,7 @@
 
 #include "auth/authority.h"
 #include "draft/certificates/v1/certificates.chassis.h"
-#include "machine.h"
+#include "member.h"
 
 #define MACHINE_AUTHORITY MACHINE_ETC "/authority"
 

@@ -10,7 +10,6 @@
 #include "draft/certificates/v1/certificates.chassis.h"
 #include "os/files.h"
 #include "cli/value.h"
-#include "trust/trust.h"
 
 #define SHARED_SECRET MACHINE_ETC "/cluster-secret"
 
@@ -96,13 +95,13 @@ int machine_tls_check_holder(const struct machine_tls *tls, const char *peers,
 int machine_tls_write(const struct machine_tls *paths, const struct machine_tls *tls,
                       bool for_services, struct chassis_error *err)
 {
-    int rc = machine_write(paths->ca, chassis_view_str(tls->ca), 0644, false, err);
+    int rc = host_write(paths->ca, chassis_view_str(tls->ca), 0644, false, err);
     rc = rc != 0 ? rc
-                 : machine_write(paths->key, chassis_view_str(tls->key), for_services ? 0640 : 0600,
-                                 for_services, err);
+                 : host_write(paths->key, chassis_view_str(tls->key), for_services ? 0640 : 0600,
+                              for_services, err);
     return rc != 0 ? rc
-                   : machine_write(paths->certificate, chassis_view_str(tls->certificate), 0644,
-                                   false, err);
+                   : host_write(paths->certificate, chassis_view_str(tls->certificate), 0644, false,
+                                err);
 }
 
 static const char *spare_folder(void)
@@ -118,7 +117,7 @@ int machine_tls_stage(struct dctl *d, const struct machine_tls *tls, const char 
 {
     *ret_folder = spare_folder();
     struct machine_tls paths = machine_tls_paths(d, *ret_folder);
-    int rc = machine_make_folder(d, *ret_folder, 0755, err);
+    int rc = host_make_folder(d, *ret_folder, 0755, err);
     return rc != 0 ? rc : machine_tls_write(&paths, tls, true, err);
 }
 
@@ -129,7 +128,7 @@ int machine_tls_commit(struct dctl *d, const char *folder, struct chassis_error 
         rename(MACHINE_TLS ".new", MACHINE_TLS) != 0) {
         return chassis_error_code(err, -errno, "make the link '%s'", MACHINE_TLS);
     }
-    int rc = machine_sync_folder(MACHINE_ETC, err);
+    int rc = host_sync_folder(MACHINE_ETC, err);
     if (rc == 0) {
         (void)chassis_os_remove_tree(spare_folder()); /* the previous key */
     }
@@ -235,7 +234,7 @@ static void update_endpoints(struct dctl *d, const char *folder, const char *end
 {
     struct chassis_error err = {0};
     const char *file = MACHINE_TEXT(d, "%s/draft.yaml", folder);
-    const char *text = machine_read(d, file, NULL);
+    const char *text = host_read(d, file, NULL);
     const char *mark = text != NULL ? strstr(text, MACHINE_ENDPOINT_MARK) : NULL, *line = mark;
     if (mark == NULL || endpoints == NULL) {
         return;
@@ -247,7 +246,7 @@ static void update_endpoints(struct dctl *d, const char *folder, const char *end
         MACHINE_TEXT(d, "%.*s%s%s", (int)(line - text), text, endpoint_line(d, endpoints),
                      mark + strlen(MACHINE_ENDPOINT_MARK));
     if (strcmp(changed, text) != 0 &&
-        machine_write(file, chassis_view_str(changed), 0644, false, &err) != 0) {
+        host_write(file, chassis_view_str(changed), 0644, false, &err) != 0) {
         dctl_printf(d->err, "dctl: the context keeps its old endpoints: %s\n", err.text);
     }
 }
@@ -290,57 +289,5 @@ int machine_write_context(struct dctl *d, const char *folder, const char *name,
                                     "name: platform\n%s\n"
                                     "tls: {ca: ca.pem, certificate: \"%s.pem\", key: \"%s.key\"}\n",
                                     endpoint_line(d, endpoints), name, name);
-    return machine_write(file, chassis_view_str(text), 0644, false, err);
-}
-
-int machine_cmd_certificate(struct dctl *d, int argc, char **argv, struct chassis_error *err)
-{
-    const char *names[AUTHORITY_NAMES_MAX] = {argv[0]}, *folder = dctl_field_or(d, "to", ".");
-    size_t n = 1;
-    for (const char *host; (host = dctl_repeated(d, "host", (unsigned)n - 1)) != NULL; n++) {
-        if (n == AUTHORITY_NAMES_MAX) {
-            return dctl_usage(d, "a certificate has at most %d names", AUTHORITY_NAMES_MAX);
-        }
-        names[n] = host;
-    }
-    uint64_t lifetime_ms = dctl_duration_ms(d, "lifetime", 1000 * (uint64_t)AUTHORITY_YEAR_S);
-    if (!authority_name_valid(argv[0]) || argv[0][0] == '*' || strcmp(argv[0], "ca") == 0) {
-        return dctl_usage(
-            d, "'%s' cannot name a holder: letters, digits, '-', '_' and '.', not 'ca'", argv[0]);
-    }
-    if (lifetime_ms < 1000 || folder[0] == '\0') {
-        return dctl_usage(d, "--lifetime is at least 1s, and --to is not empty");
-    }
-    struct machine_tls tls = {0}, paths = machine_holder_paths(d, folder, argv[0]);
-    struct authority_facts facts;
-    int ahead = trust_calls_as_self(d) && machine_call_as_self(d, err) != 0
-                    ? dctl_code_of(err)
-                    : trust_sign_ahead(d, names, n, lifetime_ms / 1000, &tls, err);
-    if (ahead < 0 || (!ahead && machine_sign(d, names, n, lifetime_ms / 1000, &tls, err) != 0) ||
-        authority_describe(chassis_view_str(tls.certificate), &facts, err) != 0) {
-        return dctl_code_of(err);
-    }
-    const char *ca = trust_authorities_for(d, machine_read(d, paths.ca, NULL), tls.ca);
-    if (ca != NULL && authority_verify(chassis_view_str(ca), chassis_view_str(tls.certificate),
-                                       NULL, NULL) != 0) {
-        return chassis_error_set(
-            err, CHASSIS_ALREADY_EXISTS,
-            "'%s' is of another authority: delete it, or name another folder with --to", paths.ca);
-    }
-    tls.ca = ca != NULL ? machine_ca_updated(d, ca, tls.ca) : tls.ca;
-    if (machine_make_folder(d, folder, 0700, err) != 0 ||
-        machine_tls_write(&paths, &tls, false, err) != 0 ||
-        (dctl_flag(d, "with-context") && machine_write_context(d, folder, argv[0], err) != 0)) {
-        return dctl_code_of(err);
-    }
-    struct dctl_node *map = dctl_map(&d->arena);
-    dctl_add_text(&d->arena, map, "certificate", paths.certificate);
-    dctl_add_text(&d->arena, map, "key", paths.key);
-    dctl_add_text(&d->arena, map, "ca", paths.ca);
-    dctl_add_time_ns(&d->arena, map, "expires", (uint64_t)facts.ends_s * 1000000000);
-    struct certificate_id id;
-    if (certificate_id_of_pem(chassis_view_str(tls.certificate), &id)) {
-        dctl_add_text(&d->arena, map, "serial", id.serial);
-    }
-    return dctl_print(d, map, NULL);
+    return host_write(file, chassis_view_str(text), 0644, false, err);
 }

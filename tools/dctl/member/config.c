@@ -1,4 +1,4 @@
-/* A machine's name, NAME.yaml and machine.env: see machine.h. */
+/* A machine's name, NAME.yaml and machine.env: see member.h. */
 #include <errno.h>
 #include <netdb.h>
 #include <strings.h>
@@ -10,7 +10,7 @@
 #include "base/array.h"
 #include "base/host_port.h"
 #include "config/yaml.h"
-#include "machine.h"
+#include "member.h"
 
 enum { NAME_BYTES_MAX = 63 };
 
@@ -115,7 +115,7 @@ const char *machine_port_of(const char *address)
 /* Its assignments as "NAME=value", and a NULL. There is room for `more` pointers. */
 static char **env_lines(struct dctl *d, size_t more, size_t *ret_n)
 {
-    const char *text = machine_read(d, MACHINE_ENV, NULL);
+    const char *text = host_read(d, MACHINE_ENV, NULL);
     char *rest = chassis_arena_strdup(&d->arena, text != NULL ? text : "");
     char **lines = chassis_arena_zalloc(&d->arena, (strlen(rest) / 2 + more + 1) * sizeof *lines);
     size_t n = 0;
@@ -260,7 +260,7 @@ static const char *with_list(struct dctl *d, const char *line, const char *varia
 int machine_env_set_lists(struct dctl *d, const char *blueprints, const char *catalysts,
                           struct chassis_error *err)
 {
-    const char *old = machine_read(d, MACHINE_ENV, err), *text = "";
+    const char *old = host_read(d, MACHINE_ENV, err), *text = "";
     if (old == NULL) {
         return dctl_code_of(err);
     }
@@ -276,7 +276,7 @@ int machine_env_set_lists(struct dctl *d, const char *blueprints, const char *ca
     }
     return stat(MACHINE_ENV, &st) != 0
                ? chassis_error_code(err, -errno, "look at '%s'", MACHINE_ENV)
-               : machine_write(MACHINE_ENV, chassis_view_str(text), st.st_mode & 0777, true, err);
+               : host_write(MACHINE_ENV, chassis_view_str(text), st.st_mode & 0777, true, err);
 }
 
 /* --- NAME.yaml --- */
@@ -322,10 +322,10 @@ int machine_config_read(struct dctl *d, enum machine_service s, const char *yaml
                                  "the package draft-%s is not installed here", machine_services[s]);
     }
     /* The list of a cluster's first start lacks the machines that came later. */
-    struct machine_run run = {.argv = (const char *[]){program, "--config", yaml,
-                                                       "--raft.members=", "--print-config", NULL},
-                              .environment = machine_environment(d)};
-    if (machine_run(d, &run, err) != 0 ||
+    struct host_run run = {.argv = (const char *[]){program, "--config", yaml,
+                                                    "--raft.members=", "--print-config", NULL},
+                           .environment = machine_environment(d)};
+    if (host_run(d, &run, err) != 0 ||
         chassis_yaml_parse(chassis_view_str(run.printed), program, &printed, err) != 0) {
         return dctl_code_of(err);
     }
@@ -363,7 +363,7 @@ int machine_configs_read(struct dctl *d, struct machine_config configs[MACHINE_S
     for (enum machine_service s = 0; s < MACHINE_SERVICES; s++) {
         struct chassis_error ignored = {0};
         if (s != MACHINE_BLUEPRINT &&
-            machine_systemctl(d, "is-enabled", machine_unit(d, s), &ignored) != 0) {
+            host_systemctl(d, "is-enabled", machine_unit(d, s), &ignored) != 0) {
             continue;
         }
         if (machine_config_read(d, s, machine_yaml(d, s), &configs[s], err) != 0) {

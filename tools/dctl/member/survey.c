@@ -1,12 +1,12 @@
-/* The platform, as the registry and the member tables show it: see machine.h. */
+/* The platform, as the registry and the member tables show it: see member.h. */
 #include <inttypes.h>
 #include <poll.h>
 #include <strings.h>
 #include <sys/param.h>
 
-#include "cli/stop.h"
+#include "host/stop.h"
 #include "core/registry/service_discovery/v1/service_discovery.chassis.h"
-#include "machine.h"
+#include "member.h"
 #include "os/os.h"
 
 #define SD(name)      Core__Registry__ServiceDiscovery__V1__##name

@@ -11,7 +11,7 @@
 #include "cli/value.h"
 #include "core/registry/key_value/v1/key_value.chassis.h"
 #include "history.h"
-#include "machine/machine.h"
+#include "member/member.h"
 #include "os/os.h"
 #include "progress.h"
 #include "ssh.h"

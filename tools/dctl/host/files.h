@@ -1,0 +1,25 @@
+/* Files and folders of this computer.
+ *
+ * Threads: the main thread. Ownership: everything lives in dctl->arena.
+ */
+#ifndef DCTL_HOST_FILES_H
+#define DCTL_HOST_FILES_H
+
+#include <sys/types.h>
+
+#include "dctl.h"
+
+/* NULL after an error, which may be ignored by a NULL `err`. */
+const char *host_read(struct dctl *d, const char *path, struct chassis_error *err);
+/* From the start of the file. 0, or -errno. */
+int host_write_all(int fd, struct chassis_view data);
+/* Replaces the file atomically. With `for_services` it gets their group. */
+int host_write(const char *path, struct chassis_view data, mode_t mode, bool for_services,
+               struct chassis_error *err);
+int host_sync_folder(const char *path, struct chassis_error *err);
+/* With its parents. */
+int host_make_folder(struct dctl *d, const char *path, mode_t mode, struct chassis_error *err);
+/* The folder, and what root owns in it, go to the services' user. */
+int host_give_away(const char *path, struct chassis_error *err);
+
+#endif

@@ -1,0 +1,118 @@
+/* From argv to a command and its arguments. */
+#include <string.h>
+
+#include "cli/options.h"
+
+/* Is `name` a whole word (or several) at the beginning of `command`? */
+static bool has_words(const char *command, const char *name)
+{
+    size_t n = strlen(name);
+    return strncmp(command, name, n) == 0 && (command[n] == '\0' || command[n] == ' ');
+}
+
+/* Options begin with '-' and no digit: -5 is a value. */
+static bool is_option(const char *word)
+{
+    return word[0] == '-' && word[1] != '\0' && strchr("0123456789.", word[1]) == NULL;
+}
+
+/* The command is the first one or two words that are not options. They are marked in `used`. For a
+ * command group alone ("kv"), fills `group` and returns NULL. */
+static const struct dctl_command *find_command(int argc, char **argv, bool *used, char group[64])
+{
+    int first = 0, second = 0;
+    for (int i = 1; i < argc && second == 0; i++) {
+        if (is_option(argv[i])) {
+            i += dctl_value_follows(argv[i]);
+        } else if (first == 0) {
+            first = i;
+        } else {
+            second = i;
+        }
+    }
+    group[0] = '\0';
+    if (first == 0) {
+        return NULL;
+    }
+    char both[64];
+    snprintf(both, sizeof both, "%s%s%s", argv[first], second != 0 ? " " : "",
+             second != 0 ? argv[second] : "");
+    const struct dctl_command *single = NULL;
+    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
+        if (strcmp(c->name, both) == 0) {
+            used[first] = used[second] = true;
+            return c;
+        }
+        if (strcmp(c->name, argv[first]) == 0) {
+            single = c;
+        } else if (has_words(c->name, argv[first])) {
+            snprintf(group, 64, "%s", argv[first]);
+        }
+    }
+    if (single != NULL) {
+        used[first] = true;
+    } else if (group[0] == '\0' || second != 0) {
+        snprintf(group, 64, "?%.62s", both);
+    }
+    return single;
+}
+
+/* No command was named: prints the help if it was requested, else a usage error. */
+static int without_command(struct dctl *d, const char *group)
+{
+    if (group[0] == '?') {
+        return dctl_no_command(d, group + 1);
+    }
+    bool help = dctl_flag(d, "help");
+    dctl_help(help ? d->out : d->err, group);
+    return help ? DCTL_OK : DCTL_USAGE;
+}
+
+int dctl_dispatch(struct dctl *d, int argc, char **argv, struct chassis_error *err)
+{
+    char group[64];
+    bool *used = chassis_arena_zalloc(&d->arena, (size_t)argc * sizeof *used);
+    char **rest = chassis_arena_zalloc(&d->arena, ((size_t)argc + 1) * sizeof *rest);
+    int n = 0;
+    /* Only as the first word: some commands have an option of that name. */
+    static char version[] = "version";
+    if (argc > 1 && strcmp(argv[1], "--version") == 0) {
+        char **words = chassis_arena_zalloc(&d->arena, ((size_t)argc + 1) * sizeof *words);
+        argv = memcpy(words, argv, (size_t)argc * sizeof *words);
+        argv[1] = version;
+    }
+    d->command = find_command(argc, argv, used, group);
+    bool options_end = false;
+    for (int i = 1; i < argc; i++) {
+        if (used[i]) {
+            continue;
+        }
+        if (!options_end && strcmp(argv[i], "--") == 0) {
+            options_end = true;
+        } else if (!options_end && is_option(argv[i])) {
+            if (d->command == NULL && group[0] == '?') {
+                break; /* report the unknown command instead */
+            }
+            int rc = dctl_parse_option(d, argc, argv, &i);
+            if (rc != 0) {
+                return rc;
+            }
+        } else {
+            rest[n++] = argv[i];
+        }
+    }
+    if (d->command == NULL) {
+        return without_command(d, group);
+    }
+    if (dctl_flag(d, "help")) {
+        dctl_help(d->out, d->command->name);
+        return DCTL_OK;
+    }
+    if (n < (int)d->command->args_min || n > (int)d->command->args_max) {
+        return dctl_usage(d, n < (int)d->command->args_min ? "%s needs %s" : "%s takes only %s",
+                          d->command->name,
+                          d->command->args[0] != '\0' ? d->command->args : "options");
+    }
+    d->format = dctl_choice(d, "output", DCTL_TABLE, DCTL_TABLE);
+    return d->command->run(d, n, rest, err);
+}
