@@ -30,6 +30,7 @@ struct drs_connector {
     uint64_t term;
 
     atomic_bool stopping;
+    atomic_uint requests; /* of the agenda: it changes when timers need a watermark */
     int wake_fd;
     unsigned failures; /* since it last got on */
     uint64_t lease_ms; /* until then no other node leads */

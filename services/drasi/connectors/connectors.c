@@ -338,9 +338,18 @@ static int wake_readers(struct chassis_txn *txn, void *data, struct chassis_erro
     return 0;
 }
 
-void drs_connectors_wake(struct drs_connectors *all)
+void drs_connectors_wake(struct drs_connectors *all, uint64_t requests)
 {
     struct chassis_error err = {0}; /* a connector also looks by itself, and reports it */
+    chassis_list_foreach (it, &all->list) {
+        struct drs_connector *c = connector_of(it);
+        if (c->spec.role == DRS_KIND_SOURCE && c->requests != (unsigned)requests) {
+            c->requests = (unsigned)requests;
+            if (c->started) {
+                drs_connector_wake(c);
+            }
+        }
+    }
     if (all->n_readers != 0) {
         replica_store_read(chassis_consensus(all->options.chassis), wake_readers, all, &err);
     }

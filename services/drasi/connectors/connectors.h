@@ -68,7 +68,7 @@ void drs_connectors_close(struct drs_connectors *all, void (*closed)(void *data)
 /* Runs exactly these. Those that are as before go on. A node that does not lead gives none. */
 void drs_connectors_set(struct drs_connectors *all, const struct drs_connector_spec *specs,
                         size_t n);
-/* Commands were committed, so queries may have new events. */
-void drs_connectors_wake(struct drs_connectors *all);
+/* Commands were committed, so queries may have new events. `requests` is the agenda's. */
+void drs_connectors_wake(struct drs_connectors *all, uint64_t requests);
 
 #endif

@@ -16,6 +16,7 @@ enum {
     DRS_QUERIES_MAX = 1000,
     DRS_TRIES_MAX = 16,
     DRS_TRY_LIFE_S = 30,
+    DRS_GRACE_MS = 5000, /* for senders without a log to deliver, after an outage */
     DRS_OUTBOX_DEFAULT = 100000,
     DRS_OMISSIONS_MAX = 64,
     DRS_VERSION_HOLDS = 2,   /* the cluster version that brought holds, omissions and rebuilds */
@@ -82,7 +83,9 @@ RECORD_DEFINE(drs_join_spec, 0, "join", DRS_JOIN_SPEC);
     LIST(joins, drs_join_spec, 1, 30)                                                              \
     LIST(queries, drs_word, 1, DRS_QUERIES_MAX) /* reaction, or a source of kind Query */          \
     FIELD(outbox_events, U64, 1, 0)             /* container; 0: the default */                    \
-    FIELD(steps_max, U64, 1, 0)                 /* container; 0: the default */
+    FIELD(steps_max, U64, 1, 0)                 /* container; 0: the default */                    \
+    FIELD(limits_wait, BOOL, 6, 0)              /* query: its timers wait for a source */          \
+    FIELD(wait_max_ms, U32, 6, 0)               /* at most so long */
 RECORD_DEFINE(drs_spec, 0, "specification", DRS_SPEC);
 
 #define DRS_RESOURCE(FIELD, RECORD, LIST, LOCAL)                                                   \
@@ -125,8 +128,20 @@ RECORD_DEFINE(drs_wait, 0, "wait", DRS_WAIT);
     FIELD(stamp, U64, 1, 0)    /* the newest when the load began */                                \
     FIELD(held, BOOL, 2, 0)    /* it is inside a load or a transaction */                          \
     LIST(waits, drs_wait, 2, 0)                                                                    \
-    LIST(omissions, drs_omission, 2, 0) /* since the load began */
+    LIST(omissions, drs_omission, 2, 0) /* since the load began */                                 \
+    FIELD(has_connector, BOOL, 6, 0)    /* which reports its watermark */                          \
+    FIELD(watermark_ms, I64, 6, 0)      /* read it with drs_source_watermark_ms */                 \
+    FIELD(requested_ms, I64, 6, 0)      /* the watermark that timers wait for */                   \
+    FIELD(snapshot_ms, I64, 6, 0)       /* when its newest load or copy began */                   \
+    FIELD(grace_end_ms, I64, 6, 0)      /* without a connector, the clock counts from then on */
 RECORD_DEFINE(drs_source_progress, 21, "progress of a source", DRS_SOURCE_PROGRESS);
+
+/* All that the source had committed by this time is applied. */
+static inline int64_t drs_source_watermark_ms(const struct drs_source_progress *source,
+                                              int64_t now_ms)
+{
+    return source->has_connector || now_ms < source->grace_end_ms ? source->watermark_ms : now_ms;
+}
 
 /* A column of a table that a source follows. The last three fields end a sentence that begins with
  * the column, if it is always null, or if it is ordered or compared otherwise than at the source. */
@@ -162,7 +177,9 @@ RECORD_DEFINE(drs_delivery, 22, "delivery", DRS_DELIVERY);
     FIELD(results, U64, 1, 0)   /* rows sent in events */                                          \
     FIELD(steps, U64, 1, 0)                                                                        \
     FIELD(value_errors, U64, 1, 0)                                                                 \
-    FIELD(outbox_bytes, U64, 1, 0)
+    FIELD(outbox_bytes, U64, 1, 0)                                                                 \
+    FIELD(overdue_ms, I64, 6, 0)    /* when it last went on without a source, or 0 */              \
+    FIELD(overdue_input, U32, 6, 0) /* the index of that subscription */
 RECORD_DEFINE(drs_query_progress, 23, "progress of a query", DRS_QUERY_PROGRESS);
 
 #endif

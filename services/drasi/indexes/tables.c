@@ -152,6 +152,40 @@ bool drs_first_key(struct replica_change *change, const struct replica_table *ta
            chassis_view_starts_with(replica_key_view(ret_key), prefix);
 }
 
+#define PARKED INT64_MAX /* in the place of the time */
+
+struct drs_timer drs_timer_of(struct chassis_view key)
+{
+    struct chassis_reader in = chassis_reader(key);
+    struct drs_timer timer = {.key = key, .due_ms = (int64_t)drs_key_read_number(&in)};
+    timer.build = drs_key_read_number(&in);
+    timer.parked = timer.due_ms == PARKED;
+    if (timer.parked) {
+        timer.due_ms = (int64_t)drs_key_read_number(&in);
+    }
+    timer.rest = chassis_view(in.next, chassis_reader_left(&in));
+    return timer;
+}
+
+struct chassis_view drs_key_parked(struct replica_key *key, uint64_t build)
+{
+    return drs_key_pair(key, PARKED, build);
+}
+
+static struct chassis_view parked_key(struct replica_key *key, struct drs_timer timer)
+{
+    drs_key_parked(key, timer.build);
+    drs_key_number(key, (uint64_t)timer.due_ms);
+    return drs_key_rest(key, timer.rest);
+}
+
+void drs_park_timer(struct replica_change *change, struct drs_timer timer)
+{
+    struct replica_key key;
+    replica_change_put(change, &drs_table_due, parked_key(&key, timer),
+                       &(struct replica_counter){0});
+}
+
 void drs_set_timer(struct replica_change *change, int64_t due_ms, struct chassis_view what,
                    bool set)
 {
@@ -163,7 +197,9 @@ void drs_set_timer(struct replica_change *change, int64_t due_ms, struct chassis
     if (set) {
         replica_change_put(change, &drs_table_due, replica_key_view(&key),
                            &(struct replica_counter){0});
-    } else {
-        replica_change_del(change, &drs_table_due, replica_key_view(&key));
+    } else if (!replica_change_del(change, &drs_table_due, replica_key_view(&key))) {
+        struct replica_key room;
+        replica_change_del(change, &drs_table_due,
+                           parked_key(&room, drs_timer_of(replica_key_view(&key))));
     }
 }

@@ -37,7 +37,11 @@ extern const struct replica_table drs_table_meta, drs_table_resources, drs_table
     FIELD(sample_events, U64, 1, 0) /* these two wait for comparison with the leader's */          \
     FIELD(sample_checksum, U32, 1, 0)                                                              \
     FIELD(compared_events, U64, 1, 0)                                                              \
-    FIELD(engine, U32, 2, 0) /* the cluster version for which queries were last upgraded */
+    FIELD(engine, U32, 2, 0)      /* the cluster version for which queries were last upgraded */   \
+    FIELD(advanced_ms, I64, 6, 0) /* the newest command that could run timers */                   \
+    FIELD(unpark_ms, I64, 6, 0)   /* when a tick can run parked timers; 0: there are none */       \
+    FIELD(requests, U64, 6, 0)    /* counts requests for watermarks */                             \
+    FIELD(reports_outages, BOOL, 6, 0) /* a tick has had `resumed` */
 RECORD_DEFINE(drs_meta, 24, "counters", DRS_META);
 
 /* What the machine keeps up for resources, or has to clear away. machine/parts.h tells more. */
@@ -57,7 +61,8 @@ RECORD_DEFINE(drs_meta, 24, "counters", DRS_META);
     FIELD(held_rows, U64, 2, 0) /* not 0: the owner in `pending` of rows that wait to be sent */   \
     FIELD(held_memory, U64, 2,                                                                     \
           0)                /* not 0: it holds. The owner of its memory as that was before. */     \
-    FIELD(zones, U64, 3, 0) /* not 0: the part with the time zones of a build */
+    FIELD(zones, U64, 3, 0) /* not 0: the part with the time zones of a build */                   \
+    FIELD(requested_ms, I64, 6, 0) /* the watermark that its bootstrap waits for */
 RECORD_DEFINE(drs_stored_part, 25, "part", DRS_STORED_PART);
 
 #define DRS_STORED_ELEMENT(FIELD, RECORD, LIST, LOCAL)                                             \
@@ -73,9 +78,10 @@ RECORD_DEFINE(drs_stored_element, 26, "element", DRS_STORED_ELEMENT);
     FIELD(time_ms, I64, 1, 0)                                                                      \
     FIELD(values, BYTES, 1, 0)                                                                     \
     FIELD(matches, U64, 1, 0)                                                                      \
-    FIELD(calls, BYTES, 1, 0) /* their results, then what they remember */                         \
-    FIELD(wakes, U64, 1, 0)   /* by timers, since the row came */                                  \
-    FIELD(due_ms, I64, 1, 0)  /* 0: no timer */
+    FIELD(calls, BYTES, 1, 0)    /* their results, then what they remember */                      \
+    FIELD(wakes, U64, 1, 0)      /* by timers, since the row came */                               \
+    FIELD(due_ms, I64, 1, 0)     /* 0: no timer */                                                 \
+    FIELD(reached_ms, I64, 6, 0) /* not 0: it has reached this moment ahead of the watermark */
 RECORD_DEFINE(drs_stored_row, 27, "row", DRS_STORED_ROW);
 
 #define DRS_STORED_GROUP(FIELD, RECORD, LIST, LOCAL)                                               \
@@ -154,7 +160,19 @@ void drs_range_end(struct drs_range *range);
 bool drs_first_key(struct replica_change *change, const struct replica_table *table,
                    struct chassis_view prefix, struct replica_key *ret_key);
 
-/* Sets or clears the entry of `due` for `what`. A time of 0 does nothing. */
+/* An entry of `due`. One that waits for a watermark is parked behind all others, in order of builds. */
+struct drs_timer {
+    struct chassis_view key;
+    bool parked;
+    int64_t due_ms;
+    uint64_t build; /* 0: `rest` names a temporary query that expires, or is empty */
+    struct chassis_view rest;
+};
+struct drs_timer drs_timer_of(struct chassis_view key);
+/* The prefix of a build's parked timers. */
+struct chassis_view drs_key_parked(struct replica_key *key, uint64_t build);
+void drs_park_timer(struct replica_change *change, struct drs_timer timer);
+/* Sets or clears the timer of `what`, which begins with the build. A time of 0 does nothing. */
 void drs_set_timer(struct replica_change *change, int64_t due_ms, struct chassis_view what,
                    bool set);
 

@@ -11,6 +11,7 @@
 #include "base/hash.h"
 #include "drasi/connectors/plugin.h"
 #include "drasi/connectors/sources/debezium.h"
+#include "drasi/connectors/sources/watermark.h"
 #include "drasi/kafka/client.h"
 
 enum { BATCH_MS = 100, IDLE_MS = 100 };
@@ -31,6 +32,7 @@ struct source {
     enum { FOLLOWING, REWOUND, REPARTITIONED } state;
     /* For each partition. `reached` also counts the markers of transactions. */
     int64_t begins[KAFKA_PARTITIONS_MAX], ends[KAFKA_PARTITIONS_MAX], reached[KAFKA_PARTITIONS_MAX];
+    int64_t asked[KAFKA_PARTITIONS_MAX]; /* the ends, when a watermark was asked for */
     uint64_t
         deleted[KAFKA_PARTITIONS_MAX]; /* a hash of the last message's key if it deleted, or 0 */
     size_t n_behind;                   /* partitions that have not reached their ends */
@@ -241,8 +243,34 @@ static int check(struct source *s, struct chassis_error *err)
                               : rc;
 }
 
+/* The changes that a timer depends on may be in a topic or partition that is new. */
+static int ask_end(void *data, struct chassis_error *err)
+{
+    struct source *s = data;
+    int rc = kafka_has_changed(&s->client, err);
+    if (rc != 0) {
+        s->state = REPARTITIONED;
+        return MIN(rc, 0);
+    }
+    rc = kafka_offsets(&s->client, true, s->asked, err);
+    return rc == 0 ? 1 : rc;
+}
+
+static int is_read(void *data, struct chassis_error *err)
+{
+    const struct source *s = data;
+    for (size_t i = 0; i < s->client.n_partitions; i++) {
+        if (s->reached[i] < s->asked[i]) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
 static int follow(struct source *s, struct chassis_error *err)
 {
+    static const struct drs_log_ops log_ops = {ask_end, is_read, NULL};
+    struct drs_watermark watermark = {&s->feed, &log_ops, .data = s};
     uint64_t committed_ms = drs_connector_now_ms(), checked_ms = committed_ms;
     uint64_t timeout_ms = s->connector->options->sources_timeout_ms;
     bool idle = false;
@@ -263,6 +291,9 @@ static int follow(struct source *s, struct chassis_error *err)
             committed_ms = drs_connector_now_ms();
             if (rc == 0 && s->heard) {
                 drs_connector_report(s->connector, NULL);
+            }
+            if (rc == 0 && s->state == FOLLOWING) {
+                rc = drs_watermark_poll(&watermark, err);
             }
         }
         if (rc == 0 && s->state == FOLLOWING && now_ms >= checked_ms + timeout_ms) {

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/utf8.h"
 #include "drasi/language/check.h"
+#include "drasi/language/clock.h"
 
 enum { FOLDING_STEPS = 10000, FOLDING_BYTES = 256 << 10 };
 
@@ -165,6 +166,7 @@ static void check(struct drs_parser *p, struct drs_query *query)
     }
     if (!p->failed) {
         note_orders(p, query);
+        drs_find_comparisons(query, c.clauses);
     }
 }
 
@@ -178,8 +180,8 @@ static struct drs_query *compile(struct drs_parser *p)
     p->nodes_max = DRS_QUERY_NODES_MAX;
     drs_lex(p);
     drs_parse_query(p);
-    check(p, query);
     query->engine = p->engine;
+    check(p, query);
     query->typography = drs_lex_typography(p);
     if (p->failed && query->typography.len != 0) { /* the likely cause of whatever has failed */
         p->failed = false;

@@ -130,6 +130,8 @@ struct drs_clause {
     size_t aggregate_count;
     const struct drs_history_call *calls;
     size_t call_count;
+    const struct drs_comparison *comparisons; /* of clock.h, with the clocks among the calls */
+    size_t comparison_count;
     uint64_t skip, limit; /* UINT64_MAX: no limit */
     bool first;           /* a MATCH without input */
 };
@@ -161,6 +163,12 @@ struct drs_query {
     bool ordered, has_union;
     struct drs_reads reads;
     struct drs_zone_uses zones;
+    struct {
+        bool has_timers;
+        struct chassis_view followed; /* a comparison of clock.h, or empty */
+        struct chassis_view
+            unfollowed; /* another condition on the clock without a timer, or empty */
+    } clock;
     uint32_t engine;
     struct chassis_view text;       /* the texts of its expressions lie in it */
     struct chassis_view typography; /* a curly quote or the like inside a name, or empty */

@@ -378,6 +378,12 @@ struct drs_findings drs_query_review(const struct drs_query *query, const struct
     if (query->constant_key.len != 0) {
         drs_review_note(&r, query->constant_key, false, "%s", constant_key_advice);
     }
+    if (query->clock.unfollowed.len != 0) {
+        drs_review_note(
+            &r, query->clock.unfollowed, false,
+            "this is evaluated when its row changes, and not as time passes; compare "
+            "datetime.realtime() itself with a time of the row, or use drasi.trueLater");
+    }
     if (query->union_end.len != 0) {
         drs_review_note(
             &r, query->union_end, false,

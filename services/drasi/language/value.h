@@ -34,7 +34,10 @@ enum {
     DRS_ENGINE_SELECTIVE = 4,
     /* The machine knows which elements a pipeline has failed for: see machine/dead.h. */
     DRS_ENGINE_DEAD_CHANGES = 5,
-    DRS_ENGINE_NEWEST = DRS_ENGINE_DEAD_CHANGES,
+    /* Comparisons with the clock have timers: see clock.h. In a cluster of this version, the timers
+     * of all engines wait for their sources: see machine/watermarks.h. */
+    DRS_ENGINE_WATERMARKS = 6,
+    DRS_ENGINE_NEWEST = DRS_ENGINE_WATERMARKS,
 };
 static inline bool drs_engine_has(uint32_t engine, uint32_t since)
 {

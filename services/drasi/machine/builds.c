@@ -1,7 +1,7 @@
 /* Runs the builds of queries, leads them through their phases, and writes their events. */
 #include "base/hash.h"
 #include "drasi/indexes/versions.h"
-#include "drasi/machine/state.h"
+#include "drasi/machine/watermarks.h"
 #include "drasi/operators/result.h"
 #include "drasi/operators/search.h"
 
@@ -143,7 +143,6 @@ static struct drs_run run_begin(struct drs_machine *m, struct drs_part *build)
         .build = build->number,
         .engine = build->stored.engine,
         .serial = ++m->graph.runs,
-        .now_ms = m->meta.clock_ms,
         .time_ms = m->time_ms,
         .wall_ms = m->wall_ms,
         .eval = {&m->arena, drs_steps_max(m), .bytes_max = drs_bytes_max(m),
@@ -160,9 +159,11 @@ static struct drs_run run_begin(struct drs_machine *m, struct drs_part *build)
     run.eval.archive = &m->archive;
     if (is_successor(build)) {
         run.predecessor = build->twin->number;
+        run.predecessor_engine = build->twin->stored.engine;
     } else if (build->twin != NULL && build->twin->stored.phase == DRS_PHASE_WALKING) {
         run.evaluated = &build->twin->wakes;
     }
+    drs_run_set_times(m, build, &run);
     build->wakes = (struct drs_wakes){0};
     chassis_arena_init(&m->arena, m->room, sizeof m->room, 0);
     return run;
@@ -226,11 +227,20 @@ static void restart(struct drs_machine *m, struct drs_part *build, uint64_t firs
     drs_part_add_build(m, again, build->zones);
 }
 
+/* A comparison that began to follow the clock would send alarms that nobody expects. So that takes
+ * an upgrade by the user. */
+static uint32_t next_engine(const struct drs_machine *m, const struct drs_part *build)
+{
+    bool stays = drs_has_watermarks(m) && build->stored.engine < DRS_ENGINE_WATERMARKS &&
+                 build->plan->query->clock.followed.len != 0;
+    return stays ? DRS_ENGINE_WATERMARKS - 1 : m->change->version;
+}
+
 static void add_replacement(struct drs_machine *m, const struct drs_part *of)
 {
     drs_part_add_build(m,
                        (struct drs_stored_part){DRS_PART_BUILD, DRS_PHASE_WAITING, of->stored.owner,
-                                                of->stored.name, .engine = m->change->version,
+                                                of->stored.name, .engine = next_engine(m, of),
                                                 .replaces = true},
                        of->zones);
 }
@@ -314,7 +324,7 @@ void drs_build_renew(struct drs_machine *m, struct drs_part *build)
 {
     const struct drs_stored_part *s = &build->stored;
     if (s->type == DRS_PART_BUILD && s->phase == DRS_PHASE_READY && build->twin == NULL &&
-        s->engine < m->change->version) {
+        s->engine < next_engine(m, build)) {
         add_replacement(m, build);
     }
 }

@@ -1,11 +1,9 @@
 /* Change sets, and the commands that bring changes. */
 #include "drasi/language/decimal.h"
-#include "drasi/machine/dead.h"
 #include "drasi/machine/omissions.h"
-#include "drasi/machine/state.h"
+#include "drasi/machine/watermarks.h"
 
 enum { LARGE_SET_BYTES = 4 << 20, LARGE_SET_ELEMENTS = 4000 };
-enum { PIPELINES_BYTES_MAX = 80 << 20 }; /* one that takes all it may leaves room for the others */
 
 void drs_set_begin(struct drs_machine *m)
 {
@@ -24,6 +22,7 @@ void drs_set_end(struct drs_machine *m)
 {
     drs_graph_prepare(&m->graph);
     drs_builds_run(m);
+    m->set = (struct drs_set_time){0};
     drs_graph_commit(&m->graph);
 }
 
@@ -31,92 +30,6 @@ bool drs_set_large(const struct drs_machine *m)
 {
     return m->graph.bytes + m->pipeline_bytes > LARGE_SET_BYTES ||
            m->graph.n_written > LARGE_SET_ELEMENTS;
-}
-
-/* --- pipelines --- */
-
-struct output {
-    struct drs_graph *graph;
-    uint64_t source;
-};
-
-static const struct drs_element *find_output(void *data, struct chassis_view id)
-{
-    const struct output *output = data;
-    id = chassis_arena_copy(&output->graph->arena, id);
-    const struct drs_item *item = drs_graph_find(output->graph, output->source, id, false);
-    return item != NULL ? item->at[DRS_AFTER] : NULL;
-}
-
-/* False if the element would be too large. */
-static bool put_output(struct drs_machine *m, uint64_t source, const struct drs_change *change)
-{
-    struct drs_graph *g = &m->graph;
-    const struct drs_element *given = drs_element_copy(&change->element, &g->arena);
-    bool deletes = change->operation == DRS_DELETE;
-    struct drs_item *item = drs_graph_find(g, source, given->id, !deletes);
-    if (!deletes) {
-        struct drs_element e = drs_element_merge(item->at[DRS_AFTER], given, &g->arena);
-        e.time_ms = change->time_ms;
-        return drs_graph_set(g, item, &e);
-    }
-    if (item != NULL) {
-        drs_graph_set(g, item, NULL);
-    }
-    return true;
-}
-
-/* Its queries have missed a change, so their results would be wrong from now on. */
-static void fail_pipeline(struct drs_machine *m, const struct drs_part *pipeline, const char *why)
-{
-    why = chassis_arena_printf(&m->change->arena, "in its middleware: %s", why);
-    for (struct drs_part *p = m->parts; p != NULL; p = p->next) {
-        for (size_t i = 0; p->stored.type == DRS_PART_BUILD && i < p->n_uses; i++) {
-            if (p->uses[i] == pipeline) {
-                drs_build_fail(m, p, why);
-            }
-        }
-    }
-}
-
-void drs_set_pipe(struct drs_machine *m, struct drs_part *pipeline, const struct drs_item *item,
-                  const struct drs_element *before)
-{
-    const struct drs_element *after = item->at[DRS_AFTER];
-    struct chassis_error why;
-    struct output output = {&m->graph, pipeline->number};
-    struct drs_pipeline_input input = {before, after, after != NULL ? after->time_ms : m->time_ms,
-                                       find_output, &output};
-    struct drs_eval eval = {&m->arena, drs_steps_max(m), drs_bytes_max(m),
-                            .bytes = pipeline->pipeline_bytes};
-    const struct drs_change *changes = NULL;
-    size_t n = 0;
-    chassis_arena_init(&m->arena, m->room, sizeof m->room, 0);
-    int r = drs_pipeline_run(pipeline->pipeline, &input, &eval, &changes, &n, &why);
-    m->steps += eval.steps;
-    uint64_t total = m->pipeline_bytes + eval.bytes - pipeline->pipeline_bytes;
-    if (drs_eval_exhausted(&eval)) {
-        fail_pipeline(m, pipeline, drs_budget_failure(m, &eval));
-    } else if (total > PIPELINES_BYTES_MAX) {
-        fail_pipeline(m, pipeline,
-                      "all pipelines need more than 80 MiB for one change set: "
-                      "send smaller ones, and upgrade the query");
-    } else {
-        size_t failures = r != 0;
-        m->pipeline_bytes = total;
-        pipeline->pipeline_bytes = eval.bytes;
-        for (size_t i = 0; i < n; i++) {
-            if (!put_output(m, output.source, &changes[i])) {
-                failures++;
-                chassis_error_set(&why, CHASSIS_INVALID_ARGUMENT,
-                                  "middleware makes the element '%.*s' larger than 64 KiB",
-                                  CHASSIS_VIEW_ARG(changes[i].element.id));
-            }
-        }
-        m->dropped += drs_notes_dead(m) ? 0 : failures;
-        drs_dead_note(m, pipeline, item, before, failures != 0 ? why.text : NULL);
-    }
-    chassis_arena_fini(&m->arena);
 }
 
 /* Changes an element of a source, and passes that on to its pipelines. */
@@ -369,12 +282,24 @@ static size_t end_of_set(const struct drs_changes *command, size_t first)
     return end;
 }
 
+/* Runs the timers that were due before the source logged this change. A time in the future shows a
+ * wrong clock, and says nothing. */
+static void run_earlier_timers(struct drs_machine *m, const struct drs_changes *command, size_t i)
+{
+    const struct drs_write *writes = command->writes.items;
+    if (command->ordered && i < command->writes.n && writes[i].logged_ms > 0 &&
+        writes[i].logged_ms <= m->wall_ms) {
+        drs_watermark_advance(m, writes[i].logged_ms - 1);
+    }
+}
+
 static struct drs_changed apply_sets(struct drs_machine *m, const struct drs_changes *command,
                                      uint64_t source, struct drs_change *changes,
                                      struct drs_source_progress *progress)
 {
     const struct drs_write *writes = command->writes.items;
     struct replica_counter *too_large = NULL;
+    int64_t now_ms = drs_has_watermarks(m) ? m->wall_ms : m->meta.clock_ms;
     size_t n = 0;
     m->dropped = 0;
     for (size_t i = 0; i < command->writes.n; i++) {
@@ -382,6 +307,7 @@ static struct drs_changed apply_sets(struct drs_machine *m, const struct drs_cha
             drs_cache_prefetch(&m->graph.cache, source, changes + i, command->writes.n - i);
         }
         if (i == 0 || !writes[i].joined) {
+            run_earlier_timers(m, command, i);
             drs_set_begin(m);
             m->time_ms = INT64_MIN;
             size_t end = end_of_set(command, i);
@@ -396,8 +322,11 @@ static struct drs_changed apply_sets(struct drs_machine *m, const struct drs_cha
                 i = end - 1;
                 continue;
             }
+            m->set = (struct drs_set_time){DRS_SET_OF_SOURCE,
+                                           drs_set_time_ms(m, command, &writes[i], &changes[i]),
+                                           command->uncertain_ms};
         }
-        changes[i].time_ms = changes[i].time_ms != 0 ? changes[i].time_ms : m->meta.clock_ms;
+        changes[i].time_ms = changes[i].time_ms != 0 ? changes[i].time_ms : now_ms;
         m->time_ms = drs_later(m->time_ms, changes[i].time_ms);
         if (command->snapshot || advance(progress, writes[i].position)) {
             progress->changes++;
@@ -507,7 +436,13 @@ int drs_do_changes(struct drs_machine *m, const struct drs_changes *command)
     if (r != 0) {
         return r;
     }
+    m->source = source.number;
+    m->progress = &progress;
     drs_clock_advance(m);
+    run_earlier_timers(m, command, 0); /* before a hold would hide their rows */
+    if (command->snapshot && !progress.held && drs_has_watermarks(m)) {
+        progress.snapshot_ms = m->wall_ms;
+    }
     bool more = command->more || (command->snapshot && !progress.loaded);
     bool news = hold(m, source.number, &progress, more || command->snapshot, command->waits);
     m->graph.keeper = progress.held ? source.number : 0;
@@ -526,6 +461,12 @@ int drs_do_changes(struct drs_machine *m, const struct drs_changes *command)
     advance(&progress, command->reached);
     progress.state = command->state.len != 0 ? command->state : progress.state;
     finish(m, source.number, &progress, more, news, progress.time_ms);
+    if (command->watermark_ms != 0) {
+        drs_watermark_advance(m, command->watermark_ms);
+        drs_store_source(m, source.number, &progress);
+    }
+    m->source = 0;
+    m->progress = NULL;
     return replica_change_reply(m->change, &result);
 }
 
@@ -561,6 +502,7 @@ int drs_do_load(struct drs_machine *m, const struct drs_load *command)
                command->position.load > progress.position.load) {
         progress.stamp = progress.changes != 0 ? m->meta.stamp : 0;
         progress.omissions.n = 0;
+        progress.snapshot_ms = drs_has_watermarks(m) ? m->wall_ms : 0;
         progress.dropped = needs_count(m, source.number) ? progress.dropped : 0;
         hold(m, source.number, &progress, true, command->waits);
     } else if (command->phase == DRS_LOAD_END && command->position.load == progress.position.load &&

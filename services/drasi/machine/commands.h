@@ -36,7 +36,8 @@ RECORD_DEFINE(drs_delete, 2, "delete command", DRS_DELETE);
     FIELD(joined, BOOL, 1, 0)                /* it is in the change set of the change before it */ \
     FIELD(replace, BOOL, 1, 0)               /* properties that are not named are removed */       \
     FIELD(old_id, TEXT, 1, DRS_ID_BYTES_MAX) /* that element goes and hands on its properties */   \
-    RECORD(position, drs_position, 1)        /* optional */
+    RECORD(position, drs_position, 1)        /* optional */                                        \
+    FIELD(logged_ms, I64, 6, 0)              /* optional: the source logged its set no earlier */
 RECORD_DEFINE(drs_write, 0, "change", DRS_WRITE);
 
 /* A change with a position is dropped unless that is higher than its source's.
@@ -55,7 +56,10 @@ RECORD_DEFINE(drs_write, 0, "change", DRS_WRITE);
     FIELD(state, BYTES, 1, 65536)    /* optional: replaces the connector's state */                \
     FIELD(more, BOOL, 2, 0)       /* queries hold their events until a command comes without it */ \
     LIST(waits, drs_wait, 2, 256) /* all that hold now */                                          \
-    LIST(omissions, drs_omission, 2, DRS_OMISSIONS_MAX + 1)
+    LIST(omissions, drs_omission, 2, DRS_OMISSIONS_MAX + 1)                                        \
+    FIELD(ordered, BOOL, 6, 0)     /* no later change was logged before a `logged_ms` */           \
+    FIELD(uncertain_ms, U32, 6, 0) /* changes may be so much younger than their times */           \
+    FIELD(watermark_ms, I64, 6, 0) /* optional: the source's, behind these changes */
 RECORD_DEFINE(drs_changes, 3, "changes command", DRS_CHANGES);
 /* Its result: the indexes of the changes that were left out, as their elements would pass 64 KiB. */
 #define DRS_CHANGED(FIELD, RECORD, LIST, LOCAL) LIST(too_large, replica_counter, 1, 0)
@@ -90,7 +94,8 @@ RECORD_DEFINE(drs_walk, 5, "walk command", DRS_WALK);
 #define DRS_TICK(FIELD, RECORD, LIST, LOCAL)                                                       \
     FIELD(events, U64, 1, 0)                                                                       \
     FIELD(checksum, U32, 1, 0)                                                                     \
-    FIELD(store_size, U64, 1, 0) /* in bytes. The leader proposes a tick when its own differs. */
+    FIELD(store_size, U64, 1, 0) /* in bytes. The leader proposes a tick when its own differs. */  \
+    FIELD(resumed, BOOL, 6, 0)   /* the leader is new, or has stood still */
 RECORD_DEFINE(drs_tick, 6, "tick command", DRS_TICK);
 
 /* Entries of reactions or queries that are gone are ignored. */

@@ -282,6 +282,16 @@ static void check_expressions(struct inquiry *q, const struct drs_plan *plan,
                      ? NULL
                      : failed;
     }
+    struct chassis_view followed = query->clock.followed;
+    if (followed.len != 0 && !drs_engine_has(stored->engine, DRS_ENGINE_WATERMARKS)) {
+        warn(q, chassis_arena_printf(
+                    q->arena,
+                    "%s: with engine %u this sets no timer, unlike drasi.trueLater; when all nodes "
+                    "are upgraded, apply the query with --upgrade",
+                    drs_query_place(query->text, (size_t)(followed.data - query->text.data),
+                                    followed.len, q->arena),
+                    stored->engine));
+    }
     if (failed != NULL) {
         warn(q, chassis_arena_printf(
                     q->arena,

@@ -12,7 +12,9 @@ static struct drs_machine *begin(struct replica_change *change)
     m->wall_ms = drs_clock_at(m->meta.clock_ms, change->time_ns / (int64_t)CHASSIS_NS_PER_MS,
                               change->time_in_doubt);
     m->agenda_stale = false;
-    m->steps = 0;
+    m->steps = m->timers = 0;
+    m->commands++;
+    m->watermarks_generation++;
     change->stored_bytes = &m->meta.stored_bytes;
     drs_parts_load(m);
     return m;

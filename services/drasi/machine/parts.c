@@ -2,7 +2,7 @@
 
 #include "base/assert.h"
 #include "drasi/language/review.h"
-#include "drasi/machine/state.h"
+#include "drasi/machine/watermarks.h"
 
 enum { JOINS_BY_SOURCES_MAX = 256 };
 
@@ -162,6 +162,7 @@ static void bind_build(struct drs_machine *m, struct drs_part *build)
     struct drs_plan *plan = build->plan;
     const struct drs_subscription *subscriptions = query.spec.subscriptions.items;
     build->uses = DRS_NEW(&plan->arena, struct drs_part *, plan->n_inputs + plan->n_indexes + 1);
+    build->wait_max_ms = query.spec.limits_wait ? query.spec.wait_max_ms : INT64_MAX / 2;
     build->sources = DRS_NEW(&plan->arena, uint64_t, plan->n_inputs);
     for (size_t i = 0; i < plan->n_inputs; i++) {
         if (!drs_stored_resource(m, DRS_KIND_SOURCE, subscriptions[i].source, &source)) {
@@ -270,6 +271,7 @@ struct drs_part *drs_part_add_build(struct drs_machine *m, struct drs_stored_par
         build->zones = build->uses[build->n_uses - 1]->stored.text;
         drs_part_save(m, build);
     }
+    drs_bootstrap_request(m, build);
     return build;
 }
 

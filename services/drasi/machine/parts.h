@@ -41,6 +41,16 @@ enum drs_phase {
     DRS_PHASE_PRUNING, /* then the others go */
 };
 
+/* How far the sources of a build have been read. */
+struct drs_watermarks {
+    uint64_t generation;  /* the machine's, when they were computed */
+    int64_t sources_ms;   /* the least of their watermarks */
+    uint32_t slowest;     /* the input that has it */
+    int64_t timers_ms;    /* the same, unless the longest wait is over */
+    int64_t data_ms;      /* the same, but a load counts too */
+    int64_t grace_end_ms; /* the next one among them, or INT64_MAX */
+};
+
 struct drs_part {
     struct drs_part *next;                           /* in order of numbers */
     struct drs_part *next_rewriter, *next_archivist; /* see struct drs_machine */
@@ -61,6 +71,12 @@ struct drs_part {
     struct drs_wakes wakes;      /* for its next run */
     bool selected;               /* it runs over the present change set */
     struct drs_items candidates; /* what it looks at then */
+    struct drs_watermarks watermarks;
+    int64_t wait_max_ms;   /* for a source */
+    uint64_t requested_in; /* the command that last requested watermarks for it */
+    /* While the clock advances: its first parked timer can run at this time. */
+    int64_t parked_ms;
+    struct drs_part *next_parked;
     struct drs_query_progress progress;
     bool has_progress; /* read by this command, and written at its end */
     /* Events that come to its outbox and leave it. They are written with `progress` at the latest. */

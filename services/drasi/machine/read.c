@@ -60,6 +60,9 @@ int drs_read_agenda(struct chassis_txn *txn, struct drs_agenda *ret_agenda,
     struct chassis_reader first = chassis_reader(s.key);
     int64_t tick_ms = s.more ? (int64_t)drs_key_read_number(&first) : INT64_MAX;
     r = replica_scan_end(&s, r == CHASSIS_NOT_FOUND ? 0 : r, err);
+    if (meta.unpark_ms != 0 && meta.unpark_ms < tick_ms) {
+        tick_ms = meta.unpark_ms;
+    }
     if (r == 0) {
         *ret_agenda = (struct drs_agenda){
             .walks = meta.walks,
@@ -69,6 +72,8 @@ int drs_read_agenda(struct chassis_txn *txn, struct drs_agenda *ret_agenda,
             .tick = {meta.sample_events, meta.sample_checksum, meta.store_size},
             .resources = meta.resources,
             .events = meta.events,
+            .parked = meta.unpark_ms != 0,
+            .requests = meta.requests,
             .engine = meta.engine != 0 ? meta.engine : 1,
             .timers = chassis_txn_count(txn, drs_table_due.number),
         };

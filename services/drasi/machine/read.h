@@ -27,6 +27,8 @@ struct drs_agenda {
     uint64_t resources; /* rises when a resource or its state changes */
     uint64_t events;    /* of all queries so far */
     uint64_t timers;    /* that wait */
+    bool parked;        /* some may wait for a watermark */
+    uint64_t requests;  /* rises when a source is to be asked for one */
     uint32_t engine; /* propose `tick` if the cluster version is higher: it upgrades the queries */
 };
 /* Where a command of `time_ms` moves the engine's clock. */

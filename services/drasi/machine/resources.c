@@ -1,6 +1,6 @@
 /* The commands that manage resources. */
 #include "drasi/machine/cycles.h"
-#include "drasi/machine/state.h"
+#include "drasi/machine/watermarks.h"
 
 /* For "%s '%.*s'". */
 #define NAMED(spec) drs_kind_text((spec)->kind), CHASSIS_VIEW_ARG((spec)->name)
@@ -47,6 +47,7 @@ void drs_store_source(struct drs_machine *m, uint64_t source,
     struct replica_key key;
     replica_change_put(m->change, &drs_table_positions,
                        drs_key_progress(&key, DRS_OF_SOURCE, source), progress);
+    m->watermarks_generation++;
 }
 
 static struct drs_range all_of(struct drs_machine *m, enum drs_kind kind, struct replica_key *key)
@@ -300,12 +301,16 @@ static void apply_spec(struct drs_machine *m, const struct drs_spec *spec,
     } else if (spec->kind == DRS_KIND_SOURCE) {
         struct drs_source_progress progress = drs_stored_source(m, r.number);
         progress.awaited = spec->loads && (!exists || progress.awaited);
+        progress.has_connector = !spec->pushed && drs_has_watermarks(m);
         bool abandoned = progress.held && !spec->loads;
         progress.held = progress.held && !abandoned;
         drs_store_source(m, r.number, &progress);
         if (abandoned) {
             drs_hold_end(m, r.number);
             drs_holds_settle(m, m->meta.clock_ms);
+        }
+        if (m->meta.unpark_ms != 0) { /* timers may have waited for a source of another kind */
+            m->meta.unpark_ms = m->wall_ms;
         }
         m->agenda_stale = true;
     }

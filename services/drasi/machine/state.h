@@ -12,6 +12,13 @@
 enum { DRS_COMMAND_STEPS = 10 * DRS_STEPS_DEFAULT };
 enum { DRS_RELEASE_ROWS = 50000 }; /* of one event */
 
+/* What decides the time at which queries with timers evaluate a change set. */
+struct drs_set_time {
+    enum { DRS_SET_OF_WALK, DRS_SET_OF_SOURCE, DRS_SET_OF_TIMERS } cause;
+    int64_t time_ms;
+    int64_t uncertain_ms; /* as in drs_changes */
+};
+
 struct drs_machine {
     struct replica_schema schema;
     struct drs_machine_hooks hooks;
@@ -22,13 +29,19 @@ struct drs_machine {
     struct drs_predicates *predicates; /* of all builds; NULL until it is needed */
     uint64_t index_visits;
     struct drs_row_cache rows;
+    uint64_t commands;              /* since the start; no stored value depends on it */
+    uint64_t watermarks_generation; /* rises when those of the builds must be computed again */
     /* Of the present command. */
     struct replica_change *change;
     int64_t wall_ms;
     struct drs_meta meta;
     bool agenda_stale;
-    uint64_t steps; /* of all queries and pipelines */
+    uint64_t steps;                       /* of all queries and pipelines */
+    size_t timers;                        /* that have run or were parked */
+    uint64_t source;                      /* whose changes it brings, or 0 */
+    struct drs_source_progress *progress; /* of that source; it is stored at the end */
     /* Of the present change set. */
+    struct drs_set_time set;
     int64_t time_ms;
     uint64_t pipeline_bytes;
     uint64_t dropped; /* changes of pipelines */
@@ -96,7 +109,7 @@ void drs_set_end(struct drs_machine *m);
 /* A long task should end its set here. */
 bool drs_set_large(const struct drs_machine *m);
 void drs_set_delete(struct drs_machine *m, struct drs_item *item);
-/* A pipeline that costs too much is retired, and its queries fail. */
+/* pipelines.c. One that costs too much is retired, and its queries fail. */
 void drs_set_pipe(struct drs_machine *m, struct drs_part *pipeline, const struct drs_item *item,
                   const struct drs_element *before);
 /* Else the failures of all pipelines are one count of their source. */
@@ -141,7 +154,7 @@ void drs_build_fail(struct drs_machine *m, struct drs_part *build, const char *w
 /* Tells the user which limit was passed, and what to do. */
 const char *drs_budget_failure(struct drs_machine *m, const struct drs_eval *eval);
 
-/* timers.c: moves the clock to the time of the command, and runs the timers on the way. */
+/* timers.c: moves the clock to the time of the command, and runs or parks the timers on the way. */
 void drs_clock_advance(struct drs_machine *m);
 
 /* walk.c: notes in `meta` whether walks are needed. */

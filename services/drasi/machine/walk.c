@@ -1,6 +1,6 @@
 /* The command `walk`: long tasks take turns, one bounded step at a time. */
 #include "drasi/indexes/versions.h"
-#include "drasi/machine/state.h"
+#include "drasi/machine/watermarks.h"
 
 enum {
     WALK_ELEMENTS = 2000,
@@ -15,7 +15,7 @@ static bool makes_room(const struct drs_part *part)
            part->stored.phase != DRS_PHASE_WAITING;
 }
 
-static bool needs_walk(struct drs_machine *m, const struct drs_part *part)
+static bool needs_walk(struct drs_machine *m, struct drs_part *part)
 {
     const struct drs_stored_part *s = &part->stored;
     if (s->type == DRS_PART_IDS) {
@@ -34,7 +34,7 @@ static bool needs_walk(struct drs_machine *m, const struct drs_part *part)
     for (size_t i = 0; can && i < part->plan->n_inputs; i++) {
         can = !drs_stored_source(m, part->sources[i]).awaited;
     }
-    return can;
+    return can && !drs_bootstrap_waits(m, part);
 }
 
 static struct drs_part *first_task(struct drs_machine *m, uint64_t after, bool frees)

@@ -8,7 +8,7 @@
 
 #include "base/hash.h"
 #include "drasi/connectors/plugin.h"
-#include "drasi/connectors/sources/feed.h"
+#include "drasi/connectors/sources/watermark.h"
 #include "drasi/mqtt/client.h"
 
 enum {
@@ -44,6 +44,7 @@ struct source {
     struct mqtt_seen seen;      /* unless FOLLOWING */
     struct mqtt_client fetcher; /* while FETCHING */
     size_t n_fetched;           /* messages that the session lacked */
+    uint64_t grace_end_ms; /* until then, senders and broker deliver what an outage has held up */
 };
 
 static bool has_flag(const struct source *s, enum flag flag)
@@ -247,11 +248,31 @@ static int settle(struct source *s, uint64_t received_ms, struct chassis_error *
     return rc;
 }
 
+/* A broker has no log to ask. An echo shows at least that the connection is alive. */
+static int ask_end(void *data, struct chassis_error *err)
+{
+    struct source *s = data;
+    if (s->phase != FOLLOWING || drs_connector_now_ms() < s->grace_end_ms) {
+        return 0;
+    }
+    int rc = mqtt_echo(&s->client, err);
+    return rc == 0 ? 1 : rc;
+}
+
+static int is_read(void *data, struct chassis_error *err)
+{
+    const struct source *s = data;
+    return s->client.echoed;
+}
+
 static int follow(struct source *s, struct chassis_error *err)
 {
+    static const struct drs_log_ops log_ops = {ask_end, is_read, NULL};
+    struct drs_watermark watermark = {&s->feed, &log_ops, .data = s};
     struct mqtt_client *m = &s->client;
     bool may_repeat = m->has_session;
     int rc = 0;
+    s->grace_end_ms = s->feed.first ? 0 : drs_connector_now_ms() + DRS_GRACE_MS;
     while (rc == 0) {
         uint64_t now_ms = drs_connector_now_ms();
         rc = m->n == 0 ? mqtt_send(m, err) : 0;
@@ -264,6 +285,9 @@ static int follow(struct source *s, struct chassis_error *err)
         }
         rc = rc == 0 ? store_messages(s, err) : rc;
         rc = rc == 0 ? settle(s, now_ms, err) : rc;
+        if (rc == 0) {
+            rc = drs_watermark_poll(&watermark, err);
+        }
     }
     return rc;
 }

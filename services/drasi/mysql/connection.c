@@ -31,18 +31,27 @@ static void begin_call(struct my_connection *db)
     db->interruption.code = 0;
 }
 
+static int before_waiting(struct my_connection *db)
+{
+    int rc = db->before_waiting != NULL ? db->before_waiting(db->data, &db->interruption) : 0;
+    calling = db; /* it may have used another connection */
+    return rc;
+}
+
 static int wait_for_socket(my_socket fd, my_bool reads, int ignored_ms)
 {
     struct my_connection *db = calling;
     struct chassis_error *err = &db->interruption;
     uint64_t timeout_ms = db->connector->options->sources_timeout_ms;
-    int rc = err->code == 0 && db->before_waiting != NULL ? db->before_waiting(db->data, err)
-                                                          : err->code;
+    int rc = err->code == 0 ? before_waiting(db) : err->code;
     uint64_t now_ms = drs_connector_now_ms(), until_ms = now_ms + timeout_ms;
     while (rc == 0 && now_ms < until_ms) {
         rc = drs_connector_wait(db->connector, fd, reads ? POLLIN : POLLOUT,
                                 (int)(until_ms - now_ms));
         now_ms = drs_connector_now_ms();
+        if (rc == 0 && now_ms < until_ms) { /* a wake-up */
+            rc = before_waiting(db);
+        }
     }
     if (rc > 0 && !reads &&
         getsockopt(fd, SOL_SOCKET, SO_ERROR, &db->socket_error, &(socklen_t){sizeof(int)}) == 0 &&

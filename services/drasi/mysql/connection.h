@@ -25,7 +25,7 @@ struct my_connection {
     bool is_mariadb;
     unsigned long version; /* 80400 is 8.4.0 */
     unsigned error;        /* the server's number for why it refused the last call, or 0 */
-    /* Optional. It runs whenever a call has to wait for the server. */
+    /* Optional. It runs whenever a call has to wait for the server, and after each wake-up. */
     int (*before_waiting)(void *data, struct chassis_error *err);
     void *data;
 

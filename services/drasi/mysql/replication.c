@@ -84,14 +84,7 @@ void my_replication_poll(struct my_source *s)
     if (s->logs_replication || drs_connector_now_ms() < s->polled_ms + POLL_MS) {
         return;
     }
-    int rc = s->monitor.mysql == NULL ? my_open(&s->monitor, s->connector, &err) : 0;
-    if (rc != 0 && s->monitor.error != 0) {
-        drs_connector_warn(s->connector,
-                           "a second connection, which checks that the server is no replica "
-                           "without log_slave_updates, was refused with error %u",
-                           s->monitor.error);
-    }
-    if (rc != 0 || my_replication_read(&s->monitor, &now, &err) != 0) {
+    if (!my_monitor_open(s) || my_replication_read(&s->monitor, &now, &err) != 0) {
         my_close(&s->monitor);
     } else if (now.running != s->replication.running || now.position != s->replication.position) {
         s->altered = true;

@@ -11,7 +11,7 @@
 #ifndef DRS_MYSQL_SOURCE_H
 #define DRS_MYSQL_SOURCE_H
 
-#include "drasi/connectors/sources/feed.h"
+#include "drasi/connectors/sources/watermark.h"
 #include "drasi/mysql/connection.h"
 #include "drasi/mysql/row_index.h"
 #include "drasi/mysql/statement.h"
@@ -93,6 +93,8 @@ struct my_source {
     struct my_replication replication;
     struct my_connection monitor;
     uint64_t polled_ms;
+    uint64_t reopen_ms; /* `monitor` has failed, and is not opened before this time */
+    uint64_t end;       /* of the log, when a watermark was asked for */
     struct my_catalog catalog;
     struct my_charsets *charsets;
     struct drs_feed feed;
@@ -149,6 +151,10 @@ int my_cascade(struct my_source *s, const struct my_row_event *event, struct cha
 /* Keeps the table's index up to date with a change that was made of `cells`. */
 void my_index_change(struct my_source *s, struct my_table *t, const struct drs_feed_change *change,
                      const struct my_cell *cells, struct chassis_arena *arena);
+
+/* monitor.c: the second connection. If it fails, the stream goes on and timers wait. */
+bool my_monitor_open(struct my_source *s);
+extern const struct drs_log_ops my_log_ops; /* their data is the source */
 
 /* replication.c */
 int my_replication_read(struct my_connection *db, struct my_replication *ret_replication,

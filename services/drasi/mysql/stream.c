@@ -43,6 +43,7 @@ struct stream {
     struct prepared prepared[PREPARED_MAX]; /* the newest */
     size_t n_prepared;
     uint64_t committed_ms, saved_ms;
+    struct drs_watermark watermark;
 };
 
 /* --- tables that have to be copied again --- */
@@ -222,6 +223,7 @@ static int take_write(struct stream *st, const struct my_event *e, struct chassi
         s->doubts->statements = true;
         my_advise(s);
         st->has_doubted |= waits;
+        s->feed.ordered &= !waits;
         s->doubts->copying |= !waits;
         my_remember(s);
     }
@@ -366,6 +368,7 @@ static int take_format(struct stream *st, const struct my_event *e, struct chass
         }
         drs_connector_report(s->connector, problem.code != 0 ? &problem : NULL);
         st->reported = true;
+        return drs_watermark_poll(&st->watermark, err);
     }
     return rc;
 }
@@ -431,7 +434,8 @@ static int commit(void *data, struct chassis_error *err)
     int rc = drs_feed_commit(feed, save, err);
     st->committed_ms = drs_connector_now_ms();
     st->saved_ms = save ? st->committed_ms : st->saved_ms;
-    return rc;
+    /* Until its format is read, the file may be another one with the same name. */
+    return rc == 0 && st->reported ? drs_watermark_poll(&st->watermark, err) : rc;
 }
 
 /* The rest of a very long file is one change set, which ends with the file. */
@@ -493,7 +497,7 @@ static int step(struct stream *st, struct chassis_error *err)
 int my_stream(struct my_source *s, struct chassis_error *err)
 {
     struct drs_connector *c = s->connector;
-    struct stream st = {.source = s};
+    struct stream st = {.source = s, .watermark = {&s->feed, &my_log_ops, .data = s}};
     uint64_t at = s->feed.committed.offset;
     /* Each reader of a server needs an id of its own. A new leader ends the former one's connection. */
     uint32_t server_id = chassis_crc32c((uint32_t)c->spec.id, c->cluster_id, 32) | 1U << 30;
@@ -507,6 +511,9 @@ int my_stream(struct my_source *s, struct chassis_error *err)
         drs_feed_end_set(&s->feed);
     }
     s->feed.read.index = 0;
+    s->feed.ordered = !st.has_doubted && !s->replication.running; /* else the log lacks changes */
+    s->feed.skew.resolution_ms = 1000;
+    my_monitor_open(s); /* now, so that the measurement of the clock is short */
     int rc = my_dump(&s->db, file, (uint32_t)at, server_id, err);
     s->db.before_waiting = commit;
     s->db.data = &st;

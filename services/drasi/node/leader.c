@@ -5,8 +5,10 @@
 #include "consensus/clocks.h"
 #include "consensus/version.h"
 #include "drasi/node/node.h"
+#include "os/os.h"
 
 enum { RETRY_MS = 250, SLEEP_MAX_MS = 2000 };
+enum { STANDSTILL_S = 3 }; /* between two steps, which come at least once a second */
 
 static void look_again(struct chassis_timer *timer)
 {
@@ -28,6 +30,9 @@ static void duty_done(struct chassis_proposal *proposal)
     chassis_buf_fini(&proposal->result);
     if (!duty->node->running) {
         return;
+    }
+    if (duty == &duty->node->tick && duty->node->outage == DRS_OUTAGE_PROPOSED) {
+        duty->node->outage = proposal->status == 0 ? DRS_OUTAGE_NONE : DRS_OUTAGE_ENDED;
     }
     if (proposal->status != 0) {
         look_after(duty, RETRY_MS);
@@ -55,6 +60,18 @@ static bool must_correct(struct drs_node *node, int64_t time_ms, bool in_doubt)
     return status.level >= VERSION_LEVEL_TIME;
 }
 
+/* Whether a tick has to report that senders could not reach Drasi. */
+static bool has_resumed(struct drs_node *node)
+{
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    if (node->led_ns == 0 || now_ns - node->led_ns > STANDSTILL_S * CHASSIS_NS_PER_S) {
+        node->outage = DRS_OUTAGE_ENDED;
+    }
+    node->led_ns = now_ns;
+    return node->outage == DRS_OUTAGE_ENDED &&
+           chassis_consensus_version(node->replica.consensus) >= DRS_ENGINE_WATERMARKS;
+}
+
 void drs_leader_step(struct drs_node *node)
 {
     const struct drs_agenda *agenda = &node->agenda;
@@ -71,10 +88,13 @@ void drs_leader_step(struct drs_node *node)
         node->store_size = status.store_limit_bytes;
     }
     bool upgraded = agenda->engine < chassis_consensus_version(node->replica.consensus);
+    bool resumed = has_resumed(node);
     if (!node->tick.busy &&
-        (upgraded || agenda->tick_ms <= now_ms || must_correct(node, time_ms, in_doubt) ||
-         agenda->tick.store_size != node->store_size)) {
-        struct drs_tick tick = {agenda->tick.events, agenda->tick.checksum, node->store_size};
+        (resumed || upgraded || agenda->tick_ms <= now_ms ||
+         must_correct(node, time_ms, in_doubt) || agenda->tick.store_size != node->store_size)) {
+        struct drs_tick tick = {agenda->tick.events, agenda->tick.checksum, node->store_size,
+                                resumed};
+        node->outage = resumed ? DRS_OUTAGE_PROPOSED : node->outage;
         propose(&node->tick, &drs_tick_layout, &tick);
     } else if (!node->tick.busy && time_ms == now_ms && agenda->tick_ms - now_ms < SLEEP_MAX_MS) {
         look_after(&node->tick, agenda->tick_ms - now_ms);

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "drasi/formats/formats.h"
+#include "drasi/machine/delays.h"
 #include "drasi/node/node.h"
 #include "metrics/series.h"
 
@@ -31,7 +32,8 @@ struct sampling {
     struct sample *former; /* by number */
     size_t n_former;
     struct chassis_buf present;
-    struct chassis_series failed;
+    struct chassis_series failed, delayed;
+    int64_t now_ms;
 };
 
 static int by_number(const void *a, const void *b)
@@ -99,6 +101,10 @@ static int take_all(struct chassis_txn *txn, void *data, struct chassis_error *e
     struct sampling *s = data;
     struct drs_resource *sources, *queries;
     size_t n_sources, n_queries;
+    struct drs_delays delays;
+    if (drs_read_delays(txn, 0, s->now_ms, &s->arena, &delays, err) != 0) {
+        return err->code;
+    }
     int rc = drs_read_resources(txn, DRS_KIND_SOURCE, &s->arena, &sources, &n_sources, err);
     rc = rc == 0 ? drs_read_resources(txn, DRS_KIND_QUERY, &s->arena, &queries, &n_queries, err)
                  : rc;
@@ -113,6 +119,11 @@ static int take_all(struct chassis_txn *txn, void *data, struct chassis_error *e
             chassis_series_add(&s->failed, &(struct chassis_label){"query", name}, 1, 1);
         }
     }
+    for (size_t i = 0; rc == 0 && i < delays.n; i++) {
+        struct chassis_label label = {"source",
+                                      chassis_arena_text(&s->arena, delays.items[i].source)};
+        chassis_series_add(&s->delayed, &label, 1, delays.items[i].seconds);
+    }
     return rc;
 }
 
@@ -121,6 +132,10 @@ void drs_metrics_sample(struct drs_node *node)
     struct sampling s = {
         .former = (void *)node->samples.data,
         .n_former = node->samples.len / sizeof(struct sample),
+        .now_ms = drs_node_time_ms(node),
+        .delayed = {.name = "drasi_timers_waiting_seconds",
+                    .help = "How long a due timer has waited for the source.",
+                    .greatest = true},
         .failed = {.name = "drasi_query_failed", .help = "1 if a query is in TerminalError."}};
     struct chassis_error err = {0};
     chassis_arena_init(&s.arena, NULL, 0, 0);
@@ -136,6 +151,7 @@ void drs_metrics_sample(struct drs_node *node)
         chassis_buf_fini(&node->samples);
         node->samples = s.present;
         chassis_series_publish(&s.failed);
+        chassis_series_publish(&s.delayed);
     }
     chassis_arena_fini(&s.arena);
 }

@@ -131,6 +131,7 @@ static bool watched(struct replica *replica)
 static void leadership(struct replica *replica, bool leader)
 {
     atomic_store(&drs_node_of(replica)->dead.leads, leader);
+    drs_node_of(replica)->led_ns = 0;
     drs_supervisor_resign(drs_node_of(replica)->supervisor);
     committed(replica);
 }
@@ -168,6 +169,9 @@ static void every_second(struct chassis_timer *timer)
 {
     struct drs_node *node = chassis_container_of(timer, struct drs_node, second);
     node->leaderless_s = has_leader(node) ? 0 : node->leaderless_s + 1;
+    if (node->agenda.parked) { /* their delay grows without a commit */
+        atomic_store(&node->sample_due, true);
+    }
     if (!node->upkeep_busy) {
         node->upkeep_busy = true;
         drs_node_work(node, &node->upkeep);

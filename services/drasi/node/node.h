@@ -84,6 +84,8 @@ struct drs_node {
     uint64_t store_size;
     struct drs_failing failing_sources, failing_reactions;
     struct drs_duty walk, tick;
+    uint64_t led_ns; /* monotonic, at the leader's last step; 0: it has had none */
+    enum { DRS_OUTAGE_NONE, DRS_OUTAGE_ENDED, DRS_OUTAGE_PROPOSED } outage;
     struct chassis_task commit;
     atomic_bool commit_posted, sample_due, reacts;
 

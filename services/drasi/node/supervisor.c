@@ -157,7 +157,7 @@ void drs_supervisor_step(struct drs_supervisor *s)
         s->resources = s->node->agenda.resources;
         s->listed = replica_store_read(replica->consensus, list_connectors, s, &err) == 0;
     }
-    drs_connectors_wake(s->connectors);
+    drs_connectors_wake(s->connectors, s->node->agenda.requests);
     struct report *report = first_report(s);
     if (report != NULL && !s->reporting) {
         s->reporting = report->proposed = true;

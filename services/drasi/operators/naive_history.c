@@ -1,4 +1,5 @@
 /* Functions of time and history. */
+#include "drasi/language/clock.h"
 #include "drasi/operators/naive_parts.h"
 
 static const int64_t never = INT64_MAX;
@@ -16,12 +17,12 @@ static struct drs_value look_back(struct naive_memory *m, bool distinct, struct 
 
 /* The moment that a call waits for. */
 static int64_t moment_of(enum drs_history_kind kind, struct naive_memory *m, int64_t row_ms,
-                         const struct drs_value *args)
+                         int64_t since_ms, const struct drs_value *args)
 {
     int64_t given_ms = never, end_ms = never;
     drs_moment_ms(args[1], &given_ms);
     if (!m->holds) {
-        m->since_ms = row_ms;
+        m->since_ms = since_ms;
         m->until_ms = given_ms;
     }
     m->holds = drs_is_true(args[0]);
@@ -38,7 +39,7 @@ static int64_t moment_of(enum drs_history_kind kind, struct naive_memory *m, int
 }
 
 static struct drs_value evaluate(struct drs_naive *n, const struct drs_history_call *call,
-                                 struct naive_row *row, struct naive_memory *m)
+                                 struct naive_row *row, struct naive_memory *m, int64_t since_ms)
 {
     struct drs_value args[2];
     for (size_t i = 0; i < 2; i++) {
@@ -50,7 +51,7 @@ static struct drs_value evaluate(struct drs_naive *n, const struct drs_history_c
     if (call->kind == DRS_PREVIOUS_VALUE || call->kind == DRS_PREVIOUS_DISTINCT_VALUE) {
         return look_back(m, call->kind == DRS_PREVIOUS_DISTINCT_VALUE, args[0], args[1]);
     }
-    int64_t moment_ms = moment_of(call->kind, m, row->remembered_time_ms, args);
+    int64_t moment_ms = moment_of(call->kind, m, row->remembered_time_ms, since_ms, args);
     bool ahead = moment_ms > n->now_ms;
     if (ahead && moment_ms < row->due_ms) {
         row->due_ms = moment_ms;
@@ -79,13 +80,21 @@ void drs_naive_remember(struct drs_naive *n, const struct drs_clause *c, const s
     row->memory = DRS_NEW(arena, struct naive_memory, c->call_count);
     row->remembered_time_ms = brought ? time_of_row(n, in) : last->remembered_time_ms;
     row->due_ms = again ? never : last->due_ms;
+    size_t comparisons =
+        drs_engine_has(n->eval.engine, DRS_ENGINE_WATERMARKS) ? c->comparison_count : 0;
+    int64_t since_ms = !brought && comparisons != 0 ? n->now_ms : row->remembered_time_ms;
     for (size_t i = 0, slot = c->width_in; i < c->call_count; i++, slot++) {
         struct naive_memory *m = &row->memory[i];
         *m = last != NULL ? last->memory[i] : (struct naive_memory){0};
         m->present = drs_value_copy(m->present, arena);
         m->former = drs_value_copy(m->former, arena);
-        row->values[slot] =
-            again ? evaluate(n, &c->calls[i], row, m) : drs_value_copy(last->values[slot], arena);
+        row->values[slot] = again ? evaluate(n, &c->calls[i], row, m, since_ms)
+                                  : drs_value_copy(last->values[slot], arena);
+    }
+    for (size_t i = 0; again && i < comparisons; i++) {
+        int64_t ms =
+            drs_comparison_changes_ms(&n->eval, &c->comparisons[i], row->values, n->now_ms);
+        row->due_ms = ms < row->due_ms ? ms : row->due_ms;
     }
     n->due_ms = row->due_ms < n->due_ms ? row->due_ms : n->due_ms;
 }

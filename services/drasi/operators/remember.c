@@ -1,4 +1,7 @@
 /* The operator Remember: functions of time and history. A row has one timer, for its earliest call. */
+#include <sys/param.h>
+
+#include "drasi/language/clock.h"
 #include "drasi/operators/run.h"
 
 enum { PERIOD_MIN_MS = 1000 };
@@ -6,15 +9,18 @@ enum { PERIOD_MIN_MS = 1000 };
 /* One evaluation of a row. */
 struct evaluation {
     struct drs_run *run;
-    int64_t row_ms;
-    int64_t due_ms; /* 0: no timer */
-    bool retyped;   /* as in struct memory */
+    int64_t now_ms, row_ms;
+    int64_t since_ms;   /* when a condition that is newly true has become so */
+    int64_t reached_ms; /* the latest moment that it has reached */
+    int64_t due_ms;     /* 0: no timer */
+    bool retyped;       /* as in struct memory */
 };
 
 /* Sets a timer if the moment is still to come. */
 static bool reached(struct evaluation *e, int64_t moment_ms)
 {
-    if (moment_ms <= e->run->now_ms) {
+    if (moment_ms <= e->now_ms) {
+        e->reached_ms = MAX(e->reached_ms, moment_ms);
         return true;
     }
     if (e->due_ms == 0 || moment_ms < e->due_ms) {
@@ -45,7 +51,7 @@ static bool held(struct evaluation *e, enum drs_history_kind kind, bool conditio
         return kept->type == DRS_INTEGER && reached(e, kept->integer);
     }
     if (kept->type == DRS_NULL) {
-        *kept = drs_integer(e->row_ms);
+        *kept = drs_integer(e->since_ms);
     }
     return drs_moment_after_ms(kept->integer, limit, &ms) && reached(e, ms);
 }
@@ -88,7 +94,7 @@ static struct drs_value call(struct evaluation *e, const struct drs_history_call
     case DRS_REALTIME:
         break;
     }
-    return drs_datetime(e->run->now_ms);
+    return drs_datetime(e->now_ms);
 }
 
 /* What is remembered of one row. */
@@ -98,6 +104,7 @@ struct memory {
     struct chassis_view key;
     struct chassis_view wake; /* the key without the build */
     struct drs_value *calls;  /* their results, then what they keep */
+    int64_t now_ms;
     uint64_t wakes;
     bool retyped; /* only its numbers have become exact, which is no history */
 };
@@ -106,13 +113,27 @@ static int64_t time_of(const struct drs_run *run, const struct drs_row *row)
 {
     int64_t ms =
         run->walking && row->time_ms != 0 ? row->time_ms : drs_later(row->time_ms, run->time_ms);
-    return ms < run->now_ms ? ms : run->now_ms;
+    return MIN(ms, run->newest_ms - run->uncertain_ms) + run->uncertain_ms;
+}
+
+/* A change from one source must not take a row past its timer that waits for another. Nor may a
+ * late change take it back before a moment that it has reached. */
+static int64_t clock_of(const struct drs_run *run, const struct drs_stored_row *row)
+{
+    bool waits = row->due_ms != 0 && row->due_ms > run->watermark_ms;
+    return MAX(waits ? MIN(run->now_ms, row->due_ms - 1) : run->now_ms, row->reached_ms);
+}
+
+static size_t count_comparisons(const struct memory *m)
+{
+    return drs_engine_has(m->run->engine, DRS_ENGINE_WATERMARKS) ? m->clause->comparison_count : 0;
 }
 
 static void evaluate(struct memory *m, const struct drs_row *row, struct drs_stored_row *stored)
 {
     const struct drs_clause *c = m->clause;
-    struct evaluation e = {m->run, .row_ms = stored->time_ms, .retyped = m->retyped};
+    struct evaluation e = {m->run, m->now_ms, stored->time_ms, .retyped = m->retyped};
+    e.since_ms = m->wakes != 0 && count_comparisons(m) != 0 ? e.now_ms : e.row_ms;
     struct drs_value *values = drs_run_values(m->run, row->values, c->width_in, c->width_out);
     size_t waiting = 0;
     for (size_t i = 0; i < c->call_count; i++) {
@@ -122,6 +143,11 @@ static void evaluate(struct memory *m, const struct drs_row *row, struct drs_sto
         waiting += kind != DRS_REALTIME && kind != DRS_TRANSACTION_TIME;
         values[c->width_in + i] = m->calls[i] = stays ? m->calls[i] : result;
     }
+    for (size_t i = 0; i < count_comparisons(m); i++, waiting++) {
+        int64_t ms = drs_comparison_changes_ms(&m->run->eval, &c->comparisons[i], values, e.now_ms);
+        reached(&e, ms != INT64_MAX ? ms : e.now_ms);
+    }
+    stored->reached_ms = e.reached_ms > m->run->watermark_ms ? e.reached_ms : 0;
     /* A call needs one wake-up, unless its moment moves on with the clock. Such a timer skips
      * what it has missed, or the clock might never catch up. */
     bool periodic = e.due_ms != 0 && m->wakes >= waiting;
@@ -154,7 +180,9 @@ static bool take_over(struct memory *m, struct drs_stored_row *stored)
     m->calls = drs_run_decode(run, old.calls, 2 * m->clause->call_count, DRS_AFTER);
     stored->time_ms = old.time_ms;
     stored->due_ms = old.due_ms;
-    stored->wakes = old.wakes;
+    stored->wakes = m->wakes = old.wakes;
+    stored->reached_ms = old.reached_ms;
+    m->now_ms = clock_of(run, &old);
     return true;
 }
 
@@ -165,6 +193,9 @@ static int64_t renew(struct memory *m, const struct drs_row *row, int64_t time_m
     struct drs_stored_row stored = drs_run_store_row(run, row, m->clause->width_in);
     stored.time_ms = time_ms;
     if (!take_over(m, &stored)) {
+        evaluate(m, row, &stored);
+    } else if (count_comparisons(m) != 0 && run->predecessor_engine < DRS_ENGINE_WATERMARKS) {
+        m->retyped = true; /* its comparisons get their timers, which is no history */
         evaluate(m, row, &stored);
     }
     stored.calls = drs_run_encode(run, m->calls, 2 * m->clause->call_count);
@@ -268,7 +299,7 @@ static int64_t renew_in_step(struct memory *m, const struct drs_row *row,
     m->calls =
         known ? drs_run_decode(run, first.calls, n, DRS_AFTER) : drs_run_values(run, NULL, 0, n);
     if (!known || !chassis_view_eq(content_of(m, row), first.identity) ||
-        (first.due_ms != 0 && first.due_ms <= run->now_ms)) {
+        (first.due_ms != 0 && first.due_ms <= m->now_ms)) {
         return renew(m, row, time_of(run, row));
     }
     first.identity = row->identity;
@@ -302,6 +333,7 @@ static void update(struct drs_run *run, const struct drs_clause *clause, struct 
     bool in_step =
         run->held_memory != 0 && !m.retyped && (at[DRS_BEFORE] != NULL || at[DRS_AFTER] != NULL);
     struct drs_stored_row first = in_step ? before_step(&m, at[DRS_BEFORE], old) : old;
+    m.now_ms = clock_of(run, known ? &old : &first);
     int64_t due_ms = 0;
     if (at[DRS_BEFORE] != NULL) {
         emit(&m, *at[DRS_BEFORE], DRS_BEFORE, before, out);

@@ -39,7 +39,10 @@ struct drs_run {
     uint64_t build;  /* its state has keys that begin with this number */
     uint32_t engine; /* an operator that is repaired keeps its old meaning for lower versions */
     uint64_t serial; /* among the runs of the change set */
-    int64_t now_ms, time_ms; /* the engine's clock; the time of the change set */
+    int64_t now_ms, time_ms; /* the query's clock; the time of the change set */
+    int64_t watermark_ms;    /* later timers wait for a source */
+    int64_t newest_ms;       /* no row counts as younger */
+    int64_t uncertain_ms;    /* the change set may be so much younger than its time */
     int64_t wall_ms;         /* of the command; the clock is behind it while timers run */
     struct drs_eval eval;
     const char *failure; /* why it has failed, if not by its budget */
@@ -55,8 +58,9 @@ struct drs_run {
     uint64_t held_memory; /* not 0: the change set is a part of a step. Remember notes here what it
                            * had before the step. */
     /* Upgrade. */
-    bool retypes;                /* the change set only turns numbers into equal decimals */
-    uint64_t predecessor;        /* the build whose memory is taken over, or 0 */
+    bool retypes;         /* the change set only turns numbers into equal decimals */
+    uint64_t predecessor; /* the build whose memory is taken over, or 0 */
+    uint32_t predecessor_engine;
     struct drs_wakes *evaluated; /* optional: gets the rows that Remember has evaluated */
 };
 

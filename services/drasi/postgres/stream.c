@@ -1,6 +1,7 @@
 /* The change feed: messages become changes, and the server hears how far they are stored. */
 #include <sys/param.h>
 
+#include "drasi/connectors/sources/watermark.h"
 #include "drasi/postgres/source.h"
 #include "os/os.h"
 
@@ -19,7 +20,9 @@ struct stream {
     bool in_transaction;
     uint64_t commit_lsn;
     int64_t time_ns;
-    uint64_t repeated; /* so many changes of this transaction are stored already */
+    uint64_t repeated;   /* so many changes of this transaction are stored already */
+    uint64_t end_lsn;    /* of the WAL, when a watermark was asked for */
+    uint64_t flushed_ms; /* not 0: by then the server has flushed all commits before it */
 };
 
 /* --- messages --- */
@@ -102,8 +105,10 @@ static int take_message(struct stream *st, struct pg_message *m, struct chassis_
     case PG_BEGIN:
         end_transaction(&s->feed, m->lsn);
         s->xid = m->xid;
-        *st = (struct stream){s, true, m->lsn, m->time_ns,
-                              m->lsn == s->feed.read.offset ? s->feed.read.index : UINT64_MAX};
+        st->in_transaction = true;
+        st->commit_lsn = m->lsn;
+        st->time_ns = m->time_ns;
+        st->repeated = m->lsn == s->feed.read.offset ? s->feed.read.index : UINT64_MAX;
         return 0;
     case PG_COMMIT:
     case PG_KEEPALIVE:
@@ -142,6 +147,54 @@ static int take_bytes(struct stream *st, struct chassis_view bytes, struct chass
     chassis_arena_fini(&arena);
     return rc;
 }
+
+/* --- watermarks --- */
+
+#define WAL_END(which)                                                                             \
+    "CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_" which       \
+    "_lsn() END"
+
+/* With synchronous_commit off, a commit lies behind what is flushed for up to three times
+ * wal_writer_delay. */
+static int ask_end(void *data, struct chassis_error *err)
+{
+    struct stream *st = data;
+    struct pg_connection *db = &st->source->sql;
+    int rc = pg_run(db, err,
+                    "SELECT %s, (3000 * extract(epoch FROM "
+                    "current_setting('wal_writer_delay')::interval))::int",
+                    WAL_END("insert"));
+    st->end_lsn = pg_lsn_parse(pg_text(db, 0, 0));
+    st->flushed_ms = drs_connector_now_ms() + (uint64_t)pg_number(db, 0, 1);
+    return rc == 0 ? 1 : rc;
+}
+
+/* The server sends a keepalive when it has sent all that is flushed. Records without a commit may
+ * stay unflushed for long, so they are not waited for. */
+static int is_read(void *data, struct chassis_error *err)
+{
+    struct stream *st = data;
+    struct pg_source *s = st->source;
+    if (st->flushed_ms != 0 && drs_connector_now_ms() >= st->flushed_ms) {
+        int rc = pg_run(&s->sql, err, "SELECT %s", WAL_END("flush"));
+        if (rc != 0) {
+            return rc;
+        }
+        st->end_lsn = MIN(st->end_lsn, pg_lsn_parse(pg_text(&s->sql, 0, 0)));
+        st->flushed_ms = 0;
+    }
+    return s->feed.read.offset >= st->end_lsn;
+}
+
+static int ask_time(void *data, int64_t *ret_ms, struct chassis_error *err)
+{
+    struct pg_connection *db = &((struct stream *)data)->source->sql;
+    int rc = pg_run(db, err, "SELECT floor(extract(epoch FROM clock_timestamp()) * 1000)::int8");
+    *ret_ms = pg_number(db, 0, 0);
+    return rc;
+}
+
+static const struct drs_log_ops log_ops = {ask_end, is_read, ask_time};
 
 /* --- the loop --- */
 
@@ -208,19 +261,21 @@ static int pause_ms(const struct pg_source *s)
 int pg_stream(struct pg_source *s, struct chassis_error *err)
 {
     struct stream st = {.source = s};
+    struct drs_watermark watermark = {&s->feed, &log_ops, .data = &st};
     struct drs_connector *c = s->connector;
     uint64_t now_ms = drs_connector_now_ms();
     struct times last = {now_ms, now_ms, now_ms, now_ms};
     bool idle = false, ends = false; /* idle: everything is committed */
     int rc = pg_watch_prepare(s, err);
     s->feed.verify = verify;
+    s->feed.ordered = true;
     end_transaction(&s->feed, 0);
     rc = rc == 0 ? drs_feed_commit(&s->feed, true, err) : rc; /* with the labels that wait */
     rc = rc == 0 ? confirm(s, true, err) : rc; /* the reply tells whether a hold can end */
     if (rc == 0 && !s->altered) {
         report(s);
     }
-    while (rc == 0 && !ends) {
+    while (rc == 0 && !ends && (rc = drs_watermark_poll(&watermark, err)) == 0) {
         struct chassis_view bytes = {0};
         rc = pg_copy_read(&s->replication, idle ? WATCH_MS : pause_ms(s), &bytes, err);
         if (rc == 0 && bytes.len != 0) {

@@ -9,7 +9,8 @@ struct field {
     const char *name;
     enum type type;
     bool required;
-    size_t list_max;            /* not 0: it is a list of that type */
+    bool optional;   /* a text that is left out when empty, as in what older releases stored */
+    size_t list_max; /* not 0: it is a list of that type */
     const struct field *fields; /* of a map; NULL: any */
     const char *text;           /* the default */
     uint64_t count, count_max;
@@ -40,10 +41,15 @@ static const struct field sources[] = {
     {0},
 };
 static const struct field query[] = {
-    {"query", TEXT, .required = true},   {"queryLanguage", TEXT, .text = "Cypher"},
-    {"sources", MAP, .fields = sources}, {"container", .type = TEXT},
-    {"mode", .type = IGNORED},           {"storageProfile", .type = IGNORED},
-    {"view", .type = IGNORED},           {0},
+    {"query", TEXT, .required = true},
+    {"queryLanguage", TEXT, .text = "Cypher"},
+    {"sources", MAP, .fields = sources},
+    {"container", .type = TEXT},
+    {"mode", .type = IGNORED},
+    {"storageProfile", .type = IGNORED},
+    {"view", .type = IGNORED},
+    {"sourceWaitMax", TEXT, .optional = true},
+    {0},
 };
 static const struct field reaction[] = {
     {"queries", MAP, .required = true},
@@ -139,7 +145,9 @@ static int fit_map(const struct fitting *f, const struct field *fields, const ch
         const char *here = path_of(f, path, chassis_view_str(field->name));
         if (field->type != IGNORED) {
             rc = fit_field(f, field, here, &member);
-            *value = drs_fields_with(*value, field->name, member, f->arena);
+            if (rc == 0 && (!field->optional || member.text.len != 0)) {
+                *value = drs_fields_with(*value, field->name, member, f->arena);
+            }
         } else if (member.type != DRS_NULL) {
             drs_warn(f->warnings, f->arena,
                      chassis_view_str(chassis_arena_printf(f->arena, "'%s' is ignored", here)));

@@ -29,8 +29,8 @@ struct drs_specs {
     struct drs_warnings *warnings; /* for each item */
     size_t n;
     struct chassis_view zones; /* this node's table of time zones, if a query needs one */
-    uint32_t version;          /* of the cluster, that the newest kind among them needs */
-    const char *newest_kind;
+    uint32_t version;          /* of the cluster, that they need */
+    const char *newest;        /* the kind or field that needs it */
 };
 
 /* Errors of all these are CHASSIS_INVALID_ARGUMENT or the like, and name the field. */
@@ -57,7 +57,7 @@ int drs_resource_find(struct chassis_txn *txn, const char *container, enum drs_k
                       const char *name, struct chassis_arena *arena,
                       struct drs_resource *ret_resource, struct chassis_error *err);
 /* Its warnings begin with `warnings`. */
-int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource,
+int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource, int64_t now_ms,
                     struct drs_warnings warnings, struct chassis_arena *arena,
                     DQ(Status) * *ret_status, struct chassis_error *err);
 /* The object of the REST routes: {"id","spec","status"}. */

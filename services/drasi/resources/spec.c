@@ -1,6 +1,7 @@
 /* What the machine needs to know of a specification. */
 #include <strings.h>
 
+#include "base/amount.h"
 #include "base/assert.h"
 #include "drasi/resources/fields.h"
 #include "drasi/zones/tzdata.h"
@@ -115,6 +116,25 @@ static int check_text(struct drs_specs *specs, const struct drs_spec *spec,
     return rc;
 }
 
+static int fill_wait(struct drs_specs *specs, struct drs_spec *spec, struct chassis_view text,
+                     struct chassis_error *err)
+{
+    const uint64_t most_ms = (uint64_t)30 * 24 * 3600 * 1000;
+    uint64_t ms = 0;
+    if (text.len == 0) {
+        return 0;
+    }
+    if (!amount_parse_ms(chassis_arena_text(specs->arena, text), 0, &ms) || ms > most_ms) {
+        return INVALID(
+            err, "'spec.sourceWaitMax' must be 0 or a duration of up to 30 days, such as 10m");
+    }
+    spec->limits_wait = true;
+    spec->wait_max_ms = (uint32_t)ms;
+    specs->version = DRS_ENGINE_WATERMARKS;
+    specs->newest = "'spec.sourceWaitMax'";
+    return 0;
+}
+
 static int fill_query(struct drs_specs *specs, struct drs_spec *spec, struct drs_value body,
                       struct chassis_error *err)
 {
@@ -128,7 +148,8 @@ static int fill_query(struct drs_specs *specs, struct drs_spec *spec, struct drs
     if (!spec->gql && !chassis_view_is(language, "Cypher")) {
         return INVALID(err, "'spec.queryLanguage' must be Cypher or GQL");
     }
-    if (check_text(specs, spec, err) != 0) {
+    if (check_text(specs, spec, err) != 0 ||
+        fill_wait(specs, spec, text_of(body, "sourceWaitMax"), err) != 0) {
         return err->code;
     }
     for (size_t i = 0; i < given.count; i++) {
@@ -250,7 +271,7 @@ static int fill_connector(struct drs_specs *specs, struct drs_spec *spec, struct
     }
     if (drs_connector_since(&connector) > specs->version) {
         specs->version = drs_connector_since(&connector);
-        specs->newest_kind = connector.kind;
+        specs->newest = chassis_arena_printf(specs->arena, "the kind %s", connector.kind);
     }
     return rc;
 }

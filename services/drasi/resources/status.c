@@ -3,6 +3,7 @@
 
 #include "base/json_text.h"
 #include "base/utf8.h"
+#include "drasi/machine/delays.h"
 #include "drasi/resources/resources.h"
 
 int drs_resource_find(struct chassis_txn *txn, const char *container, enum drs_kind kind,
@@ -56,7 +57,35 @@ static int read_behind(struct chassis_txn *txn, const struct drs_resource *react
     return 0;
 }
 
-int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource,
+static int warn_of_delays(struct chassis_txn *txn, const struct drs_resource *query,
+                          const struct drs_query_progress *progress, int64_t now_ms,
+                          struct drs_warnings *warnings, struct chassis_arena *arena,
+                          struct chassis_error *err)
+{
+    enum { DAY_MS = 24 * 3600 * 1000 };
+    const struct drs_subscription *subscriptions = query->spec.subscriptions.items;
+    struct drs_delays delays = {0};
+    int rc = drs_read_delays(txn, query->number, now_ms, arena, &delays, err);
+    for (size_t i = 0; i < delays.n; i++) {
+        if (delays.items[i].seconds >= DRS_DELAY_WARNING_S) {
+            const char *text = chassis_arena_printf(
+                arena, "timers have waited %" PRId64 " s for source '%.*s', so rows are late",
+                delays.items[i].seconds, CHASSIS_VIEW_ARG(delays.items[i].source));
+            drs_warn(warnings, arena, chassis_view_str(text));
+        }
+    }
+    if (progress->overdue_ms != 0 && now_ms - progress->overdue_ms < DAY_MS) {
+        const char *text =
+            chassis_arena_printf(arena,
+                                 "within the last day, timers ran without source '%.*s', which was "
+                                 "behind by more than sourceWaitMax: rows may have been wrong",
+                                 CHASSIS_VIEW_ARG(subscriptions[progress->overdue_input].source));
+        drs_warn(warnings, arena, chassis_view_str(text));
+    }
+    return rc;
+}
+
+int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource, int64_t now_ms,
                     struct drs_warnings warnings, struct chassis_arena *arena,
                     DQ(Status) * *ret_status, struct chassis_error *err)
 {
@@ -68,6 +97,9 @@ int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource
     if (resource->spec.kind == DRS_KIND_QUERY) {
         rc = drs_read_query(txn, resource->number, &query, err);
         rc = rc == 0 ? drs_read_explanation(txn, &resource->spec, arena, &explanation, err) : rc;
+        if (rc == 0) {
+            rc = warn_of_delays(txn, resource, &query, now_ms, &warnings, arena, err);
+        }
     } else if (resource->spec.kind == DRS_KIND_SOURCE) {
         rc = drs_read_source(txn, resource->number, arena, &source, err);
     } else {

@@ -37,7 +37,8 @@ static int show(struct drs_request *r, struct chassis_txn *txn, const struct drs
     DQ(ListResponse) one = DQ_INIT(LIST_RESPONSE);
     DQ(Resource) * message;
     DQ(Status) * status;
-    int rc = drs_status_read(txn, resource, warnings, &r->arena, &status, err);
+    int rc = drs_status_read(txn, resource, drs_node_time_ms(r->node), warnings, &r->arena, &status,
+                             err);
     if (rc == 0 && !drs_rules_show(r, txn, &resource->spec)) { /* these texts may quote data */
         status->error = chassis_arena_strdup(&r->arena, status->error[0] != '\0' ? hidden : "");
         status->incident =

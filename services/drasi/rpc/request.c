@@ -72,9 +72,9 @@ void drs_request_apply(struct drs_request *r, bool upgrade, drs_step_fn then)
     uint32_t version = chassis_consensus_version(r->node->replica.consensus);
     if (version < r->specs.version) { /* an older node could not run it when it leads */
         chassis_call_fail(r->call, CHASSIS_FAILED_PRECONDITION,
-                          "the kind %s needs cluster version %u, but the cluster has %u: upgrade "
+                          "%s needs cluster version %u, but the cluster has %u: upgrade "
                           "all nodes first",
-                          r->specs.newest_kind, r->specs.version, version);
+                          r->specs.newest, r->specs.version, version);
         return;
     }
     if (version >= DRS_ENGINE_CYPHER) {

@@ -135,7 +135,9 @@ static int find_warnings(struct step *s, struct chassis_txn *txn, struct drs_war
         query.error.len != 0) {
         drs_warn(&warnings, &s->arena, chassis_view_str("the query does not run: see its status"));
     }
-    rc = rc == 0 ? drs_status_read(txn, &query, warnings, &s->arena, &status, err) : rc;
+    rc = rc == 0 ? drs_status_read(txn, &query, drs_node_time_ms(s->r->node), warnings, &s->arena,
+                                   &status, err)
+                 : rc;
     if (rc == 0) {
         *ret_warnings = (struct drs_warnings){status->warnings, status->n_warnings};
     }

@@ -1,8 +1,8 @@
 /* The source Blueprint: one informer for each type of records, and one for the processes.
  * Every attempt loads, because a restored Blueprint gives its revisions to other changes. */
 #include "platform/blueprint.h"
-#include "drasi/connectors/sources/feed.h"
 #include "drasi/connectors/sources/message.h"
+#include "drasi/connectors/sources/watermark.h"
 #include "os/future.h"
 #include "platform/informer.h"
 #include "proto/schema.h"
@@ -25,6 +25,7 @@ struct source {
     struct chassis_dynamic *types;
     struct follower *followers;
     size_t n, n_listed;
+    uint64_t end; /* the revision, when a watermark was asked for */
     /* Changes wait here until the iteration ends, and until all lists have ended. */
     struct waiting {
         struct drs_feed_change change;
@@ -210,6 +211,38 @@ static void add_followers(struct source *s, struct drs_value properties,
     }
 }
 
+/* Only the watches of records report their progress. For processes, the clock counts while they are
+ * followed. */
+static int ask_end(void *data, struct chassis_error *err)
+{
+    struct source *s = data;
+    if (s->followers[0].kind == NULL) {
+        return 1;
+    }
+    Google__Protobuf__Any kind = blueprint_any(s->followers[0].kind, chassis_view(NULL, 0));
+    KV(ListRequest) request = KV_INIT(LIST_REQUEST);
+    void *response;
+    request.value = &kind;
+    request.limit = 1;
+    if (drs_remote_call(&s->remote, &key_value_list_method, &request, &response, err) != 0) {
+        return chassis_error_wrap(err, "ask Blueprint for its revision");
+    }
+    s->end = ((const KV(ListResponse) *)response)->revision;
+    return 1;
+}
+
+static int is_read(void *data, struct chassis_error *err)
+{
+    const struct source *s = data;
+    bool read = !s->remote.ended && s->n_listed == s->n && s->n_waiting == 0;
+    for (const struct follower *f = s->followers; read && f != s->followers + s->n; f++) {
+        read = f->kind == NULL || f->informer.revision >= s->end;
+    }
+    return read;
+}
+
+static const struct drs_log_ops log_ops = {ask_end, is_read, NULL};
+
 int drs_blueprint_source(struct drs_connector *c, struct chassis_error *err)
 {
     const struct chassis_settings *settings = chassis_runtime_settings(c->options->chassis);
@@ -229,7 +262,8 @@ int drs_blueprint_source(struct drs_connector *c, struct chassis_error *err)
     if (rc == 0) {
         add_followers(&s, c->properties, &arena);
         chassis_os_call(s.remote.executor, start, &s);
-        rc = drs_remote_wait(&s.remote, err);
+        rc = drs_watermark_wait(&(struct drs_watermark){&s.feed, &log_ops, .data = &s}, &s.remote,
+                                err);
         chassis_os_call(s.remote.executor, stop, &s);
     }
     drs_remote_close(&s.remote);

@@ -11,6 +11,7 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "drasi/connectors/sources/debezium.h"
+#include "drasi/connectors/sources/watermark.h"
 #include "os/future.h"
 #include "rpc/access/guard.h"
 #include "runtime/runtime.h"
@@ -22,7 +23,7 @@
  * A hole is a sequence below the offset that has not come, such as that of a delayed event. */
 enum { GAP_FIRST, GAP_LAST, NEWEST, HOLES, HOLES_MAX = 1000 };
 
-enum { CREDIT = DRS_WRITES_MAX };
+enum { CREDIT = DRS_WRITES_MAX, PROBE_MS = 50 };
 
 struct subject {
     char *id;
@@ -36,6 +37,10 @@ struct source {
     char *stream, *label;
     void *subjects; /* during a load: a tree of tsearch */
     uint64_t credit_due;
+    uint64_t received; /* the sequence behind the highest of this subscription */
+    uint64_t end;      /* behind the stream's last one, when a watermark was asked for */
+    uint64_t probe_ms; /* no probe begins earlier */
+    enum { PROBE_NONE, PROBE_OPEN, PROBE_FOUND, PROBE_EMPTY } probe;
     bool has_envelopes;
     struct drs_debezium debezium;
 };
@@ -270,6 +275,7 @@ static int take(struct source *s, const EVENTS(Delivery) * delivery, struct chas
     } else {
         read_event(delivery->event, drs_feed_can_hold(&s->feed), &arena, &change);
     }
+    change.logged_ns = (int64_t)delivery->time_ns;
     int rc = !s->feed.has_changes && is_dead_change(delivery->event)
                  ? admit_dead_change(s, &change, err)
                  : 0;
@@ -341,6 +347,7 @@ static void on_message(struct chassis_client_stream *stream, const void *message
     for (size_t i = 0; rc == 0 && i < response->n_deliveries; i++) {
         const EVENTS(Delivery) *delivery = response->deliveries[i];
         rc = delivery->event != NULL && is_new(s, delivery->sequence) ? take(s, delivery, &err) : 0;
+        s->received = MAX(s->received, delivery->sequence + 1);
     }
     if (rc == 0 && response->gap != NULL) {
         note_gap(s, response->gap, offset);
@@ -348,6 +355,7 @@ static void on_message(struct chassis_client_stream *stream, const void *message
     if (rc == 0 && response->n_deliveries != 0) {
         return_credit(s, stream, response->n_deliveries);
         rc = drs_feed_commit(&s->feed, !s->feed.loading, &err);
+        s->probe_ms = drs_connector_now_ms() + PROBE_MS;
     }
     if (rc != 0) {
         drs_remote_end(&s->remote, rc, err.text);
@@ -375,6 +383,7 @@ static void subscribe(void *data)
     request.batch_max = DRS_WRITES_MAX;
     request.credit = CREDIT;
     request.until_end = s->feed.loading;
+    s->received = start.sequence;
     s->credit_due = 0;
     s->remote.ended = false;
     if (chassis_stream_open(s->remote.client, &events_event_service_subscribe_method, NULL,
@@ -385,11 +394,78 @@ static void subscribe(void *data)
     }
 }
 
+static int ask_end(void *data, struct chassis_error *err)
+{
+    struct source *s = data;
+    EVENTS(Stream) stream = {0};
+    int rc = drs_catalyst_stream(&s->remote, s->stream, false, &stream, err);
+    s->end = stream.last_sequence + 1;
+    return rc == 0 ? 1 : rc;
+}
+
+static void on_probe_message(struct chassis_client_stream *stream, const void *message,
+                             struct chassis_view encoded, void *data)
+{
+    if (((const EVENTS(SubscribeResponse) *)message)->n_deliveries != 0) {
+        ((struct source *)data)->probe = PROBE_FOUND;
+        chassis_stream_cancel(stream);
+    }
+}
+
+static void on_probe_closed(struct chassis_client_stream *stream,
+                            const struct chassis_reply *status, void *data)
+{
+    struct source *s = data;
+    s->probe = s->probe == PROBE_OPEN && status->code == 0 ? PROBE_EMPTY : PROBE_NONE;
+    s->probe_ms = drs_connector_now_ms() + PROBE_MS;
+}
+
+/* Events that are delayed or have expired do not come. A second subscription shows whether the rest
+ * of the stream has any others. */
+static int probe(struct source *s, struct chassis_error *err)
+{
+    static const struct chassis_stream_handlers handlers = {on_probe_message, NULL,
+                                                            on_probe_closed};
+    struct chassis_client_stream *stream;
+    EVENTS(SubscribeRequest) request = EVENTS_INIT(SUBSCRIBE_REQUEST);
+    EVENTS(Start) start = EVENTS_INIT(START);
+    start.at_case = DRAFT__EVENTS__V1__START__AT_SEQUENCE;
+    start.sequence = s->received;
+    request.stream = s->stream;
+    request.start = &start;
+    request.credit = 1;
+    request.until_end = true;
+    int rc = chassis_stream_open(s->remote.client, &events_event_service_subscribe_method, NULL,
+                                 &handlers, s, &stream, err);
+    if (rc == 0) {
+        s->probe = PROBE_OPEN;
+        chassis_stream_send(stream, &request);
+    }
+    return rc;
+}
+
+/* It waits for an open probe, whose answer must not count for the next question. */
+static int is_read(void *data, struct chassis_error *err)
+{
+    struct source *s = data;
+    if (s->remote.ended || s->probe == PROBE_OPEN || s->probe == PROBE_FOUND) {
+        return 0;
+    }
+    if (s->received >= s->end || s->probe == PROBE_EMPTY) {
+        s->probe = PROBE_NONE;
+        return 1;
+    }
+    return drs_connector_now_ms() >= s->probe_ms ? probe(s, err) : 0;
+}
+
 /* Returns when the subscription has ended. */
 static int follow(struct source *s, struct chassis_error *err)
 {
+    static const struct drs_log_ops log_ops = {ask_end, is_read, NULL};
+    struct drs_watermark watermark = {&s->feed, &log_ops, .data = s};
+    s->feed.ordered = true;
     chassis_os_call(s->remote.executor, subscribe, s);
-    int rc = drs_remote_wait(&s->remote, err);
+    int rc = drs_watermark_wait(&watermark, &s->remote, err);
     if (rc == 0 && !s->feed.loading) {
         rc = chassis_error_set(err, CHASSIS_UNAVAILABLE, "Catalyst has ended the subscription");
     }

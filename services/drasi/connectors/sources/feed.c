@@ -15,7 +15,7 @@
 
 enum {
     COMMAND_BYTES = 900 << 10, /* leaves room for the state */
-    WRITE_BYTES = 48,          /* of a write without its texts */
+    WRITE_BYTES = 56,          /* of a write without its texts */
 };
 
 #define STORED(FIELD, RECORD, LIST, LOCAL)                                                         \
@@ -178,16 +178,24 @@ static struct drs_change change_of(const struct drs_feed_change *change,
         .time_ms = MAX(change->time_ns, 0) / 1000000};
 }
 
-static struct drs_feed_entry entry_of(const struct drs_feed_change *change)
+static struct drs_feed_entry entry_of(const struct drs_feed *f,
+                                      const struct drs_feed_change *change)
 {
     struct drs_feed_entry e = {.time_ns = change->time_ns};
     struct chassis_view label = chassis_view_str(change->label);
+    int64_t logged_ns = change->logged_ns != 0 ? change->logged_ns : change->time_ns;
+    if (logged_ns > 0 && !f->loading) {
+        e.write.logged_ms = drs_skew_earliest_ms(&f->skew, logged_ns / 1000000);
+    }
     if (change->truncate) {
         chassis_buf_append_view(&e.bytes, label);
         e.write.truncate = chassis_buf_view(&e.bytes);
         return e;
     }
     struct drs_change whole = change_of(change, &label);
+    if (whole.time_ms != 0) {
+        whole.time_ms = MAX(drs_skew_corrected_ms(&f->skew, whole.time_ms), 1);
+    }
     size_t old = is_id(change->old_id) ? change->old_id.len : 0;
     chassis_buf_append(&e.bytes, change->old_id.data, old);
     drs_change_encode(&whole, &e.bytes);
@@ -321,10 +329,20 @@ static int propose_changes(struct drs_feed *f, struct chassis_error *err)
                                   .mirrors = f->mirrors,
                                   .after = f->position};
     const struct drs_position none = {0};
+    bool has_watermarks =
+        chassis_consensus_version(f->connector->consensus) >= DRS_ENGINE_WATERMARKS;
+    if (has_watermarks) {
+        command.ordered = f->ordered;
+        command.uncertain_ms = (uint32_t)drs_skew_uncertain_ms(&f->skew);
+        command.watermark_ms = f->watermark_ms;
+    }
     for (size_t i = 0; i < f->n_closed; i++) {
         next.index++;
         writes[i] = f->entries[i].write;
         writes[i].position = !f->loading ? next : f->replays ? none : f->position;
+        if (!has_watermarks || writes[i].joined) {
+            writes[i].logged_ms = 0;
+        }
     }
     if (!f->loading) {
         command.reached = next;
@@ -357,6 +375,19 @@ int drs_feed_commit(struct drs_feed *f, bool always, struct chassis_error *err)
     }
     int rc = news && f->verify != NULL && !needs_hold(f) ? f->verify(f, err) : 0;
     return rc == 0 ? propose_changes(f, err) : rc;
+}
+
+bool drs_feed_is_settled(const struct drs_feed *f)
+{
+    return f->loaded && !needs_hold(f);
+}
+
+int drs_feed_commit_watermark(struct drs_feed *f, int64_t watermark_ms, struct chassis_error *err)
+{
+    f->watermark_ms = watermark_ms;
+    int rc = drs_feed_commit(f, true, err);
+    f->watermark_ms = 0;
+    return rc;
 }
 
 int drs_feed_mark(struct drs_feed *f, struct chassis_error *err)
@@ -427,7 +458,7 @@ static int split_set(struct drs_feed *f, struct chassis_error *err)
 static int append(struct drs_feed *f, const struct drs_feed_change *change,
                   struct chassis_error *err)
 {
-    struct drs_feed_entry e = entry_of(change);
+    struct drs_feed_entry e = entry_of(f, change);
     /* A hold ends with a command of its own, so that later change sets have their own events. */
     int rc = is_full(f, size_of(&e)) || ends_hold(f) ? drs_feed_commit(f, false, err) : 0;
     if (rc == 0 && is_full(f, size_of(&e))) {

@@ -11,6 +11,7 @@
 #define DRS_SOURCES_FEED_H
 
 #include "drasi/connectors/connector.h"
+#include "drasi/connectors/sources/skew.h"
 
 /* How far a source has been read, in its own terms. */
 #define DRS_FEED_OFFSET(FIELD, RECORD, LIST, LOCAL)                                                \
@@ -24,8 +25,9 @@ struct drs_feed_change {
     const char *label; /* "" if a deletion or a dead change does not know it */
     struct chassis_view id, old_id;
     struct drs_map properties;
-    bool partial;    /* properties that are not named stay */
-    int64_t time_ns; /* 0 = now */
+    bool partial;      /* properties that are not named stay */
+    int64_t time_ns;   /* 0 = now */
+    int64_t logged_ns; /* when it entered the log that is read; 0 = `time_ns` */
     /* If not NULL, the change is dead for this reason, and `data` is what could not be read. */
     const char *problem;
     struct chassis_view data;
@@ -54,6 +56,8 @@ struct drs_feed {
     bool adapts;  /* it goes on without a load when the origin changes; see `moved` */
     bool holding; /* queries hold their events until a commit without it */
     bool copying; /* the changes are a snapshot of the labels that they truncate first */
+    bool ordered; /* changes come in the order of their times in the log */
+    struct drs_skew skew;
     struct drs_feed_label *labels; /* optional */
     size_t n_labels;
     /* Optional. It runs before queries get to see changes, and may change the labels. */
@@ -73,9 +77,10 @@ struct drs_feed {
     /* Private. */
     uint64_t origin;
     struct drs_feed_offset closed;
-    bool split;     /* `closed` lies inside a change set */
-    bool held;      /* as stored */
-    size_t n_waits; /* as stored */
+    bool split;           /* `closed` lies inside a change set */
+    bool held;            /* as stored */
+    size_t n_waits;       /* as stored */
+    int64_t watermark_ms; /* for the next command, or 0 */
     struct record_list omissions;
     size_t omissions_stored;
     struct chassis_arena arena;
@@ -120,6 +125,11 @@ void drs_feed_end_set(struct drs_feed *feed);
 /* Commits the change sets that have ended. Without `always`, only if they have a change or
  * end a hold. */
 int drs_feed_commit(struct drs_feed *feed, bool always, struct chassis_error *err);
+/* It is inside no load, and no part of a change set is stored. */
+bool drs_feed_is_settled(const struct drs_feed *feed);
+/* Commits with the watermark that holds behind those change sets. */
+int drs_feed_commit_watermark(struct drs_feed *feed, int64_t watermark_ms,
+                              struct chassis_error *err);
 
 /* Visits the elements of a label as they are after all changes that were added. It stores those
  * first, so queries hold their events until the open change set ends. */

@@ -6,17 +6,19 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "drasi/connectors/sources/feed.h"
+#include "drasi/connectors/sources/watermark.h"
+#include "drasi/machine/delays.h"
 #include "replica/store.h"
 
-enum { PAGE_ROWS = 1000, EVENTS_MAX = 1000, LOOK_MS = 1000 };
+enum { PAGE_ROWS = 1000, EVENTS_MAX = 1000, LOOK_MS = 1000, POLL_MS = 20 };
 
 struct source {
     struct drs_feed feed;
     struct drs_connector *connector;
     const char *name, *label;
-    uint64_t number; /* of the query */
-    size_t next;     /* where a large event goes on */
+    uint64_t number;      /* of the query */
+    size_t next;          /* where a large event goes on */
+    int64_t watermark_ms; /* the newest that it has stored */
 
     /* Of one look at the store. */
     struct chassis_arena arena;
@@ -25,6 +27,9 @@ struct source {
     struct drs_events events;
     struct drs_page *pages;
     size_t n_pages;
+    bool requested;             /* timers wait for a watermark */
+    uint64_t sequence;          /* of the newest event */
+    int64_t query_watermark_ms; /* behind that event; only if `requested` */
 };
 
 static int read_query(struct source *s, struct chassis_txn *txn, struct drs_resource *ret_query,
@@ -79,6 +84,20 @@ static int read_rows(struct source *s, struct chassis_txn *txn, struct chassis_e
     return rc;
 }
 
+static int read_watermark(struct source *s, struct chassis_txn *txn,
+                          const struct drs_resource *query, struct chassis_error *err)
+{
+    struct drs_source_progress own = {0};
+    int rc = drs_read_source(txn, s->connector->spec.id, &s->arena, &own, err);
+    s->watermark_ms = own.watermark_ms;
+    s->requested = own.requested_ms > own.watermark_ms;
+    if (rc != 0 || !s->requested) {
+        return rc;
+    }
+    return drs_read_query_watermark(txn, query, drs_watermark_now_ms(s->connector), &s->arena,
+                                    &s->query_watermark_ms, err);
+}
+
 static int look(struct chassis_txn *txn, void *data, struct chassis_error *err)
 {
     struct source *s = data;
@@ -86,9 +105,10 @@ static int look(struct chassis_txn *txn, void *data, struct chassis_error *err)
     struct drs_query_progress progress;
     int rc = read_query(s, txn, &query, err);
     rc = rc == 0 ? drs_read_query(txn, s->number, &progress, err) : rc;
-    if (rc != 0) {
+    if (rc != 0 || (rc = read_watermark(s, txn, &query, err)) != 0) {
         return rc;
     }
+    s->sequence = progress.sequence;
     find_staleness(s, txn, &query);
     s->ready = progress.ready;
     s->needs_load = !s->feed.loaded || s->feed.read.offset < progress.floor;
@@ -155,6 +175,10 @@ static int take_events(struct source *s, struct chassis_error *err)
             drs_feed_end_set(&s->feed);
         }
     }
+    if (rc == 0 && s->requested && s->query_watermark_ms > s->watermark_ms &&
+        s->feed.read.offset >= s->sequence) {
+        return drs_feed_commit_watermark(&s->feed, s->query_watermark_ms, err);
+    }
     return rc == 0 ? drs_feed_commit(&s->feed, s->feed.read.offset != s->feed.committed.offset, err)
                    : rc;
 }
@@ -178,7 +202,8 @@ static int step(struct source *s, struct chassis_error *err)
     } else {
         drs_connector_report_start(s->connector);
     }
-    return s->n_pages + s->events.n != 0 ? 0 : drs_connector_wait(s->connector, -1, 0, LOOK_MS);
+    int wait_ms = s->requested && s->staleness.code == 0 ? POLL_MS : LOOK_MS;
+    return s->n_pages + s->events.n != 0 ? 0 : drs_connector_wait(s->connector, -1, 0, wait_ms);
 }
 
 int drs_query_source(struct drs_connector *c, struct chassis_error *err)

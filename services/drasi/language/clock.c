@@ -1,0 +1,193 @@
+#include "drasi/language/clock.h"
+
+#include "drasi/language/expr.h"
+
+/* --- finding them --- */
+
+struct search {
+    struct drs_query *query;
+    struct drs_clause *remember; /* the clause whose output is being read, or NULL */
+    bool timed;                  /* trueLater or trueNowOrLater evaluates the rows again */
+    bool of_clock[DRS_SLOTS_MAX];
+};
+
+static bool is_call(const struct drs_expr *e, const char *name)
+{
+    return e->kind == EXPR_CALL && drs_word_among(chassis_view_str(name), e->function->names);
+}
+
+/* Months differ in length, so a later time minus a month may be an earlier one. */
+static bool is_fixed(const struct drs_expr *e)
+{
+    return e->kind == EXPR_CONSTANT && (drs_is_number(e->value) || (e->value.type == DRS_DURATION &&
+                                                                    e->value.duration.months == 0));
+}
+
+/* The operand that `e` never falls with, if all others are constant. Else NULL. */
+static const struct drs_expr *grows_with(const struct drs_expr *e)
+{
+    if (e->kind == EXPR_PROPERTY) {
+        return drs_word_among(e->name, "epochMillis epochSeconds") ? e->operands[0] : NULL;
+    }
+    if (is_call(e, "date") || is_call(e, "datetime") || is_call(e, "localdatetime") ||
+        ((is_call(e, "+") || is_call(e, "-")) && is_fixed(e->operands[1]))) {
+        return e->operands[0];
+    }
+    return is_call(e, "+") && is_fixed(e->operands[0]) ? e->operands[1] : NULL;
+}
+
+static bool reads_clock(const struct search *s, const struct drs_expr *e)
+{
+    bool reads = e->kind == EXPR_SLOT && s->of_clock[e->index];
+    for (size_t i = 0; !reads && i < e->count; i++) {
+        reads = reads_clock(s, e->operands[i]);
+    }
+    return reads;
+}
+
+static bool add_comparison(struct search *s, const struct drs_expr *e, unsigned side)
+{
+    struct drs_clause *c = s->remember;
+    const struct drs_expr *clock = e->operands[side];
+    while (clock != NULL && clock->kind != EXPR_SLOT) {
+        clock = grows_with(clock);
+    }
+    if (c == NULL || clock == NULL || clock->index < c->width_in ||
+        c->calls[clock->index - c->width_in].kind != DRS_REALTIME ||
+        reads_clock(s, e->operands[1 - side])) {
+        return false;
+    }
+    struct drs_comparison *all =
+        drs_grow(&s->query->arena, c->comparisons, c->comparison_count, sizeof *all);
+    all[c->comparison_count++] = (struct drs_comparison){e, side, clock->index};
+    c->comparisons = all;
+    s->query->clock.followed = e->text;
+    return true;
+}
+
+static void note_unfollowed(struct search *s, const struct drs_expr *e)
+{
+    if (!s->timed && s->query->clock.unfollowed.len == 0) {
+        s->query->clock.unfollowed = e->text;
+    }
+}
+
+/* True if the value of `e` changes with the clock, and no timer follows that. */
+static bool visit(struct search *s, const struct drs_expr *e)
+{
+    unsigned flags = e->kind == EXPR_CALL ? e->function->flags : 0;
+    if ((flags & FUNCTION_ORDERS) != 0 && (add_comparison(s, e, 0) || add_comparison(s, e, 1))) {
+        return false;
+    }
+    bool changes = e->kind == EXPR_SLOT && s->of_clock[e->index];
+    for (size_t i = 0; i < e->count; i++) {
+        changes |= visit(s, e->operands[i]);
+    }
+    if (changes && (flags & (FUNCTION_ORDERS | FUNCTION_EQUATES)) != 0) {
+        note_unfollowed(s, e);
+    }
+    return changes;
+}
+
+static void visit_condition(struct search *s, const struct drs_expr *e)
+{
+    if (visit(s, e)) {
+        note_unfollowed(s, e);
+    }
+}
+
+/* The condition of trueLater and trueNowOrLater is evaluated at the moment that they name. */
+static void visit_calls(struct search *s, struct drs_clause *c)
+{
+    s->remember = c;
+    for (size_t i = 0; i < c->call_count; i++) {
+        enum drs_history_kind kind = c->calls[i].kind;
+        s->of_clock[c->width_in + i] = kind == DRS_REALTIME;
+        s->timed |= kind == DRS_TRUE_LATER || kind == DRS_TRUE_NOW_OR_LATER;
+        s->query->clock.has_timers |= kind <= DRS_INSIDE_WINDOW;
+    }
+    for (size_t i = 0; i < c->call_count; i++) {
+        if (c->calls[i].kind == DRS_TRUE_FOR || c->calls[i].kind == DRS_TRUE_UNTIL) {
+            visit_condition(s, c->calls[i].arguments[0]);
+        }
+    }
+}
+
+/* A projection or a grouping. */
+static void visit_row(struct search *s, const struct drs_clause *c)
+{
+    bool of_clock[DRS_SLOTS_MAX] = {0};
+    for (size_t i = 0; i < c->expr_count; i++) {
+        of_clock[i] = visit(s, c->exprs[i]);
+    }
+    for (size_t i = 0; i < c->aggregate_count; i++) {
+        of_clock[c->expr_count + i] = visit(s, c->aggregates[i].argument);
+    }
+    memcpy(s->of_clock, of_clock, sizeof of_clock);
+}
+
+void drs_find_comparisons(struct drs_query *query, struct drs_clause *clauses)
+{
+    struct search s = {.query = query};
+    for (struct drs_clause *c = clauses; c < clauses + query->clause_count; c++) {
+        if (c->first) {
+            s = (struct search){.query = query};
+        }
+        if (c->kind == DRS_CLAUSE_REMEMBER) {
+            visit_calls(&s, c);
+            continue;
+        }
+        if (c->kind == DRS_CLAUSE_FILTER) {
+            visit_condition(&s, c->expr);
+        } else if (c->kind == DRS_CLAUSE_PROJECT || c->kind == DRS_CLAUSE_GROUP) {
+            visit_row(&s, c);
+        }
+        s.remember = NULL;
+        for (size_t i = 0; i < c->pattern.condition_count; i++) {
+            visit_condition(&s, c->pattern.conditions[i].expr);
+        }
+    }
+    query->clock.has_timers |=
+        query->clock.followed.len != 0 && drs_engine_has(query->engine, DRS_ENGINE_WATERMARKS);
+}
+
+/* --- when they change --- */
+
+static struct drs_value result_at(struct drs_call *call, const struct drs_comparison *c,
+                                  struct drs_value *row, int64_t ms)
+{
+    struct drs_value present = row[c->slot];
+    row[c->slot] = drs_datetime(ms);
+    call->args[c->side] = drs_eval(call->eval, c->expr->operands[c->side], row);
+    row[c->slot] = present;
+    return call->args[c->side].type != DRS_NULL ? c->expr->function->run(call) : drs_null();
+}
+
+/* The result changes at most once, so bisection finds the moment. That leaves the rules for dates,
+ * texts and fractions of a millisecond to the operator. Of its probes, only the first is charged. */
+int64_t drs_comparison_changes_ms(struct drs_eval *eval, const struct drs_comparison *c,
+                                  struct drs_value *row, int64_t now_ms)
+{
+    const int64_t horizon_ms = (int64_t)1 << 42; /* 139 years */
+    struct drs_eval own = *eval;                 /* errors count where the comparison stands */
+    struct drs_call call = {&own, c->expr->function->variant, .count = 2};
+    call.args[1 - c->side] = drs_eval(&own, c->expr->operands[1 - c->side], row);
+    struct drs_value present = result_at(&call, c, row, now_ms);
+    if (!drs_eval_spend(eval, own.steps - eval->steps, own.bytes - eval->bytes)) {
+        return INT64_MAX;
+    }
+    own.steps_max = UINT64_MAX;
+    int64_t same_ms = now_ms, other_ms = now_ms + horizon_ms;
+    if (present.type == DRS_NULL || drs_value_same(present, result_at(&call, c, row, other_ms))) {
+        return INT64_MAX;
+    }
+    while (other_ms - same_ms > 1) {
+        int64_t middle_ms = same_ms + (other_ms - same_ms) / 2;
+        if (drs_value_same(present, result_at(&call, c, row, middle_ms))) {
+            same_ms = middle_ms;
+        } else {
+            other_ms = middle_ms;
+        }
+    }
+    return other_ms;
+}

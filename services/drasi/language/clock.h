@@ -1,0 +1,24 @@
+/* Comparisons with datetime.realtime(), and the moments at which they change.
+ *
+ * Threads: any. Ownership: what is found lies in the query's arena.
+ */
+#ifndef DRASI_LANGUAGE_CLOCK_H
+#define DRASI_LANGUAGE_CLOCK_H
+
+#include "drasi/language/eval.h"
+
+/* One operand grows with the clock and reads nothing else. The other does not read the clock. */
+struct drs_comparison {
+    const struct drs_expr *expr;
+    unsigned side; /* the operand with the clock */
+    unsigned slot; /* of the clock */
+};
+
+/* Sets `comparisons` of the query's clauses, and its `clock`. */
+void drs_find_comparisons(struct drs_query *query, struct drs_clause *clauses);
+/* The first moment after `now_ms` at which the result is another, or INT64_MAX. `row` has the
+ * results of the clause's calls, and is left as it was. */
+int64_t drs_comparison_changes_ms(struct drs_eval *eval, const struct drs_comparison *comparison,
+                                  struct drs_value *row, int64_t now_ms);
+
+#endif
