@@ -53,6 +53,7 @@ struct cat_pusher {
     uint32_t target;      /* generation of the endpoint; older answers are ignored */
     uint32_t refusals;    /* in a row */
     uint32_t throttled;   /* consecutive 429 answers */
+    bool failing;         /* the reported reason is the failure of the last post */
     struct cat_rate rate;
     uint64_t paused_until_ns;
     struct chassis_timer timer; /* for the next handshake or post */

@@ -51,6 +51,7 @@ static void report(struct cat_pusher *p, const char *reason, uint64_t next_ms)
     for (size_t i = 0; i < n; i++) { /* parts of the reason come from the endpoint */
         info.reason[i] = reason[i] >= ' ' && reason[i] <= '~' ? reason[i] : '?';
     }
+    p->failing = false;
     cat_group_push_state(p->push->groups, chassis_view_str(p->stream), chassis_view_str(p->name),
                          &info, next_ms);
 }
@@ -214,6 +215,9 @@ static void failed(struct cat_pusher *p, const struct delivery *d)
         endpoint_gone(p, reason);
     } else if (asked_to_wait_ms(r) != 0) {
         pause(p, reason, asked_to_wait_ms(r));
+    } else if (p->state != CAT_PUSH_PAUSED) {
+        report(p, reason, 0);
+        p->failing = true;
     }
 }
 
@@ -230,6 +234,9 @@ static void delivered(struct chassis_fetch_request *request)
         if (p->member != NULL) {
             cat_member_answer(p->member,
                               &(struct cat_answer){.sequence = d->sequence, .kind = CAT_ACK});
+        }
+        if (p->failing && p->member != NULL && d->target == p->target) {
+            report(p, "", 0);
         }
     } else {
         failed(p, d);

@@ -413,17 +413,22 @@ def pages_in_a_stream(running):
 
 def webhooks(running):
     broker, flag = catalyst(running, [secret_store(running, text="sesame")])
-    rest, first, second = pushed(running, [flag]), running.add(Webhook(1)), running.add(Webhook())
+    rest, first, second = pushed(running, [flag]), running.add(Webhook(99)), running.add(Webhook())
     rest.reaction("r", "Http", ["q"], url=first.url, token="shop")
     push(rest, 1, 2)
+    says(rest, "reactions", "r", "HTTP 500")
+    first.failures = 0
     becomes(lambda: folded(first.events, "q"), [{"v": 1}, {"v": 2}], "a failed post is repeated")
+    becomes(lambda: rest.status("reactions", "r")["warnings"], [], "which ends the warning")
     check(signals(first.events[:1]) == ["bootstrapStarted"], "before the later ones")
     check(first.authorization == "Bearer sesame", "the token is Catalyst's secret")
     rest.reaction("r", "Http", ["q"], url=second.url.replace("127.0.0.1", "localhost"))
     says(rest, "reactions", "r", "the webhook, group 'drasi.default.r/webhook'")
     rest.reaction("r", "Http", ["q"], url=second.url)
     rest.must("DELETE", "/v1/continuousQueries/q?force=true")
+    says(rest, "reactions", "r", "query 'q' was deleted")
     rest.query("q", "MATCH (n:N) RETURN count(n) AS n", ["s"])
+    becomes(lambda: rest.status("reactions", "r")["warnings"], [], "that warning ends too")
     becomes(lambda: folded(second.events, "q"), [{"n": 2}],
             "a new query of the old name reaches the new URL")
     rest.must("DELETE", "/v1/reactions/r")

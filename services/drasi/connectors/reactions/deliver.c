@@ -38,6 +38,17 @@ static void clear_arena(struct delivery *d)
 
 /* --- the store --- */
 
+#define DELETED "query '%s' was deleted"
+
+/* Only this thread writes the warning, so it reads it without the lock. */
+static void end_warning(struct delivery *d, const char *query)
+{
+    if (strcmp(d->connector->report.warning, chassis_arena_printf(&d->arena, DELETED, query)) ==
+        0) {
+        drs_connector_warn(d->connector, "%s", "");
+    }
+}
+
 static int attach(struct delivery *d, struct chassis_txn *txn, struct drs_cursor *q,
                   struct chassis_error *err)
 {
@@ -53,6 +64,7 @@ static int attach(struct delivery *d, struct chassis_txn *txn, struct drs_cursor
     }
     *q =
         (struct drs_cursor){.query = q->query, .number = query.number, .newest = progress.sequence};
+    end_warning(d, q->query);
     snprintf(q->source, sizeof q->source, "/drasi/%s/%" PRIu64, c->cluster_id, q->number);
     pthread_mutex_lock(&c->mutex);
     c->query_numbers[q - d->cursors] = q->number;
@@ -80,6 +92,9 @@ static int survey(struct chassis_txn *txn, void *data, struct chassis_error *err
         int rc = q->number == 0 ? attach(d, txn, q, err) : 0;
         if (rc != 0 && rc != CHASSIS_NOT_FOUND) {
             return rc;
+        }
+        if (q->number == 0 && d->connector->report.warning[0] == '\0') {
+            drs_connector_warn(d->connector, DELETED, q->query);
         }
         behind += q->newest > q->sequence ? q->newest - q->sequence : 0;
     }
@@ -259,7 +274,7 @@ static int step(struct delivery *d, struct drs_cursor *q, struct chassis_error *
     if (rc != 0) {
         chassis_error_wrap(err, "query '%s'", q->query);
     } else if (d->deleted) {
-        drs_connector_warn(d->connector, "query '%s' was deleted", q->query);
+        drs_connector_warn(d->connector, DELETED, q->query);
         *q = (struct drs_cursor){.query = q->query};
     }
     return rc;
