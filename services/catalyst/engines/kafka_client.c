@@ -42,13 +42,22 @@ int cat_kafka_failed(struct kafka_clients *clients, rd_kafka_resp_err_t error,
     return rc;
 }
 
+/* Before 2.6.1 the library repeats its nonce, which Kafka 4 reports as invalid credentials. */
+static const char *scram_advice(const char *failure)
+{
+    bool likely = rd_kafka_version() < 0x02060100 &&
+                  strstr(failure, "SASL authentication error") != NULL &&
+                  strstr(failure, "SCRAM") != NULL;
+    return likely ? "SCRAM with Kafka 4 needs librdkafka 2.6.1, and this one is older: " : "";
+}
+
 /* On the library's threads. */
 static void on_log(const rd_kafka_t *rk, int level, const char *facility, const char *text)
 {
     struct kafka_clients *clients = rd_kafka_opaque(rk);
     if (strcmp(facility, "FAIL") == 0) {
         pthread_mutex_lock(&clients->lock);
-        snprintf(clients->trouble, sizeof clients->trouble, "%s", text);
+        snprintf(clients->trouble, sizeof clients->trouble, "%s%s", scram_advice(text), text);
         pthread_mutex_unlock(&clients->lock);
     }
     chassis_log_at(clients->options->log, level <= LOG_ERR ? CHASSIS_LOG_WARN : CHASSIS_LOG_DEBUG,

@@ -1,6 +1,7 @@
 #include "drasi/kafka/client.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include <librdkafka/rdkafka.h>
@@ -28,13 +29,22 @@ static int failure(struct kafka_client *k, rd_kafka_resp_err_t error, const char
     return CHASSIS_UNAVAILABLE;
 }
 
+/* Before 2.6.1 the library repeats its nonce, which Kafka 4 reports as invalid credentials. */
+static const char *scram_advice(const char *failure)
+{
+    bool likely = rd_kafka_version() < 0x02060100 &&
+                  strstr(failure, "SASL authentication error") != NULL &&
+                  strstr(failure, "SCRAM") != NULL;
+    return likely ? "SCRAM with Kafka 4 needs librdkafka 2.6.1, and this one is older: " : "";
+}
+
 /* On the library's threads. */
 static void on_log(const rd_kafka_t *rk, int level, const char *facility, const char *text)
 {
     struct kafka_client *k = rd_kafka_opaque(rk);
     if (strcmp(facility, "FAIL") == 0) {
         pthread_mutex_lock(&k->mutex);
-        snprintf(k->trouble, sizeof k->trouble, "%s", text);
+        snprintf(k->trouble, sizeof k->trouble, "%s%s", scram_advice(text), text);
         pthread_mutex_unlock(&k->mutex);
     }
 }
@@ -265,6 +275,50 @@ int kafka_offsets(struct kafka_client *k, bool ends, int64_t *ret_offsets,
 {
     struct offsets offsets = {ends ? RD_KAFKA_OFFSET_END : RD_KAFKA_OFFSET_BEGINNING, ret_offsets};
     return ask(k, ask_offsets, &offsets, err);
+}
+
+static const char *setting_of(rd_kafka_event_t *answer, const char *name, const char *otherwise)
+{
+    const rd_kafka_DescribeConfigs_result_t *result =
+        answer != NULL ? rd_kafka_event_DescribeConfigs_result(answer) : NULL;
+    size_t n = 0;
+    const rd_kafka_ConfigResource_t **topics =
+        result != NULL ? rd_kafka_DescribeConfigs_result_resources(result, &n) : NULL;
+    const rd_kafka_ConfigEntry_t **entries =
+        n != 0 ? rd_kafka_ConfigResource_configs(topics[0], &n) : NULL;
+    for (size_t i = 0; i < n; i++) {
+        const char *value = rd_kafka_ConfigEntry_value(entries[i]);
+        if (value != NULL && strcmp(rd_kafka_ConfigEntry_name(entries[i]), name) == 0) {
+            return value;
+        }
+    }
+    return otherwise;
+}
+
+int64_t kafka_tombstones_ms(struct kafka_client *k, const struct kafka_topic *topic)
+{
+    struct kafka_topic *t = &k->topics[topic - k->topics];
+    if (t->described) {
+        return t->tombstones_ms;
+    }
+    rd_kafka_ConfigResource_t *resource =
+        rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_TOPIC, t->name);
+    rd_kafka_queue_t *queue = rd_kafka_queue_new(k->rk);
+    rd_kafka_DescribeConfigs(k->rk, &resource, 1, NULL, queue);
+    rd_kafka_event_t *answer = NULL;
+    uint64_t until_ms = drs_connector_now_ms() + k->connector->options->sources_timeout_ms;
+    while (answer == NULL && !k->connector->stopping && drs_connector_now_ms() < until_ms) {
+        answer = rd_kafka_queue_poll(queue, FIRST_TRY_MS);
+    }
+    t->described = true;
+    t->tombstones_ms =
+        strstr(setting_of(answer, "cleanup.policy", "compact"), "compact") != NULL
+            ? strtoll(setting_of(answer, "delete.retention.ms", "86400000"), NULL, 10)
+            : INT64_MAX;
+    rd_kafka_event_destroy(answer);
+    rd_kafka_queue_destroy(queue);
+    rd_kafka_ConfigResource_destroy(resource);
+    return t->tombstones_ms;
 }
 
 int kafka_start(struct kafka_client *k, const int64_t *offsets, struct chassis_error *err)

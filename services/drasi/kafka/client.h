@@ -15,6 +15,8 @@ struct kafka_topic {
     struct rd_kafka_topic_s *handle;
     size_t n_partitions; /* 0: it does not exist */
     size_t first;        /* its place among the partitions of all topics */
+    bool described;
+    int64_t tombstones_ms;
 };
 
 /* Zeroed, it can be closed. */
@@ -28,7 +30,7 @@ struct kafka_client {
     struct rd_kafka_queue_s *queue;
     struct rd_kafka_message_s *message;
     pthread_mutex_t mutex;
-    char trouble[256]; /* the library's last word on a connection; under the mutex */
+    char trouble[384]; /* the library's last word on a connection; under the mutex */
 };
 
 struct kafka_message {
@@ -47,6 +49,9 @@ int kafka_has_changed(struct kafka_client *k, struct chassis_error *err);
 /* For each partition, the oldest offset or the one behind the newest. */
 int kafka_offsets(struct kafka_client *k, bool ends, int64_t *ret_offsets,
                   struct chassis_error *err);
+/* How long the topic keeps a tombstone at least; INT64_MAX if it is not compacted. If Kafka does not
+ * tell, it is taken to be compacted with the default. */
+int64_t kafka_tombstones_ms(struct kafka_client *k, const struct kafka_topic *topic);
 int kafka_start(struct kafka_client *k, const int64_t *offsets, struct chassis_error *err);
 int kafka_next(struct kafka_client *k, int timeout_ms, struct kafka_message *ret_message,
                struct chassis_error *err);

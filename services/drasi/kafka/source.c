@@ -29,10 +29,12 @@ struct source {
     struct kafka_client client;
     struct drs_debezium debezium;
     struct drs_feed feed;
-    enum { FOLLOWING, REWOUND, REPARTITIONED } state;
+    enum { FOLLOWING, NEEDS_LOAD, REPARTITIONED } state;
     /* For each partition. `reached` also counts the markers of transactions. */
     int64_t begins[KAFKA_PARTITIONS_MAX], ends[KAFKA_PARTITIONS_MAX], reached[KAFKA_PARTITIONS_MAX];
-    int64_t asked[KAFKA_PARTITIONS_MAX]; /* the ends, when a watermark was asked for */
+    int64_t asked[KAFKA_PARTITIONS_MAX];    /* the ends, when a watermark was asked for */
+    int64_t times_ms[KAFKA_PARTITIONS_MAX]; /* of the last message, or 0 */
+    bool whole; /* no message had expired at the start, so a load loses no row */
     uint64_t
         deleted[KAFKA_PARTITIONS_MAX]; /* a hash of the last message's key if it deleted, or 0 */
     size_t n_behind;                   /* partitions that have not reached their ends */
@@ -146,7 +148,9 @@ static int start(struct source *s, struct chassis_error *err)
         rc = drs_feed_begin_load(&s->feed, err);
     }
     chassis_buf_fini(&stored);
+    s->whole = true;
     for (size_t i = 0; i < s->client.n_partitions; i++) {
+        s->whole = s->whole && s->begins[i] == 0;
         s->reached[i] = MAX((int64_t)get(&s->feed.state, i, NEXT) - 1, s->begins[i]);
         s->n_behind += s->reached[i] < s->ends[i];
     }
@@ -186,7 +190,7 @@ static int take_record(struct source *s, const struct kafka_message *m, struct c
     bool wanted = read_record(s, m, &arena, &change);
     if ((uint64_t)m->offset < next) {
         bool other = (uint64_t)m->offset + 1 == next && newest != 0 && newest != hash_of(m);
-        s->state = other ? REWOUND : s->state;
+        s->state = other ? NEEDS_LOAD : s->state;
         chassis_arena_fini(&arena);
         return 0;
     }
@@ -208,9 +212,34 @@ static int take_record(struct source *s, const struct kafka_message *m, struct c
     return rc;
 }
 
+/* The offsets before this message at which compaction may have removed a deletion and its tombstone
+ * while the source was behind. Those are two; the marker of a transaction is one. */
+static int64_t count_compacted(struct source *s, const struct kafka_message *m)
+{
+    size_t i = m->partition;
+    int64_t next = MAX(s->reached[i], (int64_t)get(&s->feed.state, i, NEXT));
+    if (s->feed.loading || next >= s->ends[i] || m->offset - next < 2) {
+        return 0;
+    }
+    int64_t age_ms = drs_watermark_now_ms(s->connector) - s->times_ms[i];
+    return age_ms >= kafka_tombstones_ms(&s->client, m->topic) ? m->offset - next : 0;
+}
+
 static int take(struct source *s, const struct kafka_message *m, struct chassis_error *err)
 {
     size_t i = m->partition;
+    int64_t compacted = count_compacted(s, m);
+    if (compacted != 0 && s->whole) {
+        chassis_log_info(s->connector->log, "compaction may have removed deletions unread",
+                         chassis_f_str("topic", m->topic->name));
+        s->state = NEEDS_LOAD;
+        return 0;
+    }
+    if (compacted != 0) {
+        set(&s->feed.state, i, LOST, get(&s->feed.state, i, LOST) + (uint64_t)compacted);
+        warn_of_gaps(s);
+    }
+    s->times_ms[i] = MAX(s->times_ms[i], m->time_ms);
     int64_t reached = MAX(s->reached[i], m->offset + (m->kind == KAFKA_RECORD));
     s->n_behind -= s->reached[i] < s->ends[i] && reached >= s->ends[i];
     s->reached[i] = reached;
@@ -301,7 +330,7 @@ static int follow(struct source *s, struct chassis_error *err)
             checked_ms = drs_connector_now_ms();
         }
     }
-    if (rc == 0 && s->state == REWOUND) {
+    if (rc == 0 && s->state == NEEDS_LOAD) {
         drs_feed_end_set(&s->feed);
         rc = drs_feed_commit(&s->feed, false, err);
         return rc == 0 ? drs_feed_begin_load(&s->feed, err) : rc;

@@ -130,6 +130,23 @@ static void shrink(struct drs_machine *m, struct drs_element *element,
     }
 }
 
+static const struct drs_element *with_only(const struct drs_element *element,
+                                           struct chassis_view names, struct chassis_arena *arena)
+{
+    struct drs_element *rest = DRS_NEW(arena, struct drs_element, 1);
+    struct drs_entry *entries = DRS_NEW(arena, struct drs_entry, element->properties.count);
+    struct chassis_reader in = chassis_reader(names);
+    size_t n = 0;
+    while (!in.bad && chassis_reader_left(&in) != 0 && n < element->properties.count) {
+        entries[n].key = chassis_read_block(&in);
+        entries[n].value = drs_map_get(element->properties, entries[n].key);
+        n += entries[n].value.type != DRS_NULL;
+    }
+    *rest = *element;
+    rest->properties = drs_map_make(entries, n);
+    return rest;
+}
+
 /* False if the element would be too large. Also if a mirror gets only a part of one that was. */
 static bool apply_write(struct drs_machine *m, uint64_t source, const struct drs_write *write,
                         const struct drs_change *change, const struct drs_changes *command,
@@ -150,6 +167,9 @@ static bool apply_write(struct drs_machine *m, uint64_t source, const struct drs
         write->old_id.len != 0 ? drs_graph_find(g, source, write->old_id, false) : item;
     bool replace = command->snapshot || write->replace;
     const struct drs_element *base = replace || old == NULL ? NULL : surviving(m, old);
+    if (base != NULL && write->kept.len != 0) {
+        base = with_only(base, write->kept, &g->arena);
+    }
     struct drs_element element = drs_element_merge(base, &change->element, &g->arena);
     element.time_ms = change->time_ms;
     if (base != NULL && command->mirrors && drs_can_hold(m)) {

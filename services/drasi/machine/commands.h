@@ -37,7 +37,8 @@ RECORD_DEFINE(drs_delete, 2, "delete command", DRS_DELETE);
     FIELD(replace, BOOL, 1, 0)               /* properties that are not named are removed */       \
     FIELD(old_id, TEXT, 1, DRS_ID_BYTES_MAX) /* that element goes and hands on its properties */   \
     RECORD(position, drs_position, 1)        /* optional */                                        \
-    FIELD(logged_ms, I64, 6, 0)              /* optional: the source logged its set no earlier */
+    FIELD(logged_ms, I64, 6, 0)              /* optional: the source logged its set no earlier */  \
+    FIELD(kept, BYTES, 6, 0) /* optional: blocks that name the only stored properties to stay */
 RECORD_DEFINE(drs_write, 0, "change", DRS_WRITE);
 
 /* A change with a position is dropped unless that is higher than its source's.

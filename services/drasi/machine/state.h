@@ -109,6 +109,8 @@ void drs_set_end(struct drs_machine *m);
 /* A long task should end its set here. */
 bool drs_set_large(const struct drs_machine *m);
 void drs_set_delete(struct drs_machine *m, struct drs_item *item);
+bool drs_sweep_takes(const struct drs_stored_part *sweep, const struct drs_item *item);
+
 /* pipelines.c. One that costs too much is retired, and its queries fail. */
 void drs_set_pipe(struct drs_machine *m, struct drs_part *pipeline, const struct drs_item *item,
                   const struct drs_element *before);
@@ -117,7 +119,6 @@ static inline bool drs_notes_dead(const struct drs_machine *m)
 {
     return m->change->version >= DRS_ENGINE_DEAD_CHANGES;
 }
-bool drs_sweep_takes(const struct drs_stored_part *sweep, const struct drs_item *item);
 
 /* holds.c */
 static inline bool drs_can_hold(const struct drs_machine *m)

@@ -81,9 +81,13 @@ void mqtt_seen_add(struct mqtt_seen *seen, const struct mqtt_message *message);
 bool mqtt_seen_covers(const struct mqtt_seen *seen, const struct mqtt_message *retained);
 void mqtt_seen_clear(struct mqtt_seen *seen);
 
+struct drs_feed;
+/* Returns 1 if the stored node is as this change would leave it. */
+int mqtt_is_stored(const struct drs_feed *feed, const struct drs_feed_change *change,
+                   struct chassis_error *err);
+
 /* --- filters.c --- */
 
-struct drs_feed;
 /* Deletes the stored nodes that fit no filter, and gives the others their named levels. Counts all
  * that a source MQTT has made with this label. */
 int mqtt_fit_nodes(struct drs_feed *feed, size_t *ret_n_nodes, struct chassis_error *err);

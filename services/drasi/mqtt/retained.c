@@ -9,7 +9,9 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
+#include "drasi/connectors/sources/feed.h"
 #include "drasi/mqtt/client.h"
+#include "replica/store.h"
 
 static int compare(const void *a, const void *b)
 {
@@ -52,4 +54,35 @@ void mqtt_seen_clear(struct mqtt_seen *seen)
 {
     tdestroy(seen->hashes, free);
     *seen = (struct mqtt_seen){0};
+}
+
+struct lookup {
+    uint64_t source;
+    const struct drs_feed_change *change;
+    bool same;
+};
+
+static bool compare_node(void *data, const struct drs_element *node, struct chassis_arena *arena)
+{
+    struct lookup *l = data;
+    struct drs_element given = {.id = node->id, .properties = l->change->properties};
+    given = drs_element_merge(NULL, &given, arena); /* without its nulls */
+    l->same = drs_value_same(drs_map_value(node->properties), drs_map_value(given.properties));
+    return false;
+}
+
+static int read_node(struct chassis_txn *txn, void *data, struct chassis_error *err)
+{
+    struct lookup *l = data;
+    return drs_read_node(txn, l->source, l->change->id, false, compare_node, l, err);
+}
+
+int mqtt_is_stored(const struct drs_feed *feed, const struct drs_feed_change *change,
+                   struct chassis_error *err)
+{
+    struct lookup l = {feed->connector->spec.id, change, false};
+    int rc = change->id.len <= DRS_ID_BYTES_MAX
+                 ? replica_store_read(feed->connector->consensus, read_node, &l, err)
+                 : 0;
+    return rc != 0 ? rc : l.same;
 }

@@ -17,17 +17,20 @@ enum {
     LOOK_MS = 100,
     QUIET_MS = 300,    /* without a retained message, before a load may end */
     REPEATS_MS = 2000, /* for the rest of the repeated messages to come */
-    QUEUE_MIN = 20,    /* with fewer retained messages, the broker's queue has not been full */
+    DRAIN_MS = 60000,  /* for the queue of a session, if new messages never pause */
+    QUEUE_MIN = 20,    /* with fewer messages, the broker's queue has not been full */
 };
 
 enum flag {
     UNSURE = 1,  /* the broker may have a session without the subscriptions */
     LOST = 2,    /* a session, since the load */
     FITTING = 4, /* the filters have changed, and nodes or session may not fit them yet */
+    QUEUED = 8,  /* so many messages had waited that the broker may have dropped others */
 };
 
-/* After a subscription, the retained messages come in the session, and then beside it. */
-enum phase { FOLLOWING, RECEIVING, FETCHING };
+/* After a subscription, the retained messages come in the session, and then beside it.
+ * A session that goes on first brings its queue. If that was long, they are fetched too. */
+enum phase { FOLLOWING, DRAINING, RECEIVING, FETCHING };
 
 /* Finds the end of the retained messages of a connection. */
 struct lull {
@@ -41,9 +44,10 @@ struct source {
     struct drs_feed feed;
     enum phase phase;
     struct lull lull;
-    struct mqtt_seen seen;      /* unless FOLLOWING */
+    struct mqtt_seen seen;      /* while RECEIVING and FETCHING */
     struct mqtt_client fetcher; /* while FETCHING */
     size_t n_fetched;           /* messages that the session lacked */
+    size_t n_queued, n_echoed;  /* while DRAINING: messages so far, and up to the last echo */
     uint64_t grace_end_ms; /* until then, senders and broker deliver what an outage has held up */
 };
 
@@ -143,12 +147,15 @@ static int store_messages(struct source *s, struct chassis_error *err)
 {
     struct mqtt_client *m = &s->client;
     int rc = 0;
+    if (s->phase == DRAINING && (s->n_queued += m->n) >= QUEUE_MIN) {
+        s->feed.state.data[0] |= QUEUED;
+    }
     for (size_t i = 0; rc == 0 && i < m->n; i++) {
         rc = add_message(s, &m->messages[i], &m->arena, err);
         if (m->messages[i].packet_id != 0) {
             remember(s, &m->messages[i]);
         }
-        if (s->phase != FOLLOWING) {
+        if (s->phase == RECEIVING || s->phase == FETCHING) {
             mqtt_seen_add(&s->seen, &m->messages[i]);
         }
         if (m->messages[i].retained) {
@@ -190,6 +197,39 @@ static int begin_fetching(struct source *s, struct chassis_error *err)
     return mqtt_subscribe(&s->fetcher, err);
 }
 
+/* Returns 1 when an echo has come back without a message before it. */
+static int has_drained(struct source *s, struct chassis_error *err)
+{
+    if (s->lull.asked && !s->client.echoed) {
+        return 0;
+    }
+    if (s->lull.asked &&
+        (s->n_echoed == s->n_queued || drs_connector_now_ms() >= s->lull.since_ms + DRAIN_MS)) {
+        return 1;
+    }
+    s->lull.asked = true;
+    s->n_echoed = s->n_queued;
+    return mqtt_echo(&s->client, err);
+}
+
+/* After a long queue most retained messages are old, and must not count as changes again. */
+static int add_fetched(struct source *s, const struct mqtt_message *message,
+                       struct chassis_error *err)
+{
+    struct chassis_arena *arena = &s->fetcher.arena;
+    if (has_flag(s, QUEUED)) {
+        struct drs_feed_change change = {0};
+        mqtt_message_read(message, drs_value_get(s->connector->properties, "topics").list, arena,
+                          &change);
+        int rc = change.problem != NULL ? 1 : mqtt_is_stored(&s->feed, &change, err);
+        if (rc != 0) {
+            return MIN(rc, 0);
+        }
+    }
+    s->n_fetched++;
+    return add_message(s, message, arena, err);
+}
+
 /* One step. Returns 1 at the end. Live messages are the session's. */
 static int fetch(struct source *s, struct chassis_error *err)
 {
@@ -203,8 +243,7 @@ static int fetch(struct source *s, struct chassis_error *err)
         }
         s->lull = (struct lull){.since_ms = drs_connector_now_ms()};
         if (!mqtt_seen_covers(&s->seen, &m->messages[i])) {
-            s->n_fetched++;
-            rc = add_message(s, &m->messages[i], &m->arena, err);
+            rc = add_fetched(s, &m->messages[i], err);
         }
     }
     mqtt_clear(m);
@@ -215,7 +254,12 @@ static int fetch(struct source *s, struct chassis_error *err)
  * shows that. So a queue that is too short is reported. */
 static int end_retained(struct source *s, struct chassis_error *err)
 {
-    if (s->n_fetched >= QUEUE_MIN) {
+    if (s->n_fetched != 0 && has_flag(s, QUEUED)) {
+        drs_connector_warn(s->connector,
+                           "%zu nodes were set to their retained messages, so the broker may have "
+                           "dropped others while Drasi was away: raise max_queued_messages",
+                           s->n_fetched);
+    } else if (s->n_fetched >= QUEUE_MIN) {
         drs_connector_advise(
             s->connector, "the broker's queue is too short for the retained messages, so they were "
                           "fetched with QoS 0, which may lose some: raise max_queued_messages");
@@ -223,13 +267,19 @@ static int end_retained(struct source *s, struct chassis_error *err)
     s->phase = FOLLOWING;
     mqtt_close(&s->fetcher);
     mqtt_seen_clear(&s->seen);
-    return s->feed.loading ? drs_feed_end_load(&s->feed, err) : 0;
+    return s->feed.loading ? drs_feed_end_load(&s->feed, err) : store_flag(s, QUEUED, false, err);
 }
 
 static int settle(struct source *s, uint64_t received_ms, struct chassis_error *err)
 {
     int rc = 0;
-    if (s->phase != FOLLOWING) {
+    if (s->phase == DRAINING) {
+        rc = has_drained(s, err);
+        if (rc > 0) {
+            s->phase = FOLLOWING;
+            rc = has_flag(s, QUEUED) ? begin_fetching(s, err) : 0;
+        }
+    } else if (s->phase != FOLLOWING) {
         rc = s->phase == RECEIVING ? has_ended(&s->lull, &s->client, received_ms, err)
                                    : fetch(s, err);
         if (rc <= 0) {
@@ -353,7 +403,8 @@ static int resume(struct source *s, struct chassis_error *err)
                                          "messages that came while Drasi was away");
     }
     m->subscribed = m->has_session && !was_unsure;
-    s->phase = m->subscribed ? FOLLOWING : RECEIVING;
+    s->phase = m->subscribed ? DRAINING : RECEIVING;
+    s->lull.since_ms = drs_connector_now_ms();
     return rc == 0 && !m->subscribed ? mqtt_subscribe(m, err) : rc;
 }
 

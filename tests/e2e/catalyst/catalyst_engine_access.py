@@ -197,6 +197,7 @@ def kafka_takes_tls_and_a_login_and_logs_as_catalyst_does(running):
     check(create(catalyst, "kafka").code == 0 and produce(catalyst, 1).code == 0, "an event is stored")
     check(ids(catalyst, "far") == [1], "and read")
     for what, keys, password in (("certificate verify failed", (), "hunter2"),
+                                 (kafka.scram_refusal(), [ca, "mechanism=scram-sha-512"], "hunter2"),
                                  ("Invalid username", [ca], "guess")):
         other = secured(running, "kafka", url, *keys, password=password)
 

@@ -7,9 +7,11 @@ import os
 import signal
 import ssl
 import subprocess
+import time
 import uuid
 
 import lib  # noqa: F401
+import draco
 import drasi
 import kafka_broker
 from certificates import Authority
@@ -129,6 +131,10 @@ def envelopes_on_a_stream(running):
     check(rest.rows("q") == [{"id": "a", "v": 3}], "a load replays snapshot, truncation and changes")
     publish(event("u", {"id": "c", "v": 4, "text": UNAVAILABLE}, {"id": "a"}))
     shows(rest, "a changed key moves the row, with its unavailable value", "text", c="long")
+    publish(event("u", {"id": "c", "text": UNAVAILABLE}))
+    shows(rest, "a dropped column goes", c=None)
+    shows(rest, "while the unavailable value stays", "text", c="long")
+    publish(event("u", {"id": "c", "v": 4, "text": UNAVAILABLE}))
     publish(event("u", {"id": "c", "text": [UNAVAILABLE]}, {"id": "c", "text": ["old"]}))
     shows(rest, "which is taken from `before` if it is there", "text", c=["old"])
     shows(rest, "a column that is not sent is gone", c=None)
@@ -363,14 +369,16 @@ def troubles_of_kafka(running):
     rest = drasi.single(running, [f"--secrets.files.url=file://{store}", "--drasi.sources.timeout=2s",
                                   "--drasi.secret-hosts=files/right@127.0.0.1,files/wrong@127.0.0.1"])
 
-    def source(key):
+    def source(key, **more):
         rest.source("shop", "Debezium", brokers=[broker.url], topics=["orders", "later"], ssl=True, user="me",
-                    password={"kind": "Secret", "name": "files", "key": key})
+                    password={"kind": "Secret", "name": "files", "key": key}, **more)
     source("right")
     says(rest, "sources", "shop", "certificate verify failed")
     rest.node.stop()
     rest.node.flags.append(f"--drasi.sources.ca={authority.ca}")
     rest.node.start()
+    source("right", mechanism="SCRAM-SHA-512")
+    says(rest, "sources", "shop", kafka_broker.scram_refusal())
     for key, words in (("bound", "may not be sent to that host"), ("wrong", "Invalid username"),
                        ("right", "topic 'orders' does not exist")):
         source(key)
@@ -396,6 +404,49 @@ def troubles_of_kafka(running):
     rest.node.start()
     shows(rest, "a topic that was made again is loaded, although it is longer", e=5)
     check("hunter" not in rest.node.output(), "no password is logged")
+
+
+def compaction_during_a_stop(running):
+    broker, rest = running.add(kafka_broker.Broker()), drasi.single(running)
+    for key in "abc":
+        append(broker, key, 1)
+    topic = broker.topics["orders"]
+    rest.source("shop", "Debezium", brokers=[broker.url], topics=["orders"])
+    rest.query("q", ORDERS, ["shop"])
+
+    def after_gap(offsets, v):
+        rest.node.stop()
+        topic.high += offsets
+        append(broker, "c", v)
+        rest.node.start()
+    after_gap(5, 2)
+    shows(rest, "an aborted transaction in a topic that is not compacted", a=1, b=1, c=2)
+    topic.config = {"cleanup.policy": "compact,delete", "delete.retention.ms": "1000"}
+    after_gap(1, 3)
+    shows(rest, "the marker of a transaction in one that is", a=1, b=1, c=3)
+    check("compaction" not in rest.node.output(), "neither causes a load")
+    del topic.batches[0]
+    after_gap(2, 4)
+    shows(rest, "a row goes although its deletion and tombstone were removed", b=1, c=4)
+    check(rest.status("sources", "shop")["warnings"] == [], "without a warning")
+    topic.low = 2
+    after_gap(2, 5)
+    shows(rest, "there is no load if it would lose rows whose messages have expired", b=1, c=5)
+    says(rest, "sources", "shop", "dropped up to 2 messages unread")
+
+
+def timers_wait_for_all_partitions(running):
+    kafka, rest = running.add(Mock()), drasi.single(running)
+    kafka.say("topic shop.orders 2")
+    kafka.send(put(0, "a", 0), put(1, "b", 0))
+    rest.source("shop", "Debezium", brokers=kafka.brokers, topics=["shop.orders"])
+    rest.query("q", f"MATCH (o:orders) WHERE drasi.trueLater(o.v = 0, {int(time.time() + 120) * 1000}) "
+               "RETURN o.id AS id, o.v AS v", ["shop"])
+    rest.node.kill()
+    kafka.send(put(1, "b", 1))
+    draco.restart_later(rest.node, 130)
+    shows(rest, "a timer runs", a=0)
+    check(drasi.ever_added(rest, "q") == ["a"], "after the changes before it")
 
 
 def ten_times_the_messages(running):
@@ -429,5 +480,5 @@ def ten_times_the_events(running):
 
 
 main(envelopes_on_a_stream, a_snapshot_replaces_its_table, partitions_of_kafka, tables_in_topics_of_kafka,
-     a_snapshot_may_be_partial, troubles_of_kafka,
+     a_snapshot_may_be_partial, troubles_of_kafka, compaction_during_a_stop, timers_wait_for_all_partitions,
      *[ten_times_the_messages, ten_times_the_events] * ALL)

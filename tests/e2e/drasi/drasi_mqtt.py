@@ -9,6 +9,7 @@ import socket
 import threading
 
 import lib  # noqa: F401
+import draco
 import drasi
 from certificates import Authority
 from consumers import becomes, catalyst, published, says
@@ -142,6 +143,27 @@ def retained_messages_beyond_the_queue_are_loaded(running):
     says(rest, "sources", "house", "raise max_queued_messages")
     mqtt.publish("a/1499", "2")
     becomes(lambda: rest.rows("q"), [{"n": 1500, "sum": 1501}], "and the session goes on")
+
+
+def a_queue_overflows_during_a_stop(running):
+    mqtt, rest = Mosquitto(running, queue=50), drasi.single(running)
+    for topic in "abc":
+        mqtt.publish(topic, "open", retain=True)
+    rest.source("house", "MQTT", host="127.0.0.1", port=mqtt.port, label="Sensor", topics=["+"])
+    rest.query("q", ALL_OF_IT, ["house"])
+    rest.query("same", "MATCH (s:Sensor {topic: 'c'}) RETURN drasi.changeDateTime(s)", ["house"])
+    rest.query("open", "MATCH (s:Sensor) WHERE drasi.trueFor(s.value = 'open', duration('PT2M')) "
+               "RETURN s.topic AS id", ["house"])
+    before = rest.rows("same")
+    rest.node.stop()
+    mqtt.pub("a", "-r", "-l", stdin="".join(f"{i}\n" for i in range(100)))
+    mqtt.publish("b", "closed", retain=True)
+    draco.restart_later(rest.node, 130)
+    becomes(lambda: values(rest), {"a": 99, "b": "closed", "c": "open"}, "nodes get their retained values")
+    says(rest, "sources", "house", "2 nodes were set to their retained messages")
+    check(rest.rows("same") == before, "one that has its value is not changed")
+    becomes(lambda: rest.rows("open"), [{"id": "c"}], "a timer runs")
+    check(drasi.ever_added(rest, "open") == ["c"], "after those messages")
 
 
 def other_filters_keep_the_nodes_that_fit(running):
@@ -301,4 +323,5 @@ def ten_times_the_messages(running):
 
 main(each_topic_is_a_node, breaks_lose_and_double_nothing, a_stall_does_not_end_a_load,
      retained_messages_beyond_the_queue_are_loaded, other_filters_keep_the_nodes_that_fit,
+     a_queue_overflows_during_a_stop,
      a_source_of_another_kind_is_loaded, troubles_of_the_broker, *[ten_times_the_messages] * ALL)

@@ -51,6 +51,15 @@ def fold(rows, event):
         rows.pop(signature, None)
 
 
+def ever_added(rest, query):
+    """The ids of all rows that have come since the bootstrap."""
+    sequence = rest.status("continuousQueries", query)["sequence"]
+    watch = rest.watch(query, {"Accept": "text/event-stream", "Last-Event-ID": "1"})
+    wait_for("the outbox", lambda: watch.events and watch.events[-1]["sequence"] >= sequence)
+    watch.close()
+    return sorted(row["id"] for e in watch.events for row in e.get("addedResults", []))
+
+
 def grows_linearly(rest, source, query, write, what):
     """Compares Drasi's processor time for 2,000 and for 20,000 changes, which waiting does not add to.
 

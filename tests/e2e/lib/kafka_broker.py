@@ -1,5 +1,6 @@
 """One Kafka broker for librdkafka to talk to, with what the library's own mock cluster lacks: topics are
 made, configured, trimmed and removed, names collide, and answers can be scripted."""
+import ctypes
 import socketserver
 import struct
 import threading
@@ -13,6 +14,12 @@ APIS = {0: ("produce", 3), 1: ("fetch", 4), 2: ("offsets", 1), 3: ("metadata", 4
         8: ("commit", 2), 9: ("committed", 1), 17: ("handshake", 1), 36: ("authenticate", 0),
         18: ("versions", 0), 19: ("create", 4), 20: ("delete", 1), 21: ("trim", 0), 22: ("producer_id", 0),
         32: ("describe", 1), 33: ("alter", 0)}
+
+
+def scram_refusal():
+    """What a service says when this broker refuses its login by SCRAM, as it always does."""
+    is_old = ctypes.CDLL("librdkafka.so.1").rd_kafka_version() < 0x02060100
+    return "Kafka 4 needs librdkafka 2.6.1" if is_old else "invalid credentials"
 
 
 def pack(form, *values):
@@ -94,10 +101,13 @@ class Broker(socketserver.ThreadingTCPServer):
         except OSError:
             pass
 
-    def handshake(self, _):
-        return pack("hA", 0, [pack("S", "PLAIN")])
+    def handshake(self, r):
+        self.mechanism = r.one("S")
+        return pack("hA", 0, [pack("S", self.mechanism)])
 
     def authenticate(self, r):
+        if self.mechanism != "PLAIN":
+            return pack("hSB", BAD_LOGIN, f"invalid credentials with SASL mechanism {self.mechanism}", b"")
         good = tuple(r.one("B").decode().split("\0")[1:]) == self.login
         return pack("hSB", 0 if good else BAD_LOGIN, "" if good else "Invalid username or password", b"")
 

@@ -212,6 +212,8 @@ static const char *read_row(struct reading *r)
         is_among(source_text(r, "connector", "iodebeziumconnector"), "mysql mariadb"), r->arena};
     struct drs_entry *entries = DRS_NEW(r->arena, struct drs_entry, after.map.count);
     size_t n = 0;
+    struct chassis_view *kept = DRS_NEW(r->arena, struct chassis_view, after.map.count);
+    r->change.kept.items = kept;
     r->facts.unreadable = DRS_NEW(r->arena, struct chassis_view, after.map.count);
     for (size_t i = 0; i < after.map.count; i++) {
         struct drs_entry entry = after.map.entries[i];
@@ -223,6 +225,7 @@ static const char *read_row(struct reading *r)
         }
         if (!known && r->change.op == DRS_UPDATE) {
             r->change.partial = true;
+            kept[r->change.kept.count++] = entry.key;
             continue;
         }
         if (!known || !drs_envelope_type(&typing, drs_map_get(schemas, entry.key), &entry.value)) {

@@ -199,8 +199,13 @@ static struct drs_feed_entry entry_of(const struct drs_feed *f,
     size_t old = is_id(change->old_id) ? change->old_id.len : 0;
     chassis_buf_append(&e.bytes, change->old_id.data, old);
     drs_change_encode(&whole, &e.bytes);
+    size_t kept = e.bytes.len;
+    for (size_t i = 0; i < change->kept.count; i++) {
+        chassis_buf_append_block(&e.bytes, change->kept.items[i]);
+    }
+    e.write.kept = chassis_view(e.bytes.data + kept, e.bytes.len - kept);
     e.write.old_id = chassis_view(e.bytes.data, old);
-    e.write.change = chassis_view(e.bytes.data + old, e.bytes.len - old);
+    e.write.change = chassis_view(e.bytes.data + old, kept - old);
     e.write.replace = change->op != DRS_DELETE && !change->partial;
     return e;
 }
@@ -342,6 +347,9 @@ static int propose_changes(struct drs_feed *f, struct chassis_error *err)
         writes[i].position = !f->loading ? next : f->replays ? none : f->position;
         if (!has_watermarks || writes[i].joined) {
             writes[i].logged_ms = 0;
+        }
+        if (!has_watermarks) { /* it came with the same version */
+            writes[i].kept.len = 0;
         }
     }
     if (!f->loading) {

@@ -25,9 +25,10 @@ struct drs_feed_change {
     const char *label; /* "" if a deletion or a dead change does not know it */
     struct chassis_view id, old_id;
     struct drs_map properties;
-    bool partial;      /* properties that are not named stay */
-    int64_t time_ns;   /* 0 = now */
-    int64_t logged_ns; /* when it entered the log that is read; 0 = `time_ns` */
+    bool partial;          /* properties that are not named stay */
+    struct drs_names kept; /* if there are any, only these do */
+    int64_t time_ns;       /* 0 = now */
+    int64_t logged_ns;     /* when it entered the log that is read; 0 = `time_ns` */
     /* If not NULL, the change is dead for this reason, and `data` is what could not be read. */
     const char *problem;
     struct chassis_view data;
