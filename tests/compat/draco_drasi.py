@@ -7,6 +7,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import time
 from datetime import date
 from pathlib import Path
 
@@ -215,6 +216,28 @@ def version_5_goes_on(api):
           "a query warns of a dead change until its element passes")
 
 
+def store_of_version_6(api):
+    """Timers wait for a source whose query is gone."""
+    api.query("floors", "MATCH (f:Floor) RETURN f.id", ["house"])
+    api.source("chained", "Query", query="floors", label="F")
+    api.source("bells")
+    text = "MATCH (b:Bell) WHERE b.at < datetime.realtime().epochMillis RETURN count(b) AS n"
+    api.query("parked", text, ["chained", "bells"])
+    spec = api.must("GET", "/v1/continuousQueries/parked")["spec"]
+    api.must("PUT", "/v1/continuousQueries/limited", spec | {"sourceWaitMax": "1ms"})
+    api.wait("continuousQueries", "limited")
+    api.must("DELETE", "/v1/continuousQueries/floors?force=true")
+    api.push("bells", node("b", "Bell", at=int(time.time() + 3) * 1000))
+    wait_for("the timer", lambda: api.rows("limited") == [{"n": 1}], every=0.1)
+    return api.rows("parked")
+
+
+def version_6_goes_on(api):
+    check((api.rows("parked"), api.rows("limited")) == ([{"n": 0}], [{"n": 1}]), "a timer still waits")
+    api.query("floors", "MATCH (f:Floor) RETURN f.id", ["house"])
+    wait_for("its row, when the source is back", lambda: api.rows("parked") == [{"n": 1}], 60, 0.1)
+
+
 def store(hub, api):
     strict, vaulted = store_of_version_2(hub), store_in_vault(hub)
     jobs, rated, inline = store_jobs(hub), store_rated(hub), [store_inline(hub)]
@@ -229,7 +252,7 @@ def store(hub, api):
     for name, text in (QUERIES | QUERIES_3).items():
         api.query(name, text, ["house"], joins=[JOIN] if name == "joined" else [])
     store_of_version_4(api)
-    warnings = store_of_version_5(api)
+    warnings, parked = store_of_version_5(api), store_of_version_6(api)
     for service in (hub.node, api.node):  # what follows stands behind a checkpoint
         check(dctl(service.address, "cluster", "backup", f"{service.data}.backup").code == 0, "a checkpoint")
     api.push("house", node("a", "Room", temp=2.5))
@@ -239,7 +262,7 @@ def store(hub, api):
     hub.report(job, "Queued")
     inline.append(store_inline(hub))
     stopping = store_stopping(hub)
-    return {"stopping": stopping, "inline": inline,
+    return {"stopping": stopping, "inline": inline, "parked": parked,
             "pdf": pdf, "strict": strict, "vaulted": vaulted, "jobs": jobs, "warnings": warnings,
             "rated": rated, "rows": {name: api.rows(name) for name in QUERIES | QUERIES_3 | QUERIES_4}}
 
@@ -301,6 +324,8 @@ def data_of_earlier_releases_opens_whole(running):
             inline_is_there(hub, execution)
         if "warnings" in expected:
             version_5_goes_on(api)
+        if "parked" in expected:
+            version_6_goes_on(api)
         drasi_goes_on(api, expected["rows"])
         if "stopping" in expected and (ALL or archive.endswith("killed.tar.xz")):  # it waits for a lease
             stopping_goes_on(hub, expected["stopping"])

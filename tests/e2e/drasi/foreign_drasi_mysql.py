@@ -8,6 +8,7 @@ import lib  # noqa: F401
 os.environ["MYSQLBIN"] = os.path.join(os.environ["DRAFT_FOREIGN"], "bin")
 import drasi_mysql as cases  # noqa: E402
 import drasi_mysql_cascades as cascades  # noqa: E402
+import drasi_timers as timers  # noqa: E402
 from drasi import single  # noqa: E402
 from e2e import ALL, check, main, wait_for  # noqa: E402
 from mysql_server import Mysql, Shop, secret_store  # noqa: E402
@@ -79,4 +80,5 @@ def a_snapshot_takes_no_lock(running):
 
 main(cases.types_and_definitions, a_snapshot_takes_no_lock,
      *[cases.transactions_count_once, cases.troubles_of_the_server, cases.a_replica_without_a_log,
-       cases.every_character_is_the_servers, cascades.foreign_keys_cascade] * ALL)
+       cases.every_character_is_the_servers, cascades.foreign_keys_cascade,
+       timers.only_unpaid_orders_of_mysql_are_reported] * ALL)

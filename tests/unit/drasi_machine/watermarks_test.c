@@ -1,0 +1,252 @@
+/* Timers that wait for their sources, and comparisons with the clock. */
+#include "drasi/machine/delays.h"
+#include "script.h"
+
+#define UNPAID "MATCH (o:O) WHERE drasi.trueFor(o.open, duration('PT15S')) RETURN elementId(o)"
+
+static void pass(int64_t ms)
+{
+    rig.now_ms += ms;
+    rig_settle(&rig);
+}
+
+static void send(struct drs_changes command)
+{
+    command.source = chassis_view_str("db");
+    command.number = rig_resource(&rig, DRS_KIND_SOURCE, "db").number;
+    assert_int_equal(rig_command(&rig, &drs_changes_layout, &command), 0);
+    rig_settle(&rig);
+}
+
+static void from_db(const char *change)
+{
+    struct drs_write write = write_of(change);
+    send((struct drs_changes){.writes = {&write, 1}});
+}
+
+static void db_catches_up(void)
+{
+    send((struct drs_changes){.watermark_ms = rig.now_ms});
+}
+
+static void add_db(void)
+{
+    struct drs_spec spec = {DRS_KIND_SOURCE, .name = chassis_view_str("db")};
+    assert_int_equal(rig_apply(&rig, &spec, false), 0);
+    if (rig.version >= DRS_ENGINE_WATERMARKS) {
+        db_catches_up();
+    }
+}
+
+static const char *delays(void)
+{
+    struct drs_delays found;
+    assert_int_equal(drs_read_delays(rig_txn(&rig), 0, rig.now_ms, &rig.arena, &found, NULL), 0);
+    return found.n == 1 ? text_of("%.*s %d", CHASSIS_VIEW_ARG(found.items->source),
+                                  (int)found.items->seconds)
+                        : text_of("%zu", found.n);
+}
+
+static const char *first_warning(const char *name)
+{
+    struct drs_resource q = rig_resource(&rig, DRS_KIND_QUERY, name);
+    struct drs_explanation e;
+    assert_int_equal(drs_read_explanation(rig_txn(&rig), &q.spec, &rig.arena, &e, NULL), 0);
+    return e.n_warnings != 0 ? e.warnings[0] : "";
+}
+
+static void a_slow_source_holds_only_the_timers_of_its_queries(void **state)
+{
+    rig.version = DRS_ENGINE_NEWEST;
+    query("own", UNPAID);
+    add_db();
+    query("both", UNPAID ", o.n");
+    push("a:O {'open': true}; b:O {'open': true}");
+    pass(55000);
+    expect_rows("own", "(a), (b)");
+    assert_string_equal(delays(), "db 40");
+    push("a {'n': 1}; b {'open': false}");
+    expect("both", "none");
+    db_catches_up();
+    expect_rows("both", "(a, 1)");
+    assert_string_equal(delays(), "0");
+    push("c:O {'open': true}");
+    pass(20000); /* its parked timer must go with the query */
+}
+
+static void the_longest_wait_ends_without_the_source(void **state)
+{
+    struct drs_subscription db = {.source = chassis_view_str("db")};
+    struct drs_spec spec = {DRS_KIND_QUERY,
+                            chassis_view_str("q"),
+                            .text = chassis_view_str(UNPAID),
+                            .subscriptions = {&db, 1},
+                            .limits_wait = true,
+                            .wait_max_ms = 60000};
+    rig.version = DRS_ENGINE_NEWEST;
+    add_db();
+    assert_int_equal(rig_apply(&rig, &spec, false), 0);
+    from_db("a:O {'open': true}");
+    pass(74999);
+    assert_int_equal(rig_rows(&rig, "q").n, 0);
+    pass(1);
+    expect_rows("q", "(a)");
+}
+
+static void more_timers_than_a_command_takes_wait_and_run(void **state)
+{
+    rig.version = DRS_ENGINE_NEWEST;
+    add_db();
+    query("q", "MATCH (n:N) WHERE drasi.trueFor(true, duration('PT1S')) RETURN count(n)");
+    push_nodes(10500);
+    pass(1000);
+    expect_rows("q", "(0)");
+    db_catches_up();
+    expect_rows("q", "(10500)");
+}
+
+static void a_bootstrap_waits_briefly_and_then_takes_the_time_of_its_data(void **state)
+{
+    rig.version = DRS_ENGINE_NEWEST;
+    add_db();
+    from_db("a:O {'open': true}");
+    pass(20000);
+    assert_int_equal(rig_query(&rig, "stale", UNPAID, NULL, 0), 0);
+    pass(DRS_GRACE_MS - 1);
+    assert_false(rig_rows(&rig, "stale").ready);
+    pass(1);
+    assert_true(rig_rows(&rig, "stale").ready && rig_rows(&rig, "stale").n == 0);
+    assert_int_equal(rig_query(&rig, "fresh", UNPAID, NULL, 0), 0);
+    db_catches_up();
+    expect_rows("stale", "(a)");
+    expect_rows("fresh", "(a)");
+    pass(DRS_GRACE_MS);
+}
+
+static void senders_deliver_first_after_an_outage(void **state)
+{
+    const struct drs_tick resumed = {.resumed = true};
+    rig.version = DRS_ENGINE_NEWEST;
+    query("q", UNPAID);
+    push("a:O {'open': true}; b:O {'open': true}");
+    rig.now_ms += 14000;
+    assert_int_equal(rig_command(&rig, &drs_tick_layout, &resumed), 0);
+    pass(1000);
+    pass(DRS_GRACE_MS - 1001);
+    push("a {'open': false}");
+    expect("q", "none");
+    pass(1);
+    expect("q", "+ (b)");
+
+    push("c:O {'open': true}");
+    rig.now_ms += 60000;
+    push("c {'open': false}"); /* before the new leader's tick */
+    pass(DRS_GRACE_MS);
+    expect("q", "none");
+}
+
+static void timers_of_the_release_before_wait_too(void **state)
+{
+    rig.version = DRS_ENGINE_WATERMARKS - 1;
+    add_db();
+    query("q", UNPAID);
+    from_db("a:O {'open': true}");
+    from_db("b:O {'open': true}");
+    rig.version = DRS_ENGINE_NEWEST;
+    pass(20000);
+    pass(DRS_GRACE_MS);
+    assert_int_equal(rig_resource(&rig, DRS_KIND_QUERY, "q").engine, DRS_ENGINE_NEWEST);
+    from_db("a {'open': false}");
+    db_catches_up();
+    expect("q", "+ (b)");
+}
+
+static void a_comparison_changes_at_its_millisecond(void **state)
+{
+    static const struct {
+        const char *condition;
+        int64_t after_ms; /* the rig begins on 2026-01-01 */
+    } cases[] = {
+        {"datetime(o.at) < datetime.realtime() - duration('PT5S')", 6001},
+        {"datetime.realtime() >= datetime(o.at) + duration({seconds: o.n})", 8000},
+        {"NOT o.at > duration('PT-9S') + localdatetime.realtime()", 10000},
+        {"datetime.realtime().epochSeconds - 10 > datetime(o.at).epochSeconds", 12000},
+        {"drasi.trueFor(datetime(o.at) <= datetime.realtime(), duration('PT20S'))", 21000},
+        {"date.realtime() > date(datetime(o.at))", 86400000},
+    };
+    const size_t n = sizeof cases / sizeof cases[0];
+    const int64_t start_ms = rig.now_ms;
+    rig.version = DRS_ENGINE_NEWEST;
+    push("a:O {'at': '2026-01-01T00:00:01', 'n': 7}");
+    for (size_t i = 0; i < n; i++) {
+        query(text_of("q%zu", i), text_of("MATCH (o:O) WHERE %s RETURN o.n", cases[i].condition));
+    }
+    query("group",
+          "MATCH (o:O) WITH max(datetime(o.at)) AS last WHERE last < datetime.realtime() RETURN 1");
+    for (size_t i = 0; i < n; i++) {
+        pass(start_ms + cases[i].after_ms - 1 - rig.now_ms);
+        expect(text_of("q%zu", i), "none");
+        pass(1);
+        expect(text_of("q%zu", i), "+ (7)");
+        assert_null(strstr(first_warning(text_of("q%zu", i)), "trueLater"));
+    }
+    expect("group", "+ (1)");
+    assert_int_equal(rig_agenda(&rig).timers, 0);
+}
+
+static void other_conditions_on_the_clock_warn(void **state)
+{
+    static const char *const texts[] = {
+        "WHERE datetime.realtime().hour > o.n RETURN 1",
+        "WHERE date.realtime() = o.at RETURN 1",
+        "WHERE o.at < datetime.realtime() - duration({months: 1}) RETURN 1",
+        "WHERE date.realtime().dayOfWeek IN [6, 7] RETURN 1",
+        "WITH o, datetime.realtime() AS now WHERE o.at < now RETURN 1",
+        "RETURN duration.between(o.at, datetime.realtime()).days > 3",
+    };
+    rig.version = DRS_ENGINE_NEWEST;
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        query(text_of("q%zu", i), text_of("MATCH (o:O) %s", texts[i]));
+        assert_non_null(strstr(first_warning(text_of("q%zu", i)), "or use drasi.trueLater"));
+    }
+    query("value", "MATCH (o:O) RETURN datetime.realtime()");
+    query("timed", "MATCH (o:O) WHERE drasi.trueLater(o.at <= datetime.realtime(), o.at) RETURN 1");
+    assert_string_equal(first_warning("value"), "");
+    assert_string_equal(first_warning("timed"), "");
+}
+
+static void an_older_comparison_warns_until_its_upgrade(void **state)
+{
+    const char *text =
+        "MATCH (o:O) WHERE o.at <= datetime.realtime().epochMillis RETURN elementId(o)";
+    rig.version = DRS_ENGINE_WATERMARKS - 1;
+    query("q", text);
+    push("a:O {'at': %lld}; b:O {'at': %lld}", rig.now_ms + 1000LL, rig.now_ms + 9000LL);
+    rig.version = DRS_ENGINE_NEWEST;
+    push("x:X");
+    pass(2000);
+    expect("q", "none");
+    assert_non_null(strstr(first_warning("q"), "--upgrade"));
+    assert_int_equal(rig_query(&rig, "q", text, NULL, 0), 0);
+    pass(0);
+    expect("q", "+ (a)");
+    assert_string_equal(first_warning("q"), "");
+    pass(7000);
+    expect("q", "+ (b)");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        SCRIPT_TEST(a_slow_source_holds_only_the_timers_of_its_queries),
+        SCRIPT_TEST(the_longest_wait_ends_without_the_source),
+        SCRIPT_TEST(more_timers_than_a_command_takes_wait_and_run),
+        SCRIPT_TEST(a_bootstrap_waits_briefly_and_then_takes_the_time_of_its_data),
+        SCRIPT_TEST(senders_deliver_first_after_an_outage),
+        SCRIPT_TEST(timers_of_the_release_before_wait_too),
+        SCRIPT_TEST(a_comparison_changes_at_its_millisecond),
+        SCRIPT_TEST(other_conditions_on_the_clock_warn),
+        SCRIPT_TEST(an_older_comparison_warns_until_its_upgrade),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
