@@ -4,6 +4,7 @@
 #include "draco/catalog/catalog.h"
 #include "draco/executions/limits.h"
 #include "draco/executions/owed.h"
+#include "draco/executions/same_json.h"
 #include "draco/executions/schedules.h"
 #include "draco/executions/stopping.h"
 #include "draco/executions/stores.h"
@@ -233,6 +234,15 @@ static int create(struct draco_edit *x, const struct draco_create *c)
     return draco_command_finish(x);
 }
 
+static bool differs_only_in_form(const struct replica_change *change, struct draco_create c,
+                                 const struct draco_request *first, uint64_t first_hash)
+{
+    struct chassis_view data = c.request.request_data;
+    c.request.request_data = first->request_data;
+    return change->version >= DRACO_VERSION_7 && request_hash(c) == first_hash &&
+           draco_same_json(data, first->request_data);
+}
+
 static int apply_create(struct replica_change *change, const void *command)
 {
     const struct draco_create *c = command;
@@ -257,14 +267,14 @@ static int apply_create(struct replica_change *change, const void *command)
         }
         return r;
     }
-    if (first.hash != own.hash) {
-        return replica_change_refuse(change, CHASSIS_ALREADY_EXISTS,
-                                     "[E117]: idempotency key '%.*s' was used for another request",
-                                     CHASSIS_VIEW_ARG(c->request.idempotency_key));
-    }
     if (!draco_edit_open(&x, first.key) ||
         !replica_change_get(change, &draco_requests, first.key, false, &other)) {
         replica_change_damaged("an idempotency key has no execution");
+    }
+    if (first.hash != own.hash && !differs_only_in_form(change, *c, &other, first.hash)) {
+        return replica_change_refuse(change, CHASSIS_ALREADY_EXISTS,
+                                     "[E117]: idempotency key '%.*s' was used for another request",
+                                     CHASSIS_VIEW_ARG(c->request.idempotency_key));
     }
     if (other.input_digest.len != 0 && c->request.input_digest.len != 0 &&
         !chassis_view_eq(other.input_digest, c->request.input_digest)) {

@@ -223,7 +223,8 @@ RECORD_DEFINE(draco_event, 156, "event", DRACO_EVENT);
     FIELD(delayed, U64, 4, 0)         /* Queued, but not among the three priorities yet */         \
     FIELD(counted_below, BYTES, 4, 0) /* executions with a smaller key are in the usage */         \
     FIELD(all_counted, BOOL, 4, 0)                                                                 \
-    FIELD(hooks_indexed, U64, 5, 0) /* see owed.h */
+    FIELD(hooks_indexed, U64, 5, 0) /* see owed.h */                                               \
+    FIELD(epoch_ms, U64, 7, 0)      /* when the epoch began */
 RECORD_DEFINE(draco_totals, 157, "totals", DRACO_TOTALS);
 
 /* --- commands; the first six answer with the execution --- */

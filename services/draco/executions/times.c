@@ -85,6 +85,7 @@ void draco_times_follow(struct draco_edit *x)
         return;
     }
     x->totals.time_ms = time_ms;
+    x->totals.epoch_ms = x->totals.epoch_ms < time_ms ? x->totals.epoch_ms : time_ms;
     x->totals.resumed++;
     correct_executions(x, before_ms);
     draco_owed_correct(x);

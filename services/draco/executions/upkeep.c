@@ -8,7 +8,10 @@
 #include "draco/executions/times.h"
 #include "draco/executions/usage.h"
 
-enum { TICK_BYTES = 4 << 20 }; /* of rows that one tick reads */
+enum {
+    TICK_BYTES = 4 << 20,    /* of rows that one tick reads */
+    REPORT_GRACE_MS = 30000, /* after an outage */
+};
 
 static bool has_room(const struct draco_edit *x, uint64_t *bytes)
 {
@@ -56,11 +59,18 @@ static const char *why_late(uint32_t status)
     }
 }
 
-/* The time in the queue counts only from when no limit could keep it there. False: it is late. */
-static bool extend_wait(struct draco_edit *x)
+static void extend_to(struct draco_edit *x, uint64_t deadline_ms)
+{
+    if (deadline_ms > x->e.now.deadline_ms) {
+        x->e.now.deadline_ms = deadline_ms;
+    }
+}
+
+/* The time in the queue counts only from when no limit could keep it there. */
+static void allow_for_limits(struct draco_edit *x)
 {
     if (x->change->version < DRACO_VERSION_4 || x->e.now.status != DRACO_QUEUED) {
-        return false;
+        return;
     }
     const struct draco_scope scopes[] = {
         draco_change_scope(x->change, DRACO_OF_EXTENSION, x->id.extension),
@@ -68,10 +78,35 @@ static bool extend_wait(struct draco_edit *x)
         draco_change_scope(x->change, DRACO_OF_TENANT, chassis_view_str(DRACO_EACH_TENANT)),
     };
     for (size_t i = 0; i < sizeof scopes / sizeof *scopes; i++) {
-        uint64_t ms = draco_queue_deadline_ms(
-            draco_limits_starts(&scopes[i].limits) ? x->totals.time_ms : scopes[i].usage.freed_ms);
-        x->e.now.deadline_ms = ms > x->e.now.deadline_ms ? ms : x->e.now.deadline_ms;
+        bool limited = draco_limits_starts(&scopes[i].limits);
+        extend_to(x,
+                  draco_queue_deadline_ms(limited ? x->totals.time_ms : scopes[i].usage.freed_ms));
     }
+    if (x->change->version >= DRACO_VERSION_7 && x->e.policy.max_running != 0) {
+        extend_to(x, draco_queue_deadline_ms(x->totals.time_ms));
+    }
+}
+
+/* Every outage ends with a new epoch. An idle cluster writes nothing, so the length of the outage is
+ * unknown: a wait begins again, and an attempt gets time to report. */
+static void allow_for_outage(struct draco_edit *x)
+{
+    uint64_t epoch_ms = x->totals.epoch_ms;
+    if (x->change->version < DRACO_VERSION_7 || x->e.since_ms >= epoch_ms) {
+        return;
+    }
+    if (x->e.now.status == DRACO_PROCESSING) {
+        extend_to(x, epoch_ms + REPORT_GRACE_MS);
+    } else if (x->e.now.status != DRACO_DIRECT) {
+        extend_to(x, draco_queue_deadline_ms(epoch_ms));
+    }
+}
+
+/* False: the execution is late. */
+static bool extend_deadline(struct draco_edit *x)
+{
+    allow_for_limits(x);
+    allow_for_outage(x);
     return x->e.now.deadline_ms > x->totals.time_ms;
 }
 
@@ -111,7 +146,7 @@ static bool run_timer(struct draco_edit *x)
     } else if (x->e.resume_ms != 0) {
         draco_edit_resume(x);
         draco_edit_save(x, false);
-    } else if (extend_wait(x)) {
+    } else if (extend_deadline(x)) {
         draco_edit_save(x, false);
     } else {
         time_out(x);
@@ -191,6 +226,7 @@ static int apply_lead(struct replica_change *change, const void *command)
     struct draco_edit x;
     draco_edit_begin(&x, change);
     x.totals.epoch++;
+    x.totals.epoch_ms = x.totals.time_ms;
     if (!chassis_view_eq(c->cluster_id, x.totals.cluster_id)) {
         x.totals.cluster_id = c->cluster_id;
         x.totals.first_seen_ms = x.totals.time_ms;

@@ -8,6 +8,7 @@ enum {
     PERIOD_MS = 200,
     SOON_MS = 20, /* the shortest rest before a rate allows further starts */
     STALL_MS = 1000,
+    OUTAGE_MS = 3000,
     LEASES_PER_MS = 100, /* many leases are looked at less often */
     WATCH_MS = 60000,    /* published events stay so long for watchers */
     ADVANCE_MS = 1000,
@@ -18,6 +19,7 @@ static uint64_t now_ms(struct draco_leader *l)
 {
     uint64_t passed_ms = chassis_now_ns(l->replica->loop) / CHASSIS_NS_PER_MS - l->read_ms;
     l->read_ms += passed_ms;
+    l->stalled = l->stalled || passed_ms >= OUTAGE_MS;
     l->awake_ms += passed_ms < STALL_MS ? passed_ms : STALL_MS;
     return l->awake_ms;
 }
@@ -158,6 +160,8 @@ static void proposed(struct chassis_proposal *p)
         record_decode(&replica_counter_layout, chassis_buf_view(&p->result), NULL, &epoch, NULL) ==
             0) {
         draco_heartbeats_reset(&l->heartbeats, epoch.value);
+        (void)now_ms(l); /* else a slow disk would begin one epoch after another */
+        l->stalled = false;
     }
     chassis_buf_fini(&p->result);
     rest(l, p->status == 0 ? 5 : PERIOD_MS);
@@ -188,7 +192,7 @@ static void look(struct draco_leader *l, bool current)
     chassis_arena_init(&p.arena, NULL, 0, 0);
     l->busy = true;
     bool read = replica_store_read(l->replica->consensus, plan, &p, NULL) == 0;
-    if (p.tick.epoch == 0 || p.totals.epoch > p.tick.epoch) {
+    if (p.tick.epoch == 0 || p.totals.epoch > p.tick.epoch || l->stalled) {
         begin_epoch(l);
     } else if (read && p.wants_barrier) {
         l->barrier_ms = now_ms(l);

@@ -1,6 +1,7 @@
 /* What the leader does: it hears heartbeats and proposes ticks.
  *
- * A leader first begins an epoch. Ticks of an earlier epoch end no attempt, wherever they were delayed.
+ * A leader first begins an epoch, and another after each stall. Ticks of an earlier epoch end no
+ * attempt, wherever they were delayed.
  * Threads: the loop. Ownership: caller's memory, until consensus is closed.
  */
 #ifndef DRACO_NODE_LEADER_H
@@ -14,6 +15,7 @@ struct draco_leader {
     struct replica *replica;
     struct draco_heartbeats heartbeats;
     bool leading, busy;
+    bool stalled;        /* since its epoch began, for so long that it counts as an outage */
     uint64_t awake_ms;   /* the clock of leases */
     uint64_t read_ms;    /* monotonic time when that was read */
     uint64_t barrier_ms; /* when the barrier began */

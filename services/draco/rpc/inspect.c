@@ -3,6 +3,7 @@
 #include "draco/catalog/values.h"
 #include "draco/executions/attempts.h"
 #include "draco/executions/limits.h"
+#include "draco/executions/queue.h"
 #include "draco/rpc/convert.h"
 #include "draco/rpc/convert_catalog.h"
 #include "draco/rpc/executions.h"
@@ -64,6 +65,23 @@ static int add_attempts(struct draco_op *op, struct chassis_txn *txn, EXT(Inspec
     return 0;
 }
 
+static int add_profile_hold(struct draco_op *op, struct chassis_txn *txn, EXT(Inspection) *m,
+                            struct chassis_error *err)
+{
+    const struct draco_execution *e = &op->execution;
+    struct replica_counter running;
+    struct replica_key key;
+    int r = replica_store_get(txn, &draco_counts,
+                              draco_queue_profile(draco_queue_key(&key, &op->id, e)), NULL,
+                              &running, err);
+    if (r == 0 && running.value >= e->policy.max_running) {
+        m->held_by = chassis_arena_printf(
+            op->arena, "profile '%.*s' has reached its limit of %u running attempts",
+            CHASSIS_VIEW_ARG(e->now.profile), e->policy.max_running);
+    }
+    return r == CHASSIS_NOT_FOUND ? 0 : r;
+}
+
 static int add_hold(struct draco_op *op, struct chassis_txn *txn, EXT(Inspection) *m,
                     struct chassis_error *err)
 {
@@ -81,6 +99,8 @@ static int add_hold(struct draco_op *op, struct chassis_txn *txn, EXT(Inspection
     if (r == 0 && (draco_scope_may_start(&extension, totals.time_ms, &why) != 0 ||
                    draco_scope_may_start(&tenant, totals.time_ms, &why) != 0)) {
         m->held_by = chassis_arena_strdup(op->arena, why.text);
+    } else if (r == 0 && op->execution.policy.max_running != 0) {
+        return add_profile_hold(op, txn, m, err);
     }
     return r;
 }

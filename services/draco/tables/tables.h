@@ -54,5 +54,8 @@ enum { DRACO_VERSION_5 = 5 };
 /* From this one on, attempts count while they are being stopped, a schedule knows all its active
  * executions, and its skips are no misses. Small outputs may be inline. */
 enum { DRACO_VERSION_6 = 6 };
+/* From this one on, deadlines allow for an outage and for a profile's limit. The data of a repeated
+ * request are compared by value. */
+enum { DRACO_VERSION_7 = 7 };
 
 #endif
