@@ -143,6 +143,7 @@ struct cat_groups {
     struct chassis_heap due;
     struct chassis_timer due_timer;
     uint64_t due_armed_ns; /* 0 = not armed */
+    uint64_t grace_ns;     /* after a stall, nothing expires before this time */
     int64_t set_ns;        /* the wall clock offset that the states are based on */
     struct chassis_task iteration;
     struct chassis_list touched;

@@ -411,11 +411,24 @@ static void arm(struct cat_groups *all)
     chassis_post_after(all->options.loop, &all->due_timer, due > now ? due - now : 0);
 }
 
+/* Answers that came in time are still unread after a stall of this process. */
+static void allow_for_stall(struct cat_groups *all)
+{
+    enum { STALL_MS = 250, GRACE_MS = 1000 };
+    uint64_t now = cat_groups_now(all);
+    if (all->due_armed_ns > all->grace_ns &&
+        now > all->due_armed_ns + STALL_MS * CHASSIS_NS_PER_MS) {
+        all->grace_ns = now + GRACE_MS * CHASSIS_NS_PER_MS;
+    }
+}
+
 static void schedule(struct cat_group *g)
 {
     uint64_t due = cat_state_due(&g->consumer);
     due = g->leases != NULL ? MIN(due, g->leases->due_ns) : due;
     chassis_heap_remove(&g->all->due, &cat_groups_by_due, g);
+    due = MAX(due,
+              MAX(g->all->grace_ns, cat_groups_now(g->all))); /* the past would look like a stall */
     g->due_ns = due != 0 ? due : 1;
     if (due != UINT64_MAX) {
         chassis_heap_put(&g->all->due, &cat_groups_by_due, g);
@@ -427,13 +440,14 @@ static void group_iteration(struct cat_group *g)
     if (g->state != CAT_GROUP_LIVE || g->all->closing) {
         return;
     }
-    if (cat_state_due(&g->consumer) <= cat_groups_now(g->all)) {
+    bool may_expire = cat_groups_now(g->all) >= g->all->grace_ns;
+    if (may_expire && cat_state_due(&g->consumer) <= cat_groups_now(g->all)) {
         if (cat_state_expire(&g->consumer, cat_groups_now(g->all)) != 0) {
             cat_group_reload(g);
         }
         cat_group_dirty(g);
     }
-    if (g->leases != NULL) {
+    if (may_expire && g->leases != NULL) {
         cat_leases_expire(g);
     }
     count_entries(g);
@@ -460,6 +474,7 @@ void cat_groups_iteration(struct chassis_task *task)
     struct cat_groups *all = chassis_container_of(task, struct cat_groups, iteration);
     struct chassis_list now;
     chassis_list_init(&now);
+    allow_for_stall(all);
     all->in_iteration = true;
     while (!chassis_list_empty(&all->touched)) { /* later touches wait for the next iteration */
         struct chassis_list *link = all->touched.next;
@@ -508,6 +523,7 @@ void cat_groups_due(struct chassis_timer *timer)
 {
     struct cat_groups *all = chassis_container_of(timer, struct cat_groups, due_timer);
     uint64_t now = cat_groups_now(all);
+    allow_for_stall(all);
     all->due_armed_ns = 0;
     for (struct cat_group *g; (g = chassis_heap_top(&all->due)) != NULL && g->due_ns <= now;) {
         chassis_heap_remove(&all->due, &cat_groups_by_due, g);

@@ -41,6 +41,19 @@ static void run_until_crash(uint64_t bad)
     lose(&a);
 }
 
+static void a_stall_of_the_broker_does_not_make_a_member_late(void **state)
+{
+    publish("e", 2);
+    join_as(&a, HOLD);
+    world_run(10);
+    chassis_sim_executor_freeze(w.rig.options.owner, 5000 * MS);
+    world_run(5100);
+    assert_ok(answer(&a, 1, CAT_ACK, 0, ""));
+    world_run(1500);
+    assert_int_equal(saw(&a, 1), 1);
+    assert_int_equal(saw(&a, 2), 2);
+}
+
 static void only_the_bad_event_uses_up_its_attempts(void **state)
 {
     static struct letters letters;
@@ -108,6 +121,7 @@ static void with_one_delivery_no_event_is_sent_twice(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        T(a_stall_of_the_broker_does_not_make_a_member_late),
         T(only_the_bad_event_uses_up_its_attempts),
         T(each_member_gets_one_and_new_events_wait),
         T(a_member_that_answers_only_batches_is_not_starved),
