@@ -1,14 +1,21 @@
 /* The journal of a service's streams: its own with two threads, or that of the consensus node. */
 #include "runtime/streams.h"
 
+#include <limits.h>
+#include <stdio.h>
+#include <unistd.h>
+
 #include <chassis/metrics.h>
 
+#include "consensus/identity.h"
 #include "consensus/options.h"
 #include "journal/damage.h"
 #include "journal/holes.h"
 #include "runtime/size_defaults.h"
 #include "runtime/internal.h"
+#include "runtime/repair/files.h"
 #include "runtime/streams_tools.h"
+#include "streams/fetch.h"
 
 enum { LOG_BYTES = 256 << 20 }; /* between two checkpoints, and kept behind one */
 
@@ -27,6 +34,7 @@ struct runtime_streams {
     struct chassis_journal *lone;
     struct chassis_executor *writer, *preparer; /* of `lone` */
     struct runtime_backups backups;
+    char former[PATH_MAX + sizeof "/journal"]; /* the journal from before the last repair */
 };
 
 static struct runtime_streams *streams_of(struct chassis *c)
@@ -73,10 +81,41 @@ static void set_options(struct chassis *c, struct chassis_consensus_options *o)
     o->trailing_entries = o->checkpoint_entries;
 }
 
+/* Data that a running node has marked as unfit may have another history. */
+static bool is_of_cluster(const char *aside, struct chassis_consensus *node)
+{
+    struct identity *identity = chassis_base_zalloc(sizeof *identity);
+    struct chassis_consensus_status status;
+    char path[2 * PATH_MAX];
+    chassis_consensus_status(node, &status);
+    snprintf(path, sizeof path, "%s/consensus/identity", aside);
+    bool same =
+        identity_read(chassis_disk_posix(), path, identity, &(struct chassis_error){0}) == 0 &&
+        memcmp(identity->cluster_id, status.cluster_id, sizeof status.cluster_id) == 0;
+    free(identity);
+    snprintf(path, sizeof path, "%s/consensus/unfit", aside);
+    return same && access(path, F_OK) != 0;
+}
+
+static void find_former_journal(struct chassis *c, struct chassis_consensus *node)
+{
+    struct runtime_streams *k = streams_of(c);
+    char aside[PATH_MAX];
+    const struct repair_folders folders = {c->settings.data_directory, NULL};
+    if (repair_find_aside(&folders, aside) != 0 && is_of_cluster(aside, node)) {
+        snprintf(k->former, sizeof k->former, "%s/journal", aside);
+        chassis_streams_set_former_journal(k->streams, k->former);
+    }
+}
+
 static int open_node(struct chassis *c, const struct chassis_consensus_options *options,
                      struct chassis_consensus **ret_node, struct chassis_error *err)
 {
-    return chassis_streams_open(streams_of(c)->streams, options, ret_node, err);
+    int rc = chassis_streams_open(streams_of(c)->streams, options, ret_node, err);
+    if (rc == 0) {
+        find_former_journal(c, *ret_node);
+    }
+    return rc;
 }
 
 /* ---- a lone node ---- */

@@ -14,6 +14,7 @@
 
 #include "base/array.h"
 #include "journal/ranges.h"
+#include "journal/salvage.h"
 #include "streams/internal.h"
 
 enum {
@@ -294,6 +295,46 @@ static void take_verdicts(struct fetcher *f, struct lane *lane, const struct ran
     }
 }
 
+/* ---- the node's former journal ---- */
+
+void chassis_streams_set_former_journal(struct chassis_streams *s, const char *directory)
+{
+    s->fetching.former = directory;
+}
+
+static bool is_committed(void *data, uint64_t index, uint64_t term)
+{
+    struct chassis_streams *s = data;
+    struct chassis_store *store = chassis_consensus_store_acquire(s->node);
+    bool committed = index <= tables_term_end(s, store, term);
+    chassis_consensus_store_release(s->node, store);
+    return committed;
+}
+
+static void on_salvaged(void *data, uint64_t n_records, const struct chassis_error *err)
+{
+    struct chassis_streams *s = data;
+    s->fetching.salvaging = false;
+    chassis_log_warn(s->log, "searched the journal from before the repair for lost records",
+                     chassis_f_u64("found", n_records), chassis_f_str("problem", err->text));
+}
+
+/* One search for each change of the loss. */
+static void salvage(struct chassis_streams *s)
+{
+    struct fetching *f = &s->fetching;
+    if (f->former == NULL || f->salvaging || f->sought == f->lost) {
+        return;
+    }
+    const struct chassis_journal_salvage options = {chassis_disk_posix(), f->former,   s->worker,
+                                                    is_committed,         on_salvaged, s};
+    f->sought = f->lost;
+    f->salvaging = f->lost != 0;
+    if (f->salvaging) {
+        chassis_journal_salvage(s->journal, &options);
+    }
+}
+
 /* ---- passes ---- */
 
 static int list_range(struct chassis_journal_range range, void *data)
@@ -318,6 +359,7 @@ static void set_lost(struct chassis_streams *s, uint64_t lost)
                                     "Committed records that no member of the cluster has.", NULL,
                                     0),
                       (int64_t)lost);
+    salvage(s);
 }
 
 static void end_pass(struct fetcher *f, uint64_t now)

@@ -23,7 +23,14 @@ struct fetching {
     uint64_t lost; /* records that no member has, as of the last pass */
     struct asker askers[32];
     bool started, closing;
+    const char *former; /* see chassis_streams_set_former_journal; NULL = none */
+    bool salvaging;
+    uint64_t sought; /* `lost` when that was last searched */
 };
+
+/* Records that no member has are sought in this earlier journal of the node. It must be of the same
+ * cluster. Before the node starts; `directory` is borrowed. */
+void chassis_streams_set_former_journal(struct chassis_streams *s, const char *directory);
 
 void fetch_iterate(struct chassis_streams *s, const struct chassis_records_state *state);
 void fetch_receive(void *data, uint64_t member, bool answer, uint64_t sequence,

@@ -6,6 +6,7 @@
 
 #include "auth/keyring.h"
 #include "consensus/integrity.h"
+#include "consensus/members/change.h"
 #include "runtime/repair/auto_join.h"
 #include "runtime/repair/files.h"
 #include "runtime/repair/integrity.h"
@@ -66,6 +67,16 @@ static unsigned find_aside(const struct chassis *c, char ret_path[PATH_MAX])
     return repair_find_aside(&folders, ret_path);
 }
 
+/* The node has copied, and so verified, everything that the cluster has committed. */
+static bool is_complete(struct chassis *c)
+{
+    struct chassis_consensus_status status;
+    chassis_consensus_status(chassis_consensus(c), &status);
+    const struct chassis_consensus_member *self = chassis_consensus_member(&status, status.id);
+    return cluster_ready(c) && self->missing == 0 &&
+           (!self->learner || chassis_consensus_stays_learner(chassis_consensus(c), status.id));
+}
+
 /* Only a start moves data aside, so the folders are listed only while some are left. */
 static enum chassis_check_state check_moved_aside(void *data, struct chassis_buf *ret_why)
 {
@@ -75,7 +86,10 @@ static enum chassis_check_state check_moved_aside(void *data, struct chassis_buf
     if (c->repair.n_aside == 0) {
         return CHASSIS_CHECK_OK;
     }
-    chassis_buf_printf(ret_why, "this node has repaired itself: check its disk, then delete '%s'",
+    chassis_buf_printf(ret_why, "%s '%s'",
+                       is_complete(c) ? "this node has repaired itself: check its disk, then delete"
+                                      : "this node's repair is not complete, and its old data may "
+                                        "hold the last copy of a record: keep",
                        path);
     if (c->repair.n_aside > 1) {
         chassis_buf_printf(ret_why, " and %u more like it", c->repair.n_aside - 1);

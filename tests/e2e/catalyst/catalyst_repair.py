@@ -230,6 +230,25 @@ def damage_on_every_node_is_named_and_purged(running):
     check(len(done.out.splitlines()) == 293, "a purge gets past it")
 
 
+def a_repair_keeps_the_last_good_copy(running):
+    cluster = filled(running, ["--catalyst.journal.cache-bytes=64KiB", "--raft.checkpoint_entries=100"])
+    for number in range(301, 551):  # the log moves on
+        publish(cluster.addresses, "orders", [number])
+    leader = cluster.led()
+    keeper = next(node for node in cluster.nodes if node is not leader)
+    keeper.kill()
+    check(all(spoil(node, "<7>") for node in cluster.nodes if node is not keeper), "two copies decay")
+    check(all(spoil(node, "<3>") for node in cluster.nodes), "and all three of another event")
+    Path(keeper.data, "consensus", "term").write_text("spoilt")
+    keeper.flags.append("--raft.join=auto")
+    keeper.spawn()
+    wait_for("the loss", lambda: "1 records are lost" in problems(keeper), PATIENCE, 0.2)
+    check("keep '" in problems(keeper) and "delete" not in problems(keeper), "the old data are to be kept")
+    ask(",".join(cluster.addresses), "streams", "purge", "orders", "--before", "4")
+    wait_for("the advice once nothing is missing", lambda: "then delete" in problems(keeper), PATIENCE, 0.2)
+    check(ids(cluster.led(), "orders") == list(range(4, 551)), "the event has come back from the old data")
+
+
 def refusals(node, request):
     with client(node.address) as c:
         try:
@@ -265,4 +284,5 @@ def lost_events_stop_neither_producers_nor_limits(running):
 main(a_lone_node_is_backed_up_restored_and_verified, a_cluster_is_backed_up_at_a_follower,
      a_flipped_bit_heals, damage_to_a_stopped_node_heals, a_new_leader_repairs_its_catalog_and_its_searches,
      a_new_member_fetches_what_the_log_still_held, damage_on_every_node_is_named_and_purged,
+     a_repair_keeps_the_last_good_copy,
      lost_events_stop_neither_producers_nor_limits)
