@@ -1,5 +1,6 @@
 #include "consensus/identity.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -477,6 +478,24 @@ static void rename_single(struct identity *id, const struct identity_options *o)
     }
 }
 
+/* On a full disk the file cannot grow. Only peers compare the list of starts, so a single node then
+ * goes on under its last one. */
+static int write_start(struct chassis_disk *disk, const char *path,
+                       const struct identity_options *o, const struct identity *stored,
+                       struct identity *id, struct chassis_error *err)
+{
+    bool single = (o->table != NULL ? o->table->n : id->n_members) == 1;
+    add_start(id, stored, o->start);
+    int rc = identity_write(disk, path, id, err);
+    if ((rc != -ENOSPC && rc != -EDQUOT) || !single || stored->n_starts == 0) {
+        return rc;
+    }
+    chassis_error_clear(err);
+    id->n_starts = stored->n_starts;
+    memcpy(id->starts, stored->starts, sizeof id->starts);
+    return identity_write(disk, path, id, err);
+}
+
 int identity_open(struct chassis_disk *disk, const char *directory,
                   const struct identity_options *o, struct identity *ret_identity,
                   struct chassis_error *err)
@@ -499,8 +518,7 @@ int identity_open(struct chassis_disk *disk, const char *directory,
         given->boot = stored->boot + 1;
     }
     if (rc == 0) {
-        add_start(given, stored, o->start);
-        rc = identity_write(disk, path, given, err);
+        rc = write_start(disk, path, o, stored, given, err);
     }
     if (rc == 0) {
         *ret_identity = *given;

@@ -1,6 +1,7 @@
 #include "consensus/small_file.h"
 
 #include "base/hash.h"
+#include "journal/rewrite.h"
 
 int small_file_read(struct chassis_disk *disk, const char *path, const char magic[8],
                     uint32_t format, struct chassis_buf *ret_payload, struct chassis_error *err)
@@ -51,7 +52,7 @@ int small_file_write(struct chassis_disk *disk, const char *path, const char mag
     uint32_t crc = chassis_crc32c(chassis_crc32c(0, data.data, 16), payload.data, payload.len);
     chassis_buf_append_le32(&data, crc);
     chassis_buf_append_view(&data, payload);
-    int rc = chassis_disk_replace_file(disk, path, chassis_buf_view(&data), err);
+    int rc = chassis_rewrite_file(disk, path, chassis_buf_view(&data), err);
     chassis_buf_fini(&data);
     return rc;
 }

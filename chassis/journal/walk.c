@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/hex.h"
 #include "base/bytes.h"
+#include "journal/rewrite.h"
 
 void journal_path(char out[JOURNAL_PATH_MAX], const char *directory, const char *name)
 {
@@ -97,7 +98,7 @@ int journal_high_water_replace(struct chassis_disk *disk, const char *directory,
     uint8_t bytes[HIGH_WATER_SIZE];
     high_water_encode(bytes, hw);
     journal_path(path, directory, "high-water");
-    return chassis_disk_replace_file(disk, path, chassis_view(bytes, sizeof bytes), err);
+    return chassis_rewrite_file(disk, path, chassis_view(bytes, sizeof bytes), err);
 }
 
 /* Skips segments before the high-water mark's first one. They were about to be removed. */
