@@ -49,6 +49,7 @@ struct chassis_fetch_request {
      * file. The text has neither the query nor the password of the URL. */
     struct chassis_error error;
     bool unsent;             /* no connection was made */
+    bool bad_certificate;    /* that of the server is not trusted, or a file of `tls` is unusable */
     uint32_t retry_after_ms; /* of the header Retry-After, at most a day; 0 = none */
     struct chassis_buf answer;
 

@@ -115,6 +115,8 @@ void fetch_transfer_end(struct fetch_transfer *t, CURLcode code)
     long sent = 0; /* a request on a kept connection that broke is tried on a new one */
     fetch_curl.easy_getinfo(t->easy, CURLINFO_REQUEST_SIZE, &sent);
     r->unsent = sent == 0 && (code == CURLE_COULDNT_CONNECT || code == CURLE_COULDNT_RESOLVE_HOST);
+    r->bad_certificate = code == CURLE_PEER_FAILED_VERIFICATION ||
+                         code == CURLE_SSL_CACERT_BADFILE || code == CURLE_SSL_CERTPROBLEM;
     if (t->answer != NULL && fclose(t->answer) != 0 && r->error.code == 0) {
         chassis_error_code(&r->error, -errno, "write '%s'", r->answer_path);
     }
