@@ -55,6 +55,9 @@ static void batch_append(struct batch *batch, int64_t now_ns, int64_t wall_ns)
     if (rc == 0 && s->epoch_state != EPOCH_COMMITTED) {
         cat_epoch_prepare(s);
     }
+    if (rc == 0 && b->forwarder.before_append != NULL) {
+        b->forwarder.before_append(b->forwarder.data, stream_name(s), s->last + 1, batch->n);
+    }
     s->gathering = NULL;
     batch->append = (struct cat_append){.events = batch->views,
                                         .marks = batch->marks,

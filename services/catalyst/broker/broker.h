@@ -175,6 +175,9 @@ struct cat_forwarder {
     uint64_t (*first_unsent)(void *data, struct chassis_view stream, uint32_t number);
     void (*held)(void *data); /* as cat_broker_report_hold; may be NULL */
     void *data;
+    /* A row that these two commit precedes the append or the purge. Both may be NULL. */
+    void (*before_append)(void *data, struct chassis_view stream, uint64_t first, uint32_t n);
+    void (*before_purge)(void *data, struct chassis_view stream, uint64_t keep_from);
 };
 void cat_broker_set_forwarder(struct cat_broker *broker, struct cat_forwarder forwarder);
 /* An event was held back from a consumer: see cat_clock_hold_ns. */
@@ -285,6 +288,7 @@ struct cat_reader_options {
     /* Deliver delayed and held events at once; the consumer keeps them until they are due. Groups
      * do so durably. Events withheld by the reader would fall behind its position. */
     bool delayed_at_once;
+    bool expired_too; /* the consumer decides what has expired */
     /* The consumer needs no parsed event: without a filter, `event` may get NULL for it. */
     bool unparsed;
     const struct cat_reader_ops *ops;

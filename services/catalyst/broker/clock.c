@@ -99,7 +99,7 @@ int64_t cat_clock_expiry_of(struct cat_clock *clock, int64_t expiry_ns, bool for
     if (expiry_ns == INT64_MAX || !forwarded || !(clock->has_centre || clock->awaits_centre)) {
         return expiry_ns;
     }
-    int64_t centre_ns = clock->centre_ns + (int64_t)chassis_now_ns(clock->loop), own_ns;
+    int64_t centre_ns = cat_clock_centre(clock), own_ns;
     bool far = __builtin_sub_overflow(expiry_ns, centre_ns - cat_clock_settled(clock), &own_ns);
     return far ? expiry_ns : own_ns;
 }
@@ -118,7 +118,7 @@ int64_t cat_clock_hold_ns(const struct cat_clock *clock, const struct cat_event 
     if (!clock->awaits_centre || !timed || !cat_event_is_forwarded(event)) {
         return 0;
     }
-    int64_t bound_ns = clock->centre_ns + (int64_t)chassis_now_ns(clock->loop);
+    int64_t bound_ns = cat_clock_centre(clock);
     int64_t end_ns = cat_timestamp_ns(event->has_expirytime ? event->expirytime : event->notbefore);
     if (end_ns <= bound_ns) {
         return 0;

@@ -78,6 +78,12 @@ static inline int64_t cat_clock_now(const struct cat_clock *clock)
 {
     return clock->base_ns + (int64_t)chassis_now_ns(clock->loop);
 }
+/* At a site: the centre's time, or its lower bound. */
+static inline int64_t cat_clock_centre(const struct cat_clock *clock)
+{
+    return clock->centre_ns + (int64_t)chassis_now_ns(clock->loop);
+}
+
 /* The lead of the wall time over this clock. Changes only when that time was corrected. */
 int64_t cat_clock_set(struct cat_clock *clock);
 static inline int64_t cat_clock_wall(struct cat_clock *clock)

@@ -430,6 +430,9 @@ void cat_stream_purge(struct cat_broker *b, struct chassis_view name, uint64_t k
         done(data, 0, 0, NULL);
         return;
     }
+    if (b->forwarder.before_purge != NULL) {
+        b->forwarder.before_purge(b->forwarder.data, name, floor);
+    }
     struct cat_stream_change *c = change_new(b, s, NULL, data);
     c->counted = done;
     c->sequence = floor;

@@ -95,7 +95,7 @@ enum offer cat_reader_offer(struct cat_reader *r, struct stream *s,
         if (hold_ns != 0) {
             return hold(r, s, stored, event, hold_ns);
         }
-        if (event->has_expirytime &&
+        if (event->has_expirytime && !r->o.expired_too &&
             cat_clock_expiry(&b->clock, event) <= cat_clock_settled(&b->clock)) {
             return OFFER_DONE;
         }

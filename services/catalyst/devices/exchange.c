@@ -15,10 +15,15 @@ static int64_t wall_ns(const struct cat_devices *all)
     return cat_clock_wall(cat_broker_clock(all->options.broker));
 }
 
-/* 0 while the clock cannot be right: a board without NTP starts in the past. */
+/* A site prefers the centre's time. 0 while the clock cannot be right: a board without NTP starts in
+ * the past. */
 static uint64_t known_time_ms(const struct cat_devices *all)
 {
-    struct chassis_time time = cat_clock_time(cat_broker_clock(all->options.broker));
+    struct cat_clock *clock = cat_broker_clock(all->options.broker);
+    if (clock->has_centre) {
+        return (uint64_t)cat_clock_centre(clock) / CHASSIS_NS_PER_MS;
+    }
+    struct chassis_time time = cat_clock_time(clock);
     int64_t now_ns = wall_ns(all);
     bool known = time.confirmed || time.fault == CHASSIS_CLOCK_RIGHT;
     return known && now_ns + SKEW_NS >= all->newest_ns ? (uint64_t)now_ns / CHASSIS_NS_PER_MS : 0;

@@ -32,16 +32,6 @@ int cat_site_role_check_cluster(const struct cat_site_role *r, struct chassis_er
                                    "upgrade");
 }
 
-static bool goes_down(const struct cat_link_routes *routes, const char *stream)
-{
-    for (uint32_t i = 0; i < routes->n; i++) {
-        if (!routes->list[i].up && strcmp(routes->list[i].stream, stream) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 int cat_site_role_check_deletion(const struct cat_site_role *r, const char *stream,
                                  struct chassis_error *err)
 {
@@ -49,7 +39,7 @@ int cat_site_role_check_deletion(const struct cat_site_role *r, const char *stre
     struct cat_site_class *const *classes =
         r->centre != NULL ? cat_centre_classes(r->centre, &n) : NULL;
     for (size_t i = 0; i < n; i++) {
-        if (classes[i]->n_sites != 0 && goes_down(&classes[i]->routes, stream)) {
+        if (classes[i]->n_sites != 0 && cat_link_routes_have(&classes[i]->routes, stream, false)) {
             return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                      "stream '%s' is copied to the sites of class '%s': purge it "
                                      "instead, or take it out of that class first",
@@ -73,6 +63,7 @@ static int open_site(struct cat_site_role *r, struct chassis_error *err)
     const struct cat_own_site_options options = {.chassis = r->chassis,
                                                  .broker = r->catalyst->broker,
                                                  .devices = r->devices->devices,
+                                                 .groups = r->catalyst->groups,
                                                  .blueprint = r->blueprint,
                                                  .file = r->file,
                                                  .callable = r->callable,
@@ -161,6 +152,22 @@ static enum chassis_check_state check_centre(void *data, struct chassis_buf *ret
     return CHASSIS_CHECK_DEGRADED;
 }
 
+static enum chassis_check_state check_copying(void *data, struct chassis_buf *ret_why)
+{
+    const struct cat_site_role *r = data;
+    uint64_t events = 0;
+    const char *stream = r->site != NULL ? cat_own_site_uncopied(r->site, &events) : NULL;
+    if (stream == NULL) {
+        return CHASSIS_CHECK_OK;
+    }
+    chassis_buf_printf(ret_why,
+                       "stream '%s' has %" PRIu64
+                       " events that the centre lacks, but the site's class no "
+                       "longer copies it: see dctl sites class update",
+                       stream, events);
+    return CHASSIS_CHECK_DEGRADED;
+}
+
 static bool find_file(const struct cat_site_role *r, char ret_path[PATH_MAX])
 {
     const char *config = chassis_runtime_config_file(r->chassis);
@@ -208,6 +215,7 @@ static void become_site(struct cat_site_role *r, const char *path)
 {
     struct cat_site_file file;
     chassis_with_check(r->chassis, CAT_CENTRE_CHECK, check_centre, r);
+    chassis_with_check(r->chassis, "copying", check_copying, r);
     if (r->port != 0) {
         chassis_error_set(&r->unusable, CHASSIS_CONFIG,
                           "'%s' is ignored: a centre (catalyst.sites.port) cannot be a site", path);

@@ -135,6 +135,20 @@ static void list_classes(struct chassis_call *call, const SITE(ListClassesReques
 
 /* ---- changes of sites ---- */
 
+static char *identity_text(struct chassis_call *call, const struct cat_site_identity *identity)
+{
+    char text[CAT_LINK_IDENTITY_MAX + 1];
+    cat_site_identity_text(identity, text);
+    return chassis_arena_strdup(chassis_call_answer_arena(call), text);
+}
+
+/* Empty if there is no such site. */
+static char *present_identity(struct chassis_call *call, const char *name)
+{
+    const struct cat_site *site = cat_centre_site(centre_of(call), name, NULL);
+    return site != NULL ? identity_text(call, &site->identity) : UNCONST("");
+}
+
 static void add(struct chassis_call *call, const SITE(AddRequest) * req)
 {
     struct cat_site_role *role = role_of(call);
@@ -142,8 +156,9 @@ static void add(struct chassis_call *call, const SITE(AddRequest) * req)
     struct cat_site_file file = {0};
     struct chassis_error err = {0};
     struct chassis_buf text = {0};
-    char identity[CAT_LINK_IDENTITY_MAX + 1], *addresses[CAT_DIALER_ADDRESSES_MAX];
-    res.replaced = cat_centre_site(role->centre, req->name, NULL) != NULL;
+    char *addresses[CAT_DIALER_ADDRESSES_MAX];
+    res.earlier_identity = present_identity(call, req->name);
+    res.replaced = res.earlier_identity[0] != '\0';
     if (cat_site_role_addresses(role, &file, &err) != 0 ||
         cat_centre_add(role->centre, req->name, req->class_, on_changed, call, &err) != 0) {
         chassis_call_fail_error(call, &err);
@@ -153,17 +168,35 @@ static void add(struct chassis_call *call, const SITE(AddRequest) * req)
     file.identity = site->identity;
     file.routes = site->class->routes;
     cat_site_key(chassis_buf_view(&role->devices->secret), &file.identity, file.key);
-    cat_site_identity_text(&file.identity, identity);
     cat_site_file_write(&file, &text);
     for (; res.n_addresses < file.n_addresses; res.n_addresses++) {
         addresses[res.n_addresses] = file.addresses[res.n_addresses];
     }
     res.file = (char *)text.data;
-    res.identity = identity;
+    res.identity = identity_text(call, &file.identity);
     res.key = (ProtobufCBinaryData){sizeof file.key, file.key};
     res.addresses = addresses;
     keep_response(call, &res);
     chassis_buf_fini(&text);
+}
+
+static void admit(struct chassis_call *call, const SITE(AdmitRequest) * req)
+{
+    SITE(AdmitResponse) res = SITE_INIT(ADMIT_RESPONSE);
+    struct cat_site_identity identity;
+    struct chassis_error err = {0};
+    if (!cat_site_identity_parse(req->identity, &identity)) {
+        chassis_error_set(
+            &err, CHASSIS_INVALID_ARGUMENT,
+            "identity '%.90s' is not NAME/ID: dctl sites list shows those that are refused",
+            req->identity);
+        chassis_call_fail_error(call, &err);
+        return;
+    }
+    res.earlier_identity = present_identity(call, identity.name);
+    keep_response(call, &res);
+    fail_if(call, cat_centre_admit(centre_of(call), &identity, req->class_, on_changed, call, &err),
+            &err);
 }
 
 static void move(struct chassis_call *call, const SITE(MoveRequest) * req)
@@ -384,10 +417,38 @@ static SITE(FindingCount) * count_findings(struct chassis_arena *arena, struct c
     return m;
 }
 
+static void add_refused(struct chassis_call *call, SITE(SummaryResponse) * res)
+{
+    struct chassis_arena *arena = chassis_call_answer_arena(call);
+    const struct cat_refused_key *keys = cat_centre_refused(centre_of(call), &res->n_refused);
+    if (res->n_refused == 0) {
+        return;
+    }
+    res->refused = chassis_arena_alloc(arena, res->n_refused * sizeof(char *));
+    for (size_t i = 0; i < res->n_refused; i++) {
+        res->refused[i] = identity_text(call, &keys[i].identity);
+    }
+    SITE(FindingCount) *count = chassis_arena_alloc(arena, sizeof *count);
+    *count = (SITE(FindingCount))SITE_INIT(FINDING_COUNT);
+    count->kind = UNCONST("refused");
+    count->sites = (uint32_t)res->n_refused;
+    count->examples = chassis_arena_alloc(arena, EXAMPLES_MAX * sizeof(void *));
+    for (size_t i = 0; i < res->n_refused && i < EXAMPLES_MAX; i++) {
+        SITE(Finding) *m = chassis_arena_alloc(arena, sizeof *m);
+        *m = (SITE(Finding))SITE_INIT(FINDING);
+        m->kind = count->kind;
+        m->site = res->refused[i];
+        m->reason = UNCONST("the site was removed or added again, or the centre was restored");
+        m->since_time_ns = keys[i].since_ms * CHASSIS_NS_PER_MS;
+        count->examples[count->n_examples++] = m;
+    }
+    res->findings[res->n_findings++] = count;
+}
+
 static void summary(struct chassis_call *call, const SITE(SummaryRequest) * req)
 {
     SITE(SummaryResponse) res = SITE_INIT(SUMMARY_RESPONSE);
-    SITE(FindingCount) * counts[CAT_SITE_FINDINGS];
+    SITE(FindingCount) * counts[CAT_SITE_FINDINGS + 1];
     size_t n;
     struct cat_site *const *sites = cat_centre_sites(centre_of(call), &n);
     for (; res.sites < n; res.sites++) {
@@ -399,6 +460,7 @@ static void summary(struct chassis_call *call, const SITE(SummaryRequest) * req)
         res.n_findings += counts[res.n_findings]->sites != 0;
     }
     res.findings = counts;
+    add_refused(call, &res);
     sites_summary_reply(call, &res);
 }
 
@@ -462,6 +524,7 @@ struct chassis_service cat_site_service(struct cat_service *catalyst)
                                                    .remove_class = remove_class,
                                                    .list_classes = list_classes,
                                                    .add = add,
+                                                   .admit = admit,
                                                    .move = move,
                                                    .remove = remove_site,
                                                    .get = get,

@@ -213,12 +213,34 @@ static char *trim(char *text)
     return text;
 }
 
+/* As in YAML, a comment begins a line or follows white space. */
+static void cut_comment(char *line)
+{
+    for (char *at = line; (at = strchr(at, '#')) != NULL; at++) {
+        if (at == line || at[-1] == ' ' || at[-1] == '\t') {
+            *at = '\0';
+            return;
+        }
+    }
+}
+
+static char *unquote(char *value)
+{
+    size_t n = strlen(value);
+    if (n < 2 || (value[0] != '"' && value[0] != '\'') || value[n - 1] != value[0]) {
+        return value;
+    }
+    value[n - 1] = '\0';
+    return value + 1;
+}
+
 /* `seen` has the value of each field, or NULL. */
 static int read_line(struct cat_site_file *file, char *line, char *seen[FIELDS],
                      struct chassis_error *err)
 {
+    cut_comment(line);
     const char *name = trim(strsep(&line, ":"));
-    if (name[0] == '#' || (name[0] == '\0' && line == NULL)) {
+    if (line == NULL && (name[0] == '\0' || strcmp(name, "---") == 0 || strcmp(name, "...") == 0)) {
         return 0;
     }
     for (enum field field = FORMAT; field < FIELDS && line != NULL; field++) {
@@ -228,7 +250,7 @@ static int read_line(struct cat_site_file *file, char *line, char *seen[FIELDS],
         if (seen[field] != NULL) {
             return chassis_error_set(err, CHASSIS_MALFORMED, "'%s' is there twice", name);
         }
-        seen[field] = trim(line);
+        seen[field] = unquote(trim(line));
         return read_value(file, field, seen[field], err);
     }
     return malformed(err, "that is no line of a file that dctl sites add prints");

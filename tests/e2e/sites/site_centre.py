@@ -85,7 +85,7 @@ def classes_and_files_are_checked(running):
     page = centre.ask("call", f"{SERVICE}/List", "-d", '{"limit": 2, "pageToken": "a"}').json()
     check(([s["name"] for s in page["sites"]], page["nextPageToken"]) == (["ab", "b"], "b"), "a page")
     stranger = running.add(Caller())
-    for method in ("List", "Summary", "Add", "Remove", "SetClass", "Call"):
+    for method in ("List", "Summary", "Add", "Admit", "Remove", "SetClass", "Call"):
         code = stranger.call(centre.catalyst, f"{SERVICE}/{method}")[0]
         check(code in ("PERMISSION_DENIED", "UNAUTHENTICATED"), f"{method} needs an operator")
 

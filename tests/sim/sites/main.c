@@ -19,6 +19,8 @@ static struct story {
     /* What its streams are like: */
     bool site_drops, centre_drops, centre_refuses, centre_small, unsynced;
     bool restores;
+    uint64_t newest[SITES_MAX];    /* command that a site had before any restore */
+    uint64_t confirmed[SITES_MAX]; /* the same when it lost all marks: it may lack these */
     uint64_t fault_at;
     enum fault fault;
 } story;
@@ -130,6 +132,18 @@ static void note_announcement(void *data, const struct cat_event *event)
     }
 }
 
+static struct ids newer_than(struct ids ids, uint64_t id)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < ids.n; i++) {
+        if (ids.list[i] > id) {
+            ids.list[n++] = ids.list[i];
+        }
+    }
+    ids.n = n;
+    return ids;
+}
+
 static void check(void)
 {
     bool exact = !story.restores && !story.unsynced; /* no sender has forgotten what it sent */
@@ -142,8 +156,9 @@ static void check(void)
         compare("up", ids_of(m, "up", NULL, false), ids_of(&w.centre, "up", m->name, true),
                 story.centre_drops || story.centre_refuses ? UINT64_MAX : may_lack,
                 !exact || story.site_drops);
-        compare("down", ids_of(&w.centre, "down", m->name, false), ids_of(m, "down", NULL, true), 0,
-                story.restores);
+        uint64_t confirmed = story.confirmed[m - w.sites];
+        compare("down", newer_than(ids_of(&w.centre, "down", m->name, false), confirmed),
+                newer_than(ids_of(m, "down", NULL, true), confirmed), 0, story.restores);
         uint64_t produced = stream_info(m, "up").log.readable;
         if (exact && up.stored + up.lost != produced) {
             wrong("%s has produced %" PRIu64 " events, but %" PRIu64 " are stored and %" PRIu64
@@ -261,7 +276,7 @@ static bool finish(void)
     if (!is_drained()) {
         wrong("all is healed, but the backlogs stay");
     }
-    world_run(31 * SECOND); /* for announcements that are repeated */
+    world_run(41 * SECOND); /* an announcement may wait for 10 s, and then for the next timer */
     check();
     total.frames += w.frames;
     world_end();
@@ -296,16 +311,34 @@ static bool short_story(uint64_t seed, unsigned planted, uint64_t *ret_frames)
     return finish();
 }
 
+static uint64_t newest_command(struct machine *site)
+{
+    if (stream_info(site, "down").events == 0) {
+        return 0;
+    }
+    struct ids ids = ids_of(site, "down", NULL, true);
+    uint64_t id = ids.n != 0 ? ids.list[ids.n - 1] : 0;
+    free(ids.list);
+    return id;
+}
+
 static void replace(struct machine *m)
 {
     if (m->n_backup == 0 || below(3) == 0) {
         machine_back_up(m);
         return;
     }
+    if (m != &w.centre) {
+        uint64_t id = newest_command(m);
+        story.newest[m - w.sites] = MAX(story.newest[m - w.sites], id);
+    }
     machine_crash(m, true);
     machine_restore(m);
     total.restores++;
     machine_start(m);
+    if (m != &w.centre && stream_info(m, "down").events == 0) {
+        story.confirmed[m - w.sites] = story.newest[m - w.sites];
+    }
     for (unsigned i = 0; i < 3; i++) { /* with sequences that were used before */
         produce_some();
     }

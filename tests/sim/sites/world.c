@@ -99,7 +99,8 @@ static int64_t wall_ns(void *data)
 
 static int open_broker(struct machine *m, struct chassis_error *err)
 {
-    static const struct cat_links_ops ops = {admit, routes, on_up, on_down, on_message, on_twice};
+    static const struct cat_links_ops ops = {admit,      routes,   on_up, on_down,
+                                             on_message, on_twice, NULL};
     const struct cat_broker_options broker = {.journal = m->journal,
                                               .loop = m->loop,
                                               .workers =

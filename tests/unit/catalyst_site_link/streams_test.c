@@ -181,7 +181,7 @@ static void a_clone_gets_its_own_commands_and_repeats_no_reading(void **state)
     produce(centre, "down", 1, &to_a, 1, NULL);
     produce_up(3, 1);
     go_offline(a);
-    machine_stop(a);
+    machine_crash(a, true); /* so it has not saved what the centre has confirmed */
     strcpy(a->identity, "b");
     for (unsigned i = 0; i < 2; i++) { /* what it begins with outlasts a power cut */
         machine_start(a);
@@ -193,6 +193,7 @@ static void a_clone_gets_its_own_commands_and_repeats_no_reading(void **state)
     machine_start(a);
     world_run(5 * SECOND);
     assert_string_equal(attribute(newest(a, "down"), "site"), "b");
+    assert_int_equal(stream_info(a, "down").events, 1);
     assert_int_equal(count(centre, "up"), 5);
     assert_int_equal(status_of(centre, "b").streams[UP].lost, 0);
 }

@@ -48,6 +48,7 @@ static void a_typing_error_is_refused_and_the_spaces_of_a_mail_are_not(void **st
     struct chassis_error err = {0};
     assert_ok(parse_with("\xc2\xa0\xe2\x80\x8b", '0', "check: 0c55b203\n", NULL));
     assert_ok(parse_with(" ", '1', "", NULL));
+    assert_ok(parse_with(" ", '0', "--- # as YAML\ncheck: \"0c55b203\" # see: mail\n", NULL));
     assert_int_equal(parse_with(" ", '1', "check: 0c55b203\n", &err), CHASSIS_MALFORMED);
     assert_contains(err.text, "do not match");
     assert_int_equal(parse_with("?", '0', "", NULL), CHASSIS_MALFORMED);

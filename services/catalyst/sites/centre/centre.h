@@ -38,6 +38,10 @@ int cat_centre_remove_class(struct cat_centre *centre, const char *name, cat_don
 /* A site that exists gets a new key, and keeps its class if `class_name` is empty. */
 int cat_centre_add(struct cat_centre *centre, const char *name, const char *class_name,
                    cat_done_cb done, void *data, struct chassis_error *err);
+/* The same with a key that this centre has made before. */
+int cat_centre_admit(struct cat_centre *centre, const struct cat_site_identity *identity,
+                     const char *class_name, cat_done_cb done, void *data,
+                     struct chassis_error *err);
 int cat_centre_move(struct cat_centre *centre, const char *name, const char *class_name,
                     cat_done_cb done, void *data, struct chassis_error *err);
 int cat_centre_remove(struct cat_centre *centre, const char *name, cat_done_cb done, void *data,
@@ -85,6 +89,15 @@ struct cat_site_class *cat_centre_class(const struct cat_centre *centre, const c
 void cat_centre_refresh(struct cat_centre *centre, struct cat_site *site,
                         struct cat_link_status *ret_link);
 uint64_t cat_centre_now_ms(const struct cat_centre *centre);
+
+/* A void key with which a board has passed the handshake in the last 15 minutes. */
+struct cat_refused_key {
+    struct cat_site_identity identity;
+    uint64_t since_ms;
+    uint64_t last_ns; /* as chassis_now_ns */
+};
+/* In the order of their first attempts; at most 1,000. */
+const struct cat_refused_key *cat_centre_refused(struct cat_centre *centre, size_t *ret_n);
 
 /* ---- calls ---- */
 

@@ -19,6 +19,19 @@ static void apply_silence(struct cat_centre *c, const struct cat_site *site)
     }
 }
 
+static int check_backlogs(struct cat_centre *c, struct chassis_error *err)
+{
+    return c->links != NULL ? cat_links_check_backlogs(c->links, err) : 0;
+}
+
+static void change_routes(struct cat_centre *c, const struct cat_site *site,
+                          const struct cat_site_class *to)
+{
+    if (c->links != NULL) {
+        cat_links_change_routes(c->links, site->identity.name, &to->routes);
+    }
+}
+
 /* ---- classes ---- */
 
 static bool add_kinds(const struct cat_site_class *class, const char **kinds, size_t *n)
@@ -101,6 +114,11 @@ static void replace_class(struct cat_centre *c, struct cat_site_class *class,
 {
     bool same_routes = cat_site_class_same_routes(class, wanted);
     uint32_t n_sites = class->n_sites;
+    for (size_t i = 0; !same_routes && i < c->n_sites; i++) {
+        if (c->sites[i]->class == class) {
+            change_routes(c, c->sites[i], wanted);
+        }
+    }
     *class = *wanted;
     class->n_sites = n_sites;
     for (size_t i = 0; i < c->n_sites; i++) {
@@ -120,7 +138,7 @@ int cat_centre_set_class(struct cat_centre *c, const struct cat_site_class *want
 {
     struct cat_site_class *class = cat_centre_class(c, wanted->routes.class_name, NULL);
     struct chassis_buf bytes = {0};
-    if (check_class(c, wanted, class, err) != 0) {
+    if (check_class(c, wanted, class, err) != 0 || (class != NULL && check_backlogs(c, err) != 0)) {
         return err->code;
     }
     cat_site_class_encode(wanted, &bytes);
@@ -183,6 +201,7 @@ static int commit_site(struct cat_centre *c, const char *name, const struct cat_
 
 static void put_into(struct cat_centre *c, struct cat_site *site, struct cat_site_class *class)
 {
+    change_routes(c, site, class);
     site->class->n_sites--;
     site->class = class;
     class->n_sites++;
@@ -207,20 +226,18 @@ static struct cat_site_class *class_of_added(struct cat_centre *c, const struct 
     return class_name[0] != '\0' ? cat_centre_class(c, class_name, err) : site->class;
 }
 
-int cat_centre_add(struct cat_centre *c, const char *name, const char *class_name, cat_done_cb done,
-                   void *data, struct chassis_error *err)
+int cat_centre_admit(struct cat_centre *c, const struct cat_site_identity *identity,
+                     const char *class_name, cat_done_cb done, void *data,
+                     struct chassis_error *err)
 {
-    if (cat_site_name_check("name", name, err) != 0) {
-        return err->code;
-    }
+    const char *name = identity->name;
     struct cat_site *site = cat_centre_site(c, name, NULL);
     struct cat_site_class *class = class_of_added(c, site, class_name, err);
-    if (class == NULL) {
+    if (class == NULL || (site != NULL && site->class != class && check_backlogs(c, err) != 0)) {
         return err->code;
     }
-    struct cat_site_row row = {chassis_view_str(class->routes.class_name),
-                               .added_ms = cat_centre_now_ms(c)};
-    chassis_base_random_bytes(&row.key_id, sizeof row.key_id);
+    const struct cat_site_row row = {chassis_view_str(class->routes.class_name), identity->id,
+                                     cat_centre_now_ms(c)};
     if (commit_site(c, name, &row, done, data, err) != 0) {
         return err->code;
     }
@@ -245,12 +262,24 @@ int cat_centre_add(struct cat_centre *c, const char *name, const char *class_nam
     return 0;
 }
 
+int cat_centre_add(struct cat_centre *c, const char *name, const char *class_name, cat_done_cb done,
+                   void *data, struct chassis_error *err)
+{
+    struct cat_site_identity identity = {0};
+    if (cat_site_name_check("name", name, err) != 0) {
+        return err->code;
+    }
+    strcpy(identity.name, name);
+    chassis_base_random_bytes(&identity.id, sizeof identity.id);
+    return cat_centre_admit(c, &identity, class_name, done, data, err);
+}
+
 int cat_centre_move(struct cat_centre *c, const char *name, const char *class_name,
                     cat_done_cb done, void *data, struct chassis_error *err)
 {
     struct cat_site *site = cat_centre_site(c, name, err);
     struct cat_site_class *class = site != NULL ? cat_centre_class(c, class_name, err) : NULL;
-    if (class == NULL) {
+    if (class == NULL || check_backlogs(c, err) != 0) {
         return err->code;
     }
     const struct cat_site_row row = {chassis_view_str(class_name), site->identity.id,
@@ -287,10 +316,11 @@ static int admit(void *data, const char *text, char ret_site[CAT_LINK_NAME_MAX +
                  struct chassis_error *err)
 {
     struct cat_site_identity identity = {0};
-    const struct cat_site *site = cat_site_identity_parse(text, &identity)
-                                      ? cat_centre_site(data, identity.name, NULL)
-                                      : NULL;
-    if (site == NULL || site->identity.id != identity.id) {
+    if (!cat_site_identity_parse(text, &identity)) {
+        return chassis_error_set(err, CHASSIS_UNAUTHENTICATED, "the identity is not NAME/ID");
+    }
+    if (!cat_centre_is_valid(data, &identity)) {
+        cat_centre_note_refused(data, &identity);
         return chassis_error_set(err, CHASSIS_UNAUTHENTICATED,
                                  "this key is void: the site was removed or added again, "
                                  "or the centre was restored");
@@ -367,14 +397,15 @@ static void centre_free(struct cat_centre *c)
         cat_centre_free_class(c, c->classes[c->n_classes - 1]);
     }
     free(c->sites);
+    free(c->refused);
     free(c->classes);
     free(c);
 }
 
 static int open_links(struct cat_centre *c, struct chassis_error *err)
 {
-    static const struct cat_links_ops ops = {admit,   routes_of,  on_up,
-                                             on_down, on_message, on_twice};
+    static const struct cat_links_ops ops = {admit,      routes_of, on_up, on_down,
+                                             on_message, on_twice,  NULL};
     const struct cat_links_options options = {.centre = true,
                                               .broker = c->options.broker,
                                               .loop = c->options.loop,

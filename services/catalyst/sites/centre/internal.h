@@ -12,7 +12,7 @@
 #include "catalyst/sites/centre/centre.h"
 #include "catalyst/sites/centre/feed.h"
 
-enum { CAT_DEPLOYMENT_STATES = 5 };
+enum { CAT_DEPLOYMENT_STATES = 6 };
 extern const char *const cat_deployment_states[CAT_DEPLOYMENT_STATES];
 
 struct cat_centre {
@@ -23,6 +23,8 @@ struct cat_centre {
     size_t n_classes, classes_cap;
     struct cat_site **sites;
     size_t n_sites, sites_cap;
+    struct cat_refused_key *refused;
+    size_t n_refused, refused_cap;
     size_t cursor; /* the next site that a tick refreshes */
     uint64_t opened_ns, last_call;
     size_t copying_bytes; /* of all sites */
@@ -66,6 +68,10 @@ struct cat_centre_change *cat_centre_commit(struct cat_centre *c, const struct c
 cat_done_cb cat_centre_change_add_part(struct cat_centre_change *change);
 /* Saves the states that are due, of `n` sites from `first` on, as one commit of bounded size. */
 void cat_centre_save_states(struct cat_centre *c, size_t first, size_t n);
+
+/* refused.c */
+bool cat_centre_is_valid(const struct cat_centre *c, const struct cat_site_identity *identity);
+void cat_centre_note_refused(struct cat_centre *c, const struct cat_site_identity *identity);
 
 /* notices.c */
 /* Keeps the report, and takes the site's facts from it. False if it is malformed. */

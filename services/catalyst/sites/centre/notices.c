@@ -11,8 +11,8 @@
 
 enum { ARENA_MAX = 1 << 20 };
 
-const char *const cat_deployment_states[CAT_DEPLOYMENT_STATES] = {"none", "pending", "applied",
-                                                                  "failed", "refused"};
+const char *const cat_deployment_states[CAT_DEPLOYMENT_STATES] = {
+    "none", "pending", "applied", "failed", "refused", "rolled back"};
 
 static void keep_cut(char **slot, const char *text)
 {

@@ -22,6 +22,7 @@ void cat_centre_refresh(struct cat_centre *c, struct cat_site *site,
         lost = f->state.lost;
     } else {
         cat_links_status(c->links, site->identity.name, ret_link);
+        lost = ret_link->lost;
     }
     if (f->connected) {
         cat_centre_note_seen(c, site);
@@ -31,7 +32,6 @@ void cat_centre_refresh(struct cat_centre *c, struct cat_site *site,
     for (uint32_t i = 0; i < ret_link->n_streams; i++) {
         const struct cat_link_stream_status *s = &ret_link->streams[i];
         f->down += s->route.up ? 0 : s->backlog;
-        lost += s->lost;
         if (s->refusal[0] != '\0' && refusal[0] == '\0') {
             snprintf(refusal, sizeof refusal, "stream '%s' waits: %s", s->route.stream, s->refusal);
         }

@@ -72,17 +72,23 @@ static void on_created(void *data, int status, const struct chassis_error *err)
     cat_links_release(stream->all);
 }
 
+bool cat_link_routes_have(const struct cat_link_routes *routes, const char *stream, bool up)
+{
+    for (uint32_t i = 0; i < routes->n; i++) {
+        if (routes->list[i].up == up && strcmp(routes->list[i].stream, stream) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* A class brings up the events of microcontrollers by naming this stream, so that nobody has to give
  * each board a rule. */
 static bool is_for_devices(const struct cat_copied *stream)
 {
     const struct cat_link_routes *routes = stream->all->routes; /* a centre has none */
-    for (uint32_t i = 0; routes != NULL && i < routes->n; i++) {
-        if (routes->list[i].up && strcmp(routes->list[i].stream, stream->named.name) == 0) {
-            return strcmp(stream->named.name, "devices") == 0;
-        }
-    }
-    return false;
+    return routes != NULL && strcmp(stream->named.name, "devices") == 0 &&
+           cat_link_routes_have(routes, "devices", true);
 }
 
 static void create(struct cat_copied *stream)

@@ -29,7 +29,15 @@ enum cat_frame_kind {
     FRAME_DEFLATED = 11,
 };
 enum { DEFLATED_FRAME = 1 };
-enum { HELLO_VERSION = 1, HELLO_INSTANCE, HELLO_TIME, HELLO_ROUTES, HELLO_DIGEST, HELLO_BYTES };
+enum {
+    HELLO_VERSION = 1,
+    HELLO_INSTANCE,
+    HELLO_TIME,
+    HELLO_ROUTES,
+    HELLO_DIGEST,
+    HELLO_BYTES,
+    HELLO_EARLIER
+};
 enum { ROUTE_STREAM = 1, ROUTE_UP };
 enum { GOODBYE_REASON = 1 };
 enum { PING_ANSWER = 1, PING_TIME };
@@ -46,11 +54,12 @@ enum {
     ENTRY_LOST,
     ENTRY_SHIFT,
     ENTRY_TIMELESS,
-    ENTRY_LAG
+    ENTRY_LAG,
+    ENTRY_TIME_LAG
 };
 enum { PIECE_DATA = 1, PIECE_SIZE, PIECE_OFFSET, PIECE_DIGEST };
 
-enum { CAT_FIELDS_MAX = 9 };
+enum { CAT_FIELDS_MAX = 10 };
 /* The fields of a message by their numbers. Of a repeated one only the last is here. */
 struct cat_fields {
     struct chassis_view message;

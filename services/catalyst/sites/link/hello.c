@@ -17,6 +17,9 @@ void cat_hello_append(struct cat_link *link, struct chassis_buf *out)
         wire_append_nonzero(head, HELLO_DIGEST, all->records.digest);
         wire_append_nonzero(head, HELLO_BYTES, all->records.bytes.len);
     }
+    if (all->earlier_site[0] != '\0') {
+        wire_append_bytes(head, HELLO_EARLIER, chassis_view_str(all->earlier_site));
+    }
     for (uint32_t i = 0; i < link->n_flows; i++) {
         chassis_buf_clear(&route);
         wire_append_bytes(&route, ROUTE_STREAM, cat_flow_stream(link->flows[i]));
@@ -106,6 +109,7 @@ static int greet_site(struct cat_link *link, const struct cat_fields *hello,
     link->instance = hello->number[HELLO_INSTANCE];
     link->records_digest = hello->number[HELLO_DIGEST];
     link->records_bytes = hello->number[HELLO_BYTES];
+    link->earlier = cat_named_find(&all->peers, hello->bytes[HELLO_EARLIER]);
     if (peer->rival != NULL) {
         cat_link_refuse(peer->rival, NEWER);
     }

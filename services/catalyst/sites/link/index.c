@@ -24,7 +24,8 @@ struct cat_index {
     struct cat_reader *reader;
     struct chassis_table addressees[BY];
     size_t n_entries, sweep_at;
-    bool for_a_class; /* an event was found since the last pause */
+    uint64_t unread, end; /* the next event; the end of the stream when the reading began */
+    bool for_a_class;     /* an event was found since the last pause */
 };
 
 /* An event that names a site is for that site alone, also if it names a class. */
@@ -184,7 +185,10 @@ static void on_pause(void *data, uint64_t next)
         }
     }
     index->for_a_class = false;
+    index->unread = next;
+    stream->unreadable &= next < index->end;
     if (index->n_entries >= index->sweep_at) {
+        cat_dropped_count_all(stream->all);
         sweep(stream);
     }
 }
@@ -195,6 +199,7 @@ static void on_ended(void *data, int status, const struct chassis_error *err)
 {
     struct cat_copied *stream = data;
     cat_index_free(stream, false);
+    stream->unreadable = status != CHASSIS_NOT_FOUND;
     for (struct cat_peer *p = NULL; (p = chassis_table_next(&stream->all->peers, p)) != NULL;) {
         struct cat_flow *f = cat_flow_find(p, stream, true);
         if (f != NULL && f->link != NULL && status == CHASSIS_NOT_FOUND) {
@@ -222,10 +227,22 @@ int cat_index_open(struct cat_copied *stream, struct chassis_error *err)
     if (rc != 0) {
         return rc;
     }
+    struct cat_stream_info info = {0};
+    cat_stream_get(stream->all->o.broker, options.stream, &info, NULL);
     stream->index = chassis_base_zalloc(sizeof *stream->index);
-    *stream->index = (struct cat_index){.reader = reader, .sweep_at = SWEEP_MIN};
+    *stream->index = (struct cat_index){.reader = reader,
+                                        .sweep_at = SWEEP_MIN,
+                                        .unread = info.log.first,
+                                        .end = info.log.readable + 1};
     cat_reader_wake(reader);
     return 0;
+}
+
+uint64_t cat_index_unread(const struct cat_copied *stream)
+{
+    const struct cat_index *index = stream->index;
+    return index != NULL && !stream->unreadable && index->unread < index->end ? index->unread
+                                                                              : UINT64_MAX;
 }
 
 void cat_index_free(struct cat_copied *stream, bool abandon)

@@ -78,12 +78,14 @@ static void enqueue(struct cat_flow *f, struct cat_link_mark origin, struct chas
 {
     struct chassis_buf *queue = &f->in.queue;
     struct cat_item item = {.origin = origin, .size = (uint32_t)event.len};
-    const struct cat_stamp stamp = {.peer = f->peer->named.name,
-                                    .from_site = f->peer->all->o.centre,
-                                    .origin = origin,
-                                    .shift_ms = entry->number[ENTRY_SHIFT],
-                                    .timeless = entry->number[ENTRY_TIMELESS] != 0,
-                                    .lag_s = wire_zigzag_decode(entry->number[ENTRY_LAG])};
+    const struct cat_stamp stamp = {
+        .peer = f->peer->named.name,
+        .from_site = f->peer->all->o.centre,
+        .origin = origin,
+        .correction = {.shift_ms = entry->number[ENTRY_SHIFT],
+                       .timeless = entry->number[ENTRY_TIMELESS] != 0,
+                       .lag_s = wire_zigzag_decode(entry->number[ENTRY_LAG]),
+                       .time_lag_ms = wire_zigzag_decode(entry->number[ENTRY_TIME_LAG])}};
     size_t at = queue->len;
     chassis_buf_append(queue, &item, sizeof item);
     if (event.len == 0) {
@@ -199,6 +201,13 @@ static struct chassis_buf *begin_frame(const struct cat_flow *f)
     return head;
 }
 
+/* A clone may have events that were stored under its earlier name. */
+static const struct cat_link_marks *marks_to_resume(const struct cat_flow *f)
+{
+    const struct cat_flow *earlier = cat_flow_find(f->link->earlier, f->stream, false);
+    return f->marks.n == 0 && earlier != NULL ? &earlier->marks : &f->marks;
+}
+
 static void append_resume(struct cat_flow *f, struct chassis_buf *out)
 {
     struct cat_inflow *in = &f->in;
@@ -207,8 +216,9 @@ static void append_resume(struct cat_flow *f, struct chassis_buf *out)
     cat_text_set(&in->sender_refusal, NULL);
     f->round++;
     struct chassis_buf *head = begin_frame(f);
-    for (uint32_t i = 0; i < f->marks.n; i++) {
-        cat_mark_append(head, RESUME_MARKS, f->marks.list[i]);
+    const struct cat_link_marks *marks = marks_to_resume(f);
+    for (uint32_t i = 0; i < marks->n; i++) {
+        cat_mark_append(head, RESUME_MARKS, marks->list[i]);
     }
     if (in->partial.len != 0) {
         cat_mark_append(head, RESUME_PARTIAL, in->partial_of);

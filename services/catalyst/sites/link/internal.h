@@ -17,6 +17,7 @@
 #include "base/backoff.h"
 #include "base/table.h"
 #include "catalyst/sites/link/frame.h"
+#include "catalyst/sites/link/stamp.h"
 #include "catalyst/sites/link/transport.h"
 
 /* The first member of what is kept in a table by name. */
@@ -35,6 +36,9 @@ struct cat_copied {
     uint64_t checkpoint;              /* the saved marks cover its events up to here */
     bool shortened;                   /* it has lost its tail, so that is past its end */
     struct cat_index *index;          /* at a centre that sends it */
+    bool unreadable;                  /* the last index has met damage */
+    uint64_t counted_first; /* the removal of the events before this one is counted for all sites */
+    struct cat_clock_history *clocks; /* at a site that sends it; one free() releases it */
 };
 
 /* The key is '<' for a receiver or '>' for a sender, the peer, '/', and the stream. */
@@ -42,9 +46,9 @@ struct cat_copied {
     LIST(marks, cat_link_mark, 1, CAT_LINK_MARKS_MAX) /* set only to encode or decode the row */   \
     FIELD(stored, U64, 1, 0)                                                                       \
     FIELD(lost, U64, 1, 0)                                                                         \
-    FIELD(announced, U64, 1, 0) /* of `lost`, by events */                                         \
+    FIELD(announced, U64, 1, 0) /* of `lost`, by events; a sender's: see cat_flow_dropped */       \
     FIELD(number, U32, 1, 0)    /* a sender's: of the stream that the next two refer to */         \
-    FIELD(base, U64, 1, 0)      /* events up to here were removed before the flow began */         \
+    FIELD(base, U64, 1, 0)      /* events up to here are not due, or counted as dropped */         \
     FIELD(position, U64, 1, 0)  /* the receiver has settled events up to here */
 RECORD_DEFINE(cat_flow_row, 0, "the row of a site's stream", CAT_FLOW_ROW);
 
@@ -77,7 +81,6 @@ struct cat_outflow {
     bool refuses, told;        /* the flow's refusal is this end's own; as the centre knows it */
     uint64_t next, last;       /* sequences: to be read, and in the last entry */
     uint64_t class_from;       /* as in struct cat_recipient */
-    uint64_t run_epoch;        /* of the events that this process has stored; 0 = not known */
     struct cat_link_mark partial_of;
     uint64_t partial_bytes;
     struct chassis_buf frames; /* complete ones, from `frames_at` on */
@@ -136,7 +139,8 @@ enum cat_link_state { LINK_GREETING, LINK_RIVAL, LINK_UP, LINK_ENDED };
 
 struct cat_link {
     struct cat_links *all;
-    struct cat_peer *peer; /* NULL until its key is admitted */
+    struct cat_peer *peer;          /* NULL until its key is admitted */
+    const struct cat_peer *earlier; /* at a centre: the site whose data it has; may be NULL */
     struct cat_transport *transport;
     enum cat_link_state state;
     struct chassis_list of_all, woken;
@@ -177,15 +181,15 @@ struct cat_links {
     uint32_t n_storing; /* events */
     uint32_t holds;     /* the close waits for them */
     bool deposed;       /* the outcome of a write is unknown: nothing more is written */
+    bool time_withheld; /* at a centre: a link got no time */
     /* At a site: */
+    char earlier_site[CAT_LINK_NAME_MAX + 1]; /* the name that its data had before */
     struct cat_link_routes *routes;
     bool routes_from_centre, routes_unsaved;
     enum { NAME_UNSAVED, NAME_CHANGED, NAME_SAVED } name;
     struct cat_partial records;
     uint64_t instance;
-    unsigned n_causes;    /* that were logged since the last link */
-    int64_t own_clock_ns; /* the lead of the machine's clock over the monotonic one, at the start */
-    bool clock_was_set;
+    unsigned n_causes;      /* that were logged since the last link */
     bool clock_wrong;       /* as saved: it was, when the centre's time was last known */
     int64_t centre_lead_ns; /* of the centre's time, or its lower bound, over the time since boot */
     int64_t saved_lead_ns;  /* as saved in this boot; 0 = none was */
@@ -255,7 +259,11 @@ int cat_hello_received(struct cat_link *link, const struct cat_fields *hello,
 void cat_link_begin(struct cat_link *link); /* its peer has no other */
 
 /* time.c */
+enum { CAT_LAG_MIN_S = 60 }; /* a smaller error of a clock may be the delay of a slow link */
+/* At a centre: the time for its sites; 0 = it is not sure of it. */
 uint64_t cat_links_time_ms(struct cat_links *all);
+void cat_links_send_withheld_time(struct cat_links *all);
+int64_t cat_links_since_boot_ns(const struct cat_links *all);
 void cat_links_learn_time(struct cat_links *all, uint64_t time_ms);
 /* At a site: how far its clock is behind the centre's; 0 = not known, or less than a minute. */
 int64_t cat_links_lag_s(const struct cat_links *all);
@@ -264,6 +272,25 @@ int cat_links_load_time(struct cat_links *all, struct chassis_error *err);
 void cat_links_save_time(struct cat_links *all);
 void cat_links_check_time(struct cat_links *all); /* periodically */
 void cat_links_held(void *links);
+
+/* clock_history.c: at a site */
+/* Notes a step of the clock, and what is known of its error. The first only for one stream. */
+void cat_clock_history_before_append(void *links, struct chassis_view stream, uint64_t first,
+                                     uint32_t n);
+void cat_clock_history_update(struct cat_links *all);
+struct cat_correction cat_clock_history_correction(const struct cat_copied *stream,
+                                                   const struct cat_log_event *stored,
+                                                   const struct cat_event *event);
+
+/* dropped.c: at a centre. These count the commands that were removed before a site got them. */
+void cat_dropped_count_site(struct cat_links *all, const char *site);
+void cat_dropped_count_all(struct cat_links *all);
+void cat_dropped_before_purge(void *links, struct chassis_view stream, uint64_t keep_from);
+/* The losses that the sender has counted itself. Its `lost` is the count of the receiver. */
+static inline uint64_t cat_flow_dropped(const struct cat_flow *f)
+{
+    return f->sends ? f->row.announced : 0;
+}
 
 /* messages.c */
 bool cat_messages_append(struct cat_link *link, struct chassis_buf *out); /* one piece, if any */
@@ -312,6 +339,7 @@ int cat_outflow_stored(struct cat_flow *f, const struct cat_fields *stored,
 bool cat_outflow_append(struct cat_flow *f, struct chassis_buf *out); /* one frame, if any */
 void cat_outflow_append_refusal(struct cat_flow *f, struct chassis_buf *out); /* if it is news */
 void cat_outflow_advance(struct cat_flow *f);
+void cat_outflow_report_confirmed(const struct cat_flow *f); /* to the owner */
 void cat_outflow_stop(struct cat_flow *f);
 
 /* index.c: at a centre, which events of a stream are for which site */
@@ -327,6 +355,8 @@ uint64_t cat_index_next(const struct cat_copied *stream, struct cat_recipient to
 /* Those in [from, end) that have not expired. Some that were removed lately are still counted. */
 uint64_t cat_index_count(const struct cat_copied *stream, struct cat_recipient to, uint64_t from,
                          uint64_t end);
+/* The first event that it has not read; UINT64_MAX once it has reached the end, or cannot. */
+uint64_t cat_index_unread(const struct cat_copied *stream);
 void cat_index_free(struct cat_copied *stream, bool abandon);
 
 /* save.c */

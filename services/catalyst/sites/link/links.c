@@ -2,6 +2,8 @@
 #include "catalyst/broker/catalog.h"
 #include "catalyst/sites/link/internal.h"
 
+#define UNCOPIED_NS (7 * 86400 * CHASSIS_TIME_S_NS)
+
 enum { CHECKPOINT_S = 30, MEMORY_MAX = 256 << 20, CAUSES_MAX = 20 };
 
 static struct cat_peer *find_peer(struct cat_links *all, const char *name)
@@ -21,10 +23,12 @@ static void prepare_routes(struct cat_links *all)
         struct cat_flow *f = cat_flow_of(centre, chassis_view_str(route->stream), route->up);
         if (f->sends) {
             cat_outflow_stream(f, &info, &(struct chassis_error){0});
+            cat_outflow_report_confirmed(f);
         } else {
             cat_copied_get(f->stream, &info, &(struct chassis_error){0});
         }
     }
+    cat_clock_history_update(all);
 }
 
 void cat_links_set_routes(struct cat_links *all, const struct cat_link_routes *routes)
@@ -37,6 +41,7 @@ void cat_links_set_routes(struct cat_links *all, const struct cat_link_routes *r
     if (!same || !all->routes_from_centre) {
         all->routes_from_centre = true;
         *all->routes = *routes;
+        cat_links_checkpoint(all); /* for the position in a stream that is no longer copied */
         cat_links_save_routes(all);
     }
     prepare_routes(all);
@@ -45,7 +50,11 @@ void cat_links_set_routes(struct cat_links *all, const struct cat_link_routes *r
 static uint64_t first_unsent(void *data, struct chassis_view stream, uint32_t number)
 {
     struct cat_links *all = data;
-    for (uint32_t i = 0; all->routes != NULL && i < all->routes->n; i++) {
+    if (all->o.centre) { /* the loss of a command can be counted only after it was read */
+        const struct cat_copied *copied = cat_named_find(&all->streams, stream);
+        return copied != NULL ? cat_index_unread(copied) : UINT64_MAX;
+    }
+    for (uint32_t i = 0; i < all->routes->n; i++) {
         const struct cat_link_route *route = &all->routes->list[i];
         if (route->up && chassis_view_eq(stream, chassis_view_str(route->stream))) {
             const struct cat_flow *f = cat_flow_of(find_peer(all, CAT_LINK_CENTRE), stream, true);
@@ -65,6 +74,27 @@ uint64_t cat_links_unsettled(struct cat_links *all, struct chassis_view stream)
     }
     uint64_t first = first_unsent(all, stream, info.number);
     return first <= info.log.readable ? info.log.readable - first + 1 : 0;
+}
+
+const char *cat_links_uncopied(struct cat_links *all, uint64_t *ret_events)
+{
+    int64_t now_ns = cat_clock_wall(cat_broker_clock(all->o.broker));
+    struct cat_stream_info info;
+    for (const struct cat_flow *f = find_peer(all, CAT_LINK_CENTRE)->flows; f != NULL;
+         f = f->next) {
+        if (!f->sends || cat_link_routes_have(all->routes, f->stream->named.name, true) ||
+            cat_stream_get(all->o.broker, cat_flow_stream(f), &info, NULL) != 0 ||
+            info.number != f->row.number) {
+            continue;
+        }
+        uint64_t first = MAX(f->row.position + 1, info.log.first);
+        if (first <= info.log.readable &&
+            now_ns - cat_stream_time_of(all->o.broker, cat_flow_stream(f), first) < UNCOPIED_NS) {
+            *ret_events = info.log.readable + 1 - first;
+            return f->stream->named.name;
+        }
+    }
+    return NULL;
 }
 
 void cat_links_disconnect(struct cat_links *all, const char *name, const char *why)
@@ -87,26 +117,9 @@ void cat_links_skip_settled(struct cat_links *all, const char *site)
     struct cat_stream_info info;
     for (struct cat_flow *f = peer != NULL ? peer->flows : NULL; f != NULL; f = f->next) {
         if (f->sends && cat_stream_get(all->o.broker, cat_flow_stream(f), &info, NULL) == 0 &&
-            info.number == f->row.number && cat_outflow_set_floor(f, FLOOR_ALL, f->row.position)) {
+            info.number == f->row.number && f->row.position >= cat_outflow_above(f, FLOOR_ALL) &&
+            cat_outflow_set_floor(f, FLOOR_ALL, f->row.position)) {
             cat_flow_save(f, NULL); /* or the next checkpoint does */
-        }
-    }
-}
-
-void cat_links_skip_class(struct cat_links *all, const char *site)
-{
-    struct cat_link_routes routes = {0};
-    struct cat_stream_info info;
-    all->o.ops->routes(all->o.data, site, &routes);
-    for (const struct cat_link_route *r = routes.list; r < routes.list + routes.n; r++) {
-        struct chassis_view stream = chassis_view_str(r->stream);
-        if (r->up || cat_stream_get(all->o.broker, stream, &info, NULL) != 0 ||
-            info.log.readable == 0) {
-            continue;
-        }
-        struct cat_flow *f = cat_flow_of(cat_peer_of(all, chassis_view_str(site)), stream, true);
-        if (cat_outflow_set_floor(f, FLOOR_CLASS, info.log.readable)) {
-            cat_flow_save(f, NULL);
         }
     }
 }
@@ -115,7 +128,7 @@ void cat_links_reset_counts(struct cat_links *all, const char *site)
 {
     const struct cat_peer *peer = find_peer(all, site);
     for (struct cat_flow *f = peer != NULL ? peer->flows : NULL; f != NULL; f = f->next) {
-        if (f->row.stored != 0 || f->row.lost != 0) {
+        if (f->row.stored != 0 || f->row.lost != 0 || cat_flow_dropped(f) != 0) {
             f->row.stored = f->row.lost = f->row.announced = 0;
             cat_flow_changed(f);
             cat_flow_save(f, NULL);
@@ -157,7 +170,8 @@ static uint64_t backlog_of(struct cat_links *all, const struct cat_flow *f,
         return 0;
     }
     to.class_from = f != NULL ? cat_outflow_above(f, FLOOR_CLASS) : 0;
-    uint64_t position = f != NULL && f->row.number == info.number ? f->row.position : 0;
+    uint64_t position =
+        f != NULL && f->row.number == info.number ? MAX(f->row.position, f->row.base) : 0;
     uint64_t from = MAX(position + 1, info.log.first), end = info.log.readable + 1;
     if (!all->o.centre) {
         return from < end ? end - from : 0;
@@ -171,6 +185,7 @@ static void describe_streams(struct cat_links *all, const char *name, struct cat
 {
     struct cat_link_routes routes = {0};
     if (all->o.centre) {
+        cat_dropped_count_site(all, name);
         all->o.ops->routes(all->o.data, name, &routes);
     } else {
         routes = *all->routes;
@@ -188,7 +203,7 @@ static void describe_streams(struct cat_links *all, const char *name, struct cat
         if (f != NULL) {
             const char *refusal = f->refusal != NULL || sends ? f->refusal : f->in.sender_refusal;
             s->stored = f->row.stored;
-            s->lost = f->row.lost;
+            s->lost = f->row.lost + cat_flow_dropped(f);
             snprintf(s->refusal, sizeof s->refusal, "%s", refusal != NULL ? refusal : "");
         }
     }
@@ -210,11 +225,14 @@ void cat_links_status(struct cat_links *all, const char *name, struct cat_link_s
     out->holding_commands = all->holding_commands;
     out->has_offset = clock->has_centre;
     if (out->has_offset) {
-        int64_t centre_ns = clock->centre_ns + (int64_t)chassis_now_ns(all->o.loop);
+        int64_t centre_ns = cat_clock_centre(clock);
         out->offset_ms =
             (centre_ns - clock->wall_ns(clock->wall_data)) / (int64_t)CHASSIS_NS_PER_MS;
     }
     describe_streams(all, name, out);
+    for (const struct cat_flow *f = peer != NULL ? peer->flows : NULL; f != NULL; f = f->next) {
+        out->lost += f->row.lost + cat_flow_dropped(f);
+    }
 }
 
 /* ---- closing ---- */
@@ -241,10 +259,16 @@ static void peer_free(void *item)
     free(peer);
 }
 
+static void stream_free(void *item)
+{
+    free(((struct cat_copied *)item)->clocks);
+    free(item);
+}
+
 static void links_free(struct cat_links *all)
 {
     chassis_table_fini(&all->peers, peer_free);
-    chassis_table_fini(&all->streams, free);
+    chassis_table_fini(&all->streams, stream_free);
     chassis_buf_fini(&all->out);
     chassis_buf_fini(&all->head);
     chassis_buf_fini(&all->records.bytes);
@@ -302,6 +326,9 @@ void cat_links_close(struct cat_links *all, void (*closed)(void *data), void *da
         for (struct cat_flow *f = p->flows; f != NULL; f = f->next) {
             chassis_cancel(all->o.loop, &f->retry);
         }
+        if (all->o.centre) {
+            cat_dropped_count_site(all, p->named.name);
+        }
     }
     for (void *s = NULL; (s = chassis_table_next(&all->streams, s)) != NULL;) {
         cat_index_free(s, false);
@@ -344,6 +371,11 @@ static void on_timer(struct chassis_timer *timer)
         cat_links_save_name(all, NULL);
         prepare_routes(all);
     }
+    for (struct cat_peer *p = NULL;
+         all->o.centre && (p = chassis_table_next(&all->peers, p)) != NULL;) {
+        cat_dropped_count_site(all, p->named.name);
+    }
+    cat_links_send_withheld_time(all);
     if (cat_links_need_checkpoint(all)) {
         cat_links_checkpoint(all);
     }
@@ -389,10 +421,6 @@ static void register_metrics(struct cat_links *all)
 
 static void init_site(struct cat_links *all)
 {
-    const struct cat_clock *clock = cat_broker_clock(all->o.broker);
-    int64_t wall_ns = clock->wall_ns(clock->wall_data);
-    all->clock_was_set = chassis_time_is_set(wall_ns);
-    all->own_clock_ns = wall_ns - (int64_t)chassis_now_ns(all->o.loop);
     all->routes = chassis_base_zalloc(sizeof *all->routes);
     if (all->o.first_routes != NULL) {
         *all->routes = *all->o.first_routes;
@@ -432,7 +460,9 @@ int cat_links_open(const struct cat_links_options *options, struct cat_links **r
                                    cat_links_checkpoint, all);
     }
     cat_broker_set_forwarder(options->broker,
-                             (struct cat_forwarder){first_unsent, cat_links_held, all});
+                             (struct cat_forwarder){first_unsent, cat_links_held, all,
+                                                    cat_clock_history_before_append,
+                                                    cat_dropped_before_purge});
     chassis_post_after(options->loop, &all->timer, 0);
     *ret_links = all;
     return 0;

@@ -45,6 +45,8 @@ struct cat_link_routes {
     } list[CAT_LINK_ROUTES_MAX];
 };
 
+bool cat_link_routes_have(const struct cat_link_routes *routes, const char *stream, bool up);
+
 struct cat_links_ops {
     /* At a centre: the site whose key has this identity. The error's text is sent to the site. */
     int (*admit)(void *data, const char *identity, char ret_site[CAT_LINK_NAME_MAX + 1],
@@ -59,6 +61,8 @@ struct cat_links_ops {
                     struct chassis_view bytes);
     /* At a centre: a second link with the site's key was refused, because the first one answers. */
     void (*twice)(void *data, const char *site, const char *address);
+    /* At a site: the centre has settled the stream up to `sequence`. It is repeated every 30 s. */
+    void (*confirmed)(void *data, const struct cat_stream_info *stream, uint64_t sequence);
 };
 
 struct cat_links_options {
@@ -100,6 +104,11 @@ void cat_links_disconnect(struct cat_links *links, const char *peer, const char 
 void cat_links_skip_settled(struct cat_links *links, const char *site);
 /* The site has just entered its class: it does not get the earlier events for that class. */
 void cat_links_skip_class(struct cat_links *links, const char *site);
+/* At a centre, before a site gets other routes or another class: the waiting commands that it will no
+ * longer get count as lost. The check fails while those are not known yet, as after a start. */
+int cat_links_check_backlogs(struct cat_links *links, struct chassis_error *err);
+void cat_links_change_routes(struct cat_links *links, const char *site,
+                             const struct cat_link_routes *to);
 /* At a centre: the site is new, so what was stored and lost under its name is counted from 0. */
 void cat_links_reset_counts(struct cat_links *links, const char *site);
 /* At a centre, for the site's present link: its status shall be `silent` when nothing has arrived for
@@ -114,6 +123,7 @@ struct cat_link_status {
     bool holding_commands; /* at a site: some were held, and the centre's time is still unknown */
     bool has_offset;
     int64_t offset_ms; /* at a site: the centre's time less that of this machine */
+    uint64_t lost;     /* in all streams, also those that are no longer copied */
     uint32_t n_streams;
     struct cat_link_stream_status {
         struct cat_link_route route;
@@ -129,6 +139,9 @@ void cat_links_status(struct cat_links *links, const char *peer,
 /* At a site: the events of a stream that goes up which the centre has neither stored nor counted as
  * lost. Unlike the backlog, that includes removed ones. */
 uint64_t cat_links_unsettled(struct cat_links *links, struct chassis_view stream);
+/* At a site: a stream that no longer goes up, and how many of its events the centre lacks. NULL if
+ * there is none. After a week the change counts as intended. */
+const char *cat_links_uncopied(struct cat_links *links, uint64_t *ret_events);
 /* As the members of the status, but cheaper. */
 bool cat_links_connected(struct cat_links *links, const char *peer, uint64_t *ret_heard_ns);
 

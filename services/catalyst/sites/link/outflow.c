@@ -153,42 +153,17 @@ void cat_outflow_append_refusal(struct cat_flow *f, struct chassis_buf *to)
 
 /* ---- reading ---- */
 
-static bool is_of_this_run(struct cat_flow *f, uint64_t epoch)
+/* At a site. False if the event has expired by its corrected time. */
+static bool correct_times(const struct cat_flow *f, const struct cat_log_event *stored,
+                          const struct cat_event *event, uint64_t numbers[CAT_FIELDS_MAX])
 {
-    struct cat_epoch_range range = {0};
-    for (uint32_t i = 0; f->out.run_epoch == 0 &&
-                         cat_stream_epoch_at(f->peer->all->o.broker, cat_flow_stream(f), i, &range);
-         i++) {
-        f->out.run_epoch = range.current ? range.id : 0;
-    }
-    return epoch == f->out.run_epoch;
-}
-
-/* A time before 2020 is taken for that of a clock that was not set. The error of this run's clock is
- * known once the centre has sent its time; that of an earlier run is not. */
-static void correct_time(struct cat_flow *f, uint64_t epoch, uint64_t numbers[CAT_FIELDS_MAX])
-{
-    const struct cat_links *all = f->peer->all;
-    const struct cat_clock *clock = cat_broker_clock(all->o.broker);
-    bool current = is_of_this_run(f, epoch);
-    if (current && all->clock_was_set) {
-        return; /* the time is meant */
-    }
-    if (current && clock->has_centre && clock->centre_ns > all->own_clock_ns) {
-        numbers[ENTRY_SHIFT] = (uint64_t)(clock->centre_ns - all->own_clock_ns) / CHASSIS_NS_PER_MS;
-    } else {
-        numbers[ENTRY_TIMELESS] = 1;
-    }
-}
-
-/* The site's consumers judge a deadline by its clock. At the centre the same time must be left, or a
- * board that was off for a day would send only expired events. */
-static void correct_deadlines(const struct cat_flow *f, uint64_t numbers[CAT_FIELDS_MAX])
-{
-    const struct cat_links *all = f->peer->all;
-    if (chassis_time_is_set(cat_clock_settled(cat_broker_clock(all->o.broker)))) {
-        numbers[ENTRY_LAG] = wire_zigzag_encode(cat_links_lag_s(all));
-    }
+    struct cat_clock *clock = cat_broker_clock(f->peer->all->o.broker);
+    const struct cat_correction c = cat_clock_history_correction(f->stream, stored, event);
+    numbers[ENTRY_SHIFT] = c.shift_ms;
+    numbers[ENTRY_TIMELESS] = c.timeless;
+    numbers[ENTRY_LAG] = wire_zigzag_encode(c.lag_s);
+    numbers[ENTRY_TIME_LAG] = wire_zigzag_encode(c.time_lag_ms);
+    return !event->has_expirytime || cat_stamp_expiry_ns(event, &c) > cat_clock_centre(clock);
 }
 
 /* False if pieces are left. The reader then offers the event again, so none of it is kept. */
@@ -232,11 +207,8 @@ static int on_event(void *data, struct chassis_view stream, const struct cat_log
         pass_over(f, stored->sequence);
         return 0;
     }
-    if (!centre && cat_stamp_has_unset_time(event)) {
-        correct_time(f, at.epoch, numbers);
-    }
-    if (!centre && (event->has_expirytime || event->has_notbefore)) {
-        correct_deadlines(f, numbers);
+    if (!centre && !correct_times(f, stored, event, numbers)) {
+        return 0;
     }
     if (stored->bytes.len > CAT_FRAME_DATA_MAX) {
         f->out.asleep = !add_pieces(f, at, stored->bytes, numbers);
@@ -258,7 +230,7 @@ static void skip_to(struct cat_flow *f, uint64_t next, uint64_t lost)
     f->out.partial_bytes = 0;
 }
 
-/* The reader leaves out expired events. At a site they would otherwise stay in the backlog. */
+/* Expired events are left out. At a site they would otherwise stay in the backlog. */
 static void on_pause(void *data, uint64_t next)
 {
     struct cat_flow *f = data;
@@ -324,7 +296,7 @@ bool cat_outflow_set_floor(struct cat_flow *f, enum cat_floor floor, uint64_t se
         return false;
     }
     f->floors[floor] = at;
-    f->row.base = floor == FLOOR_ALL ? sequence : f->row.base;
+    f->row.base = floor == FLOOR_ALL ? MAX(sequence, f->row.base) : f->row.base;
     cat_flow_changed(f);
     return true;
 }
@@ -341,6 +313,14 @@ uint64_t cat_outflow_above(const struct cat_flow *f, enum cat_floor floor)
         }
     }
     return 0;
+}
+
+/* Whether the site has no mark from the time of its last confirmation, or before. It then has a fresh
+ * disk, and must not get the confirmed commands again. */
+static bool has_begun_anew(const struct cat_flow *f)
+{
+    uint64_t epoch = cat_stream_epoch(f->peer->all->o.broker, cat_flow_stream(f), f->row.position);
+    return epoch != 0 && (f->marks.n == 0 || f->marks.list[0].epoch > epoch);
 }
 
 /* The sender goes on behind the furthest mark whose epoch it has, but not past the end of that epoch:
@@ -361,7 +341,9 @@ static uint64_t resume_point(struct cat_flow *f, uint64_t first_kept)
             }
         }
     }
-    if (next == 0 && marks->n != 0) {
+    if (next == 0 && all->o.centre && has_begun_anew(f)) {
+        next = f->row.position + 1;
+    } else if (next == 0 && marks->n != 0) {
         next = MIN(marks->list[marks->n - 1].sequence, oldest - 1) + 1;
     }
     next = MAX(next, cat_outflow_above(f, FLOOR_ALL));
@@ -397,6 +379,7 @@ static int open_reader(struct cat_flow *f, struct chassis_error *err)
         .stream = cat_flow_stream(f),
         .start = {.kind = CAT_START_SEQUENCE, .sequence = from},
         .delayed_at_once = true,
+        .expired_too = !all->o.centre,
         .ops = &ops,
         .data = f};
     f->out.asleep = true;
@@ -467,6 +450,17 @@ int cat_outflow_resume(struct cat_flow *f, const struct cat_fields *resume,
     return 0;
 }
 
+void cat_outflow_report_confirmed(const struct cat_flow *f)
+{
+    const struct cat_links_options *o = &f->peer->all->o;
+    struct cat_stream_info info;
+    if (o->ops->confirmed != NULL &&
+        cat_stream_get(o->broker, cat_flow_stream(f), &info, NULL) == 0 &&
+        info.number == f->row.number) {
+        o->ops->confirmed(o->data, &info, f->row.position);
+    }
+}
+
 int cat_outflow_stored(struct cat_flow *f, const struct cat_fields *stored,
                        struct chassis_error *err)
 {
@@ -488,6 +482,7 @@ int cat_outflow_stored(struct cat_flow *f, const struct cat_fields *stored,
     }
     set_position(f, MAX(f->row.position, sequence));
     f->out.acknowledged = bytes;
+    cat_outflow_report_confirmed(f);
     cat_outflow_advance(f);
     return 0;
 }

@@ -29,7 +29,8 @@ RECORD_DEFINE(cat_route_row, 0, "a stream of a site", CAT_ROUTE_ROW);
 RECORD_DEFINE(cat_routes_row, 0, "the streams of a site", CAT_ROUTES_ROW);
 
 /* Of the kind of the routes: the site that all other rows belong to. */
-#define NAME_KEY "name"
+#define NAME_KEY    "name"
+#define EARLIER_KEY "earlier" /* the same row, as it was before the name changed */
 #define CAT_NAME_ROW(FIELD, RECORD, LIST, LOCAL)                                                   \
     FIELD(site, TEXT, 1, CAT_LINK_NAME_MAX)                                                        \
     FIELD(clock_wrong, BOOL, 1, 0)
@@ -179,6 +180,7 @@ void cat_links_checkpoint(void *links)
     struct cat_links *all = links;
     struct cat_flow *flows[ROWS_PER_COMMIT];
     struct cat_stream_info info;
+    cat_dropped_count_all(all);
     chassis_list_foreach (item, &all->holding) {
         struct cat_flow *f = chassis_list_entry(item, struct cat_flow, in.holding);
         if (f->in.storing != NULL) {
@@ -226,6 +228,7 @@ static void begin_as_another_site(struct cat_links *all, struct chassis_view ear
                      "the data are those of another site: this one begins as a new site",
                      chassis_f_view("earlier", earlier), chassis_f_str("site", all->o.site));
     all->name = NAME_CHANGED;
+    snprintf(all->earlier_site, sizeof all->earlier_site, "%.*s", CHASSIS_VIEW_ARG(earlier));
     for (struct cat_flow *f = cat_peer_of(all, chassis_view_str(CAT_LINK_CENTRE))->flows; f != NULL;
          f = f->next) {
         if (f->sends && cat_stream_get(all->o.broker, cat_flow_stream(f), &info, NULL) == 0 &&
@@ -242,6 +245,11 @@ static int load_name(struct cat_links *all, struct chassis_error *err)
 {
     struct cat_name_row row;
     struct chassis_view bytes;
+    if (cat_catalog_get(catalog_of(all), CAT_ROW_SITE_ROUTES, chassis_view_str(EARLIER_KEY),
+                        &bytes) == 0 &&
+        cat_row_decode(&cat_name_row_layout, bytes, NULL, 0, &row, NULL) == 0) {
+        snprintf(all->earlier_site, sizeof all->earlier_site, "%.*s", CHASSIS_VIEW_ARG(row.site));
+    }
     if (cat_catalog_get(catalog_of(all), CAT_ROW_SITE_ROUTES, chassis_view_str(NAME_KEY), &bytes) !=
         0) {
         return 0;
@@ -256,10 +264,37 @@ static int load_name(struct cat_links *all, struct chassis_error *err)
     return rc;
 }
 
+static void on_purged(void *log, int status, uint64_t count, const struct chassis_error *err)
+{
+    if (status != 0) {
+        chassis_log_warn(log, "the commands of the earlier site cannot be purged",
+                         chassis_f_err(err));
+    }
+}
+
+/* A stream that also takes the board's own events is left alone. */
+static void purge_commands(struct cat_links *all)
+{
+    struct cat_stream_info info;
+    for (struct cat_copied *s = NULL; (s = chassis_table_next(&all->streams, s)) != NULL;) {
+        if (is_tracked(s, &info) && info.config.takes.n == 0 &&
+            strcmp(s->named.name, "default") != 0 &&
+            !cat_link_routes_have(all->routes, s->named.name, true)) {
+            cat_stream_purge(all->o.broker, info.config.name, 0, 0, on_purged, all->o.log);
+        }
+    }
+}
+
 /* The checkpoint keeps a later scan from finding the other site's marks in its events. */
 static bool save_beginning(struct cat_links *all)
 {
     struct cat_stream_info info;
+    const struct cat_name_row earlier = {.site = chassis_view_str(all->earlier_site)};
+    if (write_row(all, CAT_ROW_SITE_ROUTES, EARLIER_KEY, &cat_name_row_layout, &earlier, NULL) !=
+        0) {
+        return false;
+    }
+    purge_commands(all);
     cat_links_checkpoint(all);
     cat_links_save_routes(all);
     for (struct cat_copied *s = NULL; (s = chassis_table_next(&all->streams, s)) != NULL;) {

@@ -7,8 +7,7 @@
 #include "catalyst/sites/link/links.h"
 
 #define SET_S        (CHASSIS_TIME_SET_NS / CHASSIS_TIME_S_NS)
-#define SHIFT_MAX_MS (UINT64_C(500) * 365 * 86400 * 1000)
-#define LAG_MAX_S    ((int64_t)(SHIFT_MAX_MS / 1000))
+#define SHIFT_MAX_MS (INT64_C(500) * 365 * 86400 * 1000)
 
 enum { TIMES = 3, DIGITS_MAX = 20 };
 
@@ -16,39 +15,70 @@ struct wrong_times {
     unsigned n;
     struct {
         const char *name;
-        struct cat_timestamp at;
+        bool removed;
+        struct cat_timestamp at; /* corrected */
     } list[TIMES];
 };
 
-static void note_time(struct wrong_times *times, const char *name, bool wrong,
-                      struct cat_timestamp at)
+static struct cat_timestamp shifted(struct cat_timestamp at, int64_t by_ms)
 {
-    if (wrong) {
+    /* One second is borrowed, so that the remainder is not negative. */
+    int64_t nanos = at.nanos + (by_ms % 1000 + 1000) * (int64_t)CHASSIS_NS_PER_MS;
+    at.seconds += by_ms / 1000 - 1 + nanos / CHASSIS_TIME_S_NS;
+    at.nanos = (int32_t)(nanos % CHASSIS_TIME_S_NS);
+    return at;
+}
+
+/* A peer may send any number. One that is out of range corrects nothing. */
+static int64_t lag_ms_of(int64_t lag, int64_t unit_ms)
+{
+    return lag >= -SHIFT_MAX_MS / unit_ms && lag <= SHIFT_MAX_MS / unit_ms ? lag * unit_ms : 0;
+}
+
+static void note_time(struct wrong_times *times, const char *name, struct cat_timestamp at,
+                      const struct cat_correction *c, int64_t lag_ms)
+{
+    bool unset = at.seconds < SET_S;
+    bool removed = unset && (c->timeless || c->shift_ms > (uint64_t)SHIFT_MAX_MS);
+    int64_t by_ms = unset && !removed ? (int64_t)c->shift_ms : lag_ms;
+    if (removed || by_ms != 0) {
         times->list[times->n].name = name;
-        times->list[times->n++].at = at;
+        times->list[times->n].removed = removed;
+        times->list[times->n++].at = shifted(at, by_ms);
     }
 }
 
-static bool is_wrong(struct cat_timestamp at, bool unset, bool later)
-{
-    return at.seconds < SET_S ? unset : later;
-}
-
-/* Those before 2020 if `unset`, and later deadlines if `lags`. */
-static struct wrong_times wrong_times_of(const struct cat_event *e, bool unset, bool lags)
+static struct wrong_times wrong_times_of(const struct cat_event *e, const struct cat_correction *c)
 {
     struct wrong_times times = {0};
-    note_time(&times, "time", e->has_time && is_wrong(e->time, unset, false), e->time);
-    note_time(&times, "expirytime", e->has_expirytime && is_wrong(e->expirytime, unset, lags),
-              e->expirytime);
-    note_time(&times, "notbefore", e->has_notbefore && is_wrong(e->notbefore, unset, lags),
-              e->notbefore);
+    if (e->has_time) {
+        note_time(&times, "time", e->time, c, lag_ms_of(c->time_lag_ms, 1));
+    }
+    if (e->has_expirytime) {
+        note_time(&times, "expirytime", e->expirytime, c, lag_ms_of(c->lag_s, 1000));
+    }
+    if (e->has_notbefore) {
+        note_time(&times, "notbefore", e->notbefore, c, lag_ms_of(c->lag_s, 1000));
+    }
     return times;
+}
+
+int64_t cat_stamp_expiry_ns(const struct cat_event *event, const struct cat_correction *c)
+{
+    struct wrong_times times = {0};
+    if (!event->has_expirytime) {
+        return INT64_MAX;
+    }
+    note_time(&times, "expirytime", event->expirytime, c, lag_ms_of(c->lag_s, 1000));
+    if (times.n == 0) {
+        return cat_timestamp_ns(event->expirytime);
+    }
+    return times.list[0].removed ? INT64_MAX : cat_timestamp_ns(times.list[0].at);
 }
 
 bool cat_stamp_has_unset_time(const struct cat_event *event)
 {
-    return wrong_times_of(event, true, false).n != 0;
+    return wrong_times_of(event, &(struct cat_correction){.timeless = true}).n != 0;
 }
 
 static bool is_replaced(struct chassis_view name, const struct cat_stamp *stamp,
@@ -103,18 +133,11 @@ static void append_origin(const struct cat_stamp *stamp, struct chassis_buf *out
     }
 }
 
-static void append_corrected(const struct wrong_times *times, const struct cat_stamp *stamp,
-                             struct chassis_buf *out)
+static void append_corrected(const struct wrong_times *times, struct chassis_buf *out)
 {
     for (unsigned i = 0; i < times->n; i++) {
         struct cat_timestamp at = times->list[i].at;
-        if (at.seconds >= SET_S) {
-            at.seconds += stamp->lag_s;
-        } else if (!stamp->timeless && stamp->shift_ms <= SHIFT_MAX_MS) {
-            int64_t nanos = at.nanos + (int64_t)(stamp->shift_ms % 1000 * CHASSIS_NS_PER_MS);
-            at.seconds += (int64_t)(stamp->shift_ms / 1000) + nanos / CHASSIS_TIME_S_NS;
-            at.nanos = (int32_t)(nanos % CHASSIS_TIME_S_NS);
-        } else {
+        if (times->list[i].removed) {
             continue;
         }
         struct cat_value value = cat_value_timestamp(at.seconds, at.nanos);
@@ -126,14 +149,13 @@ bool cat_stamp_event(struct chassis_view event, const struct cat_stamp *stamp,
                      struct chassis_buf *out)
 {
     struct wrong_times times = {0};
-    bool unset = stamp->shift_ms != 0 || stamp->timeless;
-    bool lags = stamp->lag_s != 0 && stamp->lag_s >= -LAG_MAX_S && stamp->lag_s <= LAG_MAX_S;
-    if (unset || lags) {
+    const struct cat_correction *c = &stamp->correction;
+    if (c->shift_ms != 0 || c->timeless || c->lag_s != 0 || c->time_lag_ms != 0) {
         struct cat_event parsed;
         if (cat_event_parse(event, &parsed, NULL) != 0) {
             return false;
         }
-        times = wrong_times_of(&parsed, unset, lags);
+        times = wrong_times_of(&parsed, c);
     }
     struct chassis_reader reader = chassis_reader(event);
     struct wire_field field;
@@ -145,7 +167,7 @@ bool cat_stamp_event(struct chassis_view event, const struct cat_stamp *stamp,
         }
     }
     chassis_buf_append(out, kept, (size_t)(reader.next - kept));
-    append_corrected(&times, stamp, out);
+    append_corrected(&times, out);
     append_origin(stamp, out);
     return !reader.bad;
 }

@@ -12,8 +12,6 @@
 #define TIME_MAX_NS ((uint64_t)INT64_MAX / 2)
 #define STEP_MIN_NS (5 * CHASSIS_TIME_S_NS) /* a smaller change of the time is not saved */
 
-enum { LAG_MIN_S = 60 }; /* less may be the delay of a slow link */
-
 /* Of the kind of the routes: the centre's time at one moment of one boot. */
 #define TIME_KEY "time"
 #define CAT_TIME_ROW(FIELD, RECORD, LIST, LOCAL)                                                   \
@@ -22,7 +20,7 @@ enum { LAG_MIN_S = 60 }; /* less may be the delay of a slow link */
     FIELD(centre_ns, U64, 1, 0)
 RECORD_DEFINE(cat_time_row, 0, "the centre's time", CAT_TIME_ROW);
 
-static int64_t since_boot_ns(const struct cat_links *all)
+int64_t cat_links_since_boot_ns(const struct cat_links *all)
 {
     return (int64_t)(all->o.since_boot_ns != NULL ? all->o.since_boot_ns()
                                                   : chassis_now_ns(all->o.loop));
@@ -30,16 +28,34 @@ static int64_t since_boot_ns(const struct cat_links *all)
 
 uint64_t cat_links_time_ms(struct cat_links *all)
 {
-    int64_t time_ns = cat_clock_settled(cat_broker_clock(all->o.broker));
-    return chassis_time_is_set(time_ns) ? (uint64_t)time_ns / CHASSIS_NS_PER_MS : 0;
+    struct chassis_time time = cat_clock_time(cat_broker_clock(all->o.broker));
+    bool vouched = time.confirmed || time.fault == CHASSIS_CLOCK_RIGHT;
+    if (!vouched || chassis_time_in_doubt(&time) || !chassis_time_is_set(time.now_ns)) {
+        all->time_withheld = true;
+        return 0;
+    }
+    return (uint64_t)time.now_ns / CHASSIS_NS_PER_MS;
+}
+
+void cat_links_send_withheld_time(struct cat_links *all)
+{
+    if (!all->time_withheld || cat_links_time_ms(all) == 0) {
+        return;
+    }
+    all->time_withheld = false;
+    chassis_list_foreach (item, &all->links) {
+        struct cat_link *link = chassis_list_entry(item, struct cat_link, of_all);
+        link->ping_due |= link->state == LINK_UP;
+        cat_link_wake(link);
+    }
 }
 
 int64_t cat_links_lag_s(const struct cat_links *all)
 {
-    struct cat_clock *clock = cat_broker_clock(all->o.broker);
-    int64_t centre_ns = clock->centre_ns + (int64_t)chassis_now_ns(all->o.loop);
-    int64_t lag_s = (centre_ns - cat_clock_settled(clock)) / CHASSIS_TIME_S_NS;
-    return clock->has_centre && llabs(lag_s) >= LAG_MIN_S ? lag_s : 0;
+    const struct cat_clock *clock = cat_broker_clock(all->o.broker);
+    int64_t lag_s =
+        (cat_clock_centre(clock) - clock->wall_ns(clock->wall_data)) / CHASSIS_TIME_S_NS;
+    return clock->has_centre && llabs(lag_s) >= CAT_LAG_MIN_S ? lag_s : 0;
 }
 
 /* Even a trusted clock is not believed if it was wrong at the last link, or has gone back. */
@@ -48,7 +64,7 @@ static bool believes_own_clock(const struct cat_links *all, int64_t bound_ns)
     const struct cat_clock *clock = cat_broker_clock(all->o.broker);
     int64_t wall_ns = clock->wall_ns(clock->wall_data);
     return all->o.trusts_clock && !all->clock_wrong && chassis_time_is_set(wall_ns) &&
-           wall_ns > bound_ns - LAG_MIN_S * CHASSIS_TIME_S_NS;
+           wall_ns > bound_ns - CAT_LAG_MIN_S * CHASSIS_TIME_S_NS;
 }
 
 /* Gives the broker's clock the centre's time, or its lower bound. The monotonic clock stands still
@@ -56,7 +72,7 @@ static bool believes_own_clock(const struct cat_links *all, int64_t bound_ns)
 static void set_clock(struct cat_links *all, bool known)
 {
     struct cat_clock *clock = cat_broker_clock(all->o.broker);
-    int64_t time_ns = all->centre_lead_ns + since_boot_ns(all);
+    int64_t time_ns = all->centre_lead_ns + cat_links_since_boot_ns(all);
     int64_t lead_ns = time_ns - (int64_t)chassis_now_ns(all->o.loop);
     bool awaits = !known && clock->awaits_centre && !believes_own_clock(all, time_ns);
     bool changed = known != clock->has_centre || awaits != clock->awaits_centre ||
@@ -90,7 +106,7 @@ void cat_links_save_time(struct cat_links *all)
     if (!cat_broker_clock(all->o.broker)->has_centre || all->deposed) {
         return;
     }
-    int64_t now_ns = since_boot_ns(all);
+    int64_t now_ns = cat_links_since_boot_ns(all);
     const struct cat_time_row row = {chassis_view_str(all->o.boot_id != NULL ? all->o.boot_id : ""),
                                      (uint64_t)now_ns, (uint64_t)(all->centre_lead_ns + now_ns)};
     struct chassis_buf bytes = {0};
@@ -114,8 +130,9 @@ static void save_if_changed(struct cat_links *all)
 void cat_links_learn_time(struct cat_links *all, uint64_t time_ms)
 {
     if (!all->o.centre && time_ms != 0 && time_ms < TIME_MAX_NS / CHASSIS_NS_PER_MS) {
-        all->centre_lead_ns = (int64_t)(time_ms * CHASSIS_NS_PER_MS) - since_boot_ns(all);
+        all->centre_lead_ns = (int64_t)(time_ms * CHASSIS_NS_PER_MS) - cat_links_since_boot_ns(all);
         set_clock(all, true);
+        cat_clock_history_update(all);
         save_if_changed(all);
     }
 }
@@ -140,7 +157,7 @@ int cat_links_load_time(struct cat_links *all, struct chassis_error *err)
             return rc;
         }
     }
-    int64_t now_ns = since_boot_ns(all);
+    int64_t now_ns = cat_links_since_boot_ns(all);
     bool known = all->o.boot_id != NULL && row.boot_id.len != 0 &&
                  chassis_view_is(row.boot_id, all->o.boot_id) &&
                  row.since_boot_ns <= (uint64_t)now_ns;

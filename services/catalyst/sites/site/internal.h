@@ -80,6 +80,7 @@ struct cat_own_site {
     struct cat_dialer *dialer;
     bool connected;
     char boot_id[37];
+    uint64_t stream_bytes_max; /* of a stream that the site creates */
     struct cat_copies copies;
     struct cat_reports reports;
     struct cat_findings *findings; /* from the first report on */
@@ -140,6 +141,9 @@ void cat_copies_stop(struct cat_own_site *s);
 /* report.c: while there is a link */
 void cat_reports_start(struct cat_own_site *s);
 void cat_reports_stop(struct cat_own_site *s);
+
+/* trim.c */
+void cat_own_site_trim(void *site, const struct cat_stream_info *stream, uint64_t confirmed);
 
 /* calls.c */
 void cat_calls_take(struct cat_own_site *s, struct chassis_view call);

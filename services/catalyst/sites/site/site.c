@@ -45,8 +45,8 @@ bool cat_own_site_is_well(struct cat_own_site *s, struct chassis_buf *ret_why)
     if (link.holding_commands) {
         chassis_buf_append_str(ret_why, "commands with an expirytime or a notbefore are held until "
                                         "the centre has sent its time");
-        chassis_buf_append_str(ret_why,
-                               link.connected ? ": its clock is not set" : ", and there is ");
+        chassis_buf_append_str(ret_why, link.connected ? ": its clock is not set, or in doubt"
+                                                       : ", and there is ");
     }
     if (link.holding_commands && link.connected) {
         return false;
@@ -78,6 +78,11 @@ bool cat_own_site_is_well(struct cat_own_site *s, struct chassis_buf *ret_why)
     return true;
 }
 
+const char *cat_own_site_uncopied(struct cat_own_site *s, uint64_t *ret_events)
+{
+    return cat_links_uncopied(s->links, ret_events);
+}
+
 uint64_t cat_own_site_unsettled(struct cat_own_site *s, struct chassis_view stream)
 {
     return cat_links_unsettled(s->links, stream);
@@ -101,7 +106,8 @@ static uint64_t since_boot_ns(void)
 
 static int open_links(struct cat_own_site *s, struct chassis_error *err)
 {
-    static const struct cat_links_ops ops = {.up = on_up, .down = on_down, .message = on_message};
+    static const struct cat_links_ops ops = {
+        .up = on_up, .down = on_down, .message = on_message, .confirmed = cat_own_site_trim};
     bool has_boot_id = chassis_os_boot_id(s->boot_id) == 0;
     const struct cat_links_options options = {.broker = s->options.broker,
                                               .loop = s->loop,
@@ -113,7 +119,7 @@ static int open_links(struct cat_own_site *s, struct chassis_error *err)
                                               .since_boot_ns = since_boot_ns,
                                               .trusts_clock = s->options.trusts_clock,
                                               .first_routes = &s->options.file->routes,
-                                              .stream_bytes_max = stream_bytes_max(&s->options),
+                                              .stream_bytes_max = s->stream_bytes_max,
                                               .memory_max = s->options.memory_max};
     return cat_links_open(&options, &s->links, err);
 }
@@ -147,6 +153,7 @@ int cat_own_site_open(const struct cat_own_site_options *options, struct cat_own
 {
     struct cat_own_site *s = chassis_base_zalloc(sizeof *s);
     s->options = *options;
+    s->stream_bytes_max = stream_bytes_max(options);
     s->loop = chassis_loop(options->chassis);
     s->log = chassis_log_module("catalyst.sites");
     chassis_list_init(&s->calls);

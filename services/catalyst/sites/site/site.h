@@ -19,6 +19,7 @@ struct cat_own_site_options {
     struct chassis *chassis;
     struct cat_broker *broker;
     struct cat_devices *devices;
+    struct cat_groups *groups;
     struct chassis_client *blueprint; /* NULL = there is none */
     const struct cat_site_file *file;
     struct chassis_config_list callable;
@@ -36,6 +37,8 @@ void cat_own_site_close(struct cat_own_site *site, void (*closed)(void *data), v
 /* Else appends the cause. */
 bool cat_own_site_is_well(struct cat_own_site *site, struct chassis_buf *ret_why);
 
+/* As cat_links_uncopied. */
+const char *cat_own_site_uncopied(struct cat_own_site *site, uint64_t *ret_events);
 /* As cat_links_unsettled. */
 uint64_t cat_own_site_unsettled(struct cat_own_site *site, struct chassis_view stream);
 
