@@ -101,6 +101,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.answer(302, Location=self.path.removeprefix("/moved"))
         elif server.status or not path.is_file():
             self.answer(server.status or 404, b"<html>no</html>")
+        elif wanted and int(wanted[1]) > 0 and server.instead:
+            self.answer(*server.instead.pop())
         elif wanted and server.ranges:
             with open(path, "rb") as file:
                 file.seek(int(wanted[1]))
@@ -124,6 +126,7 @@ class Server(http.server.ThreadingHTTPServer):
         self.per_answer = self.budget = 1 << 60
         self.ranges, self.silent, self.status = True, False, 0
         self.sent, self.requests = 0, []
+        self.instead = []  # (status, body): each answers one range that is not the first
 
     def handle_error(self, *_):
         """Clients hang up."""

@@ -65,6 +65,8 @@ int app_apply(struct dctl *d, const deploy_deployment *deployment, deploy_state 
 /* Ends the trial of this number, or returns to what it has replaced. */
 int app_undo(struct dctl *d, const char *service, uint64_t number, deploy_state **ret_state,
              struct chassis_error *err);
+/* Stops the service until app_resume, or the next boot. */
+int app_suspend(struct dctl *d, const char *service, struct chassis_error *err);
 /* Stops the service for good. Its data stay. */
 int app_remove(struct dctl *d, const char *service, uint64_t number, deploy_state **ret_state,
                struct chassis_error *err);

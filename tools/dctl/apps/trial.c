@@ -280,6 +280,11 @@ int app_undo(struct dctl *d, const char *service, uint64_t number, deploy_state 
     return run(d, &t, err);
 }
 
+int app_suspend(struct dctl *d, const char *service, struct chassis_error *err)
+{
+    return match_units(d, &(deploy_state){.service = DEPLOY_TEXT(d, "%s", service)}, err);
+}
+
 int app_remove(struct dctl *d, const char *service, uint64_t number, deploy_state **ret_state,
                struct chassis_error *err)
 {

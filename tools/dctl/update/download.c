@@ -83,6 +83,23 @@ static int follow_redirect(struct download *dl, struct chassis_fetch_request *r,
     return 0;
 }
 
+/* Unlike an outage, a bad certificate does not go away by itself. */
+static int code_of_failure(const struct chassis_fetch_request *r)
+{
+    if (r->bad_certificate) {
+        return CHASSIS_FAILED_PRECONDITION;
+    }
+    return r->error.code == CHASSIS_DEADLINE_EXCEEDED ? CHASSIS_UNAVAILABLE : r->error.code;
+}
+
+static int code_of_status(unsigned status)
+{
+    if (status == 408 || status == 429 || status >= 500) {
+        return CHASSIS_UNAVAILABLE;
+    }
+    return status == 404 ? CHASSIS_NOT_FOUND : CHASSIS_FAILED_PRECONDITION;
+}
+
 /* 0 for the status 200 or 206. */
 static int get(struct download *dl, const char *name, struct chassis_fetch_request *r,
                struct chassis_error *err)
@@ -96,18 +113,15 @@ static int get(struct download *dl, const char *name, struct chassis_fetch_reque
     for (unsigned redirects = 0;; redirects++) {
         int rc = chassis_fetch_handle_run(dl->handle, r);
         if (rc != 0) {
-            return chassis_error_set(err,
-                                     rc == CHASSIS_DEADLINE_EXCEEDED ? CHASSIS_UNAVAILABLE : rc,
-                                     "%s", r->error.text);
+            return chassis_error_set(err, code_of_failure(r), "%s", r->error.text);
         }
         if (r->status == 200 || r->status == 206) {
             return 0;
         }
         if (!is_redirect(r->status) || redirects == REDIRECTS_MAX) {
-            return chassis_error_set(
-                err, r->status == 404 ? CHASSIS_NOT_FOUND : CHASSIS_FAILED_PRECONDITION,
-                "the server answers with status %u%s", r->status,
-                is_redirect(r->status) ? ", again and again" : "");
+            return chassis_error_set(err, code_of_status(r->status),
+                                     "the server answers with status %u%s", r->status,
+                                     is_redirect(r->status) ? ", again and again" : "");
         }
         if (follow_redirect(dl, r, err) != 0) {
             return dctl_code_of(err);
@@ -206,21 +220,44 @@ static int write_range(struct download *dl, struct part *p, uint64_t offset,
     return 0;
 }
 
+/* Such an answer says nothing about the part that has arrived, which is kept. */
+static int not_the_file(const struct part *p, struct chassis_error *err)
+{
+    return chassis_error_set(
+        err, CHASSIS_FAILED_PRECONDITION,
+        "the answer is not the file of %" PRIu64
+        " bytes that was signed: a captive portal or a proxy may have sent a page instead",
+        p->blob.size);
+}
+
+static int replace_part(struct part *p, const char *path, struct chassis_error *err)
+{
+    close(p->fd);
+    p->fd = open(path, O_WRONLY | O_CLOEXEC);
+    if (p->fd < 0 || fdatasync(p->fd) != 0 || rename(path, p->path) != 0) {
+        return chassis_error_code(err, -errno, "write '%s'", p->path);
+    }
+    (void)fchmod(p->fd, 0644);
+    p->size = p->blob.size;
+    return 0;
+}
+
 /* For a server that knows no ranges. It starts at the first byte each time. */
 static int get_whole(struct download *dl, struct part *p, struct chassis_error *err)
 {
+    const char *path = MACHINE_TEXT(dl->d, "%s.new", p->path);
     struct chassis_fetch_request r = {
-        .answer_path = p->path, .file_bytes_max = p->blob.size, .stalled_s = silence_ms(dl) / 1000};
+        .answer_path = path, .file_bytes_max = p->blob.size, .stalled_s = silence_ms(dl) / 1000};
     int rc = get(dl, p->name, &r, err);
+    uint64_t size = size_of(path);
     chassis_fetch_request_fini(&r);
-    p->size = size_of(p->path);
-    dl->received += p->size;
-    if (rc == CHASSIS_TOO_LARGE || (rc == 0 && p->size != p->blob.size)) {
-        return wrong_size(p, err);
+    dl->received += size;
+    if (rc == CHASSIS_TOO_LARGE || (rc == 0 && size != p->blob.size)) {
+        rc = not_the_file(p, err);
+    } else if (rc == 0) {
+        rc = replace_part(p, path, err);
     }
-    if (rc == 0 && fdatasync(p->fd) != 0) {
-        return chassis_error_code(err, -errno, "sync '%s'", p->path);
-    }
+    unlink(path);
     return rc;
 }
 
@@ -236,7 +273,9 @@ static int get_range(struct download *dl, struct part *p, size_t len, struct cha
     if (rc == CHASSIS_TOO_LARGE) {
         chassis_error_clear(err);
         rc = get_whole(dl, p, err);
-    } else if (r.status == 416 || (r.status == 200 && r.answer.len != p->blob.size)) {
+    } else if (r.status == 200 && r.answer.len != p->blob.size) {
+        rc = not_the_file(p, err);
+    } else if (r.status == 416) {
         rc = wrong_size(p, err);
     } else if (rc == 0) {
         rc = write_range(dl, p, r.status == 206 ? p->size : 0, chassis_buf_view(&r.answer), err);
@@ -274,13 +313,11 @@ static void report_progress(struct download *dl, const struct part *p)
 static int complete(struct download *dl, struct part *p, struct chassis_error *err)
 {
     size_t range = RANGE_MAX;
-    uint64_t most = p->size;
     for (unsigned breaks = 0; p->size < p->blob.size;) {
         size_t len = (size_t)MIN(range, p->blob.size - p->size);
         int rc =
             download_is_url(dl->source) ? get_range(dl, p, len, err) : copy_range(dl, p, len, err);
-        breaks = rc == 0 || p->size > most ? 0 : breaks + 1;
-        most = MAX(most, p->size);
+        breaks = rc == 0 ? 0 : breaks + 1;
         if (rc != 0 && (rc != CHASSIS_UNAVAILABLE || breaks == BREAKS_MAX)) {
             return rc;
         }

@@ -1,15 +1,18 @@
 #include "follower.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "apps/apps.h"
 #include "base/array.h"
 #include "base/hex.h"
 #include "base/text.h"
 #include "base/view.h"
 #include "member/member.h"
+#include "pause.h"
 
 enum { FORMAT = 1, FILE_MAX = 4 * UPDATE_BYTES_MAX };
 
@@ -198,6 +201,22 @@ int follower_fetch(struct download *dl, const struct follower_source *source,
     return rc;
 }
 
+void follower_remove_parts(const struct update *update)
+{
+    DIR *blobs = opendir(APP_BLOBS);
+    if (blobs == NULL) {
+        return;
+    }
+    for (const struct dirent *e; (e = readdir(blobs)) != NULL;) {
+        if (strlen(e->d_name) > RELEASE_DIGEST_DIGITS &&
+            strncmp(e->d_name + RELEASE_DIGEST_DIGITS, ".part", strlen(".part")) == 0 &&
+            !update_has_blob(update, e->d_name)) {
+            unlinkat(dirfd(blobs), e->d_name, 0);
+        }
+    }
+    closedir(blobs);
+}
+
 static const char *trust_of(struct dctl *d, const struct follower_source *source)
 {
     struct chassis_buf all = {0};
@@ -252,8 +271,21 @@ int follower_state_read(struct dctl *d, const struct follower_source *source,
     return 0;
 }
 
-/* Catalyst reports it to the centre of a site. It cannot read the state, which is root's. */
-static void write_result(struct dctl *d, const struct follower_state *state)
+static const char *result_word(struct dctl *d, const struct follower_state *state)
+{
+    for (size_t i = 0; state->phase == FOLLOWER_APPLIED && i < state->update.n_deployments; i++) {
+        const deploy_deployment *wanted = state->update.deployments[i];
+        deploy_state *app;
+        if (app_state_read(d, wanted->service, &app, &(struct chassis_error){0}) == 0 &&
+            app->good != NULL && app->good->deployment->restores != 0 &&
+            !deploy_same(d, app->good->deployment, wanted)) {
+            return "rolled back";
+        }
+    }
+    return phases[state->phase];
+}
+
+void follower_result_write(struct dctl *d, const struct follower_state *state)
 {
     struct chassis_arena *a = &d->arena;
     struct chassis_error ignored = {0}; /* the machine may have no Catalyst */
@@ -265,8 +297,10 @@ static void write_result(struct dctl *d, const struct follower_state *state)
     }
     dctl_add_text(a, map, "environment", state->update.environment);
     dctl_add_u64(a, map, "number", state->update.number);
-    dctl_add_text(a, map, "state", refused ? "refused" : phases[state->phase]);
-    dctl_add_text(a, map, "reason", refused ? state->refusal : state->failure);
+    dctl_add_text(a, map, "state", refused ? "refused" : result_word(d, state));
+    const char *reason = refused ? state->refusal : state->failure, *outage = outage_text(d);
+    bool both = reason[0] != '\0' && outage[0] != '\0';
+    dctl_add_text(a, map, "reason", MACHINE_TEXT(d, "%s%s%s", reason, both ? "; " : "", outage));
     const char *text = MACHINE_TEXT(d, "%s\n", dctl_json_text(a, map));
     const char *before = host_read(d, FOLLOWER_RESULT, NULL);
     if (before == NULL || strcmp(before, text) != 0) {
@@ -291,7 +325,7 @@ int follower_state_write(struct dctl *d, const struct follower_state *state,
     dctl_add_text(a, map, "update", state->update.text);
     int rc = write_map(d, FOLLOWER_STATE, map, err);
     if (rc == 0) {
-        write_result(d, state);
+        follower_result_write(d, state);
     }
     return rc;
 }

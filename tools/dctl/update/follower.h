@@ -60,7 +60,12 @@ int follower_state_read(struct dctl *d, const struct follower_source *source,
                         struct follower_state *ret_state, struct chassis_error *err);
 int follower_state_write(struct dctl *d, const struct follower_state *state,
                          struct chassis_error *err);
+/* For Catalyst, which reports it to the centre of a site, and cannot read the state. It is written
+ * only if it has changed. follower_state_write does this too. */
+void follower_result_write(struct dctl *d, const struct follower_state *state);
 const char *follower_phase_word(enum follower_phase phase);
+/* Removes unfinished downloads, except those of `update`. */
+void follower_remove_parts(const struct update *update);
 /* Gets the source's present update, and verifies its signature and environment. */
 int follower_fetch(struct download *dl, const struct follower_source *source,
                    struct update *ret_update, struct chassis_error *err);

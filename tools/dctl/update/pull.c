@@ -1,5 +1,4 @@
 /* dctl machine pull: accepts an update, fetches and prepares all its services, then tries each. */
-#include <dirent.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
@@ -11,6 +10,7 @@
 #include "deployment/ssh.h"
 #include "follower.h"
 #include "member/member.h"
+#include "pause.h"
 
 enum { TRIALS_MAX = 3, PAUSE_RUNS_MAX = 16 };
 
@@ -22,31 +22,6 @@ struct pull {
     FILE *log;      /* where the steps are shown */
     bool postponed; /* the error of this run is that the trials wait for the clock */
 };
-
-/* --- pauses. They count runs of the timer and live in /run, so they need no clock and no flash. --- */
-
-struct pause {
-    uint64_t refusals; /* in a row */
-    uint64_t runs;     /* still to be left out */
-};
-
-static struct pause pause_read(struct dctl *d)
-{
-    struct pause pause = {0};
-    const char *text = host_read(d, FOLLOWER_PAUSE, NULL);
-    char *rest = MACHINE_TEXT(d, "%s", text != NULL ? text : "0 0");
-    bool valid = dctl_parse_number(strsep(&rest, " "), &pause.refusals) == 0 && rest != NULL &&
-                 dctl_parse_number(rest, &pause.runs) == 0;
-    return valid ? pause : (struct pause){0};
-}
-
-static void pause_write(struct dctl *d, struct pause pause)
-{
-    struct chassis_error ignored = {0}; /* the timer's own period still holds */
-    const char *text = MACHINE_TEXT(d, "%" PRIu64 " %" PRIu64, pause.refusals, pause.runs);
-    host_make_folder(d, "/run/draft", 0755, &ignored);
-    host_write(FOLLOWER_PAUSE, chassis_view_str(text), 0644, false, &ignored);
-}
 
 /* --- accepting --- */
 
@@ -130,23 +105,6 @@ static int accept_update(struct pull *p, struct chassis_error *err)
 
 /* --- fetching and preparing: nothing that runs changes --- */
 
-/* Removes unfinished downloads, except those of `update`. */
-static void remove_parts(const struct update *update)
-{
-    DIR *blobs = opendir(APP_BLOBS);
-    if (blobs == NULL) {
-        return;
-    }
-    for (const struct dirent *e; (e = readdir(blobs)) != NULL;) {
-        if (strlen(e->d_name) > RELEASE_DIGEST_DIGITS &&
-            strcmp(e->d_name + RELEASE_DIGEST_DIGITS, ".part") == 0 &&
-            !update_has_blob(update, e->d_name)) {
-            unlinkat(dirfd(blobs), e->d_name, 0);
-        }
-    }
-    closedir(blobs);
-}
-
 /* The machine's lock is not held meanwhile, so that a rollback need not wait for a slow link. */
 static int fetch(struct pull *p, const deploy_deployment *deployment, struct chassis_error *err)
 {
@@ -183,7 +141,7 @@ static int prepare(struct pull *p, const deploy_deployment *deployment, struct c
 static void give_room_back(struct pull *p)
 {
     int lock = app_lock(p->d, &(struct chassis_error){0});
-    remove_parts(&(struct update){0});
+    follower_remove_parts(&(struct update){0});
     if (lock >= 0) {
         app_collect_garbage(p->d);
         close(lock);
@@ -268,15 +226,68 @@ static int plan(struct pull *p, enum step steps[UPDATE_SERVICES_MAX], struct cha
 
 /* --- trying --- */
 
-static int try_service(struct pull *p, const deploy_deployment *deployment,
-                       struct chassis_error *err)
+/* NULL unless an update has installed the service, and it has not been removed. */
+static const deploy_state *installed(struct pull *p, const char *service)
 {
     deploy_state *app;
-    if (app_migrate(p->d, deployment, err) != 0) {
-        give_up(p, deployment, chassis_error_text(err));
-        chassis_error_clear(err);
+    bool readable = deploy_is_name(service) &&
+                    app_state_read(p->d, service, &app, &(struct chassis_error){0}) == 0;
+    return readable && app->good != NULL && !is_foreign(p, app) ? app : NULL;
+}
+
+static int remove_service(struct pull *p, const char *service, struct chassis_error *err)
+{
+    const deploy_state *app = installed(p, service);
+    const deploy_deployment *moved = update_find(&p->state.update, service);
+    deploy_state *after;
+    if (app == NULL) {
         return 0;
     }
+    if (moved != NULL) { /* under the number of its coming trial */
+        return app_remove(p->d, service, moved->number, &after, err) != 0
+                   ? dctl_code_of(err)
+                   : app_prepare(p->d, moved, err);
+    }
+    if (app_remove(p->d, service, MAX(p->state.deployment, app->last_number + 1), &after, err) !=
+        0) {
+        return chassis_error_wrap(err, "remove %s", service);
+    }
+    dctl_printf(p->log, "%s  removed; its data stay\n", service);
+    return 0;
+}
+
+static bool needs_port(const deploy_deployment *deployment, uint32_t port)
+{
+    for (size_t i = 0; deployment != NULL && i < deployment->n_ports; i++) {
+        if (deploy_ports_collide(deployment->ports[i], port)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Stops the services that have a port of the deployment, and that the update drops or moves. */
+static int free_ports(struct pull *p, const deploy_deployment *deployment,
+                      struct dctl_node *stopped, struct chassis_error *err)
+{
+    for (const struct dctl_node *n = p->state.services->first; n != NULL; n = n->next) {
+        const char *service = (const char *)n->text.data;
+        const deploy_state *app = installed(p, service);
+        if (app == NULL || !needs_port(deployment, app->good->port) ||
+            needs_port(update_find(&p->state.update, service), app->good->port)) {
+            continue;
+        }
+        add_name(p->d, stopped, service);
+        if (app_suspend(p->d, service, err) != 0) {
+            return chassis_error_wrap(err, "stop %s", service);
+        }
+    }
+    return 0;
+}
+
+static int run_trial(struct pull *p, const deploy_deployment *deployment, struct chassis_error *err)
+{
+    deploy_state *app;
     if (app_try(p->d, deployment, APP_SWITCH, &app, err) != 0) {
         return dctl_code_of(err);
     }
@@ -293,27 +304,42 @@ static int try_service(struct pull *p, const deploy_deployment *deployment,
     return 0;
 }
 
+/* A service whose port was needed returns if the trial fails. Otherwise it is removed, and if the
+ * update gives it another port, its own trial starts it there. */
+static int try_service(struct pull *p, const deploy_deployment *deployment,
+                       struct chassis_error *err)
+{
+    struct dctl_node *stopped = dctl_list(&p->d->arena);
+    if (app_migrate(p->d, deployment, err) != 0) {
+        give_up(p, deployment, chassis_error_text(err));
+        chassis_error_clear(err);
+        return 0;
+    }
+    bool ended = free_ports(p, deployment, stopped, err) == 0 && run_trial(p, deployment, err) == 0;
+    bool switched = ended && p->state.failure[0] == '\0';
+    for (const struct dctl_node *n = stopped->first; n != NULL; n = n->next) {
+        const char *service = (const char *)n->text.data;
+        struct chassis_error why = {0};
+        deploy_state *app;
+        if ((switched ? remove_service(p, service, &why) : app_resume(p->d, service, &app, &why)) !=
+            0) {
+            dctl_fail(p->d, &why);
+        }
+    }
+    return ended ? 0 : dctl_code_of(err);
+}
+
 /* Stops the services that an earlier update has installed and this one lacks. */
 static int remove_dropped(struct pull *p, struct chassis_error *err)
 {
     struct dctl_node *kept = dctl_list(&p->d->arena);
     for (const struct dctl_node *n = p->state.services->first; n != NULL; n = n->next) {
         const char *service = (const char *)n->text.data;
-        deploy_state *app;
         if (update_find(&p->state.update, service) != NULL) {
             dctl_add_text(&p->d->arena, kept, NULL, service);
-            continue;
+        } else if (remove_service(p, service, err) != 0) {
+            return dctl_code_of(err);
         }
-        if (!deploy_is_name(service) || app_state_read(p->d, service, &app, err) != 0 ||
-            app->good == NULL || is_foreign(p, app)) {
-            chassis_error_clear(err);
-            continue;
-        }
-        if (app_remove(p->d, service, MAX(p->state.deployment, app->last_number + 1), &app, err) !=
-            0) {
-            return chassis_error_wrap(err, "remove %s", service);
-        }
-        dctl_printf(p->log, "%s  removed; its data stay\n", service);
     }
     p->state.services = kept;
     return 0;
@@ -410,7 +436,7 @@ static int apply(struct pull *p, struct chassis_error *err)
     if (plan(p, steps, err) != 0) {
         return dctl_code_of(err);
     }
-    remove_parts(&s->update);
+    follower_remove_parts(&s->update);
     if (s->failure[0] == '\0' && try_update(p, steps, err) != 0) {
         return dctl_code_of(err);
     }
@@ -528,7 +554,9 @@ static int run(struct pull *p, struct chassis_error *err)
                                  pause.runs, s->refusal);
     }
     int rc = attempt(p, err);
+    outage_note(d, rc == CHASSIS_UNAVAILABLE);
     note_refusal(p, err);
+    follower_result_write(d, s);
     follower_send_events(d, s, err);
     if (rc != 0) {
         return rc;

@@ -1,0 +1,75 @@
+#!/usr/bin/python3
+"""dctl machine pull with outages, portals, bad certificates, and ports that change hands."""
+import json
+import ssl
+from pathlib import Path
+
+import lib  # noqa: F401
+import hosts
+from certificates import Authority
+from e2e import check, main
+from follower import Board
+
+hosts.enter()
+
+
+def site_board(running):
+    board = Board(running)
+    with open("/etc/passwd", "a", encoding="ascii") as passwd:
+        passwd.write("draft:x:0:0::/:/bin/false\n")
+    return board
+
+
+def reports(state, reason=""):
+    result = json.loads(Path("/var/lib/draft/updates/result").read_text("utf-8"))
+    check(result["state"] == state and (reason in result["reason"] if reason else not result["reason"]),
+          f"the centre is told: {result}")
+
+
+def an_outage_is_no_refusal_but_a_bad_certificate_is(running):
+    board = site_board(running)
+    p, server = board.project, board.server
+    p.publish(1, libraries=None)
+    server.instead = [(200, b"<html>Please top up</html>")]
+    board.refuses("is not the file")
+    check([part.stat().st_size for part in Path("/var/lib/draft/blobs/sha256").glob("*.part")] == [1 << 20],
+          "what has arrived is kept")
+    server.instead = [(500, b"")]
+    board.ok("pull")
+    for server.status in (503, 429, 408):
+        board.refuses(f"status {server.status}", "pull", "--scheduled", code=4)
+    reports("applied", "unreachable for less than an hour")
+    server.repair()
+    board.ok("pull", "--scheduled")
+    reports("applied")
+
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(*Authority(str(p.folder)).issue("stranger"))
+    server.socket = tls.wrap_socket(server.socket, server_side=True)
+    board.refuses("certificate", "pull", "--from", f"{server.url.replace('http', 'https')}/field")
+    reports("refused", "certificate")
+
+
+def ports_change_hands(running):
+    board = site_board(running)
+    p = board.project
+    p.publish(2)
+    board.ok("pull")
+    p.publish(2, services=("second",), config="service.entrypoint: http://127.0.0.1:1\n", ready_within="1s")
+    check(board.machine("pull").code == 1 and list(board.running()) == ["echo@1"],
+          "a dropped service returns if its successor fails")
+    p.publish(2, services=("second",))
+    board.ok("pull")
+    check(list(board.running()) == ["second@3"], "a renamed service keeps its port")
+    p.publish(2, services=("echo", "second"))
+    board.ok("pull")
+    check(set(board.running()) == {"echo@4", "second@4"}, "a service moves, and another takes its port")
+
+    p.publish(2, services=("echo",), config="service.env: other\n")
+    board.ok("pull")
+    board.ok("rollback", "echo", "--foreground")
+    board.ok("pull")
+    reports("rolled back")
+
+
+main(an_outage_is_no_refusal_but_a_bad_certificate_is, ports_change_hands)
