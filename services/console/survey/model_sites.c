@@ -22,6 +22,9 @@ static const struct wording {
      "Give the sender's stream more room. The events draft.site.lost tell which stream it is."},
     {"twice", "is connected twice", "are connected twice",
      "Two boards have one key. Add a site for the second; after a theft, add this one again."},
+    {"refused", "dials with a void key", "dial with void keys",
+     "Unless the board was stolen or retired, dctl sites admit lets it in with the key that it "
+     "has."},
     {"changed", "changes copied records", "change copied records",
      "Change them at the centre, as site/NAME/KEY. A change at the site is undone."},
 };
@@ -37,17 +40,28 @@ static const struct wording *wording_of(const char *kind)
     return &unknown;
 }
 
+/* A board with a void key is no site, so it has no page of its own. */
+static void add_finding(struct judge *j, const char *kind, struct survey_finding finding)
+{
+    if (strcmp(kind, "refused") == 0) {
+        finding.address = "#/sites";
+        finding.command = "dctl sites list";
+    }
+    judge_add(j, finding);
+}
+
 static void judge_one(struct judge *j, const char *kind, const struct survey_site *site)
 {
     const struct wording *w = wording_of(kind);
-    judge_add(j, (struct survey_finding){
-                     .id = JUDGE_TEXT(j, "site-%s/%s", kind, site->name),
-                     .text = JUDGE_TEXT(j, "Site %s %s", site->name, w->of_one),
-                     .reason = site->reason,
-                     .since_ns = site->since_ns,
-                     .address = JUDGE_TEXT(j, "#/sites/%s", judge_part(j, site->name)),
-                     .command = JUDGE_TEXT(j, "dctl sites show %s", judge_operand(j, site->name)),
-                     .advice = w->advice});
+    add_finding(j, kind,
+                (struct survey_finding){
+                    .id = JUDGE_TEXT(j, "site-%s/%s", kind, site->name),
+                    .text = JUDGE_TEXT(j, "Site %s %s", site->name, w->of_one),
+                    .reason = site->reason,
+                    .since_ns = site->since_ns,
+                    .address = JUDGE_TEXT(j, "#/sites/%s", judge_part(j, site->name)),
+                    .command = JUDGE_TEXT(j, "dctl sites show %s", judge_operand(j, site->name)),
+                    .advice = w->advice});
 }
 
 static void judge_many(struct judge *j, const struct survey_site_trouble *t)
@@ -60,14 +74,15 @@ static void judge_many(struct judge *j, const struct survey_site_trouble *t)
     if (names != NULL && t->n_sites > t->n_examples) {
         names = judge_list(j, names, "…");
     }
-    judge_add(j,
-              (struct survey_finding){
-                  .id = JUDGE_TEXT(j, "site-%s", t->kind),
-                  .text = JUDGE_TEXT(j, "%" PRIu64 " sites %s", t->n_sites, w->of_many),
-                  .reason = names,
-                  .address = JUDGE_TEXT(j, "#/sites?finding=%s", judge_part(j, t->kind)),
-                  .command = JUDGE_TEXT(j, "dctl sites list --finding %s", judge_word(j, t->kind)),
-                  .advice = w->advice});
+    add_finding(
+        j, t->kind,
+        (struct survey_finding){
+            .id = JUDGE_TEXT(j, "site-%s", t->kind),
+            .text = JUDGE_TEXT(j, "%" PRIu64 " sites %s", t->n_sites, w->of_many),
+            .reason = names,
+            .address = JUDGE_TEXT(j, "#/sites?finding=%s", judge_part(j, t->kind)),
+            .command = JUDGE_TEXT(j, "dctl sites list --finding %s", judge_word(j, t->kind)),
+            .advice = w->advice});
 }
 
 const char *judge_link_advice(const char *problem)
@@ -75,7 +90,7 @@ const char *judge_link_advice(const char *problem)
     static const struct {
         const char *words, *advice;
     } remedies[] = {
-        {"this key is void", "Add the site again at the centre, and join with the new file."},
+        {"this key is void", "At the centre, dctl sites list shows how to admit this board."},
         {"site file is unusable", "Add the site again at the centre, and join with the new file."},
         {"another link with this key", "Two boards have one file. Add a site for each."},
         {"the key is refused",

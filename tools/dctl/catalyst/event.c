@@ -252,6 +252,7 @@ int dctl_event_parse(struct dctl *d, struct chassis_arena *arena, struct chassis
     if (node->kind == DCTL_MAP && dctl_find(node, "event") != NULL &&
         dctl_find(node, "sequence") != NULL) {
         node = (struct dctl_node *)(uintptr_t)dctl_find(node, "event");
+        dctl_remove(node, "sitefrom"); /* only the link of a site may set it */
     }
     if (node->kind != DCTL_MAP) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,

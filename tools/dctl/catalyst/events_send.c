@@ -13,12 +13,31 @@ static struct dctl_outbox_batch *batch_at(struct dctl_outbox *o, uint64_t number
     return &o->batches[number % DCTL_OUTBOX_BATCHES];
 }
 
+static void show_repeats(struct dctl_outbox *o)
+{
+    if (o->repeats != 0) {
+        dctl_printf(o->d->err, "dctl: %llu more refused for the same reason\n",
+                    (unsigned long long)o->repeats);
+    }
+    o->repeats = 0;
+}
+
+static void show_refusal(struct dctl_outbox *o, const char *id, const char *text)
+{
+    if (o->quiet && text[0] != '\0' && strncmp(text, o->refusal, sizeof o->refusal - 1) == 0) {
+        o->repeats++;
+        return;
+    }
+    show_repeats(o);
+    snprintf(o->refusal, sizeof o->refusal, "%s", text);
+    dctl_printf(o->d->err, "dctl: event '%s' was refused: %s\n", id, text);
+}
+
 static void show_answer(struct dctl_outbox *o, const char *id, const publish_response *res)
 {
     struct chassis_arena arena;
     for (size_t i = 0; i < res->n_refusals; i++) {
-        dctl_printf(o->d->err, "dctl: event '%s' was refused: %s\n", res->refusals[i]->id,
-                    res->refusals[i]->text);
+        show_refusal(o, res->refusals[i]->id, res->refusals[i]->text);
     }
     if (o->quiet) {
         return;
@@ -85,6 +104,7 @@ void dctl_outbox_fini(struct dctl_outbox *o)
 {
     struct chassis_error ignored = {0}; /* a node that stops may fail it after the last answer */
     close_stream(o, &ignored);
+    show_repeats(o);
     for (; o->freed < o->added; o->freed++) {
         chassis_buf_fini(&batch_at(o, o->freed)->request);
     }

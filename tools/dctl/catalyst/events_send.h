@@ -25,7 +25,9 @@ struct dctl_outbox {
     uint64_t added, sent, freed; /* counts of batches; `sent` on the present stream */
     size_t bytes;                /* of those that are not freed */
     bool quiet;
-    uint64_t answered, refused; /* under the mutex */
+    uint64_t answered, refused;           /* under the mutex */
+    char refusal[CHASSIS_ERROR_TEXT_MAX]; /* likewise: the last one that was shown */
+    uint64_t repeats;                     /* of that one, which --quiet only counts */
 };
 
 void dctl_outbox_init(struct dctl_outbox *o, struct dctl *d);

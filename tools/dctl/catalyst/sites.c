@@ -15,6 +15,22 @@
 #define TEXT_TYPE   "core.registry.key_value.v1.Value"
 #define BYTES_TYPE  "google.protobuf.BytesValue"
 
+static bool may_ask(struct dctl *d)
+{
+    return !dctl_flag(d, "yes") && isatty(STDIN_FILENO) && isatty(fileno(d->err));
+}
+
+static int confirm(struct dctl *d, struct chassis_error *err)
+{
+    char answer[64];
+    fputs("Go on? [y/N] ", d->err);
+    fflush(d->err);
+    if (fgets(answer, sizeof answer, stdin) != NULL && (answer[0] == 'y' || answer[0] == 'Y')) {
+        return 0;
+    }
+    return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "nothing was changed");
+}
+
 /* ---- classes ---- */
 
 static const char *short_type(const char *kind)
@@ -76,24 +92,142 @@ static char **listed(struct dctl *d, const char *option, size_t *ret_n)
     return items;
 }
 
-static int set_class(struct dctl *d, char *name, struct chassis_error *err)
+static bool has_item(char *const *items, size_t n, const char *item)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (strcmp(items[i], item) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns 0 or the exit code. */
+static int class_of_options(struct dctl *d, SITE(SiteClass) * class)
+{
+    class->up = listed(d, "up", &class->n_up);
+    class->down = listed(d, "down", &class->n_down);
+    class->kinds = listed(d, "type", &class->n_kinds);
+    class->silence_ms = dctl_duration_ms(d, "silence", 0);
+    if (dctl_flag(d, "silence") && class->silence_ms == 0) {
+        return dctl_usage(d, "--silence is at least 1s");
+    }
+    for (size_t i = 0; i < class->n_kinds; i++) {
+        if (dctl_type_name(class->kinds[i])[0] == '\0') {
+            return dctl_usage(d, "--type is text, bytes, or the full name of a message");
+        }
+        class->kinds[i] = kind_of(d, class->kinds[i]);
+    }
+    return 0;
+}
+
+/* The result is NULL if there is no such class. */
+static int get_class(struct dctl *d, const char *name, const SITE(SiteClass) * *ret_class,
+                     struct chassis_error *err)
+{
+    SITE(ListClassesRequest) req = SITE_INIT(LIST_CLASSES_REQUEST);
+    SITE(ListClassesResponse) * res;
+    if (DCTL_READ(d, sites_list_classes, &req, &res, err) != 0) {
+        return dctl_code_of(err);
+    }
+    *ret_class = NULL;
+    for (size_t i = 0; i < res->n_classes; i++) {
+        if (strcmp(res->classes[i]->name, name) == 0) {
+            *ret_class = res->classes[i];
+        }
+    }
+    return 0;
+}
+
+static void append_dropped(struct chassis_buf *text, const char *what, char *const *old,
+                           size_t n_old, char *const *kept, size_t n_kept)
+{
+    for (size_t i = 0; i < n_old; i++) {
+        if (!has_item(kept, n_kept, old[i])) {
+            chassis_buf_printf(text, "%s%s %s", text->len != 0 ? ", " : "", what,
+                               short_type(old[i]));
+        }
+    }
+}
+
+static int confirm_replacement(struct dctl *d, const SITE(SiteClass) * old,
+                               const SITE(SiteClass) * class, struct chassis_error *err)
+{
+    struct chassis_buf dropped = {0};
+    char *text_kind = kind_of(d, "text");
+    if (old == NULL) {
+        return 0;
+    }
+    append_dropped(&dropped, "up", old->up, old->n_up, class->up, class->n_up);
+    append_dropped(&dropped, "down", old->down, old->n_down, class->down, class->n_down);
+    append_dropped(&dropped, "records", old->kinds, old->n_kinds,
+                   class->n_kinds != 0 ? class->kinds : &text_kind,
+                   class->n_kinds != 0 ? class->n_kinds : 1);
+    if (dropped.len == 0) {
+        return 0;
+    }
+    dctl_printf(d->err,
+                "dctl: set replaces class '%s', and drops: %s\n"
+                "dctl: to change single settings, use dctl sites class update\n",
+                old->name, (const char *)dropped.data);
+    chassis_buf_fini(&dropped);
+    return old->sites != 0 && may_ask(d) ? confirm(d, err) : 0;
+}
+
+/* Puts the old items before the new ones, except those of --drop. The centre ignores repetitions. */
+static void keep_items(struct dctl *d, char *const *old, size_t n_old, char ***items,
+                       size_t *n_items)
+{
+    size_t n = 0, n_dropped;
+    char **dropped = listed(d, "drop", &n_dropped);
+    char **all = chassis_arena_alloc(&d->arena, (n_old + *n_items + 1) * sizeof *all);
+    for (size_t i = 0; i < n_old; i++) {
+        if (!has_item(dropped, n_dropped, old[i])) {
+            all[n++] = old[i];
+        }
+    }
+    memcpy(all + n, *items, *n_items * sizeof *all);
+    *items = all;
+    *n_items += n;
+}
+
+static int merge_class(struct dctl *d, const SITE(SiteClass) * old, SITE(SiteClass) * class,
+                       struct chassis_error *err)
+{
+    size_t n_dropped;
+    char **dropped = listed(d, "drop", &n_dropped);
+    if (old == NULL) {
+        return chassis_error_set(err, CHASSIS_NOT_FOUND, "no class '%s': see dctl sites class list",
+                                 class->name);
+    }
+    for (size_t i = 0; i < n_dropped; i++) {
+        if (!has_item(old->up, old->n_up, dropped[i]) &&
+            !has_item(old->down, old->n_down, dropped[i])) {
+            return chassis_error_set(err, CHASSIS_NOT_FOUND, "class '%s' has no stream '%s'",
+                                     old->name, dropped[i]);
+        }
+    }
+    keep_items(d, old->up, old->n_up, &class->up, &class->n_up);
+    keep_items(d, old->down, old->n_down, &class->down, &class->n_down);
+    keep_items(d, old->kinds, old->n_kinds, &class->kinds, &class->n_kinds);
+    class->silence_ms = class->silence_ms != 0 ? class->silence_ms : old->silence_ms;
+    return 0;
+}
+
+static int set_class(struct dctl *d, char *name, bool merges, struct chassis_error *err)
 {
     SITE(SetClassRequest) req = SITE_INIT(SET_CLASS_REQUEST);
     SITE(SiteClass) class = SITE_INIT(SITE_CLASS);
     SITE(SetClassResponse) * res;
+    const SITE(SiteClass) *old = NULL;
     class.name = name;
-    class.up = listed(d, "up", &class.n_up);
-    class.down = listed(d, "down", &class.n_down);
-    class.kinds = listed(d, "type", &class.n_kinds);
-    class.silence_ms = dctl_duration_ms(d, "silence", 0);
-    if (dctl_flag(d, "silence") && class.silence_ms == 0) {
-        return dctl_usage(d, "--silence is at least 1s");
+    if (class_of_options(d, &class) != 0) {
+        return DCTL_USAGE;
     }
-    for (size_t i = 0; i < class.n_kinds; i++) {
-        if (dctl_type_name(class.kinds[i])[0] == '\0') {
-            return dctl_usage(d, "--type is text, bytes, or the full name of a message");
-        }
-        class.kinds[i] = kind_of(d, class.kinds[i]);
+    if (get_class(d, name, &old, err) != 0 ||
+        (merges ? merge_class(d, old, &class, err) : confirm_replacement(d, old, &class, err)) !=
+            0) {
+        return dctl_code_of(err);
     }
     req.class_ = &class;
     if (DCTL_READ(d, sites_set_class, &req, &res, err) != 0) {
@@ -108,8 +242,14 @@ static int set_class(struct dctl *d, char *name, struct chassis_error *err)
 
 static int cmd_class(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
+    if (argc == 2 && strcmp(argv[0], "update") == 0) {
+        return set_class(d, argv[1], true, err);
+    }
+    if (dctl_flag(d, "drop")) {
+        return dctl_usage(d, "--drop belongs to: sites class update NAME");
+    }
     if (argc == 2 && strcmp(argv[0], "set") == 0) {
-        return set_class(d, argv[1], err);
+        return set_class(d, argv[1], false, err);
     }
     if (dctl_flag(d, "up") || dctl_flag(d, "down") || dctl_flag(d, "type") ||
         dctl_flag(d, "silence")) {
@@ -121,7 +261,7 @@ static int cmd_class(struct dctl *d, int argc, char **argv, struct chassis_error
                               "NAME,SITES,UP,DOWN,RECORDS,SILENCE", err);
     }
     if (argc != 2 || strcmp(argv[0], "remove") != 0) {
-        return dctl_usage(d, "sites class takes: set NAME, list, or remove NAME");
+        return dctl_usage(d, "sites class takes: set NAME, update NAME, list, or remove NAME");
     }
     SITE(RemoveClassRequest) req = SITE_INIT(REMOVE_CLASS_REQUEST);
     SITE(RemoveClassResponse) * res;
@@ -143,17 +283,40 @@ static void protect_output(struct dctl *d)
     }
 }
 
+/* Any error is left to the call that follows. */
+static int confirm_new_key(struct dctl *d, char *name, struct chassis_error *err)
+{
+    SITE(GetRequest) req = SITE_INIT(GET_REQUEST);
+    SITE(GetResponse) * res;
+    struct chassis_error ignored = {0};
+    req.name = name;
+    if (!may_ask(d) || DCTL_READ(d, sites_get, &req, &res, &ignored) != 0 || res->site == NULL ||
+        !res->site->connected) {
+        return 0;
+    }
+    dctl_printf(d->err, "dctl: site '%s' is connected, and another key locks its board out\n",
+                name);
+    return confirm(d, err);
+}
+
+/* A centre of release 0.6.0 does not name the identity. */
+static void report_void_key(struct dctl *d, const char *name, const char *identity)
+{
+    dctl_printf(d->err, "dctl: the earlier key of '%s' is void now%s%s\n", name,
+                identity[0] != '\0' ? "; to undo that: dctl sites admit " : "", identity);
+}
+
 static int cmd_add(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     SITE(AddRequest) req = SITE_INIT(ADD_REQUEST);
     SITE(AddResponse) * res;
     req.name = argv[0];
     req.class_ = dctl_field(d, "class");
-    if (DCTL_WRITE(d, sites_add, &req, &res, err) != 0) {
+    if (confirm_new_key(d, req.name, err) != 0 || DCTL_WRITE(d, sites_add, &req, &res, err) != 0) {
         return dctl_code_of(err);
     }
     if (res->replaced) {
-        dctl_printf(d->err, "dctl: the earlier key of '%s' is void now\n", req.name);
+        report_void_key(d, req.name, res->earlier_identity);
     }
     protect_output(d);
     if (d->format == DCTL_TABLE) {
@@ -172,6 +335,22 @@ static int cmd_add(struct dctl *d, int argc, char **argv, struct chassis_error *
     dctl_add_bool(&d->arena, map, "replaced", res->replaced);
     dctl_add_text(&d->arena, map, "file", res->file);
     return dctl_print(d, map, NULL);
+}
+
+static int cmd_admit(struct dctl *d, int argc, char **argv, struct chassis_error *err)
+{
+    SITE(AdmitRequest) req = SITE_INIT(ADMIT_REQUEST);
+    SITE(AdmitResponse) * res;
+    char *name = chassis_arena_printf(&d->arena, "%.*s", (int)strcspn(argv[0], "/"), argv[0]);
+    req.identity = argv[0];
+    req.class_ = dctl_field(d, "class");
+    if (confirm_new_key(d, name, err) != 0 || DCTL_WRITE(d, sites_admit, &req, &res, err) != 0) {
+        return dctl_code_of(err);
+    }
+    if (res->earlier_identity[0] != '\0' && strcmp(res->earlier_identity, req.identity) != 0) {
+        report_void_key(d, name, res->earlier_identity);
+    }
+    return dctl_print_or(d, dctl_message_node(&d->arena, res), "%s is admitted\n", req.identity);
 }
 
 static int cmd_move(struct dctl *d, int argc, char **argv, struct chassis_error *err)
@@ -305,10 +484,13 @@ static const struct dctl_option class_options[] = {
     {"type", 0, DCTL_STRING, "TYPE",
      "Copy the records of this type: text (default), bytes, or a message's full name.", NULL, true},
     {"silence", 0, DCTL_DURATION, "TIME", "A site that is not heard for this long is reported (15m).", NULL, false},
+    {"drop", 0, DCTL_STRING, "STREAM", "With update: stop copying this stream.", NULL, true},
+    {"yes", 0, DCTL_FLAG, NULL, "Do not ask on a terminal.", NULL, false},
     {0},
 };
 static const struct dctl_option add_options[] = {
     {"class", 0, DCTL_STRING, "CLASS", "Its class; needed for a new site.", NULL, false},
+    {"yes", 0, DCTL_FLAG, NULL, "Do not ask on a terminal.", NULL, false},
     {0},
 };
 static const struct dctl_option join_options[] = {
@@ -329,14 +511,18 @@ static const struct dctl_option call_options[] = {
 };
 
 const struct dctl_command dctl_sites_commands[] = {
-    {"sites class", "VERB [NAME]", "Set, list or remove the classes of sites.",
+    {"sites class", "VERB [NAME]", "Set, update, list or remove the classes of sites.",
      "dctl sites class set shop --up readings --up alarms --down commands\n"
+     "dctl sites class update shop --silence 1h --drop alarms\n"
      "dctl sites class list\n"
      "dctl sites class remove shop\n"
-     "set replaces the whole class, so name all of its streams.", 1, 2, class_options, cmd_class},
+     "set replaces the whole class. update adds to it, and keeps the rest.", 1, 2, class_options, cmd_class},
     {"sites add", "NAME", "Add a site and print its file, which holds its key.",
      "dctl sites add shop-7 --class shop > shop-7.site\n"
      "A site that exists gets a new key, and its old one stops working.", 1, 1, add_options, cmd_add},
+    {"sites admit", "IDENTITY", "Let a board in again with the key that it has.",
+     "dctl sites admit shop-7/5f0c2a71d0be3f9c --class shop\n"
+     "dctl sites list names the boards that are refused. Do not admit one that was stolen.", 1, 1, add_options, cmd_admit},
     {"sites join", "FILE", "Make this board the site of a file; - is standard input.",
      "Run it as root. It writes /etc/draft/site and restarts Catalyst. It needs no network.", 1, 1,
      join_options, cmd_join},

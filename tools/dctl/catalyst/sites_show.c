@@ -99,6 +99,24 @@ static struct dctl_node *row_of(struct dctl *d, const void *item)
     return row;
 }
 
+static void report_refused(struct dctl *d, const char *prefix)
+{
+    SITE(SummaryRequest) req = SITE_INIT(SUMMARY_REQUEST);
+    SITE(SummaryResponse) * res;
+    struct chassis_error ignored = {0};
+    if (DCTL_READ(d, sites_summary, &req, &res, &ignored) != 0) {
+        return;
+    }
+    fflush(d->out);
+    for (size_t i = 0; i < res->n_refused; i++) {
+        if (strncmp(res->refused[i], prefix, strlen(prefix)) == 0) {
+            dctl_printf(d->err,
+                        "dctl: a board dials with a void key; to let it in: dctl sites admit %s\n",
+                        res->refused[i]);
+        }
+    }
+}
+
 int sites_cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     SITE(ListRequest) req = SITE_INIT(LIST_REQUEST);
@@ -112,7 +130,11 @@ int sites_cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *
     } else if (dctl_flag(d, "finding")) {
         columns = "NAME,CLASS,SEEN,FINDING";
     }
-    return dctl_print_all(d, &sites_list_method, &req, "sites", row_of, columns, err);
+    int rc = dctl_print_all(d, &sites_list_method, &req, "sites", row_of, columns, err);
+    if (rc == DCTL_OK && d->format == DCTL_TABLE) {
+        report_refused(d, req.name_prefix);
+    }
+    return rc;
 }
 
 /* ---- show ---- */
@@ -129,6 +151,9 @@ static void add_report(struct dctl *d, struct dctl_node *map, const SITE(Site) *
     dctl_add_text(a, map, "free disk", TEXT(d, "%" PRIu64 " MiB", r->disk_free_bytes >> 20));
     if (r->deployment != NULL) {
         dctl_add_text(a, map, "deployment", deployment_of(d, r));
+    }
+    if (r->deployment != NULL && r->deployment->reason[0] != '\0') {
+        dctl_add_text(a, map, "reason", r->deployment->reason);
     }
     if (n != NULL) {
         dctl_add_text(a, map, "devices",
