@@ -121,6 +121,19 @@ static void resume_beat(struct chassis_agent *a)
 
 /* ---- jobs ---- */
 
+/* Both times are by Draco's clock, so this machine's may be wrong. */
+static uint64_t deadline_ns(const EXT(Job) *message)
+{
+    const Google__Protobuf__Timestamp *from = message->last_updated_date_time_utc;
+    const Google__Protobuf__Timestamp *until = message->expiration_date_time_utc;
+    if (from == NULL || until == NULL) {
+        return UINT64_MAX;
+    }
+    uint64_t seconds = (uint64_t)until->seconds - (uint64_t)from->seconds;
+    return seconds > UINT32_MAX ? UINT64_MAX
+                                : chassis_os_monotonic_ns() + seconds * CHASSIS_NS_PER_S;
+}
+
 static void job_add(struct chassis_agent *a, const EXT(Job) *message)
 {
     struct chassis_job *job = chassis_base_zalloc(sizeof *job);
@@ -133,6 +146,7 @@ static void job_add(struct chassis_agent *a, const EXT(Job) *message)
     CHASSIS_ASSERT(rc == 0); /* it was decoded before */
     chassis_buf_fini(&bytes);
     job->agent = a;
+    job->deadline_ns = deadline_ns(job->message);
     job->options = &a->options;
     job->stopped = a->grace_over;
     job->draining = a->closed != NULL;
@@ -332,6 +346,10 @@ static void beaten(const struct chassis_reply *reply, void *data)
             job->lost = true;
             job_stop(job);
             job->abandoned = true;
+        }
+        if (reply->code != 0 && !a->beat.interrupted &&
+            chassis_os_monotonic_ns() >= job->deadline_ns) {
+            job->overdue = true;
         }
         job->leased_ns = reply->code == 0 ? now_ns : job->leased_ns;
         if (job->state == JOB_CONFIRMING && reply->code == 0 && !job->lost) {

@@ -40,5 +40,7 @@ const char *chassis_agent_refusal(const struct chassis_agent *agent);
 
 /* The names of a job's inputs or outputs, from 0. NULL behind the last. */
 const char *chassis_job_object_name(const struct chassis_job *job, bool output, size_t index);
+/* The message of the execution if the work succeeds. `text` must outlive the job. */
+void chassis_job_warn(struct chassis_job *job, const char *text);
 
 #endif

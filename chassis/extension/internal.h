@@ -26,9 +26,11 @@ struct chassis_job {
     const struct chassis_agent_options *options;
     struct chassis_call_options call;
     EXT(Job) *message;
+    uint64_t deadline_ns;         /* monotonic; UINT64_MAX = unknown */
     struct chassis_call *context; /* chassis_current() of the work; NULL before it runs */
     atomic_bool draining;         /* the agent was told to stop */
     atomic_bool stopped;          /* lost, or the agent's grace time is over */
+    atomic_bool overdue;          /* its deadline has passed while Draco was unreachable */
     atomic_bool lost;             /* Draco no longer counts on this attempt */
     atomic_bool abandoned;        /* lost, or the extra time for uploads is over too */
 
@@ -46,6 +48,7 @@ struct chassis_job {
     struct job_objects inputs, outputs;
     struct chassis_buf result, json;
     struct chassis_error error;
+    const char *warning;                                        /* NULL = none */
     enum { WORK_BEGUN, WORK_NOT_BEGUN, WORK_DECLINED } outcome; /* declined: this agent's fault */
 
     pthread_mutex_t lock; /* guards what follows */

@@ -136,6 +136,11 @@ int chassis_job_fail(struct chassis_job *job, int code, const char *format, ...)
     return code;
 }
 
+void chassis_job_warn(struct chassis_job *job, const char *text)
+{
+    job->warning = text;
+}
+
 int chassis_job_decline(struct chassis_job *job, const char *format, ...)
 {
     va_list args;
@@ -148,5 +153,5 @@ int chassis_job_decline(struct chassis_job *job, const char *format, ...)
 
 bool chassis_job_stopped(const struct chassis_job *job)
 {
-    return job->stopped;
+    return job->stopped || job->overdue;
 }

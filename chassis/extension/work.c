@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/backoff.h"
@@ -20,9 +21,26 @@
 enum {
     WALK_FILES_MAX = 16,
     UPLOAD_PATIENCE_S = 900, /* finished work is at stake */
+    LATE_UPLOAD_S = 300,     /* by which an outage moves the deadline */
     INLINE_BYTES = 16 << 10, /* of the outputs in one report */
     LAST_REPORT_MS = 2000,
 };
+
+/* Repeats the call until Draco answers or the job is stopped. */
+static int call_report(struct chassis_job *job, const EXT(ReportRequest) *report,
+                       EXT(Execution) **ret_execution, struct chassis_error *err)
+{
+    for (unsigned failures = 0;; failures++) {
+        job->call.detached = true; /* a cancelled job is reported, too */
+        job->call.timeout_ms = job->abandoned ? LAST_REPORT_MS : 0;
+        int rc = extensions_execution_service_report_sync(job->options->client, report, &job->call,
+                                                          &job->arena, ret_execution, err);
+        if (!extension_transient(rc) || job->stopped) {
+            return rc;
+        }
+        poll(NULL, 0, (int)backoff_ceiling(100, 1000, failures));
+    }
+}
 
 /* ---- files ---- */
 
@@ -164,6 +182,41 @@ static bool add_inline(struct chassis_job *job, const struct job_object *o, size
     return true;
 }
 
+/* Accessors expire with the deadline, which an outage of Draco can outlast. If the attempt still
+ * counts, a later deadline brings new ones. */
+static bool renew_outputs(struct chassis_job *job)
+{
+    struct chassis_error ignored = {0};
+    Google__Protobuf__Timestamp until = GOOGLE__PROTOBUF__TIMESTAMP__INIT;
+    EXT(ReportRequest) report = job_report(job, -1);
+    EXT(Execution) *execution;
+    until.seconds = (int64_t)time(NULL) + LATE_UPLOAD_S;
+    report.execution_timeout_date_time_utc = &until;
+    if (call_report(job, &report, &execution, &ignored) != 0 || execution->token == NULL) {
+        return false;
+    }
+    for (size_t i = 0; i < execution->token->n_output_objects; i++) {
+        const EXT(Job__OutputObjectsEntry) *entry = execution->token->output_objects[i];
+        for (size_t k = 0; entry->value != NULL && k < job->outputs.n; k++) {
+            if (strcmp(job->outputs.items[k].name, entry->key) == 0) {
+                job->outputs.items[k].accessor = entry->value->accessor;
+            }
+        }
+    }
+    return true;
+}
+
+static int upload_output(struct chassis_job *job, const struct job_object *o)
+{
+    int rc = transfer(job, o, true);
+    if (rc != CHASSIS_FAILED_PRECONDITION || chassis_os_monotonic_ns() < job->deadline_ns ||
+        !renew_outputs(job)) {
+        return rc;
+    }
+    chassis_error_clear(&job->error);
+    return transfer(job, o, true);
+}
+
 /* Outputs that were not written are not provided. */
 static int upload_outputs(struct chassis_job *job, EXT(ReportRequest) *report)
 {
@@ -177,7 +230,7 @@ static int upload_outputs(struct chassis_job *job, EXT(ReportRequest) *report)
         if (access(o->path, F_OK) != 0) {
             continue;
         }
-        int rc = add_inline(job, o, &room, report) ? 0 : transfer(job, o, true);
+        int rc = add_inline(job, o, &room, report) ? 0 : upload_output(job, o);
         if (rc != 0) {
             report->n_provided_output_objects = report->n_inline_output_objects = 0;
             return rc;
@@ -223,6 +276,8 @@ static void set_status(struct chassis_job *job, int rc, EXT(ReportRequest) *repo
     const char *status = job->message->validate_only ? "ValidationSucceeded" : "Succeeded";
     if (rc != 0 && job->stopped) {
         rc = chassis_job_fail(job, CHASSIS_CANCELLED, "the agent was stopped");
+    } else if (rc == CHASSIS_CANCELLED && job->overdue) {
+        chassis_job_fail(job, rc, "the attempt has passed its deadline");
     } else if (rc != 0 && job->error.text[0] == '\0') {
         chassis_job_fail(job, rc, "%s", chassis_status_text(rc));
     }
@@ -233,6 +288,8 @@ static void set_status(struct chassis_job *job, int rc, EXT(ReportRequest) *repo
         report->not_started = job->outcome != WORK_BEGUN;
         report->interrupted = rc == CHASSIS_CANCELLED;
         report->stopped = report->interrupted && job->draining;
+    } else if (job->warning != NULL) {
+        report->status_message = chassis_arena_strdup(&job->arena, job->warning);
     }
     if (rc == CHASSIS_INVALID_ARGUMENT) {
         EXT(Error) *error = EXT_NEW(&job->arena, error);
@@ -253,21 +310,13 @@ static int send_report(struct chassis_job *job, EXT(ReportRequest) *report,
     job_add_log(job, report);
     report->log = chassis_arena_strdup(&job->arena, report->log);
     pthread_mutex_unlock(&job->lock);
-    for (unsigned failures = 0;; failures++) {
-        EXT(Execution) *execution;
-        job->call.detached = true; /* a cancelled job is reported, too */
-        job->call.timeout_ms = job->abandoned ? LAST_REPORT_MS : 0;
-        int rc = extensions_execution_service_report_sync(job->options->client, report, &job->call,
-                                                          &job->arena, &execution, err);
-        if (rc == 0 && execution->attempt == job->message->attempt) {
-            report->status = execution->status;
-            report->status_message = execution->status_message;
-        }
-        if (!extension_transient(rc) || job->stopped) {
-            return rc;
-        }
-        poll(NULL, 0, (int)backoff_ceiling(100, 1000, failures));
+    EXT(Execution) *execution;
+    int rc = call_report(job, report, &execution, err);
+    if (rc == 0 && execution->attempt == job->message->attempt) {
+        report->status = execution->status;
+        report->status_message = execution->status_message;
     }
+    return rc;
 }
 
 static void finish(struct chassis_job *job, int rc)
@@ -319,7 +368,8 @@ static int run(struct chassis_job *job)
     chassis_current_swap(before);
     chassis_call_ref(job->context); /* the agent may still cancel it */
     chassis_context_end(job->context, rc);
-    return rc != 0 && rc != CHASSIS_INVALID_ARGUMENT && job->draining ? CHASSIS_CANCELLED : rc;
+    bool interrupted = job->draining || job->overdue;
+    return rc != 0 && rc != CHASSIS_INVALID_ARGUMENT && interrupted ? CHASSIS_CANCELLED : rc;
 }
 
 void job_work(void *data)

@@ -7,12 +7,18 @@
 #include <sysexits.h>
 #include <unistd.h>
 
+#include <chassis/log.h>
+
 #include "agent_guard.h"
+#include "agent_session.h"
 #include "base/text.h"
+#include "cli/output.h"
+#include "log/output.h"
 #include "os/future.h"
 
 enum {
     CHECK_MS = 50,
+    LONG_LINE_BYTES = 1000,
     KILL_AFTER_MS = 10000,
     SHELL_SIGNAL = 128, /* a shell whose child is killed exits with this plus the signal */
 };
@@ -25,8 +31,10 @@ struct process {
     struct chassis_executor *loop;
     struct chassis_timer check;
     struct chassis_future *ended;
-    pid_t group;
-    uint64_t kill_ns; /* 0 = it was not told to stop */
+    struct dctl_sessions sessions;
+    unsigned n_left;    /* processes that outlived the command */
+    uint64_t n_dropped; /* lines that the agent's own output did not take */
+    uint64_t kill_ns;   /* 0 = it was not told to stop */
     bool exited;
     int exit_code, signal;
     char last_error[CHASSIS_ERROR_TEXT_MAX];
@@ -138,41 +146,73 @@ static struct chassis_view without_nul(struct chassis_view line, struct chassis_
     return chassis_buf_view(room);
 }
 
+/* A progress bar draws its line again after each carriage return. */
+static struct chassis_view last_drawn(struct chassis_view line)
+{
+    const uint8_t *cr = line.len != 0 ? memrchr(line.data, '\r', line.len - 1) : NULL;
+    return cr != NULL ? chassis_view(cr + 1, (size_t)(line.data + line.len - cr - 1)) : line;
+}
+
+/* A reader that stalls must not block the loop, which also stops commands. */
+static void copy_line(struct process *p, enum chassis_child_stream stream, struct chassis_view line)
+{
+    static struct {
+        uint64_t hurry_ns;
+        bool torn; /* the last line lacks its end */
+    } outputs[2];
+    FILE *to = stream == CHASSIS_CHILD_STDOUT ? p->command->d->out : p->command->d->err;
+    struct chassis_buf text = {0};
+    chassis_buf_append(&text, "\n", outputs[stream].torn);
+    dctl_write_plain(line, true, &text);
+    chassis_buf_append_byte(&text, '\n');
+    size_t done = chassis_log_output(fileno(to), (const char *)text.data, text.len,
+                                     &outputs[stream].hurry_ns);
+    if (done != 0) {
+        outputs[stream].torn = text.data[done - 1] != '\n';
+    }
+    p->n_dropped += done != text.len;
+    chassis_buf_fini(&text);
+}
+
 static void on_line(struct chassis_child *child, enum chassis_child_stream stream,
                     struct chassis_view line, void *data)
 {
     struct process *p = data;
-    FILE *to = stream == CHASSIS_CHILD_STDOUT ? p->command->d->out : p->command->d->err;
     line.len -= line.len != 0 && line.data[line.len - 1] == '\r';
     if (stream == CHASSIS_CHILD_STDOUT && read_progress(p, line)) {
         return;
     }
     struct chassis_buf room = {0};
     line = without_nul(line, &room);
+    struct chassis_view end = last_drawn(line), logged = line.len > LONG_LINE_BYTES ? end : line;
     if (stream == CHASSIS_CHILD_STDERR && line.len != 0) {
-        snprintf(p->last_error, sizeof p->last_error, "%.*s", CHASSIS_VIEW_ARG(line));
+        snprintf(p->last_error, sizeof p->last_error, "%.*s", CHASSIS_VIEW_ARG(end));
     }
     if (!dctl_flag(p->command->d, "no-log")) {
-        chassis_job_log(p->job, "%.*s", CHASSIS_VIEW_ARG(line));
+        chassis_job_log(p->job, "%.*s", CHASSIS_VIEW_ARG(logged));
     }
-    dctl_printf(to, "%.*s\n", CHASSIS_VIEW_ARG(line));
-    fflush(to);
+    copy_line(p, stream, line);
     chassis_buf_fini(&room);
 }
 
-/* After SIGTERM the whole group has time to end. Nothing of it outlives the job. */
+/* After SIGTERM all processes have time to end. None outlives the job. */
 static void check(struct chassis_timer *timer)
 {
     struct process *p = chassis_container_of(timer, struct process, check);
     uint64_t now_ns = chassis_now_ns(p->loop);
     if (!p->exited && p->kill_ns == 0 && chassis_job_stopped(p->job)) {
         p->kill_ns = now_ns + KILL_AFTER_MS * CHASSIS_NS_PER_MS;
-        kill(-p->group, SIGTERM);
+        dctl_sessions_add_descendants(&p->sessions);
+        dctl_sessions_kill(&p->sessions, SIGTERM);
     }
     bool over = p->kill_ns != 0 ? now_ns >= p->kill_ns : p->exited;
-    bool gone = kill(-p->group, over ? SIGKILL : 0) != 0;
-    if (p->exited && (over || gone)) {
-        dctl_guard_replace(p->group, 0);
+    p->n_left = p->exited ? dctl_sessions_kill(&p->sessions, 0) : 0;
+    bool ended = p->exited && (over || p->n_left == 0);
+    if (over || ended) {
+        dctl_sessions_kill(&p->sessions, SIGKILL);
+    }
+    if (ended) {
+        dctl_guard_replace(p->sessions.ids[0], 0);
         chassis_future_done(p->ended);
     } else {
         chassis_post_after(p->loop, timer, CHECK_MS * CHASSIS_NS_PER_MS);
@@ -204,8 +244,8 @@ static int spawn(void *data)
     if (chassis_child_spawn(p->command->loop, &options, &child, &err) != 0) {
         return chassis_job_decline(p->job, "%s", err.text);
     }
-    p->group = chassis_child_pid(child);
-    dctl_guard_replace(0, p->group);
+    p->sessions = (struct dctl_sessions){1, {chassis_child_pid(child)}};
+    dctl_guard_replace(0, p->sessions.ids[0]);
     p->ended = chassis_future_new();
     check(&p->check);
     return 0;
@@ -223,6 +263,20 @@ static int read_result(struct process *p)
     return rc == 0 || rc == -ENOENT
                ? 0
                : chassis_job_fail(p->job, CHASSIS_MALFORMED, "the result data: %s", err.text);
+}
+
+static void report_losses(struct process *p)
+{
+    if (p->n_dropped != 0) {
+        chassis_log_warn(chassis_log_module("agent"),
+                         "this agent's output was not read: its copy of lines was dropped",
+                         chassis_f_str("execution", chassis_job_execution_id(p->job)),
+                         chassis_f_u64("lines", p->n_dropped));
+    }
+    if (p->n_left != 0 && p->kill_ns == 0) {
+        chassis_job_warn(p->job, "the command left processes running, and they were killed: its "
+                                 "outputs may be incomplete");
+    }
 }
 
 static int outcome(struct process *p)
@@ -259,6 +313,7 @@ int dctl_agent_command_run(struct chassis_job *job, void *command)
     rc = rc != 0 ? rc : chassis_loop_call(p.command->loop, spawn, &p);
     if (rc == 0) {
         chassis_future_wait(p.ended);
+        report_losses(&p);
         rc = outcome(&p);
     }
     chassis_buf_fini(&p.environment);

@@ -1,4 +1,4 @@
-/* A job as a command: environment, output, exit code, and the end of its process group.
+/* A job as a command: environment, output, exit code, and the end of its processes.
  *
  * Threads: dctl_agent_command_run blocks the job's thread. The process is watched on `loop`.
  */

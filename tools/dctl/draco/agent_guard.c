@@ -8,6 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "agent_session.h"
 #include "extension/agent.h"
 
 static pid_t *groups; /* shared with the guard */
@@ -29,7 +30,9 @@ static void watch(void)
     bool ended = read(STDIN_FILENO, &byte, 1) == 0;
     for (size_t i = 0; ended && i < CHASSIS_AGENT_JOBS_MAX; i++) {
         if (groups[i] > 1) {
-            kill(-groups[i], SIGKILL);
+            struct dctl_sessions sessions = {1, {groups[i]}};
+            dctl_sessions_add_descendants(&sessions);
+            dctl_sessions_kill(&sessions, SIGKILL);
         }
     }
     _exit(0);

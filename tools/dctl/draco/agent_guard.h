@@ -11,7 +11,7 @@
 #include <chassis/error.h>
 
 int dctl_guard_start(struct chassis_error *err);
-/* Replaces one of the process groups that it would kill. 0 stands for none. */
+/* Replaces one of the sessions that it would kill. 0 stands for none. */
 void dctl_guard_replace(pid_t before, pid_t after);
 void dctl_guard_stop(void);
 

@@ -117,6 +117,7 @@ static int provide(struct dctl *d, EXT(Execution) **execution, struct files *inp
 
 struct order {
     EXT(Request) request;
+    const EXT(Extension) *extension;
     struct files inputs, outputs;
     bool wait;
 };
@@ -233,6 +234,7 @@ static int read_order(struct dctl *d, char **argv, struct order *o, struct chass
     if (version == NULL) {
         return err->code;
     }
+    o->extension = extension;
     o->request.extension_id = extension->id;
     o->request.extension_version_id = version->id;
     rc = read_files(d, version, argv + 1, o, err);
@@ -267,6 +269,44 @@ static int finish(struct dctl *d, EXT(Execution) *e, const struct order *o,
     return rc != 0 || o->request.validate_only ? rc : transfer(d, e, &o->outputs, false, err);
 }
 
+/* Without --version, the key may have been used while another version was the newest. */
+static int create(struct dctl *d, const struct order *o, EXT(Execution) **ret_execution,
+                  struct chassis_error *err)
+{
+    const struct chassis_call_options repeatable = {.idempotent = true};
+    EXT(Request) req = o->request;
+    size_t n_versions = dctl_field(d, "version")[0] == '\0' ? o->extension->n_versions : 0;
+    int rc =
+        DCTL_CALL(d, extensions_execution_service_create, &repeatable, &req, ret_execution, err);
+    for (size_t i = 0; rc == CHASSIS_ALREADY_EXISTS && i < n_versions; i++) {
+        struct chassis_error other = {0};
+        req.extension_version_id = o->extension->versions[i]->id;
+        rc = DCTL_CALL(d, extensions_execution_service_create, &repeatable, &req, ret_execution,
+                       &other);
+        if (rc != CHASSIS_ALREADY_EXISTS) {
+            *err = other;
+        }
+    }
+    return rc;
+}
+
+/* A command with the same key and files may provide them first. */
+static int provide_once(struct dctl *d, EXT(Execution) **execution, struct order *o,
+                        struct chassis_error *err)
+{
+    struct chassis_error ignored = {0};
+    char *id = (*execution)->execution_id;
+    int rc = provide(d, execution, &o->inputs, err);
+    if (rc == 0 || o->request.input_digest[0] == '\0' ||
+        dctl_execution_get(d, id, execution, &ignored) != 0 ||
+        strcmp((*execution)->status, "PendingInputObjects") == 0 ||
+        strcmp((*execution)->input_digest, o->request.input_digest) != 0) {
+        return rc;
+    }
+    chassis_error_clear(err);
+    return 0;
+}
+
 static int cmd_create_or_run(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     struct order o = {.request = EXT_INIT(REQUEST),
@@ -276,14 +316,13 @@ static int cmd_create_or_run(struct dctl *d, int argc, char **argv, struct chass
     if (rc != 0) {
         return rc;
     }
-    const struct chassis_call_options repeatable = {.idempotent = true};
-    if (DCTL_CALL(d, extensions_execution_service_create, &repeatable, &o.request, &e, err) != 0) {
+    if (create(d, &o, &e, err) != 0) {
         return err->code;
     }
     if (o.wait || o.inputs.n != 0) {
         dctl_printf(d->err, "execution %s\n", e->execution_id);
         bool pending = strcmp(e->status, "PendingInputObjects") == 0;
-        if (pending && provide(d, &e, &o.inputs, err) != 0) {
+        if (pending && provide_once(d, &e, &o, err) != 0) {
             return err->code;
         }
         if (!pending && strcmp(e->input_digest, o.request.input_digest) != 0) {
