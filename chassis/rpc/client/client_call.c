@@ -103,10 +103,21 @@ static void fail_later(struct rpc_unary *u)
 
 /* ---- after an attempt ---- */
 
+/* A client that leaves slow nodes may spend its last attempt on one that is down. It then gets one
+ * more, which waits for a slow node. */
+static unsigned attempts_allowed(const struct rpc_unary *u, const struct rpc_result *r)
+{
+    const struct chassis_client *c = client_of(u);
+    bool after_slow = u->attempt_ns >= u->out.started_ns + CHASSIS_NS_PER_S;
+    bool down = r->never_run && r->code == CHASSIS_UNAVAILABLE &&
+                chassis_os_monotonic_ns() < u->attempt_ns + CHASSIS_NS_PER_S;
+    return c->attempts_max + (c->attempt_ms != 0 && c->balancer.n > 1 && after_slow && down);
+}
+
 /* Whether another attempt could do better, and is safe. */
 static bool is_worth_a_retry(const struct rpc_unary *u, const struct rpc_result *r, bool other)
 {
-    if (u->retry_forbidden || u->attempts >= client_of(u)->attempts_max) {
+    if (u->retry_forbidden || u->attempts >= attempts_allowed(u, r)) {
         return false;
     }
     if (r->verdict == RPC_EXCUSED) { /* overload: one other instance, or when it says */
@@ -317,6 +328,7 @@ static void attempt(struct rpc_unary *u)
                              &lane->attempt.choice, &u->error);
     }
     if (rc == 0) {
+        u->attempt_ns = now_ns;
         lane_open(lane, u->attempts == 0 ? RPC_FIRST_ATTEMPT : RPC_RETRY, set_alarm(u, now_ns));
     }
     bool wait = rc == CHASSIS_BUSY;

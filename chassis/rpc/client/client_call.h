@@ -46,6 +46,7 @@ struct rpc_unary {
     struct rpc_payload *request;
     enum rpc_repeatable repeatable;
     unsigned attempts, refusals, never_run;
+    uint64_t attempt_ns;  /* when the latest one began */
     unsigned lost;        /* connections, after the request was sent */
     bool retry_forbidden; /* by the server of either lane, or because of `lost` */
     bool failed;          /* with `error`, before an attempt could be started */

@@ -193,6 +193,9 @@ static int cmd_role(struct dctl *d, int argc, char **argv, struct chassis_error 
         return dctl_usage(d, "access role takes: grant or revoke ROLE RIGHT RESOURCE PATTERN, list "
                              "[ROLE], or delete ROLE; quote a pattern that has '*'");
     }
+    if (dctl_flag(d, "type")) {
+        return dctl_usage(d, "delete removes the whole role: --type is for grant and revoke");
+    }
     AC(ChangeRulesRequest) req = AC_INIT(CHANGE_RULES_REQUEST);
     AC(Permission) whole = AC_INIT(PERMISSION), *all = &whole;
     whole.role = argv[1];

@@ -30,19 +30,55 @@ static int parse_backoff(struct dctl *d, const char *text, group_config *config)
     return 0;
 }
 
-static void push_of_options(struct dctl *d, group_config *config)
+/* Scheme, host and port are written alike. */
+static bool same_origin(const char *a, const char *b)
 {
-    if (!dctl_flag(d, "push")) {
-        return;
+    const char *host = strstr(a, "://");
+    size_t len = host != NULL ? (size_t)(host + 3 - a) + strcspn(host + 3, "/?#") : strlen(a);
+    return strncasecmp(a, b, len) == 0 && strchr("/?#", b[len]) != NULL;
+}
+
+static void set_push_url(struct dctl *d, Draft__Events__V1__Push *push)
+{
+    char *url = dctl_field_or(d, "push", push->url);
+    if (push->token_secret[0] != '\0' && !dctl_flag(d, "push-secret") &&
+        !same_origin(push->url, url)) {
+        dctl_printf(d->err,
+                    "dctl: warning: the new host gets no token unless you give --push-secret %s\n",
+                    push->token_secret);
+        push->token_secret = chassis_arena_strdup(&d->arena, "");
     }
-    config->push = chassis_arena_alloc(&d->arena, sizeof *config->push);
-    draft__events__v1__push__init(config->push);
-    config->push->url = dctl_field_or(d, "push", NULL);
-    config->push->structured = dctl_flag(d, "push-structured");
-    config->push->token_secret = dctl_field_or(d, "push-secret", config->push->token_secret);
-    config->push->timeout_ms = (uint32_t)dctl_duration_ms(d, "push-timeout", 0);
-    config->push->concurrency = (uint32_t)dctl_number(d, "push-concurrency", 0);
-    config->push->requests_per_minute = (uint32_t)dctl_number(d, "push-rate", 0);
+    push->url = url;
+}
+
+static int push_of_options(struct dctl *d, group_config *config)
+{
+    bool ends = dctl_flag(d, "push") && dctl_string(d, "push")[0] == '\0';
+    if (ends || (config->push == NULL && !dctl_flag(d, "push"))) {
+        config->push = NULL;
+        for (unsigned i = 0; i < d->n_given; i++) {
+            if (strncmp(d->given[i].option->name, "push-", 5) == 0) {
+                return dctl_usage(d, "--%s needs --push URL", d->given[i].option->name);
+            }
+        }
+        return 0;
+    }
+    if (dctl_flag(d, "push-structured") && dctl_flag(d, "push-binary")) {
+        return dctl_usage(d, "give --push-structured or --push-binary, not both");
+    }
+    if (config->push == NULL) {
+        config->push = chassis_arena_alloc(&d->arena, sizeof *config->push);
+        draft__events__v1__push__init(config->push);
+    }
+    Draft__Events__V1__Push *push = config->push;
+    set_push_url(d, push);
+    push->structured =
+        (push->structured || dctl_flag(d, "push-structured")) && !dctl_flag(d, "push-binary");
+    push->token_secret = dctl_field_or(d, "push-secret", push->token_secret);
+    push->timeout_ms = (uint32_t)dctl_duration_ms(d, "push-timeout", push->timeout_ms);
+    push->concurrency = (uint32_t)dctl_number(d, "push-concurrency", push->concurrency);
+    push->requests_per_minute = (uint32_t)dctl_number(d, "push-rate", push->requests_per_minute);
+    return 0;
 }
 
 /* Overrides `config` with the given options. Returns 0 or the exit code. */
@@ -67,7 +103,9 @@ static int apply_options(struct dctl *d, const char *name, group_config *config)
     config->ordered_by_key = config->ordered_by_key || dctl_flag(d, "ordered");
     config->dead_letter_stream = dctl_field_or(d, "dead-letters", config->dead_letter_stream);
     config->description = dctl_field_or(d, "description", config->description);
-    push_of_options(d, config);
+    if (push_of_options(d, config) != 0) {
+        return DCTL_USAGE;
+    }
     return dctl_flag(d, "backoff") ? parse_backoff(d, dctl_string(d, "backoff"), config) : 0;
 }
 
@@ -215,6 +253,7 @@ static int cmd_delete(struct dctl *d, int argc, char **argv, struct chassis_erro
     {"push", 0, DCTL_STRING, "URL", "POST the events there instead of waiting for members.", \
      NULL, false}, \
     {"push-structured", 0, DCTL_FLAG, NULL, "Structured mode instead of binary.", NULL, false}, \
+    {"push-binary", 0, DCTL_FLAG, NULL, "Binary mode, which is the default.", NULL, false}, \
     {"push-secret", 0, DCTL_STRING, "NAME", "Secret of the broker, sent as bearer token.", NULL, \
      false}, \
     {"push-timeout", 0, DCTL_DURATION, "TIME", "Of one request (10s).", NULL, false}, \

@@ -1,6 +1,7 @@
 /* From argv to a command and its arguments. */
 #include <string.h>
 
+#include "cli/ignored.h"
 #include "cli/options.h"
 
 /* Is `name` a whole word (or several) at the beginning of `command`? */
@@ -114,5 +115,6 @@ int dctl_dispatch(struct dctl *d, int argc, char **argv, struct chassis_error *e
                           d->command->args[0] != '\0' ? d->command->args : "options");
     }
     d->format = dctl_choice(d, "output", DCTL_TABLE, DCTL_TABLE);
+    dctl_warn_of_ignored(d);
     return d->command->run(d, n, rest, err);
 }
