@@ -151,7 +151,9 @@ void authority_make(int64_t now_s, struct chassis_buf *certificate, struct chass
     hex_encode(random, sizeof random, digits);
     snprintf(name, sizeof name, "Draft authority %s", digits);
     EVP_PKEY *own = new_key(key);
-    X509 *x509 = begin_certificate(name, own, now_s, now_s + 20 * (int64_t)AUTHORITY_YEAR_S);
+    /* It begins a year early, so that it survives the correction of a clock that was ahead. */
+    X509 *x509 = begin_certificate(name, own, now_s - AUTHORITY_YEAR_S,
+                                   now_s + 20 * (int64_t)AUTHORITY_YEAR_S);
     extend(x509, x509, NID_basic_constraints, "critical,CA:TRUE,pathlen:0");
     extend(x509, x509, NID_key_usage, "critical,keyCertSign,cRLSign");
     extend(x509, x509, NID_subject_key_identifier, "hash");

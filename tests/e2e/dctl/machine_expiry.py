@@ -107,6 +107,17 @@ def contexts_and_the_authority_renew_themselves(running):
         refused("n1", "dctl machine renew", "no copy of the authority")
 
 
+def a_machine_is_set_up_under_a_clock_that_is_ahead(running):
+    with machines("machine-ahead"):
+        host_clocks.begin()
+        host_clocks.set_day(9 / 24)
+        first_machine("blueprint")
+        on("n1", "dctl kv set k v")
+        host_clocks.set_day(0)
+        on("n1", "dctl machine renew")
+        until("root gets in after the correction", lambda: on("n1", "dctl kv get k || true") == "v\n")
+
+
 def a_lone_machine_moves(running):
     moved = "n1@192.0.2.77"
     with machines("machine-moved"):
@@ -181,4 +192,4 @@ def lost_data_and_an_expiry_lift_no_guard(running):
 
 
 main(all_that_ends_is_listed_and_announced, contexts_and_the_authority_renew_themselves, a_lone_machine_moves,
-     lost_data_and_an_expiry_lift_no_guard)
+     lost_data_and_an_expiry_lift_no_guard, a_machine_is_set_up_under_a_clock_that_is_ahead)
