@@ -180,8 +180,8 @@ def it_stops_before_the_last_machine(site):
         text = succeeds(site, "upgrade --packages new", "stopped before")
     (last,) = set(MACHINES) - set(upgraded(site))
     check(re.search(r"(n\d)  installed", text)[1] == "n3", "the machine without those leaders comes first")
-    check({site.answer(f"cluster status --service {s}")["leader"] for s in ("draco", "drasi")} == {last},
-          f"{last} leads Draco and Drasi, and is not")
+    check({site.answer(f"cluster status --service {s}")["leader"]
+           for s in ("blueprint", "catalyst", "draco", "drasi")} == {last}, f"{last} leads all, and is not")
     check(levels(site) == site.levels, "no cluster level has risen")
     check(any(f.startswith("deployment-unfinished") for f in findings(site)), "dctl status reminds of it")
     fails(site, "upgrade --packages broken", "is unfinished")

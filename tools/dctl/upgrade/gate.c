@@ -276,8 +276,8 @@ static bool leads(const struct rolling *r, const struct rolling_machine *m, size
 }
 
 /* Lower goes first. An unhealthy machine costs nothing. Leaders go last, so that each cluster has few
- * elections. Those of Draco and Drasi go last of all: their timers depend on the leader's time, which
- * a new leader can lack while most nodes are old. */
+ * elections. Also, timers and time stamps depend on the leader's time, which a new leader can lack
+ * while most nodes are old. */
 static unsigned rank(const struct rolling *r, const struct rolling_machine *m)
 {
     static const unsigned weights[MACHINE_CLUSTERS] = {1, 1, 4, 4};
@@ -315,7 +315,7 @@ static void transfer(struct rolling *r, size_t service, const char *from, const 
 
 void rolling_hand_over(struct rolling *r, const struct rolling_machine *m)
 {
-    for (size_t service = MACHINE_DRACO; service <= MACHINE_DRASI; service++) {
+    for (size_t service = 0; service < MACHINE_CLUSTERS; service++) {
         const struct rolling_machine *last = NULL;
         for (size_t i = 0; leads(r, m, service) && i < r->n_machines; i++) {
             const struct rolling_machine *other = &r->machines[i];

@@ -94,7 +94,7 @@ int rolling_await_back(struct rolling *r, const struct rolling_machine *m, const
                        enum rolling_scope scope, struct chassis_error *err);
 /* The machine that is due next, by the last survey. NULL if none is due. */
 struct rolling_machine *rolling_next(struct rolling *r);
-/* Moves the machine's leaderships of Draco and Drasi to the due machine that comes last. */
+/* Moves the machine's leaderships to the due machine that comes last. */
 void rolling_hand_over(struct rolling *r, const struct rolling_machine *m);
 
 /* --- packages.c --- */
