@@ -6,7 +6,7 @@ chassis_module(NAME runtime LAYER 6
         schedules.c settings.c size_defaults.c stages.c streams.c streams_backup.c tracing.c
         trust.c urls.c users.c
         cluster/backup.c cluster/checks.c cluster/cluster.c cluster/founding.c cluster/join.c
-        cluster/lost_member.c cluster/members.c cluster/service.c cluster/sizes.c cluster/status.c
+        cluster/lost_member.c cluster/members.c cluster/service.c cluster/sizes.c cluster/succession.c cluster/status.c
         cluster/watch.c
         children.c crash/ends.c crash/frames.c crash/handler.c crash/record.c
         repair/auto_join.c repair/calls.c repair/checks.c repair/enter.c repair/files.c repair/rules.c

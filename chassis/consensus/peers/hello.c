@@ -10,12 +10,23 @@ static void sign(struct chassis_view secret, struct chassis_view bytes, uint8_t 
     chassis_auth_mac(secret.len != 0 ? secret : chassis_view_str("draft"), bytes, out);
 }
 
+static const char *magic_of(const struct hello *h)
+{
+    if (h->superseded) {
+        return "DPSU";
+    }
+    if (h->removed) {
+        return "DPRM";
+    }
+    return h->welcome ? "DPWE" : "DPHE";
+}
+
 void hello_encode(const struct hello *h, struct chassis_view secret, struct chassis_buf *out)
 {
     uint8_t mac[CHASSIS_AUTH_MAC_LEN];
     bool introduces = h->introduction.revision != 0;
     chassis_buf_clear(out);
-    chassis_buf_append(out, h->removed ? "DPRM" : h->welcome ? "DPWE" : "DPHE", 4);
+    chassis_buf_append(out, magic_of(h), 4);
     chassis_buf_append_le32(out, introduces ? HELLO_FORMAT_INTRODUCED : HELLO_FORMAT);
     chassis_buf_append(out, h->cluster_id, 16);
     chassis_buf_append_le64(out, h->from);
@@ -51,6 +62,7 @@ bool hello_peek(struct chassis_view data, struct hello *ret_hello)
     if (data.len < HELLO_LEN || memcmp(data.data, "DPHE", 4) != 0) {
         return false;
     }
+    memcpy(ret_hello->cluster_id, data.data + 8, 16);
     ret_hello->to = chassis_get_le64(data.data + 32);
     return read_introduction(data, &ret_hello->introduction);
 }
@@ -62,7 +74,9 @@ int hello_decode(struct chassis_view data, const struct hello *expected, struct 
     const uint8_t *p = data.data;
     struct chassis_transport_introduction introduction;
     bool removed = expected->welcome && data.len >= 8 && memcmp(p, "DPRM", 4) == 0;
-    if (!removed && (data.len < 8 || memcmp(p, expected->welcome ? "DPWE" : "DPHE", 4) != 0)) {
+    bool superseded = expected->welcome && data.len >= 8 && memcmp(p, "DPSU", 4) == 0;
+    if (!removed && !superseded &&
+        (data.len < 8 || memcmp(p, expected->welcome ? "DPWE" : "DPHE", 4) != 0)) {
         return chassis_error_set(err, CHASSIS_MALFORMED, "this is not the peer protocol");
     }
     if (chassis_get_le32(p + 4) != HELLO_FORMAT &&
@@ -92,6 +106,7 @@ int hello_decode(struct chassis_view data, const struct hello *expected, struct 
     }
     ret_hello->welcome = expected->welcome;
     ret_hello->removed = removed;
+    ret_hello->superseded = superseded;
     ret_hello->introduction = introduction;
     memcpy(ret_hello->cluster_id, p + 8, 16);
     ret_hello->from = chassis_get_le64(p + 24);

@@ -3,8 +3,9 @@
  *   magic | format u32 | cluster id (16) | from u64 | to u64 | boot u64 | session u64
  *   | build's version u32 | nonce (32, the caller's) | introduction | mac (32)
  *
- * The magic is "DPHE" (hello), "DPWE" (welcome) or "DPRM" (the caller was removed). Format 1 has no
- * introduction. A cluster whose members have changed says hello in format 2:
+ * The magic is "DPHE" (hello), "DPWE" (welcome), "DPRM" (the caller was removed) or "DPSU" (a restore
+ * has superseded the caller's cluster). Format 1 has no introduction. A cluster whose members have
+ * changed says hello in format 2:
  *
  *   introduction = revision of the caller's member table u64 | its name (block) | address (block)
  *
@@ -24,8 +25,9 @@ enum {
 };
 
 struct hello {
-    bool welcome; /* the answer */
-    bool removed; /* the answer to a member that was removed; also a welcome */
+    bool welcome;    /* the answer */
+    bool removed;    /* the answer to a member that was removed; also a welcome */
+    bool superseded; /* the answer to a member of a former cluster; also a welcome */
     uint8_t cluster_id[16];
     uint64_t from, to, boot, session;
     uint32_t version;
@@ -34,7 +36,7 @@ struct hello {
 };
 
 void hello_encode(const struct hello *hello, struct chassis_view secret, struct chassis_buf *out);
-/* Reads `to` and the introduction of a hello, and verifies nothing. False if it is no hello. */
+/* Reads the cluster id, `to` and the introduction, and verifies nothing. False if it is no hello. */
 bool hello_peek(struct chassis_view data, struct hello *ret_hello);
 /* Compares the cluster id, `to` and `welcome` with `expected`. Errors: CHASSIS_MALFORMED,
  * CHASSIS_BAD_VERSION, CHASSIS_PERMISSION_DENIED (wrong cluster, node or secret). */

@@ -104,7 +104,7 @@ static int check_welcome(struct link *l, struct chassis_view body, struct hello 
     if (rc != 0) {
         return rc;
     }
-    if (ret_welcome->removed || ret_welcome->from != l->member.id ||
+    if (ret_welcome->removed || ret_welcome->superseded || ret_welcome->from != l->member.id ||
         memcmp(ret_welcome->nonce, l->hello.nonce, sizeof l->hello.nonce) != 0) {
         return chassis_error_set(err, CHASSIS_PERMISSION_DENIED, "the answer is not to our hello");
     }

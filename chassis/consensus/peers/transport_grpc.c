@@ -57,6 +57,13 @@ static void on_welcome(struct outbound *o, struct chassis_view encoded)
         (got.from != o->member.id || memcmp(got.nonce, o->hello.nonce, sizeof got.nonce) != 0)) {
         rc = chassis_error_set(&err, CHASSIS_PERMISSION_DENIED, "the answer is not to our hello");
     }
+    if (rc == 0 && got.superseded) {
+        chassis_stream_cancel(o->stream);
+        if (o->t->succession.superseded != NULL) {
+            o->t->succession.superseded(o->t->succession.data, o->member.address);
+        }
+        return;
+    }
     if (rc == 0 && got.removed) {
         chassis_stream_cancel(o->stream);
         o->t->events->removed(o->t->data);
@@ -374,6 +381,7 @@ chassis_transport_grpc_new(const struct chassis_transport_grpc_options *options)
     t->cluster_secret_file = options->cluster_secret_file;
     t->loop = options->loop;
     t->paused = options->paused;
+    t->succession = options->succession;
     t->log = options->log != NULL ? options->log : chassis_log_module("consensus");
     chassis_list_init(&t->out);
     pthread_mutex_init(&t->lock, NULL);

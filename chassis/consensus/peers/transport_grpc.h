@@ -25,12 +25,21 @@
 
 struct chassis_loop;
 
+/* A restore makes a new cluster with the old secret. Members of the old one keep dialing its address. */
+struct transport_succession {
+    bool is_successor; /* it answers them that their cluster is superseded */
+    /* On the loop, after each such answer to this node. May be NULL. */
+    void (*superseded)(void *data, const char *address);
+    void *data;
+};
+
 struct chassis_transport_grpc_options {
     const struct chassis_tls_files *tls; /* borrowed; NULL = plaintext */
     const char *cluster_secret_file;     /* for the proof each stream carries; NULL = none */
     struct chassis_logger *log;          /* NULL = module "consensus" */
     struct chassis_loop *loop;           /* the node's, for probes; NULL = there are none */
     bool paused;                         /* a member is dialed only after transport_grpc_dial */
+    struct transport_succession succession;
 };
 struct chassis_transport *
 chassis_transport_grpc_new(const struct chassis_transport_grpc_options *options);

@@ -113,14 +113,26 @@ static int check_hello(struct inbound *in, struct chassis_view data, struct chas
     return rc;
 }
 
-static void send_welcome(struct inbound *in, struct chassis_call *call, bool removed)
+/* Under the lock. It sets the stream's hello. */
+static bool is_from_predecessor(struct inbound *in, struct chassis_view data)
+{
+    struct grpc_transport *t = in->t;
+    struct hello claimed = {0};
+    return t->serving && t->succession.is_successor && hello_peek(data, &claimed) &&
+           memcmp(claimed.cluster_id, t->self.cluster_id, sizeof claimed.cluster_id) != 0 &&
+           hello_verify(data, &claimed, t->keyring, &in->hello, NULL) == 0;
+}
+
+static void send_welcome(struct inbound *in, struct chassis_call *call, bool removed,
+                         bool superseded)
 {
     struct grpc_transport *t = in->t;
     struct chassis_buf bytes = {0};
     struct hello welcome = in->hello;
     welcome.welcome = true;
     welcome.removed = removed;
-    welcome.from = t->self.id;
+    welcome.superseded = superseded;
+    welcome.from = in->hello.to;
     welcome.to = in->hello.from;
     welcome.boot = t->self.boot;
     welcome.version = t->self.version;
@@ -135,9 +147,10 @@ static void inbound_hello(struct inbound *in, struct chassis_call *call, struct 
     struct chassis_error err = {0};
     pthread_mutex_lock(&in->t->lock);
     int rc = check_hello(in, data, &err);
+    bool superseded = rc != 0 && is_from_predecessor(in, data);
     pthread_mutex_unlock(&in->t->lock);
-    if (rc == 0 || rc == CHASSIS_TRANSPORT_REMOVED) {
-        send_welcome(in, call, rc != 0);
+    if (rc == 0 || rc == CHASSIS_TRANSPORT_REMOVED || superseded) {
+        send_welcome(in, call, rc == CHASSIS_TRANSPORT_REMOVED, superseded);
     } else if (rc != CHASSIS_UNAVAILABLE) {
         chassis_log_warn(in->t->log,
                          rc == CHASSIS_BAD_VERSION

@@ -40,11 +40,12 @@ struct outbound {
 };
 struct grpc_transport {
     struct chassis_transport base;
-    const struct chassis_tls_files *tls; /* this and the next four: of the options */
+    const struct chassis_tls_files *tls; /* this and the next five: of the options */
     const char *cluster_secret_file;
     struct chassis_loop *loop;
     struct chassis_logger *log;
     bool paused;
+    struct transport_succession succession;
     /* Set by start, before `serving`; constant afterwards. */
     struct chassis_transport_self self;
     struct keyring *keyring;

@@ -17,6 +17,7 @@
 #include "runtime/internal.h"
 #include "runtime/cluster/lost_member.h"
 #include "runtime/cluster/sizes.h"
+#include "runtime/cluster/succession.h"
 #include "runtime/offline/commands.h"
 
 enum {
@@ -148,6 +149,10 @@ static int open_node(struct runtime_cluster *k, struct chassis_error *err)
     }
     struct chassis_transport_grpc_options transport = {
         .tls = k->c->tls, .cluster_secret_file = k->secret_file, .loop = k->c->loop};
+    rc = succession_read(k->c, &transport.succession, err);
+    if (rc != 0) {
+        return rc;
+    }
     /* A lone node may get peers. Early ones must be told apart from callers, too. */
     k->transport = chassis_transport_tcp_new(&transport, k->c->identity);
     struct chassis_consensus_options options = {

@@ -138,7 +138,7 @@ static bool is_empty(const CL(StatusResponse) * own, const CL(StatusResponse) * 
 }
 
 static enum survey_presence presence_of(const struct survey_round *r, const char *service,
-                                        const struct survey_node *n, const CL(StatusResponse) * s)
+                                        struct survey_node *n, const CL(StatusResponse) * s)
 {
     enum survey_presence presence = SURVEY_ABSENT;
     for (const struct survey_entry *e = r->entries; e != r->entries + r->n_entries; e++) {
@@ -148,7 +148,12 @@ static enum survey_presence presence_of(const struct survey_round *r, const char
             continue;
         }
         if (reply == SURVEY_ANSWERED || reply == SURVEY_OLDER || reply == SURVEY_DENIED) {
-            return is_empty(e->own_status, s) ? SURVEY_EMPTY : SURVEY_RUNS;
+            const CL(StatusResponse) *own = e->own_status;
+            if (!is_empty(own, s)) {
+                return SURVEY_RUNS;
+            }
+            n->other_cluster = has_data(own->nodes[0]) ? own->cluster_id : NULL;
+            return SURVEY_EMPTY;
         }
         presence = e->refuses ? SURVEY_STOPPED : presence;
     }

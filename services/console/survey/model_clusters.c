@@ -84,7 +84,14 @@ static void describe_loss(struct judge *j, const struct survey_cluster *c,
 {
     f->text = JUDGE_TEXT(j, "Node %s of %s %s", n->name, c->service,
                          n->presence == SURVEY_EMPTY ? "has lost its data" : "is not connected");
-    if (n->presence == SURVEY_EMPTY) {
+    if (n->other_cluster != NULL) {
+        f->text =
+            JUDGE_TEXT(j, "There are two clusters of %s: node %s was restored or has lost its data",
+                       c->service, n->name);
+        f->reason = JUDGE_TEXT(j, "it runs at %s in cluster %s", n->address, n->other_cluster);
+        f->advice = "If it was restored, stop the other nodes. If not, stop it, and put its data "
+                    "directory back or replace it.";
+    } else if (n->presence == SURVEY_EMPTY) {
         f->reason = JUDGE_TEXT(j, "it runs at %s without the data of its cluster", n->address);
         f->advice = "Stop it. Put its data directory back, or remove it from the cluster and add "
                     "it again.";

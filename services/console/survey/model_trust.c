@@ -30,7 +30,10 @@ static void judge_removal(struct judge *j, const struct survey_removal *m)
         f.reason = "its certificates are revoked, but the secrets on its disk can decrypt the key "
                    "of the certificate authority";
         f.command = "dctl machine rotate";
-        f.advice = JUDGE_TEXT(j, "Rotate, or erase its disk and run dctl machine forget %s.", word);
+        const char *condition = is_member(j, m->machine)
+                                    ? "if the member of that name has the same disk,"
+                                    : "erase its disk and";
+        f.advice = JUDGE_TEXT(j, "Rotate, or %s run dctl machine forget %s.", condition, word);
     } else {
         return;
     }

@@ -110,6 +110,7 @@ struct survey_node {
     uint64_t store_used_bytes, store_limit_bytes, disk_free_bytes, disk_reserve_bytes;
     enum survey_presence presence;
     unsigned unreachable; /* a bit for each node of its cluster to which it has no connection */
+    const char *other_cluster; /* the id of the cluster that it runs in instead; NULL = none */
 };
 
 struct survey_cluster {

@@ -16,8 +16,8 @@ hosts.enter_for_each_case()
 import host_clocks  # noqa: E402
 from e2e import check, main, note  # noqa: E402
 from hosts import ADDRESSES, shell  # noqa: E402
-from machines import (CLUSTERS, at, dctl, endpoints, first_machine, found, install, interrupted,  # noqa: E402
-                      machines, metric, on, power_off, refused, until)
+from machines import (CLUSTERS, at, boot, dctl, endpoints, first_machine, found, install,  # noqa: E402
+                      interrupted, machines, metric, on, power_off, refused, until)
 
 UPPER = "/mnt/source/examples/up/upper"
 FOLDER, WORK = "/var/backups/draft", ".draft-backup-work"
@@ -215,6 +215,33 @@ def force_replaces_a_platform(running):
         check(shell("dctl kv get color") == "blue\n", "the two platforms stay apart")
 
 
+def former_machines_do_not_undo_a_restore(running):
+    services = "blueprint", "catalyst"
+    with machines("machine-superseded"):
+        first_machine(*services)
+        for host in "n2", "n3":
+            install(host, *services)
+            shell(f"dctl machine add {at(host)} --ssh root@{ADDRESSES[host]}", seconds=300)
+        shell("dctl kv set color blue")
+        on("n1", "dctl machine backup")
+        for host in "n2", "n3":
+            power_off(host)
+        on("n1", f"dctl machine restore {FOLDER}/*.tar {at('n1')} --force; dctl kv set color green")
+        check(not [name for name in found("n1") if "certificate" in name], "no certificate is about to end")
+        for host in "n2", "n3":
+            boot(host)
+        until("the former members find their successor", lambda: all(
+            hosts.path(host, f"/var/lib/draft/{service}/consensus/superseded").exists()
+            for host in ("n2", "n3") for service in services))
+        everywhere = endpoints("blueprint", ("n3", "n2", "n1"))
+        check(shell(f"dctl kv get color {everywhere}") == "green\n", "a client reads the restored platform")
+        refused("n3", "set -a; . /etc/draft/machine.env; "
+                      "/mnt/bin/blueprint --config /etc/draft/blueprint.yaml", "has superseded")
+        shell(f"dctl machine add {at('n2')} --force --ssh root@{ADDRESSES['n2']} {everywhere}", seconds=300)
+        check(shell(f"dctl kv get color {endpoints('blueprint', ['n2'])}") == "green\n",
+              "and a former machine joins it")
+
+
 def a_centre_and_a_site_are_restored(running):
     def arrives(reading):
         until("a reading is stored", lambda: "stored" in on("n2", "dctl events produce --stream readings "
@@ -309,5 +336,6 @@ def init_keeps_a_restored_authority(running):
 
 
 main(the_platform_returns_on_another_machine, a_damaged_archive_is_refused, force_replaces_a_platform,
+     former_machines_do_not_undo_a_restore,
      a_centre_and_a_site_are_restored, the_timer_keeps_seven_and_trouble_is_a_finding,
      init_keeps_a_restored_authority)

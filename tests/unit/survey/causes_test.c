@@ -26,6 +26,10 @@ static void a_node_that_runs_is_not_told_to_start(void **state)
     w.nodes[2].presence = SURVEY_EMPTY;
     assert_found("!node-down/blueprint/n3");
     assert_contains(report.findings[0].text, "has lost its data");
+    w.nodes[2].other_cluster = "51d5";
+    assert_found("!node-down/blueprint/n3");
+    assert_contains(report.findings[0].text, "two clusters");
+    assert_contains(report.findings[0].reason, "51d5");
     w.nodes[2].presence = SURVEY_WAITS;
     w.nodes[2].problems = "it waits for room";
     assert_found("!node-waits/blueprint/n3");

@@ -21,7 +21,7 @@ struct renewal {
     bool signed_here, renewed;
 };
 
-/* One that lasts more than a year was signed here, under a wrong clock. */
+/* One that lasts more than a year was signed here, and not by Blueprint. */
 static bool is_due(const struct authority_facts *facts)
 {
     int64_t left_s = facts->ends_s - time(NULL), lifetime_s = facts->ends_s - facts->begins_s;

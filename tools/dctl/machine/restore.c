@@ -25,6 +25,7 @@
 #include "os/files.h"
 #include "os/os.h"
 #include "member/authority.h"
+#include "runtime/cluster/succession.h"
 #include "trust/trust.h"
 
 #define RESTORING   MACHINE_ETC "/restoring"
@@ -378,6 +379,8 @@ static int restore_service(struct dctl *d, const struct restoring *r, enum machi
         (c->journal != NULL && machine_data_move_aside(d, c->journal, err) != 0) ||
         host_make_folder(d, c->data, 0700, err) != 0 || restore_files(d, r, s, err) != 0 ||
         host_run(d, &run, err) != 0 ||
+        host_write(MACHINE_TEXT(d, "%s/" SUCCESSOR_MARK, c->data), chassis_view_str(""), 0600,
+                   false, err) != 0 ||
         (c->journal != NULL && host_give_away(c->journal, err) != 0)) {
         return dctl_code_of(err);
     }

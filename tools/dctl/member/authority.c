@@ -207,7 +207,9 @@ int machine_authority_certify(struct dctl *d, const struct machine_authority *a,
                               struct chassis_error *err)
 {
     const char *names[] = {MACHINE_HOLDER, m->name, m->host};
+    /* More than a year makes it due for renewal at once, and no service warns of its end. */
     struct authority_facts like = {.begins_s = time(NULL),
+                                   .ends_s = (int64_t)time(NULL) + AUTHORITY_YEAR_S + WEEK_S,
                                    .n_names = 2 + (strcmp(m->name, m->host) != 0)};
     for (size_t i = 0; i < like.n_names; i++) {
         snprintf(like.names[i], sizeof like.names[i], "%s", names[i]);
