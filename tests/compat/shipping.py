@@ -18,11 +18,12 @@ QUESTIONS = {"follow": "machine follow -o json", "parts": "releases parts tiny -
 # Stands in for ssh to a machine with Blueprint 1.0, and keeps the plan that it is sent.
 SSH = """#!/bin/sh
 cd "$(dirname "$0")"
+echo --dctl-begins--
 case $* in
 *inventory*) echo package draft-blueprint 1.0 all installed; cat plan 2>/dev/null || true ;;
 *.sh\\ plan) tee plan >sent ;;
 *.sh\\ end) rm plan ;;
-esac
+esac && echo --dctl-done--
 """
 
 

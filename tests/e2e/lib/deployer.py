@@ -6,6 +6,7 @@ from follower import Board
 
 # Without systemd-run, the steps run in the foreground.
 SSH = """#!/bin/sh
+[ "$1" != -G ] || exit 0
 for line; do :; done
 case $line in *"machine apply"*) line="$line --foreground" ;; esac
 exec sh -c "$line"
@@ -21,11 +22,19 @@ class Deployer:
         (self.folder / "ssh").write_text(SSH)
         (self.folder / "ssh").chmod(0o755)
         (self.folder / "dctl").symlink_to(f"{processes.BIN}/dctl")
-        echo = {"ports": [8090], "overlap": False, "libraries": "machine", "watch": "1s",
-                "config": "echo.yaml"}
-        (self.folder / "draft.yaml").write_text(json.dumps(
-            {"name": "shop", "environments": {"production": {"services": {"echo": echo}}}}))
         (self.folder / "echo.yaml").write_text("")
+        self.describe()
+
+    def describe(self, name="echo", **keys):
+        service = {"ports": [8090], "overlap": False, "libraries": "machine", "watch": "1s",
+                   "config": "echo.yaml", **keys}
+        (self.folder / "draft.yaml").write_text(json.dumps(
+            {"name": "shop", "environments": {"production": {"services": {name: service}}}}))
+
+    def secret(self, name, value):
+        line = f"printf {value} | dctl deploy secret production echo {name} --endpoint {self.at}"
+        return run(["sh", "-c", line], cwd=self.folder,
+                   env={"PATH": f"{self.folder}:{self.board.env['PATH']}"}, seconds=300)
 
     def dctl(self, *words):
         return run([f"{processes.BIN}/dctl", *map(str, words), "--endpoint", self.at], cwd=self.folder,

@@ -78,11 +78,10 @@ static int await_exit(struct dctl *d, const char *unit, const char *folder,
     uint64_t end_ns = chassis_os_monotonic_ns() + STEP_MS * CHASSIS_NS_PER_MS;
     size_t offset = 0;
     for (unsigned polls = 1; access(done, F_OK) != 0; polls++) {
-        struct host_run active = {
-            .argv = (const char *[]){"systemctl", "show", "--value", "-pActiveState", unit, NULL}};
+        const char *shown =
+            polls % POLLS_PER_CHECK == 0 ? host_unit_show(d, unit, "ActiveState", NULL) : NULL;
         if (chassis_os_monotonic_ns() > end_ns ||
-            (polls % POLLS_PER_CHECK == 0 && host_run(d, &active, NULL) == 0 &&
-             strcmp(active.printed, "inactive") == 0)) {
+            (shown != NULL && strcmp(shown, "ActiveState=inactive") == 0)) {
             break;
         }
         relay(d, log, &offset);

@@ -11,7 +11,7 @@
 #define UNITS "/run/systemd/system"
 #define SMALL "/lib/systemd/system/draft-blueprint.service.d/small.conf"
 
-enum { STOP_MS = 15 * 60 * 1000, RUN_MS = 3 * 3600 * 1000 };
+enum { RUN_MS = 3 * 3600 * 1000 };
 
 static const char *const *variables_of_machine(struct dctl *d)
 {
@@ -45,19 +45,11 @@ struct app_machine app_machine_read(struct dctl *d)
     return m;
 }
 
-static const char *property(struct dctl *d, const char *shown, const char *name)
-{
-    const char *key = DEPLOY_TEXT(d, "\n%s=", name);
-    const char *at = strstr(DEPLOY_TEXT(d, "\n%s", shown), key);
-    at = at != NULL ? at + strlen(key) : "";
-    return DEPLOY_TEXT(d, "%.*s", (int)strcspn(at, "\n"), at);
-}
-
 static const char *ending_of(struct dctl *d, const char *shown)
 {
-    int code = (int)strtol(property(d, shown, "ExecMainCode"), NULL, 10);
-    int status = (int)strtol(property(d, shown, "ExecMainStatus"), NULL, 10);
-    const char *result = property(d, shown, "Result");
+    int code = (int)strtol(host_unit_property(d, shown, "ExecMainCode"), NULL, 10);
+    int status = (int)strtol(host_unit_property(d, shown, "ExecMainStatus"), NULL, 10);
+    const char *result = host_unit_property(d, shown, "Result");
     if (strcmp(result, "watchdog") == 0 || strcmp(result, "oom-kill") == 0 ||
         strcmp(result, "timeout") == 0) {
         return result;
@@ -72,20 +64,19 @@ static const char *ending_of(struct dctl *d, const char *shown)
 int app_unit_status(struct dctl *d, const char *unit, struct app_status *ret_status,
                     struct chassis_error *err)
 {
-    static const char properties[] =
-        "--property=SubState,Job,MainPID,NRestarts,Result,ExecMainCode,ExecMainStatus";
-    struct host_run run = {.argv = (const char *[]){"systemctl", "show", properties, unit, NULL}};
-    if (host_run(d, &run, err) != 0) {
+    const char *shown = host_unit_show(
+        d, unit, "SubState,Job,MainPID,NRestarts,Result,ExecMainCode,ExecMainStatus", err);
+    if (shown == NULL) {
         return dctl_code_of(err);
     }
-    const char *state = property(d, run.printed, "SubState");
-    bool queued = strcmp(state, "dead") == 0 && property(d, run.printed, "Job")[0] != '\0';
-    *ret_status =
-        (struct app_status){.starting = queued || strncmp(state, "start", strlen("start")) == 0,
-                            .running = strcmp(state, "running") == 0,
-                            .pid = strtoull(property(d, run.printed, "MainPID"), NULL, 10),
-                            .restarts = strtoull(property(d, run.printed, "NRestarts"), NULL, 10),
-                            .ending = ending_of(d, run.printed)};
+    const char *state = host_unit_property(d, shown, "SubState");
+    bool queued = strcmp(state, "dead") == 0 && host_unit_property(d, shown, "Job")[0] != '\0';
+    *ret_status = (struct app_status){
+        .starting = queued || strncmp(state, "start", strlen("start")) == 0,
+        .running = strcmp(state, "running") == 0,
+        .pid = strtoull(host_unit_property(d, shown, "MainPID"), NULL, 10),
+        .restarts = strtoull(host_unit_property(d, shown, "NRestarts"), NULL, 10),
+        .ending = ending_of(d, shown)};
     return 0;
 }
 
@@ -149,10 +140,8 @@ static int write_unit(struct dctl *d, const deploy_instance *instance, enum app_
 int app_unit_start(struct dctl *d, const deploy_instance *instance, struct chassis_error *err)
 {
     const char *unit = app_unit_name(d, instance->deployment, APP_UNIT_SERVE);
-    struct host_run run = {.argv =
-                               (const char *[]){"systemctl", "start", "--no-block", unit, NULL}};
     int rc = write_unit(d, instance, APP_UNIT_SERVE, err);
-    return rc != 0 ? rc : host_run(d, &run, err);
+    return rc != 0 ? rc : host_unit_start(d, unit, err);
 }
 
 static void remove_files(struct dctl *d, const char *stem)
@@ -185,10 +174,8 @@ int app_units_stop_others(struct dctl *d, const char *service, const deploy_inst
             is_unit_of(d, *unit, b)) {
             continue;
         }
-        struct host_run stop = {.argv = (const char *[]){"systemctl", "stop", *unit, NULL},
-                                .limit_ms = STOP_MS};
         deploy_progress(d, "stopping %s", *unit);
-        if (host_run(d, &stop, err) != 0) {
+        if (host_unit_stop(d, *unit, err) != 0) {
             return dctl_code_of(err);
         }
         struct app_status status;
@@ -197,11 +184,10 @@ int app_units_stop_others(struct dctl *d, const char *service, const deploy_inst
             *killed = true;
         }
         const char *stem = DEPLOY_TEXT(d, "%s@%.*s", service, (int)digits, number);
-        struct host_run reset = {
-            .argv = (const char *[]){"systemctl", "reset-failed", *unit,
-                                     DEPLOY_TEXT(d, APP_VERIFY_PREFIX "%s.service", stem), NULL}};
         /* It fails for a unit that has ended well. */
-        (void)host_run(d, &reset, &(struct chassis_error){0});
+        (void)host_systemctl(d, "reset-failed", *unit, NULL);
+        (void)host_systemctl(d, "reset-failed",
+                             DEPLOY_TEXT(d, APP_VERIFY_PREFIX "%s.service", stem), NULL);
         remove_files(d, stem);
     }
     return 0;
@@ -210,11 +196,9 @@ int app_units_stop_others(struct dctl *d, const char *service, const deploy_inst
 /* Starts the unit, and shows progress until it has ended. */
 static int await_job(struct dctl *d, const char *unit, const char *what, struct chassis_error *err)
 {
-    struct host_run run = {.argv =
-                               (const char *[]){"systemctl", "start", "--no-block", unit, NULL}};
     struct app_status status = {.starting = true};
     uint64_t began_ns = chassis_os_monotonic_ns();
-    if (host_run(d, &run, err) != 0) {
+    if (host_unit_start(d, unit, err) != 0) {
         return dctl_code_of(err);
     }
     do {

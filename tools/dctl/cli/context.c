@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "config/yaml.h"
+#include "host/files.h"
 #include "output.h"
 #include "project.h"
 
@@ -45,40 +46,6 @@ static int contexts_load(struct dctl *d, struct contexts *c, struct chassis_erro
     return 0;
 }
 
-static int make_folders(const char *file)
-{
-    char path[PATH_MAX];
-    snprintf(path, sizeof path, "%s", file);
-    for (char *p = path + 1; (p = strchr(p, '/')) != NULL; *p++ = '/') {
-        *p = '\0';
-        if (mkdir(path, 0755) != 0 && errno != EEXIST) {
-            return -errno;
-        }
-    }
-    return 0;
-}
-
-/* Atomically replaces the contents of `file` with `text`. */
-static int replace_file(const char *file, const struct chassis_buf *text, struct chassis_error *err)
-{
-    char part[PATH_MAX];
-    snprintf(part, sizeof part, "%s.%d", file, (int)getpid());
-    int rc = make_folders(file);
-    FILE *f = rc == 0 ? fopen(part, "we") : NULL;
-    if (f == NULL) {
-        return chassis_error_code(err, rc != 0 ? rc : -errno, "write '%s'", file);
-    }
-    bool written = fwrite(text->data, 1, text->len, f) == text->len;
-    written = written && fflush(f) == 0 && fsync(fileno(f)) == 0;
-    written = fclose(f) == 0 && written;
-    if (!written || rename(part, file) != 0) {
-        rc = chassis_error_code(err, -errno, "write '%s'", file);
-        unlink(part);
-        return rc;
-    }
-    return 0;
-}
-
 /* Rewrites the list with `name` -> `folder` added, unless NULL, and `initial` as the default. */
 static int contexts_save(struct contexts *c, const char *name, const char *folder,
                          const char *initial, struct chassis_error *err)
@@ -100,7 +67,10 @@ static int contexts_save(struct contexts *c, const char *name, const char *folde
     }
     chassis_yaml_put(yaml, root, "contexts", map);
     chassis_yaml_emit(root, &text);
-    int rc = replace_file(c->file, &text, err);
+    int rc = host_make_parents(c->file, 0755, err);
+    if (rc == 0) {
+        rc = host_replace(c->file, chassis_buf_view(&text), err);
+    }
     chassis_buf_fini(&text);
     chassis_yaml_free(yaml);
     return rc;
@@ -226,7 +196,10 @@ static int cmd_init(struct dctl *d, int argc, char **argv, struct chassis_error 
         return chassis_error_set(err, CHASSIS_ALREADY_EXISTS,
                                  "'%s' exists: dctl context import remembers it", file);
     }
-    char *full = argc != 0 && make_folders(file) != 0 ? NULL : realpath(folder, NULL);
+    if (host_make_parents(file, 0755, err) != 0) {
+        return err->code;
+    }
+    char *full = realpath(folder, NULL);
     if (full == NULL) {
         return chassis_error_code(err, -errno, "open '%s'", folder);
     }
@@ -235,7 +208,7 @@ static int cmd_init(struct dctl *d, int argc, char **argv, struct chassis_error 
     chassis_yaml_emit_text(dctl_field_or(d, "name", strrchr(full, '/') + 1), &text);
     chassis_buf_append_str(&text, first_project);
     free(full);
-    int rc = replace_file(file, &text, err);
+    int rc = host_replace(file, chassis_buf_view(&text), err);
     chassis_buf_fini(&text);
     return rc != 0 ? rc : remember(d, folder, err);
 }

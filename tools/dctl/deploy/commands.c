@@ -389,9 +389,9 @@ static int send_secret(struct deploy_run *run, const char *name, struct chassis_
     for (const struct deploy_machine *m = run->machines; m != run->machines + run->n_machines;
          m++) {
         struct chassis_error err = {0};
-        struct deploy_ssh ssh = {.command = DEPLOY_TEXT(d, "dctl machine store-secret %s %s",
-                                                        service->settings->service, name),
-                                 .input = value};
+        struct host_ssh ssh = {.command = DEPLOY_TEXT(d, "dctl machine store-secret %s %s",
+                                                      service->settings->service, name),
+                               .input = value};
         if (!deploy_service_wants(service, m->name) || deploy_is_skipped(d, m->name)) {
             continue;
         }

@@ -224,7 +224,7 @@ static int read_hosts(const struct reading *r, node *hosts)
     }
     e->hosts = chassis_arena_alloc(&r->d->arena, (hosts->n + 1) * sizeof *e->hosts);
     for (node *n = hosts->first; n != NULL; n = n->next) {
-        if (!deploy_is_destination(text_of(r, n))) {
+        if (!host_is_destination(text_of(r, n))) {
             return wrong(r, n, "the host of %s must be [USER@]HOST or ssh://[USER@]HOST[:PORT]",
                          n->key);
         }
@@ -243,7 +243,7 @@ static int read_environment(const struct reading *r, node *map)
         read_text(r, map, "ssh", &e->user) != 0 || (hosts != NULL && read_hosts(r, hosts) != 0)) {
         return CHASSIS_CONFIG;
     }
-    if (e->user != NULL && (!deploy_is_destination(e->user) || strpbrk(e->user, "@:/") != NULL)) {
+    if (e->user != NULL && (!host_is_destination(e->user) || strpbrk(e->user, "@:/") != NULL)) {
         return wrong(r, chassis_yaml_get(map, "ssh"), "ssh must be the name of a user");
     }
     if (services == NULL || services->kind != CHASSIS_YAML_MAP || services->n == 0 ||

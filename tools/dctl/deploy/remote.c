@@ -62,16 +62,14 @@ int deploy_targets_find(struct deploy_rollout *r, struct chassis_error *err)
     return 0;
 }
 
-/* A login script may have printed something first. NULL if there is no report. */
+/* NULL if there is no report. */
 static deploy_report *report_in(struct deploy_rollout *r, const char *printed)
 {
     struct dctl *d = r->run->d;
-    const char *json = printed[0] == '{' ? printed : strstr(printed, "\n{");
     struct chassis_error err = {0};
     void *message;
-    if (json == NULL ||
-        chassis_from_json(DEPLOY_TYPE(report), chassis_view_str(json), CHASSIS_JSON_IGNORE_UNKNOWN,
-                          &d->arena, &message, &err) != 0) {
+    if (chassis_from_json(DEPLOY_TYPE(report), chassis_view_str(printed),
+                          CHASSIS_JSON_IGNORE_UNKNOWN, &d->arena, &message, &err) != 0) {
         return NULL;
     }
     deploy_report *report = message;
@@ -86,10 +84,9 @@ static int ask(struct deploy_rollout *r, const struct deploy_target *t, const ch
 {
     struct dctl *d = r->run->d;
     const deploy_deployment *p = r->deployment != NULL ? r->deployment : r->service->settings;
-    struct deploy_ssh ssh = {.command =
-                                 DEPLOY_TEXT(d, "dctl machine apply --step %s -o json", step),
-                             .input = chassis_view_str(deploy_json(d, p)),
-                             .limit_ms = strcmp(step, "inspect") == 0 ? INSPECT_MS : STEP_MS};
+    struct host_ssh ssh = {.command = DEPLOY_TEXT(d, "dctl machine apply --step %s -o json", step),
+                           .input = chassis_view_str(deploy_json(d, p)),
+                           .limit_ms = strcmp(step, "inspect") == 0 ? INSPECT_MS : STEP_MS};
     int rc = deploy_ssh(d, &t->machine, &ssh, err);
     deploy_report *report = report_in(r, ssh.printed);
     if (report != NULL) {
@@ -187,9 +184,9 @@ int deploy_send(struct deploy_rollout *r, struct deploy_target *t, uint64_t *ret
                                      t->machine.name, deploy_release_name(d, r->deployment),
                                      t->machine.name);
         }
-        struct deploy_ssh ssh = {.command = "dctl machine receive",
-                                 .input_file = release_blob_path(d, r->blobs, blob->digest),
-                                 .limit_ms = STEP_MS};
+        struct host_ssh ssh = {.command = "dctl machine receive",
+                               .input_file = release_blob_path(d, r->blobs, blob->digest),
+                               .limit_ms = STEP_MS};
         if (release_blob_verify(d, r->blobs, (struct release_blob){blob->digest, blob->size},
                                 err) != 0 ||
             deploy_ssh(d, &t->machine, &ssh, err) != 0) {

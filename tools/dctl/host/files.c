@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
@@ -63,7 +64,8 @@ int host_write(const char *path, struct chassis_view data, mode_t mode, bool for
     if (for_services && user == NULL) {
         return CHASSIS_FAILED_PRECONDITION;
     }
-    snprintf(part, sizeof part, "%s.XXXXXX", path);
+    const char *name = basename(path); /* it may be as long as a name can be */
+    snprintf(part, sizeof part, "%.*s%.200s.XXXXXX", (int)(name - path), path, name);
     int fd = mkostemp(part, O_CLOEXEC);
     int rc = fd < 0 ? -errno : host_write_all(fd, data);
     if (rc == 0 && ((user != NULL && fchown(fd, (uid_t)-1, user->pw_gid) != 0) ||
@@ -79,17 +81,44 @@ int host_write(const char *path, struct chassis_view data, mode_t mode, bool for
                    : host_sync_folder(parent, err);
 }
 
-int host_make_folder(struct dctl *d, const char *path, mode_t mode, struct chassis_error *err)
+int host_replace(const char *path, struct chassis_view data, struct chassis_error *err)
 {
-    char *copy = chassis_arena_printf(&d->arena, "%s/", path);
+    char real[PATH_MAX];
+    struct stat st;
+    if (realpath(path, real) != NULL && stat(real, &st) == 0 && S_ISREG(st.st_mode)) {
+        return host_write(real, data, st.st_mode & 0777, false, err);
+    }
+    mode_t mask = umask(077);
+    umask(mask);
+    return host_write(path, data, 0666 & ~mask, false, err);
+}
+
+/* Up to the last slash. With `exact` the umask is ignored, and only the last folder gets `mode`. */
+static int make_folders(const char *path, mode_t mode, bool exact, struct chassis_error *err)
+{
+    char copy[PATH_MAX] = "";
+    if (snprintf(copy, sizeof copy, "%s", path) >= (int)sizeof copy) {
+        return chassis_error_code(err, -ENAMETOOLONG, "make '%.80s'", path);
+    }
     for (char *slash = copy; (slash = strchr(slash + 1, '/')) != NULL; *slash = '/') {
-        mode_t wanted = slash[strspn(slash, "/")] == '\0' ? mode : 0755;
+        mode_t wanted = exact && slash[strspn(slash, "/")] != '\0' ? 0755 : mode;
         *slash = '\0';
-        if (mkdir(copy, wanted) == 0 ? chmod(copy, wanted) != 0 : errno != EEXIST) {
+        bool made = mkdir(copy, wanted) == 0;
+        if (made ? exact && chmod(copy, wanted) != 0 : errno != EEXIST) {
             return chassis_error_code(err, -errno, "make '%s'", copy);
         }
     }
     return 0;
+}
+
+int host_make_folder(struct dctl *d, const char *path, mode_t mode, struct chassis_error *err)
+{
+    return make_folders(chassis_arena_printf(&d->arena, "%s/", path), mode, true, err);
+}
+
+int host_make_parents(const char *path, mode_t mode, struct chassis_error *err)
+{
+    return make_folders(path, mode, false, err);
 }
 
 int host_give_away(const char *path, struct chassis_error *err)

@@ -16,6 +16,11 @@ int host_write_all(int fd, struct chassis_view data);
 /* Replaces the file atomically. With `for_services` it gets their group. */
 int host_write(const char *path, struct chassis_view data, mode_t mode, bool for_services,
                struct chassis_error *err);
+/* The same for a file of the user's. A link stays a link, and the file keeps its mode. A new one gets
+ * its mode by the umask. */
+int host_replace(const char *path, struct chassis_view data, struct chassis_error *err);
+/* Makes the folders up to the last slash. The umask applies. */
+int host_make_parents(const char *path, mode_t mode, struct chassis_error *err);
 int host_sync_folder(const char *path, struct chassis_error *err);
 /* With its parents. */
 int host_make_folder(struct dctl *d, const char *path, mode_t mode, struct chassis_error *err);

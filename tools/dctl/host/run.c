@@ -1,11 +1,13 @@
 #include "run.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -14,7 +16,7 @@
 #include "os/os.h"
 #include "stop.h"
 
-enum { FILE_MAX = 1 << 20, RUN_MS = 300000, COMPLAINT_MAX = 400 };
+enum { PRINTED_MAX = 64 << 20, POLL_MS = 200, RUN_MS = 300000, COMPLAINT_MAX = 400 };
 
 /* The last bytes of a file, at most `max`, without white space at the end. */
 static char *tail_of(struct dctl *d, int fd, size_t max)
@@ -29,39 +31,42 @@ static char *tail_of(struct dctl *d, int fd, size_t max)
     return text;
 }
 
-/* The status of waitpid, or -1 if the program had to be killed. */
-static int wait_for(pid_t pid, uint64_t limit_ms)
+static int await_exit_code(const struct host_run *run, pid_t pid, const int fds[3])
 {
-    int status = 0;
+    uint64_t limit_ms = run->limit_ms != 0 ? run->limit_ms : RUN_MS;
     uint64_t end_ns = chassis_os_monotonic_ns() + limit_ms * CHASSIS_NS_PER_MS;
-    while (waitpid(pid, &status, WNOHANG) == 0) {
-        if (chassis_os_monotonic_ns() > end_ns || dctl_stop_asked()) {
-            kill(pid, SIGKILL);
-            waitpid(pid, NULL, 0);
-            return -1;
+    struct pollfd ended = {.fd = (int)syscall(SYS_pidfd_open, pid, 0), .events = POLLIN};
+    int status = 0;
+    bool runs;
+    do {
+        poll(&ended, 1, ended.fd >= 0 ? POLL_MS : 10); /* an old kernel has no such descriptor */
+        runs = waitpid(pid, &status, WNOHANG) == 0;
+        if (run->watch != NULL) {
+            run->watch(run->arg, fds);
         }
-        poll(NULL, 0, 10);
+    } while (runs && chassis_os_monotonic_ns() < end_ns && !dctl_stop_asked());
+    if (ended.fd >= 0) {
+        close(ended.fd);
     }
-    return status;
-}
-
-/* ssh ends its lines with CR LF. */
-static const char *complaint_of(struct dctl *d, int fd)
-{
-    char *text = tail_of(d, fd, COMPLAINT_MAX), *to = text;
-    for (const char *from = text; *from != '\0'; from++) {
-        if (*from != '\r' || (from[1] != '\n' && from[1] != '\0')) {
-            *to++ = *from;
-        }
+    if (runs) {
+        kill(pid, SIGKILL);
+        waitpid(pid, NULL, 0);
+        return HOST_TIMED_OUT;
     }
-    *to = '\0';
-    return text;
+    return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 }
 
 static int run_with(struct dctl *d, struct host_run *run, const int fds[3],
                     struct chassis_error *err)
 {
     pid_t pid;
+    sigset_t blocked;
+    sigemptyset(&blocked);
+    sigaddset(&blocked, SIGINT);
+    posix_spawnattr_t attributes;
+    posix_spawnattr_init(&attributes);
+    posix_spawnattr_setsigmask(&attributes, &blocked);
+    posix_spawnattr_setflags(&attributes, run->shielded ? POSIX_SPAWN_SETSIGMASK : 0);
     posix_spawn_file_actions_t actions;
     posix_spawn_file_actions_init(&actions);
     for (int i = 0; i < 3; i++) {
@@ -69,35 +74,52 @@ static int run_with(struct dctl *d, struct host_run *run, const int fds[3],
                                          i);
     }
     fflush(d->err);
-    int rc = posix_spawnp(&pid, run->argv[0], &actions, NULL, (char *const *)(uintptr_t)run->argv,
-                          run->environment != NULL ? run->environment : environ);
+    int rc =
+        posix_spawnp(&pid, run->argv[0], &actions, &attributes, (char *const *)(uintptr_t)run->argv,
+                     run->environment != NULL ? run->environment : environ);
     posix_spawn_file_actions_destroy(&actions);
+    posix_spawnattr_destroy(&attributes);
     if (rc != 0) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "cannot run '%s': %s",
                                  run->argv[0], strerror(rc));
     }
-    int status = wait_for(pid, run->limit_ms != 0 ? run->limit_ms : RUN_MS);
-    run->printed = tail_of(d, fds[1], FILE_MAX);
-    if (status == 0) {
+    run->exit_code = await_exit_code(run, pid, fds);
+    run->printed = tail_of(d, fds[1], PRINTED_MAX);
+    if (run->exit_code == 0) {
         return 0;
     }
-    const char *complaint = complaint_of(d, fds[2]);
+    const char *complaint = tail_of(d, fds[2], COMPLAINT_MAX);
     return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "'%s' %s%s%s", run->argv[0],
-                             status < 0 ? "did not end in time" : "failed",
+                             run->exit_code == HOST_TIMED_OUT ? "did not end in time" : "failed",
                              complaint[0] != '\0' ? ": " : "", complaint);
 }
 
 /* Files in memory stand for pipes, which a daemon that the program starts would keep open. */
+static int open_files(const struct host_run *run, int fds[3], struct chassis_error *err)
+{
+    for (int i = 0; i < 3; i++) {
+        const char *file = i == 0 ? run->input_file : NULL;
+        fds[i] =
+            file != NULL ? open(file, O_RDONLY | O_CLOEXEC) : memfd_create("dctl", MFD_CLOEXEC);
+        if (fds[i] < 0) {
+            return chassis_error_code(err, -errno, "open '%s'",
+                                      file != NULL ? file : "a file in memory");
+        }
+    }
+    int rc = host_write_all(fds[0], run->input_len != 0 ? chassis_view(run->input, run->input_len)
+                                                        : chassis_view_str(run->input));
+    return rc == 0 ? 0 : chassis_error_code(err, rc, "run '%s'", run->argv[0]);
+}
+
 int host_run(struct dctl *d, struct host_run *run, struct chassis_error *err)
 {
-    int fds[3], rc = 0;
-    for (int i = 0; i < 3; i++) {
-        fds[i] = memfd_create("dctl", MFD_CLOEXEC);
-        rc = fds[i] < 0 ? -errno : rc;
+    int fds[3] = {-1, -1, -1};
+    run->printed = "";
+    run->exit_code = HOST_NOT_STARTED;
+    int rc = open_files(run, fds, err);
+    if (rc == 0) {
+        rc = run_with(d, run, fds, err);
     }
-    rc = rc != 0 ? rc : host_write_all(fds[0], chassis_view_str(run->input));
-    rc = rc != 0 ? chassis_error_code(err, rc, "run '%s'", run->argv[0])
-                 : run_with(d, run, fds, err);
     for (int i = 0; i < 3; i++) {
         if (fds[i] >= 0) {
             close(fds[i]);

@@ -7,13 +7,22 @@
 
 #include "dctl.h"
 
+enum { HOST_NOT_STARTED = -1, HOST_TIMED_OUT = -2 };
+
 struct host_run {
     const char *const *argv;
-    char **environment;  /* NULL = ours */
-    const char *input;   /* NULL = none */
-    bool shown;          /* its output goes to our standard error */
-    uint64_t limit_ms;   /* 0 = five minutes */
+    char **environment;     /* NULL = ours */
+    const char *input;      /* NULL = none */
+    size_t input_len;       /* 0 = up to its NUL */
+    const char *input_file; /* in place of `input` */
+    bool shown;             /* its output goes to our standard error */
+    bool shielded;          /* Ctrl-C does not reach it */
+    uint64_t limit_ms;      /* 0 = five minutes */
+    /* Called while it runs and after its end, with its three standard files. May be NULL. */
+    void (*watch)(void *arg, const int fds[3]);
+    void *arg;
     const char *printed; /* set: its standard output, unless shown */
+    int exit_code;       /* set: 128 + the signal that ended it, or one of the values above */
 };
 /* An exit code other than 0 is CHASSIS_FAILED_PRECONDITION, with the program's complaint. */
 int host_run(struct dctl *d, struct host_run *run, struct chassis_error *err);

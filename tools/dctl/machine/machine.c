@@ -6,6 +6,7 @@
 #include "auth/auth.h"
 #include "base/prng.h"
 #include "config/join_file.h"
+#include "host/ssh.h"
 #include "machine.h"
 #include "members.h"
 #include "options.h"
@@ -16,7 +17,6 @@ enum {
     DAY_MS = 24 * 3600 * 1000,
     START_SEEN_MS = 3000,
     REPORT_MS = 15000,
-    SSH_MS = 1800000,
 };
 
 struct adding {
@@ -32,29 +32,37 @@ struct adding {
 static int check_ssh(struct dctl *d)
 {
     const char *to = dctl_string(d, "ssh");
-    /* ssh passes parts of it to the shell of a ProxyCommand. */
-    static const char letters[] =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.@:/[]%";
-    return to == NULL || (to[0] != '\0' && to[0] != '-' && to[strspn(to, letters)] == '\0')
+    return to == NULL || host_is_destination(to)
                ? 0
                : dctl_usage(d, "--ssh '%s' must be [USER@]HOST or ssh://[USER@]HOST[:PORT]", to);
+}
+
+static bool show_line(void *arg, const char *line)
+{
+    dctl_printf(arg, "%s\n", line);
+    return true;
 }
 
 /* `command` is a constant: all that a user has typed travels as `input`. */
 static int run_there(struct dctl *d, const char *command, const char *input,
                      struct chassis_error *err)
 {
-    const char *to = dctl_string(d, "ssh");
-    const char *line = MACHINE_TEXT(d, "$(test \"$(id -u)\" = 0 || echo sudo -n) %s", command);
-    struct host_run run = {.argv = (const char *[]){"ssh", "-T", "--", to, line, NULL},
-                           .input = input,
-                           .shown = true,
-                           .limit_ms = SSH_MS};
-    return host_run(d, &run, err) == 0
-               ? 0
-               : chassis_error_wrap(
-                     err, "`%s` on %s (run this command again once the cause above is gone)",
-                     command, to);
+    struct host_ssh ssh = {.destination = dctl_string(d, "ssh"),
+                           .command = command,
+                           .input = chassis_view_str(input),
+                           .take_line = show_line,
+                           .arg = d->err};
+    int rc = host_ssh(d, &ssh, err);
+    if (ssh.printed[0] != '\0') {
+        show_line(d->err, ssh.printed);
+    }
+    if (rc == 0) {
+        return 0;
+    }
+    err->code = CHASSIS_FAILED_PRECONDITION; /* the platform itself can be reached */
+    return chassis_error_wrap(err,
+                              "`%s` on %s (run this command again once the cause above is gone)",
+                              command, ssh.destination);
 }
 
 /* --- adding --- */

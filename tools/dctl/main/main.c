@@ -9,6 +9,7 @@
 
 #include "cli/connect.h"
 #include "dctl.h"
+#include "host/ssh.h"
 #include "machine/machine.h"
 
 int dctl_main(int argc, char **argv, FILE *out, FILE *err)
@@ -28,6 +29,7 @@ int dctl_main(int argc, char **argv, FILE *out, FILE *err)
         machine_renew_context(&d);
     }
     chassis_client_free(d.client);
+    host_ssh_close(&d);
     chassis_arena_fini(&d.arena);
     int cause = fflush(out) != 0 ? errno : d.out_errno;
     if (ferror(out)) {

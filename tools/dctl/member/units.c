@@ -40,19 +40,11 @@ int machine_lock(struct chassis_error *err)
     return fd;
 }
 
-/* With its drop-ins. Empty if there is none. */
-static const char *unit_text(struct dctl *d, enum machine_service s)
-{
-    struct chassis_error err = {0};
-    struct host_run run = {.argv = (const char *[]){"systemctl", "cat", machine_unit(d, s), NULL}};
-    return host_run(d, &run, &err) == 0 ? run.printed : "";
-}
-
 /* The first word of the last ExecStart. */
 const char *machine_program(struct dctl *d, enum machine_service s)
 {
     static const char key[] = "\nExecStart=";
-    const char *program = NULL, *text = unit_text(d, s);
+    const char *program = NULL, *text = host_unit_text(d, machine_unit(d, s));
     for (const char *at = strstr(text, key); at != NULL; at = strstr(at, key)) {
         at += strlen(key);
         bool quoted = at[0] == '"';
@@ -101,7 +93,7 @@ int machine_fit_unit(struct dctl *d, enum machine_service s, const char *data, b
 /* 0.5.0 has guarded a unit by an assertion. */
 bool machine_unit_is_guarded(struct dctl *d, enum machine_service s)
 {
-    const char *text = unit_text(d, s);
+    const char *text = host_unit_text(d, machine_unit(d, s));
     return strstr(text, "DRAFT_RAFT_NEW_CLUSTER=false") != NULL ||
            strstr(text, "\nAssertPathExists=") != NULL;
 }

@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/view.h"
+#include "host/files.h"
 #include "new.h"
 #include "os/disk.h"
 
@@ -93,38 +94,15 @@ static int create(const char *path, const char *text, struct chassis_error *err)
     return rc;
 }
 
-/* By renaming. A link stays a link, and the file keeps its mode. */
-static int replace(struct dctl_plan *plan, const char *path, const char *text,
-                   struct chassis_error *err)
-{
-    char real[PATH_MAX];
-    struct stat st;
-    if (realpath(path, real) == NULL || stat(real, &st) != 0) {
-        return chassis_error_code(err, -errno, "write '%s'", path);
-    }
-    const char *neighbour = chassis_arena_printf(plan->arena, "%s.%d.tmp", real, (int)getpid());
-    int rc = create(neighbour, text, err);
-    if (rc == 0 && (chmod(neighbour, st.st_mode & 0777) != 0 || rename(neighbour, real) != 0)) {
-        rc = chassis_error_code(err, -errno, "write '%s'", path);
-        unlink(neighbour);
-    }
-    return rc;
-}
-
 static int write_file(struct dctl_plan *plan, const struct dctl_plan_file *file,
                       struct chassis_error *err)
 {
     char *path = full_path(plan, file->path);
     if (file->before != NULL) {
-        return replace(plan, path, file->text, err);
+        return host_replace(path, chassis_view_str(file->text), err);
     }
-    for (char *slash = path + 1; (slash = strchr(slash, '/')) != NULL; *slash++ = '/') {
-        *slash = '\0';
-        if (mkdir(path, 0777) != 0 && errno != EEXIST) {
-            return chassis_error_code(err, -errno, "make the folder '%s'", path);
-        }
-    }
-    return create(path, file->text, err);
+    int rc = host_make_parents(path, 0777, err);
+    return rc != 0 ? rc : create(path, file->text, err);
 }
 
 static void undo(struct dctl_plan *plan, unsigned n)
@@ -132,7 +110,7 @@ static void undo(struct dctl_plan *plan, unsigned n)
     while (n-- > 0) {
         const char *path = full_path(plan, plan->files[n].path);
         if (plan->files[n].before != NULL) {
-            replace(plan, path, plan->files[n].before, NULL);
+            host_replace(path, chassis_view_str(plan->files[n].before), NULL);
         } else {
             unlink(path);
         }

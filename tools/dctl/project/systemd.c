@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/utf8.h"
+#include "host/files.h"
 #include "supervisor.h"
 #include "systemd.h"
 
@@ -260,22 +261,6 @@ static int check_unit(struct emitter *e, const struct unit *unit)
                : chassis_error_set(&e->err, CHASSIS_CONFIG, "%.80s: %s", unit->name, problem);
 }
 
-/* Writes a temporary file and renames it, so that a full disk leaves no partial unit. */
-static int write_unit(struct emitter *e, const struct unit *unit)
-{
-    const char *neighbour =
-        chassis_arena_printf(e->arena, "%s/.dctl-%d", e->options->directory, (int)getpid());
-    FILE *f = fopen(neighbour, "wxe");
-    bool written = f != NULL && fwrite(unit->text.data, unit->text.len, 1, f) == 1 &&
-                   fflush(f) == 0 && fsync(fileno(f)) == 0 && rename(neighbour, unit->file) == 0;
-    int rc = written ? 0 : chassis_error_code(&e->err, -errno, "write '%s'", unit->file);
-    if (f != NULL) {
-        fclose(f);
-        unlink(neighbour);
-    }
-    return rc;
-}
-
 static int emit(struct emitter *e, FILE *out)
 {
     const char *directory = e->options->directory;
@@ -296,7 +281,7 @@ static int emit(struct emitter *e, FILE *out)
         return chassis_error_code(&e->err, -errno, "make the directory '%s'", directory);
     }
     for (unsigned i = 0; i <= n; i++) {
-        if (write_unit(e, &e->units[i]) != 0) {
+        if (host_replace(e->units[i].file, chassis_buf_view(&e->units[i].text), &e->err) != 0) {
             return e->err.code;
         }
         dctl_printf(out, "%s\n", e->units[i].file);

@@ -9,10 +9,11 @@
 #include "base/hash.h"
 #include "cli/connect.h"
 #include "cli/context.h"
+#include "cli/value.h"
 #include "draft/console/v1/console.chassis.h"
+#include "host/files.h"
 #include "project/new.h"
 #include "project/supervisor.h"
-#include "cli/value.h"
 
 enum { WORDS_MAX = 32 };
 
@@ -91,11 +92,8 @@ static int enter_directory(struct dctl *d, struct chassis_error *err)
     }
     char *path = chassis_arena_printf(&d->arena, "%s/draft/console/%016" PRIx64 "/", state,
                                       chassis_fnv1a(d->target, strlen(d->target)));
-    for (char *slash = path; (slash = strchr(slash + 1, '/')) != NULL; *slash = '/') {
-        *slash = '\0';
-        if (mkdir(path, 0700) != 0 && errno != EEXIST) {
-            return chassis_error_code(err, -errno, "make '%s'", path);
-        }
+    if (host_make_parents(path, 0700, err) != 0) {
+        return dctl_code_of(err);
     }
     return chdir(path) == 0 ? 0 : chassis_error_code(err, -errno, "enter '%s'", path);
 }

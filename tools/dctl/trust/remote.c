@@ -2,19 +2,12 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "host/ssh.h"
 #include "trust.h"
 
 #define DEFAULT_SSH "root@{host}"
 
 enum { STEP_MS = 600000, BACKUP_MS = 3600000, WORDS_MAX = 8 };
-
-/* ssh passes parts of it to the shell of a ProxyCommand. */
-static bool is_destination(const char *text)
-{
-    static const char letters[] =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.@:/[]%";
-    return text[0] != '\0' && text[0] != '-' && text[strspn(text, letters)] == '\0';
-}
 
 static const char *expand(struct dctl *d, const char *pattern, const char *name, const char *host)
 {
@@ -36,7 +29,7 @@ int trust_check_ssh(struct dctl *d)
     for (unsigned i = 0; (given = dctl_repeated(d, "ssh", i)) != NULL; i++) {
         const char *equals = strchr(given, '=');
         if (strlen(given) > 255 ||
-            !is_destination(expand(d, equals != NULL ? equals + 1 : given, "name", "host"))) {
+            !host_is_destination(expand(d, equals != NULL ? equals + 1 : given, "name", "host"))) {
             return dctl_usage(d,
                               "--ssh '%.80s' must be [NAME=][USER@]HOST, in which {name} and "
                               "{host} stand for those of the machine",
@@ -81,7 +74,7 @@ static int add_machine(struct dctl *d, const machine_member *member, struct trus
     if (!is_here(d, m.name)) {
         m.destination = expand(d, pattern_for(d, m.name), m.name, m.host);
     }
-    if (m.destination != NULL && !is_destination(m.destination)) {
+    if (m.destination != NULL && !host_is_destination(m.destination)) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "'%.80s' is no destination of ssh: give --ssh", m.destination);
     }
@@ -113,27 +106,37 @@ int trust_machines(struct dctl *d, const struct machine_survey *survey,
     return 0;
 }
 
-int trust_run(struct dctl *d, const struct trust_machine *machine, const char *words,
-              const char *input, const char **ret_printed, struct chassis_error *err)
+static int run_here(struct dctl *d, const char *words, struct host_ssh *step,
+                    struct chassis_error *err)
 {
-    const char *line =
-        MACHINE_TEXT(d, "$(test \"$(id -u)\" = 0 || echo sudo -n) dctl machine %s", words);
-    const char *there[] = {"ssh", "-T", "--", machine->destination, line, NULL};
     char self[4096] = "";
-    const char *here[WORDS_MAX] = {
+    const char *argv[WORDS_MAX] = {
         readlink("/proc/self/exe", self, sizeof self - 1) > 0 ? self : "dctl", "machine"};
     char *rest = MACHINE_TEXT(d, "%s", words);
     for (size_t n = 2; rest != NULL && n < WORDS_MAX - 1; n++) {
-        here[n] = strsep(&rest, " ");
+        argv[n] = strsep(&rest, " ");
     }
-    struct host_run run = {.argv = machine->destination != NULL ? there : here,
-                           .input = input,
-                           .limit_ms = strcmp(words, "backup") == 0 ? BACKUP_MS : STEP_MS};
-    if (host_run(d, &run, err) != 0) {
-        return chassis_error_wrap(err, "`dctl machine %s` on %s", words, machine->name);
+    struct host_run run = {
+        .argv = argv, .input = (const char *)step->input.data, .limit_ms = step->limit_ms};
+    int rc = host_run(d, &run, err);
+    step->printed = run.printed;
+    return rc;
+}
+
+int trust_run(struct dctl *d, const struct trust_machine *machine, const char *words,
+              const char *input, const char **ret_printed, struct chassis_error *err)
+{
+    struct host_ssh step = {.destination = machine->destination,
+                            .command = MACHINE_TEXT(d, "dctl machine %s", words),
+                            .input = chassis_view_str(input),
+                            .limit_ms = strcmp(words, "backup") == 0 ? BACKUP_MS : STEP_MS};
+    int rc = step.destination != NULL ? host_ssh(d, &step, err) : run_here(d, words, &step, err);
+    if (rc != 0) {
+        err->code = CHASSIS_FAILED_PRECONDITION; /* the platform itself can be reached */
+        return chassis_error_wrap(err, "`%s` on %s", step.command, machine->name);
     }
     if (ret_printed != NULL) {
-        *ret_printed = run.printed;
+        *ret_printed = step.printed;
     }
     return 0;
 }

@@ -16,9 +16,9 @@ enum { LEADER_MS = 15000, RELOCK_MS = 30000, QUICK_MS = 60000 };
 int rolling_step(struct rolling *r, const struct rolling_machine *m, const char *verb,
                  const char *input, const char **ret_printed, struct chassis_error *err)
 {
-    struct deploy_ssh ssh = {.command = DEPLOY_TEXT(r->d, "sh " SCRIPT " %s", verb),
-                             .input = chassis_view_str(input),
-                             .limit_ms = ret_printed != NULL ? QUICK_MS : 0};
+    struct host_ssh ssh = {.command = DEPLOY_TEXT(r->d, "sh " SCRIPT " %s", verb),
+                           .input = chassis_view_str(input),
+                           .limit_ms = ret_printed != NULL ? QUICK_MS : 0};
     int rc = deploy_ssh(r->d, &m->at, &ssh, err);
     if (rc == 0 && ret_printed != NULL) {
         *ret_printed = ssh.printed;
@@ -29,7 +29,7 @@ int rolling_step(struct rolling *r, const struct rolling_machine *m, const char 
 int rolling_send(struct rolling *r, const struct rolling_machine *m, const char *path,
                  struct chassis_error *err)
 {
-    struct deploy_ssh ssh = {.command = "sh " SCRIPT " receive", .input_file = path};
+    struct host_ssh ssh = {.command = "sh " SCRIPT " receive", .input_file = path};
     return deploy_ssh(r->d, &m->at, &ssh, err) == 0 ? 0
                                                     : chassis_error_wrap(err, "send '%s'", path);
 }
@@ -72,9 +72,9 @@ static void take_line(struct dctl *d, struct rolling_machine *m, char *line)
 /* The script is renamed into place, because an earlier step may still be reading it. */
 int rolling_inspect(struct rolling *r, struct rolling_machine *m, struct chassis_error *err)
 {
-    struct deploy_ssh ssh = {.command = "sh -c 'umask 022; cat >" SCRIPT ".$$ && mv " SCRIPT
-                                        ".$$ " SCRIPT " && exec sh " SCRIPT " inventory'",
-                             .input = chassis_view_str(dctl_upgrade_step)};
+    struct host_ssh ssh = {.command = "sh -c 'umask 022; cat >" SCRIPT ".$$ && mv " SCRIPT
+                                      ".$$ " SCRIPT " && exec sh " SCRIPT " inventory'",
+                           .input = chassis_view_str(dctl_upgrade_step)};
     if (deploy_ssh(r->d, &m->at, &ssh, err) != 0) {
         return dctl_code_of(err);
     }
@@ -171,7 +171,7 @@ int rolling_open(struct rolling *r, struct dctl *d, bool in_outage, struct chass
     const char *user = dctl_string(d, "ssh"), *problem;
     *r = (struct rolling){
         .d = d, .log = d->format == DCTL_TABLE ? d->out : d->err, .command = d->command->name};
-    if (user != NULL && (!deploy_is_destination(user) || strpbrk(user, "@:/") != NULL)) {
+    if (user != NULL && (!host_is_destination(user) || strpbrk(user, "@:/") != NULL)) {
         return dctl_usage(d, "--ssh '%s' must be the name of a user", user);
     }
     if (!dctl_connect(d, NULL, err)) {

@@ -1,0 +1,67 @@
+#!/usr/bin/python3
+"""dctl deploy through OpenSSH's client and server, on loopback of the test's own namespaces."""
+import shutil
+from pathlib import Path
+
+import lib  # noqa: F401
+import hosts
+from deployer import Deployer
+from e2e import check, main, processes, wait_for
+
+hosts.enter()
+SUDO = """#!/bin/sh
+shift
+case $* in *"machine apply"*) set -- "$@" --foreground ;; esac
+exec unshare --map-root-user "$@"
+"""
+
+
+class Sshd:
+    """Takes the user `admin`. It runs as that user, so it needs no second id."""
+
+    def __init__(self, running, deployer, shell, client=""):
+        self.folder = folder = deployer.folder
+        with open("/etc/passwd", "a") as users:
+            users.write(f"admin:x:1000:1000::{folder}:{shell}\n")
+        (folder / "sudo").write_text(SUDO)
+        (folder / "ssh").write_text(f'#!/bin/sh\nexec /usr/bin/ssh -F {folder}/ssh_config "$@"\n')
+        (folder / "ssh_config").write_text(
+            f"HostName 127.0.0.1\nPort 2022\nUser admin\nIdentityFile {folder}/id\nIdentitiesOnly yes\n"
+            f"IdentityAgent none\nBatchMode yes\nUserKnownHostsFile {folder}/known\n"
+            f"StrictHostKeyChecking accept-new\nKexAlgorithms curve25519-sha256\n{client}")
+        (folder / "sshd_config").write_text(
+            f"ListenAddress 127.0.0.1:2022\nHostKey {folder}/id\nAuthorizedKeysFile {folder}/id.pub\n"
+            f"PidFile none\nStrictModes no\nSetEnv PATH={folder}:{deployer.board.env['PATH']}\n")
+        hosts.shell(f"cd {folder}; chmod +x sudo; ssh-keygen -qt ed25519 -N '' -f id")
+        running.add(processes.Server(["unshare", "--map-user=1000", "--map-group=1000", "/usr/sbin/sshd",
+                                      "-De", "-f", f"{folder}/sshd_config"], log=f"{folder}/sshd.log"))
+        wait_for("sshd", lambda: self.count("Server listening"))
+
+    def count(self, text):
+        return (self.folder / "sshd.log").read_text().count(text)
+
+
+def a_deployment_is_one_login_with_any_shell(running):
+    deployer = Deployer(running)
+    sshd = Sshd(running, deployer, shutil.which("fish"), "RemoteCommand tmux attach\n")
+    (deployer.folder / ".config/fish").mkdir(parents=True)
+    (deployer.folder / ".config/fish/config.fish").write_text("printf '{a title without a line end'\n")
+    deployer.deploy(1)
+    check(list(deployer.board.running()) == ["echo@1"], "the service runs")
+    check(sshd.count("Accepted publickey") == 1, "after one login")
+    wait_for("the end of the connection", lambda: sshd.count("Disconnected from user"))
+
+
+def an_exit_code_is_no_answer(running):
+    deployer = Deployer(running)
+    sshd = Sshd(running, deployer, "/bin/true", "ControlPath /run/own-%p\n")
+    deployer.describe(secrets=["word"])
+    for _ in range(2):
+        done = deployer.secret("word", "new")
+        check(done.code == 1 and "not confirmed" in done.err and "stored" not in done.out, done.err)
+    check(Path("/run/own-2022").is_socket() and sshd.count("Accepted publickey") == 1,
+          "the user's own ControlPath is used, and stays open")
+    hosts.shell(f"{deployer.folder}/ssh -O exit a")
+
+
+main(a_deployment_is_one_login_with_any_shell, an_exit_code_is_no_answer)

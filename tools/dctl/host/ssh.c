@@ -1,0 +1,214 @@
+#include "ssh.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/view.h"
+#include "run.h"
+
+/* The marks set the command's output apart from that of login scripts. The second also confirms
+ * success: a login shell or a forced command can exit with 0 without having run anything. */
+#define BEGINS "--dctl-begins--"
+#define DONE   "--dctl-done--"
+#define WRAPPER                                                                                    \
+    "sh -c 'test \"$(id -u)\" = 0 || set -- sudo -n \"$@\"; "                                      \
+    "echo " BEGINS "; \"$@\" && echo " DONE "' sh "
+
+enum { LIMIT_MS = 30 * 60 * 1000, LOCAL_MS = 30000, COMPLAINT_MAX = 440, WORDS_MAX = 16 };
+
+struct connection {
+    struct connection *next;
+    const char *destination;
+    const char *folder, *socket; /* NULL = the user's configuration has a ControlPath */
+    bool persists;               /* by that configuration */
+};
+
+static struct connection *connections;
+
+/* ssh passes parts of it to the shell of a ProxyCommand. */
+bool host_is_destination(const char *text)
+{
+    static const char letters[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.@:/[]%";
+    return text[0] != '\0' && text[0] != '-' && text[strspn(text, letters)] == '\0';
+}
+
+static const struct connection *connection_to(struct dctl *d, const char *destination)
+{
+    for (const struct connection *c = connections; c != NULL; c = c->next) {
+        if (strcmp(c->destination, destination) == 0) {
+            return c;
+        }
+    }
+    struct connection *c = chassis_arena_alloc(&d->arena, sizeof *c);
+    *c = (struct connection){.next = connections,
+                             .destination = chassis_arena_strdup(&d->arena, destination)};
+    connections = c;
+    struct host_run config = {.argv = (const char *[]){"ssh", "-G", "--", destination, NULL},
+                              .limit_ms = LOCAL_MS};
+    if (host_run(d, &config, NULL) == 0 && strstr(config.printed, "\ncontrolpath ") != NULL) {
+        c->persists = strstr(config.printed, "\ncontrolpersist no") == NULL;
+        return c;
+    }
+    /* TMPDIR may be too long for a socket. Without a folder, each command logs in by itself. */
+    c->folder = mkdtemp(chassis_arena_strdup(&d->arena, "/tmp/dctl-ssh-XXXXXX"));
+    if (c->folder != NULL) {
+        c->socket = chassis_arena_printf(&d->arena, "%s/socket", c->folder);
+    }
+    return c;
+}
+
+void host_ssh_close(struct dctl *d)
+{
+    for (const struct connection *c = connections; c != NULL; c = c->next) {
+        if (c->socket == NULL) {
+            continue;
+        }
+        struct host_run stop = {.argv = (const char *[]){"ssh", "-O", "exit", "-S", c->socket, "--",
+                                                         c->destination, NULL},
+                                .limit_ms = LOCAL_MS};
+        if (access(c->socket, F_OK) == 0) {
+            (void)host_run(d, &stop, NULL);
+            unlink(c->socket);
+        }
+        rmdir(c->folder);
+    }
+    connections = NULL;
+}
+
+static const char *const *command_line(struct dctl *d, const struct host_ssh *ssh)
+{
+    const struct connection *c = connection_to(d, ssh->destination);
+    const char **argv = chassis_arena_zalloc(&d->arena, WORDS_MAX * sizeof *argv), **word = argv;
+    *word++ = "ssh";
+    *word++ = "-T";
+    *word++ = "-oRemoteCommand=none";
+    *word++ = "-oConnectTimeout=15";
+    *word++ = "-oServerAliveInterval=5";
+    *word++ = "-oServerAliveCountMax=4";
+    if (!c->persists) {
+        *word++ = "-oControlMaster=auto";
+        *word++ = "-oControlPersist=300"; /* also how long it outlives a dctl that is killed */
+    }
+    if (c->socket != NULL) {
+        *word++ = chassis_arena_printf(&d->arena, "-oControlPath=%s", c->socket);
+    }
+    *word++ = "--";
+    *word++ = ssh->destination;
+    *word = chassis_arena_printf(&d->arena, WRAPPER "%s", ssh->command);
+    return argv;
+}
+
+struct session {
+    struct host_ssh *ssh;
+    off_t read_to; /* of standard error */
+    struct chassis_buf line, complaint;
+};
+
+static void add_complaint(struct chassis_buf *complaint, const char *line)
+{
+    static const char own[] = "dctl: ";
+    if (strncmp(line, own, strlen(own)) == 0) { /* a banner may have come before */
+        chassis_buf_clear(complaint);
+        line += strlen(own);
+    }
+    chassis_buf_printf(complaint, "%s%s", complaint->len != 0 ? "\n" : "", line);
+    if (complaint->len > 2 * COMPLAINT_MAX) {
+        chassis_buf_consume(complaint, complaint->len - COMPLAINT_MAX);
+    }
+}
+
+static void end_line(struct session *s)
+{
+    const char *line = (const char *)s->line.data;
+    if (s->line.len != 0 && (s->ssh->take_line == NULL || !s->ssh->take_line(s->ssh->arg, line))) {
+        add_complaint(&s->complaint, line);
+    }
+    chassis_buf_clear(&s->line);
+}
+
+static void watch(void *arg, const int fds[3])
+{
+    struct session *s = arg;
+    char piece[4096];
+    for (ssize_t n; (n = pread(fds[2], piece, sizeof piece, s->read_to)) > 0; s->read_to += n) {
+        for (ssize_t i = 0; i < n; i++) {
+            if (piece[i] == '\n') {
+                end_line(s);
+            } else if (piece[i] != '\r' && s->line.len < 2 * COMPLAINT_MAX) {
+                chassis_buf_append_byte(&s->line, (uint8_t)piece[i]);
+            }
+        }
+    }
+    struct stat st; /* ssh shares the offset of the file that it reads */
+    if (s->ssh->on_sent != NULL && s->ssh->input_file != NULL && fstat(fds[0], &st) == 0) {
+        s->ssh->on_sent(s->ssh->arg, (double)lseek(fds[0], 0, SEEK_CUR), (double)st.st_size);
+    }
+}
+
+/* Sets `printed` to what lies between the marks. True if both are there. */
+static bool take_output(struct dctl *d, struct host_ssh *ssh, const char *all)
+{
+    const char *begins = strstr(all, BEGINS "\n");
+    char *text =
+        chassis_arena_strdup(&d->arena, begins != NULL ? begins + strlen(BEGINS "\n") : "");
+    char *done = NULL;
+    for (char *at = strstr(text, DONE); at != NULL; at = strstr(at + 1, DONE)) {
+        done = at;
+    }
+    if (done != NULL) {
+        *done = '\0';
+    }
+    for (size_t n = strlen(text); n != 0 && text[n - 1] == '\n'; n--) {
+        text[n - 1] = '\0';
+    }
+    ssh->printed = text;
+    return done != NULL;
+}
+
+static int explain(const struct session *s, int exit_code, struct chassis_error *err)
+{
+    const char *colon = s->complaint.len != 0 ? ": " : "";
+    if (exit_code == HOST_TIMED_OUT || exit_code > 128) { /* a signal, or ssh's own 255 */
+        return chassis_error_set(err, CHASSIS_UNAVAILABLE, "ssh to %s %s%s%.*s",
+                                 s->ssh->destination,
+                                 exit_code == HOST_TIMED_OUT ? "did not end in time" : "failed",
+                                 colon, CHASSIS_VIEW_ARG(s->complaint));
+    }
+    if (exit_code == 0) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "%s has not confirmed the command; check the user's login shell "
+                                 "and sshd's ForceCommand%s%.*s",
+                                 s->ssh->destination, colon, CHASSIS_VIEW_ARG(s->complaint));
+    }
+    if (s->complaint.len == 0) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "`%s` ended with %d",
+                                 s->ssh->command, exit_code);
+    }
+    return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "%.*s",
+                             CHASSIS_VIEW_ARG(s->complaint));
+}
+
+int host_ssh(struct dctl *d, struct host_ssh *ssh, struct chassis_error *err)
+{
+    struct session s = {.ssh = ssh};
+    struct host_run run = {.argv = command_line(d, ssh),
+                           .input = ssh->input.len != 0 ? (const char *)ssh->input.data : NULL,
+                           .input_len = ssh->input.len,
+                           .input_file = ssh->input_file,
+                           .shielded = ssh->shielded,
+                           .limit_ms = ssh->limit_ms != 0 ? ssh->limit_ms : LIMIT_MS,
+                           .watch = watch,
+                           .arg = &s};
+    int rc = host_run(d, &run, err);
+    end_line(&s);
+    bool confirmed = take_output(d, ssh, run.printed);
+    if (run.exit_code != HOST_NOT_STARTED && (rc != 0 || !confirmed)) {
+        rc = explain(&s, run.exit_code, err);
+    }
+    chassis_buf_fini(&s.line);
+    chassis_buf_fini(&s.complaint);
+    return rc;
+}
