@@ -7,54 +7,63 @@
 
 #include "os/files.h"
 
-enum { TIMEOUT_MS = 5000, FINDINGS_SHOWN = 20 };
+enum { TIMEOUT_MS = 5000, FINDINGS_SHOWN = 20, FRAMES_SHOWN = 6 };
+
+/* The list ends with NULL. */
+static const char **values_of(struct dctl *d, const char *option)
+{
+    size_t n;
+    char **values = dctl_fields(d, option, &n);
+    const char **list = chassis_arena_zalloc(&d->arena, (n + 1) * sizeof *list);
+    for (size_t i = 0; i < n; i++) {
+        list[i] = values[i];
+    }
+    return list;
+}
 
 int dctl_survey_new(struct dctl *d, uint32_t timeout_ms, struct survey **ret_survey,
                     struct chassis_error *err)
 {
     struct survey_options options;
-    size_t n;
     int rc = dctl_survey_options(d, &options, err);
     if (rc != 0) {
         return rc;
     }
-    char **names = dctl_fields(d, "expect", &n);
-    const char **expected = chassis_arena_zalloc(&d->arena, (n + 1) * sizeof *expected);
-    for (size_t i = 0; i < n; i++) {
-        expected[i] = names[i];
-    }
     uint64_t given_ms = dctl_duration_ms(d, "timeout", 0);
-    options.expected = expected;
+    options.expected = values_of(d, "expect");
     options.timeout_ms = given_ms != 0 ? (uint32_t)MIN(given_ms, UINT32_MAX) : timeout_ms;
     chassis_os_files_raise(); /* a connection for each process */
     return survey_new(&options, ret_survey, err);
 }
 
-static bool is_ignored(const struct dctl *d, const char *id)
+static bool is_ignored(const char *const *ignored, const char *id)
 {
-    const char *name;
-    for (unsigned i = 0; (name = dctl_repeated(d, "ignore", i)) != NULL; i++) {
-        size_t len = strlen(name);
-        if (strncmp(id, name, len) == 0 && (id[len] == '\0' || id[len] == '/')) {
-            return true;
-        }
+    while (*ignored != NULL && !survey_id_matches(id, *ignored)) {
+        ignored++;
     }
-    return false;
+    return *ignored != NULL;
 }
 
-struct survey_report dctl_survey_filter(struct dctl *d, const struct survey_report *report)
+struct survey_report dctl_survey_without(struct dctl *d, const struct survey_report *report,
+                                         const char *const *ignored)
 {
     struct survey_report r = *report;
     struct survey_finding *kept = chassis_arena_alloc(&d->arena, (r.n_findings + 1) * sizeof *kept);
     r.findings = kept;
     r.n_findings = r.n_errors = 0;
     for (size_t i = 0; i < report->n_findings; i++) {
-        if (!is_ignored(d, report->findings[i].id)) {
+        if (!is_ignored(ignored, report->findings[i].id)) {
             kept[r.n_findings++] = report->findings[i];
             r.n_errors += report->findings[i].error;
         }
     }
     return r;
+}
+
+struct survey_report dctl_survey_filter(struct dctl *d, const struct survey_report *report)
+{
+    struct survey_report r = dctl_survey_without(d, report, values_of(d, "ignore"));
+    return d->format == DCTL_TABLE ? survey_fold(&r, &d->arena) : r;
 }
 
 /* Adds "2 groups" to a list, unless there are none. */
@@ -115,8 +124,17 @@ void dctl_print_findings(struct dctl *d, const struct survey_report *r, size_t m
         print_since(d, f->since_ns, r->time_ns);
         fputc('\n', d->out);
         print_detail(d, "", f->reason);
+        for (size_t k = 0; k < MIN(f->n_frames, FRAMES_SHOWN); k++) {
+            print_detail(d, "  at ", f->stack[k]);
+        }
         print_detail(d, "", f->advice);
         print_detail(d, "See: ", f->command);
+        for (size_t k = 0; k < MIN(f->n_effects, SURVEY_EFFECTS_MAX); k++) {
+            print_detail(d, "Effect: ", f->effects[k]);
+        }
+        if (f->n_effects > SURVEY_EFFECTS_MAX) {
+            fprintf(d->out, "         and %zu more\n", f->n_effects - SURVEY_EFFECTS_MAX);
+        }
     }
     if (r->n_findings > max) {
         fprintf(d->out, "\n%zu more; --all shows them\n", r->n_findings - max);
@@ -183,6 +201,18 @@ static void print_releases(struct dctl *d, const struct survey_service *s)
     }
 }
 
+static bool has_failure(const struct dctl *d, const struct survey_report *r)
+{
+    for (size_t i = 0; i < r->n_findings; i++) {
+        const struct survey_finding *f = &r->findings[i];
+        if (f->error || dctl_flag(d, "strict") ||
+            (dctl_flag(d, "actionable") && survey_is_actionable(f))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int cmd_status(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     struct survey *survey;
@@ -191,13 +221,15 @@ static int cmd_status(struct dctl *d, int argc, char **argv, struct chassis_erro
         return rc;
     }
     const struct survey_report *whole = survey_get(survey);
-    struct survey_report r = dctl_survey_filter(d, whole);
-    bool fails = (dctl_flag(d, "strict") ? r.n_findings : r.n_errors) != 0;
+    struct survey_report r = dctl_survey_without(d, whole, values_of(d, "ignore"));
+    bool fails = has_failure(d, &r);
     bool prints = fails || !dctl_flag(d, "quiet");
     if (prints && d->format != DCTL_TABLE) {
         dctl_print(d, dctl_survey_tree(d, &r, false), NULL);
     } else if (prints) {
-        print_summary(d, &r, whole->n_findings - r.n_findings);
+        size_t n_ignored = whole->n_findings - r.n_findings;
+        r = dctl_flag(d, "all") ? r : survey_fold(&r, &d->arena);
+        print_summary(d, &r, n_ignored);
         for (size_t i = 0; i < r.n_services; i++) {
             print_releases(d, &r.services[i]);
         }
@@ -219,8 +251,9 @@ static int cmd_status(struct dctl *d, int argc, char **argv, struct chassis_erro
 static const struct dctl_option status_options[] = {
     COMMON_OPTIONS,
     {"strict", 0, DCTL_FLAG, NULL, "Exit with 1 for warnings too.", NULL, false},
+    {"actionable", 0, DCTL_FLAG, NULL, "Exit with 1 for the warnings that need a person, such as a failed backup.", NULL, false},
     {"quiet", 'q', DCTL_FLAG, NULL, "Print nothing if the exit code is 0, as for cron.", NULL, false},
-    {"all", 0, DCTL_FLAG, NULL, "Print all findings, not only the first 20.", NULL, false},
+    {"all", 0, DCTL_FLAG, NULL, "Print all findings, also effects, not only the first 20 causes.", NULL, false},
     {0},
 };
 static const struct dctl_option top_options[] = {

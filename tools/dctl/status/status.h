@@ -13,7 +13,10 @@
 /* Each call may take `timeout_ms`, unless --timeout is given. */
 int dctl_survey_new(struct dctl *d, uint32_t timeout_ms, struct survey **ret_survey,
                     struct chassis_error *err);
-/* A copy without the findings that --ignore names. It borrows from `report`. */
+/* A copy without these ids and kinds, which end with NULL. It borrows from `report`. */
+struct survey_report dctl_survey_without(struct dctl *d, const struct survey_report *report,
+                                         const char *const *ignored);
+/* The same for those that --ignore names. For a table it has one finding for each cause. */
 struct survey_report dctl_survey_filter(struct dctl *d, const struct survey_report *report);
 /* "2 errors, 1 warning", or "All is well". */
 const char *dctl_survey_verdict(struct dctl *d, const struct survey_report *report);
@@ -22,6 +25,8 @@ void dctl_print_findings(struct dctl *d, const struct survey_report *report, siz
 
 /* status_tree.c: the result for JSON and YAML. `all` adds clusters, groups and routes. */
 struct dctl_node *dctl_survey_tree(struct dctl *d, const struct survey_report *report, bool all);
+void dctl_add_finding(struct chassis_arena *a, struct dctl_node *list,
+                      const struct survey_finding *f);
 
 /* top_views.c */
 enum top_view { TOP_SERVICES, TOP_STREAMS, TOP_CLUSTER, TOP_ROUTES, TOP_FINDINGS, TOP_INSTANCES };

@@ -33,9 +33,10 @@ static void add_load(struct chassis_arena *a, struct dctl_node *parent, const st
     }
 }
 
-static void add_finding(struct chassis_arena *a, struct dctl_node *map,
-                        const struct survey_finding *f)
+void dctl_add_finding(struct chassis_arena *a, struct dctl_node *list,
+                      const struct survey_finding *f)
 {
+    struct dctl_node *map = add_map(a, list);
     dctl_add_text(a, map, "id", f->id);
     dctl_add_text(a, map, "severity", f->error ? "error" : "warning");
     dctl_add_text(a, map, "text", f->text);
@@ -43,6 +44,11 @@ static void add_finding(struct chassis_arena *a, struct dctl_node *map,
     add_time(a, map, "since", f->since_ns);
     dctl_add_text(a, map, "advice", f->advice);
     dctl_add_text(a, map, "command", f->command);
+    dctl_add_text(a, map, "cause", f->cause[0] != '\0' ? f->cause : NULL);
+    struct dctl_node *stack = dctl_add(map, "stack", dctl_list(a));
+    for (size_t i = 0; i < f->n_frames; i++) {
+        dctl_add_text(a, stack, NULL, f->stack[i]);
+    }
 }
 
 static void add_service(struct chassis_arena *a, struct dctl_node *map,
@@ -121,7 +127,7 @@ struct dctl_node *dctl_survey_tree(struct dctl *d, const struct survey_report *r
     dctl_add_u64(a, map, "warnings", r->n_findings - r->n_errors);
     struct dctl_node *list = dctl_add(map, "findings", dctl_list(a));
     for (size_t i = 0; i < r->n_findings; i++) {
-        add_finding(a, add_map(a, list), &r->findings[i]);
+        dctl_add_finding(a, list, &r->findings[i]);
     }
     list = dctl_add(map, "services", dctl_list(a));
     for (size_t i = 0; i < r->n_services; i++) {
