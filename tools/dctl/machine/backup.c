@@ -92,7 +92,8 @@ static int note_result(struct dctl *d, const struct saving *s, const struct chas
                        struct chassis_error *err)
 {
     bool found;
-    if (machine_call_as_self(d, err) != 0) {
+    if (machine_call_as_self(d, &(struct chassis_error){0}) != 0 &&
+        machine_call_as(d, NULL, err) != 0) {
         return dctl_code_of(err);
     }
     const char *name = machine_env_get(d, "DRAFT_RAFT_NODE_ID");

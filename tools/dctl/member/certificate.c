@@ -176,7 +176,7 @@ int machine_call_as(struct dctl *d, const struct machine_config *blueprint,
     if (find_entrypoint(d, &entrypoint, err) != 0) {
         return dctl_code_of(err);
     }
-    machine_call_with(d, MACHINE_TLS, machine_secret_file(blueprint));
+    machine_call_with(d, MACHINE_TLS, blueprint != NULL ? machine_secret_file(blueprint) : NULL);
     return dctl_client_at(d, entrypoint, err);
 }
 

@@ -197,6 +197,14 @@ static const char *bind_address(const struct machine *m)
     return m->bind != NULL ? m->bind : authority_name_is_address(m->host) ? m->host : "0.0.0.0";
 }
 
+const char *machine_own_name(struct dctl *d)
+{
+    char host[65] = "";
+    const char *name = machine_env_get(d, "DRAFT_RAFT_NODE_ID");
+    gethostname(host, sizeof host - 1);
+    return name != NULL ? name : MACHINE_TEXT(d, "%s", host);
+}
+
 const char *machine_env_text(struct dctl *d, const struct machine *m, const char *peers,
                              const char *blueprints, const char *catalysts)
 {

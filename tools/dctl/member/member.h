@@ -105,6 +105,8 @@ int machine_configs_read(struct dctl *d, struct machine_config configs[MACHINE_S
 char **machine_environment(struct dctl *d);
 /* NULL if machine.env or the variable is missing. */
 const char *machine_env_get(struct dctl *d, const char *variable);
+/* Its name in the platform, or else its host name. */
+const char *machine_own_name(struct dctl *d);
 /* The text of machine.env. The lists are "host:port,…"; `catalysts` may be NULL. Variables that
  * somebody has added to the present file stay. */
 const char *machine_env_text(struct dctl *d, const struct machine *m, const char *peers,
@@ -141,7 +143,8 @@ int machine_tls_commit(struct dctl *d, const char *folder, struct chassis_error 
 void machine_call_with(struct dctl *d, const char *folder, const char *secret_file);
 /* From here on, call this machine's Blueprint with its certificate and its cluster secret. */
 int machine_call_as_self(struct dctl *d, struct chassis_error *err);
-/* The same with a configuration that was read before. */
+/* The same with a configuration that was read before. With NULL only the certificate is used, which
+ * works also while that configuration is broken. */
 int machine_call_as(struct dctl *d, const struct machine_config *blueprint,
                     struct chassis_error *err);
 const char *machine_secret_file(const struct machine_config *config);

@@ -10,14 +10,6 @@
 
 enum { EVENTS_MAX = 16, SEND_MS = 5000 };
 
-static const char *machine_name(struct dctl *d)
-{
-    char host[65] = "";
-    const char *name = machine_env_get(d, "DRAFT_RAFT_NODE_ID");
-    gethostname(host, sizeof host - 1);
-    return name != NULL ? name : MACHINE_TEXT(d, "%s", host);
-}
-
 static void add_service(struct dctl *d, struct dctl_node *list, const deploy_deployment *wanted,
                         uint64_t number)
 {
@@ -48,7 +40,7 @@ struct dctl_node *follower_describe(struct dctl *d, const struct follower_source
 {
     struct chassis_arena *a = &d->arena;
     struct dctl_node *map = dctl_map(a);
-    dctl_add_text(a, map, "machine", machine_name(d));
+    dctl_add_text(a, map, "machine", machine_own_name(d));
     dctl_add_text(a, map, "environment", source->environment);
     dctl_add_text(a, map, "url", source->url);
     dctl_add_u64(a, map, "update", state->update.number);
@@ -92,7 +84,8 @@ void follower_add_event(struct dctl *d, const struct follower_source *source,
     dctl_add_text(a, event, "source", "/dctl/pull");
     dctl_add_text(a, event, "type", MACHINE_TEXT(d, "draft.update.%s", what));
     struct dctl_node *attributes = dctl_add(event, "attributes", dctl_map(a));
-    dctl_add_text(a, dctl_add(attributes, "subject", dctl_map(a)), "ce_string", machine_name(d));
+    dctl_add_text(a, dctl_add(attributes, "subject", dctl_map(a)), "ce_string",
+                  machine_own_name(d));
     dctl_add_text(a, dctl_add(attributes, "datacontenttype", dctl_map(a)), "ce_string",
                   "application/json");
     dctl_add_text(a, event, "text_data", dctl_json_text(a, follower_describe(d, source, state)));
