@@ -285,6 +285,22 @@ static const char *result_word(struct dctl *d, const struct follower_state *stat
     return phases[state->phase];
 }
 
+/* That these are gone is no trouble of the site. */
+static void add_removed(struct dctl *d, struct dctl_node *map)
+{
+    struct dctl_node *list = dctl_list(&d->arena);
+    for (const char *const *service = app_services(d); *service != NULL; service++) {
+        deploy_state *app;
+        if (app_state_read(d, *service, &app, &(struct chassis_error){0}) == 0 &&
+            app->good == NULL && app->n_kept != 0) {
+            dctl_add_text(&d->arena, list, NULL, app->kept[0]->registered_name);
+        }
+    }
+    if (list->first != NULL) {
+        dctl_add(map, "removed", list);
+    }
+}
+
 void follower_result_write(struct dctl *d, const struct follower_state *state)
 {
     struct chassis_arena *a = &d->arena;
@@ -301,6 +317,7 @@ void follower_result_write(struct dctl *d, const struct follower_state *state)
     const char *reason = refused ? state->refusal : state->failure, *outage = outage_text(d);
     bool both = reason[0] != '\0' && outage[0] != '\0';
     dctl_add_text(a, map, "reason", MACHINE_TEXT(d, "%s%s%s", reason, both ? "; " : "", outage));
+    add_removed(d, map);
     const char *text = MACHINE_TEXT(d, "%s\n", dctl_json_text(a, map));
     const char *before = host_read(d, FOLLOWER_RESULT, NULL);
     if (before == NULL || strcmp(before, text) != 0) {
