@@ -164,7 +164,7 @@ extern const struct dctl_command dctl_status_commands[], dctl_trust_commands[];
 extern const struct dctl_command dctl_release_commands[], dctl_machine_secrets_commands[];
 extern const struct dctl_command dctl_new_commands[], dctl_proxies_bootstrap_commands[];
 extern const struct dctl_command dctl_route_certificates_commands[];
-extern const struct dctl_command dctl_register_commands[];
+extern const struct dctl_command dctl_register_commands[], dctl_notify_commands[];
 extern const struct dctl_command dctl_console_commands[];
 extern const struct dctl_command dctl_access_commands[], dctl_sites_commands[];
 extern const struct dctl_command dctl_apps_commands[], dctl_deploy_commands[];

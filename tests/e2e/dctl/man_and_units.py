@@ -60,9 +60,9 @@ def units_and_configuration_of_the_packages(running):
         done = run([f"{BIN}/{name}", "--config", DEBIAN / f"etc/{name}.yaml", "--print-config"])
         check(set(re.findall(r'address: "(.+)"', done.out)) == {"127.0.0.1"},
               f"{name}: only loopback {done.err}")
-    for kind in ("service", "timer"):
-        text = (DEBIAN / f"dctl.draft-renew.{kind}").read_text()
-        (folder / f"draft-renew.{kind}").write_text(text.replace("/usr/bin/", f"{BIN}/"))
+    for name in ("renew.service", "renew.timer", "notify.service", "notify.timer"):
+        text = (DEBIAN / f"dctl.draft-{name}").read_text()
+        (folder / f"draft-{name}").write_text(text.replace("/usr/bin/", f"{BIN}/"))
     text = (DEBIAN / "dctl.draft-apps.service").read_text()
     (folder / "draft-apps.service").write_text(text.replace("/usr/bin/", f"{BIN}/"))
     verify(*folder.iterdir())
