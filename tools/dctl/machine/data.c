@@ -22,7 +22,7 @@ static int is_data(const struct dirent *entry)
 {
     const char *name = entry->d_name;
     return strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && strcmp(name, "lost+found") != 0 &&
-           strncmp(name, "aside-", 6) != 0;
+           strncmp(name, "aside-", 6) != 0 && strcmp(name, "unclean-ends") != 0;
 }
 
 static void free_entries(struct dirent **entries, int n)

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/backoff.h"
+#include "host/stack.h"
 #include "supervisor_internal.h"
 
 enum {
@@ -175,10 +176,29 @@ static void on_exited(struct chassis_child *child, int exit_code, int signal, vo
     supervisor_step(in->s);
 }
 
+static void print_stack(struct instance *in, const struct stack *stack)
+{
+    struct dctl *d = in->s->d;
+    struct chassis_error err = {0};
+    const char *program = dctl_service_program(&d->arena, &in->started, in->s->options->path);
+    char *text = program != NULL ? stack_resolve(d, stack, program, &err) : NULL;
+    if (err.code != 0) {
+        voice_say(&in->voice, "no lines for this crash: %s", chassis_error_text(&err));
+    }
+    while (text != NULL) {
+        voice_say(&in->voice, "%s", strsep(&text, "\n"));
+    }
+}
+
 static void on_line(struct chassis_child *child, enum chassis_child_stream stream,
                     struct chassis_view line, void *data)
 {
-    voice_print(&((struct instance *)data)->voice, false, line);
+    struct instance *in = data;
+    struct stack stack;
+    voice_print(&in->voice, false, line);
+    if (stack_parse(in->s->d, line, &stack)) {
+        print_stack(in, &stack);
+    }
 }
 
 /* A service with a PATH of its own still finds the platform's programs. */

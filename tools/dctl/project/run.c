@@ -89,16 +89,63 @@ static int emit_units(struct dctl *d, const struct dctl_project *project, const 
     return dctl_systemd_emit(d, project, &options);
 }
 
+/* Of a program below the project's folder `build`: its path within that. Otherwise NULL. */
+static const char *built_program(struct dctl *d, const struct dctl_project *p,
+                                 const struct dctl_service *s)
+{
+    static const char folder[] = "build/";
+    const char *program = s->argv[0] + strspn(s->argv[0], "./");
+    const char *parent = chassis_arena_printf(&d->arena, "%s/%.*s", s->directory,
+                                              (int)(program - s->argv[0]), s->argv[0]);
+    struct stat a, b;
+    bool built = s->argv[0][0] != '/' && strncmp(program, folder, strlen(folder)) == 0 &&
+                 stat(parent, &a) == 0 && stat(p->context.root, &b) == 0 && a.st_dev == b.st_dev &&
+                 a.st_ino == b.st_ino;
+    return built ? program + strlen(folder) : NULL;
+}
+
+static int use_sanitizers(struct dctl *d, struct dctl_project *p, struct chassis_error *err)
+{
+    bool any = false;
+    for (struct dctl_service *s = p->services; s != p->services + p->n_services; s++) {
+        const char *program = built_program(d, p, s);
+        if (program == NULL) {
+            continue;
+        }
+        size_t n = 1;
+        while (s->argv[n++] != NULL) {
+        }
+        const char **argv = chassis_arena_alloc(&d->arena, n * sizeof *argv);
+        memcpy((void *)argv, (const void *)s->argv, n * sizeof *argv);
+        argv[0] = chassis_arena_printf(&d->arena, "%.*s-sanitize/%s",
+                                       (int)(program - 1 - s->argv[0]), s->argv[0], program);
+        s->argv = argv;
+        any = true;
+    }
+    if (!any) {
+        return chassis_error_set(
+            err, CHASSIS_CONFIG,
+            "--sanitize needs a service whose command is in the project's folder 'build': "
+            "give your own build -DCHASSIS_SANITIZE=address,undefined instead");
+    }
+    p->build.command = "cmake -G Ninja -B build-sanitize --log-level=warning "
+                       "-DCHASSIS_SANITIZE=address,undefined\n"
+                       "echo '*' >build-sanitize/.gitignore\n"
+                       "cmake --build build-sanitize";
+    return 0;
+}
+
 static int load(struct dctl *d, const char *file, struct dctl_project **ret_project,
                 struct chassis_error *err)
 {
     struct dctl_project *project = chassis_arena_alloc(&d->arena, sizeof *project);
-    int rc = dctl_project_load(&d->arena, file, project, err);
-    if (rc == 0) {
-        select_services(d, project);
-        *ret_project = project;
+    CHASSIS_TRY(dctl_project_load(&d->arena, file, project, err));
+    if (dctl_flag(d, "sanitize")) {
+        CHASSIS_TRY(use_sanitizers(d, project, err));
     }
-    return rc;
+    select_services(d, project);
+    *ret_project = project;
+    return 0;
 }
 
 static int cmd_run(struct dctl *d, int argc, char **argv, struct chassis_error *err)
@@ -144,6 +191,8 @@ static const struct dctl_option run_options[] = {
     {"domains", 0, DCTL_STRING, "A,B", "Only the services of these domains.", NULL, false},
     {"watch", 'w', DCTL_FLAG, NULL,
      "After each change: build, and restart the services that it has changed.", NULL, false},
+    {"sanitize", 0, DCTL_FLAG, NULL,
+     "Build with ASan and UBSan in build-sanitize, and run those programs.", NULL, false},
     {"ready-file", 0, DCTL_FILE, "FILE",
      "Exists while every service is healthy.", NULL, false},
     {"emit", 0, DCTL_CHOICE, "systemd",

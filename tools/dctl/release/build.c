@@ -6,6 +6,7 @@
 
 #include "base/view.h"
 #include "cmake.h"
+#include "debug.h"
 #include "layout.h"
 #include "member/member.h"
 #include "pack.h"
@@ -181,6 +182,13 @@ static int make_with(struct release_packer *p, const struct release_request *req
         if (rc != 0) {
             chassis_error_wrap(err, "pack %s", names.items[i]);
             return rc;
+        }
+        for (size_t k = 0; k < plans[i].n_targets; k++) {
+            struct chassis_error why = {0};
+            if (release_keep_debug(p, &plans[i].targets[k], &why) != 0) {
+                dctl_printf(d->err, "warning: crashes of %s will show no lines: %s\n",
+                            names.items[i], chassis_error_text(&why));
+            }
         }
     }
     return commit(p, request, &names, results, err);
