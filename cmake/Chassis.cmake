@@ -127,7 +127,7 @@ endfunction()
 
 # Like simulations and linters, they compute for long and have no deadline in real time.
 set(DRAFT_BACKGROUND_UNIT_TESTS blueprint-kv-random catalyst-broker-model catalyst-groups-model
-    catalyst-sizes catalyst-streams draco-naive draco-order fuse-model-random fuse-route-random
+    catalyst-sizes catalyst-streams dctl_gate draco-naive draco-order fuse-model-random fuse-route-random
     fuse-xds-server-random journal-crash sim-failover)
 
 # Label, time limit (a hang is a failure; not a performance check) and environment.

@@ -75,6 +75,16 @@ static void post_answers(struct subscription *s)
     }
 }
 
+/* The first failure is a warning, and so are the second, the fourth and so on. */
+static void log_failure(const struct subscription *s, const struct received *r)
+{
+    uint64_t n = chassis_counter_value(s->failed);
+    chassis_log_at(s->broker->log, (n & (n - 1)) == 0 ? CHASSIS_LOG_WARN : CHASSIS_LOG_DEBUG,
+                   "a handler did not take an event", chassis_f_str("what", s->what),
+                   chassis_f_view("id", r->event.id), chassis_f_code(r->result),
+                   chassis_f_u64("failures", n));
+}
+
 /* Handles one event, then requeues itself so that other tasks can run. */
 void received_run_worker(struct chassis_task *task)
 {
@@ -98,8 +108,7 @@ void received_run_worker(struct chassis_task *task)
     chassis_counter_add(r->result == 0 ? s->succeeded : s->failed, 1);
     if (r->result != 0) {
         chassis_counter_add(b->failed, 1);
-        chassis_log_debug(b->log, "a handler did not take an event", chassis_f_str("what", s->what),
-                          chassis_f_view("id", r->event.id), chassis_f_code(r->result));
+        log_failure(s, r);
     }
     pthread_mutex_lock(&b->mutex);
     chassis_list_remove(&r->link);

@@ -1,6 +1,7 @@
 chassis_test(NAME dctl KIND unit SOURCES table_test.c LIBS dctl_core)
 chassis_test(NAME dctl_apps KIND unit SOURCES apps_test.c LIBS dctl_core)
 chassis_test(NAME dctl_deploy KIND unit SOURCES deploy_test.c LIBS dctl_core)
+chassis_test(NAME dctl_gate KIND unit SOURCES gate_test.c LIBS dctl_core)
 chassis_test(NAME dctl_new KIND unit SOURCES new_test.c LIBS dctl_core)
 chassis_test(NAME dctl_output KIND unit SOURCES output_test.c LIBS dctl_core)
 chassis_test(NAME dctl_project KIND unit SOURCES project_test.c LIBS dctl_core)

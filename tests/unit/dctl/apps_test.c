@@ -1,61 +1,7 @@
-/* The pure parts of a machine's side of a deployment: gate, state, units and the log. */
-#include "apps/gate.h"
+/* The pure parts of a machine's side of a deployment: state, units and the log. */
 #include "apps/internal.h"
 
 #include "deployments.h"
-
-static struct gate_sample calls(uint64_t failed, uint64_t all)
-{
-    return (struct gate_sample){.all[GATE_CALLS] = all, .failed[GATE_CALLS] = failed};
-}
-
-static bool fails(struct gate_sample new, struct gate_sample old)
-{
-    return gate_judge(&new, &old, GATE_ERRORS_MIN) != GATE_KINDS;
-}
-
-static void the_gate_counts_the_errors_of_the_service(void **state)
-{
-    struct gate_sample s = gate_parse(
-        "# HELP draft_rpc_server_handled_total Calls ended 7\n"
-        "draft_rpc_server_handled_total{method=\"/shop.Orders/Get\",code=\"OK\"} 90\n"
-        "draft_rpc_server_handled_total{method=\"/shop.Orders/Get\",code=\"NOT_FOUND\"} 6\n"
-        "draft_rpc_server_handled_total{method=\"GET /a b\",code=\"INTERNAL\"} 4\n"
-        "draft_rpc_server_handled_total{method=\"/grpc.health.v1.Health/Check\",code=\"OK\"} 500\n"
-        "chassis_http_requests_total{status=\"2xx\"} 20\n"
-        "chassis_http_requests_total{status=\"5xx\"} 2\n"
-        "chassis_broker_received_total 9\n"
-        "chassis_broker_received_total_other 1000\n"
-        "chassis_broker_handler_failures_total 1\n"
-        "chassis_registry_registered 1");
-    assert_true(s.registered);
-    assert_string_equal(gate_describe(&d->arena, &s, NULL, GATE_KINDS),
-                        "4 of 100 calls failed; 1 of 9 events failed");
-    assert_string_equal(gate_describe(&d->arena, &s, &s, GATE_HTTP),
-                        "2 of 22 HTTP requests failed (old: 2 of 22)");
-    s = gate_parse("");
-    assert_string_equal(gate_describe(&d->arena, &s, NULL, GATE_KINDS), "no calls were seen");
-}
-
-static void the_gate_needs_three_errors_five_percent_and_twice_the_old_share(void **state)
-{
-    assert_false(fails(calls(0, 0), calls(0, 0)));
-    assert_false(fails(calls(2, 2), calls(0, 100)));
-    assert_true(fails(calls(3, 3), calls(0, 100)));
-    assert_false(fails(calls(5, 100), calls(0, 100)));
-    assert_true(fails(calls(6, 100), calls(0, 0)));
-    assert_false(fails(calls(40, 100), calls(20, 100)));
-    assert_true(fails(calls(41, 100), calls(20, 100)));
-
-    struct gate_sample events = calls(0, 100000);
-    events.all[GATE_EVENTS] = events.failed[GATE_EVENTS] = 3;
-    assert_int_equal(gate_judge(&events, NULL, GATE_ERRORS_MIN), GATE_EVENTS);
-    assert_int_equal(gate_judge(&events, NULL, GATE_ERRORS_EARLY), GATE_KINDS);
-
-    struct gate_sample before = calls(10, 500), later = calls(12, 600), restarted = calls(1, 30);
-    assert_int_equal(gate_since(&later, &before).failed[GATE_CALLS], 2);
-    assert_int_equal(gate_since(&restarted, &before).all[GATE_CALLS], 30);
-}
 
 static void old_and_new_take_turns_at_the_ports(void **state)
 {
@@ -242,8 +188,6 @@ static void a_complaint_loses_its_carriage_returns(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(the_gate_counts_the_errors_of_the_service),
-        TEST(the_gate_needs_three_errors_five_percent_and_twice_the_old_share),
         TEST(old_and_new_take_turns_at_the_ports),
         TEST(three_releases_are_kept),
         TEST(a_number_cannot_fall_or_change_its_meaning),

@@ -1,40 +1,51 @@
-/* The gate: decides from the metrics of two instances whether the new one answers with errors.
- * It is pure.
- *
- * Calls, HTTP requests and events are judged apart, so that many good calls cannot hide an event
- * handler that always fails.
+/* The gate: decides whether a new instance plainly does its work worse than the old one did. It is
+ * pure. docs/reference/deployments.md has the rules, and tests/unit/dctl/gate_test.c measures how
+ * often they err.
  */
 #ifndef DCTL_APPS_GATE_H
 #define DCTL_APPS_GATE_H
 
-#include "dctl.h"
+#include "counts.h"
 
-enum gate_kind { GATE_CALLS, GATE_EVENTS, GATE_HTTP, GATE_KINDS };
+enum { GATE_EXTENSION_S = 30 }; /* the most that a doubt adds to the watch */
 
-enum {
-    GATE_ERRORS_MIN = 3,    /* fewer are chance */
-    GATE_ERRORS_EARLY = 20, /* so many end the watch before its time */
-    GATE_PERCENT = 5,
+enum gate_phase {
+    GATE_WATCHING, /* only many errors stop the release */
+    GATE_EXTENDED, /* the watch is over, but a doubt may extend it */
+    GATE_LAST,
 };
 
-struct gate_sample {
-    uint64_t all[GATE_KINDS], failed[GATE_KINDS];
-    bool registered;
+/* Each instance is read once a second. All but `new` may be NULL. */
+struct gate_input {
+    const struct counts *new;
+    const struct counts *old;  /* the old instance meanwhile */
+    const struct counts *life; /* the old instance from its start until the deployment */
+    const struct counts
+        *recent;  /* the same in the seconds before a migration; NULL = none has run */
+    bool renamed; /* the two have registered under different names */
+    enum gate_phase phase;
 };
 
-/* From the text of /metrics. The platform's own calls, such as health checks, do not count. */
-struct gate_sample gate_parse(const char *metrics);
-/* A counter that has fallen belongs to a process that was restarted, and counts whole. */
-struct gate_sample gate_since(const struct gate_sample *now, const struct gate_sample *before);
-/* The calls and events. A request by HTTP is also a call. */
-uint64_t gate_traffic(const struct gate_sample *sample);
-/* The first kind of which at least `errors_min` have failed, and more than both 5 % and twice the
- * share of `old`. GATE_KINDS if there is none. `old` may be NULL. */
-enum gate_kind gate_judge(const struct gate_sample *new, const struct gate_sample *old,
-                          uint64_t errors_min);
-/* "61 of 380 calls failed (old: 0 of 401)". With GATE_KINDS, of the calls and events that were
- * seen. */
-const char *gate_describe(struct chassis_arena *arena, const struct gate_sample *new,
-                          const struct gate_sample *old, enum gate_kind kind);
+enum gate_certainty { GATE_PASSES, GATE_DOUBTFUL, GATE_WORSE };
+enum gate_symptom { GATE_FAILS, GATE_REFUSES, GATE_HANGS, GATE_SILENT };
+
+struct gate_verdict {
+    enum gate_certainty certainty;
+    /* Unless it passes. */
+    enum gate_symptom symptom;
+    enum count_kind kind;
+    const char *name;  /* of a method or subscription; NULL = all of the kind */
+    bool by_migration; /* the old instance has become as bad */
+};
+
+enum gate_phase gate_phase_at(uint64_t spent_ms, uint64_t watch_ms);
+struct gate_verdict gate_evaluate(const struct gate_input *in);
+/* Whether the watch ends with this verdict. A doubt that remains lets the release through. */
+bool gate_is_decided(const struct gate_input *in, const struct gate_verdict *verdict);
+/* "61 of 380 calls failed (old: 0 of 401)". For one that passes, of all calls and events. */
+const char *gate_describe(struct chassis_arena *arena, const struct gate_input *in,
+                          const struct gate_verdict *verdict);
+/* What a release that is not stopped has left unproven; NULL = nothing. */
+const char *gate_caveat(const struct gate_input *in, const struct gate_verdict *verdict);
 
 #endif

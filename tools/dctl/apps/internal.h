@@ -3,6 +3,7 @@
 #define DCTL_APPS_INTERNAL_H
 
 #include "apps.h"
+#include "counts.h"
 #include "member/member.h"
 #include "release/release.h"
 #include "state.h"
@@ -79,6 +80,10 @@ int app_certificate_ensure(struct dctl *d, const char *service, struct chassis_e
 /* Verifies the unpacked release, and unpacks it again from the blobs if it is damaged. Until that
  * has succeeded, the deployment's unit does not start. It does not need app_lock. */
 int app_repair(struct dctl *d, const deploy_deployment *deployment, struct chassis_error *err);
+/* The migrations of one unpacked release that another lacks, with commas; NULL if there are none, or if
+ * a release is damaged. */
+const char *app_migrations_beyond(struct dctl *d, const deploy_instance *one,
+                                  const deploy_instance *other);
 /* Changes nothing, and needs no lock. */
 int app_inspect(struct dctl *d, const deploy_deployment *deployment, deploy_report **ret_report,
                 struct chassis_error *err);
@@ -100,17 +105,26 @@ void app_note_exit(struct dctl *d, const char *folder);
 struct app_watch {
     const deploy_instance *old; /* NULL if none runs beside the new one */
     deploy_instance *new;
-    bool registered;      /* the old one was, so the new one must be too */
-    bool offline;         /* if it was not, the new one need not reach Blueprint */
-    bool continued;       /* the new one has run for a while */
+    bool offline;   /* unless the old one was registered, the new one need not reach Blueprint */
+    bool continued; /* the new one has run for a while */
     bool ready_is_enough; /* there is no gate */
+    bool allow_worse;     /* the gate's verdict on calls and events is a warning */
+    /* Set by app_watch_prepare. */
+    bool registered;                    /* the old one was, so the new one must be too */
+    const struct counts *life, *recent; /* as in struct gate_input */
+    const char *migrations; /* that only the new one has; in a return, that it lacks. NULL = none */
     /* Results. */
     const char *summary;
-    char **problems; /* of /readyz */
-    size_t n_problems;
+    char **details; /* the problems of /readyz after a failure, and the gate's remarks */
+    size_t n_details;
+    bool has_errors; /* it has passed although its log should be shown */
 };
 
-bool app_is_registered(struct dctl *d, const deploy_instance *instance);
+/* Before the migrations of `next`: notes how `good` works. It takes up to 10 s. */
+void app_watch_before_migration(struct dctl *d, const deploy_instance *good,
+                                const deploy_instance *next);
+/* While `good`, which may be NULL, still runs. */
+void app_watch_prepare(struct dctl *d, struct app_watch *w, const deploy_instance *good);
 /* Waits until the new instance is ready, and watches it. False if it has failed. */
 bool app_watch(struct dctl *d, struct app_watch *w);
 

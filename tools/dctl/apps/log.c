@@ -1,13 +1,15 @@
 /* The lines of a service's log that explain a failure. */
 #include "base/view.h"
+#include "host/stack.h"
 #include "internal.h"
 
-enum { LINES_SHOWN = 6, LINES_READ = 200 };
+enum { LINES_SHOWN = 6, LINES_READ = 200, FRAMES_SHOWN = 12 };
 
 struct line {
     const char *text;
-    const char *gist; /* without its fields: lines with the same are shown once */
-    bool severe;      /* a warning or worse, or text that did not come from the logger */
+    const char *gist;  /* without its fields: lines with the same are shown once */
+    bool severe;       /* a warning or worse, or text that did not come from the logger */
+    const char *stack; /* of a crash; NULL otherwise */
 };
 
 static const char *text_at(const struct dctl_node *map, const char *key)
@@ -16,15 +18,29 @@ static const char *text_at(const struct dctl_node *map, const char *key)
     return node != NULL && node->kind == DCTL_TEXT ? (const char *)node->text.data : "";
 }
 
+/* It gets a line of its own, because long lines are cut. */
+static const char *stack_of(struct dctl *d, const char *raw)
+{
+    struct stack stack;
+    if (!stack_parse(d, chassis_view_str(raw), &stack)) {
+        return NULL;
+    }
+    const char *text = DEPLOY_TEXT(d, "build_id=%s frames=%s", stack.build_id, stack.frames[0]);
+    for (size_t i = 1; i < stack.n_frames && i < FRAMES_SHOWN; i++) {
+        text = DEPLOY_TEXT(d, "%s %s", text, stack.frames[i]);
+    }
+    return text;
+}
+
 /* "error sql: a statement failed error=…", without what changes from line to line. */
 static struct line line_of(struct dctl *d, const char *raw)
 {
     static const char unshown[] =
-        "time,level,module,msg,trace_id,span_id,peer,ms,bytes_in,bytes_out";
+        "time,level,module,msg,trace_id,span_id,peer,ms,bytes_in,bytes_out,build_id,frames";
     struct dctl_node *record;
     if (raw[0] != '{' || dctl_json_parse(&d->arena, chassis_view_str(raw), &record,
                                          &(struct chassis_error){0}) != 0) {
-        return (struct line){raw, raw, true};
+        return (struct line){raw, raw, true, stack_of(d, raw)};
     }
     const char *level = text_at(record, "level");
     const char *gist =
@@ -37,7 +53,7 @@ static struct line line_of(struct dctl *d, const char *raw)
         }
     }
     return (struct line){(const char *)chassis_arena_take(&d->arena, &text).data, gist,
-                         machine_listed("warn,error,fatal", level)};
+                         machine_listed("warn,error,fatal", level), stack_of(d, raw)};
 }
 
 void app_log_select(struct dctl *d, const char *log, char ***lines, size_t *n)
@@ -61,8 +77,13 @@ void app_log_select(struct dctl *d, const char *log, char ***lines, size_t *n)
         }
     }
     bool severe = counts[1] != 0;
+    const char *stack = NULL;
     for (size_t i = counts[severe]; i-- != 0;) {
         deploy_add_line(d, lines, n, chosen[severe][i].text);
+        stack = chosen[severe][i].stack != NULL ? chosen[severe][i].stack : stack;
+    }
+    if (stack != NULL) {
+        deploy_add_line(d, lines, n, stack);
     }
 }
 

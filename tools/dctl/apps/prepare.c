@@ -219,6 +219,26 @@ int app_prepare(struct dctl *d, const deploy_deployment *p, struct chassis_error
     return p->restores == 0 ? app_state_check_room(d, state, err) : 0;
 }
 
+const char *app_migrations_beyond(struct dctl *d, const deploy_instance *one,
+                                  const deploy_instance *other)
+{
+    const deploy_deployment *p = one->deployment, *q = other->deployment;
+    struct release_contents has, lacks;
+    struct release_changes changes;
+    struct chassis_error err = {0};
+    if (!one->database ||
+        release_contents_load(d, app_release_folder(d, p), p->service, &has, &err) != 0 ||
+        release_contents_load(d, app_release_folder(d, q), q->service, &lacks, &err) != 0 ||
+        release_compare(d, &lacks.contract, &has.contract, NULL, &changes, &err) != 0) {
+        return NULL;
+    }
+    const char *names = NULL;
+    for (const char **name = changes.new_migrations; *name != NULL; name++) {
+        names = names != NULL ? DEPLOY_TEXT(d, "%s, %s", names, *name) : *name;
+    }
+    return names;
+}
+
 int app_migrate(struct dctl *d, const deploy_deployment *p, struct chassis_error *err)
 {
     deploy_state *state;
@@ -230,6 +250,9 @@ int app_migrate(struct dctl *d, const deploy_deployment *p, struct chassis_error
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "deployment %" PRIu64 " of %s is not prepared here", p->number,
                                  p->service);
+    }
+    if (state->good != NULL && app_migrations_beyond(d, state->prepared, state->good) != NULL) {
+        app_watch_before_migration(d, state->good, state->prepared);
     }
     return state->prepared->database
                ? app_unit_run(d, state->prepared, APP_UNIT_MIGRATE, &printed, err)

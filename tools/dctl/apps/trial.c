@@ -12,6 +12,7 @@ struct trial {
     uint64_t number; /* of the result */
     enum app_mode mode;
     bool returns; /* to a deployment that was good, so there is no gate */
+    bool allow_worse;
     bool offline; /* Blueprint may be down */
 };
 
@@ -76,16 +77,25 @@ int app_resume(struct dctl *d, const char *service, deploy_state **ret_state,
     return abandon(d, state, err);
 }
 
+static deploy_result *conclude(struct dctl *d, deploy_state *state, uint64_t number,
+                               deploy_outcome outcome, const struct app_watch *w)
+{
+    deploy_result *result = app_state_conclude(d, state, number, outcome, w->summary);
+    result->details = w->details;
+    result->n_details = w->n_details;
+    if (w->has_errors && outcome != DEPLOY_OUTCOME(FAILED)) {
+        app_log_add(d, app_unit_name(d, w->new->deployment, APP_UNIT_SERVE), result);
+    }
+    return result;
+}
+
 /* Without overlap the machine has been without the service, so the old instance is waited for. */
 static int fail(struct dctl *d, const struct trial *t, const struct app_watch *w,
                 struct chassis_error *err)
 {
     deploy_state *state = t->state;
     const deploy_instance *trial = state->trial;
-    deploy_result *result =
-        app_state_conclude(d, state, t->number, DEPLOY_OUTCOME(FAILED), w->summary);
-    result->details = w->problems;
-    result->n_details = w->n_problems;
+    deploy_result *result = conclude(d, state, t->number, DEPLOY_OUTCOME(FAILED), w);
     app_log_add(d, app_unit_name(d, trial->deployment, APP_UNIT_SERVE), result);
     state->prepared = NULL;
     if (abandon(d, state, err) != 0) {
@@ -103,7 +113,7 @@ static int fail(struct dctl *d, const struct trial *t, const struct app_watch *w
     return 0;
 }
 
-static int commit(struct dctl *d, const struct trial *t, const char *summary,
+static int commit(struct dctl *d, const struct trial *t, const struct app_watch *passed,
                   struct chassis_error *err)
 {
     deploy_state *next = deploy_copy(d, t->state);
@@ -112,8 +122,8 @@ static int commit(struct dctl *d, const struct trial *t, const char *summary,
     if (undoes) {
         app_state_forget(next, t->number);
     }
-    app_state_conclude(d, next, t->number,
-                       undoes ? DEPLOY_OUTCOME(UNDONE) : DEPLOY_OUTCOME(SWITCHED), summary);
+    conclude(d, next, t->number, undoes ? DEPLOY_OUTCOME(UNDONE) : DEPLOY_OUTCOME(SWITCHED),
+             passed);
     if (app_state_write(d, next, err) != 0) {
         struct app_watch w = {.summary = DEPLOY_TEXT(d, "%s", chassis_error_text(err))};
         chassis_error_clear(err);
@@ -128,11 +138,11 @@ static int commit(struct dctl *d, const struct trial *t, const char *summary,
     return rc;
 }
 
-static int hold(struct dctl *d, const struct trial *t, const char *summary,
+static int hold(struct dctl *d, const struct trial *t, const struct app_watch *passed,
                 struct chassis_error *err)
 {
     t->state->trial->held = true;
-    app_state_conclude(d, t->state, t->number, DEPLOY_OUTCOME(CANARY), summary);
+    conclude(d, t->state, t->number, DEPLOY_OUTCOME(CANARY), passed);
     return app_state_write(d, t->state, err);
 }
 
@@ -143,10 +153,11 @@ static int run(struct dctl *d, const struct trial *t, struct chassis_error *err)
     deploy_instance *trial = state->trial;
     struct app_watch w = {.old = trial->overlap ? state->good : NULL,
                           .new = trial,
-                          .registered = state->good != NULL &&app_is_registered(d, state->good),
+                          .allow_worse = t->allow_worse,
                           .offline = t->offline,
                           .continued = trial->held,
                           .ready_is_enough = t->returns};
+    app_watch_prepare(d, &w, state->good);
     trial->held = false;
     if (app_state_write(d, state, err) != 0) {
         return dctl_code_of(err);
@@ -160,12 +171,12 @@ static int run(struct dctl *d, const struct trial *t, struct chassis_error *err)
         return fail(d, t, &w, err);
     }
     if (t->mode == APP_START) {
-        return hold(d, t, "started", err);
+        return hold(d, t, &(struct app_watch){.summary = "started"}, err);
     }
     if (!app_watch(d, &w)) {
         return fail(d, t, &w, err);
     }
-    int rc = t->mode == APP_CANARY ? hold(d, t, w.summary, err) : commit(d, t, w.summary, err);
+    int rc = t->mode == APP_CANARY ? hold(d, t, &w, err) : commit(d, t, &w, err);
     if (rc == 0 && killed) {
         note_kill(d, state->result);
     }
@@ -191,6 +202,7 @@ static int try(struct dctl *d, const deploy_deployment *p, struct trial *t,
     deploy_state *state = t->state;
     t->number = p->number;
     t->returns = p->restores != 0;
+    t->allow_worse = p->allow_worse;
     if (deploy_number_of(state->good) == p->number) {
         if (state->result == NULL || state->result->number != p->number ||
             state->result->outcome != DEPLOY_OUTCOME(SWITCHED)) {
@@ -271,7 +283,7 @@ int app_undo(struct dctl *d, const char *service, uint64_t number, deploy_state 
     }
     const deploy_instance *before = app_state_find(t.state, t.state->good->replaced);
     if (before == NULL) {
-        return commit(d, &t, "stopped", err);
+        return commit(d, &t, &(struct app_watch){.summary = "stopped"}, err);
     }
     if (app_repair(d, before->deployment, err) != 0) {
         return dctl_code_of(err);

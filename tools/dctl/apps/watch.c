@@ -3,12 +3,14 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "base/view.h"
 #include "deployment/progress.h"
 #include "fetch/fetch.h"
 #include "gate.h"
 #include "internal.h"
+#include "os/disk.h"
 #include "os/os.h"
 
 enum {
@@ -16,8 +18,10 @@ enum {
     PAGE_MAX = 16 << 20,
     READY_POLL_MS = 250,
     WATCH_POLL_MS = 1000,
-    SETTLE_MS = 1000, /* the least watch: callers and proxies learn of the new instance */
-    UNREADY_MAX = 3,  /* polls; a busy machine or an election may cause fewer */
+    SETTLE_MS = 1000,  /* the least watch: callers and proxies learn of the new instance */
+    RETURN_MS = 3000,  /* the watch of a return behind a migration */
+    RECENT_MS = 10000, /* at most, before a migration */
+    UNREADY_MAX = 3,   /* polls; a busy machine or an election may cause fewer */
 };
 
 struct page {
@@ -25,11 +29,9 @@ struct page {
     struct chassis_buf body;
 };
 
-/* The gate's own requests to an instance are counted, to take them out of its metrics. */
 struct subject {
     const deploy_instance *instance;
-    uint64_t requests, refusals;
-    struct gate_sample baseline, seen;
+    struct counts counts;
 };
 
 static struct page get(struct subject *s, const char *path)
@@ -43,8 +45,7 @@ static struct page get(struct subject *s, const char *path)
     struct page page = {request.status, chassis_buf_move(&request.answer)};
     chassis_fetch_request_fini(&request);
     chassis_buf_append_str(&page.body, "");
-    s->requests += page.status != 0;
-    s->refusals += page.status >= 500;
+    s->counts.own_requests[page.status >= 500 ? COUNT_FAILED : COUNT_OK] += page.status != 0;
     return page;
 }
 
@@ -61,24 +62,103 @@ static const struct dctl_node *get_json(struct dctl *d, struct subject *s, const
     return rc == 0 && node->kind == DCTL_MAP ? node : NULL;
 }
 
-static bool get_sample(struct subject *s, struct gate_sample *ret_sample)
+static bool read_counts(struct dctl *d, struct subject *s)
 {
-    uint64_t requests = s->requests, refusals = s->refusals;
     struct page page = get(s, "/metrics");
     if (page.status == 200) {
-        *ret_sample = gate_parse(page.body.len != 0 ? (const char *)page.body.data : "");
-        ret_sample->all[GATE_HTTP] -= MIN(requests, ret_sample->all[GATE_HTTP]);
-        ret_sample->failed[GATE_HTTP] -= MIN(refusals, ret_sample->failed[GATE_HTTP]);
+        counts_read(&s->counts, &d->arena, page.body.len != 0 ? (const char *)page.body.data : "");
     }
     chassis_buf_fini(&page.body);
     return page.status == 200;
 }
 
-bool app_is_registered(struct dctl *d, const deploy_instance *instance)
+static void reset_all(struct counts *counts)
 {
-    struct gate_sample sample;
-    return get_sample(&(struct subject){.instance = instance}, &sample) && sample.registered;
+    for (enum count_kind kind = 0; kind < COUNT_KINDS; kind++) {
+        counts_reset(counts, kind);
+    }
 }
+
+/* ---- the old instance before the deployment ---- */
+
+/* Migration and trial are steps in two processes. This file has two pages of metrics, and between
+ * them a line that names the deployment. */
+static const char *baseline_path(struct dctl *d, const deploy_instance *next)
+{
+    return DEPLOY_TEXT(d, APP_RUN "/%s.before-migration", next->deployment->service);
+}
+
+static const char *baseline_divider(struct dctl *d, const deploy_instance *next)
+{
+    return DEPLOY_TEXT(d, "\n# deployment %" PRIu64 "\n", next->deployment->number);
+}
+
+void app_watch_before_migration(struct dctl *d, const deploy_instance *good,
+                                const deploy_instance *next)
+{
+    struct subject old = {.instance = good};
+    if (!read_counts(d, &old) || counts_traffic(&old.counts) == 0) {
+        return;
+    }
+    struct page first = get(&old, "/metrics");
+    deploy_progress(d, "watching the old instance before the migration");
+    poll(NULL, 0, (int)MIN(next->deployment->watch_ms, RECENT_MS));
+    deploy_progress_end(d);
+    struct page second = get(&old, "/metrics");
+    struct chassis_error err = {0};
+    chassis_buf_append_str(&first.body, baseline_divider(d, next));
+    chassis_buf_append_view(&first.body, chassis_buf_view(&second.body));
+    if (first.status == 200 && second.status == 200 &&
+        host_write(baseline_path(d, next), chassis_buf_view(&first.body), 0600, false, &err) != 0) {
+        dctl_fail(d, &err);
+    }
+    chassis_buf_fini(&first.body);
+    chassis_buf_fini(&second.body);
+}
+
+static void take_baseline(struct dctl *d, struct app_watch *w)
+{
+    const char *path = baseline_path(d, w->new);
+    struct chassis_buf file = {0};
+    if (chassis_disk_read_file(chassis_disk_posix(), path, 2 * (size_t)PAGE_MAX, &file,
+                               &(struct chassis_error){0}) != 0) {
+        return;
+    }
+    unlink(path);
+    chassis_buf_append_byte(&file, 0);
+    char *first = (char *)file.data, *second = strstr(first, baseline_divider(d, w->new));
+    if (second != NULL) {
+        struct counts *life = chassis_arena_zalloc(&d->arena, sizeof *life);
+        struct counts *recent = chassis_arena_zalloc(&d->arena, sizeof *recent);
+        *second++ = '\0';
+        counts_read(life, &d->arena, first);
+        counts_read(recent, &d->arena, first);
+        reset_all(recent);
+        counts_read(recent, &d->arena, second);
+        w->life = life;
+        w->recent = recent;
+    }
+    chassis_buf_fini(&file);
+}
+
+void app_watch_prepare(struct dctl *d, struct app_watch *w, const deploy_instance *good)
+{
+    if (good == NULL) {
+        return;
+    }
+    struct subject *old = chassis_arena_zalloc(&d->arena, sizeof *old);
+    old->instance = good;
+    w->life = read_counts(d, old) ? &old->counts : NULL;
+    w->registered = old->counts.registered;
+    if (w->ready_is_enough) {
+        w->migrations = app_migrations_beyond(d, good, w->new);
+    } else {
+        w->migrations = app_migrations_beyond(d, w->new, good);
+        take_baseline(d, w);
+    }
+}
+
+/* ---- readiness ---- */
 
 static uint64_t ms_since(uint64_t began_ns)
 {
@@ -107,10 +187,10 @@ static bool is_ready(struct dctl *d, struct app_watch *w, struct subject *s, con
     unsigned status;
     const struct dctl_node *page = get_json(d, s, path, &status);
     const struct dctl_node *problems = page != NULL ? dctl_find(page, "problems") : NULL;
-    w->n_problems = 0;
+    w->n_details = 0;
     for (const struct dctl_node *n = problems != NULL ? problems->first : NULL; n != NULL;
          n = n->next) {
-        deploy_add_line(d, &w->problems, &w->n_problems,
+        deploy_add_line(d, &w->details, &w->n_details,
                         DEPLOY_TEXT(d, "check %s: %.*s", n->key != NULL ? n->key : "",
                                     CHASSIS_VIEW_ARG(n->text)));
     }
@@ -123,22 +203,21 @@ static bool is_ready(struct dctl *d, struct app_watch *w, struct subject *s, con
 static const char *lack_of(struct dctl *d, struct app_watch *w, struct subject *s, uint64_t pid)
 {
     unsigned status;
-    struct gate_sample sample;
     const struct dctl_node *version = get_json(d, s, "/version", &status);
     const struct dctl_node *its = version != NULL ? dctl_find(version, "pid") : NULL;
     if (its == NULL || !chassis_view_is(its->text, DEPLOY_TEXT(d, "%" PRIu64, pid))) {
         return "did not listen";
     }
-    if (!is_ready(d, w, s, "/readyz") || !get_sample(s, &sample)) {
+    if (!is_ready(d, w, s, "/readyz") || !read_counts(d, s)) {
         return "was not ready";
     }
-    if (w->registered ? !sample.registered
+    if (w->registered ? !s->counts.registered
                       : !w->offline && !is_ready(d, w, s, "/readyz?registered")) {
         return "did not register";
     }
     const struct dctl_node *name = dctl_find(version, "name");
     if (name != NULL && name->kind == DCTL_TEXT &&
-        (sample.registered || (get_sample(s, &sample) && sample.registered))) {
+        (s->counts.registered || (read_counts(d, s) && s->counts.registered))) {
         w->new->registered_name = DEPLOY_TEXT(d, "%.255s", (const char *)name->text.data);
     }
     return NULL;
@@ -167,80 +246,51 @@ static bool await_ready(struct dctl *d, struct app_watch *w, struct subject *s)
     }
 }
 
-static bool update(struct subject *s)
+/* ---- the gate ---- */
+
+static void remark(struct dctl *d, struct app_watch *w, const char *text)
 {
-    struct gate_sample now;
-    bool answered = s->instance != NULL && get_sample(s, &now);
-    if (answered) {
-        s->seen = gate_since(&now, &s->baseline);
-    }
-    return answered;
+    deploy_add_line(d, &w->details, &w->n_details, text);
 }
 
 /* The new instance answers for all calls and events of its life. Its 5xx count from now on, because
  * those before include health checks during its start. */
-static void set_baselines(const struct app_watch *w, struct subject *new, struct subject *old)
+static struct gate_input begin_counts(struct dctl *d, const struct app_watch *w,
+                                      struct subject *new, struct subject *old)
 {
-    struct gate_sample now;
-    if (get_sample(new, &now)) {
-        new->baseline.all[GATE_HTTP] = now.all[GATE_HTTP];
-        new->baseline.failed[GATE_HTTP] = now.failed[GATE_HTTP];
+    struct gate_input in = {.new = &new->counts, .life = w->life, .recent = w->recent};
+    (void)read_counts(d, new);
+    counts_reset(&new->counts, COUNT_HTTP);
+    for (struct count_row *row = new->counts.rows; w->continued &&row != NULL; row = row->next) {
+        memset(row->burst, 0, sizeof row->burst); /* the first reading had a canary's whole life */
     }
-    if (old->instance == NULL || !get_sample(old, &now)) {
-        old->instance = NULL;
-    } else if (w->continued) { /* the old one's whole life is the fairer comparison */
-        old->baseline.all[GATE_HTTP] = now.all[GATE_HTTP];
-        old->baseline.failed[GATE_HTTP] = now.failed[GATE_HTTP];
-    } else {
-        old->baseline = now;
+    if (w->old != NULL && read_counts(d, old)) {
+        reset_all(&old->counts);
+        in.old = &old->counts;
+        in.renamed = w->old->registered_name[0] != '\0' &&
+                     strcmp(w->old->registered_name, w->new->registered_name) != 0;
+    }
+    return in;
+}
+
+/* A subscription is named "TYPE of STREAM/GROUP". */
+static void name_dead_letters(struct dctl *d, struct app_watch *w, const struct counts *counts)
+{
+    for (const struct count_row *row = counts->rows; row != NULL; row = row->next) {
+        const char *group =
+            row->kind == COUNT_EVENTS && row->name != NULL ? strrchr(row->name, ' ') : NULL;
+        if (group != NULL && strchr(group, '/') != NULL && row->ended[COUNT_FAILED] != 0) {
+            remark(
+                d, w,
+                DEPLOY_TEXT(d,
+                            "%" PRIu64
+                            " deliveries failed, and may have left dead letters: dctl dlq replay%s",
+                            row->ended[COUNT_FAILED], group));
+        }
     }
 }
 
-/* A few errors count only at the end, when the shares mean something. Many end the watch at once. */
-static bool watch(struct dctl *d, struct app_watch *w, struct subject *new)
-{
-    const deploy_deployment *p = w->new->deployment;
-    uint64_t watch_ms = w->ready_is_enough ? SETTLE_MS : MAX(p->watch_ms, SETTLE_MS);
-    uint64_t min_calls = w->ready_is_enough ? 0 : p->min_calls;
-    struct subject old = {.instance = w->old};
-    set_baselines(w, new, &old);
-    const struct gate_sample *before = old.instance != NULL ? &old.seen : NULL;
-    uint64_t began_ns = chassis_os_monotonic_ns();
-    for (unsigned unready = 0;;) {
-        struct app_status status;
-        poll(NULL, 0, WATCH_POLL_MS);
-        if (!is_alive(d, w, &status)) {
-            return false;
-        }
-        (void)update(&old);
-        bool ready = is_ready(d, w, new, "/readyz") && update(new) &&
-                     (new->seen.registered || !w->registered ||
-                      (old.instance != NULL && !old.seen.registered));
-        if (!ready && ++unready == UNREADY_MAX) {
-            w->summary = "it stopped being ready or registered";
-            return false;
-        }
-        uint64_t spent_ms = ms_since(began_ns), traffic = gate_traffic(&new->seen);
-        bool over = ready && spent_ms >= watch_ms &&
-                    (traffic >= min_calls || spent_ms >= MAX(watch_ms, DEPLOY_MIN_CALLS_MS));
-        enum gate_kind failing =
-            w->ready_is_enough
-                ? GATE_KINDS
-                : gate_judge(&new->seen, before, over ? GATE_ERRORS_MIN : GATE_ERRORS_EARLY);
-        w->summary =
-            w->ready_is_enough ? "" : gate_describe(&d->arena, &new->seen, before, failing);
-        if (failing == GATE_KINDS && over && traffic < min_calls) {
-            w->summary = DEPLOY_TEXT(d, "only %" PRIu64 " of min_calls %" PRIu64 " were seen",
-                                     traffic, min_calls);
-        }
-        if (failing != GATE_KINDS || over) {
-            return failing == GATE_KINDS && traffic >= min_calls;
-        }
-        deploy_progress(d, "watching, %" PRIu64 " of %" PRIu64 " s: %s", spent_ms / 1000,
-                        (spent_ms < watch_ms ? watch_ms : DEPLOY_MIN_CALLS_MS) / 1000, w->summary);
-    }
-}
-
+/* An instance that lacks a right is ready and fails no call, but its routes or events are missing. */
 static bool is_denied(struct dctl *d, const deploy_instance *instance)
 {
     unsigned status;
@@ -251,7 +301,106 @@ static bool is_denied(struct dctl *d, const deploy_instance *instance)
            dctl_find(problems, "access_denied") != NULL;
 }
 
-/* An instance that lacks a right is ready and fails no call, but its routes or events are missing. */
+static bool conclude_return(struct dctl *d, struct app_watch *w, const struct gate_input *in)
+{
+    w->n_details = 0;
+    w->has_errors = counts_row(in->new, COUNT_CALLS, NULL)->ended[COUNT_FAILED] != 0 ||
+                    counts_row(in->new, COUNT_EVENTS, NULL)->ended[COUNT_FAILED] != 0;
+    w->summary = w->has_errors ? gate_describe(&d->arena, in, &(struct gate_verdict){0}) : "";
+    if (w->migrations != NULL) {
+        remark(d, w,
+               DEPLOY_TEXT(
+                   d, "warning: the database keeps migrations that this release does not know: %s",
+                   w->migrations));
+    }
+    return true;
+}
+
+static bool conclude(struct dctl *d, struct app_watch *w, const struct gate_input *in,
+                     const struct gate_verdict *verdict)
+{
+    uint64_t traffic = counts_traffic(in->new), min_calls = w->new->deployment->min_calls;
+    if (verdict->certainty == GATE_WORSE && !w->allow_worse) {
+        if (w->migrations != NULL) {
+            remark(d, w,
+                   DEPLOY_TEXT(d, "%s: %s",
+                               verdict->by_migration ? "the old release fails too since these "
+                                                       "migrations, which stay in the database"
+                                                     : "these migrations stay in the database",
+                               w->migrations));
+        }
+        remark(d, w, "if this is intended, give --allow-worse or set allow_worse in draft.yaml");
+        return false;
+    }
+    if (traffic < min_calls) {
+        w->summary = DEPLOY_TEXT(d, "only %" PRIu64 " of min_calls %" PRIu64 " were seen", traffic,
+                                 min_calls);
+        return false;
+    }
+    if (is_denied(d, w->new) && (w->old == NULL || !is_denied(d, w->old))) {
+        w->summary = "the access rules deny it a right that it needs";
+        return false;
+    }
+    const char *caveat = gate_caveat(in, verdict);
+    w->n_details = 0;
+    if (caveat != NULL) {
+        remark(d, w, DEPLOY_TEXT(d, "warning: %s", caveat));
+    }
+    return true;
+}
+
+static uint64_t watch_ms_of(const struct app_watch *w)
+{
+    if (w->ready_is_enough) {
+        return w->migrations != NULL ? RETURN_MS : SETTLE_MS;
+    }
+    return MAX(w->new->deployment->watch_ms, SETTLE_MS);
+}
+
+static bool watch(struct dctl *d, struct app_watch *w, struct subject *new)
+{
+    struct subject old = {.instance = w->old};
+    struct gate_input in = begin_counts(d, w, new, &old);
+    uint64_t began_ns = chassis_os_monotonic_ns(), watch_ms = watch_ms_of(w);
+    for (unsigned unready = 0;;) {
+        struct app_status status;
+        poll(NULL, 0, WATCH_POLL_MS);
+        if (!is_alive(d, w, &status)) {
+            return false;
+        }
+        if (in.old != NULL) {
+            (void)read_counts(d, &old);
+        }
+        bool ready =
+            is_ready(d, w, new, "/readyz") && read_counts(d, new) &&
+            (in.new->registered || !w->registered || (in.old != NULL && !in.old->registered));
+        if (!ready && ++unready == UNREADY_MAX) {
+            w->summary = "it stopped being ready or registered";
+            return false;
+        }
+        uint64_t spent_ms = ms_since(began_ns);
+        if (ready && w->ready_is_enough && spent_ms >= watch_ms) {
+            return conclude_return(d, w, &in);
+        }
+        if (!ready || w->ready_is_enough) {
+            continue;
+        }
+        if (counts_traffic(in.new) < w->new->deployment->min_calls &&
+            spent_ms < DEPLOY_MIN_CALLS_MS) {
+            watch_ms = MAX(watch_ms, spent_ms + WATCH_POLL_MS);
+        }
+        in.phase = gate_phase_at(spent_ms, watch_ms);
+        struct gate_verdict verdict = gate_evaluate(&in);
+        w->summary = gate_describe(&d->arena, &in, &verdict);
+        if (w->allow_worse ? in.phase != GATE_WATCHING : gate_is_decided(&in, &verdict)) {
+            return conclude(d, w, &in, &verdict);
+        }
+        deploy_progress(d, "watching, %" PRIu64 " of %" PRIu64 " s: %s", spent_ms / 1000,
+                        watch_ms / 1000 + (in.phase != GATE_WATCHING ? GATE_EXTENSION_S : 0),
+                        w->summary);
+    }
+}
+
 bool app_watch(struct dctl *d, struct app_watch *w)
 {
     struct subject new = {.instance = w->new};
@@ -262,10 +411,8 @@ bool app_watch(struct dctl *d, struct app_watch *w)
     bool passed = watch(d, w, &new);
     deploy_progress_end(d);
     w->summary = DEPLOY_TEXT(d, "ready%s%s", w->summary[0] != '\0' ? "; " : "", w->summary);
-    if (passed && !w->ready_is_enough && is_denied(d, w->new) &&
-        (w->old == NULL || !is_denied(d, w->old))) {
-        w->summary = "the access rules deny it a right that it needs";
-        return false;
+    if (!passed) {
+        name_dead_letters(d, w, &new.counts);
     }
     return passed;
 }

@@ -434,11 +434,13 @@ static int cmd_secret(struct dctl *d, int argc, char **argv, struct chassis_erro
 #define FILE_OPTION {"file", 'f', DCTL_FILE, "FILE", "The project's draft.yaml (the nearest one upward).", NULL, false}
 #define SKIP {"skip", 0, DCTL_STRING, "MACHINE", "Leave out this machine, as when it is down.", NULL, true}
 #define TAKE_OVER {"take-over", 0, DCTL_FLAG, NULL, "Also if another environment has deployed the service here.", NULL, false}
+#define ALLOW_WORSE {"allow-worse", 0, DCTL_FLAG, NULL, "Only warn if calls or events fare worse than before.", NULL, false}
 #define WAIT {"wait", 0, DCTL_DURATION, "TIME", "Wait this long for another deployer (not at all).", NULL, false}
 static const struct dctl_option deploy_options[] = {
     {"release", 0, DCTL_FILE, "DIRECTORY", "Take this finished release, and build nothing.", NULL, false},
     {"canary", 0, DCTL_FLAG, NULL, "Try it on one machine, and leave old and new running.", NULL, false},
     {"allow-breaking", 0, DCTL_STRING, "NAME", "Permit this breaking change of the contract.", NULL, true},
+    ALLOW_WORSE,
     {"dry-run", 0, DCTL_FLAG, NULL, "Check the contract and show the plan; change nothing.", NULL, false},
     SKIP,
     WAIT,
@@ -454,7 +456,7 @@ static const struct dctl_option rollback_options[] = {
     FILE_OPTION,
     {0},
 };
-static const struct dctl_option restart_options[] = {SKIP, WAIT, TAKE_OVER, FILE_OPTION, {0}};
+static const struct dctl_option restart_options[] = {ALLOW_WORSE, SKIP, WAIT, TAKE_OVER, FILE_OPTION, {0}};
 static const struct dctl_option secret_options[] = {SKIP, TAKE_OVER, FILE_OPTION, {0}};
 static const struct dctl_option list_options[] = {SKIP, FILE_OPTION, {0}};
 

@@ -141,6 +141,7 @@ static int read_settings(const struct reading *r, node *service, deploy_deployme
     p->watch_ms = WATCH_MS;
     if (read_ports(r, service, p) != 0 || read_bool(r, service, "overlap", &p->overlap) != 0 ||
         read_bool(r, service, "local_data", &p->local_data) != 0 ||
+        read_bool(r, service, "allow_worse", &p->allow_worse) != 0 ||
         read_duration(r, service, "ready_within", &p->ready_within_ms) != 0 ||
         read_duration(r, service, "watch", &p->watch_ms) != 0 ||
         read_text(r, service, "libraries", &libraries) != 0 ||
@@ -161,9 +162,9 @@ static int read_settings(const struct reading *r, node *service, deploy_deployme
 
 static int read_service(const struct reading *r, node *n, struct deploy_service *s)
 {
-    static const char *const known[] = {
-        "machines",     "ports",     "config",    "secrets",    "overlap", "watch",
-        "ready_within", "min_calls", "libraries", "local_data", NULL};
+    static const char *const known[] = {"machines",  "ports",      "config",       "secrets",
+                                        "overlap",   "watch",      "ready_within", "min_calls",
+                                        "libraries", "local_data", "allow_worse",  NULL};
     node *machines = chassis_yaml_get(n, "machines");
     s->settings = DEPLOY_NEW(r->d, deployment);
     s->settings->service = DEPLOY_TEXT(r->d, "%s", n->key);

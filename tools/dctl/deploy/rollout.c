@@ -5,6 +5,7 @@
 
 #include "apps/apps.h"
 #include "deployment/progress.h"
+#include "host/stack.h"
 
 #define EACH_TARGET(t, r)                                                                          \
     for (struct deploy_target *t = (r)->targets.items; t != (r)->targets.items + (r)->targets.n;   \
@@ -233,6 +234,26 @@ static bool has_passed(const deploy_result *result)
            result->outcome == DEPLOY_OUTCOME(CANARY) || result->outcome == DEPLOY_OUTCOME(REMOVED);
 }
 
+/* Only the deployer has the debug information. */
+static void print_stacks(struct deploy_rollout *r, const deploy_result *result)
+{
+    struct dctl *d = r->run->d;
+    for (size_t i = 0; r->blobs != NULL && i < result->n_details; i++) {
+        struct stack stack;
+        struct chassis_error err = {0};
+        if (!stack_parse(d, chassis_view_str(result->details[i]), &stack)) {
+            continue;
+        }
+        char *text = stack_resolve(d, &stack, DEPLOY_TEXT(d, "%s/debug", r->blobs), &err);
+        if (text == NULL) {
+            deploy_say(r->run, "    %s", chassis_error_text(&err));
+        }
+        while (text != NULL) {
+            deploy_say(r->run, "    %s", strsep(&text, "\n"));
+        }
+    }
+}
+
 /* A turn returns this if the release has failed and the cause is printed. The release is then undone.
  * After an error, which is negative, the machines stay as they are. */
 enum { RELEASE_FAILED = 1 };
@@ -253,6 +274,7 @@ static int take_turn(struct deploy_rollout *r, struct deploy_target *t, const ch
         result);
     note_name(r, t);
     if (!has_passed(result)) {
+        print_stacks(r, result);
         return RELEASE_FAILED;
     }
     const struct deploy_change repaired = {
@@ -451,6 +473,8 @@ static int roll_out(struct deploy_rollout *r, struct chassis_error *err)
 int deploy_roll_out(struct deploy_rollout *r, struct chassis_error *err)
 {
     r->deployment->number = r->plan.number;
+    r->deployment->allow_worse =
+        r->service->settings->allow_worse || dctl_flag(r->run->d, "allow-worse");
     EACH_TARGET(t, r)
     {
         if (t->report == NULL) {

@@ -127,7 +127,8 @@ static bool has_blobs(struct dctl *d, const char *folder, const deploy_deploymen
 static bool is_same(struct dctl *d, const deploy_deployment *a, const deploy_deployment *b)
 {
     return deploy_same(d, a, b) && a->overlap == b->overlap && a->watch_ms == b->watch_ms &&
-           a->ready_within_ms == b->ready_within_ms && a->min_calls == b->min_calls;
+           a->ready_within_ms == b->ready_within_ms && a->min_calls == b->min_calls &&
+           a->allow_worse == b->allow_worse;
 }
 
 /* A folder with a damaged blob gets a new update, which repairs it. */
