@@ -181,6 +181,7 @@ static void a_centre_in_doubt_sends_no_time(void **state)
     const struct cat_attribute old[] = {text("site", "a"),
                                         moment("expirytime", now_s() - 9 * 86400)};
     produce(centre, "down", 1, old, 2, NULL);
+    produce(centre, "down", 1, old, 1, NULL);
     world_run(SECOND);
     machine_stop(centre);
     centre->ahead_ns = 0;
@@ -189,7 +190,8 @@ static void a_centre_in_doubt_sends_no_time(void **state)
     world_run(9 * MINUTE);
     assert_true(connected(a) && !status_of(a, CAT_LINK_CENTRE).has_offset);
     world_run(2 * MINUTE);
-    assert_true(status_of(a, CAT_LINK_CENTRE).has_offset && has_expired(newest(a, "down")));
+    assert_true(status_of(a, CAT_LINK_CENTRE).has_offset);
+    assert_true(count(a, "down") == 1 && !newest(a, "down")->has_expirytime);
 }
 
 int main(void)

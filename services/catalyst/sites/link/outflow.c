@@ -196,6 +196,20 @@ static void pass_over(struct cat_flow *f, uint64_t sequence)
     }
 }
 
+/* At a centre: the command has expired if a jump of the clock proves right. The flow waits for that,
+ * and the check of the clock says why. */
+static bool hold_in_doubt(struct cat_flow *f, uint64_t sequence, const struct cat_event *event)
+{
+    struct chassis_time time = cat_clock_time(cat_broker_clock(f->peer->all->o.broker));
+    if (!chassis_time_in_doubt(&time) || cat_timestamp_ns(event->expirytime) > time.now_ns) {
+        return false;
+    }
+    f->out.next = sequence;
+    close_reader(f);
+    cat_flow_wait(f, &(struct chassis_error){.code = CHASSIS_BUSY});
+    return true;
+}
+
 static int on_event(void *data, struct chassis_view stream, const struct cat_log_event *stored,
                     const struct cat_event *event)
 {
@@ -205,6 +219,9 @@ static int on_event(void *data, struct chassis_view stream, const struct cat_log
     bool centre = f->peer->all->o.centre;
     if (centre && !cat_index_matches(event, stored->sequence, recipient_of(f))) {
         pass_over(f, stored->sequence);
+        return 0;
+    }
+    if (centre && event->has_expirytime && hold_in_doubt(f, stored->sequence, event)) {
         return 0;
     }
     if (!centre && !correct_times(f, stored, event, numbers)) {
