@@ -122,6 +122,9 @@ static void add_envoy(struct bootstrap *b)
         "'cds_config':{'ads':{},'resource_api_version':'V3'},"
         "'lds_config':{'ads':{},'resource_api_version':'V3'}},",
         b->id, b->group);
+    /* Envoy's own limit of 100 instructions is below an ordinary REST path. This is Fuse's. */
+    add(b, "'layered_runtime':{'layers':[{'name':'fuse','static_layer':{"
+           "'re2.max_program_size.error_level':20000}},{'name':'admin','admin_layer':{}}]},");
     add(b, "'static_resources':{'clusters':[{'name':'fuse-xds','type':'STRICT_DNS',"
            "'connect_timeout':'1s','dns_lookup_family':'V4_PREFERRED',"
            "'typed_extension_protocol_options':{"

@@ -171,8 +171,8 @@ static int keep_certificate(struct dctl *d, const struct secrets *s, const struc
 
 static int keep_secrets(struct dctl *d, const char *platform, struct chassis_error *err)
 {
-    static const char *const names[] = {"blueprint", "catalyst", "draco",
-                                        "drasi",     "devices",  "draco-keys/0"};
+    static const char *const names[] = {"blueprint", "catalyst", "draco",       "drasi",
+                                        "devices",   "acme",     "draco-keys/0"};
     const char *keys = MACHINE_TEXT(d, "%s/draco-keys", platform);
     /* Draco's first key may have been replaced by a later one, and must not come back. */
     bool has_keys = !machine_data_empty(keys);

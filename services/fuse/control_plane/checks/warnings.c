@@ -210,10 +210,11 @@ static void advise_regex(const struct fuse_regex *regex, const char *field,
                          struct fuse_problems *problems)
 {
     if (regex != NULL && fuse_regex_size(regex) > FUSE_PATTERN_SIZE_ENVOY) {
-        fuse_problem_warning(problems, field, NULL,
-                             "is about %u instructions; Envoy takes 100 unless its runtime key "
-                             "re2.max_program_size.error_level is higher",
-                             fuse_regex_size(regex));
+        fuse_problem_warning(
+            problems, field, NULL,
+            "is about %u instructions; Envoy takes 100 unless its runtime key "
+            "re2.max_program_size.error_level is higher, as dctl proxies bootstrap sets it",
+            fuse_regex_size(regex));
     }
 }
 
