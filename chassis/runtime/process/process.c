@@ -148,12 +148,27 @@ struct follower { /* the state of a call of Logs */
     uint64_t position;
 };
 
+/* Under the lock, so the call cannot end. A reader whose queue is full is tried at the next poll. */
+static void send_new_records(struct follower *f)
+{
+    struct chassis_buf out = {0};
+    uint64_t position = f->position;
+    wire_append_nonzero(&out, LEFT_OUT, trace_logs_after(&f->query, position, ITEMS, &out));
+    if (out.len != 0 && chassis_call_send_bytes(f->call, chassis_buf_view(&out)) != 0) {
+        f->position = position;
+    }
+    chassis_buf_fini(&out);
+}
+
 static void stop_following(struct chassis_call *call, int code, const char *why)
 {
     struct runtime_process *p = &((struct chassis *)chassis_call_data(call))->process;
     struct follower *f = chassis_call_state(call);
     pthread_mutex_lock(&p->lock);
     bool linked = !chassis_list_empty(&f->link);
+    if (linked && code == CHASSIS_SHUTTING_DOWN) {
+        send_new_records(f);
+    }
     chassis_list_remove(&f->link);
     p->n_followers -= linked;
     pthread_mutex_unlock(&p->lock);
@@ -190,18 +205,6 @@ static void follow(struct chassis_call *call, struct follower *f)
     }
     chassis_call_on_drain(call, on_drain, NULL);
     chassis_call_on_cancel(call, on_cancel, NULL);
-}
-
-/* Under the lock, so the call cannot end. A reader whose queue is full is tried at the next poll. */
-static void send_new_records(struct follower *f)
-{
-    struct chassis_buf out = {0};
-    uint64_t position = f->position;
-    wire_append_nonzero(&out, LEFT_OUT, trace_logs_after(&f->query, position, ITEMS, &out));
-    if (out.len != 0 && chassis_call_send_bytes(f->call, chassis_buf_view(&out)) != 0) {
-        f->position = position;
-    }
-    chassis_buf_fini(&out);
 }
 
 static void logs(struct chassis_call *call, const Draft__Process__V1__LogsRequest *req)

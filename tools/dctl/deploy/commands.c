@@ -42,7 +42,7 @@ static struct deploy_machine *find_machine(const struct deploy_run *run, const c
     return NULL;
 }
 
-static int find_machines(struct deploy_run *run, struct chassis_error *err)
+int deploy_find_machines(struct deploy_run *run, struct chassis_error *err)
 {
     const struct deploy_environment *e = &run->environment;
     struct dctl *d = run->d;
@@ -283,7 +283,8 @@ static int cmd_deploy(struct dctl *d, int argc, char **argv, struct chassis_erro
     struct deploy_run run;
     struct release_layout layout;
     bool dry = dctl_flag(d, "dry-run");
-    if (begin(d, argv[0], argc - 1, argv + 1, &run, err) != 0 || find_machines(&run, err) != 0) {
+    if (begin(d, argv[0], argc - 1, argv + 1, &run, err) != 0 ||
+        deploy_find_machines(&run, err) != 0) {
         return dctl_code_of(err);
     }
     size_t n = run.environment.n_services;
@@ -317,7 +318,7 @@ static int cmd_rollback(struct dctl *d, int argc, char **argv, struct chassis_er
     if (dctl_flag(d, "to") && dctl_number(d, "to", 0) == 0) {
         return dctl_usage(d, "--to takes the number of a deployment: see dctl deploy list");
     }
-    if (find_machines(&run, err) != 0 || take_lock(&run, err) != 0) {
+    if (deploy_find_machines(&run, err) != 0 || take_lock(&run, err) != 0) {
         return dctl_code_of(err);
     }
     struct deploy_rollout r = {.run = &run, .service = run.environment.services};
@@ -352,7 +353,7 @@ static int restart(struct deploy_rollout *r, struct chassis_error *err)
 static int cmd_restart(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     struct deploy_run run;
-    if (begin(d, argv[0], 1, argv + 1, &run, err) != 0 || find_machines(&run, err) != 0 ||
+    if (begin(d, argv[0], 1, argv + 1, &run, err) != 0 || deploy_find_machines(&run, err) != 0 ||
         take_lock(&run, err) != 0) {
         return dctl_code_of(err);
     }
@@ -365,7 +366,8 @@ static int cmd_restart(struct dctl *d, int argc, char **argv, struct chassis_err
 static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     struct deploy_run run;
-    if (begin(d, argv[0], argc - 1, argv + 1, &run, err) != 0 || find_machines(&run, err) != 0) {
+    if (begin(d, argv[0], argc - 1, argv + 1, &run, err) != 0 ||
+        deploy_find_machines(&run, err) != 0) {
         return dctl_code_of(err);
     }
     for (size_t i = 0; i < run.environment.n_services; i++) {
@@ -422,7 +424,7 @@ static int cmd_secret(struct dctl *d, int argc, char **argv, struct chassis_erro
                                  "%s has no secret '%.80s': add it to its `secrets` in draft.yaml",
                                  p->service, argv[2]);
     }
-    int rc = app_secret_read(&value, err) != 0 || find_machines(&run, err) != 0 ||
+    int rc = app_secret_read(&value, err) != 0 || deploy_find_machines(&run, err) != 0 ||
                      check_environment(&run, err) != 0
                  ? dctl_code_of(err)
                  : send_secret(&run, p->secrets[i], chassis_buf_view(&value));

@@ -35,6 +35,8 @@ struct deploy_rollout {
     deploy_record *record;
 };
 
+/* Connects to the platform of the run's environment, and sets its machines. */
+int deploy_find_machines(struct deploy_run *run, struct chassis_error *err);
 void deploy_say(const struct deploy_run *run, const char *format, ...) CHASSIS_PRINTF(2, 3);
 
 /* For "… was changed": "nothing", or "nothing of orders" if earlier services have had their turn. */

@@ -16,7 +16,13 @@
 #include "os/os.h"
 #include "stop.h"
 
-enum { PRINTED_MAX = 64 << 20, POLL_MS = 200, RUN_MS = 300000, COMPLAINT_MAX = 400 };
+enum {
+    PRINTED_MAX = 64 << 20,
+    POLL_MS = 200,
+    RUN_MS = 300000,
+    EXIT_MS = 10000,
+    COMPLAINT_MAX = 400
+};
 
 /* The last bytes of a file, at most `max`, without white space at the end. */
 static char *tail_of(struct dctl *d, int fd, size_t max)
@@ -56,10 +62,9 @@ static int await_exit_code(const struct host_run *run, pid_t pid, const int fds[
     return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 }
 
-static int run_with(struct dctl *d, struct host_run *run, const int fds[3],
-                    struct chassis_error *err)
+static int spawn(struct dctl *d, const struct host_run *run, const int fds[3], pid_t *ret_pid,
+                 struct chassis_error *err)
 {
-    pid_t pid;
     sigset_t blocked;
     sigemptyset(&blocked);
     sigaddset(&blocked, SIGINT);
@@ -74,15 +79,23 @@ static int run_with(struct dctl *d, struct host_run *run, const int fds[3],
                                          i);
     }
     fflush(d->err);
-    int rc =
-        posix_spawnp(&pid, run->argv[0], &actions, &attributes, (char *const *)(uintptr_t)run->argv,
-                     run->environment != NULL ? run->environment : environ);
+    int rc = posix_spawnp(ret_pid, run->argv[0], &actions, &attributes,
+                          (char *const *)(uintptr_t)run->argv,
+                          run->environment != NULL ? run->environment : environ);
     posix_spawn_file_actions_destroy(&actions);
     posix_spawnattr_destroy(&attributes);
     if (rc != 0) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "cannot run '%s': %s",
                                  run->argv[0], strerror(rc));
     }
+    return 0;
+}
+
+static int run_with(struct dctl *d, struct host_run *run, const int fds[3],
+                    struct chassis_error *err)
+{
+    pid_t pid;
+    CHASSIS_TRY(spawn(d, run, fds, &pid, err));
     run->exit_code = await_exit_code(run, pid, fds);
     run->printed = tail_of(d, fds[1], PRINTED_MAX);
     if (run->exit_code == 0) {
@@ -111,6 +124,15 @@ static int open_files(const struct host_run *run, int fds[3], struct chassis_err
     return rc == 0 ? 0 : chassis_error_code(err, rc, "run '%s'", run->argv[0]);
 }
 
+static void close_files(const int *fds, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (fds[i] >= 0) {
+            close(fds[i]);
+        }
+    }
+}
+
 int host_run(struct dctl *d, struct host_run *run, struct chassis_error *err)
 {
     int fds[3] = {-1, -1, -1};
@@ -120,10 +142,45 @@ int host_run(struct dctl *d, struct host_run *run, struct chassis_error *err)
     if (rc == 0) {
         rc = run_with(d, run, fds, err);
     }
-    for (int i = 0; i < 3; i++) {
-        if (fds[i] >= 0) {
-            close(fds[i]);
-        }
-    }
+    close_files(fds, 3);
     return rc;
+}
+
+int host_pipe_open(struct dctl *d, const char *const *argv, struct host_pipe *ret_pipe,
+                   struct chassis_error *err)
+{
+    const struct host_run run = {.argv = argv};
+    int fds[3] = {-1, -1, -1}, ends[2];
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        return chassis_error_code(err, -errno, "run '%s'", argv[0]);
+    }
+    int rc = open_files(&run, fds, err);
+    if (rc == 0) {
+        rc = spawn(d, &run, (int[]){fds[0], ends[1], fds[2]}, &ret_pipe->pid, err);
+    }
+    close_files((int[]){fds[0], fds[1], ends[1]}, 3);
+    if (rc != 0) {
+        close_files((int[]){ends[0], fds[2]}, 2);
+        return rc;
+    }
+    ret_pipe->output = ends[0];
+    ret_pipe->errors = fds[2];
+    return 0;
+}
+
+int host_pipe_close(struct dctl *d, struct host_pipe *pipe, const char **ret_complaint)
+{
+    close(pipe->output);
+    int exit_code = await_exit_code(&(struct host_run){.limit_ms = EXIT_MS}, pipe->pid,
+                                    (int[]){-1, -1, pipe->errors});
+    *ret_complaint = tail_of(d, pipe->errors, COMPLAINT_MAX);
+    close(pipe->errors);
+    return exit_code;
+}
+
+void host_pipe_kill(struct host_pipe *pipe)
+{
+    kill(pipe->pid, SIGKILL);
+    waitpid(pipe->pid, NULL, 0);
+    close_files((int[]){pipe->output, pipe->errors}, 2);
 }

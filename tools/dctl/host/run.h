@@ -5,6 +5,8 @@
 #ifndef DCTL_HOST_RUN_H
 #define DCTL_HOST_RUN_H
 
+#include <sys/types.h>
+
 #include "dctl.h"
 
 enum { HOST_NOT_STARTED = -1, HOST_TIMED_OUT = -2 };
@@ -26,5 +28,18 @@ struct host_run {
 };
 /* An exit code other than 0 is CHASSIS_FAILED_PRECONDITION, with the program's complaint. */
 int host_run(struct dctl *d, struct host_run *run, struct chassis_error *err);
+
+/* A program whose output is read while it runs. */
+struct host_pipe {
+    pid_t pid;
+    int output; /* for the caller to read */
+    int errors;
+};
+int host_pipe_open(struct dctl *d, const char *const *argv, struct host_pipe *ret_pipe,
+                   struct chassis_error *err);
+/* After the end of its output. Returns the exit code. */
+int host_pipe_close(struct dctl *d, struct host_pipe *pipe, const char **ret_complaint);
+/* In place of host_pipe_close. */
+void host_pipe_kill(struct host_pipe *pipe);
 
 #endif

@@ -212,3 +212,11 @@ int host_ssh(struct dctl *d, struct host_ssh *ssh, struct chassis_error *err)
     chassis_buf_fini(&s.complaint);
     return rc;
 }
+
+int host_ssh_open(struct dctl *d, const char *destination, const char *command,
+                  struct host_pipe *ret_pipe, struct chassis_error *err)
+{
+    return host_pipe_open(
+        d, command_line(d, &(struct host_ssh){.destination = destination, .command = command}),
+        ret_pipe, err);
+}

@@ -6,7 +6,7 @@
 #ifndef DCTL_HOST_SSH_H
 #define DCTL_HOST_SSH_H
 
-#include "dctl.h"
+#include "run.h"
 
 /* Whether ssh can take the text as a destination or a user without harm. */
 bool host_is_destination(const char *text);
@@ -29,6 +29,9 @@ struct host_ssh {
 /* CHASSIS_UNAVAILABLE if ssh itself fails or the time is up, so that the outcome is unknown.
  * CHASSIS_FAILED_PRECONDITION with the command's complaint. */
 int host_ssh(struct dctl *d, struct host_ssh *ssh, struct chassis_error *err);
+/* Starts such a command without input. Its output also has the lines of login scripts, and others of ours. */
+int host_ssh_open(struct dctl *d, const char *destination, const char *command,
+                  struct host_pipe *ret_pipe, struct chassis_error *err);
 /* Ends the connections. */
 void host_ssh_close(struct dctl *d);
 

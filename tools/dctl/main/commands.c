@@ -3,6 +3,7 @@
 #include "dctl.h"
 
 #include "base/assert.h"
+#include "logs/logs.h"
 #include "machine/backup.h"
 
 /* In the order of the help and the reference. */
@@ -53,6 +54,7 @@ static const struct dctl_command *const tables[] = {dctl_status_commands,
                                                     dctl_sources_push_commands,
                                                     dctl_reactions_commands,
                                                     dctl_call_commands,
+                                                    dctl_logs_commands,
                                                     dctl_trace_commands,
                                                     dctl_console_commands,
                                                     dctl_context_commands,

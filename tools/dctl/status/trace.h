@@ -27,7 +27,11 @@ struct dctl_parts {
     size_t n;
 };
 
-/* trace_ask.c: asks the processes that the options name, all at once. `logs` may be NULL. A process
+/* trace_ask.c */
+/* The processes of --address, else those of `service`. If that is NULL, those that the options name. */
+int dctl_parts_find(struct dctl *d, const char *service, struct dctl_parts *ret_parts,
+                    struct chassis_error *err);
+/* Asks the processes that the options name, all at once. `logs` may be NULL. A process
  * that does not answer is no error. */
 int dctl_trace_ask(struct dctl *d, const Draft__Process__V1__SpansRequest *spans,
                    const Draft__Process__V1__LogsRequest *logs, struct dctl_parts *ret_parts,

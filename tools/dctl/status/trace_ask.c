@@ -39,10 +39,13 @@ static void add_addresses(struct dctl *d, struct chassis_buf *list, const char *
     }
 }
 
-static bool is_wanted(const struct dctl *d, const char *name)
+static bool is_wanted(const struct dctl *d, const char *service, const char *name)
 {
     const char *wanted;
     unsigned i = 0;
+    if (service != NULL) {
+        return strcmp(service, name) == 0;
+    }
     while ((wanted = dctl_repeated(d, "service", i)) != NULL && strcmp(wanted, name) != 0) {
         i++;
     }
@@ -50,7 +53,8 @@ static bool is_wanted(const struct dctl *d, const char *name)
 }
 
 /* Blueprint is not in its own registry. */
-static int add_registered(struct dctl *d, struct chassis_buf *list, struct chassis_error *err)
+static int add_registered(struct dctl *d, const char *service, struct chassis_buf *list,
+                          struct chassis_error *err)
 {
     filter all = CORE__REGISTRY__SERVICE_DISCOVERY__V1__FILTER__INIT;
     query_request req = CORE__REGISTRY__SERVICE_DISCOVERY__V1__QUERY_REQUEST__INIT;
@@ -64,13 +68,13 @@ static int add_registered(struct dctl *d, struct chassis_buf *list, struct chass
     if (rc != 0) {
         return chassis_error_wrap(err, "list the processes (--address needs no Blueprint)");
     }
-    if (is_wanted(d, "blueprint")) {
+    if (is_wanted(d, service, "blueprint")) {
         add_addresses(d, list, "blueprint", d->target);
     }
     for (size_t i = 0; i < n; i++) {
         const Core__Registry__ServiceDiscovery__V1__Process *p = ((query_entry *)entries[i])->value;
         if (p != NULL && p->left_time == NULL && p->ip_address[0] != '\0' &&
-            is_wanted(d, p->name)) {
+            is_wanted(d, service, p->name)) {
             add_part(d, list, p->name, p->ip_address, p);
         }
     }
@@ -84,15 +88,17 @@ static int by_address(const void *a, const void *b)
     return order != 0 ? order : (x->pid == NULL) - (y->pid == NULL);
 }
 
-static int find_parts(struct dctl *d, struct dctl_parts *ret_parts, struct chassis_error *err)
+int dctl_parts_find(struct dctl *d, const char *service, struct dctl_parts *ret_parts,
+                    struct chassis_error *err)
 {
     struct chassis_buf list = {0};
     const char *address;
     for (unsigned i = 0; (address = dctl_repeated(d, "address", i)) != NULL; i++) {
         add_addresses(d, &list, NULL, address);
     }
-    bool registry = list.len == 0 || dctl_flag(d, "registered") || dctl_flag(d, "service");
-    int rc = registry ? add_registered(d, &list, err) : 0;
+    bool registry = list.len == 0 ||
+                    (service == NULL && (dctl_flag(d, "registered") || dctl_flag(d, "service")));
+    int rc = registry ? add_registered(d, service, &list, err) : 0;
     size_t n = list.len / sizeof(struct dctl_part);
     struct dctl_part *all = (void *)list.data;
     if (n != 0) {
@@ -107,7 +113,7 @@ static int find_parts(struct dctl *d, struct dctl_parts *ret_parts, struct chass
     chassis_buf_fini(&list);
     if (rc == 0 && n == 0) {
         rc = chassis_error_set(err, CHASSIS_NOT_FOUND, "no process of '%s' is registered",
-                               dctl_string(d, "service"));
+                               service != NULL ? service : dctl_string(d, "service"));
     }
     return rc;
 }
@@ -161,7 +167,7 @@ int dctl_trace_ask(struct dctl *d, const Draft__Process__V1__SpansRequest *spans
                    const Draft__Process__V1__LogsRequest *logs, struct dctl_parts *ret_parts,
                    struct chassis_error *err)
 {
-    int rc = find_parts(d, ret_parts, err);
+    int rc = dctl_parts_find(d, NULL, ret_parts, err);
     for (size_t at = 0; rc == 0 && at < ret_parts->n; at += TRACES_AT_ONCE) {
         ask_round(d, ret_parts->items + at, MIN(ret_parts->n - at, TRACES_AT_ONCE), spans, logs);
     }

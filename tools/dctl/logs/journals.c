@@ -1,0 +1,318 @@
+/* Reads a service's lines from the journals of its machines: one journalctl on each, by SSH.
+ *
+ *   PAST ─▶ IDLE ⇄ FOLLOWING
+ *
+ * The past is read backwards until there are enough lines. Following begins behind the newest entry
+ * that was read, so a broken connection loses and repeats nothing. */
+#include <poll.h>
+#include <unistd.h>
+
+#include "apps/unit.h"
+#include "base/view.h"
+#include "deploy/rollout.h"
+#include "host/ssh.h"
+#include "logs.h"
+#include "os/os.h"
+
+enum { ENTRY_BYTES_MAX = 1 << 20, SILENCE_MS = 60000, RECONNECT_MS = 6000, CURSOR_SIZE = 256 };
+#define NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_.-"
+
+struct journal {
+    struct logs_merge *merge;
+    const char *machine, *destination;
+    enum { JOURNAL_PAST, JOURNAL_IDLE, JOURNAL_FOLLOWING } state;
+    struct host_pipe ssh;
+    struct chassis_buf rest; /* a line without its end */
+    char cursor[CURSOR_SIZE];
+    int64_t entries;
+    size_t admitted;
+    uint64_t heard_ns, due_ns;
+    bool past_read, failing;
+};
+
+/* ---- entries ---- */
+
+/* journalctl prints a message with control characters, or one that is not UTF-8, as a list of bytes. */
+static struct chassis_view message_of(struct chassis_arena *a, const struct dctl_node *entry)
+{
+    const struct dctl_node *message = dctl_find(entry, "MESSAGE");
+    struct chassis_buf bytes = {0}, plain = {0};
+    if (message == NULL || message->kind != DCTL_LIST) {
+        return chassis_view_str(logs_text_at(entry, "MESSAGE"));
+    }
+    for (const struct dctl_node *n = message->first; n != NULL; n = n->next) {
+        uint64_t byte;
+        if (chassis_view_decimal(n->text, UINT8_MAX, &byte)) {
+            chassis_buf_append_byte(&bytes, (uint8_t)byte);
+        }
+    }
+    dctl_write_plain(chassis_buf_view(&bytes), true, &plain);
+    chassis_buf_fini(&bytes);
+    return chassis_arena_take(a, &plain);
+}
+
+/* "orders@8" for the unit draft-app-orders@8.service. NULL if it is no unit of the service. */
+static const char *instance_of(struct chassis_arena *a, const char *service, const char *unit)
+{
+    static const char *const prefixes[] = {APP_UNIT_PREFIX, "draft-", "", NULL};
+    for (const char *const *prefix = prefixes; *prefix != NULL; prefix++) {
+        const char *name = chassis_arena_printf(a, "%s%s", *prefix, service);
+        size_t len = strlen(name);
+        if (strncmp(unit, name, len) == 0 &&
+            (unit[len] == '@' || strcmp(unit + len, ".service") == 0)) {
+            return chassis_arena_printf(a, "%s%.*s", service, (int)strcspn(unit + len, "."),
+                                        unit + len);
+        }
+    }
+    return NULL;
+}
+
+static void take_entry(struct journal *j, struct chassis_arena *a, const struct dctl_node *entry)
+{
+    const char *service = j->merge->query.service, *cursor = logs_text_at(entry, "__CURSOR");
+    uint64_t time_us;
+    if (!chassis_view_decimal(chassis_view_str(logs_text_at(entry, "__REALTIME_TIMESTAMP")),
+                              UINT64_MAX / 1000, &time_us)) {
+        return;
+    }
+    if (cursor[strspn(cursor, NAME_CHARACTERS "=;")] == '\0' &&
+        (j->state == JOURNAL_FOLLOWING || j->cursor[0] == '\0')) {
+        snprintf(j->cursor, sizeof j->cursor, "%s", cursor);
+    }
+    bool by_systemd = strcmp(logs_text_at(entry, "_PID"), "1") == 0;
+    const char *instance =
+        instance_of(a, service, logs_text_at(entry, by_systemd ? "UNIT" : "_SYSTEMD_UNIT"));
+    if (by_systemd && instance == NULL) {
+        return;
+    }
+    j->entries++;
+    j->admitted +=
+        logs_add(j->merge,
+                 &(struct logs_line){.machine = j->machine,
+                                     .instance = instance != NULL ? instance : service,
+                                     .text = message_of(a, entry),
+                                     .time_ns = time_us * 1000,
+                                     .order = j->state == JOURNAL_PAST ? -j->entries : j->entries});
+}
+
+/* What a login script prints is no entry, and is skipped. */
+static void take_lines(struct journal *j)
+{
+    struct chassis_arena a;
+    size_t at = 0;
+    chassis_arena_init(&a, NULL, 0, 0);
+    for (const uint8_t *end; (end = memchr(j->rest.data + at, '\n', j->rest.len - at)) != NULL;) {
+        struct chassis_view line =
+            chassis_view(j->rest.data + at, (size_t)(end - j->rest.data) - at);
+        struct dctl_node *entry;
+        if (dctl_json_parse(&a, line, &entry, &(struct chassis_error){0}) == 0 &&
+            entry->kind == DCTL_MAP) {
+            take_entry(j, &a, entry);
+            j->failing = false;
+        }
+        at += line.len + 1;
+    }
+    chassis_arena_fini(&a);
+    if (j->rest.len - at > ENTRY_BYTES_MAX) {
+        dctl_printf(j->merge->d->err, "dctl: %s: an entry of more than 1 MiB is left out\n",
+                    j->machine);
+        at = j->rest.len;
+    }
+    memmove(j->rest.data, j->rest.data + at, j->rest.len - at);
+    j->rest.len -= at;
+}
+
+/* ---- journalctl ---- */
+
+/* `--unit` with a pattern would miss the units of later deployments. Of systemd's own entries only the
+ * notices and worse are wanted, which tell how a process has ended. */
+static void write_command(const struct journal *j, struct chassis_buf *out)
+{
+    const struct logs_query *q = &j->merge->query;
+    chassis_buf_printf(out,
+                       "journalctl --quiet --no-pager --all --output=json "
+                       "--output-fields=MESSAGE,_PID,UNIT,_SYSTEMD_UNIT %s",
+                       j->state == JOURNAL_PAST ? "--reverse" : "--follow --no-tail");
+    if (j->state == JOURNAL_FOLLOWING && j->cursor[0] != '\0') {
+        chassis_buf_printf(out, " '--after-cursor=%s'", j->cursor);
+    } else if (q->since_ns != 0) {
+        chassis_buf_printf(out, " --since=@%llu",
+                           (unsigned long long)(q->since_ns / CHASSIS_NS_PER_S));
+    }
+    if (q->until_ns != UINT64_MAX) {
+        chassis_buf_printf(out, " --until=@%llu",
+                           (unsigned long long)(q->until_ns / CHASSIS_NS_PER_S) + 1);
+    }
+    if (q->trace[0] != '\0') {
+        chassis_buf_printf(out, " --grep=%s", q->trace);
+    }
+    chassis_buf_printf(out,
+                       " SYSLOG_IDENTIFIER=%s + _SYSTEMD_UNIT=draft-%s.service + _PID=1 PRIORITY=3 "
+                       "PRIORITY=4 PRIORITY=5",
+                       q->service, q->service);
+}
+
+static void become_idle(struct journal *j, const char *failure)
+{
+    if (failure != NULL && !j->failing) {
+        const char *end = strrchr(failure, '\n'), *last = end != NULL ? end + 1 : failure;
+        dctl_printf(j->merge->d->err, "dctl: no lines from %s: %.*s\n", j->machine,
+                    (int)strcspn(last, "\r"), last);
+    }
+    j->failing = failure != NULL;
+    j->past_read = j->past_read || failure == NULL || j->cursor[0] != '\0';
+    j->state = JOURNAL_IDLE;
+    j->due_ns = chassis_os_monotonic_ns() + (j->failing ? RECONNECT_MS * CHASSIS_NS_PER_MS : 0);
+    chassis_buf_fini(&j->rest);
+}
+
+static void start(struct journal *j)
+{
+    struct chassis_buf command = {0};
+    struct chassis_error err = {0};
+    j->state = j->past_read ? JOURNAL_FOLLOWING : JOURNAL_PAST;
+    j->heard_ns = chassis_os_monotonic_ns();
+    write_command(j, &command);
+    if (host_ssh_open(j->merge->d, j->destination, (const char *)command.data, &j->ssh, &err) !=
+        0) {
+        become_idle(j, err.text);
+    }
+    chassis_buf_fini(&command);
+}
+
+static void stop(struct journal *j, const char *failure)
+{
+    host_pipe_kill(&j->ssh);
+    become_idle(j, failure);
+}
+
+/* With --grep, journalctl exits with 1 and says nothing if no entry matches. */
+static void on_end(struct journal *j)
+{
+    const char *complaint;
+    int code = host_pipe_close(j->merge->d, &j->ssh, &complaint);
+    if (j->state == JOURNAL_PAST && (code == 0 || (code == 1 && complaint[0] == '\0'))) {
+        become_idle(j, NULL);
+    } else {
+        become_idle(j, complaint[0] != '\0' ? complaint : "journalctl has ended");
+    }
+}
+
+static void on_readable(struct journal *j)
+{
+    uint8_t bytes[65536];
+    ssize_t n = read(j->ssh.output, bytes, sizeof bytes);
+    if (n <= 0) {
+        on_end(j);
+        return;
+    }
+    j->heard_ns = chassis_os_monotonic_ns();
+    chassis_buf_append(&j->rest, bytes, (size_t)n);
+    take_lines(j);
+    if (j->state == JOURNAL_PAST && j->admitted > j->merge->query.lines) {
+        stop(j, NULL);
+    }
+}
+
+/* ---- all machines ---- */
+
+struct journals {
+    struct journal *items;
+    struct pollfd *fds;
+    size_t n;
+};
+
+/* Returns whether the past of a machine is still being read. */
+static bool step(struct dctl *d, struct journals *all)
+{
+    uint64_t silence_ns = dctl_duration_ms(d, "timeout", SILENCE_MS) * CHASSIS_NS_PER_MS;
+    bool past = false;
+    for (size_t i = 0; i < all->n; i++) {
+        const struct journal *j = &all->items[i];
+        all->fds[i] =
+            (struct pollfd){.fd = j->state != JOURNAL_IDLE ? j->ssh.output : -1, .events = POLLIN};
+    }
+    (void)poll(all->fds, all->n, LOGS_STEP_MS);
+    for (size_t i = 0; i < all->n; i++) {
+        struct journal *j = &all->items[i];
+        if (all->fds[i].revents != 0) {
+            on_readable(j);
+        } else if (j->state == JOURNAL_PAST &&
+                   chassis_os_monotonic_ns() - j->heard_ns > silence_ns) {
+            stop(j,
+                 "it does not answer in time: narrow the search with --since, or raise --timeout");
+        }
+        past = past || j->state == JOURNAL_PAST;
+    }
+    return past;
+}
+
+/* All machines of the environment, because the service may have run on others than today. */
+static int find_machines(struct dctl *d, struct deploy_machine **ret_machines, size_t *ret_n,
+                         struct chassis_error *err)
+{
+    if (dctl_flag(d, "env")) {
+        struct deploy_run run = {.d = d};
+        CHASSIS_TRY(deploy_environment_load(d, dctl_string(d, "file"), dctl_string(d, "env"),
+                                            &run.environment, err));
+        if (deploy_find_machines(&run, err) != 0) {
+            return chassis_error_wrap(err, "find the machines (--ssh needs no Blueprint)");
+        }
+        *ret_machines = run.machines;
+        *ret_n = 0;
+        for (size_t i = 0; i < run.n_machines; i++) {
+            if (!deploy_is_skipped(d, run.machines[i].name)) {
+                run.machines[(*ret_n)++] = run.machines[i];
+            }
+        }
+        return 0;
+    }
+    char **destinations = dctl_fields(d, "ssh", ret_n);
+    *ret_machines = chassis_arena_zalloc(&d->arena, *ret_n * sizeof **ret_machines);
+    for (size_t i = 0; i < *ret_n; i++) {
+        if (!host_is_destination(destinations[i])) {
+            return dctl_usage(d, "--ssh: '%s' is not [USER@]HOST", destinations[i]);
+        }
+        const char *at = strrchr(destinations[i], '@');
+        (*ret_machines)[i] = (struct deploy_machine){.name = at != NULL ? at + 1 : destinations[i],
+                                                     .destination = destinations[i]};
+    }
+    return 0;
+}
+
+int logs_read_journals(struct logs_merge *m, struct chassis_error *err)
+{
+    struct dctl *d = m->d;
+    const char *service = m->query.service;
+    struct deploy_machine *machines = NULL;
+    struct journals all = {0};
+    if (service[0] == '\0' || service[strspn(service, NAME_CHARACTERS)] != '\0') {
+        return dctl_usage(d, "'%s' is no name of a service", service);
+    }
+    CHASSIS_TRY(find_machines(d, &machines, &all.n, err));
+    all.items = chassis_arena_zalloc(&d->arena, all.n * sizeof *all.items);
+    all.fds = chassis_arena_zalloc(&d->arena, all.n * sizeof *all.fds);
+    for (size_t i = 0; i < all.n; i++) {
+        all.items[i] = (struct journal){
+            .merge = m, .machine = machines[i].name, .destination = machines[i].destination};
+        start(&all.items[i]);
+    }
+    while (step(d, &all)) {
+    }
+    while (logs_print(m) && m->query.follow) {
+        for (struct journal *j = all.items; j != all.items + all.n; j++) {
+            if (j->state == JOURNAL_IDLE && chassis_os_monotonic_ns() >= j->due_ns) {
+                start(j);
+            }
+        }
+        (void)step(d, &all);
+    }
+    bool incomplete = false;
+    for (struct journal *j = all.items; j != all.items + all.n; j++) {
+        incomplete = incomplete || j->failing;
+        if (j->state != JOURNAL_IDLE) {
+            stop(j, NULL);
+        }
+    }
+    return incomplete ? DCTL_UNAVAILABLE : DCTL_OK;
+}
