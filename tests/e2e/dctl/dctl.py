@@ -240,7 +240,7 @@ def colours_and_completion(running):
               f"completion {shell} parses {done.err.strip()}")
     expect(dctl(None, "version"), OK, "version")
     expect(dctl(None, "--version"), OK, "--version", dctl(None, "version").out)
-    expect(dctl(None, "help"), OK, "help", "kv set")
+    expect(dctl(None, "help", "--all"), OK, "help", "kv set")
     expect(dctl(None, "docs"), OK, "docs", "cluster transfer")
     check(len(dctl(None, "version", "-o", "json").json()) > 0, "version as JSON")
 

@@ -16,7 +16,7 @@ def man_pages_say_what_help_says(running):
         page = run([f"{BIN}/{name}", *(["docs"] if name == "dctl" else []), "--man"]).out
         shown = run(["groff", "-k", "-man", "-ww", "-Tutf8", "-P-cbou", "-rLL=2000n"], stdin=page)
         check(shown.code == 0 and shown.err == "", f"{name}: groff has no warning {shown.err}")
-        helped = run([f"{BIN}/{name}", "--help" if name == "dctl" else "--help-all"]).out
+        helped = run([f"{BIN}/{name}", *(["help", "--all"] if name == "dctl" else ["--help-all"])]).out
         helped += dctl(None, "help", "run").out if name == "dctl" else ""
         helped = re.sub(r"  --config <file>\n.*\n", "", helped)  # is there twice
         lines = [" ".join(line.split()) for line in helped.splitlines() if line.startswith("  ")]
@@ -27,6 +27,11 @@ def man_pages_say_what_help_says(running):
 
 
 def the_first_help_is_short(running):
+    short, whole = (dctl(None, "help", *more).out for more in ([], ["--all"]))
+    words, all_words = (re.findall(r"^  ([a-z]+)", text, re.M) for text in (short, whole))
+    check(len(short.splitlines()) <= 60 and sorted(words) == sorted(set(all_words)) and words[0] == "new",
+          "dctl has one line for each first word")
+    check("deploy secret" in dctl(None, "help", "deploy").out, "from which each command is found")
     for name in (*SERVICES, "echo"):
         text = run([f"{BIN}/{name}", "--help"]).out
         check(len(text.splitlines()) <= 60, f"{name}: {len(text.splitlines())} lines")

@@ -147,7 +147,7 @@ def secrets_are_made_once_and_certificates_renewed(running):
     before = files()
     private = [name for name in before if name.endswith(("key", "secret"))]
     check(all((top / name).stat().st_mode & 0o077 == 0 for name in private), "only the owner reads keys")
-    check(len({before[name] for name in private}) == 11, "each key and secret is its own")
+    check(len({before[name] for name in private}) == 12, "each key and secret is its own")
     check(states() == {"kept"} and files() == before, "a second run changes nothing")
     check(states("--force", "--lifetime=4s") == {"renewed"}, "--force renews")
     due = {"draft-machine", "console", "operator"}

@@ -25,7 +25,7 @@ static void every_command_is_complete_and_named_once(void **state)
 
 static void help_of_all_groups_and_commands_comes_from_the_table(void **state)
 {
-    RUN_OK("help");
+    RUN_OK("help", "--all");
     for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
         assert_contains(ran.out, c->help);
     }
@@ -102,7 +102,7 @@ static void a_wrong_command_or_option_is_told_the_nearest(void **state)
 static void no_arguments_print_help_as_an_error(void **state)
 {
     run_dctl((const char *const[]){NULL});
-    assert_exit(DCTL_USAGE, "kv set KEY VALUE");
+    assert_exit(DCTL_USAGE, "dctl help --all");
 }
 
 static void options_may_stand_anywhere_and_with_equals(void **state)

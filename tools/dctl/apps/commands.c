@@ -328,6 +328,10 @@ const struct dctl_command dctl_apps_commands[] = {
      1, 1, rollback_options, cmd_rollback},
     {"machine store-secret", "SERVICE NAME", "Store a secret of a deployed service, from standard input.",
      "As root. The service gets it at its next start.", 2, 2, NULL, cmd_store_secret},
+    {0},
+};
+
+const struct dctl_command dctl_apps_internal_commands[] = {
     {"machine apply", "[FILE]", "Try a deployment on this machine, and commit or undo it.",
      "As root. dctl deploy runs it. The deployment is JSON, from FILE or standard input.",
      0, 1, apply_options, cmd_apply},

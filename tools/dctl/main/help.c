@@ -2,7 +2,9 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/assert.h"
 #include "base/characters.h"
+#include "commands.h"
 #include "config/entry.h"
 #include "config/man.h"
 #include "dctl.h"
@@ -57,28 +59,95 @@ static void print_command(FILE *out, const struct dctl_command *c)
     fprintf(out, "\n%s Exit codes: %s\n", dashes, exit_codes);
 }
 
-void dctl_help(FILE *out, const char *prefix)
+/* The commands below `group`; with "" all. */
+static void print_commands(FILE *out, const char *group)
 {
-    size_t n = strlen(prefix);
-    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
-        if (strcmp(c->name, prefix) == 0) {
-            print_command(out, c);
-            return;
-        }
-    }
-    fprintf(out, "dctl %s%sCOMMAND [options]: works with the Draft platform\n\n", prefix,
-            n != 0 ? " " : "");
-    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
-        if (n == 0 || (strncmp(c->name, prefix, n) == 0 && c->name[n] == ' ')) {
+    size_t n = strlen(group);
+    for (const struct dctl_table *t = dctl_tables; t->commands != NULL; t++) {
+        for (const struct dctl_command *c = t->commands; c->name != NULL; c++) {
             char text[96];
+            if (n != 0 && (strncmp(c->name, group, n) != 0 || c->name[n] != ' ')) {
+                continue;
+            }
+            if (n != 0 && c == t->commands && t->task != NULL) {
+                fprintf(out, "%s\n", t->task);
+            }
             snprintf(text, sizeof text, "%s %s", c->name, c->args);
             print_entry(out, text, c->help);
         }
     }
+}
+
+static void print_group(FILE *out, const char *group)
+{
+    fprintf(out, "dctl %s%sCOMMAND [options]: works with the Draft platform\n\n", group,
+            group[0] != '\0' ? " " : "");
+    print_commands(out, group);
     fputs("\nOptions of every command\n", out);
     print_options(out, dctl_global_options);
     fprintf(out, "\n%s\nColours only on a terminal and without NO_COLOR. Exit codes: %s\n", dashes,
             exit_codes);
+}
+
+/* The first command, from `c` on, whose first word is that of `name`. Its name is NULL if there is none. */
+static const struct dctl_command *next_with_word(const struct dctl_command *c, const char *name)
+{
+    size_t n = strcspn(name, " ");
+    while (c->name != NULL && (strcspn(c->name, " ") != n || strncmp(c->name, name, n) != 0)) {
+        c++;
+    }
+    return c;
+}
+
+static void print_words(FILE *out, const struct dctl_table *t)
+{
+    for (const struct dctl_command *c = t->commands; c->name != NULL; c++) {
+        int n = (int)strcspn(c->name, " ");
+        if (next_with_word(dctl_commands(), c->name)->name == c->name) {
+            CHASSIS_ASSERT(c->name[n] == '\0' || t->summary != NULL);
+            fprintf(out, "  %-12.*s %s\n", n, c->name, c->name[n] == '\0' ? c->help : t->summary);
+        }
+    }
+}
+
+static void print_overview(FILE *out)
+{
+    static const char *const headings[SECTIONS_END] = {"Develop",   "Ship",     "Operate",
+                                                       "Blueprint", "Catalyst", "Fuse",
+                                                       "Draco",     "Drasi",    "dctl itself"};
+    fputs("dctl COMMAND [options]: works with the Draft platform\n\n", out);
+    for (enum dctl_section section = 0; section < SECTIONS_END; section++) {
+        fprintf(out, "%s\n", headings[section]);
+        for (const struct dctl_table *t = dctl_tables; t->commands != NULL; t++) {
+            if (t->section == section) {
+                print_words(out, t);
+            }
+        }
+    }
+    fputs(
+        "\ndctl help COMMAND has its verbs and options, and dctl help --all lists every command.\n",
+        out);
+}
+
+void dctl_help(FILE *out, const char *prefix)
+{
+    if (prefix[0] == '\0') {
+        print_overview(out);
+        return;
+    }
+    const struct dctl_command *c = dctl_commands();
+    while (c->name != NULL && strcmp(c->name, prefix) != 0) {
+        c++;
+    }
+    if (c->name == NULL) {
+        print_group(out, prefix);
+        return;
+    }
+    print_command(out, c);
+    if (strchr(prefix, ' ') == NULL && next_with_word(c + 1, prefix)->name != NULL) {
+        fputs("\nRelated commands\n", out);
+        print_commands(out, prefix);
+    }
 }
 
 static void markdown_options(FILE *out, const struct dctl_option *table)
@@ -246,6 +315,10 @@ static int cmd_docs(struct dctl *d, int argc, char **argv, struct chassis_error 
 static int cmd_help(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     char name[64] = "";
+    if (argc == 0 && dctl_flag(d, "all")) {
+        print_group(d->out, "");
+        return DCTL_OK;
+    }
     if (argc != 0) {
         snprintf(name, sizeof name, "%s%s%s", argv[0], argc > 1 ? " " : "",
                  argc > 1 ? argv[1] : "");
@@ -273,11 +346,16 @@ static const struct dctl_option docs_options[] = {
     {0},
 };
 
+static const struct dctl_option help_options[] = {
+    {"all", 0, DCTL_FLAG, NULL, "List every command.", NULL, false},
+    {0},
+};
+
 const struct dctl_command dctl_help_commands[] = {
     {"docs", "", "Print the reference of all commands as Markdown.", NULL, 0, 0, docs_options,
      cmd_docs},
     {"version", "", "Print the version, as dctl --version does.", NULL, 0, 0, NULL, cmd_version},
-    {"help", "[COMMAND…]", "Help for a command or a group.", NULL, 0, 2, NULL, cmd_help},
+    {"help", "[COMMAND…]", "Help for a command or a group.", NULL, 0, 2, help_options, cmd_help},
     {0},
 };
 /* clang-format on */
