@@ -451,6 +451,13 @@ groups:
         annotations:
           summary: "Source {{ $labels.source }} has dropped changes that could not be read."
           description: "The stream drasi.dead has them, with the reasons."
+      - alert: DraftTimersWaiting
+        expr: max without (instance) (drasi_timers_waiting_seconds) > 30
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Timers have waited {{ $value | humanizeDuration }} for source {{ $labels.source }}."
+          description: "Alarms of its queries are late. dctl sources get {{ $labels.source }} shows whether it is failing."
       - alert: DraftQueryFailed
         expr: max without (instance) (drasi_query_failed) > 0
         for: 1m

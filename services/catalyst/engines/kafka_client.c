@@ -55,9 +55,13 @@ static const char *scram_advice(const char *failure)
 static void on_log(const rd_kafka_t *rk, int level, const char *facility, const char *text)
 {
     struct kafka_clients *clients = rd_kafka_opaque(rk);
+    char explained[1024];
     if (strcmp(facility, "FAIL") == 0) {
+        snprintf(explained, sizeof explained, "%s%s", scram_advice(text), text);
+        text = explained;
         pthread_mutex_lock(&clients->lock);
-        snprintf(clients->trouble, sizeof clients->trouble, "%s%s", scram_advice(text), text);
+        snprintf(clients->trouble, sizeof clients->trouble, "%.*s",
+                 (int)sizeof clients->trouble - 1, text);
         pthread_mutex_unlock(&clients->lock);
     }
     chassis_log_at(clients->options->log, level <= LOG_ERR ? CHASSIS_LOG_WARN : CHASSIS_LOG_DEBUG,

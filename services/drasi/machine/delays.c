@@ -54,7 +54,7 @@ static int add_delays(const struct reading *r, struct drs_timer timer, uint64_t 
     int rc = replica_store_get(r->txn, &drs_table_parts, drs_key_begin(&key, timer.build), NULL,
                                &build, r->err);
     if (rc != 0 || build.type != DRS_PART_BUILD || (only != 0 && build.owner != only)) {
-        return rc;
+        return rc != CHASSIS_NOT_FOUND ? rc : 0;
     }
     rc = drs_read_resource(r->txn, DRS_KIND_QUERY, build.name, r->arena, &query, r->err);
     const struct drs_subscription *subscriptions = query.spec.subscriptions.items;

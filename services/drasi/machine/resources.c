@@ -309,9 +309,6 @@ static void apply_spec(struct drs_machine *m, const struct drs_spec *spec,
             drs_hold_end(m, r.number);
             drs_holds_settle(m, m->meta.clock_ms);
         }
-        if (m->meta.unpark_ms != 0) { /* timers may have waited for a source of another kind */
-            m->meta.unpark_ms = m->wall_ms;
-        }
         m->agenda_stale = true;
     }
 }
@@ -334,6 +331,9 @@ int drs_do_apply(struct drs_machine *m, const struct drs_apply *command)
                 apply_spec(m, &specs[i], command);
             }
         }
+    }
+    if (r == 0) {
+        drs_watermarks_renew(m);
     }
     return r;
 }

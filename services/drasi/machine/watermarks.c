@@ -113,6 +113,18 @@ void drs_watermarks_request(struct drs_machine *m, struct drs_part *build)
     }
 }
 
+void drs_watermarks_renew(struct drs_machine *m)
+{
+    struct replica_key prefix, key;
+    for (struct drs_part *p = m->parts; m->meta.unpark_ms != 0 && p != NULL; p = p->next) {
+        if (p->stored.type == DRS_PART_BUILD &&
+            drs_first_key(m->change, &drs_table_due, drs_key_parked(&prefix, p->number), &key)) {
+            drs_watermarks_request(m, p);
+            m->meta.unpark_ms = m->wall_ms;
+        }
+    }
+}
+
 void drs_bootstrap_request(struct drs_machine *m, struct drs_part *build)
 {
     struct replica_key key;

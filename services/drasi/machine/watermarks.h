@@ -19,6 +19,8 @@ const struct drs_watermarks *drs_build_watermarks(struct drs_machine *m, struct 
 void drs_run_set_times(struct drs_machine *m, struct drs_part *build, struct drs_run *run);
 /* Has the sources of the build asked for a watermark of the present. */
 void drs_watermarks_request(struct drs_machine *m, struct drs_part *build);
+/* Resources have changed, so parked timers may depend on other sources now. */
+void drs_watermarks_renew(struct drs_machine *m);
 
 /* A new build waits a short time for such watermarks, so that its first rows are current. */
 void drs_bootstrap_request(struct drs_machine *m, struct drs_part *build);

@@ -190,6 +190,7 @@ ROWS = [
         {WAIT: (3601, 3600), RUNNING: 0, PAUSED: 1, ATTEMPTS: 7}),
     Row("ScheduleMissed", SERVICE, {"draco_schedule_misses_total": (ONCE, 3)}),
     Row("DeadChanges", {**SERVICE, "source": "s"}, {"drasi_dead_total source=s": (ONCE, 3)}),
+    Row("TimersWaiting", {**SERVICE, "source": "s"}, {"drasi_timers_waiting_seconds source=s": (31, 30)}),
     Row("QueryFailed", {**SERVICE, "query": "q"}, {"drasi_query_failed query=q": (1, "1+0x18 stale")}),
 ]
 

@@ -74,6 +74,19 @@ static void a_slow_source_holds_only_the_timers_of_its_queries(void **state)
     pass(20000); /* its parked timer must go with the query */
 }
 
+static void a_source_of_another_kind_frees_the_timers(void **state)
+{
+    rig.version = DRS_ENGINE_NEWEST;
+    add_db();
+    query("q", UNPAID);
+    push("a:O {'open': true}");
+    pass(20000);
+    expect("q", "none");
+    rig_source(&rig, "db");
+    pass(0);
+    expect("q", "+ (a)");
+}
+
 static void the_longest_wait_ends_without_the_source(void **state)
 {
     struct drs_subscription db = {.source = chassis_view_str("db")};
@@ -239,6 +252,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         SCRIPT_TEST(a_slow_source_holds_only_the_timers_of_its_queries),
+        SCRIPT_TEST(a_source_of_another_kind_frees_the_timers),
         SCRIPT_TEST(the_longest_wait_ends_without_the_source),
         SCRIPT_TEST(more_timers_than_a_command_takes_wait_and_run),
         SCRIPT_TEST(a_bootstrap_waits_briefly_and_then_takes_the_time_of_its_data),
