@@ -137,7 +137,7 @@ def journals_are_merged_and_followed(running):
     check(logs("--level", "warn") == last and logs("--trace", TRACE[:8]) == last[:1], "--level and --trace")
     check(len(logs("--since", "1h")) == 302 and logs("--until", "1h") == [], "--since and --until")
     (folder / "draft.yaml").write_text("name: shop\nenvironments:\n  live:\n    hosts: {a: n2}\n"
-                                       "    services: {orders: {machines: all}}\n")
+                                       "    services: {orders: {machines: all, ports: [8090, 8092]}}\n")
     blueprint = running.add(processes.Cluster(1))
     check("  a orders  warn   slow" in dctl_ok(blueprint.endpoint, "logs", "orders", "--env", "live",
                                                "--file", f"{folder}/draft.yaml").out, "--env finds machines")
