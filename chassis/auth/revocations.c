@@ -34,6 +34,7 @@ struct revocation_watch {
     struct chassis_list link;
     struct certificate_id id;
     int fd;
+    struct chassis_buf intermediates; /* serial numbers, each with its NUL */
 };
 
 static struct {
@@ -136,13 +137,26 @@ static bool refuses(const struct certificate_id *id)
     return process.list != NULL && revocations_cover(process.list, id);
 }
 
+/* Under the lock. */
+static bool refuses_chain(const struct certificate_id *id, struct chassis_view intermediates)
+{
+    for (size_t at = 0; process.list != NULL && at < intermediates.len;) {
+        const char *serial = (const char *)intermediates.data + at;
+        if (find(process.list, BY_SERIAL, serial) != NULL) {
+            return true;
+        }
+        at += strlen(serial) + 1;
+    }
+    return refuses(id);
+}
+
 /* The owner of each socket then reads its end, as if the other side had gone. */
 static unsigned shut_down_revoked(void)
 {
     unsigned n = 0;
     chassis_list_foreach (it, &process.watches) {
         struct revocation_watch *w = chassis_list_entry(it, struct revocation_watch, link);
-        if (w->fd >= 0 && refuses(&w->id)) {
+        if (w->fd >= 0 && refuses_chain(&w->id, chassis_buf_view(&w->intermediates))) {
             (void)shutdown(w->fd, SHUT_RDWR);
             w->fd = -1;
             n++;
@@ -198,13 +212,24 @@ bool revocations_refuse(const struct certificate_id *id)
     return refused;
 }
 
-struct revocation_watch *revocation_watch_start(const struct certificate_id *id, int fd)
+bool revocation_add_intermediate(struct chassis_buf *intermediates, const struct certificate_id *id)
+{
+    if (strcmp(id->issuer, id->subject) == 0) {
+        return false;
+    }
+    chassis_buf_append(intermediates, id->serial, strlen(id->serial) + 1);
+    return true;
+}
+
+struct revocation_watch *revocation_watch_start(const struct certificate_id *id,
+                                                struct chassis_view intermediates, int fd)
 {
     struct revocation_watch *w = NULL;
     pthread_mutex_lock(&process.lock);
-    if (!refuses(id)) {
+    if (!refuses_chain(id, intermediates)) {
         w = chassis_base_alloc(sizeof *w);
         *w = (struct revocation_watch){.id = *id, .fd = fd};
+        chassis_buf_append_view(&w->intermediates, intermediates);
         chassis_list_append(&process.watches, &w->link);
     }
     pthread_mutex_unlock(&process.lock);
@@ -222,6 +247,7 @@ void revocation_watch_stop(struct revocation_watch *watch)
         pthread_mutex_lock(&process.lock);
         chassis_list_remove(&watch->link);
         pthread_mutex_unlock(&process.lock);
+        chassis_buf_fini(&watch->intermediates);
         free(watch);
     }
 }

@@ -24,9 +24,15 @@ int revocations_use(struct chassis_view encoded, struct chassis_error *err);
 uint64_t revocations_generation(void);
 bool revocations_refuse(const struct certificate_id *id);
 
-/* NULL if the certificate is refused. Stop the watch before the socket is closed. */
+/* Appends an authority of a certificate's chain. False for a root, which is left out. */
+bool revocation_add_intermediate(struct chassis_buf *intermediates,
+                                 const struct certificate_id *id);
+
+/* NULL if the certificate is refused, or the serial number of an intermediate.
+ * Stop the watch before the socket is closed. */
 struct revocation_watch;
-struct revocation_watch *revocation_watch_start(const struct certificate_id *id, int fd);
+struct revocation_watch *revocation_watch_start(const struct certificate_id *id,
+                                                struct chassis_view intermediates, int fd);
 void revocation_watch_stop(struct revocation_watch *watch); /* NULL is fine */
 
 #endif

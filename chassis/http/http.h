@@ -92,6 +92,7 @@ struct chassis_http_options {
 
     /* The public listener is the gRPC port, too: connections of HTTP/2 are limited by the open files
      * alone. */
+    bool checks_owner; /* local users are strangers, but for root and that of this process */
     bool one_port;
     /* Runs the connections of HTTP/2 of the port of peers and the gRPC port, or without that of the
      * public one. NULL = the threads below do. */
@@ -121,9 +122,13 @@ uint16_t chassis_http_admin_port(const struct chassis_http *http);
 uint16_t chassis_http_grpc_port(const struct chassis_http *http); /* with one_port the public one */
 uint16_t chassis_http_peer_port(const struct chassis_http *http);
 /* Starts the drain: each answer now closes its connection. Calls and unread answers are abandoned
- * after `grace_ms`. The listener stays open until stop, so that new clients learn that this process
- * is not ready. */
+ * after `grace_ms`. */
 void chassis_http_quiesce(struct chassis_http *http, uint64_t grace_ms);
+/* Sends clients elsewhere and fails no request: the public and the gRPC port stop accepting, and
+ * clients of HTTP/2 get GOAWAY, except the chassis' own. */
+void chassis_http_leave(struct chassis_http *http);
+/* After that: waits until the requests that were on their way have become calls. */
+void chassis_http_await_requests(struct chassis_http *http, uint64_t until_ns);
 /* Cancel what is left, wait until handlers have ended their calls, close. NULL is fine. */
 void chassis_http_stop(struct chassis_http *http);
 

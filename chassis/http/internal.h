@@ -55,7 +55,7 @@ struct http_listener {
     struct chassis_http *http;
     enum http_port kind;
     bool open, admin, tls, grpc_only;
-    atomic_bool quiesced;
+    atomic_bool quiesced, leaving;
     uint16_t port;
     size_t http2_max; /* connections of HTTP/2 */
     atomic_size_t n_http2, n_http2_refused;
@@ -64,7 +64,7 @@ struct http_listener {
 /* The client of a connection. */
 struct http_peer {
     char address[64]; /* as gRPC writes it: "ipv4:127.0.0.1:50312" */
-    bool loopback;
+    bool loopback, is_stranger;
     bool admitted;   /* else its requests are refused: there are too many connections */
     bool identified; /* the next two are set */
     enum net_certificate certificate;
@@ -272,7 +272,8 @@ bool http_is_now(struct http_exchange *x, bool (*is)(const struct http_exchange 
 
 /* server.c */
 void http_home_init(struct http_home *home, struct chassis_loop *loop);
-void http_peer_locate(struct http_peer *peer, const struct sockaddr *address);
+void http_peer_locate(const struct chassis_http *http, struct http_peer *peer, int fd,
+                      const struct sockaddr *address);
 /* Asks `holds` on the loop until it says yes or the time has come. */
 void http_wait_until(struct chassis_loop *loop, int (*holds)(void *data), void *data,
                      uint64_t until_ns);

@@ -11,6 +11,7 @@
 #include "http/http1/http1.h"
 #include "http/http2/http2.h"
 #include "http/internal.h"
+#include "net/owner.h"
 
 enum { THREADS_BY_DEFAULT_MAX = 8, GRPC_HANDSHAKE_MS = 10000, ASK_AGAIN_MS = 2 };
 
@@ -23,7 +24,8 @@ void http_home_init(struct http_home *home, struct chassis_loop *loop)
     chassis_list_init(&home->bodies);
 }
 
-void http_peer_locate(struct http_peer *peer, const struct sockaddr *address)
+void http_peer_locate(const struct chassis_http *http, struct http_peer *peer, int fd,
+                      const struct sockaddr *address)
 {
     struct host_port at = host_port_of_socket(address);
     if (address->sa_family == AF_UNIX) {
@@ -33,6 +35,10 @@ void http_peer_locate(struct http_peer *peer, const struct sockaddr *address)
                  at.bracketed ? "ipv6:[%.46s]:%u" : "ipv4:%.46s:%u", at.host, at.port);
     }
     peer->loopback = net_is_loopback(address);
+    uid_t user = 0;
+    peer->is_stranger =
+        http->options.checks_owner &&
+        !(peer->loopback && net_peer_owner(fd, &user) && (user == 0 || user == geteuid()));
 }
 
 void http_wait_until(struct chassis_loop *loop, int (*holds)(void *data), void *data,
@@ -232,7 +238,29 @@ static int close_listeners(void *data)
     return 0;
 }
 
-/* HTTP/1.1 goes on, so that health checks learn that this process is not ready. */
+static int stop_accepting(void *data)
+{
+    struct chassis_http *http = data;
+    for (struct http_listener *l = http->listeners; l < http->listeners + HTTP_PORTS; l++) {
+        if (l->open && (l->kind == HTTP_PUBLIC_PORT || l->kind == HTTP_GRPC_PORT)) {
+            l->leaving = true;
+            net_listener_stop_accepting(&l->net);
+        }
+    }
+    return 0;
+}
+
+static int all_are_handed_over(void *data)
+{
+    struct chassis_http *http = data;
+    for (struct http_listener *l = http->listeners; l < http->listeners + HTTP_PORTS; l++) {
+        if (l->leaving && !chassis_list_empty(&l->net.pending)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static int end_http2(void *data)
 {
     struct chassis_http *http = data;
@@ -359,6 +387,26 @@ void chassis_http_quiesce(struct chassis_http *http, uint64_t grace_ms)
     http->give_up_ns = chassis_os_monotonic_ns() + grace_ms * CHASSIS_NS_PER_MS;
     http->listeners[HTTP_PUBLIC_PORT].quiesced = true;
     http1_quiesce(http->http1, http->give_up_ns);
+}
+
+void chassis_http_leave(struct chassis_http *http)
+{
+    chassis_loop_call(http->acceptor.loop, stop_accepting, http);
+    if (http->http2 != NULL) {
+        http2_leave(http->http2);
+    }
+}
+
+void chassis_http_await_requests(struct chassis_http *http, uint64_t until_ns)
+{
+    enum { SILENT_MS = 500 }; /* a connection that brings no request in this time is not in use */
+    uint64_t silent_ns = chassis_os_monotonic_ns() + SILENT_MS * CHASSIS_NS_PER_MS;
+    silent_ns = MIN(silent_ns, until_ns);
+    http_wait_until(http->acceptor.loop, all_are_handed_over, http, silent_ns);
+    http1_await_requests(http->http1, silent_ns, until_ns);
+    if (http->http2 != NULL) {
+        http2_await_requests(http->http2, until_ns);
+    }
 }
 
 void chassis_http_stop(struct chassis_http *http)

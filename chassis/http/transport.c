@@ -365,6 +365,12 @@ static struct chassis_executor *op_executor(const struct chassis_call *call)
     return x->wire->duplex ? x->home->executor : NULL;
 }
 
+static bool op_is_unary(const struct chassis_call *call)
+{
+    struct http_exchange *x = of(call);
+    return x->route != NULL && !http_client_streams(x->rpc) && !http_is_now(x, http_begun);
+}
+
 static void op_describe(struct chassis_call *call, int code,
                         struct chassis_transport_http *ret_http)
 {
@@ -392,7 +398,7 @@ static void op_describe(struct chassis_call *call, int code,
         .send_headers = op_send_headers, .peer = op_peer, .read = op_read,                         \
         .read_after_open = true, .send = op_send, .queued = op_queued, .encode = op_encode,        \
         .end = op_end, .drop = op_drop, .executor = op_executor, .freed = op_freed,                \
-        .describe = op_describe,                                                                   \
+        .describe = op_describe, .is_unary = op_is_unary,                                          \
     }
 const struct chassis_transport_ops http_ops_json = HTTP_OPS("json");
 const struct chassis_transport_ops http_ops_connect = HTTP_OPS("connect");
@@ -481,6 +487,7 @@ void http_copy_request(struct http_exchange *x)
     struct chassis_arena *arena = chassis_call_arena(x->call);
     x->headers = copy_headers(x, &x->n_headers);
     x->peer.address = chassis_arena_strdup(arena, x->from->address);
+    x->peer.is_stranger = x->from->is_stranger;
     x->peer.encrypted = x->listener->tls;
     x->peer.name = chassis_arena_strdup(arena, x->from->caller.name);
 }

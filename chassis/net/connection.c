@@ -2,7 +2,7 @@
 
 #include <errno.h>
 #include <linux/sockios.h>
-#include <netinet/tcp.h>
+#include <linux/tcp.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -170,6 +170,18 @@ uint64_t net_connection_acknowledged(const struct net_connection *c)
     int queued = 0;
     bool known = ioctl(c->socket.fd, SIOCOUTQ, &queued) == 0 && (uint64_t)queued <= c->sent;
     return known ? c->sent - (uint64_t)queued : 0;
+}
+
+struct net_window net_connection_window(const struct net_connection *c)
+{
+    struct tcp_info info = {0};
+    socklen_t len = sizeof info;
+    uint64_t acknowledged = net_connection_acknowledged(c);
+    (void)getsockopt(c->socket.fd, IPPROTO_TCP, TCP_INFO, &info, &len);
+    bool has_window = len > offsetof(struct tcp_info, tcpi_snd_wnd); /* from Linux 5.4 on */
+    bool waits = info.tcpi_unacked == 0 || (has_window && info.tcpi_snd_wnd == 0);
+    uint64_t end = acknowledged + info.tcpi_snd_wnd;
+    return (struct net_window){end, c->sent > end && waits && info.tcpi_probes <= 1};
 }
 
 /* ---- reading ---- */

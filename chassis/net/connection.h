@@ -47,6 +47,12 @@ int net_connection_start_tls(struct net_connection *c, struct net_tls_context *c
                              struct chassis_error *err);
 /* The kernel ends the connection if sent bytes are not acknowledged for so long. */
 void net_connection_limit_unacknowledged(struct net_connection *c, unsigned ms);
+/* The other side's receive window. */
+struct net_window {
+    uint64_t end; /* bytes up to this value of `sent` fit in */
+    bool shut;    /* bytes wait for it, and its machine answers */
+};
+struct net_window net_connection_window(const struct net_connection *c);
 /* The socket takes no more while so many bytes wait in it to be sent for the first time. */
 void net_connection_limit_unsent(struct net_connection *c, unsigned bytes);
 

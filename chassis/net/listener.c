@@ -1,6 +1,8 @@
 #include "net/listener.h"
 
 #include <errno.h>
+#include <linux/filter.h>
+#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <unistd.h>
@@ -15,6 +17,8 @@ enum {
     /* A client of gRPC may wait for the server's SETTINGS before it sends anything. A peer sends
      * first, but a proxy in between connects before it has the bytes. */
     PEER_BYTE_MS = 200,
+    /* A socket that holds megabytes would hide the progress of a slow reader for minutes. */
+    UNSENT_BYTES = 128 << 10,
     HANDSHAKE_READ_BYTES = 4 << 10,
     HANDSHAKE_BYTES_MAX = 128 << 10,
 };
@@ -117,6 +121,7 @@ static void to_http1(struct pending *p)
 {
     struct net_listener *l = p->listener;
     let_go(p);
+    net_connection_limit_unsent(&p->arrival.connection, UNSENT_BYTES);
     if (l->o.http1(l, &p->arrival)) {
         pending_free(p);
     } else if (chassis_os_monotonic_ns() >= p->until_ns ||
@@ -136,6 +141,7 @@ static void hand_to_http2(struct pending *p)
         return;
     }
     let_go(p);
+    net_connection_limit_unsent(&p->arrival.connection, UNSENT_BYTES);
     p->listener->o.http2(p->listener, &p->arrival);
     pending_free(p);
 }
@@ -349,13 +355,43 @@ int net_listener_start(struct net_listener *l)
     return watch_all(l, CHASSIS_SOCKET_READ);
 }
 
-void net_listener_close(struct net_listener *l)
+static void close_sockets(struct net_listener *l)
 {
     (void)watch_all(l, 0);
     while (l->n_sockets != 0) {
         close(l->sockets[--l->n_sockets].socket.fd);
     }
     chassis_cancel(chassis_loop_executor(loop_of(l)), &l->resume);
+}
+
+/* Closing resets the connections in the socket's queue, whose requests may have been sent. So none
+ * may join the queue after it was emptied. The client repeats its SYN, and is then refused. */
+static void ignore_syn(int fd)
+{
+    enum { TCP_FLAGS_AT = 13 };
+    struct sock_filter code[] = {
+        BPF_STMT(BPF_LD | BPF_B | BPF_ABS, TCP_FLAGS_AT),
+        BPF_JUMP(BPF_JMP | BPF_JSET | BPF_K, TH_SYN, 0, 1),
+        BPF_STMT(BPF_RET | BPF_K, 0),
+        BPF_STMT(BPF_RET | BPF_K, UINT32_MAX),
+    };
+    const struct sock_fprog program = {sizeof code / sizeof code[0], code};
+    (void)setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof program);
+}
+
+void net_listener_stop_accepting(struct net_listener *l)
+{
+    for (unsigned i = 0; i < l->n_sockets; i++) {
+        ignore_syn(l->sockets[i].socket.fd);
+        for (unsigned n = 0; n < SOMAXCONN && accept_one(l, l->sockets[i].socket.fd) == 0; n++) {
+        }
+    }
+    close_sockets(l);
+}
+
+void net_listener_close(struct net_listener *l)
+{
+    close_sockets(l);
     chassis_list_foreach_safe (it, &l->pending) {
         drop(chassis_list_entry(it, struct pending, link));
     }

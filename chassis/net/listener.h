@@ -69,6 +69,8 @@ struct net_listener {
 void net_listener_init(struct net_listener *l, const struct net_listener_options *options,
                        const struct net_sockets *sockets);
 int net_listener_start(struct net_listener *l); /* 0 or -errno */
+/* Closes the sockets. Connections that the kernel has accepted are still handed over. */
+void net_listener_stop_accepting(struct net_listener *l);
 /* Closes the sockets, and the connections that were not handed over. It may be called again. */
 void net_listener_close(struct net_listener *l);
 

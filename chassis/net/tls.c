@@ -103,6 +103,33 @@ static void name_authorities(SSL_CTX *context)
     sk_X509_pop_free(all, X509_free);
 }
 
+/* A resumed session has no chain, so its ticket carries the list. */
+static void list_intermediates(SSL *ssl, struct chassis_buf *out)
+{
+    if (SSL_session_reused(ssl)) {
+        void *data = NULL;
+        size_t len = 0;
+        SSL_SESSION_get0_ticket_appdata(SSL_get_session(ssl), &data, &len);
+        chassis_buf_append_view(out, chassis_view(data, len));
+        return;
+    }
+    STACK_OF(X509) *chain = SSL_get0_verified_chain(ssl);
+    for (int i = 1; i < sk_X509_num(chain); i++) {
+        struct certificate_id id;
+        certificate_id_of(sk_X509_value(chain, i), &id);
+        revocation_add_intermediate(out, &id);
+    }
+}
+
+static int fill_ticket(SSL *ssl, void *data)
+{
+    struct chassis_buf list = {0};
+    list_intermediates(ssl, &list);
+    int done = SSL_SESSION_set1_ticket_appdata(SSL_get_session(ssl), list.data, list.len);
+    chassis_buf_fini(&list);
+    return done;
+}
+
 /* The keys of tickets belong to the context, so no session is resumed after a change of the files. */
 static bool serve_http2(SSL_CTX *context, enum net_tls_policy policy, bool has_authorities)
 {
@@ -118,6 +145,7 @@ static bool serve_http2(SSL_CTX *context, enum net_tls_policy policy, bool has_a
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);   /* most connections are idle */
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_num_tickets(context, 1);
+    SSL_CTX_set_session_ticket_cb(context, fill_ticket, NULL, NULL);
     return SSL_CTX_set_session_id_context(context, id, sizeof id - 1) == 1 &&
            SSL_CTX_set_cipher_list(context, CIPHERS_OF_TLS_1_2) == 1 &&
            SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) == 1;
@@ -330,7 +358,10 @@ int net_tls_watch(struct net_tls *tls, int fd, struct chassis_error *err)
         return 0;
     }
     certificate_id_of(x509, &id);
-    tls->watch = revocation_watch_start(&id, fd);
+    struct chassis_buf intermediates = {0};
+    list_intermediates(tls->ssl, &intermediates);
+    tls->watch = revocation_watch_start(&id, chassis_buf_view(&intermediates), fd);
+    chassis_buf_fini(&intermediates);
     tls->revoked = tls->watch == NULL;
     return tls->revoked && tls->with_peer
                ? chassis_error_set(err, CHASSIS_UNAUTHENTICATED, "its certificate is revoked")

@@ -17,8 +17,9 @@
 #include "os/short_tasks.h"
 
 enum {
-    WAITED_MS = 5,     /* a task that waits this long gets a new thread, if CPU is free */
-    IDLE_MS = 10000,   /* an extra thread ends after being idle this long */
+    WAITED_MS = 5,   /* a task that waits this long gets a new thread, if CPU is free */
+    IDLE_MS = 10000, /* an extra thread ends after being idle this long */
+    REPLACED_PER_WORKER = 16,
     BUSY_PERCENT = 80, /* CPU use of this process at which more threads would not help */
 };
 
@@ -27,6 +28,7 @@ struct worker {
     pthread_t thread;
     _Atomic pid_t id; /* while it takes tasks, else 0 */
     bool watches;
+    bool replaced;                                         /* it has no place any more */
     enum { WORKER_NONE, WORKER_RUNS, WORKER_ENDED } state; /* ended: to be joined */
 };
 
@@ -34,14 +36,15 @@ struct chassis_pool {
     struct chassis_executor base;
     char name[16];
     unsigned n_least, n_most;
-    struct worker *workers; /* n_most */
+    unsigned n_slots;
+    struct worker *workers; /* n_slots: for n_most, and for those that were replaced */
     atomic_bool can_grow;
     atomic_uint n_places; /* taken by threads and guests; at most n_most */
 
     pthread_mutex_t lock;
     pthread_cond_t wake, backlog;
     struct chassis_queue queue; /* under lock, as all below */
-    unsigned n_threads, n_waiting;
+    unsigned n_threads, n_waiting, n_replaced;
     uint64_t pushed, popped; /* tasks */
     bool watched;            /* one thread runs no tasks yet and watches the backlog */
     bool watcher_sleeps;     /* until there is a backlog */
@@ -50,6 +53,7 @@ struct chassis_pool {
 };
 
 static _Thread_local const struct chassis_pool *current_pool;
+static _Thread_local struct worker *current_worker;
 
 static struct chassis_pool *pool_of(struct chassis_executor *ex)
 {
@@ -64,6 +68,21 @@ static bool take_place(struct chassis_pool *pool)
     while (n < pool->n_most && !atomic_compare_exchange_weak(&pool->n_places, &n, n + 1)) {
     }
     return n < pool->n_most;
+}
+
+/* Under the lock. */
+static struct worker *free_slot(struct chassis_pool *pool)
+{
+    struct worker *worker = pool->workers;
+    while (worker->state == WORKER_RUNS) {
+        worker++;
+    }
+    if (worker->state == WORKER_ENDED) {
+        pthread_join(worker->thread, NULL);
+    }
+    worker->pool = pool;
+    worker->watches = worker->replaced = false;
+    return worker;
 }
 
 /* Under the lock, with a place. */
@@ -100,13 +119,7 @@ static void watch_if_needed(struct chassis_pool *pool)
         atomic_store(&pool->can_grow, false);
         return;
     }
-    struct worker *worker = pool->workers;
-    while (worker->state == WORKER_RUNS) {
-        worker++;
-    }
-    if (worker->state == WORKER_ENDED) {
-        pthread_join(worker->thread, NULL);
-    }
+    struct worker *worker = free_slot(pool);
     worker->watches = true;
     pool->watched = worker_start(worker) == 0; /* on failure, the existing threads continue */
     atomic_store(&pool->can_grow, pool->watched);
@@ -185,7 +198,7 @@ static unsigned processors(void)
  * More threads would then only take time from the one that receives calls. */
 static bool enough_are_runnable(const struct chassis_pool *pool, unsigned wanted)
 {
-    for (unsigned i = 0; i < pool->n_most && wanted != 0; i++) {
+    for (unsigned i = 0; i < pool->n_slots && wanted != 0; i++) {
         pid_t id = atomic_load(&pool->workers[i].id);
         wanted -= id != 0 && chassis_os_thread_is_runnable(id);
     }
@@ -250,10 +263,11 @@ static void *pool_main(void *data)
     struct worker *worker = data;
     struct chassis_pool *pool = worker->pool;
     current_pool = pool;
+    current_worker = worker;
     pthread_mutex_lock(&pool->lock);
     bool more = !worker->watches || watch(pool);
     atomic_store(&worker->id, gettid());
-    while (more) {
+    while (more && !worker->replaced) {
         struct chassis_task *task = chassis_queue_pop(&pool->queue);
         if (task != NULL) {
             pool->popped++;
@@ -267,10 +281,36 @@ static void *pool_main(void *data)
     }
     atomic_store(&worker->id, 0);
     worker->state = WORKER_ENDED;
-    pool->n_threads--;
-    atomic_fetch_sub(&pool->n_places, 1);
+    if (worker->replaced) {
+        pool->n_replaced--;
+    } else {
+        pool->n_threads--;
+        atomic_fetch_sub(&pool->n_places, 1);
+    }
     pthread_mutex_unlock(&pool->lock);
     return NULL;
+}
+
+bool chassis_os_pool_replace_worker(void)
+{
+    struct worker *worker = current_worker;
+    if (worker == NULL || worker->replaced || worker->pool->n_most == 1) {
+        return true;
+    }
+    struct chassis_pool *pool = worker->pool;
+    pthread_mutex_lock(&pool->lock);
+    if (!pool->stopping && pool->n_most + pool->n_replaced < pool->n_slots) {
+        atomic_fetch_add(&pool->n_places, 1);
+        worker->replaced = worker_start(free_slot(pool)) == 0;
+    }
+    if (worker->replaced) {
+        atomic_store(&worker->id, 0);
+        atomic_fetch_sub(&pool->n_places, 1);
+        pool->n_threads--;
+        pool->n_replaced++;
+    }
+    pthread_mutex_unlock(&pool->lock);
+    return worker->replaced;
 }
 
 int chassis_os_pool_start(const char *name, unsigned n_threads, struct chassis_pool **ret_pool)
@@ -288,19 +328,17 @@ int chassis_os_pool_start_growing(const char *name, unsigned n_least, unsigned n
     pool->base.name = pool->name;
     pool->n_least = n_least;
     pool->n_most = n_most;
-    pool->workers = chassis_base_zalloc(n_most * sizeof *pool->workers);
+    pool->n_slots = n_most * (1 + REPLACED_PER_WORKER);
+    pool->workers = chassis_base_zalloc(pool->n_slots * sizeof *pool->workers);
     chassis_queue_init(&pool->queue);
     pthread_mutex_init(&pool->lock, NULL);
     pthread_cond_init(&pool->wake, NULL);
     pthread_cond_init(&pool->backlog, NULL);
     int rc = 0;
     pthread_mutex_lock(&pool->lock);
-    for (unsigned i = 0; i < n_most; i++) {
-        pool->workers[i].pool = pool;
-    }
     for (unsigned i = 0; i < n_least && rc == 0; i++) {
         atomic_fetch_add(&pool->n_places, 1);
-        rc = worker_start(&pool->workers[i]);
+        rc = worker_start(free_slot(pool));
     }
     pthread_mutex_unlock(&pool->lock);
     if (rc != 0) {
@@ -380,7 +418,7 @@ void chassis_os_pool_stop(struct chassis_pool *pool)
     pthread_mutex_unlock(&pool->lock);
     pthread_cond_broadcast(&pool->wake);
     pthread_cond_broadcast(&pool->backlog);
-    for (unsigned i = 0; i < pool->n_most; i++) {
+    for (unsigned i = 0; i < pool->n_slots; i++) {
         pthread_mutex_lock(&pool->lock);
         bool started = pool->workers[i].state != WORKER_NONE;
         pthread_mutex_unlock(&pool->lock);

@@ -7,6 +7,7 @@
 #include "replica/internal.h"
 #include "replica/request_digest.h"
 #include "rpc/deliver.h"
+#include "rpc/memory.h"
 
 enum { REQUEST_ID_MAX = 64 };
 
@@ -34,9 +35,8 @@ struct job {
     void (*reply)(struct chassis_call *call, const void *result);
     void (*then)(struct chassis_call *call);
     replica_read_fn read;
-    /* Of quick reads. */
     struct chassis_task task;
-    struct job *next; /* in its group */
+    struct job *next; /* in its group of quick reads */
 };
 
 static struct job *job_new(struct chassis_call *call)
@@ -110,12 +110,29 @@ static int run_read(struct chassis_txn *txn, void *data, struct chassis_error *e
     return job->read(job->step.call, txn, err);
 }
 
+static void run_passed(struct chassis_task *task);
+
+/* Many reads pass one barrier, so their handlers have all begun before the first answer exists. */
+static bool waits_for_memory(struct job *job, struct replica *r)
+{
+    struct chassis_call *call = job->step.call;
+    struct chassis_executor *executor = job->step.executor;
+    if (executor == NULL) {
+        executor = rpc_on_loop(call) ? chassis_loop(r->chassis) : chassis_workers(r->chassis);
+    }
+    job->task.run = run_passed;
+    return rpc_memory_postpone(call, executor, &job->task);
+}
+
 static void passed(struct replica_step *step, const void *result, const struct chassis_error *err)
 {
     struct job *job = chassis_container_of(step, struct job, step);
     struct chassis_call *call = step->call;
     struct replica *r = chassis_call_data(call);
     struct chassis_error unread = {0};
+    if (err == NULL && waits_for_memory(job, r)) {
+        return;
+    }
     chassis_call_ref(call); /* as in `written` */
     if (err != NULL) {
         chassis_call_fail_error(call, err);

@@ -2,11 +2,12 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "os/backlog.h"
 #include "os/os.h"
 #include "rpc/deliver.h"
 #include "rpc/server_impl.h"
 
-enum { SEND_STANDS_MS = 30000 }; /* a worker's longest wait for a stalled client */
+enum { SEND_STALL_S = 30 }; /* a worker's longest wait for a stalled client */
 
 /* ---- the end ---- */
 
@@ -62,6 +63,12 @@ static void encode_answer(struct chassis_call *call, struct chassis_outcome *out
 {
     struct chassis_error err;
     chassis_error_clear(&err);
+    if (out->has_answer && rpc_memory_refuses_answer(call)) {
+        chassis_counter_add(call->server->refused, 1);
+        *out = (struct chassis_outcome){
+            .code = CHASSIS_UNAVAILABLE,
+            .text = "the call has run, but unsent answers fill the memory of this server"};
+    }
     if (out->has_answer && rpc_call_check_answer(call, out->message) && call->ops->encode != NULL &&
         call->ops->encode(call, out, &err) != 0) {
         rpc_call_refuse_answer(call, &err);
@@ -227,18 +234,39 @@ static bool may_wait(struct chassis_call *call)
     return alone && workers != NULL && chassis_is_current(workers);
 }
 
-/* Waits until there is room, the call is over, or the client has stalled for too long. */
-static int wait_writable(struct chassis_call *call, unsigned seen)
+static bool await_room(struct chassis_call *call, unsigned seen, uint64_t until_ns)
 {
-    uint64_t until = chassis_os_monotonic_ns() + SEND_STANDS_MS * CHASSIS_NS_PER_MS;
-    until = call->deadline_ns < until ? call->deadline_ns : until;
+    until_ns = call->deadline_ns < until_ns ? call->deadline_ns : until_ns;
     pthread_mutex_lock(&call->lock);
     while (call->n_writable == seen && !is_over(call) &&
-           chassis_os_cond_wait_until(&call->changed, &call->lock, until)) {
+           chassis_os_cond_wait_until(&call->changed, &call->lock, until_ns)) {
     }
     bool room = call->n_writable != seen;
     pthread_mutex_unlock(&call->lock);
-    return chassis_call_cancelled(call) ? CHASSIS_CANCELLED : room ? 0 : CHASSIS_RESOURCE_EXHAUSTED;
+    return room;
+}
+
+/* Waits until there is room, the call is over, or the client has read nothing for too long. */
+static int wait_writable(struct chassis_call *call, unsigned seen)
+{
+    if (!chassis_os_pool_replace_worker()) {
+        chassis_counter_add(call->server->refused, 1);
+        return CHASSIS_RESOURCE_EXHAUSTED;
+    }
+    size_t queued = chassis_call_queued_bytes(call);
+    for (unsigned stalled_s = 0; stalled_s < SEND_STALL_S;) {
+        bool room = await_room(call, seen, chassis_os_monotonic_ns() + CHASSIS_NS_PER_S);
+        if (chassis_call_cancelled(call) || is_over(call)) {
+            return CHASSIS_CANCELLED;
+        }
+        if (room) {
+            return 0;
+        }
+        size_t before = queued;
+        queued = chassis_call_queued_bytes(call);
+        stalled_s = queued != before ? 0 : stalled_s + 1;
+    }
+    return CHASSIS_RESOURCE_EXHAUSTED;
 }
 
 static int call_send(struct chassis_call *call, const void *message, struct chassis_view encoded)

@@ -208,6 +208,15 @@ bool chassis_call_compresses(const struct chassis_call *call)
     return call->compress;
 }
 
+/* gRPC's libraries for other languages put their own name before that of the C core. */
+bool chassis_call_is_from_chassis(struct chassis_call *call)
+{
+    struct chassis_view value;
+    return call->ops->header(call, "user-agent", &value) &&
+           chassis_view_starts_with(value, chassis_view_str("grpc-c/")) &&
+           !call->ops->header(call, "x-forwarded-for", &value);
+}
+
 void chassis_call_set_metadata_bytes(struct chassis_call *call, size_t bytes)
 {
     call->metadata_bytes = bytes;

@@ -130,13 +130,14 @@ struct chassis_call {
     struct rpc_decision *decision;          /* NULL until the author's interceptors begin */
     _Atomic enum chassis_priority priority; /* read from the header by the first thread that asks */
     atomic_bool priority_known;
-    size_t metadata_bytes;         /* of the request, as HTTP/2 counts them; gRPC only */
-    size_t permit_bytes;           /* of the request */
-    atomic_size_t unsent;          /* of answers, as counted by memory.c */
-    atomic_size_t dropped;         /* what `unsent` was when the call was cut off */
-    atomic_uint_fast64_t moved_ns; /* when the client last read */
-    bool counted;                  /* holds a permit */
-    unsigned begun;                /* interceptors whose begin passed or failed */
+    size_t metadata_bytes;               /* of the request, as HTTP/2 counts them; gRPC only */
+    size_t permit_bytes;                 /* of the request */
+    atomic_size_t unsent;                /* of answers, as counted by memory.c */
+    atomic_size_t dropped;               /* what `unsent` was when the call was cut off */
+    atomic_uint_fast64_t moved_ns;       /* when the client last read */
+    struct chassis_reader_state *reader; /* of its connection; may be NULL */
+    bool counted;                        /* holds a permit */
+    unsigned begun;                      /* interceptors whose begin passed or failed */
     uint64_t bytes_in;
     uint32_t messages_in;
     atomic_uint_fast64_t bytes_out;

@@ -5,6 +5,7 @@
 #include "os/current.h"
 #include "os/short_tasks.h"
 #include "rpc/deliver.h"
+#include "rpc/memory.h"
 #include "rpc/server_impl.h"
 
 /* ---- steps ---- */
@@ -59,6 +60,10 @@ static void step_done(struct chassis_call *call, enum rpc_step step)
 static void step_run(struct chassis_call *call)
 {
     struct chassis_error late;
+    bool on_worker = call->method->runs_on == CHASSIS_ON_WORKER;
+    if (rpc_memory_postpone(call, on_worker ? call->server->options.workers : NULL, &call->task)) {
+        return;
+    }
     if (rpc_request_is_too_late(call, &late)) {
         rpc_call_fail_once(call, &late);
     }

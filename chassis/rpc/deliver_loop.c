@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "os/current.h"
 #include "rpc/deliver.h"
+#include "rpc/memory.h"
 #include "rpc/server_impl.h"
 
 enum { MESSAGE_ROOM = 896 }; /* most messages need no second allocation */
@@ -216,8 +217,9 @@ static void end_cancelled(struct chassis_call *call, void *data)
 static void end_drained(struct chassis_call *call, void *data)
 {
     chassis_call_fail(call, CHASSIS_SHUTTING_DOWN, "%s: go on at another node or later",
-                      atomic_load(&call->server->refusing) ? "the service is shutting down"
-                                                           : "this node stops leading");
+                      atomic_load(&call->server->state) != RPC_SERVING
+                          ? "the service is shutting down"
+                          : "this node stops leading");
 }
 
 static void run_step(struct chassis_call *call, enum step step)
@@ -282,6 +284,11 @@ static void run(struct chassis_task *task)
         enum step step = next_step(call);
         if (executor_of(call, step) != call->loop.executor) {
             break;
+        }
+        if (step == MESSAGE && rpc_memory_postpone(call, call->loop.executor, task)) {
+            pthread_mutex_unlock(&call->lock);
+            chassis_current_swap(before);
+            return;
         }
         run_step(call, step);
     }

@@ -109,7 +109,7 @@ static void log_end(struct chassis_call *call, uint64_t duration_ns)
         chassis_f_f64("ms", (double)duration_ns / 1e6), chassis_f_u64("bytes_in", call->bytes_in));
 }
 
-/* ---- limits: permits by count and bytes ---- */
+/* ---- limits: the drain, the size of metadata, memory ---- */
 
 void rpc_precheck_set(struct chassis_server *server, rpc_precheck_fn precheck, void *data)
 {
@@ -120,7 +120,8 @@ void rpc_precheck_set(struct chassis_server *server, rpc_precheck_fn precheck, v
 static int limits_begin(struct chassis_call *call, struct chassis_error *err)
 {
     struct chassis_server *server = call->server;
-    if (atomic_load_explicit(&server->refusing, memory_order_relaxed)) {
+    enum rpc_server_state state = atomic_load_explicit(&server->state, memory_order_relaxed);
+    if (state == RPC_REFUSING || (state == RPC_LEAVING && chassis_call_is_from_chassis(call))) {
         rpc_pairs_set(call, &call->trailers, CHASSIS_NOT_RUN_TRAILER, chassis_view_str("1"));
         return chassis_error_set(err, CHASSIS_SHUTTING_DOWN,
                                  "this server is shutting down: call another one");
@@ -136,24 +137,12 @@ static int limits_begin(struct chassis_call *call, struct chassis_error *err)
                                  "server is %zu: send less",
                                  call->metadata_bytes, server->options.metadata_bytes_max);
     }
-    call->counted = true;
-    unsigned now = atomic_fetch_add_explicit(&server->calls, 1, memory_order_relaxed);
-    if (now >= server->options.calls_max) {
-        chassis_counter_add(server->refused, 1);
-        return chassis_error_set(
-            err, CHASSIS_RESOURCE_EXHAUSTED,
-            "%u calls are in flight, the limit of this server: try again later",
-            server->options.calls_max);
-    }
     return 0;
 }
 
 static void limits_release(struct chassis_call *call)
 {
     rpc_memory_forget(call);
-    if (call->counted) {
-        atomic_fetch_sub_explicit(&call->server->calls, 1, memory_order_relaxed);
-    }
 }
 
 /* ---- deadline and access ---- */

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/assert.h"
 #include "os/os.h"
 #include "rpc/server_impl.h"
 
@@ -13,7 +14,9 @@ enum {
     LOOK_AGAIN_MS = 50,     /* after a search found too few stalled clients */
     LOG_AGAIN_MS = 1000,
     SHARES = 16,
-    CALM_POLLS = 4, /* transports free their buffers a little after the calls */
+    POSTPONE_MS = 20,
+    POSTPONED_MAX_S = 30, /* from the call's arrival */
+    CALM_POLLS = 4,       /* transports free their buffers a little after the calls */
 };
 
 static bool is_above(const struct chassis_server *server, size_t max)
@@ -33,11 +36,38 @@ bool chassis_server_is_full(const struct chassis_server *server)
     return is_above(server, max - MIN(server->options.message_bytes_max, max / 4));
 }
 
+static bool is_unary(const struct chassis_call *call)
+{
+    return call->method->method->kind == CHASSIS_UNARY;
+}
+
+void chassis_call_set_reader(struct chassis_call *call, struct chassis_reader_state *reader)
+{
+    call->reader = is_unary(call) ? reader : NULL;
+}
+
 static size_t set_unsent(struct chassis_call *call, size_t bytes)
 {
     size_t before = atomic_exchange(&call->unsent, bytes);
     atomic_fetch_add(&call->server->call_bytes, bytes - before);
+    if (is_unary(call)) {
+        atomic_fetch_add(&call->server->answer_bytes, bytes - before);
+        atomic_store_explicit(&call->method->metrics->has_large_answers, true,
+                              memory_order_relaxed);
+    }
+    if (call->reader != NULL) {
+        atomic_fetch_add(&call->reader->unsent, bytes - before);
+    }
     return before;
+}
+
+void chassis_call_progress(struct chassis_call *call)
+{
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    atomic_store_explicit(&call->moved_ns, now_ns, memory_order_relaxed);
+    if (call->reader != NULL) {
+        atomic_store_explicit(&call->reader->moved_ns, now_ns, memory_order_relaxed);
+    }
 }
 
 void chassis_call_unsent(struct chassis_call *call, size_t bytes)
@@ -47,7 +77,9 @@ void chassis_call_unsent(struct chassis_call *call, size_t bytes)
     if (now == before) {
         return;
     }
-    if (now < before || before == 0) {
+    if (now < before && now != 0) {
+        chassis_call_progress(call);
+    } else if (before == 0) {
         atomic_store_explicit(&call->moved_ns, chassis_os_monotonic_ns(), memory_order_relaxed);
     }
     set_unsent(call, now);
@@ -102,6 +134,13 @@ static size_t drop(struct chassis_call *call, uint64_t now_ns)
     return bytes;
 }
 
+/* The answer only waits for its turn. The caller has a reference. */
+static bool connection_is_read(const struct chassis_call *call, uint64_t now_ns)
+{
+    return call->reader != NULL &&
+           atomic_load(&call->reader->moved_ns) + STANDS_MS * CHASSIS_NS_PER_MS > now_ns;
+}
+
 /* A search visits all calls. So it either frees a share of the limit, or the next one has to wait. */
 bool rpc_memory_drop_slowest(struct chassis_server *server)
 {
@@ -119,7 +158,7 @@ bool rpc_memory_drop_slowest(struct chassis_server *server)
         qsort(stalled, n, sizeof *stalled, longest_first);
     }
     for (size_t i = 0; i < n; i++) {
-        if (freed <= share) {
+        if (freed <= share && !connection_is_read(stalled[i].call, now)) {
             freed += drop(stalled[i].call, now);
         }
         chassis_call_unref(stalled[i].call);
@@ -129,7 +168,7 @@ bool rpc_memory_drop_slowest(struct chassis_server *server)
         atomic_store_explicit(&server->look_again_ns, now + LOOK_AGAIN_MS * CHASSIS_NS_PER_MS,
                               memory_order_relaxed);
     }
-    return n != 0;
+    return freed != 0;
 }
 
 /* Clients that are slow but not stalled can keep memory short for ever. The others still advance. */
@@ -168,6 +207,80 @@ bool chassis_call_has_memory(struct chassis_call *call, size_t bytes)
     }
     return false;
 }
+
+/* ---- unary answers that do not exist yet ---- */
+
+/* A connection that has answers to read waits first, so that it does not hold up the others. */
+static bool must_wait(const struct chassis_call *call)
+{
+    const struct chassis_server *server = call->server;
+    size_t max = server->options.call_bytes_max;
+    if (atomic_load_explicit(&server->answer_bytes, memory_order_relaxed) <= max / SHARES ||
+        !call->method->metrics->has_large_answers || call->method->never_shed) {
+        return false;
+    }
+    bool is_behind = call->reader != NULL && call->reader->unsent != 0;
+    return is_above(server, is_behind ? max / 4 * 3 : max / 8 * 7) && !chassis_call_ended(call) &&
+           !chassis_call_cancelled(call) &&
+           chassis_os_monotonic_ns() < call->started_ns + POSTPONED_MAX_S * CHASSIS_NS_PER_S;
+}
+
+struct postponed {
+    struct chassis_call *call;
+    struct chassis_executor *executor;
+    struct chassis_task *task, begin;
+    struct chassis_timer poll;
+};
+
+static void poll_later(struct chassis_task *task)
+{
+    struct postponed *p = chassis_container_of(task, struct postponed, begin);
+    chassis_post_after(p->call->server->options.loop, &p->poll, POSTPONE_MS * CHASSIS_NS_PER_MS);
+}
+
+static void poll_memory(struct chassis_timer *timer)
+{
+    struct postponed *p = chassis_container_of(timer, struct postponed, poll);
+    if (must_wait(p->call)) {
+        rpc_memory_drop_slowest(p->call->server);
+        poll_later(&p->begin);
+        return;
+    }
+    p->call->shed.queued_at_ns = chassis_os_monotonic_ns(); /* this wait is no sign of overload */
+    chassis_post(p->executor, p->task);
+    free(p);
+}
+
+bool rpc_memory_postpone(struct chassis_call *call, struct chassis_executor *executor,
+                         struct chassis_task *task)
+{
+    struct chassis_executor *loop = call->server->options.loop;
+    if (call->is_context || !must_wait(call) || loop == NULL) {
+        return false;
+    }
+    if (executor == NULL) {
+        executor = chassis_call_executor(call);
+    }
+    struct postponed *p = chassis_base_alloc(sizeof *p);
+    *p = (struct postponed){.call = call,
+                            .executor = executor != NULL ? executor : loop,
+                            .task = task,
+                            .begin = {.run = poll_later},
+                            .poll = {.run = poll_memory}};
+    chassis_post(loop, &p->begin);
+    return true;
+}
+
+/* Handlers that answer later may all have begun while there was room. */
+bool rpc_memory_refuses_answer(const struct chassis_call *call)
+{
+    const struct chassis_server *server = call->server;
+    return atomic_load_explicit(&server->answer_bytes, memory_order_relaxed) / 2 >
+               server->options.call_bytes_max &&
+           !call->is_context && call->method->metrics->has_large_answers;
+}
+
+/* ---- requests and queues ---- */
 
 bool chassis_server_peak_is_over(struct chassis_server *server)
 {
@@ -211,7 +324,13 @@ void rpc_memory_forget(struct chassis_call *call)
 size_t chassis_call_queue_max(const struct chassis_call *call)
 {
     size_t max = call->server->options.queue_bytes_max;
-    return rpc_memory_is_short(call->server) && max > RPC_QUEUE_SHORT ? RPC_QUEUE_SHORT : max;
+    if (rpc_memory_is_short(call->server)) {
+        return MIN(max, RPC_QUEUE_SHORT);
+    }
+    /* Senders that wait for their readers fill any queue. They should not make memory short. */
+    bool modest = call->method->runs_on == CHASSIS_ON_WORKER &&
+                  is_above(call->server, call->server->options.call_bytes_max / 2);
+    return modest ? MIN(max, RPC_QUEUE_SHORT) : max;
 }
 
 int rpc_memory_admit(struct chassis_call *call, size_t bytes, struct chassis_error *err)

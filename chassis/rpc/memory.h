@@ -6,11 +6,18 @@
 #include <stddef.h>
 
 struct chassis_call;
+struct chassis_executor;
 struct chassis_server;
+struct chassis_task;
 
 /* An empty send queue takes a message of any size. Code that sends to many calls at once asks here
  * first, and after false tries again later: no callback follows. May cut off stalled clients. */
 bool chassis_call_has_memory(struct chassis_call *call, size_t bytes);
+
+/* Ask before a unary answer is made. True: unsent answers fill the memory, and `task` is posted
+ * later, to ask again. `executor` NULL = the call's, or the loop. The task keeps the call alive. */
+bool rpc_memory_postpone(struct chassis_call *call, struct chassis_executor *executor,
+                         struct chassis_task *task);
 
 /* Whether a request of the largest size would not fit. One above a quarter of the limit counts as that. */
 bool chassis_server_is_full(const struct chassis_server *server);

@@ -34,7 +34,7 @@ bool rpc_relay_is_relayed(const struct chassis_call *call)
 
 bool rpc_relay_is_draining(const struct chassis_call *call)
 {
-    return atomic_load(&call->server->refusing);
+    return atomic_load(&call->server->state) != RPC_SERVING;
 }
 
 void **rpc_relay_slot(struct chassis_call *call)

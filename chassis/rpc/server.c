@@ -291,8 +291,57 @@ const struct chassis_server_options *chassis_server_limits(const struct chassis_
 
 void chassis_server_refuse(struct chassis_server *server)
 {
-    if (!atomic_exchange(&server->refusing, true)) {
+    if (atomic_exchange(&server->state, RPC_REFUSING) == RPC_SERVING) {
         rpc_deliver_drain(server);
+    }
+}
+
+static void end_health(struct chassis_server *server)
+{
+    chassis_server_set_serving(server, "", false);
+    rpc_health_set(server->health, NULL, false); /* ends the watchers */
+}
+
+void chassis_server_leave(struct chassis_server *server)
+{
+    CHASSIS_ASSERT(server->state == RPC_SERVING);
+    server->state = RPC_LEAVING;
+    rpc_deliver_drain(server);
+}
+
+static bool collect_live(struct chassis_call *call, void *calls)
+{
+    if (call->method->access != CHASSIS_ACCESS_PEER && !atomic_load(&call->cancelled) &&
+        rpc_call_try_ref(call)) {
+        chassis_buf_append(calls, (const void *)&call, sizeof(struct chassis_call *));
+    }
+    return true;
+}
+
+static bool has_unary_calls(struct chassis_server *server)
+{
+    struct chassis_buf live = {0};
+    bool found = false;
+    rpc_pool_scan(server, collect_live, &live);
+    struct chassis_call **calls = (struct chassis_call **)(void *)live.data;
+    for (size_t i = 0; i < live.len / sizeof(struct chassis_call *); i++) {
+        struct chassis_call *call = calls[i];
+        found = found || !rpc_is_stream(call) ||
+                (call->ops->is_unary != NULL && call->ops->is_unary(call));
+        chassis_call_unref(call);
+    }
+    chassis_buf_fini(&live);
+    return found;
+}
+
+void chassis_server_await_calls(struct chassis_server *server, uint64_t streams_until_ns,
+                                uint64_t until_ns)
+{
+    enum { POLL_MS = 50 };
+    end_health(server);
+    uint64_t next_ns = streams_until_ns;
+    while (!rpc_pool_wait_idle(server, next_ns) && next_ns < until_ns && has_unary_calls(server)) {
+        next_ns = chassis_os_monotonic_ns() + POLL_MS * CHASSIS_NS_PER_MS;
     }
 }
 
@@ -302,9 +351,10 @@ void chassis_server_drain(struct chassis_server *server, uint64_t grace_ms)
         return;
     }
     server->drained = true;
-    chassis_server_set_serving(server, "", false);
-    rpc_health_set(server->health, NULL, false); /* ends the watchers */
-    chassis_server_refuse(server);
+    end_health(server);
+    if (server->state != RPC_LEAVING) {
+        chassis_server_refuse(server);
+    }
     if (!rpc_pool_wait_idle(server, chassis_os_monotonic_ns() + grace_ms * CHASSIS_NS_PER_MS)) {
         rpc_open_calls_name(server, 0, "did not end within the grace time: it is cancelled");
     }
@@ -312,6 +362,7 @@ void chassis_server_drain(struct chassis_server *server, uint64_t grace_ms)
     for (struct chassis_server_front *f = server->fronts; f != NULL; f = f->next) {
         f->close(f, goodbye_ms);
     }
+    chassis_server_refuse(server);
     rpc_pool_wait_empty(server);
 }
 
@@ -347,7 +398,7 @@ void chassis_server_set_serving(struct chassis_server *server, const char *servi
 
 bool chassis_server_was_overloaded(const struct chassis_server *server, uint64_t ms)
 {
-    return rpc_shed_lately(server->shed, ms);
+    return rpc_shed_lately(server->shed, ms) || server->calls >= server->options.calls_max;
 }
 
 struct chassis_recent *chassis_server_recent(struct chassis_server *server)

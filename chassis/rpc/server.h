@@ -126,6 +126,12 @@ void chassis_server_drain(struct chassis_server *server, uint64_t grace_ms);
 /* The first step of a drain. New calls of every transport get UNAVAILABLE. Calls on the loop are
  * notified by tasks that are posted before this returns. */
 void chassis_server_refuse(struct chassis_server *server);
+/* The same, but only the chassis' clients are refused, which go elsewhere by themselves. Others are
+ * served until the drain ends, so the transports must send them away. */
+void chassis_server_leave(struct chassis_server *server);
+/* Waits while unary calls are in flight, and before `streams_until_ns` for streams too. */
+void chassis_server_await_calls(struct chassis_server *server, uint64_t streams_until_ns,
+                                uint64_t until_ns);
 /* NULL is fine; drains with no grace if that was not done. */
 void chassis_server_free(struct chassis_server *server);
 unsigned chassis_server_calls_in_flight(const struct chassis_server *server);
@@ -153,7 +159,7 @@ size_t chassis_server_open_calls(struct chassis_server *server, struct chassis_o
  * Call this periodically. */
 void chassis_server_name_late_calls(struct chassis_server *server, uint64_t age_ms);
 
-/* Whether calls were refused for overload within the last `ms`. */
+/* Whether calls were refused for overload within the last `ms`, or their limit is reached. */
 bool chassis_server_was_overloaded(const struct chassis_server *server, uint64_t ms);
 
 /* Recent and slow requests (rpc/recent.h). */

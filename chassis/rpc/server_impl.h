@@ -28,6 +28,7 @@ struct chassis_method_metrics {
     struct overload_jam jam;
     struct rpc_brevity brevity;
     atomic_uchar checks_rights;                /* the guard's; 0 = not looked up yet */
+    atomic_bool has_large_answers;             /* a unary answer was large enough to be counted */
     bool has_actions;                          /* see actions.h */
     const struct chassis_server_method *older; /* the list of all methods, unlisted ones too */
 };
@@ -44,6 +45,12 @@ struct rpc_shard {
     unsigned pool_n[2];
     pthread_cond_t idle; /* signalled when the last call went */
     char padding[CHASSIS_CACHE_LINE];
+};
+
+enum rpc_server_state {
+    RPC_SERVING,
+    RPC_LEAVING, /* streams end, and the chassis' clients are refused */
+    RPC_REFUSING,
 };
 
 struct chassis_server {
@@ -69,12 +76,13 @@ struct chassis_server {
     struct chassis_server_front *fronts;
     atomic_bool front_exposed; /* one of them listens beyond loopback */
     bool started, drained;
-    atomic_bool refusing;
+    _Atomic enum rpc_server_state state;
     rpc_precheck_fn precheck; /* may be NULL */
     void *precheck_data;
 
     atomic_uint calls;
     atomic_size_t call_bytes;        /* held by requests and answers (memory.c) */
+    atomic_size_t answer_bytes;      /* the part of that which unary answers hold */
     atomic_size_t dropped_bytes;     /* of calls that were cut off, until they are freed */
     atomic_uint_fast64_t dropped_ns; /* when the last one was cut off */
     atomic_uint_fast64_t look_again_ns, log_again_ns, next_turn_ns;
@@ -89,7 +97,7 @@ struct chassis_server {
 /* The server drains, or the call was dismissed. */
 static inline bool rpc_must_leave(const struct chassis_call *call)
 {
-    return atomic_load(&call->server->refusing) ||
+    return atomic_load(&call->server->state) != RPC_SERVING ||
            atomic_load(&call->dismissal) != RPC_DISMISS_NONE;
 }
 
@@ -119,6 +127,8 @@ void rpc_each_open_call(struct chassis_server *server, void (*visit)(struct chas
 bool rpc_memory_is_short(const struct chassis_server *server);
 /* Drops the calls whose clients have been stalled longest. False if none is stalled. */
 bool rpc_memory_drop_slowest(struct chassis_server *server);
+/* Whether a unary answer is to be discarded, because others have filled the limit twice over. */
+bool rpc_memory_refuses_answer(const struct chassis_call *call);
 /* Admits a message: checks its size and reserves its bytes. The caller unreserves them. */
 int rpc_memory_admit(struct chassis_call *call, size_t bytes, struct chassis_error *err);
 void rpc_memory_forget(struct chassis_call *call); /* when the call is freed */

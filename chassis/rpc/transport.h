@@ -49,6 +49,9 @@
  * shortens the deadline of a unary call. A stream may go on once its answer has begun. */
 #define CHASSIS_ROUTE_TIMEOUT_HEADER "x-envoy-expected-rq-timeout-ms"
 
+/* Tells a proxy that the method streams. See services/fuse/haproxy/pools.h. */
+#define CHASSIS_STREAM_HEADER "draft-stream"
+
 struct chassis_server;
 struct chassis_server_options;
 struct chassis_server_method; /* a method as registered; see rpc/server.h */
@@ -58,6 +61,7 @@ struct chassis_transport_peer {
     const char *address; /* "ipv4:127.0.0.1:50312" */
     const char *name;    /* verified client certificate: SAN, else CN; NULL or "" without */
     bool encrypted;
+    bool is_stranger; /* being on this machine gives its user no rights */
 };
 
 /* Whether a request comes from this machine and through no proxy. Used for access and origin
@@ -115,6 +119,8 @@ struct chassis_transport_ops {
     void (*end)(struct chassis_call *call, const struct chassis_outcome *outcome);
     /* Returns the cheapest executor for the call's work, or NULL for any. Optional. */
     struct chassis_executor *(*executor)(const struct chassis_call *call);
+    /* Whether a method that may stream still owes the head of its answer, as a unary one. Optional. */
+    bool (*is_unary)(const struct chassis_call *call);
     /* Discards the queued data and sends nothing more. Any thread. */
     void (*drop)(struct chassis_call *call);
     /* The method's timeout_ms has passed: tells the client, and cancels the call. On the loop.
@@ -156,6 +162,8 @@ void chassis_call_release(struct chassis_call *call);
 
 /* Before the start: the size of the request's headers as HTTP/2 counts it, for the server's limit. */
 void chassis_call_set_metadata_bytes(struct chassis_call *call, size_t bytes);
+/* Whether the client is known to understand CHASSIS_NOT_RUN_TRAILER, with no proxy in between. */
+bool chassis_call_is_from_chassis(struct chassis_call *call);
 /* Whether the handler has asked for compressed answers. */
 bool chassis_call_compresses(const struct chassis_call *call);
 /* Whether a gRPC answer names its trace. `outcome` is NULL while the call has not ended. */
@@ -169,6 +177,15 @@ size_t chassis_call_queue_max(const struct chassis_call *call);
 void chassis_call_count_out(struct chassis_call *call, size_t bytes);
 /* Reports the bytes that wait to be sent. Call it after every change. */
 void chassis_call_unsent(struct chassis_call *call, size_t bytes);
+/* The client has read from an answer whose memory is freed only as a whole. */
+void chassis_call_progress(struct chassis_call *call);
+/* What the unary calls of one connection share: their answers take turns. It begins zeroed. */
+struct chassis_reader_state {
+    _Atomic size_t unsent;
+    _Atomic uint64_t moved_ns;
+};
+/* Before the start. `reader` is borrowed until `freed`. */
+void chassis_call_set_reader(struct chassis_call *call, struct chassis_reader_state *reader);
 /* Reserves memory for a request that is still being received, from the limit that all calls and
  * transports share. False: it does not fit, and nothing was reserved. */
 bool chassis_server_reserve(struct chassis_server *server, size_t bytes);

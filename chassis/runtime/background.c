@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "rpc/context.h"
+#include "runtime/drain.h"
 #include "runtime/internal.h"
 
 enum { OVERDUE_MS = 5000 }; /* for work to end after it was cancelled */
@@ -170,7 +171,7 @@ void background_drain(struct chassis *c)
     if (c->background.state == BACKGROUND_SERVING) {
         c->background.state = BACKGROUND_DRAINING;
         c->background.until_ns =
-            chassis_os_monotonic_ns() + c->settings.drain_grace_ms * CHASSIS_NS_PER_MS;
+            chassis_os_monotonic_ns() + chassis_runtime_work_grace_ms(c) * CHASSIS_NS_PER_MS;
         notify_all(c, chassis_context_drain);
     }
     pthread_mutex_unlock(&c->mutex);

@@ -13,6 +13,7 @@
 #include "log/file.h"
 #include "log/output.h"
 #include "os/backlog.h"
+#include "rpc/access/guard.h"
 #include "rpc/client/denials.h"
 #include "runtime/internal.h"
 
@@ -139,8 +140,23 @@ static enum chassis_check_state check_registry(void *registry, struct chassis_bu
     return CHASSIS_CHECK_DEGRADED;
 }
 
+/* A proxy that adds no forwarding header, as nginx by default, looks like any local program. */
+static enum chassis_check_state check_local_operators(void *server, struct chassis_buf *ret_why)
+{
+    if (access_guard_mode(server) != ACCESS_ON) {
+        return CHASSIS_CHECK_OK;
+    }
+    chassis_buf_append_str(ret_why,
+                           "every program on this machine bypasses the access rules, a proxy "
+                           "too: set service.network.operator_loopback to owner");
+    return CHASSIS_CHECK_DEGRADED;
+}
+
 void checks_add(struct chassis *c)
 {
+    if (c->settings.operator_loopback == SETTINGS_ALWAYS) {
+        chassis_with_check(c, "local_operators", check_local_operators, c->server);
+    }
     if (c->registry != NULL && c->wants_registration) {
         chassis_with_check(c, "registry", check_registry, c->registry);
     }

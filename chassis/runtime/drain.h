@@ -11,4 +11,9 @@
  * main thread and may block for the grace time. Not together with chassis_with_extension. */
 void chassis_runtime_with_drain(struct chassis *c, void (*finish)(struct chassis *c));
 
+/* The grace time of all that is no unary call. Any thread. */
+uint64_t chassis_runtime_work_grace_ms(const struct chassis *c);
+/* The signal that has told the process to stop; 0 = none. Any thread. */
+int chassis_runtime_stop_signal(void);
+
 #endif

@@ -5,6 +5,7 @@
 #include "os/future.h"
 #include "rpc/client/cluster.h"
 #include "rpc/client/failover.h"
+#include "runtime/drain.h"
 #include "runtime/internal.h"
 
 enum { EXTENSIONS_MAX = 32 };
@@ -113,7 +114,8 @@ static void close_agents(void *data)
     unsigned n = x->n_open++; /* this function counts as one */
     x->closing = true;
     for (unsigned i = 0; i < n; i++) {
-        chassis_agent_close(x->agents[i], x->chassis->settings.drain_grace_ms, agent_closed, x);
+        chassis_agent_close(x->agents[i], chassis_runtime_work_grace_ms(x->chassis), agent_closed,
+                            x);
     }
     agent_closed(x);
 }

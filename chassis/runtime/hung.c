@@ -6,21 +6,27 @@
 
 #include "log/file.h"
 #include "os/future.h"
+#include "runtime/drain.h"
 
-static atomic_bool came;
+static atomic_int came; /* the last signal */
 static atomic_bool noted[NSIG];
 static void (*_Atomic loop_handler)(int signal);
 
 static void on_signal(int signal)
 {
-    atomic_store(&came, true);
+    atomic_store(&came, signal);
     loop_handler(signal);
+}
+
+int chassis_runtime_stop_signal(void)
+{
+    return atomic_load(&came);
 }
 
 void hung_note_signal(int signal)
 {
     struct sigaction action;
-    atomic_store(&came, false);
+    atomic_store(&came, 0);
     noted[signal] = true;
     if (sigaction(signal, NULL, &action) == 0 && (action.sa_flags & SA_SIGINFO) == 0 &&
         action.sa_handler != on_signal) {
@@ -36,7 +42,7 @@ bool hung_signal_came(void)
     sigset_t pending;
     sigemptyset(&pending);
     sigpending(&pending);
-    bool any = atomic_load(&came);
+    bool any = atomic_load(&came) != 0;
     for (int signal = 1; signal < NSIG; signal++) {
         any = any || (noted[signal] && sigismember(&pending, signal) == 1);
     }

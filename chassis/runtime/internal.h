@@ -327,6 +327,7 @@ static inline bool runtime_only_migrates(const struct chassis *c)
 /* Whether a start that failed so would fail again. Exit code 2 tells the supervisor. */
 bool runtime_restart_is_futile(int status);
 void runtime_free(struct chassis *c);
+void runtime_end_calls_of_boot(struct chassis *c); /* of one that is given up */
 
 /* boot.c */
 /* With --migrate it ends after the databases, and closes again. */

@@ -19,7 +19,7 @@ enum { LEAVE_TIME_MS = 100 }; /* the drain has waited already */
 
 static bool operator_loopback(const struct chassis_settings *s)
 {
-    return s->operator_loopback == SETTINGS_ALWAYS ||
+    return s->operator_loopback == SETTINGS_ALWAYS || s->operator_loopback == SETTINGS_OWNER ||
            (s->operator_loopback == SETTINGS_AUTO && strcmp(s->env, "local") == 0);
 }
 
@@ -259,6 +259,7 @@ static int open_ports(struct chassis *c, struct chassis_error *err)
         .registered = has_registered,
         .ready_data = c,
         .one_port = s->one_port,
+        .checks_owner = s->operator_loopback == SETTINGS_OWNER,
         /* Calls of a replicated service end up on the loop, so they are read there. */
         .loop = c->machine != NULL ? c->loop : NULL,
         .n_threads = (unsigned)s->network_threads,
@@ -292,8 +293,7 @@ int stage_listen(struct chassis *c, struct chassis_error *err)
 void unstage_listen(struct chassis *c)
 {
     if (c->life.state == LIFE_BOOT) { /* there was no drain, and requests may be under way */
-        chassis_server_refuse(c->server);
-        chassis_http_quiesce(c->http, c->settings.drain_grace_ms);
+        runtime_end_calls_of_boot(c);
     }
     chassis_http_stop(c->http);
     c->http = NULL;

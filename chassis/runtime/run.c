@@ -2,6 +2,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "os/disk_activity.h"
@@ -15,13 +16,15 @@
 #include "runtime/internal.h"
 
 enum {
-    LEAVE_MS = 2500,   /* for Finalize; allows for an election */
-    LINGER_MS = 250,   /* for callers to hear from the registry that we left */
-    EXPIRE_MS = 1000,  /* after the grace time: for a majority to answer what was cancelled */
-    OVERDUE_MS = 5000, /* after the grace time: for handlers to end calls that were cancelled */
-    BOOT_MS = 10000,   /* after a signal: for the stage of the boot that is under way */
-    CLOSE_MS = 60000,  /* for the last syncs, unless a check has found the process stuck */
-    LOOK_MS = 100,     /* between two looks at the disk while closing */
+    LEAVE_MS = 2500,      /* for Finalize; allows for an election */
+    LINGER_MS = 250,      /* for callers to hear from the registry that we left */
+    WORK_GRACE_MS = 5000, /* for streams and jobs, which may never end by themselves */
+    LAST_MS = 1000,       /* of the grace time: kept for closing the connections in order */
+    EXPIRE_MS = 1000,     /* after the grace time: for a majority to answer what was cancelled */
+    OVERDUE_MS = 5000,    /* after the grace time: for handlers to end calls that were cancelled */
+    BOOT_MS = 10000,      /* after a signal: for the stage of the boot that is under way */
+    CLOSE_MS = 60000,     /* for the last syncs, unless a check has found the process stuck */
+    LOOK_MS = 100,        /* between two looks at the disk while closing */
 };
 
 static void move_to(struct chassis *c, enum life_state to)
@@ -102,18 +105,75 @@ static void on_expired(struct chassis_timer *timer)
     }
 }
 
+struct grace {
+    struct chassis *c;
+    uint64_t ms;
+};
+
 static void watch_overdue(void *data)
 {
-    struct chassis *c = data;
+    const struct grace *grace = data;
+    struct chassis *c = grace->c;
     c->overdue.run = on_expired;
-    chassis_post_after(chassis_loop(c), &c->overdue,
-                       (c->settings.drain_grace_ms + EXPIRE_MS) * CHASSIS_NS_PER_MS);
+    chassis_post_after(chassis_loop(c), &c->overdue, (grace->ms + EXPIRE_MS) * CHASSIS_NS_PER_MS);
 }
 
 static void unwatch_overdue(void *data)
 {
     struct chassis *c = data;
     chassis_cancel(chassis_loop(c), &c->overdue);
+}
+
+uint64_t chassis_runtime_work_grace_ms(const struct chassis *c)
+{
+    static const char key[] = "service.drain_grace";
+    bool is_set = runtime_origin(c->config, key, sizeof key - 1) != NULL;
+    return is_set ? c->settings.drain_grace_ms : WORK_GRACE_MS;
+}
+
+/* Cancels the calls that are left after `grace_ms`, and closes the connections of HTTP/2. */
+static void end_calls(struct chassis *c, uint64_t grace_ms)
+{
+    chassis_os_call(chassis_loop(c), watch_overdue, &(struct grace){c, grace_ms});
+    chassis_http_quiesce(c->http, grace_ms);
+    chassis_server_drain(c->server, grace_ms);
+    chassis_os_call(chassis_loop(c), unwatch_overdue, c);
+}
+
+void runtime_end_calls_of_boot(struct chassis *c)
+{
+    chassis_server_refuse(c->server);
+    if (c->cluster != NULL) {
+        c->cluster_ops->leave(c); /* ends the reads that wait for its node to start */
+    }
+    end_calls(c, MIN(c->settings.drain_grace_ms, LAST_MS));
+}
+
+static uint64_t ms_until(uint64_t at_ns)
+{
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    return (at_ns - MIN(at_ns, now_ns)) / CHASSIS_NS_PER_MS;
+}
+
+/* Sends the callers elsewhere, and serves what they have begun. */
+static void finish_calls(struct chassis *c)
+{
+    uint64_t began_ns = chassis_os_monotonic_ns(), grace_ms = c->settings.drain_grace_ms;
+    uint64_t last_ms = MIN(grace_ms, LAST_MS);
+    uint64_t unary_ns = began_ns + (grace_ms - last_ms) * CHASSIS_NS_PER_MS;
+    uint64_t streams_ns =
+        began_ns + (chassis_runtime_work_grace_ms(c) - last_ms) * CHASSIS_NS_PER_MS;
+    chassis_http_leave(c->http);
+    chassis_server_leave(c->server);
+    background_drain(c);
+    chassis_http_await_requests(c->http, streams_ns);
+    if (c->registry != NULL && c->wants_registration) {
+        /* Refuse for a while before closing. A refused call moves elsewhere, and later calls
+         * follow. A call that meets a closing connection cannot always be retried. */
+        poll(NULL, 0, (int)ms_until(began_ns + LINGER_MS * CHASSIS_NS_PER_MS));
+    }
+    chassis_server_await_calls(c->server, streams_ns, unary_ns);
+    end_calls(c, ms_until(streams_ns) + last_ms);
 }
 
 void chassis_runtime_with_drain(struct chassis *c, void (*finish)(struct chassis *c))
@@ -124,13 +184,13 @@ void chassis_runtime_with_drain(struct chassis *c, void (*finish)(struct chassis
 
 /* The order keeps callers away from a process that is about to refuse them. Report not ready. Tell
  * peers and clients. Leave the registry. Hand over leadership while the peers are connected. Serve until no proxy sends
- * requests; each HTTP answer closes its connection. Refuse new calls and let open ones finish.
- * Close the listeners last. */
+ * requests; each HTTP answer closes its connection. */
 static void drain(struct chassis *c)
 {
     uint64_t grace_ms = c->settings.drain_grace_ms;
     notify_send("STOPPING=1\nSTATUS=draining");
     ready_refuse(c);
+    poll(NULL, 0, (int)c->settings.drain_delay_ms);
     if (c->cluster != NULL) {
         c->cluster_ops->leave(c);
     }
@@ -155,17 +215,7 @@ static void drain(struct chassis *c)
     }
     chassis_http_quiesce(c->http, RUNTIME_WITHDRAW_MS + grace_ms);
     routes_withdraw(c, left);
-    chassis_server_refuse(c->server);
-    background_drain(c);
-    chassis_os_call(chassis_loop(c), watch_overdue, c);
-    chassis_http_quiesce(c->http, grace_ms);
-    if (c->registry != NULL && c->wants_registration) {
-        /* Refuse for a while before closing. A refused call moves elsewhere, and later calls
-         * follow. A call that meets a closing connection cannot always be retried. */
-        poll(NULL, 0, LINGER_MS);
-    }
-    chassis_server_drain(c->server, grace_ms);
-    chassis_os_call(chassis_loop(c), unwatch_overdue, c);
+    finish_calls(c);
 }
 
 struct closing {
@@ -199,7 +249,8 @@ static void watch_closing(void *data)
     struct closing *k = data;
     struct chassis *c = k->c;
     pthread_mutex_lock(&c->mutex);
-    uint64_t ms = c->stuck ? OVERDUE_MS : CLOSE_MS + c->settings.stall_ms;
+    uint64_t ms = c->stuck ? OVERDUE_MS
+                           : MAX(CLOSE_MS, 2 * c->settings.drain_grace_ms) + c->settings.stall_ms;
     pthread_mutex_unlock(&c->mutex);
     k->until_ns = chassis_os_monotonic_ns() + ms * CHASSIS_NS_PER_MS;
     look_at_closing(&k->look);
@@ -290,7 +341,7 @@ static int serve(struct chassis *c)
     wait_for_stop(c);
     move_to(c, LIFE_DRAINING);
     limit = (struct hung_limit){
-        .c = c, .phase = HUNG_DRAIN, .ms = c->settings.drain_grace_ms + OVERDUE_MS};
+        .c = c, .phase = HUNG_DRAIN, .ms = chassis_runtime_work_grace_ms(c) + OVERDUE_MS};
     hung_limit_begin(&limit);
     drain(c);
     hung_limit_end(&limit);

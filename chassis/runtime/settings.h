@@ -17,6 +17,7 @@ enum settings_when {
     SETTINGS_AUTO,
     SETTINGS_ALWAYS,
     SETTINGS_NEVER,
+    SETTINGS_OWNER, /* of operator_loopback only */
 };
 enum settings_join {
     SETTINGS_JOIN_MANUAL,
@@ -36,7 +37,8 @@ enum settings_store {
     KEY(profile, ENUM, "service.profile", "standard", "Set of defaults; small: for boards with little memory and flash. Every key can still be set.", .choices = CONFIG_CHOICES("standard", "small"), .flags = CONFIG_COMMON) /* applied by config/profile.c */ \
     KEY(entrypoints, LIST, "service.entrypoint", NULL, "Blueprint nodes to register with, as http://host:port or https://host:port.", .flags = CONFIG_COMMON) \
     KEY(data_directory, STRING, "service.data_directory", "data", "Directory of everything the service keeps on disk.", .flags = CONFIG_COMMON) \
-    KEY(drain_grace_ms, DURATION, "service.drain_grace", "5s", "Time that calls have to finish on shutdown.", .min = 0, .max = 600000) \
+    KEY(drain_grace_ms, DURATION, "service.drain_grace", "25s", "Time that calls have to finish on shutdown. Unless it is set, streams, jobs and background work get 5s.", .min = 0, .max = 600000) \
+    KEY(drain_delay_ms, DURATION, "service.drain_delay", "0s", "Time for which a process that is told to stop is not ready but still serves, so that a load balancer notices.", .min = 0, .max = 600000) \
     KEY(stall_ms, DURATION, "service.stall_timeout", "2s", "Time without progress of the journal or the apply thread after which the process is not ready and a leader hands over.", .min = 100, .max = 3600000) \
     KEY(report_interval_ms, DURATION, "service.report_interval", "5s", "Time between reports to Blueprint.", .min = 100, .max = 60000) \
     KEY(workers, INT, "service.workers", "2", "Threads that run handlers which may block, at least.", .min = 1, .max = 256) \
@@ -73,7 +75,7 @@ enum settings_store {
     KEY(port_file, STRING, "service.network.port_file", NULL, "File to write the bound ports to, as JSON, once ready.") \
     KEY(plaintext, BOOL, "service.network.plaintext", "false", "Allow listening without TLS beyond this machine.") \
     KEY(origins, LIST, "service.network.origins", NULL, "Web origins whose pages may call (CORS), and whose hosts are names of this machine; * = any.") \
-    KEY(operator_loopback, ENUM, "service.network.operator_loopback", "auto", "Callers from this machine are operators; auto: if service.env is local.", .choices = CONFIG_CHOICES("auto", "always", "never")) /* enum settings_when */ \
+    KEY(operator_loopback, ENUM, "service.network.operator_loopback", "auto", "Callers from this machine are operators; auto: if service.env is local; owner: only root and the user of this process.", .choices = CONFIG_CHOICES("auto", "always", "never", "owner")) /* enum settings_when */ \
     KEY(operators, LIST, "service.network.operators", NULL, "Certificate names that are operators (mTLS).") \
     KEY(peers, LIST, "service.network.peers", NULL, "Certificate names of the other nodes of the cluster (mTLS).") \
     KEY(tls_ca, STRING, "service.network.tls.ca", NULL, "PEM file of the authorities that callers and servers are checked against. Read again when it changes, as the next two.", .flags = CONFIG_COMMON) \

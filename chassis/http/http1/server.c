@@ -81,7 +81,7 @@ static struct MHD_Daemon *mhd_start(struct http1_daemon *d, const struct chassis
         {tls ? MHD_OPTION_HTTPS_MEM_KEY : MHD_OPTION_END, 0, tls ? pem->key.data : NULL},
         {MHD_OPTION_HTTPS_MEM_CERT, 0, tls ? pem->certificate.data : NULL},
         /* The strength that OpenSSL demands of clients with HTTP/2: 112 bits. */
-        {MHD_OPTION_HTTPS_PRIORITIES, 0, "NORMAL:%PROFILE_MEDIUM"},
+        {MHD_OPTION_HTTPS_PRIORITIES, 0, "NORMAL:-VERS-TLS1.0:-VERS-TLS1.1:%PROFILE_MEDIUM"},
         {http->asks_certificates ? MHD_OPTION_HTTPS_MEM_TRUST : MHD_OPTION_END, 0,
          tls ? pem->ca.data : NULL},
         {MHD_OPTION_END, 0, NULL},
@@ -152,6 +152,31 @@ void http1_quiesce(struct http1_server *server, uint64_t until_ns)
 {
     server->give_up_ns = until_ns;
     chassis_os_post_call(server->threads[0]->home.executor, quiesce_threads, server);
+}
+
+static int has_no_clients(void *data)
+{
+    const struct http1_server *server = data;
+    return server->n_connections[HTTP_PUBLIC_PORT] == 0;
+}
+
+static int has_all_bodies(void *data)
+{
+    struct http1 *h1 = data;
+    chassis_list_foreach (it, &h1->home.exchanges) {
+        if (chassis_list_entry(it, struct http_exchange, link)->phase == HTTP_BODY) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void http1_await_requests(struct http1_server *server, uint64_t idle_ns, uint64_t until_ns)
+{
+    http_wait_until(server->threads[0]->loop, has_no_clients, server, idle_ns);
+    for (unsigned i = 0; i < server->n_threads; i++) {
+        http_wait_until(server->threads[i]->loop, has_all_bodies, server->threads[i], until_ns);
+    }
 }
 
 /* ---- new connections ---- */

@@ -54,7 +54,7 @@ static struct http_socket *socket_new(struct http1_daemon *d, struct MHD_Connect
     s->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
     s->tls = l->admin ? NULL : http_tls_attach(d->h1->server, session_of(connection));
     http_peer_locate(
-        &s->peer,
+        l->http, &s->peer, s->fd,
         MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr);
     uint32_t idle_ms = l->http->options.idle_timeout_ms;
     if (net_is_scarce(&l->http->acceptor, s->fd)) {
@@ -167,6 +167,44 @@ static bool verified(gnutls_session_t session)
     return gnutls_certificate_verify_peers(session, &purpose, 1, &status) == 0 && status == 0;
 }
 
+/* The issuers of `certificate` in the file of authorities, which a client need not send. */
+static void add_known_issuers(gnutls_session_t session, gnutls_x509_crt_t certificate,
+                              struct chassis_buf *intermediates)
+{
+    enum { DEPTH_MAX = 16 };
+    void *credentials = NULL;
+    gnutls_credentials_get(session, GNUTLS_CRD_CERTIFICATE, &credentials);
+    bool more = true;
+    for (unsigned i = 0; more && i < DEPTH_MAX; i++) {
+        struct certificate_id id;
+        gnutls_datum_t der = {0};
+        more = gnutls_certificate_get_issuer(credentials, certificate, &certificate, 0) == 0 &&
+               gnutls_x509_crt_export2(certificate, GNUTLS_X509_FMT_DER, &der) == 0 &&
+               certificate_id_of_der(chassis_view(der.data, der.size), &id) &&
+               revocation_add_intermediate(intermediates, &id);
+        gnutls_free(der.data);
+    }
+}
+
+static void list_intermediates(gnutls_session_t session, struct chassis_buf *out)
+{
+    unsigned n = 0;
+    const gnutls_datum_t *chain = gnutls_certificate_get_peers(session, &n);
+    for (unsigned i = 0; i < n; i++) {
+        struct certificate_id id;
+        gnutls_x509_crt_t certificate;
+        if (i != 0 && certificate_id_of_der(chassis_view(chain[i].data, chain[i].size), &id)) {
+            revocation_add_intermediate(out, &id);
+        }
+        int rc = gnutls_x509_crt_init(&certificate);
+        CHASSIS_ASSERT(rc == 0);
+        if (gnutls_x509_crt_import(certificate, &chain[i], GNUTLS_X509_FMT_DER) == 0) {
+            add_known_issuers(session, certificate, out);
+        }
+        gnutls_x509_crt_deinit(certificate);
+    }
+}
+
 static void identify(struct http_socket *s, gnutls_session_t session)
 {
     struct http_peer *peer = &s->peer;
@@ -190,7 +228,10 @@ static void identify(struct http_socket *s, gnutls_session_t session)
         !certificate_id_of_der(chassis_view(chain[0].data, chain[0].size), &id)) {
         return;
     }
-    s->watch = revocation_watch_start(&id, s->fd);
+    struct chassis_buf intermediates = {0};
+    list_intermediates(session, &intermediates);
+    s->watch = revocation_watch_start(&id, chassis_buf_view(&intermediates), s->fd);
+    chassis_buf_fini(&intermediates);
     if (s->watch == NULL) {
         peer->certificate = NET_REVOKED_CERTIFICATE;
         return;

@@ -75,6 +75,7 @@ void http2_connection_close(struct http2_connection *c)
     c->state = HTTP2_CLOSED;
     net_connection_close(&c->net);
     chassis_cancel(h2->home.executor, &c->timer);
+    chassis_cancel(h2->home.executor, &c->window_timer);
     chassis_list_remove(&c->unread);
     close_streams(c);
     chassis_buf_fini(&c->early);
@@ -120,6 +121,7 @@ static void show_life(struct http2_connection *c)
     } else if (c->heard_ns - c->unanswered_ns >= ns(QUIET_MS)) {
         c->unanswered_ns = c->heard_ns;
         if (net_connection_acknowledged(&c->net) < c->net.sent) {
+            c->limits_unacknowledged = false;
             net_connection_limit_unacknowledged(&c->net, 0);
         }
         nghttp2_submit_window_update(c->session, NGHTTP2_FLAG_NONE, 0, 1);
@@ -162,6 +164,25 @@ static void on_ready(struct chassis_socket *socket, unsigned events)
 }
 
 /* ---- writing ---- */
+
+static void watch_window(struct http2_connection *c)
+{
+    if (c->limits_unacknowledged && c->net.sent > c->window_end && c->window_timer.slot == 0) {
+        http2_arm(c->h2, &c->window_timer, c->h2->limits->keepalive_timeout_ms / 5 + 1);
+    }
+}
+
+/* The kernel's limit is meant for a dead machine, but it also counts the time of a shut window.
+ * A proxy shuts its window while its own client pauses. */
+static void check_window(struct chassis_timer *timer)
+{
+    struct http2_connection *c = chassis_container_of(timer, struct http2_connection, window_timer);
+    struct net_window window = net_connection_window(&c->net);
+    bool limits = c->limits_unacknowledged && !window.shut;
+    net_connection_limit_unacknowledged(&c->net, limits ? c->h2->limits->keepalive_timeout_ms : 0);
+    c->window_end = window.end;
+    watch_window(c);
+}
 
 /* Writes one batch of frames. False: the session has failed. */
 static bool write_frames(struct http2_connection *c, bool *ret_more)
@@ -210,6 +231,7 @@ static void write_all(struct http2_connection *c)
         c->wrote_ns = chassis_os_monotonic_ns();
         c->heard_ns = has_read ? c->wrote_ns : c->heard_ns;
         c->unanswered_ns = 0;
+        watch_window(c);
     }
     if (!more && net_connection_unsent(net) == 0 && !nghttp2_session_want_read(c->session) &&
         !nghttp2_session_want_write(c->session)) {
@@ -353,6 +375,7 @@ static void check_time_limits(struct http2_connection *c)
     } else if (c->listener->grpc_only && !c->greeted && now_ns >= c->used_ns + ns(GREETING_MS)) {
         cut_off(c, "it does not begin with HTTP/2");
     } else if (c->state == HTTP2_NOTIFIED) {
+        c->ignores_goaway = true;
         name_last_stream(c);
     } else if (!c->peer.admitted) {
         http2_connection_leave(c);
@@ -415,6 +438,8 @@ void http2_connection_open(struct chassis_task *task)
     nghttp2_session_set_local_window_size(c->session, NGHTTP2_FLAG_NONE, 0, WINDOW_BYTES);
     c->carries_grpc = l->grpc_only; /* so a channel stays open before its first call, too */
     if (l->grpc_only) {
+        c->limits_unacknowledged = true;
+        c->window_timer.run = check_window;
         net_connection_limit_unacknowledged(&c->net, h2->limits->keepalive_timeout_ms);
     }
     admit(c);
@@ -434,5 +459,8 @@ void http2_connection_open(struct chassis_task *task)
         cut_off(c, "its socket cannot be watched");
     } else {
         http2_schedule_read(c);
+    }
+    if (l->leaving) {
+        http2_connection_leave(c);
     }
 }

@@ -99,6 +99,9 @@ static ssize_t read_body(nghttp2_session *session, int32_t id, uint8_t *room, si
     size_t n = (size_t)MIN(max, body.len - s->sent);
     memcpy(room, body.data + s->sent, n);
     s->sent += n;
+    if (s->exchange->call != NULL && s->sent < body.len) {
+        chassis_call_progress(s->exchange->call);
+    }
     *flags |= s->sent == body.len ? NGHTTP2_DATA_FLAG_EOF : 0;
     return (ssize_t)n;
 }
@@ -136,6 +139,10 @@ static enum http_result respond(struct http_exchange *x)
     http2_head_add(&head, "date", date);
     if (bytes != HTTP_SIZE_UNKNOWN && r->status != 204) {
         http2_head_add(&head, "content-length", length);
+    }
+    if (s->forwarded && x->connect.stream && x->rpc != NULL &&
+        x->rpc->method->kind != CHASSIS_UNARY) {
+        HTTP2_ADD_CONSTANT(&head, CHASSIS_STREAM_HEADER, "1");
     }
     http2_head_add_pairs(&head, &r->headers, false);
     bool has_body =

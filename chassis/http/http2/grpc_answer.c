@@ -290,6 +290,7 @@ static void op_peer(struct chassis_call *call, struct chassis_transport_peer *re
     const struct http2_stream *s = of(call);
     const struct http_peer *peer = &s->connection->peer;
     ret_peer->address = peer->address;
+    ret_peer->is_stranger = peer->is_stranger;
     ret_peer->encrypted = s->connection->listener->tls;
     ret_peer->name = ret_peer->encrypted ? peer->caller.name : NULL;
 }
@@ -382,6 +383,9 @@ void http2_grpc_respond(struct http2_stream *s)
                        g->codec.json ? "application/grpc+json" : "application/grpc");
     if (format != HTTP_PLAIN) {
         HTTP2_ADD_CONSTANT(&head, "grpc-encoding", format == HTTP_GZIP ? "gzip" : "deflate");
+    }
+    if (s->forwarded && has_head && g->codec.rpc->method->kind != CHASSIS_UNARY) {
+        HTTP2_ADD_CONSTANT(&head, CHASSIS_STREAM_HEADER, "1");
     }
     if (g->names_codings) {
         HTTP2_ADD_CONSTANT(&head, "grpc-accept-encoding", HTTP_CODINGS);

@@ -23,6 +23,10 @@ static void start_call(struct http2_stream *s)
     g->call_state = HTTP2_CALL_RUNNING; /* no other thread knows the stream yet */
     g->call = chassis_call_new(s->h2->server, g->codec.rpc, &http2_grpc_ops, s, g->deadline_ns);
     chassis_call_set_metadata_bytes(g->call, s->head_bytes);
+    chassis_call_set_reader(g->call, &s->connection->reader);
+    if (s->id == 1) {
+        s->connection->from_chassis = chassis_call_is_from_chassis(g->call);
+    }
     chassis_call_start(g->call);
 }
 

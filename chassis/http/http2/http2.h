@@ -13,6 +13,11 @@
 struct http2_server *http2_server_new(struct chassis_http *http);
 void http2_adopt(struct net_listener *listener, const struct net_arrival *arrival);
 
+/* Sends GOAWAY on the listeners that are `leaving`, but not to the chassis' clients. */
+void http2_leave(struct http2_server *server);
+/* Waits until those connections can bring no more requests, and each request has its call. */
+void http2_await_requests(struct http2_server *server, uint64_t until_ns);
+
 /* These three need the listeners to hand over no more connections. */
 /* Sends GOAWAY and waits for open requests. At `until_ns` the rest is cancelled. */
 void http2_close(struct http2_server *server, uint64_t until_ns);

@@ -126,6 +126,8 @@ struct http2_connection {
     size_t held_head_bytes;            /* of its streams */
     size_t decoded_bytes;              /* of headers, in the present read */
     bool carries_grpc;                 /* it is kept while it answers pings */
+    bool from_chassis;                 /* by its first call */
+    bool ignores_goaway;               /* so its FIN is not awaited either */
     bool greeted;                      /* the client's SETTINGS have come */
     uint64_t heard_ns, wrote_ns;       /* the last progress in each direction */
     uint64_t unanswered_ns;            /* the first read since the last write; 0 = none */
@@ -133,6 +135,10 @@ struct http2_connection {
     uint64_t before_ping;              /* bytes that were written before the unanswered ping */
     uint64_t used_ns;                  /* the end of the last stream */
     uint64_t ping_ns;                  /* 0 = none is unanswered */
+    bool limits_unacknowledged;        /* the kernel does, while the client's window is open */
+    uint64_t window_end;               /* of TCP, at the last check */
+    struct chassis_timer window_timer;
+    struct chassis_reader_state reader;
     struct http2_scanner scanner;
     struct http2_budget budget;
 };

@@ -209,7 +209,8 @@ void http2_adopt(struct net_listener *listener, const struct net_arrival *arriva
         free(c);
         return;
     }
-    http_peer_locate(&c->peer, (const struct sockaddr *)&arrival->address);
+    http_peer_locate(l->http, &c->peer, c->net.socket.fd,
+                     (const struct sockaddr *)&arrival->address);
     if (c->net.tls != NULL) {
         c->peer.identified = true;
         c->peer.certificate = net_tls_client(c->net.tls, &c->peer.caller);
@@ -256,8 +257,51 @@ static int leave_now(void *data)
 
 static int is_closed(void *data)
 {
-    const struct http2 *h2 = data;
-    return h2->n_open == 0;
+    struct http2 *h2 = data;
+    unsigned n_silent = 0;
+    chassis_list_foreach (it, &h2->connections) {
+        const struct http2_connection *c = chassis_list_entry(it, struct http2_connection, link);
+        n_silent += c->state == HTTP2_LINGERING && c->ignores_goaway;
+    }
+    return h2->n_open == n_silent;
+}
+
+/* The chassis' clients follow a refusal, and the nodes of a cluster need their connections. */
+static int send_others_away(void *data)
+{
+    struct http2 *h2 = data;
+    chassis_list_foreach (it, &h2->connections) {
+        struct http2_connection *c = chassis_list_entry(it, struct http2_connection, link);
+        if (c->listener->leaving && !c->from_chassis) {
+            http2_connection_leave(c);
+        }
+    }
+    return 0;
+}
+
+static bool expects_request(struct http2_connection *c)
+{
+    chassis_list_foreach (it, &c->streams) {
+        const struct http2_stream *s = chassis_list_entry(it, struct http2_stream, link);
+        bool has_call = s->exchange != NULL ? s->exchange->phase != HTTP_BODY
+                                            : s->grpc.call != NULL || s->grpc.input_done;
+        if (s->state <= HTTP2_STREAM_OPEN && !has_call) {
+            return true;
+        }
+    }
+    return c->state == HTTP2_NOTIFIED;
+}
+
+static int has_all_requests(void *data)
+{
+    struct http2 *h2 = data;
+    chassis_list_foreach (it, &h2->connections) {
+        struct http2_connection *c = chassis_list_entry(it, struct http2_connection, link);
+        if (c->state != HTTP2_OPEN && expects_request(c)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 static int has_delivered(void *data)
@@ -308,6 +352,16 @@ static void close_by(struct http2_server *all, int (*begin)(void *h2), uint64_t 
     on_each(all, is_closed, until_ns);
     on_each(all, has_delivered, all->http->give_up_ns); /* on a slow link */
     on_each(all, close_all, 0);
+}
+
+void http2_leave(struct http2_server *server)
+{
+    on_each(server, send_others_away, 0);
+}
+
+void http2_await_requests(struct http2_server *server, uint64_t until_ns)
+{
+    on_each(server, has_all_requests, until_ns);
 }
 
 void http2_close(struct http2_server *server, uint64_t until_ns)

@@ -255,7 +255,7 @@ static void resolve_class(struct rpc_access *a, struct chassis_call *call,
         return; /* the rights of a relaying node are not those of its caller */
     }
     resolve_token(a, call, bearer, err);
-    if (a->operator_loopback && peer->loopback) {
+    if (a->operator_loopback && peer->loopback && !from.is_stranger) {
         raise(peer, CHASSIS_ACCESS_OPERATOR);
     }
     if (peer->name[0] != '\0' && names_have(a->operators, peer->name)) {

@@ -288,14 +288,37 @@ static int check_rank(struct chassis_call *call, enum place place, struct chassi
                              "overloaded: %u %% of the calls are refused now", percent_refused(q));
 }
 
+/* Anybody may watch the health, so streams that are never shed get only a reserve. */
+static int check_count(struct chassis_call *call, struct chassis_error *err)
+{
+    enum { RESERVE = 256 };
+    struct chassis_server *server = call->server;
+    unsigned max = server->options.calls_max;
+    unsigned n = atomic_fetch_add_explicit(&server->calls, 1, memory_order_relaxed);
+    call->counted = true;
+    if (n < max) {
+        return 0;
+    }
+    bool has_room = call->method->method->kind == CHASSIS_UNARY || n - max < RESERVE;
+    if ((!may_shed(call->method) && has_room) || is_exempt(call)) {
+        return 0;
+    }
+    chassis_counter_add(server->refused, 1);
+    atomic_store_explicit(&server->shed->refused_ns, call->started_ns, memory_order_relaxed);
+    return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
+                             "%u calls are in flight, the limit of this server: try again later",
+                             max);
+}
+
 int rpc_shed_arrive(struct chassis_call *call, struct chassis_error *err)
 {
     call->shed.queued_at_ns = call->started_ns;
     call->shed.thread_ns = thread.total_ns;
-    if (!may_shed(call->method)) {
-        return 0;
+    int rc = check_count(call, err);
+    if (rc != 0 || !may_shed(call->method)) {
+        return rc;
     }
-    int rc = call->server->shed->rate != NULL ? check_rate(call, err) : 0;
+    rc = call->server->shed->rate != NULL ? check_rate(call, err) : 0;
     rc = rc != 0 ? rc : check_rank(call, place_of(call), err);
     return rc == 0 && reports_waits(call) ? check_rank(call, IN_SERVICE, err) : rc;
 }
@@ -509,6 +532,9 @@ void rpc_shed_end(struct chassis_call *call, uint64_t duration_ns)
 
 void rpc_shed_release(struct chassis_call *call)
 {
+    if (call->counted) {
+        atomic_fetch_sub_explicit(&call->server->calls, 1, memory_order_relaxed);
+    }
     leave_service(call);
     leave_jam(call);
     if (call->shed.state == SHED_QUEUED) { /* it ended before the loop took it */

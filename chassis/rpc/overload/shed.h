@@ -28,7 +28,7 @@ struct rpc_shed_call {
 struct rpc_shed *rpc_shed_new(const struct chassis_server_options *options);
 void rpc_shed_free(struct rpc_shed *shed);
 
-/* By the caller's rate and by rank. The error comes with the trailers of a refusal. */
+/* By the number of calls, the caller's rate and rank. The error comes with the trailers of a refusal. */
 int rpc_shed_arrive(struct chassis_call *call, struct chassis_error *err);
 /* The first step of the method is handed to its executor, begins, and has returned. Each does nothing
  * at further steps. `take` refuses a call that has waited too long. */

@@ -7,6 +7,7 @@
 #include "base/view.h"
 #include "rpc/client/resolver.h"
 #include "rpc/server_impl.h"
+#include "runtime/drain.h"
 #include "runtime/databases.h"
 #include "runtime/internal.h"
 #include "testing/kit/kit.h"
@@ -343,7 +344,7 @@ void service_stop(void)
     }
     chassis_server_refuse(c->server);
     background_drain(c);
-    chassis_server_drain(c->server, c->settings.drain_grace_ms);
+    chassis_server_drain(c->server, chassis_runtime_work_grace_ms(c));
     kit.doing = "the test is over, but the service has not stopped";
     life_move(&c->life, LIFE_CLOSING);
     runtime_unboot(c);

@@ -14,6 +14,7 @@
 #include "draco/rpc/executions.h"
 #include "draco/rpc/takers.h"
 #include "loop/loop.h"
+#include "runtime/drain.h"
 #include "runtime/runtime.h"
 
 enum {
@@ -236,7 +237,7 @@ static int wind_down(void *unused)
 void draco_gateway_drain(struct chassis *c)
 {
     uint64_t until_ns =
-        chassis_os_monotonic_ns() + chassis_runtime_settings(c)->drain_grace_ms * CHASSIS_NS_PER_MS;
+        chassis_os_monotonic_ns() + chassis_runtime_work_grace_ms(c) * CHASSIS_NS_PER_MS;
     while (chassis_loop_call(chassis_runtime_loop(c), wind_down, NULL) != 0 &&
            chassis_os_monotonic_ns() < until_ns) {
         poll(NULL, 0, DRAIN_CHECK_MS);

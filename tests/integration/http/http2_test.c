@@ -311,6 +311,20 @@ static void a_drain_finishes_calls_and_says_goodbye(void **state)
     assert_int_equal(client.goaway_code, NGHTTP2_NO_ERROR);
 }
 
+static void a_server_that_leaves_refuses_only_the_chassis(void **state)
+{
+    const struct chassis_view empty = chassis_view("\0\0\0\0\0", 5);
+    START();
+    fetch("POST", SERVICE "EmptyCall", GRPC "user-agent: grpc-c/29.0.0\n", empty);
+    chassis_http_leave(rig.http);
+    chassis_server_leave(rig.server);
+    fetch("POST", SERVICE "EmptyCall", GRPC "user-agent: grpc-c/29.0.0\n", empty);
+    assert_contains(r->headers, CHASSIS_NOT_RUN_TRAILER ": 1\n");
+    fetch("POST", SERVICE "EmptyCall", GRPC "user-agent: grpc-c++/1.51.1 grpc-c/29.0.0\n", empty);
+    assert_contains(r->headers, "grpc-status: 0\n");
+    assert_int_equal(client.goaways, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -328,6 +342,7 @@ int main(void)
         TEST(a_stalled_body_gives_way_to_other_threads),
         TEST(unread_bytes_have_a_quota),
         TEST(slow_clients_are_cut_off),
+        TEST(a_server_that_leaves_refuses_only_the_chassis),
         TEST(an_idle_connection_is_closed),
         TEST(an_endless_answer_keeps_no_other_waiting),
         TEST(timers_of_the_loop_run_between_long_requests),

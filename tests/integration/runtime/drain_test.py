@@ -19,19 +19,20 @@ def in_flight(service, text, call):
     return later, path
 
 
+def admin_status(service, path):
+    return p.http(f"http://127.0.0.1:{service.ports['admin']}{path}")[0]
+
+
 def calls_in_flight_are_answered_and_new_ones_refused(running):
     service = running.add(Probe("--service.workers=4", "--service.drain_grace=20s")).start()
     grpc, grpc_file = in_flight(service, "wait:a", service.grpc)
     json_, json_file = in_flight(service, "wait:b", service.json)
     service.server.process.send_signal(signal.SIGTERM)
-    p.wait_for("503 of /readyz", lambda: p.http(service.url("/readyz"))[0] == 503, 10)
-    expect("liveness while draining", p.http(service.url("/livez"))[0], 200)
-    p.wait_for("refusal by HTTP", lambda: service.json("new")[0] == 503, 10)
-    status, answer = service.json("new")
-    expect("status of a new JSON call", (status, answer["code"]), (503, "unavailable"))
-    code, text = service.grpc("new", timeout="2s")
+    p.wait_for("503 of /readyz", lambda: admin_status(service, "/readyz") == 503, 10)
+    expect("liveness while draining", admin_status(service, "/livez"), 200)
+    p.wait_for("refusal by HTTP", lambda: service.json("new")[0] == 0, 10)
+    code, _ = service.grpc("new", timeout="2s")
     expect("exit code of a new gRPC call", code, 4)
-    expect_in("refusal by gRPC", "shutting down", text)
     assert service.alive() and grpc.is_alive() and json_.is_alive()
     Path(grpc_file).touch()
     Path(json_file).touch()
@@ -44,7 +45,7 @@ def a_second_signal_ends_at_once(running):
     service = running.add(Probe("--service.drain_grace=60s")).start()
     in_flight(service, "wait:a", service.json)
     service.server.process.send_signal(signal.SIGTERM)
-    p.wait_for("503 of /readyz", lambda: p.http(service.url("/readyz"))[0] == 503, 10)
+    p.wait_for("503 of /readyz", lambda: admin_status(service, "/readyz") == 503, 10)
 
     def ended():  # those of the first second count as one with the first
         service.server.process.send_signal(signal.SIGINT)
@@ -61,7 +62,7 @@ def a_signal_that_comes_twice_at_once_drains(running):
         call, path = in_flight(service, f"wait:{number.name}", service.json)
         service.server.process.send_signal(number)
         service.server.process.send_signal(signal.SIGTERM)
-        p.wait_for("503 of /readyz", lambda: p.http(service.url("/readyz"))[0] == 503, 10)
+        p.wait_for("503 of /readyz", lambda: admin_status(service, "/readyz") == 503, 10)
         Path(path).touch()
         expect("answer", call.result(), (200, {"output": "waited"}))
         expect("exit code", service.server.process.wait(20), 0)
@@ -147,7 +148,7 @@ def the_registry_is_left_before_calls_are_refused(running):
     p.wait_for("registration", listed)
     later, path = in_flight(service, "wait:a", service.json)
     service.server.process.send_signal(signal.SIGTERM)
-    p.wait_for("refusal", lambda: service.json("new")[0] == 503, 10, every=0.002)
+    p.wait_for("refusal", lambda: service.json("new")[0] == 0, 10, every=0.002)
     output = service.output()
     assert '"left"' in output, output  # Finalize was answered before the first refusal
     Path(path).touch()

@@ -116,12 +116,13 @@ static void a_change_closes_only_the_connections_that_it_revokes(void **state)
     char byte;
     assert_ok(socketpair(AF_UNIX, SOCK_STREAM, 0, of_ann));
     assert_ok(socketpair(AF_UNIX, SOCK_STREAM, 0, of_bob));
-    struct revocation_watch *first = revocation_watch_start(&ann, of_ann[0]);
-    struct revocation_watch *second = revocation_watch_start(&bob, of_bob[0]);
+    struct revocation_watch *first = revocation_watch_start(&ann, chassis_view(NULL, 0), of_ann[0]);
+    struct revocation_watch *second =
+        revocation_watch_start(&bob, chassis_view(NULL, 0), of_bob[0]);
     assert_ok(revocations_use(chassis_buf_view(&list), NULL));
     assert_int_equal(recv(of_ann[1], &byte, 1, MSG_DONTWAIT), 0);
     assert_int_equal(recv(of_bob[1], &byte, 1, MSG_DONTWAIT), -1);
-    assert_null(revocation_watch_start(&ann, of_ann[0]));
+    assert_null(revocation_watch_start(&ann, chassis_view(NULL, 0), of_ann[0]));
     assert_int_equal(revocations_use(chassis_view(list.data, list.len - 1), NULL),
                      CHASSIS_MALFORMED);
     assert_true(revocations_refuse(&ann));
