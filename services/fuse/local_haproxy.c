@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -11,8 +12,11 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "base/utf8.h"
+#include "fuse/haproxy/process.h"
 #include "fuse/haproxy/render.h"
 #include "os/disk.h"
+#include "runtime/drain.h"
+#include "runtime/runtime.h"
 
 #define KEYS(KEY)                                                                                  \
     KEY(enabled, BOOL, "fuse.haproxy.enabled", "false",                                            \
@@ -32,7 +36,9 @@
     KEY(route_metrics, BOOL, "fuse.haproxy.route_metrics", "true",                                 \
         "Count the requests of each route. HAProxy then reports every request to Fuse.")           \
     KEY(stop, BOOL, "fuse.haproxy.stop", "false",                                                  \
-        "End it with Fuse; else it goes on and the next Fuse takes it over.")
+        "End it with Fuse; else it goes on and the next Fuse takes it over.")                      \
+    KEY(stop_on_sigterm, BOOL, "fuse.haproxy.stop_on_sigterm", "false",                            \
+        "End it with Fuse only after SIGTERM. For a supervisor that restarts Fuse with SIGINT.")
 CONFIG_KEYS(config, KEYS);
 
 enum { TEXT_MAX = 2048 }; /* bytes of a proxy's error text in a record */
@@ -129,24 +135,31 @@ static int directory_of(const char *data_directory, char ret_path[PATH_MAX],
 }
 
 int fuse_local_haproxy_open(struct fuse_local_haproxy *local, struct fuse_core *core,
-                            struct chassis_loop *loop, struct chassis_executor *workers,
-                            const char *data_directory, struct chassis_error *err)
+                            struct chassis *c, struct chassis_error *err)
 {
+    const struct chassis_settings *settings = chassis_runtime_settings(c);
     char directory[PATH_MAX];
     *local = (struct fuse_local_haproxy){.core = core, .log = chassis_log_module("fuse.haproxy")};
-    if (!config.enabled) {
+    if (!config.enabled && !config.stop_on_sigterm) {
         return 0;
     }
-    int rc = directory_of(data_directory, directory, err);
+    int rc = directory_of(settings->data_directory, directory, err);
     if (rc != 0) {
         return rc;
+    }
+    if (!config.enabled) { /* it may have been enabled before this restart */
+        pid_t left = fuse_master_of_file(directory);
+        if (left != 0) {
+            kill(left, SIGTERM);
+        }
+        return 0;
     }
     struct fuse_haproxy_options options = {
         .snapshot = fuse_xds_snapshot(core->xds, config.group),
         .statics = core->options.statics,
         .proxies = &core->proxies,
-        .loop = loop,
-        .workers = workers,
+        .loop = chassis_runtime_loop(c),
+        .workers = chassis_workers(c),
         .log = local->log,
         .wall_ns = core->options.wall_ns,
         .program = config.program,
@@ -155,6 +168,8 @@ int fuse_local_haproxy_open(struct fuse_local_haproxy *local, struct fuse_core *
         .max_old_workers = (unsigned)config.max_old_workers,
         .route_metrics = config.route_metrics,
         .stop_with_us = config.stop,
+        .grace_ms = settings->drain_grace_ms,
+        .stream_grace_ms = chassis_runtime_work_grace_ms(c),
         .quarantine = on_refused,
         .looking_up = looking_up,
         .data = local,
@@ -203,6 +218,9 @@ void fuse_local_haproxy_close(struct fuse_local_haproxy *local, void (*closed)(v
     struct fuse_haproxy *haproxy = local->haproxy;
     local->haproxy = NULL; /* the model goes on changing until the core stops */
     if (haproxy != NULL) {
+        if (config.stop_on_sigterm && chassis_runtime_stop_signal() == SIGTERM) {
+            fuse_haproxy_stop_on_close(haproxy);
+        }
         fuse_haproxy_close(haproxy, closed, data);
     } else {
         closed(data);

@@ -15,8 +15,7 @@ struct fuse_local_haproxy {
     struct fuse_haproxy *haproxy; /* NULL = there is none */
 };
 int fuse_local_haproxy_open(struct fuse_local_haproxy *local, struct fuse_core *core,
-                            struct chassis_loop *loop, struct chassis_executor *workers,
-                            const char *data_directory, struct chassis_error *err);
+                            struct chassis *c, struct chassis_error *err);
 bool fuse_local_haproxy_is_enabled(void);
 /* Call when the model and the certificates are known. Further calls do no harm. */
 void fuse_local_haproxy_synced(struct fuse_local_haproxy *local);

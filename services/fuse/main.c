@@ -182,8 +182,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
                                          .loop = chassis_loop(c),
                                          .changed = on_statics_changed,
                                      });
-    rc = fuse_local_haproxy_open(&node.local, &node.core, chassis_runtime_loop(c),
-                                 chassis_workers(c), settings->data_directory, err);
+    rc = fuse_local_haproxy_open(&node.local, &node.core, c, err);
     if (node.local.haproxy != NULL) {
         chassis_with_readiness(c, "haproxy_started", haproxy_runs, NULL);
         chassis_with_check(c, "haproxy", check_haproxy, NULL);

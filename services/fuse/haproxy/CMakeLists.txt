@@ -16,6 +16,7 @@ add_library(fuse_haproxy STATIC
     adapter.c
     apply.c
     describe.c
+    drain.c
     nack.c
     live.c
     process.c

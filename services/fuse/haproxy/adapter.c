@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/backoff.h"
+#include "fuse/haproxy/drain.h"
 #include "fuse/haproxy/internal.h"
 #include "fuse/haproxy/no_answer.h"
 
@@ -113,12 +114,22 @@ static void finish(struct fuse_haproxy *h)
 
 static void work_stop(struct fuse_haproxy_job *job)
 {
-    fuse_master_stop(job->stop);
+    const struct fuse_haproxy_options *o = &job->haproxy->options;
+    pid_t master = job->stop != 0 ? job->stop : fuse_master_of_file(o->directory);
+    if (master == 0) {
+        return;
+    }
+    if (o->grace_ms != 0 &&
+        fuse_master_drain(o->directory, o->grace_ms, o->stream_grace_ms, &job->err) != 0) {
+        chassis_log_warn(o->log, "stopping haproxy with its connections", chassis_f_err(&job->err));
+    }
+    fuse_master_stop(master);
 }
 
 static void on_stopped(struct fuse_haproxy *h, struct fuse_haproxy_job *job)
 {
     h->master.pid = 0;
+    h->options.stop_with_us = false;
 }
 
 static void close_on(struct fuse_haproxy *h)
@@ -130,7 +141,13 @@ static void close_on(struct fuse_haproxy *h)
     if (h->main.busy || h->servers.busy || h->probe.busy) {
         return;
     }
-    if (h->options.stop_with_us && h->master.pid != 0) {
+    if (h->options.stop_with_us && h->plan != NULL && !h->saved_for_stop) {
+        h->saved_for_stop = true;
+        haproxy_save(h); /* the drain reloads, and the servers in the file may be outdated */
+        haproxy_schedule(h);
+        return;
+    }
+    if (h->options.stop_with_us) {
         h->main.stop = h->master.pid;
         haproxy_job_post(h, &h->main, work_stop, on_stopped);
         return;
@@ -398,6 +415,11 @@ void fuse_haproxy_ready(struct fuse_haproxy *h)
     h->ready = true;
     chassis_post_after(h->loop, &h->watch, WATCH_MS * CHASSIS_NS_PER_MS);
     haproxy_schedule(h);
+}
+
+void fuse_haproxy_stop_on_close(struct fuse_haproxy *h)
+{
+    h->options.stop_with_us = true;
 }
 
 void fuse_haproxy_close(struct fuse_haproxy *h, void (*closed)(void *data), void *data)

@@ -36,6 +36,7 @@ struct fuse_haproxy_options {
     unsigned max_old_workers; /* replaced ones that still have connections; 0 = no limit */
     bool route_metrics;       /* HAProxy reports every request (requests.h) */
     bool stop_with_us;        /* stop HAProxy on close; else it keeps running */
+    uint64_t grace_ms, stream_grace_ms; /* of that stop (drain.h); 0 = none */
     /* Reports that HAProxy rejected this version of a route, with its error text. The adapter omits
      * the route until the snapshot has another version. `accepted` is the one that HAProxy took last, or
      * NULL. The function may put that into the snapshot, and may be NULL. */
@@ -63,6 +64,8 @@ bool fuse_haproxy_runs(const struct fuse_haproxy *haproxy);
 /* Whether HAProxy could be started, answers and has the present routes. */
 enum chassis_check_state fuse_haproxy_check(const struct fuse_haproxy *haproxy,
                                             struct chassis_buf *ret_why);
+/* Sets `stop_with_us`. */
+void fuse_haproxy_stop_on_close(struct fuse_haproxy *haproxy);
 void fuse_haproxy_close(struct fuse_haproxy *haproxy, void (*closed)(void *data), void *data);
 
 #endif

@@ -14,6 +14,7 @@
 #include "fuse/haproxy/deadline.h"
 #include "fuse/haproxy/early_answer.h"
 #include "fuse/haproxy/filters.h"
+#include "fuse/haproxy/pools.h"
 #include "fuse/haproxy/report.h"
 
 enum {
@@ -288,6 +289,7 @@ static const struct fuse_backend *backend_with(struct fuse_backends *backends,
     struct chassis_buf head = {0}, params = {0}, key = {0};
     bool own = fuse_route_has_policies(route);
     bool hashed = write_balance(route, &head), is_new = false;
+    chassis_buf_append_str(&head, route->http2 ? FUSE_POOL_RULES : "");
     write_timeouts(route, &head);
     write_retry(route, &head);
     chassis_buf_append_str(&params, route->http2 ? " proto h2" : "");
@@ -535,8 +537,13 @@ void fuse_backend_server_text(const struct fuse_backend *backend, const struct f
         chassis_buf_printf(out, " ssl verify required verifyhost %s alpn %s%s", server->tls_name,
                            backend->http2 ? "h2" : "http/1.1", backend->tls);
     }
-    if (server->tls_name[0] != '\0' && !fuse_is_ip(server->tls_name)) {
-        chassis_buf_printf(out, " sni str(%s)", server->tls_name);
+    const char *sni = fuse_is_ip(server->tls_name) ? "" : server->tls_name;
+    if (backend->http2 && server->tls_name[0] == '\0') {
+        chassis_buf_append_str(out, FUSE_POOL_PLAIN);
+    } else if (backend->http2) {
+        chassis_buf_printf(out, FUSE_POOL_TLS, sni);
+    } else if (sni[0] != '\0') {
+        chassis_buf_printf(out, " sni str(%s)", sni);
     }
     if (backend->hashed) {
         chassis_buf_printf(out, " id %u", (unsigned)server->number);

@@ -1,6 +1,7 @@
 #include "fuse/haproxy/deadline.h"
 
 #include "fuse/haproxy/no_answer.h"
+#include "fuse/haproxy/pools.h"
 #include "fuse/haproxy/report.h"
 
 /* With a margin, a single slow attempt times out in the second pass, where it counts against its
@@ -49,8 +50,9 @@ void fuse_deadline_backend(const char *directory, unsigned number,
              "    http-after-response set-var(txn.q) var(txn.i),field(2,;)\n"
              "    http-after-response del-header " FUSE_INSTANCE_HEADER "\n");
     chassis_buf_append_str(out, backend->first_pass);
-    write_server(directory, number, "second", backend->http2 || backend->retries ? " proto h2" : "",
-                 out);
+    bool http2 = backend->http2 || backend->retries;
+    chassis_buf_append_str(out, http2 ? FUSE_POOL_RULES : "");
+    write_server(directory, number, "second", http2 ? " proto h2" FUSE_POOL_PLAIN : "", out);
     if (backend->retries && !backend->http2) {
         write_server(directory, number, "upgrade", " weight 0", out);
         chassis_buf_append_str(out, "    use-server upgrade if { req.hdr(upgrade) -m found }\n");

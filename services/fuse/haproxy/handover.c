@@ -74,7 +74,7 @@ void fuse_handover_backend(const struct fuse_plan_options *options, unsigned num
     write_probe_socket(options->directory, out);
     chassis_buf_append_str(out, "\n.endif\n");
     for (unsigned major = 1; major <= 2; major++) {
-        const char *protocol = major == 2 ? " proto h2" : "";
+        const char *protocol = major == 2 ? " proto h2 max-reuse 0" : ""; /* see pools.h */
         chassis_buf_printf(out, "    server first-h%u ", major);
         write_socket(options, number, out);
         chassis_buf_printf(out, " send-proxy-v2%s\n    server second-h%u ", protocol, major);

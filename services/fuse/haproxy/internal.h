@@ -93,6 +93,7 @@ struct fuse_haproxy {
     struct chassis_timer iteration, watch;
     enum fuse_haproxy_phase phase;
     bool ready, closing;
+    bool saved_for_stop;
     void (*closed)(void *data);
     void *closed_data;
 

@@ -15,6 +15,7 @@
 #include "fuse/haproxy/handover.h"
 #include "fuse/haproxy/lookup.h"
 #include "fuse/haproxy/no_answer.h"
+#include "fuse/haproxy/pools.h"
 #include "fuse/haproxy/render.h"
 #include "fuse/haproxy/report.h"
 
@@ -321,6 +322,7 @@ static int write_frontends(struct render *r, struct chassis_error *err)
                            "    server none 127.0.0.1:1 disabled ssl verify required%s\n\n",
                            r->plan->backends.tls);
     }
+    chassis_buf_append_str(&r->frontends, FUSE_POOL_TABLE);
     write_no_route(&r->frontends);
     return rc;
 }
