@@ -13,7 +13,7 @@ x-container: &container
 x-service: &service
   <<: *container
   restart: unless-stopped
-  stop_grace_period: 30s
+  stop_grace_period: 45s
   depends_on:
     secrets: {condition: service_completed_successfully}
 

@@ -6,5 +6,5 @@ service:
   network:
     # Any other address needs TLS.
     bind_address: 127.0.0.1
-    # Every program on this machine is an operator. Change this where others can log in.
-    operator_loopback: always
+    # Operators on this machine: root and the user draft (owner), or every program, a proxy too (always).
+    operator_loopback: owner

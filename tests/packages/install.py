@@ -133,6 +133,11 @@ def haproxy_in_the_unit_of_fuse(c):
     ready(c)
     eventually(c, "dctl routes add all --prefix / --service greet", "a route is added")
     check(c.succeeds("dctl probe --wait 60s http://127.0.0.1:18080/readyz"), "greet answers through HAProxy")
+    check(c.succeeds("pid=$(cat /var/lib/draft/fuse/haproxy/haproxy.pid); systemctl restart draft-fuse && "
+                     "kill -0 $pid && systemctl stop draft-fuse && ! test -e /proc/$pid/exe"),
+          "HAProxy outlives a restart of Fuse, and ends at its stop")
+    c.sh("systemctl start draft-fuse")
+    ready(c)
 
 
 def extensions_and_queries(c):

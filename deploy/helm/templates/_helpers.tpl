@@ -102,6 +102,7 @@ DRAFT_FUSE_LISTENER_ADDRESS: 0.0.0.0
 DRAFT_FUSE_ACME_SECRET_FILE: /etc/draft/acme-key/acme.secret
 DRAFT_FUSE_HAPROXY_ENABLED: "true"
 DRAFT_FUSE_HAPROXY_STOP: "true"
+DRAFT_SERVICE_DRAIN_DELAY: 5s
 {{- else if eq .name "console" }}
 DRAFT_SERVICE_CONSOLE_URL: {{ .root.Values.console.url | quote }}
 {{- end }}
@@ -125,7 +126,7 @@ spec:
   automountServiceAccountToken: false
   # A Service "draft-fuse" would set DRAFT_FUSE_PORT and the like, which look like our keys.
   enableServiceLinks: false
-  terminationGracePeriodSeconds: 30
+  terminationGracePeriodSeconds: 45
   securityContext:
     runAsNonRoot: true
     runAsUser: 65532

@@ -58,6 +58,8 @@ def units_and_configuration_of_the_packages(running):
     for name in SERVICES:
         unit = folder / f"draft-{name}.service"
         text = template.replace(f"After={unit.name}\n", "")  # as debian/rules does
+        if name == "fuse":
+            text = text.replace("[Install]", (DEBIAN / "service/fuse.conf").read_text() + "[Install]")
         unit.write_text(text.replace("@NAME@", name).replace("/usr/bin/draft-", f"{BIN}/"))
         after = set(re.findall(r"^After=(.*)", text, re.M))
         check(after | {unit.name} >= {"network-online.target", "draft-blueprint.service"},

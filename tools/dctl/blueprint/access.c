@@ -6,6 +6,7 @@
 #include "base/view.h"
 #include "cli/connect.h"
 #include "draft/access/v1/access.chassis.h"
+#include "draft/process/v1/process.chassis.h"
 
 #define AC(name)      Draft__Access__V1__##name
 #define AC_INIT(name) DRAFT__ACCESS__V1__##name##__INIT
@@ -101,9 +102,42 @@ static int set_mode(struct dctl *d, enum access_mode mode, struct chassis_error 
     return dctl_print_or(d, map, "%s", texts[mode]);
 }
 
+static bool has_setting(const Draft__Process__V1__ConfigResponse *config, const char *key,
+                        const char *value)
+{
+    for (size_t i = 0; i < config->n_settings; i++) {
+        if (strcmp(config->settings[i]->key, key) == 0) {
+            return strcmp(config->settings[i]->value, value) == 0;
+        }
+    }
+    return false;
+}
+
+static void warn_of_local_operators(struct dctl *d)
+{
+    static const char key[] = "service.network.operator_loopback";
+    Draft__Process__V1__ConfigRequest req = DRAFT__PROCESS__V1__CONFIG_REQUEST__INIT;
+    Draft__Process__V1__ConfigResponse *config;
+    struct chassis_error ignored = {0};
+    if (DCTL_READ(d, process_service_config, &req, &config, &ignored) != 0) {
+        return;
+    }
+    if (has_setting(config, key, "always") ||
+        (has_setting(config, key, "auto") && has_setting(config, "service.env", "local"))) {
+        dctl_printf(d->err,
+                    "dctl: warning: every program on Blueprint's machine bypasses the rules, a "
+                    "proxy too: set %s to owner in each service\n",
+                    key);
+    }
+}
+
 static int cmd_enable(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    return set_mode(d, dctl_flag(d, "dry-run") ? ACCESS_DRY_RUN : ACCESS_ON, err);
+    int rc = set_mode(d, dctl_flag(d, "dry-run") ? ACCESS_DRY_RUN : ACCESS_ON, err);
+    if (rc == 0) {
+        warn_of_local_operators(d);
+    }
+    return rc;
 }
 
 static int cmd_disable(struct dctl *d, int argc, char **argv, struct chassis_error *err)

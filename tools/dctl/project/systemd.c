@@ -217,8 +217,8 @@ static int make_service(struct emitter *e, unsigned at)
         put_probe(e, out, "ExecStartPost", s);
         chassis_buf_append_str(out, " --pid ${MAINPID}");
     }
-    chassis_buf_printf(out, "\nRestart=%s\nRestartSec=1\nTimeoutStopSec=%d\n", restarts[s->restart],
-                       DCTL_GRACE_MS / 1000);
+    chassis_buf_printf(out, "\nRestart=%s\nRestartSec=1\nTimeoutStopSec=45\n",
+                       restarts[s->restart]);
     return 0;
 }
 
