@@ -1,0 +1,118 @@
+#!/usr/bin/python3
+"""Callers that must not get in: through a plain proxy, by old TLS, below a revoked authority."""
+import os
+import re
+import socket
+import ssl
+import subprocess
+import sys
+from pathlib import Path
+
+import lib  # noqa: F401
+from certificates import P256, Authority, Files, bundle, openssl
+from e2e import VALUE, Client, check, client, dctl, dctl_ok, main, processes, run, status_of, wait_for
+from pacing import Nginx, admin_page
+
+REFUSED = ("PERMISSION_DENIED", 403)
+
+
+def guarded(running, loopback):
+    node = running.service("blueprint", [f"--service.network.operator_loopback={loopback}"])
+    dctl_ok(node.address, "kv", "set", "private", "text")
+    return node, dctl_ok(node.address, "access", "enable")
+
+
+def reads(address, http_address):
+    """Whether gRPC and JSON get the record without credentials."""
+    body = f'{{"key":"private","value":{{"@type":"{VALUE}"}}}}'.encode()
+    status = processes.http(f"http://{http_address}/{Client.KV}/Get", body,
+                            {"content-type": "application/json"})[0]
+    with client(address) as c:
+        return status_of(lambda: c.get("private"))[0], status
+
+
+def trust_in_all_local_programs_is_reported(running):
+    node, enabled = guarded(running, "always")
+    check("operator_loopback" in enabled.out + enabled.err, "dctl access enable warns")
+    wait_for("the finding", lambda: "operator_loopback" in dctl(node.address, "status").out)
+    manual = Path(os.environ["DRAFT_SOURCE"], "docs/guide/access.md").read_text()
+    nginx = Nginx(running, [node], "".join(re.findall(r"^ +\w+_set_header .*;$", manual, re.M)))
+    check(reads(nginx.address, nginx.http_address) == REFUSED,
+          "with the manual's lines, nginx's callers are no operators")
+
+
+def only_the_owner_is_an_operator(running):
+    if os.geteuid() != 0:
+        print("skipped: only root can run nginx as another user")
+        sys.exit(77)
+    node, _ = guarded(running, "owner")
+    nginx = Nginx(running, [node])
+    wait_for("refusals", lambda: reads(nginx.address, nginx.http_address) == REFUSED)
+    check(reads(node.address, f"127.0.0.1:{node.ports['http']}") == ("OK", 200), "root needs no credentials")
+    check(admin_page(node, "/readyz")["status"] == "ready", "there is nothing to report")
+
+
+def with_tls(running, authority, *trusted):
+    files = Files(running.directory("files"), "node", authority, "draft-machine")
+    bundle(files.ca, authority.ca, *trusted)
+    node = running.add(processes.service("blueprint", [
+        *files.flags(), "--service.network.operators=operator"])).spawn().listening()
+    wait_for("readiness", lambda: admin_page(node, "/readyz")["status"] == "ready")
+    return node
+
+
+def tls_before_1_2_is_refused(running):
+    node = with_tls(running, Authority(running.directory("tls")))
+    for port in ("http", "rpc"):
+        codes = [subprocess.run(["openssl", "s_client", "-connect", f"127.0.0.1:{node.ports[port]}", version,
+                                 "-cipher", "DEFAULT@SECLEVEL=0"], input=b"", capture_output=True).returncode
+                 for version in ("-tls1", "-tls1_1", "-tls1_2")]
+        check(codes == [1, 1, 0], f"port {port}: {codes}")
+
+
+def intermediate(folder, root, name):
+    made = Authority(folder, name)
+    openssl("req", "-x509", "-newkey", *P256, "-nodes", "-subj", f"/CN={name}", "-keyout", made.key,
+            "-out", made.ca, "-CA", root.ca, "-CAkey", root.key)
+    return made
+
+
+def a_revoked_intermediate_lets_nobody_in(running):
+    folder = running.directory("tls")
+    root = Authority(folder)
+    sent, known = intermediate(folder, root, "sent"), intermediate(folder, root, "known")
+    node, operator = with_tls(running, root, known.ca), root.client("operator")
+    for team in (sent, known):
+        certificate, key = team.issue("ann")
+        bundle(certificate, certificate, *[team.ca] * (team is sent))
+        context = ssl.create_default_context(cafile=root.ca)
+        context.load_cert_chain(certificate, key)
+        context.set_alpn_protocols(["h2"])
+
+        def connect(session=None):
+            made = context.wrap_socket(socket.create_connection(("127.0.0.1", node.ports["rpc"]), 60),
+                                       server_hostname="localhost", session=session)
+            made.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0")
+            made.recv(1)
+            return made
+
+        def statuses():
+            return [run(["curl", "-s", version, "--cacert", root.ca, "--cert", certificate, "--key", key,
+                         "-o", os.devnull, "-w", "%{http_code}",
+                         f"https://127.0.0.1:{node.ports['http']}/metrics"]).out
+                    for version in ("--http1.1", "--http2")]
+
+        check(statuses() == ["200"] * 2, "the certificate is accepted")
+        with connect() as first, connect(first.session) as resumed:
+            check(resumed.session_reused, "a session is resumed")
+            serial = run(["openssl", "x509", "-noout", "-serial", "-in", team.ca]).out.strip()
+            dctl_ok(node.address, "machine", "revoke", serial, *operator)
+            wait_for("refusals", lambda: statuses() == ["403"] * 2)
+            for connection in (first, resumed):
+                connection.settimeout(10)
+                while connection.recv(1000):
+                    pass  # until the server has closed it
+
+
+main(trust_in_all_local_programs_is_reported, only_the_owner_is_an_operator, tls_before_1_2_is_refused,
+     a_revoked_intermediate_lets_nobody_in)

@@ -1,0 +1,148 @@
+#!/usr/bin/python3
+"""A client that reads slowly slows only its own stream, and limits hold however they are reached."""
+import http.client
+import re
+import signal
+import struct
+import time
+from collections import Counter
+from pathlib import Path
+
+import lib  # noqa: F401
+from certificates import Authority, Files
+from e2e import ALL, VALUE, check, kv_pb, main, processes, release_only, status_of, wait_for
+from pacing import ROWS, Caller, Nginx, admin_page, encode, open_calls, start_fuse
+
+ENDLESS = {"size": 30000, "count": 1000000}
+
+
+def unread_stream(caller, service):
+    """Returns when all buffers on its way are full."""
+    stream, seen = caller.rows(**ENDLESS), []
+    next(stream)
+
+    def is_stalled():
+        seen.append([call["messages_out"] for call in open_calls(service, ROWS)])
+        return seen[-3:] == [seen[-1]] * 3
+    wait_for("full buffers", is_stalled, every=0.1)
+    return stream
+
+
+def calls_pass_an_unread_stream(running, service, entry):
+    caller = Caller(running, entry)
+    streams = [unread_stream(caller, service) for _ in range(2)]
+    check(caller.work().code().name == "OK", "a unary call of the same channel is answered")
+    check(len(list(caller.rows(size=30000, count=50))) == 50, "and a stream of the same method")
+    check([call["method"] for call in open_calls(service, ROWS)] == [ROWS] * 2 and
+          all(next(stream) for stream in streams), "the unread streams go on")
+    check("draft-stream" not in dict(streams[0].initial_metadata()), "the mark is for the proxy only")
+
+
+def an_unread_stream_does_not_stop_its_channel_behind_fuse(running):
+    service = running.service("paced_service")
+    _, entry = start_fuse(running, running.cluster(1), [{"host": "127.0.0.1", "port": service.ports["http"]}])
+    calls_pass_an_unread_stream(running, service, entry)
+    caller = Caller(running, entry)
+    for _ in range(50):
+        caller.work().result()
+    check(service.metric("chassis_http_connections") < 15, "unary calls share connections")
+
+
+def nor_with_tls_and_a_timeout(running):
+    folder = running.directory("tls")
+    files = Files(folder, "paced", Authority(folder), "127.0.0.1")
+    flags = ["--fuse.haproxy.stop", "--fuse.upstream.secret=own",
+             f"--fuse.secrets.own={files.certificate},{files.key},{files.ca}"]
+    for name in ("localhost", "127.0.0.1"):
+        service = running.add(processes.service("paced_service", files.flags())).spawn().listening()
+        _, entry = start_fuse(running, running.cluster(1),
+                              [{"host": "127.0.0.1", "port": service.ports["rpc"], "tls_name": name}],
+                              flags, timeout={"seconds": 100})
+        calls_pass_an_unread_stream(running, service, entry)
+
+
+def a_pause_behind_nginx_does_not_end_the_stream(running):
+    service = running.service("paced_service")
+    stream = unread_stream(Caller(running, Nginx(running, [service]).address), service)
+    time.sleep(9)  # the pause; a dead machine is given up after 5 s
+    check(all(next(stream) for _ in range(1000)), "the stream goes on")
+
+
+def a_steady_reader_is_not_cut_off(running):
+    service = running.service("paced_service")
+    stream = Caller(running, service.address).rows(size=1000, count=1000000)
+    request = encode(size=1000, count=1000000)
+    connect = http.client.HTTPConnection("127.0.0.1", service.ports["http"])
+    connect.request("POST", ROWS, struct.pack(">BI", 0, len(request)) + request,
+                    {"content-type": "application/connect+proto"})
+    body = connect.getresponse()
+    began = time.monotonic()
+    for n in range(700 if ALL else 340):
+        next(stream)
+        body.read(1000)
+        time.sleep(max(0, began + n / 10 - time.monotonic()))  # 10 kB a second
+    check(len(open_calls(service, ROWS)) == 2, "the streams of gRPC and of Connect go on")
+    connect.close()
+
+
+def streams_that_wait_leave_the_workers_to_others(running):
+    service = running.service("paced_service",
+                              ["--service.workers_max=2", "--service.limits.call_bytes=1GiB"])
+    caller, streams = Caller(running, service.address), []
+    for _ in range(32):
+        streams.append(caller.rows(**ENDLESS))
+        next(streams[-1])
+    check(caller.work().code().name == "OK" and len(open_calls(service, ROWS)) == 32,
+          "a unary call is answered beside 32 streams")
+    streams.append(caller.rows(**ENDLESS))
+    next(streams[-1])
+    wait_for("the end of the surplus stream", lambda: service.metric("draft_rpc_server_refused_total") == 1)
+    check(caller.work().code().name == "OK", "and beside more than can wait")
+
+
+def peak_mib(service):
+    return int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{service.server.pid}/status").read_text())[1]) >> 10
+
+
+def read_at_once(service, begin):
+    begin().result()
+    before = peak_mib(service)
+    service.server.freeze()  # so that the requests arrive together
+    calls = [begin() for _ in range(200)]
+    service.server.process.send_signal(signal.SIGCONT)
+    codes = Counter(call.code().name for call in calls)
+    check(codes == {"OK": 200}, f"{service.name} answers all: {dict(codes)}")
+    check(peak_mib(service) - before < 96, f"its peak has grown from {before} to {peak_mib(service)} MiB")
+
+
+@release_only("measures memory")
+def large_answers_wait_for_memory(running):
+    flags = ["--service.limits.call_bytes=32MiB", "--service.workers_max=4", "--service.limits.wait=0s"]
+    service = running.service("paced_service", flags)
+    caller = Caller(running, service.address)
+    read_at_once(service, lambda: caller.work(size=1000000))
+
+    blueprint = running.service("blueprint", flags)
+    reader = Caller(running, blueprint.address)
+    reader.set("large", "x" * 1000000)
+    get = reader.channel.unary_unary(f"/{reader.KV}/Get", response_deserializer=len)
+    request = kv_pb.GetRequest(key="large", value={"type_url": VALUE}).SerializeToString()
+    read_at_once(blueprint, lambda: get.future(request, timeout=100))
+
+
+def health_is_told_at_the_limit_of_calls(running):
+    service = running.service("paced_service", ["--service.limits.calls=16"])
+    caller, streams = Caller(running, service.address), []
+    for _ in range(16):
+        streams.append(caller.rows(**ENDLESS))
+        next(streams[-1])
+    wait_for("the check overload", lambda: admin_page(service, "/readyz")["status"] == "degraded")
+    check(caller.work().code().name == "RESOURCE_EXHAUSTED", "a further call is refused")
+    health = caller.channel.unary_unary("/grpc.health.v1.Health/Check")
+    check(status_of(lambda: health(b"", timeout=30))[0] == "OK", "a health check is not")
+
+
+main(an_unread_stream_does_not_stop_its_channel_behind_fuse, nor_with_tls_and_a_timeout,
+     a_pause_behind_nginx_does_not_end_the_stream, a_steady_reader_is_not_cut_off,
+     streams_that_wait_leave_the_workers_to_others, large_answers_wait_for_memory,
+     health_is_told_at_the_limit_of_calls)
