@@ -1,7 +1,9 @@
 #!/usr/bin/python3
 """An option has its effect or is named, and an update keeps what it does not name."""
+import itertools
 import signal
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import lib  # noqa: F401
 from e2e import check, dctl, dctl_ok, main
@@ -33,8 +35,12 @@ def a_read_waits_for_slow_nodes_until_its_timeout(running):
     for node in slow:
         node.server.freeze()
         threading.Timer(6, node.server.process.send_signal, [signal.SIGCONT]).start()
-    done = dctl(",".join(node.address for node in nodes), "kv", "list", "--timeout=60s")
-    check(done.code == 0, f"a node that is down does not end the wait: {done.err}")
+    orders = [",".join(node.address for node in order) for order in itertools.permutations(nodes)]
+    orders *= 4  # the choice of a node is partly random
+    with ThreadPoolExecutor(len(orders)) as pool:
+        ends = list(pool.map(lambda order: dctl(order, "kv", "list", "--timeout=60s"), orders))
+    check(all(done.code == 0 for done in ends),
+          f"a node that is down does not end the wait: {set(done.err for done in ends)}")
 
 
 main(an_update_changes_only_what_is_given, a_read_waits_for_slow_nodes_until_its_timeout)

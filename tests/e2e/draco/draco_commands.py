@@ -122,7 +122,8 @@ def work_counts_after_a_stall(running):
     hub.create(work)
     job, = hub.take(work)
     hub.node.server.process.send_signal(signal.SIGSTOP)
-    time.sleep(4.5)  # the stall
+    deadline = time.monotonic() + 4
+    wait_for("the deadline", lambda: time.monotonic() > deadline, every=0.2)
     hub.node.server.process.send_signal(signal.SIGCONT)
     wait_for("the timer", lambda: hub.get(job).get("expirationDateTimeUtc") != job["expirationDateTimeUtc"])
     check(hub.report(job, "Succeeded")["status"] == "Succeeded", "the report is accepted")
