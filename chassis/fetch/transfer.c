@@ -1,11 +1,15 @@
 #include "fetch/internal.h"
 
 #include <errno.h>
+#include <glob.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <strings.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/assert.h"
+#include "os/disk.h"
 
 enum {
     CONNECT_MS = 20000, /* with the lookup, which waits 5 s for each silent name server */
@@ -184,6 +188,46 @@ static curl_socket_t open_if_public(void *transfer, curlsocktype purpose, struct
     return socket(to->family, to->socktype | SOCK_CLOEXEC, to->protocol);
 }
 
+#define SYSTEM_CERTS "/etc/ssl/certs"
+
+static bool has_hashed_links;
+
+static void find_hashed_links(void)
+{
+    glob_t links = {0};
+    has_hashed_links = glob(SYSTEM_CERTS "/*.0", GLOB_NOSORT, NULL, &links) == 0;
+    for (size_t i = 0; has_hashed_links && i < links.gl_pathc; i++) {
+        has_hashed_links = access(links.gl_pathv[i], R_OK) == 0;
+    }
+    globfree(&links);
+}
+
+/* CAINFO replaces the system's bundle, and leaves its hashed links, which are read on demand. An image
+ * has none, and under a release they lead into the hidden /usr. There both files are joined. */
+static void trust_also(struct fetch_transfer *t, const char *ca)
+{
+    enum { BUNDLE_MAX = 4 << 20 };
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    SET(t, CAINFO, ca);
+    if (strncasecmp(t->request->url, "https:", strlen("https:")) != 0) {
+        return;
+    }
+    pthread_once(&once, find_hashed_links);
+    struct chassis_buf own = {0}, bundle = {0};
+    struct chassis_error ignored = {0}; /* libcurl reports a `ca` that cannot be read */
+    struct chassis_disk *disk = chassis_disk_posix();
+    if (!has_hashed_links && chassis_disk_read_file(disk, ca, BUNDLE_MAX, &own, &ignored) == 0 &&
+        chassis_disk_read_file(disk, SYSTEM_CERTS "/ca-certificates.crt", BUNDLE_MAX, &bundle,
+                               &ignored) == 0) {
+        chassis_buf_append_byte(&own, '\n');
+        chassis_buf_append(&own, bundle.data, bundle.len);
+        struct curl_blob both = {own.data, own.len, CURL_BLOB_COPY};
+        SET(t, CAINFO_BLOB, &both);
+    }
+    chassis_buf_fini(&own);
+    chassis_buf_fini(&bundle);
+}
+
 int fetch_transfer_begin(struct fetch_transfer *t, const char *user_agent)
 {
     struct chassis_fetch_request *r = t->request;
@@ -232,7 +276,7 @@ int fetch_transfer_begin(struct fetch_transfer *t, const char *user_agent)
         SET(t, TCP_KEEPALIVE, 1L);
     }
     if (r->tls.ca != NULL) {
-        SET(t, CAINFO, r->tls.ca);
+        trust_also(t, r->tls.ca);
     }
     SET(t, SSLCERT, r->tls.certificate);
     SET(t, SSLKEY, r->tls.key);

@@ -1,12 +1,13 @@
 #include "drasi/mqtt/client.h"
 
 #include <errno.h>
-#include <netinet/tcp.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
 #include <sys/param.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include <mosquitto.h>
 
@@ -116,8 +117,10 @@ static int set_access(struct mqtt_client *m, struct chassis_error *err)
         return rc;
     }
     if (ca == NULL || ca[0] == '\0') {
-        return outcome(m, mosquitto_tls_set(m->mosq, NULL, "/etc/ssl/certs", NULL, NULL, NULL),
-                       err);
+        static const char bundle[] =
+            "/etc/ssl/certs/ca-certificates.crt"; /* all that an image has */
+        ca = access(bundle, R_OK) == 0 ? bundle : NULL;
+        return outcome(m, mosquitto_tls_set(m->mosq, ca, "/etc/ssl/certs", NULL, NULL, NULL), err);
     }
     return mosquitto_tls_set(m->mosq, ca, NULL, NULL, NULL, NULL) == MOSQ_ERR_SUCCESS
                ? 0
