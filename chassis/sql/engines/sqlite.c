@@ -10,6 +10,7 @@
 
 #include <sqlite3.h>
 
+#include "base/array.h"
 #include "base/view.h"
 #include "sql/engine.h"
 #include "sql/engines/prepared.h"
@@ -306,6 +307,29 @@ static void configure_library(void)
     sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
 }
 
+/* Large sorts and indexes need temporary files. On a read-only root none of SQLite's own places takes
+ * them, so they go beside the first database. */
+static void find_room_for_temporary_files(const char *database)
+{
+    const char *const places[] = {getenv("SQLITE_TMPDIR"), getenv("TMPDIR"), "/var/tmp", "/tmp"};
+    const char *slash = strrchr(database, '/');
+    for (size_t i = 0; i < ARRAY_LEN(places); i++) {
+        if (places[i] != NULL && access(places[i], W_OK | X_OK) == 0) {
+            return;
+        }
+    }
+    sqlite3_mutex *mutex = sqlite3_mutex_alloc(SQLITE_MUTEX_STATIC_VFS1); /* guards the variable */
+    char *folder =
+        slash != NULL ? sqlite3_mprintf("%.*s/", (int)(slash - database), database) : NULL;
+    sqlite3_mutex_enter(mutex);
+    if (sqlite3_temp_directory == NULL) {
+        sqlite3_temp_directory = folder;
+        folder = NULL;
+    }
+    sqlite3_mutex_leave(mutex);
+    sqlite3_free(folder);
+}
+
 static int open_connection(const struct sql_address *address,
                            struct sql_connection **ret_connection, struct chassis_error *err)
 {
@@ -319,6 +343,7 @@ static int open_connection(const struct sql_address *address,
     struct sql_connection *c = chassis_base_zalloc(sizeof *c);
     bool relative = path[0] != '/' && strcmp(path, ":memory:") != 0;
     chassis_buf_printf(&c->path, "%s%s", relative ? "./" : "", path); /* never a "file:" URI */
+    find_room_for_temporary_files((const char *)c->path.data);
     c->lock_fd = -1;
     *ret_connection = c;
     return 0;
