@@ -21,6 +21,7 @@ static struct release_contract compile(struct source s)
         test_path("a.proto"),
         chassis_view_str(test_printf(
             "syntax = 'proto3'; package p; import 'google/api/annotations.proto';"
+            "import 'draft/api/options.proto';"
             "service S { %s } message Query { %s } message Order { %s } enum State { %s } %s",
             s.rpcs ? s.rpcs : RPCS, s.query ? s.query : QUERY, s.order ? s.order : ORDER,
             s.states ? s.states : STATES, s.more ? s.more : "message Shipped { int32 day = 1; }")));
@@ -104,6 +105,10 @@ static void additions_are_compatible(void **state)
         "compatible; 1 new method; 1 new REST path; 2 new fields; 1 new enum value\n"
         "    warning: request field p.Query.full is new: old instances refuse it in JSON\n"
         "    warning: message p.Shipped was removed: events or records may still hold it\n");
+    struct source lenient = {.rpcs = "option (draft.api.json) = {ignore_unknown: true};" RPCS};
+    running = compile(lenient);
+    lenient.query = QUERY "bool full = 2;";
+    assert_contains(compare(running, compile(lenient), NULL), "accept the call and drop the field");
 }
 
 static void a_name_allows_what_is_within_it(void **state)

@@ -71,6 +71,7 @@ static void read_dynamic(const struct file *f, uint64_t offset, struct release_e
         if (e.d_tag == DT_NEEDED) {
             release_words_add(f->d, &elf->needed, copy_text(f, strings + e.d_un.d_val));
         } else if (e.d_tag == DT_RUNPATH || (e.d_tag == DT_RPATH && elf->run_path == NULL)) {
+            elf->inherits_run_path = e.d_tag == DT_RPATH;
             elf->run_path = copy_text(f, strings + e.d_un.d_val);
         }
     }
@@ -102,6 +103,7 @@ static void note_symbol(const struct file *f, const char *name, const Elf64_Sym 
     size_t len = strlen(name);
     elf->uses_sql |= strcmp(name, "chassis_database") == 0;
     elf->uses_cache |= strcmp(name, "chassis_cache") == 0;
+    elf->uses_repository |= strcmp(name, "chassis_with_repository") == 0;
     elf->replicated |= strcmp(name, "chassis_runtime_with_cluster_service") == 0;
     if (ELF64_ST_TYPE(symbol->st_info) == STT_OBJECT && len >= sizeof suffix &&
         strcmp(name + len - strlen(suffix), suffix) == 0) {
@@ -115,15 +117,19 @@ static void read_symbols(const struct file *f, struct release_elf *elf)
     Elf64_Shdr table, names;
     Elf64_Sym symbol;
     for (unsigned i = 0; read_section(f, i, &table); i++) {
-        if (table.sh_type != SHT_SYMTAB || !read_section(f, table.sh_link, &names)) {
+        bool full = table.sh_type == SHT_SYMTAB;
+        if ((!full && table.sh_type != SHT_DYNSYM) || !read_section(f, table.sh_link, &names)) {
             continue;
         }
-        elf->has_symbols = true;
+        elf->has_symbols |= full;
         for (uint64_t k = 0; k < table.sh_size / sizeof symbol &&
                              read_entry(f, table.sh_offset, k, &symbol, sizeof symbol);
              k++) {
-            if (symbol.st_shndx != SHN_UNDEF) {
-                note_symbol(f, text_at(f, names.sh_offset + symbol.st_name), &symbol, elf);
+            const char *name = text_at(f, names.sh_offset + symbol.st_name);
+            if (symbol.st_shndx == SHN_UNDEF) {
+                elf->uses_iconv |= strcmp(name, "iconv_open") == 0;
+            } else if (full) {
+                note_symbol(f, name, &symbol, elf);
             }
         }
     }

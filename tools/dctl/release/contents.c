@@ -160,6 +160,8 @@ int release_contents_load(struct dctl *d, const char *root, const char *service,
     }
     const struct dctl_node *replicated = json_member(facts, "replicated");
     c.replicated = replicated != NULL && replicated->boolean;
+    const struct dctl_node *repository = json_member(facts, "repository");
+    c.repository = repository != NULL && repository->boolean;
     *ret_contents = c;
     return 0;
 }

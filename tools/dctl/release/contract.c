@@ -205,8 +205,9 @@ static void compare_message(struct comparison *c, const struct release_symbol *w
         if (f->label == FIELD(LABEL__LABEL_REQUIRED)) {
             note(c, RELEASE_BREAKING, name, "field %s is new and required", name);
         } else if (was->in_request) {
-            note(c, RELEASE_WARNING, name,
-                 "request field %s is new: old instances refuse it in JSON", name);
+            note(c, RELEASE_WARNING, name, "request field %s is new: old instances %s", name,
+                 was->in_strict_request ? "refuse it in JSON"
+                                        : "accept the call and drop the field");
         }
     }
 }

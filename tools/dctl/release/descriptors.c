@@ -7,7 +7,7 @@
 #include "base/wire.h"
 #include "proto/message.h"
 
-enum { HTTP_OPTION = 72295728 };
+enum { HTTP_OPTION = 72295728, JSON_OPTION = 58460, JSON_IGNORE_UNKNOWN = 4 };
 enum { RULE_GET = 2, RULE_PATCH = 6, RULE_BODY, RULE_CUSTOM, RULE_MORE = 11, RULE_RESPONSE_BODY };
 
 static const char *full_name(struct dctl *d, const char *scope, const char *name)
@@ -21,6 +21,26 @@ static void add(struct dctl *d, struct release_symbols *all, struct release_symb
 {
     all->items = release_grow(d, all->items, &all->cap, all->n, sizeof symbol);
     all->items[all->n++] = symbol;
+}
+
+/* `options` are those of a service or a message, or NULL. */
+static bool ignores_unknown(const void *options)
+{
+    struct chassis_buf bytes = {0};
+    struct wire_field option, f;
+    bool ignores = false;
+    if (options != NULL) {
+        chassis_message_encode(options, &bytes);
+    }
+    for (struct chassis_reader all = chassis_reader(chassis_buf_view(&bytes));
+         wire_read(&all, &option);) {
+        struct chassis_reader json = chassis_reader(option.bytes);
+        while (option.number == JSON_OPTION && wire_read(&json, &f)) {
+            ignores |= f.number == JSON_IGNORE_UNKNOWN && f.value != 0;
+        }
+    }
+    chassis_buf_fini(&bytes);
+    return ignores;
 }
 
 static void add_enums(struct dctl *d, struct release_symbols *all, const char *file,
@@ -39,7 +59,9 @@ static void add_messages(struct dctl *d, struct release_symbols *all, const char
     for (size_t i = 0; i < n; i++) {
         const PB() *m = messages[i];
         const char *name = full_name(d, scope, m->name);
-        add(d, all, (struct release_symbol){name, file, .message = m});
+        add(d, all,
+            (struct release_symbol){name, file, .message = m,
+                                    .ignores_unknown = ignores_unknown(m->options)});
         add_enums(d, all, file, name, m->enum_type, m->n_enum_type);
         add_messages(d, all, file, name, m->nested_type, m->n_nested_type);
     }
@@ -59,7 +81,9 @@ static void add_file(struct dctl *d, struct release_symbols *all, const PB(File)
         for (size_t k = 0; k < f->service[i]->n_method; k++) {
             const PB(Method) *m = f->service[i]->method[k];
             add(d, all,
-                (struct release_symbol){full_name(d, service, m->name), f->name, .method = m});
+                (struct release_symbol){full_name(d, service, m->name), f->name, .method = m,
+                                        .ignores_unknown =
+                                            ignores_unknown(f->service[i]->options)});
         }
     }
 }
@@ -79,21 +103,28 @@ struct release_symbol *release_symbol_find(const struct release_symbols *symbols
     return bsearch(&key, symbols->items, symbols->n, sizeof key, by_name);
 }
 
-/* Marks the messages that requests hold, or those that answers hold. */
-static void mark_used(struct dctl *d, const struct release_symbols *all, bool requests)
+enum use { IN_REQUEST, IN_STRICT_REQUEST, IN_RESPONSE };
+
+static void mark_used(struct dctl *d, const struct release_symbols *all, enum use use)
 {
     struct release_words due = {0};
+    bool strict = use == IN_STRICT_REQUEST;
     for (const struct release_symbol *s = all->items; s != all->items + all->n; s++) {
-        if (s->method != NULL) {
-            release_words_add(d, &due, requests ? s->method->input_type : s->method->output_type);
+        if (s->method != NULL && !(strict && s->ignores_unknown)) {
+            release_words_add(d, &due,
+                              use == IN_RESPONSE ? s->method->output_type : s->method->input_type);
         }
     }
     for (size_t i = 0; i < due.n; i++) {
         struct release_symbol *s = release_symbol_find(all, due.items[i]);
-        if (s == NULL || s->message == NULL || (requests ? s->in_request : s->in_response)) {
+        if (s == NULL || s->message == NULL || (strict && s->ignores_unknown)) {
             continue;
         }
-        *(requests ? &s->in_request : &s->in_response) = true;
+        bool *const marks[] = {&s->in_request, &s->in_strict_request, &s->in_response};
+        if (*marks[use]) {
+            continue;
+        }
+        *marks[use] = true;
         for (size_t k = 0; k < s->message->n_field; k++) {
             release_words_add(d, &due, s->message->field[k]->type_name);
         }
@@ -118,8 +149,9 @@ int release_symbols_read(struct dctl *d, struct chassis_view set,
     }
     if (all.n != 0) {
         qsort(all.items, all.n, sizeof *all.items, by_name);
-        mark_used(d, &all, true);
-        mark_used(d, &all, false);
+        mark_used(d, &all, IN_REQUEST);
+        mark_used(d, &all, IN_STRICT_REQUEST);
+        mark_used(d, &all, IN_RESPONSE);
     }
     *ret_symbols = all;
     return 0;

@@ -18,6 +18,8 @@ struct release_symbol {
     const PB(Enum) * enumeration;
     const PB(Method) * method;
     bool in_request, in_response; /* a method takes or returns it, or something that holds it */
+    bool ignores_unknown;         /* by the option of this message, or of this method's service */
+    bool in_strict_request;       /* a request holds it, and nothing around it has that option */
 };
 
 struct release_symbols {

@@ -331,6 +331,16 @@ static void add_platform(struct dctl *d, struct dctl_node *map, const struct rel
     json_add_text(d, map, "os", "linux");
 }
 
+static void add_origin(struct dctl *d, struct dctl_node *annotations, const struct release *r)
+{
+    if (r->commit[0] != '\0') {
+        json_add_text(d, annotations, OCI_ANNOTATION("revision"), r->commit);
+    }
+    if (r->created[0] != '\0') {
+        json_add_text(d, annotations, OCI_ANNOTATION("created"), r->created);
+    }
+}
+
 /* In the working directory /, the default of service.data_directory is /data. */
 static struct dctl_node *config_of(struct dctl *d, const struct release *r,
                                    const struct release_image *image, bool has_entry_point)
@@ -352,6 +362,10 @@ static struct dctl_node *config_of(struct dctl *d, const struct release *r,
         json_add_map(d, config, "Labels"); /* an engine shows no annotations */
     json_add_text(d, labels, OCI_ANNOTATION("title"), r->service);
     json_add_text(d, labels, OCI_ANNOTATION("version"), r->name);
+    add_origin(d, labels, r);
+    if (r->created[0] != '\0') {
+        json_add_text(d, json, "created", r->created);
+    }
     struct dctl_node *rootfs = json_add_map(d, json, "rootfs");
     json_add_text(d, rootfs, "type", "layers");
     struct dctl_node *diff_ids = json_add_list(d, rootfs, "diff_ids");
@@ -397,12 +411,7 @@ static int store_index(struct release_packer *p, struct release *r, struct chass
     json_add_text(d, annotations, "draft.release", r->id);
     json_add_text(d, annotations, OCI_ANNOTATION("title"), r->service);
     json_add_text(d, annotations, OCI_ANNOTATION("version"), r->version);
-    if (r->commit[0] != '\0') {
-        json_add_text(d, annotations, OCI_ANNOTATION("revision"), r->commit);
-    }
-    if (r->created[0] != '\0') {
-        json_add_text(d, annotations, OCI_ANNOTATION("created"), r->created);
-    }
+    add_origin(d, annotations, r);
     return store_json(p, index, &r->index, err);
 }
 

@@ -148,6 +148,7 @@ struct release_contract {
 struct release_contents {
     struct release_contract contract;
     bool replicated; /* the program runs a node of a Raft cluster */
+    bool repository; /* it has one; a release of 0.6.0 does not say */
     struct release_package *packages;
     size_t n_packages;
     struct release_file *files; /* every regular file of the image but the list itself */

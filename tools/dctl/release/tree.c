@@ -13,6 +13,7 @@
 #define ZONES       "/usr/share/zoneinfo"
 #define AUTHORITIES "/usr/share/ca-certificates/mozilla"
 #define BUNDLE      "/etc/ssl/certs/ca-certificates.crt"
+#define LOCALE      "/usr/lib/locale/C.utf8"
 #define LICENSES    "/usr/share/common-licenses"
 
 enum { LINKS_MAX = 16 };
@@ -152,39 +153,47 @@ static const char *find_in_system(const struct release_tree *t, const char *name
     return NULL;
 }
 
-static int add_binary(struct release_tree *t, struct release_entry entry, bool strip,
-                      struct chassis_error *err);
+/* A program or library that needs others. */
+struct release_user {
+    const char *source;
+    struct release_elf elf;
+    enum release_layer layer; /* of what it needs */
+    const struct release_user *needed_by;
+    struct release_user *next;
+};
 
-/* `user` needs it, and has that run path. */
-static int add_library(struct release_tree *t, enum release_layer layer, const char *name,
-                       const char *user, const char *run_path, struct chassis_error *err)
+static const char *find_for(const struct release_tree *t, const char *name,
+                            const struct release_user *user)
 {
-    struct release_entry entry = {.layer = layer,
-                                  .path = RELEASE_TEXT(t->d, "%s/%s", t->library_folder, name),
-                                  .library = true};
-    if (strchr(name, '/') != NULL) {
-        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                                 "'%s' needs the library '%s' by its path: give that a soname",
-                                 user, name);
+    if (user->elf.run_path != NULL && !user->elf.inherits_run_path) {
+        return find_in_run_path(t, name, user->source, user->elf.run_path);
     }
-    if (has_path(t, entry.path)) {
-        return 0;
+    const char *found = NULL;
+    for (; user != NULL && found == NULL; user = user->needed_by) {
+        if (user->elf.inherits_run_path) {
+            found = find_in_run_path(t, name, user->source, user->elf.run_path);
+        }
     }
-    const char *own = find_in_run_path(t, name, user, run_path);
-    entry.source = own != NULL ? own : find_in_system(t, name);
-    if (entry.source == NULL) {
-        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                                 "'%s' needs %s for %s, which is neither in its run path nor in "
-                                 "'%s/usr/lib': install it",
-                                 user, name, t->target->elf.architecture, t->target->sysroot);
-    }
-    return add_binary(t, entry, own != NULL, err);
+    return found;
 }
 
-/* Adds a program, plugin or library, and all that it needs. The libraries of the programs change
- * least often, so they have a layer of their own. */
-static int add_binary(struct release_tree *t, struct release_entry entry, bool strip,
-                      struct chassis_error *err)
+/* These come with Draft, which gives them only UTF-8. The converters would add 8 MB to every release. */
+static bool converts_nothing(const char *path)
+{
+    for (const char *const *name =
+             RELEASE_WORDS("libstdc++.", "libidn2.", "libpsl.", "libunistring.", "libmariadb.");
+         *name != NULL; name++) {
+        if (strncmp(base_name(path), *name, strlen(*name)) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Adds a program, plugin or library, and queues it. The libraries of the programs change least often,
+ * so they have a layer of their own. */
+static int add_object(struct release_tree *t, struct release_entry entry, bool strip,
+                      const struct release_user *needed_by, struct chassis_error *err)
 {
     struct release_elf elf = {.architecture = ""};
     const char *source = follow(t, entry.source);
@@ -213,10 +222,70 @@ static int add_binary(struct release_tree *t, struct release_entry entry, bool s
         rc = release_tree_add_copy(t, entry, err);
     }
     enum release_layer layer = entry.layer == RELEASE_PROGRAM ? RELEASE_LIBRARIES : entry.layer;
-    for (size_t i = 0; rc == 0 && i < elf.needed.n; i++) {
-        rc = add_library(t, layer, elf.needed.items[i], source, elf.run_path, err);
+    struct release_user **last = &t->waiting;
+    while (*last != NULL) {
+        last = &(*last)->next;
+    }
+    *last = chassis_arena_alloc(&t->d->arena, sizeof **last);
+    **last = (struct release_user){source, elf, layer, needed_by, NULL};
+    t->needs_converters |= elf.uses_iconv && !converts_nothing(entry.path);
+    return rc;
+}
+
+static int add_library(struct release_tree *t, const char *name, const struct release_user *user,
+                       struct chassis_error *err)
+{
+    struct release_entry entry = {.layer = user->layer,
+                                  .path = RELEASE_TEXT(t->d, "%s/%s", t->library_folder, name),
+                                  .library = true};
+    if (strchr(name, '/') != NULL) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "'%s' needs the library '%s' by its path: give that a soname",
+                                 user->source, name);
+    }
+    if (has_path(t, entry.path)) {
+        return 0;
+    }
+    const char *own = find_for(t, name, user);
+    entry.source = own != NULL ? own : find_in_system(t, name);
+    if (entry.source == NULL) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "'%s' needs %s for %s, which is neither in its run path nor in "
+                                 "'%s/usr/lib': install it",
+                                 user->source, name, t->target->elf.architecture,
+                                 t->target->sysroot);
+    }
+    return add_object(t, entry, own != NULL, user, err);
+}
+
+/* Breadth first, as ld.so(8) does: the first to need a name decides which file it is. */
+static int add_needed(struct release_tree *t, struct chassis_error *err)
+{
+    int rc = 0;
+    for (; t->waiting != NULL; t->waiting = t->waiting->next) {
+        for (size_t i = 0; rc == 0 && i < t->waiting->elf.needed.n; i++) {
+            rc = add_library(t, t->waiting->elf.needed.items[i], t->waiting, err);
+        }
     }
     return rc;
+}
+
+/* The program, as the one that calls dlopen. */
+static struct release_user *opener(const struct release_tree *t)
+{
+    struct release_user *user = chassis_arena_alloc(&t->d->arena, sizeof *user);
+    *user = (struct release_user){
+        .source = t->target->programs.items[0], .elf = t->target->elf, .layer = RELEASE_PLUGINS};
+    user->elf.needed = t->target->libraries;
+    return user;
+}
+
+/* With all that it needs. */
+static int add_binary(struct release_tree *t, struct release_entry entry, bool strip,
+                      struct chassis_error *err)
+{
+    int rc = add_object(t, entry, strip, entry.layer == RELEASE_PLUGINS ? opener(t) : NULL, err);
+    return rc != 0 ? rc : add_needed(t, err);
 }
 
 /* "/lib/x" and "/usr/lib/x" are one path in an image, as they are on Debian. */
@@ -271,9 +340,9 @@ static int add_binaries(struct release_tree *t, struct chassis_error *err)
         entry.path = RELEASE_TEXT(t->d, "/usr/lib/draft/%s", base_name(entry.source));
         rc = add_binary(t, entry, true, err);
     }
-    for (size_t i = 0; rc == 0 && i < target->libraries.n; i++) {
-        rc = add_library(t, RELEASE_PLUGINS, target->libraries.items[i], target->programs.items[0],
-                         target->elf.run_path, err);
+    if (rc == 0) {
+        t->waiting = opener(t);
+        rc = add_needed(t, err);
     }
     for (size_t i = 0; rc == 0 && i < target->modules.n; i++) {
         struct release_entry entry = {.layer = RELEASE_PLUGINS};
@@ -350,6 +419,17 @@ static int add_authorities(struct release_tree *t, struct chassis_error *err)
     return rc;
 }
 
+/* What glibc loads by itself. Another C library has neither folder. */
+static int add_data_of_libc(struct release_tree *t, struct chassis_error *err)
+{
+    const char *converters = RELEASE_TEXT(t->d, "%s/gconv", t->library_folder);
+    int rc = release_tree_resolve(t, LOCALE) != NULL ? add_folder(t, LOCALE, "libc-bin", err) : 0;
+    if (rc != 0 || !t->needs_converters || release_tree_resolve(t, converters) == NULL) {
+        return rc;
+    }
+    return add_folder(t, converters, "libc6", err);
+}
+
 static int add_system(struct release_tree *t, struct chassis_error *err)
 {
     /* libpq looks its user up. */
@@ -371,6 +451,10 @@ static int add_system(struct release_tree *t, struct chassis_error *err)
     if (rc != 0) {
         return rc;
     }
+    rc = add_data_of_libc(t, err);
+    if (rc != 0) {
+        return rc;
+    }
     rc = add_folder(t, ZONES, "tzdata", err);
     if (rc != 0 || release_tree_resolve(t, LICENSES) == NULL) {
         return rc;
@@ -387,6 +471,7 @@ static int add_description(struct release_tree *t, struct chassis_error *err)
     json_add_text(d, json, "name", target->name);
     json_add_text(d, json, "version", target->version);
     dctl_add_bool(&d->arena, json, "replicated", target->elf.replicated);
+    dctl_add_bool(&d->arena, json, "repository", target->elf.uses_repository);
     struct dctl_node *list = json_add_list(d, json, "migrations");
     for (size_t i = 0; i < target->contract.n_migrations; i++) {
         struct dctl_node *m = json_add_map(d, list, NULL);

@@ -38,7 +38,9 @@ struct release_tree {
     const char *work; /* a folder for stripped copies */
     struct release_entry *entries;
     size_t n, cap;
-    const char *library_folder; /* "/usr/lib/x86_64-linux-gnu" */
+    const char *library_folder;   /* "/usr/lib/x86_64-linux-gnu" */
+    struct release_user *waiting; /* a queue of those whose libraries have yet to be added */
+    bool needs_converters;        /* of iconv */
 };
 
 /* --- tree.c --- */

@@ -1,0 +1,2 @@
+# The service of dctl/inside.py.
+chassis_service(NAME packed SOURCES packed.c MIGRATIONS migrations)
