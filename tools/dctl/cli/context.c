@@ -7,6 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "auth/certificate_id.h"
+#include "base/view.h"
 #include "config/yaml.h"
 #include "host/files.h"
 #include "output.h"
@@ -149,6 +151,54 @@ int dctl_context_remember(struct dctl *d, const char *name, const char *folder,
     return rc;
 }
 
+static bool share_an_endpoint(struct dctl *d, const char *a, const char *b)
+{
+    const char *all = chassis_arena_printf(&d->arena, ",%s,", a != NULL ? a : "");
+    for (char *rest = chassis_arena_strdup(&d->arena, b != NULL ? b : ""); rest != NULL;) {
+        if (strstr(all, chassis_arena_printf(&d->arena, ",%s,", strsep(&rest, ","))) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Two platforms may have one authority, or one address in different networks. So both must agree. */
+static bool same_platform(struct dctl *d, const struct dctl_context *a,
+                          const struct dctl_context *b)
+{
+    if (!share_an_endpoint(d, a->endpoint, b->endpoint)) {
+        return false;
+    }
+    const char *of_a = a->ca != NULL ? host_read(d, a->ca, NULL) : NULL;
+    const char *of_b = b->ca != NULL ? host_read(d, b->ca, NULL) : NULL;
+    if (of_a == NULL || of_b == NULL) {
+        return true;
+    }
+    struct chassis_view rest = chassis_view_str(of_a), one;
+    struct certificate_id id;
+    while (certificate_id_next(&rest, &one, &id)) {
+        if (memmem(of_b, strlen(of_b), one.data, one.len) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int check_name(struct dctl *d, const char *name, const struct dctl_context *new,
+                      struct chassis_error *err)
+{
+    struct dctl_context old;
+    if (dctl_flag(d, "force") ||
+        dctl_context_named(d, name, &old, &(struct chassis_error){0}) != 0 ||
+        strcmp(old.root, new->root) == 0 || same_platform(d, &old, new)) {
+        return 0;
+    }
+    return chassis_error_set(err, CHASSIS_ALREADY_EXISTS,
+                             "the context '%s' leads to another platform, in '%s': import this one "
+                             "with another --name, or replace that with --force",
+                             name, old.root);
+}
+
 /* Remember the project in `folder`. */
 static int remember(struct dctl *d, const char *folder, struct chassis_error *err)
 {
@@ -158,6 +208,9 @@ static int remember(struct dctl *d, const char *folder, struct chassis_error *er
         return err->code;
     }
     const char *name = dctl_field_or(d, "name", project->context.name);
+    if (check_name(d, name, &project->context, err) != 0) {
+        return err->code;
+    }
     int rc = dctl_context_remember(d, name, project->context.root, err);
     if (rc != 0) {
         return rc;
@@ -249,6 +302,7 @@ static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error 
 /* clang-format off */
 static const struct dctl_option context_options[] = {
     {"name", 0, DCTL_STRING, "NAME", "Name of the context (the folder's name).", NULL, false},
+    {"force", 0, DCTL_FLAG, NULL, "Also if that name leads to another platform.", NULL, false},
     {0},
 };
 
