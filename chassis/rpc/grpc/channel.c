@@ -15,6 +15,7 @@
 #include "base/assert.h"
 #include "os/os.h"
 #include "rpc/grpc/internal.h"
+#include "rpc/grpc/proxy.h"
 
 enum {
     KEEPALIVE_TIMEOUT_MS = 5000,
@@ -55,6 +56,13 @@ struct rpc_transport_channel {
 
 /* ---- arguments ---- */
 
+static char *proxy;
+
+void rpc_grpc_use_proxy(char *url)
+{
+    proxy = url;
+}
+
 static grpc_arg *add_arg(struct rpc_transport_channel *c, const char *key, grpc_arg_type type)
 {
     CHASSIS_ASSERT(c->n_args < ARGS_MAX);
@@ -80,7 +88,10 @@ static void set_args(struct rpc_transport_channel *c, const struct rpc_channel_o
     add_int(c, "grpc.http2.ping_timeout_ms", MIN(o->keepalive_ms, KEEPALIVE_TIMEOUT_MS));
     add_int(c, GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0); /* no limit; default: 2 */
     add_int(c, GRPC_ARG_MAX_METADATA_SIZE, METADATA_BYTES);
-    add_int(c, GRPC_ARG_ENABLE_HTTP_PROXY, 0);
+    add_int(c, GRPC_ARG_ENABLE_HTTP_PROXY, proxy != NULL);
+    if (proxy != NULL) {
+        add_arg(c, GRPC_ARG_HTTP_PROXY, GRPC_ARG_STRING)->value.string = proxy;
+    }
     add_int(c, GRPC_ARG_ENABLE_CHANNELZ, 0);
     /* Each filter costs every call. Deadlines are ours, and a call names its authority itself. */
 #ifdef GRPC_ARG_ENABLE_DEADLINE_CHECKS /* newer releases have no such filter */

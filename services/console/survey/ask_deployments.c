@@ -19,6 +19,7 @@ void survey_add_deployment_types(struct chassis_type_registry *types)
     chassis_type_registry_add(types, &draft__deploy__v1__record__descriptor);
     chassis_type_registry_add(types, &draft__deploy__v1__lock__descriptor);
     chassis_type_registry_add(types, &draft__deploy__v1__damage__descriptor);
+    chassis_type_registry_add(types, &draft__deploy__v1__pending_secrets__descriptor);
     chassis_type_registry_add(types, &draft__machines__v1__backup__descriptor);
     chassis_type_registry_add(types, &draft__machines__v1__notifications__descriptor);
 }
@@ -32,22 +33,45 @@ static const KV(ListResponse) * list(struct survey_round *r, const ProtobufCMess
     return survey_round_call(r, SURVEY_BLUEPRINT, "deployments", &key_value_list_method, &req);
 }
 
-/* `damages` may be NULL. */
+/* NULL if there is none. `all` may be NULL. */
+static const void *record_in(struct survey_round *r, const KV(ListResponse) * all,
+                             const ProtobufCMessageDescriptor *type, const char *key)
+{
+    for (size_t i = 0; all != NULL && i < all->n_values; i++) {
+        const Google__Protobuf__Any *any = all->values[i]->value;
+        void *message;
+        if (any != NULL && strcmp(all->values[i]->key, key) == 0 &&
+            chassis_decode(type, chassis_view(any->value.data, any->value.len), &r->arena, &message,
+                           &(struct chassis_error){0}) == 0) {
+            return message;
+        }
+    }
+    return NULL;
+}
+
 static const char *damage_of(struct survey_round *r, const KV(ListResponse) * damages,
                              const char *service, const char *machine)
 {
     const char *key = chassis_arena_printf(&r->arena, "%s/%s", service, machine);
-    for (size_t i = 0; damages != NULL && i < damages->n_values; i++) {
-        const Google__Protobuf__Any *any = damages->values[i]->value;
-        void *message;
-        if (any != NULL && strcmp(damages->values[i]->key, key) == 0 &&
-            chassis_decode(&draft__deploy__v1__damage__descriptor,
-                           chassis_view(any->value.data, any->value.len), &r->arena, &message,
-                           &(struct chassis_error){0}) == 0) {
-            return ((const Draft__Deploy__V1__Damage *)message)->reason;
+    const Draft__Deploy__V1__Damage *damage =
+        record_in(r, damages, &draft__deploy__v1__damage__descriptor, key);
+    return damage != NULL ? damage->reason : NULL;
+}
+
+static void ask_pending_secrets(struct survey_round *r)
+{
+    const ProtobufCMessageDescriptor *type = &draft__deploy__v1__pending_secrets__descriptor;
+    const KV(ListResponse) *all = list(r, type);
+    for (size_t i = 0; i < r->facts.n_deployments; i++) {
+        struct survey_deployment *d = &r->facts.deployments[i];
+        const Draft__Deploy__V1__PendingSecrets *pending = record_in(r, all, type, d->service);
+        for (size_t k = 0; pending != NULL && k < pending->n_names; k++) {
+            d->pending_secrets = k == 0
+                                     ? pending->names[k]
+                                     : chassis_arena_printf(&r->arena, "%s, %s", d->pending_secrets,
+                                                            pending->names[k]);
         }
     }
-    return NULL;
 }
 
 static void take_current(struct survey_round *r, const Draft__Deploy__V1__Record *from,
@@ -121,4 +145,5 @@ void survey_ask_deployments(struct survey_round *r)
             f->deployments[f->n_deployments++] = deployment_of(r, message, damages);
         }
     }
+    ask_pending_secrets(r);
 }

@@ -191,6 +191,7 @@ struct survey_deployment {
     const struct survey_placement *machines;
     size_t n_machines;
     bool all_machines;
+    const char *pending_secrets; /* "a, b"; NULL = none */
 };
 
 /* A machine that is leaving, or has left with the cluster secrets. */

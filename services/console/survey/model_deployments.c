@@ -144,6 +144,19 @@ static void judge_damage(struct judge *j, const struct survey_deployment *d,
     }
 }
 
+static void judge_secrets(struct judge *j, const struct survey_deployment *d)
+{
+    if (d->pending_secrets == NULL) {
+        return;
+    }
+    struct survey_finding f = about(j, "secret-pending", d);
+    f.text = JUDGE_TEXT(j, "%s still uses the old value of %s", d->service, d->pending_secrets);
+    f.reason = "No deployment with the new value has succeeded.";
+    f.advice = "Run dctl deploy. If the value is wrong, first store the right one with dctl deploy "
+               "secret.";
+    judge_add(j, f);
+}
+
 void judge_deployments(struct judge *j)
 {
     const struct survey_facts *facts = j->facts;
@@ -154,6 +167,7 @@ void judge_deployments(struct judge *j)
         if (d->progress == SURVEY_DEPLOYING && facts->deployer_at_work) {
             continue;
         }
+        judge_secrets(j, d);
         if (d->progress != SURVEY_AT_REST) {
             judge_unfinished(j, d);
             continue;

@@ -1,12 +1,13 @@
 #!/usr/bin/python3
-"""dctl deploy through OpenSSH's client and server, on loopback of the test's own namespaces."""
+"""dctl deploy through OpenSSH's client and server, within the test's own namespaces."""
+import json
 import shutil
 from pathlib import Path
 
 import lib  # noqa: F401
 import hosts
 from deployer import Deployer
-from e2e import check, main, processes, wait_for
+from e2e import check, dctl_ok, main, processes, run, wait_for
 
 hosts.enter()
 SUDO = """#!/bin/sh
@@ -19,18 +20,18 @@ exec unshare --map-root-user "$@"
 class Sshd:
     """Takes the user `admin`. It runs as that user, so it needs no second id."""
 
-    def __init__(self, running, deployer, shell, client=""):
+    def __init__(self, running, deployer, shell, client="", address="127.0.0.1"):
         self.folder = folder = deployer.folder
         with open("/etc/passwd", "a") as users:
             users.write(f"admin:x:1000:1000::{folder}:{shell}\n")
         (folder / "sudo").write_text(SUDO)
         (folder / "ssh").write_text(f'#!/bin/sh\nexec /usr/bin/ssh -F {folder}/ssh_config "$@"\n')
         (folder / "ssh_config").write_text(
-            f"HostName 127.0.0.1\nPort 2022\nUser admin\nIdentityFile {folder}/id\nIdentitiesOnly yes\n"
+            f"HostName {address}\nPort 2022\nUser admin\nIdentityFile {folder}/id\nIdentitiesOnly yes\n"
             f"IdentityAgent none\nBatchMode yes\nUserKnownHostsFile {folder}/known\n"
             f"StrictHostKeyChecking accept-new\nKexAlgorithms curve25519-sha256\n{client}")
         (folder / "sshd_config").write_text(
-            f"ListenAddress 127.0.0.1:2022\nHostKey {folder}/id\nAuthorizedKeysFile {folder}/id.pub\n"
+            f"ListenAddress {address}:2022\nHostKey {folder}/id\nAuthorizedKeysFile {folder}/id.pub\n"
             f"PidFile none\nStrictModes no\nSetEnv PATH={folder}:{deployer.board.env['PATH']}\n")
         hosts.shell(f"cd {folder}; chmod +x sudo; ssh-keygen -qt ed25519 -N '' -f id")
         running.add(processes.Server(["unshare", "--map-user=1000", "--map-group=1000", "/usr/sbin/sshd",
@@ -64,4 +65,34 @@ def an_exit_code_is_no_answer(running):
     hosts.shell(f"{deployer.folder}/ssh -O exit a")
 
 
-main(a_deployment_is_one_login_with_any_shell, an_exit_code_is_no_answer)
+def ssh_alone_is_enough(running):
+    """The deployer has a network namespace of its own, and the platform listens on loopback."""
+    deployer = Deployer(running)
+    folder, port = deployer.folder, processes.free_ports(1)[0]
+    hosts.shell("""touch /run/ci; unshare --net=/run/ci true
+                   ip link add name wan type veth peer name eth0 netns /run/ci
+                   ip address add 192.0.2.1/24 dev wan; ip link set wan up
+                   nsenter --net=/run/ci sh -ec 'ip address add 192.0.2.2/24 dev eth0
+                                                 ip link set eth0 up; ip link set lo up'""")
+    sshd = Sshd(running, deployer, "/bin/sh", address="192.0.2.1")
+    dctl_ok(None, "machine", "secrets", "--host=127.0.0.1", "--host=localhost", "--to=/run/secrets",
+            f"--endpoint=127.0.0.1:1,localhost:{port}")
+    shutil.copytree("/run/secrets/operator", "/etc/draft/operator")
+    tls = {"ca": "ca.pem", "certificate": "machine.pem", "key": "machine.key"}
+    running.add(processes.Server(
+        [f"{processes.BIN}/blueprint", f"--service.network.bind_port={port}", "--raft.node-id=a",
+         f"--service.data_directory={running.directory('blueprint')}", "--service.network.operators=operator",
+         *(f"--service.network.tls.{key}=/run/secrets/platform/{name}" for key, name in tls.items())],
+        log=f"{folder}/blueprint.log"))
+    wait_for("Blueprint", lambda: run([f"{folder}/dctl", "kv", "list"], cwd="/etc/draft/operator").code == 0)
+    project = json.loads((folder / "draft.yaml").read_text())
+    project["environments"]["production"]["hosts"] = {"a": "192.0.2.1"}
+    (folder / "draft.yaml").write_text(json.dumps(project))
+    done = run(["nsenter", "--net=/run/ci", "dctl", "deploy", "production", "-o", "json",
+                f"--release={deployer.board.project.releases}/1"], cwd=folder, seconds=200,
+               env={"PATH": f"{folder}:{deployer.board.env['PATH']}", "no_proxy": "localhost,127.0.0.1"})
+    check(done.code == 0 and done.json()[0]["status"] == "done", done.err)
+    check(sshd.count("Accepted publickey") == 1, "with one login")
+
+
+main(a_deployment_is_one_login_with_any_shell, an_exit_code_is_no_answer, ssh_alone_is_enough)

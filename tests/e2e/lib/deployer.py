@@ -14,11 +14,11 @@ exec sh -c "$line"
 
 
 class Deployer:
-    """The platform is one Blueprint, whose member `a` is that machine."""
+    """The platform is only Blueprint. Its members `a`, `b`, … are all that one machine."""
 
-    def __init__(self, running):
+    def __init__(self, running, machines=1):
         self.board = Board(running, follows=False)
-        self.at, self.folder = running.cluster(1).endpoint, self.board.project.folder
+        self.at, self.folder = running.cluster(machines).endpoint, self.board.project.folder
         (self.folder / "ssh").write_text(SSH)
         (self.folder / "ssh").chmod(0o755)
         (self.folder / "dctl").symlink_to(f"{processes.BIN}/dctl")

@@ -134,7 +134,7 @@ static void the_configuration_wins_over_the_machine(void **state)
 {
     static const char *const variables[] = {"DRAFT_SERVICE_ENTRYPOINT",
                                             "DRAFT_SERVICE_NETWORK_TLS_CERTIFICATE", NULL};
-    const struct app_machine server = {variables, true, false, false, "ops,ann"};
+    const struct app_machine server = {variables, true, false, false, "ops,ann", NULL};
     const char *unit = unit_on(&server, "");
     assert_contains(unit, "DRAFT_SERVICE_ENV=production\n");
     assert_contains(unit, "OPERATORS=ops,ann\n");
@@ -146,7 +146,7 @@ static void the_configuration_wins_over_the_machine(void **state)
     assert_lacks(unit, "service.key");
     assert_contains(unit, " DRAFT_SERVICE_NETWORK_TLS_CERTIFICATE\n");
 
-    const struct app_machine board = {variables + 2, true, false, true, "a\nUser=root"};
+    const struct app_machine board = {variables + 2, true, false, true, "a\nUser=root", NULL};
     unit = unit_on(&board, "");
     assert_contains(unit, "ENTRYPOINT=http://127.0.0.1:2221\n");
     assert_contains(unit, "PROFILE=small\n");

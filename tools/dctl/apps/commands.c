@@ -288,6 +288,21 @@ int app_secret_read(struct chassis_buf *value, struct chassis_error *err)
     return 0;
 }
 
+static int store_secret(struct dctl *d, const char *service, const char *name,
+                        struct chassis_view value, struct chassis_error *err)
+{
+    bool pending = false;
+    if (!dctl_flag(d, "pending")) {
+        return app_secret_write(d, service, name, value, err);
+    }
+    if (app_secret_stage(d, service, name, value, &pending, err) != 0) {
+        return dctl_code_of(err);
+    }
+    struct dctl_node *map = dctl_map(&d->arena);
+    dctl_add_bool(&d->arena, map, "pending", pending);
+    return dctl_print_or(d, map, "%s\n", pending ? "pending" : "stored");
+}
+
 static int cmd_store_secret(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     struct chassis_buf value = {0};
@@ -295,7 +310,7 @@ static int cmd_store_secret(struct dctl *d, int argc, char **argv, struct chassi
         return DCTL_USAGE;
     }
     int lock = app_secret_read(&value, err) == 0 ? app_lock(d, err) : dctl_code_of(err);
-    int rc = lock < 0 ? lock : app_secret_write(d, argv[0], argv[1], chassis_buf_view(&value), err);
+    int rc = lock < 0 ? lock : store_secret(d, argv[0], argv[1], chassis_buf_view(&value), err);
     chassis_secret_wipe(&value);
     if (lock >= 0) {
         close(lock);
@@ -316,6 +331,10 @@ static const struct dctl_option rollback_options[] = {
     FOREGROUND,
     {0},
 };
+static const struct dctl_option secret_options[] = {
+    {"pending", 0, DCTL_FLAG, NULL, "Keep the old value until a deployment has passed with this one.", NULL, false},
+    {0},
+};
 static const struct dctl_option resume_options[] = {
     {"after-step", 0, DCTL_FILE, "DIRECTORY", "For the unit of a step: report its end there.", NULL, false},
     {0},
@@ -327,7 +346,7 @@ const struct dctl_command dctl_apps_commands[] = {
      "As root. It needs no Blueprint, and does not undo data. Ends a canary if there is one.",
      1, 1, rollback_options, cmd_rollback},
     {"machine store-secret", "SERVICE NAME", "Store a secret of a deployed service, from standard input.",
-     "As root. The service gets it at its next start.", 2, 2, NULL, cmd_store_secret},
+     "As root. The service gets it at its next start.", 2, 2, secret_options, cmd_store_secret},
     {0},
 };
 

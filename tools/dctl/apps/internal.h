@@ -19,13 +19,33 @@ int app_lock_releases(struct dctl *d, struct chassis_error *err);
 /* Copies the stream into the store, under its digest. */
 int app_receive(struct dctl *d, FILE *from, struct release_blob *ret_blob,
                 struct chassis_error *err);
-const char *app_secret_path(struct dctl *d, const char *service, const char *name);
-int app_secret_write(struct dctl *d, const char *service, const char *name,
-                     struct chassis_view value, struct chassis_error *err);
 /* The entries of a folder without those that begin with '.', sorted. The list ends with NULL. */
 const char *const *app_list_folder(struct dctl *d, const char *folder);
 /* Gives a file or folder to the group of APP_USER. */
 int app_share(const char *path, struct chassis_error *err);
+
+/* --- secrets.c --- */
+
+const char *app_secret_path(struct dctl *d, const char *service, const char *name);
+/* Every later start uses the value. */
+int app_secret_write(struct dctl *d, const char *service, const char *name,
+                     struct chassis_view value, struct chassis_error *err);
+/* Keeps the value for the next deployment. One that replaces nothing in use does not wait. */
+int app_secret_stage(struct dctl *d, const char *service, const char *name,
+                     struct chassis_view value, bool *ret_pending, struct chassis_error *err);
+bool app_secrets_pending(struct dctl *d, const deploy_deployment *deployment);
+/* Gives the pending values to a deployment that is being prepared. */
+int app_secrets_assign(struct dctl *d, const deploy_deployment *deployment,
+                       struct chassis_error *err);
+/* The file of each of the deployment's secrets. */
+const char *const *app_secret_files(struct dctl *d, const deploy_deployment *deployment);
+/* Makes the values of the good deployment the service's. Problems are printed. */
+void app_secrets_settle(struct dctl *d, const deploy_state *state);
+
+/* --- names.c --- */
+
+/* Warns in the result of the ways to resolve host names that the machine has and the release lacks. */
+void app_names_warn(struct dctl *d, const deploy_deployment *deployment, deploy_result *result);
 
 /* --- state_file.c --- */
 

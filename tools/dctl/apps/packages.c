@@ -35,7 +35,7 @@ static bool is_older(struct dctl *d, const char *a, const char *b)
     return strcmp(a, b) != 0 && host_run(d, &run, &(struct chassis_error){0}) == 0;
 }
 
-/* Debian's revisions keep a library's interface. */
+/* A revision of Debian rarely adds a function. The check of the configuration finds those. */
 static const char *upstream_of(struct dctl *d, const char *version)
 {
     const char *dash = strrchr(version, '-');

@@ -54,6 +54,7 @@ int app_inspect(struct dctl *d, const deploy_deployment *p, deploy_report **ret_
             0) {
             return dctl_code_of(err);
         }
+        report->state->secrets_changed |= app_secrets_pending(d, p);
         report->running = status.running;
         report->damaged =
             !report->busy && verify(d, good->deployment, &(struct chassis_error){0}) != 0;
@@ -193,6 +194,7 @@ static int check(struct dctl *d, deploy_instance *instance, struct chassis_error
         return dctl_code_of(err);
     }
     instance->replicated = contents.replicated;
+    instance->repository = contents.repository && !contents.replicated;
     take_config(d, keys, instance);
     return 0;
 }
@@ -204,6 +206,9 @@ int app_prepare(struct dctl *d, const deploy_deployment *p, struct chassis_error
     instance->deployment = deploy_copy(d, p);
     if (deploy_validate(d, p, err) != 0 || app_state_read(d, p->service, &state, err) != 0 ||
         app_state_admit(d, state, p, err) != 0) {
+        return dctl_code_of(err);
+    }
+    if (p->number != deploy_number_of(state->good) && app_secrets_assign(d, p, err) != 0) {
         return dctl_code_of(err);
     }
     int rc = check(d, instance, err);

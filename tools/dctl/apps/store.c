@@ -1,4 +1,4 @@
-/* The files below APP_STORE: locks, secrets, blobs and unpacked releases. */
+/* The files below APP_STORE: locks, blobs and unpacked releases. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -10,9 +10,6 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include <chassis/plugin/secret_store.h>
-
-#include "cli/value.h"
 #include "deployment/progress.h"
 #include "internal.h"
 #include "os/os.h"
@@ -111,47 +108,6 @@ int app_share(const char *path, struct chassis_error *err)
     return chown(path, (uid_t)-1, user->pw_gid) == 0
                ? 0
                : chassis_error_code(err, -errno, "give '%s' to the group " APP_USER, path);
-}
-
-/* --- secrets --- */
-
-const char *app_secret_path(struct dctl *d, const char *service, const char *name)
-{
-    return DEPLOY_TEXT(d, APP_FOLDERS "/%s/secrets/%s", service, name);
-}
-
-static bool file_has(const char *path, struct chassis_view value)
-{
-    struct chassis_buf old = {0};
-    FILE *f = fopen(path, "re");
-    if (f == NULL) {
-        return false;
-    }
-    bool same = dctl_read_stream(f, &old) == 0 && chassis_view_eq(chassis_buf_view(&old), value);
-    fclose(f);
-    chassis_secret_wipe(&old);
-    return same;
-}
-
-/* The state is written first. So the next deployment restarts the service, also after a crash here. */
-int app_secret_write(struct dctl *d, const char *service, const char *name,
-                     struct chassis_view value, struct chassis_error *err)
-{
-    deploy_state *state;
-    if (app_state_read(d, service, &state, err) != 0) {
-        return dctl_code_of(err);
-    }
-    const char *path = app_secret_path(d, service, name);
-    if (file_has(path, value)) {
-        return 0;
-    }
-    state->secrets_changed = state->good != NULL || state->trial != NULL;
-    if (app_state_write(d, state, err) != 0 ||
-        host_make_folder(d, app_secret_path(d, service, ""), 0700, err) != 0 ||
-        host_sync_folder(DEPLOY_TEXT(d, APP_FOLDERS "/%s", service), err) != 0) {
-        return dctl_code_of(err);
-    }
-    return host_write(path, value, 0600, false, err);
 }
 
 /* --- blobs --- */

@@ -125,8 +125,9 @@ static int write_verify_unit(struct dctl *d, const deploy_deployment *p, struct 
 static int write_unit(struct dctl *d, const deploy_instance *instance, enum app_unit_kind kind,
                       struct chassis_error *err)
 {
-    const struct app_machine machine = app_machine_read(d);
+    struct app_machine machine = app_machine_read(d);
     const deploy_deployment *p = instance->deployment;
+    machine.secret_files = app_secret_files(d, p);
     const char *config = DEPLOY_TEXT(d, APP_RUN "/%s.yaml", app_unit_stem(d, p, kind));
     if (host_make_folder(d, APP_RUN, 0750, err) != 0 || app_share(APP_RUN, err) != 0 ||
         host_write(config, chassis_view_str(p->config), 0644, false, err) != 0 ||

@@ -36,6 +36,7 @@ static int match_units(struct dctl *d, const deploy_state *state, struct chassis
     if (rc != 0 || state->good == NULL) {
         return rc;
     }
+    app_secrets_settle(d, state);
     const deploy_deployment *p = state->good->deployment;
     if (app_unit_status(d, app_unit_name(d, p, APP_UNIT_SERVE), &status, err) != 0) {
         return dctl_code_of(err);
@@ -239,6 +240,7 @@ int app_try(struct dctl *d, const deploy_deployment *p, enum app_mode mode,
     struct trial t = {.mode = mode};
     int rc = try(d, p, &t, err);
     if (rc == 0) {
+        app_names_warn(d, p, t.state->result);
         *ret_state = t.state;
     }
     return rc;

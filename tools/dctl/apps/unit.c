@@ -200,9 +200,11 @@ const char *app_unit_text(struct dctl *d, const struct app_machine *m,
                                  "draft-catalyst.service draft-fuse.service\n\n[Service]\n");
     put_command(d, &out, m, instance, kind);
     put_environment(d, &out, m, p);
+    if (kind == APP_UNIT_CHECK) { /* a function that the machine's libraries lack fails here */
+        chassis_buf_append_str(&out, "Environment=LD_BIND_NOW=1\n");
+    }
     for (size_t i = 0; i < p->n_secrets; i++) {
-        chassis_buf_printf(&out, "LoadCredential=%s:" APP_FOLDERS "/%s/secrets/%s\n", p->secrets[i],
-                           p->service, p->secrets[i]);
+        chassis_buf_printf(&out, "LoadCredential=%s:%s\n", p->secrets[i], m->secret_files[i]);
     }
     chassis_buf_printf(&out,
                        "BindReadOnlyPaths=%s%s:%s\nUser=" APP_USER "\nSyslogIdentifier=%s\n"

@@ -19,10 +19,11 @@ enum app_unit_kind {
 
 /* What a unit takes from its machine. */
 struct app_machine {
-    const char *const *variables; /* the names in machine.env; ends with NULL */
-    bool blueprint, catalyst;     /* are installed */
-    bool small;                   /* the package draft-small is installed */
-    const char *operators;        /* "a,b" of Blueprint's configuration; NULL = none */
+    const char *const *variables;    /* the names in machine.env; ends with NULL */
+    bool blueprint, catalyst;        /* are installed */
+    bool small;                      /* the package draft-small is installed */
+    const char *operators;           /* "a,b" of Blueprint's configuration; NULL = none */
+    const char *const *secret_files; /* one for each secret of the deployment */
 };
 
 /* "orders@8", "orders@check": of the unit and of its files in APP_RUN. */

@@ -17,12 +17,16 @@ static int connect_to_platform(struct deploy_run *run, struct chassis_error *err
     if (name != NULL && dctl_context_named(d, name, context, err) != 0) {
         return dctl_code_of(err);
     }
+    if (name == NULL && endpoint == NULL && run->environment.n_hosts != 0 &&
+        deploy_gateway_open(run, context, err) != 0) {
+        return dctl_code_of(err);
+    }
     endpoint = endpoint != NULL ? endpoint : context->endpoint;
     if (endpoint == NULL) {
-        return chassis_error_set(err, CHASSIS_CONFIG,
-                                 "the environment %s needs a context with an endpoint: see dctl "
-                                 "context list",
-                                 run->environment.name);
+        return chassis_error_set(
+            err, CHASSIS_CONFIG,
+            "the environment %s needs a context with an endpoint (see dctl context list), or hosts",
+            run->environment.name);
     }
     d->context = context;
     if (dctl_client_at(d, endpoint, err) != 0) {
@@ -49,14 +53,15 @@ int deploy_find_machines(struct deploy_run *run, struct chassis_error *err)
     const char *name;
     if (connect_to_platform(run, err) != 0 ||
         deploy_machines(d, e->user, &run->machines, &run->n_machines, err) != 0) {
-        return dctl_code_of(err);
+        return run->gateway == NULL
+                   ? dctl_code_of(err)
+                   : chassis_error_wrap(err, "through %s, whose sshd must allow TCP forwarding",
+                                        run->gateway);
     }
     for (const struct deploy_host *h = e->hosts; h != NULL && h != e->hosts + e->n_hosts; h++) {
         struct deploy_machine *m = find_machine(run, h->machine);
-        bool bare = e->user != NULL && strpbrk(h->destination, "@/") == NULL;
         if (m != NULL) {
-            m->destination =
-                bare ? DEPLOY_TEXT(d, "%s@%s", e->user, h->destination) : h->destination;
+            m->destination = deploy_destination_of(d, e, h);
         }
     }
     for (unsigned i = 0; (name = dctl_repeated(d, "skip", i)) != NULL; i++) {
@@ -237,6 +242,10 @@ static int plan_service(struct deploy_rollout *r, const struct release_layout *l
         return dctl_code_of(err);
     }
     deploy_say_heading(r);
+    deploy_say_commits(r);
+    if (deploy_check_data_stay(r, err) != 0) {
+        return dctl_code_of(err);
+    }
     return r->plan.n_actions != 0 && r->plan.n_wanted != 0 ? check_contract(r, layout, err) : 0;
 }
 
@@ -270,6 +279,7 @@ static int make_rollouts(struct deploy_run *run, struct release_layout *layout,
                                          .service = &e->services[i],
                                          .blobs = folder,
                                          .canary = dctl_flag(d, "canary"),
+                                         .guards_data = !dctl_flag(d, "leave-data"),
                                          .allowed = allowed};
         if (deploy_make(d, all[i].service, layout, &all[i].deployment, err) != 0) {
             return dctl_code_of(err);
@@ -321,7 +331,9 @@ static int cmd_rollback(struct dctl *d, int argc, char **argv, struct chassis_er
     if (deploy_find_machines(&run, err) != 0 || take_lock(&run, err) != 0) {
         return dctl_code_of(err);
     }
-    struct deploy_rollout r = {.run = &run, .service = run.environment.services};
+    struct deploy_rollout r = {.run = &run,
+                               .service = run.environment.services,
+                               .guards_data = !dctl_flag(d, "leave-data")};
     if (check_environment(&run, err) != 0 || deploy_targets_find(&r, err) != 0 ||
         deploy_inspect_all(&r, err) != 0 || check_machines(&r, err) != 0) {
         return end(&run, dctl_code_of(err));
@@ -382,31 +394,6 @@ static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error 
                             "BY=actor,KEPT,MACHINES");
 }
 
-/* A machine that fails does not keep the others from getting the secret. */
-static int send_secret(struct deploy_run *run, const char *name, struct chassis_view value)
-{
-    struct dctl *d = run->d;
-    const struct deploy_service *service = run->environment.services;
-    int exit_code = DCTL_OK;
-    for (const struct deploy_machine *m = run->machines; m != run->machines + run->n_machines;
-         m++) {
-        struct chassis_error err = {0};
-        struct host_ssh ssh = {.command = DEPLOY_TEXT(d, "dctl machine store-secret %s %s",
-                                                      service->settings->service, name),
-                               .input = value};
-        if (!deploy_service_wants(service, m->name) || deploy_is_skipped(d, m->name)) {
-            continue;
-        }
-        if (deploy_ssh(d, m, &ssh, &err) != 0) {
-            exit_code = dctl_fail(d, &err);
-            continue;
-        }
-        deploy_say(run, "%s  stored", m->name);
-        dctl_add_text(&d->arena, run->records, NULL, m->name);
-    }
-    return exit_code;
-}
-
 static int cmd_secret(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     struct deploy_run run;
@@ -427,12 +414,13 @@ static int cmd_secret(struct dctl *d, int argc, char **argv, struct chassis_erro
     int rc = app_secret_read(&value, err) != 0 || deploy_find_machines(&run, err) != 0 ||
                      check_environment(&run, err) != 0
                  ? dctl_code_of(err)
-                 : send_secret(&run, p->secrets[i], chassis_buf_view(&value));
+                 : deploy_send_secret(&run, p->secrets[i], chassis_buf_view(&value), err);
     chassis_secret_wipe(&value);
     return end(&run, rc);
 }
 
 /* clang-format off */
+#define LEAVE_DATA {"leave-data", 0, DCTL_FLAG, NULL, "Also if local data stay on a machine that loses the service.", NULL, false}
 #define FILE_OPTION {"file", 'f', DCTL_FILE, "FILE", "The project's draft.yaml (the nearest one upward).", NULL, false}
 #define SKIP {"skip", 0, DCTL_STRING, "MACHINE", "Leave out this machine, as when it is down.", NULL, true}
 #define TAKE_OVER {"take-over", 0, DCTL_FLAG, NULL, "Also if another environment has deployed the service here.", NULL, false}
@@ -447,6 +435,7 @@ static const struct dctl_option deploy_options[] = {
     SKIP,
     WAIT,
     TAKE_OVER,
+    LEAVE_DATA,
     FILE_OPTION,
     {0},
 };
@@ -455,6 +444,7 @@ static const struct dctl_option rollback_options[] = {
     SKIP,
     WAIT,
     TAKE_OVER,
+    LEAVE_DATA,
     FILE_OPTION,
     {0},
 };
@@ -468,7 +458,7 @@ const struct dctl_command dctl_deploy_commands[] = {
      "that fails is stopped and undone. After an interruption, run the same command again.",
      1, 257, deploy_options, cmd_deploy},
     {"deploy secret", "ENVIRONMENT SERVICE NAME", "Put a secret from standard input on the service's machines.",
-     "The next dctl deploy restarts the service if the secret has changed.", 3, 3, secret_options, cmd_secret},
+     "The service keeps its old value until a dctl deploy has succeeded with the new one.", 3, 3, secret_options, cmd_secret},
     {"deploy list", "ENVIRONMENT [SERVICE…]", "List the last deployments.",
      "KEPT says whether the machines still have one, for dctl rollback --to. Also warns of releases\n"
      "whose libraries are older than the machines' packages.", 1, 257, list_options, cmd_list},

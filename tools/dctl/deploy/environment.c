@@ -1,5 +1,6 @@
 #include "environment.h"
 
+#include <fnmatch.h>
 #include <limits.h>
 #include <stdlib.h>
 
@@ -348,6 +349,46 @@ static deploy_image *image_of(struct dctl *d, const struct release *release,
     return image;
 }
 
+static bool has_engine(const struct release_contents *contents, const char *pattern)
+{
+    for (size_t i = 0; i < contents->n_files; i++) {
+        if (fnmatch(pattern, contents->files[i].path, 0) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The program's own complaint would seem to be about the machine that runs it. */
+static int check_engines(struct dctl *d, const deploy_deployment *p, const struct release *release,
+                         struct chassis_error *err)
+{
+    const struct deploy_key *keys;
+    if (deploy_keys_read(d, p->config, p->service, &keys, err) != 0) {
+        return err->code;
+    }
+    for (const struct deploy_key *key = keys; key->variable != NULL; key++) {
+        const char *engine = fnmatch("sqlite:*", key->value, 0) == 0 ? "sqlite" : "postgres";
+        if (fnmatch("DRAFT_DATABASES_*_URL", key->variable, 0) != 0 ||
+            strncmp(key->value, engine, strlen(engine)) != 0 ||
+            deploy_key_value(keys, deploy_replace(d, key->variable, "_URL", "_ENGINES")) != NULL) {
+            continue;
+        }
+        struct release_contents contents;
+        if (release_contents_read(d, release, release->images, &contents, err) != 0) {
+            return err->code;
+        }
+        if (!has_engine(&contents, DEPLOY_TEXT(d, "*/sql-%s.so", engine))) {
+            return chassis_error_set(
+                err, CHASSIS_CONFIG,
+                "the release of %s lacks the engine for its database: install the package "
+                "draft-sql-%s on the machine that builds it, and build it again",
+                p->service, engine);
+        }
+    }
+    return 0;
+}
+
 int deploy_make(struct dctl *d, const struct deploy_service *service,
                 const struct release_layout *layout, deploy_deployment **ret_deployment,
                 struct chassis_error *err)
@@ -375,7 +416,8 @@ int deploy_make(struct dctl *d, const struct deploy_service *service,
             image_of(d, release, &release->images[p->n_images],
                      p->machine_libraries ? RELEASE_PROGRAM : RELEASE_LIBRARIES);
     }
-    if (deploy_validate(d, p, err) != 0) {
+    if (deploy_validate(d, p, err) != 0 ||
+        (!p->machine_libraries && check_engines(d, p, release, err) != 0)) {
         err->code = CHASSIS_CONFIG;
         return service->config_file != NULL ? chassis_error_wrap(err, "%s", service->config_file)
                                             : CHASSIS_CONFIG;

@@ -63,18 +63,36 @@ bool deploy_has_ended_badly(const deploy_record *record)
     return record->status == DEPLOY_STATUS(FAILED) || record->status == DEPLOY_STATUS(WITHDRAWN);
 }
 
+static bool runs_anywhere(const deploy_record *record)
+{
+    for (size_t i = 0; i < record->n_machines; i++) {
+        if (record->machines[i]->outcome != DEPLOY_OUTCOME(REMOVED)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 const char *deploy_history_environment(const struct deploy_history *history)
 {
     size_t i = 0;
     while (i < history->n && deploy_has_ended_badly(history->records[i])) {
         i++;
     }
-    for (size_t k = 0; i < history->n && k < history->records[i]->n_machines; k++) {
-        if (history->records[i]->machines[k]->outcome != DEPLOY_OUTCOME(REMOVED)) {
-            return history->records[i]->environment;
-        }
+    return i < history->n && runs_anywhere(history->records[i]) ? history->records[i]->environment
+                                                                : NULL;
+}
+
+/* Whether the action stops what the record has started, or starts what it has stopped. */
+static bool reverses(const deploy_record *record, const struct deploy_target *t)
+{
+    const deploy_result *result = result_in(record, t->machine.name);
+    if (t->action == DEPLOY_REMOVE) {
+        return result != NULL && result->outcome == DEPLOY_OUTCOME(SWITCHED);
     }
-    return NULL;
+    return t->action == DEPLOY_SWITCH &&
+           (result != NULL ? result->outcome == DEPLOY_OUTCOME(REMOVED)
+                           : record->n_machines != 0 && !runs_anywhere(record));
 }
 
 /* An interrupted deployment goes on under its number, and so does the repair of a skipped machine.
@@ -87,7 +105,8 @@ static bool can_continue(const deploy_record *record, const deploy_deployment *p
         return false;
     }
     for (const struct deploy_target *t = targets->items; t != targets->items + targets->n; t++) {
-        if (t->action == DEPLOY_SWITCH && deploy_number_of(good_of(t)) == last) {
+        if (reverses(record, t) ||
+            (t->action == DEPLOY_SWITCH && deploy_number_of(good_of(t)) == last)) {
             return false;
         }
     }

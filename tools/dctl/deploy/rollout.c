@@ -142,13 +142,6 @@ static int check_prepared(struct deploy_rollout *r, const struct deploy_target *
         return chassis_error_set(err, CHASSIS_MALFORMED, "%s has prepared nothing",
                                  t->machine.name);
     }
-    if (state->prepared->sqlite && r->plan.n_wanted > 1 && !p->local_data && p->restores == 0) {
-        return chassis_error_set(err, CHASSIS_CONFIG,
-                                 "%s uses SQLite, so each of its %zu machines would have other "
-                                 "data: set databases.NAME.url to PostgreSQL, name one machine, or "
-                                 "set local_data: true",
-                                 p->service, r->plan.n_wanted);
-    }
     if (state->good == NULL || state->prepared->overlap) {
         return 0;
     }
@@ -189,7 +182,7 @@ static int note_refusal(struct deploy_rollout *r, const struct deploy_target *t,
 
 static int prepare(struct deploy_rollout *r, uint64_t *sent, struct chassis_error *err)
 {
-    bool warned = false;
+    bool warned = false, first = true;
     EACH_TARGET(t, r)
     {
         if (t->action != DEPLOY_SWITCH) {
@@ -200,9 +193,11 @@ static int prepare(struct deploy_rollout *r, uint64_t *sent, struct chassis_erro
             return dctl_code_of(err);
         }
         if (deploy_send(r, t, &sent[t - r->targets.items], err) != 0 ||
-            deploy_step(r, t, "prepare", err) != 0 || check_prepared(r, t, &warned, err) != 0) {
+            deploy_step(r, t, "prepare", err) != 0 || check_prepared(r, t, &warned, err) != 0 ||
+            (first && deploy_check_data(r, t->report->state->prepared, err) != 0)) {
             return note_refusal(r, t, err);
         }
+        first = false;
     }
     return 0;
 }
@@ -418,6 +413,10 @@ static int finish(struct deploy_rollout *r, struct chassis_error *err)
 {
     const struct deploy_target *canary = deploy_find_canary(&r->targets);
     const char *environment = r->run->environment.name;
+    deploy_note_data(r, canary == NULL);
+    if (canary == NULL && deploy_forget_secrets(r, err) != 0) {
+        return dctl_code_of(err);
+    }
     if (deploy_conclude(r, canary != NULL ? DEPLOY_STATUS(CANARY) : DEPLOY_STATUS(DONE), err) !=
         0) {
         return dctl_code_of(err);
@@ -484,7 +483,11 @@ int deploy_roll_out(struct deploy_rollout *r, struct chassis_error *err)
     if (r->plan.settled) {
         return DCTL_OK;
     }
+    if (deploy_check_data_stay(r, err) != 0) {
+        return dctl_code_of(err);
+    }
     begin_record(r);
+    deploy_note_data(r, false);
     order_turns(&r->targets);
     int rc = roll_out(r, err);
     dctl_add(r->run->records, NULL, deploy_record_node(r->run->d, r->record));

@@ -14,6 +14,7 @@ struct deploy_run {
     struct dctl *d;
     struct deploy_environment environment;
     const char *blueprints; /* "host:port,…" */
+    const char *gateway;    /* the destination through which they are reached; NULL = directly */
     struct deploy_machine *machines;
     size_t n_machines;
     struct deploy_lock *lock; /* NULL = nothing may be changed */
@@ -30,6 +31,7 @@ struct deploy_rollout {
     deploy_deployment *deployment;
     const char *blobs; /* the layout that has the release; NULL = the machines must have it */
     bool canary;
+    bool guards_data;           /* refuses to leave local data behind */
     const char *const *allowed; /* by --allow-breaking; ends with NULL */
     struct deploy_plan plan;
     deploy_record *record;
@@ -89,6 +91,37 @@ int deploy_roll_back(struct deploy_rollout *r, uint64_t to, struct chassis_error
 void deploy_restore_routes(struct deploy_rollout *r);
 
 const char *deploy_registered_name(const struct deploy_rollout *r);
+
+/* --- data.c: SQLite and repositories, which lie on one machine --- */
+
+/* Refuses a plan that would run the service without the data that it has on a machine. */
+int deploy_check_data_stay(const struct deploy_rollout *r, struct chassis_error *err);
+/* With what a machine has prepared: the same, and refuses data that would be split over machines. */
+int deploy_check_data(struct deploy_rollout *r, const deploy_instance *prepared,
+                      struct chassis_error *err);
+/* Sets the record's `data_machines`, before the machines change and when all have. */
+void deploy_note_data(struct deploy_rollout *r, bool done);
+
+/* --- gateway.c --- */
+
+const char *deploy_destination_of(struct dctl *d, const struct deploy_environment *e,
+                                  const struct deploy_host *host);
+/* Takes the context from the first of the environment's hosts that answers, and calls through that. */
+int deploy_gateway_open(struct deploy_run *run, struct dctl_context *context,
+                        struct chassis_error *err);
+
+/* --- commits.c --- */
+
+/* Prints the commits that run and the new one. Warns if the new one would undo somebody's work. */
+void deploy_say_commits(const struct deploy_rollout *r);
+
+/* --- secrets.c --- */
+
+/* To the machines of the run's only service. Returns as a command. */
+int deploy_send_secret(struct deploy_run *run, const char *name, struct chassis_view value,
+                       struct chassis_error *err);
+/* After a deployment that is done: its secrets are no longer pending. */
+int deploy_forget_secrets(struct deploy_rollout *r, struct chassis_error *err);
 
 /* --- registry.c --- */
 

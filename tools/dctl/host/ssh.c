@@ -60,6 +60,13 @@ static const struct connection *connection_to(struct dctl *d, const char *destin
     return c;
 }
 
+const char *host_ssh_sharing(struct dctl *d, const char *destination)
+{
+    const struct connection *c = connection_to(d, destination);
+    return c->socket != NULL ? chassis_arena_printf(&d->arena, "-oControlPath=%s", c->socket)
+                             : "-oControlMaster=no";
+}
+
 void host_ssh_close(struct dctl *d)
 {
     for (const struct connection *c = connections; c != NULL; c = c->next) {

@@ -32,6 +32,8 @@ int host_ssh(struct dctl *d, struct host_ssh *ssh, struct chassis_error *err);
 /* Starts such a command without input. Its output also has the lines of login scripts, and others of ours. */
 int host_ssh_open(struct dctl *d, const char *destination, const char *command,
                   struct host_pipe *ret_pipe, struct chassis_error *err);
+/* The option by which another ssh shares the connection to this destination. */
+const char *host_ssh_sharing(struct dctl *d, const char *destination);
 /* Ends the connections. */
 void host_ssh_close(struct dctl *d);
 

@@ -1,0 +1,137 @@
+#!/usr/bin/python3
+"""What a deployment must not take away: a secret that works, local data, and the work of others."""
+import json
+import os
+import re
+from pathlib import Path
+
+import lib  # noqa: F401
+import hosts
+from deployer import Deployer
+from e2e import check, dctl, dctl_ok, main, processes
+
+hosts.enter()
+
+
+def pack(deployer, name):
+    """Into a copy of a release, whose libraries need not be compressed again."""
+    dist = deployer.folder / "dist"
+    hosts.shell(f"[ -e {dist} ] || cp -r {deployer.board.project.releases}/1 {dist}")
+    deployer.ok("release", "--from", os.environ["DRAFT_BUILD"], "--to", dist, name)
+    return dist
+
+
+def refused(deployer, release, reason, *words):
+    before = deployer.board.running()
+    done = deployer.dctl("deploy", "production", "--release", release, *words)
+    check(done.code != 0 and reason in done.err and deployer.board.running() == before, done.err)
+
+
+def a_new_secret_counts_once_it_is_committed(running):
+    deployer = Deployer(running)
+    board = deployer.board
+
+    def at_next_start():
+        unit, = board.running()
+        text = Path(f"/run/systemd/system/draft-app-{unit}.service").read_text()
+        return Path(re.search("LoadCredential=word:(.*)", text)[1]).read_text()
+
+    def is_named():
+        return "still uses the old value of word" in deployer.dctl("status").out
+
+    deployer.describe(secrets=["word"])
+    deployer.secret("word", "right")
+    deployer.deploy(1)
+    deployer.secret("word", "rihgt")
+    Path("/run/instead").write_text(
+        "import os, sys\n"
+        "if open(os.environ['CREDENTIALS_DIRECTORY'] + '/word').read() != 'rihgt':\n"
+        f"    os.execv('{processes.BIN}/echo', sys.argv[1:])\n")
+    done = deployer.dctl("deploy", "production", "--release", board.project.releases / "1")
+    check("deployment 2 failed" in done.out, "the new instance has got the wrong value")
+    board.reboot()
+    check(at_next_start() == "right" and is_named(), "the right one stays, and dctl status says so")
+
+    deployer.secret("word", "new")
+    deployer.deploy(2)
+    check(at_next_start() == "new" and not is_named(), "a deployment that passes changes it")
+    Path("/run/third").write_text(json.dumps({"service": "echo", "number": 3}))
+    board.ok("apply", "--step=undo", "--foreground", "/run/third")
+    check(at_next_start() == "right", "a machine that goes back because a later one failed has the old value")
+    deployer.deploy(1)
+    check(at_next_start() == "new", "and the new one was pending again")
+    deployer.secret("word", "untried")
+    deployer.ok("rollback", "production", "--to=1")
+    check(at_next_start() == "new" and is_named(), "a rollback neither undoes a rotation nor makes one")
+    hosts.shell("printf direct | /run/dctl machine store-secret echo word")
+    check(at_next_start() == "direct", "store-secret does not wait")
+
+
+def a_service_stays_with_its_data(running):
+    deployer = Deployer(running, machines=2)
+    dist = pack(deployer, "crud")
+    deployer.describe("crud")
+    refused(deployer, dist, "uses a repository, so each of its 2 machines")
+    deployer.describe("crud", machines=[])
+    deployer.deploy(dist)  # the history forgets b
+    deployer.describe("crud", machines=["a"])
+    deployer.deploy(dist)
+    deployer.describe("crud", machines=["b"])
+    for words in ([], ["--dry-run"], ["--skip=a"]):
+        refused(deployer, dist, "without its data on a", *words)
+    deployer.describe("crud", machines=[])
+    deployer.deploy(dist)
+    deployer.describe("crud", machines=["b"])
+    refused(deployer, dist, "without its data on a")
+    deployer.deploy(dist, "--leave-data")
+    rows = deployer.ok("deploy", "list", "production").out.splitlines()[1:4]
+    check([row.split()[-1] for row in rows] == ["b", "a:removed", "a"], f"each step has a record: {rows}")
+    check("unchanged" in deployer.deploy(dist).out, "the option is needed once")
+
+
+def an_older_commit_is_named(running):
+    deployer = Deployer(running)
+    git = f"git -C {deployer.folder} -c user.name=a -c user.email=a@example.org"
+    hosts.shell(f"{git} init; for n in 1 2 3; do {git} commit --allow-empty -m $n; {git} tag v$n; done")
+
+    def deploy(n, *words):
+        commit = hosts.shell(f"{git} checkout -q v{n}; {git} rev-parse HEAD")[:8]
+        (deployer.folder / "echo.yaml").write_text(f"# {n}")
+        return commit, deployer.deploy(pack(deployer, "echo"), *words).out
+
+    runs, _ = deploy(2)
+    for n in (1, 3):
+        commit, said = deploy(n, "--dry-run")
+        check(re.search(f"{runs}.* -> {commit}", said) and ("no ancestor" in said) == (n == 1), said)
+
+
+def what_a_release_lacks_is_named(running):
+    deployer = Deployer(running)
+    deployer.describe(libraries="release")
+    (deployer.folder / "echo.yaml").write_text("databases.main.url: postgres://db/shop")
+    refused(deployer, deployer.board.project.releases / "1", "draft-sql-postgres on the machine that builds")
+    (deployer.folder / "echo.yaml").write_text("")
+    Path("/etc/nsswitch.conf").write_text("passwd: files\nhosts: files [NOTFOUND=return] absent hesiod dns\n")
+    said = deployer.deploy(1).out
+    check(re.findall(r"libnss_\w+", said) == ["libnss_hesiod"], said)
+
+
+def a_context_keeps_its_platform(running):
+    top = running.directory("contexts")
+
+    def imports(*words):
+        return dctl(None, "context", "import", *words, cwd=top, env={"XDG_CONFIG_HOME": top})
+
+    for name in ("staging", "production"):
+        dctl_ok(None, "machine", "secrets", "--host=n1", "--endpoint=n1:2221", f"--to={top}/{name}")
+    hosts.shell(f"cp -r {top}/staging/operator {top}/copy")
+    check(imports("staging/operator").code == 0 and imports("copy").code == 0, "one platform twice")
+    done = imports("production/operator")
+    check(done.code == 1 and "--name" in done.err, done.err)
+    check("production" not in Path(top, "draft/contexts.yaml").read_text(), "the name leads where it did")
+    check(all(imports("production/operator", word).code == 0 for word in ("--name=live", "--force")),
+          "both options let it through")
+
+
+main(a_new_secret_counts_once_it_is_committed, a_service_stays_with_its_data, an_older_commit_is_named,
+     what_a_release_lacks_is_named, a_context_keeps_its_platform)

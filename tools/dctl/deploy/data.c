@@ -1,0 +1,115 @@
+/* Keeps a service together with its local data. */
+#include "apps/apps.h"
+#include "rollout.h"
+
+struct holders {
+    char **names;
+    size_t n;
+};
+
+static bool has_local_data(const deploy_instance *instance)
+{
+    return instance != NULL && !instance->replicated && (instance->sqlite || instance->repository);
+}
+
+static const deploy_instance *good_of(const struct deploy_target *t)
+{
+    return t->report != NULL ? t->report->state->good : NULL;
+}
+
+static void add(struct dctl *d, struct holders *holders, const char *machine)
+{
+    for (size_t i = 0; i < holders->n; i++) {
+        if (strcmp(holders->names[i], machine) == 0) {
+            return;
+        }
+    }
+    deploy_add_line(d, &holders->names, &holders->n, machine);
+}
+
+/* The history knows of the machines that are skipped, or on which the service was stopped. */
+static struct holders find_holders(const struct deploy_rollout *r, bool ask_history)
+{
+    struct holders holders = {0};
+    const deploy_record *last = ask_history && r->history.n != 0 ? r->history.records[0] : NULL;
+    for (size_t i = 0; last != NULL && i < last->n_data_machines; i++) {
+        add(r->run->d, &holders, last->data_machines[i]);
+    }
+    for (size_t i = 0; i < r->targets.n; i++) {
+        if (has_local_data(good_of(&r->targets.items[i]))) {
+            add(r->run->d, &holders, r->targets.items[i].machine.name);
+        }
+    }
+    return holders;
+}
+
+void deploy_note_data(struct deploy_rollout *r, bool done)
+{
+    struct holders holders = find_holders(r, !done || r->plan.n_wanted == 0);
+    r->record->data_machines = holders.names;
+    r->record->n_data_machines = holders.n;
+}
+
+static int check_holder(const struct deploy_rollout *r, const char *machine,
+                        struct chassis_error *err)
+{
+    const char *service = r->deployment->service;
+    if (!r->guards_data || r->plan.n_wanted == 0 || deploy_service_wants(r->service, machine)) {
+        return 0;
+    }
+    return chassis_error_set(
+        err, CHASSIS_FAILED_PRECONDITION,
+        "%s would run without its data on %.64s. To move them, deploy it with machines: [], and "
+        "copy " APP_FOLDERS
+        "/%s/data with its owner. Then, or to do without them, give --leave-data",
+        service, machine, service);
+}
+
+int deploy_check_data_stay(const struct deploy_rollout *r, struct chassis_error *err)
+{
+    struct holders holders = find_holders(r, true);
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < holders.n; i++) {
+        rc = check_holder(r, holders.names[i], err);
+    }
+    return rc;
+}
+
+static int check_split(const struct deploy_rollout *r, const deploy_instance *prepared,
+                       struct chassis_error *err)
+{
+    const deploy_deployment *p = r->deployment;
+    if (r->plan.n_wanted <= 1 || p->local_data || p->restores != 0 ||
+        !(prepared->sqlite || prepared->repository)) {
+        return 0;
+    }
+    const char *problem =
+        DEPLOY_TEXT(r->run->d,
+                    "%s uses %s, so each of its %zu machines would have other data: %sname one "
+                    "machine, or set local_data: true",
+                    p->service, prepared->sqlite ? "SQLite" : "a repository", r->plan.n_wanted,
+                    prepared->sqlite ? "set databases.NAME.url to PostgreSQL, " : "");
+    size_t n_running = 0;
+    for (const struct deploy_target *t = r->targets.items; t != r->targets.items + r->targets.n;
+         t++) {
+        n_running += good_of(t) != NULL;
+    }
+    if (prepared->sqlite || n_running <= 1) {
+        return chassis_error_set(err, CHASSIS_CONFIG, "%s", problem);
+    }
+    deploy_say(r->run, "warning     %s", problem); /* 0.6.0 has allowed it */
+    return 0;
+}
+
+int deploy_check_data(struct deploy_rollout *r, const deploy_instance *prepared,
+                      struct chassis_error *err)
+{
+    int rc = 0;
+    /* A release of 0.6.0 does not say that it has a repository, so its successor speaks for it. */
+    for (size_t i = 0; rc == 0 && prepared->repository && i < r->targets.n; i++) {
+        if (good_of(&r->targets.items[i]) != NULL) {
+            rc = check_holder(r, r->targets.items[i].machine.name, err);
+        }
+    }
+    return rc != 0 ? rc : check_split(r, prepared, err);
+}
