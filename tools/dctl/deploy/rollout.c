@@ -473,7 +473,8 @@ int deploy_roll_out(struct deploy_rollout *r, struct chassis_error *err)
 {
     r->deployment->number = r->plan.number;
     r->deployment->allow_worse =
-        r->service->settings->allow_worse || dctl_flag(r->run->d, "allow-worse");
+        r->deployment->restores == 0 &&
+        (r->service->settings->allow_worse || dctl_flag(r->run->d, "allow-worse"));
     EACH_TARGET(t, r)
     {
         if (t->report == NULL) {
