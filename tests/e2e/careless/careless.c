@@ -99,6 +99,11 @@ static int make(struct chassis_call *call, const Item *req, Item *res, struct ch
     } else if (IS("local")) {
         res->part = chassis_message_copy(req, arena);
         res->part->parts[1]->text = local;
+    } else if (IS("fail") || IS("refuse")) {
+        return chassis_error_set(err, IS("fail") ? CHASSIS_INTERNAL : CHASSIS_NOT_FOUND,
+                                 "no such column");
+    } else if (IS("hang")) {
+        poll(NULL, 0, -1);
     } else if (IS("child")) {
         res->text = stop_a_child();
     } else if (IS("pass on")) {
@@ -147,6 +152,9 @@ int main(int argc, char **argv)
     signal(SIGBUS, on_bus_error);
     setup(chassis_new("careless", argc, argv));
     chassis_with_crash_hook(c, on_crash, "the hook ran\n");
+    if (strstr(argv[0], "with-sql") != NULL) {
+        chassis_database(c, "main");
+    }
     chassis_register(c, "tests", NULL, 0);
     return chassis_run(c);
 }

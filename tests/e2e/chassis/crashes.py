@@ -9,7 +9,8 @@ from datetime import datetime
 from pathlib import Path
 
 import lib  # noqa: F401
-from e2e import check, main, processes, run, wait_for
+from e2e import check, dctl, dctl_ok, main, processes, run, wait_for
+from project import FAST_LINKER, Project
 
 PROGRAM = f"{processes.BIN}/careless"
 METHOD = "/careless.v1.Careless/Make"
@@ -98,6 +99,20 @@ def the_next_start_reports_unclean_ends(running):
     check(not ends_of(start(running, flags=[*beside, "--service.name=other"])), "other services have theirs")
 
 
+def lack_of_memory_is_told_from_a_kill(running):
+    node = running.add(processes.service("careless"))
+    vmstat, argv = Path(node.directory, "vmstat"), node.argv()
+    node.argv = lambda: ["unshare", "-Urm", "sh", "-c", 'mount -n --bind vmstat /proc/vmstat && exec "$@"',
+                         "-", *argv]
+    os.mkdir(node.data)
+    for kills in (7, 7, 8):
+        node.kill()
+        vmstat.write_text(f"pgfault 3\noom_kill {kills}\n", encoding="ascii")
+        node.start()
+    check([end["cause"] for end in ends_of(node)] == ["CAUSE_OUT_OF_MEMORY", "CAUSE_KILLED"],
+          "by Linux's count")
+
+
 def old_and_damaged_files_are_removed(running):
     node = start(running)
     crash(node, "null")
@@ -112,6 +127,52 @@ def old_and_damaged_files_are_removed(running):
     for i in range(40):
         Path(f"{first}{i}").write_bytes(text)
     check(len(ends_of(node.start())) == 32 and len(list(folder.iterdir())) == 33, "32 ends are kept")
+
+
+def dctl_stack_has_the_lines(running):
+    blueprint = running.service("blueprint")
+    node = start(running, flags=[f"--service.entrypoint=http://{blueprint.address}"])
+    check(dctl(None, "stack", stdin=node.output()).code == 3, "a log without a crash")
+    crash(node, "null")
+    line = f"#0  make at .*{PLACE}"
+    log = "\ufeff" + node.output().replace("\n", "\r\n") + 'build_id=../../x frames=0x1\nbuild_id frames=\n'
+    [found] = dctl_ok(None, "stack", "--debug", PROGRAM, "-o", "json", stdin=log).json()
+    check(re.fullmatch(line, found["stack"][0]) and "libc.so" in found["stack"][-1], f"{found['stack']}")
+    for debug, text in ((f"{processes.BIN}/dctl", "is not the build"), (node.data, "no debug information")):
+        done = dctl(None, "stack", "--debug", debug, stdin=log)
+        check(done.code == 3 and text in done.err and "#0" not in done.out, done.err)
+    node.start()
+    os.mkdir(f"{node.directory}/build")
+    os.symlink(PROGRAM, f"{node.directory}/build/careless")
+    Path(node.directory, "draft.yaml").write_text("name: shop\n", encoding="utf-8")
+    wait_for("the crash that the next process reports",
+             lambda: re.search(line, dctl(blueprint.address, "stack", "careless", cwd=node.data).out))
+
+
+def dctl_run_sanitizes_and_prints_the_stack(running):
+    project = Project(running)
+    project.write("CMakeLists.txt", "cmake_minimum_required(VERSION 3.25)\nproject(shop C)\n"
+                  "find_package(chassis REQUIRED)\nchassis_service(NAME orders SOURCES main.c)\n")
+    project.write("main.c", """#include <stdlib.h>
+        #include <chassis/chassis.h>
+        static void ready(struct chassis *c, void *crash) {
+            if (crash != NULL) abort();
+            ((char *)chassis_arena_alloc(chassis_call_arena(chassis_current()), 3))[3] = 0;
+        }
+        int main(int argc, char **argv) {
+            struct chassis *c = chassis_new("orders", argc, argv);
+            chassis_with_runner(c, &(struct chassis_runner){.ready = ready, .data = getenv("CRASH")});
+            return chassis_run(c);
+        }""")
+    project.write("draft.yaml", "name: shop\nbuild: exit 1\nservices:\n"
+                  "  - {name: orders, command: ./build/orders, ports: auto, restart: never}\n")
+    for env, text in (({}, r"use-after-poison .*main.c:5"), ({"CRASH": "1"}, r"-- #\d +ready at .*main.c:4")):
+        done = run(["sh", "-c", 'ulimit -c 0; exec "$0" run --sanitize', project.dctl], cwd=project.folder,
+                   env=FAST_LINKER | env, seconds=280)
+        check(re.search(text, done.out), text if re.search(text, done.out) else done.out + done.err)
+    project.edit("draft.yaml", "./build/", "out/")
+    check("CHASSIS_SANITIZE" in dctl(None, "run", "--sanitize", cwd=project.folder).err,
+          "programs that would run unchecked are refused")
 
 
 def a_deadly_request_ends_two_instances(running):
@@ -155,4 +216,5 @@ def the_kit_names_the_mistake(running):
 
 main(a_crash_leaves_one_record, the_next_start_reports_unclean_ends, old_and_damaged_files_are_removed,
      a_deadly_request_ends_two_instances, a_child_can_be_stopped, asan_sees_into_the_plain_library,
-     the_kit_names_the_mistake)
+     the_kit_names_the_mistake, dctl_stack_has_the_lines, dctl_run_sanitizes_and_prints_the_stack,
+     lack_of_memory_is_told_from_a_kill)

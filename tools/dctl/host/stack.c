@@ -104,14 +104,27 @@ static const char *find_file(struct dctl *d, const char *debug, const char *buil
     return file;
 }
 
+/* A release has its sources as "./build-release/./orders/main.c". */
+static const char *shorten(char *line)
+{
+    char *noise = strstr(line, " (discriminator "), *at = strstr(line, " at ./");
+    if (noise != NULL) {
+        *noise = '\0';
+    }
+    const char *source = at != NULL ? strstr(at, "/./") : NULL;
+    if (source != NULL) {
+        source += strlen("/./");
+        memmove(at + strlen(" at "), source, strlen(source) + 1);
+    }
+    return line;
+}
+
 /* Moves the lines of one address from `*printed` to `out`. Those after the first are indented. */
 static void take_lines(char **printed, struct chassis_buf *out)
 {
     const char *indent = "";
     do {
-        const char *line = strsep(printed, "\n"), *noise = strstr(line, " (discriminator ");
-        chassis_buf_append_str(out, indent);
-        chassis_buf_append(out, line, noise != NULL ? (size_t)(noise - line) : strlen(line));
+        chassis_buf_printf(out, "%s%s", indent, shorten(strsep(printed, "\n")));
         indent = "\n   ";
     } while (*printed != NULL && **printed == ' ');
 }

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "logs/logs.h"
 #include "machine/backup.h"
+#include "status/stack_command.h"
 
 /* clang-format off */
 const struct dctl_table dctl_tables[] = {
@@ -58,6 +59,7 @@ const struct dctl_table dctl_tables[] = {
     {dctl_run_commands, .section = SECTION_DEVELOP},
     {dctl_call_commands, .section = SECTION_DEVELOP},
     {dctl_logs_commands, .section = SECTION_OPERATE},
+    {dctl_stack_commands, .section = SECTION_OPERATE},
     {dctl_trace_commands, .section = SECTION_OPERATE},
     {dctl_console_commands, .section = SECTION_OPERATE},
     {dctl_context_commands, .section = SECTION_DEVELOP, .summary = "Choose the platform that commands go to."},
