@@ -16,7 +16,7 @@ uint64_t cat_state_oldest_due(const struct cat_state *p)
     for (size_t i = p->head; i < p->head + p->n_slots; i++) {
         const struct cat_entry *e = p->slots[i].entry;
         if (e != NULL && e->state != CAT_ENTRY_BLOCKED &&
-            (e->state != CAT_ENTRY_WAITING || e->attempts != 0)) {
+            (e->state != CAT_ENTRY_WAITING || e->attempts != 0 || e->unclaimed)) {
             return e->sequence;
         }
     }
