@@ -168,7 +168,10 @@ enum chassis_check_state sql_check(void *data, struct chassis_buf *ret_why)
         db->stall = SQL_SOUND;
     }
     int outage = db->outage, stall = db->stall, fault = stall != SQL_SOUND ? stall : db->fault;
-    if (outage != 0) {
+    if (outage != 0 && db->login_refused) {
+        chassis_buf_append_str(ret_why,
+                               "the database cannot be used: the password is wrong or missing");
+    } else if (outage != 0) {
         chassis_buf_printf(ret_why, "the database cannot be used (%s): the log says why",
                            chassis_status_text(outage));
     } else if (db->open && db->engine->remote && ms_since(db->answered_ns) > SILENT_MS) {

@@ -112,6 +112,7 @@ struct sql_database {
     struct sql_metrics metrics;
     struct sql_keeper *keeper;
 
+    atomic_bool login_refused;           /* at the last attempt to connect */
     atomic_int outage;                   /* the status that showed it; 0 = none */
     atomic_int fault;                    /* enum sql_fault */
     _Atomic uint64_t fault_ns;           /* when it last made a statement fail */

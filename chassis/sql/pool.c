@@ -277,6 +277,9 @@ static int connect_slot(struct sql_slot *slot, struct sql_wait *wait, struct cha
             rc = rc == 0 ? db->engine->connect(slot->connection, &wait->limit, why) : rc;
         }
     }
+    if (rc != 0 || !slot->connected) {
+        db->login_refused = rc == CHASSIS_PERMISSION_DENIED;
+    }
     if (rc == 0 && !slot->connected) {
         slot->connected = true;
         slot->pool->n_connected++;
