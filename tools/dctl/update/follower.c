@@ -285,6 +285,19 @@ static const char *result_word(struct dctl *d, const struct follower_state *stat
     return phases[state->phase];
 }
 
+/* A renamed service may register under its former name. */
+static bool is_in_use(struct dctl *d, const char *registered_name)
+{
+    for (const char *const *service = app_services(d); *service != NULL; service++) {
+        deploy_state *app;
+        if (app_state_read(d, *service, &app, &(struct chassis_error){0}) == 0 &&
+            app->good != NULL && strcmp(app->good->registered_name, registered_name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* That these are gone is no trouble of the site. */
 static void add_removed(struct dctl *d, struct dctl_node *map)
 {
@@ -292,7 +305,7 @@ static void add_removed(struct dctl *d, struct dctl_node *map)
     for (const char *const *service = app_services(d); *service != NULL; service++) {
         deploy_state *app;
         if (app_state_read(d, *service, &app, &(struct chassis_error){0}) == 0 &&
-            app->good == NULL && app->n_kept != 0) {
+            app->good == NULL && app->n_kept != 0 && !is_in_use(d, app->kept[0]->registered_name)) {
             dctl_add_text(&d->arena, list, NULL, app->kept[0]->registered_name);
         }
     }
