@@ -88,6 +88,9 @@ static const char *problems_of(struct survey_round *r, struct survey_entry *e,
                     (e->status != NULL && strcmp(name, "disk_space") == 0);
         if (!look->checks[i]->value && !(told && look->ready)) {
             e->process.causes |= cause_of(name);
+            if (cause_of(name) == SURVEY_CAUSE_RESOURCE && e->process.lack == NULL) {
+                e->process.lack = why_it_fails(look, name);
+            }
             text =
                 chassis_arena_printf(&r->arena, "%s%s%s: %.500s", text, text[0] != '\0' ? "; " : "",
                                      name, why_it_fails(look, name));

@@ -63,9 +63,10 @@ struct survey_process {
     const char *certificate_file; /* the one that ends first */
     uint64_t certificate_end_ns;
     bool certificate_refused;
-    bool open;    /* other machines can reach it, and it enforces no access rules */
-    bool dry_run; /* of the access rules */
-    bool denied;  /* they keep it from its work; `problems` says how */
+    bool open;        /* other machines can reach it, and it enforces no access rules */
+    bool dry_run;     /* of the access rules */
+    bool denied;      /* they keep it from its work; `problems` says how */
+    const char *lack; /* why its first check of SURVEY_CAUSE_RESOURCE fails; may be NULL */
     const struct survey_handler *handlers;
     size_t n_handlers;
     const struct survey_end *ends;

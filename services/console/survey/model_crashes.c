@@ -124,7 +124,7 @@ void judge_crashes(struct judge *j, const struct survey_process *all, size_t n)
     }
     t = count(j, all, n, SURVEY_END_MEMORY);
     if (t.last != NULL) {
-        struct survey_finding f = about(j, "out-of-memory", "ran out of memory", &t);
+        struct survey_finding f = about(j, "out-of-memory", "probably ran out of memory", &t);
         f.advice = "Look for a leak with dctl run --sanitize, or raise its memory limit.";
         judge_add(j, f);
     }

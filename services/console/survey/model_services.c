@@ -103,9 +103,10 @@ static struct survey_origin origin_of(const struct survey_process *p, enum state
     if (state != DEGRADED) {
         return (struct survey_origin){SURVEY_INCOMPLETE, .service = p->name};
     }
-    bool impaired = (p->causes & SURVEY_CAUSE_RESOURCE) != 0;
-    return (struct survey_origin){impaired ? SURVEY_IMPAIRED : SURVEY_INCOMPLETE, p->name,
-                                  .signature = p->problems};
+    if (p->lack != NULL) {
+        return (struct survey_origin){SURVEY_IMPAIRED, p->name, .signature = p->lack};
+    }
+    return (struct survey_origin){SURVEY_INCOMPLETE, p->name, .signature = p->problems};
 }
 
 static void judge_instance(struct judge *j, const struct survey_process *p, enum state state)
@@ -140,6 +141,8 @@ static void judge_instance(struct judge *j, const struct survey_process *p, enum
         .origin = origin_of(p, state)};
     if (p->causes == SURVEY_CAUSE_CENTRE) {
         f.advice = judge_link_advice(p->problems);
+    } else if (p->lack != NULL) {
+        f.command = judge_logs_command(j, p->name);
     }
     judge_explain_denial(j, p->name, p, &f);
     judge_add(j, f);

@@ -274,19 +274,31 @@ flow("2, 24: a killed instance is a finding, on the page as in dctl status and t
   const victim = await start("echo", ["--service.name=shop"]);
   const page = await open("");
   await row(page, "Services", "shop", "1 of 1 healthy");
+  await dctl("routes", "add", "till", "--prefix=/till", "--service=shop");
   victim.child.kill("SIGKILL");
   await row(page, "Changes", /^shop \w+ expired$/);
   await shows(page, ".findings .bad h2", /shop/);
-  const findingsOf = async (command) => JSON.parse(await dctl(command, "-o", "json").catch((error) => error.stdout)).findings.map(({ text }) => text);
+  const findingsOf = async (command) => JSON.parse(await dctl(command, "-o", "json").catch((error) => error.stdout)).findings
+    .filter(({ cause }) => !cause).map(({ text }) => text);
+  await shows(page, ".findings summary", /effect/);
   let lists;
   await until("equal findings", async () => {
     lists = await Promise.all([texts(page, ".findings h2"), findingsOf("status"), findingsOf("top")]);
-    return lists[0].length > 0 && new Set(lists.map(String)).size === 1;
+    return lists[0].length > 0 && new Set(lists.map((list) => String(list.sort()))).size === 1;
   }).catch(() => assert.fail(JSON.stringify(lists)));
   await inspect(page, "overview");
   await start("echo", ["--service.name=shop"]);
   await row(page, "Services", "shop", "1 of 1 healthy");
   await until("the finding to go", async () => !(await texts(page, ".findings .bad h2")).some((text) => text.includes("shop")));
+  await dctl("routes", "delete", "till");
+});
+
+flow("a backup is told in words", async (open) => {
+  const backup = JSON.stringify({ madeS: Math.floor(Date.now() / 1000), periodS: 86400 });
+  await dctl("kv", "set", "n1", backup, "--type=draft.machines.v1.Backup");
+  const page = await open("");
+  await row(page, "Changes", "n1 made a backup");
+  await shows(page, ".verdict .note", /last backup/);
 });
 
 flow("a schedule is run on the page", async (open) => {

@@ -81,6 +81,8 @@ def failures_of_processes_and_nodes(running):
         with client(second.address) as c:
             for _ in range(5):
                 status_of(lambda: c.speak("fail"))
+                c.speak("wait 0")
+                c.speak("wait 0")
         return ids(at, "--strict") == (1, {"calls-fail/shop"})
     wait_for("failed calls", failing, 60)
     check(True, "one run sees failed calls, and --strict makes a warning fail")
