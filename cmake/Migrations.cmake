@@ -1,8 +1,7 @@
 # chassis_migrations(TARGET t [DIRECTORY dir])
 #
 # Builds the files *.sql of DIRECTORY and its folders into the executable, and tells it where the plugins
-# of SQL and the cache are. chassis_service() calls it. As a script, this file writes the source of the migrations.
-if(NOT CMAKE_SCRIPT_MODE_FILE)
+# of SQL and the cache are. chassis_service() calls it.
     include_guard(GLOBAL)
     function(chassis_migrations)
         cmake_parse_arguments(ARG "" "TARGET;DIRECTORY" "" ${ARGN})
@@ -33,30 +32,9 @@ const char chassis_plugin_directory[] = \"\${engines}\";
         list(FILTER files EXCLUDE REGEX "(^|/)[.#]") # of editors, and macOS's ._ files
         file(CONFIGURE OUTPUT ${prefix}_migrations.txt CONTENT "\${files}") # notices a file that is removed
         list(TRANSFORM files PREPEND "${directory}/")
-        add_custom_command(OUTPUT ${prefix}_migrations.c VERBATIM
-            DEPENDS ${files} ${prefix}_migrations.txt ${CMAKE_CURRENT_FUNCTION_LIST_FILE}
-            COMMAND ${CMAKE_COMMAND} "-DDIRECTORY=${directory}" "-DPREFIX=${prefix}"
-                -P ${CMAKE_CURRENT_FUNCTION_LIST_FILE})
+        set(embed ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/embed-migrations.sh)
+    add_custom_command(OUTPUT ${prefix}_migrations.c VERBATIM
+            DEPENDS ${files} ${prefix}_migrations.txt ${embed}
+        COMMAND sh ${embed} "${directory}" ${prefix}_migrations.c)
         target_sources(${ARG_TARGET} PRIVATE ${prefix}_migrations.c)
     endfunction()
-    return()
-endif()
-
-file(READ "${PREFIX}_migrations.txt" files)
-string(STRIP "${files}" files)
-set(n 0)
-foreach(path IN LISTS files)
-    math(EXPR n "${n} + 1")
-    file(READ "${DIRECTORY}/${path}" bytes HEX)
-    string(REGEX REPLACE ".." "0x\\0," bytes "${bytes}")
-    string(HEX "${path}" name)
-    string(REGEX REPLACE ".." "\\\\x\\0" name "${name}")
-    string(APPEND arrays "static const unsigned char file_${n}[] = {${bytes}0};\n")
-    string(APPEND rows "    {\"${name}\", file_${n}, sizeof file_${n} - 1},\n")
-endforeach()
-file(WRITE "${PREFIX}_migrations.c" "#include <chassis/sql.h>
-${arrays}extern const struct chassis_sql_migration chassis_service_migrations[];
-const struct chassis_sql_migration chassis_service_migrations[] = {
-${rows}    {NULL, NULL, 0},
-};
-")

@@ -85,6 +85,10 @@ static void close_all(struct chassis *c)
 static int open_all(struct chassis *c, struct chassis_error *err)
 {
     const struct chassis_sql_migration *files = c->databases->migrations;
+    if (files == NULL && c->databases->migrate_only) {
+        chassis_log_warn(c->log, "this program has no migrations of its own: build them in with "
+                                 "MIGRATIONS of CMake, or with embed-migrations.sh");
+    }
     for (const struct chassis_sql_migration *f = files; f != NULL && f->path != NULL; f++) {
         struct chassis_view name = sql_migration_database(f->path);
         if (find(c, name) == NULL) {
