@@ -23,6 +23,15 @@ const field_proto *codegen_field_at(const struct codegen *g, struct codegen_type
     return codegen_field_at(g, type, chassis_view(dot + 1, path.len - len - 1));
 }
 
+bool codegen_is_raw(const struct codegen_type *type, const char *name)
+{
+    const field_proto *field = codegen_field(type, chassis_view_str(name));
+    if (field != NULL && (field->type_name == NULL || codegen_is_repeated(field))) {
+        return false;
+    }
+    return strcmp(field != NULL ? field->type_name : type->name, ".google.api.HttpBody") == 0;
+}
+
 static int check_variables(const struct codegen *g, const struct codegen_method *m,
                            const struct codegen_binding *b, struct chassis_error *err)
 {

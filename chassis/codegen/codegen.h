@@ -47,6 +47,7 @@ struct codegen_method {
     size_t n_bindings;
     /* The fields of the request of a partial update; else NULL. */
     const Google__Protobuf__FieldDescriptorProto *resource, *mask;
+    unsigned http_status; /* 0 = 200 */
 };
 static inline bool streams_in(const struct codegen_method *m)
 {
@@ -63,12 +64,14 @@ struct codegen_service {
     const char *prefix;    /* "echo" */
     struct codegen_method *methods;
     size_t n_methods;
-    unsigned json; /* bits of enum chassis_json_style */
+    unsigned json;              /* bits of enum chassis_json_style */
+    struct codegen_type *error; /* the body of its errors by REST; NULL = the usual one */
 };
 struct codegen_file {
     const Google__Protobuf__FileDescriptorProto *proto;
-    const char *base;   /* "examples/echo/v1/echo" */
-    const char *symbol; /* "examples_echo_v1_echo_file" */
+    const char *base;     /* "examples/echo/v1/echo" */
+    const char *symbol;   /* "examples_echo_v1_echo_file" */
+    const char *c_prefix; /* of the short names of its types; NULL = they have none */
     struct codegen_service *services;
     size_t n_services;
 };

@@ -91,6 +91,18 @@ struct option {
 };
 /* The extension with this full name in `options`, which may be NULL. Empty if it is not there. */
 struct option codegen_option(struct codegen *g, const void *options, const char *extension);
+/* An extension that is a number or a text; zeroed if it is not there. */
+struct wire_field codegen_option_value(struct codegen *g, const void *options,
+                                       const char *extension);
+/* Values of google.api.FieldBehavior. */
+enum field_behavior {
+    BEHAVIOR_REQUIRED = 2,
+    BEHAVIOR_OUTPUT_ONLY,
+    BEHAVIOR_INPUT_ONLY,
+    BEHAVIOR_IMMUTABLE
+};
+bool codegen_has_behavior(struct codegen *g, const field_proto *field,
+                          enum field_behavior behavior);
 /* An extension that is a bool. */
 bool codegen_option_is_set(struct codegen *g, const void *options, const char *extension);
 /* Whether `options` has the extension, if only as an empty message. */
@@ -111,13 +123,15 @@ unsigned codegen_service_style(struct codegen *g,
                                const Google__Protobuf__ServiceDescriptorProto *s);
 /* False if the type has no style of its own. */
 bool codegen_message_style(struct codegen *g, const struct codegen_type *type, unsigned *ret_style);
+/* Refuses a wrong style of any message. */
+int codegen_check_message_styles(struct codegen *g, struct chassis_error *err);
 /* After the bindings. */
 int codegen_read_api_options(struct codegen *g, struct codegen_file *file,
                              struct chassis_error *err);
-/* The members `update` and `json` of a struct chassis_method. */
+/* The members `update`, `http_status` and `json` of a struct chassis_method. */
 void codegen_api_options_source(const struct codegen_service *s, const struct codegen_method *m,
                                 struct chassis_buf *out);
-/* Sets `servers` and `license`. */
+/* Sets `servers`, `license` and `security`. */
 void codegen_describe_api(struct codegen *g, const Google__Protobuf__ServiceDescriptorProto *s,
                           struct chassis_openapi *api);
 
@@ -130,6 +144,7 @@ int codegen_complete_message_code(struct codegen *g, const char *name, char **te
 
 /* ---- warnings.c ---- */
 void codegen_warn(struct codegen *g, const Google__Protobuf__FileDescriptorProto *file);
+void codegen_warn_of_bindings(struct codegen *g, const struct codegen_file *file);
 
 /* ---- scalar_rules.c ---- */
 /* "string" for a field that StringRules are for; NULL if there are no such rules. */
@@ -159,6 +174,8 @@ void codegen_rules_source(struct codegen *g, const struct codegen_file *file,
 /* ---- bindings.c ---- */
 int codegen_read_bindings(struct codegen *g, struct codegen_file *file, struct chassis_error *err);
 void codegen_bindings_source(const struct codegen_method *m, struct chassis_buf *out);
+/* Whether a body is a google.api.HttpBody. `name` is a field of `type`; else it is all of `type`. */
+bool codegen_is_raw(const struct codegen_type *type, const char *name);
 /* The type that has the last field of "a.b.c", and that field. NULL if there is none. */
 const field_proto *codegen_field_at(const struct codegen *g, struct codegen_type **type,
                                     struct chassis_view path);

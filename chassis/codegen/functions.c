@@ -52,8 +52,8 @@ static void write_thunk(const struct codegen_service *s, const struct codegen_me
         "    struct chassis_error err;\n"
         "    %s.message_init(&res.base);\n"
         "    chassis_error_clear(&err);\n"
-        "    int rc = ((const struct %s_functions *)functions)->%s(\n"
-        "        call, (const %s *)request, &res, &err);\n"
+        "    int rc = CHASSIS_CATCH(&err, ((const struct %s_functions *)functions)->%s(\n"
+        "        call, (const %s *)request, &res, &err));\n"
         "    chassis_call_end(call, rc, &res, &err);\n"
         "}\n",
         m->symbol, m->response, m->response_descriptor, s->prefix, m->member, m->request);

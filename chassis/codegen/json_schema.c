@@ -267,24 +267,51 @@ static void write_names(const struct codegen_type *type, const struct value_rule
     chassis_buf_append_byte(out, ']');
 }
 
+/* Whether the output has null where the field is not set. */
+static bool prints_null(const struct schemas *s, const struct codegen_type *type,
+                        const field_proto *field)
+{
+    for (size_t i = 0; field->has_oneof_index && i < type->message->n_field; i++) {
+        const field_proto *other = type->message->field[i];
+        if (other != field && other->has_oneof_index && other->oneof_index == field->oneof_index) {
+            return false;
+        }
+    }
+    return s->view.use == USE_OUTPUT && (s->view.style & CHASSIS_STYLE_NULLS) &&
+           codegen_has_presence(type, field) && !schema_is_needed(type, field);
+}
+
 static bool is_required(const struct schemas *s, const struct codegen_type *type,
                         const field_proto *field)
 {
     bool always_printed = s->view.use == USE_OUTPUT &&
                           (s->view.style & CHASSIS_STYLE_ZERO_VALUES) &&
                           !codegen_has_presence(type, field);
-    return always_printed || (s->view.use != USE_PATCH && schema_is_needed(type, field));
+    return always_printed || prints_null(s, type, field) ||
+           (s->view.use != USE_PATCH && schema_is_needed(type, field));
 }
 
-/* In a patch, null clears a field or removes an entry. These two surround its schema. */
-static void begin_nullable(const struct schemas *s, struct chassis_buf *out)
+/* These two surround a schema. In a patch, null clears a field or removes an entry. */
+static void begin_nullable(bool nullable, struct chassis_buf *out)
 {
-    chassis_buf_append_str(out, s->view.use == USE_PATCH ? "{\"anyOf\":[" : "");
+    chassis_buf_append_str(out, nullable ? "{\"anyOf\":[" : "");
 }
 
-static void end_nullable(const struct schemas *s, struct chassis_buf *out)
+static void end_nullable(bool nullable, struct chassis_buf *out)
 {
-    chassis_buf_append_str(out, s->view.use == USE_PATCH ? ",{\"type\":\"null\"}]}" : "");
+    chassis_buf_append_str(out, nullable ? ",{\"type\":\"null\"}]}" : "");
+}
+
+/* Adds to the schema at the end of `out`. Tools look for these words in the property itself. */
+static void add_behavior(struct codegen *g, const field_proto *field, struct chassis_buf *out)
+{
+    out->len--;
+    if (codegen_has_behavior(g, field, BEHAVIOR_OUTPUT_ONLY)) {
+        member("readOnly", "true", out);
+    } else if (codegen_has_behavior(g, field, BEHAVIOR_INPUT_ONLY)) {
+        member("writeOnly", "true", out);
+    }
+    chassis_buf_append_byte(out, '}');
 }
 
 static bool has_numbers(const struct schemas *s, const field_proto *field)
@@ -341,9 +368,11 @@ static void write_properties(struct schemas *s, struct codegen_type *type, struc
             continue;
         }
         member(schema_member_name(s, field), "", out);
-        begin_nullable(s, out);
+        bool nullable = s->view.use == USE_PATCH || prints_null(s, type, field);
+        begin_nullable(nullable, out);
         schema_of_field(s, type, field, bound, out);
-        end_nullable(s, out);
+        end_nullable(nullable, out);
+        add_behavior(s->g, field, out);
         if (extent == NOT_BOUND && is_required(s, type, field)) {
             text_print_comma(&needed);
             text_print_string(chassis_view_str(schema_member_name(s, field)), &needed);
@@ -433,9 +462,9 @@ static void write_part(struct schemas *s, const char *key, const field_proto *fi
     }
     write_value(s, &o, field, rules, (struct bound){NULL, ""});
     member(key, "", out);
-    begin_nullable(s, out);
+    begin_nullable(s->view.use == USE_PATCH, out);
     finish(s->g, &o, "", out);
-    end_nullable(s, out);
+    end_nullable(s->view.use == USE_PATCH, out);
     s->view = outer;
 }
 

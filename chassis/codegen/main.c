@@ -220,9 +220,9 @@ static int read_file(struct codegen *g, const char *name, struct codegen_file *r
         return CHASSIS_INVALID_ARGUMENT;
     }
     int rc = codegen_file_init(g, proto, ret_file, err);
-    rc = rc == 0 ? codegen_read_rules(g, ret_file, err) : rc;
-    rc = rc == 0 ? codegen_read_bindings(g, ret_file, err) : rc;
-    if (rc != 0 || (rc = codegen_read_api_options(g, ret_file, err)) != 0) {
+    if (rc != 0 || (rc = codegen_read_bindings(g, ret_file, err)) != 0 ||
+        (rc = codegen_read_api_options(g, ret_file, err)) != 0 ||
+        (rc = codegen_read_rules(g, ret_file, err)) != 0) {
         chassis_error_wrap(err, "%s", name);
     }
     return rc;
@@ -231,7 +231,7 @@ static int read_file(struct codegen *g, const char *name, struct codegen_file *r
 static void write_code(struct codegen *g, struct chassis_buf *response, struct chassis_error *err)
 {
     struct codegen_file file;
-    if (message_code(g, response, err) != 0) {
+    if (codegen_check_message_styles(g, err) != 0 || message_code(g, response, err) != 0) {
         return;
     }
     for (size_t i = 0; i < g->request->n_file_to_generate; i++) {
@@ -245,6 +245,7 @@ static void write_code(struct codegen *g, struct chassis_buf *response, struct c
                        read_file(g, g->request->file_to_generate[i], &file, err) == 0;
          i++) {
         struct chassis_buf text = {0};
+        codegen_warn_of_bindings(g, &file);
         codegen_header(g, &file, &text);
         add_file(g, file.base, ".chassis.h", &text, response);
         codegen_source(g, &file, &text);

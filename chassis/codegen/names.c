@@ -101,6 +101,15 @@ static const char *member_name(struct codegen *g, const char *snake)
             return chassis_arena_printf(&g->arena, "%s_", snake);
         }
     }
+    static const char only_cxx[] =
+        " alignas alignof and and_eq asm bitand bitor catch class co_await co_return co_yield compl"
+        " concept const_cast consteval constexpr constinit decltype delete dynamic_cast explicit"
+        " export friend mutable namespace new noexcept not not_eq nullptr operator or or_eq private"
+        " protected public reinterpret_cast requires static_cast template this throw try typeid"
+        " typename using virtual xor xor_eq ";
+    if (strstr(only_cxx, chassis_arena_printf(&g->arena, " %s ", snake)) != NULL) {
+        return chassis_arena_printf(&g->arena, "CHASSIS_MEMBER(%s)", snake);
+    }
     return snake;
 }
 

@@ -7,9 +7,11 @@
 #include "base/json_text.h"
 #include "base/view.h"
 #include "proto/openapi.h"
+#include "proto/rest.h"
 
-#define ERROR_REF     "{\"$ref\":\"" OPENAPI_SCHEMAS OPENAPI_ERROR "\"}"
-#define ERROR_CONTENT "\"content\":{\"application/json\":{\"schema\":" ERROR_REF "}}"
+#define ERROR_REF    "{\"$ref\":\"" OPENAPI_SCHEMAS OPENAPI_ERROR "\"}"
+#define JSON_CONTENT "\"content\":{\"application/json\":{\"schema\":%s}}"
+#define RAW_CONTENT  "\"content\":{\"*/*\":{\"schema\":{\"type\":\"string\",\"format\":\"binary\"}}}"
 
 enum { QUERY_DEPTH_MAX = 4 }; /* deeper fields can be given, but are not listed */
 
@@ -21,6 +23,7 @@ struct operation {
     struct codegen_type *request, *response;
     const struct codegen_method *method;
     unsigned style; /* of the service */
+    bool is_rest;   /* else it is the method's JSON call */
     struct chassis_buf path, parameters;
 };
 
@@ -166,10 +169,12 @@ static const char *body_schema(struct operation *o, struct codegen_type *type, c
     return (const char *)chassis_arena_take(&o->g->arena, &json).data;
 }
 
-static void write_bodies(struct operation *o, bool stream, struct chassis_buf *out)
+static void write_request_body(struct operation *o, struct chassis_buf *out)
 {
     const struct chassis_rest_binding *b = &o->binding->is;
-    if (b->body[0] != '\0') {
+    if (b->body[0] != '\0' && o->is_rest && codegen_is_raw(o->request, b->body)) {
+        chassis_buf_append_str(out, ",\"requestBody\":{" RAW_CONTENT "}");
+    } else if (b->body[0] != '\0') {
         const field_proto *resource = o->method->resource;
         bool is_resource = resource != NULL && strcmp(b->body, resource->name) == 0;
         bool partial = is_resource || (resource != NULL && strcmp(b->body, "*") == 0);
@@ -184,21 +189,38 @@ static void write_bodies(struct operation *o, bool stream, struct chassis_buf *o
         }
         chassis_buf_append_str(out, "}}");
     }
-    const char *answer = body_schema(o, o->response, b->response_body, NULL, USE_OUTPUT);
-    chassis_buf_append_str(out, ",\"responses\":{\"200\":{\"description\":");
-    if (stream) {
+}
+
+/* `error_type` may be NULL. */
+static void write_responses(struct operation *o, struct codegen_type *error_type,
+                            struct chassis_buf *out)
+{
+    const char *name = o->binding->is.response_body;
+    const char *error = o->is_rest && error_type != NULL
+                            ? body_schema(o, error_type, "", NULL, USE_OUTPUT)
+                            : ERROR_REF;
+    unsigned status = o->is_rest && o->method->http_status != 0 ? o->method->http_status : 200;
+    chassis_buf_printf(out, ",\"responses\":{\"%u\":{\"description\":", status);
+    if (streams_out(o->method)) {
+        const char *answer = body_schema(o, o->response, name, NULL, USE_OUTPUT);
         chassis_buf_printf(out,
                            "\"A stream. The schema is that of one line, or of one event's data.\","
                            "\"content\":{\"application/x-ndjson\":{\"schema\":{\"type\":\"object\","
-                           "\"properties\":{\"result\":%s,\"error\":" ERROR_REF "}}},"
+                           "\"properties\":{\"result\":%s,\"error\":%s}}},"
                            "\"text/event-stream\":{\"schema\":%s}}}",
-                           answer, answer);
+                           answer, error, answer);
+    } else if (rest_has_no_body(status)) {
+        chassis_buf_append_str(out, "\"Success.\"}");
+    } else if (o->is_rest && codegen_is_raw(o->response, name)) {
+        chassis_buf_append_str(out, "\"Success.\"," RAW_CONTENT "}");
     } else {
-        chassis_buf_printf(out, "\"Success.\",\"content\":{\"application/json\":{\"schema\":%s}}}",
-                           answer);
+        chassis_buf_printf(out, "\"Success.\"," JSON_CONTENT "}",
+                           body_schema(o, o->response, name, NULL, USE_OUTPUT));
     }
-    chassis_buf_append_str(out, ",\"4XX\":{\"description\":\"A wrong request.\"," ERROR_CONTENT
-                                "},\"default\":{\"description\":\"An error.\"," ERROR_CONTENT "}}");
+    chassis_buf_printf(out,
+                       ",\"4XX\":{\"description\":\"A wrong request.\"," JSON_CONTENT
+                       "},\"default\":{\"description\":\"An error.\"," JSON_CONTENT "}}",
+                       error, error);
 }
 
 /* ---- operations ---- */
@@ -235,6 +257,7 @@ static void add_operation(struct writer *w, size_t method, const struct codegen_
         .g = g, .schemas = &w->schemas, .binding = binding, .method = m, .style = s->json};
     w->schemas.view = (struct schema_view){s->json, USE_INPUT};
     struct chassis_buf out = {0};
+    o.is_rest = number < m->n_bindings && binding == &m->bindings[number];
     o.request = codegen_type(g, m->proto->input_type);
     o.response = codegen_type(g, m->proto->output_type);
     write_path(&o, namer_of(w->file, &binding->path));
@@ -253,7 +276,8 @@ static void add_operation(struct writer *w, size_t method, const struct codegen_
     if (o.parameters.len != 0) {
         chassis_buf_printf(&out, ",\"parameters\":[%s]", o.parameters.data);
     }
-    write_bodies(&o, streams_out(m), &out);
+    write_request_body(&o, &out);
+    write_responses(&o, s->error, &out);
     chassis_buf_fini(&o.parameters);
     w->operations[w->n++] = (struct chassis_openapi_operation){
         m->name, (const char *)chassis_arena_take(&g->arena, &o.path).data, verb_of(&binding->is),
@@ -363,5 +387,6 @@ void codegen_openapi_source(const struct chassis_openapi *api, const char *prefi
     chassis_buf_append_str(out, "    {0}},\n");
     write_optional(api->servers, out);
     write_optional(api->license, out);
+    write_optional(api->security, out);
     chassis_buf_append_str(out, "};\n");
 }

@@ -104,10 +104,31 @@ bool codegen_has_option(struct codegen *g, const void *options, const char *exte
     return occurrences(g, options, extension).n != 0;
 }
 
-bool codegen_option_is_set(struct codegen *g, const void *options, const char *extension)
+struct wire_field codegen_option_value(struct codegen *g, const void *options,
+                                       const char *extension)
 {
     struct option given = occurrences(g, options, extension);
-    return given.n != 0 && given.fields[given.n - 1].wire.value != 0;
+    return given.n != 0 ? given.fields[given.n - 1].wire : (struct wire_field){0};
+}
+
+bool codegen_option_is_set(struct codegen *g, const void *options, const char *extension)
+{
+    return codegen_option_value(g, options, extension).value != 0;
+}
+
+/* Older copies of field_behavior.proto pack the list. Each value is then one byte. */
+bool codegen_has_behavior(struct codegen *g, const field_proto *field, enum field_behavior behavior)
+{
+    struct option given = occurrences(g, field->options, "google.api.field_behavior");
+    for (size_t i = 0; i < given.n; i++) {
+        const struct wire_field *wire = &given.fields[i].wire;
+        if (wire->type == WIRE_BYTES
+                ? memchr(wire->bytes.data, (int)behavior, wire->bytes.len) != NULL
+                : wire->value == behavior) {
+            return true;
+        }
+    }
+    return false;
 }
 
 size_t codegen_option_run(struct option option, size_t at)
@@ -166,8 +187,11 @@ static bool uses_types(const struct codegen *g, const Google__Protobuf__FileDesc
 bool codegen_only_options(const struct codegen *g,
                           const Google__Protobuf__FileDescriptorProto *file, size_t dependency)
 {
-    static const char *const files[] = {"google/api/annotations.proto", "google/api/http.proto",
-                                        "buf/validate/validate.proto", "draft/api/options.proto"};
+    static const char *const files[] = {
+        "google/api/annotations.proto", "google/api/http.proto",
+        "google/api/client.proto",      "google/api/field_behavior.proto",
+        "google/api/resource.proto",    "buf/validate/validate.proto",
+        "draft/api/options.proto"};
     const char *name = file->dependency[dependency];
     for (size_t i = 0; i < ARRAY_LEN(files); i++) {
         if (strcmp(name, files[i]) == 0) {

@@ -290,7 +290,8 @@ int codegen_read_rules(struct codegen *g, const struct codegen_file *file,
     for (size_t i = 0; rc == 0 && i < g->n_types; i++) {
         rc = g->types[i].file == file->proto ? read_type(g, &g->types[i], err) : 0;
     }
-    for (size_t i = 0; i < file->n_services; i++) {
+    for (size_t i = 0; rc == 0 && i < file->n_services; i++) {
+        rc = read_type(g, file->services[i].error, err);
         for (size_t k = 0; rc == 0 && k < file->services[i].n_methods; k++) {
             const struct codegen_method *m = &file->services[i].methods[k];
             rc = read_type(g, codegen_type(g, m->proto->input_type), err);

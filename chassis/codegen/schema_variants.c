@@ -9,6 +9,7 @@
 #include "base/array.h"
 
 enum { SPELLING = CHASSIS_STYLE_PROTO_NAMES | CHASSIS_STYLE_INT64_NUMBERS };
+enum { FILLING = CHASSIS_STYLE_ZERO_VALUES | CHASSIS_STYLE_NULLS };
 
 void schemas_init(struct schemas *s, struct codegen *g, unsigned style)
 {
@@ -18,7 +19,7 @@ void schemas_init(struct schemas *s, struct codegen *g, unsigned style)
         codegen_message_style(g, t, &own);
         style |= own;
     }
-    s->has_zeros = (style & CHASSIS_STYLE_ZERO_VALUES) != 0;
+    s->has_zeros = (style & FILLING) != 0;
 }
 
 struct schema_view schema_enter(struct schemas *s, const struct codegen_type *type)
@@ -45,14 +46,16 @@ static const char *name_of(const struct schemas *s, const struct codegen_type *t
         home = codegen_service_style(s->g, type->file->service[0]);
     }
     bool plain = s->view.use == USE_OUTPUT || (s->view.use == USE_INPUT && !s->has_zeros);
-    unsigned differs = (style ^ home) & (SPELLING | (plain ? CHASSIS_STYLE_ZERO_VALUES : 0));
+    unsigned differs = (style ^ home) & (SPELLING | (plain ? FILLING : 0));
     const char *names = style & CHASSIS_STYLE_PROTO_NAMES ? ".SnakeCase" : ".CamelCase";
     const char *integers = style & CHASSIS_STYLE_INT64_NUMBERS ? ".Numbers" : ".Strings";
     const char *zeros = style & CHASSIS_STYLE_ZERO_VALUES ? ".Full" : ".Sparse";
-    return chassis_arena_printf(&s->g->arena, "%s%s%s%s%s", type->name + 1,
+    const char *nulls = style & CHASSIS_STYLE_NULLS ? ".Nulls" : ".NoNulls";
+    return chassis_arena_printf(&s->g->arena, "%s%s%s%s%s%s", type->name + 1,
                                 differs & CHASSIS_STYLE_PROTO_NAMES ? names : "",
                                 differs & CHASSIS_STYLE_INT64_NUMBERS ? integers : "",
                                 differs & CHASSIS_STYLE_ZERO_VALUES ? zeros : "",
+                                differs & CHASSIS_STYLE_NULLS ? nulls : "",
                                 plain                      ? ""
                                 : s->view.use == USE_INPUT ? ".Input"
                                                            : ".Patch");

@@ -19,6 +19,7 @@ static const char *const harmless[] = {
     "draft.api.",
     "google.api.http",
     "google.api.default_host",
+    "google.api.field_behavior",
     "google.api.method_signature",
     "google.api.oauth_scopes",
     "google.api.resource",
@@ -66,6 +67,13 @@ static void review_field(struct review *r, const struct codegen_type *type, size
     const field_proto *field = type->message->field[index];
     const char *where = chassis_arena_printf(arena, "field %s.%s", type->name + 1, field->name);
     review_options(r, where, field->options);
+    if (codegen_has_behavior(r->g, field, BEHAVIOR_REQUIRED) &&
+        !codegen_has_option(r->g, field->options, "buf.validate.field")) {
+        review_extension(r, where, "field_behavior = REQUIRED");
+    }
+    if (codegen_has_behavior(r->g, field, BEHAVIOR_IMMUTABLE)) {
+        review_extension(r, where, "field_behavior = IMMUTABLE");
+    }
     for (size_t i = 0; i < index; i++) {
         const field_proto *other = type->message->field[i];
         if (strcmp(schema_name_of(r->g, field), schema_name_of(r->g, other)) == 0) {
@@ -108,6 +116,38 @@ static void review_service(struct review *r, const Google__Protobuf__ServiceDesc
     for (size_t i = 0; i < s->n_method; i++) {
         review_options(r, chassis_arena_printf(arena, "method %s.%s", s->name, s->method[i]->name),
                        s->method[i]->options);
+    }
+}
+
+static void review_binding(const struct review *r, const struct codegen_service *s,
+                           const struct codegen_method *m, const struct chassis_rest_binding *b)
+{
+    const char *where = chassis_arena_printf(&r->g->arena, "%s %s", b->method, b->pattern);
+    if (m->resource != NULL && !(s->json & CHASSIS_STYLE_MASK_FROM_BODY) &&
+        (b->body[0] == '*' ||
+         (strcmp(b->body, m->resource->name) == 0 && strcmp(b->method, "PATCH") != 0))) {
+        warn(r, where,
+             "without a mask this partial update drops false, 0, \"\" and null: give the "
+             "service the option (draft.api.json) = {mask_from_body: true}");
+    }
+    if (streams_out(m) &&
+        codegen_is_raw(codegen_type(r->g, m->proto->output_type), b->response_body)) {
+        warn(r, where,
+             "a stream of HttpBody is sent as JSON: to send bytes in pieces, use "
+             "chassis_with_http_route");
+    }
+}
+
+void codegen_warn_of_bindings(struct codegen *g, const struct codegen_file *file)
+{
+    const struct review r = {.g = g, .file = file->proto};
+    for (const struct codegen_service *s = file->services; s < file->services + file->n_services;
+         s++) {
+        for (const struct codegen_method *m = s->methods; m < s->methods + s->n_methods; m++) {
+            for (size_t i = 0; i < m->n_bindings; i++) {
+                review_binding(&r, s, m, &m->bindings[i].is);
+            }
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 #include <strings.h>
 
 #include "http/internal.h"
+#include "http/protocols/rest_answer.h"
 
 /* Copies method, path and authority, as a handler may outlive the connection. If the target is an
  * absolute URL, its host overrides the Host header (RFC 9112, 3.2.2). */
@@ -155,9 +156,9 @@ enum http_result http_answer_error(struct http_exchange *x, int code, unsigned s
 {
     struct chassis_buf body = {0};
     if (!x->connect.stream) {
-        connect_error_json(code, text, NULL, 0, &body);
-        return http_answer(x, status != 0 ? status : connect_http_status(code), "application/json",
-                           &body);
+        status = http_error_body(x, &(struct chassis_outcome){.code = code, .text = text}, status,
+                                 &body);
+        return http_answer(x, status, "application/json", &body);
     }
     http_end_stream(x, &(struct chassis_outcome){.code = code, .text = text}, &body);
     return http_answer(x, 200, connect_content_type(&x->connect), &body);
@@ -171,7 +172,9 @@ enum http_result http_answer_hint(struct http_exchange *x, unsigned status, cons
     va_start(args, format);
     chassis_buf_vprintf(&text, format, args);
     va_end(args);
-    connect_error_json(CHASSIS_UNIMPLEMENTED, (const char *)text.data, NULL, 0, &body);
+    const struct chassis_outcome outcome = {.code = CHASSIS_UNIMPLEMENTED,
+                                            .text = (const char *)text.data};
+    status = http_error_body(x, &outcome, status, &body);
     chassis_buf_fini(&text);
     http_add_header(x, header, value);
     return http_answer(x, status, "application/json", &body);

@@ -30,6 +30,7 @@
 #include <chassis/config.h>
 #include <chassis/error.h>
 #include <chassis/http_route.h>
+#include <chassis/rest.h>
 
 #include "auth/identity.h"
 #include "net/peers.h"
@@ -71,6 +72,8 @@ struct chassis_http_options {
     size_t n_files;
     const char *const *origins; /* allowed for browsers (CORS), "*" = any; may be NULL */
     size_t n_origins;
+    chassis_rest_error_fn rest_errors; /* may be NULL */
+    void *rest_errors_data;
 
     /* Instead of `identity`: TLS 1.2 with pre-shared keys (RFC 4279, RFC 5489). Runs on one thread.
      * False = there is no such key. The client's identity becomes the name of the peer. */
@@ -108,6 +111,11 @@ struct chassis_http_options {
     uint32_t upload_timeout_ms; /* for a whole request body; 0 = 30,000 */
     uint32_t call_timeout_ms;   /* of unary calls that ask for none; 0 = 60,000 */
 };
+
+/* For the test kit, which brings its own wire: the paths, without ports and threads. */
+int chassis_http_new(const struct chassis_http_options *options, struct chassis_http **ret_http,
+                     struct chassis_error *err);
+void chassis_http_free(struct chassis_http *http);
 
 /* Binds the ports. Connections wait until chassis_http_serve. */
 int chassis_http_open(const struct chassis_http_options *options, struct chassis_http **ret_http,

@@ -1,4 +1,4 @@
-/* What the files of this module share; included by no other module.
+/* What the files of this module share; only the test kit includes it too.
  *
  * An exchange is one HTTP request and its answer. states.h has its states.
  * A server stream answers while its call runs. Its connection is suspended when there is nothing to
@@ -205,7 +205,7 @@ struct http_exchange {
     bool answer_compressed;
     size_t out_begin;               /* bytes of `out` already written */
     struct chassis_buf out_headers; /* key NUL value NUL … */
-    unsigned status;                /* of a route's answer; 0 = none yet */
+    unsigned status;                /* of the answer; 0 = none yet */
     bool wants_piece;               /* ops->read was called */
     uint64_t answer_bytes;          /* of a route's answer in pieces, or HTTP_SIZE_UNKNOWN */
     bool refused_send;              /* notify the call when there is room */

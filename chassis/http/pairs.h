@@ -56,4 +56,15 @@ static inline bool http_pairs_next(const struct chassis_buf *pairs, size_t *at,
     return true;
 }
 
+static inline bool http_pairs_has(const struct chassis_buf *pairs, const char *wanted)
+{
+    const char *name, *value;
+    for (size_t at = 0; http_pairs_next(pairs, &at, &name, &value);) {
+        if (strcmp(name, wanted) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 #endif

@@ -1,6 +1,7 @@
 /* The service's own HTTP routes: matching, and the functions for their handlers. */
 #include "http/http1/http1.h"
 #include "http/internal.h"
+#include "rpc/call_impl.h"
 #include "rpc/span.h"
 
 enum { BYTES_PER_S_MIN = 1024 };
@@ -273,10 +274,31 @@ void http_route_deliver(struct http_exchange *x)
 
 /* ---- functions for handlers ---- */
 
+/* A call by gRPC has no exchange. */
+static size_t query_len(const struct chassis_call *call)
+{
+    return call->ops->end == http_ops_route.end ? of(call)->n_query : 0;
+}
+
+/* Any other call then ends with INTERNAL. */
+static bool check_is_route(struct chassis_call *call)
+{
+    if (call->ops == &http_ops_route) {
+        return true;
+    }
+    struct chassis_error why;
+    chassis_error_set(
+        &why, CHASSIS_INTERNAL,
+        "chassis_http_answer and chassis_http_begin are for HTTP routes: in a method, use "
+        "chassis_call_set_http_status, and google.api.HttpBody for a body that is no JSON");
+    rpc_call_refuse_answer(call, &why);
+    return false;
+}
+
 const char *chassis_http_query(const struct chassis_call *call, const char *name)
 {
     const struct http_exchange *x = of(call);
-    for (size_t i = 0; i < x->n_query; i++) {
+    for (size_t i = 0; i < query_len(call); i++) {
         if (strcmp(x->query[i].name, name) == 0) {
             return x->query[i].value != NULL ? x->query[i].value : "";
         }
@@ -287,7 +309,7 @@ const char *chassis_http_query(const struct chassis_call *call, const char *name
 const char *chassis_http_query_name(const struct chassis_call *call, size_t i)
 {
     const struct http_exchange *x = of(call);
-    return i < x->n_query ? x->query[i].name : NULL;
+    return i < query_len(call) ? x->query[i].name : NULL;
 }
 
 static void set_status(struct chassis_call *call, unsigned status, const char *content_type,
@@ -320,7 +342,8 @@ static void set_status(struct chassis_call *call, unsigned status, const char *c
 void chassis_http_answer(struct chassis_call *call, unsigned status, const char *content_type,
                          struct chassis_view body)
 {
-    if (!chassis_call_ended(call)) { /* else the reply is reported as a second answer */
+    /* After the end, the reply is reported as a second answer. */
+    if (!chassis_call_ended(call) && check_is_route(call)) {
         set_status(call, status, content_type, false);
     }
     chassis_call_reply_bytes(call, body);
@@ -334,7 +357,7 @@ void chassis_http_begin(struct chassis_call *call, unsigned status, const char *
 void chassis_http_begin_sized(struct chassis_call *call, unsigned status, const char *content_type,
                               uint64_t bytes)
 {
-    if (chassis_call_ended(call)) {
+    if (chassis_call_ended(call) || !check_is_route(call)) {
         return;
     }
     of(call)->answer_bytes = bytes; /* read only after HTTP_HEADERS_DUE was seen under the lock */

@@ -290,10 +290,7 @@ static int open_all(struct chassis_http *http, struct chassis_error *err)
                  {HTTP_PEER_PORT, o->peer_address},
                  {HTTP_PUBLIC_PORT, o->address},
                  {HTTP_ADMIN_PORT, o->admin_address}};
-    int rc = http_routes_init(http, err);
-    if (rc == 0) {
-        rc = http_rest_init(http, err);
-    }
+    int rc = 0;
     for (unsigned i = 0; rc == 0 && i < HTTP_PORTS; i++) {
         if (ports[i].address != NULL && ports[i].address[0] != '\0') {
             rc = listener_open(http, ports[i].kind, ports[i].address, err);
@@ -314,22 +311,37 @@ static int open_all(struct chassis_http *http, struct chassis_error *err)
 
 /* ---- start and stop ---- */
 
-int chassis_http_open(const struct chassis_http_options *options, struct chassis_http **ret_http,
-                      struct chassis_error *err)
+int chassis_http_new(const struct chassis_http_options *options, struct chassis_http **ret_http,
+                     struct chassis_error *err)
 {
-    struct chassis_loop *loop;
-    int rc = chassis_loop_start_serving("http", &loop, err);
-    if (rc != 0) {
-        return rc;
-    }
     struct chassis_http *http = chassis_base_zalloc(sizeof *http);
     http->options = *options;
     http->log = chassis_log_module("http");
     http->started_s = time(NULL);
-    net_acceptor_init(&http->acceptor, loop, http->log);
     fill_defaults(http);
     make_metrics(http);
     collect_types(http);
+    int rc = http_routes_init(http, err);
+    if (rc != 0 || (rc = http_rest_init(http, err)) != 0) {
+        chassis_http_free(http);
+        return rc;
+    }
+    *ret_http = http;
+    return 0;
+}
+
+int chassis_http_open(const struct chassis_http_options *options, struct chassis_http **ret_http,
+                      struct chassis_error *err)
+{
+    struct chassis_http *http = NULL;
+    struct chassis_loop *loop;
+    CHASSIS_TRY(chassis_http_new(options, &http, err));
+    int rc = chassis_loop_start_serving("http", &loop, err);
+    if (rc != 0) {
+        chassis_http_free(http);
+        return rc;
+    }
+    net_acceptor_init(&http->acceptor, loop, http->log);
     rc = open_all(http, err);
     if (rc != 0) {
         chassis_http_stop(http);
@@ -425,6 +437,11 @@ void chassis_http_stop(struct chassis_http *http)
     http1_server_free(http->http1);
     http2_server_free(http->http2);
     chassis_loop_stop(http->acceptor.loop);
+    chassis_http_free(http);
+}
+
+void chassis_http_free(struct chassis_http *http)
+{
     chassis_type_registry_free(http->own_types);
     http_routes_fini(http);
     free(http->rests);

@@ -6,6 +6,8 @@
 #include "http/protocols/gzip.h"
 #include "http/http1/http1.h"
 #include "http/internal.h"
+#include "http/protocols/rest_answer.h"
+#include "proto/rest.h"
 
 enum http_result http_unsupported_type(struct http_exchange *x, const char *types,
                                        const char *first)
@@ -195,8 +197,7 @@ void http_rpc_cut(struct http_exchange *x, int code, unsigned status, const char
         } else if (x->rest != NULL && http_in_pieces(x)) {
             http_rest_end_stream(x, &outcome, &x->out);
         } else if (!http_begun(x)) {
-            x->status = x->route != NULL ? status : 0;
-            connect_error_json(code, text, NULL, 0, &x->out);
+            x->status = http_error_body(x, &outcome, x->route != NULL ? status : 0, &x->out);
         }
     }
     pthread_mutex_unlock(&x->mutex);
@@ -298,9 +299,16 @@ enum http_result http_rpc_open(struct http_exchange *x, uint64_t deadline_ns)
     return HTTP_CONTINUE;
 }
 
+/* Where the chassis has given the answer a type, that of the handler is left out. */
 void http_add_call_headers(struct http_exchange *x)
 {
-    chassis_buf_append_view(&x->response.headers, chassis_buf_view(&x->out_headers));
+    const char *name, *value;
+    for (size_t at = 0; http_pairs_next(&x->out_headers, &at, &name, &value);) {
+        if (strcmp(name, "content-type") != 0 ||
+            !http_pairs_has(&x->response.headers, "Content-Type")) {
+            http_add_header(x, name, value);
+        }
+    }
 }
 
 void http_rpc_offer_room(struct http_exchange *x)
@@ -361,7 +369,7 @@ static enum http_result answer_stream(struct http_exchange *x)
         http_add_header(x, "Connect-Content-Encoding", "gzip");
     }
     pthread_mutex_lock(&x->mutex);
-    unsigned status = x->status != 0 ? x->status : 200;
+    unsigned status = http_call_status(x, 0);
     http_add_call_headers(x);
     pthread_mutex_unlock(&x->mutex);
     return http_queue(x, status);
@@ -372,12 +380,13 @@ static enum http_result answer_whole(struct http_exchange *x)
     pthread_mutex_lock(&x->mutex);
     struct chassis_buf body = chassis_buf_move(&x->out);
     int code = x->code;
-    unsigned status = x->route != NULL && x->status != 0 ? x->status
-                      : code != 0                        ? connect_http_status(code)
-                                                         : 200;
+    unsigned status = x->status != 0 ? x->status : http_call_status(x, code);
+    bool needs_type = x->rest != NULL ? !rest_has_no_body(status) &&
+                                            !http_pairs_has(&x->out_headers, "content-type")
+                                      : x->route == NULL;
     pthread_mutex_unlock(&x->mutex);
     http_set_body(x, &body);
-    if (code != 0 || x->route == NULL) {
+    if (code != 0 || needs_type) {
         http_add_header(x, "Content-Type",
                         code != 0 ? "application/json" : connect_content_type(&x->connect));
     }

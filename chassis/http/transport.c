@@ -7,6 +7,8 @@
 #include "base/view.h"
 #include "http/protocols/gzip.h"
 #include "http/internal.h"
+#include "http/protocols/rest_answer.h"
+#include "proto/rest.h"
 #include "rpc/span.h"
 
 enum {
@@ -110,11 +112,10 @@ static int encode(struct chassis_call *call, const void *message, struct chassis
 {
     struct http_exchange *x = of(call);
     struct http_codec codec = http_codec_of(x);
-    int rc = http_codec_encode(&codec, message, encoded, out, err);
-    if (rc != 0) {
-        return rc;
+    if (!http_rest_encode_raw(call, message, encoded, out)) {
+        CHASSIS_TRY(http_codec_encode(&codec, message, encoded, out, err));
+        http_rest_select(x, out);
     }
-    http_rest_select(x, out);
     *ret_compressed = wants_gzip(x, call, out->len);
     if (*ret_compressed) {
         struct chassis_buf plain = chassis_buf_move(out);
@@ -282,19 +283,20 @@ static int op_encode(struct chassis_call *call, const struct chassis_outcome *ou
 /* The body and status of a unary answer. */
 static void end_unary(struct http_exchange *x, const struct chassis_outcome *outcome)
 {
-    x->code = outcome->code;
+    static const struct chassis_outcome silent = {.code = CHASSIS_INTERNAL,
+                                                  .text = "the method gave no answer"};
     http_pairs_add_metadata(&x->out_headers, "trailer-", outcome->trailers, outcome->n_trailers);
+    outcome = outcome->code != 0 || outcome->has_answer ? outcome : &silent;
+    x->code = outcome->code;
+    x->status = http_call_status(x, x->code);
     if (x->code != 0) {
-        connect_error_json(x->code, outcome->text, outcome->details, outcome->n_details, &x->out);
-    } else if (outcome->has_answer) {
+        x->status = http_error_body(x, outcome, x->status, &x->out);
+    } else if (!rest_has_no_body(x->status)) {
         chassis_buf_fini(&x->out);
         x->out = chassis_buf_move(&x->answer);
         if (x->answer_compressed) {
             http_pairs_add(&x->out_headers, "Content-Encoding", "gzip");
         }
-    } else {
-        x->code = CHASSIS_INTERNAL;
-        connect_error_json(x->code, "the method gave no answer", NULL, 0, &x->out);
     }
 }
 
@@ -383,11 +385,11 @@ static void op_describe(struct chassis_call *call, int code,
     pthread_mutex_lock(&x->mutex);
     bool in_band = x->connect.stream || http_begun(x) || http_in_pieces(x);
     if (code != 0 && !in_band) {
-        ret_http->status = connect_http_status(code);
+        ret_http->status = http_call_status(x, code);
     } else if (x->route != NULL) {
         ret_http->status = x->status != 0 ? x->status : 204;
     } else {
-        ret_http->status = 200;
+        ret_http->status = http_call_status(x, 0);
     }
     pthread_mutex_unlock(&x->mutex);
 }

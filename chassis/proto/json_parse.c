@@ -148,6 +148,12 @@ static int parse_enum(struct parser *p, const ProtobufCFieldDescriptor *field, u
             return 0;
         }
     }
+    const ProtobufCEnumValue *meant =
+        p->style & CHASSIS_STYLE_REFUSE_NEAR_MISSES ? schema_similar_value(type, text) : NULL;
+    if (meant != NULL) {
+        return lex_fail(&p->l, CHASSIS_MALFORMED, "field '%s': the value is called '%s'",
+                        field->name, meant->name);
+    }
     if ((p->style & CHASSIS_STYLE_IGNORE_UNKNOWN) && !(p->style & SCHEMA_STYLE_UPDATE)) {
         p->no_value = true;
         return 0;
@@ -387,6 +393,12 @@ static int parse_member(struct parser *p, const ProtobufCMessageDescriptor *type
     const ProtobufCFieldDescriptor *field = schema_find_styled(type, key, p->style);
     if (field != NULL) {
         return parse_field(p, type, field, seen, depth);
+    }
+    const ProtobufCFieldDescriptor *meant =
+        p->style & CHASSIS_STYLE_REFUSE_NEAR_MISSES ? schema_similar_field(type, key) : NULL;
+    if (meant != NULL && !schema_is_reserved(type, key)) {
+        return lex_fail(&p->l, CHASSIS_MALFORMED, "member '%.*s': the field is called '%s'",
+                        CHASSIS_VIEW_ARG(key), meant->name);
     }
     if ((p->style & CHASSIS_STYLE_IGNORE_UNKNOWN) || schema_is_reserved(type, key)) {
         return lex_skip(&p->l, depth);

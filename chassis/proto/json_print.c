@@ -287,15 +287,19 @@ static void print_key(struct printer *p, const ProtobufCFieldDescriptor *field, 
     }
 }
 
-/* Those fields from `from` to before `end` that have no presence. */
+/* Those fields from `from` to before `end` that the style prints although they are not set. */
 static void print_zeros(struct printer *p, const ProtobufCMessageDescriptor *type, unsigned from,
                         unsigned end, const char **comma)
 {
     for (unsigned i = from; i < end; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
-        if (field->label == PROTOBUF_C_LABEL_REPEATED || !schema_has_presence(field)) {
+        bool has_zero = field->label == PROTOBUF_C_LABEL_REPEATED || !schema_has_presence(field);
+        if (has_zero && (p->style & CHASSIS_STYLE_ZERO_VALUES)) {
             print_key(p, field, comma);
             json_print_zero(type, field, p->style, p->out);
+        } else if (!has_zero && (p->style & CHASSIS_STYLE_NULLS) && json_may_be_null(type, field)) {
+            print_key(p, field, comma);
+            chassis_buf_append_str(p->out, "null");
         }
     }
 }
@@ -308,7 +312,7 @@ static int print_members(struct printer *p, const ProtobufCMessageDescriptor *ty
     int rc = 0;
     unsigned outer = p->style, next = 0; /* the index after that of the last member */
     p->style = schema_style(type, outer);
-    bool zeros = (p->style & CHASSIS_STYLE_ZERO_VALUES) != 0;
+    bool zeros = (p->style & (CHASSIS_STYLE_ZERO_VALUES | CHASSIS_STYLE_NULLS)) != 0;
     items_init(&items, type, bytes);
     for (size_t first = 0, n; first < items.n && rc == 0; first += n) {
         const ProtobufCFieldDescriptor *field = &type->fields[items.v[first].index];
@@ -489,8 +493,9 @@ static int print_message(struct printer *p, const ProtobufCMessageDescriptor *ty
     case FORM_DURATION:
         seconds = (int64_t)last_of(bytes, 1).value;
         nanos = (int32_t)last_of(bytes, 2).value;
-        if (schema_form(type) == FORM_TIMESTAMP ? text_print_timestamp(seconds, nanos, p->out)
-                                                : text_print_duration(seconds, nanos, p->out)) {
+        if (schema_form(type) == FORM_TIMESTAMP
+                ? json_print_timestamp(seconds, nanos, p->style, p->out)
+                : text_print_duration(seconds, nanos, p->out)) {
             return 0;
         }
         return chassis_error_set(p->err, CHASSIS_MALFORMED,

@@ -123,3 +123,31 @@ void json_print_zero(const ProtobufCMessageDescriptor *type, const ProtobufCFiel
         json_print_scalar(field, &(struct wire_field){0}, style, out);
     }
 }
+
+/* To protobuf-c an `optional` field is a oneof with one member. */
+bool json_may_be_null(const ProtobufCMessageDescriptor *type, const ProtobufCFieldDescriptor *field)
+{
+    for (unsigned i = 0; i < type->n_fields; i++) {
+        if (&type->fields[i] != field && schema_same_oneof(&type->fields[i], field)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool json_print_timestamp(int64_t seconds, int64_t nanos, unsigned style, struct chassis_buf *out)
+{
+    size_t begin = out->len;
+    bool valid = text_print_timestamp(seconds, nanos, out);
+    if (!valid || style < CHASSIS_STYLE_TIME_DIGITS) {
+        return valid;
+    }
+    unsigned digits = style / CHASSIS_STYLE_TIME_DIGITS - 1;
+    out->len = begin + strlen("\"YYYY-MM-DDThh:mm:ss");
+    if (digits != 0) {
+        chassis_buf_printf(out, ".%09d", (int)nanos);
+        out->len -= 9 - digits;
+    }
+    chassis_buf_append_str(out, "Z\"");
+    return true;
+}

@@ -10,5 +10,10 @@ void json_print_scalar(const ProtobufCFieldDescriptor *field, const struct wire_
 /* What stands for a field of `type` that is not set. */
 void json_print_zero(const ProtobufCMessageDescriptor *type, const ProtobufCFieldDescriptor *field,
                      unsigned style, struct chassis_buf *out);
+/* Whether a field with presence is null while it is not set. A choice in a oneof is left out. */
+bool json_may_be_null(const ProtobufCMessageDescriptor *type,
+                      const ProtobufCFieldDescriptor *field);
+/* False if it is out of range. */
+bool json_print_timestamp(int64_t seconds, int64_t nanos, unsigned style, struct chassis_buf *out);
 
 #endif

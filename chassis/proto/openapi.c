@@ -88,6 +88,7 @@ static bool has_schema(const struct openapi_entry *entries, size_t n, const char
 static void write_components(const struct openapi_entry *entries, size_t n, bool tokens,
                              struct chassis_buf *out)
 {
+    const char *security = NULL;
     chassis_buf_append_str(out, "\"schemas\":{");
     for (size_t i = 0; i < n; i++) {
         const struct chassis_openapi_schema *s = entries[i].service->schemas;
@@ -97,11 +98,14 @@ static void write_components(const struct openapi_entry *entries, size_t n, bool
                 chassis_buf_append_str(out, s->json);
             }
         }
+        security = security != NULL ? security : entries[i].service->security;
         tokens = tokens || entries[i].scope != NULL;
     }
     key(OPENAPI_ERROR, out);
     chassis_buf_printf(out, "%s}", error_schema);
-    if (tokens) {
+    if (tokens && security != NULL) {
+        chassis_buf_printf(out, ",\"securitySchemes\":{\"token\":%s}", security);
+    } else if (tokens) {
         chassis_buf_append_str(out, ",\"securitySchemes\":{\"token\":{\"type\":\"http\","
                                     "\"scheme\":\"bearer\",\"bearerFormat\":\"JWT\"}}");
     }

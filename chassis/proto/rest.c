@@ -41,6 +41,39 @@ static int refuse(struct reader *r, const struct parameter *p, const char *why)
                              p->in_path ? "path parameter" : "query parameter", p->name, why);
 }
 
+/* The last field of this number in an encoded message; empty if there is none. */
+static struct chassis_view bytes_of(struct chassis_view encoded, uint32_t number)
+{
+    struct chassis_reader reader = chassis_reader(encoded);
+    struct chassis_view found = {0};
+    for (struct wire_field wire = {0}; wire_read(&reader, &wire);) {
+        found = wire.number == number ? wire.bytes : found;
+    }
+    return found;
+}
+
+/* The value of a field in the JSON of a message; empty if there is none. */
+static struct chassis_view json_of(const ProtobufCMessageDescriptor *type,
+                                   const ProtobufCFieldDescriptor *field, unsigned style,
+                                   struct chassis_view json)
+{
+    struct chassis_view found = chassis_view_str("");
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    struct lexer l = lex_init(json, &arena, NULL);
+    bool more = lex_take(&l, '{');
+    for (struct chassis_view key; more && lex_string(&l, &key) == 0 && lex_take(&l, ':');) {
+        const uint8_t *value = l.p;
+        more = lex_skip_verbatim(&l) == 0;
+        if (schema_find_styled(type, key, style) == field) {
+            found = chassis_view(value, (size_t)(l.p - value));
+        }
+        more = more && found.len == 0 && lex_take(&l, ',');
+    }
+    chassis_arena_fini(&arena);
+    return found;
+}
+
 /* ---- collecting ---- */
 
 static enum schema_form form_of(const ProtobufCFieldDescriptor *field)
@@ -56,19 +89,18 @@ static bool is_leaf(const ProtobufCFieldDescriptor *field)
            form == FORM_TIMESTAMP || form == FORM_DURATION || form == FORM_FIELD_MASK;
 }
 
-/* Whether the two differ only in case, in '_' and '-', or in brackets after `given`. */
-static bool resembles(const char *name, struct chassis_view given)
+/* An HTML form sends its empty inputs too. Only for a text is that a value. */
+static bool is_empty_input(const struct parameter *p)
 {
-    for (size_t i = 0; i < given.len && given.data[i] != '['; i++) {
-        if (given.data[i] == '_' || given.data[i] == '-') {
-            continue;
-        }
-        name += strspn(name, "_");
-        if (tolower(given.data[i]) != tolower((unsigned char)*name++)) {
-            return false;
-        }
+    const ProtobufCFieldDescriptor *field = p->fields[p->n_fields - 1];
+    if (p->in_path || p->value[0] != '\0' || !(p->style & CHASSIS_STYLE_IGNORE_UNKNOWN)) {
+        return false;
     }
-    return name[strspn(name, "_")] == '\0';
+    if (form_of(field) == FORM_WRAPPER) {
+        field = ((const ProtobufCMessageDescriptor *)field->descriptor)->fields;
+    }
+    return field->type != PROTOBUF_C_TYPE_STRING && field->type != PROTOBUF_C_TYPE_BYTES &&
+           form_of(field) != FORM_FIELD_MASK;
 }
 
 /* A misspelt filter or mask is not ignored, because the answer would look right.
@@ -81,12 +113,12 @@ static int skip_unknown(struct reader *r, struct parameter *p,
         return 0;
     }
     bool skipped = (p->style & CHASSIS_STYLE_IGNORE_UNKNOWN) != 0;
-    for (unsigned i = 0; skipped && type != NULL && i < type->n_fields; i++) {
-        if (resembles(type->fields[i].name, name)) {
-            return chassis_error_set(r->err, CHASSIS_INVALID_ARGUMENT,
-                                     "query parameter '%s': the field is called '%s'", p->name,
-                                     type->fields[i].name);
-        }
+    const ProtobufCFieldDescriptor *meant =
+        skipped && type != NULL ? schema_similar_field(type, name) : NULL;
+    if (meant != NULL) {
+        return chassis_error_set(r->err, CHASSIS_INVALID_ARGUMENT,
+                                 "query parameter '%s': the field is called '%s'", p->name,
+                                 meant->name);
     }
     return skipped ? 0 : refuse(r, p, "the request has no such field");
 }
@@ -151,7 +183,7 @@ static int add(struct reader *r, struct chassis_view name, struct chassis_view v
     if (!is_text && (rc != 0 || p.n_fields != 0)) {
         return refuse(r, &p, "is not percent-encoded UTF-8 without NUL");
     }
-    if (rc == 0 && p.n_fields != 0) {
+    if (rc == 0 && p.n_fields != 0 && !is_empty_input(&p)) {
         r->parameters = array_grow(r->parameters, &r->cap, r->n + 1, sizeof p);
         r->parameters[r->n++] = p;
     }
@@ -162,6 +194,9 @@ static int add_path(struct reader *r, const struct rest_request *request)
 {
     const struct path_template *t = request->pattern;
     struct chassis_view values[TEMPLATE_SEGMENTS_MAX];
+    if (t == NULL) {
+        return 0;
+    }
     bool matches = template_match(t, request->path, values);
     CHASSIS_ASSERT(matches);
     int rc = 0;
@@ -295,11 +330,7 @@ static int write_field(struct reader *r, struct chassis_view body, const struct 
         }
         return rc;
     }
-    struct chassis_reader reader = chassis_reader(body);
-    struct chassis_view inner = {0};
-    for (struct wire_field wire; wire_read(&reader, &wire);) {
-        inner = wire.number == field->id ? wire.bytes : inner;
-    }
+    struct chassis_view inner = bytes_of(body, field->id);
     wire_append_tag(out, field->id, WIRE_BYTES);
     size_t begin = parse_block_begin(out);
     rc = write_message(r, field->descriptor, inner, group, n, depth + 1, out);
@@ -360,26 +391,112 @@ static int write_message(struct reader *r, const ProtobufCMessageDescriptor *typ
     return rc;
 }
 
-/* Whether the request is a PATCH whose body is the resource of a partial update. */
+/* ---- partial updates ---- */
+
+static const ProtobufCFieldDescriptor *resource_of(const struct reader *r)
+{
+    return protobuf_c_message_descriptor_get_field(r->type, r->request->update->resource);
+}
+
+static bool body_has_resource(const struct reader *r)
+{
+    const char *body = r->request->binding->body;
+    return r->request->update != NULL &&
+           (body[0] == '*' || strcmp(body, resource_of(r)->name) == 0);
+}
+
+/* Whether the JSON of the resource is a merge patch. */
 static bool is_patch(const struct reader *r)
 {
     const struct chassis_rest_binding *binding = r->request->binding;
-    const ProtobufCFieldDescriptor *body =
-        r->request->update != NULL ? schema_find_field(r->type, chassis_view_str(binding->body))
-                                   : NULL;
-    return body != NULL && body->id == r->request->update->resource &&
-           strcmp(binding->method, "PATCH") == 0;
+    return body_has_resource(r) &&
+           ((r->request->style & CHASSIS_STYLE_MASK_FROM_BODY) ||
+            (binding->body[0] != '*' && strcmp(binding->method, "PATCH") == 0));
 }
 
-static bool has_mask(const struct reader *r)
+/* `out` is the encoded request. */
+static int complete_mask(const struct reader *r, struct chassis_buf *out)
 {
-    for (size_t i = 0; i < r->n; i++) {
-        if (r->parameters[i].fields[0]->id == r->request->update->mask &&
-            r->parameters[i].value[0] != '\0') {
-            return true;
+    const struct rest_request *request = r->request;
+    const struct chassis_update *update = request->update;
+    if (!body_has_resource(r) || bytes_of(chassis_buf_view(out), update->mask).len != 0) {
+        return 0;
+    }
+    struct chassis_view json = parse_without_bom(request->body);
+    if (request->binding->body[0] == '*') {
+        json = json_of(r->type, resource_of(r), schema_style(r->type, request->style), json);
+    }
+    if (is_patch(r)) {
+        return update->ops->derive_mask(update, r->type, json, request->style, out, r->err);
+    }
+    const char *field =
+        update->ops->find_dropped(update, r->type, json, request->style, chassis_buf_view(out));
+    if (field != NULL && request->dropped != NULL) {
+        request->dropped(r->type->name, field);
+    }
+    return 0;
+}
+
+/* ---- bodies ---- */
+
+enum { RAW_CONTENT_TYPE = 1, RAW_DATA = 2 }; /* the fields of google.api.HttpBody */
+
+static const ProtobufCFieldDescriptor *body_field(const ProtobufCMessageDescriptor *type,
+                                                  const char *name)
+{
+    return name[0] != '\0' && name[0] != '*' ? schema_find_field(type, chassis_view_str(name))
+                                             : NULL;
+}
+
+bool rest_is_raw(const ProtobufCMessageDescriptor *type, const char *name)
+{
+    const ProtobufCFieldDescriptor *field = body_field(type, name);
+    if (field != NULL &&
+        (field->type != PROTOBUF_C_TYPE_MESSAGE || field->label == PROTOBUF_C_LABEL_REPEATED)) {
+        return false;
+    }
+    type = field != NULL ? field->descriptor : type;
+    return strcmp(type->name, "google.api.HttpBody") == 0;
+}
+
+struct rest_raw_body rest_raw_body(const ProtobufCMessageDescriptor *type, const char *name,
+                                   struct chassis_view encoded)
+{
+    const ProtobufCFieldDescriptor *field = body_field(type, name);
+    encoded = field != NULL ? bytes_of(encoded, field->id) : encoded;
+    return (struct rest_raw_body){bytes_of(encoded, RAW_CONTENT_TYPE), bytes_of(encoded, RAW_DATA)};
+}
+
+static void read_raw_body(const struct reader *r, struct chassis_buf *out)
+{
+    const ProtobufCFieldDescriptor *field = body_field(r->type, r->request->binding->body);
+    size_t begin = 0;
+    if (field != NULL) {
+        wire_append_tag(out, field->id, WIRE_BYTES);
+        begin = parse_block_begin(out);
+    }
+    wire_append_bytes(out, RAW_CONTENT_TYPE, chassis_view_str(r->request->content_type));
+    wire_append_bytes(out, RAW_DATA, r->request->body);
+    if (field != NULL) {
+        parse_block_end(out, begin);
+    }
+}
+
+/* Whether the body is an object without members, or only with those that the style ignores. */
+static bool says_nothing(struct parser *p, const ProtobufCMessageDescriptor *type)
+{
+    if (!lex_take(&p->l, '{')) {
+        return false;
+    }
+    for (bool more = lex_peek(&p->l) != '}'; more; more = lex_take(&p->l, ',')) {
+        struct chassis_view key;
+        if (!(p->style & CHASSIS_STYLE_IGNORE_UNKNOWN) || lex_string(&p->l, &key) != 0 ||
+            schema_find_member(type, key) != NULL || schema_similar_field(type, key) != NULL ||
+            !lex_take(&p->l, ':') || lex_skip(&p->l, 1) != 0) {
+            return false;
         }
     }
-    return false;
+    return lex_take(&p->l, '}') && lex_at_end(&p->l);
 }
 
 static int read_body(struct reader *r, const struct rest_request *request,
@@ -392,11 +509,15 @@ static int read_body(struct reader *r, const struct rest_request *request,
                                 (request->update != NULL ? SCHEMA_STYLE_UPDATE : 0),
                        .patch = is_patch(r),
                        .out = out};
+    if (name[0] != '\0' && rest_is_raw(r->type, name)) {
+        read_raw_body(r, out);
+        return 0;
+    }
     if (lex_at_end(&p.l)) {
         return 0;
     }
     if (name[0] == '\0') {
-        return lex_take(&p.l, '{') && lex_take(&p.l, '}') && lex_at_end(&p.l)
+        return says_nothing(&p, r->type)
                    ? 0
                    : chassis_error_set(r->err, CHASSIS_INVALID_ARGUMENT,
                                        "this path takes no body: give the fields in the query");
@@ -426,9 +547,8 @@ int rest_read(const ProtobufCMessageDescriptor *type, const struct rest_request 
         qsort(r.parameters, r.n, sizeof *r.parameters, by_fields);
         rc = write_message(&r, type, chassis_buf_view(&body), r.parameters, r.n, 0, out);
     }
-    if (rc == 0 && is_patch(&r) && !has_mask(&r)) {
-        rc = request->update->ops->derive_mask(
-            request->update, type, parse_without_bom(request->body), request->style, out, err);
+    if (rc == 0) {
+        rc = complete_mask(&r, out);
     }
     chassis_buf_fini(&body);
     free(r.parameters);
@@ -443,22 +563,10 @@ void rest_keep_field(const ProtobufCMessageDescriptor *type, const char *name, u
     style = schema_style(type, style);
     const ProtobufCFieldDescriptor *field = schema_find_field(type, chassis_view_str(name));
     struct chassis_buf kept = {0};
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, NULL, 0, 0);
-    struct lexer l = lex_init(chassis_buf_view(json), &arena, NULL);
-    bool more = lex_take(&l, '{');
-    for (struct chassis_view key; more && lex_string(&l, &key) == 0 && lex_take(&l, ':');) {
-        const uint8_t *value = l.p;
-        more = lex_skip_verbatim(&l) == 0;
-        if (schema_find_styled(type, key, style) == field) {
-            chassis_buf_append(&kept, value, (size_t)(l.p - value));
-        }
-        more = more && kept.len == 0 && lex_take(&l, ',');
-    }
+    chassis_buf_append_view(&kept, json_of(type, field, style, chassis_buf_view(json)));
     if (kept.len == 0) {
         json_print_zero(type, field, style, &kept);
     }
-    chassis_arena_fini(&arena);
     chassis_buf_fini(json);
     *json = kept;
 }

@@ -31,7 +31,8 @@ static inline unsigned schema_style(const ProtobufCMessageDescriptor *type, unsi
     return type->reserved3 == NULL || (outer & SCHEMA_STYLE_FIXED)
                ? outer
                : *(const unsigned *)type->reserved3 |
-                     (outer & (CHASSIS_STYLE_IGNORE_UNKNOWN | SCHEMA_STYLE_UPDATE));
+                     (outer & (CHASSIS_STYLE_IGNORE_UNKNOWN | CHASSIS_STYLE_REFUSE_NEAR_MISSES |
+                               SCHEMA_STYLE_UPDATE));
 }
 
 /* Types with a JSON form of their own. */
@@ -91,6 +92,13 @@ schema_find_styled(const ProtobufCMessageDescriptor *type, struct chassis_view n
     return style & CHASSIS_STYLE_PROTO_NAMES ? schema_find_field(type, name)
                                              : schema_find_member(type, name);
 }
+/* The field whose name differs from this one only in case, in '_' and '-', or in brackets after it.
+ * NULL if there is none. */
+const ProtobufCFieldDescriptor *schema_similar_field(const ProtobufCMessageDescriptor *type,
+                                                     struct chassis_view name);
+/* The value that is called STATE_PAID or paid, in any case. NULL if there is none. */
+const ProtobufCEnumValue *schema_similar_value(const ProtobufCEnumDescriptor *type,
+                                               struct chassis_view name);
 /* Whether the message reserves this name, or the one that it is derived from. */
 bool schema_is_reserved(const ProtobufCMessageDescriptor *type, struct chassis_view name);
 

@@ -67,6 +67,44 @@ static int derive_mask(const struct chassis_update *update,
     return rc;
 }
 
+static const char *first_missing(const struct mask_node *sent, const struct mask_node *used)
+{
+    if (used->whole || used->entry != NULL) {
+        return NULL;
+    }
+    for (sent = sent->first; sent != NULL; sent = sent->next) {
+        const struct mask_node *same = used->first;
+        while (same != NULL && same->field != sent->field) {
+            same = same->next;
+        }
+        const char *name = same != NULL ? first_missing(sent, same) : sent->field->name;
+        if (name != NULL) {
+            return name;
+        }
+    }
+    return NULL;
+}
+
+static const char *find_dropped(const struct chassis_update *update,
+                                const ProtobufCMessageDescriptor *request, struct chassis_view json,
+                                unsigned style, struct chassis_view encoded)
+{
+    const ProtobufCFieldDescriptor *field = field_of(request, update->resource);
+    struct chassis_error ignored = {0}; /* the request's own checks follow */
+    ProtobufCMessage *message;
+    struct mask sent, used;
+    mask_init(&sent, field->descriptor);
+    mask_init(&used, field->descriptor);
+    bool valid =
+        mask_add_json(&sent, json, schema_style(request, style), &ignored) == 0 &&
+        chassis_message_decode(request, encoded, NULL, &used.arena, &message, &ignored) == 0 &&
+        mask_read(&used, NULL, member_message(message, field), &ignored) == 0;
+    const char *name = valid ? first_missing(&sent.root, &used.root) : NULL;
+    mask_fini(&sent);
+    mask_fini(&used);
+    return name;
+}
+
 /* ---- before the handler ---- */
 
 struct scope {
@@ -185,7 +223,7 @@ static int admit(const struct chassis_method *method, ProtobufCMessage *request,
     return rc;
 }
 
-const struct chassis_update_ops chassis_update_ops = {write_mask, derive_mask, admit};
+const struct chassis_update_ops chassis_update_ops = {write_mask, derive_mask, find_dropped, admit};
 
 /* ---- in the handler ---- */
 

@@ -18,6 +18,11 @@ struct chassis_update_ops {
     int (*derive_mask)(const struct chassis_update *update,
                        const ProtobufCMessageDescriptor *request, struct chassis_view body,
                        unsigned style, struct chassis_buf *out, struct chassis_error *err);
+    /* A field that the JSON of the resource has, and that the `encoded` request without a mask does
+     * not change. NULL if there is none. */
+    const char *(*find_dropped)(const struct chassis_update *update,
+                                const ProtobufCMessageDescriptor *request, struct chassis_view json,
+                                unsigned style, struct chassis_view encoded);
     /* In the place of validate_message. Afterwards the request has a resource, and a mask with the
      * names of the contract and without "*". Both live in `arena`. */
     int (*admit)(const struct chassis_method *method, ProtobufCMessage *request,

@@ -320,13 +320,42 @@ static bool pair_legal(const char *key, struct chassis_view value)
     return legal;
 }
 
+/* An answer has one type, and that of gRPC is not the handler's to choose. */
+static void set_content_type(struct chassis_call *call, struct chassis_view value)
+{
+    for (size_t i = 0; i < call->headers.n; i++) {
+        if (strcmp(call->headers.items[i].key, "content-type") == 0) {
+            call->headers.items[i].value = chassis_arena_copy(&call->arena, value);
+            return;
+        }
+    }
+    if (strcmp(call->ops->name, "grpc") != 0) {
+        rpc_pairs_set(call, &call->headers, "content-type", value);
+    }
+}
+
+static const char *in_lower_case(struct chassis_call *call, const char *key)
+{
+    static const char capitals[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ";
+    char *lower = strpbrk(key, capitals) != NULL ? chassis_arena_strdup(&call->arena, key) : NULL;
+    for (char *p = lower; p != NULL && (p = strpbrk(p, capitals)) != NULL;) {
+        *p = (char)(*p - 'A' + 'a');
+    }
+    return lower != NULL ? lower : key;
+}
+
 static void set_pair(struct chassis_call *call, struct rpc_pairs *pairs, const char *key,
                      struct chassis_view value)
 {
+    key = in_lower_case(call, key);
     if (!pair_legal(key, value)) {
         chassis_log_warn(chassis_call_logger(call),
                          "response metadata dropped: not legal in a header",
                          chassis_f_str("key", key));
+        return;
+    }
+    if (pairs == &call->headers && strcmp(key, "content-type") == 0) {
+        set_content_type(call, value);
         return;
     }
     rpc_pairs_set(call, pairs, key, value);

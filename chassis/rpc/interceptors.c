@@ -8,6 +8,7 @@
 #include "base/view.h"
 #include "metrics/trace.h"
 #include "os/os.h"
+#include "rpc/access/authenticator.h"
 #include "rpc/decide.h"
 #include "rpc/load.h"
 #include "rpc/recent.h"
@@ -175,7 +176,10 @@ static int access_begin(struct chassis_call *call, struct chassis_error *err)
 {
     int rc = rpc_access_check(call->server->access, call, err);
     const char *scope = call->method->scope;
-    return rc == 0 && scope != NULL ? chassis_call_check_scope(call, scope, err) : rc;
+    if (rc != 0 || scope == NULL || rpc_authenticator_sees(call)) {
+        return rc;
+    }
+    return chassis_call_check_scope(call, scope, err);
 }
 
 struct interceptor {

@@ -52,6 +52,23 @@ void chassis_with_interceptor(struct chassis *c, const struct chassis_intercepto
     c->interceptors[c->n_interceptors++] = *interceptor;
 }
 
+void chassis_with_authenticator(struct chassis *c, chassis_authenticator_fn check, void *data)
+{
+    CHASSIS_ASSERT(check != NULL && c->authenticator.check == NULL);
+    ROOM(c->n_interceptors, RUNTIME_INTERCEPTORS_MAX);
+    memmove(c->interceptors + 1, c->interceptors, c->n_interceptors++ * sizeof *c->interceptors);
+    c->authenticator = (struct rpc_authenticator){check, data};
+    c->interceptors[0] = (struct chassis_interceptor){.name = rpc_authenticator_name,
+                                                      .begin = rpc_authenticator_begin,
+                                                      .data = &c->authenticator};
+}
+
+void chassis_with_rest_errors(struct chassis *c, chassis_rest_error_fn write, void *data)
+{
+    c->rest_errors = write;
+    c->rest_errors_data = data;
+}
+
 void chassis_with_repository(struct chassis *c, const struct chassis_repository *repository,
                              const char *const *tables, unsigned n_tables)
 {

@@ -16,6 +16,7 @@
 #include "proto/dynamic.h"
 #include "platform/registry.h"
 #include "platform/routing.h"
+#include "rpc/access/authenticator.h"
 #include "rpc/server.h"
 #include "runtime/background.h"
 #include "runtime/databases.h"
@@ -165,6 +166,9 @@ struct chassis {
     unsigned n_services;
     struct chassis_interceptor interceptors[RUNTIME_INTERCEPTORS_MAX];
     unsigned n_interceptors;
+    struct rpc_authenticator authenticator; /* zeroed = none */
+    chassis_rest_error_fn rest_errors;
+    void *rest_errors_data;
     struct runtime_schedules *schedules; /* one block; NULL = none */
     const struct runtime_schedules_ops *schedules_ops;
     const struct chassis_config_key *tables[RUNTIME_TABLES_MAX + 1];

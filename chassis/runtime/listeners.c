@@ -250,6 +250,8 @@ static int open_ports(struct chassis *c, struct chassis_error *err)
         .n_files = c->n_files,
         .origins = s->origins.items,
         .n_origins = s->origins.n,
+        .rest_errors = c->rest_errors,
+        .rest_errors_data = c->rest_errors_data,
         .name = s->name,
         .version = runtime_version(),
         .console_url = runtime_console_url(),

@@ -72,7 +72,7 @@ static bool set_enum(const ProtobufCEnumDescriptor *type, const struct chassis_s
                      int *place)
 {
     const ProtobufCEnumValue *named =
-        v->type == CHASSIS_SQL_TEXT ? sql_enum_value(type, v->view) : NULL;
+        v->type == CHASSIS_SQL_TEXT ? schema_similar_value(type, v->view) : NULL;
     if (named != NULL) {
         *place = named->value;
         return true;

@@ -1,7 +1,5 @@
 #include "sql/nested.h"
 
-#include <ctype.h>
-
 #include "base/hex.h"
 #include "base/json_lex.h"
 #include "base/json_text.h"
@@ -12,39 +10,11 @@
 
 /* ---- single values; each function returns false if it has written nothing ---- */
 
-static bool is_short_name(const char *enum_name, const char *name, struct chassis_view text)
-{
-    for (; *enum_name != '\0'; enum_name++) {
-        name += *name == '_';
-        if (toupper((unsigned char)*enum_name) != (unsigned char)*name++) {
-            return false;
-        }
-    }
-    return *name == '_' && chassis_view_is_nocase(text, name + 1);
-}
-
-const ProtobufCEnumValue *sql_enum_value(const ProtobufCEnumDescriptor *type,
-                                         struct chassis_view name)
-{
-    const ProtobufCEnumValue *similar = NULL;
-    for (unsigned i = 0; i < type->n_value_names; i++) {
-        const ProtobufCEnumValueIndex *named = &type->values_by_name[i];
-        if (chassis_view_is(name, named->name)) {
-            return &type->values[named->index];
-        }
-        if (similar == NULL && (chassis_view_is_nocase(name, named->name) ||
-                                is_short_name(type->short_name, named->name, name))) {
-            similar = &type->values[named->index];
-        }
-    }
-    return similar;
-}
-
 /* An unknown name may be a value that the contract once had, so stored JSON stays readable. */
 static bool write_enum(const ProtobufCEnumDescriptor *type, struct chassis_view text,
                        struct chassis_buf *out)
 {
-    const ProtobufCEnumValue *value = sql_enum_value(type, text);
+    const ProtobufCEnumValue *value = schema_similar_value(type, text);
     if (value != NULL) {
         chassis_buf_printf(out, "%d", value->value);
         return true;

@@ -11,8 +11,5 @@
 /* As chassis_json_parse, ignoring unknown members. False if the JSON does not fit the type. */
 bool sql_parse_nested(const ProtobufCMessageDescriptor *type, struct chassis_view json,
                       struct chassis_arena *arena, ProtobufCMessage **ret_message);
-/* The value that is called STATE_PAID or paid, in any case. NULL if there is none. */
-const ProtobufCEnumValue *sql_enum_value(const ProtobufCEnumDescriptor *type,
-                                         struct chassis_view name);
 
 #endif

@@ -142,3 +142,8 @@ int sql_collector_finish(struct sql_collector *k, int rc, struct chassis_sql_res
     chassis_buf_fini(&k->cells);
     return rc;
 }
+
+struct chassis_sql_value chassis_sql_now(void)
+{
+    return chassis_sql_time(chassis_wall_ns(chassis_clock_posix()) / 1000);
+}

@@ -1,9 +1,13 @@
 #include "http/protocols/codec.h"
 
+#include <stdio.h>
+
 #include <chassis/contract.h>
 
 #include "http/protocols/gzip.h"
+#include "log/mistake.h"
 #include "proto/message.h"
+#include "proto/rest.h"
 #include "proto/schema.h"
 
 enum { ARENA_MAX = 64 * 1024 * 1024 };
@@ -79,6 +83,37 @@ static int deliver_encoded(const struct http_codec *codec, struct chassis_call *
     return rc;
 }
 
+void http_codec_warn_of_dropped(const char *message, const char *field)
+{
+    char name[256];
+    snprintf(name, sizeof name, "%s in %s", field, message);
+    log_mistake(
+        "a partial update without a mask has dropped a member that is false, 0, empty or null: "
+        "give the service the option mask_from_body",
+        "field", name);
+}
+
+/* JSON that no generated client has written: its members may be the mask, as by REST. */
+static int deliver_update(const struct http_codec *codec, struct chassis_call *call,
+                          struct chassis_view json, struct chassis_error *err)
+{
+    static const struct chassis_rest_binding whole = {"POST", "", "*", ""};
+    const struct chassis_method *m = codec->rpc->method;
+    const struct rest_request request = {.binding = &whole,
+                                         .body = json,
+                                         .style = m->json,
+                                         .update = m->update,
+                                         .dropped = http_codec_warn_of_dropped};
+    struct chassis_buf encoded = {0};
+    int rc = rest_read(chassis_message_descriptor(m->request), &request, codec->types,
+                       chassis_call_arena(call), &encoded, err);
+    if (rc == 0) {
+        chassis_call_deliver(call, chassis_buf_view(&encoded));
+    }
+    chassis_buf_fini(&encoded);
+    return rc;
+}
+
 static int deliver(const struct http_codec *codec, struct chassis_call *call,
                    struct chassis_view data, struct chassis_error *err)
 {
@@ -87,6 +122,9 @@ static int deliver(const struct http_codec *codec, struct chassis_call *call,
         return 0;
     }
     data = data.len != 0 ? data : chassis_view_str("{}");
+    if (codec->rpc->method->update != NULL && !codec->lenient) {
+        return deliver_update(codec, call, data, err);
+    }
     if (http_client_streams(codec->rpc)) {
         return deliver_encoded(codec, call, data, err);
     }

@@ -27,5 +27,7 @@ static inline bool http_client_streams(const struct chassis_server_method *rpc)
 {
     return rpc->method->kind == CHASSIS_CLIENT_STREAM || rpc->method->kind == CHASSIS_BIDI_STREAM;
 }
+/* The `dropped` of a struct rest_request. */
+void http_codec_warn_of_dropped(const char *message, const char *field);
 
 #endif

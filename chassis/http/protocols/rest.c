@@ -2,13 +2,15 @@
 #include "base/view.h"
 #include "http/protocols/gzip.h"
 #include "http/internal.h"
+#include "http/protocols/rest_answer.h"
 #include "proto/rest.h"
 
 struct http_rest {
     const struct chassis_rest_binding *binding;
     const struct chassis_server_method *rpc;
     struct path_template pattern;
-    size_t prefix_len; /* of its literal beginning */
+    size_t prefix_len;              /* of its literal beginning */
+    bool raw_request, raw_response; /* the body is a google.api.HttpBody */
 };
 
 /* ---- the table: the most specific binding comes first ---- */
@@ -30,6 +32,11 @@ static int add(struct chassis_http *http, const struct chassis_server_method *rp
 {
     struct http_rest *r = &http->rests[http->n_rests++];
     *r = (struct http_rest){.binding = binding, .rpc = rpc};
+    const struct chassis_method *m = rpc->method;
+    r->raw_request = binding->body[0] != '\0' &&
+                     rest_is_raw(chassis_message_descriptor(m->request), binding->body);
+    r->raw_response = m->kind == CHASSIS_UNARY &&
+                      rest_is_raw(chassis_message_descriptor(m->response), binding->response_body);
     int rc = template_parse(binding->pattern, &r->pattern, err);
     if (rc == 0 && http_is_page(binding->pattern)) {
         rc = chassis_error_set(err, CHASSIS_ALREADY_EXISTS,
@@ -172,7 +179,7 @@ static bool sends_json(const struct http_exchange *x)
 /* Any page can make a browser send a POST that is not JSON, and no preflight asks us before. */
 static enum http_result check_type(struct http_exchange *x)
 {
-    if (!sends_json(x) && x->has_body && !http_is_get(x)) {
+    if (!sends_json(x) && x->has_body && !http_is_get(x) && !x->rest->raw_request) {
         return http_unsupported_type(x, "application/json", "application/json");
     }
     if (!sends_json(x) && strcmp(x->method, "POST") == 0 && http_foreign_origin(x)) {
@@ -238,7 +245,9 @@ int http_rest_deliver(struct http_exchange *x, struct chassis_error *err)
         .query = chassis_view_str(query + (query[0] == '?')),
         .body = chassis_view(x->body.len != 0 ? x->body.data : path.data, x->body.len),
         .style = x->rpc->method->json,
-        .update = x->rpc->method->update};
+        .update = x->rpc->method->update,
+        .content_type = x->rest->raw_request ? http_header(x, "Content-Type") : NULL,
+        .dropped = http_codec_warn_of_dropped};
     struct chassis_buf encoded = {0};
     int rc = rest_read(chassis_message_descriptor(x->rpc->method->request), &request,
                        x->http->types, chassis_call_arena(x->call), &encoded, err);
@@ -250,6 +259,30 @@ int http_rest_deliver(struct http_exchange *x, struct chassis_error *err)
 }
 
 /* ---- answers; on the handler's thread ---- */
+
+bool http_rest_encode_raw(struct chassis_call *call, const void *message,
+                          struct chassis_view encoded, struct chassis_buf *out)
+{
+    const struct http_exchange *x = chassis_call_transport(call);
+    if (x->rest == NULL || !x->rest->raw_response) {
+        return false;
+    }
+    struct chassis_buf bytes = {0};
+    if (message != NULL) {
+        chassis_message_encode(message, &bytes);
+        encoded = chassis_buf_view(&bytes);
+    }
+    struct rest_raw_body body = rest_raw_body(chassis_message_descriptor(x->rpc->method->response),
+                                              x->rest->binding->response_body, encoded);
+    /* This one also stays if the body's own is not legal in a header. */
+    chassis_call_set_header(call, "content-type", chassis_view_str("application/octet-stream"));
+    if (body.content_type.len != 0) {
+        chassis_call_set_header(call, "content-type", body.content_type);
+    }
+    chassis_buf_append_view(out, body.data);
+    chassis_buf_fini(&bytes);
+    return true;
+}
 
 void http_rest_select(const struct http_exchange *x, struct chassis_buf *json)
 {
@@ -284,7 +317,7 @@ void http_rest_end_stream(const struct http_exchange *x, const struct chassis_ou
         return;
     }
     chassis_buf_append_str(out, events ? "event: error\ndata: " : "{\"error\":");
-    connect_error_json(outcome->code, outcome->text, outcome->details, outcome->n_details, out);
+    http_error_body(x, outcome, 0, out);
     chassis_buf_append_str(out, events ? "\n\n" : "}\n");
 }
 

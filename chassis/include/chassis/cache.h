@@ -19,6 +19,7 @@
 
 #include <chassis/arena.h>
 #include <chassis/buf.h>
+#include <chassis/cxx.h>
 #include <chassis/error.h>
 
 #ifdef __cplusplus
@@ -37,7 +38,7 @@ struct chassis_cache *chassis_cache(struct chassis *c, const char *name);
 
 /* Appends the value to `ret_value`, which is empty. Runs on the thread of the get. */
 typedef int (*chassis_cache_load_fn)(void *data, struct chassis_buf *ret_value,
-                                     struct chassis_error *err);
+                                     struct chassis_error *err) CHASSIS_NOEXCEPT;
 /* Appends the key's value to `ret_value`. If there is none, `load` makes it, and it is stored for
  * `ttl_ms` (0 = until room is needed). Simultaneous gets of one key in this process share one load,
  * and its failure, which is not stored. They wait for it within the deadline of their call, and at

@@ -109,7 +109,8 @@ struct chassis_view chassis_call_encoded(const struct chassis_call *call);
 struct chassis_logger *chassis_call_logger(struct chassis_call *call);
 const struct chassis_peer *chassis_call_peer(const struct chassis_call *call);
 /* A claim of the caller's access token, such as "sub" or "address.country". One that is no text
- * comes as JSON. NULL if it is absent, or if there is no valid token of service.identity.issuer. */
+ * comes as JSON. NULL if it is absent, or if neither a valid token of service.identity.issuer nor the
+ * authenticator has named the caller. */
 const char *chassis_call_claim(struct chassis_call *call, const char *name);
 /* What the method option `scope` checks at the start of a call. For HTTP routes, and for streams that
  * may outlast their token. CHASSIS_UNAUTHENTICATED, CHASSIS_PERMISSION_DENIED, CHASSIS_UNAVAILABLE. */
@@ -157,7 +158,8 @@ bool chassis_call_ended(const struct chassis_call *call);
  * outside its handler. The caller needs a reference, or a lock that on_end takes. */
 void chassis_call_abort(struct chassis_call *call, const struct chassis_error *err);
 
-/* Response headers (before the first message) and trailers. Keys lower case; "-bin" takes bytes. */
+/* Response headers (before the first message) and trailers. Keys are sent in lower case; "-bin" takes
+ * bytes. A content-type counts only for a success by REST or of an HTTP route. */
 void chassis_call_set_header(struct chassis_call *call, const char *key, struct chassis_view value);
 void chassis_call_set_trailer(struct chassis_call *call, const char *key,
                               struct chassis_view value);

@@ -22,6 +22,7 @@
 #define CHASSIS_CHASSIS_H
 
 #include <chassis/arena.h>
+#include <chassis/authenticator.h>
 #include <chassis/buf.h>
 #include <chassis/cache.h>
 #include <chassis/call.h>
@@ -43,6 +44,7 @@
 #include <chassis/plugin/secret_store.h>
 #include <chassis/records.h>
 #include <chassis/resource.h>
+#include <chassis/rest.h>
 #include <chassis/route.h>
 #include <chassis/schedule.h>
 #include <chassis/service.h>

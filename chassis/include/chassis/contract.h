@@ -128,6 +128,10 @@ enum chassis_json_style {
     CHASSIS_STYLE_ZERO_VALUES = 2,
     CHASSIS_STYLE_PROTO_NAMES = 4,
     CHASSIS_STYLE_INT64_NUMBERS = 8,
+    CHASSIS_STYLE_NULLS = 16,
+    CHASSIS_STYLE_REFUSE_NEAR_MISSES = 32,
+    CHASSIS_STYLE_MASK_FROM_BODY = 64,
+    CHASSIS_STYLE_TIME_DIGITS = 0x1000, /* times time_digits + 1; the highest part of a style */
 };
 
 /* The code of partial updates. Only a contract that has one refers to it. */
@@ -170,6 +174,7 @@ struct chassis_openapi {
     const struct chassis_openapi_operation *operations;
     const struct chassis_openapi_schema *schemas;
     const char *servers, *license; /* the Server Objects as a list, the License Object; or NULL */
+    const char *security;          /* the Security Scheme Object; NULL = a bearer token */
 };
 
 #ifdef __cplusplus

@@ -64,6 +64,7 @@ struct chassis_method {
     size_t n_rest;
     const struct chassis_update *update; /* NULL = it is no partial update */
     unsigned json;                       /* the service's choice: bits of enum chassis_json_style */
+    unsigned http_status;                /* of a success by REST; 0 = 200 */
 };
 
 /* How the generated struct stores handlers; the generator gives each its true types, and calls go

@@ -34,6 +34,7 @@
 
 #include <chassis/arena.h>
 #include <chassis/buf.h>
+#include <chassis/cxx.h>
 #include <chassis/error.h>
 #include <chassis/resource.h>
 
@@ -95,6 +96,13 @@ struct chassis_sql_value chassis_sql_bool(bool truth);
 struct chassis_sql_value chassis_sql_time(int64_t time_us);
 /* NULL gives NULL. */
 struct chassis_sql_value chassis_sql_timestamp(const struct Google__Protobuf__Timestamp *time);
+
+/* The time of this process, in microseconds on both engines. */
+struct chassis_sql_value chassis_sql_now(void);
+
+/* An `optional` field of the message that `message` points to; NULL unless it is set. */
+#define CHASSIS_SQL_OPTIONAL(message, field)                                                       \
+    ((message)->_##field##_case != 0 ? CHASSIS_SQL_1_((message)->field) : chassis_sql_null())
 
 /* CHASSIS_SQL_LIST(items, n) is a list as one value, until the end of the block. `items` is an array of
  * strings, doubles, enums or integers of 32 or 64 bits, such as a repeated field. It may be empty.
@@ -178,7 +186,7 @@ struct chassis_sql_violation {
     enum chassis_sql_constraint_kind kind;
     char name[128]; /* "" = it has none */
 };
-/* The constraint at which the last statement or transaction of this thread has failed, if any. */
+/* The constraint at which the last statement or transaction of this thread and call has failed, if any. */
 struct chassis_sql_violation chassis_sql_violation(void);
 
 /* What callers are told when the constraint of this name fails. */
@@ -192,7 +200,8 @@ void chassis_sql_constraints(struct chassis_sql *db, const struct chassis_sql_co
 
 /* `txn` takes the place of the database until `work` returns. 0 commits. Anything else rolls back and
  * is returned. So does a statement that failed, whatever `work` returns. */
-typedef int (*chassis_sql_work)(struct chassis_sql *txn, void *data, struct chassis_error *err);
+typedef int (*chassis_sql_work)(struct chassis_sql *txn, void *data,
+                                struct chassis_error *err) CHASSIS_NOEXCEPT;
 /* Runs `work` in a serializable transaction. After a conflict, or a connection lost before COMMIT, it
  * runs again, so it should change nothing but the database. Never after OUTCOME_UNKNOWN. */
 int chassis_sql_transaction(struct chassis_sql *db, chassis_sql_work work, void *data,
@@ -306,6 +315,10 @@ CHASSIS_SQL_AT_(chassis_sql_f64_at_, double, chassis_sql_f64)
 
 #ifdef __cplusplus
 }
+#endif
+
+#ifdef __cplusplus
+#include <chassis/cxx/sql.hpp>
 #endif
 
 #endif

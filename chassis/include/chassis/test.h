@@ -86,6 +86,15 @@ void chassis_test_timeout(struct chassis_test *t, uint64_t ms);
 const char *chassis_test_call(struct chassis_test *t, const char *method, const char *request,
                               int code, const char *answer);
 
+/* Sends an HTTP request to a REST path or an HTTP route, expects `status`, and returns the body of
+ * the answer. `path` may have a query. `body` may be NULL, and is JSON unless a header content-type is
+ * set. For an answer in JSON, each member of `pattern` must be there with just this name and form,
+ * also a zero or null. For any other, `pattern` is a part of it. */
+const char *chassis_test_request(struct chassis_test *t, const char *method, const char *path,
+                                 const char *body, unsigned status, const char *pattern);
+/* A header of the answer to the last request; NULL if it is absent. Several are joined by ", ". */
+const char *chassis_test_answer_header(struct chassis_test *t, const char *name);
+
 /* Calls at the same time, and streams. Calls that are open when the test ends are cancelled. */
 struct chassis_test_call;
 /* Does not wait. `request` is the first message; NULL = none yet, for a stream from the client. */
@@ -171,6 +180,7 @@ struct chassis_test *chassis_test_at(struct chassis_test *t, const char *file, i
 #define chassis_test_fetched(t, ...)      chassis_test_fetched(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_caller(t, ...)       chassis_test_caller(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_call(t, ...)         chassis_test_call(CHASSIS_TEST_AT(t), __VA_ARGS__)
+#define chassis_test_request(t, ...)      chassis_test_request(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_start(t, ...)        chassis_test_start(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_send(t, ...)         chassis_test_send(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_receive(t, ...)      chassis_test_receive(CHASSIS_TEST_AT(t), __VA_ARGS__)

@@ -5,7 +5,25 @@
 #include "base/view.h"
 #include "rpc/call_impl.h"
 #include "rpc/server_impl.h"
+#include "rpc/access/authenticator.h"
 #include "rpc/access/guard_impl.h"
+
+const char rpc_authenticator_name[] = "authenticator";
+
+/* Operators must reach the chassis' own methods also while the authenticator fails. */
+static bool is_built_in(const char *service)
+{
+    return strncmp(service, "draft.process.", 14) == 0 ||
+           strncmp(service, "draft.cluster.", 14) == 0 ||
+           strncmp(service, "draft.access.", 13) == 0;
+}
+
+bool rpc_authenticator_sees(const struct chassis_call *call)
+{
+    return call->method->intercepted &&
+           call->server->options.interceptors[0].name == rpc_authenticator_name &&
+           !is_built_in(call->method->method->service);
+}
 
 int rpc_user_verify(struct chassis_call *call, struct chassis_error *err)
 {
@@ -42,6 +60,9 @@ int chassis_call_check_scope(struct chassis_call *call, const char *scope,
                              struct chassis_error *err)
 {
     int rc = rpc_user_verify(call, err);
+    if (rc == CHASSIS_UNAUTHENTICATED && rpc_authenticator_sees(call)) {
+        return chassis_error_set(err, rc, "this call needs valid credentials");
+    }
     if (rc == CHASSIS_UNAUTHENTICATED) {
         chassis_call_set_header(call, "www-authenticate", chassis_view_str("Bearer"));
     }

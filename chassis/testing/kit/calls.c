@@ -2,6 +2,7 @@
 #include "base/base64.h"
 #include "base/json_lex.h"
 #include "base/view.h"
+#include "http/pairs.h"
 #include "runtime/internal.h"
 #include "proto/schema.h"
 #include "testing/kit/kit.h"
@@ -88,7 +89,7 @@ static const char *user_token(const char *claims)
     base64_encode(chassis_view_str("{\"alg\":\"EdDSA\"}"), BASE64_URL, &text);
     chassis_buf_append_byte(&text, '.');
     base64_encode(chassis_view_str(claims), BASE64_URL, &text);
-    chassis_buf_append_str(&text, ".dGVzdA");
+    chassis_buf_append_str(&text, "." KIT_SIGNATURE);
     return (const char *)chassis_arena_take(&kit.arena, &text).data;
 }
 
@@ -107,6 +108,20 @@ void chassis_test_caller(struct chassis_test *t, enum chassis_access access, con
 void chassis_test_timeout(struct chassis_test *t, uint64_t ms)
 {
     calls.timeout_ms = ms < UINT32_MAX ? ms : 0;
+}
+
+const char *calls_describe_caller(struct chassis_buf *headers)
+{
+    for (size_t i = 0; i < calls.n_headers; i++) {
+        if (calls.headers[i].value != NULL) {
+            http_pairs_add(headers, calls.headers[i].key, calls.headers[i].value);
+        }
+    }
+    if (calls.timeout_ms != 0) {
+        http_pairs_add(headers, "connect-timeout-ms",
+                       chassis_test_format(&kit, "%u", (unsigned)calls.timeout_ms));
+    }
+    return service_certificate(calls.access);
 }
 
 /* ---- starting ---- */

@@ -9,8 +9,11 @@
 #include "testing/kit/exchange.h"
 #include "testing/kit/threads.h"
 
-#define KIT_SUFFIX ".test:1" /* of the address that a name resolves to */
-#define KIT_TOKEN  "token-of-the-test-kit"
+#define KIT_SUFFIX    ".test:1" /* of the address that a name resolves to */
+#define KIT_TOKEN     "token-of-the-test-kit"
+#define KIT_SIGNATURE "dGVzdA" /* of a user's token */
+/* An address for documentation (RFC 5737): a local caller would be an operator. */
+#define KIT_CALLER "ipv4:192.0.2.1:1"
 
 struct chassis_test {
     const char *name; /* of the service */
@@ -43,6 +46,8 @@ const char *service_certificate(enum chassis_access access);
 
 /* calls.c */
 void calls_cancel_all(void);
+/* Adds the headers of the next request, as in http/pairs.h. Returns its service_certificate. */
+const char *calls_describe_caller(struct chassis_buf *headers);
 const char *calls_json(const struct chassis_message_type *type, struct chassis_view encoded);
 /* `what` names the JSON in a failure. */
 struct chassis_view calls_encode(const struct chassis_message_type *type, const char *json,
@@ -53,6 +58,11 @@ const char *match_difference(const char *json, const char *pattern,
                              const struct chassis_message_type *type);
 void match_or_fail(const char *what, const char *json, const char *pattern,
                    const struct chassis_message_type *type);
+/* Names and kinds of values must be the same, and nothing matches a member that is absent. */
+void match_form_or_fail(const char *what, const char *json, const char *pattern);
+
+/* requests.c: after the drain */
+void requests_close(struct chassis *c);
 
 /* fakes.c */
 void fakes_open(void);

@@ -222,6 +222,42 @@ void match_or_fail(const char *what, const char *json, const char *pattern,
     }
 }
 
+static const char *form_difference(const struct value *actual, const struct value *wanted,
+                                   const char *path)
+{
+    if (actual == NULL || actual->kind != wanted->kind) {
+        return path;
+    }
+    if (wanted->kind != '{' && wanted->kind != '[') {
+        return same_scalar(actual, wanted) ? NULL : path;
+    }
+    bool is_list = wanted->kind == '[';
+    const struct value *a = actual->first;
+    size_t i = 0;
+    for (const struct value *w = wanted->first; w != NULL; w = w->next, a = a->next) {
+        const char *inner = is_list ? chassis_test_format(&kit, "%s.%zu", path, i++)
+                                    : chassis_test_format(&kit, "%s.%s", path, w->name);
+        a = is_list ? a : member(actual, w->name);
+        if (a == NULL || strcmp(a->name, w->name) != 0) {
+            return inner;
+        }
+        const char *at = form_difference(a, w, inner);
+        if (at != NULL) {
+            return at;
+        }
+    }
+    return is_list && a != NULL ? path : NULL;
+}
+
+void match_form_or_fail(const char *what, const char *json, const char *pattern)
+{
+    const char *path = form_difference(parse(json), parse(pattern), "");
+    if (path != NULL) {
+        kit_differs(chassis_test_format(&kit, "%s differs at '%s'", what, path + (path[0] == '.')),
+                    pattern, json);
+    }
+}
+
 void chassis_test_match(struct chassis_test *t, const char *json, const char *pattern)
 {
     match_or_fail("the JSON", json, pattern, NULL);

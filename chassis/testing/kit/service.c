@@ -88,6 +88,12 @@ int service_verify_user(void *data, struct chassis_view text, struct chassis_are
     if (rc != 0) {
         return rc;
     }
+    /* A token of the service's own must get to its authenticator. */
+    bool from_kit = memmem(text.data, text.len, "." KIT_SIGNATURE, sizeof KIT_SIGNATURE) != NULL;
+    if (!from_kit && kit.c != NULL && kit.c->authenticator.check != NULL) {
+        return chassis_error_set(err, CHASSIS_UNAUTHENTICATED,
+                                 "token refused: it is not the test's");
+    }
     if (chassis_jwt_seconds(&token.jwt, "exp", &token.expires_s) && token.expires_s <= time(NULL)) {
         return chassis_error_set(err, CHASSIS_UNAUTHENTICATED, "token refused: it has expired");
     }
@@ -196,7 +202,7 @@ static const struct runtime_stage stages[] = {
     {"rpc", start_server, unstage_server},
     {"registry", start_registry, unstage_registry},
     {"listen", start_serving, NULL},
-    {"ports", leave_out, NULL},
+    {"ports", leave_out, requests_close},
     {"routes", leave_out, NULL},
     {"agents", leave_out, NULL},
     {NULL, NULL, NULL},

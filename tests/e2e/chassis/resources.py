@@ -3,7 +3,6 @@
 import http.client
 import json
 import re
-from pathlib import Path
 from urllib.parse import quote
 
 import lib  # noqa: F401
@@ -218,14 +217,8 @@ def follow_guides(running, *flags):
 
 def the_guides_on_sqlite(running):
     follow_guides(running)
-    sources = "".join(path.read_text() for folder in ("examples/shows", "tests/e2e/depot")
-                      for path in Path(processes.SOURCE, folder).rglob("*.*"))
     for page in ("resources", "json"):
-        text = Path(processes.SOURCE, f"docs/guide/{page}.md").read_text()
-        parts = [part for block in re.findall(r"^```(?:c|proto|sql)\n(.*?)^```", text, re.S | re.M)
-                 for part in block.split("…\n")]
-        missing = [part for part in parts if "".join(part.split()) not in "".join(sources.split())]
-        check(parts and not missing, f"{page}.md: the excerpts are in the sources {missing or ''}")
+        console.check_excerpts(f"docs/guide/{page}.md", "examples/shows", "tests/e2e/depot")
 
 
 def the_guides_and_the_kit_on_postgresql(running):
@@ -276,6 +269,16 @@ def a_star_in_the_body_masks_all(running):
     check(got[0] == 200 and got[1]["crate"] == {"id": "b"}, f"the crate is replaced: {got}")
 
 
+def a_dropped_member_is_logged(running):
+    depot = Depot(running)
+    depot("PUT /crate", {**CRATE, "isOpen": True})
+    for crate in (CRATE, {"id": "b", "isOpen": False}):
+        got = depot("POST /depot.v1.Depot/Update", {"crate": crate})
+        check(got[1]["crate"]["isOpen"], "without mask_from_body, false changes nothing")
+    wait_for("the warning", lambda: "is_open in depot.v1.Change" in depot.service.output())
+    check(depot.service.output().count("mask_from_body") == 1, "no other member is named")
+
+
 def numbers_ignore_the_locale(running):
     work = processes.workdir("locale")
     run(["localedef", "-c", "-f", "ANSI_X3.4-1968", f"{work}/comma"],
@@ -289,6 +292,7 @@ def numbers_ignore_the_locale(running):
 
 
 main(the_kit_prints_each_mistake_once, a_star_in_the_body_masks_all, numbers_ignore_the_locale,
+     a_dropped_member_is_logged,
      a_patch_is_a_merge_patch, a_mask_chooses_and_is_checked, styles_and_unknown_input, patterns,
      a_second_answer_is_logged, a_route_that_answers_5xx_has_an_error_span, page_tokens_are_signed,
      what_is_not_used_is_not_linked, the_guides_on_sqlite, the_guides_and_the_kit_on_postgresql)

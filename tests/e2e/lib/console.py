@@ -28,3 +28,14 @@ def follow(page, env, varying, addresses=None):
     for (command, expected), output in zip(shown, printed):
         same = re.sub(varying, "N", output).split() == re.sub(varying, "N", expected).split()
         check(same, command if same else f"{command} prints:\n{output}")
+
+
+def check_excerpts(page, *folders):
+    """The page's code is in the files of these folders, apart from white space. "…" leaves out lines."""
+    sources = "".join(word for folder in folders for path in Path(processes.SOURCE, folder).rglob("*.*")
+                      for word in path.read_text(encoding="utf-8").split())
+    text = Path(processes.SOURCE, page).read_text(encoding="utf-8")
+    parts = [part for block in re.findall(r"^```(?:c|cpp|cmake|proto|sql)\n(.*?)^```", text, re.S | re.M)
+             for part in block.split("…\n")]
+    missing = [part for part in parts if "".join(part.split()) not in sources]
+    check(parts and not missing, f"{page}: the excerpts are in the sources {missing or ''}")

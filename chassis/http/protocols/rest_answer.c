@@ -1,0 +1,121 @@
+#include "http/protocols/rest_answer.h"
+
+#include "base/utf8.h"
+#include "base/view.h"
+#include "base/wire.h"
+#include "log/mistake.h"
+#include "proto/validate.h"
+#include "rpc/call_impl.h"
+
+enum { VIOLATIONS_MAX = 100 };
+
+void chassis_call_set_http_status(struct chassis_call *call, unsigned status)
+{
+    if (call->ops != &http_ops_rest || chassis_call_ended(call)) {
+        return;
+    }
+    if (status < 200 || status > 599) {
+        struct chassis_error why;
+        chassis_error_set(&why, CHASSIS_INTERNAL, "%u is no HTTP status from 200 to 599", status);
+        rpc_call_refuse_answer(call, &why);
+        return;
+    }
+    if (status >= 500) {
+        rpc_span_fail(call, CHASSIS_INTERNAL);
+    }
+    struct http_exchange *x = chassis_call_transport(call);
+    pthread_mutex_lock(&x->mutex);
+    if (!http_is_cut(x) && x->headers_state == HTTP_HEADERS_OPEN) {
+        x->status = status;
+    }
+    pthread_mutex_unlock(&x->mutex);
+}
+
+unsigned http_call_status(const struct http_exchange *x, int code)
+{
+    if (code != 0) {
+        return x->rest != NULL && x->status >= 400 ? x->status : connect_http_status(code);
+    }
+    if (x->status != 0) {
+        return x->status;
+    }
+    return x->rest != NULL && x->rpc->method->http_status != 0 ? x->rpc->method->http_status : 200;
+}
+
+static struct chassis_field_violation read_violation(struct chassis_view encoded,
+                                                     struct chassis_arena *arena)
+{
+    const char *parts[] = {"", "", ""};
+    struct chassis_reader reader = chassis_reader(encoded);
+    for (struct wire_field part; wire_read(&reader, &part);) {
+        if (part.type == WIRE_BYTES && part.number >= 1 && part.number <= 3 &&
+            chassis_utf8_valid(part.bytes)) {
+            parts[part.number - 1] = chassis_arena_text(arena, part.bytes);
+        }
+    }
+    return (struct chassis_field_violation){parts[0], parts[1], parts[2]};
+}
+
+static size_t read_violations(const struct chassis_outcome *outcome, struct chassis_arena *arena,
+                              struct chassis_field_violation ret_violations[VIOLATIONS_MAX])
+{
+    size_t n = 0;
+    for (size_t i = 0; i < outcome->n_details; i++) {
+        if (strcmp(outcome->details[i].type_url, VALIDATE_DETAIL_TYPE) != 0) {
+            continue;
+        }
+        struct chassis_reader reader = chassis_reader(outcome->details[i].value);
+        for (struct wire_field one; n < VIOLATIONS_MAX && wire_read(&reader, &one);) {
+            if (one.type == WIRE_BYTES && one.number == 1) {
+                ret_violations[n++] = read_violation(one.bytes, arena);
+            }
+        }
+    }
+    return n;
+}
+
+/* 0 if nothing is written. */
+static unsigned ask_writer(const struct chassis_http_options *o,
+                           const struct chassis_outcome *outcome, unsigned usual,
+                           struct chassis_buf *out)
+{
+    struct chassis_field_violation violations[VIOLATIONS_MAX];
+    struct chassis_error error;
+    struct chassis_arena arena;
+    struct chassis_view text = {0};
+    chassis_arena_init(&arena, NULL, 0, 0);
+    chassis_error_set(&error, chassis_status_from_grpc(chassis_status_to_grpc(outcome->code)), "%s",
+                      outcome->text);
+    chassis_utf8_show(error.text, sizeof error.text);
+    const struct chassis_failure failure = {&error, violations,
+                                            read_violations(outcome, &arena, violations), usual};
+    struct chassis_json *body = chassis_json_new(&arena);
+    unsigned status = o->rest_errors(&failure, body, o->rest_errors_data);
+    if (status >= 400 && status <= 599 && chassis_json_finish(body, &text, NULL) == 0) {
+        chassis_buf_append_view(out, text);
+    } else if (status != 0) {
+        log_mistake("the writer of REST errors must fill its body with valid JSON, and return 0 or "
+                    "a status "
+                    "from 400 to 599: the usual answer is sent",
+                    "code", chassis_status_name(error.code));
+        status = 0;
+    }
+    chassis_arena_fini(&arena);
+    return status;
+}
+
+unsigned http_error_body(const struct http_exchange *x, const struct chassis_outcome *outcome,
+                         unsigned status, struct chassis_buf *out)
+{
+    const struct chassis_http_options *o = &x->http->options;
+    bool unknown_path = x->rpc == NULL && !x->listener->admin;
+    status = status != 0 ? status : connect_http_status(outcome->code);
+    if (o->rest_errors != NULL && (x->rest != NULL || unknown_path)) {
+        unsigned chosen = ask_writer(o, outcome, status, out);
+        if (chosen != 0) {
+            return chosen;
+        }
+    }
+    connect_error_json(outcome->code, outcome->text, outcome->details, outcome->n_details, out);
+    return status;
+}

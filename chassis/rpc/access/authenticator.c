@@ -1,0 +1,109 @@
+#include "rpc/access/authenticator.h"
+
+#include "auth/jose.h"
+#include "os/current.h"
+#include "os/os.h"
+#include "rpc/access/guard_impl.h"
+#include "rpc/server_impl.h"
+
+struct authentication { /* in the call's arena */
+    struct chassis_task task;
+    struct chassis_call *call;
+    const struct rpc_authenticator *authenticator;
+    uint64_t posted_ns;
+    struct chassis_access_token user;
+};
+
+static int check_scope(struct chassis_call *call, struct chassis_error *err)
+{
+    const char *scope = call->method->scope;
+    return scope != NULL ? chassis_call_check_scope(call, scope, err) : 0;
+}
+
+static int take_claims(struct authentication *a, const struct chassis_json *claims,
+                       struct chassis_error *err)
+{
+    struct chassis_access_token *user = &a->user;
+    struct chassis_view text;
+    user->expires_s = INT64_MAX;
+    if (chassis_json_finish(claims, &text, NULL) != 0 ||
+        !jose_object_parse(text, &a->call->arena, &user->jwt.claims) ||
+        (jose_member(&user->jwt.claims, "exp").len != 0 &&
+         !chassis_jwt_seconds(&user->jwt, "exp", &user->expires_s))) {
+        return chassis_error_set(err, CHASSIS_INTERNAL,
+                                 "the authenticator's claims must be valid JSON, with each name "
+                                 "once, and with seconds in 'exp'");
+    }
+    if (user->jwt.claims.n == 0) {
+        return 0;
+    }
+    user->n_scopes = chassis_jwt_list(&user->jwt, "scope", &user->scopes);
+    a->call->user = user;
+    return rpc_user_verify(a->call, err); /* it may have expired */
+}
+
+static int authenticate(struct authentication *a, struct chassis_error *err)
+{
+    struct chassis_call *call = a->call;
+    if (chassis_call_time_left_ns(call) == 0) {
+        return chassis_error_code(err, CHASSIS_DEADLINE_EXCEEDED, "wait for the authenticator");
+    }
+    if (chassis_call_cancelled(call) || chassis_call_ended(call)) {
+        return chassis_error_code(err, CHASSIS_CANCELLED, "wait for the authenticator");
+    }
+    chassis_call_waited(call, chassis_os_monotonic_ns() - a->posted_ns);
+    struct chassis_json *claims = chassis_json_new(&call->arena);
+    int rc = a->authenticator->check(call, claims, a->authenticator->data, err);
+    if (rc != 0 && rc != err->code) {
+        return chassis_error_code(err, rc < 0 ? rc : CHASSIS_UNKNOWN, "authenticate");
+    }
+    CHASSIS_TRY(rc);
+    CHASSIS_TRY(take_claims(a, claims, err));
+    return check_scope(call, err);
+}
+
+/* A cancellation ends a stream that is not busy, on another thread and with the call's arena. */
+static void set_busy(struct chassis_call *call, bool busy)
+{
+    pthread_mutex_lock(&call->lock);
+    call->busy = busy;
+    pthread_mutex_unlock(&call->lock);
+}
+
+static void run(struct chassis_task *task)
+{
+    struct authentication *a = chassis_container_of(task, struct authentication, task);
+    struct chassis_call *call = a->call, *before = chassis_current_swap(call);
+    struct chassis_error err = {0};
+    int rc = authenticate(a, &err);
+    chassis_current_swap(before);
+    set_busy(call, false);
+    if (rc == 0 && chassis_call_cancelled(call)) {
+        rc = chassis_error_code(&err, CHASSIS_CANCELLED, "authenticate");
+    }
+    chassis_call_decide(call, rc != 0 ? &err : NULL);
+}
+
+int rpc_authenticator_begin(struct chassis_call *call, void *authenticator,
+                            struct chassis_error *err)
+{
+    if (!rpc_authenticator_sees(call)) {
+        return 0;
+    }
+    chassis_call_peer(call); /* now, so that access rules do not take the claims for the issuer's */
+    if (rpc_user_verify(call, NULL) == 0) {
+        return check_scope(call, err);
+    }
+    struct authentication *a = chassis_arena_alloc(&call->arena, sizeof *a);
+    if (a == NULL) {
+        return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
+                                 "the call's memory limit is reached");
+    }
+    *a = (struct authentication){.task = {.run = run},
+                                 .call = call,
+                                 .authenticator = authenticator,
+                                 .posted_ns = chassis_os_monotonic_ns()};
+    set_busy(call, true);
+    chassis_post(call->server->options.workers, &a->task);
+    return CHASSIS_BUSY;
+}

@@ -1,0 +1,267 @@
+/* The test's HTTP requests: a wire of the HTTP server that goes through memory. Its home is the fakes'
+ * loop. One request is in flight at a time. */
+#include <stdio.h>
+
+#include "base/view.h"
+#include "http/internal.h"
+#include "os/future.h"
+#include "runtime/internal.h"
+#include "testing/kit/kit.h"
+
+static struct {
+    struct chassis_http *http; /* NULL before the first request */
+    struct http_home home;
+    struct chassis_task task;
+    bool posted;
+} server;
+
+static struct {
+    const char *method, *target;
+    struct chassis_buf headers, answer_headers; /* http/pairs.h */
+    struct chassis_view body;
+    struct http_peer peer;
+    struct http_exchange *x; /* NULL once it is answered */
+    unsigned status;
+    struct chassis_buf answer;
+} request;
+
+static const char *find_header(const struct chassis_buf *pairs, const char *wanted)
+{
+    const char *name, *value, *all = NULL;
+    for (size_t at = 0; http_pairs_next(pairs, &at, &name, &value);) {
+        if (strcasecmp(name, wanted) == 0) {
+            all = all != NULL ? chassis_test_format(&kit, "%s, %s", all, value)
+                              : chassis_arena_strdup(&kit.arena, value);
+        }
+    }
+    return all;
+}
+
+/* ---- the wire ---- */
+
+static const char *header(const struct http_exchange *x, const char *name)
+{
+    return find_header(&request.headers, name);
+}
+
+static size_t each_header(const struct http_exchange *x, http_header_fn visit, void *data)
+{
+    const char *name, *value;
+    size_t n = 0;
+    for (size_t at = 0; http_pairs_next(&request.headers, &at, &name, &value); n++) {
+        if (visit != NULL) {
+            visit(data, name, value);
+        }
+    }
+    return n;
+}
+
+static void resume(struct http_exchange *x)
+{
+    if (!server.posted) {
+        server.posted = true;
+        chassis_post(server.home.executor, &server.task);
+    }
+}
+
+static enum http_result respond(struct http_exchange *x)
+{
+    request.status = x->response.status;
+    chassis_buf_append_view(&request.answer_headers, chassis_buf_view(&x->response.headers));
+    resume(x);
+    return HTTP_CONTINUE;
+}
+
+static void suspend(struct http_exchange *x)
+{
+}
+
+static void break_off(struct http_exchange *x)
+{
+    kit_fail("the service has broken off its answer to %s %s", request.method, request.target);
+}
+
+/* False if more is to come. */
+static bool read_answer(struct http_exchange *x)
+{
+    char room[4096];
+    ssize_t n;
+    if (strcmp(x->method, "HEAD") == 0) {
+        return true;
+    }
+    if (!x->response.in_pieces) {
+        chassis_buf_append_view(&request.answer, x->response.body);
+        return true;
+    }
+    while ((n = http_rpc_read(x, room, sizeof room)) > 0) {
+        chassis_buf_append(&request.answer, room, (size_t)n);
+    }
+    if (n == HTTP_READ_FAILED) {
+        break_off(x);
+    }
+    return n == HTTP_READ_END;
+}
+
+static void step(struct chassis_task *task)
+{
+    struct http_exchange *x = request.x;
+    server.posted = false;
+    if (x == NULL) {
+        return;
+    }
+    http_rpc_offer_room(x);
+    if (x->phase == HTTP_CALLING && http_rpc_resumed(x) == HTTP_ABORT) {
+        break_off(x);
+    }
+    if (x->phase == HTTP_ANSWERING && read_answer(x)) {
+        http_exchange_detach(x);
+        request.x = NULL;
+        threads_wake(&request);
+    }
+}
+
+static void send_request(void *data)
+{
+    static const struct http_wire wire = {.duplex = true,
+                                          .header = header,
+                                          .each_header = each_header,
+                                          .respond = respond,
+                                          .suspend = suspend,
+                                          .resume = resume,
+                                          .abort = break_off};
+    char *path = chassis_arena_strndup(&kit.arena, request.target, strcspn(request.target, "?"));
+    http_unescape(path);
+    struct http_exchange *x = http_exchange_new(&server.http->listeners[HTTP_PUBLIC_PORT],
+                                                &server.home, &wire, request.method, path);
+    request.x = x;
+    x->from = &request.peer;
+    x->target = request.target;
+    x->has_body = request.body.len != 0;
+    http_exchange_head(x, http_path_has_nul(x->target) ? HTTP_NUL_IN_PATH : NULL, 400);
+    if (x->phase == HTTP_CALLING) {
+        kit_fail("'%s' takes its body in pieces, which needs a real process", path);
+    }
+    if (x->phase == HTTP_BODY && x->has_body) {
+        http_exchange_body(x, (const char *)request.body.data, request.body.len);
+    }
+    if (x->phase == HTTP_BODY) {
+        http_exchange_whole(x);
+    }
+}
+
+/* ---- the server ---- */
+
+static void open_server(struct chassis *c)
+{
+    const struct chassis_http_options options = {
+        .server = c->server,
+        .types = c->types,
+        .routes = c->routes,
+        .n_routes = c->n_routes,
+        .files = c->files,
+        .n_files = c->n_files,
+        .origins = c->settings.origins.items,
+        .n_origins = c->settings.origins.n,
+        .rest_errors = c->rest_errors,
+        .rest_errors_data = c->rest_errors_data,
+        .name = c->settings.name,
+        .version = runtime_version(),
+        .body_bytes_max = c->settings.message_bytes_max,
+    };
+    struct chassis_error err = {0};
+    if (chassis_http_new(&options, &server.http, &err) != 0) {
+        kit_fail("the service cannot serve HTTP: %s", err.text);
+    }
+    server.http->listeners[HTTP_PUBLIC_PORT].http = server.http;
+    server.home.executor = fakes_loop();
+    chassis_list_init(&server.home.exchanges);
+    chassis_list_init(&server.home.bodies);
+    server.task.run = step;
+}
+
+static void cancel_timer(void *data)
+{
+    chassis_cancel(server.home.executor, &server.home.stalls);
+}
+
+void requests_close(struct chassis *c)
+{
+    if (server.http == NULL) {
+        return;
+    }
+    for (unsigned waited_s = 0; !chassis_list_empty(&server.home.exchanges); waited_s++) {
+        if (waited_s == THREADS_PATIENCE_S) {
+            kit_stuck();
+        }
+        threads_sleep(CHASSIS_NS_PER_S);
+    }
+    chassis_os_call(server.home.executor, cancel_timer, NULL);
+    chassis_http_free(server.http);
+    chassis_buf_fini(&request.headers);
+    chassis_buf_fini(&request.answer_headers);
+}
+
+/* ---- the test's side ---- */
+
+static void prepare(const char *method, const char *target, const char *body)
+{
+    request.method = method;
+    request.target = chassis_arena_strdup(&kit.arena, target);
+    request.body = chassis_view_str(body);
+    chassis_buf_clear(&request.headers);
+    chassis_buf_clear(&request.answer_headers);
+    const char *certificate = calls_describe_caller(&request.headers);
+    if (body != NULL && !http_pairs_has(&request.headers, "content-type")) {
+        http_pairs_add(&request.headers, "content-type", "application/json");
+    }
+    if (body != NULL && !http_pairs_has(&request.headers, "content-length")) {
+        http_pairs_add(&request.headers, "content-length",
+                       chassis_test_format(&kit, "%zu", request.body.len));
+    }
+    request.peer = (struct http_peer){.address = KIT_CALLER, .admitted = true, .identified = true};
+    server.http->listeners[HTTP_PUBLIC_PORT].tls = certificate != NULL;
+    if (certificate != NULL) {
+        request.peer.certificate = NET_GOOD_CERTIFICATE;
+        snprintf(request.peer.caller.name, sizeof request.peer.caller.name, "%s", certificate);
+    }
+}
+
+static bool answer_is_json(void)
+{
+    const char *type = find_header(&request.answer_headers, "content-type");
+    return type != NULL && (strstr(type, "/json") != NULL || strstr(type, "+json") != NULL);
+}
+
+const char *chassis_test_request(struct chassis_test *t, const char *method, const char *path,
+                                 const char *body, unsigned status, const char *pattern)
+{
+    if (server.http == NULL) {
+        open_server(service_running());
+    }
+    const char *what = chassis_test_format(t, "the answer to %s %s", method, path);
+    prepare(method, path, body);
+    kit.doing = chassis_test_format(t, "%s has not ended", what);
+    chassis_os_call(server.home.executor, send_request, NULL);
+    while (request.x != NULL) {
+        threads_wait(&request, THREADS_NEVER);
+    }
+    kit.doing = NULL;
+    const char *answer = chassis_arena_text(&kit.arena, chassis_buf_view(&request.answer));
+    chassis_buf_fini(&request.answer);
+    bool by_members = pattern != NULL && answer[0] != '\0' && answer_is_json();
+    if (request.status != status ||
+        (pattern != NULL && !by_members && strstr(answer, pattern) == NULL)) {
+        kit_differs(chassis_test_format(t, "%s differs", what),
+                    chassis_test_format(t, "%u %s", status, pattern != NULL ? pattern : ""),
+                    chassis_test_format(t, "%u %s", request.status, answer));
+    }
+    if (by_members) {
+        match_form_or_fail(what, answer, pattern);
+    }
+    return answer;
+}
+
+const char *chassis_test_answer_header(struct chassis_test *t, const char *name)
+{
+    return find_header(&request.answer_headers, name);
+}
