@@ -1,0 +1,64 @@
+#!/usr/bin/python3
+"""A service in C++17 (out_of_tree/cxx), built against the installed chassis."""
+import glob
+import os
+import shutil
+import sys
+
+import lib  # noqa: F401
+import console
+import installed
+from e2e import check, heavy, main, processes, run
+
+SOURCE = f"{processes.SOURCE}/tests/e2e/out_of_tree/cxx"
+BUILD = os.environ["DRAFT_BUILD"]
+# With -I the headers are not the system's, so their warnings count.
+BY_HAND = """
+variable() { pkg-config --variable=$1 chassis; }
+protoc --plugin=$(variable protoc_gen_chassis) -I"$1" -I$(variable protodir) \\
+    --chassis_out=services,prefix=stock:. stock.proto
+$(variable embed_migrations) "$1/migrations" migrations.c
+cc -c -I. *.c $(pkg-config --cflags chassis)
+find $(variable includedir)/chassis/{,plugin} -maxdepth 1 -name '*.h' -printf '#include "%p"\\n' >all.cc
+$2 -std=c++17 -Wall -Wextra -Werror -I. -o stock_test "$1"/*.cc all.cc *.o \\
+    $(pkg-config --cflags --libs chassis-test)
+"""
+
+
+def check_tests(program):
+    done = run([program, "--seeds=2"], seconds=200)
+    check("2 passed, 2 failed" in done.out, f"SQL, events and exceptions {done.err[:1500]}")
+    check("FAILED any_other_handler_terminates" in done.err and "std::invalid_argument" in done.err,
+          "an exception that nothing catches ends the process, and is named")
+    check("POST /items differs at 'note'" in done.err, "the kit minds the form of JSON")
+
+
+def build_by_hand(compiler):
+    work = processes.workdir("cxx")
+    done = run(["bash", "-ec", BY_HAND, "bash", SOURCE, compiler], cwd=work, seconds=400,
+               env={"PKG_CONFIG_PATH": f"{BUILD}/lib/pkgconfig"})
+    check(done.code == 0 and done.err == "", f"{compiler} has no warning {done.err[:3000]}")
+    check_tests(f"{work}/stock_test")
+
+
+@heavy("it compiles")
+def with_gcc(running):
+    build_by_hand("g++")
+
+
+@heavy("it compiles")
+def with_clang(running):
+    compiler = shutil.which("clang++") or max(glob.glob("/usr/bin/clang++-*"), default=None)
+    if compiler is None:
+        print("skipped: clang++ is not installed")
+        sys.exit(77)
+    build_by_hand(compiler)
+
+
+@heavy("it compiles")
+def with_cmake_as_in_the_guide(running):
+    console.check_excerpts("docs/guide/cxx.md", SOURCE)
+    check_tests(installed.build(SOURCE, BUILD, processes.workdir("cxx")) + "/stock_test")
+
+
+main(with_gcc, with_clang, with_cmake_as_in_the_guide)
