@@ -93,7 +93,7 @@ def a_project_becomes_an_image(running):
     os.umask(before)
     check(other["id"] == image["id"], "another folder, time, umask and environment give the same id")
     [debug] = first.glob("dist/debug/.build-id/*/*.debug")
-    address = re.search(r"(\w+) T main$", must("nm", first / "build-release/orders"), re.M)[1]
+    address = re.search(r"(\w+) [Tt] main$", must("nm", first / "build-release/orders"), re.M)[1]
     record = f"build_id={debug.parent.name}{debug.stem} frames=0x{address}"
     check("#0  main at orders/" in dctl_ok(None, "stack", stdin=record, cwd=first).out, "its lines are kept")
     runs_as_a_container(running, first / "dist", image["id"])
