@@ -63,9 +63,9 @@ MODULE = re.compile(r"chassis_module\s*\(\s*NAME\s+(\w+)\s+LAYER\s+(\d+)", re.S)
 WORDS = re.compile(r"\b(TODO|FIXME|XXX)\b|\bstub\b|\bplaceholder\b(?!=)|\bnot yet implemented\b", re.I)
 SLEEP = re.compile(r"\b(sleep|usleep|nanosleep)\b *\(|^ *sleep [0-9]")
 # Servers of tests that have to pause because their contract says so (interval_us of grpc.testing), or
-# because they stand for a handler that blocks or a slow proxy.
+# because they stand for a handler that blocks, a slow proxy or a slow reader.
 MAY_PAUSE = ("tests/bench/overload/work.h", "tests/e2e/chassis/grpc_port.py",
-             "tests/e2e/cluster/peers.py",
+             "tests/e2e/chassis/slow_readers.py", "tests/e2e/cluster/peers.py",
              "tests/interop/server/test_service.c", "tests/integration/serving/service.c")
 RELEASED = re.compile(r"tests/compat/[0-9a-f]{7}/")  # users' programs, kept as they were written
 SURVEY = "console/survey/survey.h"  # a library with the rules of findings, which a site applies to itself
