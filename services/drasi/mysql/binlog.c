@@ -19,6 +19,8 @@ enum event_type {
     INCIDENT = 26,
     WRITE_ROWS = 30,
     DELETE_ROWS = 32,
+    GTID = 33,
+    ANONYMOUS_GTID = 34,
     XA_PREPARE = 38,
     PARTIAL_UPDATE_ROWS = 39,
     TRANSACTION_PAYLOAD = 40,
@@ -126,6 +128,17 @@ static void parse_rows(struct chassis_reader *in, unsigned type, struct my_event
     e->rows = read_rest(in);
 }
 
+/* Since MySQL 8.0 it has the microsecond of the commit, below a flag. */
+static void parse_gtid(struct chassis_reader *in, struct my_event *e)
+{
+    enum { TIME_OFFSET = 42, TIME_BYTES = 7, TIME_BITS = 55 };
+    e->commit_s = e->time_s;
+    if (chassis_reader_left(in) >= TIME_OFFSET + TIME_BYTES) {
+        chassis_read_bytes(in, TIME_OFFSET);
+        e->commit_s = (uint32_t)(read_number(in, TIME_BYTES) % (1ULL << TIME_BITS) / 1000000);
+    }
+}
+
 static void parse_body(struct chassis_reader *in, unsigned type, unsigned flags, struct my_event *e)
 {
     if (type == QUERY || type == EXECUTE_LOAD_QUERY) {
@@ -145,7 +158,10 @@ static void parse_body(struct chassis_reader *in, unsigned type, unsigned flags,
     } else if (type == XA_PREPARE) {
         e->kind = MY_EVENT_PREPARE;
         e->one_phase = chassis_read_byte(in) != 0;
+    } else if (type == GTID || type == ANONYMOUS_GTID) {
+        parse_gtid(in, e);
     } else if (type == MARIADB_GTID) {
+        e->commit_s = e->time_s;
         chassis_read_bytes(in, 12); /* sequence and domain */
         uint8_t traits = chassis_read_byte(in);
         e->kind = (traits & GTID_STANDALONE) != 0 ? MY_EVENT_OTHER : MY_EVENT_BEGIN;

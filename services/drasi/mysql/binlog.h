@@ -65,7 +65,8 @@ enum my_event_kind {
 
 struct my_event {
     enum my_event_kind kind;
-    uint32_t time_s;
+    uint32_t time_s;                  /* when its statement began */
+    uint32_t commit_s;                /* not 0: when the transaction behind it was committed */
     uint32_t next;                    /* where the next one begins in the file; 0: not told */
     uint64_t position;                /* rotate */
     bool artificial;                  /* rotate: it is in no file */

@@ -38,6 +38,7 @@ struct stream {
     bool stopped;     /* the file has ended with a shutdown */
     bool has_doubted; /* tables */
     enum { BETWEEN, IN_TRANSACTION, IN_XA } state;
+    uint32_t commit_s; /* of the newest transaction that has told it */
     struct mapping *mappings;
     struct chassis_arena arena;             /* of the transaction */
     struct prepared prepared[PREPARED_MAX]; /* the newest */
@@ -116,6 +117,11 @@ static int touch(struct stream *st, struct my_table *t, const char *altered_by,
                                                     : 0;
 }
 
+static int64_t commit_ns(const struct stream *st, const struct my_event *rows)
+{
+    return (int64_t)MAX(st->commit_s, rows->time_s) * DRS_SECOND_NS;
+}
+
 /* Without `before`, the rows cannot be read. */
 static int cascade(struct stream *st, const struct mapping *m, const struct my_event *e,
                    const struct my_cell *before, const struct my_cell *after,
@@ -126,7 +132,7 @@ static int cascade(struct stream *st, const struct mapping *m, const struct my_e
                                .before = before,
                                .after = after,
                                .n = m->n,
-                               .time_ns = (int64_t)e->time_s * DRS_SECOND_NS,
+                               .time_ns = commit_ns(st, e),
                                .prepared = st->state == IN_XA};
     return m->is_parent && e->kind != MY_EVENT_INSERT && !e->unchecked
                ? my_cascade(st->source, &row, err)
@@ -164,7 +170,7 @@ static int take_row(struct stream *st, const struct mapping *m, const struct my_
         return my_set_altered(s, m->table, why, err);
     }
     s->feed.read.index++;
-    return my_add_row(s, m->table, before, after, (int64_t)e->time_s * DRS_SECOND_NS, err);
+    return my_add_row(s, m->table, before, after, commit_ns(st, e), err);
 }
 
 static int take_rows(struct stream *st, const struct my_event *e, struct chassis_error *err)
@@ -484,6 +490,7 @@ static int step(struct stream *st, struct chassis_error *err)
     /* MariaDB may tell no offsets inside a transaction. */
     st->length = MAX(st->length + (st->state != BETWEEN ? bytes.len : 0), e.next);
     st->source->altered |= bytes.len > LARGE_EVENT_BYTES;
+    st->commit_s = e.commit_s != 0 ? e.commit_s : st->commit_s;
     rc = take_event(st, &e, err);
     if (rc == 0 && st->state == BETWEEN) {
         advance(st, e.next != 0 && has_position(st) ? st->file | e.next : 0);

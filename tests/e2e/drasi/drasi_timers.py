@@ -126,7 +126,8 @@ def only_unpaid_orders_of_mysql_are_reported(running):
     has(rest, "all", 1)
     rest.node.kill()
     db.sql(orders.pay(1) + orders.place(2) + orders.some(10))
-    outlast_timers()
+    db.sql(f"BEGIN; {orders.place(3)} DO SLEEP({SPAN_S + 3}); COMMIT;"  # it counts from its commit
+           f"UPDATE orders SET placed = {orders.now}, paid = placed WHERE id = 3")
     db.sql(orders.pay(2))
     rest.node.start()
     has(rest, "late", 15)
