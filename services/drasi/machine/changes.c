@@ -313,13 +313,23 @@ static void run_earlier_timers(struct drs_machine *m, const struct drs_changes *
     }
 }
 
+/* What comes behind a watermark was committed after it. So if a measured clock says otherwise, that
+ * has been set. Other sources may mean the old times that they give. */
+static int64_t time_of_change(const struct drs_machine *m, const struct drs_changes *command,
+                              int64_t given_ms)
+{
+    if (given_ms == 0) {
+        return drs_has_watermarks(m) ? m->wall_ms : m->meta.clock_ms;
+    }
+    return command->uncertain_ms != 0 ? drs_later(given_ms, m->progress->watermark_ms) : given_ms;
+}
+
 static struct drs_changed apply_sets(struct drs_machine *m, const struct drs_changes *command,
                                      uint64_t source, struct drs_change *changes,
                                      struct drs_source_progress *progress)
 {
     const struct drs_write *writes = command->writes.items;
     struct replica_counter *too_large = NULL;
-    int64_t now_ms = drs_has_watermarks(m) ? m->wall_ms : m->meta.clock_ms;
     size_t n = 0;
     m->dropped = 0;
     for (size_t i = 0; i < command->writes.n; i++) {
@@ -346,7 +356,7 @@ static struct drs_changed apply_sets(struct drs_machine *m, const struct drs_cha
                                            drs_set_time_ms(m, command, &writes[i], &changes[i]),
                                            command->uncertain_ms};
         }
-        changes[i].time_ms = changes[i].time_ms != 0 ? changes[i].time_ms : now_ms;
+        changes[i].time_ms = time_of_change(m, command, changes[i].time_ms);
         m->time_ms = drs_later(m->time_ms, changes[i].time_ms);
         if (command->snapshot || advance(progress, writes[i].position)) {
             progress->changes++;

@@ -105,6 +105,9 @@ struct memory {
     struct chassis_view wake; /* the key without the build */
     struct drs_value *calls;  /* their results, then what they keep */
     int64_t now_ms;
+    int64_t certain_ms; /* no change that is still unread can keep it from reaching this time */
+    const struct drs_row *goes;           /* the row before the change, or NULL */
+    const struct drs_value *calls_before; /* of that */
     uint64_t wakes;
     bool retyped; /* only its numbers have become exact, which is no history */
 };
@@ -155,6 +158,55 @@ static void evaluate(struct memory *m, const struct drs_row *row, struct drs_sto
     stored->wakes = m->wakes;
 }
 
+/* Whether the row gets through the filters behind the clause, up to the next clause with state. */
+static bool passes(const struct memory *m, const struct drs_row *row, const struct drs_value *calls)
+{
+    const struct drs_query *query = m->run->plan->query;
+    const struct drs_clause *c = m->clause, *last = &query->clauses[query->clause_count - 1];
+    struct drs_eval own = m->run->eval; /* steps and errors count in those clauses */
+    struct drs_value *values = drs_run_values(m->run, row->values, c->width_in, c->width_out);
+    memcpy(values + c->width_in, calls, c->call_count * sizeof *values);
+    for (c++; c < last && (c->kind == DRS_CLAUSE_FILTER || c->kind == DRS_CLAUSE_PROJECT); c++) {
+        if (c->kind == DRS_CLAUSE_PROJECT) {
+            struct drs_value *next = drs_run_values(m->run, NULL, 0, c->expr_count);
+            for (size_t i = 0; i < c->expr_count; i++) {
+                next[i] = drs_eval(&own, c->exprs[i], values);
+            }
+            values = next;
+        } else if (!drs_is_true(drs_eval(&own, c->expr, values))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A change may come after its deadline, while the one that averts the alarm is still unread. So a row
+ * that would appear only by time beyond the watermark stays there, with a timer for the present. */
+static void evaluate_or_defer(struct memory *m, const struct drs_row *row,
+                              struct drs_stored_row *stored)
+{
+    if (m->now_ms <= m->certain_ms || m->run->walking) {
+        evaluate(m, row, stored);
+        return;
+    }
+    size_t n = 2 * m->clause->call_count;
+    struct memory earlier = *m;
+    earlier.now_ms = m->certain_ms;
+    earlier.calls = drs_run_values(m->run, m->calls, n, n);
+    evaluate(m, row, stored);
+    if (stored->reached_ms <= m->certain_ms || !passes(m, row, m->calls) ||
+        (m->goes != NULL && passes(m, m->goes, m->calls_before))) {
+        return;
+    }
+    struct drs_stored_row deferred = *stored;
+    evaluate(&earlier, row, &deferred);
+    if (!passes(m, row, earlier.calls)) {
+        *stored = deferred;
+        stored->due_ms = m->now_ms;
+        m->calls = earlier.calls;
+    }
+}
+
 /* An older engine has floats where this one has decimals. */
 static bool same_values(const struct memory *m, struct chassis_view old, struct chassis_view now)
 {
@@ -193,7 +245,7 @@ static int64_t renew(struct memory *m, const struct drs_row *row, int64_t time_m
     struct drs_stored_row stored = drs_run_store_row(run, row, m->clause->width_in);
     stored.time_ms = time_ms;
     if (!take_over(m, &stored)) {
-        evaluate(m, row, &stored);
+        evaluate_or_defer(m, row, &stored);
     } else if (count_comparisons(m) != 0 && run->predecessor_engine < DRS_ENGINE_WATERMARKS) {
         m->retyped = true; /* its comparisons get their timers, which is no history */
         evaluate(m, row, &stored);
@@ -334,6 +386,9 @@ static void update(struct drs_run *run, const struct drs_clause *clause, struct 
         run->held_memory != 0 && !m.retyped && (at[DRS_BEFORE] != NULL || at[DRS_AFTER] != NULL);
     struct drs_stored_row first = in_step ? before_step(&m, at[DRS_BEFORE], old) : old;
     m.now_ms = clock_of(run, known ? &old : &first);
+    m.goes = at[DRS_BEFORE];
+    m.certain_ms = MAX(run->watermark_ms, m.goes == NULL ? first.reached_ms : 0);
+    m.calls_before = before;
     int64_t due_ms = 0;
     if (at[DRS_BEFORE] != NULL) {
         emit(&m, *at[DRS_BEFORE], DRS_BEFORE, before, out);

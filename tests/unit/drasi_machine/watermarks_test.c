@@ -158,6 +158,57 @@ static void senders_deliver_first_after_an_outage(void **state)
     expect("q", "none");
 }
 
+/* As from the queue of an MQTT broker, or from one source while another is behind. */
+static void a_row_that_comes_after_its_deadline_waits_too(void **state)
+{
+    static const char *const texts[] = {
+        "WHERE o.open AND o.due < datetime.realtime().epochMillis",
+        "WHERE o.open AND NOT o.due > datetime.realtime().epochMillis",
+        "WHERE drasi.trueLater(o.open, datetime({epochMillis: o.due}))",
+        "WITH o, drasi.trueUntil(o.open, datetime({epochMillis: o.due})) AS late WHERE late",
+    };
+    const size_t n = sizeof texts / sizeof texts[0];
+    const long long due_ms = rig.now_ms + 15000;
+    rig.version = DRS_ENGINE_NEWEST;
+    add_db();
+    for (size_t i = 0; i < n; i++) {
+        query(text_of("q%zu", i), text_of("MATCH (o:O) %s RETURN elementId(o)", texts[i]));
+    }
+    query("valid", "MATCH (o:O) WHERE o.due > datetime.realtime().epochMillis RETURN 1");
+    pass(60000);
+    from_db(text_of("a:O {'open': false, 'due': %lld}", due_ms));
+    from_db("a {'open': true}");
+    push("b:O {'open': true, 'due': %lld}", due_ms);
+    from_db(text_of("a {'due': %lld}", due_ms + 1));
+    from_db("a {'open': false}");
+    expect_rows("q0", "");
+    db_catches_up();
+    pass(60000);
+    push("b {'due': %lld}", rig.now_ms - 1000LL); /* a row that is there stays */
+    for (size_t i = 0; i < n; i++) {
+        expect(text_of("q%zu", i), "+ (b)");
+    }
+    expect("valid", "none");
+}
+
+static void a_source_clock_that_is_set_back_makes_no_change_old(void **state)
+{
+    rig.version = DRS_ENGINE_NEWEST;
+    add_db();
+    query("q", UNPAID);
+    struct drs_change change = change_of("a:O {'open': true}");
+    change.time_ms = rig.now_ms - 3600000;
+    struct drs_write write = rig_write(&change, &rig.arena);
+    write.logged_ms = change.time_ms;
+    send((struct drs_changes){.writes = {&write, 1}, .ordered = true, .uncertain_ms = 2});
+    pass(14999);
+    db_catches_up();
+    expect("q", "none");
+    pass(1);
+    db_catches_up();
+    expect("q", "+ (a)");
+}
+
 static void timers_of_the_release_before_wait_too(void **state)
 {
     rig.version = DRS_ENGINE_WATERMARKS - 1;
@@ -257,6 +308,8 @@ int main(void)
         SCRIPT_TEST(more_timers_than_a_command_takes_wait_and_run),
         SCRIPT_TEST(a_bootstrap_waits_briefly_and_then_takes_the_time_of_its_data),
         SCRIPT_TEST(senders_deliver_first_after_an_outage),
+        SCRIPT_TEST(a_row_that_comes_after_its_deadline_waits_too),
+        SCRIPT_TEST(a_source_clock_that_is_set_back_makes_no_change_old),
         SCRIPT_TEST(timers_of_the_release_before_wait_too),
         SCRIPT_TEST(a_comparison_changes_at_its_millisecond),
         SCRIPT_TEST(other_conditions_on_the_clock_warn),
