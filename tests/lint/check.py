@@ -419,7 +419,7 @@ PLANTED = {
                 ("services/s/b/CMakeLists.txt", "add_library(b STATIC ../main.c)\n"),
                 ("services/t/CMakeLists.txt", "add_library(t STATIC two/below/a.c)\n"),
                 ("tools/dctl/CMakeLists.txt", 'add_executable(d "${CMAKE_SOURCE_DIR}/chassis/low/a.c")\n')],
-    "order": [("chassis/parts/first.c", '#include "parts/second.h"\n'),
+    "order": [("chassis/parts/first.c", '#include "parts/third.h"\n'),
               ("chassis/parts/second.h", '#include "third.h"\n'),
               ("chassis/parts/first.c", "void first(void)\n{\n    second();\n}\n"),
               ("chassis/parts/unlisted.c", "int a;\n")],

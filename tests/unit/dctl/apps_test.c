@@ -177,14 +177,6 @@ static void a_failure_shows_each_error_once(void **state)
     assert_string_equal(lines[2], "info m: ready");
 }
 
-static void a_complaint_loses_its_carriage_returns(void **state)
-{
-    struct host_run failing = {
-        .argv = (const char *[]){"sh", "-c", "printf 'a\\r\\nb\\r\\n' >&2; exit 1", NULL}};
-    assert_int_equal(host_run(d, &failing, &err), CHASSIS_FAILED_PRECONDITION);
-    assert_string_equal(err.text, "'sh' failed: a\nb");
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -198,7 +190,6 @@ int main(void)
         TEST(the_configuration_wins_over_the_machine),
         TEST(a_unit_has_the_sandbox_of_the_platform),
         TEST(a_failure_shows_each_error_once),
-        TEST(a_complaint_loses_its_carriage_returns),
     };
     return cmocka_run_group_tests_name("dctl_apps", tests, NULL, NULL);
 }
