@@ -60,6 +60,7 @@ def an_exit_code_is_no_answer(running):
     for _ in range(2):
         done = deployer.secret("word", "new")
         check(done.code == 1 and "not confirmed" in done.err and "stored" not in done.out, done.err)
+        check("x0d" not in done.err, "the lines of ssh lose their carriage returns")
     check(Path("/run/own-2022").is_socket() and sshd.count("Accepted publickey") == 1,
           "the user's own ControlPath is used, and stays open")
     hosts.shell(f"{deployer.folder}/ssh -O exit a")
@@ -93,6 +94,9 @@ def ssh_alone_is_enough(running):
                env={"PATH": f"{folder}:{deployer.board.env['PATH']}", "no_proxy": "localhost,127.0.0.1"})
     check(done.code == 0 and done.json()[0]["status"] == "done", done.err)
     check(sshd.count("Accepted publickey") == 1, "with one login")
+    done = run(["nsenter", "--net=/run/ci", "dctl", "status", "--context=ssh://192.0.2.1", "--timeout=30s",
+                "-o", "json"], env={"PATH": f"{folder}:{deployer.board.env['PATH']}"}, seconds=200)
+    check(done.json()["services"][0]["healthy"] == 1, "dctl status gets through too")
 
 
 main(a_deployment_is_one_login_with_any_shell, an_exit_code_is_no_answer, ssh_alone_is_enough)

@@ -26,8 +26,9 @@ const struct dctl_option dctl_global_options[] = {
      "DRAFT_EXTENSIONS_ENDPOINT, 2230. Drasi: DRAFT_QUERIES_ENDPOINT, 2240.",
      NULL, false},
     {"context", 0, DCTL_STRING, "NAME",
-     "The project to act for; else the nearest draft.yaml upward, then the default context.", NULL,
-     false},
+     "The project to act for, or a machine as ssh://[USER@]HOST; else the nearest draft.yaml "
+     "upward, then the default context.",
+     NULL, false},
     {"timeout", 0, DCTL_DURATION, "TIME",
      "Give up after this long: 500ms, 5s, 2m (10s; watches and streams: none).", NULL, false},
     {"ca", 0, DCTL_FILE, "FILE", "PEM certificates to trust; turns TLS on.", NULL, false},

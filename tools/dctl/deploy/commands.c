@@ -14,21 +14,21 @@ static int connect_to_platform(struct deploy_run *run, struct chassis_error *err
     const char *name = dctl_field_or(d, "context", run->environment.context);
     const char *endpoint = dctl_string(d, "endpoint");
     struct dctl_context *context = chassis_arena_zalloc(&d->arena, sizeof *context);
-    if (name != NULL && dctl_context_named(d, name, context, err) != 0) {
+    if (name != NULL && d->context == NULL && dctl_context_named(d, name, context, err) != 0) {
         return dctl_code_of(err);
     }
     if (name == NULL && endpoint == NULL && run->environment.n_hosts != 0 &&
-        deploy_gateway_open(run, context, err) != 0) {
+        deploy_gateway_open(run, err) != 0) {
         return dctl_code_of(err);
     }
-    endpoint = endpoint != NULL ? endpoint : context->endpoint;
+    d->context = d->context != NULL ? d->context : context;
+    endpoint = endpoint != NULL ? endpoint : d->context->endpoint;
     if (endpoint == NULL) {
         return chassis_error_set(
             err, CHASSIS_CONFIG,
             "the environment %s needs a context with an endpoint (see dctl context list), or hosts",
             run->environment.name);
     }
-    d->context = context;
     if (dctl_client_at(d, endpoint, err) != 0) {
         return dctl_code_of(err);
     }

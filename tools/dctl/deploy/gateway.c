@@ -1,14 +1,6 @@
 /* An environment without a context reaches its platform through a machine, with root's context there. */
-#include <errno.h>
-#include <sys/mman.h>
-#include <sys/stat.h>
-
-#include "config/yaml.h"
-#include "host/tunnel.h"
-#include "member/member.h"
+#include "member/gateway.h"
 #include "rollout.h"
-
-enum { READ_MS = 60000 };
 
 const char *deploy_destination_of(struct dctl *d, const struct deploy_environment *e,
                                   const struct deploy_host *host)
@@ -17,60 +9,7 @@ const char *deploy_destination_of(struct dctl *d, const struct deploy_environmen
     return bare ? DEPLOY_TEXT(d, "%s@%s", e->user, host->destination) : host->destination;
 }
 
-/* NULL after an error. */
-static const char *read_there(struct dctl *d, const char *to, const char *name,
-                              struct chassis_error *err)
-{
-    if (!deploy_is_name(name)) {
-        chassis_error_set(err, CHASSIS_CONFIG, "it needs its three TLS files beside it");
-        return NULL;
-    }
-    struct host_ssh ssh = {.destination = to,
-                           .command = DEPLOY_TEXT(d, "cat " MACHINE_OPERATOR "/%s", name),
-                           .limit_ms = READ_MS};
-    return host_ssh(d, &ssh, err) == 0 ? ssh.printed : NULL;
-}
-
-/* Into memory, so that no key is left on this computer. The file stays open. */
-static int copy(struct dctl *d, const char *to, const char *name, const char **ret_path,
-                struct chassis_error *err)
-{
-    const char *text = read_there(d, to, name, err);
-    if (text == NULL) {
-        return dctl_code_of(err);
-    }
-    int fd = memfd_create("context", MFD_CLOEXEC);
-    int rc = fd < 0 || fchmod(fd, 0600) != 0
-                 ? -errno
-                 : host_write_all(fd, chassis_view_str(DEPLOY_TEXT(d, "%s\n", text)));
-    if (rc != 0) {
-        return chassis_error_code(err, rc, "copy '%s'", name);
-    }
-    *ret_path = DEPLOY_TEXT(d, "/proc/self/fd/%d", fd);
-    return 0;
-}
-
-static int read_context(struct dctl *d, const char *to, struct dctl_context *c,
-                        struct chassis_error *err)
-{
-    struct chassis_yaml *yaml;
-    const char *text = read_there(d, to, "draft.yaml", err);
-    if (text == NULL || chassis_yaml_parse(chassis_view_str(text), "draft.yaml", &yaml, err) != 0) {
-        return dctl_code_of(err);
-    }
-    const struct chassis_yaml_node *root = chassis_yaml_root(yaml),
-                                   *tls = chassis_yaml_get(root, "tls");
-    c->endpoint = DEPLOY_TEXT(d, "%s", chassis_yaml_text(root, "endpoint", ""));
-    bool copied =
-        copy(d, to, chassis_yaml_text(tls, "ca", ""), &c->ca, err) == 0 &&
-        copy(d, to, chassis_yaml_text(tls, "certificate", ""), &c->certificate, err) == 0 &&
-        copy(d, to, chassis_yaml_text(tls, "key", ""), &c->key, err) == 0;
-    chassis_yaml_free(yaml);
-    return copied ? 0 : dctl_code_of(err);
-}
-
-int deploy_gateway_open(struct deploy_run *run, struct dctl_context *context,
-                        struct chassis_error *err)
+int deploy_gateway_open(struct deploy_run *run, struct chassis_error *err)
 {
     struct dctl *d = run->d;
     const struct deploy_environment *e = &run->environment;
@@ -80,13 +19,12 @@ int deploy_gateway_open(struct deploy_run *run, struct dctl_context *context,
         if (deploy_is_skipped(d, e->hosts[i].machine)) {
             continue;
         }
-        if (read_context(d, to, context, err) == 0) {
+        if (machine_gateway_open(d, to, err) == 0) {
             chassis_error_clear(err);
             run->gateway = to;
-            return host_tunnel_open(d, to, err);
+            return 0;
         }
-        rc = chassis_error_wrap(err, "%s has no context, and that of root on %s cannot be used",
-                                e->name, e->hosts[i].machine);
+        rc = chassis_error_wrap(err, "%s has no context", e->name);
     }
     return rc;
 }

@@ -107,8 +107,7 @@ void deploy_note_data(struct deploy_rollout *r, bool done);
 const char *deploy_destination_of(struct dctl *d, const struct deploy_environment *e,
                                   const struct deploy_host *host);
 /* Takes the context from the first of the environment's hosts that answers, and calls through that. */
-int deploy_gateway_open(struct deploy_run *run, struct dctl_context *context,
-                        struct chassis_error *err);
+int deploy_gateway_open(struct deploy_run *run, struct chassis_error *err);
 
 /* --- commits.c --- */
 

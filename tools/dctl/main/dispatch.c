@@ -3,6 +3,7 @@
 
 #include "cli/ignored.h"
 #include "cli/options.h"
+#include "member/gateway.h"
 
 /* Is `name` a whole word (or several) at the beginning of `command`? */
 static bool has_words(const char *command, const char *name)
@@ -69,6 +70,19 @@ static int without_command(struct dctl *d, const char *group)
     return help ? DCTL_OK : DCTL_USAGE;
 }
 
+static int open_gateway(struct dctl *d, struct chassis_error *err)
+{
+    const char *context = dctl_string(d, "context");
+    if (context == NULL || strncmp(context, "ssh://", strlen("ssh://")) != 0) {
+        return 0;
+    }
+    if (strcmp(d->command->name, "console") == 0 || strcmp(d->command->name, "run") == 0) {
+        return dctl_usage(d, "%s starts other programs, which cannot call through ssh",
+                          d->command->name);
+    }
+    return machine_gateway_open(d, context, err);
+}
+
 int dctl_dispatch(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     char group[64];
@@ -116,5 +130,6 @@ int dctl_dispatch(struct dctl *d, int argc, char **argv, struct chassis_error *e
     }
     d->format = dctl_choice(d, "output", DCTL_TABLE, DCTL_TABLE);
     dctl_warn_of_ignored(d);
-    return d->command->run(d, n, rest, err);
+    int rc = open_gateway(d, err);
+    return rc != 0 ? rc : d->command->run(d, n, rest, err);
 }

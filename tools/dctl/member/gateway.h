@@ -1,0 +1,13 @@
+/* Reaches a platform through one of its machines, by ssh, with root's context there.
+ *
+ * Threads: the main thread, before the first client. Ownership: texts live in dctl->arena.
+ */
+#ifndef DCTL_MEMBER_GATEWAY_H
+#define DCTL_MEMBER_GATEWAY_H
+
+#include "cli/context.h"
+
+/* Sets d->context. All later calls of this process go through that machine. */
+int machine_gateway_open(struct dctl *d, const char *destination, struct chassis_error *err);
+
+#endif
