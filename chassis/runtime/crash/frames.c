@@ -14,7 +14,7 @@ static const struct link_map *file_at(void *address)
     struct dl_find_object found;
     return _dl_find_object(address, &found) == 0 ? found.dlfo_link_map : NULL;
 #else /* This takes the loader's lock, so a crash during dlopen may get no record. */
-    void *map;
+    void *map = NULL;
     return dladdr1(address, &(Dl_info){0}, &map, RTLD_DL_LINKMAP) != 0 ? map : NULL;
 #endif
 }

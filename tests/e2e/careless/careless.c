@@ -1,4 +1,5 @@
 /* Makes the mistake that a request names. */
+/* NOLINTBEGIN: the mistakes are intended */
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -158,3 +159,4 @@ int main(int argc, char **argv)
     chassis_register(c, "tests", NULL, 0);
     return chassis_run(c);
 }
+/* NOLINTEND */
