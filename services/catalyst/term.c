@@ -78,6 +78,9 @@ static void close_term(struct cat_term *t)
     }
     t->state = CAT_TERM_CLOSING;
     t->service->closed = true;
+    if (t->service->groups != NULL) {
+        cat_groups_stop(t->service->groups);
+    }
     chassis_cancel(t->service->loop, &t->timer);
     if (t->gate != NULL) {
         chassis_gauge_set(t->serving, 0);

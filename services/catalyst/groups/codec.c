@@ -195,6 +195,9 @@ int cat_state_row_decode(struct chassis_view bytes, uint64_t now_ns, int64_t wal
             reader.bad = true;
             break;
         }
+        if (item.cause == CAT_CAUSE_NONE) {
+            item.attempts = cat_state_excused(consumer, item.attempts);
+        }
         cat_state_restore(consumer, &item, now_ns);
     }
     if (reader.bad || chassis_reader_left(&reader) != 0) {

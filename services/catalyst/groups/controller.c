@@ -478,11 +478,17 @@ void cat_groups_abandon(struct cat_groups *all)
     groups_free(all);
 }
 
+void cat_groups_stop(struct cat_groups *all)
+{
+    all->stopping = true;
+}
+
 void cat_groups_close(struct cat_groups *all, void (*closed)(void *data), void *data)
 {
     struct chassis_error err = {0};
     CHASSIS_ASSERT(!all->closing);
     cat_broker_listen(all->options.broker, (struct cat_stream_listener){0});
+    cat_groups_stop(all);
     all->closing = true;
     all->closed = closed;
     all->closed_data = data;

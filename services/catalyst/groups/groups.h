@@ -115,6 +115,8 @@ int cat_groups_open(const struct cat_groups_options *options, struct cat_groups 
 /* The same in slices: load until it returns 0. After an error the groups must be closed. */
 struct cat_groups *cat_groups_new(const struct cat_groups_options *options);
 int cat_groups_load(struct cat_groups *groups, struct chassis_error *err); /* 1 = call it again */
+/* The close is near. Members that leave from now on are not to blame for what they have not answered. */
+void cat_groups_stop(struct cat_groups *groups);
 /* Ends members with CHASSIS_SHUTTING_DOWN, saves states, runs `closed`. Close the broker later. */
 void cat_groups_close(struct cat_groups *groups, void (*closed)(void *data), void *data);
 /* Free without writing or calling anything, as a crash would: for simulations. */

@@ -167,6 +167,7 @@ struct cat_groups {
     struct chassis_buf infos;          /* members of the group that was described last */
 
     uint32_t under_way; /* pending work; 0 = may close */
+    bool stopping;      /* see cat_groups_stop */
     bool closing;
     void (*closed)(void *data);
     void *closed_data;

@@ -108,6 +108,10 @@ static void part(struct cat_member *m, bool lost)
     if (m->lease != NULL) {
         cat_lease_detach(m);
     }
+    for (size_t i = 0; g->all->stopping && i < m->holder.in_flight.n; i++) {
+        struct cat_entry *e = m->holder.in_flight.items[i];
+        e->attempts = cat_state_excused(&g->consumer, e->attempts);
+    }
     if (cat_state_release(&g->consumer, &m->holder, lost) != 0) {
         cat_group_dirty(g);
     }

@@ -215,6 +215,12 @@ bool cat_state_defer(struct cat_state *consumer, struct cat_holder *holder, uint
                      uint64_t now, uint64_t delay_ns);
 bool cat_state_progress(struct cat_state *consumer, struct cat_holder *holder, uint64_t sequence,
                         uint64_t now);
+/* The count of an entry whose delivery Catalyst's own end has cut off. A last one does not count,
+ * unless the group sends no event twice. */
+static inline uint16_t cat_state_excused(const struct cat_state *consumer, uint16_t attempts)
+{
+    return (uint16_t)(attempts - (attempts > 1 && attempts == consumer->rules.deliveries_max));
+}
 /* Makes all entries of the holder READY for others, or DEAD. Returns their count.
  * Any of them may have crashed a holder that was `lost`, so they become suspects. */
 uint32_t cat_state_release(struct cat_state *consumer, struct cat_holder *holder, bool lost);

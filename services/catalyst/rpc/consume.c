@@ -11,6 +11,7 @@
 #include "catalyst/rpc/template.h"
 #include "core/message_broker/actors/v1/actors.chassis.h"
 #include "catalyst/rpc/access.h"
+#include "rpc/relay.h"
 
 enum { GAPS_MAX = 16 /* in a message */, GAPS_WAITING_MAX = 1024, WINDOW = 32 };
 
@@ -245,6 +246,9 @@ static void created(void *call, int status, const struct chassis_error *err)
 static void on_end(struct chassis_call *call, void *data)
 {
     struct consumer *c = data;
+    if (c->member != NULL && rpc_relay_is_draining(call)) {
+        cat_groups_stop(cat_service_of(call)->groups);
+    }
     if (c->member != NULL) {
         cat_member_leave(c->member);
     }

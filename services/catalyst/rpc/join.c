@@ -11,6 +11,7 @@
 #include "catalyst/rpc/diversion.h"
 #include "catalyst/rpc/reading.h"
 #include "catalyst/rpc/start.h"
+#include "rpc/relay.h"
 
 enum {
     CREDIT_DEFAULT = 100,
@@ -263,6 +264,9 @@ static void on_writable(struct chassis_call *call, void *data)
 static void on_end(struct chassis_call *call, void *data)
 {
     struct member *m = data;
+    if (m->member != NULL && rpc_relay_is_draining(call)) {
+        cat_groups_stop(cat_service_of(call)->groups);
+    }
     if (m->member != NULL && m->left) {
         cat_member_leave(m->member);
     } else if (m->member != NULL) {

@@ -129,5 +129,19 @@ def a_command_decides_the_answer(running):
     check(dctl(catalyst.address, "events", "consume", "--exec", "cat").code == 2, "--exec needs a group")
 
 
+def restarts_make_no_dead_letter(running):
+    catalyst = running.service("catalyst")
+    dctl_ok(catalyst.address, "groups", "create", "g", "--deliveries=2", "--ack-wait=10m")
+    dctl_ok(catalyst.address, "events", "produce", "--type", "t", "1")
+    for _ in range(3):
+        member = Command(running, catalyst.address, "consume", "--group=g", "--answer=none", "-o", "json",
+                         "--timeout=60s")
+        check(member.process.stdout.readline(), "the event is delivered")
+        catalyst.stop()
+        member.remove()
+        catalyst.start()
+
+
 main(produce_outlasts_a_restart, produce_leaves_a_node_that_hangs, both_say_what_they_wait_for,
+     restarts_make_no_dead_letter,
      a_command_decides_the_answer, *[both_give_up_on_a_catalyst_that_is_gone] * ALL)

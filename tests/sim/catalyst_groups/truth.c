@@ -189,6 +189,8 @@ void truth_stopped(struct truth *t, bool orderly)
             uint64_t saving_ns = was_full ? t->full_ns : t->now_ns;
             uint64_t safe_ns = saving_ns > UNSAVED_NS ? saving_ns - UNSAVED_NS : 0;
             bool kept = orderly && !was_full;
+            r->uncertain |= r->attempts > 1 &&
+                            r->attempts == t->groups[g].deliveries_max; /* it may be repeated */
             r->member = -1;
             r->uncertain |= !kept && r->changed_ns >= safe_ns;
             r->forgiven |= !kept && r->done_ns != 0 && r->done_ns >= safe_ns;

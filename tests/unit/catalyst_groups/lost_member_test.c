@@ -116,12 +116,34 @@ static void with_one_delivery_no_event_is_sent_twice(void **state)
     assert_int_equal(group_info("orders", "billing").dead_lettered, 10);
 }
 
+static void a_restart_does_not_use_up_the_last_delivery(void **state)
+{
+    publish("e", 1);
+    for (unsigned starts = 0; starts < 6; starts++) {
+        a = consumer(a.name, HOLD, 100);
+        join_as(&a, HOLD);
+        world_run(500);
+        assert_int_equal(saw(&a, 1), 1);
+        if (starts % 2 == 0) {
+            world_restart();
+        } else {
+            world_crash(false);
+        }
+    }
+    a = consumer(a.name, HOLD, 100);
+    join_as(&a, HOLD);
+    world_run(3000);
+    assert_int_equal(saw(&a, 1), 1);
+    assert_int_equal(group_info("orders", "billing").dead_lettered, 1);
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(a_stall_of_the_broker_does_not_make_a_member_late),
+        T(a_restart_does_not_use_up_the_last_delivery),
         T(only_the_bad_event_uses_up_its_attempts),
         T(each_member_gets_one_and_new_events_wait),
         T(a_member_that_answers_only_batches_is_not_starved),
