@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """dctl machine pull with outages, portals, bad certificates, and ports that change hands."""
 import json
+import socket
 import ssl
 from pathlib import Path
 
@@ -70,6 +71,13 @@ def ports_change_hands(running):
     board.ok("rollback", "echo", "--foreground")
     board.ok("pull")
     reports("rolled back")
+
+    with socket.create_server(("0.0.0.0", 8100)):
+        p.publish(2, services=("second", "echo"))
+        check(board.machine("pull").code == 1 and [name[:5] for name in board.running()] == ["echo@"],
+              "a service that fails on its new port gets the old one back")
+    board.ok("pull", "--retry")
+    check(len(board.running()) == 2, "and the update can be tried again")
 
 
 main(an_outage_is_no_refusal_but_a_bad_certificate_is, ports_change_hands)

@@ -233,6 +233,7 @@ int follower_state_read(struct dctl *d, const struct follower_source *source,
     struct follower_state s = {.services = dctl_list(&d->arena),
                                .events = dctl_list(&d->arena),
                                .environments = dctl_list(&d->arena),
+                               .displaced = dctl_list(&d->arena),
                                .trust = trust_of(d, source),
                                .failure = "",
                                .refusal = ""};
@@ -253,6 +254,8 @@ int follower_state_read(struct dctl *d, const struct follower_source *source,
     s.services = list_of(map, "services", DCTL_TEXT);
     struct dctl_node *environments = list_of(map, "environments", DCTL_TEXT);
     s.environments = environments != NULL ? environments : s.environments;
+    struct dctl_node *displaced = list_of(map, "displaced", DCTL_TEXT);
+    s.displaced = displaced != NULL ? displaced : s.displaced;
     s.events = list_of(map, "events", DCTL_MAP);
     s.refusal = text_of(map, "refusal", "");
     if (phase == ARRAY_LEN(phases) || s.services == NULL || s.events == NULL ||
@@ -349,6 +352,7 @@ int follower_state_write(struct dctl *d, const struct follower_state *state,
     dctl_add_text(a, map, "trust", state->trust);
     dctl_add_copy(a, map, "services", state->services);
     dctl_add_copy(a, map, "environments", state->environments);
+    dctl_add_copy(a, map, "displaced", state->displaced);
     dctl_add_text(a, map, "failure", state->failure);
     dctl_add_text(a, map, "refusal", state->refusal);
     dctl_add_copy(a, map, "events", state->events);

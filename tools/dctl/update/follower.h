@@ -41,6 +41,7 @@ struct follower_state {
     uint64_t deployment;        /* the number that the update's deployments have on this machine */
     struct dctl_node *services; /* the names of those that updates have installed here */
     struct dctl_node *environments; /* of all updates that were accepted here */
+    struct dctl_node *displaced;    /* services that have lost their port in a pending update */
     const char *failure;            /* why the update has failed; else "" */
     const char *refusal;            /* why the last attempt was refused; else "" */
     struct dctl_node *events;       /* that Catalyst has yet to store */

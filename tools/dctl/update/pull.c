@@ -8,6 +8,7 @@
 #include "apps/apps.h"
 #include "base/backoff.h"
 #include "deployment/ssh.h"
+#include "displaced.h"
 #include "follower.h"
 #include "member/member.h"
 #include "pause.h"
@@ -160,8 +161,7 @@ static enum step give_up(struct pull *p, const deploy_deployment *deployment, co
     return STEP_GIVE_UP;
 }
 
-/* A release that takes the machine down with it leaves only interrupted trials, so those are
- * counted. */
+/* A release that takes the machine down leaves only interrupted trials, so those are counted. */
 static enum step step_for(struct pull *p, const deploy_deployment *deployment,
                           const deploy_state *app)
 {
@@ -278,7 +278,9 @@ static int free_ports(struct pull *p, const deploy_deployment *deployment,
             continue;
         }
         add_name(p->d, stopped, service);
-        if (app_suspend(p->d, service, err) != 0) {
+        add_name(p->d, p->state.displaced, service);
+        if (follower_state_write(p->d, &p->state, err) != 0 ||
+            app_suspend(p->d, service, err) != 0) {
             return chassis_error_wrap(err, "stop %s", service);
         }
     }
@@ -440,6 +442,10 @@ static int apply(struct pull *p, struct chassis_error *err)
     if (s->failure[0] == '\0' && try_update(p, steps, err) != 0) {
         return dctl_code_of(err);
     }
+    if (s->failure[0] != '\0' && displaced_bring_back(p->d, s, p->log, err) != 0) {
+        return dctl_code_of(err);
+    }
+    s->displaced = dctl_list(&p->d->arena);
     s->phase = s->failure[0] == '\0' ? FOLLOWER_APPLIED : FOLLOWER_FAILED;
     s->refusal = "";
     follower_add_event(p->d, &p->source, s, follower_phase_word(s->phase));
