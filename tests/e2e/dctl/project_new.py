@@ -14,7 +14,7 @@ from project import FAST_LINKER, Project, started
 def ask(port, path, body=None, method=None):
     status, _, answer = processes.http(f"http://127.0.0.1:{port}{path}", body and json.dumps(body).encode(),
                                        {"content-type": "application/json"}, method=method, seconds=30)
-    return json.loads(answer) if status == 200 else None
+    return json.loads(answer) if status in (200, 201) else None
 
 
 def try_out(running, programs, linker=None):

@@ -63,7 +63,7 @@ def runs_as_a_container(running, layout, release_id):
     def ask(path, body=None):
         status, _, answer = processes.http(f"http://127.0.0.1:{http}{path}", body,
                                            {"content-type": "application/json"}, 30)
-        return json.loads(answer) if status == 200 else None
+        return json.loads(answer) if status in (200, 201) else None
     wait_for("the service", lambda: not box.alive() or ask("/readyz?registered"))
     check(box.alive() and uid == "65532", f"it runs as the user 65532 {'' if box.alive() else box.tail()}")
     check(ask("/version")["pid"] == 1, "as process 1")

@@ -186,9 +186,6 @@ static void name_service(struct dctl_plan *plan, const char *project_name, const
     dctl_plan_set(plan, "service", service);
     dctl_plan_set(plan, "name", name);
     dctl_plan_set(plan, "Name", camel_case(arena, name));
-    dctl_plan_set(plan, "Type",
-                  chassis_arena_printf(arena, "%s__%s__V1", camel_case(arena, project),
-                                       camel_case(arena, name)));
     dctl_plan_set(plan, "TYPE", macro);
 }
 
