@@ -163,6 +163,17 @@ static struct drs_value result_at(struct drs_call *call, const struct drs_compar
     return call->args[c->side].type != DRS_NULL ? c->expr->function->run(call) : drs_null();
 }
 
+/* When the operands of the call meet, if they are times. Else 0. */
+static int64_t guess_ms(const struct drs_call *call, unsigned side, int64_t now_ms)
+{
+    int64_t clock_ms, other_ms, ms;
+    bool known = drs_moment_ms(call->args[side], &clock_ms) &&
+                 drs_moment_ms(call->args[1 - side], &other_ms) &&
+                 !__builtin_sub_overflow(other_ms, clock_ms, &ms) &&
+                 !__builtin_add_overflow(ms, now_ms, &ms);
+    return known ? ms : 0;
+}
+
 /* The result changes at most once, so bisection finds the moment. That leaves the rules for dates,
  * texts and fractions of a millisecond to the operator. Of its probes, only the first is charged. */
 int64_t drs_comparison_changes_ms(struct drs_eval *eval, const struct drs_comparison *c,
@@ -177,12 +188,16 @@ int64_t drs_comparison_changes_ms(struct drs_eval *eval, const struct drs_compar
         return INT64_MAX;
     }
     own.steps_max = UINT64_MAX;
+    int64_t likely_ms = guess_ms(&call, c->side, now_ms);
     int64_t same_ms = now_ms, other_ms = now_ms + horizon_ms;
     if (present.type == DRS_NULL || drs_value_same(present, result_at(&call, c, row, other_ms))) {
         return INT64_MAX;
     }
     while (other_ms - same_ms > 1) {
         int64_t middle_ms = same_ms + (other_ms - same_ms) / 2;
+        if (likely_ms >= same_ms && likely_ms <= other_ms) { /* first that, then its neighbour */
+            middle_ms = likely_ms + (likely_ms == same_ms) - (likely_ms == other_ms);
+        }
         if (drs_value_same(present, result_at(&call, c, row, middle_ms))) {
             same_ms = middle_ms;
         } else {
