@@ -46,7 +46,7 @@ static void run(char *text)
     for (int i = 0; i < 4; i++) {
         struct chassis_rest_binding binding = {"POST", lines[0], bodies[i], ""};
         read_request(&(struct rest_request){&binding, &pattern, path, chassis_view_str(lines[2]),
-                                            chassis_view_str(lines[3]), 0, NULL});
+                                            chassis_view_str(lines[3]), 0, NULL, NULL, NULL});
     }
 }
 
