@@ -2,6 +2,7 @@
 
 #include <limits.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "log/file.h"
@@ -24,11 +25,29 @@ static int refuse(const char *mark, struct chassis_error *err)
                              mark);
 }
 
+/* A machine that is being added may still run what was once restored there. */
+static bool has_been_member(struct chassis *c, const char *address)
+{
+    struct chassis_consensus_status status = {0};
+    if (chassis_consensus(c) != NULL) {
+        chassis_consensus_status(chassis_consensus(c), &status);
+    }
+    for (unsigned i = 0; i < status.n_members; i++) {
+        if (strcmp(status.members[i].address, address) == 0) {
+            return !status.members[i].unstarted;
+        }
+    }
+    return false;
+}
+
 static void on_superseded(void *data, const char *address)
 {
     struct chassis *c = data;
     struct chassis_error err = {0};
     char mark[PATH_MAX];
+    if (!has_been_member(c, address)) {
+        return;
+    }
     if (chassis_disk_replace_file(chassis_disk_posix(), path_of(c, SUPERSEDED_MARK, mark),
                                   chassis_view_str(""), &err) != 0) {
         chassis_log_error(c->log, "cannot mark this node as superseded", chassis_f_err(&err));

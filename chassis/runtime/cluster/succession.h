@@ -1,6 +1,6 @@
 /* Keeps the members of a former cluster from serving beside the one that was restored in its place.
  *
- * Two empty files in the data directory hold the state. The restore of a platform makes `successor`.
+ * Two empty files in the data directory hold the state. A restore with --supersede makes `successor`.
  * A node that dials a member and finds such a successor makes `superseded`, and ends.
  *
  * Threads: the boot thread.

@@ -202,7 +202,7 @@ def force_replaces_a_platform(running):
         Path("bad.tar").write_bytes(repacked(good, flip("catalyst/state.draft"), relist=True))
         refused("n2", f"dctl machine restore /mnt/home/bad.tar {at('n2')} --force", "restore catalyst")
         check(on("n2", "dctl kv get color") == "red\n", "--force does not take a damaged archive")
-        restore = f"dctl machine restore {good} n7@{ADDRESSES['n2']} --force"
+        restore = f"dctl machine restore {good} n7@{ADDRESSES['n2']} --force --supersede"
         interrupted("n2", restore, "stop draft-blueprint", "n2")
         on("n2", restore)
         check(on("n2", "dctl kv get color; ! dctl kv get only 2>/dev/null") == "blue\n" and
@@ -213,6 +213,9 @@ def force_replaces_a_platform(running):
               "its data and configuration are kept aside, and its rotation is over")
         on("n2", "dctl kv set color green")
         check(shell("dctl kv get color") == "blue\n", "the two platforms stay apart")
+        shell(f"dctl machine add {at('n2')} --force --ssh root@{ADDRESSES['n2']}", seconds=300)
+        check(shell(f"dctl kv get color {endpoints('blueprint', ['n2'])}") == "blue\n",
+              "a restored machine does not end the platform that adds it")
 
 
 def former_machines_do_not_undo_a_restore(running):
@@ -226,7 +229,20 @@ def former_machines_do_not_undo_a_restore(running):
         on("n1", "dctl machine backup")
         for host in "n2", "n3":
             power_off(host)
-        on("n1", f"dctl machine restore {FOLDER}/*.tar {at('n1')} --force; dctl kv set color green")
+        restore = f"dctl machine restore {FOLDER}/*.tar {at('n1')} --force"
+        check("serve their old data" in on("n1", restore), "a restore warns of the former machines")
+        check("restored cluster" in on(None, "dctl kv set color red"), "a context follows it")
+        for host in "n2", "n3":
+            boot(host)
+        until("nobody has asked the former members to end", lambda: "blue" in on(
+            None, f"dctl kv get color {endpoints('blueprint', ('n2', 'n3'))} || true"))
+        check(shell("for i in 1 2 3 4; do dctl kv get color 2>/dev/null; done") == "red\n" * 4,
+              "the context stays")
+        power_off("n1")
+        refused(None, "dctl kv set color grey", "only a former cluster")
+        for host in "n2", "n3":
+            power_off(host)
+        on("n1", f"{restore} --supersede; dctl kv set color green")
         check(not [name for name in found("n1") if "certificate" in name], "no certificate is about to end")
         for host in "n2", "n3":
             boot(host)

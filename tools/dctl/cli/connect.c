@@ -14,6 +14,7 @@
 #include "connect.h"
 #include "context.h"
 #include "core/registry/key_value/v1/key_value.chassis.h"
+#include "lineage.h"
 #include "os/os.h"
 #include "rpc/access/actor.h"
 #include "rpc/client/cluster.h"
@@ -280,10 +281,12 @@ static size_t service_of(const struct dctl *d, const char *rpc)
                                                                                      : BLUEPRINT;
 }
 
+/* `platform` NULL = the context's. */
 static int service_by_name(struct dctl *d, const struct service *s, const char *platform,
-                           struct chassis_error *err)
+                           const struct dctl_context *c, struct chassis_error *err)
 {
-    int rc = dctl_client_at(d, platform, err);
+    int rc = platform != NULL ? dctl_client_at(d, platform, err)
+                              : dctl_client_of_context(d, c, c->endpoint, err);
     rc = rc == 0 ? dctl_client_switch(d, s->name, err) : rc;
     if (rc == CHASSIS_NOT_FOUND && s == &services[FUSE]) {
         rc = routes_by_record(d, err);
@@ -310,10 +313,11 @@ bool dctl_connect(struct dctl *d, const struct chassis_method *method, struct ch
     }
     const char *const of_context[] = {c.endpoint, c.events_endpoint, c.routes_endpoint,
                                       c.extensions_endpoint, c.queries_endpoint};
-    target = target != NULL ? target : of_context[i];
-    platform = platform != NULL ? platform : c.endpoint;
-    if (target == NULL && platform != NULL) {
-        return service_by_name(d, &services[i], platform, err) == 0;
+    if (target == NULL && of_context[i] != NULL) {
+        return dctl_client_of_context(d, &c, of_context[i], err) == 0;
+    }
+    if (target == NULL && (platform != NULL || c.endpoint != NULL)) {
+        return service_by_name(d, &services[i], platform, &c, err) == 0;
     }
     return dctl_client_at(d, target != NULL ? target : services[i].address, err) == 0;
 }

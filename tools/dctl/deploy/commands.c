@@ -2,7 +2,7 @@
 #include <chassis/plugin/secret_store.h>
 
 #include "apps/apps.h"
-#include "cli/context.h"
+#include "cli/lineage.h"
 #include "release/build.h"
 #include "rollout.h"
 
@@ -29,7 +29,10 @@ static int connect_to_platform(struct deploy_run *run, struct chassis_error *err
             "the environment %s needs a context with an endpoint (see dctl context list), or hosts",
             run->environment.name);
     }
-    if (dctl_client_at(d, endpoint, err) != 0) {
+    int rc = name != NULL && !dctl_flag(d, "endpoint")
+                 ? dctl_client_of_context(d, d->context, endpoint, err)
+                 : dctl_client_at(d, endpoint, err);
+    if (rc != 0) {
         return dctl_code_of(err);
     }
     run->blueprints = d->target;

@@ -365,6 +365,17 @@ static int restore_files(struct dctl *d, const struct restoring *r, enum machine
                : extract_with_parents(d, r, ARCHIVE_DRACO_OBJECTS, c->draco_objects, err);
 }
 
+/* Only on request: a trial restore cannot tell former members that are off from a healthy platform
+ * that it cannot reach yet. */
+static int mark_successor(struct dctl *d, const char *data, struct chassis_error *err)
+{
+    if (!dctl_flag(d, "supersede")) {
+        return 0;
+    }
+    return host_write(MACHINE_TEXT(d, "%s/" SUCCESSOR_MARK, data), chassis_view_str(""), 0600,
+                      false, err);
+}
+
 static int restore_service(struct dctl *d, const struct restoring *r, enum machine_service s,
                            struct chassis_error *err)
 {
@@ -378,9 +389,7 @@ static int restore_service(struct dctl *d, const struct restoring *r, enum machi
     if (machine_data_move_aside(d, c->data, err) != 0 ||
         (c->journal != NULL && machine_data_move_aside(d, c->journal, err) != 0) ||
         host_make_folder(d, c->data, 0700, err) != 0 || restore_files(d, r, s, err) != 0 ||
-        host_run(d, &run, err) != 0 ||
-        host_write(MACHINE_TEXT(d, "%s/" SUCCESSOR_MARK, c->data), chassis_view_str(""), 0600,
-                   false, err) != 0 ||
+        host_run(d, &run, err) != 0 || mark_successor(d, c->data, err) != 0 ||
         (c->journal != NULL && host_give_away(c->journal, err) != 0)) {
         return dctl_code_of(err);
     }
@@ -476,6 +485,19 @@ static void warn_of_sites(struct dctl *d, const struct restoring *r)
     }
 }
 
+static void warn_of_former_members(struct dctl *d, const struct restoring *r)
+{
+    size_t n = archive_n_members(&r->archive), here = 0;
+    for (size_t i = 0; i < n; i++) {
+        const char *host = machine_host_of(d, archive_member(&r->archive, i)->address);
+        here += strcasecmp(host, r->machine.host) == 0;
+    }
+    if (here != n && (here == 0 || !dctl_flag(d, "supersede"))) {
+        dctl_printf(d->err, "dctl: former machines serve their old data whenever they run; only "
+                            "--supersede at the address of one of them ends the others\n");
+    }
+}
+
 static int print_result(struct dctl *d, const struct restoring *r, bool signs)
 {
     struct dctl_node *map = dctl_map(&d->arena);
@@ -485,6 +507,7 @@ static int print_result(struct dctl *d, const struct restoring *r, bool signs)
     dctl_printf(d->err,
                 "dctl: certificates and tokens that were revoked since the backup are valid "
                 "again: revoke them once more\n");
+    warn_of_former_members(d, r);
     warn_of_sites(d, r);
     if (d->format == DCTL_TABLE) {
         dctl_printf(d->out, "restored %s as of %.19sZ\n", archive_contents(d, &r->archive),

@@ -12,6 +12,7 @@ static const struct dctl_option backup_options[] = {
 };
 static const struct dctl_option restore_options[] = {
     {"force", 0, DCTL_FLAG, NULL, "Also if a former member answers; move data that are in use aside.", NULL, false},
+    {"supersede", 0, DCTL_FLAG, NULL, "End the former members that find this machine at a member's address.", NULL, false},
     {"centre", 0, DCTL_FLAG, NULL,
      "Also if the archive is of a centre, whose sites go back to its records and keys.", NULL, false},
     MACHINE_BIND_OPTION,

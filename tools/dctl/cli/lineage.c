@@ -1,0 +1,251 @@
+#include "lineage.h"
+
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/hash.h"
+#include "connect.h"
+#include "draft/cluster/v1/cluster.chassis.h"
+#include "host/files.h"
+#include "os/os.h"
+#include "output.h"
+
+enum { ID_DIGITS = 32, ASK_MS = 2000, STRAGGLERS_MS = 100 };
+
+/* Follows the id of a restored cluster until all endpoints have answered as its members. */
+#define PARTLY " partly"
+
+struct node {
+    struct lineage *lineage;
+    const char *address;
+    struct chassis_client *client;
+    char id[ID_DIGITS + 1]; /* of its cluster; "" = it has not said */
+    bool has_leader;
+};
+
+struct lineage {
+    const char *file;
+    const char *ids; /* one in each line, the present one first */
+    struct node *nodes;
+    size_t n;
+    pthread_mutex_t lock; /* guards the answers, and what follows */
+    pthread_cond_t changed;
+    size_t open;
+    uint64_t end_ns;
+};
+
+enum relation { SILENT, PRESENT, FORMER, UNKNOWN };
+
+static enum relation relation_of(const struct node *node)
+{
+    if (node->id[0] == '\0') {
+        return SILENT;
+    }
+    const char *line = strstr(node->lineage->ids, node->id);
+    if (line == NULL) {
+        return UNKNOWN;
+    }
+    return line == node->lineage->ids ? PRESENT : FORMER;
+}
+
+/* NULL if there is none. */
+static const char *addresses_of(struct dctl *d, const struct lineage *l, enum relation relation)
+{
+    const char *all = "";
+    for (const struct node *node = l->nodes; node != l->nodes + l->n; node++) {
+        if (relation_of(node) == relation) {
+            all = chassis_arena_printf(&d->arena, "%s,%s", all, node->address);
+        }
+    }
+    return all[0] != '\0' ? all + 1 : NULL;
+}
+
+static void load(struct dctl *d, const char *root, struct lineage *l)
+{
+    const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
+    if (state == NULL || state[0] != '/') {
+        state = chassis_arena_printf(&d->arena, "%s/.local/state", home != NULL ? home : "/root");
+    }
+    l->file = chassis_arena_printf(&d->arena, "%s/draft/clusters/%08x%08x", state,
+                                   chassis_crc32c(0, root, strlen(root)),
+                                   chassis_crc32c(0, d->target, strlen(d->target)));
+    const char *ids = host_read(d, l->file, NULL);
+    l->ids = ids != NULL ? ids : "";
+}
+
+static void save(const struct lineage *l, struct chassis_error *err)
+{
+    if (host_make_parents(l->file, 0755, err) == 0) {
+        (void)host_replace(l->file, chassis_view_str(l->ids), err);
+    }
+}
+
+static void on_voters(struct chassis_client_stream *stream, const void *message,
+                      struct chassis_view encoded, void *data)
+{
+    const Draft__Cluster__V1__WatchResponse *res = message;
+    struct node *node = data;
+    struct lineage *l = node->lineage;
+    pthread_mutex_lock(&l->lock);
+    if (strlen(res->cluster_id) == ID_DIGITS) {
+        memcpy(node->id, res->cluster_id, ID_DIGITS);
+        node->has_leader = res->leader_id != 0;
+    }
+    if (relation_of(node) == PRESENT || l->ids[0] == '\0') {
+        uint64_t end_ns = chassis_os_monotonic_ns() + STRAGGLERS_MS * CHASSIS_NS_PER_MS;
+        l->end_ns = MIN(l->end_ns, end_ns);
+    }
+    pthread_mutex_unlock(&l->lock);
+    chassis_stream_cancel(stream);
+}
+
+static void on_closed(struct chassis_client_stream *stream, const struct chassis_reply *status,
+                      void *data)
+{
+    struct lineage *l = ((struct node *)data)->lineage;
+    pthread_mutex_lock(&l->lock);
+    l->open--;
+    pthread_cond_signal(&l->changed);
+    pthread_mutex_unlock(&l->lock);
+}
+
+/* By Watch, because every caller may use that. */
+static int ask(struct dctl *d, struct node *node, struct chassis_error *err)
+{
+    static const struct chassis_stream_handlers handlers = {on_voters, NULL, on_closed};
+    struct chassis_client_stream *stream;
+    CHASSIS_TRY(dctl_client_at(d, node->address, err));
+    node->client = d->client;
+    d->client = NULL;
+    CHASSIS_TRY(chassis_stream_open(node->client, &cluster_watch_method, NULL, &handlers, node,
+                                    &stream, err));
+    pthread_mutex_lock(&node->lineage->lock); /* on_voters must not end the stream meanwhile */
+    (void)chassis_stream_send_bytes(stream, chassis_view("", 0));
+    chassis_stream_half_close(stream);
+    pthread_mutex_unlock(&node->lineage->lock);
+    return 0;
+}
+
+static void await_answers(struct lineage *l)
+{
+    pthread_mutex_lock(&l->lock);
+    while (l->open != 0 && chassis_os_cond_wait_until(&l->changed, &l->lock, l->end_ns)) {
+    }
+    pthread_mutex_unlock(&l->lock);
+    for (size_t i = 0; i < l->n; i++) {
+        chassis_client_free(l->nodes[i].client);
+    }
+    pthread_mutex_lock(&l->lock);
+    while (l->open != 0) { /* they are cancelled */
+        pthread_cond_wait(&l->changed, &l->lock);
+    }
+    pthread_mutex_unlock(&l->lock);
+}
+
+static void ask_all(struct dctl *d, struct lineage *l)
+{
+    char *rest = chassis_arena_strdup(&d->arena, d->target);
+    uint64_t ms = MIN(dctl_duration_ms(d, "timeout", UINT64_MAX) / 5, (uint64_t)ASK_MS);
+    l->open = l->n = dctl_n_endpoints(d);
+    l->nodes = chassis_arena_zalloc(&d->arena, l->n * sizeof *l->nodes);
+    l->end_ns = chassis_os_monotonic_ns() + (ms != 0 ? ms : ASK_MS) * CHASSIS_NS_PER_MS;
+    for (struct node *node = l->nodes; node != l->nodes + l->n; node++) {
+        *node = (struct node){.lineage = l, .address = strsep(&rest, ",")};
+        if (ask(d, node, &(struct chassis_error){0}) != 0) {
+            on_closed(NULL, NULL, node);
+        }
+    }
+    await_answers(l);
+}
+
+/* The id of the only unknown cluster that has a leader, or NULL. */
+static const char *find_successor(const struct lineage *l)
+{
+    const char *id = NULL;
+    for (const struct node *node = l->nodes; node != l->nodes + l->n; node++) {
+        if (relation_of(node) != UNKNOWN || !node->has_leader) {
+            continue;
+        }
+        if (id != NULL && strcmp(id, node->id) != 0) {
+            return NULL;
+        }
+        id = node->id;
+    }
+    return id;
+}
+
+static void follow(struct dctl *d, struct lineage *l, const char *id)
+{
+    struct chassis_error err = {0};
+    bool first = l->ids[0] == '\0'; /* a user without a home is not bothered */
+    l->ids = chassis_arena_printf(&d->arena, "%s%s\n%s", id, first ? "" : PARTLY, l->ids);
+    save(l, &err);
+    if (!first) {
+        dctl_printf(d->err, "dctl: the context now leads to a new or restored cluster, at %s%s%s\n",
+                    addresses_of(d, l, PRESENT), err.code != 0 ? "; " : "", err.text);
+    }
+}
+
+static bool has_two_clusters(const struct lineage *l)
+{
+    const char *id = "";
+    for (const struct node *node = l->nodes; node != l->nodes + l->n; node++) {
+        if (id[0] == '\0') {
+            id = node->id;
+        } else if (node->id[0] != '\0' && strcmp(id, node->id) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int choose(struct dctl *d, struct lineage *l, const char *all, struct chassis_error *err)
+{
+    const char *successor = find_successor(l);
+    if (successor != NULL && addresses_of(d, l, PRESENT) == NULL) {
+        follow(d, l, successor);
+    }
+    const char *present = addresses_of(d, l, PRESENT), *former = addresses_of(d, l, FORMER);
+    if (present == NULL && former != NULL) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "only a former cluster of this context answers, at %s: start the "
+                                 "restored one; or, to use the old data, delete '%s'",
+                                 former, l->file);
+    }
+    bool two = has_two_clusters(l);
+    bool partly = present != NULL && strncmp(l->ids + ID_DIGITS, PARTLY, strlen(PARTLY)) == 0;
+    if (partly && strcmp(present, all) == 0) {
+        l->ids = chassis_arena_printf(&d->arena, "%.*s%s", ID_DIGITS, l->ids,
+                                      l->ids + ID_DIGITS + strlen(PARTLY));
+        save(l, &(struct chassis_error){0});
+    }
+    if (two) {
+        dctl_printf(d->err,
+                    "dctl: the context's endpoints lead to two clusters, and this goes to %s: "
+                    "stop the one that you do not want\n",
+                    present != NULL ? present : "either");
+    }
+    /* A silent endpoint may then be a former member that is just starting. */
+    return dctl_client_at(d, present != NULL && (two || partly) ? present : all, err);
+}
+
+int dctl_client_of_context(struct dctl *d, const struct dctl_context *context,
+                           const char *endpoints, struct chassis_error *err)
+{
+    CHASSIS_TRY(dctl_client_at(d, endpoints, err));
+    if (context->root == NULL || dctl_n_endpoints(d) == 1) {
+        return 0;
+    }
+    struct lineage l = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
+    const struct dctl_context *before = d->context;
+    const char *all = d->target;
+    d->context = context; /* else each client would read it, and repeat its warnings */
+    load(d, context->root, &l);
+    ask_all(d, &l);
+    d->target = all;
+    int rc = choose(d, &l, all, err);
+    d->context = before;
+    return rc;
+}
