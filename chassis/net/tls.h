@@ -21,6 +21,7 @@ struct net_psk {
     /* The key of an identity, for clients and servers. False if there is none. */
     bool (*key)(void *data, const char *identity, uint8_t ret_key[NET_PSK_LEN]);
     void *data;
+    const char *server_name; /* that a client sends (SNI); NULL = none */
 };
 
 /* Clients are asked for a certificate only if the identity has authorities. The last three policies

@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "catalyst/sites/target.h"
 #include "platform/blueprint.h"
 #include "runtime/cluster/service.h"
 #include "runtime/runtime.h"
@@ -67,6 +68,7 @@ static int open_site(struct cat_site_role *r, struct chassis_error *err)
                                                  .blueprint = r->blueprint,
                                                  .file = r->file,
                                                  .callable = r->callable,
+                                                 .reachable = r->reachable,
                                                  .report_ms = r->report_ms,
                                                  .trusts_clock = r->trusts_clock,
                                                  .update_file = r->update_file,
@@ -313,6 +315,11 @@ static int check_keys(const struct cat_site_role *r, struct chassis_error *err)
         if (cat_site_file_add_address(&file, r->dialled.items[i], err) != 0) {
             err->code = CHASSIS_CONFIG;
             return chassis_error_wrap(err, "catalyst.sites.public");
+        }
+    }
+    for (size_t i = 0; i < r->reachable.n; i++) {
+        if (cat_site_target_parse(r->reachable.items[i], &(struct cat_site_target){0}, err) != 0) {
+            return chassis_error_wrap(err, "catalyst.site.reachable");
         }
     }
     for (size_t i = 0; i < r->callable.n; i++) {

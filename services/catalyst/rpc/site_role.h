@@ -26,6 +26,8 @@
     KEY(callable, LIST, "catalyst.site.callable", NULL,                                            \
         "What the centre may call at this site, as SERVICE/package.Service/Method; a final * "     \
         "stands for any rest.")                                                                    \
+    KEY(reachable, LIST, "catalyst.site.reachable", NULL,                                          \
+        "What dctl sites connect may reach from the centre, as NAME=IP:PORT.")                     \
     KEY(report_ms, DURATION, "catalyst.site.report-interval", "1m",                                \
         "Least time between two reports of this site. One is sent only after a change.",           \
         .min = 100, .max = 86400000)                                                               \

@@ -4,12 +4,7 @@
 #include "base/utf8.h"
 #include "base/view.h"
 #include "catalyst/rpc/reply.h"
-#include "catalyst/rpc/site_role.h"
-#include "draft/site/v1/sites.chassis.h"
-
-#define SITE(name)      Draft__Site__V1__##name
-#define SITE_INIT(name) DRAFT__SITE__V1__##name##__INIT
-#define UNCONST(text)   ((char *)(uintptr_t)(text))
+#include "catalyst/rpc/sites.h"
 
 enum { EXAMPLES_MAX = 5, PAGE_BYTES = 1 << 20, CALL_MS = 10000, CALL_MAX_MS = 600000 };
 
@@ -520,23 +515,26 @@ static void call_site(struct chassis_call *call, const SITE(CallRequest) * req)
 
 struct chassis_service cat_site_service(struct cat_service *catalyst)
 {
-    static const struct sites_handlers handlers = {.set_class = set_class,
-                                                   .remove_class = remove_class,
-                                                   .list_classes = list_classes,
-                                                   .add = add,
-                                                   .admit = admit,
-                                                   .move = move,
-                                                   .remove = remove_site,
-                                                   .get = get,
-                                                   .list = list,
-                                                   .summary = summary,
-                                                   .call = call_site};
+    static const struct sites_handlers handlers = {
+        .set_class = set_class,
+        .remove_class = remove_class,
+        .list_classes = list_classes,
+        .add = add,
+        .admit = admit,
+        .move = move,
+        .remove = remove_site,
+        .get = get,
+        .list = list,
+        .summary = summary,
+        .call = call_site,
+        .connect = {.message = cat_site_connect_message, .end = cat_site_connect_end}};
     static const struct chassis_method_options options[] = {
         {.method = "*",
          .access = CHASSIS_ACCESS_OPERATOR,
          .runs_on = CHASSIS_ON_LOOP,
          .state_bytes = sizeof(struct calling), /* or a response */
          .rare = true},
+        {.method = "Connect", .inherit = true, .state_bytes = sizeof(struct cat_site_connect)},
         {0}};
     struct chassis_service service = sites_service(&handlers, catalyst);
     service.options = options;

@@ -160,7 +160,7 @@ static void dial(struct chassis_timer *timer)
 {
     static const struct cat_socket_ops ops = {on_opened, on_received, on_writable, on_closed};
     struct site *s = chassis_container_of(timer, struct site, dial);
-    s->psk = (struct net_psk){s->identity, key_of, s};
+    s->psk = (struct net_psk){.identity = s->identity, .key = key_of, .data = s};
     s->socket = (struct cat_socket){.ops = &ops, .scratch = &all.scratch};
     s->connected = true;
     chassis_buf_clear(&s->in);

@@ -89,6 +89,15 @@ static void on_twice(void *data, const char *site, const char *address)
     ((struct machine *)data)->twice++;
 }
 
+static void on_tunnel(void *data, struct cat_tunnel *tunnel, const char *target)
+{
+    if (w.accepted != NULL) {
+        *w.accepted = tunnel;
+    } else {
+        cat_tunnel_close(tunnel, "no such target");
+    }
+}
+
 /* ---- machines ---- */
 
 static int64_t wall_ns(void *data)
@@ -99,8 +108,13 @@ static int64_t wall_ns(void *data)
 
 static int open_broker(struct machine *m, struct chassis_error *err)
 {
-    static const struct cat_links_ops ops = {admit,      routes,   on_up, on_down,
-                                             on_message, on_twice, NULL};
+    static const struct cat_links_ops ops = {.admit = admit,
+                                             .routes = routes,
+                                             .up = on_up,
+                                             .down = on_down,
+                                             .message = on_message,
+                                             .twice = on_twice,
+                                             .tunnel = on_tunnel};
     const struct cat_broker_options broker = {.journal = m->journal,
                                               .loop = m->loop,
                                               .workers =

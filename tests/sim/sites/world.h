@@ -15,6 +15,7 @@
 #include "catalyst/event/build.h"
 #include "catalyst/sites/link/frame.h"
 #include "catalyst/sites/link/transport.h"
+#include "catalyst/sites/link/tunnels.h"
 #include "journal/journal.h"
 #include "testing/sim.h"
 
@@ -79,6 +80,7 @@ struct world {
     struct chassis_list cables;
     uint64_t frames, bytes, writes; /* delivered; written */
     void (*on_frame)(struct cable *cable);
+    struct cat_tunnel **accepted; /* gets the site's end of a tunnel; NULL = it is refused */
     char wrong[400];
 };
 extern struct world w;

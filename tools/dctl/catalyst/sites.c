@@ -411,6 +411,9 @@ static int install(struct dctl *d, struct chassis_view text, struct chassis_erro
         return lock;
     }
     int rc = check_would_be_read(d, err);
+    if (rc == 0 && dctl_flag(d, "reach")) {
+        rc = sites_set_reachable(d, err);
+    }
     if (rc == 0) {
         rc = host_write(MACHINE_SITE, text, 0640, true, err);
     }
@@ -427,6 +430,9 @@ static int cmd_join(struct dctl *d, int argc, char **argv, struct chassis_error 
     const char *to = dctl_string(d, "to");
     struct cat_site_file file;
     struct chassis_view text;
+    if (to != NULL && dctl_flag(d, "reach")) {
+        return dctl_usage(d, "with --to, set catalyst.site.reachable in place of --reach");
+    }
     if (dctl_read_text(d, dctl_file_input(d, argv[0]), &text, err) != 0) {
         return dctl_code_of(err);
     }
@@ -494,6 +500,7 @@ static const struct dctl_option add_options[] = {
     {0},
 };
 static const struct dctl_option join_options[] = {
+    {"reach", 0, DCTL_STRING, "TARGET", "Let the centre's operators connect to this: ssh, or NAME=IP:PORT.", NULL, true},
     {"to", 0, DCTL_FILE, "FILE", "Without the packages: only check the file, and copy it there.", NULL, false},
     {0},
 };
@@ -534,6 +541,9 @@ const struct dctl_command dctl_sites_commands[] = {
      "dctl sites call shop-7 till shop.v1.Till/Total -d '{}'\n"
      "The site lists what may be called in catalyst.site.callable. A call is never repeated.", 3, 3,
      call_options, cmd_call},
+    {"sites connect", "NAME TARGET", "Join standard input and output to a port at a site.",
+     "ssh -o 'ProxyCommand dctl sites connect %h ssh' shop-7.site\n"
+     "The site lists its targets in catalyst.site.reachable.", 2, 2, NULL, sites_cmd_connect},
     {0},
 };
 /* clang-format on */

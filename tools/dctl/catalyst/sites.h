@@ -11,5 +11,8 @@
 const char *sites_duration(struct dctl *d, uint64_t ms); /* "15 min" */
 int sites_cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err);
 int sites_cmd_show(struct dctl *d, int argc, char **argv, struct chassis_error *err);
+int sites_cmd_connect(struct dctl *d, int argc, char **argv, struct chassis_error *err);
+/* Puts the values of --reach into the configuration of this machine's Catalyst. */
+int sites_set_reachable(struct dctl *d, struct chassis_error *err);
 
 #endif

@@ -404,8 +404,12 @@ static void centre_free(struct cat_centre *c)
 
 static int open_links(struct cat_centre *c, struct chassis_error *err)
 {
-    static const struct cat_links_ops ops = {admit,      routes_of, on_up, on_down,
-                                             on_message, on_twice,  NULL};
+    static const struct cat_links_ops ops = {.admit = admit,
+                                             .routes = routes_of,
+                                             .up = on_up,
+                                             .down = on_down,
+                                             .message = on_message,
+                                             .twice = on_twice};
     const struct cat_links_options options = {.centre = true,
                                               .broker = c->options.broker,
                                               .loop = c->options.loop,

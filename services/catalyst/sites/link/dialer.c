@@ -191,7 +191,7 @@ int cat_dialer_start(const struct cat_dialer_options *o, struct cat_dialer **ret
                              .links = o->links,
                              .names = chassis_base_zalloc(o->n_addresses * sizeof *d->names),
                              .n_names = o->n_addresses,
-                             .psk = {d->identity, key_of, d},
+                             .psk = {.identity = d->identity, .key = key_of, .data = d},
                              .tls.psk = &d->psk,
                              .timer.run = on_timer};
     for (size_t i = 0; i < d->n_names; i++) {

@@ -42,7 +42,7 @@ static bool read_frame(struct chassis_view bytes, struct cat_frame *frame)
     struct wire_field field;
     frame->kind = 0;
     while (wire_read(&reader, &field)) {
-        if (field.number <= FRAME_DEFLATED && field.type == WIRE_BYTES) {
+        if (field.number <= FRAME_TUNNEL && field.type == WIRE_BYTES) {
             frame->kind = field.number;
             message = field.bytes;
         }

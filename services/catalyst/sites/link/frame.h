@@ -27,6 +27,7 @@ enum cat_frame_kind {
     FRAME_STORED,
     FRAME_PIECE, /* plus the kind of its message */
     FRAME_DEFLATED = 11,
+    FRAME_TUNNEL,
 };
 enum { DEFLATED_FRAME = 1 };
 enum {
@@ -36,9 +37,10 @@ enum {
     HELLO_ROUTES,
     HELLO_DIGEST,
     HELLO_BYTES,
-    HELLO_EARLIER
+    HELLO_EARLIER,
+    HELLO_TUNNELS
 };
-enum { ROUTE_STREAM = 1, ROUTE_UP };
+enum { ROUTE_STREAM = 1, ROUTE_UP, ROUTE_SETTINGS };
 enum { GOODBYE_REASON = 1 };
 enum { PING_ANSWER = 1, PING_TIME };
 enum { FLOW_STREAM = 1, FLOW_ROUND }; /* of the next three */
@@ -58,6 +60,7 @@ enum {
     ENTRY_TIME_LAG
 };
 enum { PIECE_DATA = 1, PIECE_SIZE, PIECE_OFFSET, PIECE_DIGEST };
+enum { TUNNEL_ID = 1, TUNNEL_TARGET, TUNNEL_DATA, TUNNEL_TAKEN, TUNNEL_EOF, TUNNEL_END };
 
 enum { CAT_FIELDS_MAX = 10 };
 /* The fields of a message by their numbers. Of a repeated one only the last is here. */

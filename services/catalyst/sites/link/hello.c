@@ -16,6 +16,7 @@ void cat_hello_append(struct cat_link *link, struct chassis_buf *out)
         wire_append_varint(head, HELLO_INSTANCE, all->instance);
         wire_append_nonzero(head, HELLO_DIGEST, all->records.digest);
         wire_append_nonzero(head, HELLO_BYTES, all->records.bytes.len);
+        wire_append_nonzero(head, HELLO_TUNNELS, all->o.ops->tunnel != NULL);
     }
     if (all->earlier_site[0] != '\0') {
         wire_append_bytes(head, HELLO_EARLIER, chassis_view_str(all->earlier_site));
@@ -107,6 +108,7 @@ static int greet_site(struct cat_link *link, const struct cat_fields *hello,
     struct cat_peer *peer = link->peer;
     peer->greeting = NULL;
     link->instance = hello->number[HELLO_INSTANCE];
+    link->has_tunnels = hello->number[HELLO_TUNNELS] != 0;
     link->records_digest = hello->number[HELLO_DIGEST];
     link->records_bytes = hello->number[HELLO_BYTES];
     link->earlier = cat_named_find(&all->peers, hello->bytes[HELLO_EARLIER]);

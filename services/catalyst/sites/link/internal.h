@@ -159,6 +159,12 @@ struct cat_link {
     struct cat_flow *flows[CAT_LINK_ROUTES_MAX];
     struct chassis_list messages[CAT_LINK_KINDS];
     size_t message_bytes;
+    struct chassis_list tunnels;
+    bool has_tunnels; /* the site knows their frame */
+    bool tunnels_turn;
+    uint8_t burst_log2;    /* beside a tunnel: of the frames of events between two pings */
+    uint16_t burst_frames; /* sent since the last of them */
+    uint64_t burst_end_ns; /* when the awaited one was sent; 0 = events may be sent */
     struct cat_partial partials[CAT_LINK_KINDS]; /* but that of Records is in `all` */
     uint64_t records_digest, records_bytes;      /* what the site has of them */
 };
@@ -182,6 +188,7 @@ struct cat_links {
     uint32_t holds;     /* the close waits for them */
     bool deposed;       /* the outcome of a write is unknown: nothing more is written */
     bool time_withheld; /* at a centre: a link got no time */
+    uint64_t last_tunnel;
     /* At a site: */
     char earlier_site[CAT_LINK_NAME_MAX + 1]; /* the name that its data had before */
     struct cat_link_routes *routes;
@@ -297,6 +304,14 @@ bool cat_messages_append(struct cat_link *link, struct chassis_buf *out); /* one
 int cat_messages_received(struct cat_link *link, enum cat_link_kind kind,
                           const struct cat_fields *piece, struct chassis_error *err);
 void cat_messages_drop(struct cat_link *link);
+
+/* tunnels.c */
+bool cat_tunnels_append(struct cat_link *link, struct chassis_buf *out); /* one frame, if any */
+int cat_tunnels_received(struct cat_link *link, const struct cat_fields *frame,
+                         struct chassis_error *err);
+void cat_tunnels_events_sent(struct cat_link *link);
+void cat_tunnels_ping_answered(struct cat_link *link);
+void cat_tunnels_drop(struct cat_link *link);
 
 /* inflow.c: what arrives */
 void cat_inflow_init(struct cat_flow *f);

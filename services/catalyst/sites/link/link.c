@@ -102,6 +102,7 @@ void cat_link_refuse(struct cat_link *link, const char *why)
 void cat_link_free(struct cat_link *link)
 {
     cat_messages_drop(link);
+    cat_tunnels_drop(link);
     chassis_list_remove(&link->of_all);
     chassis_buf_fini(&link->in);
     free(link->identity);
@@ -271,7 +272,10 @@ static void on_ping(struct cat_link *link, const struct cat_fields *ping)
     if (ping->number[PING_ANSWER] == 0) {
         link->answer_due = true;
         cat_link_wake(link);
-    } else if (rival != NULL && rival->probed_ns != 0) {
+        return;
+    }
+    cat_tunnels_ping_answered(link);
+    if (rival != NULL && rival->probed_ns != 0) {
         cat_link_refuse(rival, TWICE); /* it is freed later */
         if (o->ops->twice != NULL) {
             o->ops->twice(o->data, link->peer->named.name, rival->address);
@@ -348,6 +352,8 @@ static int on_frame(struct cat_link *link, const struct cat_frame *frame, struct
     case FRAME_EVENTS:
     case FRAME_STORED:
         return on_flow_frame(link, frame, err);
+    case FRAME_TUNNEL:
+        return cat_tunnels_received(link, &frame->fields, err);
     case FRAME_DEFLATED:
         return on_deflated(link, &frame->fields, err);
     default:
@@ -472,21 +478,26 @@ static void deflate_frame(struct cat_link *link, struct chassis_buf *out, size_t
     }
 }
 
-/* Messages go first. Then the streams take turns, a frame each. */
+/* Messages go first. Then the streams take turns, a frame each. Tunnels get every other turn. */
 static bool append_data(struct cat_link *link, struct chassis_buf *out)
 {
     size_t at = out->len;
     if (cat_messages_append(link, out)) {
         return true;
     }
-    for (uint32_t i = 0; i < link->n_flows; i++) {
+    link->tunnels_turn = !link->tunnels_turn;
+    if (link->tunnels_turn && cat_tunnels_append(link, out)) {
+        return true;
+    }
+    for (uint32_t i = 0; link->burst_end_ns == 0 && i < link->n_flows; i++) {
         link->turn = (link->turn + 1) % link->n_flows;
         if (link->flows[link->turn]->sends && cat_outflow_append(link->flows[link->turn], out)) {
             deflate_frame(link, out, at);
+            cat_tunnels_events_sent(link);
             return true;
         }
     }
-    return false;
+    return cat_tunnels_append(link, out);
 }
 
 void cat_link_write(struct cat_link *link)
@@ -534,6 +545,7 @@ struct cat_link *cat_link_new(struct cat_links *all, struct cat_transport *trans
         chassis_list_init(&link->messages[i]);
     }
     chassis_list_init(&link->woken);
+    chassis_list_init(&link->tunnels);
     chassis_list_append(&all->links, &link->of_all);
     /* A site may be kept waiting as a rival. */
     chassis_post_after(all->o.loop, &link->timer, all->o.centre ? 0 : HELLO_NS + ANSWER_NS);

@@ -47,6 +47,7 @@ struct cat_link_routes {
 
 bool cat_link_routes_have(const struct cat_link_routes *routes, const char *stream, bool up);
 
+struct cat_tunnel;
 struct cat_links_ops {
     /* At a centre: the site whose key has this identity. The error's text is sent to the site. */
     int (*admit)(void *data, const char *identity, char ret_site[CAT_LINK_NAME_MAX + 1],
@@ -63,6 +64,8 @@ struct cat_links_ops {
     void (*twice)(void *data, const char *site, const char *address);
     /* At a site: the centre has settled the stream up to `sequence`. It is repeated every 30 s. */
     void (*confirmed)(void *data, const struct cat_stream_info *stream, uint64_t sequence);
+    /* At a site: the centre has opened a tunnel. See tunnels.h. */
+    void (*tunnel)(void *data, struct cat_tunnel *tunnel, const char *target);
 };
 
 struct cat_links_options {

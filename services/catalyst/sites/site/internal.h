@@ -84,7 +84,7 @@ struct cat_own_site {
     struct cat_copies copies;
     struct cat_reports reports;
     struct cat_findings *findings; /* from the first report on */
-    struct chassis_list calls;
+    struct chassis_list tunnels, calls;
     size_t n_calls;                  /* without the cancelled ones */
     struct chassis_fetcher *fetcher; /* from the first call on */
     uint32_t holds;                  /* the close waits for them */
@@ -144,6 +144,10 @@ void cat_reports_stop(struct cat_own_site *s);
 
 /* trim.c */
 void cat_own_site_trim(void *site, const struct cat_stream_info *stream, uint64_t confirmed);
+
+/* tunnels.c */
+void cat_tunnels_accept(void *site, struct cat_tunnel *tunnel, const char *name);
+void cat_tunnels_stop(struct cat_own_site *s);
 
 /* calls.c */
 void cat_calls_take(struct cat_own_site *s, struct chassis_view call);

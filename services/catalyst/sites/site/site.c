@@ -106,8 +106,11 @@ static uint64_t since_boot_ns(void)
 
 static int open_links(struct cat_own_site *s, struct chassis_error *err)
 {
-    static const struct cat_links_ops ops = {
-        .up = on_up, .down = on_down, .message = on_message, .confirmed = cat_own_site_trim};
+    static const struct cat_links_ops ops = {.up = on_up,
+                                             .down = on_down,
+                                             .message = on_message,
+                                             .confirmed = cat_own_site_trim,
+                                             .tunnel = cat_tunnels_accept};
     bool has_boot_id = chassis_os_boot_id(s->boot_id) == 0;
     const struct cat_links_options options = {.broker = s->options.broker,
                                               .loop = s->loop,
@@ -157,6 +160,7 @@ int cat_own_site_open(const struct cat_own_site_options *options, struct cat_own
     s->loop = chassis_loop(options->chassis);
     s->log = chassis_log_module("catalyst.sites");
     chassis_list_init(&s->calls);
+    chassis_list_init(&s->tunnels);
     if (cat_copies_load(s, err) != 0 || open_links(s, err) != 0) {
         cat_record_set_clear(&s->copies.set);
         free(s);
@@ -190,6 +194,7 @@ void cat_own_site_close(struct cat_own_site *s, void (*closed)(void *data), void
     cat_reports_stop(s);
     cat_copies_stop(s);
     cat_calls_stop(s);
+    cat_tunnels_stop(s);
     cat_dialer_stop(s->dialer);
     cat_links_close(s->links, cat_own_site_release, s);
 }

@@ -22,7 +22,7 @@ struct cat_own_site_options {
     struct cat_groups *groups;
     struct chassis_client *blueprint; /* NULL = there is none */
     const struct cat_site_file *file;
-    struct chassis_config_list callable;
+    struct chassis_config_list callable, reachable;
     uint64_t report_ms;
     bool trusts_clock;
     const char *update_file;

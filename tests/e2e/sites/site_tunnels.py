@@ -1,0 +1,140 @@
+#!/usr/bin/python3
+"""dctl sites connect, in network namespaces."""
+import os
+import socketserver
+import subprocess
+import threading
+from pathlib import Path
+
+import lib  # noqa: F401
+import hosts
+
+hosts.enter_for_each_case()
+from catalysts import PATIENCE, Catalysts, ask  # noqa: E402
+from e2e import check, dctl, main, processes, run, wait_for  # noqa: E402
+from sites import Centre, Site, blueprint_flags, events  # noqa: E402
+from streams import wait_for_stream  # noqa: E402
+from uplink import CENTRE, Uplink, enter_internet  # noqa: E402
+
+CLASS = ("sites", "class", "set", "shop", "--up", "readings")
+
+
+class Echo(socketserver.BaseRequestHandler):
+    def handle(self):
+        while data := self.request.recv(65536):
+            self.request.sendall(data)
+
+
+def echo_target():
+    server = socketserver.ThreadingTCPServer(("127.0.0.1", 0), Echo)
+    server.daemon_threads = True
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    return f"echo=127.0.0.1:{server.server_address[1]}"
+
+
+def connect(address, stdin=subprocess.PIPE):
+    return subprocess.Popen([f"{processes.BIN}/dctl", "sites", "connect", "a", "echo", "--endpoint", address],
+                            stdin=stdin, stdout=subprocess.PIPE, bufsize=0)
+
+
+def opened(address):
+    client = connect(address)
+    client.stdin.write(b"x")
+    check(client.stdout.read(1) == b"x", "a tunnel is open")
+    return client
+
+
+def echoes(address):
+    return dctl(address, "sites", "connect", "a.site", "echo", stdin="hello").out == "hello"
+
+
+def only_named_targets_are_reached_and_a_stalled_reader_delays_nothing(running):
+    enter_internet()
+    centre = Centre(running, ["--service.logging.level=info"])
+    centre.ask(*CLASS)
+    closed, own, other = processes.free_ports(3)
+    site = centre.site("a", records=True, start=False, flags=[
+        f"--catalyst.devices.port={own}", f"--catalyst.site.reachable={echo_target()},"
+        f"closed=127.0.0.1:{closed},own=127.0.0.1:{own},other=127.0.0.1:{other}"])
+
+    def refuses(target, reason):
+        done = dctl(centre.address, "sites", "connect", "a", target, stdin="")
+        check(done.code != 0 and reason in done.err, done.err.strip())
+    refuses("echo", "no link")
+    site.catalyst.start(PATIENCE)
+    running.service("echo", [*blueprint_flags(site.blueprint), f"--service.network.internal.port={other}"])
+    wait_for("echo", lambda: "echo" in ask(site.blueprint.address, "services", "list").out, PATIENCE, 0.1)
+    wait_for("a tunnel", lambda: echoes(centre.address), PATIENCE, 0.1)
+    check(any("tunnel opened" in line and "@" in line for line in centre.catalyst.output().splitlines()),
+          "the log has the actor")
+    for target, reason in (("ssh", "does not list"), ("closed", "refused"), ("own", "a port of Draft"),
+                           ("other", "a port of Draft"), (f"127.0.0.1:{closed}", "target")):
+        refuses(target, reason)
+
+    large = Path(running.directory("data"), "large")
+    large.write_bytes(os.urandom(24 << 20))
+    with large.open("rb") as file:
+        stalled = connect(centre.address, file)
+    first = stalled.stdout.read(1)
+    others = [opened(centre.address) for _ in range(3)]
+    refuses("echo", "4 tunnels are open")
+    site.ask("events", "produce", "--stream", "readings", "--type", "t", "{}")
+    wait_for("the event", lambda: events(centre, "readings"), PATIENCE, 0.1)
+    others.pop().kill()
+    wait_for("the place of a client that has gone", lambda: echoes(centre.address), PATIENCE, 0.1)
+    check(first + stalled.communicate(timeout=PATIENCE)[0] == large.read_bytes() and stalled.returncode == 0,
+          "the stalled reader gets all")
+    site.catalyst.stop()
+    check(all(client.wait(PATIENCE) == 4 for client in others), "tunnels fail when their link ends")
+
+
+def a_follower_relays_and_a_change_of_leader_ends_the_tunnel(running):
+    enter_internet()
+    nodes, ports = Catalysts(running, start=False), processes.free_ports(3)
+    for node, port in zip(nodes.nodes, ports):
+        node.flags += [f"--catalyst.sites.port={port}",
+                       "--catalyst.sites.public=" + ",".join(f"127.0.0.1:{p}" for p in ports)]
+    nodes.start()
+    leader = nodes.led()
+    follower = next(node.address for node in nodes.nodes if node is not leader)
+    wait_for("the class", lambda: dctl(follower, *CLASS).code == 0, PATIENCE, 0.1)
+    Site(running, ask(follower, "sites", "add", "a", "--class", "shop").out,
+         [f"--catalyst.site.reachable={echo_target()}"])
+    wait_for("a tunnel", lambda: echoes(follower), PATIENCE, 0.2)
+    client = opened(follower)
+    leader.stop()
+    check(client.wait(PATIENCE) != 0, "it fails with its leader")
+    wait_for("a tunnel of the next leader", lambda: echoes(follower), PATIENCE, 0.2)
+
+
+def scp_works_behind_nat_at_64_kbit_while_a_backlog_drains(running):
+    enter_internet()
+    line, home = running.add(Uplink("64kbit")), Path(running.directory("ssh"))
+    centre = Centre(running, [f"--catalyst.sites.address={CENTRE}"])
+    centre.ask(*CLASS)
+    text = centre.add("a")
+    (home / "passwd").write_text(f"root:x:0:0::{home}:/bin/sh\npi:x:1000:1000::{home}:/bin/sh\n")
+    (home / "log").write_text("a line of the log\n" * 100)
+    hosts.shell(f"mount -n --bind {home}/passwd /etc/passwd; ssh-keygen -qt ed25519 -N '' -f {home}/key")
+    (home / "sshd").write_text(f"ListenAddress 127.0.0.1:2022\nHostKey {home}/key\nStrictModes no\n"
+                               f"AuthorizedKeysFile {home}/key.pub\nPidFile none\n")
+    (home / "ssh").write_text(
+        f"Host *.site\nProxyCommand {processes.BIN}/dctl sites connect %h ssh --endpoint {centre.address}\n"
+        f"User pi\nIdentityFile {home}/key\nIdentityAgent none\nStrictHostKeyChecking no\nBatchMode yes\n")
+    with line.board:
+        sshd = running.add(processes.Server(["unshare", "--map-user=1000", "--map-group=1000",
+                                             "/usr/sbin/sshd", "-Def", f"{home}/sshd"], log=f"{home}/out"))
+        site = Site(running, text, ["--catalyst.site.reachable=ssh=127.0.0.1:2022"])
+        wait_for_stream(site, "readings", PATIENCE)
+        site.ask("events", "produce", "-q", "--stream", "readings", "--type", "t", "-n", "40000",
+                 '{"celsius":4}')
+    wait_for("sshd", lambda: "listening" in sshd.tail())
+    centre.until("a", "the drain", lambda s: s["flows"][0]["stored"])
+    done = run(["scp", "-OF", f"{home}/ssh", "a.site:log", f"{home}/copy"], seconds=150)
+    check(done.code == 0 and (home / "copy").read_text() == (home / "log").read_text(), f"scp {done.err}")
+    check(centre.show("a")["flows"][0]["stored"] < 40000, "it has not waited for the backlog")
+
+
+main(only_named_targets_are_reached_and_a_stalled_reader_delays_nothing,
+     a_follower_relays_and_a_change_of_leader_ends_the_tunnel,
+     scp_works_behind_nat_at_64_kbit_while_a_backlog_drains)
