@@ -137,6 +137,8 @@ typedef void (*cat_count_cb)(void *data, int status, uint64_t count,
 
 /* The rule for the names of streams and consumer groups. The error names `field`. */
 int cat_name_check(const char *field, struct chassis_view name, struct chassis_error *err);
+/* Also fills in the defaults. */
+int cat_stream_validate(struct cat_stream_config *config, struct chassis_error *err);
 /* Errors name the field and its limit. `done` runs when durable or refused, possibly at once. */
 void cat_stream_create(struct cat_broker *broker, const struct cat_stream_config *config,
                        cat_done_cb done, void *data);

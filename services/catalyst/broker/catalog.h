@@ -10,8 +10,8 @@
  * number), 9 fingerprints of removed events (key: number, sequence), 10 their secret key,
  * 11 the name under which a cluster claims streams in other engines, 12 a stream has dead letters of
  * another (key: both names), 13 site (key: name), 14 class of sites (key: name), 15 how far a stream
- * was copied from or to a peer (key: both names), 16 as 7 for the marks of sites, 17 the streams
- * that this site copies, 18 what a site has reported (key: name), 19 the centre's records for this
+ * was copied from or to a peer (key: both names), 16 as 7 for the marks of sites, 17 small rows
+ * of sites and classes (the key says which), 18 what a site has reported (key: name), 19 the centre's records for this
  * site.
  *
  * Invariants: `done` runs in order, when the change is synced; memory shows a change only then; a row

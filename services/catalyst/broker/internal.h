@@ -219,9 +219,6 @@ void cat_model_set_rules(struct cat_broker *b, struct stream *s);
 uint32_t cat_model_after(const struct cat_broker *b, struct chassis_view after);
 void cat_model_fini(struct cat_broker *b);
 
-/* validate.c: fills in defaults of *config. */
-int cat_stream_validate(struct cat_stream_config *config, struct chassis_error *err);
-
 /* unavailable.c: opens the log of a stream from the catalog, and retries until that succeeds. */
 void cat_unavailable_init(struct cat_broker *b);
 void cat_unavailable_open(struct stream *s);

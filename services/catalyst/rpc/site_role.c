@@ -159,6 +159,11 @@ static enum chassis_check_state check_copying(void *data, struct chassis_buf *re
     const struct cat_site_role *r = data;
     uint64_t events = 0;
     const char *stream = r->site != NULL ? cat_own_site_uncopied(r->site, &events) : NULL;
+    const char *problem = r->site != NULL ? cat_own_site_settings_problem(r->site) : NULL;
+    if (stream == NULL && problem != NULL) {
+        chassis_buf_printf(ret_why, "%s: see dctl sites class stream", problem);
+        return CHASSIS_CHECK_DEGRADED;
+    }
     if (stream == NULL) {
         return CHASSIS_CHECK_OK;
     }

@@ -5,6 +5,8 @@
 #include "base/view.h"
 #include "catalyst/rpc/reply.h"
 #include "catalyst/rpc/sites.h"
+#include "catalyst/sites/link/settings.h"
+#include "catalyst/sites/site/streams.h"
 
 enum { EXAMPLES_MAX = 5, PAGE_BYTES = 1 << 20, CALL_MS = 10000, CALL_MAX_MS = 600000 };
 
@@ -46,17 +48,25 @@ static void keep_response(struct chassis_call *call, const void *response)
 /* ---- classes ---- */
 
 /* It points into the class. */
-static SITE(SiteClass) * class_message(struct chassis_arena *arena, const struct cat_site_class *c)
+static SITE(SiteClass) * class_message(struct chassis_call *call, const struct cat_site_class *c)
 {
+    struct chassis_arena *arena = chassis_call_answer_arena(call);
     SITE(SiteClass) *m = chassis_arena_alloc(arena, sizeof *m);
     *m = (SITE(SiteClass))SITE_INIT(SITE_CLASS);
     m->name = UNCONST(c->routes.class_name);
     m->up = chassis_arena_alloc(arena, CAT_LINK_ROUTES_MAX * sizeof(char *));
     m->down = chassis_arena_alloc(arena, CAT_LINK_ROUTES_MAX * sizeof(char *));
+    m->streams = chassis_arena_alloc(arena, CAT_LINK_ROUTES_MAX * sizeof(void *));
     m->kinds = chassis_arena_alloc(arena, CAT_RECORD_KINDS_MAX * sizeof(char *));
     for (uint32_t i = 0; i < c->routes.n; i++) {
         const struct cat_link_route *route = &c->routes.list[i];
         *(route->up ? &m->up[m->n_up++] : &m->down[m->n_down++]) = UNCONST(route->stream);
+        struct chassis_view settings =
+            cat_route_settings_get(cat_service_of(call)->broker, m->name, route->stream);
+        if (settings.len != 0 && draft__site__v1__stream_settings__decode(
+                                     settings, arena, &m->streams[m->n_streams], NULL) == 0) {
+            m->streams[m->n_streams++]->stream = UNCONST(route->stream);
+        }
     }
     for (; m->n_kinds < c->n_kinds; m->n_kinds++) {
         m->kinds[m->n_kinds] = UNCONST(c->kinds[m->n_kinds]);
@@ -104,9 +114,29 @@ static void set_class(struct chassis_call *call, const SITE(SetClassRequest) * r
         chassis_call_fail_error(call, &err);
         return;
     }
-    res.class_ = class_message(chassis_call_answer_arena(call),
-                               cat_centre_class(centre_of(call), req->class_->name, NULL));
+    res.class_ = class_message(call, cat_centre_class(centre_of(call), req->class_->name, NULL));
     keep_response(call, &res);
+}
+
+static void set_class_stream(struct chassis_call *call, const SITE(SetClassStreamRequest) * req)
+{
+    struct cat_selection rules[CAT_SELECTIONS_MAX];
+    struct chassis_error err = {0};
+    struct chassis_buf bytes = {0};
+    if (req->settings == NULL) {
+        chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT, "the settings are missing");
+        return;
+    }
+    SITE(StreamSettings) settings = *req->settings;
+    struct cat_stream_config config = {.name = chassis_view_str(settings.stream)};
+    settings.stream = UNCONST(""); /* the key has it */
+    chassis_encode(&settings, &bytes);
+    if (cat_stream_settings_apply(&settings, rules, &config, &err) != 0 ||
+        cat_centre_set_stream(centre_of(call), req->name, req->settings->stream,
+                              chassis_buf_view(&bytes), cat_reply_empty, call, &err) != 0) {
+        chassis_call_fail_error(call, &err);
+    }
+    chassis_buf_fini(&bytes);
 }
 
 static void remove_class(struct chassis_call *call, const SITE(RemoveClassRequest) * req)
@@ -122,7 +152,7 @@ static void list_classes(struct chassis_call *call, const SITE(ListClassesReques
     SITE(SiteClass) * list[CAT_SITE_CLASSES_MAX];
     struct cat_site_class *const *classes = cat_centre_classes(centre_of(call), &res.n_classes);
     for (size_t i = 0; i < res.n_classes; i++) {
-        list[i] = class_message(chassis_call_answer_arena(call), classes[i]);
+        list[i] = class_message(call, classes[i]);
     }
     res.classes = list;
     sites_list_classes_reply(call, &res);
@@ -517,6 +547,7 @@ struct chassis_service cat_site_service(struct cat_service *catalyst)
 {
     static const struct sites_handlers handlers = {
         .set_class = set_class,
+        .set_class_stream = set_class_stream,
         .remove_class = remove_class,
         .list_classes = list_classes,
         .add = add,

@@ -10,9 +10,9 @@ add_library(catalyst_site_model STATIC records.c centre/model.c)
 target_link_libraries(catalyst_site_model PRIVATE draft_options PUBLIC catalyst_broker catalyst_site_file)
 
 add_library(catalyst_sites STATIC centre/calls.c centre/controller.c centre/copying.c centre/feed.c
-    centre/notices.c centre/refused.c centre/save.c centre/table.c centre/watch.c
+    centre/notices.c centre/refused.c centre/save.c centre/streams.c centre/table.c centre/watch.c
     site/apply.c site/calls.c site/copies.c site/findings.c site/report.c site/site.c site/trim.c
-    site/tunnels.c)
+    site/streams.c site/tunnels.c)
 target_compile_definitions(catalyst_sites PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")
 target_link_libraries(catalyst_sites PRIVATE draft_options
     PUBLIC catalyst_devices catalyst_groups catalyst_site_link catalyst_site_model chassis_fetch chassis_runtime

@@ -7,6 +7,7 @@
 #include "base/hex.h"
 #include "catalyst/sites.h"
 #include "catalyst/sites/file.h"
+#include "catalyst/streams.h"
 #include "cli/value.h"
 #include "member/member.h"
 #include "os/disk.h"
@@ -240,8 +241,27 @@ static int set_class(struct dctl *d, char *name, bool merges, struct chassis_err
         joined(d, set->kinds, set->n_kinds, true), sites_duration(d, set->silence_ms));
 }
 
+static int set_stream(struct dctl *d, const char *name, char *stream, struct chassis_error *err)
+{
+    const SITE(SiteClass) *class = NULL;
+    if (get_class(d, name, &class, err) != 0) {
+        return dctl_code_of(err);
+    }
+    if (class == NULL || !(has_item(class->up, class->n_up, stream) ||
+                           has_item(class->down, class->n_down, stream))) {
+        return chassis_error_set(err, CHASSIS_NOT_FOUND,
+                                 "no class '%s' with a stream '%s': see dctl sites class list",
+                                 name, stream);
+    }
+    return sites_set_stream(d, class, stream, err);
+}
+
 static int cmd_class(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
+    bool is_stream = argc == 3 && strcmp(argv[0], "stream") == 0;
+    if (!is_stream && sites_has_stream_options(d)) {
+        return dctl_usage(d, "these options belong to: sites class stream NAME STREAM");
+    }
     if (argc == 2 && strcmp(argv[0], "update") == 0) {
         return set_class(d, argv[1], true, err);
     }
@@ -255,13 +275,18 @@ static int cmd_class(struct dctl *d, int argc, char **argv, struct chassis_error
         dctl_flag(d, "silence")) {
         return dctl_usage(d, "these options belong to: sites class set NAME");
     }
+    if (is_stream) {
+        return set_stream(d, argv[1], argv[2], err);
+    }
     if (argc == 1 && strcmp(argv[0], "list") == 0) {
         SITE(ListClassesRequest) req = SITE_INIT(LIST_CLASSES_REQUEST);
         return dctl_print_all(d, &sites_list_classes_method, &req, "classes", class_row,
                               "NAME,SITES,UP,DOWN,RECORDS,SILENCE", err);
     }
     if (argc != 2 || strcmp(argv[0], "remove") != 0) {
-        return dctl_usage(d, "sites class takes: set NAME, update NAME, list, or remove NAME");
+        return dctl_usage(
+            d,
+            "sites class takes: set NAME, update NAME, stream NAME STREAM, list, or remove NAME");
     }
     SITE(RemoveClassRequest) req = SITE_INIT(REMOVE_CLASS_REQUEST);
     SITE(RemoveClassResponse) * res;
@@ -491,6 +516,12 @@ static const struct dctl_option class_options[] = {
      "Copy the records of this type: text (default), bytes, or a message's full name.", NULL, true},
     {"silence", 0, DCTL_DURATION, "TIME", "A site that is not heard for this long is reported (15m).", NULL, false},
     {"drop", 0, DCTL_STRING, "STREAM", "With update: stop copying this stream.", NULL, true},
+    {"take", 0, DCTL_STRING, "RULE", "With stream: the events that it takes at each site.", NULL, true},
+    {"max-age", 0, DCTL_DURATION, "TIME", "With stream: older events go.", NULL, false},
+    {"max-bytes", 0, DCTL_SIZE, "SIZE", "With stream: of all its events.", NULL, false},
+    {"max-events", 0, DCTL_NUMBER, "COUNT", "With stream: of all its events.", NULL, false},
+    {"when-full", 0, DCTL_CHOICE, "WHAT", "With stream: discard-old or refuse-new.", streams_when_full, false},
+    {"reset", 0, DCTL_FLAG, NULL, "With stream: forget the earlier settings. Sites keep what they have.", NULL, false},
     {"yes", 0, DCTL_FLAG, NULL, "Do not ask on a terminal.", NULL, false},
     {0},
 };
@@ -518,12 +549,13 @@ static const struct dctl_option call_options[] = {
 };
 
 const struct dctl_command dctl_sites_commands[] = {
-    {"sites class", "VERB [NAME]", "Set, update, list or remove the classes of sites.",
+    {"sites class", "VERB [NAME] [STREAM]", "Set, update, list or remove the classes of sites.",
      "dctl sites class set shop --up readings --up alarms --down commands\n"
      "dctl sites class update shop --silence 1h --drop alarms\n"
+     "dctl sites class stream shop readings --take 'type=reading.>' --max-bytes 8MiB\n"
      "dctl sites class list\n"
      "dctl sites class remove shop\n"
-     "set replaces the whole class. update adds to it, and keeps the rest.", 1, 2, class_options, cmd_class},
+     "set replaces the whole class. update adds to it, and keeps the rest.", 1, 3, class_options, cmd_class},
     {"sites add", "NAME", "Add a site and print its file, which holds its key.",
      "dctl sites add shop-7 --class shop > shop-7.site\n"
      "A site that exists gets a new key, and its old one stops working.", 1, 1, add_options, cmd_add},

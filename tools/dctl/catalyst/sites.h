@@ -14,5 +14,9 @@ int sites_cmd_show(struct dctl *d, int argc, char **argv, struct chassis_error *
 int sites_cmd_connect(struct dctl *d, int argc, char **argv, struct chassis_error *err);
 /* Puts the values of --reach into the configuration of this machine's Catalyst. */
 int sites_set_reachable(struct dctl *d, struct chassis_error *err);
+bool sites_has_stream_options(const struct dctl *d);
+/* Without such options it only prints the settings. */
+int sites_set_stream(struct dctl *d, const SITE(SiteClass) * class, char *stream,
+                     struct chassis_error *err);
 
 #endif

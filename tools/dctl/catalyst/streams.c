@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "cli/connect.h"
-#include "event.h"
+#include "streams.h"
 
 typedef Draft__Events__V1__Stream stream_message;
 typedef Draft__Events__V1__StreamConfig stream_config;
@@ -11,7 +11,7 @@ typedef Draft__Events__V1__Selection selection;
 enum { TAKES_MAX = 64, PAGE = 500 };
 
 static const char *const durabilities[] = {"fsync", "interval", "memory", NULL};
-static const char *const when_full[] = {"discard-old", "refuse-new", NULL};
+const char *const streams_when_full[] = {"discard-old", "refuse-new", NULL};
 
 /* "type=order.*,source=/shop": a rule, or CHASSIS_INVALID_ARGUMENT. */
 static int parse_rule(struct dctl *d, const char *text, selection *rule)
@@ -34,7 +34,7 @@ static int parse_rule(struct dctl *d, const char *text, selection *rule)
     return 0;
 }
 
-static int take_rules(struct dctl *d, stream_config *config)
+int streams_take_rules(struct dctl *d, stream_config *config)
 {
     const char *text;
     selection **list = chassis_arena_alloc(&d->arena, TAKES_MAX * sizeof *list);
@@ -74,7 +74,7 @@ static int apply_options(struct dctl *d, char *name, stream_config *config)
         config->dedupe_ms = dctl_duration_ms(d, "dedupe", 0);
     }
     config->description = dctl_field_or(d, "description", config->description);
-    return take_rules(d, config);
+    return streams_take_rules(d, config);
 }
 
 static int print_configured(struct dctl *d, const stream_message *stream,
@@ -209,7 +209,7 @@ static int cmd_delete(struct dctl *d, int argc, char **argv, struct chassis_erro
     {"max-bytes", 0, DCTL_SIZE, "SIZE", "Of all events.", NULL, false}, \
     {"max-events", 0, DCTL_NUMBER, "COUNT", "Of all events.", NULL, false}, \
     {"max-event", 0, DCTL_SIZE, "SIZE", "Of one event (1MiB).", NULL, false}, \
-    {"when-full", 0, DCTL_CHOICE, "WHAT", "discard-old (default) or refuse-new.", when_full, \
+    {"when-full", 0, DCTL_CHOICE, "WHAT", "discard-old (default) or refuse-new.", streams_when_full, \
      false}, \
     {"dedupe", 0, DCTL_DURATION, "TIME", \
      "How long the same source and id are stored once (2m; 0 = off).", NULL, false}, \

@@ -33,6 +33,10 @@ struct cat_links *cat_centre_links(struct cat_centre *centre); /* NULL unless it
 
 int cat_centre_set_class(struct cat_centre *centre, const struct cat_site_class *wanted,
                          cat_done_cb done, void *data, struct chassis_error *err);
+/* `settings` are as in link/settings.h; empty = none. They take effect when they are durable. */
+int cat_centre_set_stream(struct cat_centre *centre, const char *class_name, const char *stream,
+                          struct chassis_view settings, cat_done_cb done, void *data,
+                          struct chassis_error *err);
 int cat_centre_remove_class(struct cat_centre *centre, const char *name, cat_done_cb done,
                             void *data, struct chassis_error *err);
 /* A site that exists gets a new key, and keeps its class if `class_name` is empty. */

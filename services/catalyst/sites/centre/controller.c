@@ -144,7 +144,8 @@ int cat_centre_set_class(struct cat_centre *c, const struct cat_site_class *want
     cat_site_class_encode(wanted, &bytes);
     const struct cat_change row = {CAT_ROW_SITE_CLASS, chassis_view_str(wanted->routes.class_name),
                                    chassis_buf_view(&bytes)};
-    struct cat_centre_change *change = cat_centre_commit(c, &row, 1, done, data, err);
+    struct cat_centre_change *change =
+        cat_centre_commit_class(c, &row, class, wanted, done, data, err);
     chassis_buf_fini(&bytes);
     if (change == NULL) {
         return err->code;
@@ -173,7 +174,7 @@ int cat_centre_remove_class(struct cat_centre *c, const char *name, cat_done_cb 
                                  class->n_sites);
     }
     const struct cat_change row = {.kind = CAT_ROW_SITE_CLASS, .key = chassis_view_str(name)};
-    if (cat_centre_commit(c, &row, 1, done, data, err) == NULL) {
+    if (cat_centre_commit_class(c, &row, class, NULL, done, data, err) == NULL) {
         return err->code;
     }
     cat_centre_free_class(c, class);

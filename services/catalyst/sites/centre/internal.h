@@ -69,6 +69,13 @@ cat_done_cb cat_centre_change_add_part(struct cat_centre_change *change);
 /* Saves the states that are due, of `n` sites from `first` on, as one commit of bounded size. */
 void cat_centre_save_states(struct cat_centre *c, size_t first, size_t n);
 
+/* streams.c: commits the row of a class, and deletes the settings of the streams that it drops. `old`
+ * is NULL for a new class, and `wanted` for a removal. */
+struct cat_centre_change *
+cat_centre_commit_class(struct cat_centre *c, const struct cat_change *row,
+                        const struct cat_site_class *old, const struct cat_site_class *wanted,
+                        cat_done_cb done, void *data, struct chassis_error *err);
+
 /* refused.c */
 bool cat_centre_is_valid(const struct cat_centre *c, const struct cat_site_identity *identity);
 void cat_centre_note_refused(struct cat_centre *c, const struct cat_site_identity *identity);

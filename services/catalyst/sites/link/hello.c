@@ -1,6 +1,7 @@
 /* How a link begins: who is admitted, and which streams are copied. */
 #include "base/view.h"
 #include "catalyst/sites/link/internal.h"
+#include "catalyst/sites/link/settings.h"
 
 #define NEWER "a newer link has the same key"
 
@@ -25,6 +26,11 @@ void cat_hello_append(struct cat_link *link, struct chassis_buf *out)
         chassis_buf_clear(&route);
         wire_append_bytes(&route, ROUTE_STREAM, cat_flow_stream(link->flows[i]));
         wire_append_nonzero(&route, ROUTE_UP, !link->flows[i]->sends);
+        struct chassis_view settings = cat_route_settings_get(all->o.broker, link->class_name,
+                                                              link->flows[i]->stream->named.name);
+        if (settings.len != 0) {
+            wire_append_bytes(&route, ROUTE_SETTINGS, settings);
+        }
         wire_append_bytes(head, HELLO_ROUTES, chassis_buf_view(&route));
     }
     chassis_buf_fini(&route);
@@ -144,6 +150,17 @@ static bool add_route(struct cat_link_routes *routes, const struct cat_fields *r
     return true;
 }
 
+static void report_settings(const struct cat_links_options *o, const struct cat_fields *hello)
+{
+    struct chassis_reader reader = chassis_reader(hello->message);
+    struct cat_fields route;
+    while (o->ops->settings != NULL && cat_fields_next(&reader, HELLO_ROUTES, &route)) {
+        if (route.bytes[ROUTE_SETTINGS].len != 0) {
+            o->ops->settings(o->data, route.bytes[ROUTE_STREAM], route.bytes[ROUTE_SETTINGS]);
+        }
+    }
+}
+
 static int greet_centre(struct cat_link *link, const struct cat_fields *hello,
                         struct chassis_error *err)
 {
@@ -170,6 +187,7 @@ static int greet_centre(struct cat_link *link, const struct cat_fields *hello,
     cat_links_set_routes(link->all, &routes);
     link->all->n_causes = 0;
     cat_link_begin(link);
+    report_settings(&link->all->o, hello);
     return 0;
 }
 

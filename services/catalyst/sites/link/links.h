@@ -66,6 +66,8 @@ struct cat_links_ops {
     void (*confirmed)(void *data, const struct cat_stream_info *stream, uint64_t sequence);
     /* At a site: the centre has opened a tunnel. See tunnels.h. */
     void (*tunnel)(void *data, struct cat_tunnel *tunnel, const char *target);
+    /* At a site, after `up`: the class has these settings for a stream. See settings.h. */
+    void (*settings)(void *data, struct chassis_view stream, struct chassis_view settings);
 };
 
 struct cat_links_options {

@@ -80,7 +80,8 @@ struct cat_own_site {
     struct cat_dialer *dialer;
     bool connected;
     char boot_id[37];
-    uint64_t stream_bytes_max; /* of a stream that the site creates */
+    uint64_t stream_bytes_max;               /* of a stream that the site creates */
+    struct cat_class_streams *class_streams; /* NULL = this link has brought no settings */
     struct cat_copies copies;
     struct cat_reports reports;
     struct cat_findings *findings; /* from the first report on */
@@ -144,6 +145,10 @@ void cat_reports_stop(struct cat_own_site *s);
 
 /* trim.c */
 void cat_own_site_trim(void *site, const struct cat_stream_info *stream, uint64_t confirmed);
+
+/* streams.c */
+void cat_class_streams_add(void *site, struct chassis_view stream, struct chassis_view settings);
+void cat_class_streams_stop(struct cat_own_site *s);
 
 /* tunnels.c */
 void cat_tunnels_accept(void *site, struct cat_tunnel *tunnel, const char *name);

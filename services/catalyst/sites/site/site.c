@@ -25,6 +25,7 @@ static void on_down(void *data, const char *peer, const char *why)
     s->copies.refusal[0] = '\0';
     cat_reports_stop(s);
     cat_calls_cancel(s);
+    cat_class_streams_stop(s);
 }
 
 static void on_message(void *data, const char *peer, enum cat_link_kind kind,
@@ -110,7 +111,8 @@ static int open_links(struct cat_own_site *s, struct chassis_error *err)
                                              .down = on_down,
                                              .message = on_message,
                                              .confirmed = cat_own_site_trim,
-                                             .tunnel = cat_tunnels_accept};
+                                             .tunnel = cat_tunnels_accept,
+                                             .settings = cat_class_streams_add};
     bool has_boot_id = chassis_os_boot_id(s->boot_id) == 0;
     const struct cat_links_options options = {.broker = s->options.broker,
                                               .loop = s->loop,
@@ -195,6 +197,7 @@ void cat_own_site_close(struct cat_own_site *s, void (*closed)(void *data), void
     cat_copies_stop(s);
     cat_calls_stop(s);
     cat_tunnels_stop(s);
+    cat_class_streams_stop(s);
     cat_dialer_stop(s->dialer);
     cat_links_close(s->links, cat_own_site_release, s);
 }

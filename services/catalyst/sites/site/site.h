@@ -37,6 +37,8 @@ void cat_own_site_close(struct cat_own_site *site, void (*closed)(void *data), v
 /* Else appends the cause. */
 bool cat_own_site_is_well(struct cat_own_site *site, struct chassis_buf *ret_why);
 
+/* Why a stream is not as its class says; NULL = all are. */
+const char *cat_own_site_settings_problem(const struct cat_own_site *site);
 /* As cat_links_uncopied. */
 const char *cat_own_site_uncopied(struct cat_own_site *site, uint64_t *ret_events);
 /* As cat_links_unsettled. */
