@@ -470,6 +470,22 @@ static void add_refused(struct chassis_call *call, SITE(SummaryResponse) * res)
     res->findings[res->n_findings++] = count;
 }
 
+static void add_rollouts(struct chassis_call *call, SITE(SummaryResponse) * res)
+{
+    struct chassis_arena *arena = chassis_call_answer_arena(call);
+    struct cat_rollout all[CAT_ROLLOUTS_MAX] = {0};
+    res->n_rollouts = cat_centre_rollouts(centre_of(call), all);
+    res->rollouts = chassis_arena_alloc(arena, CAT_ROLLOUTS_MAX * sizeof(void *));
+    for (size_t i = 0; i < res->n_rollouts; i++) {
+        SITE(Rollout) *m = res->rollouts[i] = chassis_arena_alloc(arena, sizeof *m);
+        *m = (SITE(Rollout))SITE_INIT(ROLLOUT);
+        m->environment = UNCONST(all[i].environment);
+        m->number = all[i].number;
+        m->state = UNCONST(all[i].state);
+        m->sites = all[i].sites;
+    }
+}
+
 static void summary(struct chassis_call *call, const SITE(SummaryRequest) * req)
 {
     SITE(SummaryResponse) res = SITE_INIT(SUMMARY_RESPONSE);
@@ -486,6 +502,7 @@ static void summary(struct chassis_call *call, const SITE(SummaryRequest) * req)
     }
     res.findings = counts;
     add_refused(call, &res);
+    add_rollouts(call, &res);
     sites_summary_reply(call, &res);
 }
 

@@ -55,6 +55,50 @@ def a_board_joins_offline_and_reports_its_update(running):
     centre.until("a", "the centre learns of its update", lambda s: deployment(s) == ("field", 1, "applied"))
 
 
+def the_centre_stages_updates(running):
+    board = Board(running, follows=False)
+    centre, p = Centre(running, records=True), board.project
+    centre.ask("sites", "class", "set", "shop", "--up", "readings")
+    site = centre.site("a", records=True)
+    with open("/etc/passwd", "a", encoding="ascii") as passwd:
+        passwd.write("draft:x:0:0::/:/bin/false\n")
+    Path("/etc/draft/blueprint.yaml").touch()
+    board.env["DRAFT_ENDPOINT"] = site.blueprint.address
+
+    def stage(value):
+        centre.kv("set", "site-class/shop/draft/update", value)
+        wait_for("the record", lambda: site.value("draft/update") == value, PATIENCE, 0.1)
+
+    def pulls(update, state):
+        check(f"{update} is {state}" in board.ok("pull"), f"{update} is {state}")
+        wait_for("the report", lambda: f"{update}: {state} at 1 of 1" in centre.ask("sites", "list").err,
+                 PATIENCE, 0.1)
+    p.publish(1)
+    old = p.update.read_bytes()
+    board.ok("follow", f"{board.server.url}/field", "--also", "canary", "--public-key", p.public_key)
+    pulls("1 of field", "applied")
+    stage("hold\n")
+    p.publish(2)
+    before = board.running()
+    pulls("2 of field", "held")
+    site.blueprint.stop()
+    check("is held" in board.ok("pull") and board.running() == before, "also while Blueprint is down")
+    site.blueprint.start(PATIENCE)
+    stage("hlod")
+    board.refuses("has not listed")
+    p.publish(2, environment="canary")
+    stage("canary")
+    pulls("1 of canary", "applied")
+    stage("hold")
+    pulls("1 of canary", "applied")
+    stage("field")
+    new = p.update.read_bytes()
+    p.update.write_bytes(old)
+    board.refuses("older than update 2")
+    p.update.write_bytes(new)
+    pulls("2 of field", "applied")
+
+
 def commands_are_held_after_a_reboot(running):
     hosts.shell("ip link set lo up")
     centre = Centre(running)
@@ -92,4 +136,4 @@ def commands_are_held_after_a_reboot(running):
     check(site.catalyst.metric("catalyst_site_holding_commands") == 0, "and the hold is over")
 
 
-main(a_board_joins_offline_and_reports_its_update, commands_are_held_after_a_reboot)
+main(a_board_joins_offline_and_reports_its_update, the_centre_stages_updates, commands_are_held_after_a_reboot)

@@ -99,7 +99,7 @@ static struct dctl_node *row_of(struct dctl *d, const void *item)
     return row;
 }
 
-static void report_refused(struct dctl *d, const char *prefix)
+static void report_summary(struct dctl *d, const char *prefix)
 {
     SITE(SummaryRequest) req = SITE_INIT(SUMMARY_REQUEST);
     SITE(SummaryResponse) * res;
@@ -108,6 +108,11 @@ static void report_refused(struct dctl *d, const char *prefix)
         return;
     }
     fflush(d->out);
+    for (size_t i = 0; i < res->n_rollouts; i++) {
+        const SITE(Rollout) *r = res->rollouts[i];
+        dctl_printf(d->err, "update %" PRIu64 " of %s: %s at %u of %u sites\n", r->number,
+                    r->environment, r->state, r->sites, res->sites);
+    }
     for (size_t i = 0; i < res->n_refused; i++) {
         if (strncmp(res->refused[i], prefix, strlen(prefix)) == 0) {
             dctl_printf(d->err,
@@ -132,7 +137,7 @@ int sites_cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *
     }
     int rc = dctl_print_all(d, &sites_list_method, &req, "sites", row_of, columns, err);
     if (rc == DCTL_OK && d->format == DCTL_TABLE) {
-        report_refused(d, req.name_prefix);
+        report_summary(d, req.name_prefix);
     }
     return rc;
 }

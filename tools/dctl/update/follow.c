@@ -56,6 +56,24 @@ static int parse_url(struct dctl *d, const char *text, struct follower_source *s
                                "--environment");
 }
 
+/* Their folders lie beside that of the URL. */
+static int parse_also(struct dctl *d, struct follower_source *s)
+{
+    const char *name;
+    for (unsigned i = 0; (name = dctl_repeated(d, "also", i)) != NULL; i++) {
+        const char *last = strrchr(s->url, '/');
+        if (!deploy_is_name(name) || strcmp(name, FOLLOWER_HOLD) == 0) {
+            return dctl_usage(d, "--also: '%.100s' cannot be the name of an environment", name);
+        }
+        if (last == NULL || strcmp(last + 1, s->environment) != 0) {
+            return dctl_usage(d, "with --also, the URL must end with the name of its environment");
+        }
+        s->also = i == 0 ? dctl_list(&d->arena) : s->also;
+        dctl_add_text(&d->arena, s->also, NULL, name);
+    }
+    return 0;
+}
+
 static int load_keys(struct dctl *d, struct follower_source *s, struct chassis_error *err)
 {
     for (const char *path; (path = dctl_repeated(d, "public-key", (unsigned)s->n_keys)) != NULL;) {
@@ -149,7 +167,7 @@ static int show(struct dctl *d, struct chassis_error *err)
 {
     struct follower_source source;
     struct follower_state state;
-    if (follower_source_read(d, &source, err) != 0 ||
+    if (follower_source_read(d, &source, err) != 0 || follower_stage(d, &source, false, err) != 0 ||
         follower_state_read(d, &source, &state, err) != 0) {
         return dctl_code_of(err);
     }
@@ -163,7 +181,7 @@ static int show(struct dctl *d, struct chassis_error *err)
     } else {
         dctl_print_table(d, dctl_find(map, "services"), "SERVICE,IN THE UPDATE=release,RUNNING");
         dctl_printf(d->out, "update %" PRIu64 ": %s%s%s\n", state.update.number,
-                    follower_phase_word(state.phase), state.failure[0] != '\0' ? ": " : "",
+                    follower_phase_word(&state), state.failure[0] != '\0' ? ": " : "",
                     state.failure);
     }
     if (state.refusal[0] != '\0') {
@@ -176,7 +194,8 @@ static int cmd_follow(struct dctl *d, int argc, char **argv, struct chassis_erro
 {
     struct follower_source source = {0};
     bool stops = dctl_flag(d, "stop");
-    if ((argc != 0 && stops) || (argc == 0 && dctl_flag(d, "public-key"))) {
+    if ((argc != 0 && stops) ||
+        (argc == 0 && (dctl_flag(d, "public-key") || dctl_flag(d, "also")))) {
         return dctl_usage(d, "give a URL with --public-key, or --stop, or nothing");
     }
     if (argc == 0 && !stops) {
@@ -184,8 +203,8 @@ static int cmd_follow(struct dctl *d, int argc, char **argv, struct chassis_erro
     }
     int rc = 0;
     if (!stops &&
-        ((rc = parse_url(d, argv[0], &source)) != 0 || (rc = load_tls(d, &source, err)) != 0 ||
-         (rc = load_keys(d, &source, err)) != 0)) {
+        ((rc = parse_url(d, argv[0], &source)) != 0 || (rc = parse_also(d, &source)) != 0 ||
+         (rc = load_tls(d, &source, err)) != 0 || (rc = load_keys(d, &source, err)) != 0)) {
         return rc;
     }
     int lock = follower_lock(d, err);
@@ -201,12 +220,13 @@ static int cmd_follow(struct dctl *d, int argc, char **argv, struct chassis_erro
 static const struct dctl_option follow_options[] = {
     {"public-key", 0, DCTL_FILE, "FILE", "Trust the updates that this key's holder signs.", NULL, true},
     {"environment", 0, DCTL_STRING, "NAME", "The environment to accept (the end of the URL).", NULL, false},
+    {"also", 0, DCTL_STRING, "NAME", "Another environment, which the record draft/update may choose.", NULL, true},
     {"stop", 0, DCTL_FLAG, NULL, "Take no more updates. The services go on.", NULL, false},
     {0},
 };
 static const struct dctl_option pull_options[] = {
     {"from", 0, DCTL_FILE, "DIRECTORY", "Read this copy of the environment's folder, as on a USB stick.", NULL, false},
-    {"retry", 0, DCTL_FLAG, NULL, "Try the last update again, even if it has failed or was rolled back.", NULL, false},
+    {"retry", 0, DCTL_FLAG, NULL, "Try the last update again, even if it has failed, was rolled back or is held.", NULL, false},
     {"scheduled", 0, DCTL_FLAG, NULL, "For the timer: after a refusal, leave out more and more runs.", NULL, false},
     {0},
 };

@@ -18,9 +18,18 @@ enum { FORMAT = 1, FILE_MAX = 4 * UPDATE_BYTES_MAX };
 
 static const char *const phases[] = {"pending", "applied", "failed"};
 
-const char *follower_phase_word(enum follower_phase phase)
+bool follower_has_name(const struct dctl_node *list, const char *name)
 {
-    return phases[phase];
+    const struct dctl_node *n = list->first;
+    while (n != NULL && strcmp((const char *)n->text.data, name) != 0) {
+        n = n->next;
+    }
+    return n != NULL;
+}
+
+const char *follower_phase_word(const struct follower_state *state)
+{
+    return state->held && state->phase == FOLLOWER_PENDING ? "held" : phases[state->phase];
 }
 
 int follower_lock(struct dctl *d, struct chassis_error *err)
@@ -124,6 +133,9 @@ static struct dctl_node *map_of(struct dctl *d, const struct follower_source *so
     dctl_add_text(a, map, "ca", source->tls.ca);
     dctl_add_text(a, map, "certificate", source->tls.certificate);
     dctl_add_text(a, map, "key", source->tls.key);
+    if (source->also != NULL) {
+        dctl_add_copy(a, map, "also", source->also);
+    }
     return map;
 }
 
@@ -146,6 +158,7 @@ int follower_source_read(struct dctl *d, struct follower_source *ret_source,
     }
     struct follower_source s = {.url = text_of(map, "url", ""),
                                 .environment = text_of(map, "environment", ""),
+                                .also = list_of(map, "also", DCTL_TEXT),
                                 .tls = {.ca = text_of(map, "ca", NULL),
                                         .certificate = text_of(map, "certificate", NULL),
                                         .key = text_of(map, "key", NULL)}};
@@ -227,6 +240,31 @@ static const char *trust_of(struct dctl *d, const struct follower_source *source
     return release_hash(d, chassis_arena_take(&d->arena, &all));
 }
 
+static void add_floor(struct dctl *d, struct follower_state *s, const char *trust, const char *text)
+{
+    uint64_t floor = 0;
+    (void)dctl_parse_number(text, &floor);
+    if (strcmp(trust, s->trust) != 0) {
+        dctl_add_u64(&d->arena, s->floors, trust, floor);
+    } else if (floor > s->floor) {
+        s->floor = floor;
+    }
+}
+
+/* Otherwise a switch to another environment and back would admit an old update. */
+static void read_floors(struct dctl *d, const struct dctl_node *map, struct follower_state *s)
+{
+    const struct dctl_node *floors = dctl_find(map, "floors");
+    s->floors = dctl_map(&d->arena);
+    add_floor(d, s, text_of(map, "trust", ""), text_of(map, "floor", ""));
+    if (floors == NULL || floors->kind != DCTL_MAP) {
+        return;
+    }
+    for (const struct dctl_node *n = floors->first; n != NULL; n = n->next) {
+        add_floor(d, s, n->key, text_of(floors, n->key, ""));
+    }
+}
+
 int follower_state_read(struct dctl *d, const struct follower_source *source,
                         struct follower_state *ret_state, struct chassis_error *err)
 {
@@ -235,6 +273,7 @@ int follower_state_read(struct dctl *d, const struct follower_source *source,
                                .environments = dctl_list(&d->arena),
                                .displaced = dctl_list(&d->arena),
                                .trust = trust_of(d, source),
+                               .held = source->held,
                                .failure = "",
                                .refusal = ""};
     struct dctl_node *map = NULL;
@@ -270,6 +309,9 @@ int follower_state_read(struct dctl *d, const struct follower_source *source,
     } else if (strcmp(text_of(map, "trust", ""), s.trust) == 0) {
         (void)dctl_parse_number(text_of(map, "floor", ""), &s.floor);
     }
+    if (source->also != NULL) {
+        read_floors(d, map, &s);
+    }
     *ret_state = s;
     return 0;
 }
@@ -285,7 +327,7 @@ static const char *result_word(struct dctl *d, const struct follower_state *stat
             return "rolled back";
         }
     }
-    return phases[state->phase];
+    return follower_phase_word(state);
 }
 
 /* A renamed service may register under its former name. */
@@ -350,6 +392,9 @@ int follower_state_write(struct dctl *d, const struct follower_state *state,
     dctl_add_u64(a, map, "deployment", state->deployment);
     dctl_add_u64(a, map, "floor", state->floor);
     dctl_add_text(a, map, "trust", state->trust);
+    if (state->floors != NULL) {
+        dctl_add_copy(a, map, "floors", state->floors);
+    }
     dctl_add_copy(a, map, "services", state->services);
     dctl_add_copy(a, map, "environments", state->environments);
     dctl_add_copy(a, map, "displaced", state->displaced);
@@ -362,4 +407,42 @@ int follower_state_write(struct dctl *d, const struct follower_state *state,
         follower_result_write(d, state);
     }
     return rc;
+}
+
+/* Whether a service of the update has lost its state or its release. After a failure only a damaged
+ * state counts, because that is so once, and a failed update is not repeated. */
+static bool has_lost_service(struct dctl *d, const struct follower_state *s)
+{
+    for (size_t i = 0; i < s->update.n_deployments; i++) {
+        deploy_state *app;
+        int rc =
+            app_state_read(d, s->update.deployments[i]->service, &app, &(struct chassis_error){0});
+        bool lost = rc == 0 && s->phase == FOLLOWER_APPLIED && app->trial == NULL &&
+                    (app->good != NULL ? !app_unit_exists(d, app->good) : app->last_number == 0);
+        if (rc == CHASSIS_CORRUPT || lost) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* False after a rollback on this machine, which applying the update again would take back. */
+static bool has_new_secret(struct dctl *d, const struct follower_state *s)
+{
+    bool changed = false;
+    for (size_t i = 0; s->phase == FOLLOWER_APPLIED && i < s->update.n_deployments; i++) {
+        const deploy_deployment *wanted = s->update.deployments[i];
+        deploy_state *app;
+        if (app_state_read(d, wanted->service, &app, &(struct chassis_error){0}) != 0 ||
+            app->good == NULL || !deploy_same(d, app->good->deployment, wanted)) {
+            return false;
+        }
+        changed = changed || app->secrets_changed;
+    }
+    return changed;
+}
+
+bool follower_needs_repair(struct dctl *d, const struct follower_state *state)
+{
+    return has_lost_service(d, state) || has_new_secret(d, state);
 }

@@ -1,6 +1,6 @@
 /* What a machine keeps about the environment that it follows.
  *
- * Invariants: each of the two files is replaced whole. The state holds the last accepted update with
+ * Invariants: each file is replaced whole. The state holds the last accepted update with
  * its signature, so its number counts only while the source has the same environment and that key.
  * Threads: the main thread. Ownership: everything lives in dctl->arena.
  */
@@ -15,6 +15,8 @@
 #define FOLLOWER_SOURCE FOLLOWER_FOLDER "/source"
 #define FOLLOWER_STATE  FOLLOWER_FOLDER "/state"
 #define FOLLOWER_RESULT FOLLOWER_FOLDER "/result" /* a draft.site.v1.LastDeployment, as JSON */
+#define FOLLOWER_STAGE  FOLLOWER_FOLDER "/stage"
+#define FOLLOWER_HOLD   "hold"
 #define FOLLOWER_PAUSE  "/run/draft/pull-pause"
 
 struct follower_source {
@@ -23,6 +25,9 @@ struct follower_source {
     struct signature_key keys[UPDATE_KEYS_MAX];
     size_t n_keys;
     struct chassis_tls_files tls;
+    struct dctl_node *also; /* the environments that a centre may choose instead; NULL = none */
+    bool held;              /* set by follower_stage, as is the next */
+    const char *unlisted;   /* what the centre has chosen in vain; NULL = nothing */
 };
 
 enum follower_phase {
@@ -37,6 +42,8 @@ struct follower_state {
      * while the source has the environment and keys of which `trust` is a digest. */
     uint64_t floor;
     const char *trust;
+    struct dctl_node *floors; /* with `also`: those of the other environments, by their `trust` */
+    bool held;                /* a pending update is only fetched; not stored */
     enum follower_phase phase;
     uint64_t deployment;        /* the number that the update's deployments have on this machine */
     struct dctl_node *services; /* the names of those that updates have installed here */
@@ -64,12 +71,22 @@ int follower_state_write(struct dctl *d, const struct follower_state *state,
 /* For Catalyst, which reports it to the centre of a site, and cannot read the state. It is written
  * only if it has changed. follower_state_write does this too. */
 void follower_result_write(struct dctl *d, const struct follower_state *state);
-const char *follower_phase_word(enum follower_phase phase);
+const char *follower_phase_word(const struct follower_state *state);
+bool follower_has_name(const struct dctl_node *list, const char *name);
+/* Whether the last update must be applied again, for a lost service or a new secret. */
+bool follower_needs_repair(struct dctl *d, const struct follower_state *state);
 /* Removes unfinished downloads, except those of `update`. */
 void follower_remove_parts(const struct update *update);
 /* Gets the source's present update, and verifies its signature and environment. */
 int follower_fetch(struct download *dl, const struct follower_source *source,
                    struct update *ret_update, struct chassis_error *err);
+
+/* --- stage.c --- */
+
+/* Gives the source the environment that the centre has chosen. With `refresh`, which needs the lock,
+ * Blueprint is asked; else, or if that fails, its last answer counts. */
+int follower_stage(struct dctl *d, struct follower_source *source, bool refresh,
+                   struct chassis_error *err);
 
 /* --- report.c --- */
 

@@ -21,23 +21,14 @@ struct pull {
     struct follower_state state;
     struct download download;
     FILE *log;      /* where the steps are shown */
-    bool postponed; /* the error of this run is that the trials wait for the clock */
+    bool postponed; /* the error of this run lengthens no pause */
 };
 
 /* --- accepting --- */
 
-static bool has_name(const struct dctl_node *list, const char *name)
-{
-    const struct dctl_node *n = list->first;
-    while (n != NULL && strcmp((const char *)n->text.data, name) != 0) {
-        n = n->next;
-    }
-    return n != NULL;
-}
-
 static void add_name(struct dctl *d, struct dctl_node *list, const char *name)
 {
-    if (!has_name(list, name)) {
+    if (!follower_has_name(list, name)) {
         dctl_add_text(&d->arena, list, NULL, name);
     }
 }
@@ -47,7 +38,7 @@ static bool is_foreign(const struct pull *p, const deploy_state *app)
 {
     const char *environment = app->good != NULL ? app->good->deployment->environment : NULL;
     return environment != NULL && strcmp(environment, p->source.environment) != 0 &&
-           !has_name(p->state.environments, environment);
+           !follower_has_name(p->state.environments, environment);
 }
 
 /* The deployments get the update's number, unless a rollback or another environment has taken this
@@ -396,7 +387,7 @@ static int postpone(struct pull *p, const char *problem, struct chassis_error *e
                              problem);
 }
 
-/* Fetches all services, and prepares them unless the clock is wrong. */
+/* Fetches all services, and prepares them unless the clock is wrong or the update is held. */
 static int get_ready(struct pull *p, const enum step steps[UPDATE_SERVICES_MAX],
                      struct chassis_error *err)
 {
@@ -404,8 +395,9 @@ static int get_ready(struct pull *p, const enum step steps[UPDATE_SERVICES_MAX],
     const char *problem = clock_problem(p, steps);
     for (size_t i = 0; i < u->n_deployments; i++) {
         const deploy_deployment *deployment = u->deployments[i];
-        if (steps[i] == STEP_TRY && (fetch(p, deployment, err) != 0 ||
-                                     (problem == NULL && prepare(p, deployment, err) != 0))) {
+        if (steps[i] == STEP_TRY &&
+            (fetch(p, deployment, err) != 0 ||
+             (problem == NULL && !p->state.held && prepare(p, deployment, err) != 0))) {
             if (err->code == CHASSIS_NO_SPACE || err->code == -ENOSPC) {
                 give_room_back(p);
             }
@@ -430,7 +422,7 @@ static int try_update(struct pull *p, const enum step steps[UPDATE_SERVICES_MAX]
     return begin(p, err) != 0 ? dctl_code_of(err) : postpone(p, problem, err);
 }
 
-/* Takes a pending update to `applied` or `failed`. After an error it is still pending. */
+/* Takes a pending update to `applied` or `failed`. After an error, or if it is held, it is still pending. */
 static int apply(struct pull *p, struct chassis_error *err)
 {
     struct follower_state *s = &p->state;
@@ -439,6 +431,9 @@ static int apply(struct pull *p, struct chassis_error *err)
         return dctl_code_of(err);
     }
     follower_remove_parts(&s->update);
+    if (s->held && s->failure[0] == '\0') {
+        return get_ready(p, steps, err);
+    }
     if (s->failure[0] == '\0' && try_update(p, steps, err) != 0) {
         return dctl_code_of(err);
     }
@@ -448,7 +443,7 @@ static int apply(struct pull *p, struct chassis_error *err)
     s->displaced = dctl_list(&p->d->arena);
     s->phase = s->failure[0] == '\0' ? FOLLOWER_APPLIED : FOLLOWER_FAILED;
     s->refusal = "";
-    follower_add_event(p->d, &p->source, s, follower_phase_word(s->phase));
+    follower_add_event(p->d, &p->source, s, follower_phase_word(s));
     return follower_state_write(p->d, s, err);
 }
 
@@ -489,39 +484,6 @@ static void note_refusal(struct pull *p, const struct chassis_error *err)
     follower_state_write(d, &p->state, &(struct chassis_error){0}); /* the disk may be the cause */
 }
 
-/* Whether a service of the update has lost its state or its release. After a failure only a damaged
- * state counts, because that is so once, and a failed update is not repeated. */
-static bool has_lost_service(struct dctl *d, const struct follower_state *s)
-{
-    for (size_t i = 0; i < s->update.n_deployments; i++) {
-        deploy_state *app;
-        int rc =
-            app_state_read(d, s->update.deployments[i]->service, &app, &(struct chassis_error){0});
-        bool lost = rc == 0 && s->phase == FOLLOWER_APPLIED && app->trial == NULL &&
-                    (app->good != NULL ? !app_unit_exists(d, app->good) : app->last_number == 0);
-        if (rc == CHASSIS_CORRUPT || lost) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* False after a rollback on this machine, which applying the update again would take back. */
-static bool has_new_secret(struct dctl *d, const struct follower_state *s)
-{
-    bool changed = false;
-    for (size_t i = 0; s->phase == FOLLOWER_APPLIED && i < s->update.n_deployments; i++) {
-        const deploy_deployment *wanted = s->update.deployments[i];
-        deploy_state *app;
-        if (app_state_read(d, wanted->service, &app, &(struct chassis_error){0}) != 0 ||
-            app->good == NULL || !deploy_same(d, app->good->deployment, wanted)) {
-            return false;
-        }
-        changed = changed || app->secrets_changed;
-    }
-    return changed;
-}
-
 /* An accepted update goes on whatever the source says now, so a trial needs no network. */
 static int attempt(struct pull *p, struct chassis_error *err)
 {
@@ -529,9 +491,11 @@ static int attempt(struct pull *p, struct chassis_error *err)
     struct chassis_error source_err = {0};
     accept_update(p, &source_err);
     if (s->update.number != 0 && s->phase != FOLLOWER_PENDING &&
-        (dctl_flag(p->d, "retry") || has_lost_service(p->d, s) || has_new_secret(p->d, s)) &&
-        begin(p, err) != 0) {
-        return dctl_code_of(err);
+        (dctl_flag(p->d, "retry") || follower_needs_repair(p->d, s))) {
+        s->held = false; /* this machine has tried that update before */
+        if (begin(p, err) != 0) {
+            return dctl_code_of(err);
+        }
     }
     bool pending = s->update.number != 0 && s->phase == FOLLOWER_PENDING;
     if (pending && apply(p, err) != 0) {
@@ -540,7 +504,14 @@ static int attempt(struct pull *p, struct chassis_error *err)
         }
         return chassis_error_wrap(err, "update %" PRIu64 " is not applied", s->update.number);
     }
-    if (pending && source_err.code == CHASSIS_UNAVAILABLE) {
+    if (p->source.unlisted != NULL) {
+        p->postponed = true;
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "the record draft/update names '%s', which dctl machine follow "
+                                 "has not listed, so updates are held",
+                                 p->source.unlisted);
+    }
+    if (pending && !s->held && source_err.code == CHASSIS_UNAVAILABLE) {
         return 0;
     }
     *err = source_err;
@@ -568,9 +539,9 @@ static int run(struct pull *p, struct chassis_error *err)
         return rc;
     }
     const struct dctl_node *map = follower_describe(d, &p->source, s);
-    if (s->phase == FOLLOWER_APPLIED) {
-        return dctl_print_or(d, map, "update %" PRIu64 " of %s is applied\n", s->update.number,
-                             p->source.environment);
+    if (s->phase != FOLLOWER_FAILED) {
+        return dctl_print_or(d, map, "update %" PRIu64 " of %s is %s\n", s->update.number,
+                             p->source.environment, follower_phase_word(s));
     }
     dctl_print_or(d, map, "%s", "");
     return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
@@ -588,10 +559,11 @@ int follower_cmd_pull(struct dctl *d, int argc, char **argv, struct chassis_erro
     if (lock < 0) {
         return lock;
     }
+    int rc = follower_stage(d, &p.source, true, err);
+    p.source.held &= !dctl_flag(d, "retry");
     p.download = (struct download){
         .d = d, .source = dctl_field_or(d, "from", p.source.url), .tls = p.source.tls};
-    int rc = follower_state_read(d, &p.source, &p.state, err);
-    if (rc == 0) {
+    if (rc == 0 && (rc = follower_state_read(d, &p.source, &p.state, err)) == 0) {
         rc = run(&p, err);
     }
     download_close(&p.download);

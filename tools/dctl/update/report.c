@@ -44,8 +44,7 @@ struct dctl_node *follower_describe(struct dctl *d, const struct follower_source
     dctl_add_text(a, map, "environment", source->environment);
     dctl_add_text(a, map, "url", source->url);
     dctl_add_u64(a, map, "update", state->update.number);
-    dctl_add_text(a, map, "state",
-                  state->update.number != 0 ? follower_phase_word(state->phase) : "none");
+    dctl_add_text(a, map, "state", state->update.number != 0 ? follower_phase_word(state) : "none");
     dctl_add_text(a, map, "failure", state->failure);
     dctl_add_text(a, map, "refusal", state->refusal);
     struct dctl_node *list = dctl_add(map, "services", dctl_list(a));

@@ -74,6 +74,8 @@ struct cat_site {
     uint64_t wanted, wanted_version; /* the hash of its records; 0 = not computed, or too many */
     uint64_t gist;                   /* a hash of what matters in its report */
     unsigned deployment;             /* its state; 0 = none */
+    char environment[CAT_SITE_NAME_MAX + 1]; /* of its last update; empty = it has had none */
+    uint64_t update;
     bool unsaved;
     uint64_t saved_ns; /* 0 = not in this term */
     struct chassis_list calls;
@@ -93,6 +95,16 @@ struct cat_site_class *cat_centre_class(const struct cat_centre *centre, const c
 void cat_centre_refresh(struct cat_centre *centre, struct cat_site *site,
                         struct cat_link_status *ret_link);
 uint64_t cat_centre_now_ms(const struct cat_centre *centre);
+
+enum { CAT_ROLLOUTS_MAX = 64 };
+struct cat_rollout { /* the sites whose last update is the same */
+    const char *environment, *state;
+    uint64_t number;
+    uint32_t sites;
+};
+/* By environment, the newest first. Returns how many there are. */
+size_t cat_centre_rollouts(const struct cat_centre *centre,
+                           struct cat_rollout ret_rollouts[CAT_ROLLOUTS_MAX]);
 
 /* A void key with which a board has passed the handshake in the last 15 minutes. */
 struct cat_refused_key {

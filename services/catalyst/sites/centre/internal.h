@@ -12,7 +12,7 @@
 #include "catalyst/sites/centre/centre.h"
 #include "catalyst/sites/centre/feed.h"
 
-enum { CAT_DEPLOYMENT_STATES = 6 };
+enum { CAT_DEPLOYMENT_STATES = 7 };
 extern const char *const cat_deployment_states[CAT_DEPLOYMENT_STATES];
 
 struct cat_centre {

@@ -12,7 +12,7 @@
 enum { ARENA_MAX = 1 << 20 };
 
 const char *const cat_deployment_states[CAT_DEPLOYMENT_STATES] = {
-    "none", "pending", "applied", "failed", "refused", "rolled back"};
+    "none", "pending", "applied", "failed", "refused", "rolled back", "held"};
 
 static void keep_cut(char **slot, const char *text)
 {
@@ -54,6 +54,11 @@ static void take_facts(struct cat_site *site, const SITE(Report) * report)
     for (size_t i = 0; i < report->n_backlogs; i++) {
         site->facts.up += report->backlogs[i]->events;
     }
+    bool has_update = report->deployment != NULL && report->deployment->service[0] == '\0';
+    snprintf(site->environment, sizeof site->environment, "%s",
+             has_update ? report->deployment->environment : "");
+    chassis_utf8_show(site->environment, sizeof site->environment);
+    site->update = has_update ? report->deployment->number : 0;
     site->deployment = 0;
     for (unsigned i = 1; report->deployment != NULL && i < CAT_DEPLOYMENT_STATES; i++) {
         if (strcmp(report->deployment->state, cat_deployment_states[i]) == 0) {
@@ -132,4 +137,33 @@ void cat_site_take_notice(struct cat_centre *c, struct cat_site *site, struct ch
         take_records(c, site, notice->records);
     }
     chassis_arena_fini(&arena);
+}
+
+static int compare_rollouts(const void *left, const void *right)
+{
+    const struct cat_rollout *a = left, *b = right;
+    int order = strcmp(a->environment, b->environment);
+    if (order == 0 && a->number != b->number) {
+        return a->number > b->number ? -1 : 1;
+    }
+    return order != 0 ? order : strcmp(a->state, b->state);
+}
+
+size_t cat_centre_rollouts(const struct cat_centre *c,
+                           struct cat_rollout ret_rollouts[CAT_ROLLOUTS_MAX])
+{
+    size_t n = 0;
+    for (size_t i = 0; i < c->n_sites; i++) {
+        const struct cat_site *site = c->sites[i];
+        const struct cat_rollout own = {site->environment, cat_deployment_states[site->deployment],
+                                        site->update, 1};
+        struct cat_rollout *same = bsearch(&own, ret_rollouts, n, sizeof own, compare_rollouts);
+        if (same != NULL) {
+            same->sites++;
+        } else if (own.environment[0] != '\0' && n < CAT_ROLLOUTS_MAX) {
+            ret_rollouts[n++] = own;
+            qsort(ret_rollouts, n, sizeof own, compare_rollouts);
+        }
+    }
+    return n;
 }

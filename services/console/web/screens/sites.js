@@ -10,7 +10,7 @@ import { findingsAt } from "./findings.js";
 
 /** @type {Record<string, import("../ui.js").Tone>} */
 const TONES = { healthy: "ok", current: "ok", starting: "busy", pending: "busy", away: "idle", unseen: "idle", unknown: "warn",
-  silent: "warn", unhealthy: "bad", failing: "bad", expired: "bad" };
+  silent: "warn", unhealthy: "bad", failing: "bad", expired: "bad", applied: "ok", failed: "bad", refused: "bad" };
 const FINDINGS = ["any", "unseen", "silent", "unhealthy", "behind", "lost", "twice", "changed"];
 
 /** @param {string} method @param {Message} [request] @returns {Promise<Message>} */
@@ -44,6 +44,19 @@ function classesCard(classes) {
       ["Up", (one) => list(one.up)],
       ["Down", (one) => list(one.down)],
       ["Silent after", (one) => duration(Number(one.silenceMs) * 1e6), "number"],
+    ],
+  }));
+}
+
+/** @param {Message} summary */
+function rolloutsCard({ rollouts = [], sites: all }) {
+  return rollouts.length > 0 && section("Updates", {}, table({
+    label: "Updates", rows: /** @type {Message[]} */ (rollouts), key: (one) => `${one.environment} ${one.number} ${one.state}`,
+    columns: [
+      ["Environment", (one) => one.environment],
+      ["Update", (one) => String(one.number ?? 0), "number"],
+      ["State", (one) => stateOf(one.state), "nowrap"],
+      ["Sites", (one) => `${count(one.sites)} of ${count(all)}`, "number"],
     ],
   }));
 }
@@ -85,6 +98,7 @@ function openList(view) {
           ["Deployment", deploymentOf, "soft"],
         ],
       }), pages.bar(page.nextPageToken)),
+      rolloutsCard(summary),
       classesCard(classes),
     ]),
     sameWithDctl(dctl("sites list", [view.query.prefix], { class: view.query.class, finding: view.query.finding })),

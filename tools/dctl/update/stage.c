@@ -1,0 +1,95 @@
+/* The record draft/update, by which a centre stages updates: see follower.h.
+ *
+ * FOLLOWER_STAGE has two lines: the last value of the record, and the environment that was followed
+ * then, which a hold keeps. There is no file without a record.
+ */
+#include <errno.h>
+#include <unistd.h>
+
+#include "cli/connect.h"
+#include "follower.h"
+#include "member/member.h"
+#include "platform/blueprint.h"
+
+#define RECORD    "draft/update"
+#define TEXT_KIND "type.googleapis.com/core.registry.key_value.v1.Value"
+#define SPACES    " \t\r\n"
+
+enum { READ_MS = 5000 };
+
+static char *first_word(struct dctl *d, const char *text)
+{
+    text += strspn(text, SPACES);
+    return chassis_arena_strndup(&d->arena, text, strcspn(text, SPACES));
+}
+
+static int read_record(struct dctl *d, const char **ret_value, struct chassis_error *err)
+{
+    const struct chassis_call_options options = {.timeout_ms = READ_MS, .idempotent = true};
+    Google__Protobuf__Any kind = blueprint_any(TEXT_KIND, chassis_view(NULL, 0));
+    KV(GetRequest) req = KV_INIT(GET_REQUEST);
+    KV(GetResponse) *res = NULL;
+    KV(Value) * value;
+    req.key = chassis_arena_strdup(&d->arena, RECORD);
+    req.value = &kind;
+    if (access(MACHINE_ENV, F_OK) != 0) {
+        machine_call_with(d, NULL, NULL);
+    } else if (machine_call_as_self(d, err) != 0) {
+        return dctl_code_of(err);
+    }
+    int rc = DCTL_CALL(d, key_value_get, &options, &req, &res, err);
+    if (rc == CHASSIS_NOT_FOUND || (rc == 0 && res->value == NULL)) {
+        *ret_value = "";
+        return 0;
+    }
+    if (rc != 0 || core__registry__key_value__v1__value__decode(
+                       chassis_view(res->value->value.data, res->value->value.len), &d->arena,
+                       &value, err) != 0) {
+        return dctl_code_of(err);
+    }
+    *ret_value = first_word(d, value->data);
+    return 0;
+}
+
+static bool is_listed(const struct follower_source *s, const char *environment)
+{
+    return strcmp(environment, s->environment) == 0 ||
+           (s->also != NULL && follower_has_name(s->also, environment));
+}
+
+/* A value that is not listed may be a mistyped "hold", so it holds too. */
+static void choose(struct dctl *d, struct follower_source *s, const char *value, const char *last)
+{
+    s->held = !is_listed(s, value);
+    s->unlisted = s->held && strcmp(value, FOLLOWER_HOLD) != 0 ? value : NULL;
+    const char *chosen = s->held ? last : value;
+    if (is_listed(s, chosen) && strcmp(chosen, s->environment) != 0) {
+        s->url = MACHINE_TEXT(d, "%.*s%s", (int)(strlen(s->url) - strlen(s->environment)), s->url,
+                              chosen);
+        s->environment = chosen;
+    }
+}
+
+int follower_stage(struct dctl *d, struct follower_source *source, bool refresh,
+                   struct chassis_error *err)
+{
+    struct chassis_error why = {0};
+    const char *saved = host_read(d, FOLLOWER_STAGE, NULL);
+    saved = saved != NULL ? saved : "";
+    const char *value = first_word(d, saved), *last = first_word(d, saved + strlen(value));
+    if (refresh && access(machine_yaml(d, MACHINE_BLUEPRINT), F_OK) == 0 &&
+        read_record(d, &value, &why) != 0) {
+        dctl_printf(d->err, "dctl: the last value of " RECORD " counts: %s\n",
+                    chassis_error_text(&why));
+    }
+    if (value[0] == '\0') {
+        return saved[0] == '\0' || unlink(FOLLOWER_STAGE) == 0
+                   ? 0
+                   : chassis_error_code(err, -errno, "remove '%s'", FOLLOWER_STAGE);
+    }
+    choose(d, source, value, last);
+    const char *text = MACHINE_TEXT(d, "%s\n%s\n", value, source->environment);
+    return refresh && strcmp(text, saved) != 0
+               ? host_write(FOLLOWER_STAGE, chassis_view_str(text), 0600, false, err)
+               : 0;
+}
