@@ -36,8 +36,7 @@ def a_board_joins_offline_and_reports_its_update(running):
     check(done.code == 0 and file.read_text("ascii") == text and file.stat().st_mode & 0o777 == 0o640,
           f"it joins while the centre is away {done.err}")
     check(Path("/run/restarted").read_text("ascii") == "draft-catalyst.service\n", "and restarts Catalyst")
-    Path("/run/draft-catalyst").symlink_to(f"{processes.BIN}/catalyst")
-    board.env["PATH"] += ":/run"
+    Path("/run/systemd/system/draft-catalyst.service").write_text(f"\nExecStart={processes.BIN}/catalyst\n")
     for reach, accepted in (("db=127.0.0.1:2221", False), ("ssh", True), ("ssh", True), ("a=[::1]:9", False)):
         done = dctl(None, "sites", "join", "-", "--reach", reach, stdin=text, env=board.env)
         check((done.code == 0) == accepted, f"--reach {reach}: {done.err}")

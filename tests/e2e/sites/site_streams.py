@@ -33,9 +33,9 @@ def a_class_sets_the_rules_and_limits_of_its_streams(running):
 
     site.ask("streams", "update", "readings", "--max-age", "1h")
     centre.ask(*STREAM, "--max-events", "0")
-    centre.ask(*STREAM[:-1], "alarms", "--max-bytes", str(1 << 60))
+    centre.ask(*STREAM[:-1], "alarms", "--max-bytes", "1000000GiB")
     centre.until("a", "a limit beyond the disk", lambda s: "lowered" in findings_of(s).get("unhealthy", ""))
-    check(config("alarms")["bytes_max"] < 1 << 60 and config()["bytes_max"] == 8 << 20, "only that is")
+    check(config("alarms")["bytes_max"] < 1 << 49 and config()["bytes_max"] == 8 << 20, "only that is")
     check((config()["events_max"], config()["age_max_ms"]) == (0, 3600000), "what is not set stays")
     centre.ask(*STREAM, "--reset")
     centre.ask("sites", "class", "update", "shop", "--drop", "alarms")
