@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/backoff.h"
+#include "catalyst/sites/link/proxy.h"
 #include "catalyst/sites/link/socket.h"
 
 #define ATTEMPT_NS (30 * CHASSIS_NS_PER_S) /* for the name, and for each of its addresses */
@@ -15,14 +16,17 @@ enum { PAUSE_MIN_MS = 1000, PAUSE_MAX_MS = 60000 };
 
 static_assert((int)CAT_LINK_KEY_LEN == (int)NET_PSK_LEN, "the key is the pre-shared key");
 
-enum state { PAUSED, RESOLVING, CONNECTING, LINKED, STOPPED };
+enum state { PAUSED, RESOLVING, ASKING_PROXY, CONNECTING, LINKED, STOPPED };
 
 struct cat_dialer {
     struct chassis_loop *loop;
     struct cat_links *links;
     enum state state;
     struct host_port *names;
-    size_t n_names, name, n_failed; /* the last counts names since a pause */
+    size_t n_names, name, n_failed;             /* the last counts names since a pause */
+    struct cat_proxy proxy;                     /* without a host there is none */
+    bool via_proxy;                             /* `found` are the proxy's addresses */
+    char proxy_failure[CAT_LINK_TEXT_SIZE / 2]; /* for the present name */
     struct net_addresses found;
     unsigned next_found;
     struct net_lookup *lookup;
@@ -50,6 +54,25 @@ static char *address_of(const struct cat_dialer *d, char out[HOST_PORT_SIZE])
     return host_port_join(d->names[d->name].host, d->names[d->name].port, out, HOST_PORT_SIZE);
 }
 
+static const char *variable(const char *name, const char *other_name)
+{
+    const char *value = getenv(name);
+    value = value != NULL && value[0] != '\0' ? value : getenv(other_name);
+    return value != NULL ? value : "";
+}
+
+static void choose_name(struct cat_dialer *d, size_t name)
+{
+    const char *host = d->names[name].host;
+    d->name = name;
+    d->via_proxy = d->proxy.address.host[0] != '\0' &&
+                   !cat_proxy_is_bypassed(variable("no_proxy", "NO_PROXY"), host);
+    d->proxy_failure[0] = '\0';
+    /* RFC 6066 allows no address as a server name. */
+    d->psk.server_name =
+        net_lookup_numeric(&d->names[name], &(struct net_addresses){0}) ? NULL : host;
+}
+
 /* Each address of each name is tried before a pause. The pause is between half of its ceiling and all
  * of it, so that sites which were cut off together do not return together. */
 static void try_next(struct cat_dialer *d)
@@ -58,8 +81,12 @@ static void try_next(struct cat_dialer *d)
     d->state = PAUSED;
     if (d->next_found == d->found.n) {
         d->next_found = d->found.n = 0;
-        d->name = (d->name + 1) % d->n_names;
-        d->n_failed++;
+        if (d->via_proxy) {
+            d->via_proxy = false; /* the variable may be meant for updates alone */
+        } else {
+            choose_name(d, (d->name + 1) % d->n_names);
+            d->n_failed++;
+        }
     }
     if (d->n_failed >= d->n_names) {
         uint64_t half_ns =
@@ -76,9 +103,13 @@ static void fail(struct cat_dialer *d, const char *why)
     char address[HOST_PORT_SIZE], text[HOST_PORT_SIZE + 2 * CAT_LINK_TEXT_SIZE];
     /* An unknown identity and a wrong key. */
     bool refused = strstr(why, "alert") != NULL && d->state == CONNECTING;
-    snprintf(text, sizeof text, "%s: %s%s", address_of(d, address), why,
+    snprintf(text, sizeof text, "%s: %s%s%s", address_of(d, address),
+             d->state != LINKED ? d->proxy_failure : "", why,
              refused ? " (the key is refused: is the site file from this centre?)" : "");
-    if (refused || d->state == LINKED || !d->answered) {
+    if (d->via_proxy && !refused && d->state != LINKED) {
+        snprintf(d->proxy_failure, sizeof d->proxy_failure,
+                 "through the proxy: %.60s, directly: ", why);
+    } else if (refused || d->state == LINKED || !d->answered) {
         d->answered = refused || d->state == LINKED;
         cat_links_unreachable(d->links, text);
     }
@@ -109,18 +140,62 @@ static void on_closed(struct cat_socket *socket, const char *why)
         d->brief = !steady;
         d->next_found = d->found.n;
         d->n_failed = d->n_names;
+        d->via_proxy = false;
     }
     fail(d, why);
+}
+
+static void start_tls(struct cat_dialer *d)
+{
+    d->state = CONNECTING;
+    cat_socket_start(&d->socket, d->loop, &d->tls, false);
+}
+
+static void give_up_proxy(struct cat_dialer *d, const char *why)
+{
+    net_connection_close(&d->socket.connection);
+    fail(d, why);
+}
+
+static void on_proxy_ready(struct chassis_socket *socket, unsigned events)
+{
+    struct cat_dialer *d =
+        chassis_container_of(socket, struct cat_dialer, socket.connection.socket);
+    struct net_connection *c = &d->socket.connection;
+    struct chassis_error err = {0};
+    net_connection_flush(c);
+    int rc = net_connection_read(c, &d->scratch, CAT_PROXY_ANSWER_MAX, &err);
+    if (rc != 0 || (rc = cat_proxy_check_answer(chassis_buf_view(&d->scratch), &err)) < 0) {
+        give_up_proxy(d, chassis_error_text(&err));
+    } else if (rc > 0) {
+        net_connection_detach(c);
+        c->received = 0; /* the size of the handshake is limited */
+        start_tls(d);
+    }
+}
+
+static void ask_proxy(struct cat_dialer *d)
+{
+    struct net_connection *c = &d->socket.connection;
+    char address[HOST_PORT_SIZE];
+    d->state = ASKING_PROXY;
+    if (net_connection_attach(c, d->loop, on_proxy_ready) != 0) {
+        give_up_proxy(d, chassis_status_text(c->error));
+        return;
+    }
+    chassis_buf_clear(&d->scratch);
+    cat_proxy_append_request(&d->proxy, address_of(d, address), &d->scratch);
+    net_connection_write(c, chassis_buf_view(&d->scratch));
+    chassis_buf_clear(&d->scratch);
 }
 
 static void connect_next(struct cat_dialer *d)
 {
     static const struct cat_socket_ops ops = {.opened = on_opened, .closed = on_closed};
-    d->state = CONNECTING;
     d->socket = (struct cat_socket){.ops = &ops, .scratch = &d->scratch};
     chassis_post_after(executor_of(d), &d->timer, ATTEMPT_NS);
     net_connection_dial(&d->socket.connection, &d->found.list[d->next_found++]);
-    cat_socket_start(&d->socket, d->loop, &d->tls, false);
+    (d->via_proxy ? ask_proxy : start_tls)(d);
 }
 
 static void on_found(void *data, const struct net_answer *answer)
@@ -138,18 +213,21 @@ static void on_found(void *data, const struct net_answer *answer)
 static void on_timer(struct chassis_timer *timer)
 {
     struct cat_dialer *d = chassis_container_of(timer, struct cat_dialer, timer);
-    if (d->state == CONNECTING) {
+    const struct host_port *name = d->via_proxy ? &d->proxy.address : &d->names[d->name];
+    if (d->state == ASKING_PROXY) {
+        give_up_proxy(d, "no answer within 30 s");
+    } else if (d->state == CONNECTING) {
         cat_socket_close(&d->socket, "no answer within 30 s");
     } else if (d->state == RESOLVING) {
         net_lookup_cancel(d->lookup);
         d->lookup = NULL;
         fail(d, "the name was not resolved within 30 s");
-    } else if (d->next_found < d->found.n || net_lookup_numeric(&d->names[d->name], &d->found)) {
+    } else if (d->next_found < d->found.n || net_lookup_numeric(name, &d->found)) {
         connect_next(d);
     } else {
         d->state = RESOLVING;
         chassis_post_after(executor_of(d), timer, ATTEMPT_NS);
-        d->lookup = net_lookup_start(executor_of(d), &d->names[d->name], on_found, d);
+        d->lookup = net_lookup_start(executor_of(d), name, on_found, d);
     }
 }
 
@@ -178,6 +256,16 @@ static int check_options(const struct cat_dialer_options *o, struct chassis_erro
     return 0;
 }
 
+static void find_proxy(struct cat_dialer *d)
+{
+    const char *url = variable("https_proxy", "HTTPS_PROXY");
+    struct chassis_error err = {0};
+    if (url[0] != '\0' && cat_proxy_parse(url, &d->proxy, &err) != 0) {
+        chassis_log_warn(chassis_log_module("catalyst.sites"), "the centre is dialled directly",
+                         chassis_f_err(&err));
+    }
+}
+
 int cat_dialer_start(const struct cat_dialer_options *o, struct cat_dialer **ret_dialer,
                      struct chassis_error *err)
 {
@@ -197,6 +285,8 @@ int cat_dialer_start(const struct cat_dialer_options *o, struct cat_dialer **ret
     for (size_t i = 0; i < d->n_names; i++) {
         host_port_parse(o->addresses[i], &d->names[i]);
     }
+    find_proxy(d);
+    choose_name(d, 0);
     snprintf(d->identity, sizeof d->identity, "%s", o->identity);
     memcpy(d->key, o->key, sizeof d->key);
     chassis_base_random_bytes(&seed, sizeof seed);
@@ -212,6 +302,9 @@ void cat_dialer_stop(struct cat_dialer *d)
         return;
     }
     bool connected = d->state == CONNECTING || d->state == LINKED;
+    if (d->state == ASKING_PROXY) {
+        net_connection_close(&d->socket.connection);
+    }
     d->state = STOPPED;
     if (connected) {
         cat_socket_close(&d->socket, "Catalyst is stopping");
