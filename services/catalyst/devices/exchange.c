@@ -2,6 +2,7 @@
  *
  *     NEW ──health, answers, mark──▶ REPORTED ──events──▶ PUBLISHED ──news, or wait_ms──▶ done
  */
+#include "catalyst/devices/attempts.h"
 #include "catalyst/devices/internal.h"
 
 enum { EXCHANGES_MAX = 4 }; /* of one device; those of dead connections stay until wait_ms */
@@ -162,6 +163,7 @@ void cat_exchange_start(struct cat_devices *all, struct cat_exchange *x)
         cat_exchange_fail(x, CHASSIS_UNAUTHENTICATED, refusal);
         return;
     }
+    cat_attempts_clear(x->identity.name);
     chassis_list_foreach (link, &d->exchanges) {
         n++;
     }

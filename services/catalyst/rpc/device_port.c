@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/hex.h"
+#include "catalyst/devices/attempts.h"
 #include "catalyst/broker/catalog.h"
 #include "catalyst/rpc/access.h"
 #include "catalyst/rpc/convert.h"
@@ -130,6 +131,9 @@ static bool key_of(void *data, const char *identity, uint8_t ret_key[CHASSIS_HTT
     struct cat_identity id;
     if (!cat_identity_parse(chassis_view_str(identity), &id)) {
         return false;
+    }
+    if (chassis_consensus(p->chassis) == NULL) { /* a follower would not see the device accepted */
+        cat_attempts_add(id.name);
     }
     cat_identity_key(chassis_buf_view(&p->secret), &id, ret_key);
     return true;

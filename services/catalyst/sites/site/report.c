@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "base/utf8.h"
 #include "base/view.h"
+#include "catalyst/devices/attempts.h"
 #include "catalyst/sites/site/internal.h"
 #include "console/survey/survey.h"
 #include "draft/deploy/v1/deploy.pb-c.h"
@@ -94,6 +95,13 @@ static void take_devices(struct cat_own_site *s)
     }
     if (n->silent != 0 || n->trouble != 0) {
         add_problem(&s->reports, "devices: %u silent, %u in trouble", n->silent, n->trouble);
+    }
+    char refused[CAT_DEVICE_NAME_MAX + 1];
+    if (cat_attempts_find_refused(refused)) {
+        add_problem(&s->reports,
+                    "device '%s' is refused: it is not added, or its key is from another "
+                    "catalyst.devices.secret",
+                    refused);
     }
 }
 
