@@ -12,7 +12,7 @@ import hosts
 from catalysts import PATIENCE, SMALL
 from e2e import check, dctl, main, processes, wait_for
 from follower import Board
-from sites import QUICK, Centre, events
+from sites import QUICK, Centre, blueprint_flags, events
 from streams import wait_for_stream
 
 hosts.enter()
@@ -58,11 +58,12 @@ def the_centre_stages_updates(running):
     board = Board(running, follows=False)
     centre, p = Centre(running, records=True), board.project
     centre.ask("sites", "class", "set", "shop", "--up", "readings")
-    site = centre.site("a", records=True)
+    blueprint = running.service("blueprint", ["--service.network.bind_port=2221"])  # in this namespace
+    site = centre.site("a", flags=blueprint_flags(blueprint))
+    site.blueprint = blueprint
     with open("/etc/passwd", "a", encoding="ascii") as passwd:
         passwd.write("draft:x:0:0::/:/bin/false\n")
     Path("/etc/draft/blueprint.yaml").touch()
-    board.env["DRAFT_ENDPOINT"] = site.blueprint.address
 
     def stage(value):
         centre.kv("set", "site-class/shop/draft/update", value)
@@ -135,4 +136,5 @@ def commands_are_held_after_a_reboot(running):
     check(site.catalyst.metric("catalyst_site_holding_commands") == 0, "and the hold is over")
 
 
-main(a_board_joins_offline_and_reports_its_update, the_centre_stages_updates, commands_are_held_after_a_reboot)
+main(a_board_joins_offline_and_reports_its_update, the_centre_stages_updates,
+     commands_are_held_after_a_reboot)
