@@ -526,7 +526,7 @@ bool fuse_servers_include(const struct chassis_buf *names, const char *name)
 }
 
 void fuse_backend_server_text(const struct fuse_backend *backend, const struct fuse_server *server,
-                              struct chassis_buf *out)
+                              const char *pool_option, struct chassis_buf *out)
 {
     const char *end =
         server->backup ? strstr(backend->params, " check ") : strchr(backend->params, '\0');
@@ -539,7 +539,7 @@ void fuse_backend_server_text(const struct fuse_backend *backend, const struct f
     }
     const char *sni = fuse_is_ip(server->tls_name) ? "" : server->tls_name;
     if (backend->http2 && server->tls_name[0] == '\0') {
-        chassis_buf_append_str(out, FUSE_POOL_PLAIN);
+        chassis_buf_printf(out, FUSE_POOL_PLAIN("%s"), pool_option);
     } else if (backend->http2) {
         chassis_buf_printf(out, FUSE_POOL_TLS, sni);
     } else if (sni[0] != '\0') {

@@ -81,8 +81,9 @@ unsigned fuse_backend_servers(const struct fuse_backend *backend, const struct f
 void fuse_backend_lost_servers(const struct fuse_backend *backend, const struct fuse_model *model,
                                struct chassis_buf *names);
 bool fuse_servers_include(const struct chassis_buf *names, const char *name);
-/* Appends the text that follows "server <name>" or "add server <backend>/<name>". */
+/* Appends the text that follows "server <name>" or "add server <backend>/<name>".
+ * `pool_option` is one of pools.h. */
 void fuse_backend_server_text(const struct fuse_backend *backend, const struct fuse_server *server,
-                              struct chassis_buf *out);
+                              const char *pool_option, struct chassis_buf *out);
 
 #endif

@@ -52,7 +52,8 @@ void fuse_deadline_backend(const char *directory, unsigned number,
     chassis_buf_append_str(out, backend->first_pass);
     bool http2 = backend->http2 || backend->retries;
     chassis_buf_append_str(out, http2 ? FUSE_POOL_RULES : "");
-    write_server(directory, number, "second", http2 ? " proto h2" FUSE_POOL_PLAIN : "", out);
+    write_server(directory, number, "second",
+                 http2 ? " proto h2" FUSE_POOL_PLAIN(FUSE_POOL_OPTION_ANY) : "", out);
     if (backend->retries && !backend->http2) {
         write_server(directory, number, "upgrade", " weight 0", out);
         chassis_buf_append_str(out, "    use-server upgrade if { req.hdr(upgrade) -m found }\n");

@@ -3,6 +3,7 @@
 
 #include "base/array.h"
 #include "fuse/haproxy/live.h"
+#include "fuse/haproxy/pools.h"
 
 enum { GONE_MAX = 64 };
 
@@ -137,7 +138,8 @@ static void bring(struct live_backend *backend, const struct fuse_backend *of,
     is->seen = true;
     if (!found) {
         struct chassis_buf text = {0};
-        fuse_backend_server_text(of, server, &text);
+        const char *option = change->major_version < 3 ? FUSE_POOL_OPTION_2 : FUSE_POOL_OPTION_3;
+        fuse_backend_server_text(of, server, option, &text);
         fuse_runtime_add(commands, "add server %s/%s %s", of->name, server->name,
                          (const char *)text.data);
         chassis_buf_fini(&text);

@@ -20,6 +20,7 @@ struct fuse_live *fuse_live_of_state(const struct fuse_plan *plan, const char *a
 void fuse_live_free(struct fuse_live *live);
 
 struct fuse_live_change {
+    unsigned long major_version;         /* of the running HAProxy */
     struct fuse_runtime_batch *commands; /* additions first */
     struct fuse_runtime_batch *removals; /* the subset for draining workers; may be NULL */
     bool needs_configuration;            /* too many servers have left */

@@ -6,6 +6,7 @@
  *
  * The key is txn.pool. HAProxy 2.6 has no pool-conn-name, but pools connections by the value of
  * "sni", also without TLS. It compares the whole value, and sends only what precedes a NUL.
+ * Later releases of 3.0 ignore "sni" without TLS.
  * Threads: any. */
 #ifndef FUSE_HAPROXY_POOLS_H
 #define FUSE_HAPROXY_POOLS_H
@@ -22,7 +23,24 @@
     " if { res.fhdr(draft-stream) -m found }\n"                                                    \
     "    http-response del-header draft-stream\n"
 
-#define FUSE_POOL_PLAIN " sni var(txn.pool)"
-#define FUSE_POOL_TLS   " sni str(%s%%00),concat(,txn.pool),url_dec" /* with the name, or "" */
+/* The option that takes the key without TLS. A configuration must suit every version, so it has a
+ * variable. A command has none. */
+#define FUSE_POOL_OPTION_2   "sni"
+#define FUSE_POOL_OPTION_3   "pool-conn-name"
+#define FUSE_POOL_OPTION_ANY "\"$FUSE_POOL_OPTION\""
+#define FUSE_POOL_GLOBAL                                                                           \
+    ".if version_before(3.0)\n"                                                                    \
+    "    setenv FUSE_POOL_OPTION " FUSE_POOL_OPTION_2 "\n"                                         \
+    ".else\n"                                                                                      \
+    "    setenv FUSE_POOL_OPTION " FUSE_POOL_OPTION_3 "\n"                                         \
+    ".endif\n"
+
+/* By itself HAProxy keeps only as many connections as were busy at once, whatever their keys. Calls
+ * of several methods in turn would then each open a new one. */
+#define FUSE_POOL_SPARE " pool-low-conn 32"
+
+#define FUSE_POOL_PLAIN(option) FUSE_POOL_SPARE " " option " var(txn.pool)"
+/* A format for the server's name, or "". */
+#define FUSE_POOL_TLS FUSE_POOL_SPARE " sni str(%s%%00),concat(,txn.pool),url_dec"
 
 #endif

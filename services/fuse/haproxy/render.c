@@ -362,7 +362,7 @@ static void write_backends(struct render *r, struct chassis_buf *structure, stru
                            backend->head, backend->names_client ? name_client : "");
         for (unsigned s = 0; s < servers->n; s++) {
             chassis_buf_printf(out, "    server %s ", servers->items[s].name);
-            fuse_backend_server_text(backend, &servers->items[s], out);
+            fuse_backend_server_text(backend, &servers->items[s], FUSE_POOL_OPTION_ANY, out);
             chassis_buf_append_byte(out, '\n');
         }
         chassis_buf_append_byte(out, '\n');
@@ -384,7 +384,7 @@ static void write_global(struct render *r, struct chassis_buf *out)
     fuse_text_inner(out, r->options->directory);
     chassis_buf_append_str(out, "/" FUSE_PLAN_RUNTIME_SOCKET
                                 "' mode 600 level admin expose-fd listeners\n"
-                                "    stats timeout 1m\n");
+                                "    stats timeout 1m\n" FUSE_POOL_GLOBAL);
     if (r->plan->backends.tls[0] != '\0') { /* default-path does not hold for a server's crt */
         chassis_buf_append_str(out, "    crt-base ");
         fuse_text_word(out, r->options->directory);

@@ -114,8 +114,10 @@ void haproxy_servers(struct fuse_haproxy *h)
     fuse_runtime_fini(&job->removals);
     chassis_buf_clear(&job->lost);
     fuse_runtime_add(&job->commands, "show info");
-    struct fuse_live_change change = {
-        .commands = &job->commands, .removals = &job->removals, .lost = &job->lost};
+    struct fuse_live_change change = {.major_version = strtoul(h->master.version, NULL, 10),
+                                      .commands = &job->commands,
+                                      .removals = &job->removals,
+                                      .lost = &job->lost};
     for (unsigned i = 0; i < h->plan->backends.n; i++) {
         if (h->backend_changed[i]) {
             h->backend_changed[i] = false;

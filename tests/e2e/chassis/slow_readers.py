@@ -1,8 +1,10 @@
 #!/usr/bin/python3
 """A client that reads slowly slows only its own stream, and limits hold however they are reached."""
+import csv
 import http.client
 import re
 import signal
+import socket
 import struct
 import time
 from collections import Counter
@@ -12,6 +14,7 @@ import lib  # noqa: F401
 from certificates import Authority, Files
 from e2e import ALL, VALUE, check, kv_pb, main, processes, release_only, status_of, wait_for
 from pacing import ROWS, Caller, Nginx, admin_page, encode, open_calls, start_fuse
+from routing import list_proxies
 
 ENDLESS = {"size": 30000, "count": 1000000}
 
@@ -38,14 +41,26 @@ def calls_pass_an_unread_stream(running, service, entry):
     check("draft-stream" not in dict(streams[0].initial_metadata()), "the mark is for the proxy only")
 
 
+def connections_made(fuse):
+    folder = Path(list_proxies(fuse).proxies[0].address).parent
+    with socket.socket(socket.AF_UNIX) as runtime:
+        runtime.connect(f"{folder}/runtime.sock")
+        runtime.sendall(b"show stat\n")
+        rows = csv.DictReader(runtime.makefile())
+        return sum(int(row["connect"]) for row in rows if row["svname"] == "BACKEND")
+
+
 def an_unread_stream_does_not_stop_its_channel_behind_fuse(running):
     service = running.service("paced_service")
-    _, entry = start_fuse(running, running.cluster(1), [{"host": "127.0.0.1", "port": service.ports["http"]}])
+    fuse, entry = start_fuse(running, running.cluster(1),
+                             [{"host": "127.0.0.1", "port": service.ports["http"]}])
     calls_pass_an_unread_stream(running, service, entry)
     caller = Caller(running, entry)
-    for _ in range(50):
-        caller.work().result()
-    check(service.metric("chassis_http_connections") < 15, "unary calls share connections")
+    before = connections_made(fuse)
+    for n in range(200):
+        status_of(lambda: caller.channel.unary_unary(f"/paced.v1.Paced/Other{n % 10}")(b"", timeout=60))
+    made = connections_made(fuse) - before
+    check(0 < made < 50, f"200 unary calls of ten methods share {made} connections")
 
 
 def nor_with_tls_and_a_timeout(running):

@@ -1,6 +1,7 @@
 #include "test.h"
 
 #include "base/prng.h"
+#include "fuse/haproxy/live.h"
 #include "fuse/haproxy/render.h"
 #include "fuse/haproxy/report.h"
 #include "os/disk.h"
@@ -132,6 +133,24 @@ static void instances_do_not_change_the_structure(void **state)
     fixture_put(model, 11, route(.name = "new", .path = "/new", .service = "web"));
     render();
     assert_true(plan->structure != structure);
+}
+
+static void an_added_server_gets_the_pool_option_of_the_running_version(void **state)
+{
+    some_routes();
+    render();
+    for (unsigned major = 2; major <= 3; major++) {
+        struct fuse_runtime_batch batch = {0};
+        struct fuse_live_change change = {.major_version = major, .commands = &batch};
+        struct fuse_live *live = fuse_live_of_state(plan, "1\n");
+        for (unsigned i = 0; i < plan->backends.n; i++) {
+            fuse_live_change(live, i, model, &change);
+        }
+        assert_contains((const char *)batch.commands.data,
+                        major == 2 ? " sni var(txn.pool)" : " pool-conn-name var(txn.pool)");
+        fuse_runtime_fini(&batch);
+        fuse_live_free(live);
+    }
 }
 
 static void what_instances_say_of_themselves_cannot_get_into_the_text(void **state)
@@ -389,6 +408,7 @@ int main(void)
         T(a_report_names_the_route_of_its_node),
         T(the_same_routes_in_another_order_give_the_same_bytes),
         T(instances_do_not_change_the_structure),
+        T(an_added_server_gets_the_pool_option_of_the_running_version),
         T(what_instances_say_of_themselves_cannot_get_into_the_text),
         T(no_text_of_a_route_gets_out_of_its_place),
         T(a_share_is_the_weight_divided_by_the_instances),
