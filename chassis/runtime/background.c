@@ -1,6 +1,7 @@
 #include "log/file.h"
 #include "runtime/background.h"
 
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "rpc/context.h"
@@ -47,6 +48,14 @@ static void run_work(struct chassis_task *task)
     free(w);
 }
 
+/* Under the mutex. A long call may leave work behind after the time of earlier work has run out. */
+static void begin_grace(struct chassis *c)
+{
+    uint64_t until_ns =
+        chassis_os_monotonic_ns() + chassis_runtime_work_grace_ms(c) * CHASSIS_NS_PER_MS;
+    c->background.until_ns = MIN(until_ns, c->background.latest_ns);
+}
+
 void background_start(struct chassis *c, struct chassis_call *context, int (*run)(void *data),
                       void *data)
 {
@@ -57,6 +66,9 @@ void background_start(struct chassis *c, struct chassis_call *context, int (*run
     c->background.n++;
     bool drains = c->background.state != BACKGROUND_SERVING;
     bool cancelled = c->background.state == BACKGROUND_CANCELLED;
+    if (drains && !cancelled) {
+        begin_grace(c);
+    }
     pthread_mutex_unlock(&c->mutex);
     if (drains) {
         chassis_context_drain(context);
@@ -170,8 +182,9 @@ void background_drain(struct chassis *c)
     pthread_mutex_lock(&c->mutex);
     if (c->background.state == BACKGROUND_SERVING) {
         c->background.state = BACKGROUND_DRAINING;
-        c->background.until_ns =
-            chassis_os_monotonic_ns() + chassis_runtime_work_grace_ms(c) * CHASSIS_NS_PER_MS;
+        c->background.latest_ns =
+            chassis_os_monotonic_ns() + c->settings.drain_grace_ms * CHASSIS_NS_PER_MS;
+        begin_grace(c);
         notify_all(c, chassis_context_drain);
     }
     pthread_mutex_unlock(&c->mutex);

@@ -16,7 +16,8 @@ struct chassis_call;
 
 struct runtime_background {
     enum { BACKGROUND_SERVING, BACKGROUND_DRAINING, BACKGROUND_CANCELLED } state;
-    uint64_t until_ns; /* the end of the grace time */
+    uint64_t until_ns;  /* the end of the grace time */
+    uint64_t latest_ns; /* work that begins during the drain may put that off until then */
     struct chassis_list works;
     size_t n;
     pthread_cond_t ended;

@@ -166,7 +166,7 @@ static void finish_calls(struct chassis *c)
     chassis_http_leave(c->http);
     chassis_server_leave(c->server);
     background_drain(c);
-    chassis_http_await_requests(c->http, streams_ns);
+    chassis_http_await_requests(c->http, unary_ns);
     if (c->registry != NULL && c->wants_registration) {
         /* Refuse for a while before closing. A refused call moves elsewhere, and later calls
          * follow. A call that meets a closing connection cannot always be retried. */

@@ -4,6 +4,7 @@ import http.client
 import os
 import signal
 import subprocess
+import time
 from collections import Counter
 from pathlib import Path
 
@@ -93,6 +94,21 @@ def a_stream_does_not_get_the_time_of_unary_calls(running):
     check(service.server.process.wait(30) == 0, "the instance ends in order")
 
 
+def a_slow_upload_and_the_work_that_it_leaves_are_finished(running):
+    service = running.service("paced_service")
+    body = b'{"backgroundMs": 1000}'
+    client = http.client.HTTPConnection("127.0.0.1", service.ports["http"], timeout=60)
+    client.request("POST", WORK, headers={**JSON, "content-length": len(body), "expect": "100-continue"})
+    check(b" 100 " in client.sock.recv(100), "the request is accepted")
+    service.server.process.terminate()
+    for byte in body:
+        time.sleep(LONG_MS / 1000 / len(body))  # a slow link
+        client.send(bytes([byte]))
+    check(client.getresponse().status == 200, f"it is answered after {LONG_MS} ms")
+    check(service.server.process.wait(60) == 0 and "the background work is done" in service.output(),
+          "its background work is not cancelled")
+
+
 def a_delay_keeps_the_ports_open(running):
     service = running.service("paced_service", ["--service.drain_delay=10m"])
     service.server.process.terminate()
@@ -142,6 +158,6 @@ def a_boot_that_is_given_up_ends_its_calls(running):
         caller.stop(signal.SIGKILL)
 
 
-main(a_boot_that_is_given_up_ends_its_calls,
+main(a_boot_that_is_given_up_ends_its_calls, a_slow_upload_and_the_work_that_it_leaves_are_finished,
      standard_clients_move_to_the_other_instance, a_stream_does_not_get_the_time_of_unary_calls,
      a_delay_keeps_the_ports_open, the_entry_port_outlives_a_restart_and_drains_at_a_stop)

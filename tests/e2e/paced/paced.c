@@ -4,6 +4,8 @@
 #include <chassis/chassis.h>
 #include <paced/v1/paced.chassis.h>
 
+static struct chassis *chassis;
+
 static Paced__V1__Row make_row(const Paced__V1__Pace *pace)
 {
     static uint8_t zeros[1 << 20];
@@ -15,9 +17,21 @@ static Paced__V1__Row make_row(const Paced__V1__Pace *pace)
     return row;
 }
 
+static void follow_up(const void *message)
+{
+    const Paced__V1__Pace *pace = message;
+    poll(NULL, 0, (int)pace->background_ms);
+    if (!chassis_call_cancelled(chassis_current())) {
+        chassis_log_warn(chassis_logger(chassis), "the background work is done");
+    }
+}
+
 static void work(struct chassis_call *call, const Paced__V1__Pace *pace)
 {
     Paced__V1__Row row = make_row(pace);
+    if (pace->background_ms != 0) {
+        chassis_background_with(chassis, "follow-up", follow_up, pace);
+    }
     chassis_call_reply(call, &row);
 }
 
@@ -37,7 +51,7 @@ static void rows(struct chassis_call *call, const Paced__V1__Pace *pace)
 int main(int argc, char **argv)
 {
     static const struct paced_handlers handlers = {.work = work, .rows = rows};
-    struct chassis *c = chassis_new("paced", argc, argv);
-    chassis_with_rpc_handler(c, paced_service(&handlers, NULL));
-    return chassis_run(c);
+    chassis = chassis_new("paced", argc, argv);
+    chassis_with_rpc_handler(chassis, paced_service(&handlers, NULL));
+    return chassis_run(chassis);
 }
