@@ -18,6 +18,7 @@ enum {
     ENDS_MAX = 32,
     KEPT_S = 24 * 3600,
     COUNTED_S = 3600,
+    AHEAD_MAX_S = 60,
     FILE_MAX = 2 * CRASH_RECORD_MAX,
     LOOK_UNCLEAN_ENDS = 30,
 };
@@ -108,13 +109,15 @@ int stage_running(struct chassis *c, struct chassis_error *err)
 
 /* ---- the files of others ---- */
 
-/* "" if the file lacks it. The text begins with a line end. */
+/* The last one; "" if the file lacks it. The text begins with a line end. */
 static char *value_of(struct runtime_ends *e, const struct end *end, const char *key)
 {
     char start[32];
     snprintf(start, sizeof start, "\n%s=", key);
-    const char *found = strstr(end->text, start);
-    const char *value = found != NULL ? found + strlen(start) : "";
+    const char *value = "";
+    for (const char *at = end->text; (at = strstr(at, start)) != NULL; at++) {
+        value = at + strlen(start);
+    }
     return chassis_arena_strndup(&e->arena, value, strcspn(value, "\n"));
 }
 
@@ -154,6 +157,11 @@ static void read_end(struct runtime_ends *e, int fd, struct end *end)
     end->text = chassis_arena_strndup(&e->arena, text, len > 0 ? (size_t)len + 1 : 0);
     const char *time_ns = value_of(e, end, "time_ns"), *noted = value_of(e, end, "cause");
     end->time_ns = time_ns[0] != '\0' ? strtoull(time_ns, NULL, 10) : e->now_ns;
+    /* An end that was dated by a wrong clock would never age. */
+    if (end->time_ns > e->now_ns + AHEAD_MAX_S * CHASSIS_NS_PER_S) {
+        end->time_ns = e->now_ns - end->time_ns % CHASSIS_NS_PER_S; /* ends keep distinct times */
+        dprintf(fd, "time_ns=%" PRIu64 "\n", end->time_ns);
+    }
     for (end->cause = CAUSE_CRASHED; end->cause < CAUSES; end->cause++) {
         if (strcmp(noted, cause_names[end->cause]) == 0) {
             return;

@@ -124,6 +124,12 @@ def old_and_damaged_files_are_removed(running):
         Path(f"{first}{name}").write_bytes(content)
     check(len(ends_of(node.start())) == 1, "only the crash is reported")
     node.stop()
+    first.write_bytes(text.replace(b"time_ns=1", b"time_ns=3"))
+    [end] = ends_of(node.start())
+    node.stop()
+    check(int(end["timeNs"]) / 1e9 < datetime.now().timestamp() and ends_of(node.start()) == [end],
+          "a crash that is dated in the future ages from the start that finds it")
+    node.stop()
     for i in range(40):
         Path(f"{first}{i}").write_bytes(text)
     check(len(ends_of(node.start())) == 32 and len(list(folder.iterdir())) == 33, "32 ends are kept")
