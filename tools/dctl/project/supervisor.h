@@ -17,7 +17,7 @@
 #include "loop/loop.h"
 #include "cli/project.h"
 
-enum { DCTL_GRACE_MS = 15000 }; /* between SIGTERM and SIGKILL */
+enum { DCTL_GRACE_MS = 45000 }; /* between SIGTERM and SIGKILL, as in the units of systemd */
 
 struct dctl_supervisor_options {
     const struct dctl_project *project;
