@@ -103,6 +103,20 @@ def living_instances_are_merged_and_followed(running):
     check(dctl(blueprint.address, "logs", "ecco").code == 3, "a misspelt service is not found")
 
 
+def a_clock_that_is_ahead_hides_no_lines(running):
+    flags = ["--service.logging.level=debug"]
+    busy = running.service("echo", flags)
+    ahead = running.service("echo", flags, env={"LD_PRELOAD": f"{processes.BIN}/libclock_ahead.so"})
+    follower = follow(running, "echo", "--address", f"{busy.address},{ahead.address}", "--timeout=60s")
+
+    def is_shown(trace):
+        speak(busy, TRACE)
+        return trace in follower.text()
+    wait_for("the past", lambda: is_shown(TRACE), 60, 0.05)
+    speak(ahead, TRACE[::-1])
+    wait_for("its line among those of a busy instance", lambda: is_shown(TRACE[::-1]), 30, 0.05)
+
+
 def journals_are_merged_and_followed(running):
     if run(["unshare", "-m", "true"]).code != 0:
         print("skipped: needs root, for namespaces")
@@ -160,4 +174,5 @@ def journals_are_merged_and_followed(running):
     check(dctl(None, "logs", "a;b", "--ssh", "n1").code == 2, "a name that a shell would read is refused")
 
 
-main(living_instances_are_merged_and_followed, journals_are_merged_and_followed)
+main(living_instances_are_merged_and_followed, a_clock_that_is_ahead_hides_no_lines,
+     journals_are_merged_and_followed)

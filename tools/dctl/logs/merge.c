@@ -8,7 +8,7 @@
 #include "logs.h"
 #include "os/os.h"
 
-enum { BYTES_MAX = 128 << 20, REORDER_MS = 500 };
+enum { BYTES_MAX = 128 << 20, REORDER_MS = 500, HELD_MAX_MS = 3000 };
 
 struct item {
     uint32_t position;
@@ -189,10 +189,23 @@ static struct item *take_added_by(struct logs_merge *m, uint64_t added_ns)
     return item;
 }
 
+/* The lines of a machine whose clock is ahead would wait behind those of a busy one for that long. */
+static bool has_overdue_line(const struct logs_merge *m)
+{
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    for (size_t i = 0; i < m->waiting.n; i++) {
+        const struct item *item = m->waiting.items[i];
+        if (item->added_ns + HELD_MAX_MS * CHASSIS_NS_PER_MS < now_ns) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool logs_print(struct logs_merge *m)
 {
     pthread_mutex_lock(&m->lock);
-    bool past = m->phase == LOGS_PAST;
+    bool past = m->phase == LOGS_PAST, all = past || has_overdue_line(m);
     size_t dropped = m->dropped, kept = m->waiting.n;
     m->phase = LOGS_FOLLOWING;
     m->dropped = 0;
@@ -206,7 +219,7 @@ bool logs_print(struct logs_merge *m)
                     "dctl: these are the last %zu lines; --lines or --until shows earlier ones\n",
                     kept);
     }
-    uint64_t added_ns = chassis_os_monotonic_ns() - (past ? 0 : REORDER_MS * CHASSIS_NS_PER_MS);
+    uint64_t added_ns = chassis_os_monotonic_ns() - (all ? 0 : REORDER_MS * CHASSIS_NS_PER_MS);
     for (struct item *item; (item = take_added_by(m, added_ns)) != NULL; m->printed++) {
         fwrite(item->text.data, 1, item->text.len, m->d->out);
         item_free(item);
