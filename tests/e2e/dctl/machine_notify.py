@@ -115,4 +115,21 @@ def a_failed_backup_reaches_cron_and_a_command(running):
         on("n1", "dctl machine notify --off; test ! -e /etc/draft/notify.json")
 
 
-main(three_machines_send_one_message, a_failed_backup_reaches_cron_and_a_command)
+def a_full_blueprint_repeats_and_withholds_nothing(running):
+    with machines("machine-full"):
+        first_machine("blueprint")
+
+        def sent(options):
+            return on("n1", f"dctl machine notify --command 'echo \"$DRAFT_MESSAGE\"' --begin-after 0 "
+                            f"--end-after 0 {options} >/dev/null 2>&1; dctl machine notify --run 2>&1")
+        check("Service orders is gone" in sent("--expect orders"), "a finding is sent and stored")
+        on("n1", "echo 'raft: {reserve: 1024GiB}' >>/etc/draft/blueprint.yaml; "
+                 "systemctl restart draft-blueprint")
+        until("writes are refused", lambda: "nearly full" in on("n1", "dctl kv set k v 2>&1 || true"))
+        until("its end is sent", lambda: "ended    Service orders is gone" in sent(""))
+        check("orders" not in sent(""), "and only once")
+        check("error    Service orders is gone" in sent("--expect orders"), "its return is sent")
+
+
+main(three_machines_send_one_message, a_failed_backup_reaches_cron_and_a_command,
+     a_full_blueprint_repeats_and_withholds_nothing)

@@ -1,4 +1,6 @@
 /* One run of the timer: the checks, the state that the machines share, and the message. */
+#include <inttypes.h>
+#include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -12,7 +14,8 @@
 #define KV(name) Core__Registry__KeyValue__V1__##name
 #define KEY      "platform"
 #define KIND     "type.googleapis.com/draft.machines.v1.Notifications"
-#define OWN_COPY "/run/draft-notify.json" /* in memory, because a full disk must be reported once */
+/* The revision that it is based on, then JSON. In memory, because a full disk must be reported once. */
+#define OWN_COPY "/run/draft-notify.state"
 
 enum { CALL_MS = 5000, SENDING_S = 90 }; /* after which the sender is taken for dead */
 
@@ -75,12 +78,16 @@ static struct store load(struct dctl *d)
     notify_state *own;
     read_shared(d, &s);
     s.stored = json_of(d, &s.state);
-    if (text == NULL || draft__machines__v1__notifications__from_json(chassis_view_str(text),
+    char *json;
+    uint64_t based_on = strtoull(text != NULL ? text : "", &json, 10);
+    if (text == NULL || draft__machines__v1__notifications__from_json(chassis_view_str(json),
                                                                       &d->arena, &own, NULL) != 0) {
         return s;
     }
-    if (!s.shared) {
+    /* A Blueprint that is full answers with its old record, and takes no newer one. */
+    if (!s.shared || (own->unshared && based_on == s.revision)) {
         s.state = *own;
+        s.revision = based_on;
     } else if (own->unshared) {
         notify_merge(&s.state, own, &d->arena);
     }
@@ -124,7 +131,8 @@ static bool save(struct dctl *d, struct store *s, notify_state state)
         s->shared = rc == 0;
     }
     state.unshared = !s->shared;
-    if (host_write(OWN_COPY, chassis_view_str(json_of(d, &state)), 0600, false, &err) != 0) {
+    const char *text = MACHINE_TEXT(d, "%" PRIu64 "\n%s", s->revision, json_of(d, &state));
+    if (host_write(OWN_COPY, chassis_view_str(text), 0600, false, &err) != 0) {
         dctl_printf(d->err, "dctl: %s\n", chassis_error_text(&err));
     }
     return true;
