@@ -95,7 +95,8 @@ struct chassis_http_options {
 
     /* The public listener is the gRPC port, too: connections of HTTP/2 are limited by the open files
      * alone. */
-    bool checks_owner; /* local users are strangers, but for root and that of this process */
+    bool checks_owner;   /* local users are strangers, but for root and that of this process */
+    uint32_t also_owner; /* the id of one more user that is no stranger; 0 = none */
     bool one_port;
     /* Runs the connections of HTTP/2 of the port of peers and the gRPC port, or without that of the
      * public one. NULL = the threads below do. */

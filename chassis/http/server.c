@@ -36,9 +36,9 @@ void http_peer_locate(const struct chassis_http *http, struct http_peer *peer, i
     }
     peer->loopback = net_is_loopback(address);
     uid_t user = 0;
-    peer->is_stranger =
-        http->options.checks_owner &&
-        !(peer->loopback && net_peer_owner(fd, &user) && (user == 0 || user == geteuid()));
+    peer->is_stranger = http->options.checks_owner &&
+                        !(peer->loopback && net_peer_owner(fd, &user) &&
+                          (user == 0 || user == geteuid() || user == http->options.also_owner));
 }
 
 void http_wait_until(struct chassis_loop *loop, int (*holds)(void *data), void *data,

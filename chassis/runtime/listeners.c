@@ -1,4 +1,5 @@
 /* Boot stages for the network: rpc, http, the registry. */
+#include <pwd.h>
 #include <unistd.h>
 
 #include <chassis/metrics.h>
@@ -21,6 +22,24 @@ static bool operator_loopback(const struct chassis_settings *s)
 {
     return s->operator_loopback == SETTINGS_ALWAYS || s->operator_loopback == SETTINGS_OWNER ||
            (s->operator_loopback == SETTINGS_AUTO && strcmp(s->env, "local") == 0);
+}
+
+/* A release on a board without TLS has no operator. But root and the site's Catalyst must learn of its
+ * crashes and failures. */
+static bool shows_health_locally(const struct chassis *c)
+{
+    const struct chassis_settings *s = &c->settings;
+    return runtime_release(c) != NULL && s->tls_certificate == NULL &&
+           s->operator_loopback == SETTINGS_AUTO && !operator_loopback(s);
+}
+
+/* 0 if Draft's packages are not installed. */
+static uid_t user_of_platform(void)
+{
+    struct passwd entry, *found = NULL;
+    char room[1024];
+    (void)getpwnam_r("draft", &entry, room, sizeof room, &found);
+    return found != NULL ? found->pw_uid : 0;
 }
 
 /* A NULL-terminated copy of a list, as rpc wants it; lives during the call only. */
@@ -77,6 +96,9 @@ static int new_server(struct chassis *c, const char **operators, const char **pe
         .operator_loopback = operator_loopback(s),
     };
     int rc = chassis_server_new(&options, &c->server, err);
+    if (rc == 0 && shows_health_locally(c)) {
+        rpc_access_open_to_owners(c->server, "/draft.process.v1.ProcessService/Look");
+    }
     if (rc == 0 && c->keyring != NULL) {
         rpc_access_use_keyring(c->server, c->keyring);
     }
@@ -261,7 +283,8 @@ static int open_ports(struct chassis *c, struct chassis_error *err)
         .registered = has_registered,
         .ready_data = c,
         .one_port = s->one_port,
-        .checks_owner = s->operator_loopback == SETTINGS_OWNER,
+        .checks_owner = s->operator_loopback == SETTINGS_OWNER || shows_health_locally(c),
+        .also_owner = shows_health_locally(c) ? user_of_platform() : 0,
         /* Calls of a replicated service end up on the loop, so they are read there. */
         .loop = c->machine != NULL ? c->loop : NULL,
         .n_threads = (unsigned)s->network_threads,

@@ -83,6 +83,12 @@ struct rpc_access *rpc_access_new(const struct chassis_server_options *options)
 void rpc_access_distrust_loopback(struct chassis_server *server)
 {
     server->access->operator_loopback = false;
+    server->access->method_of_owners = NULL;
+}
+
+void rpc_access_open_to_owners(struct chassis_server *server, const char *path)
+{
+    server->access->method_of_owners = path;
 }
 
 void rpc_access_use_keyring(struct chassis_server *server, struct keyring *keyring)
@@ -255,7 +261,9 @@ static void resolve_class(struct rpc_access *a, struct chassis_call *call,
         return; /* the rights of a relaying node are not those of its caller */
     }
     resolve_token(a, call, bearer, err);
-    if (a->operator_loopback && peer->loopback && !from.is_stranger) {
+    bool of_owners =
+        a->method_of_owners != NULL && strcmp(a->method_of_owners, call->method->method->path) == 0;
+    if ((a->operator_loopback || of_owners) && peer->loopback && !from.is_stranger) {
         raise(peer, CHASSIS_ACCESS_OPERATOR);
     }
     if (peer->name[0] != '\0' && names_have(a->operators, peer->name)) {

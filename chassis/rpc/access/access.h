@@ -38,6 +38,8 @@ struct rpc_access *rpc_access_new(const struct chassis_server_options *options);
 void rpc_access_free(struct rpc_access *access);
 /* Before the server listens: being on this machine makes nobody an operator. */
 void rpc_access_distrust_loopback(struct chassis_server *server);
+/* Before it listens: local callers that are no strangers may call this one method. Keeps `path`. */
+void rpc_access_open_to_owners(struct chassis_server *server, const char *path);
 /* Before the server listens: proofs are checked with these secrets, not with that of its options. */
 void rpc_access_use_keyring(struct chassis_server *server, struct keyring *keyring);
 /* CHASSIS_UNAUTHENTICATED with the reason: form, time, mac or replay. */

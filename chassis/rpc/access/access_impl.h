@@ -12,6 +12,7 @@ struct rpc_access {
     struct keyring *keyring;
     char **operators, **peers;
     bool operator_loopback;
+    const char *method_of_owners; /* NULL = none */
     int (*verify)(void *, const char *, struct chassis_auth_claims *, struct chassis_error *);
     void *verify_data;
     char clock_id[RPC_CLOCK_ID_LEN + 1];

@@ -52,6 +52,23 @@ def only_the_owner_is_an_operator(running):
     check(admin_page(node, "/readyz")["status"] == "ready", "there is nothing to report")
 
 
+def a_release_shows_its_health_to_owners_alone(running):
+    """It runs as on a board, without TLS."""
+    def status(service, method, *options, user=()):
+        return run([*user, "curl", "-s", "-o", os.devnull, "-w", "%{http_code}", "--json", "{}", *options,
+                    f"http://127.0.0.1:{service.ports['http']}/draft.process.v1.ProcessService/{method}"]).out
+
+    flags = ["--service.env=field", "--service.release=3f9c2a71d0be"]
+    echo = running.service("echo", flags)
+    check(status(echo, "Look") == "200", "dctl status and the site can see its failures")
+    check([status(echo, m) for m in ("Config", "SetLogLevel")] == ["401"] * 2, "they are no operators")
+    check(status(echo, "Look", "-H", "x-forwarded-for: 192.0.2.1") == "401", "a proxy's caller is refused")
+    if os.geteuid() == 0:
+        check(status(echo, "Look", user=["setpriv", "--reuid=65534"]) == "401", "so is another user")
+    closed = running.service("echo", [*flags, "--service.network.operator_loopback=never"])
+    check(status(closed, "Look") == "401", "and everybody with `never`")
+
+
 def with_tls(running, authority, *trusted):
     files = Files(running.directory("files"), "node", authority, "draft-machine")
     bundle(files.ca, authority.ca, *trusted)
@@ -115,4 +132,4 @@ def a_revoked_intermediate_lets_nobody_in(running):
 
 
 main(trust_in_all_local_programs_is_reported, only_the_owner_is_an_operator, tls_before_1_2_is_refused,
-     a_revoked_intermediate_lets_nobody_in)
+     a_revoked_intermediate_lets_nobody_in, a_release_shows_its_health_to_owners_alone)
