@@ -97,6 +97,10 @@ def ssh_alone_is_enough(running):
     done = run(["nsenter", "--net=/run/ci", "dctl", "status", "--context=ssh://192.0.2.1", "--timeout=30s",
                 "-o", "json"], env={"PATH": f"{folder}:{deployer.board.env['PATH']}"}, seconds=200)
     check(done.json()["services"][0]["healthy"] == 1, "dctl status gets through too")
+    for words in (["apps"], ["rollback", "echo"]):
+        done = run(["dctl", "machine", *words, "--context=ssh://192.0.2.1"],
+                   env={"PATH": f"{folder}:{deployer.board.env['PATH']}"})
+        check(done.code == 2 and "where it runs" in done.err, f"it does not act here instead: {done.err}")
 
 
 main(a_deployment_is_one_login_with_any_shell, an_exit_code_is_no_answer, ssh_alone_is_enough)

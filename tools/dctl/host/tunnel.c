@@ -5,7 +5,6 @@
 #include <netinet/in.h>
 #include <poll.h>
 #include <pthread.h>
-#include <signal.h>
 #include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,6 +15,7 @@
 #include <chassis/uuid.h>
 
 #include "base/base64.h"
+#include "base/threads.h"
 #include "base/view.h"
 #include "rpc/grpc/proxy.h"
 #include "ssh.h"
@@ -39,7 +39,8 @@ static bool read_head(int fd, char head[HEAD_MAX])
     return false;
 }
 
-/* ssh ends when either side closes the connection. */
+/* ssh ends when either side closes the connection. It inherits the thread's blocked signals, so that
+ * an interrupted command can still write its record. */
 static void forward(int fd, const char *address)
 {
     const char *argv[] = {"ssh",
@@ -82,7 +83,7 @@ static void *serve(void *arg)
 static int start_thread(void *(*function)(void *), int fd)
 {
     pthread_t thread;
-    int rc = pthread_create(&thread, NULL, function, (void *)(intptr_t)fd);
+    int rc = chassis_thread_create(&thread, NULL, function, (void *)(intptr_t)fd);
     if (rc != 0) {
         close(fd);
         return -rc;
@@ -90,13 +91,8 @@ static int start_thread(void *(*function)(void *), int fd)
     return -pthread_detach(thread);
 }
 
-/* ssh inherits the blocked SIGINT, so that an interrupted command can still write its record. */
 static void *accept_all(void *listener)
 {
-    sigset_t blocked;
-    sigemptyset(&blocked);
-    sigaddset(&blocked, SIGINT);
-    pthread_sigmask(SIG_BLOCK, &blocked, NULL);
     for (;;) {
         int fd = accept4((int)(intptr_t)listener, NULL, NULL, SOCK_CLOEXEC);
         if (fd < 0 || start_thread(serve, fd) != 0) {

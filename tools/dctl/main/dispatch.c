@@ -4,6 +4,7 @@
 #include "cli/ignored.h"
 #include "cli/options.h"
 #include "member/gateway.h"
+#include "member/member.h"
 
 /* Is `name` a whole word (or several) at the beginning of `command`? */
 static bool has_words(const char *command, const char *name)
@@ -70,6 +71,14 @@ static int without_command(struct dctl *d, const char *group)
     return help ? DCTL_OK : DCTL_USAGE;
 }
 
+static bool acts_on_this_machine(const char *command)
+{
+    static const char of_platform[] =
+        "add,remove,list,certificate,expiry,revoke,forget,rotate,upgrade,restart";
+    return has_words(command, "machine") &&
+           !machine_listed(of_platform, command + strlen("machine "));
+}
+
 static int open_gateway(struct dctl *d, struct chassis_error *err)
 {
     const char *context = dctl_string(d, "context");
@@ -79,6 +88,10 @@ static int open_gateway(struct dctl *d, struct chassis_error *err)
     if (strcmp(d->command->name, "console") == 0 || strcmp(d->command->name, "run") == 0) {
         return dctl_usage(d, "%s starts other programs, which cannot call through ssh",
                           d->command->name);
+    }
+    if (acts_on_this_machine(d->command->name)) {
+        return dctl_usage(d, "%s acts on the machine where it runs: use ssh HOST dctl %s",
+                          d->command->name, d->command->name);
     }
     return machine_gateway_open(d, context, err);
 }
