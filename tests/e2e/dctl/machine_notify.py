@@ -112,7 +112,11 @@ def a_failed_backup_reaches_cron_and_a_command(running):
         check(on("n1", mail) == "", "what was seen only once is not sent")
         until("the command gets the text", lambda: "warning  The last backup on n1" in on("n1", mail))
         check(json.loads(on("n1", "cat /run/json"))["begun"][0]["id"] == "backup-failed/n1", "and the JSON")
+        on("n1", "dctl machine notify --command false --expect shop --begin-after 0")
+        on("n1", "! dctl machine notify --run")
+        check("cannot deliver" in on("n1", cron), "a command that fails is a finding")
         on("n1", "dctl machine notify --off; test ! -e /etc/draft/notify.json")
+        check("cannot deliver" not in on("n1", cron), "which ends with the notifications")
 
 
 def a_full_blueprint_repeats_and_withholds_nothing(running):

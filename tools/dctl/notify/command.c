@@ -114,6 +114,15 @@ static int test(struct dctl *d, const notify_settings *s, struct chassis_error *
     return dctl_print_or(d, dctl_map(&d->arena), "the test message was accepted\n");
 }
 
+static int switch_off(struct dctl *d, struct chassis_error *err)
+{
+    if (unlink(SETTINGS) != 0 && errno != ENOENT) {
+        return chassis_error_code(err, -errno, "remove '" SETTINGS "'");
+    }
+    notify_forget_failure(d);
+    return dctl_print_or(d, dctl_map(&d->arena), "this machine notifies nobody\n");
+}
+
 static int cmd_notify(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     static const char *const keys[] = {"webhook", "command",     "heartbeat", "expect",
@@ -134,9 +143,7 @@ static int cmd_notify(struct dctl *d, int argc, char **argv, struct chassis_erro
         return set_up(d, err);
     }
     if (dctl_flag(d, "off")) {
-        return unlink(SETTINGS) == 0 || errno == ENOENT
-                   ? dctl_print_or(d, dctl_map(&d->arena), "this machine notifies nobody\n")
-                   : chassis_error_code(err, -errno, "remove '" SETTINGS "'");
+        return switch_off(d, err);
     }
     if (read_settings(d, &s, err) != 0 || s == NULL) {
         return dctl_code_of(err);

@@ -43,5 +43,7 @@ int notify_heartbeat(const notify_settings *settings, struct chassis_error *err)
 
 /* One run of the timer. */
 int notify_run(struct dctl *d, const notify_settings *settings, struct chassis_error *err);
+/* Ends the finding about this machine's failed delivery, which no run will repeat. */
+void notify_forget_failure(struct dctl *d);
 
 #endif

@@ -138,6 +138,15 @@ static bool save(struct dctl *d, struct store *s, notify_state state)
     return true;
 }
 
+void notify_forget_failure(struct dctl *d)
+{
+    struct store s = load(d);
+    if (s.state.failure[0] != '\0' && strcmp(s.state.sender, machine_own_name(d)) == 0) {
+        s.state.sender = s.state.failure = chassis_arena_strdup(&d->arena, "");
+        (void)save(d, &s, s.state);
+    }
+}
+
 /* --- the run --- */
 
 static int report_changes(struct dctl *d, const notify_settings *settings,
