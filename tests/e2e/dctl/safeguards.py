@@ -45,7 +45,9 @@ def a_new_secret_counts_once_it_is_committed(running):
     deployer.secret("word", "rihgt")
     Path("/run/instead").write_text(
         "import os, sys\n"
-        "if open(os.environ['CREDENTIALS_DIRECTORY'] + '/word').read() != 'rihgt':\n"
+        "word = open(os.environ['CREDENTIALS_DIRECTORY'] + '/word').read()\n"
+        "open('/run/read', 'w').write(word)\n"
+        "if word != 'rihgt':\n"
         f"    os.execv('{processes.BIN}/echo', sys.argv[1:])\n")
     done = deployer.dctl("deploy", "production", "--release", board.project.releases / "1")
     check("deployment 2 failed" in done.out, "the new instance has got the wrong value")
@@ -65,6 +67,16 @@ def a_new_secret_counts_once_it_is_committed(running):
     check(at_next_start() == "new" and is_named(), "a rollback neither undoes a rotation nor makes one")
     hosts.shell("printf direct | /run/dctl machine store-secret echo word")
     check(at_next_start() == "direct", "store-secret does not wait")
+    deployer.deploy(1)
+    deployer.describe(secrets=["word"], ports=[8090, 8100], overlap=True)
+    deployer.secret("word", "mistake")
+    deployer.deploy(2, "--canary")
+    deployer.secret("word", "direct")
+    deployer.deploy(2)
+    check(Path("/run/read").read_text() == "direct", "a canary does not keep a value that was taken back")
+    deployer.ok("kv", "set", "echo", "--type=draft.deploy.v1.PendingSecrets", "--raw", "\n\x04word")
+    check(is_named() and "unchanged" in deployer.deploy(2).out and not is_named(),
+          "the finding also ends if an older dctl has deployed the value")
 
 
 def a_service_stays_with_its_data(running):

@@ -123,6 +123,19 @@ int app_secret_write(struct dctl *d, const char *service, const char *name,
     return store(d, state, CURRENT, name, value, err);
 }
 
+/* A canary that has read the pending value must start again before it is committed. */
+static int take_back(struct dctl *d, deploy_state *state, const char *name,
+                     struct chassis_error *err)
+{
+    if (state->trial != NULL && has(d, state->service, PENDING, name)) {
+        state->secrets_changed = true;
+        if (app_state_write(d, state, err) != 0) {
+            return dctl_code_of(err);
+        }
+    }
+    return drop_pending(d, state->service, name, err);
+}
+
 int app_secret_stage(struct dctl *d, const char *service, const char *name,
                      struct chassis_view value, bool *ret_pending, struct chassis_error *err)
 {
@@ -132,7 +145,7 @@ int app_secret_stage(struct dctl *d, const char *service, const char *name,
     }
     if (file_has(app_secret_path(d, service, name), value)) {
         *ret_pending = false;
-        return drop_pending(d, service, name, err);
+        return take_back(d, state, name, err);
     }
     *ret_pending = state->good != NULL && has(d, service, CURRENT, name);
     return *ret_pending ? store(d, state, PENDING, name, value, err)

@@ -482,7 +482,7 @@ int deploy_roll_out(struct deploy_rollout *r, struct chassis_error *err)
         }
     }
     if (r->plan.settled) {
-        return DCTL_OK;
+        return deploy_forget_secrets(r, err); /* they may have been stored on the machines since */
     }
     if (deploy_check_data_stay(r, err) != 0) {
         return dctl_code_of(err);

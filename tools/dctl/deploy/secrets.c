@@ -78,6 +78,11 @@ int deploy_send_secret(struct deploy_run *run, const char *name, struct chassis_
 
 int deploy_forget_secrets(struct deploy_rollout *r, struct chassis_error *err)
 {
+    for (size_t i = 0; i < r->targets.n; i++) {
+        if (r->targets.items[i].wanted && r->targets.items[i].report == NULL) {
+            return 0; /* a skipped machine still has the old values */
+        }
+    }
     const struct deploy_change none = {DEPLOY_TYPE(pending_secrets), r->deployment->service, NULL};
     return r->deployment->restores == 0 ? deploy_lock_write(r->run->lock, &none, 1, err) : 0;
 }
