@@ -194,11 +194,26 @@ static void a_centre_in_doubt_sends_no_time(void **state)
     assert_true(count(a, "down") == 1 && !newest(a, "down")->has_expirytime);
 }
 
+static void a_ping_that_is_read_late_does_not_set_the_time_back(void **state)
+{
+    start();
+    const struct cat_attribute brief[] = {text("site", "a"), moment("expirytime", now_s() + 120)};
+    a->cable->at_site.paused = a->offline = true;
+    produce(centre, "down", 1, brief, 2, NULL);
+    world_run(200 * SECOND);
+    a->cable->at_site.paused = false;
+    w.writes++;
+    world_run(SECOND);
+    assert_true(has_expired(newest(a, "down")));
+    assert_true(llabs(status_of(a, CAT_LINK_CENTRE).offset_ms) < 5000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         SCENE(times_are_corrected_by_the_error_at_which_they_were_stored),
         SCENE(right_times_stay),
+        SCENE(a_ping_that_is_read_late_does_not_set_the_time_back),
         SCENE(a_centre_in_doubt_sends_no_time),
         SCENE(times_of_an_unset_clock_are_corrected_or_removed),
         SCENE(a_deadline_keeps_the_time_that_it_has_left),

@@ -272,6 +272,7 @@ uint64_t cat_links_time_ms(struct cat_links *all);
 void cat_links_send_withheld_time(struct cat_links *all);
 int64_t cat_links_since_boot_ns(const struct cat_links *all);
 void cat_links_learn_time(struct cat_links *all, uint64_t time_ms);
+bool cat_links_is_past(const struct cat_links *all, uint64_t time_ms); /* by the centre's time */
 /* At a site: how far its clock is behind the centre's; 0 = not known, or less than a minute. */
 int64_t cat_links_lag_s(const struct cat_links *all);
 /* These four only at a site. */

@@ -268,7 +268,12 @@ static void on_ping(struct cat_link *link, const struct cat_fields *ping)
 {
     const struct cat_links_options *o = &link->all->o;
     struct cat_link *rival = link->peer->rival;
-    cat_links_learn_time(link->all, ping->number[PING_TIME]);
+    /* A ping may have waited while the site stood still, so only an answer sets the time back. */
+    if (ping->number[PING_ANSWER] == 0 && cat_links_is_past(link->all, ping->number[PING_TIME])) {
+        link->ping_due = true;
+    } else {
+        cat_links_learn_time(link->all, ping->number[PING_TIME]);
+    }
     if (ping->number[PING_ANSWER] == 0) {
         link->answer_due = true;
         cat_link_wake(link);

@@ -127,6 +127,13 @@ static void save_if_changed(struct cat_links *all)
     }
 }
 
+bool cat_links_is_past(const struct cat_links *all, uint64_t time_ms)
+{
+    int64_t past_ns = all->centre_lead_ns + cat_links_since_boot_ns(all) - STEP_MIN_NS;
+    return cat_broker_clock(all->o.broker)->has_centre && time_ms != 0 &&
+           time_ms < (uint64_t)past_ns / CHASSIS_NS_PER_MS;
+}
+
 void cat_links_learn_time(struct cat_links *all, uint64_t time_ms)
 {
     if (!all->o.centre && time_ms != 0 && time_ms < TIME_MAX_NS / CHASSIS_NS_PER_MS) {
