@@ -9,6 +9,7 @@
 #include "base/json_lex.h"
 #include "base/json_text.h"
 #include "base/view.h"
+#include "log/mistake.h"
 #include "sql/internal.h"
 #include "sql/scan.h"
 
@@ -48,8 +49,8 @@ static struct chassis_view print_list(const struct chassis_sql_items *items, boo
     return chassis_arena_take(arena, &out);
 }
 
-/* If "$N" comes next and that value is a list, takes it off the text and returns N. Else 0. */
-static size_t take_list_parameter(const char **at, const struct chassis_sql_query *query)
+/* If "$N" comes next and the query has that value, takes it off the text and returns N. Else 0. */
+static size_t take_parameter(const char **at, const struct chassis_sql_query *query)
 {
     const char *p = *at;
     char *end;
@@ -57,47 +58,83 @@ static size_t take_list_parameter(const char **at, const struct chassis_sql_quer
         return 0;
     }
     size_t number = strtoul(p, &end, 10);
-    if (number > query->n_values || query->values[number - 1].type != CHASSIS_SQL_ITEMS) {
+    if (number > query->n_values) {
         return 0;
     }
     *at = end;
     return number;
 }
 
-/* The same for "($N)". */
+/* The same for "($N)", if that value is a list. */
 static size_t take_list(const char **at, const struct chassis_sql_query *query)
 {
     const char *p = *at;
-    size_t number = chassis_view_is(sql_next_token(&p), "(") ? take_list_parameter(&p, query) : 0;
-    if (number == 0 || !chassis_view_is(sql_next_token(&p), ")")) {
+    size_t number = chassis_view_is(sql_next_token(&p), "(") ? take_parameter(&p, query) : 0;
+    if (number == 0 || query->values[number - 1].type != CHASSIS_SQL_ITEMS ||
+        !chassis_view_is(sql_next_token(&p), ")")) {
         return 0;
     }
     *at = p;
     return number;
 }
 
-/* The number of a list that is an item in the parentheses at `p`; 0 if none is. */
-static size_t find_list_item(const char *p, const struct chassis_sql_query *query)
+/* What stands in the parentheses after IN. */
+struct in_items {
+    size_t list;     /* the number of a list; 0 = none */
+    bool has_scalar; /* a constant or a value that cannot be an array */
+};
+
+static bool is_scalar(struct chassis_sql_value v)
 {
+    if (v.type != CHASSIS_SQL_TEXT) {
+        return v.type != CHASSIS_SQL_NULL;
+    }
+    return v.view.len != 0 && strchr("{[ ", v.view.data[0]) == NULL;
+}
+
+static void add_item(const char *p, const struct chassis_sql_query *query, struct in_items *items)
+{
+    struct chassis_sql_value value = {.type = CHASSIS_SQL_NULL}; /* also for any expression */
+    size_t number = take_parameter(&p, query);
+    struct chassis_view token = number == 0 ? sql_next_token(&p) : chassis_view_str("");
+    if (number != 0) {
+        value = query->values[number - 1];
+    } else if (token.len >= 2 && token.data[0] == '\'') {
+        value = chassis_sql_text_view(chassis_view(token.data + 1, token.len - 2));
+    } else if (token.len != 0 && strchr("-0123456789", token.data[0]) != NULL) {
+        value.type = CHASSIS_SQL_F64;
+        p += strspn(p, ".0123456789");
+    }
+    token = sql_next_token(&p);
+    if (!chassis_view_is(token, ",") && !chassis_view_is(token, ")")) {
+        return;
+    }
+    if (value.type == CHASSIS_SQL_ITEMS) {
+        items->list = number;
+    } else if (is_scalar(value)) {
+        items->has_scalar = true;
+    }
+}
+
+static struct in_items read_items(const char *p, const struct chassis_sql_query *query)
+{
+    struct in_items items = {0};
     int depth = 0;
     do {
         struct chassis_view token = sql_next_token(&p);
         if (token.len == 0 || (depth == 1 && chassis_view_is_nocase(token, "SELECT"))) {
-            return 0;
+            break;
         }
         depth += chassis_view_is(token, "(") - chassis_view_is(token, ")");
-        bool begins_item =
-            depth == 1 && (chassis_view_is(token, "(") || chassis_view_is(token, ","));
-        const char *next = p;
-        size_t number = begins_item ? take_list_parameter(&next, query) : 0;
-        token = sql_next_token(&next);
-        if (number != 0 && (chassis_view_is(token, ",") || chassis_view_is(token, ")"))) {
-            return number;
+        depth += chassis_view_is(token, "[") - chassis_view_is(token, "]");
+        if (depth == 1 && (chassis_view_is(token, "(") || chassis_view_is(token, ","))) {
+            add_item(p, query, &items);
         }
     } while (depth > 0);
-    return 0;
+    return items;
 }
 
+/* "tags IN ($1, $2)" is right for a column of arrays, and the text does not tell a column's type. */
 int sql_check_lists(const struct chassis_sql_query *query, struct chassis_error *why)
 {
     const char *p = query->text;
@@ -105,12 +142,17 @@ int sql_check_lists(const struct chassis_sql_query *query, struct chassis_error 
         if (!chassis_view_is_nocase(token, "IN") || take_list(&p, query) != 0) {
             continue;
         }
-        size_t number = find_list_item(p, query);
-        if (number != 0) {
+        struct in_items items = read_items(p, query);
+        if (items.list != 0 && items.has_scalar) {
             return chassis_error_set(
                 why, CHASSIS_INTERNAL,
                 "the list $%zu must be alone in IN (...): give the other values an IN of their own",
-                number);
+                items.list);
+        }
+        if (items.list != 0) {
+            log_mistake("a list that is not alone in IN (...) is compared as one array: give it an "
+                        "IN of its own to match its items, or use = for a column of arrays",
+                        "statement", query->text);
         }
     }
     return 0;

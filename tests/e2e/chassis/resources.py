@@ -258,7 +258,8 @@ def the_guides_and_the_kit_on_postgresql(running):
 
 def the_kit_prints_each_mistake_once(running):
     done = run([f"{processes.BIN}/depot_test", "mistakes_are_warned_of", "--seeds=2"])
-    for words in ('"method":"/depot.v1.Depot/Violate"', '"column":"id"', '"enum":"depot.v1.Size"'):
+    for words in ('"method":"/depot.v1.Depot/Violate"', '"column":"id"', '"enum":"depot.v1.Size"',
+                  "id IN ($1, code)"):
         check(done.code == 0 and done.out.count(words) == 1, f"{words} {done.out}")
 
 

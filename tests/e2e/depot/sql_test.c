@@ -113,14 +113,20 @@ void lists_are_parameters(struct chassis_test *t)
     many[39999] = 4;
     chassis_test_equal(
         t,
-        chassis_sql_exec(db, CHASSIS_SQL(COUNT "id NOT IN ($1, 'z')", CHASSIS_SQL_LIST(ids, 4)),
+        chassis_sql_exec(db, CHASSIS_SQL(COUNT "shelf IN (-12, $1)", CHASSIS_SQL_LIST(many, 1)),
                          NULL),
         CHASSIS_INTERNAL);
     chassis_test_equal(
         t,
-        chassis_sql_exec(db, CHASSIS_SQL(COUNT "id IN (lower('Z'), $1)", CHASSIS_SQL_LIST(ids, 4)),
+        chassis_sql_exec(db, CHASSIS_SQL(COUNT "id NOT IN ($1, 'z')", CHASSIS_SQL_LIST(ids, 4)),
                          NULL),
         CHASSIS_INTERNAL);
+    chassis_test_equal(t,
+                       chassis_sql_exec(db,
+                                        CHASSIS_SQL(COUNT "id IN (lower('Z'), $1, $2)",
+                                                    CHASSIS_SQL_LIST(ids, 4), "z"),
+                                        NULL),
+                       CHASSIS_INTERNAL);
     chassis_test_equal(
         t,
         number(t, CHASSIS_SQL(COUNT
@@ -181,6 +187,11 @@ void arrays_fill_repeated_fields(struct chassis_test *t)
                                      CHASSIS_SQL_LIST(sizes, 1)),
                          NULL),
         0);
+    chassis_test_equal(
+        t,
+        number(t, CHASSIS_SQL("SELECT count(*) FROM lists WHERE tags IN ($1, '{}', $2)",
+                              CHASSIS_SQL_LIST(tags, 1), CHASSIS_SQL_LIST(tags, 4))),
+        1);
     fills(t, "SELECT * FROM lists",
           "{\"tags\":[\"a\\\"\\\\,{}\",\"NULL\",\"\",\" é "
           "\"],\"counts\":[\"-9223372036854775808\",2],\"sizes\":[\"SIZE_LARGE\"]}");
@@ -243,6 +254,7 @@ void mistakes_are_warned_of(struct chassis_test *t)
 {
     for (int i = 0; i < 2; i++) {
         chassis_test_call(t, "Violate", "{\"pageSize\":-1}", CHASSIS_PERMISSION_DENIED, NULL);
+        number(t, CHASSIS_SQL(COUNT "id IN ($1, code)", CHASSIS_SQL_LIST(&i, 1)));
         fills(t, "SELECT 'a' AS id, 'b' AS id", "{\"id\":\"b\"}");
         fills(t, "SELECT '[\"huge\", \"small\"]' AS sizes", "{\"sizes\":[\"SIZE_SMALL\"]}");
     }
