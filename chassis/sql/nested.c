@@ -178,21 +178,36 @@ static bool copy_value(struct lexer *l, struct target target, unsigned depth,
     return true;
 }
 
-bool sql_parse_nested(const ProtobufCMessageDescriptor *type, struct chassis_view json,
-                      struct chassis_arena *arena, ProtobufCMessage **ret_message)
+static bool encode_rewritten(const ProtobufCMessageDescriptor *type, struct chassis_view json,
+                             struct chassis_arena *scratch, struct chassis_buf *out)
 {
     const struct target target = {.kind = schema_form(type) == FORM_PLAIN ? TARGET_MESSAGE
                                                                           : TARGET_UNKNOWN,
                                   .type = type,
                                   .style = schema_style(type, 0)};
     struct chassis_buf standard = {0};
+    struct lexer l = lex_init(json, scratch, NULL);
+    bool fits = copy_value(&l, target, 0, &standard) && lex_at_end(&l) &&
+                chassis_json_parse_bytes(type, chassis_buf_view(&standard), NULL,
+                                         CHASSIS_STYLE_IGNORE_UNKNOWN, scratch, out, NULL) == 0;
+    chassis_buf_fini(&standard);
+    return fits;
+}
+
+/* Most JSON needs no rewriting. The style of an update makes the parser stop at an unknown name of an
+ * enum value, as it does at the other spellings of columns. */
+bool sql_parse_nested(const ProtobufCMessageDescriptor *type, struct chassis_view json,
+                      struct chassis_arena *arena, ProtobufCMessage **ret_message)
+{
+    const unsigned exact = CHASSIS_STYLE_IGNORE_UNKNOWN | SCHEMA_STYLE_UPDATE;
+    struct chassis_buf encoded = {0};
     struct chassis_arena scratch;
     chassis_arena_init(&scratch, NULL, 0, 0);
-    struct lexer l = lex_init(json, &scratch, NULL);
-    bool fits = copy_value(&l, target, 0, &standard) && lex_at_end(&l) &&
-                chassis_json_parse(type, chassis_buf_view(&standard), NULL,
-                                   CHASSIS_STYLE_IGNORE_UNKNOWN, arena, ret_message, NULL) == 0;
+    bool fits = (chassis_json_parse_bytes(type, json, NULL, exact, &scratch, &encoded, NULL) == 0 ||
+                 encode_rewritten(type, json, &scratch, &encoded)) &&
+                chassis_message_decode(type, chassis_buf_view(&encoded), NULL, arena, ret_message,
+                                       NULL) == 0;
     chassis_arena_fini(&scratch);
-    chassis_buf_fini(&standard);
+    chassis_buf_fini(&encoded);
     return fits;
 }
