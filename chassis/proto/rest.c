@@ -456,7 +456,9 @@ bool rest_is_raw(const ProtobufCMessageDescriptor *type, const char *name)
         return false;
     }
     type = field != NULL ? field->descriptor : type;
-    return strcmp(type->name, "google.api.HttpBody") == 0;
+    /* A project's own copy lacks the mark, and its clients count on JSON. */
+    return strcmp(type->name, "google.api.HttpBody") == 0 &&
+           schema_is_reserved(type, chassis_view_str("draft_raw_body"));
 }
 
 struct rest_raw_body rest_raw_body(const ProtobufCMessageDescriptor *type, const char *name,

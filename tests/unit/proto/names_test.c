@@ -82,12 +82,22 @@ static void rest_takes_the_same_names(void **state)
     assert_string_equal(json->data, "\"p\"");
 }
 
+static void only_a_marked_http_body_is_raw(void **state)
+{
+    const char *reserved[] = {"draft_raw_body", NULL};
+    ProtobufCMessageDescriptor body = {.name = "google.api.HttpBody"};
+    assert_false(rest_is_raw(&body, "*"));
+    body.reserved2 = (void *)reserved;
+    assert_true(rest_is_raw(&body, "*"));
+}
+
 int names_tests(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(json_name_is_printed_and_all_names_are_read),
         cmocka_unit_test(a_reserved_name_is_skipped),
         cmocka_unit_test(rest_takes_the_same_names),
+        cmocka_unit_test(only_a_marked_http_body_is_raw),
     };
     struct chassis_dynamic *d = chassis_dynamic_new();
     assert_ok(chassis_dynamic_add_embedded(d, &all_file, NULL));
