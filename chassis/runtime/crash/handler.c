@@ -12,6 +12,7 @@
 #include <chassis/service.h>
 
 #include "base/array.h"
+#include "base/hash.h"
 #include "base/threads.h"
 #include "metrics/trace.h"
 #include "rpc/span.h"
@@ -19,9 +20,17 @@
 enum {
     READER_S = 1, /* for room on standard error */
     RECORD_S = 10,
-    EARLIER_S = 60, /* a sanitizer reads debug information for its report */
+    EARLIER_S = 60,    /* a sanitizer reads debug information for its report */
+    REPEATS_MAX = 100, /* of a fault that an earlier handler does not mend */
 };
 
+/* Every sanitizer has this function. */
+__attribute__((weak)) void sanitizer_mark(const char *path) __asm__("__sanitizer_set_report_path");
+
+static void on_fatal_signal(int number, siginfo_t *info, void *context);
+
+static const struct sigaction ours = {.sa_sigaction = on_fatal_signal,
+                                      .sa_flags = SA_SIGINFO | SA_ONSTACK | SA_NODEFER};
 static const int signals[] = {CHASSIS_FATAL_SIGNALS};
 static pthread_mutex_t install_lock = PTHREAD_MUTEX_INITIALIZER;
 
@@ -61,6 +70,82 @@ static void on_timeout(int number)
 {
     die_on_return();
     mask(SIG_UNBLOCK, crash.record.signal);
+}
+
+/* ---- the handler that was installed before ours ---- */
+
+static const struct sigaction *earlier_handler(int number)
+{
+    for (size_t i = 0; i < ARRAY_LEN(signals); i++) {
+        const struct sigaction *earlier = &crash.earlier[i];
+        if (signals[i] == number && earlier->sa_handler != SIG_DFL &&
+            earlier->sa_handler != SIG_IGN) {
+            return earlier;
+        }
+    }
+    return NULL;
+}
+
+static void call_handler(const struct sigaction *handler, siginfo_t *info, ucontext_t *context)
+{
+    if ((handler->sa_flags & SA_SIGINFO) != 0) {
+        handler->sa_sigaction(info->si_signo, info, context);
+    } else {
+        handler->sa_handler(info->si_signo);
+    }
+}
+
+/* A JVM or a garbage collector faults on purpose. A sanitizer would exit before our record. */
+static bool may_recover(const struct sigaction *earlier, const siginfo_t *info)
+{
+    return info->si_code > 0 && ((unsigned)earlier->sa_flags & SA_RESETHAND) == 0 &&
+           sanitizer_mark == NULL;
+}
+
+struct position {
+    uint64_t registers; /* their hash */
+    uint64_t time_ns;
+};
+
+static struct position position_of(const ucontext_t *context)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (struct position){chassis_fnv1a(&context->uc_mcontext, sizeof context->uc_mcontext),
+                             (uint64_t)now.tv_sec * CHASSIS_NS_PER_S + (uint64_t)now.tv_nsec};
+}
+
+/* False if the handler has given up, or the thread keeps faulting where it was resumed.
+ * The handler may also jump away, so nothing is held meanwhile. */
+static bool earlier_handler_recovers(siginfo_t *info, ucontext_t *context)
+{
+    static _Thread_local struct position resumed;
+    static _Thread_local unsigned repeats;
+    const struct sigaction *earlier = earlier_handler(info->si_signo);
+    if (earlier == NULL || !may_recover(earlier, info)) {
+        return false;
+    }
+    struct position at = position_of(context);
+    bool stuck =
+        at.registers == resumed.registers && at.time_ns < resumed.time_ns + CHASSIS_NS_PER_MS;
+    repeats = stuck ? repeats + 1 : 0;
+    if (repeats == REPEATS_MAX) {
+        return false;
+    }
+    pthread_sigmask(SIG_BLOCK, &earlier->sa_mask, NULL);
+    if ((earlier->sa_flags & SA_NODEFER) == 0) {
+        mask(SIG_BLOCK, info->si_signo);
+    }
+    call_handler(earlier, info, context);
+    resumed = position_of(context);
+    struct sigaction now;
+    if (sigaction(info->si_signo, NULL, &now) == 0 && now.sa_handler != SIG_DFL) {
+        return true;
+    }
+    signal(info->si_signo, SIG_IGN); /* discards the signal, if the handler has raised it */
+    sigaction(info->si_signo, &ours, NULL);
+    mask(SIG_UNBLOCK, info->si_signo);
+    return false;
 }
 
 /* ---- the steps ---- */
@@ -122,18 +207,10 @@ static void call_recorded(void)
 
 static void call_earlier_handler(void)
 {
-    for (size_t i = 0; i < ARRAY_LEN(signals); i++) {
-        const struct sigaction *earlier = &crash.earlier[i];
-        if (signals[i] != crash.record.signal || earlier->sa_handler == SIG_DFL ||
-            earlier->sa_handler == SIG_IGN) {
-            continue;
-        }
+    const struct sigaction *earlier = earlier_handler(crash.record.signal);
+    if (earlier != NULL && !may_recover(earlier, crash.info)) {
         alarm(EARLIER_S);
-        if ((earlier->sa_flags & SA_SIGINFO) != 0) {
-            earlier->sa_sigaction(signals[i], crash.info, crash.context);
-        } else {
-            earlier->sa_handler(signals[i]);
-        }
+        call_handler(earlier, crash.info, crash.context);
     }
 }
 
@@ -146,6 +223,9 @@ static void run_step(void (*step)(void))
 
 static void on_fatal_signal(int number, siginfo_t *info, void *context)
 {
+    if (crash.thread != gettid() && earlier_handler_recovers(info, context)) {
+        return;
+    }
     pid_t first = 0;
     if (!atomic_compare_exchange_strong(&crash.thread, &first, gettid())) {
         if (first == gettid()) {
@@ -176,8 +256,6 @@ static void on_fatal_signal(int number, siginfo_t *info, void *context)
 
 void crash_handler_install(const struct crash_options *options)
 {
-    const struct sigaction ours = {.sa_sigaction = on_fatal_signal,
-                                   .sa_flags = SA_SIGINFO | SA_ONSTACK | SA_NODEFER};
     pthread_mutex_lock(&install_lock);
     crash.options = *options;
     crash.process = getpid();

@@ -1,5 +1,6 @@
 /* The handler of fatal signals. It writes the record to standard error, calls `recorded` and the
- * handler that was installed before it, and lets the process die of the same signal.
+ * handler that was installed before it, and lets the process die of the same signal. An earlier handler
+ * that may recover from a fault is called first instead.
  *
  * Invariants: it is async-signal-safe. Only the first thread that crashes is recorded. A step that
  * faults is skipped, and one that hangs ends the process.

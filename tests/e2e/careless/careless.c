@@ -1,9 +1,11 @@
 /* Makes the mistake that a request names. */
 /* NOLINTBEGIN: the mistakes are intended */
 #include <poll.h>
+#include <setjmp.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -68,6 +70,32 @@ static int pass_on(struct chassis_call *call, const Item *req, struct chassis_er
     return careless_make_sync(client, req->part, NULL, chassis_call_arena(call), &answer, err);
 }
 
+static char *guarded;
+static sigjmp_buf probe;
+
+/* As a garbage collector's handler. ON_FAULT says what it does with faults that are not its own. */
+static void on_fault(int number, siginfo_t *info, void *context)
+{
+    if (info->si_addr == guarded) {
+        mprotect(guarded, 1, PROT_WRITE);
+    } else if (info->si_addr == guarded + 1) {
+        siglongjmp(probe, 1);
+    } else if (strcmp(getenv("ON_FAULT"), "raise") == 0) {
+        signal(number, SIG_DFL);
+        raise(number);
+    }
+}
+
+static void touch_guarded_page(void)
+{
+    for (int i = 0; i < 300; i++) {
+        mprotect(guarded, 1, PROT_NONE);
+        if (sigsetjmp(probe, 1) == 0) {
+            guarded[i / 150] = (char)i;
+        }
+    }
+}
+
 #define IS(name) (strcmp(req->mistake, name) == 0)
 
 static int make(struct chassis_call *call, const Item *req, Item *res, struct chassis_error *err)
@@ -85,6 +113,8 @@ static int make(struct chassis_call *call, const Item *req, Item *res, struct ch
         damage_stack();
     } else if (IS("heap")) {
         damage_heap();
+    } else if (IS("guarded")) {
+        touch_guarded_page();
     } else if (IS("signal")) {
         raise(atoi(req->text));
     } else if (IS("background")) {
@@ -151,6 +181,11 @@ void setup_with_events(struct chassis *chassis)
 int main(int argc, char **argv)
 {
     signal(SIGBUS, on_bus_error);
+    if (getenv("ON_FAULT") != NULL) {
+        guarded = mmap(NULL, 2, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+        sigaction(SIGSEGV, &(struct sigaction){.sa_sigaction = on_fault, .sa_flags = SA_SIGINFO},
+                  NULL);
+    }
     setup(chassis_new("careless", argc, argv));
     chassis_with_crash_hook(c, on_crash, "the hook ran\n");
     if (strstr(argv[0], "with-sql") != NULL) {

@@ -9,7 +9,7 @@ from datetime import datetime
 from pathlib import Path
 
 import lib  # noqa: F401
-from e2e import check, dctl, dctl_ok, main, processes, run, wait_for
+from e2e import check, dctl, dctl_ok, main, processes, release_only, run, wait_for
 from project import FAST_LINKER, Project
 
 PROGRAM = f"{processes.BIN}/careless"
@@ -74,6 +74,16 @@ def a_crash_leaves_one_record(running):
         record, number = crash(node.start(), "signal", text=str(int(sent)))
         check(number == sent and record["signal"] == sent.name, f"it dies of {sent.name}")
     check(node.output().count("the earlier handler ran") == 1, "an earlier handler gets its signal")
+
+
+@release_only("with a sanitizer, the record comes first")
+def an_earlier_handler_may_recover(running):
+    for otherwise in ("raise", "return"):
+        node = start(running, env={"ON_FAULT": otherwise})
+        check(make(node, "guarded")[0] == 200 and "crashed" not in node.output(), "its faults are no crash")
+        record, number = crash(node, "null")
+        check(number == signal.SIGSEGV and record["method"] == METHOD and record["frames"],
+              f"another fault is recorded, if the handler does {otherwise}")
 
 
 def the_next_start_reports_unclean_ends(running):
@@ -223,4 +233,4 @@ def the_kit_names_the_mistake(running):
 main(a_crash_leaves_one_record, the_next_start_reports_unclean_ends, old_and_damaged_files_are_removed,
      a_deadly_request_ends_two_instances, a_child_can_be_stopped, asan_sees_into_the_plain_library,
      the_kit_names_the_mistake, dctl_stack_has_the_lines, dctl_run_sanitizes_and_prints_the_stack,
-     lack_of_memory_is_told_from_a_kill)
+     lack_of_memory_is_told_from_a_kill, an_earlier_handler_may_recover)
