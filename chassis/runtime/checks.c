@@ -154,7 +154,11 @@ static enum chassis_check_state check_local_operators(void *server, struct chass
 
 void checks_add(struct chassis *c)
 {
-    if (c->settings.operator_loopback == SETTINGS_ALWAYS) {
+    /* The default suits a developer's machine, but not a service that systemd runs. */
+    bool by_default = c->settings.operator_loopback == SETTINGS_AUTO &&
+                      strcmp(c->settings.env, "local") == 0 &&
+                      chassis_log_is_journal(STDERR_FILENO);
+    if (c->settings.operator_loopback == SETTINGS_ALWAYS || by_default) {
         chassis_with_check(c, "local_operators", check_local_operators, c->server);
     }
     if (c->registry != NULL && c->wants_registration) {

@@ -41,6 +41,16 @@ def trust_in_all_local_programs_is_reported(running):
           "with the manual's lines, nginx's callers are no operators")
 
 
+def the_default_is_reported_under_systemd(running):
+    node, _ = guarded(running, "auto")
+    check("local_operators" not in str(admin_page(node, "/readyz")), "elsewhere there is no such check")
+    node.stop()
+    log = os.stat(node.log)
+    node.env = {"JOURNAL_STREAM": f"{log.st_dev}:{log.st_ino}"}
+    node.start()
+    wait_for("the finding", lambda: "operator_loopback" in dctl(node.address, "status").out)
+
+
 def only_the_owner_is_an_operator(running):
     if os.geteuid() != 0:
         print("skipped: only root can run nginx as another user")
@@ -131,5 +141,6 @@ def a_revoked_intermediate_lets_nobody_in(running):
                     pass  # until the server has closed it
 
 
-main(trust_in_all_local_programs_is_reported, only_the_owner_is_an_operator, tls_before_1_2_is_refused,
+main(the_default_is_reported_under_systemd,
+     trust_in_all_local_programs_is_reported, only_the_owner_is_an_operator, tls_before_1_2_is_refused,
      a_revoked_intermediate_lets_nobody_in, a_release_shows_its_health_to_owners_alone)
