@@ -2,9 +2,9 @@
 """A stop fails no call of grpc-go, curl or nginx that has another instance to go to."""
 import http.client
 import os
+import select
 import signal
 import subprocess
-import time
 from collections import Counter
 from pathlib import Path
 
@@ -101,9 +101,9 @@ def a_slow_upload_and_the_work_that_it_leaves_are_finished(running):
     client.request("POST", WORK, headers={**JSON, "content-length": len(body), "expect": "100-continue"})
     check(b" 100 " in client.sock.recv(100), "the request is accepted")
     service.server.process.terminate()
-    for byte in body:
-        time.sleep(LONG_MS / 1000 / len(body))  # a slow link
-        client.send(bytes([byte]))
+    for half in (body[:10], body[10:]):
+        check(not select.select([client.sock], [], [], LONG_MS / 2000)[0], "the connection stays open")
+        client.send(half)
     check(client.getresponse().status == 200, f"it is answered after {LONG_MS} ms")
     check(service.server.process.wait(60) == 0 and "the background work is done" in service.output(),
           "its background work is not cancelled")
