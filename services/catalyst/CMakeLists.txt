@@ -1,5 +1,5 @@
 # One library a folder. A folder uses only those that stand before it.
-foreach(folder event filter broker engines groups push devices sites rpc)
+foreach(folder event filter broker engines groups push mqtt devices sites rpc)
     add_subdirectory(${folder})
 endforeach()
 
@@ -8,7 +8,8 @@ add_library(catalyst_core INTERFACE)
 target_link_libraries(catalyst_core INTERFACE catalyst_groups catalyst_broker catalyst_filter
     catalyst_event)
 
-chassis_service(NAME catalyst SOURCES main.c term.c LIBS catalyst_rpc catalyst_core catalyst_push catalyst_engines)
+chassis_service(NAME catalyst SOURCES main.c term.c LIBS catalyst_rpc catalyst_core catalyst_push catalyst_engines
+    catalyst_mqtt)
 target_link_options(catalyst PRIVATE LINKER:--dynamic-list=${CMAKE_CURRENT_SOURCE_DIR}/engines/exports.list)
 set_property(TARGET catalyst APPEND PROPERTY LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/engines/exports.list)
 draft_order_functions(catalyst)

@@ -156,6 +156,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     t->push_options.has_rules = cat_has_rules;
     t->push_options.ca = chassis_runtime_settings(c)->tls_ca;
     if (cat_push_check_origin(t->push_options.origin, err) != 0 || init_engines(c, err) != 0 ||
+        cat_mqtt_configure(&t->mqtt, c, err) != 0 ||
         cat_site_role_configure(&node.sites, node.directory, t->broker.publish_bytes_max, err) !=
             0) {
         return err->code;
@@ -183,6 +184,7 @@ int main(int argc, char **argv)
     chassis_runtime_with_header_bytes(c, HEADER_BYTES_MAX);
     chassis_with_config(c, cat_broker_keys, &node.term.broker);
     chassis_with_config(c, cat_push_keys, &node.term.push_options);
+    chassis_with_config(c, cat_mqtt_keys, &node.term.mqtt.options);
     chassis_runtime_with_streams(c, configure);
     chassis_with_runner(c, &(struct chassis_runner){.start = start});
     chassis_runtime_with_closer(c, close_engines, NULL); /* closers run in reverse order */
@@ -194,6 +196,7 @@ int main(int argc, char **argv)
     chassis_register(c, "catalyst", NULL, 0);
     int code = chassis_runtime_streams_run(c);
     cat_site_role_fini(&node.sites);
+    cat_mqtt_fini(&node.term.mqtt);
     cat_gate_free(node.term.gate);
     cat_standby_free(node.term.broker.standby);
     chassis_buf_fini(&node.devices.secret);

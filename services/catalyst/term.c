@@ -64,10 +64,16 @@ static void close_devices(void *data)
     cat_device_port_close(t->devices, close_push, t);
 }
 
-static void close_sites(struct chassis_task *task)
+static void close_sites(void *data)
+{
+    struct cat_term *t = data;
+    cat_site_role_close(t->service->sites, close_devices, t);
+}
+
+static void close_mqtt(struct chassis_task *task)
 {
     struct cat_term *t = chassis_container_of(task, struct cat_term, closing);
-    cat_site_role_close(t->service->sites, close_devices, t);
+    cat_mqtt_close(&t->mqtt, close_sites, t);
 }
 
 /* The parts close behind the steps that end the calls. */
@@ -86,7 +92,7 @@ static void close_term(struct cat_term *t)
         chassis_gauge_set(t->serving, 0);
         cat_gate_dismiss(t->gate);
     }
-    t->closing.run = close_sites;
+    t->closing.run = close_mqtt;
     chassis_post(t->service->loop, &t->closing);
 }
 
@@ -128,6 +134,7 @@ static int open_slice(struct cat_term *t, struct chassis_error *err)
     }
     if (rc == 0) {
         cat_broker_begin(s->broker);
+        cat_mqtt_open(&t->mqtt, s->broker, s->groups);
         s->closed = false;
         t->state = CAT_TERM_SERVING;
     }

@@ -1,4 +1,4 @@
-/* A term: the time for which this node runs broker, groups, push, devices and sites.
+/* A term: the time for which this node runs broker, groups, push, devices, sites and MQTT.
  * A lone node has one, from its start to its end. In a cluster the leader has one.
  *
  *     CLOSED ──begin──▶ OPENING ──▶ SERVING ──hand-over──▶ QUIESCING
@@ -10,6 +10,7 @@
 #ifndef CAT_TERM_H
 #define CAT_TERM_H
 
+#include "catalyst/mqtt/mqtt.h"
 #include "catalyst/push/push.h"
 #include "catalyst/rpc/devices.h"
 #include "catalyst/rpc/gate.h"
@@ -28,6 +29,7 @@ struct cat_term {
     struct chassis *chassis;
     struct cat_broker_options broker;
     struct cat_push_options push_options;
+    struct cat_mqtt mqtt;
     struct cat_service *service;
     struct cat_device_port *devices;
     struct cat_gate *gate; /* NULL on a lone node */

@@ -45,7 +45,7 @@ OUTSIDE = {
     r"nats/nats\.h": r"services/catalyst/engines/nats\w*\.[ch]",
     r"librdkafka/rdkafka\.h": r"services/(catalyst/engines/kafka\w*\.[ch]|drasi/kafka/client\.c$)",
     r"mysql\.h|mariadb_rpl\.h": r"services/drasi/mysql/connection\.c$",
-    r"mosquitto\.h": r"services/drasi/mqtt/client\.c$",
+    r"mosquitto\.h": r"chassis/mqtt/client\.c$",
     r"curl/": r"chassis/fetch/",
     r"libpq-fe\.h": r"services/drasi/postgres/connection\.c$|chassis/sql/engines/postgres",
     r"gnutls/": r"chassis/http/http1/(socket|tls)\.c$",

@@ -14,6 +14,7 @@ PORTS = {"blueprint": 2221, "catalyst": 2220, "fuse": 18000}
 UNITS = " ".join(f"draft-{name}" for name in PORTS)
 PLATFORM = [*UNITS.split(), "dctl"]
 ALL = [*PLATFORM, "draft-draco", "draft-drasi", "draft-catalyst-engines", "draft-small", "libchassis-dev",
+       "draft-catalyst-mqtt",
        "draft-sql-sqlite", "draft-sql-postgres", "draft-cache-redis", "draft-console", "draft-monitoring",
        "draft-drasi-sources"]
 TEXTS = ["100%", "%h", "$HOME", "${HOME}", "$$", "a 'b' \"c\"", "one\nUser=root", "end\\", ";", "", " ä\t#"]

@@ -1,21 +1,9 @@
-/* A connection of libmosquitto, with MQTT 3.1.1.
- *
- * Invariants: nothing is sent but by mqtt_send. So the caller decides when the messages that it has
- * received are acknowledged.
- * Threads: the connector's.
- */
+/* The MQTT client of a source, and what the files of this folder share. Threads: the connector's. */
 #ifndef DRS_MQTT_CLIENT_H
 #define DRS_MQTT_CLIENT_H
 
 #include "drasi/connectors/connector.h"
-
-enum { MQTT_PAYLOAD_MAX = 1 << 20 }; /* one byte more is kept of a larger one */
-
-struct mqtt_message {
-    struct chassis_view topic, payload;
-    uint16_t packet_id; /* 0: it has QoS 0 */
-    bool retained;
-};
+#include "mqtt/client.h"
 
 enum mqtt_role {
     MQTT_SESSION,
@@ -23,39 +11,11 @@ enum mqtt_role {
     MQTT_RETAINED, /* another client without a session, which subscribes with QoS 0 */
 };
 
-/* Zeroed, it can be closed. */
-struct mqtt_client {
-    struct drs_connector *connector;
-    enum mqtt_role role;
-    bool accepted, refused, has_session, subscribed;
-    bool echoed; /* see mqtt_echo */
-    /* Received since mqtt_clear. */
-    struct mqtt_message *messages;
-    size_t n, bytes;
-
-    struct chassis_arena arena;
-    struct mosquitto *mosq;
-    uint64_t until_ms; /* for the answer that is awaited */
-    int echo_id;
-    bool reached; /* by TCP */
-    struct chassis_error error;
-    char trouble[200]; /* the first error that the library has logged */
-};
-
-/* Returns when the broker can be reached. */
-int mqtt_open(struct mqtt_client *m, struct drs_connector *c, enum mqtt_role role,
-              struct chassis_error *err);
-/* Returns when the broker has accepted the client. */
-int mqtt_log_in(struct mqtt_client *m, struct chassis_error *err);
-void mqtt_close(struct mqtt_client *m);
-/* To the topics of the source. `subscribed` is set when the answer has come. */
-int mqtt_subscribe(struct mqtt_client *m, struct chassis_error *err);
-/* `echoed` is set when the broker has answered. What it had to send at once has come by then. */
-int mqtt_echo(struct mqtt_client *m, struct chassis_error *err);
-/* Waits so long for the first packet, and takes what is at hand until it has `max` messages. */
-int mqtt_receive(struct mqtt_client *m, int timeout_ms, size_t max, struct chassis_error *err);
-int mqtt_send(struct mqtt_client *m, struct chassis_error *err);
-void mqtt_clear(struct mqtt_client *m);
+/* As in mqtt/client.h, with the properties of the source. */
+int drs_mqtt_open(struct mqtt_client *m, struct drs_connector *c, enum mqtt_role role,
+                  struct chassis_error *err);
+int drs_mqtt_log_in(struct mqtt_client *m, struct chassis_error *err);
+int drs_mqtt_subscribe(struct mqtt_client *m, struct chassis_error *err);
 
 /* --- message.c --- */
 

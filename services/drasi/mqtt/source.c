@@ -190,11 +190,11 @@ static int begin_fetching(struct source *s, struct chassis_error *err)
 {
     s->phase = FETCHING;
     s->lull = (struct lull){.since_ms = drs_connector_now_ms()};
-    int rc = mqtt_open(&s->fetcher, s->connector, MQTT_RETAINED, err);
-    if (rc != 0 || (rc = mqtt_log_in(&s->fetcher, err)) != 0) {
+    int rc = drs_mqtt_open(&s->fetcher, s->connector, MQTT_RETAINED, err);
+    if (rc != 0 || (rc = drs_mqtt_log_in(&s->fetcher, err)) != 0) {
         return rc;
     }
-    return mqtt_subscribe(&s->fetcher, err);
+    return drs_mqtt_subscribe(&s->fetcher, err);
 }
 
 /* Returns 1 when an echo has come back without a message before it. */
@@ -346,8 +346,8 @@ static int follow(struct source *s, struct chassis_error *err)
 
 static int drop_session(struct source *s, struct chassis_error *err)
 {
-    int rc = mqtt_open(&s->client, s->connector, MQTT_DROP, err);
-    rc = rc == 0 ? mqtt_log_in(&s->client, err) : rc;
+    int rc = drs_mqtt_open(&s->client, s->connector, MQTT_DROP, err);
+    rc = rc == 0 ? drs_mqtt_log_in(&s->client, err) : rc;
     mqtt_close(&s->client);
     return rc;
 }
@@ -389,9 +389,9 @@ static int resume(struct source *s, struct chassis_error *err)
     struct mqtt_client *m = &s->client;
     struct chassis_error ignored = {0};
     bool was_unsure = has_flag(s, UNSURE);
-    int rc = mqtt_open(m, s->connector, MQTT_SESSION, err);
+    int rc = drs_mqtt_open(m, s->connector, MQTT_SESSION, err);
     rc = rc == 0 ? store_flag(s, UNSURE, true, err) : rc;
-    rc = rc == 0 ? mqtt_log_in(m, err) : rc;
+    rc = rc == 0 ? drs_mqtt_log_in(m, err) : rc;
     if (m->refused) {
         store_flag(s, UNSURE, was_unsure, &ignored);
     }
@@ -405,7 +405,7 @@ static int resume(struct source *s, struct chassis_error *err)
     m->subscribed = m->has_session && !was_unsure;
     s->phase = m->subscribed ? DRAINING : RECEIVING;
     s->lull.since_ms = drs_connector_now_ms();
-    return rc == 0 && !m->subscribed ? mqtt_subscribe(m, err) : rc;
+    return rc == 0 && !m->subscribed ? drs_mqtt_subscribe(m, err) : rc;
 }
 
 static int mqtt_source(struct drs_connector *c, struct chassis_error *err)

@@ -246,7 +246,8 @@ struct cat_correction cat_clock_history_correction(const struct cat_copied *stre
         return without_lag(h, next, event);
     }
     const struct cat_period *p = &h->periods[next - 1];
-    if (p->had_centre && chassis_view_starts_with(event->source, chassis_view_str("/devices/"))) {
+    if (p->had_centre && (chassis_view_starts_with(event->source, chassis_view_str("/devices/")) ||
+                          chassis_view_eq(event->source, chassis_view_str("/mqtt")))) {
         return (struct cat_correction){0};
     }
     if (p->was_set) {

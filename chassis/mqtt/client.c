@@ -1,0 +1,309 @@
+#include "mqtt/client.h"
+
+#include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <sys/param.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <mosquitto.h>
+
+#include "os/os.h"
+
+enum { KEEPALIVE_MIN_S = 5, LOOK_MS = 100, BATCH_BYTES = 1 << 20, NOT_GRANTED = 0x80 };
+
+static uint64_t now_ms(void)
+{
+    return chassis_os_monotonic_ns() / CHASSIS_NS_PER_MS;
+}
+
+static void on_log(struct mosquitto *mosq, void *data, int level, const char *text)
+{
+    struct mqtt_client *m = data;
+    if (level == MOSQ_LOG_ERR && m->trouble[0] == '\0') {
+        snprintf(m->trouble, sizeof m->trouble, "%s", text);
+    }
+}
+
+static void on_connect(struct mosquitto *mosq, void *data, int code, int flags)
+{
+    struct mqtt_client *m = data;
+    m->accepted = code == 0;
+    m->refused = code != 0;
+    m->has_session = (flags & 1) != 0;
+    m->until_ms = 0;
+    if (m->refused) {
+        chassis_error_set(&m->error, CHASSIS_UNAUTHENTICATED, "MQTT: %s",
+                          mosquitto_connack_string(code));
+    }
+}
+
+static void on_subscribe(struct mosquitto *mosq, void *data, int id, int n, const int *granted)
+{
+    struct mqtt_client *m = data;
+    size_t at = 0;
+    for (int i = 0; m->options.persistent && at < m->filters.len; i++) {
+        const char *filter = (const char *)m->filters.data + at;
+        at += strlen(filter) + 1;
+        if (i >= n || granted[i] == NOT_GRANTED) {
+            chassis_error_set(&m->error, CHASSIS_FAILED_PRECONDITION,
+                              "the broker refuses the subscription to '%s'", filter);
+        } else if (granted[i] == 0) {
+            m->options.granted_qos_0(m->options.data);
+        }
+    }
+    m->subscribed = m->error.code == 0;
+    m->until_ms = 0;
+}
+
+static void on_unsubscribe(struct mosquitto *mosq, void *data, int id)
+{
+    struct mqtt_client *m = data;
+    if (id == m->echo_id) {
+        m->echoed = true;
+        m->until_ms = 0;
+    }
+}
+
+static void on_publish(struct mosquitto *mosq, void *data, int id)
+{
+    struct mqtt_client *m = data;
+    m->published = true;
+    m->until_ms = 0;
+}
+
+static void on_message(struct mosquitto *mosq, void *data, const struct mosquitto_message *message)
+{
+    struct mqtt_client *m = data;
+    size_t len = MIN((size_t)message->payloadlen, MQTT_PAYLOAD_MAX + 1);
+    const struct mqtt_message copy = {
+        chassis_arena_copy(&m->arena, chassis_view_str(message->topic)),
+        chassis_arena_copy(&m->arena, chassis_view(message->payload, len)),
+        message->qos != 0 ? (uint16_t)message->mid : 0, message->retain};
+    chassis_buf_append(&m->received, &copy, sizeof copy);
+    m->messages = (struct mqtt_message *)(void *)(m->received.data + m->received.len) - ++m->n;
+    m->bytes += len;
+}
+
+/* Of a call of the library, which has just returned. */
+static int outcome(struct mqtt_client *m, int code, struct chassis_error *err)
+{
+    const char *text = mosquitto_strerror(code);
+    if (m->error.code != 0) {
+        *err = m->error;
+        return err->code;
+    }
+    return code == MOSQ_ERR_SUCCESS ? 0
+                                    : chassis_error_set(err, CHASSIS_UNAVAILABLE, "MQTT: %s",
+                                                        m->trouble[0] != '\0' ? m->trouble : text);
+}
+
+static int silence(struct mqtt_client *m, struct chassis_error *err)
+{
+    return chassis_error_set(err, CHASSIS_DEADLINE_EXCEEDED, "the MQTT broker does not answer");
+}
+
+static void await_answer(struct mqtt_client *m)
+{
+    m->until_ms = now_ms() + m->options.timeout_ms;
+}
+
+static int set_access(struct mqtt_client *m, struct chassis_error *err)
+{
+    const struct mqtt_options *o = &m->options;
+    const char *ca = o->ca,
+               *password = o->password != NULL && o->password[0] != '\0' ? o->password : NULL;
+    int rc = 0;
+    if (o->user != NULL && o->user[0] != '\0') {
+        rc = outcome(m, mosquitto_username_pw_set(m->mosq, o->user, password), err);
+    }
+    if (rc != 0 || !o->tls) {
+        return rc;
+    }
+    if (ca == NULL || ca[0] == '\0') {
+        static const char bundle[] =
+            "/etc/ssl/certs/ca-certificates.crt"; /* all that an image has */
+        ca = access(bundle, R_OK) == 0 ? bundle : NULL;
+        return outcome(m, mosquitto_tls_set(m->mosq, ca, "/etc/ssl/certs", NULL, NULL, NULL), err);
+    }
+    return mosquitto_tls_set(m->mosq, ca, NULL, NULL, NULL, NULL) == MOSQ_ERR_SUCCESS
+               ? 0
+               : chassis_error_set(err, CHASSIS_CONFIG, "%s: cannot read '%s'", o->ca_key, ca);
+}
+
+/* The library would go on with a handshake of TLS on a socket that is closed. */
+static int check_socket(struct mqtt_client *m, struct chassis_error *err)
+{
+    struct pollfd fd = {mosquitto_socket(m->mosq), POLLRDHUP, 0};
+    int code = 0;
+    if (poll(&fd, 1, 0) <= 0) {
+        return 0;
+    }
+    getsockopt(fd.fd, SOL_SOCKET, SO_ERROR, &code, &(socklen_t){sizeof code});
+    return chassis_error_set(err, CHASSIS_UNAVAILABLE, "MQTT: %s",
+                             code != 0 ? strerror(code) : "the connection was refused or closed");
+}
+
+/* The library may have taken the socket's error. But only a connection has had a round trip. */
+static bool was_reached(const struct mqtt_client *m)
+{
+    struct tcp_info info = {0};
+    getsockopt(mosquitto_socket(m->mosq), IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info});
+    return info.tcpi_rtt != 0;
+}
+
+static void init_library(void)
+{
+    mosquitto_lib_init();
+}
+
+int mqtt_open(struct mqtt_client *m, const struct mqtt_options *o, struct chassis_error *err)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, init_library);
+    *m = (struct mqtt_client){.options = *o, .mosq = mosquitto_new(o->id, !o->persistent, m)};
+    chassis_arena_init(&m->arena, NULL, 0, 0);
+    if (m->mosq == NULL) {
+        return chassis_error_code(err, -errno, "make a client of MQTT");
+    }
+    mosquitto_threaded_set(m->mosq, true); /* so it queues what it has to send */
+    mosquitto_int_option(m->mosq, MOSQ_OPT_TCP_NODELAY, 1);
+    mosquitto_log_callback_set(m->mosq, on_log);
+    mosquitto_connect_with_flags_callback_set(m->mosq, on_connect);
+    mosquitto_subscribe_callback_set(m->mosq, on_subscribe);
+    mosquitto_unsubscribe_callback_set(m->mosq, on_unsubscribe);
+    mosquitto_message_callback_set(m->mosq, on_message);
+    mosquitto_publish_callback_set(m->mosq, on_publish);
+    int keepalive_s = (int)MAX(o->timeout_ms / 1000, KEEPALIVE_MIN_S);
+    if (set_access(m, err) != 0 ||
+        outcome(m, mosquitto_connect_async(m->mosq, o->host, o->port, keepalive_s), err) != 0) {
+        return err->code;
+    }
+    await_answer(m);
+    int rc;
+    while ((rc = o->wait(o->data, mosquitto_socket(m->mosq), POLLOUT, LOOK_MS)) == 0) {
+        if (now_ms() > m->until_ms) {
+            return silence(m, err);
+        }
+    }
+    m->reached = rc > 0 && was_reached(m);
+    return rc < 0 ? rc : check_socket(m, err);
+}
+
+int mqtt_log_in(struct mqtt_client *m, struct chassis_error *err)
+{
+    int rc;
+    await_answer(m);
+    do {
+        if ((rc = mqtt_send(m, err)) != 0 || (rc = mqtt_receive(m, LOOK_MS, 0, err)) != 0) {
+            return rc;
+        }
+    } while (!m->accepted && (rc = check_socket(m, err)) == 0);
+    return rc;
+}
+
+void mqtt_close(struct mqtt_client *m)
+{
+    mosquitto_destroy(m->mosq);
+    chassis_buf_fini(&m->received);
+    chassis_buf_fini(&m->filters);
+    chassis_arena_fini(&m->arena);
+    *m = (struct mqtt_client){0};
+}
+
+int mqtt_subscribe(struct mqtt_client *m, const char *const *filters, size_t n,
+                   struct chassis_error *err)
+{
+    m->subscribed = n == 0;
+    if (n == 0) {
+        return 0;
+    }
+    chassis_buf_clear(&m->filters);
+    for (size_t i = 0; i < n; i++) {
+        chassis_buf_append(&m->filters, filters[i], strlen(filters[i]) + 1);
+    }
+    await_answer(m);
+    return outcome(m,
+                   mosquitto_subscribe_multiple(m->mosq, NULL, (int)n,
+                                                (char *const *)(uintptr_t)filters,
+                                                m->options.persistent, 0, NULL),
+                   err);
+}
+
+int mqtt_unsubscribe(struct mqtt_client *m, const char *filter, struct chassis_error *err)
+{
+    return outcome(m, mosquitto_unsubscribe(m->mosq, NULL, filter), err);
+}
+
+int mqtt_publish(struct mqtt_client *m, const char *topic, struct chassis_view payload,
+                 struct chassis_error *err)
+{
+    m->published = false;
+    await_answer(m);
+    return outcome(
+        m, mosquitto_publish(m->mosq, NULL, topic, (int)payload.len, payload.data, 1, false), err);
+}
+
+/* The library has no call for a ping. A broker also answers for a filter that it does not have. */
+int mqtt_echo(struct mqtt_client *m, struct chassis_error *err)
+{
+    m->echoed = false;
+    await_answer(m);
+    return outcome(m, mosquitto_unsubscribe(m->mosq, &m->echo_id, "drasi/never-subscribed/echo"),
+                   err);
+}
+
+int mqtt_receive(struct mqtt_client *m, int timeout_ms, size_t max, struct chassis_error *err)
+{
+    int ready = m->options.wait(m->options.data, mosquitto_socket(m->mosq), POLLIN, timeout_ms);
+    if (ready < 0) {
+        return ready;
+    }
+    int rc;
+    size_t before;
+    do {
+        before = m->n;
+        rc = outcome(m, mosquitto_loop_read(m->mosq, 1), err);
+    } while (rc == 0 && m->n != before && m->n < max && m->bytes < BATCH_BYTES);
+    if (rc != 0) {
+        return rc;
+    }
+    /* It queues a ping, or closes the socket if the last one has no answer. */
+    if ((m->accepted && mosquitto_loop_misc(m->mosq) != MOSQ_ERR_SUCCESS) ||
+        mosquitto_socket(m->mosq) < 0 ||
+        (ready == 0 && m->until_ms != 0 && now_ms() > m->until_ms)) {
+        return silence(m, err);
+    }
+    return 0;
+}
+
+int mqtt_send(struct mqtt_client *m, struct chassis_error *err)
+{
+    return mosquitto_want_write(m->mosq) ? outcome(m, mosquitto_loop_write(m->mosq, 1), err) : 0;
+}
+
+void mqtt_clear(struct mqtt_client *m)
+{
+    chassis_arena_fini(&m->arena);
+    chassis_arena_init(&m->arena, NULL, 0, 0);
+    chassis_buf_clear(&m->received);
+    m->messages = NULL;
+    m->n = m->bytes = 0;
+}
+
+bool mqtt_is_filter(const char *text)
+{
+    return text[0] != '\0' && mosquitto_sub_topic_check(text) == MOSQ_ERR_SUCCESS &&
+           mosquitto_validate_utf8(text, (int)strlen(text)) == MOSQ_ERR_SUCCESS;
+}
+
+bool mqtt_matches(const char *filter, const char *topic)
+{
+    bool matches = false;
+    return mqtt_is_filter(topic) && mosquitto_pub_topic_check(topic) == MOSQ_ERR_SUCCESS &&
+           mosquitto_topic_matches_sub(filter, topic, &matches) == MOSQ_ERR_SUCCESS && matches;
+}

@@ -1,0 +1,162 @@
+/* The plugin's entry, its thread, and the steps that this runs on the loop. */
+#include <errno.h>
+#include <poll.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "base/prng.h"
+#include "catalyst/mqtt/internal.h"
+#include "os/future.h"
+#include "os/os.h"
+
+#define LOST_NS (86400 * CHASSIS_TIME_S_NS)
+
+static void begin_step(void *bridge)
+{
+    struct cat_bridge *b = bridge;
+    b->step(b);
+}
+
+/* The broker ends every write and read, and closes only after the bridge. */
+int cat_bridge_run(struct cat_bridge *b, cat_bridge_step step)
+{
+    struct chassis_future *end = b->step_end = chassis_future_new();
+    b->step = step;
+    chassis_os_post_call(b->o->loop, begin_step, b);
+    return chassis_future_wait_for(end, UINT64_MAX, "", &b->error);
+}
+
+void cat_bridge_end_step(void *bridge, int status, const struct chassis_error *err)
+{
+    const struct cat_bridge *b = bridge;
+    chassis_future_complete(status, status != 0 ? chassis_error_text(err) : "", b->step_end);
+}
+
+void cat_bridge_wake(struct cat_bridge *b)
+{
+    eventfd_write(b->wake_fd, 1);
+}
+
+int cat_bridge_wait(void *bridge, int fd, short events, int timeout_ms)
+{
+    struct cat_bridge *b = bridge;
+    struct pollfd fds[] = {{fd, events, 0}, {b->wake_fd, POLLIN, 0}};
+    if (!b->stopping && poll(fds, 2, timeout_ms) > 0 && fds[1].revents != 0) {
+        eventfd_read(b->wake_fd, &(eventfd_t){0});
+    }
+    return b->stopping ? CHASSIS_CANCELLED : fds[0].revents != 0;
+}
+
+/* ---- filters ---- */
+
+/* Whether some topic fits both. */
+static bool overlap(const char *a, const char *b)
+{
+    while (a[0] != '#' && b[0] != '#') {
+        size_t n = strcspn(a, "/"), m = strcspn(b, "/");
+        if (a[0] != '+' && b[0] != '+' && (n != m || memcmp(a, b, n) != 0)) {
+            return false;
+        }
+        if (a[n] == '\0' || b[m] == '\0') {
+            return a[n] == b[m] || strcmp(a + n, "/#") == 0 || strcmp(b + m, "/#") == 0;
+        }
+        a += n + 1;
+        b += m + 1;
+    }
+    return true;
+}
+
+static int check_filters(const struct cat_mqtt_options *o, struct chassis_error *err)
+{
+    size_t n_in = o->subscribe.n;
+    for (size_t i = 0; i < n_in + o->publish.n; i++) {
+        const char *filter = i < n_in ? o->subscribe.items[i] : o->publish.items[i - n_in];
+        if (!mqtt_is_filter(filter)) {
+            return chassis_error_set(err, CHASSIS_CONFIG, "catalyst.mqtt: '%s' is no topic filter",
+                                     filter);
+        }
+        for (size_t k = 0; i >= n_in && k < n_in; k++) {
+            if (overlap(filter, o->subscribe.items[k])) {
+                return chassis_error_set(
+                    err, CHASSIS_CONFIG,
+                    "catalyst.mqtt: '%s' and '%s' overlap, so commands would come back as messages",
+                    filter, o->subscribe.items[k]);
+            }
+        }
+    }
+    return 0;
+}
+
+/* ---- a term ---- */
+
+static const char *problem(struct cat_bridge *b)
+{
+    if (!b->working) {
+        return b->problem.code != 0 ? b->problem.text : "the broker has not answered yet";
+    }
+    if (b->row.lost_ns != 0 &&
+        llabs(cat_clock_wall(cat_broker_clock(b->o->broker)) - b->row.lost_ns) < LOST_NS) {
+        return "the broker has lost the session within the last day, and any messages that waited "
+               "in it: make it persistent";
+    }
+    return b->qos_0 ? "the broker grants only QoS 0, so it keeps no message for Catalyst" : NULL;
+}
+
+static void bridge_free(struct cat_bridge *b)
+{
+    close(b->wake_fd);
+    chassis_buf_fini(&b->old_filters);
+    chassis_buf_fini(&b->filters);
+    chassis_buf_fini(&b->command);
+    free(b);
+}
+
+static void on_stopped(void *bridge)
+{
+    struct cat_bridge *b = bridge;
+    chassis_os_thread_stop(b->thread);
+    b->closed(b->closed_data);
+    bridge_free(b);
+}
+
+static void run_thread(void *bridge)
+{
+    struct cat_bridge *b = bridge;
+    cat_session_keep_up(b);
+    chassis_os_post_call(b->o->loop, on_stopped, b);
+}
+
+static int bridge_open(const struct cat_mqtt_options *options, struct cat_bridge **ret_bridge,
+                       struct chassis_error *err)
+{
+    int fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (fd < 0) {
+        return chassis_error_code(err, -errno, "start the bridge");
+    }
+    struct cat_bridge *b = chassis_base_zalloc(sizeof *b);
+    b->o = options;
+    b->wake_fd = fd;
+    chassis_base_random_bytes(&b->next_id, sizeof b->next_id);
+    int rc = cat_session_load(b, err);
+    if (rc == 0 && (rc = chassis_os_thread_start("mqtt", &b->thread)) != 0) {
+        chassis_error_code(err, rc, "start the bridge");
+    }
+    if (rc != 0) {
+        bridge_free(b);
+        return rc;
+    }
+    chassis_os_post_call(b->thread, run_thread, b);
+    *ret_bridge = b;
+    return 0;
+}
+
+static void bridge_close(struct cat_bridge *b, void (*closed)(void *data), void *data)
+{
+    b->closed = closed;
+    b->closed_data = data;
+    b->stopping = true;
+    cat_bridge_wake(b);
+}
+
+__attribute__((visibility("default"))) const struct cat_mqtt_plugin cat_mqtt_plugin = {
+    DRAFT_VERSION, check_filters, bridge_open, bridge_close, problem};

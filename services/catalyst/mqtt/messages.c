@@ -1,0 +1,206 @@
+/* Messages become events.
+ *
+ * A new connection begins with the messages whose acknowledgements the broker has not got, in their
+ * order and with their packet ids. Each event has that id, and the session in its own id. So the
+ * stream itself says which of them are repeats, also after a crash.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/param.h>
+
+#include "base/hash.h"
+#include "base/utf8.h"
+#include "catalyst/event/build.h"
+#include "catalyst/mqtt/internal.h"
+
+#define SOURCE    "/mqtt"
+#define PACKET_ID chassis_view_str("mqttid")
+#define ID_PREFIX "%08" PRIx32 "-"
+#define WARN_NS   (60 * CHASSIS_NS_PER_S)
+
+enum { ID_SIZE = 32 };
+
+struct batch {
+    struct cat_bridge *bridge;
+    struct cat_publish publish;
+    struct cat_publish_order order;
+    struct cat_publish_event events[];
+};
+
+/* ---- repeats ---- */
+
+/* False for QoS 0, which is never repeated. */
+static bool hash_of(const struct cat_event *e, uint32_t *ret_hash)
+{
+    struct cat_value id;
+    if (!cat_event_attribute(e, PACKET_ID, &id) || id.type != CAT_INTEGER) {
+        return false;
+    }
+    uint32_t hash = chassis_crc32c(chassis_crc32c(0, e->subject.data, e->subject.len), e->data.data,
+                                   e->data.len);
+    *ret_hash = hash << 16 | (uint16_t)id.integer;
+    return true;
+}
+
+static void remember(struct cat_bridge *b, const struct cat_event *event)
+{
+    if (hash_of(event, &b->recent[b->n_recent % RECENT_MAX])) {
+        b->n_recent++;
+    }
+}
+
+/* The repeats end with the first message that is not one. */
+static bool is_repeat(struct cat_bridge *b, const struct cat_event *event)
+{
+    uint32_t hash;
+    if (b->repeat_from == UINT64_MAX || !hash_of(event, &hash)) {
+        return false;
+    }
+    for (uint64_t i = b->n_recent; i > b->repeat_from && b->n_recent - i < RECENT_MAX; i--) {
+        if (b->recent[(i - 1) % RECENT_MAX] == hash) {
+            b->repeat_from = i;
+            return true;
+        }
+    }
+    b->repeat_from = UINT64_MAX;
+    return false;
+}
+
+static void on_recalled(struct cat_fetch *fetch, const struct cat_log_event *stored)
+{
+    struct cat_bridge *b = chassis_container_of(fetch, struct cat_bridge, fetch);
+    struct cat_event event;
+    char prefix[ID_SIZE];
+    snprintf(prefix, sizeof prefix, ID_PREFIX, b->row.session);
+    if (cat_event_parse(stored->bytes, &event, NULL) == 0 &&
+        chassis_view_is(event.source, SOURCE) &&
+        chassis_view_starts_with(event.id, chassis_view_str(prefix))) {
+        remember(b, &event);
+    }
+}
+
+/* A damaged event must not stop the bridge. */
+static void on_fetched(struct cat_fetch *fetch, int status, uint64_t next,
+                       const struct chassis_error *err)
+{
+    cat_bridge_end_step(chassis_container_of(fetch, struct cat_bridge, fetch),
+                        status != CHASSIS_CORRUPT ? status : 0, err);
+}
+
+void cat_messages_recall(struct cat_bridge *b)
+{
+    struct cat_stream_info info;
+    struct chassis_error err = {0};
+    if (cat_stream_get(b->o->broker, chassis_view_str(b->o->stream), &info, &err) != 0) {
+        cat_bridge_end_step(b, err.code, &err);
+        return;
+    }
+    b->n_recent = 0;
+    b->fetch =
+        (struct cat_fetch){.stream = chassis_view_str(b->o->stream),
+                           .from = info.log.readable + 1 - MIN(info.log.readable, RECENT_MAX),
+                           .events_max = RECENT_MAX,
+                           .past_retention = true,
+                           .event = on_recalled,
+                           .done = on_fetched};
+    cat_fetch(b->o->broker, &b->fetch);
+}
+
+/* ---- storing ---- */
+
+static struct chassis_view event_of(struct cat_bridge *b, const struct mqtt_message *m,
+                                    int64_t now_ns)
+{
+    const struct cat_value none = {0};
+    const struct cat_attribute attributes[] = {
+        {chassis_view_str("subject"), cat_value_string(m->topic)},
+        {chassis_view_str("time"),
+         cat_value_timestamp(now_ns / CHASSIS_TIME_S_NS, (int32_t)(now_ns % CHASSIS_TIME_S_NS))},
+        {PACKET_ID, m->packet_id != 0 ? cat_value_integer(m->packet_id) : none},
+        {chassis_view_str("mqttretain"), m->retained ? cat_value_boolean(true) : none},
+    };
+    bool is_text =
+        chassis_utf8_valid(m->payload) && memchr(m->payload.data, 0, m->payload.len) == NULL;
+    struct chassis_buf bytes = {0};
+    char id[ID_SIZE];
+    snprintf(id, sizeof id, ID_PREFIX "%016" PRIx64, b->row.session, b->next_id++);
+    const struct cat_event_parts parts = {.id = chassis_view_str(id),
+                                          .source = chassis_view_str(SOURCE),
+                                          .type = chassis_view_str("mqtt.message"),
+                                          .attributes = attributes,
+                                          .attribute_count =
+                                              sizeof attributes / sizeof attributes[0],
+                                          .data_kind = is_text ? CAT_DATA_TEXT : CAT_DATA_BINARY,
+                                          .data = m->payload};
+    cat_event_build(&parts, &bytes);
+    return chassis_arena_take(&b->client.arena, &bytes);
+}
+
+static void skip(struct cat_bridge *b, const struct mqtt_message *m, const char *why)
+{
+    uint64_t now_ns = chassis_now_ns(b->o->loop);
+    chassis_counter_add(b->o->skipped, 1);
+    if (now_ns >= b->warn_again_ns) {
+        b->warn_again_ns = now_ns + WARN_NS;
+        chassis_log_warn(b->o->log, "a message of MQTT is skipped",
+                         chassis_f_view("topic", m->topic), chassis_f_str("why", why));
+    }
+}
+
+static void on_published(struct cat_publish *publish)
+{
+    struct batch *batch = chassis_container_of(publish, struct batch, publish);
+    struct cat_bridge *b = batch->bridge;
+    int status = publish->status;
+    for (uint32_t i = 0; i < publish->n_events; i++) {
+        if (batch->events[i].status == 0 && batch->events[i].sequence != 0) {
+            remember(b, &batch->events[i].event);
+            chassis_counter_add(b->o->stored, 1);
+        } else if (status == 0) {
+            status = batch->events[i].status;
+        }
+    }
+    cat_bridge_end_step(b, status, &publish->err);
+    free(batch);
+}
+
+void cat_messages_store(struct cat_bridge *b)
+{
+    struct cat_clock *clock = cat_broker_clock(b->o->broker);
+    int64_t now_ns = clock->has_centre ? cat_clock_centre(clock) : cat_clock_wall(clock);
+    struct chassis_view stream = chassis_view_str(b->o->stream);
+    struct chassis_error err = {0};
+    struct cat_stream_info info;
+    if (cat_stream_get(b->o->broker, stream, &info, &err) != 0) {
+        cat_bridge_end_step(b, err.code, &err);
+        return;
+    }
+    struct batch *batch =
+        chassis_base_zalloc(sizeof *batch + b->client.n * sizeof batch->events[0]);
+    batch->bridge = b;
+    batch->publish = (struct cat_publish){.stream = stream,
+                                          .events = batch->events,
+                                          .order = &batch->order,
+                                          .stop_at_refusal = true,
+                                          .done = on_published};
+    for (size_t i = 0; i < b->client.n; i++) {
+        const struct mqtt_message *m = &b->client.messages[i];
+        struct cat_event *event = &batch->events[batch->publish.n_events].event;
+        struct chassis_view bytes = event_of(b, m, now_ns);
+        if (bytes.len > info.config.event_bytes_max ||
+            (info.config.bytes_max != 0 && bytes.len > info.config.bytes_max)) {
+            skip(b, m, "it is too large for the stream");
+        } else if (cat_event_parse(bytes, event, &err) != 0) {
+            skip(b, m, chassis_error_text(&err));
+        } else if (is_repeat(b, event)) {
+            chassis_counter_add(b->o->repeated, 1);
+        } else {
+            batch->publish.n_events++;
+        }
+    }
+    if (batch->publish.n_events != 0) {
+        cat_publish(b->o->broker, &batch->publish);
+    } else {
+        on_published(&batch->publish);
+    }
+}

@@ -1,0 +1,126 @@
+#include "catalyst/mqtt/mqtt.h"
+
+#include <stdio.h>
+
+#include <chassis/metrics.h>
+#include <chassis/plugin/secret_store.h>
+
+#include "os/plugins.h"
+
+#define PLUGIN "/catalyst-mqtt.so"
+
+enum { PLAIN_PORT = 1883, TLS_PORT = 8883 };
+
+CONFIG_TABLE(cat_mqtt_keys, cat_mqtt_options, CAT_MQTT_KEYS);
+
+static bool parse_url(struct cat_mqtt_options *o)
+{
+    o->tls = strncmp(o->url, "mqtts", strlen("mqtts")) == 0;
+    const char *scheme = o->tls ? "mqtts://" : "mqtt://";
+    if (strncmp(o->url, scheme, strlen(scheme)) != 0 || strchr(o->url, '@') != NULL) {
+        return false;
+    }
+    const char *host = o->url + strlen(scheme);
+    if (!host_port_split(chassis_view(host, strcspn(host, "/")), &o->address)) {
+        return false;
+    }
+    if (!o->address.has_port) {
+        o->address.port = o->tls ? TLS_PORT : PLAIN_PORT;
+    }
+    return o->address.host[0] != '\0';
+}
+
+static int load_plugin(struct cat_mqtt *mqtt, struct chassis_error *err)
+{
+    char directory[PATH_MAX], path[PATH_MAX + sizeof PLUGIN];
+    void *symbol;
+    if (chassis_os_plugin_directory(NULL, "catalyst.mqtt.url", directory, err) != 0) {
+        return err->code;
+    }
+    snprintf(path, sizeof path, "%s" PLUGIN, directory);
+    if (chassis_os_plugin_load(path, "cat_mqtt_plugin", &symbol, err) != 0) {
+        return chassis_error_wrap(err, "install the package draft-catalyst-mqtt");
+    }
+    const struct cat_mqtt_plugin *plugin = symbol;
+    if (strcmp(plugin->version, DRAFT_VERSION) != 0) {
+        return chassis_error_set(err, CHASSIS_BAD_VERSION, "'%s' is of another release", path);
+    }
+    mqtt->plugin = plugin;
+    return 0;
+}
+
+static enum chassis_check_state check(void *data, struct chassis_buf *ret_why)
+{
+    struct cat_mqtt *mqtt = data;
+    const char *problem = mqtt->bridge != NULL ? mqtt->plugin->problem(mqtt->bridge) : NULL;
+    if (problem == NULL && mqtt->unusable.code == 0) {
+        return CHASSIS_CHECK_OK;
+    }
+    chassis_buf_append_str(ret_why, problem != NULL ? problem : mqtt->unusable.text);
+    return CHASSIS_CHECK_DEGRADED;
+}
+
+static struct chassis_counter *messages_that_are(const char *outcome)
+{
+    return chassis_counter("catalyst_mqtt_messages_total", "Messages from and to the MQTT broker.",
+                           &(struct chassis_label){"outcome", outcome}, 1);
+}
+
+/* A board far away must keep its link, so a missing plugin or secret only degrades it. */
+int cat_mqtt_configure(struct cat_mqtt *mqtt, struct chassis *c, struct chassis_error *err)
+{
+    struct cat_mqtt_options *o = &mqtt->options;
+    bool has_filters = o->subscribe.n + o->publish.n != 0;
+    if (o->url[0] == '\0' && !has_filters) {
+        return 0;
+    }
+    if (!parse_url(o) || !has_filters) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "catalyst.mqtt needs subscribe or publish, and a url as "
+                                 "mqtt://HOST:PORT or mqtts://HOST:PORT");
+    }
+    if (o->ca[0] != '\0' && !o->tls) {
+        return chassis_error_set(err, CHASSIS_CONFIG, "catalyst.mqtt.ca needs a url with mqtts://");
+    }
+    o->loop = chassis_loop(c);
+    o->log = chassis_log_module("catalyst.mqtt");
+    o->stored = messages_that_are("stored");
+    o->repeated = messages_that_are("repeated");
+    o->skipped = messages_that_are("skipped");
+    o->published = messages_that_are("published");
+    o->connected =
+        chassis_gauge("catalyst_mqtt_connected", "1 while the bridge to MQTT works.", NULL, 0);
+    chassis_with_check(c, "mqtt", check, mqtt);
+    if ((o->password_secret[0] != '\0' &&
+         chassis_secret(c, o->password_secret, &o->password, &mqtt->unusable) != 0) ||
+        load_plugin(mqtt, &mqtt->unusable) != 0) {
+        chassis_log_error(o->log, "there is no bridge to MQTT", chassis_f_err(&mqtt->unusable));
+    }
+    return mqtt->plugin != NULL ? mqtt->plugin->check_filters(o, err) : 0;
+}
+
+void cat_mqtt_open(struct cat_mqtt *mqtt, struct cat_broker *broker, struct cat_groups *groups)
+{
+    if (mqtt->plugin != NULL) {
+        mqtt->options.broker = broker;
+        mqtt->options.groups = groups;
+        chassis_error_clear(&mqtt->unusable);
+        mqtt->plugin->open(&mqtt->options, &mqtt->bridge, &mqtt->unusable);
+    }
+}
+
+void cat_mqtt_close(struct cat_mqtt *mqtt, void (*closed)(void *data), void *data)
+{
+    struct cat_bridge *bridge = mqtt->bridge;
+    mqtt->bridge = NULL;
+    if (bridge != NULL) {
+        mqtt->plugin->close(bridge, closed, data);
+    } else {
+        closed(data);
+    }
+}
+
+void cat_mqtt_fini(struct cat_mqtt *mqtt)
+{
+    chassis_secret_wipe(&mqtt->options.password);
+}

@@ -1,0 +1,201 @@
+/* Connections to the broker, and the session that it keeps between them.
+ *
+ * A subscription brings the retained messages again, so it is repeated only if it may be missing.
+ * That doubt is saved before a login, at which the broker may make an empty session.
+ */
+#include "base/backoff.h"
+#include "catalyst/broker/codec.h"
+#include "catalyst/mqtt/internal.h"
+
+#define ROW_KEY chassis_view_str("mqtt")
+
+enum {
+    TIMEOUT_MS = 20000,
+    POLL_MS = 1000,
+    PAUSE_MIN_MS = 100,
+    PAUSE_MAX_MS = 5000,
+    BATCH_MAX = 500
+};
+
+/* ---- on the loop ---- */
+
+int cat_session_load(struct cat_bridge *b, struct chassis_error *err)
+{
+    struct chassis_view bytes;
+    for (size_t i = 0; i < b->o->subscribe.n; i++) {
+        const char *filter = b->o->subscribe.items[i];
+        chassis_buf_append(&b->filters, filter, strlen(filter) + 1);
+    }
+    if (cat_catalog_get(cat_broker_catalog(b->o->broker), CAT_ROW_SITE_ROUTES, ROW_KEY, &bytes) ==
+            0 &&
+        cat_row_decode(&cat_mqtt_row_layout, bytes, NULL, 0, &b->row, err) != 0) {
+        return err->code;
+    }
+    chassis_buf_append_view(&b->old_filters, b->row.filters);
+    b->row.filters = chassis_buf_view(&b->old_filters);
+    b->subscribed =
+        b->row.subscribed && chassis_view_eq(b->row.filters, chassis_buf_view(&b->filters));
+    return 0;
+}
+
+static void on_saved(struct cat_commit *commit)
+{
+    struct chassis_error err = {0};
+    cat_bridge_end_step(chassis_container_of(commit, struct cat_bridge, commit),
+                        commit->status != 0 ? cat_commit_error(commit, &err) : 0, &err);
+}
+
+/* Ends the step. Attempts that keep failing change nothing, and so write nothing. */
+static void save(struct cat_bridge *b)
+{
+    struct cat_catalog *catalog = cat_broker_catalog(b->o->broker);
+    struct chassis_error err = {0};
+    struct chassis_buf bytes = {0};
+    struct chassis_view saved = {0};
+    cat_row_encode(&cat_mqtt_row_layout, &b->row, &bytes);
+    const struct cat_change change = {CAT_ROW_SITE_ROUTES, ROW_KEY, chassis_buf_view(&bytes)};
+    cat_catalog_get(catalog, change.kind, change.key, &saved);
+    b->commit = (struct cat_commit){.done = on_saved};
+    if (chassis_view_eq(saved, change.value) ||
+        cat_catalog_commit(catalog, &change, 1, &b->commit, &err) != 0) {
+        cat_bridge_end_step(b, err.code, &err);
+    }
+    chassis_buf_fini(&bytes);
+}
+
+static void save_doubt(struct cat_bridge *b)
+{
+    b->row.subscribed = false;
+    save(b);
+}
+
+static void save_new_session(struct cat_bridge *b)
+{
+    if (b->row.filters.len != 0) {
+        b->row.lost_ns = cat_clock_wall(cat_broker_clock(b->o->broker));
+        chassis_log_warn(b->o->log, "the MQTT broker has lost the session");
+    }
+    chassis_base_random_bytes(&b->row.session, sizeof b->row.session);
+    b->row.session |= 1;
+    b->n_recent = 0;
+    save(b);
+}
+
+static void report_working(struct cat_bridge *b)
+{
+    chassis_log_info(b->o->log, "connected to the MQTT broker", chassis_f_str("url", b->o->url));
+    chassis_gauge_set(b->o->connected, 1);
+    b->working = b->row.subscribed = true;
+    b->row.filters = chassis_buf_view(&b->filters);
+    save(b);
+}
+
+static void report_failure(struct cat_bridge *b)
+{
+    chassis_error_wrap(&b->error, "no bridge to %s", b->o->url);
+    if (!b->stopping && (b->working || b->problem.code != b->error.code)) {
+        chassis_log_warn(b->o->log, "the bridge to MQTT is down", chassis_f_err(&b->error));
+    }
+    chassis_gauge_set(b->o->connected, 0);
+    b->working = false;
+    b->problem = b->error;
+    cat_bridge_commands_leave(b);
+}
+
+/* ---- on the thread ---- */
+
+static void on_qos_0(void *bridge)
+{
+    ((struct cat_bridge *)bridge)->qos_0 = true;
+}
+
+static bool is_wanted(const struct cat_bridge *b, const char *filter)
+{
+    for (size_t i = 0; i < b->o->subscribe.n; i++) {
+        if (strcmp(b->o->subscribe.items[i], filter) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int subscribe(struct cat_bridge *b)
+{
+    for (size_t at = 0; at < b->row.filters.len;) {
+        const char *filter = (const char *)b->row.filters.data + at;
+        at += strlen(filter) + 1;
+        if (!is_wanted(b, filter) && mqtt_unsubscribe(&b->client, filter, &b->error) != 0) {
+            return b->error.code;
+        }
+    }
+    b->qos_0 = false;
+    return mqtt_subscribe(&b->client, b->o->subscribe.items, b->o->subscribe.n, &b->error);
+}
+
+static bool log_in(struct cat_bridge *b)
+{
+    const struct cat_mqtt_options *o = b->o;
+    struct mqtt_client *m = &b->client;
+    const struct mqtt_options options = {.host = o->address.host,
+                                         .id = o->client_id,
+                                         .port = o->address.port,
+                                         .persistent = true,
+                                         .tls = o->tls,
+                                         .user = o->user,
+                                         .password = (const char *)o->password.data,
+                                         .ca = o->ca,
+                                         .ca_key = "catalyst.mqtt.ca",
+                                         .timeout_ms = TIMEOUT_MS,
+                                         .wait = cat_bridge_wait,
+                                         .granted_qos_0 = on_qos_0,
+                                         .data = b};
+    if (mqtt_open(m, &options, &b->error) != 0 || cat_bridge_run(b, save_doubt) != 0) {
+        return false;
+    }
+    bool accepted = mqtt_log_in(m, &b->error) == 0;
+    b->subscribed &= m->has_session || m->refused;
+    if (!accepted ||
+        ((!m->has_session || b->row.session == 0) && cat_bridge_run(b, save_new_session) != 0)) {
+        return false;
+    }
+    b->repeat_from = m->has_session ? 0 : UINT64_MAX;
+    m->subscribed = b->subscribed;
+    return m->subscribed || subscribe(b) == 0;
+}
+
+/* Sending anything would acknowledge what was received. So if the stream refuses, the connection
+ * ends, and the broker repeats those messages on the next. */
+static bool exchange(struct cat_bridge *b)
+{
+    struct mqtt_client *m = &b->client;
+    if (m->n == 0 &&
+        (mqtt_send(m, &b->error) != 0 || mqtt_receive(m, POLL_MS, BATCH_MAX, &b->error) != 0)) {
+        return false;
+    }
+    b->subscribed = m->subscribed;
+    if (m->n != 0 && cat_bridge_run(b, cat_messages_store) != 0) {
+        return false;
+    }
+    mqtt_clear(m);
+    if (!b->working && m->subscribed &&
+        (cat_bridge_commands_join(b) != 0 || cat_bridge_run(b, report_working) != 0)) {
+        return false;
+    }
+    return cat_bridge_commands_advance(b) == 0;
+}
+
+void cat_session_keep_up(struct cat_bridge *b)
+{
+    bool recalled = b->o->subscribe.n == 0;
+    for (unsigned failures = 0; !b->stopping; failures++) {
+        chassis_error_set(&b->error, CHASSIS_CANCELLED, "Catalyst is stopping");
+        recalled = recalled || cat_bridge_run(b, cat_messages_recall) == 0;
+        for (bool open = recalled && log_in(b); open;) {
+            open = exchange(b);
+        }
+        mqtt_close(&b->client);
+        failures = b->working ? 0 : failures;
+        cat_bridge_run(b, report_failure);
+        cat_bridge_wait(b, -1, 0, (int)backoff_ceiling(PAUSE_MIN_MS, PAUSE_MAX_MS, failures));
+    }
+}
