@@ -12,6 +12,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
 from catalysts import PATIENCE  # noqa: E402
 from e2e import check, main, processes, wait_for  # noqa: E402
+from mqtt_broker import Mosquitto, connected  # noqa: E402
 from sites import Centre, Site, events  # noqa: E402
 
 
@@ -39,11 +40,16 @@ def a_centre_and_a_site_go_on(running):
         check((shop["up"], shop["down"], shop["silence_ms"]) == (["readings"], ["commands"], 3600000),
               "its class")
         text = re.sub(r"centre: .*", f"centre: 127.0.0.1:{centre.port}", (folder / "file").read_text("ascii"))
-        site = Site(running, text, records=True, start=False)
+        has_mqtt = (folder / "has-mqtt").exists()
+        site = Site(running, text, Mosquitto(running).flags if has_mqtt else [], records=True, start=False)
         os.rename(folder / "site", site.catalyst.data)
         site.catalyst.start(PATIENCE)
         wait_for("the stored record", lambda: site.value("tax") == "19", PATIENCE, 0.1)
         exchange(centre, site, 3)
+        if has_mqtt:
+            check(shop["streams"][0]["bytes_max"] == 8 << 20, "the settings of its class")
+            wait_for("the session that this broker lacks", lambda: "lost the session" in site.readiness(),
+                     PATIENCE, 0.1)
 
 
 def start_with(node, data):
@@ -84,7 +90,13 @@ def make(running):
     centre = Centre(running, records=True)
     centre.ask("sites", "class", "set", "shop", "--up", "readings", "--down", "commands", "--silence", "1h")
     centre.kv("set", "site-class/shop/tax", "19")
-    site = centre.site("a", records=True)
+    centre.ask("sites", "class", "stream", "shop", "readings", "--take", "type=r.>", "--max-bytes", "8MiB")
+    broker = Mosquitto(running)
+    site = centre.site("earlier", flags=broker.flags, records=True)
+    centre.until("earlier", "its link", lambda s: "report" in s)
+    site.catalyst.stop()
+    site.file.write_text(centre.add("a"), encoding="ascii")
+    connected(site.catalyst.start(PATIENCE))
     for n in (1, 2):
         exchange(centre, site, n)
     centre.until("a", "its records", lambda s: s["records"] == "current" and "report" in s)
@@ -94,6 +106,7 @@ def make(running):
         tar.add(centre.catalyst.data, "centre")
         tar.add(site.catalyst.data, "site")
         tar.add(site.file, "file")
+        tar.addfile(tarfile.TarInfo("has-mqtt"))
 
 
 if "DRAFT_COMPAT_NEW" in os.environ:
