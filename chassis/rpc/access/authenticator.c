@@ -1,10 +1,15 @@
 #include "rpc/access/authenticator.h"
 
+#include <time.h>
+
 #include "auth/jose.h"
+#include "base/view.h"
 #include "os/current.h"
 #include "os/os.h"
 #include "rpc/access/guard_impl.h"
 #include "rpc/server_impl.h"
+
+enum { CLOCK_SKEW_S = 60 };
 
 struct authentication { /* in the call's arena */
     struct chassis_task task;
@@ -20,22 +25,47 @@ static int check_scope(struct chassis_call *call, struct chassis_error *err)
     return scope != NULL ? chassis_call_check_scope(call, scope, err) : 0;
 }
 
+/* A lookup that finds nobody gives NULL or an empty text, and that proves nothing. */
+static bool names_somebody(const struct chassis_jwt_object *claims)
+{
+    bool any = false;
+    for (size_t i = 0; i < claims->n; i++) {
+        const struct chassis_jwt_member *claim = &claims->members[i];
+        bool empty = chassis_view_is(claim->json, "null") || chassis_view_is(claim->json, "\"\"");
+        if (empty && chassis_view_is(claim->name, "sub")) {
+            return false;
+        }
+        any |= !empty;
+    }
+    return any;
+}
+
+static bool read_optional_time(const struct chassis_jwt *jwt, const char *name, int64_t *seconds)
+{
+    return jose_member(&jwt->claims, name).len == 0 || chassis_jwt_seconds(jwt, name, seconds);
+}
+
 static int take_claims(struct authentication *a, const struct chassis_json *claims,
                        struct chassis_error *err)
 {
     struct chassis_access_token *user = &a->user;
     struct chassis_view text;
+    int64_t not_before_s = 0;
     user->expires_s = INT64_MAX;
     if (chassis_json_finish(claims, &text, NULL) != 0 ||
         !jose_object_parse(text, &a->call->arena, &user->jwt.claims) ||
-        (jose_member(&user->jwt.claims, "exp").len != 0 &&
-         !chassis_jwt_seconds(&user->jwt, "exp", &user->expires_s))) {
+        !read_optional_time(&user->jwt, "exp", &user->expires_s) ||
+        !read_optional_time(&user->jwt, "nbf", &not_before_s)) {
         return chassis_error_set(err, CHASSIS_INTERNAL,
                                  "the authenticator's claims must be valid JSON, with each name "
-                                 "once, and with seconds in 'exp'");
+                                 "once, and with seconds in 'exp' and 'nbf'");
     }
-    if (user->jwt.claims.n == 0) {
+    if (!names_somebody(&user->jwt.claims)) {
         return 0;
+    }
+    if (not_before_s > time(NULL) + CLOCK_SKEW_S) {
+        return chassis_error_set(err, CHASSIS_UNAUTHENTICATED,
+                                 "token refused: it is not valid yet");
     }
     user->n_scopes = chassis_jwt_list(&user->jwt, "scope", &user->scopes);
     a->call->user = user;

@@ -40,7 +40,7 @@ def the_authenticator_guards_every_protocol(running):
             (method, "json", "{}", []), (method, "proto", "", ["-H", "connect-protocol-version: 1"]),
             (method, "grpc-web-text", "AAAAAAA=", []),
             (method, "grpc", pinned, ["--http2-prior-knowledge", "-H", "te: trailers"])):
-        for key in ("ann", "", "guest", "broken"):
+        for key in ("ann", "", "guest", "broken", "unknown", "early"):
             got = curl(url, "-H", f"content-type: application/{kind}", "-H", f"x-api-key:{key}", *more,
                        body=body).lower()
             check(("/memos/1" in got) == (key == "ann") and got.count("\ncontent-type:") == 1,

@@ -90,7 +90,10 @@ static int check_key(struct chassis_call *call, struct chassis_json *claims, voi
     if (key == NULL) {
         return 0;
     }
-    chassis_json_add_text(claims, "sub", key);
+    chassis_json_add_text(claims, "sub", strcmp(key, "unknown") != 0 ? key : NULL);
+    if (strcmp(key, "early") == 0) {
+        chassis_json_add_int(claims, "nbf", 100000000000);
+    }
     chassis_json_add_text(claims, "scope", strcmp(key, "guest") == 0 ? "read" : "read memos.write");
     if (strcmp(key, "expired") == 0 || strcmp(key, "twice") == 0) {
         chassis_json_add_int(claims, key[0] == 'e' ? "exp" : "sub", 1);
