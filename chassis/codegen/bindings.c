@@ -23,13 +23,22 @@ const field_proto *codegen_field_at(const struct codegen *g, struct codegen_type
     return codegen_field_at(g, type, chassis_view(dot + 1, path.len - len - 1));
 }
 
-bool codegen_is_raw(const struct codegen_type *type, const char *name)
+bool codegen_is_raw(const struct codegen *g, const struct codegen_type *type, const char *name)
 {
     const field_proto *field = codegen_field(type, chassis_view_str(name));
     if (field != NULL && (field->type_name == NULL || codegen_is_repeated(field))) {
         return false;
     }
-    return strcmp(field != NULL ? field->type_name : type->name, ".google.api.HttpBody") == 0;
+    type = field != NULL ? codegen_type(g, field->type_name) : type;
+    if (type == NULL || type->message == NULL || strcmp(type->name, ".google.api.HttpBody") != 0) {
+        return false;
+    }
+    for (size_t i = 0; i < type->message->n_reserved_name; i++) {
+        if (strcmp(type->message->reserved_name[i], "draft_raw_body") == 0) {
+            return true;
+        }
+    }
+    return false; /* a project's own copy, as in rest_is_raw */
 }
 
 static int check_variables(const struct codegen *g, const struct codegen_method *m,

@@ -175,7 +175,7 @@ void codegen_rules_source(struct codegen *g, const struct codegen_file *file,
 int codegen_read_bindings(struct codegen *g, struct codegen_file *file, struct chassis_error *err);
 void codegen_bindings_source(const struct codegen_method *m, struct chassis_buf *out);
 /* Whether a body is a google.api.HttpBody. `name` is a field of `type`; else it is all of `type`. */
-bool codegen_is_raw(const struct codegen_type *type, const char *name);
+bool codegen_is_raw(const struct codegen *g, const struct codegen_type *type, const char *name);
 /* The type that has the last field of "a.b.c", and that field. NULL if there is none. */
 const field_proto *codegen_field_at(const struct codegen *g, struct codegen_type **type,
                                     struct chassis_view path);

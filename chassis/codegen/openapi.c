@@ -172,7 +172,7 @@ static const char *body_schema(struct operation *o, struct codegen_type *type, c
 static void write_request_body(struct operation *o, struct chassis_buf *out)
 {
     const struct chassis_rest_binding *b = &o->binding->is;
-    if (b->body[0] != '\0' && o->is_rest && codegen_is_raw(o->request, b->body)) {
+    if (b->body[0] != '\0' && o->is_rest && codegen_is_raw(o->g, o->request, b->body)) {
         chassis_buf_append_str(out, ",\"requestBody\":{" RAW_CONTENT "}");
     } else if (b->body[0] != '\0') {
         const field_proto *resource = o->method->resource;
@@ -211,7 +211,7 @@ static void write_responses(struct operation *o, struct codegen_type *error_type
                            answer, error, answer);
     } else if (rest_has_no_body(status)) {
         chassis_buf_append_str(out, "\"Success.\"}");
-    } else if (o->is_rest && codegen_is_raw(o->response, name)) {
+    } else if (o->is_rest && codegen_is_raw(o->g, o->response, name)) {
         chassis_buf_append_str(out, "\"Success.\"," RAW_CONTENT "}");
     } else {
         chassis_buf_printf(out, "\"Success.\"," JSON_CONTENT "}",

@@ -131,7 +131,7 @@ static void review_binding(const struct review *r, const struct codegen_service 
              "service the option (draft.api.json) = {mask_from_body: true}");
     }
     if (streams_out(m) &&
-        codegen_is_raw(codegen_type(r->g, m->proto->output_type), b->response_body)) {
+        codegen_is_raw(r->g, codegen_type(r->g, m->proto->output_type), b->response_body)) {
         warn(r, where,
              "a stream of HttpBody is sent as JSON: to send bytes in pieces, use "
              "chassis_with_http_route");
