@@ -3,5 +3,5 @@ if(NOT CONDUIT_FOUND)
     message(STATUS "no example conduit: libsodium or libjwt is not installed")
     return()
 endif()
-chassis_service(NAME conduit SOURCES articles.c comments.c credentials.c main.c users.c
+chassis_service(NAME conduit SOURCES conduit.c
     PROTOS conduit/v1/conduit.proto PREFIX conduit MIGRATIONS migrations LIBS PkgConfig::CONDUIT)
