@@ -8,6 +8,7 @@ struct search {
     struct drs_query *query;
     struct drs_clause *remember; /* the clause whose output is being read, or NULL */
     bool timed;                  /* trueLater or trueNowOrLater evaluates the rows again */
+    enum drs_history_kind clock; /* the call that is looked for */
     bool of_clock[DRS_SLOTS_MAX];
 };
 
@@ -53,8 +54,13 @@ static bool add_comparison(struct search *s, const struct drs_expr *e, unsigned 
         clock = grows_with(clock);
     }
     if (c == NULL || clock == NULL || clock->index < c->width_in ||
-        c->calls[clock->index - c->width_in].kind != DRS_REALTIME ||
-        reads_clock(s, e->operands[1 - side])) {
+        c->calls[clock->index - c->width_in].kind != DRS_REALTIME) {
+        return false;
+    }
+    if (s->clock != DRS_REALTIME) {
+        return true; /* the search for that call has dealt with it */
+    }
+    if (reads_clock(s, e->operands[1 - side])) {
         return false;
     }
     struct drs_comparison *all =
@@ -102,7 +108,7 @@ static void visit_calls(struct search *s, struct drs_clause *c)
     s->remember = c;
     for (size_t i = 0; i < c->call_count; i++) {
         enum drs_history_kind kind = c->calls[i].kind;
-        s->of_clock[c->width_in + i] = kind == DRS_REALTIME;
+        s->of_clock[c->width_in + i] = kind == s->clock;
         s->timed |= kind == DRS_TRUE_LATER || kind == DRS_TRUE_NOW_OR_LATER;
         s->query->clock.has_timers |= kind <= DRS_INSIDE_WINDOW;
     }
@@ -126,12 +132,13 @@ static void visit_row(struct search *s, const struct drs_clause *c)
     memcpy(s->of_clock, of_clock, sizeof of_clock);
 }
 
-void drs_find_comparisons(struct drs_query *query, struct drs_clause *clauses)
+static void search_for(enum drs_history_kind clock, struct drs_query *query,
+                       struct drs_clause *clauses)
 {
-    struct search s = {.query = query};
+    struct search s = {.query = query, .clock = clock};
     for (struct drs_clause *c = clauses; c < clauses + query->clause_count; c++) {
         if (c->first) {
-            s = (struct search){.query = query};
+            s = (struct search){.query = query, .clock = clock};
         }
         if (c->kind == DRS_CLAUSE_REMEMBER) {
             visit_calls(&s, c);
@@ -147,6 +154,13 @@ void drs_find_comparisons(struct drs_query *query, struct drs_clause *clauses)
             visit_condition(&s, c->pattern.conditions[i].expr);
         }
     }
+}
+
+void drs_find_comparisons(struct drs_query *query, struct drs_clause *clauses)
+{
+    search_for(DRS_REALTIME, query, clauses);
+    /* People take this one for SQL's now(). It sets no timer, so a condition on it only warns. */
+    search_for(DRS_TRANSACTION_TIME, query, clauses);
     query->clock.has_timers |=
         query->clock.followed.len != 0 && drs_engine_has(query->engine, DRS_ENGINE_WATERMARKS);
 }

@@ -262,6 +262,8 @@ static void other_conditions_on_the_clock_warn(void **state)
 {
     static const char *const texts[] = {
         "WHERE datetime.realtime().hour > o.n RETURN 1",
+        "WHERE o.at < datetime.transaction() - duration({minutes: 5}) RETURN 1",
+        "WITH o, date.transaction() AS today WHERE o.at < today RETURN 1",
         "WHERE date.realtime() = o.at RETURN 1",
         "WHERE o.at < datetime.realtime() - duration({months: 1}) RETURN 1",
         "WHERE date.realtime().dayOfWeek IN [6, 7] RETURN 1",
@@ -275,6 +277,8 @@ static void other_conditions_on_the_clock_warn(void **state)
     }
     query("value", "MATCH (o:O) RETURN datetime.realtime()");
     query("timed", "MATCH (o:O) WHERE drasi.trueLater(o.at <= datetime.realtime(), o.at) RETURN 1");
+    query("both", "MATCH (o:O) WHERE datetime.transaction() < datetime.realtime() RETURN 1");
+    assert_string_equal(first_warning("both"), "");
     assert_string_equal(first_warning("value"), "");
     assert_string_equal(first_warning("timed"), "");
 }
