@@ -47,6 +47,8 @@ def an_idempotency_key_covers_the_files(running):
     desk.ok("executions continue", later, "a=x")
     check("cannot tell" in desk.ok("executions run work --idempotency-key later a=y").err,
           "files that cannot be compared get a warning")
+    check("key is empty" in desk.ok("executions create work --idempotency-key=").err
+          and "warning" not in desk.ok("executions create work").err, "so does the key of an unset variable")
 
 
 def a_write_with_a_request_id_counts_once(running):

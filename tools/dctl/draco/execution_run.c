@@ -214,6 +214,11 @@ static int read_options(struct dctl *d, EXT(Request) *req, struct chassis_error 
     req->validate_only = dctl_flag(d, "validate");
     req->idempotency_key = dctl_field(d, "idempotency-key");
     if (req->idempotency_key[0] == '\0') { /* with a key the call may be repeated */
+        if (dctl_string(d, "idempotency-key") != NULL) {
+            fputs("dctl: warning: the idempotency key is empty, so each such command creates "
+                  "another execution\n",
+                  d->err);
+        }
         req->idempotency_key = chassis_arena_alloc(&d->arena, CHASSIS_UUID_SIZE);
         chassis_uuid(req->idempotency_key);
     }
