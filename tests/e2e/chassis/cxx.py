@@ -61,4 +61,11 @@ def with_cmake_as_in_the_guide(running):
     check_tests(installed.build(SOURCE, BUILD, processes.workdir("cxx")) + "/stock_test")
 
 
-main(with_gcc, with_clang, with_cmake_as_in_the_guide)
+def a_project_without_the_language_is_told(running):
+    copy = shutil.copytree(SOURCE, running.directory("cxx") + "/stock")
+    run(["sed", "-i", "s/LANGUAGES C CXX/LANGUAGES C/", "CMakeLists.txt"], cwd=copy)
+    done = run(["cmake", "-G", "Ninja", "-B", "build", f"-DCMAKE_PREFIX_PATH={BUILD}"], cwd=copy, seconds=200)
+    check("stock.cc is not compiled: add CXX" in done.err, f"CMake names the cause {done.err[:500]}")
+
+
+main(with_gcc, with_clang, with_cmake_as_in_the_guide, a_project_without_the_language_is_told)
