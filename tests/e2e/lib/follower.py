@@ -12,7 +12,8 @@ class Board:
 
     def __init__(self, running, follows=True):
         self.project = Project(running.directory("project"))
-        own = Path(running.directory("board"))
+        # The real /etc and /var/lib/dpkg are mounted in it, so it is removed only after they are unmounted.
+        own = self.own = Path(processes.workdir("board"))
         for name in ("etc/draft", "real", "dpkg"):
             (own / name).mkdir(parents=True)
         (own / "etc/passwd").write_text("root:x:0:0::/root:/bin/sh\ndraft-app:x:0:0::/:/bin/false\n")
@@ -65,5 +66,8 @@ class Board:
         check(self.machine("resume").code == 0, "after a reboot")
 
     def remove(self):
-        self.stop_units()
-        hosts.shell("\n".join(f"umount -n --lazy {path}" for path in reversed(self.mounts)))
+        try:
+            self.stop_units()
+        finally:
+            hosts.shell("\n".join(f"umount -n --lazy {path}" for path in reversed(self.mounts)))
+        processes.rmtree(str(self.own))
