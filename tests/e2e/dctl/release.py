@@ -93,9 +93,12 @@ def a_project_becomes_an_image(running):
     os.umask(before)
     check(other["id"] == image["id"], "another folder, time, umask and environment give the same id")
     [debug] = first.glob("dist/debug/.build-id/*/*.debug")
-    address = re.search(r"(\w+) [Tt] main$", must("nm", first / "build-release/orders"), re.M)[1]
-    record = f"build_id={debug.parent.name}{debug.stem} frames=0x{address}"
-    check("#0  main at orders/" in dctl_ok(None, "stack", stdin=record, cwd=first).out, "its lines are kept")
+    symbols = must("nm", first / "build-release/orders")
+    for function, file in (("main", "orders/orders.c"), ("orders_list_items__invoke", ".*/orders.chassis.h")):
+        address = re.search(rf"(\w+) [Tt] {function}$", symbols, re.M)[1]
+        record = f"build_id={debug.parent.name}{debug.stem} frames=0x{address}"
+        stack = dctl_ok(None, "stack", stdin=record, cwd=first).out
+        check(re.search(f"#0  {function} at {file}:", stack), f"its lines are kept: {stack}")
     runs_as_a_container(running, first / "dist", image["id"])
 
     proto, migration = first / "proto/shop/orders/v1/orders.proto", next(first.glob("orders/migrations/*"))

@@ -14,7 +14,7 @@ enum { BUILD_MS = 4 * 3600 * 1000 };
 
 /* CMake reads this at the project's first project(). The program must not depend on its folder.
  * Assertions stay on, as in the builds that were tested. Without --gc-sections, a client would seem
- * to serve what it calls. */
+ * to serve what it calls. With DWARF 5, addr2line 2.40 can name the wrong file. */
 static const char settings[] =
     "# Written by dctl release.\n"
     "set(CHASSIS_RELEASE TRUE)\n"
@@ -22,7 +22,7 @@ static const char settings[] =
     "set(CMAKE_C_FLAGS_RELWITHDEBINFO \"-O2 -g\" CACHE STRING \"\")\n"
     "set(CMAKE_CXX_FLAGS_RELWITHDEBINFO \"-O2 -g\" CACHE STRING \"\")\n"
     "add_compile_options(\"-ffile-prefix-map=${CMAKE_SOURCE_DIR}=.\" -ffunction-sections "
-    "-fdata-sections)\n"
+    "-fdata-sections -gdwarf-4)\n"
     "if(CMAKE_SYSROOT)\n"
     "    add_compile_options(\"-ffile-prefix-map=${CMAKE_SYSROOT}=\")\n"
     "endif()\n"
