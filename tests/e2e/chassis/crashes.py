@@ -163,6 +163,12 @@ def dctl_stack_has_the_lines(running):
     Path(node.directory, "draft.yaml").write_text("name: shop\n", encoding="utf-8")
     wait_for("the crash that the next process reports",
              lambda: re.search(line, dctl(blueprint.address, "stack", "careless", cwd=node.data).out))
+    home = running.directory("operator")
+    Path(home, "draft.yaml").write_text(f"name: live\nendpoint: {blueprint.address}\n", encoding="utf-8")
+    there = {"cwd": node.data, "env": {"XDG_CONFIG_HOME": home}}
+    dctl_ok(None, "context", "import", home, **there)
+    advice = re.search("See: dctl (.*stack.*)", dctl(None, "status", "--context=live", **there).out)[1]
+    check(re.search(line, dctl_ok(None, *advice.split(), **there).out), "the advice keeps the context")
 
 
 def dctl_run_sanitizes_and_prints_the_stack(running):

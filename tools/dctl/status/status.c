@@ -113,6 +113,18 @@ static void print_since(struct dctl *d, uint64_t since_ns, uint64_t now_ns)
     }
 }
 
+/* Without the context, a pasted command would go to the project's or the default platform. */
+static const char *for_this_platform(struct dctl *d, const char *command)
+{
+    static const char program[] = "dctl ";
+    const char *context = dctl_string(d, "context");
+    if (context == NULL || strncmp(command, program, strlen(program)) != 0) {
+        return command;
+    }
+    return chassis_arena_printf(&d->arena, "dctl --context %s %s", context,
+                                command + strlen(program));
+}
+
 void dctl_print_findings(struct dctl *d, const struct survey_report *r, size_t max)
 {
     for (size_t i = 0; i < MIN(r->n_findings, max); i++) {
@@ -128,7 +140,7 @@ void dctl_print_findings(struct dctl *d, const struct survey_report *r, size_t m
             print_detail(d, "  at ", f->stack[k]);
         }
         print_detail(d, "", f->advice);
-        print_detail(d, "See: ", f->command);
+        print_detail(d, "See: ", for_this_platform(d, f->command));
         for (size_t k = 0; k < MIN(f->n_effects, SURVEY_EFFECTS_MAX); k++) {
             print_detail(d, "Effect: ", f->effects[k]);
         }
