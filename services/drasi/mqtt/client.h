@@ -41,10 +41,19 @@ void mqtt_seen_add(struct mqtt_seen *seen, const struct mqtt_message *message);
 bool mqtt_seen_covers(const struct mqtt_seen *seen, const struct mqtt_message *retained);
 void mqtt_seen_clear(struct mqtt_seen *seen);
 
+/* Nodes that may have missed a message. */
+struct mqtt_doubts {
+    size_t n_retained; /* messages that were compared */
+    size_t n_differing, n_unretained;
+    char first[64]; /* its topic */
+};
 struct drs_feed;
-/* Returns 1 if the stored node is as this change would leave it. */
-int mqtt_is_stored(const struct drs_feed *feed, const struct drs_feed_change *change,
-                   struct chassis_error *err);
+int mqtt_compare(const struct drs_feed *feed, const struct mqtt_message *retained,
+                 struct chassis_arena *arena, struct mqtt_doubts *doubts,
+                 struct chassis_error *err);
+/* Counts the stored nodes whose topics were not seen. */
+int mqtt_count_unretained(struct drs_feed *feed, const struct mqtt_seen *seen,
+                          struct mqtt_doubts *doubts, struct chassis_error *err);
 
 /* --- filters.c --- */
 

@@ -5,10 +5,12 @@
  * connection fetches them again that way, and the source takes those that the session has not had.
  */
 #include <search.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/hash.h"
+#include "base/utf8.h"
 #include "drasi/connectors/sources/feed.h"
 #include "drasi/mqtt/client.h"
 #include "replica/store.h"
@@ -77,12 +79,51 @@ static int read_node(struct chassis_txn *txn, void *data, struct chassis_error *
     return drs_read_node(txn, l->source, l->change->id, false, compare_node, l, err);
 }
 
-int mqtt_is_stored(const struct drs_feed *feed, const struct drs_feed_change *change,
-                   struct chassis_error *err)
+static void note_topic(struct mqtt_doubts *doubts, struct chassis_view topic)
 {
-    struct lookup l = {feed->connector->spec.id, change, false};
-    int rc = change->id.len <= DRS_ID_BYTES_MAX
-                 ? replica_store_read(feed->connector->consensus, read_node, &l, err)
-                 : 0;
-    return rc != 0 ? rc : l.same;
+    if (doubts->first[0] == '\0') {
+        snprintf(doubts->first, sizeof doubts->first, "%.*s", CHASSIS_VIEW_ARG(topic));
+        chassis_utf8_show(doubts->first, sizeof doubts->first);
+    }
+}
+
+int mqtt_compare(const struct drs_feed *feed, const struct mqtt_message *retained,
+                 struct chassis_arena *arena, struct mqtt_doubts *doubts, struct chassis_error *err)
+{
+    struct drs_connector *c = feed->connector;
+    struct drs_feed_change change = {0};
+    mqtt_message_read(retained, drs_value_get(c->properties, "topics").list, arena, &change);
+    doubts->n_retained++;
+    if (change.problem != NULL || change.id.len > DRS_ID_BYTES_MAX) {
+        return 0;
+    }
+    struct lookup l = {c->spec.id, &change, false};
+    int rc = replica_store_read(c->consensus, read_node, &l, err);
+    if (rc == 0 && !l.same) {
+        doubts->n_differing++;
+        note_topic(doubts, change.id);
+    }
+    return rc;
+}
+
+struct count {
+    const struct mqtt_seen *seen;
+    struct mqtt_doubts *doubts;
+};
+
+static bool count_node(void *data, const struct drs_element *node, struct chassis_arena *arena)
+{
+    struct count *count = data;
+    if (!has(count->seen, hash_of_topic(&(struct mqtt_message){.topic = node->id}))) {
+        count->doubts->n_unretained++;
+        note_topic(count->doubts, node->id);
+    }
+    return true;
+}
+
+int mqtt_count_unretained(struct drs_feed *feed, const struct mqtt_seen *seen,
+                          struct mqtt_doubts *doubts, struct chassis_error *err)
+{
+    struct count count = {seen, doubts};
+    return drs_feed_scan(feed, drs_property(feed->connector, "label"), count_node, &count, err);
 }

@@ -19,6 +19,7 @@ enum {
     REPEATS_MS = 2000, /* for the rest of the repeated messages to come */
     DRAIN_MS = 60000,  /* for the queue of a session, if new messages never pause */
     QUEUE_MIN = 20,    /* with fewer messages, the broker's queue has not been full */
+    QUEUE_USUAL = 1000,
 };
 
 enum flag {
@@ -29,8 +30,8 @@ enum flag {
 };
 
 /* After a subscription, the retained messages come in the session, and then beside it.
- * A session that goes on first brings its queue. If that was long, they are fetched too. */
-enum phase { FOLLOWING, DRAINING, RECEIVING, FETCHING };
+ * A session that goes on first brings its queue. If that was long, the nodes are compared with them. */
+enum phase { FOLLOWING, DRAINING, RECEIVING, FETCHING, COMPARING };
 
 /* Finds the end of the retained messages of a connection. */
 struct lull {
@@ -44,10 +45,11 @@ struct source {
     struct drs_feed feed;
     enum phase phase;
     struct lull lull;
-    struct mqtt_seen seen;      /* while RECEIVING and FETCHING */
-    struct mqtt_client fetcher; /* while FETCHING */
-    size_t n_fetched;           /* messages that the session lacked */
-    size_t n_queued, n_echoed;  /* while DRAINING: messages so far, and up to the last echo */
+    struct mqtt_seen seen;      /* from RECEIVING on */
+    struct mqtt_client fetcher; /* while FETCHING and COMPARING */
+    struct mqtt_doubts doubts;
+    size_t n_fetched;          /* messages that the session lacked */
+    size_t n_queued, n_echoed; /* while DRAINING: messages so far, and up to the last echo */
     uint64_t grace_end_ms; /* until then, senders and broker deliver what an outage has held up */
 };
 
@@ -155,7 +157,7 @@ static int store_messages(struct source *s, struct chassis_error *err)
         if (m->messages[i].packet_id != 0) {
             remember(s, &m->messages[i]);
         }
-        if (s->phase == RECEIVING || s->phase == FETCHING) {
+        if (s->phase >= RECEIVING) {
             mqtt_seen_add(&s->seen, &m->messages[i]);
         }
         if (m->messages[i].retained) {
@@ -186,9 +188,9 @@ static int has_ended(struct lull *lull, struct mqtt_client *m, uint64_t received
     return m->echoed;
 }
 
-static int begin_fetching(struct source *s, struct chassis_error *err)
+static int begin_fetching(struct source *s, enum phase phase, struct chassis_error *err)
 {
-    s->phase = FETCHING;
+    s->phase = phase;
     s->lull = (struct lull){.since_ms = drs_connector_now_ms()};
     int rc = drs_mqtt_open(&s->fetcher, s->connector, MQTT_RETAINED, err);
     if (rc != 0 || (rc = drs_mqtt_log_in(&s->fetcher, err)) != 0) {
@@ -212,22 +214,15 @@ static int has_drained(struct source *s, struct chassis_error *err)
     return mqtt_echo(&s->client, err);
 }
 
-/* After a long queue most retained messages are old, and must not count as changes again. */
 static int add_fetched(struct source *s, const struct mqtt_message *message,
                        struct chassis_error *err)
 {
-    struct chassis_arena *arena = &s->fetcher.arena;
-    if (has_flag(s, QUEUED)) {
-        struct drs_feed_change change = {0};
-        mqtt_message_read(message, drs_value_get(s->connector->properties, "topics").list, arena,
-                          &change);
-        int rc = change.problem != NULL ? 1 : mqtt_is_stored(&s->feed, &change, err);
-        if (rc != 0) {
-            return MIN(rc, 0);
-        }
+    if (s->phase == COMPARING) {
+        mqtt_seen_add(&s->seen, &(struct mqtt_message){.topic = message->topic});
+        return mqtt_compare(&s->feed, message, &s->fetcher.arena, &s->doubts, err);
     }
     s->n_fetched++;
-    return add_message(s, message, arena, err);
+    return add_message(s, message, &s->fetcher.arena, err);
 }
 
 /* One step. Returns 1 at the end. Live messages are the session's. */
@@ -250,15 +245,31 @@ static int fetch(struct source *s, struct chassis_error *err)
     return rc == 0 ? has_ended(&s->lull, m, now_ms, err) : rc;
 }
 
+/* A node that differs has missed a message, or has had a later one that was not retained. MQTT 3.1.1
+ * does not tell which, so it stays. Where nothing is retained, only a very long queue is suspect. */
+static int report_doubts(struct source *s, struct chassis_error *err)
+{
+    struct mqtt_doubts *d = &s->doubts;
+    if (d->n_retained == 0 && s->n_queued < QUEUE_USUAL) {
+        return 0;
+    }
+    int rc = mqtt_count_unretained(&s->feed, &s->seen, d, err);
+    if (rc == 0 && d->n_differing + d->n_unretained != 0) {
+        drs_connector_warn(s->connector,
+                           "the broker's queue may have overflowed: %zu nodes differ from their "
+                           "retained messages and %zu have none. If all messages are retained, run "
+                           "'dctl sources load'. The first is '%s'",
+                           d->n_differing, d->n_unretained, d->first);
+    }
+    return rc;
+}
+
 /* A broker may drop even messages with QoS 0 for a client that is slower than itself, and nothing
  * shows that. So a queue that is too short is reported. */
 static int end_retained(struct source *s, struct chassis_error *err)
 {
-    if (s->n_fetched != 0 && has_flag(s, QUEUED)) {
-        drs_connector_warn(s->connector,
-                           "%zu nodes were set to their retained messages, so the broker may have "
-                           "dropped others while Drasi was away: raise max_queued_messages",
-                           s->n_fetched);
+    if (s->phase == COMPARING) {
+        CHASSIS_TRY(report_doubts(s, err));
     } else if (s->n_fetched >= QUEUE_MIN) {
         drs_connector_advise(
             s->connector, "the broker's queue is too short for the retained messages, so they were "
@@ -267,7 +278,10 @@ static int end_retained(struct source *s, struct chassis_error *err)
     s->phase = FOLLOWING;
     mqtt_close(&s->fetcher);
     mqtt_seen_clear(&s->seen);
-    return s->feed.loading ? drs_feed_end_load(&s->feed, err) : store_flag(s, QUEUED, false, err);
+    if (s->feed.loading) {
+        return drs_feed_end_load(&s->feed, err);
+    }
+    return store_flag(s, QUEUED, s->doubts.n_differing != 0, err); /* to warn after a restart */
 }
 
 static int settle(struct source *s, uint64_t received_ms, struct chassis_error *err)
@@ -277,7 +291,7 @@ static int settle(struct source *s, uint64_t received_ms, struct chassis_error *
         rc = has_drained(s, err);
         if (rc > 0) {
             s->phase = FOLLOWING;
-            rc = has_flag(s, QUEUED) ? begin_fetching(s, err) : 0;
+            rc = has_flag(s, QUEUED) ? begin_fetching(s, COMPARING, err) : 0;
         }
     } else if (s->phase != FOLLOWING) {
         rc = s->phase == RECEIVING ? has_ended(&s->lull, &s->client, received_ms, err)
@@ -286,7 +300,7 @@ static int settle(struct source *s, uint64_t received_ms, struct chassis_error *
             return rc;
         }
         if (s->phase == RECEIVING && s->seen.n_retained >= QUEUE_MIN) {
-            return begin_fetching(s, err);
+            return begin_fetching(s, FETCHING, err);
         }
         rc = end_retained(s, err);
     }
@@ -327,7 +341,7 @@ static int follow(struct source *s, struct chassis_error *err)
         uint64_t now_ms = drs_connector_now_ms();
         rc = m->n == 0 ? mqtt_send(m, err) : 0;
         rc = rc == 0
-                 ? mqtt_receive(m, m->n == 0 && s->phase != FETCHING ? LOOK_MS : 0, BATCH_MAX, err)
+                 ? mqtt_receive(m, m->n == 0 && s->phase < FETCHING ? LOOK_MS : 0, BATCH_MAX, err)
                  : rc;
         if (rc == 0 && may_repeat && m->n != 0) {
             may_repeat = false;

@@ -147,23 +147,25 @@ def retained_messages_beyond_the_queue_are_loaded(running):
 
 def a_queue_overflows_during_a_stop(running):
     mqtt, rest = Mosquitto(running, queue=50), drasi.single(running)
-    for topic in "abc":
+    for topic in "abcd":
         mqtt.publish(topic, "open", retain=True)
     rest.source("house", "MQTT", host="127.0.0.1", port=mqtt.port, label="Sensor", topics=["+"])
     rest.query("q", ALL_OF_IT, ["house"])
-    rest.query("same", "MATCH (s:Sensor {topic: 'c'}) RETURN drasi.changeDateTime(s)", ["house"])
     rest.query("open", "MATCH (s:Sensor) WHERE drasi.trueFor(s.value = 'open', duration('PT2M')) "
                "RETURN s.topic AS id", ["house"])
-    before = rest.rows("same")
+    mqtt.publish("b", "closed")
+    becomes(lambda: values(rest)["b"], "closed", "a message that is not retained")
     rest.node.stop()
     mqtt.pub("a", "-r", "-l", stdin="".join(f"{i}\n" for i in range(100)))
-    mqtt.publish("b", "closed", retain=True)
+    mqtt.pub("d", "-r", "-n")
     draco.restart_later(rest.node, 130)
-    becomes(lambda: values(rest), {"a": 99, "b": "closed", "c": "open"}, "nodes get their retained values")
-    says(rest, "sources", "house", "2 nodes were set to their retained messages")
-    check(rest.rows("same") == before, "one that has its value is not changed")
-    becomes(lambda: rest.rows("open"), [{"id": "c"}], "a timer runs")
-    check(drasi.ever_added(rest, "open") == ["c"], "after those messages")
+    warning = "2 nodes differ from their retained messages and 1 have none"
+    says(rest, "sources", "house", warning)
+    becomes(lambda: rest.rows("open"), [{"id": "c"}, {"id": "d"}], "timers run")
+    check(sorted(drasi.ever_added(rest, "open")) == ["c", "d"], "after the queue")
+    check(values(rest)["b"] == "closed", "an old retained value replaces no newer one")
+    draco.restart_later(rest.node, 130)
+    says(rest, "sources", "house", warning)
 
 
 def other_filters_keep_the_nodes_that_fit(running):
