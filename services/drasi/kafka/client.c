@@ -277,6 +277,21 @@ int kafka_offsets(struct kafka_client *k, bool ends, int64_t *ret_offsets,
     return ask(k, ask_offsets, &offsets, err);
 }
 
+bool kafka_extend_ends(struct kafka_client *k, int64_t *ends)
+{
+    for (const struct kafka_topic *t = k->topics; t < k->topics + k->n_topics; t++) {
+        for (size_t p = 0; p < t->n_partitions; p++) {
+            int64_t low = -1, high = -1;
+            rd_kafka_get_watermark_offsets(k->rk, t->name, (int32_t)p, &low, &high);
+            if (high < 0) {
+                return false;
+            }
+            ends[t->first + p] = MAX(ends[t->first + p], high);
+        }
+    }
+    return true;
+}
+
 static const char *setting_of(rd_kafka_event_t *answer, const char *name, const char *otherwise)
 {
     const rd_kafka_DescribeConfigs_result_t *result =

@@ -49,6 +49,8 @@ int kafka_has_changed(struct kafka_client *k, struct chassis_error *err);
 /* For each partition, the oldest offset or the one behind the newest. */
 int kafka_offsets(struct kafka_client *k, bool ends, int64_t *ret_offsets,
                   struct chassis_error *err);
+/* Raises the ends to the high watermarks of the last fetches. False if a partition has had none. */
+bool kafka_extend_ends(struct kafka_client *k, int64_t *ends);
 /* How long the topic keeps a tombstone at least; INT64_MAX if it is not compacted. If Kafka does not
  * tell, it is taken to be compacted with the default. */
 int64_t kafka_tombstones_ms(struct kafka_client *k, const struct kafka_topic *topic);

@@ -29,11 +29,13 @@ struct source {
     struct kafka_client client;
     struct drs_debezium debezium;
     struct drs_feed feed;
+    struct drs_watermark watermark;
     enum { FOLLOWING, NEEDS_LOAD, REPARTITIONED } state;
     /* For each partition. `reached` also counts the markers of transactions. */
     int64_t begins[KAFKA_PARTITIONS_MAX], ends[KAFKA_PARTITIONS_MAX], reached[KAFKA_PARTITIONS_MAX];
     int64_t asked[KAFKA_PARTITIONS_MAX];    /* the ends, when a watermark was asked for */
     int64_t times_ms[KAFKA_PARTITIONS_MAX]; /* of the last message, or 0 */
+    bool extended;                          /* `asked` includes open transactions */
     bool whole; /* no message had expired at the start, so a load loses no row */
     uint64_t
         deleted[KAFKA_PARTITIONS_MAX]; /* a hash of the last message's key if it deleted, or 0 */
@@ -194,6 +196,9 @@ static int take_record(struct source *s, const struct kafka_message *m, struct c
         chassis_arena_fini(&arena);
         return 0;
     }
+    if (wanted) {
+        drs_watermark_check_time(&s->watermark, &change);
+    }
     s->feed.read = (struct drs_feed_offset){(uint64_t)m->offset, get(slots, m->partition, NAME)};
     int rc = wanted
                  ? drs_debezium_add(&s->debezium, change, m->topic->n_partitions == 1, &arena, err)
@@ -281,25 +286,36 @@ static int ask_end(void *data, struct chassis_error *err)
         s->state = REPARTITIONED;
         return MIN(rc, 0);
     }
+    s->extended = false;
     rc = kafka_offsets(&s->client, true, s->asked, err);
     return rc == 0 ? 1 : rc;
 }
 
-static int is_read(void *data, struct chassis_error *err)
+static bool has_reached_asked(const struct source *s)
 {
-    const struct source *s = data;
     for (size_t i = 0; i < s->client.n_partitions; i++) {
         if (s->reached[i] < s->asked[i]) {
-            return 0;
+            return false;
         }
     }
-    return 1;
+    return true;
+}
+
+/* The ends that Kafka tells lie before the first open transaction, but committed messages may follow
+ * it. Fetches show those, and are recent once the backlog is read. */
+static int is_read(void *data, struct chassis_error *err)
+{
+    struct source *s = data;
+    if (!s->extended && has_reached_asked(s)) {
+        s->extended = kafka_extend_ends(&s->client, s->asked);
+    }
+    return s->extended && has_reached_asked(s);
 }
 
 static int follow(struct source *s, struct chassis_error *err)
 {
     static const struct drs_log_ops log_ops = {ask_end, is_read, NULL};
-    struct drs_watermark watermark = {&s->feed, &log_ops, .data = s};
+    s->watermark = (struct drs_watermark){&s->feed, &log_ops, .data = s, .checks_times = true};
     uint64_t committed_ms = drs_connector_now_ms(), checked_ms = committed_ms;
     uint64_t timeout_ms = s->connector->options->sources_timeout_ms;
     bool idle = false;
@@ -322,7 +338,7 @@ static int follow(struct source *s, struct chassis_error *err)
                 drs_connector_report(s->connector, NULL);
             }
             if (rc == 0 && s->state == FOLLOWING) {
-                rc = drs_watermark_poll(&watermark, err);
+                rc = drs_watermark_poll(&s->watermark, err);
             }
         }
         if (rc == 0 && s->state == FOLLOWING && now_ms >= checked_ms + timeout_ms) {

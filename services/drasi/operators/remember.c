@@ -180,8 +180,42 @@ static bool passes(const struct memory *m, const struct drs_row *row, const stru
     return true;
 }
 
-/* A change may come after its deadline, while the one that averts the alarm is still unread. So a row
- * that would appear only by time beyond the watermark stays there, with a timer for the present. */
+/* A bit for each result that a deadline turns. */
+static uint64_t flags_of(const struct memory *m, const struct drs_row *row,
+                         const struct drs_value *calls)
+{
+    const struct drs_clause *c = m->clause;
+    struct drs_eval own = m->run->eval;
+    struct drs_value *values = drs_run_values(m->run, row->values, c->width_in, c->width_out);
+    uint64_t flags = 0;
+    memcpy(values + c->width_in, calls, c->call_count * sizeof *values);
+    for (size_t i = 0; i < c->call_count; i++) {
+        enum drs_history_kind kind = c->calls[i].kind;
+        if (kind == DRS_TRUE_LATER || kind == DRS_TRUE_UNTIL || kind == DRS_TRUE_FOR) {
+            flags = flags << 1 | drs_is_true(calls[i]);
+        }
+    }
+    for (size_t i = 0; i < count_comparisons(m); i++) {
+        flags = flags << 1 | drs_is_true(drs_eval(&own, c->comparisons[i].expr, values));
+    }
+    return flags;
+}
+
+/* Whether the row appears, or a flag of it turns, only by the time since `earlier` was evaluated. */
+static bool is_premature(const struct memory *m, const struct drs_row *row,
+                         const struct drs_value *earlier)
+{
+    bool was_there = m->goes != NULL && passes(m, m->goes, m->calls_before);
+    if (!passes(m, row, earlier)) {
+        return !was_there;
+    }
+    uint64_t flags = flags_of(m, row, m->calls);
+    uint64_t turned = was_there ? flags ^ flags_of(m, m->goes, m->calls_before) : UINT64_MAX;
+    return (turned & (flags ^ flags_of(m, row, earlier))) != 0;
+}
+
+/* A change may come after its deadline, while the one that averts the alarm is still unread. Such a
+ * row stays at the watermark, with a timer for the present. */
 static void evaluate_or_defer(struct memory *m, const struct drs_row *row,
                               struct drs_stored_row *stored)
 {
@@ -194,13 +228,12 @@ static void evaluate_or_defer(struct memory *m, const struct drs_row *row,
     earlier.now_ms = m->certain_ms;
     earlier.calls = drs_run_values(m->run, m->calls, n, n);
     evaluate(m, row, stored);
-    if (stored->reached_ms <= m->certain_ms || !passes(m, row, m->calls) ||
-        (m->goes != NULL && passes(m, m->goes, m->calls_before))) {
+    if (stored->reached_ms <= m->certain_ms || !passes(m, row, m->calls)) {
         return;
     }
     struct drs_stored_row deferred = *stored;
     evaluate(&earlier, row, &deferred);
-    if (!passes(m, row, earlier.calls)) {
+    if (is_premature(m, row, earlier.calls)) {
         *stored = deferred;
         stored->due_ms = m->now_ms;
         m->calls = earlier.calls;

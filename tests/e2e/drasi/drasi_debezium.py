@@ -449,6 +449,42 @@ def timers_wait_for_all_partitions(running):
     check(drasi.ever_added(rest, "q") == ["a"], "after the changes before it")
 
 
+def timers_wait_behind_an_open_transaction(running):
+    broker, rest = running.add(kafka_broker.Broker()), drasi.single(running)
+    for key in "ab":
+        append(broker, key, 0)
+    topic = broker.topics["orders"]
+    rest.source("shop", "Debezium", brokers=[broker.url], topics=["orders"])
+    rest.query("q", f"MATCH (o:orders) WHERE drasi.trueLater(o.v = 0, {int(time.time() + 120) * 1000}) "
+               "RETURN o.id AS id, o.v AS v", ["shop"])
+    topic.withheld = 1
+    draco.restart_later(rest.node, 130)
+    rest.wait("sources", "shop")
+    processes.pause(2)  # in which the query must stay idle
+    with broker.changed:
+        topic.withheld = 0
+        append(broker, "b", 1)
+    shows(rest, "a timer runs", a=0)
+    check(drasi.ever_added(rest, "q") == ["a"], "after the message that was withheld")
+    append(broker, "c", 1)
+    says(rest, "sources", "shop", "timers may run early")
+
+
+def a_clock_that_is_behind_is_reported(running):
+    _, rest, publish = on_a_stream(running)
+    rest.source("shop", "Debezium", stream="changes", keys={"*": ["id"]})
+    rest.query("q", "MATCH (o:orders) RETURN o.id AS id, drasi.trueFor(true, duration('PT1H')) AS v",
+               ["shop"])
+
+    def warnings_after(ahead_s):
+        publish(event("c", {"id": "a"}, ts_ms=int((time.time() + ahead_s) * 1000)))
+        shows(rest, "the change is read", a=False)
+        return str(rest.status("sources", "shop")["warnings"])
+    draco.restart_later(rest.node, 600)
+    check("early" not in warnings_after(600), "clocks that agree")
+    wait_for("a warning before any timer is due", lambda: "may run early" in warnings_after(0), 60, 0.5)
+
+
 def ten_times_the_messages(running):
     kafka, rest = running.add(Mock()), drasi.single(running)
     kafka.say("topic shop.orders 3")
@@ -481,4 +517,5 @@ def ten_times_the_events(running):
 
 main(envelopes_on_a_stream, a_snapshot_replaces_its_table, partitions_of_kafka, tables_in_topics_of_kafka,
      a_snapshot_may_be_partial, troubles_of_kafka, compaction_during_a_stop, timers_wait_for_all_partitions,
+     timers_wait_behind_an_open_transaction, a_clock_that_is_behind_is_reported,
      *[ten_times_the_messages, ten_times_the_events] * ALL)

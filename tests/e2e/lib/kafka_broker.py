@@ -60,6 +60,7 @@ class Topic:
     def __init__(self, config, electing=0):
         self.config, self.electing = config, electing  # so many times it has no leader yet
         self.batches, self.low, self.high = [], 0, 0  # a batch: (first offset, end, newest time, bytes)
+        self.withheld = 0  # offsets behind `high`, from the start of an open transaction
         self.commits = {}  # the metadata of each group's offset
         self.replicas, self.fetched = -1, 0  # as asked for; bytes given to readers
 
@@ -204,5 +205,6 @@ class Broker(socketserver.ThreadingTCPServer):
                 if batch[1] > at and not error and len(data) < 1 << 20:
                     data += batch[3]
             topic.fetched += len(data)
-            answers.append(pack("SA", name, [pack("ihqqAB", 0, error, topic.high, topic.high, [], data)]))
+            end = topic.high + topic.withheld
+            answers.append(pack("SA", name, [pack("ihqqAB", 0, error, end, topic.high, [], data)]))
         return pack("iA", 0, answers)

@@ -191,6 +191,26 @@ static void a_row_that_comes_after_its_deadline_waits_too(void **state)
     expect("valid", "none");
 }
 
+static void a_flag_that_is_returned_or_counted_waits_too(void **state)
+{
+    const long long due_ms = rig.now_ms + 15000;
+    rig.version = DRS_ENGINE_NEWEST;
+    add_db();
+    query("flag", "MATCH (o:O) RETURN o.open AND o.due < datetime.realtime().epochMillis");
+    query("sum", "MATCH (o:O) WITH drasi.trueLater(o.open, datetime({epochMillis: o.due})) AS late "
+                 "RETURN sum(CASE WHEN late THEN 1 ELSE 0 END)");
+    pass(60000);
+    from_db(text_of("a:O {'open': true, 'due': %lld}", due_ms));
+    from_db(text_of("a {'due': %lld}", due_ms + 1));
+    expect_rows("flag", "(false)");
+    expect_rows("sum", "(0)");
+    db_catches_up();
+    pass(60000);
+    from_db(text_of("a {'due': %lld}", rig.now_ms - 1000LL)); /* a flag that is set stays */
+    expect_rows("flag", "(true)");
+    expect_rows("sum", "(1)");
+}
+
 static void a_source_clock_that_is_set_back_makes_no_change_old(void **state)
 {
     rig.version = DRS_ENGINE_NEWEST;
@@ -313,6 +333,7 @@ int main(void)
         SCRIPT_TEST(a_bootstrap_waits_briefly_and_then_takes_the_time_of_its_data),
         SCRIPT_TEST(senders_deliver_first_after_an_outage),
         SCRIPT_TEST(a_row_that_comes_after_its_deadline_waits_too),
+        SCRIPT_TEST(a_flag_that_is_returned_or_counted_waits_too),
         SCRIPT_TEST(a_source_clock_that_is_set_back_makes_no_change_old),
         SCRIPT_TEST(timers_of_the_release_before_wait_too),
         SCRIPT_TEST(a_comparison_changes_at_its_millisecond),

@@ -33,6 +33,7 @@ struct subject {
 
 struct source {
     struct drs_feed feed;
+    struct drs_watermark watermark;
     struct drs_remote remote;
     char *stream, *label;
     void *subjects; /* during a load: a tree of tsearch */
@@ -276,6 +277,7 @@ static int take(struct source *s, const EVENTS(Delivery) * delivery, struct chas
         read_event(delivery->event, drs_feed_can_hold(&s->feed), &arena, &change);
     }
     change.logged_ns = (int64_t)delivery->time_ns;
+    drs_watermark_check_time(&s->watermark, &change);
     int rc = !s->feed.has_changes && is_dead_change(delivery->event)
                  ? admit_dead_change(s, &change, err)
                  : 0;
@@ -462,10 +464,10 @@ static int is_read(void *data, struct chassis_error *err)
 static int follow(struct source *s, struct chassis_error *err)
 {
     static const struct drs_log_ops log_ops = {ask_end, is_read, NULL};
-    struct drs_watermark watermark = {&s->feed, &log_ops, .data = s};
+    s->watermark = (struct drs_watermark){&s->feed, &log_ops, .data = s, .checks_times = true};
     s->feed.ordered = true;
     chassis_os_call(s->remote.executor, subscribe, s);
-    int rc = drs_watermark_wait(&watermark, &s->remote, err);
+    int rc = drs_watermark_wait(&s->watermark, &s->remote, err);
     if (rc == 0 && !s->feed.loading) {
         rc = chassis_error_set(err, CHASSIS_UNAVAILABLE, "Catalyst has ended the subscription");
     }

@@ -24,17 +24,24 @@ struct drs_watermark {
     struct drs_feed *feed;
     const struct drs_log_ops *ops;
     void *data;
+    bool checks_times; /* the source calls drs_watermark_check_time */
 
     struct chassis_executor *executor;
     int64_t asked_ms;     /* T, or 0 if no question is open */
     unsigned requests;    /* of the connector, as far as they are handled */
     uint64_t measured_ms; /* monotonic */
+    bool requested;       /* a timer waits for the open question */
+    int64_t read_ms;      /* T of the last question that was answered, or 0 */
+    bool warned;
 };
 
 /* The time of the cluster. */
 int64_t drs_watermark_now_ms(const struct drs_connector *c);
 /* Call it before the first change of the log, after changes, and after each wake-up. */
 int drs_watermark_poll(struct drs_watermark *w, struct chassis_error *err);
+/* For a source whose clock cannot be read. Warns if a change is older than a time at which the log
+ * did not have it yet. It runs where the feed is used. */
+void drs_watermark_check_time(struct drs_watermark *w, const struct drs_feed_change *change);
 /* As drs_remote_wait, but it polls meanwhile. The feed belongs to the remote's executor. */
 int drs_watermark_wait(struct drs_watermark *w, struct drs_remote *remote,
                        struct chassis_error *err);
