@@ -41,6 +41,12 @@ def workdir(name: str) -> str:
 
 
 def rmtree(path: str) -> None:
+    """Leaves a folder alone in which something is mounted: that may be a part of the machine itself."""
+    below = re.sub(r"[ \t\n\\]", lambda m: f"\\{ord(m[0]):03o}", os.path.realpath(path)) + "/"
+    with open("/proc/self/mountinfo", encoding="utf-8", errors="surrogateescape") as mounts:
+        if any(line.split(" ")[4].startswith(below) for line in mounts):
+            print(f"       {path} stays, because something is mounted in it", flush=True)
+            return
     shutil.rmtree(path, ignore_errors=True)
 
 

@@ -179,6 +179,18 @@ def the_summary_gives_the_reason_of_each_kind_of_failure(running):
               f"it shows '{reason[:16]}…'")  # a sanitizer's whole line would fail this test
 
 
-main(an_unknown_case_fails, a_signal_ends_all_cases, a_server_that_ends_badly_fails_its_case,
+def cleaning_up_never_goes_through_a_mount(running):
+    folder = Path(running.directory("mounts"))
+    for name in ("machine", "a case/etc"):
+        (folder / name).mkdir(parents=True)
+    (folder / "machine/passwd").touch()
+    done = run(["unshare", "-rm", "sh", "-ec", 'mount -n --bind machine "a case/etc"; exec "$@"', "sh",
+                sys.executable, "-c", "import processes; processes.rmtree('a case')"],
+               cwd=folder, env={"PYTHONPATH": TOOLS})
+    check(done.code == 0 and (folder / "machine/passwd").exists(), f"what is mounted stays {done.err}")
+
+
+main(cleaning_up_never_goes_through_a_mount,
+     an_unknown_case_fails, a_signal_ends_all_cases, a_server_that_ends_badly_fails_its_case,
      a_run_counts_what_passed_failed_and_was_skipped, what_node_skips_is_counted,
      the_summary_names_every_skipped_test, the_summary_gives_the_reason_of_each_kind_of_failure)
