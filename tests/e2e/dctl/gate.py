@@ -93,9 +93,11 @@ def migrations_are_named(running):
         shop.deploy(1, r"before the migration: 0 of .*the old release fails too .*: 0002_items.sql",
                     min_calls=30)
     with load(lambda port: "fail"):
+        shop.deploy(1, "before the migration: 0 of ", min_calls=30)  # the same release again
+        shop.release(3)
         shop.deploy(0, "switched\n +warning: most of its calls fail", min_calls=10)
         printed = shop.board.ok("rollback", "with-sql", "--foreground")
-    check(re.search(r"calls failed.*; switched\n.*does not know: 0002_items.sql\n(.*\n)*.*no such column",
+    check(re.search(r"calls failed.*; switched\n.*does not know: 0002_items.sql.*\n(.*\n)*.*no such column",
                     printed), printed)
 
 

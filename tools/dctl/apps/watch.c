@@ -82,22 +82,40 @@ static void reset_all(struct counts *counts)
 /* ---- the old instance before the deployment ---- */
 
 /* Migration and trial are steps in two processes. This file has two pages of metrics, and between
- * them a line that names the deployment. */
+ * them a line that names the change. It is kept for a second attempt, which finds the old instance
+ * already broken by the migration. */
 static const char *baseline_path(struct dctl *d, const deploy_instance *next)
 {
     return DEPLOY_TEXT(d, APP_RUN "/%s.before-migration", next->deployment->service);
 }
 
-static const char *baseline_divider(struct dctl *d, const deploy_instance *next)
+static const char *baseline_divider(struct dctl *d, const deploy_instance *good,
+                                    const deploy_instance *next)
 {
-    return DEPLOY_TEXT(d, "\n# deployment %" PRIu64 "\n", next->deployment->number);
+    return DEPLOY_TEXT(d, "\n# from deployment %" PRIu64 " to %s\n", good->deployment->number,
+                       next->deployment->release);
+}
+
+/* Returns the divider within `file`, or NULL if there are no pages for this change. */
+static char *read_baseline(struct dctl *d, const deploy_instance *good, const deploy_instance *next,
+                           struct chassis_buf *file)
+{
+    if (chassis_disk_read_file(chassis_disk_posix(), baseline_path(d, next), 2 * (size_t)PAGE_MAX,
+                               file, &(struct chassis_error){0}) != 0) {
+        return NULL;
+    }
+    chassis_buf_append_byte(file, 0);
+    return strstr((char *)file->data, baseline_divider(d, good, next));
 }
 
 void app_watch_before_migration(struct dctl *d, const deploy_instance *good,
                                 const deploy_instance *next)
 {
     struct subject old = {.instance = good};
-    if (!read_counts(d, &old) || counts_traffic(&old.counts) == 0) {
+    struct chassis_buf file = {0};
+    bool repeated = read_baseline(d, good, next, &file) != NULL;
+    chassis_buf_fini(&file);
+    if (repeated || !read_counts(d, &old) || counts_traffic(&old.counts) == 0) {
         return;
     }
     struct page first = get(&old, "/metrics");
@@ -106,7 +124,7 @@ void app_watch_before_migration(struct dctl *d, const deploy_instance *good,
     deploy_progress_end(d);
     struct page second = get(&old, "/metrics");
     struct chassis_error err = {0};
-    chassis_buf_append_str(&first.body, baseline_divider(d, next));
+    chassis_buf_append_str(&first.body, baseline_divider(d, good, next));
     chassis_buf_append_view(&first.body, chassis_buf_view(&second.body));
     if (first.status == 200 && second.status == 200 &&
         host_write(baseline_path(d, next), chassis_buf_view(&first.body), 0600, false, &err) != 0) {
@@ -116,17 +134,11 @@ void app_watch_before_migration(struct dctl *d, const deploy_instance *good,
     chassis_buf_fini(&second.body);
 }
 
-static void take_baseline(struct dctl *d, struct app_watch *w)
+static void take_baseline(struct dctl *d, struct app_watch *w, const deploy_instance *good)
 {
-    const char *path = baseline_path(d, w->new);
     struct chassis_buf file = {0};
-    if (chassis_disk_read_file(chassis_disk_posix(), path, 2 * (size_t)PAGE_MAX, &file,
-                               &(struct chassis_error){0}) != 0) {
-        return;
-    }
-    unlink(path);
-    chassis_buf_append_byte(&file, 0);
-    char *first = (char *)file.data, *second = strstr(first, baseline_divider(d, w->new));
+    char *second = read_baseline(d, good, w->new, &file);
+    const char *first = (const char *)file.data;
     if (second != NULL) {
         struct counts *life = chassis_arena_zalloc(&d->arena, sizeof *life);
         struct counts *recent = chassis_arena_zalloc(&d->arena, sizeof *recent);
@@ -154,7 +166,7 @@ void app_watch_prepare(struct dctl *d, struct app_watch *w, const deploy_instanc
         w->migrations = app_migrations_beyond(d, good, w->new);
     } else {
         w->migrations = app_migrations_beyond(d, w->new, good);
-        take_baseline(d, w);
+        take_baseline(d, w, good);
     }
 }
 
