@@ -46,8 +46,9 @@ const char chassis_service_version[] = \"${PROJECT_VERSION}\";
     if(DRAFT_TREE)
         target_link_libraries(${ARG_NAME} PRIVATE draft_options)
     else()
-        # For the stack of a crash.
-        target_compile_options(${ARG_NAME} PRIVATE -funwind-tables)
+        # For the stack of a crash. With DWARF 5, addr2line 2.40 can name the wrong file.
+        target_compile_options(${ARG_NAME} PRIVATE -funwind-tables
+            $<$<CONFIG:Debug,RelWithDebInfo>:-gdwarf-4>)
         target_link_options(${ARG_NAME} PRIVATE -Wl,--build-id)
     endif()
     if(CHASSIS_SANITIZE)
