@@ -257,13 +257,59 @@ bool survey_needs_two_rounds(const struct survey_facts *facts)
     return behind;
 }
 
-static bool is_partial(const struct survey_facts *facts)
+static void list_unchecked(struct judge *j, struct survey_report *r)
 {
-    bool partial = !facts->registry_read || facts->n_gaps != 0;
-    for (size_t i = 0; i < facts->n_clusters; i++) {
-        partial |= facts->clusters[i].leader[0] == '\0';
+    const struct survey_facts *facts = j->facts;
+    const char **names =
+        chassis_arena_alloc(j->arena, (1 + facts->n_gaps + facts->n_clusters) * sizeof *names);
+    if (!facts->registry_read) {
+        names[r->n_unchecked++] = "blueprint";
     }
-    return partial;
+    for (size_t i = 0; i < facts->n_gaps; i++) {
+        names[r->n_unchecked++] = facts->gaps[i].service;
+    }
+    for (size_t i = 0; i < facts->n_clusters; i++) {
+        if (facts->clusters[i].leader[0] == '\0') {
+            names[r->n_unchecked++] = facts->clusters[i].service;
+        }
+    }
+    r->unchecked = names;
+}
+
+static bool depends_on(const char *id, const char *service)
+{
+    static const struct {
+        const char *service; /* NULL = any */
+        const char *prefixes[7];
+    } sources[] = {
+        {"blueprint", {""}},
+        {"catalyst", {"group-", "dead-letters", "dead-changes", "webhook", "stream-", "site-"}},
+        {"fuse", {"route-", "proxy-", "acme-"}},
+        {"draco", {"executions-", "dead-executions", "token-", "schedule-"}},
+        {"drasi", {"query-", "source-", "reaction-"}},
+        {NULL, {"machine-down", "link-down"}},
+    };
+    for (size_t i = 0; i < sizeof sources / sizeof *sources; i++) {
+        bool applies = sources[i].service == NULL || strcmp(sources[i].service, service) == 0;
+        for (const char *const *p = sources[i].prefixes; applies && *p != NULL; p++) {
+            if (strncmp(id, *p, strlen(*p)) == 0) {
+                return true;
+            }
+        }
+    }
+    const char *slash = strchr(id, '/'); /* KIND/SERVICE, and perhaps more */
+    return slash != NULL && strcspn(slash + 1, "/") == strlen(service) &&
+           strncmp(slash + 1, service, strlen(service)) == 0;
+}
+
+bool survey_may_miss(const struct survey_report *report, const char *id)
+{
+    for (size_t i = 0; i < report->n_unchecked; i++) {
+        if (depends_on(id, report->unchecked[i])) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static void take_findings(struct judge *j, struct survey_report *r)
@@ -288,7 +334,6 @@ void survey_judge(struct survey_facts *facts, const struct survey_facts *before,
     judge_sort(facts->processes, facts->n_processes, sizeof *facts->processes, by_name_and_time);
     judge_sort(facts->actions, facts->n_actions, sizeof *facts->actions, newest_first);
     *ret_report = (struct survey_report){.time_ns = facts->time_ns,
-                                         .partial = is_partial(facts),
                                          .clusters = facts->clusters,
                                          .n_clusters = facts->n_clusters,
                                          .groups = facts->groups,
@@ -302,6 +347,7 @@ void survey_judge(struct survey_facts *facts, const struct survey_facts *before,
            judge_age_ns(&j, facts->actions[ret_report->n_actions].time_ns) < SURVEY_HOUR_NS) {
         ret_report->n_actions++;
     }
+    list_unchecked(&j, ret_report);
     judge_machines(&j);
     judge_clusters(&j);
     judge_services(&j, ret_report);

@@ -109,6 +109,18 @@ static struct survey_origin origin_of(const struct survey_process *p, enum state
     return (struct survey_origin){SURVEY_INCOMPLETE, p->name, .signature = p->problems};
 }
 
+/* Only a process that runs reports crashes. Until then they are in the journal alone. */
+static void advise_on_crash(struct judge *j, const char *name, struct survey_finding *f)
+{
+    if (judge_find_deployment(j, name) != NULL) {
+        f->advice = JUDGE_TEXT(j, "%s To see a crash: %s | dctl stack", f->advice,
+                               judge_logs_command(j, name));
+        return;
+    }
+    f->advice = JUDGE_TEXT(j, "%s To see a crash, on its machine: journalctl -u %s | dctl stack",
+                           f->advice, judge_word(j, JUDGE_TEXT(j, "*%s*", name)));
+}
+
 static void judge_instance(struct judge *j, const struct survey_process *p, enum state state)
 {
     static const char *const verbs[] = {[DEGRADED] = "is degraded",
@@ -143,6 +155,8 @@ static void judge_instance(struct judge *j, const struct survey_process *p, enum
         f.advice = judge_link_advice(p->problems);
     } else if (p->lack != NULL) {
         f.command = judge_logs_command(j, p->name);
+    } else if (state == SILENT || state == EXPIRED) {
+        advise_on_crash(j, p->name, &f);
     }
     judge_explain_denial(j, p->name, p, &f);
     judge_add(j, f);
@@ -174,6 +188,9 @@ static void judge_down(struct judge *j, const struct survey_process *p, enum sta
         .advice = state == EXPIRED ? "Start it. If it runs, its log says why it cannot register."
                   : silent         ? "Start it, or check its address. If it runs, it may hang."
                                    : "Read its log."};
+    if (silent || state == STARTING) {
+        advise_on_crash(j, p->name, &f);
+    }
     judge_explain_denial(j, p->name, p, &f);
     judge_add(j, f);
 }
@@ -292,6 +309,9 @@ static void judge_departure(struct judge *j, const struct survey_departure *d)
     f.reason = d->expired ? "its last instance fell silent and did not return"
                           : "its last instance was stopped";
     f.since_ns = d->time_ns;
+    if (d->expired) {
+        advise_on_crash(j, d->name, &f);
+    }
     judge_explain_denial(j, d->name, NULL, &f);
     judge_add(j, f);
 }
@@ -310,6 +330,7 @@ static void judge_absent(struct judge *j, const struct survey_report *r)
             f.error = true;
             f.reason = "it is expected, and no instance is registered";
             f.advice = "Start it. If it runs, its log says why it cannot register.";
+            advise_on_crash(j, *name, &f);
             judge_explain_denial(j, *name, NULL, &f);
             judge_add(j, f);
         }

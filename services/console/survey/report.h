@@ -188,9 +188,13 @@ struct survey_report {
     size_t n_actions;
     const struct survey_expiry *expiries; /* in any order */
     size_t n_expiries;
-    bool partial;       /* a part of the platform has not answered, so findings may be missing */
+    const char *const *unchecked; /* services that lack a leader, or have failed a call */
+    size_t n_unchecked;
     uint64_t backup_ns; /* of the last one */
 };
+
+/* Whether the finding may be absent only because its part of the platform has not answered. */
+bool survey_may_miss(const struct survey_report *report, const char *id);
 
 /* A copy with one finding for each cause. That is an error if one of its effects is. */
 struct chassis_arena;

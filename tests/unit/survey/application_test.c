@@ -122,6 +122,37 @@ static void lost_data_are_a_warning_for_three_days(void **state)
     assert_found("");
 }
 
+static void a_dead_service_has_the_command_that_shows_its_crash(void **state)
+{
+    w.p[SHOP1].reply = w.p[SHOP2].reply = SURVEY_SILENT;
+    w.p[SHOP1].failure = w.p[SHOP2].failure = "refused";
+    assert_string_equal(causes(), "!service-down/shop");
+    assert_non_null(strstr(folded.findings[0].advice, "journalctl -u '*shop*' | dctl stack"));
+    w.facts.n_processes = SHOP1;
+    w.facts.departures = &(struct survey_departure){"shop", .time_ns = NOW, .expired = true};
+    w.facts.deployments = &(struct survey_deployment){"web", "field", .registered_name = "shop"};
+    w.facts.n_departures = w.facts.n_deployments = 1;
+    assert_string_equal(causes(), "!service-gone/shop");
+    assert_non_null(strstr(folded.findings[0].advice, "dctl logs --env field web | dctl stack"));
+}
+
+static void an_unchecked_service_hides_only_its_own_findings(void **state)
+{
+    assert_found("");
+    assert_false(survey_may_miss(&report, "group-behind/s/g"));
+    w.facts.gaps = &(struct survey_gap){"catalyst", "groups", .failure = "refused"};
+    w.facts.n_gaps = 1;
+    found();
+    assert_true(survey_may_miss(&report, "group-behind/s/g"));
+    assert_true(survey_may_miss(&report, "node-down/catalyst/a"));
+    assert_false(survey_may_miss(&report, "service-down/catalyst2"));
+    assert_false(survey_may_miss(&report, "route-unusable/shop"));
+    assert_false(survey_may_miss(&report, "backup-old"));
+    w.facts.registry_read = false;
+    found();
+    assert_true(survey_may_miss(&report, "service-down/shop"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -133,6 +164,8 @@ int main(void)
         cmocka_unit_test_setup(unclean_ends_count_until_another_release_runs, well),
         cmocka_unit_test_setup(the_registry_shows_the_restarts_of_other_programs, well),
         cmocka_unit_test_setup(lost_data_are_a_warning_for_three_days, well),
+        cmocka_unit_test_setup(a_dead_service_has_the_command_that_shows_its_crash, well),
+        cmocka_unit_test_setup(an_unchecked_service_hides_only_its_own_findings, well),
     };
     return cmocka_run_group_tests_name("survey_application", tests, NULL, NULL);
 }

@@ -57,7 +57,7 @@ static void observe(notify_state *next, const notify_state *state,
         notify_entry *e = add(next, state->findings[i], arena);
         if (find(report, e->id) != NULL) {
             e->absent_s = 0;
-        } else if (e->absent_s == 0 && !(report->partial && e->sent)) {
+        } else if (e->absent_s == 0 && !(e->sent && survey_may_miss(report, e->id))) {
             e->absent_s = now_s;
         }
     }

@@ -217,7 +217,8 @@ int notify_run(struct dctl *d, const notify_settings *settings, struct chassis_e
     const struct survey_report blind = {.time_ns = (uint64_t)time(NULL) * SURVEY_SECOND_NS,
                                         .findings = &unchecked,
                                         .n_findings = 1,
-                                        .partial = true};
+                                        .unchecked = (const char *const[]){"blueprint"},
+                                        .n_unchecked = 1};
     const struct survey_report *whole =
         open_survey(d, settings, &survey, &why) == 0 ? survey_get(survey) : NULL;
     /* A message that deliveries fail could arrive only when it is no longer true. */
