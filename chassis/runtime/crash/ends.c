@@ -1,6 +1,7 @@
 #include "runtime/crash/ends.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -45,10 +46,12 @@ struct end {
 
 /* ---- the file of this process ---- */
 
-/* Async-signal-safe. */
+/* Async-signal-safe. A failure sets errno. */
 static void open_own_file(struct runtime_ends *e)
 {
-    (void)mkdir(e->folder, 0700);
+    if (mkdir(e->folder, 0700) != 0 && errno != EEXIST) {
+        return;
+    }
     e->fd = open(e->path, O_WRONLY | O_CREAT | O_EXCL | O_APPEND | O_CLOEXEC, 0600);
 }
 
@@ -100,9 +103,13 @@ int stage_running(struct chassis *c, struct chassis_error *err)
         return 0;
     }
     open_own_file(e);
-    if (e->fd >= 0 && flock(e->fd, LOCK_EX | LOCK_NB) == 0) {
-        dprintf(e->fd, "version=%s\nboot_id=%s\noom_kills=%" PRIu64 "\n", e->version, e->boot_id,
-                count_oom_kills());
+    bool written = e->fd >= 0 && flock(e->fd, LOCK_EX | LOCK_NB) == 0 &&
+                   dprintf(e->fd, "version=%s\nboot_id=%s\noom_kills=%" PRIu64 "\n", e->version,
+                           e->boot_id, count_oom_kills()) > 0;
+    if (!written && (errno == ENOSPC || errno == EDQUOT)) {
+        chassis_log_warn(chassis_log_module("crash"),
+                         "the disk is full: a crash will be in this log, but not in dctl status",
+                         chassis_f_str("path", e->folder));
     }
     return 0;
 }

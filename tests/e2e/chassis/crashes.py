@@ -123,6 +123,17 @@ def lack_of_memory_is_told_from_a_kill(running):
           "by Linux's count")
 
 
+def a_start_on_a_full_disk_warns(running):
+    node = running.add(processes.service("careless"))
+    os.mkdir(node.data)
+    check("the disk is full" not in node.start().output(), "with room there is no warning")
+    node.stop()
+    argv, fill = node.argv(), 'mount -n -t tmpfs -o size=4k full "$0" && echo >"$0/x" && exec "$@"'
+    node.argv = lambda: ["unshare", "-Urm", "sh", "-c", fill, node.data, *argv]
+    node.start()
+    wait_for("the warning", lambda: "a crash will be in this log" in node.output())
+
+
 def old_and_damaged_files_are_removed(running):
     node = start(running)
     crash(node, "null")
@@ -237,6 +248,7 @@ def the_kit_names_the_mistake(running):
 
 
 main(a_crash_leaves_one_record, the_next_start_reports_unclean_ends, old_and_damaged_files_are_removed,
+     a_start_on_a_full_disk_warns,
      a_deadly_request_ends_two_instances, a_child_can_be_stopped, asan_sees_into_the_plain_library,
      the_kit_names_the_mistake, dctl_stack_has_the_lines, dctl_run_sanitizes_and_prints_the_stack,
      lack_of_memory_is_told_from_a_kill, an_earlier_handler_may_recover)
