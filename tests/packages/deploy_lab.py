@@ -23,7 +23,7 @@ APPS = "/var/lib/draft/apps"
 
 # In front of ssh: counts the steps that change a machine, and signals the deployer at one of them.
 SSH = """#!/bin/sh
-case "$*" in -[GO]* | *inspect*) exec /usr/bin/ssh "$@" ;; esac
+case "$*" in -[GO]* | *inspect* | *"dctl version"*) exec /usr/bin/ssh "$@" ;; esac
 echo >>/root/steps
 [ "$(wc -l </root/steps)" = "$STEP" ] || exec /usr/bin/ssh "$@"
 case $WHEN in

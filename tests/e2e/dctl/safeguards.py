@@ -101,6 +101,17 @@ def a_service_stays_with_its_data(running):
     check("unchanged" in deployer.deploy(dist).out, "the option is needed once")
 
 
+def an_older_gate_is_named(running):
+    deployer = Deployer(running)
+    check("whose gate" not in deployer.deploy(1).out, "a machine of this version gets no warning")
+    remote = deployer.folder / "dctl"
+    remote.unlink()
+    remote.write_text('#!/bin/sh\n[ "$1" != version ] || exec echo dctl 0.6.0\n'
+                      f'exec {processes.BIN}/dctl "$@"\n')
+    remote.chmod(0o755)
+    check("a has a dctl before 0.7.0, whose gate" in deployer.deploy(2).out, "one of 0.6.0 does")
+
+
 def an_older_commit_is_named(running):
     deployer = Deployer(running)
     git = f"git -C {deployer.folder} -c user.name=a -c user.email=a@example.org"
@@ -146,4 +157,4 @@ def a_context_keeps_its_platform(running):
 
 
 main(a_new_secret_counts_once_it_is_committed, a_service_stays_with_its_data, an_older_commit_is_named,
-     what_a_release_lacks_is_named, a_context_keeps_its_platform)
+     what_a_release_lacks_is_named, a_context_keeps_its_platform, an_older_gate_is_named)

@@ -180,6 +180,23 @@ static int note_refusal(struct deploy_rollout *r, const struct deploy_target *t,
     return err->code;
 }
 
+/* The gate runs on the machine, and a report does not tell its version. */
+static void warn_of_old_gate(struct deploy_rollout *r, const struct deploy_target *t)
+{
+    enum { VERSION_MS = 30000 };
+    struct host_ssh ssh = {.command = "dctl version", .limit_ms = VERSION_MS};
+    if (deploy_ssh(r->run->d, &t->machine, &ssh, &(struct chassis_error){0}) != 0) {
+        return; /* the next step reports a machine that is lost */
+    }
+    const char *version = strstr(ssh.printed, "dctl 0.");
+    if (version != NULL && strverscmp(version, "dctl 0.7") < 0) {
+        deploy_say(r->run,
+                   "warning     %s has a dctl before 0.7.0, whose gate misses a release that "
+                   "hangs or fails in one method: upgrade its packages",
+                   t->machine.name);
+    }
+}
+
 static int prepare(struct deploy_rollout *r, uint64_t *sent, struct chassis_error *err)
 {
     bool warned = false, first = true;
@@ -188,6 +205,7 @@ static int prepare(struct deploy_rollout *r, uint64_t *sent, struct chassis_erro
         if (t->action != DEPLOY_SWITCH) {
             continue;
         }
+        warn_of_old_gate(r, t);
         deploy_progress(r->run->d, "%s: preparing", t->machine.name);
         if (may_go_on(r, err) != 0) {
             return dctl_code_of(err);
