@@ -112,6 +112,20 @@ def emitted_units_keep_the_order(running):
           "written again, with --services and --user")
 
 
+def haproxy_outlives_a_restart_of_an_emitted_fuse(running):
+    folder = Path(running.directory("emit"))
+    emit(folder, [{"name": "a", "command": "blueprint"},
+                  {"name": "b", "command": "fuse --fuse.haproxy.enabled --fuse.haproxy.stop",
+                   "ports": "auto"}])
+    packaged = (DEBIAN / "service/fuse.conf").read_text()
+    for name in ("KillMode", "RestartKillSignal"):
+        check(f"{name}={setting(folder, 'shop-b.service', name)[0]}\n" in packaged and
+              not setting(folder, "shop-a.service", name), f"Fuse alone has the package's {name}")
+    config = run([*setting(folder, "shop-b.service", "ExecStart")[0].split(), "--print-config"]).out
+    check(re.search(r"\bstop\W+false", config) and re.search(r"stop_on_sigterm\W+true", config),
+          "only SIGTERM stops HAProxy")
+
+
 def text_stays_text(running):
     """tests/packages runs such units."""
     folder, text = Path(running.directory("emit")), '%h $A "\\\nUser=x'
@@ -174,7 +188,7 @@ def probe(running):
     check(dctl(None, "probe", "127.0.0.1").code == 2, "no URL is wrong usage")
 
 
-main(the_first_help_is_short,
+main(the_first_help_is_short, haproxy_outlives_a_restart_of_an_emitted_fuse,
      man_pages_say_what_help_says, units_and_configuration_of_the_packages, emitted_units_keep_the_order,
      zsh_completes_at_the_first_tab, text_stays_text, what_systemd_cannot_take_is_refused, probe,
      what_is_missing_here_is_named, the_journal_gets_priorities)

@@ -172,6 +172,12 @@ static void put_dependencies(struct emitter *e, struct chassis_buf *out, uint64_
     }
 }
 
+static bool is_fuse(const char *program)
+{
+    const char *slash = strrchr(program, '/'), *name = slash != NULL ? slash + 1 : program;
+    return strcmp(name, "fuse") == 0 || strcmp(name, "draft-fuse") == 0;
+}
+
 static int make_service(struct emitter *e, unsigned at)
 {
     static const char *const restarts[] = {[DCTL_RESTART_ALWAYS] = "always",
@@ -212,6 +218,9 @@ static int make_service(struct emitter *e, unsigned at)
     put_command(out, "ExecStart", words[0], words + 1);
     if (s->registration != NULL) { /* dctl passes SIGTERM on when it has left the registry */
         chassis_buf_append_str(out, "\nKillMode=mixed");
+    } else if (is_fuse(words[0])) { /* as in the package, HAProxy outlives a restart */
+        chassis_buf_append_str(out, " --fuse.haproxy.stop=false --fuse.haproxy.stop_on_sigterm"
+                                    "\nKillMode=process\nRestartKillSignal=SIGINT");
     }
     if (s->health != DCTL_HEALTH_NONE) {
         put_probe(e, out, "ExecStartPost", s);
