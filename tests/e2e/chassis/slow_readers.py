@@ -14,7 +14,7 @@ import lib  # noqa: F401
 from certificates import Authority, Files
 from e2e import ALL, VALUE, check, kv_pb, main, processes, release_only, status_of, wait_for
 from pacing import ROWS, Caller, Nginx, admin_page, encode, open_calls, start_fuse
-from routing import list_proxies
+from routing import add_route, list_proxies
 
 ENDLESS = {"size": 30000, "count": 1000000}
 
@@ -61,6 +61,9 @@ def an_unread_stream_does_not_stop_its_channel_behind_fuse(running):
         status_of(lambda: caller.channel.unary_unary(f"/paced.v1.Paced/Other{n % 10}")(b"", timeout=60))
     made = connections_made(fuse) - before
     check(0 < made < 50, f"200 unary calls of ten methods share {made} connections")
+    added = add_route(fuse, "other", {"prefix": "/other"},
+                      [{"host": "127.0.0.1", "port": service.ports["rpc"]}], enable_http2=True)
+    check(re.search("an unread stream.*finished one", str(added)), "an address may be no chassis: a warning")
 
 
 def nor_with_tls_and_a_timeout(running):

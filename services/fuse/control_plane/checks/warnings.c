@@ -39,8 +39,8 @@ static bool never_repeats(const struct fuse_route *r)
     return fuse_retry_is_for_safe_methods(&r->retry) && !takes_safe;
 }
 
-/* A service on the chassis notices the cancellation. An address may be any server. */
-static bool may_miss_cancellations(const struct fuse_route *r)
+/* A service on the chassis notices a cancellation and marks its streams. An address may be any server. */
+static bool may_lack_chassis(const struct fuse_route *r)
 {
     bool has_address = false;
     for (unsigned i = 0; i < r->n_targets; i++) {
@@ -118,10 +118,9 @@ static void advise_route(const struct fuse_route *r, struct fuse_problems *probl
          "is off, so gRPC requests are sent on in HTTP/1.1, where their trailers get lost: set it"},
         {r->grpc && !fuse_list_admits(r->methods, r->n_methods, "POST"), "match.methods",
          "gRPC requests are POST: the route never matches"},
-        {may_miss_cancellations(r), "targets",
-         "needs HAProxy 3.0 unless it is built on the chassis: with an older one, a stream that "
-         "its "
-         "client cancels seems to end in order"},
+        {may_lack_chassis(r), "targets",
+         "unless built on the chassis 0.7, an unread stream can stop others of its method and "
+         "channel, and it needs HAProxy 3.0 to tell a cancelled stream from a finished one"},
         {rewrite_joins(r), "prefix_rewrite",
          "ends with '/' where the matched prefix does not, or the other way round: '/a/' to '/b' "
          "makes '/bx' of '/a/x'"},
