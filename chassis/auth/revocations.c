@@ -21,6 +21,7 @@ struct entry {
     struct chassis_view key, spared_serial;
     uint64_t generation;
     int64_t time_s;
+    bool logged; /* that it covers an intermediate */
 };
 
 struct revocations {
@@ -105,7 +106,7 @@ void revocations_free(struct revocations *list)
     }
 }
 
-static const struct entry *find(const struct revocations *list, enum field by, const char *key)
+static struct entry *find(const struct revocations *list, enum field by, const char *key)
 {
     struct entry wanted = {.by = by, .key = chassis_view_str(key)};
     return bsearch(&wanted, list->entries, list->n, sizeof wanted, compare);
@@ -137,12 +138,28 @@ static bool refuses(const struct certificate_id *id)
     return process.list != NULL && revocations_cover(process.list, id);
 }
 
+/* Under the lock. An entry names no issuer, so it may have been meant for another certificate. */
+static bool refuses_intermediate(const char *serial)
+{
+    struct entry *e = find(process.list, BY_SERIAL, serial);
+    if (e != NULL && !e->logged) {
+        e->logged = true;
+        chassis_log_warn(
+            chassis_log_module("certificates"),
+            "an intermediate authority has a revoked serial number, so all its clients "
+            "are refused; if another certificate was meant, sign the authority again "
+            "with a new number",
+            chassis_f_str("serial", serial));
+    }
+    return e != NULL;
+}
+
 /* Under the lock. */
 static bool refuses_chain(const struct certificate_id *id, struct chassis_view intermediates)
 {
     for (size_t at = 0; process.list != NULL && at < intermediates.len;) {
         const char *serial = (const char *)intermediates.data + at;
-        if (find(process.list, BY_SERIAL, serial) != NULL) {
+        if (refuses_intermediate(serial)) {
             return true;
         }
         at += strlen(serial) + 1;

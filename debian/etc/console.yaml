@@ -7,7 +7,7 @@ service:
   network:
     # Any other address needs TLS.
     bind_address: 127.0.0.1
-    # Every program on this machine is an operator. Change this where others can log in.
-    operator_loopback: always
+    # Root and the user draft are operators. For a browser: dctl console invite NAME --role operator
+    operator_loopback: owner
     # With TLS: the names of the certificates whose holders are operators here.
     operators: [operator]

@@ -62,6 +62,23 @@ def only_the_owner_is_an_operator(running):
     check(admin_page(node, "/readyz")["status"] == "ready", "there is nothing to report")
 
 
+def the_packaged_console_trusts_no_proxy(running):
+    if os.geteuid() != 0:
+        print("skipped: only root can run nginx as another user")
+        sys.exit(77)
+    packaged = Path(os.environ["DRAFT_SOURCE"], "debian/etc/console.yaml").read_text()
+    loopback = re.search(r"operator_loopback: (\w+)", packaged)[1]
+    console = running.member("console", running.cluster(1),
+                             [f"--service.network.operator_loopback={loopback}"])
+    url = f"http://{Nginx(running, [console]).http_address}/draft.console.v1.ConsoleService/Invite"
+    body = b'{"name":"ann","role":"operator"}'
+    check(processes.http(url, body, {"content-type": "application/json"})[0] == 401,
+          "nginx's caller is refused")
+    invited = dctl_ok(console.address, "console", "invite", "ann", "--role=operator",
+                      "--console", console.address)
+    check("/login#" in invited.out, "root gets a link")
+
+
 def a_release_shows_its_health_to_owners_alone(running):
     """It runs as on a board, without TLS."""
     def status(service, method, *options, user=()):
@@ -139,8 +156,12 @@ def a_revoked_intermediate_lets_nobody_in(running):
                 connection.settimeout(10)
                 while connection.recv(1000):
                     pass  # until the server has closed it
+        wait_for("the reason", lambda: re.search(f"intermediate authority.*{serial[7:].lower().lstrip('0')}",
+                                                 node.output()))
+    check("whoever has issued it" in dctl_ok(node.address, "machine", "revoke", "serial=1000", *operator).err,
+          "dctl warns of a number that two authorities may have given")
 
 
-main(the_default_is_reported_under_systemd,
+main(the_default_is_reported_under_systemd, the_packaged_console_trusts_no_proxy,
      trust_in_all_local_programs_is_reported, only_the_owner_is_an_operator, tls_before_1_2_is_refused,
      a_revoked_intermediate_lets_nobody_in, a_release_shows_its_health_to_owners_alone)

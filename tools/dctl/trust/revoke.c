@@ -211,6 +211,12 @@ static int revoke_now(struct dctl *d, struct revoking *r, struct chassis_error *
                     "holders: check its spelling\n",
                     r->serial);
     }
+    if (r->name[0] == '\0' && strlen(r->serial) < SERIAL_DIGITS_MIN) { /* counted, not random */
+        dctl_printf(d->err,
+                    "dctl: every certificate with the number %s is refused, whoever has issued it; "
+                    "if an intermediate authority has it, so are all its clients\n",
+                    r->serial);
+    }
     return trust_await(d, &r->platform, has_list, r, false, SPREAD_MS, &late, err);
 }
 
