@@ -16,6 +16,7 @@ def add_route(fuse, name, match, targets=({"service": "echo"},), **fields):
                          wait_for_ready=True)  # gRPC 1.51 can fail a connect with a stray errno
     if answer.code != net_pb.OK:
         raise Failed(f"route {name}: {list(answer.problems)}")
+    return answer
 
 
 def list_proxies(fuse):
