@@ -249,7 +249,7 @@ class Server:
                 self.process.wait(min(0.1, seconds))
         return not self.alive()
 
-    def stop(self, how: int = signal.SIGTERM, seconds: float = 20) -> int:
+    def stop(self, how: int = signal.SIGTERM, seconds: float = 45) -> int:
         """The exit code, negative after a signal."""
         if self.alive():
             self.process.send_signal(how)

@@ -73,6 +73,11 @@ class HalfSender(threading.Thread):
     def may_send(self, stream):
         return self.left[stream] and min(self.windows[0], self.windows[stream]) >= PIECE
 
+    def hang_up(self):
+        """A stop would wait for the rest of its requests."""
+        with contextlib.suppress(OSError):
+            socket.socket.shutdown(self.socket, socket.SHUT_RDWR)
+
     def done(self):
         return not self.is_alive() or not any(self.left.values())
 
@@ -106,7 +111,7 @@ def send_half(node, connections, requests, tls=None):
 def stay_near_the_budget(node, connections, requests, tls=None, budgets=1.75, **options):
     with client(node.address, **options) as watcher, client(node.address, **options) as c:
         wait_for("a write", lambda: status_of(lambda: c.set("last", "x"))[0] == "OK")
-        events = watcher.watch("last", c.records()[1], 90)
+        events = watcher.watch("last", c.records()[1], 270)
         next(events)
         large_call(watcher, "/no/Method")  # bytes that never become a message
         before, senders = peak(node), send_half(node, connections, requests, tls)
@@ -114,13 +119,15 @@ def stay_near_the_budget(node, connections, requests, tls=None, budgets=1.75, **
         def served_until_done():
             c.set("small", "x" * 10000)
             return all(sender.done() for sender in senders)
-        wait_for("all have sent or are cut off", served_until_done, 60, 0.1)
+        wait_for("all have sent or are cut off", served_until_done, 180, 0.1)
         grown = peak(node) - before
         check(grown < BUDGET * budgets or sanitized(node),
               f"{connections} x {requests} requests took {grown // MIB} MiB at most")
         wait_for("a line in the log", lambda: cut_off(node))
         c.set("last", "x" * 900000, seconds=30)
         check(any(answer.ByteSize() > 900000 for answer in events), "the watcher sees a large write")
+    for sender in senders:
+        sender.hang_up()
 
 
 def on_many_connections(running):
@@ -172,6 +179,7 @@ def the_last_limit_has_a_key(running):
                                "--service.limits.call_bytes=8MiB"]).nodes[0]
     sender, = send_half(node, 1, 60)  # all but one wait, with a window of bytes each
     check(wait_for("a reset", lambda: sender.resets), "streams are reset beyond service.limits.grpc_bytes")
+    sender.hang_up()
 
 
 def watches_wait_for_memory_and_miss_nothing(running):

@@ -343,6 +343,7 @@ static void start_again(void *data)
     struct chassis_http_options o = http_options();
     struct chassis_http *http = NULL;
     struct chassis_error err = {0};
+    o.admin_address = "127.0.0.1:0"; /* localhost may have two addresses */
     int rc = chassis_http_start(&o, &http, &err);
     assert_int_equal(rc == 0, http != NULL);
     assert_int_equal(rc != 0, err.text[0] != '\0');
