@@ -38,7 +38,7 @@ OUTSIDE = {
     r"openssl/": r"chassis/(auth/|cache/redis/|net/tls\.c$)",
     r"hiredis": r"chassis/cache/redis/",
     r"sqlite3\.h": r"chassis/(sql/engines|testing/kit)/sqlite",
-    r"sodium\.h|jwt\.h": r"examples/realworld/credentials\.c$",
+    r"sodium\.h|jwt\.h": r"examples/realworld/conduit\.c$",
     r"yaml\.h": r"chassis/config/",
     r"jansson\.h": r"tests/",
     r"microhttpd\.h": r"chassis/http/http1/",

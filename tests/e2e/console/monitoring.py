@@ -172,6 +172,7 @@ def prometheus_watches_a_platform(running):
     metrics -= {"chassis_handler_hanging", "chassis_broker_handled_total", "fuse_route_errors_total",
                 "fuse_route_requests_total"}  # these need an application: sicknesses
     metrics -= {"catalyst_site_findings"}  # needs a site: site_centre
+    metrics -= {"drasi_timers_waiting_seconds"}  # needs a source that is behind: drasi_timers
     metrics = {name for name in metrics if not re.match(
         r"blueprint_(backup_|certificate_not|access_token_not)|draco_agent_token_not|fuse_certificate", name)}
     check(len(metrics) > 25 and until_none(metrics, without_data), f"the {len(metrics)} metrics of the rules")
