@@ -17,6 +17,7 @@ root.loadSync(["config/bootstrap/v3/bootstrap", "extensions/upstreams/http/v3/ht
 function verify(type, value) {
   if (type instanceof protobuf.Enum) return assert.ok(value in type.values, `${type.fullName} has no ${value}`);
   if (type?.name === "Duration") return assert.match(value, /^\d+s$/);
+  if (type?.name === "Struct") return assert.equal(typeof value, "object"); // of any members
   if (!type) return assert.notEqual(typeof value, "object");
   const { "@type": url, ...fields } = value;
   const message = type.name === "Any" ? root.lookupType(url.split("/")[1]) : type;
