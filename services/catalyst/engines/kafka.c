@@ -6,11 +6,13 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/assert.h"
 #include "catalyst/engines/kafka_client.h"
 #include "catalyst/engines/kafka_topic.h"
 
+enum { DESTROY_S = 5 };
 enum { PEEK_MS = 2000 }; /* short timeout: an offset may have no message */
 /* The library fetches ahead for a reader until it has this many KiB or messages. */
 #define AHEAD_KIB      "2048"
@@ -112,11 +114,36 @@ static void producer_stop(struct cat_backend *backend)
     backend->producer = NULL;
 }
 
+static void *destroy_client(void *client)
+{
+    rd_kafka_destroy(client);
+    return NULL;
+}
+
+/* librdkafka can wait for ever here if a topic that the consumer has read was just deleted. */
+static bool destroy_in_time(rd_kafka_t *consumer)
+{
+    pthread_t thread;
+    struct timespec until;
+    if (pthread_create(&thread, NULL, destroy_client, consumer) != 0) {
+        return false;
+    }
+    clock_gettime(CLOCK_REALTIME, &until);
+    until.tv_sec += DESTROY_S;
+    if (pthread_timedjoin_np(thread, NULL, &until) != 0) {
+        pthread_detach(thread);
+        return false;
+    }
+    return true;
+}
+
 static void backend_disconnect(struct cat_backend *backend)
 {
     producer_stop(backend);
-    if (backend->consumer != NULL) {
-        rd_kafka_destroy(backend->consumer);
+    if (backend->consumer != NULL && !destroy_in_time(backend->consumer)) {
+        chassis_log_warn(backend->clients.log,
+                         "the client of Kafka does not end, and is left behind");
+        return; /* its threads still use `clients` */
     }
     pthread_mutex_destroy(&backend->clients.lock);
     free(backend);
@@ -136,6 +163,7 @@ static int backend_connect(const struct cat_engine_plugin_options *options,
     };
     struct cat_backend *backend = chassis_base_zalloc(sizeof *backend);
     backend->clients.options = options;
+    backend->clients.log = options->log;
     pthread_mutex_init(&backend->clients.lock, NULL);
     backend->log = options->log;
     backend->consumer = cat_kafka_client_new(&backend->clients, settings, NULL, err);

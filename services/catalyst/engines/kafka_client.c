@@ -64,7 +64,7 @@ static void on_log(const rd_kafka_t *rk, int level, const char *facility, const 
                  (int)sizeof clients->trouble - 1, text);
         pthread_mutex_unlock(&clients->lock);
     }
-    chassis_log_at(clients->options->log, level <= LOG_ERR ? CHASSIS_LOG_WARN : CHASSIS_LOG_DEBUG,
+    chassis_log_at(clients->log, level <= LOG_ERR ? CHASSIS_LOG_WARN : CHASSIS_LOG_DEBUG,
                    "librdkafka", chassis_f_str("facility", facility), chassis_f_str("text", text));
 }
 

@@ -12,6 +12,7 @@
 /* What the clients of one engine share. It is their `opaque`, and outlives them. */
 struct kafka_clients {
     const struct cat_engine_plugin_options *options;
+    struct chassis_logger *log; /* of a module, so it outlives `options` */
     pthread_mutex_t lock;
     char trouble[256]; /* the library's last word on a connection; under the lock */
 };
