@@ -338,10 +338,13 @@ static const char *in_lower_case(struct chassis_call *call, const char *key)
 {
     static const char capitals[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ";
     char *lower = strpbrk(key, capitals) != NULL ? chassis_arena_strdup(&call->arena, key) : NULL;
-    for (char *p = lower; p != NULL && (p = strpbrk(p, capitals)) != NULL;) {
+    if (lower == NULL) {
+        return key;
+    }
+    for (char *p = strpbrk(lower, capitals); p != NULL; p = strpbrk(p, capitals)) {
         *p = (char)(*p - 'A' + 'a');
     }
-    return lower != NULL ? lower : key;
+    return lower;
 }
 
 static void set_pair(struct chassis_call *call, struct rpc_pairs *pairs, const char *key,
