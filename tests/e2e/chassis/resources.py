@@ -240,7 +240,8 @@ def the_guides_and_the_kit_on_postgresql(running):
     for right in ("NOCREATEDB", "CREATEDB"):
         pg.sql(f"ALTER ROLE drasi {right}", "postgres")
         done = kit("depot_test", "mistakes_are_warned_of", "--seeds=1", "--patience=100",
-                   DEPOT_MIGRATION='CREATE EXTENSION IF NOT EXISTS "citext"; CREATE TABLE users (a citext)')
+                   DEPOT_MIGRATION='CREATE EXTENSION IF NOT EXISTS "citext"; CREATE TABLE users (a citext);'
+                                   'CREATE TABLE crates (id text, code text)')
         check(done.code == 0 if right == "CREATEDB" else "may not create a database" in done.err,
               f"an extension with {right} {done.err}")
     check(pg.sql("SELECT count(*) FROM pg_database WHERE datname LIKE 'test%'") == "0", "no database is left")
