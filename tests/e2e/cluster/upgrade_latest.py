@@ -46,7 +46,7 @@ def upgrade(cluster, program, work):
 def blueprint_keeps_its_records(running):
     def work(leader, n):
         ask(leader.address, "kv", "set", f"k/{n}", "v")
-        check(len(ask(leader.address, "kv", "list", "k/", "--keys").out.split()) == n, f"{n} records")
+        check(ask(leader.address, "kv", "list", "k/", "--keys").out.count("k/") == n, f"{n} records")
     upgrade(running.add(processes.Cluster(3, start=False)), "blueprint", work)
 
 
