@@ -39,7 +39,6 @@ struct rpc_shed {
  * transport reads in one round has arrived during the round before. */
 static _Thread_local struct {
     uint64_t work_ns, before_ns, caught_up_ns;
-    uint64_t total_ns; /* of all rounds */
     bool behind;
 } thread;
 
@@ -171,11 +170,6 @@ static uint64_t thread_queue_ns(uint64_t now_ns)
     return MAX(thread.work_ns, thread.before_ns);
 }
 
-bool rpc_shed_thread_is_behind(void)
-{
-    return thread.behind;
-}
-
 void rpc_shed_thread_caught_up(void)
 {
     if (thread.behind) {
@@ -184,12 +178,6 @@ void rpc_shed_thread_caught_up(void)
         thread.caught_up_ns = chassis_os_monotonic_ns();
         thread.behind = false;
     }
-}
-
-void rpc_shed_thread_resume(const struct chassis_call *call)
-{
-    thread.work_ns = thread.total_ns - MIN(call->shed.thread_ns, thread.total_ns);
-    thread.behind = true;
 }
 
 static bool is_worth_refusing(const struct chassis_call *call, enum place place)
@@ -314,7 +302,6 @@ static int check_count(struct chassis_call *call, struct chassis_error *err)
 int rpc_shed_arrive(struct chassis_call *call, struct chassis_error *err)
 {
     call->shed.queued_at_ns = call->started_ns;
-    call->shed.thread_ns = thread.total_ns;
     int rc = check_count(call, err);
     if (rc != 0 || !may_shed(call->method)) {
         return rc;
@@ -502,7 +489,6 @@ void rpc_shed_ran(struct chassis_call *call)
     if (place == FOR_THREAD) { /* far more than usual is time in which other processes ran */
         ns = MIN(ns, 20 * overload_method_needs_ns(known_of(call)));
         thread.work_ns += ns;
-        thread.total_ns += ns;
         thread.behind = true;
     }
 }

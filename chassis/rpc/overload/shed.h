@@ -17,7 +17,6 @@ struct rpc_shed;
 /* The part of a call. */
 struct rpc_shed_call {
     uint64_t queued_at_ns, taken_ns;
-    uint64_t thread_ns;            /* all work of its transport's thread when it arrived */
     atomic_uint_fast64_t ended_ns; /* 0 until then */
     unsigned under_way;            /* when it began, itself too */
     unsigned running;              /* the same of its method, on workers; 0 = not counted */
@@ -40,12 +39,8 @@ void rpc_shed_end(struct chassis_call *call, uint64_t duration_ns);
 void rpc_shed_release(struct chassis_call *call);
 
 /* Handlers that never block run on the transport's thread, and calls wait for them inside the
- * transport. So it reports when its thread has begun all calls that it has read. That is needed only
- * while the thread is behind. */
-bool rpc_shed_thread_is_behind(void);
+ * transport. So it reports when its thread has begun all calls that it has read. */
 void rpc_shed_thread_caught_up(void);
-/* The thread returns to a call that it has put aside. That is a round of its own. */
-void rpc_shed_thread_resume(const struct chassis_call *call);
 
 /* Whether calls get a worker soon. */
 bool rpc_shed_workers_are_calm(const struct rpc_shed *shed);
