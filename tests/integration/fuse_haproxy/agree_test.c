@@ -7,6 +7,7 @@
 #include "fuse/control_plane/checks/ambiguous.h"
 #include "fuse/haproxy/render.h"
 #include "random.h"
+#include "tests/lib/rounds.h"
 #include "unit/fuse_haproxy/nasty.h"
 
 enum { ROUTES = 70, REQUESTS = 700 };
@@ -152,9 +153,12 @@ static void compare(const struct random_request *r)
 
 static void compare_seeds(bool rest)
 {
-    const char *given = getenv("DRAFT_SEED"), *all = getenv("DRAFT_ALL");
+    const char *given = getenv("DRAFT_SEED");
     uint64_t first = given != NULL ? strtoull(given, NULL, 10) : 1;
-    unsigned rounds = given != NULL ? 1 : all != NULL ? 60 : 6, matched = 0;
+    unsigned rounds = test_is_long_form() ? 60 : 6, matched = 0;
+    if (given != NULL) {
+        rounds = 1;
+    }
     struct lab_servers *servers = lab_servers_start(ROUTES);
     for (uint64_t seed = first; seed < first + rounds; seed++) {
         print_message("seed %llu\n", (unsigned long long)seed);

@@ -4,6 +4,7 @@
 #include "base/prng.h"
 #include "rig.h"
 #include "test.h"
+#include "tests/lib/rounds.h"
 
 enum { STEPS = 1000, ONCE = 1, LIMITED = 2, DIRECT = 3, HTTP = 4 };
 static const char *const profiles[] = {"default", "once", "limited", "direct", "http"};
@@ -192,8 +193,7 @@ static void compare(void)
 
 static void random_commands_give_the_state_of_the_naive_model(void **state)
 {
-    const char *form = getenv("DRAFT_ALL");
-    for (unsigned seed = form != NULL && form[0] == '1' ? 1000 : 30; seed != 0; seed--) {
+    for (unsigned seed = test_is_long_form() ? 1000 : 30; seed != 0; seed--) {
         rig_open(state);
         chassis_prng_init(&prng, seed);
         create();

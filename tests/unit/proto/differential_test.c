@@ -13,14 +13,14 @@
 #include "proto/member.h"
 #include "proto/new.h"
 #include "proto/schema.h"
+#include "tests/lib/rounds.h"
 
 static struct chassis_prng prng;
 static struct chassis_arena arena;
 
 static unsigned seeds(unsigned usual)
 {
-    const char *all = getenv("DRAFT_ALL");
-    return all != NULL && strcmp(all, "1") == 0 ? 20 * usual : usual;
+    return test_is_long_form() ? 20 * usual : usual;
 }
 
 static unsigned below(unsigned bound)

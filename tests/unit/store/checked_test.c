@@ -9,6 +9,7 @@
 #include "base/prng.h"
 #include "store/checked.h"
 #include "store/lmdb_format.h"
+#include "tests/lib/rounds.h"
 
 /* The even numbers below KEYS have a record. Long keys give the tree three levels. */
 enum { KEYS = 600, KEY_LEN = 200, LARGE = 100, PAGE = 4096, FLIPS = 250 };
@@ -250,7 +251,7 @@ static void flips_in_pages_never_become_answers(void **state)
 {
     struct chassis_prng prng;
     off_t size;
-    unsigned reported = 0, flips = getenv("DRAFT_ALL") != NULL ? 20 * FLIPS : FLIPS;
+    unsigned reported = 0, flips = test_is_long_form() ? 20 * FLIPS : FLIPS;
     fill(&chassis_repository_lmdb);
     if (sysconf(_SC_PAGESIZE) != PAGE) {
         test_skip("pages have another size");
