@@ -7,7 +7,7 @@
 #include "fuse/control_plane/checks/ambiguous.h"
 #include "fuse/haproxy/render.h"
 #include "random.h"
-#include "tests/lib/rounds.h"
+#include "lib/rounds.h"
 #include "unit/fuse_haproxy/nasty.h"
 
 enum { ROUTES = 70, REQUESTS = 700 };

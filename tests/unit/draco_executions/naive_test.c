@@ -4,7 +4,7 @@
 #include "base/prng.h"
 #include "rig.h"
 #include "test.h"
-#include "tests/lib/rounds.h"
+#include "lib/rounds.h"
 
 enum { STEPS = 1000, ONCE = 1, LIMITED = 2, DIRECT = 3, HTTP = 4 };
 static const char *const profiles[] = {"default", "once", "limited", "direct", "http"};

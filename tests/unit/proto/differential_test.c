@@ -13,7 +13,7 @@
 #include "proto/member.h"
 #include "proto/new.h"
 #include "proto/schema.h"
-#include "tests/lib/rounds.h"
+#include "lib/rounds.h"
 
 static struct chassis_prng prng;
 static struct chassis_arena arena;

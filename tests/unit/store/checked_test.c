@@ -9,7 +9,7 @@
 #include "base/prng.h"
 #include "store/checked.h"
 #include "store/lmdb_format.h"
-#include "tests/lib/rounds.h"
+#include "lib/rounds.h"
 
 /* The even numbers below KEYS have a record. Long keys give the tree three levels. */
 enum { KEYS = 600, KEY_LEN = 200, LARGE = 100, PAGE = 4096, FLIPS = 250 };
