@@ -129,14 +129,18 @@ static void on_ready(struct chassis_socket *socket, unsigned events)
 }
 
 /* A client that has closed its sending side may be gone, and then its call is to be cancelled. So it is
- * sent what may precede any answer. If it is gone, that brings a reset. */
+ * sent what may precede any answer. If it is gone, that brings a reset. Once is enough, but
+ * an answer of HTTP/1.0 counts on its beginning having been sent. */
 static bool may_still_read(struct http1_connection *c)
 {
     struct http1_turn *t = &c->turn;
     if (!t->probed && !t->head_sent && c->net.tls == NULL) {
-        t->probed = true;
-        net_connection_write(&c->net,
-                             chassis_view_str(t->exchange->old ? HTTP1_VERSION : HTTP1_CONTINUE));
+        if (t->exchange->old) {
+            net_connection_write(&c->net, chassis_view_str(HTTP1_VERSION));
+        } else if (!c->probed) {
+            net_connection_write(&c->net, chassis_view_str(HTTP1_CONTINUE));
+        }
+        t->probed = c->probed = true;
     }
     return t->probed;
 }

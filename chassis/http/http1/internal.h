@@ -90,6 +90,7 @@ struct http1_connection {
     struct chassis_task open;
     enum http1_state state;
     enum http1_input input;
+    bool probed;           /* in any turn */
     struct chassis_buf in; /* what is not used yet, from `in_begin` on; freed when empty */
     size_t in_begin;
     enum http1_wait wait;

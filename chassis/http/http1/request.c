@@ -4,6 +4,7 @@
 #include "http/http1/request.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include <llhttp.h>
 
@@ -16,19 +17,18 @@
 enum { LINES_MAX = 1000, FRAMING_BYTES_MAX = 32 << 10 }; /* between the data of two chunks */
 enum { BYTES_PER_LINE = 48 }; /* a port that takes larger heads also takes more lines */
 
-#define BAD_LINE "a line is folded, holds a control character, or does not end with CR LF"
+#define BAD_LINE "a line is folded, holds a NUL, or does not end with CR LF"
 
-/* A place in or before the line that begins a chunk. */
-enum chunk_place { ELSEWHERE, AFTER_DATA, IN_SIZE, IN_EXTENSION, IN_QUOTES, AFTER_BACKSLASH };
+/* A place in a body. The last three are within the extensions of a chunk. */
+enum place { IN_DATA, AFTER_DATA, IN_TRAILERS, IN_SIZE, IN_EXTENSION, IN_QUOTES, AFTER_BACKSLASH };
 
 struct reader {
     struct http1_request request;
     llhttp_t parser;
     bool in_body, chunked, sized;
     struct http1_lines framing;
-    enum chunk_place place;
-    const char *checked; /* these three point into the bytes that are being read */
-    uint8_t *data_end, *end;
+    enum place place;
+    uint8_t *data_end;           /* in the bytes that are being read */
     struct http1_field fields[]; /* one for each line; then the head, then the path */
 };
 
@@ -53,7 +53,7 @@ static inline bool follow(struct http1_lines *l, uint8_t byte)
         return true;
     }
     l->column++;
-    return byte > ' ' || (l->column > 1 && (byte == ' ' || byte == '\t'));
+    return byte > ' ' || (l->column > 1 && byte != '\0' && byte != '\n');
 }
 
 /* Whether one of eight bytes is below a space (Mycroft's test). */
@@ -84,48 +84,6 @@ struct http1_fault http1_head_find(struct http1_lines *lines, struct chassis_vie
     return memchr(in.data, '\n', l.bytes < max ? l.bytes : max) == NULL
                ? (struct http1_fault){414, "the target of the request is too long"}
                : (struct http1_fault){431, "the headers of the request are too large"};
-}
-
-static bool follow_framing(struct reader *r, const char *end)
-{
-    for (; r->checked < end; r->checked++) {
-        if (!follow(&r->framing, (uint8_t)*r->checked)) {
-            return false;
-        }
-    }
-    return r->framing.bytes <= FRAMING_BYTES_MAX;
-}
-
-/* ---- chunk extensions (RFC 9112, 7.1.1) ---- */
-
-static enum chunk_place place_after(enum chunk_place place, uint8_t byte)
-{
-    if (byte == '\n') {
-        return place == AFTER_DATA ? IN_SIZE : ELSEWHERE;
-    }
-    if ((place == IN_SIZE && byte == ';') || (place == IN_QUOTES && byte == '"')) {
-        return IN_EXTENSION;
-    }
-    if ((place == IN_EXTENSION && byte == '"') || place == AFTER_BACKSLASH) {
-        return IN_QUOTES;
-    }
-    return place == IN_QUOTES && byte == '\\' ? AFTER_BACKSLASH : place;
-}
-
-/* They are ignored, and llhttp refuses valid ones such as "; a" and ";a=b;c". So those of the next
- * chunk become one name before it sees them. False if quotes go on beyond the line. */
-static bool blank_extensions(struct reader *r, uint8_t *at)
-{
-    for (; at < r->end && r->place != ELSEWHERE; at++) {
-        uint8_t byte = *at;
-        if (r->place >= IN_EXTENSION && (byte >= ' ' || byte == '\t')) {
-            *at = 'x';
-        } else if (r->place >= IN_QUOTES) {
-            return false;
-        }
-        r->place = place_after(r->place, byte);
-    }
-    return true;
 }
 
 /* ---- llhttp's callbacks. It gets the head at once, so names and values come whole. ---- */
@@ -161,7 +119,7 @@ static int on_head(llhttp_t *parser)
     parser->upgrade = 0; /* none is granted, so HTTP goes on */
     r->in_body = true;
     r->chunked = (parser->flags & F_CHUNKED) != 0;
-    r->place = r->chunked ? IN_SIZE : ELSEWHERE;
+    r->place = r->chunked ? IN_SIZE : IN_DATA;
     r->sized = (parser->flags & F_CONTENT_LENGTH) != 0;
     r->request.keeps_alive =
         llhttp_should_keep_alive(parser) && (parser->flags & F_CONNECTION_CLOSE) == 0;
@@ -174,14 +132,13 @@ static int on_data(llhttp_t *parser, const char *at, size_t len)
     if (len == 0) {
         return 0;
     }
-    if (!follow_framing(r, at)) {
+    if (r->place != IN_DATA) {
         return -1;
     }
     r->framing = (struct http1_lines){0};
-    r->checked = at + len;
     r->data_end = (uint8_t *)memmove(r->data_end, at, len) + len;
-    r->place = r->chunked && parser->content_length == 0 ? AFTER_DATA : ELSEWHERE;
-    return blank_extensions(r, (uint8_t *)(uintptr_t)r->checked) ? 0 : -1;
+    r->place = parser->content_length == 0 ? AFTER_DATA : IN_DATA;
+    return 0;
 }
 
 static int on_end(llhttp_t *parser)
@@ -200,18 +157,37 @@ static bool is_of_token(uint8_t c)
     return c < 128 && (allowed[c >> 6] >> (c & 63) & 1) != 0;
 }
 
+/* Small devices do not escape spaces. A proxy that ends the target at the first one must not find
+ * another version there, which could frame the body in another way. */
+static bool is_target(const char *text)
+{
+    for (const char *at = text; *at != '\0'; at++) {
+        if ((uint8_t)*at <= ' ' && strncasecmp(at + 1, "HTTP/", 5) == 0) {
+            return false;
+        }
+    }
+    return (uint8_t)text[0] > ' ';
+}
+
 /* Not by llhttp, which knows only some methods, and refuses the UTF-8 that curl sends in a query. */
 static struct http1_fault split_request_line(struct http1_request *request, char *line)
 {
-    const char *method = strsep(&line, " "), *target = strsep(&line, " "), *version = line;
+    char *version = strrchr(line, ' ');
+    if (version != NULL) {
+        *version++ = '\0';
+    }
+    const char *method = strsep(&line, " "), *target = line != NULL ? line : "";
+    while (*target == ' ') {
+        target++;
+    }
     size_t len = 0;
     while (is_of_token((uint8_t)method[len])) {
         len++;
     }
-    if (version == NULL || method[len] != '\0' || target[0] == '\0' ||
-        strchr(target, '\t') != NULL || strlen(version) != 8 || memcmp(version, "HTTP/", 5) != 0 ||
-        version[6] != '.' || version[7] < '0' || version[7] > '9') {
-        return bad("a request begins with a method, a target without spaces, and HTTP/1.1");
+    if (version == NULL || method[len] != '\0' || !is_target(target) || strlen(version) != 8 ||
+        memcmp(version, "HTTP/", 5) != 0 || version[6] != '.' || version[7] < '0' ||
+        version[7] > '9') {
+        return bad("a request begins with a method, a target and HTTP/1.1");
     }
     if (version[5] != '1') {
         return (struct http1_fault){505, "this version of HTTP is not spoken here: use HTTP/1.1"};
@@ -238,8 +214,9 @@ static struct http1_fault finish_fields(struct reader *r)
             }
         }
     }
-    if (r->request.old && http1_request_header(&r->request, "Connection") == NULL) {
-        r->request.keeps_alive = false; /* llhttp also obeys Proxy-Connection */
+    if (r->request.keeps_alive == r->request.old &&
+        http1_request_header(&r->request, "Connection") == NULL) {
+        r->request.keeps_alive = !r->request.old; /* llhttp also obeys Proxy-Connection */
     }
     if (hosts > 1 || (hosts == 0 && !r->request.old)) {
         return bad("a request has one Host header");
@@ -269,6 +246,7 @@ static struct http1_fault read_head(struct reader *r, char *head, const struct h
     if (begun->settings == NULL) {
         const char *line = r->request.old ? "PUT / HTTP/1.0\r\n" : "PUT / HTTP/1.1\r\n";
         llhttp_init(begun, HTTP_REQUEST, &settings);
+        llhttp_set_lenient_headers(begun, 1); /* control characters in values: RFC 9110, 5.5 */
         llhttp_execute(begun, line, strlen(line));
     }
     r->parser = *begun;
@@ -312,24 +290,63 @@ const char *http1_request_header(const struct http1_request *request, const char
     return NULL;
 }
 
-/* ---- the body ---- */
+/* ---- the body (RFC 9112, 7.1) ---- */
+
+static enum place place_after(const struct reader *r, uint8_t byte)
+{
+    enum place place = r->place;
+    if (place == AFTER_DATA && byte == '\n') {
+        return IN_SIZE;
+    }
+    if (place == IN_SIZE && byte == '\n') {
+        return r->parser.content_length != 0 ? IN_DATA : IN_TRAILERS;
+    }
+    if (place == IN_EXTENSION && byte == '\r') {
+        return IN_SIZE;
+    }
+    if ((place == IN_SIZE && byte == ';') || (place == IN_QUOTES && byte == '"')) {
+        return IN_EXTENSION;
+    }
+    if ((place == IN_EXTENSION && byte == '"') || place == AFTER_BACKSLASH) {
+        return IN_QUOTES;
+    }
+    return place == IN_QUOTES && byte == '\\' ? AFTER_BACKSLASH : place;
+}
+
+static bool parse(struct reader *r, const uint8_t *bytes, size_t len)
+{
+    llhttp_errno_t rc = llhttp_execute(&r->parser, (const char *)bytes, len);
+    return rc == HPE_OK || rc == HPE_PAUSED;
+}
+
+/* Extensions are ignored. llhttp does not get them, as it refuses "; a" and ";a=b;c". */
+static bool parse_framing(struct reader *r, const uint8_t *byte)
+{
+    if (!follow(&r->framing, *byte) || r->framing.bytes > FRAMING_BYTES_MAX) {
+        return false;
+    }
+    r->place = place_after(r, *byte);
+    if (r->place >= IN_EXTENSION) {
+        return *byte >= ' ' || *byte == '\t';
+    }
+    return parse(r, byte, 1) && (!r->request.whole || (*byte == '\n' && r->framing.ended));
+}
 
 struct http1_fault http1_request_read(struct http1_request *request, uint8_t *bytes, size_t *len,
                                       struct chassis_view *ret_data)
 {
     struct reader *r = chassis_container_of(request, struct reader, request);
-    const char *begin = r->checked = (const char *)bytes;
+    size_t used = 0;
     r->data_end = bytes;
-    r->end = bytes + *len;
-    llhttp_errno_t rc =
-        blank_extensions(r, bytes) ? llhttp_execute(&r->parser, begin, *len) : HPE_USER;
-    if (rc == HPE_PAUSED) {
-        *len = (size_t)(llhttp_get_error_pos(&r->parser) - begin);
+    while (used < *len && !request->whole) {
+        size_t data_len =
+            r->place == IN_DATA ? (size_t)MIN(r->parser.content_length, *len - used) : 0;
+        if (data_len != 0 ? !parse(r, bytes + used, data_len) : !parse_framing(r, bytes + used)) {
+            return bad("a chunk or a trailer is malformed or too long");
+        }
+        used += MAX(data_len, 1);
     }
-    if ((rc != HPE_OK && rc != HPE_PAUSED) || !follow_framing(r, begin + *len) ||
-        (request->whole && r->chunked && (!r->framing.ended || r->framing.after_cr))) {
-        return bad("a chunk or a trailer is malformed or too long");
-    }
+    *len = used;
     *ret_data = chassis_view(bytes, (size_t)(r->data_end - bytes));
     return none;
 }

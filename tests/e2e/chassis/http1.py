@@ -78,6 +78,13 @@ REQUESTS = {
     "gRPC": post(headers="Content-Type: application/grpc\r\n"),
     "escapes": get("/%6civez") + get("/a%2Fb%20c+d") + get("/%zz%4") + get("/a/../livez") + get("//livez"),
     "UTF-8 in the target": get("/\xc3\xa4?q=\xc3\xb6") + get('/livez?a={"b":[1]}|^#c'),
+    "spaces in the target": "".join(map(get, (
+        "/livez?at=1 May 12:00", "/livez?a= ", "/livez?a\tb\1", "/a b  c", "/livez /a",
+        "/livez ", "  /livez"))),
+    "a space in the target, with a body": post(target=PATH + "?a=b c"),
+    "control characters in values": post(headers="A: \x1b[0m\r\nB: b\1\x7f\v\r\n" + JSON),
+    "close for a proxy": get(headers="Proxy-Connection: close\r\n"),
+    "empty chunk extensions": CHUNKED + f"e;\r\n{HELLO}\r\n0;;\r\n\r\n",
     "NUL in the path": get("/livez%00x"),
     "a whole URL": get("http://localhost/livez?a") + get("http://other.example/livez"),
     "no Host": "GET /livez HTTP/1.1\r\n\r\n",
@@ -99,27 +106,32 @@ REFUSED = {  # by the section of RFC 9112
     "3 no version": "GET /livez\r\n\r\n",
     "3 a tab between the parts": f"GET\t/livez HTTP/1.1\r\n{HOST}\r\n",
     "3.1 a method that is no token": get(method="G(T"),
-    "3.2 a space in the target": get("/livez /a"),
+    **{f"3.2 the target {target!r}": get(target) for target in (
+        "", " ", "\t/livez", "/livez? HTTP/1.0", "/livez? a http/1.0 b", "/livez?\tHTTP/1.0",
+        "/livez?\vHTTP/1.0")},
     "3.2 no Host": REQUESTS["no Host"],
     "3.2 two of Host": REQUESTS["two of Host"],
     "5 an empty name": get(headers=": a\r\n"),
     "5 no colon": get(headers="A\r\n"),
     "5 a NUL": get(headers="A: b\0c\r\n"),
     "5.1 a space before the colon": POST + "Content-Length : 2\r\n\r\n{}",
+    **{f"5.1 the name {name!r}": f"{POST}{name}: chunked\r\n\r\n0\r\n\r\n" for odd in " \t\v\x7f"
+       for name in (f"Transfer-Encoding{odd}", f"{odd}Transfer-Encoding", f"Transfer{odd}Encoding")},
     "5.2 a folded line": POST + "Transfer-Encoding:\r\n chunked\r\n\r\n0\r\n\r\n",
     "6.1 chunks in HTTP/1.0": CHUNKED.replace("HTTP/1.1", "HTTP/1.0") + "0\r\n\r\n",
     "6.1 a length, then chunks": POST + "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
     "6.1 chunks, then a length": POST + "Transfer-Encoding: chunked\r\nContent-Length: 5\r\n\r\n0\r\n\r\n",
     **{f"6.3 the coding {coding!r}": f"{POST}Transfer-Encoding: {coding}\r\n\r\n0\r\n\r\n" for coding in (
-        "", "identity", "xchunked", "chunked, gzip", "gzip, chunked", "chunked, chunked",
+        "", "identity", "xchunked", "chunked, gzip", "gzip, chunked", "chunked, chunked", "\vchunked", "chunked\f",
         "chunked\r\nTransfer-Encoding: chunked")},
     **{f"6.3 the length {length!r}": f"{POST}Content-Length: {length}\r\n\r\n{{}}" for length in (
-        "", "+2", "-2", "0x2", "2, 2", "0 2", str(2**64 + 2), "2\r\nContent-Length: 3")},
+        "", "+2", "-2", "0x2", "2, 2", "0 2", "\v2", "2\f", str(2**64 + 2), "2\r\nContent-Length: 3")},
     **{f"7.1 the chunk {chunk!r}": f"{CHUNKED}{chunk}0\r\n\r\n" for chunk in (
         "2\n{}\r\n", "2\r{}\r\n", "2\r\n{}\n", "2\r\n{}XX", "2\r\n{}", "1\r\n{}\r\n", "\r\n", " 2\r\n{}\r\n",
         "0x2\r\n{}\r\n", "-2\r\n{}\r\n", "10000000000000002\r\n{}\r\n", "2;a\nb\r\n{}\r\n",
         '2;a="\n"\r\n{}\r\n', '2;a="\r\n"\r\n{}\r\n', '2;a="\\"\r\n{}\r\n', '1\r\n{\r\n1;a="\r\n}\r\n',
-        "2;a\0\r\n{}\r\n")},
+        "2;a\0\r\n{}\r\n", "2;\n{}\r\n", ";\r\n", ";2\r\n{}\r\n", "2\v\r\n{}\r\n",
+        "2\r\n{};\r\n")},
     "7.1.1 an extension without end": f"{CHUNKED}2;{'a' * 40000}\r\n{{}}\r\n0\r\n\r\n",
     "7.1.2 trailers without end": CHUNKED + "0\r\n" + "A: b\r\n" * 7000 + "\r\n",
     "7.1.2 a folded trailer": CHUNKED + "0\r\nA: b\r\n c\r\n\r\n",
@@ -204,6 +216,7 @@ def a_client_that_has_stopped_sending_gets_all_answers(running):
     check(text.startswith("HTTP/1.1 200 OK\r\n") and '"output"' in text, "of HTTP/1.0")
     text = talk(echo, "".join(post('{"input":"n%d"}' % i) for i in range(300)), half_close=True)
     check(re.findall(r'n(\d+)"', text) == [str(i) for i in range(300)], "300 in a pipeline, in their order")
+    check(statuses(text).count(100) <= 1, "it is asked at most once whether it still reads")
 
 
 @release_only("it measures memory")
