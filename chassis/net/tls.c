@@ -16,9 +16,12 @@ enum { SECURITY_LEVEL = 2 }; /* 112 bits: RSA of 2048, and no SHA-1 */
 enum { GROUP_X25519 = 29 };  /* RFC 8446, 4.2.7 */
 
 /* RFC 9113, 9.2.2: TLS 1.2 only with ephemeral keys and authenticated encryption. */
-#define CIPHERS_OF_TLS_1_2  "ECDHE+AESGCM:ECDHE+CHACHA20"
-#define CIPHERS_OF_HTTP_1_1 CIPHERS_OF_TLS_1_2 ":ECDHE+AES:kRSA+AES:!AESCCM8"
-#define CIPHERS_OF_DEVICES  "kECDHEPSK+CHACHA20:kPSK+AESGCM:kPSK+CHACHA20:kPSK+AESCCM"
+#define CIPHERS_OF_TLS_1_2 "ECDHE+AESGCM:ECDHE+CHACHA20"
+/* DHE with CBC comes last: a client that knows nothing newer may fail at a prime of 2,048 bits. */
+#define CIPHERS_OF_HTTP_1_1                                                                        \
+    CIPHERS_OF_TLS_1_2 ":ECDHE+AES:DHE+AESGCM:DHE+CHACHA20:kRSA+AES:DHE+AES:!DSS:!AESCCM8"
+#define CIPHERS_OF_TLS_1_3 "TLS_AES_256_GCM_SHA384:" CIPHERS_OF_PSK ":TLS_AES_128_CCM_SHA256"
+#define CIPHERS_OF_DEVICES "kECDHEPSK+CHACHA20:kPSK+AESGCM:kPSK+CHACHA20:kPSK+AESCCM"
 /* A pre-shared key is bound to one hash (RFC 8446, 4.2.11). */
 #define CIPHERS_OF_PSK "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256"
 
@@ -106,6 +109,15 @@ static int prefer_own_ciphers(SSL *ssl, void *data)
     return 1;
 }
 
+/* For the old and the small clients of an HTTP port. */
+static bool allow_more_ciphers(SSL_CTX *context)
+{
+    SSL_CTX_set_cert_cb(context, prefer_own_ciphers, NULL);
+    SSL_CTX_set_dh_auto(context, 1);
+    return SSL_CTX_set_cipher_list(context, CIPHERS_OF_HTTP_1_1) == 1 &&
+           SSL_CTX_set_ciphersuites(context, CIPHERS_OF_TLS_1_3) == 1;
+}
+
 /* The error stays in the session's result. */
 static int accept_any(int verified, X509_STORE_CTX *store)
 {
@@ -180,9 +192,6 @@ static bool serve_http(SSL_CTX *context, enum net_tls_policy policy, bool has_au
         name_authorities(context);
         X509_STORE_set_flags(SSL_CTX_get_cert_store(context), X509_V_FLAG_PARTIAL_CHAIN);
     }
-    if (policy == NET_TLS_REPORT_CLIENT) {
-        SSL_CTX_set_cert_cb(context, prefer_own_ciphers, NULL);
-    }
     SSL_CTX_set_alpn_select_cb(context, choose_protocol, NULL);
     SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION); /* RFC 9113, 9.2.1 */
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);   /* most connections are idle */
@@ -190,9 +199,8 @@ static bool serve_http(SSL_CTX *context, enum net_tls_policy policy, bool has_au
     SSL_CTX_set_num_tickets(context, 1);
     SSL_CTX_set_session_ticket_cb(context, fill_ticket, NULL, NULL);
     return SSL_CTX_set_session_id_context(context, id, sizeof id - 1) == 1 &&
-           SSL_CTX_set_cipher_list(context, policy == NET_TLS_REPORT_CLIENT
-                                                ? CIPHERS_OF_HTTP_1_1
-                                                : CIPHERS_OF_TLS_1_2) == 1 &&
+           SSL_CTX_set_cipher_list(context, CIPHERS_OF_TLS_1_2) == 1 &&
+           (policy != NET_TLS_REPORT_CLIENT || allow_more_ciphers(context)) &&
            SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) == 1;
 }
 

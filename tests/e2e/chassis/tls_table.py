@@ -15,6 +15,9 @@ REQUESTS = {"http/1.1": b"GET /none HTTP/1.1\r\nHost: localhost\r\n\r\n",
                   b"\0\0\x14\1\5\0\0\0\1\x82\x87\1\x09localhost\4\5/none"}
 VERDICTS = {b"'/none'": "served", b"is revoked": "revoked", b"not one that": "untrusted",
             b"wants a": "missing"}
+# The numbers of the suites that the HTTP port of 0.6.0 accepts in TLS 1.2, by the server's key.
+SUITES = {"RSA": "2f 33 35 39 9c 9d 9e 9f c013 c014 c02f c030 c09c c09d c09e c09f cca8 ccaa",
+          "P-256": "c009 c00a c02b c02c c0ac c0ad cca9"}
 TLS = ssl.TLSVersion
 warnings.simplefilter("ignore", DeprecationWarning)  # of the old versions
 
@@ -116,17 +119,40 @@ def versions_and_ciphers(running):
         check(" 400" in text and "use https://" in text, "a plain request is told the scheme")
 
 
-def older_clients_are_served(running):
-    certificate, key = Authority(running.directory("tls")).issue("localhost", key=["rsa:2048"])
+def http_port(running, key_type):
+    options = {"key": ["rsa:2048"]} if key_type == "RSA" else {}
+    certificate, key = Authority(running.directory(key_type)).issue("localhost", **options)
     echo = running.add(processes.service("echo", [f"--service.network.tls.certificate={certificate}",
-                                                  f"--service.network.tls.key={key}"])).spawn().listening()
+                                                  f"--service.network.tls.key={key}"]))
+    return echo.spawn().listening().ports["http"]
+
+
+def the_suites_of_the_release_are_served(running):
+    """Some builds of OpenSSL have no DHE."""
+    known = {f"{c['id'] & 0xffff:x}": c["name"] for c in client(None, ciphers="ALL").get_ciphers()}
+    for key_type, numbers in SUITES.items():
+        http = http_port(running, key_type)
+        names = [known[number] for number in numbers.split() if number in known]
+        wrong = [name for name in names
+                 if ask(http, "http/1.1", client(None, None, TLS.TLSv1_2, name))[0] != "served"]
+        check(names and not wrong,
+              f"{key_type}: the {len(names)} of {len(numbers.split())} that OpenSSL has {wrong}")
+    for name in ("AES_128_GCM_SHA256", "AES_256_GCM_SHA384", "CHACHA20_POLY1305_SHA256",
+                 "AES_128_CCM_SHA256"):
+        text = run(["curl", "-sik", "--noproxy", "*", "--http1.1", "--tlsv1.3", "--tls13-ciphers",
+                    f"TLS_{name}", f"https://127.0.0.1:{http}/livez"]).out
+        check(" 200 " in text, f"TLS 1.3 with {name}")
+
+
+def older_clients_are_served(running):
     rows = (("h2", "ECDHE-RSA-AES256-SHA384:ECDHE-RSA-AES128-GCM-SHA256"),
             ("h2", "AES128-GCM-SHA256:ECDHE-RSA-CHACHA20-POLY1305"),
             ("http/1.1", "DEFAULT:!ECDHE"), ("http/1.1", "AES128-SHA"))
-    http = echo.ports["http"]
+    http = http_port(running, "RSA")
     wrong = [ciphers for protocol, ciphers in rows
              if ask(http, protocol, client(protocol, None, TLS.TLSv1_2, ciphers))[0] != "served"]
     check(not wrong, f"with a weak cipher first, or without elliptic curves {wrong}")
 
 
-main(certificates_have_one_verdict, versions_and_ciphers, older_clients_are_served)
+main(certificates_have_one_verdict, versions_and_ciphers, the_suites_of_the_release_are_served,
+     older_clients_are_served)
