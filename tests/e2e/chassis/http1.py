@@ -122,8 +122,8 @@ REFUSED = {  # by the section of RFC 9112
     "6.1 a length, then chunks": POST + "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
     "6.1 chunks, then a length": POST + "Transfer-Encoding: chunked\r\nContent-Length: 5\r\n\r\n0\r\n\r\n",
     **{f"6.3 the coding {coding!r}": f"{POST}Transfer-Encoding: {coding}\r\n\r\n0\r\n\r\n" for coding in (
-        "", "identity", "xchunked", "chunked, gzip", "gzip, chunked", "chunked, chunked", "\vchunked", "chunked\f",
-        "chunked\r\nTransfer-Encoding: chunked")},
+        "", "identity", "xchunked", "chunked, gzip", "gzip, chunked", "chunked, chunked", "\vchunked",
+        "chunked\f", "chunked\r\nTransfer-Encoding: chunked")},
     **{f"6.3 the length {length!r}": f"{POST}Content-Length: {length}\r\n\r\n{{}}" for length in (
         "", "+2", "-2", "0x2", "2, 2", "0 2", "\v2", "2\f", str(2**64 + 2), "2\r\nContent-Length: 3")},
     **{f"7.1 the chunk {chunk!r}": f"{CHUNKED}{chunk}0\r\n\r\n" for chunk in (
