@@ -90,7 +90,7 @@ static int name_check(struct chassis_view name, enum cat_known known, struct cha
     }
     if (name.len == 0 || name.len > CAT_EVENT_TEXT_MAX) {
         return cat_refuse(err, CAT_RULE_NAME,
-                          "the name of attribute '%s' has %zu bytes, 1 to %d are taken",
+                          "the name of attribute '%s' has %zu bytes; it must have 1 to %d",
                           cat_quote(name).text, name.len, CAT_EVENT_TEXT_MAX);
     }
     for (size_t i = 0; i < name.len && known == CAT_KNOWN_NONE; i++) {
@@ -242,7 +242,7 @@ static int take_value(const struct cat_event *event, struct cat_slot *slot,
         return refuse_value(event, slot, CAT_RULE_WIRE_FORMAT, "has a wrong wire type", err);
     }
     if (field->bytes.len > CAT_EVENT_TEXT_MAX) {
-        return cat_refuse(err, CAT_RULE_SIZE, "attribute '%s' has %zu bytes, at most %d are taken",
+        return cat_refuse(err, CAT_RULE_SIZE, "attribute '%s' has %zu bytes; the limit is %d",
                           cat_quote(slot_name(event, slot)).text, field->bytes.len,
                           CAT_EVENT_TEXT_MAX);
     }

@@ -21,8 +21,8 @@ static int required(struct chassis_view bytes, const char *what, enum cat_rule r
         return cat_refuse(err, rule, "attribute '%s' is empty", what);
     }
     if (bytes.len > CAT_EVENT_TEXT_MAX) {
-        return cat_refuse(err, CAT_RULE_SIZE, "attribute '%s' has %zu bytes, at most %d are taken",
-                          what, bytes.len, CAT_EVENT_TEXT_MAX);
+        return cat_refuse(err, CAT_RULE_SIZE, "attribute '%s' has %zu bytes; the limit is %d", what,
+                          bytes.len, CAT_EVENT_TEXT_MAX);
     }
     if (!cat_check_string(bytes)) {
         return cat_refuse(err, CAT_RULE_STRING,
@@ -161,7 +161,7 @@ int cat_event_parse(struct chassis_view bytes, struct cat_event *ret_event,
                     struct chassis_error *err)
 {
     if (bytes.len > CAT_EVENT_SIZE_MAX) {
-        return cat_refuse(err, CAT_RULE_EVENT_SIZE, "the event has %zu bytes, at most %d are taken",
+        return cat_refuse(err, CAT_RULE_EVENT_SIZE, "the event has %zu bytes; the limit is %d",
                           bytes.len, CAT_EVENT_SIZE_MAX);
     }
     memset(ret_event, 0, offsetof(struct cat_event, slots));

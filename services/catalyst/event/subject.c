@@ -24,7 +24,7 @@ int cat_subject_valid(struct chassis_view pattern, struct chassis_error *err)
 {
     if (pattern.len == 0 || pattern.len > CAT_SUBJECT_PATTERN_MAX) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                 "pattern '%s' has %zu bytes, 1 to %d are taken",
+                                 "pattern '%s' has %zu bytes; it must have 1 to %d",
                                  cat_quote(pattern).text, pattern.len, CAT_SUBJECT_PATTERN_MAX);
     }
     if (!cat_check_string(pattern)) {

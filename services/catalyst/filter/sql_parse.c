@@ -468,7 +468,7 @@ int cat_sql_compile(struct chassis_view text, struct cat_sql **ret_sql, struct c
     }
     if (text.len > CAT_SQL_TEXT_MAX) {
         return chassis_error_set(err, CHASSIS_TOO_LARGE,
-                                 "the expression has %zu bytes, at most %d are taken", text.len,
+                                 "the expression has %zu bytes; the limit is %d", text.len,
                                  CAT_SQL_TEXT_MAX);
     }
     if (!chassis_utf8_valid(text)) {

@@ -35,7 +35,8 @@ static int take_lock(struct dctl *d, const char *path, struct chassis_error *err
         deploy_progress(d, "waiting for another deployment on this machine");
         if (!machine_pause(began_ns, LOCK_MS)) {
             close(fd);
-            return chassis_error_set(err, CHASSIS_BUSY, "another deployment is at work here");
+            return chassis_error_set(err, CHASSIS_BUSY,
+                                     "another deployment is running on this host");
         }
     }
     deploy_progress_end(d);

@@ -370,7 +370,7 @@ static int delete_each(struct dctl *d, EXT(ListRequest) *req, struct chassis_err
     return refusal.code;
 }
 
-/* One that is refused stops no other. */
+/* Continues with the remaining executions if one is refused. */
 static int change_matching(struct dctl *d, struct chassis_error *err)
 {
     EXT(ListRequest) filter = EXT_INIT(LIST_REQUEST);

@@ -34,7 +34,8 @@ int machine_lock(struct chassis_error *err)
     while (flock(fd, LOCK_EX | LOCK_NB) != 0) {
         if (!machine_pause(began_ns, MACHINE_PATIENCE_MS)) {
             close(fd);
-            return chassis_error_set(err, CHASSIS_BUSY, "another dctl machine is at work here");
+            return chassis_error_set(err, CHASSIS_BUSY,
+                                     "another `dctl machine` command is running on this host");
         }
     }
     return fd;

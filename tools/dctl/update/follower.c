@@ -48,7 +48,7 @@ int follower_lock(struct dctl *d, struct chassis_error *err)
     if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
         close(fd);
         return chassis_error_set(err, CHASSIS_BUSY,
-                                 "dctl machine pull is at work: see journalctl -u draft-pull");
+                                 "dctl machine pull is running: see journalctl -u draft-pull");
     }
     return fd;
 }
