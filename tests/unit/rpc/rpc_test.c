@@ -206,15 +206,24 @@ static void a_long_run_is_made_up_for_by_its_square_in_short_ones(void **state)
     assert_int_equal(short_runs_until_short(&b), RPC_SHORT_RUNS_MAX);
 }
 
+static uint64_t run_clock_ns;
+
+static uint64_t run_for(uint64_t ns)
+{
+    rpc_run_time_begin(run_clock_ns);
+    run_clock_ns += ns;
+    return rpc_run_time_end(run_clock_ns - ns, run_clock_ns);
+}
+
 /* By the clock the run takes a second, as if other processes had run in between. The result is the
  * least of several runs, because a page fault may block any of them. */
 static uint64_t counted_ns(int compute_ms, int block_ms)
 {
-    static uint64_t now_ns;
     uint64_t least_ns = UINT64_MAX;
     for (unsigned i = 0; i < 5; i++) {
+        run_for(1);
         poll(NULL, 0, 1); /* the thread waits for work */
-        now_ns += 2 * CHASSIS_NS_PER_S;
+        uint64_t now_ns = run_clock_ns += 2 * CHASSIS_NS_PER_S;
         rpc_run_time_begin(now_ns);
         for (clock_t until = clock() + compute_ms * (CLOCKS_PER_SEC / 1000); clock() < until;) {
         }
@@ -233,6 +242,19 @@ static void a_run_is_long_if_it_blocks_or_computes_but_not_if_it_is_preempted(vo
     assert_int_equal(counted_ns(0, 200), CHASSIS_NS_PER_S);
 }
 
+static void a_preemption_after_many_short_runs_does_not_count_either(void **state)
+{
+    uint64_t ns = UINT64_MAX;
+    for (unsigned tries = 0; tries < 5 && ns > CHASSIS_NS_PER_S / 10; tries++) {
+        run_clock_ns += 2 * CHASSIS_NS_PER_S;
+        for (unsigned i = 0; i < 20000; i++) {
+            run_for(1);
+        }
+        ns = run_for(CHASSIS_NS_PER_S);
+    }
+    assert_in_range(ns, 0, CHASSIS_NS_PER_S / 10);
+}
+
 #define TEST(f) cmocka_unit_test_teardown(f, free_access)
 
 int main(void)
@@ -249,6 +271,7 @@ int main(void)
         cmocka_unit_test(recent_requests_come_newest_first),
         cmocka_unit_test(a_long_run_is_made_up_for_by_its_square_in_short_ones),
         cmocka_unit_test(a_run_is_long_if_it_blocks_or_computes_but_not_if_it_is_preempted),
+        cmocka_unit_test(a_preemption_after_many_short_runs_does_not_count_either),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
