@@ -138,7 +138,7 @@ void net_connection_flush(struct net_connection *c)
     }
     if (c->out_begin == c->out.len) {
         c->out_begin = c->out.len = 0;
-        if (c->out.cap > KEPT_BYTES) {
+        if (c->out.cap > KEPT_BYTES || c->state == NET_HANDSHAKE) {
             chassis_buf_fini(&c->out);
         }
     }

@@ -195,6 +195,7 @@ static bool serve_http(SSL_CTX *context, enum net_tls_policy policy, bool has_au
     SSL_CTX_set_alpn_select_cb(context, choose_protocol, NULL);
     SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION); /* RFC 9113, 9.2.1 */
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);   /* most connections are idle */
+    SSL_CTX_set_read_ahead(context, 1); /* a record takes one bio_read, not two */
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_num_tickets(context, 1);
     SSL_CTX_set_session_ticket_cb(context, fill_ticket, NULL, NULL);
@@ -406,11 +407,13 @@ int net_tls_receive(struct net_tls *tls, struct chassis_view bytes, struct chass
     CHASSIS_ASSERT(end <= plain->cap);
     tls->received = bytes;
     tls->out = out;
-    ERR_clear_error();
+    if (ERR_peek_error() != 0) { /* clearing costs far more, even if there is nothing */
+        ERR_clear_error();
+    }
     do {
         rc = SSL_read_ex(tls->ssl, plain->data + plain->len, end - plain->len, &n);
         plain->len += rc == 1 ? n : 0;
-    } while (rc == 1 && tls->received.len != 0);
+    } while (rc == 1 && (tls->received.len != 0 || SSL_has_pending(tls->ssl)));
     bool fine = rc == 1 || SSL_get_error(tls->ssl, rc) == SSL_ERROR_WANT_READ;
     tls->received = chassis_view(NULL, 0);
     if (!fine) {

@@ -154,5 +154,15 @@ def older_clients_are_served(running):
     check(not wrong, f"with a weak cipher first, or without elliptic curves {wrong}")
 
 
+def records_that_arrive_together_are_all_read(running):
+    wire = socket.create_connection(("127.0.0.1", http_port(running, "P-256")), 60)
+    with client(None).wrap_socket(wire) as tls:
+        tls.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
+        for byte in REQUESTS["http/1.1"]:
+            tls.send(bytes([byte]))
+        tls.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 0)
+        check(b" 404 " in tls.recv(4096), "a request with a record for each byte")
+
+
 main(certificates_have_one_verdict, versions_and_ciphers, the_suites_of_the_release_are_served,
-     older_clients_are_served)
+     older_clients_are_served, records_that_arrive_together_are_all_read)
