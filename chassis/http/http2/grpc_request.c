@@ -5,6 +5,7 @@
 #include "base/utf8.h"
 #include "http/protocols/gzip.h"
 #include "http/http2/internal.h"
+#include "log/mistake.h"
 
 enum {
     MESSAGES_IN_A_ROW = 256,
@@ -99,7 +100,7 @@ static void on_upload_timeout(struct chassis_timer *timer)
 
 /* ---- the head ---- */
 
-/* NULL if it is not gRPC. gRPC's own server takes any subtype for protobuf. */
+/* NULL if it is not gRPC. */
 static const char *subtype_of(const char *content_type)
 {
     static const char prefix[] = "application/grpc";
@@ -108,6 +109,17 @@ static const char *subtype_of(const char *content_type)
     }
     const char *rest = content_type + sizeof prefix - 1;
     return rest[0] == '\0' || rest[0] == '+' || rest[0] == ';' ? rest : NULL;
+}
+
+/* gRPC's own server takes any subtype for protobuf, and clients with a codec of their own for it rely
+ * on that. */
+static void check_codec(const struct http2_grpc *g, const char *subtype)
+{
+    if (subtype[0] == '+' && !g->codec.json && strncmp(subtype, "+proto", 6) != 0) {
+        log_mistake(
+            "a client's Content-Type names an unknown codec: its messages are read as protobuf",
+            "method", g->codec.rpc->method->path);
+    }
 }
 
 /* A list of binary values becomes several fields. What is not base64 stays as it is. */
@@ -221,8 +233,11 @@ bool http2_grpc_begin(struct http2_stream *s)
     keep_metadata(s);
     if (read_head(s, &err) != 0) {
         http2_grpc_cut(s, err.code, err.text);
-    } else if (g->codec.rpc->method->kind != CHASSIS_UNARY || g->codec.rpc->rare ||
-               s->head_bytes > s->h2->limits->metadata_bytes_max) {
+        return true;
+    }
+    check_codec(g, subtype);
+    if (g->codec.rpc->method->kind != CHASSIS_UNARY || g->codec.rpc->rare ||
+        s->head_bytes > s->h2->limits->metadata_bytes_max) {
         /* The others begin when their request is whole, so that its arrival counts as no wait. */
         start_call(s);
     }
@@ -249,8 +264,16 @@ static void deliver(struct http2_stream *s, struct http2_message m)
     } else if (http_client_streams(g->codec.rpc)) {
         http2_input_take(s, CONNECT_ENVELOPE_HEAD + m.data.len);
     } else {
+        g->request_bytes = CONNECT_ENVELOPE_HEAD + m.data.len;
         stop_input(s);
     }
+}
+
+static void too_many_messages(const struct http2_grpc *g, struct chassis_error *err)
+{
+    chassis_error_set(err, CHASSIS_UNIMPLEMENTED,
+                      "call of '%s' carries more than one request message",
+                      g->codec.rpc->method->path);
 }
 
 /* False if the stream waits for its client. The message of a unary call waits for the end. */
@@ -260,13 +283,11 @@ static bool read_next(struct http2_stream *s)
     struct http2_message m = {0};
     struct chassis_error err;
     enum http2_next next = http2_input_next(s, g->codec.rpc, &m, &err);
-    if (next == HTTP2_MESSAGE && g->codec.rpc->method->kind == CHASSIS_UNARY) {
+    if (next == HTTP2_MESSAGE && !http_client_streams(g->codec.rpc)) {
         if (http2_input(s).len > CONNECT_ENVELOPE_HEAD + m.data.len) {
-            chassis_error_set(&err, CHASSIS_UNIMPLEMENTED,
-                              "call of '%s' carries more than one request message",
-                              g->codec.rpc->method->path);
+            too_many_messages(g, &err);
             next = HTTP2_REFUSE;
-        } else if (!s->input_ended) {
+        } else if (!s->input_ended && g->codec.rpc->method->kind == CHASSIS_UNARY) {
             next = HTTP2_WAIT;
         }
     }
@@ -331,6 +352,11 @@ static void go_on(struct http2_stream *s)
     }
     if (!g->input_done) {
         read_input(s);
+    } else if (g->request_bytes != 0 && s->received > g->request_bytes) {
+        struct chassis_error err;
+        too_many_messages(g, &err);
+        g->request_bytes = 0;
+        http2_grpc_cut(s, err.code, err.text);
     }
     pthread_mutex_lock(&s->lock);
     bool has_status = g->has_status, has_head = g->has_head, dropped = g->dropped;

@@ -193,6 +193,7 @@ struct http2_grpc {
     uint64_t deadline_ns;
     struct chassis_timer deadline;
     struct chassis_call *call; /* NULL before its start and after its release */
+    size_t request_bytes;      /* of the only message, once it is delivered */
     bool input_done, cancelled, responded;
     bool had_a_write; /* since its status was set */
     bool expired;     /* `deadline` has fired */

@@ -124,6 +124,43 @@ def too_much_metadata_fails_alone(running):
         check("a" in c.speak("a") and not watch.done(), "the other call of the channel goes on")
 
 
+def a_second_request_ends_a_server_stream(running):
+    answered = threading.Event()
+
+    def requests():
+        yield b""
+        answered.wait(60)
+        yield b""
+
+    echo = running.service("echo")
+    with client(echo.address) as c:
+        watch = c.channel.stream_stream("/grpc.health.v1.Health/Watch")(requests(), timeout=30)
+        next(watch)
+        answered.set()
+        refused(lambda: list(watch), "UNIMPLEMENTED", ["more than one"], "after the first answer")
+    text = send_empty_messages(echo, "Watch", 2, "application/grpc")
+    check("grpc-status: 12" in text, "together with the first request")
+
+
+def send_empty_messages(service, method, count, content_type):
+    """To the health service. Returns the headers and the trailers."""
+    body = Path(service.directory, "request")
+    body.write_bytes(bytes(5 * count))
+    return run(["curl", "-sD-", "-o/dev/null", "-m30", "--noproxy", "*", "--http2-prior-knowledge",
+                "-H", f"Content-Type: {content_type}", "--data-binary", f"@{body}",
+                f"http://{service.address}/grpc.health.v1.Health/{method}"]).out
+
+
+def an_unknown_codec_is_served_with_one_warning(running):
+    for subtypes, warnings in ((("", "+proto"), 0), (("+vtproto", "+other"), 1)):
+        echo = running.service("echo")
+        for subtype in subtypes:
+            text = send_empty_messages(echo, "Check", 1, f"application/grpc{subtype}")
+            check("grpc-status: 0" in text, f"application/grpc{subtype} is served")
+        echo.stop()
+        check(echo.output().count("unknown codec") == warnings, f"warnings: {warnings}")
+
+
 def written_by_http2(service):
     """Bytes that its threads have written to files."""
     return sum(int(p.with_name("io").read_text().split()[3])
@@ -180,5 +217,6 @@ def a_request_may_take_longer_than_its_clients_keepalive(running):
 main(the_server_speaks_first, connect_and_probes_are_served_but_no_pages,
      the_limit_of_http_connections_does_not_apply, http1_beyond_the_limit_gets_503,
      connections_are_spread_over_threads, slow_beginnings_are_cut_off, too_much_metadata_fails_alone,
+     a_second_request_ends_a_server_stream, an_unknown_codec_is_served_with_one_warning,
      catalyst_syncs_a_single_event_on_the_thread_that_read_it,
      a_request_may_take_longer_than_its_clients_keepalive)
