@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "auth/secret_url.h"
+#include "base/host_port.h"
 #include "config/warnings.h"
 #include "os/future.h"
 #include "rpc/context.h"
@@ -139,6 +140,24 @@ void unstage_secrets(struct chassis *c)
     c->n_secret_stores = 0;
 }
 
+/* A client from before chassis_run was made without the configuration. */
+static int refuse_plain_clients(const struct chassis *c, struct chassis_error *err)
+{
+    for (unsigned i = 0; i < c->n_shared; i++) {
+        for (const char *at = c->shared[i].target; at != NULL; at = strchr(at, ',')) {
+            at += strspn(at, ", ");
+            if (host_port_scheme(chassis_view(at, strcspn(at, ","))) != URL_TLS) {
+                return chassis_error_set(
+                    err, CHASSIS_CONFIG,
+                    "the client of '%.80s' was made before chassis_run, and would call without "
+                    "TLS: call chassis_client in a runner's start",
+                    c->shared[i].target);
+            }
+        }
+    }
+    return 0;
+}
+
 int stage_tls(struct chassis *c, struct chassis_error *err)
 {
     const struct chassis_settings *s = &c->settings;
@@ -150,6 +169,7 @@ int stage_tls(struct chassis *c, struct chassis_error *err)
         }
         return 0;
     }
+    CHASSIS_TRY(refuse_plain_clients(c, err));
     const char *plain = settings_key_with_plain_url(s);
     if (plain != NULL) {
         chassis_log_warn(c->log, "a process with a certificate calls with TLS: write https://",

@@ -175,6 +175,27 @@ static void only_clients_that_were_made_count_towards_the_limit(void **state)
     runtime_free(c);
 }
 
+static void a_client_from_before_the_boot_cannot_go_without_tls(void **state)
+{
+    static const char *const cases[][2] = {
+        {"127.0.0.1:1", "made before chassis_run"},
+        {"https://127.0.0.1:1,127.0.0.1:2", "made before chassis_run"},
+        {"https://127.0.0.1:1", "absent.pem"}, /* it has TLS, so the boot goes on */
+    };
+    for (unsigned i = 0; i < TEST_COUNT(cases); i++) {
+        struct chassis *c = chassis_new("early", 0, NULL);
+        struct chassis_client *client;
+        struct chassis_error err = {0};
+        assert_int_equal(chassis_client(c, cases[i][0], &client, &err), 0);
+        assert_int_equal(stage_tls(c, &err), 0);
+        c->settings.tls_certificate = c->settings.tls_key = "absent.pem";
+        assert_int_not_equal(stage_tls(c, &err), 0);
+        assert_contains(err.text, cases[i][1]);
+        unstage_registry(c);
+        runtime_free(c);
+    }
+}
+
 static void too_many_secret_stores_leave_none_open(void **state)
 {
     struct chassis *c = chassis_new("secrets", 0, NULL);
@@ -196,6 +217,7 @@ int main(void)
         cmocka_unit_test(each_stage_that_fails_is_named_and_leaves_nothing),
         cmocka_unit_test(on_all_addresses_others_are_told_one_that_leads_here),
         cmocka_unit_test(only_clients_that_were_made_count_towards_the_limit),
+        cmocka_unit_test(a_client_from_before_the_boot_cannot_go_without_tls),
         cmocka_unit_test(too_many_secret_stores_leave_none_open),
     };
     return cmocka_run_group_tests(tests, test_dir_setup, test_dir_teardown);
