@@ -423,6 +423,7 @@ int stage_register(struct chassis *c, struct chassis_error *err)
         return err->code;
     }
     chassis_runtime_add_metadata(c, "draft.version", runtime_version());
+    chassis_runtime_add_metadata(c, "draft.marks_streams", "true"); /* CHASSIS_STREAM_HEADER */
     if (runtime_release(c) != NULL) {
         chassis_runtime_add_metadata(c, "draft.release", runtime_release(c));
     }

@@ -6,6 +6,7 @@
 #include "base/array.h"
 #include "fuse/control_plane/convert/convert.h"
 #include "fuse/control_plane/invalid.h"
+#include "fuse/control_plane/services.h"
 #include "store.h"
 #include "platform/blueprint.h"
 
@@ -196,6 +197,7 @@ static const char *metadata_of(const SD(Process) * p, const char *key)
 /* An instance has the revision of its registration, which a new watch also reports. */
 static void process_put(void *data, const SD(Process) * p)
 {
+    struct fuse_link *link = data;
     struct fuse_instance instance = {
         .pid = p->pid,
         .service = p->name,
@@ -207,7 +209,14 @@ static void process_put(void *data, const SD(Process) * p)
         .client_required = strcmp(metadata_of(p, "draft.tls_client_required"), "true") == 0,
         .state = state_of(p),
     };
-    fuse_model_put_instance(((struct fuse_link *)data)->model, &instance, p->incarnation);
+    fuse_model_put_instance(link->model, &instance, p->incarnation);
+    if (strcmp(metadata_of(p, "draft.marks_streams"), "true") == 0) {
+        return;
+    }
+    if (fuse_model_note_unmarked_streams(link->model, p->pid) && p->ip_address[0] != '\0' &&
+        instance.state == FUSE_INSTANCE_USABLE) {
+        chassis_log_warn(link->log, FUSE_UNMARKED_STREAMS, chassis_f_str("target", p->name));
+    }
 }
 
 static void processes_begin(void *data)

@@ -287,6 +287,14 @@ void fuse_model_put_instance(struct fuse_model *model, const struct fuse_instanc
     service_settle(model, to);
 }
 
+bool fuse_model_note_unmarked_streams(struct fuse_model *model, const char *pid)
+{
+    struct fuse_instance_node *i = fuse_services_instance(&model->services, pid);
+    bool known = i->unmarked_streams;
+    i->unmarked_streams = true;
+    return !known && i->service->service.n_targets != 0;
+}
+
 static void instance_delete(struct fuse_model *model, struct fuse_instance_node *old)
 {
     struct fuse_service_node *s = old->service;

@@ -179,6 +179,17 @@ void fuse_services_leave(struct fuse_services *services, struct fuse_instance_no
     free(instance);
 }
 
+bool fuse_service_has_unmarked_streams(const struct fuse_service *service)
+{
+    for (unsigned i = 0; service != NULL && i < service->n_instances; i++) {
+        const struct fuse_instance_node *node = (const void *)service->instances[i];
+        if (node->unmarked_streams) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static const char *const reasons[] = {
     [FUSE_INSTANCE_STARTING] = "starting",
     [FUSE_INSTANCE_UNHEALTHY] = "unhealthy",

@@ -23,7 +23,8 @@ struct fuse_instance_node {
     struct fuse_instance instance;
     struct fuse_service_node *service;
     uint64_t revision;
-    uint64_t list; /* the latest list it was in */
+    uint64_t list;         /* the latest list it was in */
+    bool unmarked_streams; /* see haproxy/pools.h */
     struct fuse_tree_node node;
     char texts[];
 };
@@ -54,5 +55,13 @@ void fuse_services_enter(struct fuse_services *services, struct fuse_service_nod
                          struct fuse_instance_node *instance);
 /* Frees the node. */
 void fuse_services_leave(struct fuse_services *services, struct fuse_instance_node *instance);
+
+#define FUSE_UNMARKED_STREAMS                                                                      \
+    "behind HAProxy, an unread stream can stop others of its method and channel, "                 \
+    "unless the server sends the header 'draft-stream' with it"
+/* Call it after each put of such an instance. True if that is news, and a route leads there. */
+bool fuse_model_note_unmarked_streams(struct fuse_model *model, const char *pid);
+/* `service` may be NULL. */
+bool fuse_service_has_unmarked_streams(const struct fuse_service *service);
 
 #endif

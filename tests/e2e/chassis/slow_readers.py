@@ -52,7 +52,8 @@ def connections_made(fuse):
 
 def an_unread_stream_does_not_stop_its_channel_behind_fuse(running):
     service, cluster = running.service("paced_service"), running.cluster(1)
-    dctl_ok(cluster.endpoint, "services", "register", "foreign", "--grpc", service.address)
+    dctl_ok(cluster.endpoint, "services", "register", "foreign", "--grpc", service.address,
+            "--http", service.address)
     fuse, entry = start_fuse(running, cluster, [{"host": "127.0.0.1", "port": service.ports["http"]}])
     calls_pass_an_unread_stream(running, service, entry)
     caller = Caller(running, entry)
@@ -67,6 +68,10 @@ def an_unread_stream_does_not_stop_its_channel_behind_fuse(running):
     foreign, own = (str(add_route(fuse, name, {"prefix": f"/{name}"}, [{"service": name}], enable_http2=True))
                     for name in ("foreign", "fuse"))
     check("an unread stream" in foreign and "an unread stream" not in own, "and so may a registered program")
+    add_route(fuse, "late", {"prefix": "/late"}, [{"service": "late"}], enable_http2=True)
+    dctl_ok(cluster.endpoint, "services", "register", "late", "--grpc", service.address)
+    wait_for("the log names one that registers later",
+             lambda: re.search("an unread stream.*late", fuse.output()), 120)
 
 
 def nor_with_tls_and_a_timeout(running):

@@ -9,6 +9,7 @@
 #include "fuse/control_plane/pattern.h"
 #include "fuse/control_plane/regex.h"
 #include "fuse/control_plane/reach.h"
+#include "fuse/control_plane/services.h"
 #include "fuse/control_plane/checks/shadow.h"
 
 static bool has(struct chassis_view text, const struct fuse_string_match *match)
@@ -264,18 +265,6 @@ static void check_places(const struct fuse_model *model, const struct fuse_route
     }
 }
 
-/* The chassis registers both addresses. */
-static bool lacks_chassis(const struct fuse_service *service)
-{
-    for (unsigned i = 0; service != NULL && i < service->n_instances; i++) {
-        const struct fuse_instance *instance = service->instances[i];
-        if ((instance->rpc_address[0] == '\0') != (instance->http_address[0] == '\0')) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static void check_targets(const struct fuse_model *model, const struct fuse_route *route,
                           struct fuse_problems *problems)
 {
@@ -284,11 +273,8 @@ static void check_targets(const struct fuse_model *model, const struct fuse_rout
         const struct fuse_service *service = fuse_model_service(model, name);
         char field[sizeof(((struct fuse_problem *)NULL)->field)];
         snprintf(field, sizeof field, "targets[%u].service", i);
-        if (route->http2 && lacks_chassis(service)) {
-            fuse_problem_warning(
-                problems, field, "",
-                "behind HAProxy, an unread stream can stop others of its method and channel, "
-                "unless the server sends the header 'draft-stream' with it");
+        if (route->http2 && fuse_service_has_unmarked_streams(service)) {
+            fuse_problem_warning(problems, field, "", FUSE_UNMARKED_STREAMS);
         }
         if (name[0] != '\0' && (service == NULL || service->n_instances == 0)) {
             fuse_problem_warning(problems, field, "",
