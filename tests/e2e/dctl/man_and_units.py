@@ -124,6 +124,11 @@ def haproxy_outlives_a_restart_of_an_emitted_fuse(running):
     config = run([*setting(folder, "shop-b.service", "ExecStart")[0].split(), "--print-config"]).out
     check(re.search(r"\bstop\W+false", config) and re.search(r"stop_on_sigterm\W+true", config),
           "only SIGTERM stops HAProxy")
+    cleanup = "shop-b:cleanup.service"
+    check(cleanup in setting(folder, "shop-b.service", "Wants") and
+          setting(folder, cleanup, "PartOf") == ["shop-b.service shop.target"],
+          "a second unit does if Fuse has failed")
+    verify(folder / "units/shop.target")
 
 
 def text_stays_text(running):

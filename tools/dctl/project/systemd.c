@@ -24,7 +24,8 @@ struct emitter {
     struct chassis_arena *arena;
     const struct dctl_project *project;
     const struct dctl_systemd_options *options;
-    struct unit units[DCTL_SERVICES_MAX + 1]; /* the services, then the target */
+    struct unit units[2 * DCTL_SERVICES_MAX + 1]; /* the services, the target, the cleanups */
+    unsigned n_units;
     struct chassis_error err;
 };
 
@@ -178,6 +179,28 @@ static bool is_fuse(const char *program)
     return strcmp(name, "fuse") == 0 || strcmp(name, "draft-fuse") == 0;
 }
 
+/* Ends the HAProxy of a failed Fuse, like debian/service/draft-fuse-cleanup.service. No service has
+ * this name, because its colon would be escaped. A stop of the target does not pass through a
+ * failed unit, so it is a part of both. */
+static void add_cleanup(struct emitter *e, const char *project, struct unit *fuse)
+{
+    static const char script[] =
+        "case $(systemctl show --value -p ActiveState -p Job \"$0\" | xargs) in "
+        "failed | inactive) systemctl kill \"$0\" 2>/dev/null || true ;; esac";
+    struct unit *unit = &e->units[e->n_units++];
+    int stem_len = (int)(strlen(fuse->name) - strlen(".service"));
+    unit->name = chassis_arena_printf(e->arena, "%.*s:cleanup.service", stem_len, fuse->name);
+    chassis_buf_printf(&fuse->text, "Wants=%s\n", unit->name);
+    chassis_buf_printf(&unit->text,
+                       HEADER "[Unit]\nDescription=End of the HAProxy that a failed Fuse has left\n"
+                              "PartOf=%s %s.target\nBefore=%s\nStartLimitIntervalSec=0\n\n"
+                              "[Service]\nType=oneshot\nRemainAfterExit=yes",
+                       fuse->name, project, fuse->name);
+    put_command(&unit->text, "ExecStop", "/bin/sh",
+                (const char *const[]){"-c", script, fuse->name, NULL});
+    chassis_buf_append_byte(&unit->text, '\n');
+}
+
 static int make_service(struct emitter *e, unsigned at)
 {
     static const char *const restarts[] = {[DCTL_RESTART_ALWAYS] = "always",
@@ -205,6 +228,10 @@ static int make_service(struct emitter *e, unsigned at)
         out, HEADER "[Unit]\nDescription=%s of %s\nPartOf=%s.target\nAfter=network.target\n", name,
         project, project);
     put_dependencies(e, out, s->after);
+    const char *const *words = dctl_service_words(e->arena, s, program, e->options->dctl);
+    if (is_fuse(words[0])) {
+        add_cleanup(e, project, &e->units[at]);
+    }
     chassis_buf_printf(out, "StartLimitIntervalSec=0\n\n[Service]\nType=%s\nUser=%s",
                        s->once         ? "oneshot\nRemainAfterExit=yes"
                        : s->auto_ports ? "notify"
@@ -214,7 +241,6 @@ static int make_service(struct emitter *e, unsigned at)
         return e->err.code;
     }
     put_probes_before(e, out, at);
-    const char *const *words = dctl_service_words(e->arena, s, program, e->options->dctl);
     put_command(out, "ExecStart", words[0], words + 1);
     if (s->registration != NULL) { /* dctl passes SIGTERM on when it has left the registry */
         chassis_buf_append_str(out, "\nKillMode=mixed");
@@ -274,13 +300,14 @@ static int emit(struct emitter *e, FILE *out)
 {
     const char *directory = e->options->directory;
     unsigned n = e->project->n_services;
+    e->n_units = n + 1;
     for (unsigned i = 0; i < n; i++) {
         if (make_service(e, i) != 0) {
             return e->err.code;
         }
     }
     make_target(e, &e->units[n]);
-    for (unsigned i = 0; i <= n; i++) {
+    for (unsigned i = 0; i < e->n_units; i++) {
         e->units[i].file = chassis_arena_printf(e->arena, "%s/%s", directory, e->units[i].name);
         if (check_unit(e, &e->units[i]) != 0) {
             return e->err.code;
@@ -289,7 +316,7 @@ static int emit(struct emitter *e, FILE *out)
     if (mkdir(directory, 0755) != 0 && errno != EEXIST) {
         return chassis_error_code(&e->err, -errno, "make the directory '%s'", directory);
     }
-    for (unsigned i = 0; i <= n; i++) {
+    for (unsigned i = 0; i < e->n_units; i++) {
         if (host_replace(e->units[i].file, chassis_buf_view(&e->units[i].text), &e->err) != 0) {
             return e->err.code;
         }
@@ -327,7 +354,7 @@ int dctl_systemd_emit(struct dctl *d, const struct dctl_project *project,
     if (rc == 0) {
         warn_of_missing(&e, d->err);
     }
-    for (unsigned i = 0; i <= project->n_services; i++) {
+    for (unsigned i = 0; i < e.n_units; i++) {
         chassis_buf_fini(&e.units[i].text);
     }
     return rc != 0 ? dctl_fail(d, &e.err) : DCTL_OK;
