@@ -8,6 +8,7 @@
 
 #include "base/host_port.h"
 #include "base/prng.h"
+#include "cli/lineage.h"
 #include "proto/new.h"
 #include "fuse/routes.h"
 
@@ -45,18 +46,11 @@ static int check_address(struct dctl *d, const char *option, const char *text)
     return 0;
 }
 
-static bool is_loopback(const char *address)
-{
-    return strncmp(address, "127.", strlen("127.")) == 0 ||
-           strncmp(address, "localhost:", strlen("localhost:")) == 0 ||
-           strncmp(address, "[::1]", strlen("[::1]")) == 0;
-}
-
 /* The proxy of each machine would look for the program on its own. */
 static void warn_of_loopback(struct dctl *d, const struct dctl_registration *r)
 {
-    const char *address = is_loopback(r->http) ? r->http : r->grpc;
-    if (is_loopback(address) && !is_loopback(d->target)) {
+    const char *address = dctl_is_loopback(r->http) ? r->http : r->grpc;
+    if (dctl_is_loopback(address) && !dctl_is_loopback(d->target)) {
         dctl_printf(d->err,
                     "dctl: %s: warning: proxies and callers on other machines cannot reach %s\n",
                     r->name, address);

@@ -182,7 +182,7 @@ static void follow(struct dctl *d, struct lineage *l, const char *id)
     bool first = l->ids[0] == '\0'; /* a user without a home is not bothered */
     l->ids = chassis_arena_printf(&d->arena, "%s%s\n%s", id, first ? "" : PARTLY, l->ids);
     save(l, &err);
-    if (!first) {
+    if (!first && (l->n > 1 || err.code != 0)) {
         dctl_printf(d->err, "dctl: the context now leads to a new or restored cluster, at %s%s%s\n",
                     addresses_of(d, l, PRESENT), err.code != 0 ? "; " : "", err.text);
     }
@@ -231,11 +231,29 @@ static int choose(struct dctl *d, struct lineage *l, const char *all, struct cha
     return dctl_client_at(d, present != NULL && (two || partly) ? present : all, err);
 }
 
+static bool starts_with_loopback(const char *address)
+{
+    return strncmp(address, "127.", strlen("127.")) == 0 ||
+           strncmp(address, "localhost:", strlen("localhost:")) == 0 ||
+           strncmp(address, "[::1]", strlen("[::1]")) == 0;
+}
+
+bool dctl_is_loopback(const char *addresses)
+{
+    for (const char *at = addresses; at != NULL; at = strchr(at, ',')) {
+        at += strspn(at, ", ");
+        if (!starts_with_loopback(at)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 int dctl_client_of_context(struct dctl *d, const struct dctl_context *context,
                            const char *endpoints, struct chassis_error *err)
 {
     CHASSIS_TRY(dctl_client_at(d, endpoints, err));
-    if (context->root == NULL || dctl_n_endpoints(d) == 1) {
+    if (context->root == NULL || (dctl_n_endpoints(d) == 1 && dctl_is_loopback(d->target))) {
         return 0;
     }
     struct lineage l = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
@@ -259,9 +277,10 @@ int dctl_client_beside_context(struct dctl *d, const struct dctl_context *contex
     if (context->root != NULL && endpoints != NULL) {
         load(d, context->root, endpoints, &l);
     }
-    /* Asking takes time. The platforms of dctl machine have TLS. */
+    /* Asking takes time, and a platform for development has no former machines. */
+    bool local = dctl_tls().ca == NULL && dctl_is_loopback(d->target);
     bool knows_former = strchr(l.ids, '\n') != strrchr(l.ids, '\n');
-    if (dctl_tls().ca == NULL || (!knows_former && dctl_n_endpoints(d) == 1)) {
+    if (local || (!knows_former && dctl_n_endpoints(d) == 1)) {
         return 0;
     }
     const struct dctl_context *before = d->context;

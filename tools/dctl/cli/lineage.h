@@ -9,6 +9,8 @@
 
 #include "context.h"
 
+/* True if each address of "HOST:PORT,…" is a loopback address. */
+bool dctl_is_loopback(const char *addresses);
 /* As dctl_client_at, without the endpoints of other clusters than the context's.
  * CHASSIS_FAILED_PRECONDITION if only a former cluster answers. */
 int dctl_client_of_context(struct dctl *d, const struct dctl_context *context,
