@@ -8,7 +8,7 @@ from pathlib import Path
 import lib  # noqa: F401
 import hosts
 from deployer import Deployer
-from e2e import check, dctl, dctl_ok, main, processes
+from e2e import check, dctl, dctl_ok, main, processes, wait_for
 
 hosts.enter()
 
@@ -99,6 +99,10 @@ def a_service_stays_with_its_data(running):
     rows = deployer.ok("deploy", "list", "production").out.splitlines()[1:4]
     check([row.split()[-1] for row in rows] == ["b", "a:removed", "a"], f"each step has a record: {rows}")
     check("unchanged" in deployer.deploy(dist).out, "the option is needed once")
+    deployer.describe("crud", local_data=True)
+    deployer.deploy(dist)
+    deployer.describe("crud", ports=[8094])
+    check("warning     crud uses a repository" in deployer.deploy(dist).out, "one that runs so may go on")
 
 
 def a_program_stays_with_its_files(running):
@@ -119,6 +123,38 @@ def a_program_stays_with_its_files(running):
     refused(deployer, dist, "without its data on a")
     place("all")
     refused(deployer, dist, "uses its data directory, so each of its 2 machines")
+
+
+def a_first_deployment_names_the_risks_of_a_program(running):
+    deployer = Deployer(running, machines=2)
+    (deployer.folder / "web").mkdir()
+    (deployer.folder / "web/page").write_text("hello")
+
+    def plan(**keys):
+        deployer.describe("web", directory="web", command="sleep 600", libraries="release", **keys)
+        return deployer.ok("deploy", "production", "--dry-run").out
+
+    said = plan(route="/")
+    check("each of its 2 machines will have other" in said, "it may write files")
+    check(re.search("close 8090 .* anybody", said), "its port is open")
+    check(not re.search("warning|firewall", plan(machines=["a"]) + plan(local_data=True)),
+          "a worker on one machine, or with local_data, has neither risk")
+
+
+def a_function_that_the_machine_lacks_is_named(running):
+    """The program is linked with a later revision of zlib, and does not call the function at its start."""
+    deployer = Deployer(running)
+    work = deployer.folder
+    hosts.shell(f"""cd {work}; mkdir chassis-release
+        echo 'void later(void) {{}}' | cc -shared -xc - -o libz.so -Wl,-soname,libz.so.1
+        echo 'void later(void); int main(int n, char **words) {{ if (n == 99) later(); }}' |
+            cc -xc - -o door -L. -lz -Wl,-z,lazy
+        ./door""")
+    (work / "chassis-release/door.release.json").write_text(
+        json.dumps({"name": "door", "program": f"{work}/door"}))
+    deployer.ok("release", "--from", work, "--to", work / "dist", "door")
+    deployer.describe("door")
+    refused(deployer, work / "dist", "undefined symbol: later")
 
 
 def an_older_gate_is_named(running):
@@ -176,6 +212,30 @@ def a_context_keeps_its_platform(running):
           "both options let it through")
 
 
+def dctl_tells_clusters_apart_without_tls(running):
+    hosts.shell("ip link set lo up; ip address replace 192.0.2.1/32 dev lo")
+    top, flags = running.directory("context"), ["--service.network.bind_address=0.0.0.0",
+                                                "--service.network.plaintext=true"]
+
+    def read(*words):
+        return dctl(None, "kv", "list", *words, cwd=top, env={"XDG_STATE_HOME": top})
+
+    old, other = (running.service("blueprint", flags) for _ in range(2))
+    port = old.ports["rpc"]
+    Path(top, "draft.yaml").write_text(f"name: shop\nendpoint: 192.0.2.1:{port}")
+    read()
+    old.stop()
+    new = running.service("blueprint", flags, ports={"rpc": port})
+    check(read().code == 0, "a context with one endpoint follows it to a new cluster")
+    new.stop()
+    old.start()
+    check("only a former cluster" in read().err, "but not back")
+    Path(top, "draft.yaml").unlink()
+    wait_for("a warning with --endpoint", lambda: "two clusters" in read(
+        f"--endpoint=192.0.2.1:{port},192.0.2.1:{other.ports['rpc']}").err, 60)
+
+
 main(a_new_secret_counts_once_it_is_committed, a_service_stays_with_its_data, an_older_commit_is_named,
      what_a_release_lacks_is_named, a_context_keeps_its_platform, an_older_gate_is_named,
-     a_program_stays_with_its_files)
+     a_program_stays_with_its_files, a_first_deployment_names_the_risks_of_a_program,
+     a_function_that_the_machine_lacks_is_named, dctl_tells_clusters_apart_without_tls)

@@ -245,9 +245,24 @@ static void warn_of_plain_ports(const struct deploy_rollout *r)
         r->plan.n_wanted == 0) {
         return;
     }
-    deploy_say(r->run, "firewall    close %u%s to all but the machines: %s has no TLS there",
-               p->ports[0], p->n_ports > 1 ? DEPLOY_TEXT(r->run->d, " and %u", p->ports[1]) : "",
-               p->service);
+    deploy_say(
+        r->run,
+        "firewall    close %u%s to all but the machines: %s answers anybody there, without TLS",
+        p->ports[0], p->n_ports > 1 ? DEPLOY_TEXT(r->run->d, " and %u", p->ports[1]) : "",
+        p->service);
+}
+
+/* Only a later deployment can see whether a program writes files. */
+static void warn_of_unknown_data(const struct deploy_rollout *r)
+{
+    const deploy_deployment *p = r->deployment;
+    if (p->program == NULL || p->local_data || r->plan.n_wanted <= 1 || deploy_n_running(r) > 1) {
+        return;
+    }
+    deploy_say(r->run,
+               "warning     if %s keeps files in its data directory, each of its %zu machines will "
+               "have other ones: then name one machine",
+               p->service, r->plan.n_wanted);
 }
 
 static int plan_service(struct deploy_rollout *r, const struct release_layout *layout,
@@ -261,6 +276,7 @@ static int plan_service(struct deploy_rollout *r, const struct release_layout *l
     deploy_say_heading(r);
     deploy_say_commits(r);
     warn_of_plain_ports(r);
+    warn_of_unknown_data(r);
     if (deploy_check_data_stay(r, err) != 0) {
         return dctl_code_of(err);
     }

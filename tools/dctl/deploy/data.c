@@ -17,6 +17,15 @@ static const deploy_instance *good_of(const struct deploy_target *t)
     return t->report != NULL ? t->report->state->good : NULL;
 }
 
+size_t deploy_n_running(const struct deploy_rollout *r)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < r->targets.n; i++) {
+        n += good_of(&r->targets.items[i]) != NULL;
+    }
+    return n;
+}
+
 static void add(struct dctl *d, struct holders *holders, const char *machine)
 {
     for (size_t i = 0; i < holders->n; i++) {
@@ -104,12 +113,7 @@ static int check_split(const struct deploy_rollout *r, const deploy_instance *pr
                     "machine, or set local_data: true",
                     p->service, kind, r->plan.n_wanted,
                     prepared->sqlite ? "set databases.NAME.url to PostgreSQL, " : "");
-    size_t n_running = 0;
-    for (const struct deploy_target *t = r->targets.items; t != r->targets.items + r->targets.n;
-         t++) {
-        n_running += good_of(t) != NULL;
-    }
-    if (prepared->sqlite || n_running <= 1) {
+    if (prepared->sqlite || deploy_n_running(r) <= 1) {
         return chassis_error_set(err, CHASSIS_CONFIG, "%s", problem);
     }
     deploy_say(r->run, "warning     %s", problem); /* 0.6.0 has allowed it */

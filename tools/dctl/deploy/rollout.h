@@ -101,6 +101,8 @@ int deploy_check_data(struct deploy_rollout *r, const deploy_instance *prepared,
                       struct chassis_error *err);
 /* Sets the record's `data_machines`, before the machines change and when all have. */
 void deploy_note_data(struct deploy_rollout *r, bool done);
+/* The number of machines that report a committed instance of the service. */
+size_t deploy_n_running(const struct deploy_rollout *r);
 
 /* --- gateway.c --- */
 
