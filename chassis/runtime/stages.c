@@ -141,21 +141,20 @@ void unstage_secrets(struct chassis *c)
 }
 
 /* A client from before chassis_run was made without the configuration. */
-static int refuse_plain_clients(const struct chassis *c, struct chassis_error *err)
+static void warn_of_plain_clients(const struct chassis *c)
 {
     for (unsigned i = 0; i < c->n_shared; i++) {
         for (const char *at = c->shared[i].target; at != NULL; at = strchr(at, ',')) {
             at += strspn(at, ", ");
             if (host_port_scheme(chassis_view(at, strcspn(at, ","))) != URL_TLS) {
-                return chassis_error_set(
-                    err, CHASSIS_CONFIG,
-                    "the client of '%.80s' was made before chassis_run, and would call without "
-                    "TLS: call chassis_client in a runner's start",
-                    c->shared[i].target);
+                chassis_log_warn(c->log,
+                                 "a client that was made before chassis_run calls without TLS: "
+                                 "call chassis_client in a runner's start",
+                                 chassis_f_str("target", c->shared[i].target));
+                break;
             }
         }
     }
-    return 0;
 }
 
 int stage_tls(struct chassis *c, struct chassis_error *err)
@@ -169,7 +168,7 @@ int stage_tls(struct chassis *c, struct chassis_error *err)
         }
         return 0;
     }
-    CHASSIS_TRY(refuse_plain_clients(c, err));
+    warn_of_plain_clients(c);
     const char *plain = settings_key_with_plain_url(s);
     if (plain != NULL) {
         chassis_log_warn(c->log, "a process with a certificate calls with TLS: write https://",

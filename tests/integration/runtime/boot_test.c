@@ -175,25 +175,32 @@ static void only_clients_that_were_made_count_towards_the_limit(void **state)
     runtime_free(c);
 }
 
-static void a_client_from_before_the_boot_cannot_go_without_tls(void **state)
+static bool warns_of_early_client(const char *target, const char *certificate)
 {
-    static const char *const cases[][2] = {
-        {"127.0.0.1:1", "made before chassis_run"},
-        {"https://127.0.0.1:1,127.0.0.1:2", "made before chassis_run"},
-        {"https://127.0.0.1:1", "absent.pem"}, /* it has TLS, so the boot goes on */
-    };
-    for (unsigned i = 0; i < TEST_COUNT(cases); i++) {
-        struct chassis *c = chassis_new("early", 0, NULL);
-        struct chassis_client *client;
-        struct chassis_error err = {0};
-        assert_int_equal(chassis_client(c, cases[i][0], &client, &err), 0);
-        assert_int_equal(stage_tls(c, &err), 0);
-        c->settings.tls_certificate = c->settings.tls_key = "absent.pem";
-        assert_int_not_equal(stage_tls(c, &err), 0);
-        assert_contains(err.text, cases[i][1]);
-        unstage_registry(c);
-        runtime_free(c);
+    struct chassis *c = chassis_new("early", 0, NULL);
+    struct chassis_client *client;
+    struct chassis_error err = {0};
+    assert_int_equal(chassis_client(c, target, &client, &err), 0);
+    c->settings.tls_certificate = c->settings.tls_key = certificate;
+    int before = dup(2), fd = open(test_path("out"), O_WRONLY | O_CREAT | O_TRUNC, 0600);
+    dup2(fd, 2);
+    if (stage_tls(c, &err) != 0) {
+        assert_contains(err.text, certificate); /* the client is no reason to fail */
     }
+    dup2(before, 2);
+    close(before);
+    close(fd);
+    unstage_registry(c);
+    runtime_free(c);
+    return strstr(test_text(test_read_file(test_path("out"))), "calls without TLS") != NULL;
+}
+
+static void an_early_client_without_tls_is_named(void **state)
+{
+    assert_true(warns_of_early_client("127.0.0.1:1", "absent.pem"));
+    assert_true(warns_of_early_client("https://127.0.0.1:1,127.0.0.1:2", "absent.pem"));
+    assert_false(warns_of_early_client("https://127.0.0.1:1", "absent.pem"));
+    assert_false(warns_of_early_client("127.0.0.1:1", NULL));
 }
 
 static void too_many_secret_stores_leave_none_open(void **state)
@@ -217,7 +224,7 @@ int main(void)
         cmocka_unit_test(each_stage_that_fails_is_named_and_leaves_nothing),
         cmocka_unit_test(on_all_addresses_others_are_told_one_that_leads_here),
         cmocka_unit_test(only_clients_that_were_made_count_towards_the_limit),
-        cmocka_unit_test(a_client_from_before_the_boot_cannot_go_without_tls),
+        cmocka_unit_test(an_early_client_without_tls_is_named),
         cmocka_unit_test(too_many_secret_stores_leave_none_open),
     };
     return cmocka_run_group_tests(tests, test_dir_setup, test_dir_teardown);
