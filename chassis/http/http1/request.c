@@ -28,6 +28,7 @@ struct reader {
     bool in_body, chunked, sized;
     struct http1_lines framing;
     enum place place;
+    bool after_colon;            /* of a trailer */
     uint8_t *data_end;           /* in the bytes that are being read */
     struct http1_field fields[]; /* one for each line; then the head, then the path */
 };
@@ -92,9 +93,6 @@ static int on_name(llhttp_t *parser, const char *at, size_t len)
 {
     struct reader *r = parser->data;
     char *name = (char *)(uintptr_t)at;
-    if (r->in_body) { /* trailers are dropped */
-        return 0;
-    }
     r->fields[r->request.n_fields++] = (struct http1_field){name, name + len, (uint32_t)len, 0};
     return len != 0 && at[-1] == '\n' && at[len] == ':' && memchr(at, ' ', len) == NULL ? 0 : -1;
 }
@@ -105,7 +103,7 @@ static int on_value(llhttp_t *parser, const char *at, size_t len)
     while (len != 0 && (at[len - 1] == ' ' || at[len - 1] == '\t')) {
         len--;
     }
-    if (!r->in_body && len != 0 && r->request.n_fields != 0) {
+    if (len != 0 && r->request.n_fields != 0) {
         struct http1_field *field = &r->fields[r->request.n_fields - 1];
         field->value = (char *)(uintptr_t)at;
         field->value_len = (uint32_t)len;
@@ -121,8 +119,6 @@ static int on_head(llhttp_t *parser)
     r->chunked = (parser->flags & F_CHUNKED) != 0;
     r->place = r->chunked ? IN_SIZE : IN_DATA;
     r->sized = (parser->flags & F_CONTENT_LENGTH) != 0;
-    r->request.keeps_alive =
-        llhttp_should_keep_alive(parser) && (parser->flags & F_CONNECTION_CLOSE) == 0;
     return 0;
 }
 
@@ -198,15 +194,34 @@ static struct http1_fault split_request_line(struct http1_request *request, char
     return http_path_has_nul(target) ? bad(HTTP_NUL_IN_PATH) : none;
 }
 
-/* RFC 9112, 3.2, 6.1 and 6.3 */
+/* RFC 9110, 7.6.1. llhttp overlooks an option before a tab or after a control character. */
+static inline bool has_option(const char *list, const char *option)
+{
+    size_t len = strlen(option);
+    for (const char *at = list; at != NULL; at = strchr(at, ',')) {
+        at += strspn(at, ", \t");
+        if (strncasecmp(at, option, len) == 0 &&
+            strspn(at + len, " \t") == strcspn(at + len, ",")) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* RFC 9112, 3.2, 6.1, 6.3 and 9.3 */
 static struct http1_fault finish_fields(struct reader *r)
 {
     unsigned hosts = 0, lengths = 0, codings = 0;
+    bool closes = false, persists = !r->request.old;
     for (const struct http1_field *f = r->fields; f < r->fields + r->request.n_fields; f++) {
         struct chassis_view name = chassis_view(f->name, f->name_len);
         f->name[f->name_len] = f->value[f->value_len] = '\0';
         hosts += chassis_view_is_nocase(name, "Host");
         lengths += chassis_view_is_nocase(name, "Content-Length");
+        if (chassis_view_is_nocase(name, "Connection")) {
+            closes = closes || has_option(f->value, "close");
+            persists = persists || has_option(f->value, "keep-alive");
+        }
         if (chassis_view_is_nocase(name, "Transfer-Encoding")) {
             codings++;
             if (r->request.old || strcasecmp(f->value, "chunked") != 0) {
@@ -214,10 +229,7 @@ static struct http1_fault finish_fields(struct reader *r)
             }
         }
     }
-    if (r->request.keeps_alive == r->request.old &&
-        http1_request_header(&r->request, "Connection") == NULL) {
-        r->request.keeps_alive = !r->request.old; /* llhttp also obeys Proxy-Connection */
-    }
+    r->request.keeps_alive = persists && !closes;
     if (hosts > 1 || (hosts == 0 && !r->request.old)) {
         return bad("a request has one Host header");
     }
@@ -246,7 +258,9 @@ static struct http1_fault read_head(struct reader *r, char *head, const struct h
     if (begun->settings == NULL) {
         const char *line = r->request.old ? "PUT / HTTP/1.0\r\n" : "PUT / HTTP/1.1\r\n";
         llhttp_init(begun, HTTP_REQUEST, &settings);
-        llhttp_set_lenient_headers(begun, 1); /* control characters in values: RFC 9110, 5.5 */
+        /* For control characters in values (RFC 9110, 5.5). It also admits spaces before a colon,
+         * folded lines and a bare CR or LF, which on_name and follow refuse. */
+        llhttp_set_lenient_headers(begun, 1);
         llhttp_execute(begun, line, strlen(line));
     }
     r->parser = *begun;
@@ -319,17 +333,32 @@ static bool parse(struct reader *r, const uint8_t *bytes, size_t len)
     return rc == HPE_OK || rc == HPE_PAUSED;
 }
 
+/* Not by llhttp, which takes a Content-Length here for a header, each release in its own way. */
+static bool skip_trailers(struct reader *r, uint8_t byte)
+{
+    if (r->framing.column == 0) { /* a line has ended, or is empty */
+        r->after_colon = false;
+        r->request.whole = r->framing.ended;
+        return true;
+    }
+    r->after_colon = r->after_colon || (byte == ':' && r->framing.column > 1);
+    return r->after_colon || is_of_token(byte);
+}
+
 /* Extensions are ignored. llhttp does not get them, as it refuses "; a" and ";a=b;c". */
 static bool parse_framing(struct reader *r, const uint8_t *byte)
 {
     if (!follow(&r->framing, *byte) || r->framing.bytes > FRAMING_BYTES_MAX) {
         return false;
     }
+    if (r->place == IN_TRAILERS) {
+        return skip_trailers(r, *byte);
+    }
     r->place = place_after(r, *byte);
     if (r->place >= IN_EXTENSION) {
         return *byte >= ' ' || *byte == '\t';
     }
-    return parse(r, byte, 1) && (!r->request.whole || (*byte == '\n' && r->framing.ended));
+    return parse(r, byte, 1);
 }
 
 struct http1_fault http1_request_read(struct http1_request *request, uint8_t *bytes, size_t *len,

@@ -69,6 +69,15 @@ static inline char *put_number(char *to, uint64_t number, unsigned base)
     return mempcpy(to, digits + at, sizeof digits - at);
 }
 
+/* Up to the first control character, which must not be sent (RFC 9110, 5.5). CORS echoes values. */
+static char *put_value(char *to, const char *value)
+{
+    while (((uint8_t)*value >= ' ' && *value != 0x7f) || *value == '\t') {
+        *to++ = *value++;
+    }
+    return to;
+}
+
 /* Leaves out the headers that frame the answer. A handler may ask to close the connection. */
 static char *put_headers(char *to, struct http_exchange *x)
 {
@@ -82,7 +91,7 @@ static char *put_headers(char *to, struct http_exchange *x)
         } else if (!chassis_view_is_nocase(key, "Content-Length") &&
                    !chassis_view_is_nocase(key, "Transfer-Encoding")) {
             to = put_text(mempcpy(to, name, key.len), ": ");
-            to = put_text(mempcpy(to, value, strcspn(value, "\r\n")), "\r\n");
+            to = put_text(put_value(to, value), "\r\n");
         }
     }
     return dated ? to : put_text(put_text(put_text(to, "Date: "), http_date(x->home)), "\r\n");

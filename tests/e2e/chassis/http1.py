@@ -84,6 +84,13 @@ REQUESTS = {
     "a space in the target, with a body": post(target=PATH + "?a=b c"),
     "control characters in values": post(headers="A: \x1b[0m\r\nB: b\1\x7f\v\r\n" + JSON),
     "close for a proxy": get(headers="Proxy-Connection: close\r\n"),
+    **{f"HTTP/{version} with the options {text!r}": get(headers=f"Connection: {text}\r\n", version=version)
+       for version, text in (
+           ("1.1", "close\t"), ("1.1", "a\1, close ,b"), ("1.1", "closed,a close,close\1,"),
+           ("1.1", "close\r\nConnection: keep-alive"), ("1.1", "a\r\nProxy-Connection: close"),
+           ("1.0", "Keep-Alive\t,a"), ("1.0", "a\r\nProxy-Connection: keep-alive"))},
+    "trailers that would frame a body": "".join(f"{CHUNKED}e\r\n{HELLO}\r\n0\r\n{text}\r\n\r\n" for text in (
+        "Content-Length: 5", "Transfer-Encoding: chunked", "Connection: close\r\nA:\r\nB: \1:")),
     "empty chunk extensions": CHUNKED + f"e;\r\n{HELLO}\r\n0;;\r\n\r\n",
     "NUL in the path": get("/livez%00x"),
     "a whole URL": get("http://localhost/livez?a") + get("http://other.example/livez"),
@@ -99,6 +106,8 @@ REQUESTS = {
 REFUSED = {  # by the section of RFC 9112
     "2.2 a bare CR": get(headers="A: b\rC: d\r\n"),
     "2.2 a bare LF": get(headers="A: b\nC: d\r\n"),
+    "2.2 a bare CR as a value": get(headers="A:\rC: d\r\n"),
+    "2.2 a bare LF after a control character": get(headers="A: \1\nC: d\r\n"),
     "2.2 a head that ends with LF": get()[:-2] + "\n",
     "2.2 a head that ends with CR": get()[:-1] + "X",
     "2.2 white space before the first header": f"GET /livez HTTP/1.1\r\n {HOST}\r\n",
@@ -134,6 +143,9 @@ REFUSED = {  # by the section of RFC 9112
         "2\r\n{};\r\n")},
     "7.1.1 an extension without end": f"{CHUNKED}2;{'a' * 40000}\r\n{{}}\r\n0\r\n\r\n",
     "7.1.2 trailers without end": CHUNKED + "0\r\n" + "A: b\r\n" * 7000 + "\r\n",
+    **{f"7.1.2 the trailer {text!r}": f"{CHUNKED}0\r\n{text}\r\n\r\n" for text in (
+        "Content-Length : 5", "Connection : a", "A\t: b", "A(: b", ": a", "A: b\r\nC", "A: \0", "A: \1\nB: c",
+        "A:\rB: c")},
     "7.1.2 a folded trailer": CHUNKED + "0\r\nA: b\r\n c\r\n\r\n",
     "7.1.2 trailers that end with LF": CHUNKED + "0\r\n\n",
     "7.1.2 a request as a trailer": CHUNKED + "0\r\n",
@@ -196,6 +208,14 @@ def nothing_is_smuggled(running):
         check(talk(echo, text, half_close=True) == "", "8 a request that breaks off is not served")
 
 
+def no_control_character_is_echoed(running):
+    echo = running.service("echo", ["--service.network.origins=*"])
+    asked = ("Origin: http://a\x1b[0m\r\nAccess-Control-Request-Method: POST\r\n"
+             "Access-Control-Request-Headers: b,\tc\x7f\r\n")
+    text = talk(echo, get(PATH, asked, "OPTIONS") + LAST)
+    check("Allow-Origin: http://a\r\n" in text and "Allow-Headers: b,\tc\r\n" in text, "by a preflight")
+
+
 def limits_are_as_stated(running):
     echo = start(running)
     room = 32768 - len(get(headers="Cookie: a=\r\n"))
@@ -237,5 +257,6 @@ def an_idle_connection_has_no_buffer(running):
         check(each < 2.5, f"it takes {each:.2f} KiB")
 
 
-main(answers_are_those_of_the_release, nothing_is_smuggled, limits_are_as_stated,
-     a_client_that_has_stopped_sending_gets_all_answers, an_idle_connection_has_no_buffer)
+main(answers_are_those_of_the_release, nothing_is_smuggled, no_control_character_is_echoed,
+     limits_are_as_stated, a_client_that_has_stopped_sending_gets_all_answers,
+     an_idle_connection_has_no_buffer)
