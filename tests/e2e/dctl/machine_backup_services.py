@@ -186,12 +186,11 @@ def damage_leaves_the_rest_to_be_saved(running):
             for word in EARLIER DECAYS LATER; do dctl events produce --type o "\\"$word\\""; done
             dctl events produce -q --type other -n 20 @big; dctl events produce -q --type o @big
             for i in $(seq 250); do echo $i; sleep 0.02; done | dctl events produce -q --type other
-            sqlite3 {data}/main.db 'CREATE TABLE t (x); INSERT INTO t VALUES (1)'
-            printf damage | dd of={data}/main.db bs=1 seek=4096 conv=notrunc
+            rmdir {data}
             grep -Habo DECAYS /var/lib/draft/catalyst/journal/*.seg | while IFS=: read file at _; do
                 printf X | dd of=$file bs=1 seek=$at conv=notrunc
             done""")
-        gaps = "events 2 to 2 of stream 'orders'", "main.db': the database is damaged"
+        gaps = "events 2 to 2 of stream 'orders'", f"lacks shop: open '{data}'"
         says(on("n1", "! dctl machine backup --keep 1"), "is incomplete", *gaps)
         until("it is a finding", lambda: "backup-failed/n1" in found("n1"))
         on("n1", f"test -e {good}; cp {FOLDER}/*.incomplete.tar /mnt/home/a.tar")

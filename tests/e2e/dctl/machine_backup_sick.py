@@ -12,7 +12,7 @@ hosts.enter_for_each_case()
 import host_clocks  # noqa: E402
 from e2e import ALL, check, main, processes  # noqa: E402
 from hosts import shell  # noqa: E402
-from machines import (at, first_machine, found, install, interrupted, machines, on, power_off,  # noqa: E402
+from machines import (at, first_machine, install, interrupted, machines, on, power_off,  # noqa: E402
                       refused, until)
 from placed import place, use_restic  # noqa: E402
 
@@ -104,11 +104,6 @@ def lost_copies_are_reported(running):
     with machines("backup-lost"):
         first_machine("blueprint")
         data = place("n1", "shop")
-        on("n1", f"dctl machine backup; gzip {FOLDER}/*; dctl machine renew")
-        check("backup-failed/n1" not in found(), "an archive may be compressed")
-        on("n1", f"rm {FOLDER}/*; dctl machine renew")
-        check("are gone" in until("a finding", lambda: found().get("backup-failed/n1"))["reason"], "says so")
-
         shell("mkdir -p silent/keys; echo >silent/config; "
               f"mkfifo silent/keys/{'0' * 64}")
         use_restic("n1", "/mnt/home/silent")

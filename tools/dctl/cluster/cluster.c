@@ -214,7 +214,8 @@ static bool on_chunk(struct dctl_follower *f, const void *message, struct chassi
                           chunk->offset, b->size);
         return false;
     }
-    if (b->size + chunk->data.len > b->bytes_max) {
+    b->expected = chunk->size != 0 ? chunk->size : b->expected;
+    if (b->expected > b->bytes_max || b->size + chunk->data.len > b->bytes_max) {
         chassis_error_set(&b->err, CHASSIS_TOO_LARGE, "the backup has more than %" PRIu64 " bytes",
                           b->bytes_max);
         return false;
@@ -226,7 +227,6 @@ static bool on_chunk(struct dctl_follower *f, const void *message, struct chassi
     b->crc = chassis_crc32c(b->crc, chunk->data.data, chunk->data.len);
     b->size += chunk->data.len;
     b->index = chunk->index != 0 ? chunk->index : b->index;
-    b->expected = chunk->size != 0 ? chunk->size : b->expected;
     if (chunk->_crc32c_case != 0) {
         b->expected_crc = chunk->crc32c;
         b->complete = true;
@@ -264,6 +264,7 @@ int dctl_cluster_save(struct dctl *d, int fd, uint64_t bytes_max, uint64_t limit
     req.allow_gaps = saved->allow_gaps;
     if (dctl_follow(d, &cluster_backup_method, &req, &options, &follower, err) != 0 ||
         check_backup(&b, err) != 0) {
+        saved->bytes = b.expected;
         return dctl_code_of(err);
     }
     *saved = (struct dctl_cluster_saved){saved->allow_gaps, b.size, b.index, b.gaps};

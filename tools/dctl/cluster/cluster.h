@@ -25,7 +25,8 @@ struct dctl_cluster_saved {
     char *gaps; /* a line for each */
 };
 /* Receives a backup from the present client into `fd`, and checks it. CHASSIS_TOO_LARGE beyond
- * `bytes_max`. Without --timeout it gives up after `limit_ms`; 0 = never. */
+ * `bytes_max`; `bytes` is then its size, or 0 if that is unknown.
+ * Without --timeout it gives up after `limit_ms`; 0 = never. */
 int dctl_cluster_save(struct dctl *d, int fd, uint64_t bytes_max, uint64_t limit_ms,
                       struct dctl_cluster_saved *saved, struct chassis_error *err);
 

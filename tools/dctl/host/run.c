@@ -5,6 +5,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
@@ -15,11 +16,13 @@
 #include "files.h"
 #include "os/os.h"
 #include "stop.h"
+#include "transfer.h"
 
 enum {
     PRINTED_MAX = 64 << 20,
     POLL_MS = 200,
     RUN_MS = 300000,
+    PROGRESS_BYTES = 256 << 10, /* more than keep-alives amount to */
     EXIT_MS = 10000,
     COMPLAINT_MAX = 400
 };
@@ -37,11 +40,37 @@ static char *tail_of(struct dctl *d, int fd, size_t max)
     return text;
 }
 
-static int await_exit_code(const struct host_run *run, pid_t pid, const int fds[3])
+struct progress {
+    uint64_t bytes, time_ns;
+};
+
+/* The position in the input counts too, because a script may leave the work to a child. */
+static bool is_idle(pid_t pid, int input, uint64_t idle_ms, struct progress *last)
+{
+    char path[32], in[24], out[24];
+    snprintf(path, sizeof path, "/proc/%d/io", (int)pid);
+    FILE *f = idle_ms != 0 ? fopen(path, "re") : NULL;
+    if (f == NULL) {
+        return false;
+    }
+    uint64_t now_ns = chassis_os_monotonic_ns(), bytes = (uint64_t)lseek(input, 0, SEEK_CUR);
+    if (fscanf(f, "rchar: %23s wchar: %23s", in, out) == 2) {
+        bytes += strtoull(in, NULL, 10) + strtoull(out, NULL, 10);
+    }
+    fclose(f);
+    if (bytes >= last->bytes + PROGRESS_BYTES) {
+        *last = (struct progress){bytes, now_ns};
+    }
+    return (now_ns - last->time_ns) / CHASSIS_NS_PER_MS > idle_ms;
+}
+
+static int await_exit_code(const struct host_run *run, uint64_t idle_ms, pid_t pid,
+                           const int fds[3])
 {
     uint64_t limit_ms = run->limit_ms != 0 ? run->limit_ms : RUN_MS;
     uint64_t end_ns = chassis_os_monotonic_ns() + limit_ms * CHASSIS_NS_PER_MS;
     struct pollfd ended = {.fd = (int)syscall(SYS_pidfd_open, pid, 0), .events = POLLIN};
+    struct progress progress = {.time_ns = chassis_os_monotonic_ns()};
     int status = 0;
     bool runs;
     do {
@@ -50,7 +79,8 @@ static int await_exit_code(const struct host_run *run, pid_t pid, const int fds[
         if (run->watch != NULL) {
             run->watch(run->arg, fds);
         }
-    } while (runs && chassis_os_monotonic_ns() < end_ns && !dctl_stop_asked());
+    } while (runs && chassis_os_monotonic_ns() < end_ns && !dctl_stop_asked() &&
+             !is_idle(pid, fds[0], idle_ms, &progress));
     if (ended.fd >= 0) {
         close(ended.fd);
     }
@@ -91,12 +121,12 @@ static int spawn(struct dctl *d, const struct host_run *run, const int fds[3], p
     return 0;
 }
 
-static int run_with(struct dctl *d, struct host_run *run, const int fds[3],
+static int run_with(struct dctl *d, struct host_run *run, uint64_t idle_ms, const int fds[3],
                     struct chassis_error *err)
 {
     pid_t pid;
     CHASSIS_TRY(spawn(d, run, fds, &pid, err));
-    run->exit_code = await_exit_code(run, pid, fds);
+    run->exit_code = await_exit_code(run, idle_ms, pid, fds);
     run->printed = tail_of(d, fds[1], PRINTED_MAX);
     if (run->exit_code == 0) {
         return 0;
@@ -135,12 +165,18 @@ static void close_files(const int *fds, size_t n)
 
 int host_run(struct dctl *d, struct host_run *run, struct chassis_error *err)
 {
+    return host_run_transfer(d, run, 0, err);
+}
+
+int host_run_transfer(struct dctl *d, struct host_run *run, uint64_t idle_ms,
+                      struct chassis_error *err)
+{
     int fds[3] = {-1, -1, -1};
     run->printed = "";
     run->exit_code = HOST_NOT_STARTED;
     int rc = open_files(run, fds, err);
     if (rc == 0) {
-        rc = run_with(d, run, fds, err);
+        rc = run_with(d, run, idle_ms, fds, err);
     }
     close_files(fds, 3);
     return rc;
@@ -173,7 +209,7 @@ int host_pipe_open(struct dctl *d, const char *const *argv, bool attached,
 int host_pipe_close(struct dctl *d, struct host_pipe *pipe, const char **ret_complaint)
 {
     close(pipe->output);
-    int exit_code = await_exit_code(&(struct host_run){.limit_ms = EXIT_MS}, pipe->pid,
+    int exit_code = await_exit_code(&(struct host_run){.limit_ms = EXIT_MS}, 0, pipe->pid,
                                     (int[]){-1, -1, pipe->errors});
     *ret_complaint = tail_of(d, pipe->errors, COMPLAINT_MAX);
     close(pipe->errors);

@@ -8,6 +8,7 @@
 #include <limits.h>
 #include <pwd.h>
 #include <sys/file.h>
+#include <sys/mman.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -20,6 +21,7 @@
 #include "os/disk.h"
 #include "os/files.h"
 #include "os/os.h"
+#include "release/files.h"
 #include "retention.h"
 
 #define TOP "draft-backup"
@@ -230,6 +232,7 @@ static void add_entry(struct dctl *d, struct archive *a, struct archive_entry e,
     }
     e.user = a->last_user;
     e.group = a->last_group;
+    e.link = S_ISLNK(st->st_mode);
     e.mode = st->st_mode & 0777;
     chassis_buf_append(&a->entries, &e, sizeof e);
 }
@@ -284,6 +287,20 @@ int archive_add_file(struct dctl *d, struct archive *a, const char *source, cons
         return chassis_error_code(err, fd, "open '%s'", file);
     }
     int rc = archive_add_open_file(d, a, fd, &st, path, source != NULL, err);
+    close(fd);
+    return rc;
+}
+
+int archive_add_text(struct dctl *d, struct archive *a, const char *text, const struct stat *st,
+                     const char *path, struct chassis_error *err)
+{
+    int fd = memfd_create("dctl", MFD_CLOEXEC);
+    if (fd < 0) {
+        return chassis_error_code(err, -errno, "write '%s'", path);
+    }
+    int rc = host_write_all(fd, chassis_view_str(text)) == 0
+                 ? archive_add_open_file(d, a, fd, st, path, true, err)
+                 : chassis_error_code(err, -errno, "write '%s'", path);
     close(fd);
     return rc;
 }
@@ -424,9 +441,27 @@ static int set_owner(int fd, const struct archive_entry *e)
     const struct passwd *user = getpwnam(e->user);
     uid_t uid = user != NULL ? user->pw_uid : 0;
     const struct group *group = getgrnam(e->group);
-    return fchown(fd, uid, group != NULL ? group->gr_gid : 0) != 0 || fchmod(fd, e->mode) != 0
-               ? -errno
-               : 0;
+    if (fchownat(fd, "", uid, group != NULL ? group->gr_gid : 0, AT_EMPTY_PATH) != 0) {
+        return -errno;
+    }
+    return e->link || fchmod(fd, e->mode) == 0 ? 0 : -errno;
+}
+
+static int extract_link(struct dctl *d, const struct archive *a, const struct archive_entry *e,
+                        const char *target, struct chassis_error *err)
+{
+    struct chassis_view text = {0};
+    CHASSIS_TRY(release_read_file(d, in_tree(d, a, e->path), &text, err));
+    unlink(target);
+    int fd = symlink((const char *)text.data, target) == 0
+                 ? open(target, O_PATH | O_NOFOLLOW | O_CLOEXEC)
+                 : -1;
+    if (fd < 0) {
+        return chassis_error_code(err, -errno, "make '%s'", target);
+    }
+    int rc = set_owner(fd, e);
+    close(fd);
+    return rc == 0 ? 0 : chassis_error_code(err, rc, "change the owner of '%s'", target);
 }
 
 static int extract_entry(const struct archive *a, const struct archive_entry *e, const char *target,
@@ -462,11 +497,17 @@ int archive_extract(struct dctl *d, const struct archive *a, const char *path, c
             strncmp(e->path, path, len) == 0 && (e->path[len] == '\0' || e->path[len] == '/');
         bool follows =
             strcmp(e->path, path) == 0 || strcmp(path, ARCHIVE_ETC) == 0; /* root's links */
-        if (within && extract_entry(a, e, MACHINE_TEXT(d, "%s%s", target, e->path + len), follows,
-                                    err) != 0) {
-            return dctl_code_of(err);
+        if (within) {
+            const char *file = MACHINE_TEXT(d, "%s%s", target, e->path + len);
+            CHASSIS_TRY(e->link ? extract_link(d, a, e, file, err)
+                                : extract_entry(a, e, file, follows, err));
         }
     }
+    return archive_sync_disk(target, err);
+}
+
+int archive_sync_disk(const char *target, struct chassis_error *err)
+{
     int fd = open(target, O_RDONLY | O_CLOEXEC);
     int rc = fd < 0 || syncfs(fd) != 0 ? -errno : 0;
     if (fd >= 0) {

@@ -8,6 +8,7 @@
  *     lacks|elsewhere|gap|failed SERVICE TEXT      see enum archive_note_kind
  *     folder MODE USER GROUP PATH
  *     file MODE USER GROUP BYTES SHA-256 PATH
+ *     link MODE USER GROUP BYTES SHA-256 PATH      in the tar, a file with its target
  *     end SHA-256                                  of all lines before
  *
  * The manifest has the modes and owners to restore. In the tar only root can read anything.
@@ -15,7 +16,7 @@
  *
  * Invariants: only what the manifest lists is read from an unpacked archive, and only after all
  * hashes were checked. Nothing is copied or packed that would leave less than `reserve` free.
- * Threads: the main thread. Ownership: archive_fini also removes the working folder.
+ * Threads: the main thread. Ownership: archive_fini also removes the working folder, but not the notes.
  */
 #ifndef DCTL_MACHINE_ARCHIVE_H
 #define DCTL_MACHINE_ARCHIVE_H
@@ -33,6 +34,7 @@
 #define ARCHIVE_APPS           "apps" /* has a folder with the secrets of each deployed service */
 #define ARCHIVE_DEPLOYED       "deployed" /* the same with its state, */
 #define ARCHIVE_DATA           "data"     /* and with its data directory */
+#define ARCHIVE_NEEDS          "needs"    /* see needs.h */
 #define ARCHIVE_BLOBS          "blobs"
 #define ARCHIVE_UNITS          "units" /* the drop-ins of Draft's units */
 #define ARCHIVE_DEVICES_SECRET "catalyst/devices.secret"
@@ -42,7 +44,7 @@
 struct archive_entry {
     const char *path, *user, *group;
     mode_t mode;
-    bool folder;
+    bool folder, link;
     uint64_t bytes;
     const char *hash; /* in hexadecimal */
 };
@@ -130,6 +132,9 @@ int archive_add_file(struct dctl *d, struct archive *a, const char *source, cons
  * it is the file in `tree`. */
 int archive_add_open_file(struct dctl *d, struct archive *a, int from, const struct stat *st,
                           const char *path, bool copies, struct chassis_error *err);
+/* A file with this text, or a link to it if `st` is that of a link. */
+int archive_add_text(struct dctl *d, struct archive *a, const char *text, const struct stat *st,
+                     const char *path, struct chassis_error *err);
 /* A folder with the owner and mode of `st`. */
 int archive_add_folder_as(struct dctl *d, struct archive *a, const char *path,
                           const struct stat *st, struct chassis_error *err);
@@ -149,6 +154,8 @@ int archive_add_data(struct dctl *d, struct archive *a, const char *source, cons
 
 /* --- archive_trial.c --- */
 
+/* The room that trying or packing a state takes, in multiples of its size. */
+unsigned archive_trial_factor(const char *service);
 /* Lets each service of the platform restore and verify its part in the working folder. Damaged files
  * of Draco become notes. */
 int archive_try(struct dctl *d, struct archive *a, struct chassis_error *err);
@@ -161,6 +168,8 @@ int archive_open(struct dctl *d, struct archive *a, const char *file, struct cha
  * `target` are replaced. */
 int archive_extract(struct dctl *d, const struct archive *a, const char *path, const char *target,
                     struct chassis_error *err);
+/* Syncs the whole file system of `target`, as archive_extract does. */
+int archive_sync_disk(const char *target, struct chassis_error *err);
 /* "blueprint, catalyst, …" */
 const char *archive_contents(struct dctl *d, const struct archive *a);
 

@@ -2,6 +2,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -15,10 +16,15 @@ struct walk {
     struct archive *archive;
     bool (*skips)(const char *name);
     const char *service; /* whose data directory it is; NULL = another folder */
+    const char *source;
+    unsigned top; /* the depth of the last folder that a link has led to */
+    bool raw;     /* databases are copied like other files */
     struct chassis_error *err;
 };
 
 static int add_contents(const struct walk *w, int fd, const char *path, unsigned depth);
+static int add_child(const struct walk *w, int folder, const char *name, const char *path,
+                     unsigned depth);
 
 static int leave_out(const struct walk *w, enum archive_note_kind kind, const char *path,
                      const char *why)
@@ -28,15 +34,57 @@ static int leave_out(const struct walk *w, enum archive_note_kind kind, const ch
     return 0;
 }
 
+/* Most of it may still be readable, and without the file a restored service would start empty. */
+static int add_damaged(const struct walk *w, int folder, const char *name, const char *path)
+{
+    static const char *const suffixes[] = {"", "-journal", "-wal", NULL};
+    struct walk raw = *w;
+    raw.raw = true;
+    archive_note(w->d, w->archive, ARCHIVE_GAP, w->service,
+                 MACHINE_TEXT(w->d, "a sound database, and has only its raw files: %s",
+                              chassis_error_text(w->err)));
+    chassis_error_clear(w->err);
+    for (const char *const *suffix = suffixes; *suffix != NULL; suffix++) {
+        const char *file = MACHINE_TEXT(w->d, "%s%s", name, *suffix);
+        if (suffix == suffixes || database_kind_of(folder, file) == DATABASE_SIDE_FILE) {
+            CHASSIS_TRY(
+                add_child(&raw, folder, file, MACHINE_TEXT(w->d, "%s%s", path, *suffix), w->top));
+        }
+    }
+    return 0;
+}
+
 static int add_file(const struct walk *w, int folder, const char *name, int fd,
                     const struct stat *st, const char *path)
 {
-    enum database_kind kind = w->service != NULL ? database_kind_of(folder, name) : DATABASE_NONE;
-    if (kind == DATABASE_NONE) {
-        return archive_add_open_file(w->d, w->archive, fd, st, path, true, w->err);
+    bool plain = w->service == NULL || w->raw;
+    enum database_kind kind = plain ? DATABASE_NONE : database_kind_of(folder, name);
+    if (kind == DATABASE_SIDE_FILE) {
+        return 0;
     }
-    return kind == DATABASE_SIDE_FILE ? 0
-                                      : database_save(w->d, w->archive, kind, fd, st, path, w->err);
+    if (kind != DATABASE_NONE) {
+        int rc = database_save(w->d, w->archive, kind, fd, st, path, w->err);
+        return rc == CHASSIS_CORRUPT ? add_damaged(w, folder, name, path) : rc;
+    }
+    int rc = archive_add_open_file(w->d, w->archive, fd, st, path, true, w->err);
+    if (rc != -EIO || plain) {
+        return rc;
+    }
+    chassis_error_clear(w->err);
+    return leave_out(w, ARCHIVE_GAP, path, strerror(EIO));
+}
+
+/* Whether a link's target is saved too. Only its text counts, because it need not exist. */
+static bool stays_in_data(const struct walk *w, const char *target, unsigned depth)
+{
+    size_t len = strlen(w->source);
+    if (target[0] == '/' && (strncmp(target, w->source, len) != 0 || target[len] != '/')) {
+        return false;
+    }
+    for (; depth > w->top && strncmp(target, "../", 3) == 0; depth--) {
+        target += 3;
+    }
+    return w->service != NULL && strstr(MACHINE_TEXT(w->d, "/%s/", target), "/../") == NULL;
 }
 
 /* Only root's links are followed: a service must not make root read other files for it. */
@@ -50,19 +98,30 @@ static int add_child(const struct walk *w, int folder, const char *name, const c
     if (fstatat(folder, name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
         return errno == ENOENT ? 0 : chassis_error_code(w->err, -errno, "look at '%s'", path);
     }
+    char target[PATH_MAX] = "";
+    if (S_ISLNK(st.st_mode) && readlinkat(folder, name, target, sizeof target - 1) > 0 &&
+        stays_in_data(w, target, depth)) {
+        return archive_add_text(w->d, w->archive, target, &st, path, w->err);
+    }
     bool follows = S_ISLNK(st.st_mode) && st.st_uid == 0 && fstatat(folder, name, &st, 0) == 0;
     if (S_ISLNK(st.st_mode) && st.st_uid == 0 && w->service != NULL) { /* a disk may be missing */
         return leave_out(w, ARCHIVE_GAP, path, "the link leads nowhere");
     }
+    if (S_ISLNK(st.st_mode)) {
+        return leave_out(w, ARCHIVE_LACKS, path,
+                         MACHINE_TEXT(w->d, "it is a link to '%s'", target));
+    }
     if (!S_ISREG(st.st_mode) && !S_ISDIR(st.st_mode)) {
-        return leave_out(w, ARCHIVE_LACKS, path, "it is no file, folder or link of root");
+        return leave_out(w, ARCHIVE_LACKS, path, "it is no file, folder or link");
     }
     int fd = openat(folder, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC | (follows ? 0 : O_NOFOLLOW));
     if (fd < 0) {
         return errno == ENOENT ? 0 : chassis_error_code(w->err, -errno, "open '%s'", path);
     }
     if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode)) {
-        return add_contents(w, fd, path, depth + 1);
+        struct walk below = *w;
+        below.top = follows ? depth + 1 : w->top;
+        return add_contents(&below, fd, path, depth + 1);
     }
     int rc = add_file(w, folder, name, fd, &st, path);
     close(fd);
@@ -100,22 +159,22 @@ static int add_contents(const struct walk *w, int fd, const char *path, unsigned
     return rc;
 }
 
-static int add_top(const struct walk *w, const char *source, const char *path)
+static int add_top(const struct walk *w, const char *path)
 {
-    int fd = open(source, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return fd < 0 ? chassis_error_code(w->err, -errno, "open '%s'", source)
+    int fd = open(w->source, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return fd < 0 ? chassis_error_code(w->err, -errno, "open '%s'", w->source)
                   : add_contents(w, fd, path, 0);
 }
 
 int archive_add_tree(struct dctl *d, struct archive *a, const char *source, const char *path,
                      bool (*skips)(const char *name), struct chassis_error *err)
 {
-    return add_top(&(struct walk){d, a, skips, NULL, err}, source, path);
+    return add_top(&(struct walk){d, a, skips, NULL, source, .err = err}, path);
 }
 
 int archive_add_data(struct dctl *d, struct archive *a, const char *source, const char *service,
                      bool (*skips)(const char *name), struct chassis_error *err)
 {
-    return add_top(&(struct walk){d, a, skips, service, err}, source,
+    return add_top(&(struct walk){d, a, skips, service, source, .err = err},
                    MACHINE_TEXT(d, ARCHIVE_DATA "/%s", service));
 }

@@ -3,7 +3,11 @@
 #include "member/authority.h"
 #include "os/files.h"
 
-enum { STORE_FACTOR = 3 }; /* --restore makes a store and a checkpoint of a service's state */
+/* --restore makes a store and a checkpoint of these services' states. */
+unsigned archive_trial_factor(const char *service)
+{
+    return machine_listed("blueprint,draco,drasi", service) ? 3 : 1;
+}
 
 /* Draco prints "lacks the output 'NAME': EXECUTION/FILE" for each file that is not as its state says. */
 static void note_draco_files(struct dctl *d, struct archive *a, const char *printed)
@@ -56,7 +60,7 @@ static int verify_service(struct dctl *d, struct archive *a, enum machine_servic
     }
     struct host_run run = {.argv = argv};
     uint64_t bytes = archive_find(a, MACHINE_TEXT(d, "%s/" ARCHIVE_STATE, name))->bytes;
-    CHASSIS_TRY(archive_need_room(d, a, s == MACHINE_CATALYST ? bytes : STORE_FACTOR * bytes, err));
+    CHASSIS_TRY(archive_need_room(d, a, archive_trial_factor(name) * bytes, err));
     if (host_write(yaml, chassis_view_str("raft: {store_size: 1TiB}\n"), 0600, false, err) != 0 ||
         archive_run(d, &run, err) != 0) {
         return chassis_error_wrap(err, "restore %s", name);

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -15,6 +16,7 @@
 #include "apps/apps.h"
 #include "backup_record.h"
 #include "databases.h"
+#include "needs.h"
 #include "os/files.h"
 #include "restic.h"
 #include "retention.h"
@@ -26,6 +28,8 @@
 #include "machine.h"
 #include "os/os.h"
 #include "member/authority.h"
+
+#define NOT_COPIED "the archive was not copied off the machine"
 
 enum { DAY_S = 24 * 3600, STATE_MS = 4 * 3600 * 1000, SETTLE_MS = 2000 };
 
@@ -40,6 +44,7 @@ struct saving {
     const char *file, *contents; /* NULL until there is an archive */
     const char *const *deployed;
     uint64_t bytes;
+    const char *tags; /* for restic; NULL = no copy is due */
     bool copied;
 };
 
@@ -69,11 +74,15 @@ static int note_result(struct dctl *d, const struct saving *s, const struct chas
     if (record == NULL) {
         return dctl_code_of(err);
     }
+    uint64_t began_s = (uint64_t)s->archive.time_s;
+    if (s->tags != NULL && record->made_s > began_s && record->made_s <= (uint64_t)time(NULL)) {
+        return 0; /* a later backup has ended during the copy */
+    }
     record->period_s = s->period_s != 0 ? s->period_s : record->period_s;
     record->failed_s = failure != NULL ? (uint64_t)time(NULL) : 0;
     record->failure = valid_text(d, failure != NULL ? chassis_error_text(failure) : "");
     if (s->file != NULL) {
-        record->made_s = (uint64_t)s->archive.time_s;
+        record->made_s = began_s;
         record->file = valid_text(d, s->file);
         record->bytes = s->bytes;
         record->copied_s = s->copied ? record->made_s : record->copied_s;
@@ -161,9 +170,8 @@ static int check_still_leads(struct dctl *d, const machine_member *before,
 }
 
 /* From the leader, because a follower may lack acknowledged writes. */
-static int receive_state(struct dctl *d, const struct archive *a, const char *targets,
-                         const char *file, struct dctl_cluster_saved *saved,
-                         struct chassis_error *err)
+static int receive_state(struct dctl *d, uint64_t bytes_max, const char *targets, const char *file,
+                         struct dctl_cluster_saved *saved, struct chassis_error *err)
 {
     machine_cluster *cluster;
     if (machine_status(d, targets, &cluster, err) != 0) {
@@ -180,9 +188,19 @@ static int receive_state(struct dctl *d, const struct archive *a, const char *ta
     if (fd < 0) {
         return chassis_error_code(err, -errno, "create '%s'", file);
     }
-    int rc = dctl_cluster_save(d, fd, archive_room(a), STATE_MS, saved, err);
+    int rc = dctl_cluster_save(d, fd, bytes_max, STATE_MS, saved, err);
     close(fd);
     return rc != 0 ? rc : check_still_leads(d, leader, err);
+}
+
+/* `bytes` is 0 if the service does not announce its size. */
+static int need_room_for_state(struct dctl *d, const struct archive *a, uint64_t bytes,
+                               unsigned factor, struct chassis_error *err)
+{
+    uint64_t needed = bytes != 0 ? factor * bytes : archive_room(a) + 1;
+    return archive_need_room(d, a, needed, err) == 0
+               ? 0
+               : chassis_error_wrap(err, "its state needs %u times its size", factor);
 }
 
 int backup_save_state(struct dctl *d, struct archive *a, const char *service, const char *targets,
@@ -193,10 +211,12 @@ int backup_save_state(struct dctl *d, struct archive *a, const char *service, co
     struct dctl_cluster_saved saved = {.allow_gaps = true};
     uint64_t failed_ns = 0, limit_ms = dctl_duration_ms(d, "timeout", MACHINE_PATIENCE_MS);
     machine_call_with(d, MACHINE_TLS, secret_file);
-    while (receive_state(d, a, targets, file, &saved, err) != 0) {
+    unsigned factor = 1 + archive_trial_factor(service);
+    while (receive_state(d, archive_room(a) / factor, targets, file, &saved, err) != 0) {
+        unlink(file);
         failed_ns = failed_ns != 0 ? failed_ns : chassis_os_monotonic_ns();
         if (err->code == CHASSIS_TOO_LARGE) {
-            CHASSIS_TRY(archive_need_room(d, a, archive_room(a) + 1, err));
+            CHASSIS_TRY(need_room_for_state(d, a, saved.bytes, factor, err));
         } else if (!dctl_worth_another_try(err->code) || !machine_pause(failed_ns, limit_ms)) {
             return dctl_code_of(err);
         }
@@ -349,6 +369,10 @@ static int save_all(struct dctl *d, struct saving *s, struct chassis_error *err)
     if (save_configuration(d, s, err) != 0) {
         return chassis_error_wrap(err, "save the configuration");
     }
+    if (archive_try(d, &s->archive, err) != 0) { /* before the services' data take their room */
+        return chassis_error_wrap(err, "verify the new archive");
+    }
+    CHASSIS_TRY(needs_save_platform(d, &s->archive, s->configs, err));
     if (backup_save_services(d, &s->archive, err) != 0) {
         return chassis_error_wrap(err, "save the deployed services");
     }
@@ -363,6 +387,17 @@ static void describe(struct dctl *d, struct saving *s)
     s->contents = archive_contents(d, &s->archive);
     s->deployed = archive_list(d, &s->archive, ARCHIVE_DEPLOYED);
     archive_print_notes(d, &s->archive, NULL);
+}
+
+/* The folder may be new, and so may its parents. Some, as those of an automounter, cannot be synced. */
+static int sync_with_parents(struct dctl *d, const char *folder, struct chassis_error *err)
+{
+    CHASSIS_TRY(host_sync_folder(folder, err));
+    for (char *path = MACHINE_TEXT(d, "%s", folder); strlen(path) > 1;) {
+        path = dirname(path);
+        (void)host_sync_folder(path, &(struct chassis_error){0});
+    }
+    return 0;
 }
 
 static int make_archive(struct dctl *d, struct saving *s, struct chassis_error *err)
@@ -382,23 +417,20 @@ static int make_archive(struct dctl *d, struct saving *s, struct chassis_error *
     int rc = save_all(d, s, err);
     database_release_outboxes(&held);
     CHASSIS_TRY(rc);
-    if (archive_try(d, a, err) != 0) {
-        return chassis_error_wrap(err, "verify the new archive");
-    }
     CHASSIS_TRY(archive_pack(d, a, part, err));
     bool complete = archive_check_complete(a, &(struct chassis_error){0}) == 0;
     const char *file = retention_name(d, s->folder, a->time_s, complete);
     if (stat(part, &st) != 0 || rename(part, file) != 0) {
         return chassis_error_code(err, -errno, "name the archive '%s'", file);
     }
-    CHASSIS_TRY(host_sync_folder(s->folder, err));
+    CHASSIS_TRY(sync_with_parents(d, s->folder, err));
     s->file = file;
     s->bytes = (uint64_t)st.st_size;
     describe(d, s);
     return 0;
 }
 
-static int make_and_copy(struct dctl *d, struct saving *s, struct chassis_error *err)
+static int make_and_prune(struct dctl *d, struct saving *s, struct chassis_error *err)
 {
     if (access(MACHINE_RESTORING, F_OK) == 0) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
@@ -409,15 +441,14 @@ static int make_and_copy(struct dctl *d, struct saving *s, struct chassis_error 
     if (s->keep != 0) {
         retention_keep(d, s->folder, s->keep);
     }
-    if (access(RESTIC_SETTINGS, F_OK) == 0) {
-        if (restic_copy(d, &s->archive, s->file, &s->position, backup_never_copied(d), err) != 0) {
-            return chassis_error_wrap(err, "the archive was not copied off the machine");
-        }
-        s->copied = true;
+    if (access(RESTIC_SETTINGS, F_OK) == 0 &&
+        restic_prepare(d, &s->archive, &s->position, backup_never_copied(d), &s->tags, err) != 0) {
+        return chassis_error_wrap(err, NOT_COPIED);
     }
-    return archive_check_complete(&s->archive, err);
+    return 0;
 }
 
+/* The copy may take hours, so it runs without the lock. */
 static int save_in_folder(struct dctl *d, struct saving *s, struct chassis_error *err)
 {
     char full[PATH_MAX];
@@ -426,10 +457,15 @@ static int save_in_folder(struct dctl *d, struct saving *s, struct chassis_error
         return lock;
     }
     s->folder = realpath(s->folder, full) != NULL ? MACHINE_TEXT(d, "%s", full) : s->folder;
-    int rc = make_and_copy(d, s, err);
+    int rc = make_and_prune(d, s, err);
     archive_fini(&s->archive);
     close(lock);
-    return rc;
+    CHASSIS_TRY(rc);
+    if (s->tags != NULL && restic_copy(d, s->archive.machine, s->file, s->tags, err) != 0) {
+        return chassis_error_wrap(err, NOT_COPIED);
+    }
+    s->copied = s->tags != NULL;
+    return archive_check_complete(&s->archive, err);
 }
 
 /* A step that a signal has cut short names another cause. */
@@ -448,9 +484,15 @@ static int back_up(struct dctl *d, struct saving *s, struct chassis_error *err)
                                  "run this command as root, on a machine of dctl machine init or "
                                  "add; elsewhere use dctl cluster backup");
     }
+    if (dctl_flag(d, "check")) {
+        return backup_check(d, err);
+    }
+    int mark = backup_mark_begin(d);
     dctl_stop_catch();
     int rc = end_catching(save_in_folder(d, s, err), err);
-    if (note_result(d, s, rc != 0 ? err : NULL, &why) != 0) {
+    bool noted = note_result(d, s, rc != 0 ? err : NULL, &why) == 0;
+    backup_mark_end(mark, noted || rc == 0);
+    if (!noted) {
         dctl_printf(d->err, "dctl: Blueprint has not noted the result: %s\n",
                     chassis_error_text(&why));
     }
@@ -520,10 +562,12 @@ int machine_cmd_backup(struct dctl *d, int argc, char **argv, struct chassis_err
     struct saving s = {.folder = dctl_field_or(d, "to", MACHINE_BACKUPS),
                        .keep = dctl_number(d, "keep", 0),
                        .period_s = dctl_duration_ms(d, "period", 0) / 1000};
+    bool makes = dctl_flag(d, "to") || dctl_flag(d, "keep") || dctl_flag(d, "period");
+    if (makes + dctl_flag(d, "verify") + dctl_flag(d, "check") > 1) {
+        return dctl_usage(d, "--verify and --check make no backup, and take no other option");
+    }
     if (dctl_flag(d, "verify")) {
-        return dctl_flag(d, "to") || dctl_flag(d, "keep") || dctl_flag(d, "period")
-                   ? dctl_usage(d, "--verify makes no backup: leave out --to, --keep and --period")
-                   : verify(d, dctl_string(d, "verify"), err);
+        return verify(d, dctl_string(d, "verify"), err);
     }
     if (s.folder[0] == '\0' || (dctl_flag(d, "keep") && s.keep == 0) ||
         (dctl_flag(d, "period") && (s.period_s == 0 || s.period_s > 366 * DAY_S))) {

@@ -1,13 +1,21 @@
 #include "backup_record.h"
 
-#include <fnmatch.h>
-#include <glob.h>
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <sys/file.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "apps/apps.h"
 #include "backup.h"
+#include "os/os.h"
 
 #define BACKUP_TYPE "draft.machines.v1.Backup"
+/* Running backups share its lock. It is empty unless a result is still to be noted. Its one byte is a
+ * hole, which needs no room on a full disk. */
+#define MARK APP_STORE "/.backup"
 
 enum { DAY_S = 24 * 3600 };
 
@@ -43,20 +51,6 @@ bool backup_never_copied(struct dctl *d)
     return record != NULL && record->copied_s == 0;
 }
 
-/* They may have been compressed. A folder other than the usual one may be hidden from the caller's unit.
- * During a restore the record is that of the former machine. */
-static bool archives_are_gone(const backup_record *record)
-{
-    if (record->copied_s == record->made_s || access(MACHINE_RESTORING, F_OK) == 0 ||
-        fnmatch(MACHINE_BACKUPS "/*", record->file, FNM_PATHNAME) != 0) {
-        return false;
-    }
-    glob_t found = {0};
-    bool gone = glob(MACHINE_BACKUPS "/draft-*", 0, NULL, &found) == GLOB_NOMATCH;
-    globfree(&found);
-    return gone;
-}
-
 int machine_backup_expect(struct dctl *d, const char *name, struct chassis_error *err)
 {
     bool found;
@@ -64,11 +58,93 @@ int machine_backup_expect(struct dctl *d, const char *name, struct chassis_error
     if (record == NULL) {
         return dctl_code_of(err);
     }
-    bool lost = record->failed_s == 0 && archives_are_gone(record);
-    if (lost) {
-        record->failed_s = (uint64_t)time(NULL);
-        record->failure = MACHINE_TEXT(d, "all archives in " MACHINE_BACKUPS
-                                          " are gone, and restic has not copied the last");
+    return found ? 0 : machine_record_set(d, name, &record->base, err);
+}
+
+/* --- failures that no backup can note itself --- */
+
+int backup_mark_begin(struct dctl *d)
+{
+    int mark = open(MARK, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    uint64_t began_ns = chassis_os_monotonic_ns();
+    while (mark >= 0 && flock(mark, LOCK_SH | LOCK_NB) != 0 &&
+           machine_pause(began_ns, MACHINE_PATIENCE_MS)) {
     }
-    return found && !lost ? 0 : machine_record_set(d, name, &record->base, err);
+    if (mark < 0 || ftruncate(mark, 1) != 0 || fsync(mark) != 0) {
+        dctl_printf(d->err, "dctl: write '" MARK "': %s\n", strerror(errno));
+    }
+    (void)host_sync_folder(APP_STORE, &(struct chassis_error){0});
+    return mark;
+}
+
+void backup_mark_end(int mark, bool settled)
+{
+    if (mark < 0) {
+        return;
+    }
+    if (settled && flock(mark, LOCK_EX | LOCK_NB) == 0 && ftruncate(mark, 0) == 0) {
+        (void)fsync(mark);
+    }
+    close(mark);
+}
+
+/* It may have been compressed. */
+static bool has_recent_archive(const char *folder, const backup_record *record)
+{
+    DIR *dir = opendir(folder);
+    if (dir == NULL) {
+        return false;
+    }
+    bool found = false;
+    for (const struct dirent *e; !found && (e = readdir(dir)) != NULL;) {
+        struct stat st;
+        found = strncmp(e->d_name, "draft-", strlen("draft-")) == 0 &&
+                fstatat(dirfd(dir), e->d_name, &st, 0) == 0 &&
+                (uint64_t)st.st_mtime + 2 * record->period_s >= record->made_s;
+    }
+    closedir(dir);
+    return found;
+}
+
+/* The last archive may be an extra one that was made to be taken away, so the usual folder counts too. */
+static int note_loss(struct dctl *d, bool killed, struct chassis_error *err)
+{
+    CHASSIS_TRY(machine_call_as_self(d, err));
+    const char *name = machine_own_name(d);
+    backup_record *record = backup_record_read(d, name, &(bool){false}, err);
+    if (record == NULL) {
+        return dctl_code_of(err);
+    }
+    const char *folder = dirname(MACHINE_TEXT(d, "%s", record->file));
+    if (killed) {
+        record->failure = MACHINE_TEXT(d, "it was killed, lost power, or could not reach "
+                                          "Blueprint: see journalctl -u draft-backup");
+    } else if (record->failed_s == 0 && record->copied_s != record->made_s &&
+               !has_recent_archive(folder, record) &&
+               !has_recent_archive(MACHINE_BACKUPS, record)) {
+        record->failure = MACHINE_TEXT(
+            d, "the recent archives in %s are gone, and restic has not copied the last", folder);
+    } else {
+        return 0;
+    }
+    dctl_printf(d->err, "dctl: the last backup has failed: %s\n", record->failure);
+    record->failed_s = (uint64_t)time(NULL);
+    return machine_record_set(d, name, &record->base, err);
+}
+
+/* Before this machine's first backup, and during a restore, the record may be a former machine's. */
+int backup_check(struct dctl *d, struct chassis_error *err)
+{
+    int mark = open(MARK, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
+    if (mark < 0) {
+        return errno == ENOENT ? 0 : chassis_error_code(err, -errno, "open '" MARK "'");
+    }
+    if (access(MACHINE_RESTORING, F_OK) == 0 || flock(mark, LOCK_EX | LOCK_NB) != 0) {
+        close(mark);
+        return 0;
+    }
+    bool killed = lseek(mark, 0, SEEK_END) > 0;
+    int rc = note_loss(d, killed, err);
+    backup_mark_end(mark, killed && rc == 0);
+    return rc;
 }

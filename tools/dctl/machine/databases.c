@@ -150,7 +150,8 @@ int database_save(struct dctl *d, struct archive *a, enum database_kind kind, in
         kind == DATABASE_SQLITE ? copy_sqlite(d, a, file, err) : copy_lmdb(d, a, file, st, err);
     if (rc != 0) {
         unlink(part);
-        return chassis_error_wrap(err, "copy '%s'", file);
+        return chassis_error_set(err, CHASSIS_CORRUPT, "copy '%s': %s", file,
+                                 MACHINE_TEXT(d, "%s", chassis_error_text(err)));
     }
     int from =
         chmod(part, 0600) == 0 && rename(part, copy) == 0 ? open(copy, O_RDONLY | O_CLOEXEC) : -1;

@@ -16,7 +16,8 @@ enum database_kind {
 };
 
 enum database_kind database_kind_of(int folder, const char *name);
-/* Adds a copy of one instant. `fd` and `st` are of the database. */
+/* Adds a copy of one instant. `fd` and `st` are of the database. CHASSIS_CORRUPT if its program
+ * cannot make a sound one. */
 int database_save(struct dctl *d, struct archive *a, enum database_kind kind, int fd,
                   const struct stat *st, const char *path, struct chassis_error *err);
 

@@ -79,7 +79,8 @@ void manifest_print(const struct archive *a, struct chassis_buf *out)
     }
     for (size_t i = 0; i < archive_n_entries(a); i++) {
         const struct archive_entry *e = archive_entry(a, i);
-        chassis_buf_printf(out, "%s %04o %s %s ", e->folder ? "folder" : "file", (unsigned)e->mode,
+        const char *kind = e->link ? "link" : "file";
+        chassis_buf_printf(out, "%s %04o %s %s ", e->folder ? "folder" : kind, (unsigned)e->mode,
                            e->user, e->group);
         if (!e->folder) {
             chassis_buf_printf(out, "%" PRIu64 " %s ", e->bytes, e->hash);
@@ -110,13 +111,14 @@ static bool stays_inside(const char *path)
     }
 }
 
-static bool parse_entry(char *rest, bool folder, struct archive *a)
+static bool parse_entry(char *rest, const char *kind, struct archive *a)
 {
-    struct archive_entry e = {.folder = folder};
+    struct archive_entry e = {.folder = strcmp(kind, "folder") == 0,
+                              .link = strcmp(kind, "link") == 0};
     e.mode = (mode_t)strtoul(next_word(&rest), NULL, 8) & 0777;
     e.user = next_word(&rest);
     e.group = next_word(&rest);
-    if (!folder) {
+    if (!e.folder) {
         if (dctl_parse_number(next_word(&rest), &e.bytes) != 0) {
             return false;
         }
@@ -171,8 +173,7 @@ static bool parse_line(struct dctl *d, char *rest, struct archive *a)
     if (strcmp(kind, "service") == 0) {
         return parse_service(rest, a);
     }
-    bool folder = strcmp(kind, "folder") == 0;
-    return (folder || strcmp(kind, "file") == 0) && parse_entry(rest, folder, a);
+    return machine_listed("folder,file,link", kind) && parse_entry(rest, kind, a);
 }
 
 int manifest_parse(struct dctl *d, char *text, struct archive *a, struct chassis_error *err)

@@ -9,12 +9,13 @@
 #include "apps/apps.h"
 #include "cli/value.h"
 #include "deployment/history.h"
+#include "host/transfer.h"
 
 #define FILE_NAME "draft.tar"
 #define TAG       "draft"
 
 enum { COPY_MS = 10 * 3600 * 1000, LOCK_MS = 5 * 60 * 1000, SET_MS = 3600 * 1000 };
-enum { WARNINGS_MAX = 4096 };
+enum { IDLE_MS = 10 * 60 * 1000, WARNINGS_MAX = 4096 };
 
 struct snapshot {
     const char *id, *host, *time;
@@ -35,7 +36,10 @@ static int run_restic(struct dctl *d, struct host_run *run, bool restores,
                                  "set RESTIC_PASSWORD or RESTIC_PASSWORD_FILE");
     }
     run->environment = restores && has_password ? NULL : machine_environment_of(d, RESTIC_SETTINGS);
-    int rc = host_run(d, run, err);
+    int rc = host_run_transfer(d, run, dctl_duration_ms(d, "timeout", IDLE_MS), err);
+    if (run->exit_code == HOST_TIMED_OUT) {
+        return chassis_error_wrap(err, "the repository makes little or no progress");
+    }
     return run->exit_code == HOST_NOT_STARTED
                ? chassis_error_wrap(err, "install the package restic")
                : rc;
@@ -226,8 +230,8 @@ static int check_settings(struct dctl *d, struct chassis_error *err)
     return 0;
 }
 
-int restic_copy(struct dctl *d, const struct archive *a, const char *file,
-                const struct restic_position *at, bool first, struct chassis_error *err)
+int restic_prepare(struct dctl *d, const struct archive *a, const struct restic_position *at,
+                   bool first, const char **ret_tags, struct chassis_error *err)
 {
     CHASSIS_TRY(check_settings(d, err));
     const struct snapshot *all = open_repository(d, first, err);
@@ -245,8 +249,15 @@ int restic_copy(struct dctl *d, const struct archive *a, const char *file,
             tags = MACHINE_TEXT(d, "%s,needs=%s", tags, n->service);
         }
     }
-    const char *argv[] = {"restic",  "backup", "--quiet",  "--stdin", "--stdin-filename",
-                          FILE_NAME, "--host", a->machine, "--tag",   tags,
+    *ret_tags = tags;
+    return 0;
+}
+
+int restic_copy(struct dctl *d, const char *machine, const char *file, const char *tags,
+                struct chassis_error *err)
+{
+    const char *argv[] = {"restic",  "backup", "--quiet", "--stdin", "--stdin-filename",
+                          FILE_NAME, "--host", machine,   "--tag",   tags,
                           NULL};
     return run_restic(d, &(struct host_run){.argv = argv, .input_file = file, .limit_ms = COPY_MS},
                       false, err);

@@ -20,9 +20,12 @@ struct restic_position {
     uint64_t index, saved_ms;
 };
 
-/* Into the repository of RESTIC_SETTINGS. A machine's `first` copy makes it if there is none. */
-int restic_copy(struct dctl *d, const struct archive *a, const char *file,
-                const struct restic_position *at, bool first, struct chassis_error *err);
+/* Opens the repository of RESTIC_SETTINGS. A machine's `first` copy makes it if there is none. A machine
+ * must prepare its archives in their order; their copies may overlap. */
+int restic_prepare(struct dctl *d, const struct archive *a, const struct restic_position *at,
+                   bool first, const char **ret_tags, struct chassis_error *err);
+int restic_copy(struct dctl *d, const char *machine, const char *file, const char *tags,
+                struct chassis_error *err);
 /* The ids of the newest complete set, the platform's first; or of the newest snapshot with `service`,
  * unless that is NULL. The list ends with NULL. NULL after an error. */
 const char *const *restic_choose(struct dctl *d, const char *repository, const char *service,

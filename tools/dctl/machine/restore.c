@@ -369,6 +369,13 @@ static int mark_successor(struct dctl *d, const char *data, struct chassis_error
                       false, err);
 }
 
+/* The next stage does not repeat this, so the new owners must outlast a power cut. */
+static int give_away(const char *folder, struct chassis_error *err)
+{
+    CHASSIS_TRY(host_give_away(folder, err));
+    return archive_sync_disk(folder, err);
+}
+
 static int restore_service(struct dctl *d, const struct restoring *r, enum machine_service s,
                            struct chassis_error *err)
 {
@@ -383,10 +390,10 @@ static int restore_service(struct dctl *d, const struct restoring *r, enum machi
         (c->journal != NULL && machine_data_move_aside(d, c->journal, err) != 0) ||
         host_make_folder(d, c->data, 0700, err) != 0 || restore_files(d, r, s, err) != 0 ||
         host_run(d, &run, err) != 0 || mark_successor(d, c->data, err) != 0 ||
-        (c->journal != NULL && host_give_away(c->journal, err) != 0)) {
+        (c->journal != NULL && give_away(c->journal, err) != 0)) {
         return dctl_code_of(err);
     }
-    return host_give_away(c->data, err);
+    return give_away(c->data, err);
 }
 
 static int replace(struct dctl *d, struct restoring *r, struct chassis_error *err)
@@ -459,7 +466,7 @@ static int start(struct dctl *d, const struct restoring *r, bool *ret_signs,
         machine_init(d, &r->machine, ret_signs, err) != 0) {
         return dctl_code_of(err);
     }
-    return 0;
+    return archive_sync_disk(MACHINE_UNITS, err); /* systemctl enable does not sync its links */
 }
 
 /* Reads the restored configuration, because a run after an interruption has not read any. */
@@ -529,7 +536,8 @@ static int start_services(struct dctl *d, const struct restoring *r, struct chas
         }
     }
     unlink(MACHINE_RESTORING);
-    return rc != 0 ? rc : host_sync_folder(MACHINE_ETC, err);
+    CHASSIS_TRY(host_sync_folder(MACHINE_ETC, err));
+    return rc;
 }
 
 int restore_platform(struct dctl *d, const struct restore_set *set, const struct machine *machine,

@@ -10,6 +10,7 @@
 #include "backup.h"
 #include "databases.h"
 #include "deployment/history.h"
+#include "needs.h"
 #include "release/release.h"
 
 enum { CLOCKS_DIFFER_S = 60 };
@@ -135,6 +136,28 @@ static int check_room(struct dctl *d, const struct service *s, uint64_t *shared_
     return 0;
 }
 
+static int check_programs(struct dctl *d, const struct restore_set *set, struct chassis_error *err)
+{
+    const char *missing = "";
+    for (size_t i = 0; set->only == NULL && i < MACHINE_SERVICES; i++) {
+        needs_find_missing(d, set->archives, machine_services[i], &missing);
+    }
+    for (const struct service *s = services_of(d, set); s->name != NULL; s++) {
+        needs_find_missing(d, s->archive, s->name, &missing);
+    }
+    if (missing[0] == '\0') {
+        return 0;
+    }
+    if (dctl_flag(d, "force")) {
+        dctl_printf(d->err, "dctl: this machine lacks %s\n", missing);
+        return 0;
+    }
+    return chassis_error_set(
+        err, CHASSIS_FAILED_PRECONDITION,
+        "this machine lacks %s: install the packages that the old one had, or give --force",
+        missing);
+}
+
 int restore_services_check(struct dctl *d, const struct restore_set *set, struct chassis_error *err)
 {
     const struct service *all = services_of(d, set);
@@ -156,6 +179,7 @@ int restore_services_check(struct dctl *d, const struct restore_set *set, struct
         }
         CHASSIS_TRY(check_room(d, s, &bytes, err));
     }
+    CHASSIS_TRY(check_programs(d, set, err));
     return set->only != NULL ? check_alone(d, set->only, err) : 0;
 }
 
@@ -194,6 +218,13 @@ static int extract_deployment(struct dctl *d, const struct service *s, struct ch
                            err);
 }
 
+/* Only the raw copy of a database has a journal. Root must not open that, and it may be needed for a repair. */
+static bool has_journal(struct dctl *d, const char *file)
+{
+    return access(MACHINE_TEXT(d, "%s-journal", file), F_OK) == 0 ||
+           access(MACHINE_TEXT(d, "%s-wal", file), F_OK) == 0;
+}
+
 static int rewind_outboxes(struct dctl *d, const struct service *s, int64_t catalyst_s,
                            struct chassis_error *err)
 {
@@ -201,9 +232,21 @@ static int rewind_outboxes(struct dctl *d, const struct service *s, int64_t cata
         const char *path = within_data(s, archive_entry(s->archive, i));
         const char *file =
             path != NULL ? MACHINE_TEXT(d, APP_FOLDERS "/%s/data/%s", s->name, path) : NULL;
-        if (file != NULL && database_kind_of(AT_FDCWD, file) == DATABASE_SQLITE) {
-            CHASSIS_TRY(
-                database_rewind_outbox(d, s->name, file, s->archive->time_s, catalyst_s, err));
+        if (file == NULL || archive_entry(s->archive, i)->link ||
+            database_kind_of(AT_FDCWD, file) != DATABASE_SQLITE) {
+            continue;
+        }
+        int rc =
+            has_journal(d, file)
+                ? chassis_error_set(err, CHASSIS_CORRUPT, "'%s' is a raw copy", file)
+                : database_rewind_outbox(d, s->name, file, s->archive->time_s, catalyst_s, err);
+        if (rc != 0 && archive_check_complete(s->archive, &(struct chassis_error){0}) == 0) {
+            return rc;
+        }
+        if (rc != 0) {
+            dctl_printf(d->err, "dctl: events that %s sent during the backup may be missing: %s\n",
+                        s->name, chassis_error_text(err));
+            chassis_error_clear(err);
         }
     }
     return 0;

@@ -8,13 +8,14 @@ static const struct dctl_option backup_options[] = {
     {"keep", 0, DCTL_NUMBER, "N", "Keep only the newest N archives there, or fewer if room is short.", NULL, false},
     {"period", 0, DCTL_DURATION, "TIME", "How often backups are made; after two periods one is overdue (1d).", NULL, false},
     {"verify", 0, DCTL_FILE, "FILE", "Check this archive, and make none.", NULL, false},
+    {"check", 0, DCTL_FLAG, NULL, "Only turn a killed backup or deleted archives into a finding; a timer does this.", NULL, false},
     {0},
 };
 static const struct dctl_option restore_options[] = {
     {"service", 0, DCTL_STRING, "NAME", "Only this service, on a running platform; its present data are moved aside.", NULL, false},
     {"no-start", 0, DCTL_FLAG, NULL, "For a drill: start only Blueprint, and none of your services.", NULL, false},
     {"snapshot", 0, DCTL_STRING, "ID", "Take these snapshots of restic, oldest first, not the newest complete set.", NULL, true},
-    {"force", 0, DCTL_FLAG, NULL, "Also if a former member answers; move data that are in use aside.", NULL, false},
+    {"force", 0, DCTL_FLAG, NULL, "Also if a former member answers or a program is missing; move data that are in use aside.", NULL, false},
     {"supersede", 0, DCTL_FLAG, NULL, "End the former members that find this machine at a member's address.", NULL, false},
     {"centre", 0, DCTL_FLAG, NULL,
      "Also if the archive is of a centre, whose sites go back to its records and keys.", NULL, false},
