@@ -89,13 +89,31 @@ def a_damaged_file_costs_no_other(running):
         check(on("n1", look) == before, "all else is back, and the damaged databases as they were")
 
 
+def the_last_sound_database_stays_and_is_named(running):
+    with machines("backup-sound"):
+        first_machine("blueprint")
+        data = place("n1", "shop")
+        backup = backup_with("echo $* >/run/tags") + " --keep 1"
+        on("n1", f"cd {data}; sqlite3 a.db 'CREATE TABLE t AS SELECT 7'; touch a.db-lock; seq 99 >other.db")
+        sound = on("n1", f"{backup}; grep -q sound=shop /run/tags").split()[0]
+        on("n1", f"head -c 512 /dev/zero 1<>{data}/a.db")
+        refused("n1", backup, "is incomplete")
+        check("a.db" in reason() and "sound=" not in on("n1", "cat /run/tags"), "a lost header is damage")
+        restore = "dctl machine restore --no-start --service shop"
+        printed = on("n1", f"{restore} {FOLDER}/*.incomplete.tar; test -e {data}/a.db-lock")
+        check("--host n1 --tag sound=shop" in printed, printed)
+        printed = on("n1", f"{restore} {sound}; sqlite3 {data}/a.db 'SELECT * FROM t'")
+        check("sound=" not in printed and "7" in printed.splitlines(), printed)
+
+
 def links_within_the_data_come_back(running):
     with machines("backup-links"):
         first_machine("blueprint")
         data = place("n1", "shop")
-        look = f"cd {data}; readlink current v1/up 'a b' later; cat current/up disk/up away"
+        look = f"cd {data}; readlink current v1/up 'a b' later; cat current/up disk/up away found"
         before = on("n1", f"""cd {data}; mkdir v1 /run/disk; echo in >file; echo out >/run/file
             echo beside >../file; ln -s v1 current; ln -s ../file v1/up; ln -s {data}/file 'a b'
+            mkdir lost+found; echo found >lost+found/1; ln -s lost+found/1 found
             ln -s v2 later; ln -s /run/disk; ln -s ../file disk/up; ln -s v1/../../file away; {look}""")
         on("n1", f"dctl machine backup; rm -r /run/disk /run/file {data}/../file; {RESTORE} --service shop")
         check(on("n1", look) == before, "as links; root's other links as what they led to")
@@ -167,5 +185,6 @@ def success_comes_after_the_sync(running):
 
 main(a_stalled_copy_ends_and_holds_nothing_up, a_killed_backup_and_deleted_archives_are_findings,
      a_damaged_file_costs_no_other, links_within_the_data_come_back, database_servers_are_named,
+     the_last_sound_database_stays_and_is_named,
      *[a_refusal_names_the_room_for_a_state, a_restore_names_missing_programs,
        success_comes_after_the_sync] * ALL)

@@ -182,6 +182,9 @@ void archive_note(struct dctl *d, struct archive *a, enum archive_note_kind kind
 void archive_print_notes(struct dctl *d, const struct archive *a, const char *service);
 /* CHASSIS_DATA_LOSS, with the first gap. */
 int archive_check_complete(const struct archive *a, struct chassis_error *err);
+/* Whether the service has a gap other than one whose text begins with ARCHIVE_RELEASE_GAP. */
+bool archive_has_damaged_data(const struct archive *a, const char *service);
+#define ARCHIVE_RELEASE_GAP "the release of "
 void manifest_print(const struct archive *a, struct chassis_buf *out);
 /* Changes `text`, into which the entries point. CHASSIS_CORRUPT, CHASSIS_BAD_VERSION. */
 int manifest_parse(struct dctl *d, char *text, struct archive *a, struct chassis_error *err);

@@ -37,7 +37,7 @@ static int leave_out(const struct walk *w, enum archive_note_kind kind, const ch
 /* Most of it may still be readable, and without the file a restored service would start empty. */
 static int add_damaged(const struct walk *w, int folder, const char *name, const char *path)
 {
-    static const char *const suffixes[] = {"", "-journal", "-wal", NULL};
+    static const char *const suffixes[] = {"", "-journal", "-wal", "-lock", NULL};
     struct walk raw = *w;
     raw.raw = true;
     archive_note(w->d, w->archive, ARCHIVE_GAP, w->service,
@@ -78,13 +78,24 @@ static int add_file(const struct walk *w, int folder, const char *name, int fd,
 static bool stays_in_data(const struct walk *w, const char *target, unsigned depth)
 {
     size_t len = strlen(w->source);
-    if (target[0] == '/' && (strncmp(target, w->source, len) != 0 || target[len] != '/')) {
+    if (strncmp(target, w->source, len) == 0 && target[len] == '/') {
+        target += len + 1;
+        depth = 0;
+    }
+    if (w->service == NULL || target[0] == '/') {
         return false;
     }
     for (; depth > w->top && strncmp(target, "../", 3) == 0; depth--) {
         target += 3;
     }
-    return w->service != NULL && strstr(MACHINE_TEXT(w->d, "/%s/", target), "/../") == NULL;
+    for (char *rest = MACHINE_TEXT(w->d, "%s", target); rest != NULL;) {
+        const char *name = strsep(&rest, "/");
+        if (strcmp(name, "..") == 0 || (depth == 0 && w->skips(name))) {
+            return false;
+        }
+        depth += name[0] != '\0' && strcmp(name, ".") != 0;
+    }
+    return true;
 }
 
 /* Only root's links are followed: a service must not make root read other files for it. */

@@ -213,7 +213,8 @@ static int save_release(struct dctl *d, struct archive *a, const deploy_deployme
                 archive_add_file(d, a, release_blob_path(d, APP_STORE, blob->digest), path, err));
         } else if (needed) {
             archive_note(d, a, ARCHIVE_GAP, p->service,
-                         MACHINE_TEXT(d, "the release of %s, which is damaged: deploy it again",
+                         MACHINE_TEXT(d,
+                                      ARCHIVE_RELEASE_GAP "%s, which is damaged: deploy it again",
                                       p->service));
         }
     }

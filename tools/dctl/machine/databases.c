@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <glob.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -29,6 +30,17 @@ enum {
 
 /* --- recognising --- */
 
+/* This tells a database of the chassis whose header is destroyed. A WAL would not do, because an
+ * encrypted database has one too. */
+static bool has_name_and_lock(int folder, const char *name)
+{
+    char lock[PATH_MAX];
+    snprintf(lock, sizeof lock, "%s-lock", name);
+    struct stat st;
+    return fnmatch("*.@(db|sqlite|sqlite3)", name, FNM_EXTMATCH) == 0 &&
+           fstatat(folder, lock, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_size == 0;
+}
+
 static enum database_kind kind_by_content(int folder, const char *name)
 {
     static const char sqlite_magic[] = "SQLite format 3";
@@ -44,7 +56,10 @@ static enum database_kind kind_by_content(int folder, const char *name)
         return DATABASE_SQLITE;
     }
     const uint8_t *meta = head + sizeof(size_t) + 8; /* behind the header of a page */
-    return memcmp(meta, &lmdb_magic, sizeof lmdb_magic) == 0 ? DATABASE_LMDB : DATABASE_NONE;
+    if (memcmp(meta, &lmdb_magic, sizeof lmdb_magic) == 0) {
+        return DATABASE_LMDB;
+    }
+    return whole && has_name_and_lock(folder, name) ? DATABASE_SQLITE : DATABASE_NONE;
 }
 
 /* LMDB's lock file is saved. If it were missing, root would own it after a look at the restored data. */

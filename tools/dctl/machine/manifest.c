@@ -52,6 +52,17 @@ int archive_check_complete(const struct archive *a, struct chassis_error *err)
     return 0;
 }
 
+bool archive_has_damaged_data(const struct archive *a, const char *service)
+{
+    for (const struct archive_note *n = a->notes; n != NULL; n = n->next) {
+        if (n->kind == ARCHIVE_GAP && strcmp(n->service, service) == 0 &&
+            strncmp(n->text, ARCHIVE_RELEASE_GAP, strlen(ARCHIVE_RELEASE_GAP)) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void last_line(struct chassis_view before, char out[LAST_LINE_LEN + 1])
 {
     uint8_t hash[CHASSIS_AUTH_MAC_LEN];

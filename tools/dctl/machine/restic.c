@@ -243,6 +243,9 @@ int restic_prepare(struct dctl *d, const struct archive *a, const struct restic_
                      at->cluster, epoch_of(d, all, a->machine, at), at->index, at->saved_ms);
     for (const char *const *name = archive_list(d, a, ARCHIVE_DEPLOYED); *name != NULL; name++) {
         tags = MACHINE_TEXT(d, "%s,has=%s", tags, *name);
+        if (!archive_has_damaged_data(a, *name)) {
+            tags = MACHINE_TEXT(d, "%s,sound=%s", tags, *name);
+        }
     }
     for (const struct archive_note *n = a->notes; n != NULL; n = n->next) {
         if (n->kind == ARCHIVE_ELSEWHERE || n->kind == ARCHIVE_FAILED) {

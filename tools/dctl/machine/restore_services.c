@@ -418,6 +418,13 @@ void restore_services_print(struct dctl *d, const struct restore_set *set)
         dctl_printf(d->err, "%s is from the archive of %s, as of %s\n", s->name,
                     s->archive->machine, when);
         archive_print_notes(d, s->archive, s->name);
+        if (archive_has_damaged_data(s->archive, s->name)) {
+            dctl_printf(d->err,
+                        "dctl: for the last sound data, restore with --service %s: name an "
+                        "archive that is not incomplete, or give --snapshot the last id of "
+                        "'restic snapshots --host %s --tag sound=%s'\n",
+                        s->name, s->archive->machine, s->name);
+        }
         if (s->archive->time_s + CLOCKS_DIFFER_S < platform->time_s || set->only != NULL) {
             dctl_printf(d->err,
                         "dctl: Catalyst does not repeat the events that %s has handled since\n",
