@@ -190,7 +190,8 @@ def number_in(printed):
 
 
 def says(printed, pattern):
-    if not re.search(pattern, printed):
+    """Lines of progress, which only slow steps print, do not count."""
+    if not re.search(pattern, re.sub(r"(?m)^    \.\.\. .*\n", "", printed)):
         raise Failed(f"no '{pattern}' in:\n{printed}")
     check(True, f"it says: {pattern}")
 
