@@ -115,7 +115,8 @@ def links_within_the_data_come_back(running):
             echo beside >../file; ln -s v1 current; ln -s ../file v1/up; ln -s {data}/file 'a b'
             mkdir lost+found; echo found >lost+found/1; ln -s lost+found/1 found
             ln -s v2 later; ln -s /run/disk; ln -s ../file disk/up; ln -s v1/../../file away; {look}""")
-        on("n1", f"dctl machine backup; rm -r /run/disk /run/file {data}/../file; {RESTORE} --service shop")
+        on("n1", f"""dctl machine backup; rm -r /run/disk /run/file {data}/../file {data}/lost+found
+                     {RESTORE} --service shop""")
         check(on("n1", look) == before, "as links; root's other links as what they led to")
 
 
