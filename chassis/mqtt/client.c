@@ -11,10 +11,17 @@
 #include <unistd.h>
 
 #include <mosquitto.h>
+#include <mqtt_protocol.h>
 
 #include "os/os.h"
 
-enum { KEEPALIVE_MIN_S = 5, LOOK_MS = 100, BATCH_BYTES = 1 << 20, NOT_GRANTED = 0x80 };
+enum {
+    KEEPALIVE_MIN_S = 5,
+    LOOK_MS = 100,
+    BATCH_BYTES = 1 << 20,
+    IN_FLIGHT_MAX = 1000,
+    FAILURE_MIN = 0x80, /* of reason codes */
+};
 
 static uint64_t now_ms(void)
 {
@@ -39,12 +46,23 @@ static void on_connect(struct mosquitto *mosq, void *data, int code, int flags)
 {
     struct mqtt_client *m = data;
     m->accepted = code == 0;
-    m->refused = code != 0;
+    m->refused = code != 0 && code != MQTT_RC_UNSUPPORTED_PROTOCOL_VERSION;
     m->has_session = (flags & 1) != 0;
     m->until_ms = 0;
-    if (m->refused) {
+    if (!m->accepted) {
         chassis_error_set(&m->error, CHASSIS_UNAUTHENTICATED, "MQTT: %s",
-                          mosquitto_connack_string(code));
+                          code >= FAILURE_MIN ? mosquitto_reason_string(code)
+                                              : mosquitto_connack_string(code));
+    }
+}
+
+/* Lower codes are the library's own, which its call returns too. */
+static void on_disconnect(struct mosquitto *mosq, void *data, int code)
+{
+    struct mqtt_client *m = data;
+    if (code >= FAILURE_MIN) {
+        chassis_error_set(&m->error, CHASSIS_UNAVAILABLE, "MQTT: %s",
+                          mosquitto_reason_string(code));
     }
 }
 
@@ -55,11 +73,11 @@ static void on_subscribe(struct mosquitto *mosq, void *data, int id, int n, cons
     for (int i = 0; m->options.persistent && at < m->filters.len; i++) {
         const char *filter = (const char *)m->filters.data + at;
         at += strlen(filter) + 1;
-        if (i >= n || granted[i] == NOT_GRANTED) {
+        if (i >= n || granted[i] >= FAILURE_MIN) {
             chassis_error_set(&m->error, CHASSIS_FAILED_PRECONDITION,
                               "the broker refuses the subscription to '%s'", filter);
         } else if (granted[i] == 0) {
-            m->options.granted_qos_0(m->options.data);
+            m->qos_0 = true;
         }
     }
     m->subscribed = m->error.code == 0;
@@ -75,10 +93,12 @@ static void on_unsubscribe(struct mosquitto *mosq, void *data, int id)
     }
 }
 
-static void on_publish(struct mosquitto *mosq, void *data, int id)
+static void on_publish(struct mosquitto *mosq, void *data, int id, int code,
+                       const mosquitto_property *properties)
 {
     struct mqtt_client *m = data;
     m->published = true;
+    m->denial = code >= FAILURE_MIN ? mosquitto_reason_string(code) : NULL;
     m->until_ms = 0;
 }
 
@@ -167,6 +187,19 @@ static void init_library(void)
     mosquitto_lib_init();
 }
 
+/* Only the library's blocking call takes the properties of a login. Without a host it stores them
+ * and returns. */
+static void use_version_5(struct mqtt_client *m)
+{
+    mosquitto_property *properties = NULL;
+    mosquitto_int_option(m->mosq, MOSQ_OPT_PROTOCOL_VERSION, MQTT_PROTOCOL_V5);
+    mosquitto_int_option(m->mosq, MOSQ_OPT_RECEIVE_MAXIMUM, IN_FLIGHT_MAX);
+    mosquitto_property_add_int32(&properties, MQTT_PROP_SESSION_EXPIRY_INTERVAL,
+                                 m->options.persistent ? UINT32_MAX : 0);
+    mosquitto_connect_bind_v5(m->mosq, NULL, 0, 0, NULL, properties);
+    mosquitto_property_free_all(&properties);
+}
+
 /* `local` is the address to bind; NULL = any. */
 static int open_from(struct mqtt_client *m, const struct mqtt_options *o, const char *local,
                      struct chassis_error *err)
@@ -185,7 +218,11 @@ static int open_from(struct mqtt_client *m, const struct mqtt_options *o, const 
     mosquitto_subscribe_callback_set(m->mosq, on_subscribe);
     mosquitto_unsubscribe_callback_set(m->mosq, on_unsubscribe);
     mosquitto_message_callback_set(m->mosq, on_message);
-    mosquitto_publish_callback_set(m->mosq, on_publish);
+    mosquitto_publish_v5_callback_set(m->mosq, on_publish);
+    mosquitto_disconnect_callback_set(m->mosq, on_disconnect);
+    if (o->version_5) {
+        use_version_5(m);
+    }
     int keepalive_s = (int)MAX(o->timeout_ms / 1000, KEEPALIVE_MIN_S);
     if (set_access(m, err) != 0 ||
         outcome(m, mosquitto_connect_bind_async(m->mosq, o->host, o->port, keepalive_s, local),
@@ -277,10 +314,14 @@ int mqtt_unsubscribe(struct mqtt_client *m, const char *filter, struct chassis_e
 int mqtt_publish(struct mqtt_client *m, const char *topic, struct chassis_view payload,
                  struct chassis_error *err)
 {
-    m->published = false;
+    int code = mosquitto_publish(m->mosq, NULL, topic, (int)payload.len, payload.data, 1, false);
+    m->published = code == MOSQ_ERR_OVERSIZE_PACKET || code == MOSQ_ERR_QOS_NOT_SUPPORTED;
+    if (m->published) { /* the broker has named these limits at the login */
+        m->denial = mosquitto_strerror(code);
+        return 0;
+    }
     await_answer(m);
-    return outcome(
-        m, mosquitto_publish(m->mosq, NULL, topic, (int)payload.len, payload.data, 1, false), err);
+    return outcome(m, code, err);
 }
 
 /* The library has no call for a ping. A broker also answers for a filter that it does not have. */

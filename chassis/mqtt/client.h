@@ -1,4 +1,4 @@
-/* A connection of libmosquitto, with MQTT 3.1.1.
+/* A connection of libmosquitto, with MQTT 3.1.1 or 5.
  *
  * Invariants: nothing is sent but by mqtt_send. So the caller decides when the messages that it has
  * received are acknowledged.
@@ -24,13 +24,12 @@ struct mqtt_options {
     const char *host, *id;
     int port;
     bool persistent; /* it has a session, and subscribes with QoS 1 instead of 0 */
-    bool tls;
+    bool tls, version_5;
     const char *user, *password, *ca; /* each may be NULL or empty */
     const char *ca_key;               /* the setting that an error names */
     uint64_t timeout_ms;              /* for each answer of the broker */
     /* As poll for one descriptor: 1, 0, or an error that ends the call. */
     int (*wait)(void *data, int fd, short events, int timeout_ms);
-    void (*granted_qos_0)(void *data); /* although QoS 1 was asked for */
     void *data;
 };
 
@@ -39,6 +38,8 @@ struct mqtt_client {
     struct mqtt_options options;
     bool reached; /* by TCP */
     bool accepted, refused, has_session, subscribed, echoed, published;
+    bool qos_0;         /* the broker has granted no more, although QoS 1 was asked for */
+    const char *denial; /* with `published`: why the broker has refused the message; else NULL */
     /* Received since mqtt_clear. */
     struct mqtt_message *messages;
     size_t n, bytes;
@@ -63,7 +64,7 @@ void mqtt_close(struct mqtt_client *m);
 int mqtt_subscribe(struct mqtt_client *m, const char *const *filters, size_t n,
                    struct chassis_error *err);
 int mqtt_unsubscribe(struct mqtt_client *m, const char *filter, struct chassis_error *err);
-/* With QoS 1, one at a time. `published` is set when the broker has acknowledged it. */
+/* With QoS 1, one at a time. `published` is set when the broker has answered. */
 int mqtt_publish(struct mqtt_client *m, const char *topic, struct chassis_view payload,
                  struct chassis_error *err);
 /* `echoed` is set when the broker has answered. What it had to send at once has come by then. */

@@ -9,7 +9,8 @@
 #include "os/future.h"
 #include "os/os.h"
 
-#define LOST_NS (86400 * CHASSIS_TIME_S_NS)
+#define WARNING_NS (86400 * CHASSIS_TIME_S_NS)
+#define UNHEARD_NS (900 * CHASSIS_TIME_S_NS)
 
 static void begin_step(void *bridge)
 {
@@ -49,8 +50,7 @@ int cat_bridge_wait(void *bridge, int fd, short events, int timeout_ms)
 
 /* ---- filters ---- */
 
-/* FILTER of $share/GROUP/FILTER. */
-static const char *unshared(const char *filter)
+const char *cat_bridge_unshared(const char *filter)
 {
     size_t n = strlen("$share/");
     const char *slash = strncmp(filter, "$share/", n) == 0 ? strchr(filter + n, '/') : NULL;
@@ -87,7 +87,7 @@ static int check_filters(const struct cat_mqtt_options *o, struct chassis_error 
                                      filter);
         }
         for (size_t k = 0; k < i && k < n_in; k++) {
-            if (overlap(unshared(filter), unshared(o->subscribe.items[k]))) {
+            if (overlap(cat_bridge_unshared(filter), cat_bridge_unshared(o->subscribe.items[k]))) {
                 return chassis_error_set(err, CHASSIS_CONFIG,
                                          "catalyst.mqtt: '%s' and '%s' overlap, so %s", filter,
                                          o->subscribe.items[k],
@@ -101,20 +101,54 @@ static int check_filters(const struct cat_mqtt_options *o, struct chassis_error 
 
 /* ---- a term ---- */
 
+static bool is_recent(const struct cat_bridge *b, int64_t then_ns, int64_t span_ns)
+{
+    return then_ns != 0 &&
+           llabs(cat_clock_wall(cat_broker_clock(b->o->broker)) - then_ns) < span_ns;
+}
+
 static const char *problem(struct cat_bridge *b)
 {
     if (!b->working) {
         return b->problem.code != 0 ? b->problem.text : "the broker has not answered yet";
     }
-    if (b->row.lost_ns != 0 &&
-        llabs(cat_clock_wall(cat_broker_clock(b->o->broker)) - b->row.lost_ns) < LOST_NS) {
+    if (is_recent(b, b->row.lost_ns, WARNING_NS)) {
         return "the broker has lost the session within the last day, and any messages that waited "
                "in it: make it persistent";
     }
-    if (b->doubt != NULL && chassis_now_ns(b->o->loop) - b->doubt_ns < (uint64_t)LOST_NS) {
-        return b->doubt;
+    if (is_recent(b, b->row.doubt_ns, WARNING_NS)) {
+        return cat_mqtt_doubts[b->row.doubt];
     }
-    return b->qos_0 ? "the broker grants only QoS 0, so it keeps no message for Catalyst" : NULL;
+    return b->row.qos_0 ? "the broker grants only QoS 0, so it keeps no message for Catalyst"
+                        : NULL;
+}
+
+/* Mosquitto's acl_file grants every subscription, and withholds the messages. Silence is the only
+ * sign of that. It may be harmless, so it counts only on the first day. */
+static const char *unheard_filter(const struct cat_bridge *b)
+{
+    if (is_recent(b, b->row.filters_ns, UNHEARD_NS) ||
+        !is_recent(b, b->row.filters_ns, WARNING_NS)) {
+        return NULL;
+    }
+    for (size_t i = 0; i < b->o->subscribe.n && i < HEARD_BITS; i++) {
+        if ((b->row.heard >> i & 1) == 0) {
+            return b->o->subscribe.items[i];
+        }
+    }
+    return NULL;
+}
+
+static void append_problem(struct cat_bridge *b, struct chassis_buf *out)
+{
+    const char *text = problem(b), *filter = unheard_filter(b);
+    if (text != NULL) {
+        chassis_buf_append_str(out, text);
+    } else if (filter != NULL) {
+        chassis_buf_printf(
+            out, "no message has come for '%s' yet: check that filter, and the broker's ACL",
+            filter);
+    }
 }
 
 static void bridge_free(struct cat_bridge *b)
@@ -174,4 +208,4 @@ static void bridge_close(struct cat_bridge *b, void (*closed)(void *data), void 
 }
 
 __attribute__((visibility("default"))) const struct cat_mqtt_plugin cat_mqtt_plugin = {
-    DRAFT_VERSION, check_filters, bridge_open, bridge_close, problem};
+    DRAFT_VERSION, check_filters, bridge_open, bridge_close, append_problem};

@@ -3,6 +3,8 @@
  * The bridge is a member of its consumer group only while it is connected. So commands wait and expire
  * in their stream, and an outage uses up no deliveries.
  */
+#include <stdio.h>
+
 #include "catalyst/mqtt/internal.h"
 
 #define GROUP chassis_view_str("draft.mqtt")
@@ -65,13 +67,24 @@ static void join_group(struct cat_bridge *b)
 
 static void settle(struct cat_bridge *b)
 {
-    chassis_counter_add(b->o->published, b->command_sent);
+    chassis_counter_add(b->answer.kind == CAT_ACK ? b->o->published : b->o->denied,
+                        b->command_sent);
     b->has_command = b->command_sent = false;
     if (b->member != NULL) {
         cat_member_answer(b->member, &b->answer);
         cat_member_credit(b->member, 1);
     }
     cat_bridge_end_step(b, 0, NULL);
+}
+
+static void settle_sent(struct cat_bridge *b)
+{
+    if (b->client.denial != NULL) {
+        snprintf(b->denial, sizeof b->denial, "the broker refuses it: %s", b->client.denial);
+        b->answer.kind = CAT_TERM;
+        b->answer.reason = chassis_view_str(b->denial);
+    }
+    settle(b);
 }
 
 void cat_bridge_commands_leave(struct cat_bridge *b)
@@ -126,7 +139,7 @@ int cat_bridge_commands_advance(struct cat_bridge *b)
                                  "the consumer group of its commands was deleted");
     }
     if (b->command_sent) {
-        return b->client.published ? cat_bridge_run(b, settle) : 0;
+        return b->client.published ? cat_bridge_run(b, settle_sent) : 0;
     }
     return b->has_command ? send_command(b) : 0;
 }

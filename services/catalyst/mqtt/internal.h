@@ -20,11 +20,21 @@
 /* Half of the packet ids. Under a backlog a broker may be thousands of acknowledgements behind. */
 enum { RECENT_MAX = 32768 };
 
+enum cat_mqtt_doubt { DOUBT_EQUAL, DOUBT_UNKNOWN, DOUBT_GAP, DOUBTS }; /* stored */
+extern const char *const cat_mqtt_doubts[DOUBTS];
+
+enum { HEARD_BITS = 64 };
+
 #define CAT_MQTT_ROW(FIELD, RECORD, LIST, LOCAL)                                                   \
-    FIELD(session, U32, 1, 0)     /* a random number for the broker's session; 0 = none yet */     \
-    FIELD(filters, BYTES, 1, 0)   /* that it has, each with a NUL */                               \
-    FIELD(subscribed, BOOL, 1, 0) /* false = it may lack them */                                   \
-    FIELD(lost_ns, I64, 1, 0)     /* when the broker was found without it; 0 = never */
+    FIELD(session, U32, 1, 0)        /* a random number for the broker's session; 0 = none yet */  \
+    FIELD(filters, BYTES, 1, 0)      /* that it has, each with a NUL */                            \
+    FIELD(subscribed, BOOL, 1, 0)    /* false = it may lack them */                                \
+    FIELD(lost_ns, I64, 1, 0)        /* when the broker was found without it; 0 = never */         \
+    FIELD(doubt, U32, 2, DOUBTS - 1) /* why messages may be missing or doubled */                  \
+    FIELD(doubt_ns, I64, 2, 0)       /* when that was seen; 0 = never */                           \
+    FIELD(qos_0, BOOL, 2, 0)         /* the subscription has no more */                            \
+    FIELD(filters_ns, I64, 2, 0)     /* when the filters were new */                               \
+    FIELD(heard, U64, 2, 0) /* a bit for each of the first filters that has had a message */
 RECORD_DEFINE(cat_mqtt_row, 0, "the session of MQTT", CAT_MQTT_ROW);
 
 struct cat_bridge;
@@ -34,7 +44,7 @@ struct cat_bridge {
     const struct cat_mqtt_options *o;
     struct chassis_executor *thread;
     int wake_fd;
-    atomic_bool stopping, qos_0;
+    atomic_bool stopping;
     cat_bridge_step step;
     struct chassis_future *step_end;
     struct mqtt_client client;
@@ -42,6 +52,7 @@ struct cat_bridge {
 
     struct cat_mqtt_row row;                 /* changed only by steps */
     struct chassis_buf old_filters, filters; /* of the row at first; of the options */
+    bool unsaved;                            /* messages have changed the row */
     struct cat_commit commit;
     bool subscribed;              /* as in the row, but up to date */
     bool working;                 /* this connection has subscribed and stored */
@@ -52,8 +63,6 @@ struct cat_bridge {
     /* What has waited at the broker has come when an echo returns with no message before it. */
     enum { BACKLOG_OVER, BACKLOG_QUIET, BACKLOG_FLOWING } backlog;
     uint64_t last_packet_id, ids_in_a_row; /* of this connection */
-    const char *doubt; /* why messages may be missing or doubled; NULL = none are */
-    uint64_t doubt_ns;
     uint64_t next_id, warn_again_ns;
     struct cat_fetch fetch;
 
@@ -62,6 +71,7 @@ struct cat_bridge {
     struct chassis_buf command; /* the thread's while `has_command`, as is its answer */
     struct cat_answer answer;
     bool command_sent;
+    char denial[128]; /* the reason of that answer */
 
     void (*closed)(void *data);
     void *closed_data;
@@ -71,6 +81,7 @@ struct cat_bridge {
 /* Returns the status that the step gives to cat_bridge_end_step, now or later. */
 int cat_bridge_run(struct cat_bridge *b, cat_bridge_step step);
 void cat_bridge_end_step(void *bridge, int status, const struct chassis_error *err);
+const char *cat_bridge_unshared(const char *filter); /* FILTER of $share/GROUP/FILTER */
 void cat_bridge_wake(struct cat_bridge *b);
 int cat_bridge_wait(void *bridge, int fd, short events, int timeout_ms);
 

@@ -30,13 +30,14 @@ enum {
     SKIPPED_MAX = 64,  /* messages after the newest stored one that may have left no event */
 };
 
-static const char equal[] =
-    "the broker seems to have crashed: messages with the packet id, topic and "
-    "payload of stored ones were dropped as repeats, and may have been new";
-static const char unknown[] = "the broker did not go on after the last stored message, so messages "
-                              "may be doubled or missing";
-static const char gap[] = "the broker has left out packet ids, so its queue has probably lost "
-                          "messages: raise max_queued_messages";
+const char *const cat_mqtt_doubts[DOUBTS] = {
+    [DOUBT_EQUAL] = "the broker seems to have crashed: messages with the packet id, topic and "
+                    "payload of stored ones were dropped as repeats, and may have been new",
+    [DOUBT_UNKNOWN] = "the broker did not go on after the last stored message, so messages "
+                      "may be doubled or missing",
+    [DOUBT_GAP] = "the broker has left out packet ids, so its queue has probably lost "
+                  "messages: raise max_queued_messages",
+};
 
 struct batch {
     struct cat_bridge *bridge;
@@ -47,14 +48,28 @@ struct batch {
 
 /* ---- what cannot be decided ---- */
 
-static void doubt(struct cat_bridge *b, const struct mqtt_message *m, const char *why)
+static void doubt(struct cat_bridge *b, const struct mqtt_message *m, enum cat_mqtt_doubt why)
 {
-    uint64_t now_ns = chassis_now_ns(b->o->loop);
-    if (why != b->doubt || now_ns - b->doubt_ns >= WARN_NS) {
-        b->doubt = why;
-        b->doubt_ns = now_ns;
-        chassis_log_warn(b->o->log, "messages of MQTT are in doubt", chassis_f_str("why", why),
+    int64_t now_ns = cat_clock_wall(cat_broker_clock(b->o->broker));
+    if (why != b->row.doubt || llabs(now_ns - b->row.doubt_ns) >= (int64_t)WARN_NS) {
+        b->row.doubt = why;
+        b->row.doubt_ns = now_ns;
+        b->unsaved = true;
+        chassis_log_warn(b->o->log, "messages of MQTT are in doubt",
+                         chassis_f_str("why", cat_mqtt_doubts[why]),
                          chassis_f_view("topic", m->topic), chassis_f_u64("mqttid", m->packet_id));
+    }
+}
+
+static void note_heard(struct cat_bridge *b, const struct mqtt_message *m)
+{
+    for (size_t i = 0; i < b->o->subscribe.n && i < HEARD_BITS; i++) {
+        if ((b->row.heard >> i & 1) == 0 &&
+            mqtt_matches(cat_bridge_unshared(b->o->subscribe.items[i]),
+                         (const char *)m->topic.data)) {
+            b->row.heard |= UINT64_C(1) << i;
+            b->unsaved = true;
+        }
     }
 }
 
@@ -67,9 +82,9 @@ static void follow_packet_id(struct cat_bridge *b, const struct mqtt_message *m)
     bool follows = m->packet_id == b->last_packet_id + 1;
     if (!follows && m->packet_id != 1) {
         if (b->ids_in_a_row >= COUNTING_MIN) {
-            doubt(b, m, gap);
+            doubt(b, m, DOUBT_GAP);
         } else if (m->resent && b->n_recent == 0) {
-            doubt(b, m, unknown);
+            doubt(b, m, DOUBT_UNKNOWN);
         }
     }
     b->ids_in_a_row = follows ? b->ids_in_a_row + 1 : 0;
@@ -130,7 +145,7 @@ static bool is_repeat(struct cat_bridge *b, const struct mqtt_message *m,
         }
     }
     if (b->repeat_from == 0 && jumps(b, m->packet_id)) {
-        doubt(b, m, unknown);
+        doubt(b, m, DOUBT_UNKNOWN);
     }
     b->repeat_from = UINT64_MAX;
     return false;
@@ -257,6 +272,7 @@ void cat_messages_store(struct cat_bridge *b)
         const struct mqtt_message *m = &b->client.messages[i];
         struct cat_event *event = &batch->events[batch->publish.n_events].event;
         struct chassis_view bytes = event_of(b, m, now_ns);
+        note_heard(b, m);
         follow_packet_id(b, m);
         if (bytes.len > info.config.event_bytes_max ||
             (info.config.bytes_max != 0 && bytes.len > info.config.bytes_max)) {
@@ -266,7 +282,7 @@ void cat_messages_store(struct cat_bridge *b)
         } else if (is_repeat(b, m, event)) {
             chassis_counter_add(b->o->repeated, 1);
             if (!m->resent) {
-                doubt(b, m, equal);
+                doubt(b, m, DOUBT_EQUAL);
             }
         } else {
             batch->publish.n_events++;

@@ -53,11 +53,13 @@ static int load_plugin(struct cat_mqtt *mqtt, struct chassis_error *err)
     }
     snprintf(path, sizeof path, "%s" PLUGIN, directory);
     if (chassis_os_plugin_load(path, "cat_mqtt_plugin", &symbol, err) != 0) {
-        return chassis_error_wrap(err, "install the package draft-catalyst-mqtt");
+        return chassis_error_wrap(
+            err, "restart Catalyst once the package draft-catalyst-mqtt is installed");
     }
     const struct cat_mqtt_plugin *plugin = symbol;
     if (strcmp(plugin->version, DRAFT_VERSION) != 0) {
-        return chassis_error_set(err, CHASSIS_BAD_VERSION, "'%s' is of another release", path);
+        return chassis_error_set(err, CHASSIS_BAD_VERSION,
+                                 "'%s' was of another release when Catalyst started", path);
     }
     mqtt->plugin = plugin;
     return 0;
@@ -66,17 +68,18 @@ static int load_plugin(struct cat_mqtt *mqtt, struct chassis_error *err)
 static enum chassis_check_state check(void *data, struct chassis_buf *ret_why)
 {
     struct cat_mqtt *mqtt = data;
-    const char *problem = mqtt->bridge != NULL ? mqtt->plugin->problem(mqtt->bridge) : NULL;
-    if (mqtt->bridge == NULL && mqtt->broker_is_private) {
-        problem =
+    size_t before = ret_why->len;
+    if (mqtt->bridge != NULL) {
+        mqtt->plugin->append_problem(mqtt->bridge, ret_why);
+    } else if (mqtt->broker_is_private) {
+        chassis_buf_append_str(
+            ret_why,
             "only the leader runs the bridge, so nobody reads the broker of this machine: give "
-            "all nodes the address of one broker as catalyst.mqtt.url";
+            "all nodes the address of one broker as catalyst.mqtt.url");
+    } else if (mqtt->unusable.code != 0) {
+        chassis_buf_append_str(ret_why, mqtt->unusable.text);
     }
-    if (problem == NULL && mqtt->unusable.code == 0) {
-        return CHASSIS_CHECK_OK;
-    }
-    chassis_buf_append_str(ret_why, problem != NULL ? problem : mqtt->unusable.text);
-    return CHASSIS_CHECK_DEGRADED;
+    return ret_why->len != before ? CHASSIS_CHECK_DEGRADED : CHASSIS_CHECK_OK;
 }
 
 static enum chassis_check_state check_settings(void *data, struct chassis_buf *ret_why)
@@ -127,12 +130,15 @@ int cat_mqtt_configure(struct cat_mqtt *mqtt, struct chassis *c, struct chassis_
     o->repeated = messages_that_are("repeated");
     o->skipped = messages_that_are("skipped");
     o->published = messages_that_are("published");
+    o->denied = messages_that_are("denied");
     o->connected =
         chassis_gauge("catalyst_mqtt_connected", "1 while the bridge to MQTT works.", NULL, 0);
     chassis_with_check(c, "mqtt", check, mqtt);
-    if ((o->password_secret[0] != '\0' &&
-         chassis_secret(c, o->password_secret, &o->password, &mqtt->unusable) != 0) ||
-        load_plugin(mqtt, &mqtt->unusable) != 0) {
+    if (o->password_secret[0] != '\0' &&
+        chassis_secret(c, o->password_secret, &o->password, &mqtt->unusable) != 0) {
+        chassis_error_wrap(&mqtt->unusable, "restart Catalyst once it can read the password");
+    }
+    if (mqtt->unusable.code != 0 || load_plugin(mqtt, &mqtt->unusable) != 0) {
         chassis_log_error(o->log, "there is no bridge to MQTT", chassis_f_err(&mqtt->unusable));
     }
     return mqtt->plugin != NULL ? mqtt->plugin->check_filters(o, err) : 0;

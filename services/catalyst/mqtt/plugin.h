@@ -14,6 +14,9 @@
 #define CAT_MQTT_KEYS(KEY)                                                                         \
     KEY(url, STRING, "catalyst.mqtt.url", "",                                                      \
         "A broker to bridge, as mqtt://host:port or mqtts://host:port; or none.")                  \
+    KEY(version, ENUM, "catalyst.mqtt.version", "5",                                               \
+        "Of MQTT. With 3.1.1 a broker confirms even the commands that it denies.",                 \
+        .choices = CONFIG_CHOICES("5", "3.1.1"))                                                   \
     KEY(user, STRING, "catalyst.mqtt.user", "", "The user at that broker.")                        \
     KEY(password_secret, STRING, "catalyst.mqtt.password-secret", "",                              \
         "The name of the secret with that user's password.")                                       \
@@ -28,6 +31,8 @@
         "Filters of the topics that events of the type mqtt.publish may go to.")                   \
     KEY(commands, STRING, "catalyst.mqtt.commands", "commands", "The stream with those events.")
 
+enum { CAT_MQTT_5, CAT_MQTT_3_1_1 };
+
 #define CAT_MQTT_ROW_KEY chassis_view_str("mqtt") /* of CAT_ROW_SITE_ROUTES */
 
 struct cat_mqtt_options {
@@ -37,7 +42,7 @@ struct cat_mqtt_options {
     struct chassis_buf password;
     struct chassis_executor *loop;
     struct chassis_logger *log;
-    struct chassis_counter *stored, *repeated, *skipped, *published;
+    struct chassis_counter *stored, *repeated, *skipped, *published, *denied;
     struct chassis_gauge *connected;
     struct cat_broker *broker; /* these two are of the term */
     struct cat_groups *groups;
@@ -51,7 +56,7 @@ struct cat_mqtt_plugin {
                 struct chassis_error *err);
     /* Before the groups close. `closed` runs later. */
     void (*close)(struct cat_bridge *bridge, void (*closed)(void *data), void *data);
-    const char *(*problem)(struct cat_bridge *bridge); /* NULL = none */
+    void (*append_problem)(struct cat_bridge *bridge, struct chassis_buf *out); /* if it has one */
 };
 extern const struct cat_mqtt_plugin cat_mqtt_plugin;
 

@@ -34,8 +34,12 @@ int cat_session_load(struct cat_bridge *b, struct chassis_error *err)
     }
     chassis_buf_append_view(&b->old_filters, b->row.filters);
     b->row.filters = chassis_buf_view(&b->old_filters);
-    b->subscribed =
-        b->row.subscribed && chassis_view_eq(b->row.filters, chassis_buf_view(&b->filters));
+    if (chassis_view_eq(b->row.filters, chassis_buf_view(&b->filters))) {
+        b->subscribed = b->row.subscribed;
+    } else {
+        b->row.filters_ns = 0;
+        b->row.heard = 0;
+    }
     return 0;
 }
 
@@ -53,6 +57,7 @@ static void save(struct cat_bridge *b)
     struct chassis_error err = {0};
     struct chassis_buf bytes = {0};
     struct chassis_view saved = {0};
+    b->unsaved = false;
     cat_row_encode(&cat_mqtt_row_layout, &b->row, &bytes);
     const struct cat_change change = {CAT_ROW_SITE_ROUTES, CAT_MQTT_ROW_KEY,
                                       chassis_buf_view(&bytes)};
@@ -89,6 +94,10 @@ static void report_working(struct cat_bridge *b)
     chassis_gauge_set(b->o->connected, 1);
     b->working = b->row.subscribed = true;
     b->row.filters = chassis_buf_view(&b->filters);
+    b->row.qos_0 = b->client.qos_0;
+    if (b->row.filters_ns == 0) {
+        b->row.filters_ns = cat_clock_wall(cat_broker_clock(b->o->broker));
+    }
     save(b);
 }
 
@@ -105,11 +114,6 @@ static void report_failure(struct cat_bridge *b)
 }
 
 /* ---- on the thread ---- */
-
-static void on_qos_0(void *bridge)
-{
-    ((struct cat_bridge *)bridge)->qos_0 = true;
-}
 
 static bool is_wanted(const struct cat_bridge *b, const char *filter)
 {
@@ -130,7 +134,6 @@ static int subscribe(struct cat_bridge *b)
             return b->error.code;
         }
     }
-    b->qos_0 = false;
     return mqtt_subscribe(&b->client, b->o->subscribe.items, b->o->subscribe.n, &b->error);
 }
 
@@ -167,12 +170,15 @@ static bool log_in(struct cat_bridge *b)
                                          .ca_key = "catalyst.mqtt.ca",
                                          .timeout_ms = TIMEOUT_MS,
                                          .wait = cat_bridge_wait,
-                                         .granted_qos_0 = on_qos_0,
+                                         .version_5 = o->version == CAT_MQTT_5,
                                          .data = b};
     if (mqtt_open(m, &options, &b->error) != 0 || cat_bridge_run(b, save_doubt) != 0) {
         return false;
     }
     bool accepted = mqtt_log_in(m, &b->error) == 0;
+    if (!accepted && !m->refused && options.version_5 && m->trouble[0] == '\0') {
+        chassis_error_wrap(&b->error, "no login (without MQTT 5, set catalyst.mqtt.version)");
+    }
     b->subscribed &= m->has_session || m->refused;
     if (!accepted ||
         ((!m->has_session || b->row.session == 0) && cat_bridge_run(b, save_new_session) != 0)) {
@@ -184,6 +190,7 @@ static bool log_in(struct cat_bridge *b)
         return false;
     }
     m->subscribed = b->subscribed;
+    m->qos_0 = b->subscribed && b->row.qos_0;
     return m->subscribed || subscribe(b) == 0;
 }
 
@@ -197,7 +204,8 @@ static bool exchange(struct cat_bridge *b)
         return false;
     }
     b->subscribed = m->subscribed;
-    if ((m->n != 0 && cat_bridge_run(b, cat_messages_store) != 0) || follow_backlog(b) != 0) {
+    if ((m->n != 0 && cat_bridge_run(b, cat_messages_store) != 0) ||
+        (b->unsaved && cat_bridge_run(b, save) != 0) || follow_backlog(b) != 0) {
         return false;
     }
     mqtt_clear(m);

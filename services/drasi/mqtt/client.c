@@ -9,12 +9,6 @@ static int wait_for(void *connector, int fd, short events, int timeout_ms)
     return drs_connector_wait(connector, fd, events, timeout_ms);
 }
 
-static void on_qos_0(void *connector)
-{
-    drs_connector_advise(connector,
-                         "the broker grants only QoS 0, so messages are lost while Drasi is away");
-}
-
 /* Of a failure before the broker's answer to the login. */
 static int explain(const struct mqtt_client *m, int rc, struct chassis_error *err)
 {
@@ -49,7 +43,6 @@ int drs_mqtt_open(struct mqtt_client *m, struct drs_connector *c, enum mqtt_role
                              .ca_key = "drasi.sources.ca",
                              .timeout_ms = c->options->sources_timeout_ms,
                              .wait = wait_for,
-                             .granted_qos_0 = on_qos_0,
                              .data = c};
     int rc = drs_plugin_check_secrets(c, o.host, (unsigned)o.port, err);
     if (rc == 0 && (rc = drs_property_secret(c, "user", &user, err)) == 0 &&

@@ -14,6 +14,8 @@
 enum {
     BATCH_MAX = 200,
     HASHES_MAX = 256,
+    WINDOW_BYTES = 4 * HASHES_MAX,
+    REPEATS_BYTES_MAX = 64 << 20,
     LOOK_MS = 100,
     QUIET_MS = 300,    /* without a retained message, before a load may end */
     REPEATS_MS = 2000, /* for the rest of the repeated messages to come */
@@ -23,10 +25,13 @@ enum {
 };
 
 enum flag {
-    UNSURE = 1,  /* the broker may have a session without the subscriptions */
-    LOST = 2,    /* a session, since the load */
-    FITTING = 4, /* the filters have changed, and nodes or session may not fit them yet */
-    QUEUED = 8,  /* so many messages had waited that the broker may have dropped others */
+    UNSURE = 1,   /* the broker may have a session without the subscriptions */
+    LOST = 2,     /* a session, since the load */
+    FITTING = 4,  /* the filters have changed, and nodes or session may not fit them yet */
+    QUEUED = 8,   /* so many messages had waited that the broker may have dropped others */
+    DOUBLED = 16, /* repeats were stored, since the load */
+    QOS_0 = 32,   /* the subscription has no more */
+    FETCHED = 64, /* its retained messages did not fit the queue */
 };
 
 /* After a subscription, the retained messages come in the session, and then beside it.
@@ -43,6 +48,7 @@ struct source {
     struct drs_connector *connector;
     struct mqtt_client client;
     struct drs_feed feed;
+    uint8_t window[WINDOW_BYTES]; /* the hashes before this connection, if there were that many */
     enum phase phase;
     struct lull lull;
     struct mqtt_seen seen;      /* from RECEIVING on */
@@ -56,6 +62,35 @@ struct source {
 static bool has_flag(const struct source *s, enum flag flag)
 {
     return (s->feed.state.data[0] & flag) != 0;
+}
+
+static void report_flags(const struct source *s)
+{
+    if (has_flag(s, QOS_0)) {
+        drs_connector_advise(
+            s->connector, "the broker grants only QoS 0, so messages are lost while Drasi is away");
+    } else if (has_flag(s, FETCHED)) {
+        drs_connector_advise(
+            s->connector, "the broker's queue is too short for the retained messages, so they were "
+                          "fetched with QoS 0, which may lose some: raise max_queued_messages");
+    }
+    if (has_flag(s, LOST)) {
+        drs_connector_warn(s->connector, "the broker has lost the session, and with it the "
+                                         "messages that came while Drasi was away");
+    } else if (has_flag(s, DOUBLED)) {
+        drs_connector_warn(
+            s->connector,
+            "the broker seems to have repeated old messages, which were applied twice");
+    }
+}
+
+/* The next commit stores it. */
+static void raise_flag(struct source *s, enum flag flag)
+{
+    if (!has_flag(s, flag)) {
+        s->feed.state.data[0] |= flag;
+        report_flags(s);
+    }
 }
 
 static int store_flag(struct source *s, enum flag flag, bool on, struct chassis_error *err)
@@ -80,6 +115,12 @@ static uint32_t hash_of(const struct mqtt_message *m)
     return chassis_crc32c(topic, m->payload.data, m->payload.len);
 }
 
+static bool ends_with_window(const struct source *s, const struct chassis_buf *hashes)
+{
+    return hashes->len >= WINDOW_BYTES &&
+           memcmp(hashes->data + hashes->len - WINDOW_BYTES, s->window, WINDOW_BYTES) == 0;
+}
+
 static void remember(struct source *s, const struct mqtt_message *m)
 {
     struct chassis_buf *state = &s->feed.state;
@@ -88,6 +129,9 @@ static void remember(struct source *s, const struct mqtt_message *m)
         state->len -= 4;
     }
     chassis_buf_append_le32(state, hash_of(m));
+    if ((m->resent || s->phase == DRAINING) && ends_with_window(s, state)) {
+        raise_flag(s, DOUBLED);
+    }
 }
 
 /* The length of the run of newest stored messages that the received ones begin with, or that they
@@ -114,6 +158,30 @@ static size_t count_repeats(const struct source *s)
     return 0;
 }
 
+/* More repeats than there are hashes end with all of those. Nothing is sent during the search, not
+ * even a ping, so it must be short. */
+static int drop_many_repeats(struct source *s, uint64_t until_ms, struct chassis_error *err)
+{
+    struct mqtt_client *m = &s->client;
+    struct chassis_buf hashes = {0};
+    size_t n = 0;
+    int rc = 0;
+    while (rc == 0 && !ends_with_window(s, &hashes)) {
+        if (n < m->n && m->messages[n].resent) {
+            chassis_buf_append_le32(&hashes, hash_of(&m->messages[n++]));
+        } else if (n == m->n && m->bytes < REPEATS_BYTES_MAX && drs_connector_now_ms() < until_ms) {
+            rc = mqtt_receive(m, LOOK_MS, n + BATCH_MAX, err);
+        } else {
+            n = 0;
+            break;
+        }
+    }
+    m->messages += n;
+    m->n -= n;
+    chassis_buf_fini(&hashes);
+    return rc;
+}
+
 /* With the first messages of a connection. */
 static int drop_repeats(struct source *s, struct chassis_error *err)
 {
@@ -124,6 +192,10 @@ static int drop_repeats(struct source *s, struct chassis_error *err)
         rc = mqtt_receive(m, LOOK_MS, HASHES_MAX, err);
     }
     size_t n = count_repeats(s);
+    if (rc == 0 && n == 0 && count_hashes(s) == HASHES_MAX) {
+        memcpy(s->window, s->feed.state.data + 1, WINDOW_BYTES);
+        return drop_many_repeats(s, until_ms, err);
+    }
     if (n <= m->n) {
         m->messages += n;
         m->n -= n;
@@ -271,9 +343,7 @@ static int end_retained(struct source *s, struct chassis_error *err)
     if (s->phase == COMPARING) {
         CHASSIS_TRY(report_doubts(s, err));
     } else if (s->n_fetched >= QUEUE_MIN) {
-        drs_connector_advise(
-            s->connector, "the broker's queue is too short for the retained messages, so they were "
-                          "fetched with QoS 0, which may lose some: raise max_queued_messages");
+        raise_flag(s, FETCHED);
     }
     s->phase = FOLLOWING;
     mqtt_close(&s->fetcher);
@@ -287,6 +357,9 @@ static int end_retained(struct source *s, struct chassis_error *err)
 static int settle(struct source *s, uint64_t received_ms, struct chassis_error *err)
 {
     int rc = 0;
+    if (s->client.qos_0) {
+        raise_flag(s, QOS_0);
+    }
     if (s->phase == DRAINING) {
         rc = has_drained(s, err);
         if (rc > 0) {
@@ -379,7 +452,8 @@ static int begin_load(struct source *s, struct chassis_error *err)
 static int change_filters(struct source *s, struct chassis_error *err)
 {
     size_t n_nodes = 0;
-    s->feed.state.data[0] = (uint8_t)((s->feed.state.data[0] & LOST) | UNSURE | FITTING);
+    s->feed.state.data[0] =
+        (uint8_t)((s->feed.state.data[0] & (LOST | DOUBLED)) | UNSURE | FITTING);
     s->feed.state.len = 1;
     int rc = drs_feed_commit(&s->feed, true, err);
     if (rc != 0 || (rc = mqtt_fit_nodes(&s->feed, &n_nodes, err)) != 0) {
@@ -412,10 +486,7 @@ static int resume(struct source *s, struct chassis_error *err)
     if (rc == 0 && !m->has_session && !s->feed.loading && !has_flag(s, FITTING)) {
         rc = store_flag(s, LOST, true, err);
     }
-    if (has_flag(s, LOST)) {
-        drs_connector_warn(s->connector, "the broker has lost the session, and with it the "
-                                         "messages that came while Drasi was away");
-    }
+    report_flags(s);
     m->subscribed = m->has_session && !was_unsure;
     s->phase = m->subscribed ? DRAINING : RECEIVING;
     s->lull.since_ms = drs_connector_now_ms();

@@ -7,6 +7,7 @@ import re
 import signal
 import socket
 import threading
+from pathlib import Path
 
 import lib  # noqa: F401
 import draco
@@ -21,14 +22,14 @@ ALL_OF_IT = "MATCH (s:Sensor) RETURN s.topic AS topic, s.room AS room, s.value A
 class Mosquitto:
     """`second` is the configuration of a second listener, on `second_port`."""
 
-    def __init__(self, running, second="", queue=30000):
+    def __init__(self, running, second="", queue=30000, more=""):
         self.directory = running.directory("mosquitto")
         self.port, self.second_port = processes.free_ports(2)
         with open(f"{self.directory}/conf", "w", encoding="ascii") as f:
             # No per_listener_settings: with it, Mosquitto 2.0.12 and later queue nothing for a session.
             f.write("user root\npersistence true\nset_tcp_nodelay true\n"
                     f"max_queued_messages {queue}\npersistence_location {self.directory}/\n"
-                    f"listener {self.port} 127.0.0.1\nallow_anonymous true\n")
+                    f"listener {self.port} 127.0.0.1\nallow_anonymous true\n{more}")
             f.write(second and f"listener {self.second_port} 127.0.0.1\n{second}")
         self.start()
         running.add(self)
@@ -143,6 +144,11 @@ def retained_messages_beyond_the_queue_are_loaded(running):
     says(rest, "sources", "house", "raise max_queued_messages")
     mqtt.publish("a/1499", "2")
     becomes(lambda: rest.rows("q"), [{"n": 1500, "sum": 1501}], "and the session goes on")
+    rest.node.stop()
+    before = rest.node.output().count("raise max_queued_messages")
+    rest.node.start()
+    wait_for("the advice after a restart",
+             lambda: rest.node.output().count("raise max_queued_messages") > before, 60, 0.1)
 
 
 def a_queue_overflows_during_a_stop(running):
@@ -247,6 +253,38 @@ def breaks_lose_and_double_nothing(running):
     counts(7, "what a leader could not store comes to the next", a=5, b=2)
 
 
+def many_repeats_are_dropped_or_reported(running):
+    mqtt, rest = Mosquitto(running, more="max_inflight_messages 1000\n"), drasi.single(running)
+    proxy, saved = running.add(Proxy(mqtt.port)), Path(mqtt.directory, "mosquitto.db")
+    rest.source("house", "MQTT", host="127.0.0.1", port=proxy.port, label="Sensor", topics=["a"])
+    rest.query("q", ALL_OF_IT, ["house"])
+    proxy.deaf = True
+    mqtt.pub("a", "-l", stdin="".join(f"{i}\n" for i in range(600)))
+    becomes(lambda: values(rest), {"a": 599}, "600 acknowledgements get lost")
+    proxy.remove()
+    proxy.deaf = False
+    mqtt.publish("a", "600")
+    becomes(lambda: values(rest), {"a": 600}, "the next message")
+    changes = rest.status("sources", "house")["changes"]
+    check(changes == 601, f"each counts once: {changes}")
+
+    rest.node.stop()
+    mqtt.pub("a", "-l", stdin="".join(f"{i}\n" for i in range(300)))
+    mqtt.server.stop()
+    backlog = saved.read_bytes()
+    for total in (901, 1201):  # as after a crash, the broker does not know that it has sent them
+        saved.write_bytes(backlog)
+        mqtt.start()
+        rest.node.start()
+        becomes(lambda: rest.status("sources", "house")["changes"], total, "the backlog")
+        check(("twice" in str(rest.status("sources", "house"))) == (total == 1201), "a warning if it is old")
+        rest.node.stop()
+        mqtt.server.stop()
+    mqtt.start()
+    rest.node.start()
+    says(rest, "sources", "house", "applied twice")
+
+
 def a_stall_does_not_end_a_load(running):
     mqtt, rest = Mosquitto(running), drasi.single(running, ["--drasi.sources.timeout=2m"])
     proxy = running.add(Proxy(mqtt.port))
@@ -325,5 +363,5 @@ def ten_times_the_messages(running):
 
 main(each_topic_is_a_node, breaks_lose_and_double_nothing, a_stall_does_not_end_a_load,
      retained_messages_beyond_the_queue_are_loaded, other_filters_keep_the_nodes_that_fit,
-     a_queue_overflows_during_a_stop,
+     a_queue_overflows_during_a_stop, many_repeats_are_dropped_or_reported,
      a_source_of_another_kind_is_loaded, troubles_of_the_broker, *[ten_times_the_messages] * ALL)

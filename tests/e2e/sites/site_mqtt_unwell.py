@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The bridge to Mosquitto when a leader, the broker, a clock or a disk goes wrong."""
 import os
+import shutil
 import signal
 import time
 from datetime import datetime
@@ -31,6 +32,11 @@ def send(broker, lines):
 
 def counted(node, *outcomes):
     return sum(node.metric(f'catalyst_mqtt_messages_total{{outcome="{one}"}}') or 0 for one in outcomes)
+
+
+def faketime(offset):
+    return {"LD_PRELOAD": "/usr/$LIB/faketime/libfaketimeMT.so.1", "FAKETIME": offset,
+            "FAKETIME_DONT_FAKE_MONOTONIC": "1", "FAKETIME_FORCE_MONOTONIC_FIX": "0"}
 
 
 def says(node, text):
@@ -134,6 +140,9 @@ def a_full_queue_and_forgotten_repeats_are_reported(running):
     send(broker, ["after the gap"])
     says(node, "raise max_queued_messages")
     node.stop()
+    connected(node.start(PATIENCE))
+    says(node, "raise max_queued_messages")
+    node.stop()
     node.flags.append("--catalyst.mqtt.stream=other")  # it has only the newest messages
     connected(node.start(PATIENCE))
     send(broker, range(5))
@@ -142,6 +151,48 @@ def a_full_queue_and_forgotten_repeats_are_reported(running):
     (broker.folder / "mosquitto.db").write_bytes(unacknowledged)
     broker.start()
     says(node, "may be doubled")
+
+
+def what_the_broker_denies_is_reported(running):
+    acl = Path(running.directory("acl"), "acl")
+    acl.write_text("topic sensors/#\ntopic cmd/valve\ntopic write alarms\n", "ascii")
+    broker, flags = start_broker(running, f"acl_file {acl}\nmax_packet_size 1000\n")
+    node = running.service("catalyst", [*SMALL, flags[0], f"{flags[1]},alarms",
+                                        "--catalyst.mqtt.publish=cmd/#"])
+    ask(node.address, "streams", "create", "commands")
+    connected(node)
+    broker.client("pub", "alarms", "-m", "fire")
+    send(broker, ["allowed"])
+    for topic, data in (("cmd/door", "open"), ("cmd/valve", "x" * 2000), ("cmd/valve", "open")):
+        ask(node.address, "events", "produce", "--stream", "commands", "--type", "mqtt.publish",
+            "--subject", topic, data)
+    wait_for("the answers", lambda: counted(node, "denied", "published", "stored") == 4, PATIENCE, 0.05)
+    check(counted(node, "denied") == 2, "two commands are denied")
+    dead = wait_for("dead letters", lambda: [s["name"] for s in ask(
+        node.address, "streams", "list", "commands.", "-o", "json").json() if s["events"] == 2], PATIENCE)
+    check("Not authorized" in events(node, dead[0])[0]["deadreason"], "with the broker's reason")
+    check(b"no message" not in processes.http(node.url("/readyz"))[2], "a new filter may be silent")
+    node.stop()
+    node.env = faketime("+1h")
+    says(node.start(PATIENCE), "no message has come for 'alarms'")
+
+
+def a_grant_of_qos_0_is_remembered_in_either_version(running):
+    broker, flags = start_broker(running, "max_qos 0\n")
+    node = running.service("catalyst", [*SMALL, *flags])
+    for more in ([], ["--catalyst.mqtt.version=3.1.1"]):
+        says(node, "only QoS 0")
+        node.stop()
+        node.flags += more
+        connected(node.start(PATIENCE))
+    check(all(f"({protocol}, c0" in broker.server.tail(100) for protocol in ("p5", "p2")), "both are spoken")
+
+
+def a_missing_plugin_or_password_asks_for_a_restart(running):
+    _, flags = start_broker(running)
+    says(running.service("catalyst", [*SMALL, *flags, "--catalyst.mqtt.password-secret=no"]), "restart")
+    processes.BIN = os.path.dirname(shutil.copy(f"{processes.BIN}/catalyst", running.directory("bin")))
+    says(running.service("catalyst", [*SMALL, *flags]), "restart Catalyst once the package")
 
 
 def a_node_without_the_settings_is_named(running):
@@ -183,8 +234,7 @@ def a_wrong_clock_misdates_no_message(running):
     centre = Centre(running)
     centre.ask("sites", "class", "set", "shop", "--up", "readings", "--down", "commands")
     site = centre.site("a", flags=broker.flags, start=False)
-    site.catalyst.env = {"LD_PRELOAD": "/usr/$LIB/faketime/libfaketimeMT.so.1", "FAKETIME": "-30d",
-                         "FAKETIME_DONT_FAKE_MONOTONIC": "1", "FAKETIME_FORCE_MONOTONIC_FIX": "0"}
+    site.catalyst.env = faketime("-30d")
     connected(site.catalyst.start(PATIENCE))
     send(broker, ["linked"])
     centre.catalyst.stop()
@@ -212,5 +262,7 @@ main(the_next_leader_goes_on_without_a_gap_or_a_repeat, a_cluster_with_a_broker_
      equal_messages_after_a_crash_of_the_broker_are_no_repeats,
      a_backlog_that_the_broker_has_saved_is_stored_once,
      a_full_queue_and_forgotten_repeats_are_reported, a_node_without_the_settings_is_named,
+     what_the_broker_denies_is_reported, a_grant_of_qos_0_is_remembered_in_either_version,
+     a_missing_plugin_or_password_asks_for_a_restart,
      each_address_of_a_name_is_tried, two_bridges_with_one_client_id_say_so,
      a_wrong_clock_misdates_no_message, *[a_frozen_broker_is_reported] * ALL)
