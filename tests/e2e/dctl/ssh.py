@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+import signal
 from pathlib import Path
 
 import lib  # noqa: F401
@@ -86,6 +87,20 @@ def console_gets_through(running, deployer, sshd):
     check(sshd.count("Accepted publickey") == logins + 1, "after one login")
 
 
+def a_signal_leaves_no_master(running, deployer):
+    """ssh ends its ProxyCommand with SIGHUP."""
+    folder = deployer.folder
+    watch = running.add(processes.Server(
+        [f"{processes.BIN}/dctl", "kv", "watch", "--context=ssh://192.0.2.1"],
+        env={"PATH": f"{folder}:{deployer.board.env['PATH']}"}, log=f"{folder}/watch.log"))
+    shared = wait_for("its tunnel", lambda: re.search(r"-W .*=(/tmp/dctl-ssh-\w+)", run(
+        ["ps", "-ww", "-o", "args", "--ppid", str(watch.pid)]).out), 60, 0.1)[1]
+    watch.process.send_signal(signal.SIGHUP)
+    wait_for("the end of the master and its folder",
+             lambda: not Path(shared).exists() and shared not in run(["ps", "-eww", "-o", "args"]).out,
+             60, 0.1)
+
+
 def ssh_alone_is_enough(running):
     """The deployer has a network namespace of its own, and the platform listens on loopback."""
     deployer = Deployer(running)
@@ -120,6 +135,7 @@ def ssh_alone_is_enough(running):
                 "-o", "json"], env={"PATH": f"{folder}:{deployer.board.env['PATH']}"}, seconds=200)
     check(done.json()["services"][0]["healthy"] == 1, "dctl status gets through too")
     console_gets_through(running, deployer, sshd)
+    a_signal_leaves_no_master(running, deployer)
     for words in (["apps"], ["rollback", "echo"]):
         done = run(["dctl", "machine", *words, "--context=ssh://192.0.2.1"],
                    env={"PATH": f"{folder}:{deployer.board.env['PATH']}"})

@@ -25,6 +25,7 @@ struct connection {
     struct connection *next;
     const char *destination;
     const char *folder, *socket; /* NULL = the user's configuration has a ControlPath */
+    FILE *watcher;               /* may be NULL */
     bool persists;               /* by that configuration */
 };
 
@@ -36,6 +37,17 @@ bool host_is_destination(const char *text)
     static const char letters[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.@:/[]%";
     return text[0] != '\0' && text[0] != '-' && text[strspn(text, letters)] == '\0';
+}
+
+/* A shell that cleans up when its input ends, so also if a signal ends dctl. Sessions may finish. */
+static FILE *start_watcher(struct dctl *d, const struct connection *c)
+{
+    const char *script = chassis_arena_printf(
+        &d->arena,
+        "trap '' HUP INT QUIT TERM; exec >/dev/null 2>&1; read -r line; s=%s; "
+        "test -S $s && ssh -F /dev/null -O stop -S $s localhost; rm -f $s; rmdir %s",
+        c->socket, c->folder);
+    return popen(script, "we"); /* NOLINT(cert-env33-c): both paths are from mkdtemp */
 }
 
 static const struct connection *connection_to(struct dctl *d, const char *destination)
@@ -59,6 +71,7 @@ static const struct connection *connection_to(struct dctl *d, const char *destin
     c->folder = mkdtemp(chassis_arena_strdup(&d->arena, "/tmp/dctl-ssh-XXXXXX"));
     if (c->folder != NULL) {
         c->socket = chassis_arena_printf(&d->arena, "%s/socket", c->folder);
+        c->watcher = start_watcher(d, c);
     }
     return c;
 }
@@ -84,6 +97,9 @@ void host_ssh_close(struct dctl *d)
             unlink(c->socket);
         }
         rmdir(c->folder);
+        if (c->watcher != NULL) {
+            pclose(c->watcher);
+        }
     }
     connections = NULL;
 }
@@ -101,7 +117,7 @@ static const char *const *command_line(struct dctl *d, const char *wrapper,
     *word++ = "-oServerAliveCountMax=4";
     if (!c->persists) {
         *word++ = "-oControlMaster=auto";
-        *word++ = "-oControlPersist=300"; /* also how long it outlives a dctl that is killed */
+        *word++ = "-oControlPersist=300";
     }
     if (c->socket != NULL) {
         *word++ = chassis_arena_printf(&d->arena, "-oControlPath=%s", c->socket);
