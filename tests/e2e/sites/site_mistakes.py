@@ -56,6 +56,22 @@ def a_class_loses_a_stream(running):
     check([e["site"] for e in events(centre, "alarms")] == ["a"], "dctl copies the events of a site")
 
 
+def a_record_that_reaches_no_site_gets_a_warning(running):
+    centre = Centre(running, records=True)
+
+    def warning(folder):
+        return centre.kv("set", f"{folder}/draft/update", "hold").err
+    check(warning("site/a") == "", "without classes the keys mean nothing")
+    centre.ask(*CLASS)
+    centre.ask(*CLASS[:3], "raw", "--type", "bytes")
+    centre.add("a")
+    centre.add("b", of="raw")
+    wait_for("a misspelt class", lambda: "'shpo' does not exist" in warning("site-class/shpo"), PATIENCE, 0.5)
+    check("site 'c' does not exist" in warning("site/c"), "a misspelt site")
+    check("does not copy its type" in warning("site/b"), "a class without text")
+    check(warning("site/a") == warning("site-class/shop") == "", "right ones get none")
+
+
 def a_move_counts_waiting_commands(running):
     centre = Centre(running)
     centre.ask(*CLASS)
@@ -105,4 +121,4 @@ def devices_get_the_time_of_the_centre(running):
 
 
 main(a_class_loses_a_stream, a_move_counts_waiting_commands, a_board_that_is_locked_out_is_admitted,
-     devices_get_the_time_of_the_centre)
+     devices_get_the_time_of_the_centre, a_record_that_reaches_no_site_gets_a_warning)

@@ -15,6 +15,7 @@ def a_class_sets_the_rules_and_limits_of_its_streams(running):
     for wrong, reason in ((["type=a.>.b"], "takes[0]"), (["type=" + "a" * 100] * 9, "at most 800")):
         done = dctl(centre.address, *STREAM, *(f"--take={rule}" for rule in wrong))
         check(done.code != 0 and reason in done.err, done.err.strip())
+    check("at least 1KiB" in dctl(centre.address, *STREAM, "--max-bytes=8").err, "a size without its unit")
     centre.ask(*STREAM, "--take", "type=reading.>", "--max-events", "7")
     centre.ask(*STREAM, "--max-bytes", "8MiB", "--when-full", "refuse-new")
     centre.ask("sites", "class", "set", "shop", "--up", "readings", "--up", "alarms")

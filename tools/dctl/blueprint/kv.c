@@ -57,7 +57,11 @@ static int set(struct dctl *d, char *key, const char *argument, bool raw, const 
         req.expected_revision = *expected;
     }
     int rc = DCTL_CALL(d, key_value_set, dctl_request_id(d), &req, &res, err);
-    return rc != 0 ? rc : written(d, res->key, res->meta);
+    if (rc != 0) {
+        return rc;
+    }
+    dctl_kv_check_site_record(d, key, req.value->type_url);
+    return written(d, res->key, res->meta);
 }
 
 static int cmd_set(struct dctl *d, int argc, char **argv, struct chassis_error *err)

@@ -9,7 +9,7 @@
 #include "catalyst/sites/site/internal.h"
 #include "runtime/size_defaults.h"
 
-enum { SOON_MS = 100, RETRY_MS = 10000, QUICK_ROUNDS = 50, DISK_TENTHS = 5 };
+enum { SOON_MS = 100, RETRY_MS = 10000, QUICK_ROUNDS = 50, DISK_TENTHS = 5, BYTES_MIN = 1024 };
 
 struct cat_class_streams {
     struct cat_own_site *site;
@@ -24,6 +24,12 @@ int cat_stream_settings_apply(const SITE(StreamSettings) * settings,
                               struct cat_selection rules[CAT_SELECTIONS_MAX],
                               struct cat_stream_config *config, struct chassis_error *err)
 {
+    if (settings->bytes_max != 0 && settings->bytes_max < BYTES_MIN) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                 "a limit of %" PRIu64
+                                 " bytes holds hardly an event: give at least 1KiB",
+                                 settings->bytes_max);
+    }
     for (size_t i = 0; i < MIN(settings->n_takes, CAT_SELECTIONS_MAX); i++) {
         const SITE(SubjectRule) *rule = settings->takes[i];
         rules[i] =
