@@ -1,6 +1,7 @@
 /* The journal of a service's streams: its own with two threads, or that of the consensus node. */
 #include "runtime/streams.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -11,6 +12,7 @@
 #include "consensus/options.h"
 #include "journal/damage.h"
 #include "journal/holes.h"
+#include "os/files.h"
 #include "runtime/size_defaults.h"
 #include "runtime/internal.h"
 #include "runtime/repair/files.h"
@@ -120,6 +122,28 @@ static int open_node(struct chassis *c, const struct chassis_consensus_options *
 
 /* ---- a lone node ---- */
 
+static int open_lone(struct chassis *c, struct chassis_journal_options o, struct chassis_error *err)
+{
+    struct runtime_streams *k = streams_of(c);
+    char scratch[PATH_MAX];
+    int rc = chassis_journal_open(&o, &k->lone, err);
+    if (k->wanted.damage == NULL) {
+        return rc;
+    }
+    snprintf(scratch, sizeof scratch, "%s/rescue-journal", c->settings.data_directory);
+    o.directory = scratch;
+    if (rc == 0) {
+        chassis_os_remove_tree(scratch);
+    }
+    if ((rc != CHASSIS_CORRUPT && rc != -EIO) || chassis_os_remove_tree(scratch) != 0 ||
+        chassis_journal_open(&o, &k->lone, &(struct chassis_error){0}) != 0) {
+        return rc;
+    }
+    *k->wanted.damage = *err;
+    chassis_error_clear(err);
+    return 0;
+}
+
 static int start_lone(struct chassis *c, void *data, struct chassis_error *err)
 {
     struct runtime_streams *k = data;
@@ -144,7 +168,7 @@ static int start_lone(struct chassis *c, void *data, struct chassis_error *err)
     if (rc < 0) {
         return chassis_error_code(err, rc, "make directory '%s'", parent);
     }
-    rc = chassis_journal_open(&o, &k->lone, err);
+    rc = open_lone(c, o, err);
     if (rc == 0) {
         k->streams = chassis_streams_lone(k->lone);
         chassis_runtime_with_journal_checks(c, k->lone);

@@ -15,6 +15,9 @@ struct chassis_runtime_streams {
     struct chassis_streams_options options;
     /* For a backup that allows gaps: appends the payload that replaces a lost record. May be NULL. */
     void (*stand_in)(uint32_t stream, uint64_t index, struct chassis_buf *out);
+    /* If not NULL, a lone node with a damaged journal leaves that alone, and starts with an empty one
+     * that the next start deletes. This then gets the cause, and the service must refuse its calls. */
+    struct chassis_error *damage;
 };
 /* Call it before the service adds its runners and closers. `configure` runs on the main thread when
  * the configuration is read, also for commands that do not serve: it should change no file. */

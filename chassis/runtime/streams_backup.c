@@ -71,6 +71,10 @@ static void begin(struct sending *s, uint64_t index)
         backup_sender_fail(&s->sender, CHASSIS_SHUTTING_DOWN, "the node is shutting down");
         return;
     }
+    if (wanted->damage != NULL && wanted->damage->code != 0) {
+        backup_sender_fail(&s->sender, CHASSIS_CORRUPT, wanted->damage->text);
+        return;
+    }
     s->backup = chassis_streams_backup_begin(&(struct chassis_streams_backup_options){
         .journal = chassis_streams_journal(chassis_runtime_streams(c)),
         .worker = chassis_workers(c),

@@ -2,6 +2,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include <chassis/interceptor.h>
+
 #include "catalyst/event/build.h"
 #include "catalyst/broker/catalog.h"
 #include "catalyst/broker/journal_log.h"
@@ -49,7 +51,8 @@ static struct {
     struct cat_service service;
     struct cat_device_port devices;
     struct cat_site_role sites;
-    struct cat_term term; /* its options are filled in by the tables of keys */
+    struct cat_term term;        /* its options are filled in by the tables of keys */
+    struct chassis_error damage; /* of the journal of a lone site */
 } node;
 
 static int64_t wall_ns(void *data)
@@ -64,6 +67,31 @@ static bool is_replicated(const struct chassis_settings *s)
     snprintf(path, sizeof path, "%s/consensus/identity", s->data_directory);
     return journal.replicated || s->raft_members.n > 1 || s->raft_join == SETTINGS_JOIN_AUTO ||
            access(path, F_OK) == 0;
+}
+
+/* A site with a damaged journal runs only for its link, so that it can be repaired from the centre. */
+static int refuse_if_damaged(struct chassis_call *call, void *data, struct chassis_error *err)
+{
+    const void *owner = chassis_call_data(call);
+    return node.damage.code != 0 && (owner == &node.service || owner == &node.devices)
+               ? chassis_error_set(err, CHASSIS_UNAVAILABLE, "%s", node.damage.text)
+               : 0;
+}
+
+static enum chassis_check_state check_rescue(void *data, struct chassis_buf *ret_why)
+{
+    chassis_buf_append_str(ret_why, node.damage.text);
+    return CHASSIS_CHECK_FAILING;
+}
+
+static void begin_rescue(struct chassis *c)
+{
+    chassis_error_wrap(&node.damage, "the journal is damaged, so only the link to the centre runs");
+    chassis_log_error(chassis_logger(c), "no events are served", chassis_f_err(&node.damage));
+    chassis_with_check(c, "rescue", check_rescue, NULL);
+    node.sites.rescue = true;
+    node.devices.port = 0;
+    node.term.mqtt.options.url = "none";
 }
 
 static int configure(struct chassis *c, struct chassis_runtime_streams *ret,
@@ -105,6 +133,10 @@ static int configure(struct chassis *c, struct chassis_runtime_streams *ret,
     };
     if (ret->replicated) {
         node.term.gate = cat_gate_new(c, &node.service, &node.devices);
+    } else if (cat_site_role_is_site(&node.sites)) {
+        ret->damage = &node.damage;
+        chassis_with_interceptor(
+            c, &(struct chassis_interceptor){.name = "rescue", .begin = refuse_if_damaged});
     }
     return 0;
 }
@@ -137,6 +169,9 @@ static int init_engines(struct chassis *c, struct chassis_error *err)
 static int start(struct chassis *c, void *data, struct chassis_error *err)
 {
     struct cat_term *t = &node.term;
+    if (node.damage.code != 0) {
+        begin_rescue(c);
+    }
     cat_access_start(chassis_runtime_server(c), &node.service);
     node.service.loop = chassis_loop(c);
     node.service.streams = chassis_runtime_streams(c);

@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "catalyst/rpc/sites.h"
 #include "catalyst/sites/target.h"
 #include "platform/blueprint.h"
 #include "runtime/cluster/service.h"
@@ -71,6 +72,7 @@ static int open_site(struct cat_site_role *r, struct chassis_error *err)
                                                  .reachable = r->reachable,
                                                  .report_ms = r->report_ms,
                                                  .trusts_clock = r->trusts_clock,
+                                                 .rescue = r->rescue,
                                                  .update_file = r->update_file,
                                                  .directory = r->directory,
                                                  .started_ns = r->started_ns,
@@ -175,6 +177,24 @@ static enum chassis_check_state check_copying(void *data, struct chassis_buf *re
     return CHASSIS_CHECK_DEGRADED;
 }
 
+void cat_site_ping(struct chassis_call *call, const SITE(PingRequest) * req)
+{
+    const struct cat_site_role *r = cat_service_of(call)->sites;
+    struct cat_own_site_ping ping = {.problem = "no link to the centre"};
+    SITE(PingResponse) res = SITE_INIT(PING_RESPONSE);
+    if (r->file == NULL && r->unusable.code == 0) {
+        chassis_call_fail(call, CHASSIS_NOT_FOUND, "this Catalyst is no site");
+        return;
+    }
+    if (r->site != NULL) {
+        ping = cat_own_site_ping(r->site);
+    }
+    res.heard = ping.heard;
+    res.problem = UNCONST(ping.problem);
+    res.copying = ping.copying;
+    chassis_call_reply(call, &res);
+}
+
 static bool find_file(const struct cat_site_role *r, char ret_path[PATH_MAX])
 {
     const char *config = chassis_runtime_config_file(r->chassis);
@@ -187,6 +207,12 @@ static bool find_file(const struct cat_site_role *r, char ret_path[PATH_MAX])
     snprintf(ret_path, PATH_MAX, "%.*ssite", (int)(name - config), config);
     return strcmp(name, PACKAGED_CONFIG) == 0 && stat(ret_path, &info) == 0 &&
            S_ISREG(info.st_mode);
+}
+
+bool cat_site_role_is_site(const struct cat_site_role *r)
+{
+    char path[PATH_MAX];
+    return r->port == 0 && find_file(r, path);
 }
 
 /* For dctl machine join. A node that has no usable file neither gives nor takes one. */

@@ -51,6 +51,7 @@ struct cat_site_role {
     struct cat_site_port *site_port;
     struct cat_site_file *file;    /* NULL = this is no site */
     struct chassis_error unusable; /* why not, although it should be one */
+    bool rescue;                   /* the journal is an empty substitute for a damaged one */
 
     /* Of the term. */
     struct cat_centre *centre;
@@ -63,6 +64,8 @@ struct cat_site_role {
 /* After cat_device_port_add: this starts later and closes earlier. */
 void cat_site_role_add(struct chassis *c, struct cat_service *catalyst,
                        struct cat_device_port *devices, struct cat_site_role *role);
+/* As soon as the configuration is read. */
+bool cat_site_role_is_site(const struct cat_site_role *role);
 /* In a runner's start, before the first term. `directory` is borrowed. */
 int cat_site_role_configure(struct cat_site_role *role, const char *directory,
                             size_t publish_bytes_max, struct chassis_error *err);

@@ -575,6 +575,7 @@ struct chassis_service cat_site_service(struct cat_service *catalyst)
         .list = list,
         .summary = summary,
         .call = call_site,
+        .ping = cat_site_ping,
         .connect = {.message = cat_site_connect_message, .end = cat_site_connect_end}};
     static const struct chassis_method_options options[] = {
         {.method = "*",

@@ -9,6 +9,9 @@
 #define SITE_INIT(name) DRAFT__SITE__V1__##name##__INIT
 #define UNCONST(text)   ((char *)(uintptr_t)(text))
 
+/* site_role.c */
+void cat_site_ping(struct chassis_call *call, const SITE(PingRequest) * req);
+
 /* site_connect.c */
 struct cat_site_connect { /* the state of a call */
     struct cat_tunnel *tunnel;

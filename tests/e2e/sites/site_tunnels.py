@@ -11,7 +11,7 @@ import lib  # noqa: F401
 import hosts
 
 hosts.enter_for_each_case()
-from catalysts import PATIENCE, Catalysts, ask  # noqa: E402
+from catalysts import PATIENCE, SMALL, Catalysts, ask  # noqa: E402
 from e2e import ALL, check, dctl, main, processes, run, wait_for  # noqa: E402
 from sites import Centre, Site, blueprint_flags, events  # noqa: E402
 from streams import wait_for_stream  # noqa: E402
@@ -47,6 +47,48 @@ def opened(address):
 
 def echoes(address):
     return dctl(address, "sites", "connect", "a.site", "echo", stdin="hello").out == "hello"
+
+
+def a_site_with_a_damaged_journal_is_reported_and_reached(running):
+    enter_internet()
+    centre = Centre(running)
+    centre.ask(*CLASS, "--down", "commands")
+    site = centre.site("a", records=True, flags=[f"--catalyst.site.reachable={echo_target()}"])
+    wait_for_stream(site, "readings", PATIENCE)
+    produce = ("events", "produce", "--stream", "readings", "--type", "t", "needle")
+    site.ask(*produce)
+    site.catalyst.stop()
+    segment = next(f for f in Path(site.catalyst.data, "journal").iterdir() if b"needle" in f.read_bytes())
+    sound, backup = segment.read_bytes(), f"{running.directory('backup')}/file"
+    for damaged in (sound.replace(b"needle", b"neddle"), bytes([sound[0] ^ 1]) + sound[1:]):
+        segment.write_bytes(damaged)
+        centre.ask("events", "produce", "--stream", "commands", "--type", "t", "-x", "site=a", "{}")
+        site.catalyst.spawn().listening(PATIENCE)
+        centre.until("a", "the damage", lambda s: s["connected"] and segment.name in str(s["findings"]))
+        check(echoes(centre.address) and not site.catalyst.ready(), "the tunnel works")
+        for words in (produce, ("cluster", "backup", backup)):
+            done = dctl(site.address, *words, "--timeout=1s")
+            check(done.code != 0 and "damaged" in done.err, f"and nothing else: {done.err}")
+        site.catalyst.stop()
+        check(segment.read_bytes() == damaged, "the journal is left alone")
+    segment.write_bytes(sound)
+    site.catalyst.start(PATIENCE)
+    site.ask(*produce)
+    wait_for("all events", lambda: len(events(site, "commands")) == len(events(centre, "readings")) == 2,
+             PATIENCE, 0.1)
+    check(not Path(site.catalyst.data, "rescue-journal").exists(), "the substitute is gone")
+
+    site.ask("cluster", "backup", backup)
+    site.catalyst.stop()
+    segment.write_bytes(damaged)
+    site.catalyst.spawn().listening(PATIENCE)
+    wait_for("the tunnel", lambda: echoes(centre.address), PATIENCE, 0.1)
+    segment.parent.rename(f"{segment.parent}.damaged")
+    done = run([f"{processes.BIN}/catalyst", "--restore", backup, *SMALL,
+                f"--service.data_directory={site.catalyst.data}"])
+    site.catalyst.stop()
+    site.catalyst.start(PATIENCE)
+    check(len(events(site, "readings")) == 2, f"a backup is restored while the tunnel stays {done.err}")
 
 
 def only_named_targets_are_reached_and_a_stalled_reader_delays_nothing(running):
@@ -180,5 +222,6 @@ def scp_works_behind_nat_at_64_kbit_while_a_backlog_drains(running):
 main(only_named_targets_are_reached_and_a_stalled_reader_delays_nothing,
      a_follower_relays_and_a_change_of_leader_ends_the_tunnel,
      tunnels_work_on_full_disks_and_settings_wait_for_room,
+     a_site_with_a_damaged_journal_is_reported_and_reached,
      scp_works_behind_nat_at_64_kbit_while_a_backlog_drains,
      *[frozen_callers_lose_their_tunnels] * ALL)

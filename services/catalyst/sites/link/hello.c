@@ -72,7 +72,9 @@ void cat_link_begin(struct cat_link *link)
     link->hello_due = all->o.centre;
     link->heard_ns = peer->heard_ns = chassis_now_ns(all->o.loop);
     peer->link = link;
-    attach(link, all->o.centre ? &routes : all->routes);
+    if (!all->o.copies_nothing) {
+        attach(link, all->o.centre ? &routes : all->routes);
+    }
     chassis_post_after(all->o.loop, &link->timer, 0);
     cat_link_wake(link);
     chassis_gauge_add(all->metrics.links, 1);

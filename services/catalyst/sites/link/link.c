@@ -294,6 +294,9 @@ static void on_ping(struct cat_link *link, const struct cat_fields *ping)
 static int on_flow_frame(struct cat_link *link, const struct cat_frame *frame,
                          struct chassis_error *err)
 {
+    if (link->all->o.copies_nothing) {
+        return 0;
+    }
     uint64_t route = frame->fields.number[FLOW_STREAM];
     struct cat_flow *f = route < link->n_flows ? link->flows[route] : NULL;
     if (f != NULL && !f->sends && frame->kind == FRAME_STORED && link->all->o.centre) {

@@ -111,6 +111,17 @@ void cat_links_disconnect(struct cat_links *all, const char *name, const char *w
     }
 }
 
+void cat_links_ping(struct cat_links *all)
+{
+    struct cat_link *link = find_peer(all, CAT_LINK_CENTRE)->link;
+    if (link != NULL && link->pinged_ns <= link->heard_ns) {
+        link->pinged_ns = chassis_now_ns(all->o.loop);
+        link->ping_due = true;
+        cat_link_wake(link);
+        chassis_post_after(all->o.loop, &link->timer, 0);
+    }
+}
+
 void cat_links_skip_settled(struct cat_links *all, const char *site)
 {
     const struct cat_peer *peer = find_peer(all, site);

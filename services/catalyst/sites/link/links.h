@@ -82,6 +82,7 @@ struct cat_links_options {
     const char *boot_id;
     uint64_t (*since_boot_ns)(void); /* NULL = the time of the loop */
     bool trusts_clock;               /* after a reboot, until the centre has sent its time */
+    bool copies_nothing;             /* at a site: it neither sends events nor asks for any */
     /* At a site: the routes until the centre has sent others. May be NULL. */
     const struct cat_link_routes *first_routes;
     uint64_t stream_bytes_max; /* of a stream that is created because it is missing; 0 = no limit */
@@ -104,6 +105,8 @@ int cat_links_send(struct cat_links *links, const char *peer, enum cat_link_kind
 /* Ends the peer's link, if it has one, and sends it the reason. Nothing more of that link is read.
  * A site dials again, so this also applies a change of its class. */
 void cat_links_disconnect(struct cat_links *links, const char *peer, const char *why);
+/* At a site. Without an answer the link ends after a minute. */
+void cat_links_ping(struct cat_links *links);
 /* These two at a centre, for the next link. The site may be a new board: what it has acknowledged so
  * far is never sent again. */
 void cat_links_skip_settled(struct cat_links *links, const char *site);

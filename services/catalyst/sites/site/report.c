@@ -196,7 +196,7 @@ static void finish(struct cat_own_site *s, const struct survey_report *found)
     const SITE(LastDeployment) *last = r->report.deployment;
     uint64_t now_ns = chassis_now_ns(s->loop), pause_ms = s->options.report_ms;
     take_checks(s);
-    if (r->first && r->report.n_problems + found->n_findings != 0 &&
+    if (r->first && !s->options.rescue && r->report.n_problems + found->n_findings != 0 &&
         now_ns - s->options.started_ns < BOOT_NS) {
         forget(r);
         session_pause(&r->session, SOON_MS * CHASSIS_NS_PER_MS);

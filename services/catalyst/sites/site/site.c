@@ -79,6 +79,18 @@ bool cat_own_site_is_well(struct cat_own_site *s, struct chassis_buf *ret_why)
     return true;
 }
 
+struct cat_own_site_ping cat_own_site_ping(struct cat_own_site *s)
+{
+    const struct cat_copies *c = &s->copies;
+    struct cat_own_site_ping ping = {.problem = c->refusal[0] != '\0' ? c->refusal : c->problem,
+                                     .copying = c->offer != 0 || (c->hash != 0 && !c->applied)};
+    if (!cat_links_connected(s->links, CAT_LINK_CENTRE, &ping.heard)) {
+        ping.problem = "no link to the centre";
+    }
+    cat_links_ping(s->links);
+    return ping;
+}
+
 const char *cat_own_site_uncopied(struct cat_own_site *s, uint64_t *ret_events)
 {
     return cat_links_uncopied(s->links, ret_events);
@@ -123,6 +135,7 @@ static int open_links(struct cat_own_site *s, struct chassis_error *err)
                                               .boot_id = has_boot_id ? s->boot_id : NULL,
                                               .since_boot_ns = since_boot_ns,
                                               .trusts_clock = s->options.trusts_clock,
+                                              .copies_nothing = s->options.rescue,
                                               .first_routes = &s->options.file->routes,
                                               .stream_bytes_max = s->stream_bytes_max,
                                               .memory_max = s->options.memory_max};

@@ -25,6 +25,7 @@ struct cat_own_site_options {
     struct chassis_config_list callable, reachable;
     uint64_t report_ms;
     bool trusts_clock;
+    bool rescue; /* the journal is an empty substitute for a damaged one */
     const char *update_file;
     const char *directory; /* of the journal */
     uint64_t started_ns;   /* of the process, as chassis_now_ns */
@@ -36,6 +37,13 @@ int cat_own_site_open(const struct cat_own_site_options *options, struct cat_own
 void cat_own_site_close(struct cat_own_site *site, void (*closed)(void *data), void *data);
 /* Else appends the cause. */
 bool cat_own_site_is_well(struct cat_own_site *site, struct chassis_buf *ret_why);
+
+struct cat_own_site_ping { /* as draft.site.v1.PingResponse; the text is borrowed */
+    uint64_t heard;
+    const char *problem;
+    bool copying;
+};
+struct cat_own_site_ping cat_own_site_ping(struct cat_own_site *site);
 
 /* Why a stream is not as its class says; NULL = all are. */
 const char *cat_own_site_settings_problem(const struct cat_own_site *site);
