@@ -3,6 +3,7 @@
 Commands after a reboot without a link.
 
 The board is made of namespaces, and a script stands in for systemd."""
+import signal
 import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -11,7 +12,7 @@ from pathlib import Path
 import lib  # noqa: F401
 import hosts
 from catalysts import PATIENCE, SMALL
-from e2e import check, dctl, main, processes, wait_for
+from e2e import ALL, check, dctl, main, processes, wait_for
 from follower import Board
 from sites import QUICK, Centre, blueprint_flags, events
 from streams import wait_for_stream
@@ -107,11 +108,56 @@ def a_hold_is_awaited_and_leaves_nothing_half_done(running):
     check("is applied" in board.ok("pull") and "echo@2" in board.running(), "and so is a repair")
     p.publish(1)
     check("is held" in board.ok("pull"), "but not the next update")
-    board.stop_units()
-    processes.rmtree("/var/lib/draft/releases")
-    processes.rmtree("/var/lib/draft/blobs")
-    Path("/run/systemd/system/draft-app-echo@2.service").unlink()
-    board.refuses("it is held, but echo")
+    if not ALL:
+        return
+    stage("field")
+    board.ok("pull")
+    p.publish(2, services=("echo", "second"))
+    board.ok("pull")
+    board.ok("rollback", "echo", "--foreground")
+    stage("hold")
+    p.publish(2, services=("echo", "second"))
+    board.ok("pull")
+    Path("/var/lib/draft/apps/second/state").unlink()
+    board.refuses("it is held, but second")  # its repair would undo the rollback
+
+
+def a_lost_state_is_repaired_with_the_update_before_the_held_one(running):
+    board, _, _, stage = staged_board(running)
+    p, state = board.project, Path("/var/lib/draft/apps/echo/state")
+    p.publish(1)
+    old = p.update.read_bytes()
+    board.ok("follow", f"{board.server.url}/field", "--public-key", p.public_key)
+    board.ok("pull")
+    stage("hold")
+    p.publish(2)
+    new = p.update.read_bytes()
+    for when in ("before", "after"):
+        board.stop_units()
+        state.unlink()
+        check("1 of field is applied" in board.ok("pull") and board.running(), f"{when} 2 is fetched")
+        if when == "after":
+            p.update.write_bytes(old)
+            board.refuses("older than update 2")
+            p.update.write_bytes(new)
+        check("2 of field is held" in board.ok("pull"), "which stays held")
+    stage("field")
+    check("2 of field is applied" in board.ok("pull"), "until the hold ends")
+
+
+def a_hold_is_seen_over_a_stalled_link_and_with_any_site_file(running):
+    board, centre, site, stage = staged_board(running)
+    Path("/etc/draft/catalyst.yaml").touch()
+    board.env["DRAFT_EVENTS_ENDPOINT"] = site.address
+    board.project.publish(1)
+    board.ok("follow", f"{board.server.url}/field", "--public-key", board.project.public_key)
+    stage("field")
+    centre.catalyst.server.freeze()
+    centre.kv("set", "site-class/shop/draft/update", "hold")
+    board.refuses("the centre does not answer", "pull", "--timeout=5s")
+    centre.catalyst.server.process.send_signal(signal.SIGCONT)
+    wait_for("the hold", lambda: site.value("draft/update") == "hold", PATIENCE, 0.1)
+    check("is held" in board.ok("pull") and not board.running(), "nothing was started")
 
 
 def the_centre_stages_updates(running):
@@ -190,4 +236,6 @@ def commands_are_held_after_a_reboot(running):
 
 
 main(a_board_joins_offline_and_reports_its_update, the_centre_stages_updates,
+     a_lost_state_is_repaired_with_the_update_before_the_held_one,
+     a_hold_is_seen_over_a_stalled_link_and_with_any_site_file,
      a_hold_is_awaited_and_leaves_nothing_half_done, commands_are_held_after_a_reboot)

@@ -309,8 +309,12 @@ int follower_state_read(struct dctl *d, const struct follower_source *source,
         s.floor = s.update.number;
         const struct dctl_node *begun = dctl_find(map, "begun");
         s.begun = begun != NULL && begun->boolean;
-    } else if (strcmp(text_of(map, "trust", ""), s.trust) == 0) {
-        (void)dctl_parse_number(text_of(map, "floor", ""), &s.floor);
+        verify(d, source, chassis_view_str(text_of(map, "applied", "")), &s.applied,
+               &(struct chassis_error){0});
+    }
+    /* After a repair under a hold, the floor is that of the held update. */
+    if (strcmp(text_of(map, "trust", ""), s.trust) == 0 && (s.update.number == 0 || s.begun)) {
+        add_floor(d, &s, s.trust, text_of(map, "floor", ""));
     }
     if (source->also != NULL) {
         read_floors(d, map, &s);
@@ -406,6 +410,9 @@ int follower_state_write(struct dctl *d, const struct follower_state *state,
     dctl_add_text(a, map, "refusal", state->refusal);
     dctl_add_copy(a, map, "events", state->events);
     dctl_add_text(a, map, "update", state->update.text);
+    if (state->phase != FOLLOWER_APPLIED && state->applied.number != 0) {
+        dctl_add_text(a, map, "applied", state->applied.text);
+    }
     int rc = write_map(d, FOLLOWER_STATE, map, err);
     if (rc == 0) {
         follower_result_write(d, state);
@@ -449,4 +456,42 @@ static bool has_new_secret(struct dctl *d, const struct follower_state *s)
 bool follower_needs_repair(struct dctl *d, const struct follower_state *state)
 {
     return has_lost_service(d, state) || has_new_secret(d, state);
+}
+
+/* False if a later update or a rollback has switched a service, which a repair would take back. */
+static bool runs_only(struct dctl *d, const struct follower_state *s)
+{
+    for (const struct dctl_node *n = s->services->first; n != NULL; n = n->next) {
+        const char *service = (const char *)n->text.data;
+        const deploy_deployment *wanted = update_find(&s->update, service);
+        deploy_state *app;
+        if (deploy_is_name(service) &&
+            app_state_read(d, service, &app, &(struct chassis_error){0}) == 0 &&
+            app->good != NULL &&
+            (wanted == NULL || !deploy_same(d, app->good->deployment, wanted))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool follower_repairs_under_hold(struct dctl *d, struct follower_state *state)
+{
+    if (!state->held || state->update.number == 0) {
+        return false;
+    }
+    if (state->phase != FOLLOWER_PENDING) {
+        return follower_needs_repair(d, state);
+    }
+    if (state->begun) {
+        return true;
+    }
+    struct follower_state before = *state;
+    before.update = state->applied;
+    before.phase = FOLLOWER_APPLIED;
+    if (!follower_needs_repair(d, &before) || !runs_only(d, &before)) {
+        return false;
+    }
+    *state = before;
+    return true;
 }

@@ -37,7 +37,8 @@ enum follower_phase {
 };
 
 struct follower_state {
-    struct update update; /* number 0 = none */
+    struct update update;  /* number 0 = none */
+    struct update applied; /* the last one, while a later one is pending or has failed */
     /* Lower numbers are refused. It is kept apart from the update, which may get damaged, and counts
      * while the source has the environment and keys of which `trust` is a digest. */
     uint64_t floor;
@@ -76,6 +77,9 @@ const char *follower_phase_word(const struct follower_state *state);
 bool follower_has_name(const struct dctl_node *list, const char *name);
 /* Whether the last update must be applied again, for a lost service or a new secret. */
 bool follower_needs_repair(struct dctl *d, const struct follower_state *state);
+/* Whether a repair must go before a held update. If that update was accepted, the state returns to
+ * the applied one. */
+bool follower_repairs_under_hold(struct dctl *d, struct follower_state *state);
 /* Removes unfinished downloads, except those of `update`. */
 void follower_remove_parts(const struct update *update);
 /* Gets the source's present update, and verifies its signature and environment. */
@@ -100,6 +104,10 @@ struct dctl_node *follower_describe(struct dctl *d, const struct follower_source
 /* Adds the event draft.update.`what` to the state, if this machine has a Catalyst. */
 void follower_add_event(struct dctl *d, const struct follower_source *source,
                         struct follower_state *state, const char *what);
+/* After each run. Only a new reason is written, and is an event. */
+void follower_note_refusal(struct dctl *d, const struct follower_source *source,
+                           struct follower_state *state, bool postponed,
+                           const struct chassis_error *err);
 int follower_connect_to_catalyst(struct dctl *d, struct chassis_error *err);
 /* Sends the state's events. They stay in it if Catalyst does not store them. Problems are
  * printed, unless the command's own error `reported` has the same. */

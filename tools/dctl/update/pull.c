@@ -6,14 +6,13 @@
 #include <unistd.h>
 
 #include "apps/apps.h"
-#include "base/backoff.h"
 #include "deployment/ssh.h"
 #include "displaced.h"
 #include "follower.h"
 #include "member/member.h"
 #include "pause.h"
 
-enum { TRIALS_MAX = 3, PAUSE_RUNS_MAX = 16 };
+enum { TRIALS_MAX = 3 };
 
 struct pull {
     struct dctl *d;
@@ -22,7 +21,7 @@ struct pull {
     struct download download;
     FILE *log;         /* where the steps are shown */
     bool postponed;    /* the error of this run lengthens no pause */
-    const char *needy; /* a service that has lost its release or has a new secret; NULL = none */
+    const char *needy; /* a service that needs a repair; NULL = none */
 };
 
 /* --- accepting --- */
@@ -87,6 +86,7 @@ static int accept_update(struct pull *p, struct chassis_error *err)
                                        "of that number; publish it with a higher --number",
                                        offered.number);
     }
+    p->state.applied = before.phase == FOLLOWER_APPLIED ? before.update : before.applied;
     p->state.update = offered;
     p->state.floor = offered.number;
     p->state.begun = false;
@@ -161,7 +161,10 @@ static enum step step_for(struct pull *p, const deploy_deployment *deployment,
     const deploy_result *last = app->result;
     bool tried = last != NULL && last->number == deployment->number;
     p->state.begun |= deploy_number_of(app->good) == deployment->number;
-    if (app->good != NULL && (app->secrets_changed || !app_unit_exists(p->d, app->good))) {
+    bool lost = app->good != NULL ? !app_unit_exists(p->d, app->good)
+                                  : app->last_number == 0 &&
+                                        update_find(&p->state.applied, deployment->service) != NULL;
+    if (lost || (app->good != NULL && app->secrets_changed)) {
         p->needy = deployment->service;
     } else if (app->good != NULL && deploy_same(p->d, app->good->deployment, deployment)) {
         return STEP_NONE;
@@ -411,7 +414,7 @@ static int get_ready(struct pull *p, const enum step steps[UPDATE_SERVICES_MAX],
     return problem != NULL ? postpone(p, problem, err) : 0;
 }
 
-/* The held update has replaced the one that a repair would apply. */
+/* A repair that is still needed here cannot be made with the applied update. */
 static int hold(struct pull *p, struct chassis_error *err)
 {
     if (p->needy == NULL) {
@@ -420,7 +423,8 @@ static int hold(struct pull *p, struct chassis_error *err)
     p->postponed = true;
     return chassis_error_set(
         err, CHASSIS_FAILED_PRECONDITION,
-        "it is held, but %s has lost its release or has a new secret: end the hold, or use --retry",
+        "it is held, but %s has lost its state or release, or has a new secret: "
+        "end the hold, or use --retry",
         p->needy);
 }
 
@@ -476,47 +480,14 @@ static int apply(struct pull *p, struct chassis_error *err)
 
 /* --- one run --- */
 
-/* A link that is down is normal for a board, and is tried again at the next run. */
-static bool is_refusal(int code)
-{
-    return code != 0 && code != CHASSIS_UNAVAILABLE && code != CHASSIS_CANCELLED &&
-           code != CHASSIS_BUSY;
-}
-
-/* Each refusal doubles the pause, but the clock is looked at in every run. Only a new reason is written, and is an event. */
-static void note_refusal(struct pull *p, const struct chassis_error *err)
-{
-    struct dctl *d = p->d;
-    struct chassis_buf plain = {0};
-    dctl_write_plain(chassis_view_str(is_refusal(err->code) ? chassis_error_text(err) : ""), false,
-                     &plain);
-    const char *refusal = MACHINE_TEXT(d, "%.*s", CHASSIS_VIEW_ARG(plain));
-    chassis_buf_fini(&plain);
-    if (err->code == 0 || p->postponed) {
-        unlink(FOLLOWER_PAUSE);
-    } else if (is_refusal(err->code)) {
-        uint64_t refusals = MIN(pause_read(d).refusals, (uint64_t)PAUSE_RUNS_MAX);
-        uint64_t period = backoff_ceiling(1, PAUSE_RUNS_MAX, (unsigned)refusals);
-        pause_write(d, (struct pause){refusals + 1, period - 1});
-    } else {
-        return;
-    }
-    if (strcmp(refusal, p->state.refusal) == 0) {
-        return;
-    }
-    p->state.refusal = refusal;
-    if (err->code != 0) {
-        follower_add_event(d, &p->source, &p->state, "refused");
-    }
-    follower_state_write(d, &p->state, &(struct chassis_error){0}); /* the disk may be the cause */
-}
-
 /* An accepted update goes on whatever the source says now, so a trial needs no network. */
 static int attempt(struct pull *p, struct chassis_error *err)
 {
     struct follower_state *s = &p->state;
     struct chassis_error source_err = {0};
-    accept_update(p, &source_err);
+    if (!follower_repairs_under_hold(p->d, s)) {
+        accept_update(p, &source_err);
+    }
     if (s->update.number != 0 && s->phase != FOLLOWER_PENDING &&
         (dctl_flag(p->d, "retry") || follower_needs_repair(p->d, s))) {
         s->begun = true; /* this machine has tried that update before */
@@ -559,7 +530,7 @@ static int run(struct pull *p, struct chassis_error *err)
     }
     int rc = attempt(p, err);
     outage_note(d, rc == CHASSIS_UNAVAILABLE);
-    note_refusal(p, err);
+    follower_note_refusal(d, &p->source, s, p->postponed, err);
     follower_result_write(d, s);
     follower_send_events(d, s, err);
     if (rc != 0) {

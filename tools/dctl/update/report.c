@@ -1,14 +1,17 @@
 /* What became of an update, as a tree and as events: see follower.h. */
 #include <chassis/uuid.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "apps/apps.h"
+#include "base/backoff.h"
 #include "catalyst/event.h"
 #include "follower.h"
 #include "member/member.h"
+#include "pause.h"
 
-enum { EVENTS_MAX = 16, SEND_MS = 5000 };
+enum { EVENTS_MAX = 16, SEND_MS = 5000, PAUSE_RUNS_MAX = 16 };
 
 static void add_service(struct dctl *d, struct dctl_node *list, const deploy_deployment *wanted,
                         uint64_t number)
@@ -149,4 +152,40 @@ void follower_send_events(struct dctl *d, struct follower_state *state,
         strstr(reported->text, err.text) == NULL) {
         dctl_printf(d->err, "dctl: %s\n", chassis_error_text(&err));
     }
+}
+
+/* A link that is down is normal for a board, and is tried again at the next run. */
+static bool is_refusal(int code)
+{
+    return code != 0 && code != CHASSIS_UNAVAILABLE && code != CHASSIS_CANCELLED &&
+           code != CHASSIS_BUSY;
+}
+
+/* Each refusal doubles the pause, but the clock is looked at in every run. */
+void follower_note_refusal(struct dctl *d, const struct follower_source *source,
+                           struct follower_state *state, bool postponed,
+                           const struct chassis_error *err)
+{
+    struct chassis_buf plain = {0};
+    dctl_write_plain(chassis_view_str(is_refusal(err->code) ? chassis_error_text(err) : ""), false,
+                     &plain);
+    const char *refusal = MACHINE_TEXT(d, "%.*s", CHASSIS_VIEW_ARG(plain));
+    chassis_buf_fini(&plain);
+    if (err->code == 0 || postponed) {
+        unlink(FOLLOWER_PAUSE);
+    } else if (is_refusal(err->code)) {
+        uint64_t refusals = MIN(pause_read(d).refusals, (uint64_t)PAUSE_RUNS_MAX);
+        uint64_t period = backoff_ceiling(1, PAUSE_RUNS_MAX, (unsigned)refusals);
+        pause_write(d, (struct pause){refusals + 1, period - 1});
+    } else {
+        return;
+    }
+    if (strcmp(refusal, state->refusal) == 0) {
+        return;
+    }
+    state->refusal = refusal;
+    if (err->code != 0) {
+        follower_add_event(d, source, state, "refused");
+    }
+    follower_state_write(d, state, &(struct chassis_error){0}); /* the disk may be the cause */
 }

@@ -6,8 +6,7 @@
 #include <poll.h>
 #include <unistd.h>
 
-#include "base/array.h"
-#include "cli/connect.h"
+#include "catalyst/sites.h"
 #include "follower.h"
 #include "member/member.h"
 #include "os/os.h"
@@ -19,6 +18,8 @@
 
 enum {
     READ_MS = 5000,
+    ANSWER_MS = 15000, /* unless there is --timeout */
+    POLL_MS = 100,
     LINK_MS = 90000, /* longer than the longest pause between two dials */
     COPY_MS = 5000,  /* for the records to follow a new link */
 };
@@ -102,28 +103,58 @@ void follower_stage(struct dctl *d, struct follower_source *source, bool refresh
     }
 }
 
-/* By Catalyst's check "centre", which also has causes that concern only events. */
+static int ping(struct dctl *d, SITE(PingResponse) * *ret_res, struct chassis_error *err)
+{
+    const SITE(PingRequest) req = SITE_INIT(PING_REQUEST);
+    return DCTL_READ(d, sites_ping, &req, ret_res, err);
+}
+
+/* Catalyst may be down, or have its key from a drop-in of its unit, so both sources count. */
+static bool is_site(struct dctl *d)
+{
+    const char *yaml = machine_yaml(d, MACHINE_CATALYST);
+    struct machine_config config = {0};
+    struct chassis_error ignored = {0};
+    SITE(PingResponse) * res;
+    if (access(MACHINE_SITE, F_OK) == 0) {
+        return true;
+    }
+    if (access(yaml, F_OK) != 0) {
+        return false;
+    }
+    machine_config_read(d, MACHINE_CATALYST, yaml, &config, &ignored);
+    return config.site_file != NULL ||
+           (follower_connect_to_catalyst(d, &ignored) == 0 && ping(d, &res, &ignored) == 0);
+}
+
+/* A link may have died unnoticed, so the centre must answer. The first answer may overtake the offer
+ * of new records, so it takes two. */
 static int check_link(struct dctl *d, struct chassis_error *err)
 {
-    static const char *const causes[] = {"no link", "the centre's records", "the centre sends no"};
-    Draft__Cluster__V1__StatusRequest req = DRAFT__CLUSTER__V1__STATUS_REQUEST__INIT;
-    Draft__Cluster__V1__StatusResponse *res;
-    if (follower_connect_to_catalyst(d, err) != 0 ||
-        DCTL_READ(d, cluster_status, &req, &res, err) != 0) {
+    SITE(PingResponse) * res;
+    if (follower_connect_to_catalyst(d, err) != 0 || ping(d, &res, err) != 0) {
         return chassis_error_wrap(err, "ask Catalyst");
     }
-    for (size_t i = 0; i < res->n_nodes; i++) {
-        for (size_t k = 0; k < ARRAY_LEN(causes); k++) {
-            const char *cause = strstr(res->nodes[i]->problems, causes[k]);
-            if (cause != NULL) {
-                return chassis_error_set(err, CHASSIS_UNAVAILABLE, "%.*s",
-                                         (int)strcspn(cause, ":;"), cause);
-            }
+    uint64_t until_ns =
+        chassis_os_monotonic_ns() + dctl_duration_ms(d, "timeout", ANSWER_MS) * CHASSIS_NS_PER_MS;
+    for (unsigned answers = 0; res->problem[0] == '\0';) {
+        if (answers >= 2 && !res->copying) {
+            return 0;
         }
+        if (chassis_os_monotonic_ns() >= until_ns) {
+            return chassis_error_set(err, CHASSIS_UNAVAILABLE, "%s",
+                                     res->copying ? "the centre's records are still on their way"
+                                                  : "the centre does not answer");
+        }
+        uint64_t heard = res->heard;
+        poll(NULL, 0, POLL_MS);
+        if (ping(d, &res, err) != 0) {
+            return chassis_error_wrap(err, "ask Catalyst");
+        }
+        answers += res->heard != heard;
     }
-    return res->leader[0] != '\0'
-               ? 0
-               : chassis_error_set(err, CHASSIS_UNAVAILABLE, "Catalyst has no leader");
+    return chassis_error_set(err, CHASSIS_UNAVAILABLE, "%.*s", (int)strcspn(res->problem, ":"),
+                             res->problem);
 }
 
 /* The link must be up at two looks in a row. */
@@ -145,11 +176,11 @@ static int await_centre(struct dctl *d, const struct follower_source *source,
                         struct chassis_error *err)
 {
     struct chassis_error why = {0};
-    if (access(MACHINE_SITE, F_OK) != 0) {
-        return 0;
-    }
     uint64_t timeout_ms = d->timeout_ms;
-    int rc = dctl_flag(d, "scheduled") ? await_link(d, &why) : check_link(d, &why);
+    int rc = 0;
+    if (is_site(d)) {
+        rc = dctl_flag(d, "scheduled") ? await_link(d, &why) : check_link(d, &why);
+    }
     d->timeout_ms = timeout_ms;
     if (rc == 0) {
         return 0;
