@@ -99,6 +99,9 @@ static void on_publish(struct mosquitto *mosq, void *data, int id, int code,
     struct mqtt_client *m = data;
     m->published = true;
     m->denial = code >= FAILURE_MIN ? mosquitto_reason_string(code) : NULL;
+    m->denial_may_pass = code == MQTT_RC_QUOTA_EXCEEDED || code == MQTT_RC_UNSPECIFIED ||
+                         code == MQTT_RC_IMPLEMENTATION_SPECIFIC ||
+                         code == MQTT_RC_PACKET_ID_IN_USE;
     m->until_ms = 0;
 }
 
@@ -318,6 +321,7 @@ int mqtt_publish(struct mqtt_client *m, const char *topic, struct chassis_view p
     m->published = code == MOSQ_ERR_OVERSIZE_PACKET || code == MOSQ_ERR_QOS_NOT_SUPPORTED;
     if (m->published) { /* the broker has named these limits at the login */
         m->denial = mosquitto_strerror(code);
+        m->denial_may_pass = false;
         return 0;
     }
     await_answer(m);

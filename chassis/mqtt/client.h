@@ -40,6 +40,7 @@ struct mqtt_client {
     bool accepted, refused, has_session, subscribed, echoed, published;
     bool qos_0;         /* the broker has granted no more, although QoS 1 was asked for */
     const char *denial; /* with `published`: why the broker has refused the message; else NULL */
+    bool denial_may_pass;
     /* Received since mqtt_clear. */
     struct mqtt_message *messages;
     size_t n, bytes;

@@ -124,30 +124,26 @@ static const char *problem(struct cat_bridge *b)
 }
 
 /* Mosquitto's acl_file grants every subscription, and withholds the messages. Silence is the only
- * sign of that. It may be harmless, so it counts only on the first day. */
-static const char *unheard_filter(const struct cat_bridge *b)
+ * sign of that. It may be harmless, so it degrades nothing. */
+static void log_silent_filters(struct cat_bridge *b)
 {
-    if (is_recent(b, b->row.filters_ns, UNHEARD_NS) ||
-        !is_recent(b, b->row.filters_ns, WARNING_NS)) {
-        return NULL;
-    }
+    b->silence_logged = true;
     for (size_t i = 0; i < b->o->subscribe.n && i < HEARD_BITS; i++) {
         if ((b->row.heard >> i & 1) == 0) {
-            return b->o->subscribe.items[i];
+            chassis_log_warn(b->o->log, "a filter has had no message yet: check the broker's ACL",
+                             chassis_f_str("filter", b->o->subscribe.items[i]));
         }
     }
-    return NULL;
 }
 
 static void append_problem(struct cat_bridge *b, struct chassis_buf *out)
 {
-    const char *text = problem(b), *filter = unheard_filter(b);
+    const char *text = problem(b);
     if (text != NULL) {
         chassis_buf_append_str(out, text);
-    } else if (filter != NULL) {
-        chassis_buf_printf(
-            out, "no message has come for '%s' yet: check that filter, and the broker's ACL",
-            filter);
+    }
+    if (b->working && !b->silence_logged && !is_recent(b, b->row.filters_ns, UNHEARD_NS)) {
+        log_silent_filters(b);
     }
 }
 

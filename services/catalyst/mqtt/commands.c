@@ -81,7 +81,7 @@ static void settle_sent(struct cat_bridge *b)
 {
     if (b->client.denial != NULL) {
         snprintf(b->denial, sizeof b->denial, "the broker refuses it: %s", b->client.denial);
-        b->answer.kind = CAT_TERM;
+        b->answer.kind = b->client.denial_may_pass ? CAT_NACK : CAT_TERM;
         b->answer.reason = chassis_view_str(b->denial);
     }
     settle(b);

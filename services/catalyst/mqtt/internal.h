@@ -53,6 +53,7 @@ struct cat_bridge {
     struct cat_mqtt_row row;                 /* changed only by steps */
     struct chassis_buf old_filters, filters; /* of the row at first; of the options */
     bool unsaved;                            /* messages have changed the row */
+    bool silence_logged;
     struct cat_commit commit;
     bool subscribed;              /* as in the row, but up to date */
     bool working;                 /* this connection has subscribed and stored */

@@ -116,7 +116,7 @@ def a_hold_is_awaited_and_leaves_nothing_half_done(running):
     board.ok("pull")
     board.ok("rollback", "echo", "--foreground")
     stage("hold")
-    p.publish(2, services=("echo", "second"))
+    p.publish(2, services=("second",))
     board.ok("pull")
     Path("/var/lib/draft/apps/second/state").unlink()
     board.refuses("it is held, but second")  # its repair would undo the rollback

@@ -3,6 +3,7 @@
 import os
 import shutil
 import signal
+import socket
 import time
 from datetime import datetime
 from pathlib import Path
@@ -171,10 +172,31 @@ def what_the_broker_denies_is_reported(running):
     dead = wait_for("dead letters", lambda: [s["name"] for s in ask(
         node.address, "streams", "list", "commands.", "-o", "json").json() if s["events"] == 2], PATIENCE)
     check("Not authorized" in events(node, dead[0])[0]["deadreason"], "with the broker's reason")
-    check(b"no message" not in processes.http(node.url("/readyz"))[2], "a new filter may be silent")
+    check("no message" not in node.output(), "a new filter may be silent")
     node.stop()
     node.env = faketime("+1h")
-    says(node.start(PATIENCE), "no message has come for 'alarms'")
+    node.start(PATIENCE)
+    wait_for("the silent filter", lambda: '"filter":"alarms"' in node.output(), PATIENCE, 0.1)
+    check(node.output().count("no message") == 1, "and no other is logged")
+
+
+def a_command_beyond_a_quota_is_sent_again(running):
+    hosts.shell("ip link set lo up")
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.settimeout(PATIENCE)
+        node = running.service("catalyst", [
+            *SMALL, f"--catalyst.mqtt.url=mqtt://127.0.0.1:{listener.getsockname()[1]}",
+            "--catalyst.mqtt.publish=valve", "--catalyst.mqtt.commands=default"])
+        with listener.accept()[0] as broker:
+            broker.settimeout(PATIENCE)
+            broker.recv(1000)
+            broker.sendall(b"\x20\3\0\0\0")  # CONNACK
+            ask(node.address, "events", "produce", "--type", "mqtt.publish", "--subject", "valve", "open")
+            for reason in (b"\x97", b"\0"):
+                packet = broker.recv(1000)
+                check(b"valve" in packet, "the command")
+                broker.sendall(b"\x40\3" + packet.split(b"valve")[1][:2] + reason)  # PUBACK
+            wait_for("its end", lambda: counted(node, "published") == 1, PATIENCE, 0.05)
 
 
 def a_grant_of_qos_0_is_remembered_in_either_version(running):
@@ -263,6 +285,6 @@ main(the_next_leader_goes_on_without_a_gap_or_a_repeat, a_cluster_with_a_broker_
      a_backlog_that_the_broker_has_saved_is_stored_once,
      a_full_queue_and_forgotten_repeats_are_reported, a_node_without_the_settings_is_named,
      what_the_broker_denies_is_reported, a_grant_of_qos_0_is_remembered_in_either_version,
-     a_missing_plugin_or_password_asks_for_a_restart,
+     a_missing_plugin_or_password_asks_for_a_restart, a_command_beyond_a_quota_is_sent_again,
      each_address_of_a_name_is_tried, two_bridges_with_one_client_id_say_so,
      a_wrong_clock_misdates_no_message, *[a_frozen_broker_is_reported] * ALL)
