@@ -13,7 +13,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from container import host, unpacked  # noqa: E402
 from install import check  # noqa: E402
 from processes import Failed, wait_for  # noqa: E402
-from three_nodes import CLUSTERS, SERVICES, Site, findings, until  # noqa: E402
+from three_nodes import ADDRESSES, CLUSTERS, SERVICES, Site, findings, until  # noqa: E402
 
 PACKAGES = ("dctl", *(f"draft-{service}" for service in SERVICES))
 MACHINES = ("n1", "n2", "n3")
@@ -23,6 +23,9 @@ WRITER = """n=0; until [ -e stop ]; do n=$((n + 1))
     then echo w/$1/$n >>acknowledged; else echo w/$1/$n >>failed; fi
     read -t 1 <> <(:)
 done; rm stop"""
+APPLICATION = {"environments": {"production": {
+    "context": "platform", "ssh": "root", "services": {"echo": {"ports": [8090, 8092], "watch": "1s"}}}}}
+SPEAK = "curl -sSk -m 30 --json '{}' -o /dev/null https://entry:8443/examples.echo.v1.EchoService/Speak"
 
 
 def version_of(deb):
@@ -57,7 +60,10 @@ def image(tar, folder, previous):
         repack(new, f"{version}+broken", home / "broken", break_drasi)
         old = [next(previous.glob(f"{name}_*.deb")) for name in PACKAGES]
         repack(old, version_of(old[0]), home / "old")
-        tools = ["openssh-server", "openssh-client", "haproxy"]
+        build = folder / "draft/obj"
+        host(build / "bin/dctl", "release", "--from", build, "--to", home / "dist", "echo")
+        (home / "app.yaml").write_text(json.dumps(APPLICATION))
+        tools = ["openssh-server", "openssh-client", "haproxy", "curl"]
         for name in ("old", "new"):
             c.download(tar.with_suffix(".machine-debs"), [*map(str, (home / name).iterdir()), *tools])
         (c.root / "etc/resolv.conf").write_text("")
@@ -112,16 +118,45 @@ def pids(site, service="*"):
             for name in MACHINES}
 
 
+def configuration(site):
+    return [site.on(name, "tail -n +1 /etc/draft/*.yaml") for name in MACHINES]
+
+
 def levels(site):
     return {node["cluster_level"] for service in CLUSTERS
             for node in site.answer(f"cluster status --service {service}")["nodes"]}
 
 
 @contextlib.contextmanager
+def calls_at_the_entry_ports(site):
+    """Each machine has a caller that tries it first, and the others if it refuses the connection."""
+    callers = []
+    for name in MACHINES:
+        until(f"{name} passes calls on",
+              lambda: site.machines["workstation"].succeeds(f"{SPEAK} -f --connect-to ::{name}:"))
+        addresses = ",".join(ADDRESSES[m] for m in (name, *MACHINES))
+        callers.append(site.operator(
+            f"stdbuf -oL {SPEAK}'#[1-99999]' --rate 5/s -H connection:close --resolve entry:8443:{addresses} "
+            f"--http1.1 -w '%{{http_code}} %{{remote_ip}}\\n' >calls.{name} 2>&1 & echo $!"))
+    try:
+        yield
+    finally:
+        site.operator(f"kill {' '.join(callers)}")
+    for name in MACHINES:
+        answers = site.operator(f"cat calls.{name}").splitlines()
+        failed = [answer for answer in answers if not answer.startswith("200 ")]
+        elsewhere = len(answers) - len(failed) - answers.count(f"200 {ADDRESSES[name]}")
+        check(answers and not failed and not elsewhere,
+              f"{name}: {len(failed)} of {len(answers)} calls failed, "
+              f"and {elsewhere} found the entry port closed {failed[:5] or ''}")
+
+
+@contextlib.contextmanager
 def under_load(site, name):
     site.operator(f": >acknowledged; : >failed; bash writer {name} >writer.log 2>&1 &")
     try:
-        yield
+        with calls_at_the_entry_ports(site):
+            yield
     finally:
         site.operator("touch stop")
     wait_for("the writer's end", lambda: not (site.machines["workstation"].root / "root/stop").exists(), 90)
@@ -135,7 +170,8 @@ def under_load(site, name):
 
 def three_machines_of_the_earlier_release(site):
     site.switch_on("workstation")
-    site.operator(f"apt-get remove -qy {' '.join(PACKAGES[1:])}; apt-get install -qy ./new/dctl_*.deb")
+    site.operator(f"apt-get remove -qy {' '.join(PACKAGES[1:])}")
+    site.operator("apt-get install -qy --no-install-recommends ./new/dctl_*.deb")
     (site.machines["workstation"].root / "root/writer").write_text(WRITER)
     site.old, site.new = (site.operator(f"dpkg-deb -f {name}/dctl_*.deb Version") for name in ("old", "new"))
     for name in MACHINES:
@@ -144,7 +180,8 @@ def three_machines_of_the_earlier_release(site):
     site.on("n1", "for n in 2 3; do dctl machine add n$n@192.0.2.$n --ssh root@n$n; done")
     site.operator("sed -i -E 's/^(endpoint:).*/\\1 "
                   "192.0.2.1:2221,192.0.2.2:2221,192.0.2.3:2221/' operator/draft.yaml")
-    site.levels = levels(site)
+    site.operator("dctl deploy production -f app.yaml --release dist")
+    site.levels, site.configuration = levels(site), configuration(site)
     check(upgraded(site) == [], f"they have {site.old}, at cluster level {site.levels}")
 
 
@@ -220,9 +257,8 @@ def the_deployer_and_a_machine_die_in_the_middle(site):
         check(name in upgraded(site) and len(upgraded(site)) == 2, "the same command goes on")
         succeeds(site, "upgrade --finish", f"all machines have {site.new}")
     check(versions(site) == dict.fromkeys(MACHINES, {site.new}), "--finish upgrades the last one")
-    check(all("draft-machine" in site.on(n, "cat /etc/draft/machine.env") and
-              "haproxy" in site.on(n, "cat /etc/draft/fuse.yaml") for n in MACHINES),
-          "the configuration is kept")
+    check(all("draft-machine" in site.on(n, "cat /etc/draft/machine.env") for n in MACHINES) and
+          configuration(site) == site.configuration, "the configuration is kept")
     until("the nodes agree on a cluster level", lambda: len(levels(site)) == 1)
     check(min(levels(site)) >= max(site.levels), "which has not fallen")
     fails(site, "upgrade --undo", "no upgrade is unfinished")

@@ -121,9 +121,18 @@ restart_stale() {
     done
 }
 
+# Fuse's unit of 0.6.0 and earlier would kill HAProxy at the restart, with its calls.
+keep_entry_port() {
+    drop_in=/run/systemd/system/draft-fuse.service.d/upgrade.conf
+    trap 'rm -f "$drop_in"; systemctl daemon-reload' EXIT
+    mkdir -p "${drop_in%/*}"
+    printf '%s\n' '[Service]' KillMode=process RestartKillSignal=SIGINT >"$drop_in"
+}
+
 # shellcheck disable=SC2046
 install_now() {
     grep -q "^$1 " "$store/plan" || return 0
+    if grep -q "^$1 draft-fuse_0\.[0-6]\." "$store/plan"; then keep_entry_port; fi
     if [ -n "$(dpkg --audit)" ]; then
         dpkg --force-confdef --force-confold --configure -a || true
     fi
