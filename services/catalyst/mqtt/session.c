@@ -189,8 +189,7 @@ static bool log_in(struct cat_bridge *b)
     if (b->repeat_from == 0 && ask_for_echo(b) != 0) {
         return false;
     }
-    m->subscribed = b->subscribed;
-    m->qos_0 = b->subscribed && b->row.qos_0;
+    m->subscribed = b->subscribed && !b->row.qos_0; /* the broker may grant more by now */
     return m->subscribed || subscribe(b) == 0;
 }
 

@@ -73,6 +73,8 @@ static void report_flags(const struct source *s)
         drs_connector_advise(
             s->connector, "the broker's queue is too short for the retained messages, so they were "
                           "fetched with QoS 0, which may lose some: raise max_queued_messages");
+    } else {
+        drs_connector_advise(s->connector, "");
     }
     if (has_flag(s, LOST)) {
         drs_connector_warn(s->connector, "the broker has lost the session, and with it the "
@@ -486,8 +488,11 @@ static int resume(struct source *s, struct chassis_error *err)
     if (rc == 0 && !m->has_session && !s->feed.loading && !has_flag(s, FITTING)) {
         rc = store_flag(s, LOST, true, err);
     }
-    report_flags(s);
     m->subscribed = m->has_session && !was_unsure;
+    if (rc == 0 && !m->subscribed) {
+        rc = store_flag(s, QOS_0, false, err); /* the new subscription may get more */
+    }
+    report_flags(s);
     s->phase = m->subscribed ? DRAINING : RECEIVING;
     s->lull.since_ms = drs_connector_now_ms();
     return rc == 0 && !m->subscribed ? drs_mqtt_subscribe(m, err) : rc;

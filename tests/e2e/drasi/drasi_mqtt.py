@@ -285,6 +285,19 @@ def many_repeats_are_dropped_or_reported(running):
     says(rest, "sources", "house", "applied twice")
 
 
+def a_grant_of_qos_0_ends_with_its_session(running):
+    mqtt, rest = Mosquitto(running, second="max_qos 0\n"), drasi.single(running)
+    rest.source("house", "MQTT", host="127.0.0.1", port=mqtt.second_port, label="Sensor", topics=["a"])
+    says(rest, "sources", "house", "only QoS 0")
+    becomes(lambda: rest.status("sources", "house")["available"], True, "the load ends")
+    mqtt.remove()
+    conf = Path(mqtt.directory, "conf")
+    conf.write_text(conf.read_text("ascii").replace("max_qos 0", ""), "ascii")
+    mqtt.start()
+    says(rest, "sources", "house", "lost the session")
+    check("QoS 0" not in str(rest.status("sources", "house")), "the new one has QoS 1")
+
+
 def a_stall_does_not_end_a_load(running):
     mqtt, rest = Mosquitto(running), drasi.single(running, ["--drasi.sources.timeout=2m"])
     proxy = running.add(Proxy(mqtt.port))
@@ -364,4 +377,5 @@ def ten_times_the_messages(running):
 main(each_topic_is_a_node, breaks_lose_and_double_nothing, a_stall_does_not_end_a_load,
      retained_messages_beyond_the_queue_are_loaded, other_filters_keep_the_nodes_that_fit,
      a_queue_overflows_during_a_stop, many_repeats_are_dropped_or_reported,
+     a_grant_of_qos_0_ends_with_its_session,
      a_source_of_another_kind_is_loaded, troubles_of_the_broker, *[ten_times_the_messages] * ALL)

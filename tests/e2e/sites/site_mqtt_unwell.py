@@ -208,6 +208,15 @@ def a_grant_of_qos_0_is_remembered_in_either_version(running):
         node.flags += more
         connected(node.start(PATIENCE))
     check(all(f"({protocol}, c0" in broker.server.tail(100) for protocol in ("p5", "p2")), "both are spoken")
+    node.stop()
+    broker.server.stop()
+    conf = broker.folder / "conf"
+    conf.write_text(conf.read_text("ascii").replace("max_qos 0", ""), "ascii")
+    broker.start()
+    connected(node.start(PATIENCE))
+    send(broker, ["kept"])
+    got = wait_for("the message", lambda: events(node, "default"), PATIENCE, 0.1)
+    check("mqttid" in got[0], "a corrected broker is asked for QoS 1 again")
 
 
 def a_missing_plugin_or_password_asks_for_a_restart(running):
