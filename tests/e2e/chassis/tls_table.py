@@ -94,7 +94,7 @@ def certificates_have_one_verdict(running):
                 ("of an intermediate whose root is not in the file", "served", orphan.issue("a")),
                 ("of that root", "untrusted", other.issue("b")),
                 ("none", "missing", None),
-                ("expired", "untrusted", root.issue("expired", days=-1)),
+                ("expired", "untrusted", root.issue("expired", days=0)),
                 ("weak", "untrusted", root.issue("weak", key=["rsa:1024"])),
                 ("for servers", "untrusted", root.issue("server", purpose="serverAuth")),
                 ("not for signing", "untrusted", root.issue("cipher", usage="keyEncipherment")),

@@ -283,7 +283,7 @@ def a_service_starts_with_a_certificate_out_of_date(running):
     check("not valid yet" in problem(early, "certificate", 200), "a clock that is not set degrades it")
     early.stop()
 
-    for path, live in zip(authority.issue("old", "IP:127.0.0.1", days=-1), (files.certificate, files.key)):
+    for path, live in zip(authority.issue("old", "IP:127.0.0.1", days=0), (files.certificate, files.key)):
         place(path, live)
     late = spawn(files)
     check("has expired" in problem(late, "certificate", 200), "so does an expired certificate")

@@ -110,7 +110,7 @@ def only_a_path_that_could_reach_a_guard_is_refused(running):
 def the_other_sites_are_served_beside_a_broken_certificate(running):
     folder = running.directory("tls")
     authority, sites, clients = Authority(folder), free_port(), free_port()
-    files = {"good": authority.issue("good.test"), "old": authority.issue("old.test", days=-1),
+    files = {"good": authority.issue("good.test"), "old": authority.issue("old.test", days=0),
              "new": (f"{folder}/new.pem", f"{folder}/new.key"),
              "verifying": (*authority.issue("verifying.test"), f"{folder}/clients.pem")}
     door = Door(running, *(f"--fuse.secrets.{name}={','.join(paths)}" for name, paths in files.items()),

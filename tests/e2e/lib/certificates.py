@@ -3,6 +3,7 @@ are changed while a process uses them."""
 import os
 import shutil
 import subprocess
+import time
 
 P256 = ("ec", "-pkeyopt", "ec_paramgen_curve:P-256")
 
@@ -37,6 +38,8 @@ class Authority:
                 "-CAcreateserial", "-days", str(days), "-extfile", base + ".ext", "-out",
                 base + ".pem")
         os.chmod(base + ".key", 0o600)
+        if days == 0:  # until it has expired: newer versions of openssl refuse fewer days
+            time.sleep(1.02 - time.time() % 1)
         return base + ".pem", base + ".key"
 
     def client(self, name, **options):

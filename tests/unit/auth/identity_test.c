@@ -36,7 +36,7 @@ static int set_up(void **state)
         "for n in one two; do openssl req -x509 -newkey ed25519 -nodes -days 60 -subj /CN=$n "
         "-keyout $n.key -out $n.crt && chmod 600 $n.key || exit 1; done; "
         "cat one.crt two.crt > both.crt; "
-        "openssl x509 -in one.crt -key one.key -days -1 -out old.crt");
+        "openssl x509 -in one.crt -key one.key -days 0 -out old.crt && sleep 1");
     chassis_auth_look_every_ms(3);
     return 0;
 }
