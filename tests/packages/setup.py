@@ -1,10 +1,12 @@
 """setup.py ROOT.tar FOLDER: dctl setup on empty machines, and docs/guide/deploying.md and ci.md."""
 import re
+import shlex
+from pathlib import Path
 
 from setup_lab import ACME, SERVICES, debs, destroy, eventually, main, offer, point, refused
 from deploy_lab import guide_blocks, says
 from install import check
-from processes import wait_for
+from processes import SOURCE, wait_for
 
 PROCESSES = "systemctl show --value -p MainPID draft-blueprint draft-catalyst draft-fuse"
 
@@ -66,8 +68,22 @@ def a_wrong_dns_record_is_reported(site):
     eventually(site, "curl -sf https://www.shop.example/v1/shop | grep tea")
 
 
-def ci_deploys_through_a_bastion(site):
+def the_readme(site):
+    """On a terminal, with a dctl that lies in a checkout."""
     site.switch_on("n5")
+    point(site, "readme.example", "n5")
+    commands = re.search(r"(?m)^    dctl new .*\n(    .*\n)+", Path(SOURCE, "README.md").read_text())[0]
+    check("--domain shop.example" in commands, "pebble can take the place of the authority")
+    commands = commands.replace("@n1", "@n5").replace("shop.example", f"readme.example {ACME}")
+    says(site.operator(f"""mkdir -p draft/{{debian,build/package,build/release/bin}}; cd draft
+                           touch debian/dctl.install; ln ../*.deb build/package
+                           cp /usr/bin/dctl build/release/bin; PATH=$PWD/build/release/bin:$PATH
+                           echo ops@shop.example | script -qec {shlex.quote(commands)} /dev/null"""),
+         r"(?s)type your e-mail address.*deployment 1 is done")
+    says(site.operator("curl -sS https://readme.example/v1/shop"), r'"items":\[\]')
+
+
+def ci_deploys_through_a_bastion(site):
     site.operator("""useradd -m ci; mkdir /home/ci/.ssh
                      tar -c --exclude=build-release shop | tar -x -C /home/ci
                      cd /home/ci; printf 'Host n1 n2 n3\\n    ProxyJump root@n5\\n' >.ssh/config
@@ -111,4 +127,4 @@ def from_apt_by_sudo_with_power_cuts(site):
 
 if __name__ == "__main__":
     main(an_unfit_machine_stops_it, the_guide, it_grows_to_three, a_wrong_dns_record_is_reported,
-         ci_deploys_through_a_bastion, from_apt_by_sudo_with_power_cuts)
+         the_readme, ci_deploys_through_a_bastion, from_apt_by_sudo_with_power_cuts)

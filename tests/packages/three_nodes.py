@@ -216,6 +216,7 @@ def one_starts_again_after_a_power_cut(site):
     check(site.on("n3", "systemctl is-enabled draft-renew.timer") == "enabled", "the timer is enabled")
     check(site.on("n3", "systemctl start draft-backup; ls /var/backups/draft").endswith(".tar"),
           "the unit of the other timer makes a backup")
+    site.on("n3", "systemctl is-enabled draft-backup-check.timer; systemctl start draft-backup-check")
 
 
 def main(tar, folder):
