@@ -133,7 +133,7 @@ def the_step_ends_without_its_deployer(site, lab):
         site.on("n2", "for pid in $(grep -l '^sshd: root@notty' /proc/[0-9]*/cmdline | cut -d/ -f3); do "
                       "kill -KILL $pid; done")
         code, printed = lab.ended()
-        says(printed, r"n2: connecting again(.*\n)*n2  .*switched")
+        says(printed.partition("n2: connecting again")[2], "n2  .*switched")
         check(code == 0 and lab.numbers() == [good + 1] * 3, "a broken connection changes nothing")
 
         lab.describe(watch="30s")

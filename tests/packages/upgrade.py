@@ -113,8 +113,8 @@ def upgraded(site):
     return [name for name, have in versions(site).items() if have != {site.old}]
 
 
-def pids(site, service="*"):
-    return {name: site.on(name, f"systemctl show --value -p MainPID 'draft-{service}.service'").split()
+def pids(site):
+    return {name: site.on(name, f"systemctl show --value -p MainPID {' '.join(PACKAGES[1:])}").split()
             for name in MACHINES}
 
 
