@@ -38,8 +38,10 @@ class Authority:
                 "-CAcreateserial", "-days", str(days), "-extfile", base + ".ext", "-out",
                 base + ".pem")
         os.chmod(base + ".key", 0o600)
-        if days == 0:  # until it has expired: newer versions of openssl refuse fewer days
-            time.sleep(1.02 - time.time() % 1)
+        if days == 0:  # newer versions of openssl refuse fewer days
+            from processes import wait_for  # not all users of this module have it in their path
+            end = int(time.time())
+            wait_for("the certificate to expire", lambda: time.time() > end + 1.02)
         return base + ".pem", base + ".key"
 
     def client(self, name, **options):
