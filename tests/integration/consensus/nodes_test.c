@@ -319,6 +319,7 @@ static void a_large_store_gets_a_checkpoint_after_a_log_of_its_size(void **state
     rig.checkpoint_entries = 0;
     rig.checkpoint_bytes = 4096;
     start_all();
+    test_wait_until(status_of(0).checkpoint_index != 0); /* the status follows the start */
     uint64_t index = status_of(0).checkpoint_index;
     for (unsigned i = 0; i < 5; i++) { /* over half of the store */
         assert_ok(set_large(0, "a", 900 << 10));
