@@ -174,6 +174,7 @@ void process_look(struct chassis *c, uint64_t after_ns, struct chassis_buf *out)
     wire_append_nonzero(out, LOOK_DATA_LOST, lost_s > 0 ? (uint64_t)lost_s * CHASSIS_NS_PER_S : 0);
     pthread_mutex_lock(&c->mutex);
     wire_append_nonzero(out, LOOK_READY, c->ready);
+    wire_append_nonzero(out, LOOK_STOPPING, c->life.state > LIFE_READY);
     chassis_buf_append_view(out, chassis_buf_view(&c->checks_encoded));
     pthread_mutex_unlock(&c->mutex);
     pthread_mutex_lock(&c->process.lock);

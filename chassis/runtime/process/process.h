@@ -46,6 +46,7 @@ enum {
     LOOK_ACCESS_RULES,
     LOOK_HANDLERS = 20,
     LOOK_DATA_LOST,
+    LOOK_STOPPING,
 };
 
 /* On the main thread, before the server listens and after it is gone. */

@@ -227,6 +227,7 @@ static void add_registered(struct survey_round *r, const struct survey_entry *kn
     p->reason = chassis_arena_strdup(&r->arena, k->reason);
     p->release = k->release != NULL ? chassis_arena_strdup(&r->arena, k->release) : NULL;
     p->registration = k->registration;
+    p->self_reported = k->self_reported;
     p->job = k->job;
     p->host_lost = k->host_lost;
     p->joined_ns = k->joined_ns;
@@ -262,6 +263,7 @@ static struct survey_entry entry_of(struct survey_round *r, const SD(Process) * 
                     .host_lost = p->host_lost,
                     .registration = registration_of(p),
                     .reason = p->reason,
+                    .self_reported = strcmp(p->reason, "reported") == 0,
                     .files = files,
                     .joined_ns = survey_time_ns(p->joined_time),
                     .reported_ns = survey_time_ns(p->last_status_time),
@@ -330,6 +332,43 @@ static void add_processes(struct survey_round *r, const struct survey_round *pre
     chassis_buf_fini(&list);
 }
 
+static bool may_have_left(const struct survey_entry *e)
+{
+    return e->unavailable && !e->configured && !e->clustered && e->process.pid[0] != '\0';
+}
+
+static bool is_listed(const struct chassis_buf *list, const char *pid)
+{
+    const struct survey_entry *known = (const void *)list->data;
+    for (size_t i = 0; i < list->len / sizeof *known; i++) {
+        if (strcmp(known[i].process.pid, pid) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* An instance may have stopped in order between the reading of the registry and its Look. */
+static void drop_those_that_left(struct survey_round *r)
+{
+    struct chassis_buf list = {0};
+    bool any = false;
+    for (size_t i = 0; i < r->n_entries; i++) {
+        any = any || may_have_left(&r->entries[i]);
+    }
+    if (any && read_registry(r, false, &list)) {
+        size_t n = 0;
+        for (size_t i = 0; i < r->n_entries; i++) {
+            const struct survey_entry *e = &r->entries[i];
+            if (!may_have_left(e) || is_listed(&list, e->process.pid)) {
+                r->entries[n++] = *e;
+            }
+        }
+        r->n_entries = n;
+    }
+    chassis_buf_fini(&list);
+}
+
 /* ---- the round ---- */
 
 void survey_round_run(struct survey_round *r, const struct survey_round *previous,
@@ -355,6 +394,9 @@ void survey_round_run(struct survey_round *r, const struct survey_round *previou
         survey_ask_trust(r);
     }
     survey_visit(r);
+    if (f->registry_read && !stale) {
+        drop_those_that_left(r);
+    }
     survey_take_clusters(r);
     if (f->registry_read && !stale) {
         survey_ask_upkeep(r);

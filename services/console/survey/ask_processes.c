@@ -219,6 +219,7 @@ static void take_look(struct survey_round *r, struct survey_entry *e,
     e->own_pid = look->pid;
     p->reply = SURVEY_ANSWERED;
     p->not_ready = !look->ready;
+    p->stopping = look->stopping;
     p->problems = problems_of(r, e, look);
     p->version = look->version;
     p->started_ns = look->started_ns;
@@ -289,6 +290,7 @@ static void take_answers(struct survey_round *r, struct survey_entry *e,
     } else {
         p->reply = q[LOOK].skipped ? SURVEY_SKIPPED : reply_of(r, e, q[LOOK].code);
         p->failure = q[LOOK].failure;
+        e->unavailable = q[LOOK].code == CHASSIS_UNAVAILABLE;
         e->refuses = strstr(p->failure, "Connection refused") != NULL;
     }
     if (e->process.platform && p->reply != SURVEY_SILENT && p->reply != SURVEY_SKIPPED &&

@@ -44,6 +44,7 @@ struct survey_process {
     bool platform, job, host_lost;
     enum survey_registration registration;
     const char *reason;
+    bool self_reported;  /* `registration` is from its own last report */
     const char *release; /* its id, from the registry; NULL = none */
     uint64_t joined_ns, reported_ns, left_ns;
     const struct survey_file *files;
@@ -51,7 +52,7 @@ struct survey_process {
 
     enum survey_reply reply; /* to Look */
     const char *failure;
-    bool not_ready;
+    bool not_ready, stopping;
     const char *problems, *version;
     unsigned causes; /* of `problems`: bits of enum survey_cause */
     uint64_t started_ns;

@@ -21,7 +21,13 @@ static enum state state_of(const struct judge *j, const struct survey_process *p
     if (p->registration == SURVEY_EXPIRED || p->reply == SURVEY_SILENT) {
         return p->registration == SURVEY_EXPIRED ? EXPIRED : SILENT;
     }
-    if (p->registration == SURVEY_STARTING) {
+    /* A process reports as unhealthy until its first checks have run. Its answer is newer. */
+    bool reported_early = p->registration == SURVEY_UNHEALTHY && p->self_reported &&
+                          p->reply == SURVEY_ANSWERED && !p->stopping && p->problems[0] == '\0';
+    if (reported_early && !p->not_ready) {
+        return HEALTHY;
+    }
+    if (reported_early || p->registration == SURVEY_STARTING) {
         return judge_age_ns(j, p->joined_ns) < STARTING_MAX_NS ? STARTING : UNHEALTHY;
     }
     return p->registration == SURVEY_UNHEALTHY || p->not_ready ? UNHEALTHY
@@ -83,6 +89,9 @@ static void mark_replaced(struct judge *j, const struct survey_process *all, siz
 
 static const char *why_unwell(struct judge *j, const struct survey_process *p, enum state state)
 {
+    if (p->stopping) {
+        return "it is stopping";
+    }
     return state == SILENT                              ? p->failure
            : state != EXPIRED && p->problems[0] != '\0' ? p->problems
            : state == STARTING                          ? "it is starting"
@@ -228,7 +237,7 @@ static void judge_health(struct judge *j, const struct survey_process *all, size
         last_starting = states[i] == STARTING && !p->job ? i : last_starting;
         if (unwell && n_healthy == 0) {
             last_unwell = i;
-        } else if ((unwell || states[i] == DEGRADED || states[i] == UNHEALTHY) &&
+        } else if ((unwell || states[i] == DEGRADED || states[i] == UNHEALTHY) && !p->stopping &&
                    !judge_is_explained(j, p)) {
             judge_instance(j, p, states[i]);
         }

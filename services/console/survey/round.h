@@ -16,6 +16,7 @@ struct survey_entry {
     enum survey_part part; /* SURVEY_PARTS = none */
     bool configured, askable, clustered, visited;
     bool lost;                       /* a node of Blueprint that its leader does not reach */
+    bool unavailable;                /* its Look has failed with that status */
     bool refuses;                    /* its machine has refused the connection */
     bool enforces;                   /* the access rules */
     const char *tls_name;            /* from the registry; NULL = none */

@@ -18,7 +18,7 @@ import lib  # noqa: F401
 from certificates import Authority, Files
 from e2e import (check, client, dctl, dctl_ok, grpc, main, net_pb, processes, sd_pb, status_of,
                  wait_for)
-from registered import Registered, stop_in_order
+from registered import Registered, finalize, stop_in_order
 from routing import add_route
 
 PROCESS = "draft.process.v1.ProcessService"
@@ -63,6 +63,30 @@ def call(service, method, request=None, **headers):
     _, _, body = processes.http(service.url(f"/{PROCESS}/{method}"), json.dumps(request or {}).encode(),
                                 {"content-type": "application/json", **headers}, seconds=60)
     return json.loads(body)
+
+
+def an_orderly_stop_is_no_finding(running):
+    cluster = running.cluster(1)
+    slow, other = (running.member("traced_service", cluster, [OFTEN, "--service.name=shop", *more], name=name)
+                   for name, more in (("slow", ["--service.drain_delay=10m"]), ("other", [])))
+    pid_of(cluster, slow)
+    pid_of(cluster, other)
+    slow.server.process.terminate()
+    wait_for("503 of /readyz", lambda: processes.http(slow.url("/readyz"))[0] == 503)
+    finds("an instance drains", cluster.endpoint, [])
+
+    with socket.create_server(("127.0.0.1", 0)) as port, client(cluster.living()[0].address) as c, \
+            ThreadPoolExecutor() as pool:
+        port.settimeout(60)
+        address = f"127.0.0.1:{port.getsockname()[1]}"
+        leaving = Registered(c, "shop", address, metadata=OF_THE_CHASSIS)
+        status = pool.submit(ids, cluster.endpoint)
+        with port.accept()[0]:
+            finalize(c, leaving.pid, leaving.token)
+            port.close()
+        check(status.result() == (0, set()), f"an instance leaves during the round: {status.result()}")
+        leaving.end()
+    slow.kill()
 
 
 def failures_of_processes_and_nodes(running):
@@ -479,7 +503,8 @@ def releases_and_deployments(running):
         check("only operators" in refusal, f"{words[0]} needs an operator: {refusal}")
 
 
-main(failures_of_processes_and_nodes, services_that_are_gone, events_and_routes, rights_and_strangers,
+main(an_orderly_stop_is_no_finding,
+     failures_of_processes_and_nodes, services_that_are_gone, events_and_routes, rights_and_strangers,
      services_that_the_rules_deny, silent_instances_do_not_wait_for_each_other, absent_members_raise_no_alert,
      tls_and_certificates, top_on_a_terminal, a_process_tells_about_itself, schedules_run_when_asked,
      series_count_the_calls, releases_and_deployments)

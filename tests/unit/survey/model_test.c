@@ -135,6 +135,30 @@ static void an_instance_may_start_for_five_minutes(void **state)
     assert_found("instance-down/shop/p1");
 }
 
+static void an_answer_is_newer_than_the_first_report(void **state)
+{
+    w.p[SHOP1].registration = SURVEY_UNHEALTHY;
+    w.p[SHOP1].joined_ns = NOW - S;
+    assert_found("instance-down/shop/p1"); /* by a probe, or by an operator */
+    w.p[SHOP1].self_reported = true;
+    assert_found("");
+    assert_int_equal(report.services[1].n_healthy, 2);
+    w.p[SHOP1].not_ready = true;
+    assert_found("");
+    assert_int_equal(report.services[1].n_healthy, 1);
+    w.p[SHOP1].problems = "log: full";
+    assert_found("instance-down/shop/p1");
+}
+
+static void a_stop_is_a_finding_only_for_the_last_instance(void **state)
+{
+    w.p[SHOP1].not_ready = w.p[SHOP1].stopping = true;
+    assert_found("");
+    w.p[SHOP2].not_ready = w.p[SHOP2].stopping = true;
+    assert_found("!service-down/shop");
+    assert_contains(report.findings[0].reason, "it is stopping");
+}
+
 static void a_service_that_crashes_while_it_starts_is_down(void **state)
 {
     struct survey_process *p = add("x", "p4", "h3:80");
@@ -506,6 +530,8 @@ int main(void)
         CASE(two_lost_nodes_show_a_dead_machine),
         CASE(the_last_instance_makes_it_an_error),
         CASE(an_instance_may_start_for_five_minutes),
+        CASE(an_answer_is_newer_than_the_first_report),
+        CASE(a_stop_is_a_finding_only_for_the_last_instance),
         CASE(a_service_that_crashes_while_it_starts_is_down),
         CASE(texts_of_others_stay_text),
         CASE(each_new_instance_replaces_one_that_died_before),
