@@ -17,7 +17,9 @@ enum {
 struct group {
     struct sql_database *db;
     struct sql_slot *slot;
-    struct sql_write *applied; /* the latest first */
+    bool broken;  /* it cannot commit */
+    bool changed; /* rows, by an applied statement */
+    int code;     /* of the COMMIT */
     struct chassis_error why;
 };
 
@@ -57,58 +59,63 @@ static bool execute(struct group *g, struct sql_write *w, struct sql_wait *wait)
            !CHASSIS_FAULT("sql.group.statement");
 }
 
-/* False: the group cannot commit. */
+/* False: the statement has had no effect, or will have none. */
 static bool apply(struct group *g, struct sql_write *w, uint64_t until_ns)
 {
     struct sql_wait wait = *w->wait;
     wait.until_ns = MIN(wait.until_ns, until_ns);
     if (sql_wait_status(&wait) != 0) {
-        return true;
-    }
-    if (control(g, "SAVEPOINT draft_write") != 0) {
         return false;
     }
-    if (execute(g, w, &wait)) {
-        w->next = g->applied;
-        g->applied = w;
+    if (control(g, "SAVEPOINT draft_write") != 0) {
+        g->broken = true;
+        return false;
+    }
+    bool applied = execute(g, w, &wait);
+    if (applied) {
+        g->changed = g->changed || w->result.changed != 0;
     } else {
         discard_result(w);
-        if (!is_open(g) || control(g, "ROLLBACK TO draft_write") != 0) {
-            return false;
-        }
+        g->broken = !is_open(g) || control(g, "ROLLBACK TO draft_write") != 0;
     }
-    return control(g, "RELEASE draft_write") == 0;
+    g->broken = g->broken || control(g, "RELEASE draft_write") != 0;
+    return applied;
 }
 
-static bool apply_all(struct group *g, struct sql_write *own)
+static void apply_all(struct group *g, struct sql_write *own)
 {
     uint64_t closes_ns = chassis_os_monotonic_ns() + OPEN_MS * CHASSIS_NS_PER_MS;
-    bool sound = apply(g, own, UINT64_MAX);
-    while (sound) {
+    own->state = apply(g, own, UINT64_MAX) ? SQL_WRITE_APPLIED : SQL_WRITE_ALONE;
+    while (!g->broken) {
         uint64_t now_ns = chassis_os_monotonic_ns();
         struct sql_write *w = now_ns < closes_ns ? sql_claim_write(g->slot->pool) : NULL;
         if (w == NULL) {
             break;
         }
-        sound = apply(g, w, now_ns + STATEMENT_MS * CHASSIS_NS_PER_MS);
+        sql_return_write(g->slot->pool, w, apply(g, w, now_ns + STATEMENT_MS * CHASSIS_NS_PER_MS));
     }
-    return sound;
 }
 
-static void answer(const struct group *g, int code)
+/* What may be on the disk must not run again. */
+static bool is_final(const struct group *g)
 {
-    bool changed = false;
-    for (struct sql_write *w = g->applied; w != NULL; w = w->next) {
-        w->answered = true;
-        w->code = code;
-        changed = changed || w->result.changed != 0;
-        if (code != 0) {
-            *w->why = g->why;
-        }
+    return g->code == 0 || g->code == CHASSIS_OUTCOME_UNKNOWN;
+}
+
+static void settle(struct sql_write *w, void *data)
+{
+    const struct group *g = data;
+    CHASSIS_ASSERT(w->state == SQL_WRITE_APPLIED);
+    if (!is_final(g)) {
+        w->state = SQL_WRITE_ALONE;
+        discard_result(w);
+        chassis_counter_add(g->db->metrics.retries, 1);
+        return;
     }
-    sql_observe(g->db, code);
-    if (code == 0 && changed) {
-        sql_observe_write(g->db);
+    w->state = SQL_WRITE_ANSWERED;
+    w->code = g->code;
+    if (g->code != 0) {
+        *w->why = g->why;
     }
 }
 
@@ -119,17 +126,19 @@ int sql_commit_group(struct sql_slot *slot, struct sql_write *own)
     if (rc != 0) {
         return rc;
     }
-    rc = apply_all(&g, own) ? control(&g, "COMMIT") : CHASSIS_ABORTED;
-    if (rc == 0 || rc == CHASSIS_OUTCOME_UNKNOWN) { /* what may be on the disk must not run again */
-        answer(&g, rc);
-    } else {
-        for (const struct sql_write *w = g.applied; w != NULL; w = w->next) {
-            discard_result(w);
-            chassis_counter_add(g.db->metrics.retries, 1);
-        }
+    apply_all(&g, own);
+    g.code = g.broken ? CHASSIS_ABORTED : control(&g, "COMMIT");
+    if (is_final(&g)) {
+        sql_observe(g.db, g.code);
     }
-    sql_release_writes(slot->pool);
-    if (own->answered) {
+    if (g.code == 0 && g.changed) {
+        sql_observe_write(g.db);
+    }
+    sql_release_writes(slot->pool, settle, &g);
+    if (own->state == SQL_WRITE_APPLIED) {
+        settle(own, &g);
+    }
+    if (own->state == SQL_WRITE_ANSWERED) {
         return 0;
     }
     if (is_open(&g) && control(&g, "ROLLBACK") != 0) {

@@ -137,6 +137,15 @@ struct sql_wait {
     struct sql_write *write;               /* that another thread may run meanwhile; may be NULL */
 };
 
+/*   QUEUED ──▶ RUNNING ──▶ APPLIED ──▶ ANSWERED;   RUNNING and APPLIED may also lead to ALONE   */
+enum sql_write_state {
+    SQL_WRITE_QUEUED,
+    SQL_WRITE_RUNNING,  /* another thread is using it, so its own must not leave */
+    SQL_WRITE_APPLIED,  /* it waits for the end of its group */
+    SQL_WRITE_ANSWERED, /* with `code` and `result` */
+    SQL_WRITE_ALONE,    /* it has had no effect, and joins no other group in this attempt */
+};
+
 /* A statement that may share its commit. */
 struct sql_write {
     const struct chassis_sql_query *query;
@@ -145,9 +154,8 @@ struct sql_write {
     struct chassis_error *why;
 
     /* Set by the thread that runs it in a group. */
-    struct sql_write *next;
-    size_t arena_used; /* before the run */
-    bool answered;     /* with the next two; otherwise it has had no effect */
+    enum sql_write_state state; /* under the pool's mutex while its thread waits */
+    size_t arena_used;          /* before the run */
     int code;
     struct chassis_sql_result result;
 };
@@ -180,11 +188,14 @@ void sql_pool_fini(struct sql_pool *pool);
 /* A slot with an open connection, or 0 without a slot if wait->write has been answered. */
 int sql_take(struct sql_pool *pool, struct sql_wait *wait, struct sql_slot **ret_slot,
              struct chassis_error *why);
-/* For the holder of a pool's only slot. Claiming takes the next write out of its sql_wait, or gives
- * NULL. That thread then waits for the release, and keeps its place unless it has been answered. */
+/* For the holder of a pool's only slot. It may use a claimed write until it returns it. The thread of
+ * an applied write waits for the release, but not long beyond its limit. It keeps its place unless
+ * `settle`, which runs under the pool's mutex, answers the write. */
 bool sql_has_writes(struct sql_pool *pool);
-struct sql_write *sql_claim_write(struct sql_pool *pool);
-void sql_release_writes(struct sql_pool *pool);
+struct sql_write *sql_claim_write(struct sql_pool *pool); /* NULL if none waits */
+void sql_return_write(struct sql_pool *pool, struct sql_write *write, bool applied);
+void sql_release_writes(struct sql_pool *pool, void (*settle)(struct sql_write *write, void *data),
+                        void *data);
 /* Rolls back what is open. */
 void sql_give(struct sql_slot *slot);
 void sql_disconnect(struct sql_slot *slot);

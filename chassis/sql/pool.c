@@ -4,7 +4,7 @@
 
 enum {
     TRUST_MS = 1000,         /* a connection idle for longer is tested before it is used */
-    TIDY_MS = 2000,          /* for that test, a rollback and an unlock */
+    TIDY_MS = 2000,          /* for that test, a rollback, an unlock and a shared commit */
     PARK_MS = 1000,          /* before a server without room is asked again */
     LIFE_MS = 30 * 60 * 1000 /* so that a new password, address or column type takes effect */
 };
@@ -14,8 +14,7 @@ struct waiter {
     pthread_cond_t granted;
     struct sql_slot *slot;
     struct sql_wait *wait;
-    const struct sql_write *claimed; /* another thread is using it, so this one must not leave */
-    bool answered;
+    uint64_t overdue_ns; /* when its limit was found to have passed; 0 = not yet */
 };
 
 void sql_pool_init(struct sql_pool *pool, struct sql_database *db, size_t size)
@@ -53,6 +52,28 @@ void sql_pool_fini(struct sql_pool *pool)
     free(pool->slots);
 }
 
+static bool has_write(const struct waiter *waiter, enum sql_write_state state)
+{
+    return waiter->wait->write != NULL && waiter->wait->write->state == state;
+}
+
+/* Under the mutex. As the limit's check. A write that is applied may wait a little longer, because
+ * only the end of its group tells the outcome. */
+static int check_waiter(struct waiter *waiter)
+{
+    if (has_write(waiter, SQL_WRITE_RUNNING)) {
+        return SQL_LOOK_MS;
+    }
+    int ms = waiter->wait->limit.check(&waiter->wait->limit);
+    if (ms >= 0 || !has_write(waiter, SQL_WRITE_APPLIED)) {
+        return ms;
+    }
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    waiter->overdue_ns = waiter->overdue_ns != 0 ? waiter->overdue_ns : now_ns;
+    return now_ns - waiter->overdue_ns < TIDY_MS * CHASSIS_NS_PER_MS ? SQL_LOOK_MS
+                                                                     : CHASSIS_OUTCOME_UNKNOWN;
+}
+
 /* Under the mutex. NULL after the limit, whose status is then in `ret_status`, or with the status 0
  * if the write has been answered. */
 static struct sql_slot *wait_for_slot(struct sql_pool *pool, struct sql_wait *wait, int *ret_status)
@@ -61,8 +82,8 @@ static struct sql_slot *wait_for_slot(struct sql_pool *pool, struct sql_wait *wa
     int ms = 0;
     pthread_cond_init(&waiter.granted, NULL);
     chassis_list_append(&pool->waiters, &waiter.link);
-    while (waiter.slot == NULL && !waiter.answered) {
-        ms = waiter.claimed != NULL ? SQL_LOOK_MS : wait->limit.check(&wait->limit);
+    while (waiter.slot == NULL && !has_write(&waiter, SQL_WRITE_ANSWERED)) {
+        ms = check_waiter(&waiter);
         if (ms < 0) {
             break;
         }
@@ -80,7 +101,7 @@ static struct waiter *first_with_write(struct sql_pool *pool)
 {
     chassis_list_foreach (it, &pool->waiters) {
         struct waiter *waiter = chassis_list_entry(it, struct waiter, link);
-        if (waiter->wait->write != NULL) {
+        if (has_write(waiter, SQL_WRITE_QUEUED)) {
             return waiter;
         }
     }
@@ -101,24 +122,34 @@ struct sql_write *sql_claim_write(struct sql_pool *pool)
     pthread_mutex_lock(&pool->mutex);
     struct waiter *waiter = first_with_write(pool);
     if (waiter != NULL) {
-        waiter->claimed = write = waiter->wait->write;
-        waiter->wait->write = NULL;
+        write = waiter->wait->write;
+        write->state = SQL_WRITE_RUNNING;
     }
     pthread_mutex_unlock(&pool->mutex);
     return write;
 }
 
-void sql_release_writes(struct sql_pool *pool)
+void sql_return_write(struct sql_pool *pool, struct sql_write *write, bool applied)
+{
+    pthread_mutex_lock(&pool->mutex);
+    CHASSIS_ASSERT(write->state == SQL_WRITE_RUNNING);
+    write->state = applied ? SQL_WRITE_APPLIED : SQL_WRITE_ALONE;
+    pthread_mutex_unlock(&pool->mutex);
+}
+
+void sql_release_writes(struct sql_pool *pool, void (*settle)(struct sql_write *write, void *data),
+                        void *data)
 {
     pthread_mutex_lock(&pool->mutex);
     chassis_list_foreach_safe (it, &pool->waiters) {
         struct waiter *waiter = chassis_list_entry(it, struct waiter, link);
-        if (waiter->claimed != NULL && waiter->claimed->answered) {
-            waiter->answered = true;
+        if (has_write(waiter, SQL_WRITE_APPLIED)) {
+            settle(waiter->wait->write, data);
+        }
+        if (has_write(waiter, SQL_WRITE_ANSWERED)) {
             chassis_list_remove(it);
             pthread_cond_signal(&waiter->granted);
         }
-        waiter->claimed = NULL;
     }
     pthread_mutex_unlock(&pool->mutex);
 }
@@ -357,6 +388,9 @@ static int take(struct sql_pool *pool, struct sql_wait *wait, struct sql_slot **
     }
     if (slot == NULL && rc == 0) {
         return 0;
+    }
+    if (rc == CHASSIS_OUTCOME_UNKNOWN) {
+        return chassis_error_set(why, rc, "the disk has not confirmed the commit in time");
     }
     if (slot == NULL) {
         return chassis_error_code(why, rc, "wait for one of %zu connections", pool->size);

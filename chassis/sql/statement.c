@@ -144,7 +144,7 @@ static int run_on(const struct request *r, struct sql_slot *slot, struct sql_wri
 {
     if (write != NULL && sql_has_writes(slot->pool)) {
         int rc = sql_commit_group(slot, write);
-        if (rc != 0 || write->answered) {
+        if (rc != 0 || write->state == SQL_WRITE_ANSWERED) {
             return rc;
         }
     }
@@ -167,9 +167,10 @@ int sql_run(struct sql_wait *wait, struct chassis_sql_query query, struct chassi
     int rc;
     do {
         struct sql_slot *slot = NULL;
+        write.state = SQL_WRITE_QUEUED;
         wait->write = shares ? &write : NULL;
         rc = sql_take(reads ? &db->pool : db->writers, wait, &slot, why);
-        struct sql_write *unclaimed = wait->write;
+        struct sql_write *unclaimed = write.state == SQL_WRITE_QUEUED ? wait->write : NULL;
         wait->write = NULL;
         if (rc != 0) {
             return rc;
@@ -179,7 +180,7 @@ int sql_run(struct sql_wait *wait, struct chassis_sql_query query, struct chassi
             sql_give(slot);
         }
     } while (sql_may_retry(wait, rc, ++attempt));
-    if (write.answered) {
+    if (write.state == SQL_WRITE_ANSWERED) {
         if (write.code == 0 && ret_result != NULL) {
             *ret_result = write.result;
         }

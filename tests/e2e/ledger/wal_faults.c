@@ -3,11 +3,13 @@
  * Each of them takes the last byte off the file $WAL_FAULTS, and acts on it:
  *
  *     e   fails with EIO
+ *     h   hangs until the file is deleted
  *     s   fails with ENOSPC
  *     p   the power fails: what was not synced is cut off the log, and the process is killed
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -18,10 +20,15 @@
 
 static off_t unsynced = -1; /* the offset of the first write since the last sync */
 
-static char next_action(void)
+static const char *faults_path(void)
 {
     const char *path = getenv("WAL_FAULTS");
-    int fd = path != NULL ? open(path, O_RDWR | O_CLOEXEC) : -1;
+    return path != NULL ? path : "";
+}
+
+static char next_action(void)
+{
+    int fd = open(faults_path(), O_RDWR | O_CLOEXEC);
     char action = '\0';
     if (fd < 0) {
         return action;
@@ -37,6 +44,9 @@ static char next_action(void)
 static bool fails(int fd)
 {
     char action = next_action();
+    while (action == 'h' && access(faults_path(), F_OK) == 0) {
+        poll(NULL, 0, 10);
+    }
     if (action == 'p') {
         if (unsynced >= 0 && ftruncate(fd, unsynced) != 0) {
             abort();

@@ -13,14 +13,15 @@ from ledger import Ledger
 
 INSERTS = [f"INSERT INTO log VALUES ({n}) RETURNING n" for n in range(6)]
 ENDLESS = "WITH RECURSIVE r(n) AS (SELECT 0 UNION ALL SELECT n FROM r) INSERT INTO log SELECT max(n) FROM r"
+NO_SHEDDING = "--service.limits.wait=0"  # on a slow disk, the writer is overloaded
 
 
 class Rig:
-    def __init__(self, running):
+    def __init__(self, running, *flags):
         folder = Path(running.directory("db"))
         self.file, self.faults = folder / "main.sqlite", folder / "faults"
         self.db = Ledger(running, [f"--databases.main.url=sqlite:{self.file}", "--service.workers=20",
-                                   "--databases.main.timeout=5m"], env={
+                                   "--databases.main.timeout=5m", NO_SHEDDING, *flags], env={
             "LD_PRELOAD": f"{os.environ['DRAFT_BUILD']}/tests/e2e/ledger/libwal_faults.so",
             "WAL_FAULTS": str(self.faults)}).start()
         self.db.sql("CREATE TABLE log (n integer)")
@@ -87,16 +88,30 @@ def a_slow_statement_does_not_hold_the_answers_of_its_group(running):
     rig.db.service.kill()
 
 
+def a_hung_disk_holds_only_the_thread_that_writes(running):
+    rig = Rig(running, "--databases.main.timeout=10s")
+    first, leader, *others = rig.queue(["DELETE FROM log WHERE n < 0", *INSERTS], "h")
+    check(all("OUTCOME_UNKNOWN" in str(call.result(60)) for call in others) and not leader.done(),
+          "the others in its group are told that the outcome is unknown")
+    wait_for("the check", lambda: "disk" in rig.db.readiness()[1], 60)
+    rig.faults.unlink()
+    check(first.result()[0] == "OK" and leader.result() == ("OK", [0]), "it is answered when the disk returns")
+    check(sorted(rig.db.sql("SELECT n FROM log")) == list(range(6)), "and each statement has run once")
+
+
 def each_caller_gets_its_own_result_under_load(running):
     rig = Rig(running)
     rig.db.sql("INSERT INTO notes (id) VALUES ('a')")
     texts = ["UPDATE notes SET n = n + 1 RETURNING n"] * 6 + [
         "UPDATE notes SET n = -1", "UPDATE OR ROLLBACK notes SET n = -1"]
     outcomes = list(rig.pool.map(lambda text: status_of(lambda: rig.db.sql(text)), texts * 100))
-    check([code for code, _ in outcomes] == (["OK"] * 6 + ["FAILED_PRECONDITION"] * 2) * 100, "the statuses")
+    expected = (["OK"] * 6 + ["FAILED_PRECONDITION"] * 2) * 100
+    wrong = [outcome for outcome, code in zip(outcomes, expected) if outcome[0] != code]
+    check(not wrong, f"the statuses {wrong[:3]}")
     check(sorted(cells[0] for code, cells in outcomes if code == "OK") == list(range(1, 601)),
           "each number is returned once")
 
 
 main(a_failed_write_or_sync_is_answered_truly, a_power_cut_loses_no_acknowledged_write,
-     a_slow_statement_does_not_hold_the_answers_of_its_group, each_caller_gets_its_own_result_under_load)
+     a_slow_statement_does_not_hold_the_answers_of_its_group, a_hung_disk_holds_only_the_thread_that_writes,
+     each_caller_gets_its_own_result_under_load)
