@@ -21,7 +21,7 @@
  *
  * CHASSIS_ON_WORKER and CHASSIS_ON_QUEUE
  *  - on_cancel and on_writable run on the thread that received the call. They must not block.
- *  - So does on_drain with gRPC. With HTTP it runs on the loop.
+ *  - So does on_drain with HTTP/2. With HTTP/1.1 it runs on the loop.
  *  - Any thread may use and end the call, but only one at a time. chassis_call_cancelled and
  *    chassis_call_send are always safe.
  *

@@ -27,7 +27,7 @@ struct chassis_fanout {
 
 /* Adds a call of a generated unary method, such as catalog_get. The further arguments are those of
  * catalog_get_sync: client, request, options, arena, the address for the response, and the call's own
- * error, which may be NULL. The response is NULL until the call has succeeded. */
+ * error. The last two may be NULL. The response is NULL until the call has succeeded. */
 #define CHASSIS_FANOUT_ADD(fanout, name, ...)                                                      \
     (0 ? (void)name##_sync(__VA_ARGS__) : chassis_fanout_add(fanout, &name##_method, __VA_ARGS__))
 /* The same without the check of types. `ret_response` is the address of a pointer to a message. */

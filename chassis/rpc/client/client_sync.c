@@ -103,7 +103,9 @@ void chassis_fanout_add(struct chassis_fanout *fanout, const struct chassis_meth
                         void *ret_response, struct chassis_error *err)
 {
     struct chassis_error why = {0};
-    memset(ret_response, 0, sizeof(void *));
+    if (ret_response != NULL) {
+        memset(ret_response, 0, sizeof(void *));
+    }
     if (check_may_wait(client, method->path, &why) != 0 ||
         (request != NULL && rpc_request_check(request, method->path, &why) != 0)) {
         refuse(fanout, &why, err);
@@ -179,7 +181,9 @@ int chassis_fanout_run(struct chassis_fanout *fanout, struct chassis_error *err)
         call->waiter.err = &why;
         rpc_unary_collect(call->unary);
         if (call->waiter.code == 0) {
-            memcpy(call->ret_response, (const void *)&call->waiter.response, sizeof(void *));
+            if (call->ret_response != NULL) {
+                memcpy(call->ret_response, (const void *)&call->waiter.response, sizeof(void *));
+            }
             continue;
         }
         chassis_error_set(call->err, why.code, "%s", why.text);

@@ -158,7 +158,24 @@ static void a_full_arena_fails_the_call(struct chassis_test *t)
     chassis_arena_fini(&arena);
 }
 
+static void a_response_may_be_ignored(struct chassis_test *t)
+{
+    struct chassis_fanout fanout = {0};
+    struct chassis_client *client = NULL;
+    struct chassis_arena arena;
+    serve(t);
+    calls[0].ms = 0;
+    calls[0].trace[0] = '\0';
+    chassis_client(chassis_test_chassis(t), "north", &client, NULL);
+    chassis_arena_init(&arena, NULL, 0, 0);
+    CHASSIS_FANOUT_ADD(&fanout, kit_ledger_book, client, &(order)KIT__V1__ORDER__INIT, NULL, &arena,
+                       NULL, NULL);
+    chassis_test_equal(t, chassis_fanout_run(&fanout, NULL), 0);
+    chassis_test_check(t, calls[0].trace[0] != '\0');
+    chassis_arena_fini(&arena);
+}
+
 CHASSIS_TEST_MAIN(setup_fanout, calls_overlap_are_retried_and_continue_the_trace,
                   the_first_failure_is_passed_on_with_its_details, an_invalid_request_fails_alone,
                   the_earlier_deadline_applies, calls_are_cancelled_with_their_handler,
-                  a_full_arena_fails_the_call)
+                  a_full_arena_fails_the_call, a_response_may_be_ignored)
