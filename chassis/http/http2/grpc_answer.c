@@ -384,7 +384,7 @@ void http2_grpc_respond(struct http2_stream *s)
     if (format != HTTP_PLAIN) {
         HTTP2_ADD_CONSTANT(&head, "grpc-encoding", format == HTTP_GZIP ? "gzip" : "deflate");
     }
-    if (s->forwarded && has_head && g->codec.rpc->method->kind != CHASSIS_UNARY) {
+    if (s->forwarded && g->codec.rpc != NULL && g->codec.rpc->method->kind != CHASSIS_UNARY) {
         HTTP2_ADD_CONSTANT(&head, CHASSIS_STREAM_HEADER, "1");
     }
     if (g->names_codings) {

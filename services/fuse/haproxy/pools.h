@@ -2,7 +2,8 @@
  *
  * HAProxy stops reading such a connection while the client of one stream does not read. So calls of
  * different methods never share one. A chassis marks the answers of streams (CHASSIS_STREAM_HEADER).
- * A table remembers these methods, and each further call of them gets a connection of its own.
+ * A table, which is empty after a reload, has each method that has answered: gpt0 is 1 if any answer
+ * was marked, and else 2. Only calls of the latter share connections.
  *
  * The key is txn.pool. HAProxy 2.6 has no pool-conn-name, but pools connections by the value of
  * "sni", also without TLS. It compares the whole value, and sends only what precedes a NUL.
@@ -11,16 +12,18 @@
 #ifndef FUSE_HAPROXY_POOLS_H
 #define FUSE_HAPROXY_POOLS_H
 
-#define FUSE_POOL_TABLE "backend streams\n    stick-table type string len 16 size 4k\n\n"
+#define FUSE_POOL_TABLE                                                                            \
+    "backend methods\n    stick-table type string len 16 size 16k store gpt0\n\n"
 
 /* The first rules of a backend whose servers have one of the options below. */
 #define FUSE_POOL_RULES                                                                            \
     "    http-request set-var(txn.rpc) path,crc32,concat()"                                        \
     " if { req.fhdr(content-type) -m beg application/grpc application/connect+ }\n"                \
     "    http-request set-var(txn.pool) var(txn.rpc)\n"                                            \
-    "    http-request set-var(txn.pool) rand if { var(txn.rpc),in_table(streams) }\n"              \
-    "    http-response track-sc1 var(txn.rpc) table streams"                                       \
-    " if { res.fhdr(draft-stream) -m found }\n"                                                    \
+    "    http-request set-var(txn.pool) rand if { var(txn.rpc),table_gpt0(methods) lt 2 }\n"       \
+    "    http-response track-sc1 var(txn.rpc) table methods\n"                                     \
+    "    http-response sc-set-gpt0(1) 1 if { res.fhdr(draft-stream) -m found }\n"                  \
+    "    http-response sc-set-gpt0(1) 2 if { sc1_get_gpt0 eq 0 }\n"                                \
     "    http-response del-header draft-stream\n"
 
 /* The option that takes the key without TLS. A configuration must suit every version, so it has a

@@ -13,21 +13,27 @@ from pathlib import Path
 import lib  # noqa: F401
 from certificates import Authority, Files
 from e2e import ALL, VALUE, check, dctl_ok, kv_pb, main, processes, release_only, status_of, wait_for
-from pacing import ROWS, Caller, Nginx, admin_page, encode, open_calls, start_fuse
+from http2 import DATA, END_STREAM, RESET, SETTINGS, WINDOW_UPDATE, Http2
+from pacing import ROWS, WORK, Caller, Nginx, admin_page, encode, open_calls, start_fuse
 from routing import add_route, list_proxies
 
 ENDLESS = {"size": 30000, "count": 1000000}
 
 
-def unread_stream(caller, service):
-    """Returns when all buffers on its way are full."""
-    stream, seen = caller.rows(**ENDLESS), []
-    next(stream)
+def await_full_buffers(service):
+    seen = []
 
     def is_stalled():
         seen.append([call["messages_out"] for call in open_calls(service, ROWS)])
-        return seen[-3:] == [seen[-1]] * 3
+        return any(seen[-1]) and seen[-3:] == [seen[-1]] * 3
     wait_for("full buffers", is_stalled, every=0.1)
+
+
+def unread_stream(caller, service):
+    """Returns when all buffers on its way are full."""
+    stream = caller.rows(**ENDLESS)
+    next(stream)
+    await_full_buffers(service)
     return stream
 
 
@@ -41,13 +47,13 @@ def calls_pass_an_unread_stream(running, service, entry):
     check("draft-stream" not in dict(streams[0].initial_metadata()), "the mark is for the proxy only")
 
 
-def connections_made(fuse):
+def sum_of_backends(fuse, column):
     folder = Path(list_proxies(fuse).proxies[0].address).parent
     with socket.socket(socket.AF_UNIX) as runtime:
         runtime.connect(f"{folder}/runtime.sock")
         runtime.sendall(b"show stat\n")
         rows = csv.DictReader(runtime.makefile())
-        return sum(int(row["connect"]) for row in rows if row["svname"] == "BACKEND")
+        return sum(int(row[column]) for row in rows if row["svname"] == "BACKEND")
 
 
 def an_unread_stream_does_not_stop_its_channel_behind_fuse(running):
@@ -57,10 +63,10 @@ def an_unread_stream_does_not_stop_its_channel_behind_fuse(running):
     fuse, entry = start_fuse(running, cluster, [{"host": "127.0.0.1", "port": service.ports["http"]}])
     calls_pass_an_unread_stream(running, service, entry)
     caller = Caller(running, entry)
-    before = connections_made(fuse)
+    before = sum_of_backends(fuse, "connect")
     for n in range(200):
         status_of(lambda: caller.channel.unary_unary(f"/paced.v1.Paced/Other{n % 10}")(b"", timeout=60))
-    made = connections_made(fuse) - before
+    made = sum_of_backends(fuse, "connect") - before
     check(0 < made < 50, f"200 unary calls of ten methods share {made} connections")
     added = add_route(fuse, "other", {"prefix": "/other"},
                       [{"host": "127.0.0.1", "port": service.ports["rpc"]}], enable_http2=True)
@@ -72,6 +78,30 @@ def an_unread_stream_does_not_stop_its_channel_behind_fuse(running):
     dctl_ok(cluster.endpoint, "services", "register", "late", "--grpc", service.address)
     wait_for("the log names one that registers later",
              lambda: re.search("an unread stream.*late", fuse.output()), 120)
+
+
+def streams_begin_together(running, after_a_refusal):
+    service = running.service("paced_service")
+    fuse, entry = start_fuse(running, running.cluster(1),
+                             [{"host": "127.0.0.1", "port": service.ports["rpc"]}])
+    caller = Caller(running, entry)
+    if after_a_refusal:
+        malformed = caller.channel.unary_stream(ROWS)(b"\xff", timeout=60)
+        check(status_of(lambda: list(malformed))[0] != "OK", "the method's first answer is only a status")
+    wait_for("no call in the proxy", lambda: sum_of_backends(fuse, "scur") == 0)
+    service.server.freeze()
+    unread = caller.rows(**ENDLESS)
+    wait_for("one call in the proxy", lambda: sum_of_backends(fuse, "scur") == 1)
+    read = caller.rows(size=30000, count=500)
+    wait_for("two calls in the proxy", lambda: sum_of_backends(fuse, "scur") == 2)
+    service.server.process.send_signal(signal.SIGCONT)
+    await_full_buffers(service)
+    check(len(list(read)) == 500 and next(unread), "a stream passes one that began with it")
+
+
+def nor_before_its_method_has_answered(running):
+    streams_begin_together(running, after_a_refusal=False)
+    streams_begin_together(running, after_a_refusal=True)
 
 
 def nor_with_tls_and_a_timeout(running):
@@ -156,6 +186,32 @@ def large_answers_wait_for_memory(running):
     read_at_once(blueprint, lambda: get.future(request, timeout=100))
 
 
+def answers_that_wait_for_their_turn_are_not_cut_off(running):
+    service = running.service("paced_service", ["--service.limits.call_bytes=8MiB", "--service.workers_max=2",
+                                                "--service.limits.wait=0s"])
+    Caller(running, service.address).work(size=500000).result()
+    request, resets = encode(size=500000), []
+
+    def read_steadily():
+        """False if the machine has stalled, so that the client did not read all the time."""
+        reader, times = running.add(Http2(service.ports["rpc"])), [time.monotonic()]
+        reader.send(SETTINGS, 0, 0, struct.pack("!HI", 4, 1 << 20))  # only the connection's window counts
+        for _ in range(40):
+            stream = reader.begin("POST", WORK, {"content-type": "application/grpc", "te": "trailers"}, 0)
+            reader.send(DATA, END_STREAM, stream, struct.pack(">BI", 0, len(request)) + request)
+        resets.clear()
+        while len(reader.ended) < 40:
+            stream, kind, payload = reader.receive()
+            resets.extend([stream] * (kind == RESET))
+            if kind == DATA and payload:
+                times.append(time.monotonic())
+                time.sleep(0.2 if len(times) < 25 else 0)
+                reader.send(WINDOW_UPDATE, 0, 0, struct.pack("!I", len(payload)))
+        return max(b - a for a, b in zip(times, times[1:])) < 0.7
+    wait_for("a run without a stall", read_steadily, 150)
+    check(not resets, f"40 answers share a slow connection, and none is reset: {resets}")
+
+
 def health_is_told_at_the_limit_of_calls(running):
     service = running.service("paced_service", ["--service.limits.calls=16"])
     caller, streams = Caller(running, service.address), []
@@ -168,7 +224,8 @@ def health_is_told_at_the_limit_of_calls(running):
     check(status_of(lambda: health(b"", timeout=30))[0] == "OK", "a health check is not")
 
 
-main(an_unread_stream_does_not_stop_its_channel_behind_fuse, nor_with_tls_and_a_timeout,
+main(an_unread_stream_does_not_stop_its_channel_behind_fuse, nor_before_its_method_has_answered,
+     nor_with_tls_and_a_timeout,
      a_pause_behind_nginx_does_not_end_the_stream, a_steady_reader_is_not_cut_off,
      streams_that_wait_leave_the_workers_to_others, large_answers_wait_for_memory,
-     health_is_told_at_the_limit_of_calls)
+     answers_that_wait_for_their_turn_are_not_cut_off, health_is_told_at_the_limit_of_calls)
