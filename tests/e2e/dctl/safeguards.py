@@ -105,6 +105,16 @@ def a_service_stays_with_its_data(running):
     check("warning     crud uses a repository" in deployer.deploy(dist).out, "one that runs so may go on")
 
 
+def a_service_stays_with_its_sqlite_file(running):
+    deployer = Deployer(running, machines=2)
+    dist = pack(deployer, "sql_ledger")
+    deployer.describe("sql_ledger", machines=["a"])
+    deployer.deploy(dist)
+    deployer.describe("sql_ledger", machines=["b"])
+    refused(deployer, dist, "without its data on a. To move them, deploy it with machines: []")
+    deployer.deploy(dist, "--leave-data")
+
+
 def a_program_stays_with_its_files(running):
     deployer = Deployer(running, machines=2)
     dist = deployer.folder / "dist"
@@ -231,11 +241,15 @@ def dctl_tells_clusters_apart_without_tls(running):
     old.start()
     check("only a former cluster" in read().err, "but not back")
     Path(top, "draft.yaml").unlink()
-    wait_for("a warning with --endpoint", lambda: "two clusters" in read(
-        f"--endpoint=192.0.2.1:{port},192.0.2.1:{other.ports['rpc']}").err, 60)
+    both = f"--endpoint=192.0.2.1:{port},192.0.2.1:{other.ports['rpc']}"
+    wait_for("a warning with --endpoint", lambda: "two clusters" in read(both).err, 60)
+    Path(top, "draft.yaml").write_text("name: shop\nenvironments: {production: {services: {echo: {ports: [1, 3]}}}}")
+    wait_for("also of dctl deploy", lambda: "two clusters" in dctl(
+        None, "deploy", "list", "production", both, cwd=top, env={"XDG_STATE_HOME": top}).err, 60)
 
 
 main(a_new_secret_counts_once_it_is_committed, a_service_stays_with_its_data, an_older_commit_is_named,
      what_a_release_lacks_is_named, a_context_keeps_its_platform, an_older_gate_is_named,
      a_program_stays_with_its_files, a_first_deployment_names_the_risks_of_a_program,
+     a_service_stays_with_its_sqlite_file,
      a_function_that_the_machine_lacks_is_named, dctl_tells_clusters_apart_without_tls)

@@ -30,9 +30,14 @@ static int connect_to_platform(struct deploy_run *run, struct chassis_error *err
             "the environment %s needs a context with an endpoint (see dctl context list), or hosts",
             run->environment.name);
     }
-    int rc = name != NULL && !dctl_flag(d, "endpoint")
-                 ? dctl_client_of_context(d, d->context, endpoint, err)
-                 : dctl_client_at(d, endpoint, err);
+    int rc;
+    if (dctl_flag(d, "endpoint")) {
+        rc = dctl_client_beside_context(d, d->context, d->context->endpoint, endpoint, err);
+    } else if (name != NULL) {
+        rc = dctl_client_of_context(d, d->context, endpoint, err);
+    } else {
+        rc = dctl_client_at(d, endpoint, err);
+    }
     if (rc != 0) {
         return dctl_code_of(err);
     }
