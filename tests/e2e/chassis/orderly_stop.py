@@ -94,6 +94,18 @@ def a_stream_does_not_get_the_time_of_unary_calls(running):
     check(service.server.process.wait(30) == 0, "the instance ends in order")
 
 
+def a_call_that_outlasts_a_configured_grace_is_named(running):
+    service = running.service("paced_service", ["--service.drain_grace=1s"])
+    processes.expect_crash("calls do not end although they were cancelled")
+    call = Caller(running, service.address).work(ms=20000)
+    wait_for("the call", lambda: open_calls(service, WORK))
+    service.server.process.terminate()
+    check(call.code().name != "OK", "the call is cut, although the default would let it end")
+    service.server.process.wait(60)
+    check(any("did not end within the grace time" in line and WORK in line
+              for line in service.output().splitlines()), "the log names it")
+
+
 def a_slow_upload_and_the_work_that_it_leaves_are_finished(running):
     service = running.service("paced_service")
     body = b'{"backgroundMs": 1000}'
@@ -160,4 +172,5 @@ def a_boot_that_is_given_up_ends_its_calls(running):
 
 main(a_boot_that_is_given_up_ends_its_calls, a_slow_upload_and_the_work_that_it_leaves_are_finished,
      standard_clients_move_to_the_other_instance, a_stream_does_not_get_the_time_of_unary_calls,
+     a_call_that_outlasts_a_configured_grace_is_named,
      a_delay_keeps_the_ports_open, the_entry_port_outlives_a_restart_and_drains_at_a_stop)
