@@ -243,7 +243,8 @@ def dctl_tells_clusters_apart_without_tls(running):
     Path(top, "draft.yaml").unlink()
     both = f"--endpoint=192.0.2.1:{port},192.0.2.1:{other.ports['rpc']}"
     wait_for("a warning with --endpoint", lambda: "two clusters" in read(both).err, 60)
-    Path(top, "draft.yaml").write_text("name: shop\nenvironments: {production: {services: {echo: {ports: [1, 3]}}}}")
+    Path(top, "draft.yaml").write_text(
+        "name: shop\nenvironments: {production: {services: {echo: {ports: [8090, 8092]}}}}")
     wait_for("also of dctl deploy", lambda: "two clusters" in dctl(
         None, "deploy", "list", "production", both, cwd=top, env={"XDG_STATE_HOME": top}).err, 60)
 

@@ -23,10 +23,11 @@ def plain(cell):
 
 
 class Ledger:
-    """Not started yet."""
+    """Not started yet. It sheds no load: beside other tests, a slow disk would make it refuse calls."""
 
     def __init__(self, running, flags=(), **options):
-        self.service = running.add(processes.service("sql_ledger", flags, **options))
+        self.service = running.add(processes.service("sql_ledger", ["--service.limits.wait=0", *flags],
+                                                     **options))
         self.client = e2e.Client(self.service.address)
         running.add(self)
 

@@ -13,7 +13,6 @@ from ledger import Ledger
 
 INSERTS = [f"INSERT INTO log VALUES ({n}) RETURNING n" for n in range(6)]
 ENDLESS = "WITH RECURSIVE r(n) AS (SELECT 0 UNION ALL SELECT n FROM r) INSERT INTO log SELECT max(n) FROM r"
-NO_SHEDDING = "--service.limits.wait=0"  # on a slow disk, the writer is overloaded
 
 
 class Rig:
@@ -21,7 +20,7 @@ class Rig:
         folder = Path(running.directory("db"))
         self.file, self.faults = folder / "main.sqlite", folder / "faults"
         self.db = Ledger(running, [f"--databases.main.url=sqlite:{self.file}", "--service.workers=20",
-                                   "--databases.main.timeout=5m", NO_SHEDDING, *flags], env={
+                                   "--databases.main.timeout=5m", *flags], env={
             "LD_PRELOAD": f"{os.environ['DRAFT_BUILD']}/tests/e2e/ledger/libwal_faults.so",
             "WAL_FAULTS": str(self.faults)}).start()
         self.db.sql("CREATE TABLE log (n integer)")
