@@ -51,7 +51,9 @@ void fuse_deadline_backend(const char *directory, unsigned number,
              "    http-after-response del-header " FUSE_INSTANCE_HEADER "\n");
     chassis_buf_append_str(out, backend->first_pass);
     bool http2 = backend->http2 || backend->retries;
-    chassis_buf_append_str(out, http2 ? FUSE_POOL_RULES : "");
+    if (http2) {
+        chassis_buf_append_str(out, backend->http2 ? FUSE_POOL_RULES : FUSE_POOL_NO_SHARING);
+    }
     write_server(directory, number, "second",
                  http2 ? " proto h2" FUSE_POOL_PLAIN(FUSE_POOL_OPTION_ANY) : "", out);
     if (backend->retries && !backend->http2) {

@@ -3,7 +3,8 @@
  * HAProxy stops reading such a connection while the client of one stream does not read. So calls of
  * different methods never share one. A chassis marks the answers of streams (CHASSIS_STREAM_HEADER).
  * A table, which is empty after a reload, has each method that has answered: gpt0 is 1 if any answer
- * was marked, and else 2. Only calls of the latter share connections.
+ * was marked, and else 2. Only calls of the latter share connections. A failure that need not come
+ * from the method's handler proves nothing.
  *
  * The key is txn.pool. HAProxy 2.6 has no pool-conn-name, but pools connections by the value of
  * "sni", also without TLS. It compares the whole value, and sends only what precedes a NUL.
@@ -23,8 +24,12 @@
     "    http-request set-var(txn.pool) rand if { var(txn.rpc),table_gpt0(methods) lt 2 }\n"       \
     "    http-response track-sc1 var(txn.rpc) table methods\n"                                     \
     "    http-response sc-set-gpt0(1) 1 if { res.fhdr(draft-stream) -m found }\n"                  \
-    "    http-response sc-set-gpt0(1) 2 if { sc1_get_gpt0 eq 0 }\n"                                \
+    "    http-response sc-set-gpt0(1) 2 if { sc1_get_gpt0 eq 0 } { status 200 }"                   \
+    " !{ res.fhdr(grpc-status) -m int 1 2 4 7 8 12:14 16 }\n"                                      \
     "    http-response del-header draft-stream\n"
+
+/* Instead, between the passes of a route of HTTP/1.1, where no answer is marked. */
+#define FUSE_POOL_NO_SHARING "    http-request set-var(txn.pool) rand if { fc_http_major eq 2 }\n"
 
 /* The option that takes the key without TLS. A configuration must suit every version, so it has a
  * variable. A command has none. */

@@ -13,10 +13,11 @@ from pathlib import Path
 import lib  # noqa: F401
 from certificates import Authority, Files
 from e2e import ALL, VALUE, check, dctl_ok, kv_pb, main, processes, release_only, status_of, wait_for
-from http2 import DATA, END_STREAM, RESET, SETTINGS, WINDOW_UPDATE, Http2
+from http2 import DATA, END_STREAM, SETTINGS, WINDOW_UPDATE, Http2
 from pacing import ROWS, WORK, Caller, Nginx, admin_page, encode, open_calls, start_fuse
 from routing import add_route, list_proxies
 
+HEALTH = "/grpc.health.v1.Health/Check"
 ENDLESS = {"size": 30000, "count": 1000000}
 
 
@@ -47,13 +48,16 @@ def calls_pass_an_unread_stream(running, service, entry):
     check("draft-stream" not in dict(streams[0].initial_metadata()), "the mark is for the proxy only")
 
 
-def sum_of_backends(fuse, column):
+def backends(fuse):
     folder = Path(list_proxies(fuse).proxies[0].address).parent
     with socket.socket(socket.AF_UNIX) as runtime:
         runtime.connect(f"{folder}/runtime.sock")
         runtime.sendall(b"show stat\n")
-        rows = csv.DictReader(runtime.makefile())
-        return sum(int(row[column]) for row in rows if row["svname"] == "BACKEND")
+        return [row for row in csv.DictReader(runtime.makefile()) if row["svname"] == "BACKEND"]
+
+
+def sum_of_backends(fuse, column):
+    return sum(int(row[column]) for row in backends(fuse))
 
 
 def an_unread_stream_does_not_stop_its_channel_behind_fuse(running):
@@ -65,9 +69,9 @@ def an_unread_stream_does_not_stop_its_channel_behind_fuse(running):
     caller = Caller(running, entry)
     before = sum_of_backends(fuse, "connect")
     for n in range(200):
-        status_of(lambda: caller.channel.unary_unary(f"/paced.v1.Paced/Other{n % 10}")(b"", timeout=60))
+        caller.channel.unary_unary((WORK, HEALTH)[n % 2])(b"", timeout=60)
     made = sum_of_backends(fuse, "connect") - before
-    check(0 < made < 50, f"200 unary calls of ten methods share {made} connections")
+    check(0 < made < 50, f"200 unary calls of two methods share {made} connections")
     added = add_route(fuse, "other", {"prefix": "/other"},
                       [{"host": "127.0.0.1", "port": service.ports["rpc"]}], enable_http2=True)
     check(re.search("an unread stream.*finished one", str(added)), "an address may be no chassis: a warning")
@@ -80,28 +84,64 @@ def an_unread_stream_does_not_stop_its_channel_behind_fuse(running):
              lambda: re.search("an unread stream.*late", fuse.output()), 120)
 
 
-def streams_begin_together(running, after_a_refusal):
+def streams_begin_together(running, before=lambda caller, service: None, passes=1, **route):
     service = running.service("paced_service")
     fuse, entry = start_fuse(running, running.cluster(1),
-                             [{"host": "127.0.0.1", "port": service.ports["rpc"]}])
+                             [{"host": "127.0.0.1", "port": service.ports["rpc"]}], **route)
     caller = Caller(running, entry)
-    if after_a_refusal:
-        malformed = caller.channel.unary_stream(ROWS)(b"\xff", timeout=60)
-        check(status_of(lambda: list(malformed))[0] != "OK", "the method's first answer is only a status")
+    before(caller, service)
     wait_for("no call in the proxy", lambda: sum_of_backends(fuse, "scur") == 0)
     service.server.freeze()
     unread = caller.rows(**ENDLESS)
-    wait_for("one call in the proxy", lambda: sum_of_backends(fuse, "scur") == 1)
+    wait_for("one call in the proxy", lambda: sum_of_backends(fuse, "scur") == passes)
     read = caller.rows(size=30000, count=500)
-    wait_for("two calls in the proxy", lambda: sum_of_backends(fuse, "scur") == 2)
+    wait_for("two calls in the proxy", lambda: sum_of_backends(fuse, "scur") == 2 * passes)
     service.server.process.send_signal(signal.SIGCONT)
     await_full_buffers(service)
     check(len(list(read)) == 500 and next(unread), "a stream passes one that began with it")
 
 
 def nor_before_its_method_has_answered(running):
-    streams_begin_together(running, after_a_refusal=False)
-    streams_begin_together(running, after_a_refusal=True)
+    streams_begin_together(running)
+
+
+def nor_after_a_refusal(running):
+    def refused(caller, service):
+        malformed = caller.channel.unary_stream(ROWS)(b"\xff", timeout=60)
+        check(status_of(lambda: list(malformed))[0] != "OK", "the method's first answer is only a status")
+    streams_begin_together(running, refused)
+
+
+def nor_after_a_failure_of_the_proxy(running):
+    def unavailable(caller, service):
+        service.kill()
+        check(status_of(lambda: list(caller.rows(count=1)))[0] == "UNAVAILABLE", "the proxy answers first")
+        service.start()
+        wait_for("the target", lambda: caller.work().code().name == "OK")
+    streams_begin_together(running, unavailable, passes=2, timeout={"seconds": 100})
+
+
+def nor_on_a_route_of_http1_with_retries(running):
+    service = running.service("paced_service")
+    targets = [{"host": "127.0.0.1", "port": service.ports["http"]}]
+    fuse, entry = start_fuse(running, running.cluster(1), targets)
+    add_route(fuse, "rows", {"prefix": ROWS}, targets, timeout={"seconds": 100},
+              retry={"on": ["SERVER_ERROR"], "retries": 1})
+    wait_for("its backends", lambda: any(row["# pxname"].startswith("t-") for row in backends(fuse)))
+    client = running.add(Http2(int(entry.split(":")[1])))
+    client.send(WINDOW_UPDATE, 0, 0, struct.pack("!I", 1 << 30))
+
+    def rows(**pace):
+        stream, request = client.begin("POST", ROWS, {"content-type": "application/connect+proto",
+                                                      ":authority": "localhost"}, 0), encode(**pace)
+        client.send(DATA, END_STREAM, stream, struct.pack(">BI", 0, len(request)) + request)
+        return stream
+    client.until_the_end_of(rows(count=1))
+    rows(**ENDLESS)
+    await_full_buffers(service)
+    frames = client.until_the_end_of(rows(size=100, count=1))
+    check(sum(len(data) for stream, kind, data in frames if (stream, kind) == (client.last, DATA)) > 100,
+          "a request passes an unread answer of its connection")
 
 
 def nor_with_tls_and_a_timeout(running):
@@ -190,7 +230,7 @@ def answers_that_wait_for_their_turn_are_not_cut_off(running):
     service = running.service("paced_service", ["--service.limits.call_bytes=8MiB", "--service.workers_max=2",
                                                 "--service.limits.wait=0s"])
     Caller(running, service.address).work(size=500000).result()
-    request, resets = encode(size=500000), []
+    request, sizes = encode(size=500000), Counter()
 
     def read_steadily():
         """False if the machine has stalled, so that the client did not read all the time."""
@@ -199,17 +239,18 @@ def answers_that_wait_for_their_turn_are_not_cut_off(running):
         for _ in range(40):
             stream = reader.begin("POST", WORK, {"content-type": "application/grpc", "te": "trailers"}, 0)
             reader.send(DATA, END_STREAM, stream, struct.pack(">BI", 0, len(request)) + request)
-        resets.clear()
+        sizes.clear()
         while len(reader.ended) < 40:
             stream, kind, payload = reader.receive()
-            resets.extend([stream] * (kind == RESET))
             if kind == DATA and payload:
+                sizes[stream] += len(payload)
                 times.append(time.monotonic())
                 time.sleep(0.2 if len(times) < 25 else 0)
                 reader.send(WINDOW_UPDATE, 0, 0, struct.pack("!I", len(payload)))
-        return max(b - a for a, b in zip(times, times[1:])) < 0.7
+        return all(b - a < 0.7 for a, b in zip(times, times[1:]))
     wait_for("a run without a stall", read_steadily, 150)
-    check(not resets, f"40 answers share a slow connection, and none is reset: {resets}")
+    whole = sum(size > 500000 for size in sizes.values())
+    check(whole == 40, f"{whole} of 40 answers on a slow connection arrive whole")
 
 
 def health_is_told_at_the_limit_of_calls(running):
@@ -220,11 +261,12 @@ def health_is_told_at_the_limit_of_calls(running):
         next(streams[-1])
     wait_for("the check overload", lambda: admin_page(service, "/readyz")["status"] == "degraded")
     check(caller.work().code().name == "RESOURCE_EXHAUSTED", "a further call is refused")
-    health = caller.channel.unary_unary("/grpc.health.v1.Health/Check")
+    health = caller.channel.unary_unary(HEALTH)
     check(status_of(lambda: health(b"", timeout=30))[0] == "OK", "a health check is not")
 
 
 main(an_unread_stream_does_not_stop_its_channel_behind_fuse, nor_before_its_method_has_answered,
+     nor_after_a_refusal, nor_after_a_failure_of_the_proxy, nor_on_a_route_of_http1_with_retries,
      nor_with_tls_and_a_timeout,
      a_pause_behind_nginx_does_not_end_the_stream, a_steady_reader_is_not_cut_off,
      streams_that_wait_leave_the_workers_to_others, large_answers_wait_for_memory,
