@@ -102,7 +102,8 @@ struct http2_block {
 };
 
 struct http2_scanner {
-    size_t left; /* bytes before the next frame */
+    uint32_t last_id; /* the highest of a stream that has begun */
+    size_t left;      /* bytes before the next frame */
     size_t head_len;
     uint8_t head[HTTP2_FRAME_HEAD_BYTES];
     struct http2_block block;

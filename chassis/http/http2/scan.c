@@ -1,6 +1,10 @@
-/* A look at the client's bytes before nghttp2 gets them, for two things that it cannot do.
+/* A look at the client's bytes before nghttp2 gets them, for three things that it cannot do.
  *
  * It does not report the frames that it ignores, so they are counted here for the budget.
+ *
+ * It ends the connection at the reset of a stream that never began, as RFC 9113, 6.4 asks. But gRPC's C
+ * core sends one for a call that is cancelled early, and the client's other calls would fail. Such a
+ * frame gets an unknown type, unless an earlier read has passed its type on.
  *
  * And it ends the connection at a header value above 64 KiB, where only the request should be
  * refused. Such a value is overwritten in place by a shorter one and by fields of 16 KiB that have the
@@ -17,6 +21,8 @@ enum {
     FILLER_SHIFT = 14,
     FILLER_BYTES = 1 << FILLER_SHIFT,
     PRIORITY_BYTES = 5,
+    TYPE_AT = 3,
+    UNKNOWN_TYPE = 0xff,
     HUFFMAN_X = 0xfc,
 };
 
@@ -100,11 +106,23 @@ static enum http2_block_state follow(struct http2_block *b, uint8_t *byte)
 
 /* ---- frames ---- */
 
+/* `end` is behind the head, whose last `n` bytes can still be changed. */
+static void hide_early_reset(struct http2_scanner *s, uint8_t *end, size_t n)
+{
+    uint32_t id = chassis_get_be32(s->head + 5) & INT32_MAX;
+    size_t back = sizeof s->head - TYPE_AT;
+    if (s->head[TYPE_AT] == NGHTTP2_HEADERS) {
+        s->last_id = MAX(s->last_id, id);
+    } else if (s->head[TYPE_AT] == NGHTTP2_RST_STREAM && id > s->last_id && n >= back) {
+        *(end - back) = UNKNOWN_TYPE;
+    }
+}
+
 /* A block of one frame has no long value, and is not followed. Nor is one with padding. Returns whether
  * the frame counts. */
 static bool begin_frame(struct http2_scanner *s)
 {
-    uint8_t type = s->head[3], flags = s->head[4];
+    uint8_t type = s->head[TYPE_AT], flags = s->head[4];
     s->left = chassis_get_be32(s->head) >> 8;
     s->head_len = 0;
     if (type == NGHTTP2_HEADERS &&
@@ -131,7 +149,10 @@ size_t http2_scan(struct http2_scanner *s, uint8_t *bytes, size_t len)
             n = MIN(len - at, sizeof s->head - s->head_len);
             memcpy(s->head + s->head_len, bytes + at, n);
             s->head_len += n;
-            frames += s->head_len == sizeof s->head && begin_frame(s);
+            if (s->head_len == sizeof s->head) {
+                hide_early_reset(s, bytes + at + n, n);
+                frames += begin_frame(s);
+            }
             continue;
         }
         n = MIN(len - at, s->left);

@@ -265,6 +265,15 @@ static void resets_by_the_client_have_a_rate(void **state)
     fail();
 }
 
+static void a_reset_before_its_request_costs_no_other_call(void **state)
+{
+    START();
+    dial(NOTHING);
+    add(NGHTTP2_RST_STREAM, 0, 1, CANCEL);
+    assert_true(is_served());
+    assert_int_equal(raw.seen[NGHTTP2_GOAWAY], 0);
+}
+
 static void provoked_resets_have_a_budget(void **state)
 {
     START();
@@ -514,6 +523,7 @@ int main(void)
         RAW_TEST(an_answer_is_not_dribbled),
         RAW_TEST(settings_are_few_and_cost_by_the_streams),
         RAW_TEST(resets_by_the_client_have_a_rate),
+        RAW_TEST(a_reset_before_its_request_costs_no_other_call),
         RAW_TEST(provoked_resets_have_a_budget),
         RAW_TEST(streams_beyond_the_limit_are_refused_within_the_budget),
         RAW_TEST(a_head_has_few_frames),
