@@ -8,6 +8,7 @@ enum {
     SILENT_MS = 8000, /* the keeper asks far more often, unless it hangs in a statement itself */
     FAULT_MS = 60000, /* for so long a fault is shown after the last failure */
     STALL_SHOWN_MS = 4000, /* the keeper confirms a stall each second */
+    WRITING_MS = 10000,    /* so long SQLite's writer may keep all other writes waiting */
     RECONNECT_MS = 1000,   /* between two searches for a host that takes writes */
 };
 
@@ -168,6 +169,7 @@ enum chassis_check_state sql_check(void *data, struct chassis_buf *ret_why)
         db->stall = SQL_SOUND;
     }
     int outage = db->outage, stall = db->stall, fault = stall != SQL_SOUND ? stall : db->fault;
+    uint64_t writing_ns = db->writing_ns;
     if (outage != 0 && db->login_refused) {
         chassis_buf_append_str(ret_why,
                                "the database cannot be used: the password is wrong or missing");
@@ -179,6 +181,11 @@ enum chassis_check_state sql_check(void *data, struct chassis_buf *ret_why)
                            SILENT_MS / 1000);
     } else if (fault != SQL_SOUND) {
         chassis_buf_append_str(ret_why, faults[fault]);
+    } else if (db->open && writing_ns != 0 && ms_since(writing_ns) > WRITING_MS) {
+        chassis_buf_printf(ret_why,
+                           "a write has taken over %d s, and no other can begin: the "
+                           "disk hangs, or a transaction does not end",
+                           WRITING_MS / 1000);
     }
     if (db->open) {
         chassis_gauge_set(db->metrics.up, ret_why->len == 0);

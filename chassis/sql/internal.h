@@ -120,6 +120,7 @@ struct sql_database {
     atomic_int stall;                    /* enum sql_fault: what statements wait for */
     _Atomic uint64_t stall_ns;           /* when that was last seen */
     _Atomic uint64_t slow_ns;            /* when a statement of a call was last slow */
+    _Atomic uint64_t writing_ns;         /* when `sole_writer` was taken; 0 = it is free */
     _Atomic uint64_t read_only_ns;       /* connections from before this may lead to a standby */
     _Atomic uint64_t answered_ns;        /* the last sign of life */
     _Atomic uint64_t lost_ns;            /* when a connection was last found broken */

@@ -403,6 +403,9 @@ static int take(struct sql_pool *pool, struct sql_wait *wait, struct sql_slot **
     rc = connect_slot(slot, wait, why);
     if (rc == 0) {
         slot->changed = false;
+        if (pool == &pool->db->sole_writer) {
+            pool->db->writing_ns = chassis_os_monotonic_ns();
+        }
         *ret_slot = slot;
         return 0;
     }
@@ -440,6 +443,9 @@ void sql_give(struct sql_slot *slot)
         state = sql_script(slot, "ROLLBACK", &wait, NULL, &why) == 0 ? SQL_IDLE : SQL_BROKEN;
     }
     slot->used_ns = db->engine->remote ? chassis_os_monotonic_ns() : 0; /* for is_usable */
+    if (slot->pool == &db->sole_writer) {
+        db->writing_ns = 0;
+    }
     if (state == SQL_BROKEN) {
         sql_disconnect(slot);
         db->lost_ns = slot->used_ns;

@@ -20,8 +20,8 @@
  *   INVALID_ARGUMENT     a value that the database cannot take
  *   ABORTED              a conflict with other transactions, also after the retries
  *   UNAVAILABLE          no connection; nothing was changed
- *   OUTCOME_UNKNOWN      the connection was lost while a change was being committed, or no synchronous
- *                        standby has confirmed it in time
+ *   OUTCOME_UNKNOWN      the connection was lost while a change was being committed, or the disk or
+ *                        a synchronous standby has not confirmed it in time; it may still take effect
  *   DEADLINE_EXCEEDED, CANCELLED, NO_SPACE, RESOURCE_EXHAUSTED (a result above 64 MiB)
  *   INTERNAL             a mistake in the statement
  */

@@ -10,7 +10,6 @@ from ledger import Ledger, pb, statement
 from postgres_server import Postgres, Session
 
 INSERT = "INSERT INTO notes (id) VALUES ($1)"
-NO_SHEDDING = "--service.limits.wait=0"
 
 
 def set_standby_names(pg, names):
@@ -25,7 +24,7 @@ def a_write_that_no_standby_confirms_is_not_acknowledged(running):
     Ledger(running, ledger.postgres(running, pg.port)).exit_code("--migrate")
     pg.sql("CREATE FUNCTION note(i text) RETURNS int LANGUAGE sql"
            " AS 'INSERT INTO notes (id) VALUES (i) RETURNING 1'")
-    db, quiet = (Ledger(running, [*ledger.postgres(running, pg.port, query), NO_SHEDDING,
+    db, quiet = (Ledger(running, [*ledger.postgres(running, pg.port, query),
                                   "--databases.main.timeout=2s"]).start()
                  for query in ("sslmode=disable", "options=-cclient_min_messages%3Derror"))
     set_standby_names(pg, "absent")
@@ -49,7 +48,7 @@ def the_host_that_takes_writes_is_preferred(running):
 
     def instance(query):
         hosts = f"127.0.0.1:{new.port},127.0.0.1"
-        return Ledger(running, [*ledger.postgres(running, old.port, query, hosts), NO_SHEDDING]).start()
+        return Ledger(running, ledger.postgres(running, old.port, query, hosts)).start()
 
     db, reader = instance("sslmode=disable"), instance("target_session_attrs=any")
     db.sql(INSERT, "first")
@@ -69,7 +68,7 @@ def the_host_that_takes_writes_is_preferred(running):
 
 def the_server_ends_the_transaction_of_an_instance_that_hangs(running):
     pg = running.add(Postgres())
-    one, other = (Ledger(running, [*ledger.postgres(running, pg.port), flag, NO_SHEDDING]).start()
+    one, other = (Ledger(running, [*ledger.postgres(running, pg.port), flag]).start()
                   for flag in ("--databases.main.idle_timeout=1s", "--databases.main.idle_timeout=0"))
 
     def limit_ms(db, **options):
@@ -95,7 +94,7 @@ def the_server_ends_the_transaction_of_an_instance_that_hangs(running):
 
 def a_table_that_stays_locked_is_a_degraded_check(running):
     pg = running.add(Postgres())
-    db = Ledger(running, [*ledger.postgres(running, pg.port), NO_SHEDDING]).start()
+    db = Ledger(running, ledger.postgres(running, pg.port)).start()
     holder = running.add(Session(pg, "BEGIN; LOCK notes"))
 
     def is_named():

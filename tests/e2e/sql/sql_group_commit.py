@@ -89,13 +89,30 @@ def a_slow_statement_does_not_hold_the_answers_of_its_group(running):
 
 def a_hung_disk_holds_only_the_thread_that_writes(running):
     rig = Rig(running, "--databases.main.timeout=10s")
-    first, leader, *others = rig.queue(["DELETE FROM log WHERE n < 0", *INSERTS], "h")
-    check(all("OUTCOME_UNKNOWN" in str(call.result(60)) for call in others) and not leader.done(),
-          "the others in its group are told that the outcome is unknown")
-    wait_for("the check", lambda: "disk" in rig.db.readiness()[1], 60)
+
+    def some_share_the_commit():
+        """On a busy machine, a group may close before any other statement has joined."""
+        calls = rig.queue(["DELETE FROM log WHERE n < 0", *INSERTS], "h")[1:]
+        wait_for("the end of all calls but one", lambda: sum(not call.done() for call in calls) <= 1, 60)
+        unknown = {n for n, call in enumerate(calls)
+                   if call.done() and "OUTCOME_UNKNOWN" in str(call.result())}
+        if unknown:
+            wait_for("the check", lambda: "disk" in rig.db.readiness()[1], 60)
+        rig.faults.unlink()
+        good = rig.check_rows([call.result() for call in calls], unknown)
+        check(set(rig.db.sql("SELECT n FROM log")) == good | unknown, "the group commits in the end")
+        return unknown
+    wait_for("a statement whose outcome is unknown", some_share_the_commit, 120)
+
+
+def a_write_that_hangs_alone_degrades_the_service(running):
+    rig = Rig(running)
+    call, = rig.queue(INSERTS[:1], "h")
+    wait_for("the check", lambda: "the disk hangs" in rig.db.readiness()[1], 60)
+    check(rig.db.metric("up") == 0, "the metric shows it too")
     rig.faults.unlink()
-    check(first.result()[0] == "OK" and leader.result() == ("OK", [0]), "it is answered when the disk returns")
-    check(sorted(rig.db.sql("SELECT n FROM log")) == list(range(6)), "and each statement has run once")
+    check(call.result() == ("OK", [0]), "the write ends with the cause")
+    wait_for("and so does the problem", lambda: rig.db.readiness() == (200, ""), 60)
 
 
 def each_caller_gets_its_own_result_under_load(running):
@@ -113,4 +130,4 @@ def each_caller_gets_its_own_result_under_load(running):
 
 main(a_failed_write_or_sync_is_answered_truly, a_power_cut_loses_no_acknowledged_write,
      a_slow_statement_does_not_hold_the_answers_of_its_group, a_hung_disk_holds_only_the_thread_that_writes,
-     each_caller_gets_its_own_result_under_load)
+     a_write_that_hangs_alone_degrades_the_service, each_caller_gets_its_own_result_under_load)

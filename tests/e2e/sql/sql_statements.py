@@ -16,8 +16,6 @@ from e2e import check, grpc, main, refused, run, status_of, wait_for
 from ledger import Ledger, pb, statement
 from postgres_server import Postgres
 
-NO_SHEDDING = "--service.limits.wait=0"  # for the cases with several callers at a time
-
 
 def libraries(service):
     with open(f"/proc/{service.server.pid}/maps", encoding="utf-8") as f:
@@ -27,7 +25,7 @@ def libraries(service):
 
 def on_sqlite(running):
     check(libraries(running.service("echo")) == [], "a service without a database maps no engine")
-    db = Ledger(running, [NO_SHEDDING]).start()
+    db = Ledger(running).start()
     check(libraries(db.service) == ["libsqlite3"], "SQLite is the default")
     check(stat.S_IMODE(os.stat(f"{db.service.data}/main.sqlite").st_mode) == 0o600, "in a private file")
     check(db.sql("SELECT * FROM pragma_journal_mode, pragma_synchronous") == ["wal", 2], "WAL, FULL")
@@ -48,7 +46,7 @@ def options_in_the_url_of_sqlite(running):
 def on_postgres(running):
     pg = running.add(Postgres(timezone="Europe/Amsterdam", datestyle="German", bytea_output="escape",
                               extra_float_digits=0))
-    db = Ledger(running, [*ledger.postgres(running, pg.port), NO_SHEDDING]).start()
+    db = Ledger(running, ledger.postgres(running, pg.port)).start()
     check(libraries(db.service) == ["libpq"], "only the engine of the URL is loaded")
     prepared = db.transaction(statement("SELECT 41"), statement(
         "SELECT count(*) FROM pg_prepared_statements WHERE statement = 'SELECT 41'"))
@@ -66,7 +64,7 @@ def on_postgres(running):
 def through_pgbouncer(running):
     pg = running.add(Postgres(extra_float_digits=0))
     port = postgres_server.pgbouncer(running, pg)
-    db = Ledger(running, [*ledger.postgres(running, port), NO_SHEDDING]).start()
+    db = Ledger(running, ledger.postgres(running, port)).start()
     check(db.sql("SELECT count(*) FROM pg_prepared_statements") == [0], "nothing is prepared")
     sql_suite.run_all(db, pg)
 
@@ -103,7 +101,7 @@ def lost_connections(running):
 def outages(running):
     pg = running.add(Postgres())
     pg.stop()
-    db = Ledger(running, [*ledger.postgres(running, pg.port), NO_SHEDDING])
+    db = Ledger(running, ledger.postgres(running, pg.port))
     code, log = db.exit_code("--databases.main.wait=300ms")
     check(code == 1 and "databases.main.wait" in log, "the wait at the start has a limit")
     db.service.spawn()
@@ -136,7 +134,7 @@ def outages(running):
 def a_silent_server(running):
     pg = running.add(Postgres())
     cable = running.add(Cable(pg.port))
-    db = Ledger(running, [*ledger.postgres(running, cable.port), NO_SHEDDING])
+    db = Ledger(running, ledger.postgres(running, cable.port))
     check(db.exit_code("--migrate")[0] == 0, "--migrate ends")
     db.service.flags.append("--databases.main.timeout=2s")
     db.start()

@@ -54,8 +54,7 @@ def sqlite_locked_full_and_damaged(running):
 def postgres_read_only_crowded_and_frozen(running):
     pg = running.add(Postgres())
     cable = running.add(Cable(pg.port))
-    db = Ledger(running, [*ledger.postgres(running, cable.port), "--databases.main.timeout=10m",
-                          "--service.limits.wait=0"]).start()
+    db = Ledger(running, [*ledger.postgres(running, cable.port), "--databases.main.timeout=10m"]).start()
 
     def restart(**settings):
         pg.restart(**settings)
