@@ -38,6 +38,10 @@ if(CMAKE_CROSSCOMPILING)
     string(REPLACE "-L$ENV{PKG_CONFIG_SYSROOT_DIR}" -L CHASSIS_GRPC_LIBS "${CHASSIS_GRPC_LIBS}")
 endif()
 
+if(CMAKE_C_FLAGS MATCHES "--coverage") # tests link programs of their own to such a library
+    set(CHASSIS_GCOV -lgcov)
+endif()
+
 set(package ${CMAKE_INSTALL_LIBDIR}/cmake/chassis)
 file(RELATIVE_PATH CHASSIS_PC_UP "/${CMAKE_INSTALL_LIBDIR}/pkgconfig" "/")
 get_target_property(CHASSIS_TEST_OPTIONS chassis_test_kit INTERFACE_LINK_OPTIONS)

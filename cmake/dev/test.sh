@@ -61,9 +61,8 @@ one_port_test() {
 # coverage_test [PATTERN]
 coverage_test() {
     local dir=$root/build/coverage
-    # Tests link programs of their own to the chassis. A program in a sandbox cannot write its counters,
-    # and must not say so in its output.
-    local -x LDFLAGS=--coverage GCOV_ERROR_FILE=/dev/null
+    # A program in a sandbox cannot write its counters, and must not say so in its output.
+    local -x GCOV_ERROR_FILE=/dev/null
     say "coverage: building"
     CCACHE_DISABLE=1 build coverage # each object names the folder of its counters
     find "$dir" -name '*.gcda' -delete
