@@ -101,7 +101,9 @@ static void describe_loss(struct judge *j, const struct survey_cluster *c,
                     "them.";
     } else {
         f->reason = JUDGE_TEXT(j, "its address is %s", n->address);
-        f->advice = "Start it. If it is gone for good, remove it from the cluster.";
+        f->advice = find_node(c, c->leader) != NULL
+                        ? "Start it. If it is gone for good, remove it from the cluster."
+                        : "Start it.";
     }
 }
 
@@ -157,7 +159,8 @@ static void judge_cluster(struct judge *j, const struct survey_cluster *c)
                       .reason = JUDGE_TEXT(j, "nodes connected: %zu of %zu", connected, c->n_nodes),
                       .address = "#/cluster",
                       .command = judge_cluster_command(j, c),
-                      .advice = "Bring a majority of its nodes back."});
+                      .advice = "Bring a majority of its nodes back. If they are lost, see "
+                                "--recover in the manual's page on recovery."});
     }
 }
 

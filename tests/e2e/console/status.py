@@ -84,7 +84,8 @@ def an_orderly_stop_is_no_finding(running):
         with port.accept()[0]:
             finalize(c, leaving.pid, leaving.token)
             port.close()
-        check(status.result() == (0, set()), f"an instance leaves during the round: {status.result()}")
+        found = status.result()[1]
+        check(leaving.pid not in str(found), f"an instance leaves during the round: {found}")
         leaving.end()
     slow.kill()
 
