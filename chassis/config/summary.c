@@ -45,7 +45,8 @@ static void put_section(struct chassis_config_key *keys, size_t n, struct chassi
     const char *first = keys[0].name;
     int len = section_len(first);
     chassis_buf_printf(out, "  --%.*s%-*s %s", len, first,
-                       len < NAME_COLUMNS ? NAME_COLUMNS - len : 0, "*", first + len);
+                       len < NAME_COLUMNS ? NAME_COLUMNS - len : 0, "*",
+                       strcmp(first + len, "*") == 0 ? "names of your choice" : first + len);
     for (size_t i = 1; i < n; i++) {
         const char *name = keys[i].name;
         if (name != NULL && section_len(name) == len && strncmp(name, first, (size_t)len) == 0) {

@@ -37,7 +37,7 @@ static const struct {
      SHOWN_IN_CLUSTER},
     {"--restore FILE", "a service that has backups: make its data directory from one, end",
      SHOWN_IN_CLUSTER},
-    {"--verify", "a service that has backups: check the data of a stopped node, end",
+    {"--verify [--repair]", "a service that has backups: check the data of a stopped node, end",
      SHOWN_IN_CLUSTER},
     {"--log-end", "a stopped node of a cluster: print where its log ends, end", SHOWN_NEVER},
     {"--recover [PROOF]...",

@@ -83,6 +83,8 @@ static void print_group(FILE *out, const char *group)
     fprintf(out, "dctl %s%sCOMMAND [options]: works with the Draft platform\n\n", group,
             group[0] != '\0' ? " " : "");
     print_commands(out, group);
+    fprintf(out, "\ndctl help %s%sCOMMAND has the options of one.\n", group,
+            group[0] != '\0' ? " " : "");
     fputs("\nOptions of every command\n", out);
     print_options(out, dctl_global_options);
     fprintf(out, "\n%s\nColours only on a terminal and without NO_COLOR. Exit codes: %s\n", dashes,

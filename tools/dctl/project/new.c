@@ -346,7 +346,7 @@ static const struct dctl_option service_options[] = {
 };
 
 const struct dctl_command dctl_new_commands[] = {
-    {"new", "DIRECTORY", "Make a project with Blueprint, Catalyst and Fuse.",
+    {"new", "DIRECTORY", "Make a project for your services, with Blueprint, Catalyst and Fuse.",
      "It gets a draft.yaml and a CMakeLists.txt. No file is overwritten. Draco, Drasi and the\n"
      "console are comments in draft.yaml, one line each.", 1, 1, project_options,
      cmd_project},
