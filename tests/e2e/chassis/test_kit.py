@@ -87,7 +87,7 @@ def trace(program):
         check("eventfd2(" in calls, "the trace shows the tests' processes")
         check(not re.findall(r"\b(socket|socketpair|connect|bind|sendto)\(", calls), "no socket")
         written = [line for line in re.findall(r".*(?:O_CREAT|O_WRONLY|O_RDWR|mkdir|rename|unlink).*", calls)
-                   if "/proc/self/task/" not in line]  # the names of threads
+                   if not re.search(r"/proc/self/task/|[.]gcda", line)]  # threads' names, gcov's counters
         check(not written, f"no file is written {written[:3]}")
 
 
