@@ -1,5 +1,6 @@
 #include "consensus/checkpoint/snapshot.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -462,7 +463,7 @@ static void on_installed(struct chassis_task *task)
     struct snapshot_job *job = chassis_container_of(task, struct snapshot_job, task);
     struct chassis_consensus *n = job->n;
     struct raft_event event = {.type = RAFT_PERSISTED_SNAPSHOT};
-    if (job->status == CHASSIS_NO_SPACE) {
+    if (job->status == CHASSIS_NO_SPACE || job->status == -ENOSPC || job->status == -EDQUOT) {
         if (job->again.run == NULL) {
             chassis_log_warn(n->log, "a checkpoint waits for room on the disk",
                              chassis_f_err(&job->err));
