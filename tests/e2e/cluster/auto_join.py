@@ -1,8 +1,10 @@
 #!/usr/bin/python3
 """raft.join: auto. Nodes found a cluster, join it and repair themselves when that is safe, and else wait."""
+import hmac
 import json
 import os
 import shutil
+import time
 from pathlib import Path
 
 import lib  # noqa: F401
@@ -16,6 +18,7 @@ from repairing import (AUTO, PATIENCE, Writer, add_member, all_vote, aside, clus
 from streams import ids
 
 STATUS = "draft.cluster.v1.ClusterService/Status"
+FRAMES = "/draft.cluster.v1.PeerService/Frames"
 
 
 def further(running, cluster, name):
@@ -64,6 +67,21 @@ def a_cluster_is_founded_by_all_and_only_once(running):
     d.spawn()
     all_vote([d, a, b, c])
     has(a, ["first"])
+
+
+def a_waiting_node_ends_a_stream_without_a_hello(running):
+    cluster = cluster_of(running, flags=AUTO)
+    node = cluster.nodes[0].spawn()
+    waits(node, "does not answer")
+    secret = bytes.fromhex(Path(cluster.secret).read_text(encoding="ascii"))
+    seconds, nonce = int(time.time()), os.urandom(16).hex()
+    mac = hmac.new(secret, f"draft-proof-v1\n{FRAMES}\n{seconds}\n{nonce}".encode(), "sha256").hexdigest()
+    member = [("draft-proof", f"v1.{seconds}.{nonce}.{mac}"), ("draft-member-bin", node.name.encode())]
+    with client(node.address) as c:
+        frames = c.channel.stream_stream(FRAMES)
+        code, text = status_of(lambda: list(frames(iter([]), timeout=PATIENCE, metadata=member)))
+    check(code == "UNAVAILABLE" and "waits to join again" in text, f"the member hears why: {code} {text}")
+    check(node.stop() == 0, "no call holds up the stop")
 
 
 def one_empty_disk_is_repaired_and_two_wait(running):
@@ -350,5 +368,5 @@ main(a_cluster_is_founded_by_all_and_only_once, one_empty_disk_is_repaired_and_t
      an_old_copy_is_replaced_and_a_removal_stands, another_history_is_left_to_a_person,
      an_interrupted_repair_goes_on, a_wrong_clock_and_a_port_for_peers_do_not_hinder, a_learner_stays_one,
      catalyst_gets_its_events_back, drasi_says_in_the_status_why_it_waits, draco_gets_its_files_back,
-     a_service_of_a_user_repairs_itself,
+     a_service_of_a_user_repairs_itself, a_waiting_node_ends_a_stream_without_a_hello,
      a_draco_that_missed_the_founding_joins)

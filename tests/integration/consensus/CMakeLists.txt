@@ -5,3 +5,5 @@ chassis_test(NAME consensus_tables KIND integration SOURCES tables_test.c DEPS c
 chassis_test(NAME consensus_recover KIND integration SOURCES recover_test.c DEPS consensus http)
 chassis_test(NAME consensus_transport KIND integration SOURCES transport_test.c DEPS consensus http)
 chassis_test(NAME consensus_catchup KIND integration SOURCES catchup_test.c DEPS consensus http)
+chassis_test(NAME consensus_faults KIND integration SOURCES faults_test.c DEPS consensus http)
+chassis_test(NAME consensus_quick KIND integration SOURCES quick_test.c DEPS consensus http)

@@ -262,6 +262,40 @@ static void a_flipped_bit_is_detected_and_never_served(void **state)
     }
 }
 
+static void lose_version(uint64_t revision)
+{
+    struct chassis_txn *txn;
+    struct replica_change change;
+    struct replica_key key;
+    replica_key_position(&key, (struct replica_position){revision, 0});
+    assert_ok(chassis_store_begin(kv.store, true, &txn, NULL));
+    replica_change_begin(&change, txn, &replica_meta, &(struct chassis_entry){.version = 1}, NULL);
+    replica_change_del(&change, &bp_revs, replica_key_view(&key));
+    replica_change_end(&change);
+    assert_ok(chassis_txn_commit(txn, NULL));
+}
+
+static void expect_damage(const char *key, uint64_t at, const char *part)
+{
+    struct chassis_error err = {0};
+    struct bp_kv_version v;
+    struct chassis_txn *txn = begin_read(kv.store);
+    assert_error(bp_kv_get(txn, V(KIND), V(key), at, &v, &err), &err, CHASSIS_CORRUPT, part);
+    chassis_txn_abort(txn);
+}
+
+static void a_missing_version_is_damage_and_no_absent_record(void **state)
+{
+    assert_ok(kv_set(&kv, "a", "1"));
+    assert_ok(kv_set(&kv, "b", "1"));
+    assert_ok(kv_set(&kv, "a", "2"));
+    lose_version(1);
+    assert_string_equal(kv_get(&kv, "a", 0, NULL), "2");
+    expect_damage("a", 2, "record 'a' at revision 1 is missing");
+    lose_version(3);
+    expect_damage("a", 0, "record 'a' at revision 3 is missing");
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 int main(void)
 {
@@ -278,6 +312,7 @@ int main(void)
         TEST(leased_records_go_with_their_process_at_one_revision),
         TEST(a_lease_holds_a_bounded_number_of_records),
         cmocka_unit_test(a_flipped_bit_is_detected_and_never_served),
+        TEST(a_missing_version_is_damage_and_no_absent_record),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -292,6 +292,23 @@ static void a_refused_commit_leaves_nothing(void **state)
     assert_int_equal(test_each_fault("catalyst.catalog", fault_body, NULL), 20);
 }
 
+static void a_malformed_record_is_refused_by_its_number(void **state)
+{
+    const struct chassis_view payloads[] = {
+        chassis_view("\0\0", 2),        /* no format */
+        chassis_view("\1\1\1\1\5k", 6), /* a key that is cut */
+        chassis_view("\1\0x", 3),       /* a byte after the last change */
+    };
+    for (size_t i = 0; i < TEST_COUNT(payloads); i++) {
+        begin(1, 16384);
+        cat_catalog_close(w.catalog);
+        assert_ok(rig_put(&w.rig, CAT_CATALOG_STREAM, 1, 1, 0, payloads[i]));
+        assert_error(open_catalog(), &w.rig.err, CHASSIS_CORRUPT,
+                     "catalog record 1 is not what this program writes");
+        rig_fini(&w.rig);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -300,6 +317,7 @@ int main(void)
         cmocka_unit_test(a_row_that_never_changes_does_not_pin_the_log),
         cmocka_unit_test(a_newer_format_is_refused_naming_both),
         cmocka_unit_test(a_refused_commit_leaves_nothing),
+        cmocka_unit_test(a_malformed_record_is_refused_by_its_number),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -11,6 +11,7 @@ struct taking {
     struct chassis_streams_backup *backup;
     struct chassis_buf file;
     struct chassis_error err;
+    struct chassis_buf lost;
     bool came, last;
 };
 
@@ -25,7 +26,14 @@ static void on_piece(void *data, struct chassis_view bytes, bool last,
     t->last = last || err != NULL;
 }
 
-static void begin(struct taking *t, struct rig *r)
+static void on_lost(void *data, struct chassis_journal_range range)
+{
+    chassis_buf_printf(&((struct taking *)data)->lost, "%u:%u-%u ", range.stream,
+                       (unsigned)range.from, (unsigned)range.to);
+}
+
+static void begin_with(struct taking *t, struct rig *r,
+                       void (*stand_in)(uint32_t stream, uint64_t index, struct chassis_buf *out))
 {
     *t = (struct taking){.rig = r};
     rig_enter(r);
@@ -35,8 +43,15 @@ static void begin(struct taking *t, struct rig *r)
         .service = "catalyst",
         .first_stream = CATALOG,
         .piece = on_piece,
+        .stand_in = stand_in,
+        .lost = on_lost,
         .data = t});
     rig_leave(r);
+}
+
+static void begin(struct taking *t, struct rig *r)
+{
+    begin_with(t, r, NULL);
 }
 
 static void ask_piece(struct taking *t)
@@ -190,6 +205,47 @@ static void the_journal_closes_only_after_a_read_for_an_ended_backup(void **stat
     rig_fini(&r);
 }
 
+static void name_index(uint32_t stream, uint64_t index, struct chassis_buf *out)
+{
+    chassis_buf_printf(out, "lost %u", (unsigned)index);
+}
+
+static void lost_records_get_stand_ins_or_their_stream_begins_later(void **state)
+{
+    struct rig r, copy;
+    struct taking t;
+    rig_start(&r, .segment_bytes = 4096, .keeps_holes = true);
+    true_append(&r, EVENTS, 1, 10);
+    rig_bound(&r, EVENTS, 1, 20);
+    true_append(&r, EVENTS, 21, 10);
+    rig_bound(&r, EMPTY, 1, 4);
+    true_append(&r, EMPTY, 5, 2);
+    begin_with(&t, &r, name_index);
+    while (!t.last) {
+        ask_piece(&t);
+        if (!rig_wait(&r, &t.came, 1)) {
+            rig_enter(&r);
+            chassis_journal_give_up(r.journal, (struct chassis_journal_range){EVENTS, 11, 20});
+            chassis_journal_give_up(r.journal, (struct chassis_journal_range){EMPTY, 1, 4});
+            rig_leave(&r);
+            assert_true(rig_wait(&r, &t.came, 1));
+        }
+    }
+    finish(&t);
+    assert_no_error(t.err.code, &t.err);
+    assert_view_text(chassis_buf_view(&t.lost), "3:11-20 7:1-4 ");
+    assert_no_error(restore(&copy, chassis_buf_view(&t.file)), &copy.err);
+    assert_int_equal(rig_read(&copy, EVENTS, 1, SIZE_MAX).n, 30);
+    assert_string_equal(rig_read(&copy, EVENTS, 11, 1).text, "lost 11");
+    assert_string_equal(rig_read(&copy, EVENTS, 20, 1).text, "lost 20");
+    assert_int_equal(true_read(&copy, EVENTS, 21), 10);
+    assert_holds(&copy, EMPTY, 5, 6);
+    chassis_buf_fini(&t.file);
+    chassis_buf_fini(&t.lost);
+    rig_fini(&copy);
+    rig_fini(&r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -197,6 +253,7 @@ int main(void)
         cmocka_unit_test(missing_records_are_waited_for_and_never_left_out),
         cmocka_unit_test(no_changed_or_shortened_file_is_restored),
         cmocka_unit_test(the_journal_closes_only_after_a_read_for_an_ended_backup),
+        cmocka_unit_test(lost_records_get_stand_ins_or_their_stream_begins_later),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

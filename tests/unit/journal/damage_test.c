@@ -2,6 +2,8 @@
  * everything acknowledged is still there. */
 #include "tests/unit/journal/rig.h"
 
+#include "journal/internal.h"
+
 #include "base/bytes.h"
 #include "base/hash.h"
 #include "journal/slots.h"
@@ -262,6 +264,22 @@ static void a_vote_is_never_forgotten(void **state)
     }
 }
 
+static void a_sound_record_that_leaves_a_gap_is_refused(void **state)
+{
+    struct rig r;
+    struct position at;
+    struct record_header h = {.kind = RECORD_DATA, .stream = 3, .index = 7, .term = 1};
+    rig_start(&r, .segment_bytes = 4096);
+    assert_ok(rig_put(&r, 3, 1, 5, 1, V("x")));
+    rig_enter(&r);
+    journal_put(r.journal, &h, V(""), &at); /* an append would refuse it */
+    rig_leave(&r);
+    rig_close(&r);
+    assert_error(rig_open(&r), &r.err, CHASSIS_CORRUPT,
+                 test_printf("offset %u: record 7 of stream 3 does not follow", at.offset));
+    chassis_sim_free(r.sim);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -274,6 +292,7 @@ int main(void)
         cmocka_unit_test(verify_reports_what_open_would_refuse_and_changes_nothing),
         cmocka_unit_test(damage_met_while_reading_is_an_error_with_its_place),
         cmocka_unit_test(a_vote_is_never_forgotten),
+        cmocka_unit_test(a_sound_record_that_leaves_a_gap_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -516,6 +516,34 @@ static void a_hundred_thousand_streams_cost_little(void **state)
     rig_fini(&r);
 }
 
+static void a_journal_closes_on_a_full_disk_and_keeps_what_it_acknowledged(void **state)
+{
+    static const uint8_t payload[3000]; /* one for each segment */
+    struct rig r;
+    struct rig_append appends[8];
+    rig_start(&r, .segment_bytes = 4096);
+    assert_ok(rig_put(&r, 1, 1, 1, 1, text("first")));
+    chassis_sim_disk_limit(r.host, chassis_sim_disk_used(r.host));
+    rig_enter(&r);
+    for (unsigned i = 0; i < TEST_COUNT(appends); i++) {
+        appends[i] = (struct rig_append){.base.stream = 1, .term = 1};
+        assert_ok(
+            rig_append_on_loop(&r, &appends[i], 2 + i, 1, chassis_view(payload, sizeof payload)));
+    }
+    rig_leave(&r);
+    rig_close(&r);
+    unsigned acknowledged = 0;
+    for (unsigned i = 0; i < TEST_COUNT(appends); i++) {
+        acknowledged += appends[i].done;
+    }
+    assert_true(acknowledged < TEST_COUNT(appends));
+    chassis_sim_disk_limit(r.host, 0);
+    assert_no_error(rig_open(&r), &r.err);
+    assert_int_equal(rig_read(&r, 1, 1, SIZE_MAX).n, 1 + acknowledged);
+    assert_ok(rig_put(&r, 1, 2 + acknowledged, 1, 1, text("next")));
+    rig_fini(&r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -537,6 +565,7 @@ int main(void)
         cmocka_unit_test(what_is_acknowledged_after_a_failed_sync_survives_a_loss_of_power),
         cmocka_unit_test(the_next_segment_grows_with_the_one_that_is_written),
         cmocka_unit_test(a_hundred_thousand_streams_cost_little),
+        cmocka_unit_test(a_journal_closes_on_a_full_disk_and_keeps_what_it_acknowledged),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -279,6 +279,23 @@ static void changes_linger_for_one_batch_until_they_are_due_or_flushed(void **st
     assert_string_equal((const char *)w.ids.data, "1 2 3 4 ");
 }
 
+static void an_unreadable_record_fails_the_verification_of_a_store(void **state)
+{
+    struct chassis_error err = {0};
+    const struct replica_table labels = {notes.number, "notes", .layout = &label_layout};
+    struct replica_change c;
+    struct chassis_txn *txn;
+    write_notes(3);
+    assert_ok(w.machine.ops->verify(w.machine.data, w.node.store, &err));
+    assert_ok(chassis_store_begin(w.node.store, true, &txn, NULL));
+    replica_change_begin(&c, txn, &replica_meta, &(struct chassis_entry){.version = 3}, NULL);
+    replica_change_put(&c, &labels, V("a"), &(struct label){V("x"), 1}); /* sealed, but no note */
+    replica_change_end(&c);
+    assert_ok(chassis_txn_commit(txn, NULL));
+    assert_error(w.machine.ops->verify(w.machine.data, w.node.store, &err), &err, CHASSIS_CORRUPT,
+                 "store: note has format version 3");
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -288,6 +305,7 @@ int main(void)
         TEST(whatever_was_stored_is_readable),
         TEST(a_watcher_that_cannot_resynchronise_is_ended_below_the_floor),
         TEST(publishing_goes_on_behind_the_saved_revision_and_names_a_gap),
+        TEST(an_unreadable_record_fails_the_verification_of_a_store),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
