@@ -141,12 +141,6 @@ static bool take(X509 *x509, struct certificate_id *ret_id)
     return true;
 }
 
-bool certificate_id_of_der(struct chassis_view der, struct certificate_id *ret_id)
-{
-    const unsigned char *at = der.data;
-    return take(d2i_X509(NULL, &at, (long)der.len), ret_id);
-}
-
 bool certificate_id_next(struct chassis_view *pem, struct chassis_view *ret_text,
                          struct certificate_id *ret_id)
 {

@@ -38,7 +38,6 @@ struct certificate_id {
 struct x509_st;
 void certificate_id_of(struct x509_st *certificate, struct certificate_id *ret_id);
 /* False if there is no certificate. Of several the first counts. */
-bool certificate_id_of_der(struct chassis_view der, struct certificate_id *ret_id);
 bool certificate_id_of_pem(struct chassis_view pem, struct certificate_id *ret_id);
 /* Cuts the next certificate off `*pem`, with the text before it. False after the last. */
 bool certificate_id_next(struct chassis_view *pem, struct chassis_view *ret_text,
