@@ -436,6 +436,25 @@ def mistakes_in_a_pattern_or_a_pasted_token_are_met(running):
         check("caller 'token:pasted'" in said, f"{text.replace(token, 'TOKEN')} is understood: {said}")
 
 
-main(every_method_refuses_a_caller_without_rights, each_right_holds_for_its_names_until_it_is_revoked,
+def dctl_lists_roles_bindings_and_tokens(running):
+    p = Platform(running)
+
+    def listed(*words):
+        return sorted(tuple(filter(None, row.values())) for row in p.access(*words, "-o", "json").json())
+    check(listed("role", "list") == listed("bindings") == listed("token", "list") == [], "none at first")
+    p.access("role", "grant", "clerk", "read,write", "records", "orders/*")
+    p.access("role", "grant", "guest", "find", "services", "shop")
+    p.access("bind", "clerk", "token:ann", "service:orders")
+    p.access("token", "create", "ann")
+    expires = p.access("token", "create", "bob", "--life", "24h", "-o", "json").json()["expires"]
+    guest = [("guest", "find", "services", "shop")]
+    check(listed("role", "list") == [("clerk", right, "records", "orders/*") for right in ("read", "write")]
+          + guest and listed("role", "list", "guest") == guest, "all roles, or one")
+    check(listed("bindings") == [("service:orders", "clerk"), ("token:ann", "clerk")], "the bindings")
+    check(listed("token", "list") == [("ann",), ("bob", expires)], "of tokens only the name and the end")
+
+
+main(dctl_lists_roles_bindings_and_tokens, every_method_refuses_a_caller_without_rights,
+     each_right_holds_for_its_names_until_it_is_revoked,
      no_way_leads_to_a_record_that_may_not_be_read, a_dry_run_answers_a_token_without_rights_as_before,
      mistakes_in_a_pattern_or_a_pasted_token_are_met)

@@ -1,11 +1,13 @@
 #!/usr/bin/python3
 """Access rules: a caller gains nothing through the platform's own rights, or through a role that it had."""
 import json
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import lib  # noqa: F401
 from consumers import Webhook
-from e2e import check, kv_pb, main, processes, sd_pb, wait_for
+from e2e import check, grpc, kv_pb, main, processes, sd_pb, wait_for
 from guarded import EVENTS, GROUPS, KV, NETWORKING, ROUTING, SD, Caller, Platform, batch, route
 from web_console import Browser, value
 
@@ -163,4 +165,34 @@ def a_process_says_that_it_has_started_without_rules(running):
     wait_for("Blueprint's answer", lambda: not problem(), 60)
 
 
-main(no_detour_gives_a_right, a_process_says_that_it_has_started_without_rules)
+def rules_that_are_deleted_stay_in_use(running):
+    """Blueprint lets nobody delete them, so a stand-in reports it."""
+    p = Platform(running, "echo")
+    p.enable()
+    p.echo.stop()
+    operator = running.add(Caller())
+    operator.headers = []
+
+    def watch(request, context):
+        ended = threading.Event()
+        if context.add_callback(ended.set):
+            yield kv_pb.WatchResponse(events=[{"type": "DELETE", "key": "rules"}]).SerializeToString()
+            ended.wait()
+    server = grpc.server(ThreadPoolExecutor(8), [grpc.method_handlers_generic_handler(KV, {
+        "List": grpc.unary_unary_rpc_method_handler(
+            lambda request, _: operator.call(p.blueprint, f"{KV}/List", request)[1]),
+        "Watch": grpc.unary_stream_rpc_method_handler(watch)})])
+    p.echo.flags = [f"--service.entrypoint=http://127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"]
+    server.start()
+    try:
+        p.echo.spawn().listening()
+        wait_for("the check", lambda: b"the last rules stay in use: Blueprint has no rules" in
+                 processes.http(p.echo.url("/readyz"), seconds=30)[2], 120)
+        check(p.echo.metric("chassis_access_rules") == 2, "they are still enforced")
+        p.echo.stop()
+    finally:
+        server.stop(0)
+
+
+main(no_detour_gives_a_right, a_process_says_that_it_has_started_without_rules,
+     rules_that_are_deleted_stay_in_use)

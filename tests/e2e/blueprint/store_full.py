@@ -6,7 +6,7 @@ import os
 import re
 
 import lib  # noqa: F401
-from e2e import check, client, dctl, heavy, main, note, processes, run, status_of, wait_for
+from e2e import check, client, dctl, dctl_ok, heavy, main, note, processes, run, status_of, wait_for
 
 VALUE = "v" * 900000
 FLAGS = ["--service.stall_timeout=1m", "--raft.store_size=32MiB"]
@@ -106,6 +106,8 @@ def deletions_may_use_the_reserve_of_the_disk(running):
     cluster = running.cluster(1)
     node = cluster.nodes[0]
     dctl(node.address, "kv", "set", "k", "v")
+    right = "clerk", "read", "records", "k"
+    dctl_ok(node.address, "access", "role", "grant", *right)
     node.stop()
     node.flags.append("--raft.reserve=1024GiB")
     node.start()
@@ -114,6 +116,12 @@ def deletions_may_use_the_reserve_of_the_disk(running):
     with client(node.address) as c:
         check(refused(c), "a put is refused")
         check(status_of(lambda: c.delete("k"))[0] == "OK", "a deletion is taken")
+    granted = dctl(node.address, "access", "role", "grant", "clerk", "write", "records", "k")
+    check(granted.code != 0 and "raft.reserve" in granted.err, f"a new right is refused: {granted.err}")
+    dctl_ok(node.address, "access", "role", "revoke", *right)
+    check("clerk" not in dctl_ok(node.address, "access", "role", "list").out, "a right can be taken away")
+    dctl_ok(node.address, "access", "enable")
+    dctl_ok(node.address, "access", "disable")
 
 
 def a_backup_is_only_restored_into_a_store_that_holds_it(running):

@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import re
+import resource
 import select
 import signal
 import socket
@@ -153,6 +154,53 @@ def no_handshake_is_spent_on_a_site_that_has_given_up(running):
         check(bool(answer) == (kind == "waits"), f"one that {kind} gets {len(answer)} bytes")
 
 
+def strangers_do_not_get_the_last_descriptors(running):
+    centre = Centre(running)
+    centre.ask("sites", "class", "set", "shop", "--up", "readings")
+    text, node = centre.add("a"), centre.catalyst
+    node.stop()
+    argv = node.argv()
+    node.argv = lambda: ["prlimit", "--nofile=400", *argv]
+    node.start(PATIENCE)
+    with contextlib.ExitStack() as strangers:
+        def turns_away():
+            for _ in range(50):
+                strangers.enter_context(socket.create_connection(("127.0.0.1", centre.port), PATIENCE))
+            return re.search(r'connections are turned away.*"files":(\d+),', node.output())
+        scarce = int(wait_for("the warning", turns_away, PATIENCE, 0.1)[1])
+        turns_away()
+        site = centre.port, field(text, "identity"), field(text, "key")
+        wait_for("a link", lambda: REFUSED in by_openssl(*site, HELLO + TOO_LONG), PATIENCE, 0.2)
+        held = len(os.listdir(f"/proc/{node.server.pid}/fd"))
+        check(held < scarce + 12, f"a site gets through, and only {held} files are open")
+
+
+def client_hello_of(text):
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.settimeout(PATIENCE)
+        argv = openssl(listener.getsockname()[1], field(text, "identity"), field(text, "key"))
+        with subprocess.Popen(argv, stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL):
+            with listener.accept()[0] as connection:
+                head = connection.recv(5, socket.MSG_WAITALL)
+                return head + connection.recv(int.from_bytes(head[3:], "big"), socket.MSG_WAITALL)
+
+
+def a_crowd_of_handshakes_gets_time_to_finish(running):
+    """From 1536 handshakes on, the port takes no more until the oldest has had 5 s."""
+    centre = Centre(running)
+    centre.ask("sites", "class", "set", "shop", "--up", "readings")
+    first, other = (client_hello_of(centre.add(name)) for name in "ab")
+    began = time.monotonic()
+    with contextlib.ExitStack() as crowd:
+        for hello in [first] + [other] * 1536:
+            site = crowd.enter_context(socket.create_connection(("127.0.0.1", centre.port), PATIENCE))
+            site.sendall(hello)
+            with contextlib.suppress(ConnectionResetError):
+                site.recv(1)
+        waited = time.monotonic() - began
+    check(waited > 4.5, f"the last one is answered after {waited:.1f} s")
+
+
 def events_pass_a_follower_and_outlast_kills_at_both_ends(running):
     cluster = Catalysts(running, start=False)
     ports = {node.name: processes.free_port() for node in cluster.nodes}
@@ -218,7 +266,9 @@ def a_site_that_hangs_is_silent_after_the_time_of_its_class(running):
     check(centre.show("a")["flows"][0]["stored"] == 0, "a later site of its name has counts of its own")
 
 
-main(no_handshake_is_spent_on_a_site_that_has_given_up,
+resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+main(no_handshake_is_spent_on_a_site_that_has_given_up, strangers_do_not_get_the_last_descriptors,
+     a_crowd_of_handshakes_gets_time_to_finish,
      the_port_refuses_strangers_and_a_site_refuses_an_impostor,
      events_pass_a_follower_and_outlast_kills_at_both_ends,
      a_site_that_hangs_is_silent_after_the_time_of_its_class)

@@ -92,6 +92,17 @@ def agent_tokens_expire_and_can_be_revoked(running):
         refuses(lambda: new_token(hub, expires=in_seconds(seconds)), "INVALID_ARGUMENT", "a year", "expiry")
 
 
+def a_token_can_be_revoked_on_a_disk_that_is_nearly_full(running):
+    hub = start_one(running)
+    pdf, token = hub.publish("pdf"), new_token(hub)
+    hub.node.stop()
+    hub.node.flags.append("--raft.reserve=1024GiB")
+    hub.node.start()
+    wait_for("that no token is made", lambda: "raft.reserve" in refusal(lambda: new_token(hub)), 120, 0.1)
+    hub.call("AgentService/RevokeToken", id=token["id"])
+    refuses(lambda: bearer(hub, token["text"]).take(pdf), "UNAUTHENTICATED", "revoked", "a revoked token")
+
+
 def logs_schedules_limits_and_filters_keep_to_their_tenant(running):
     issuer = running.add(Issuer())
     hub = start_one(running, issuer.flags)
@@ -390,5 +401,6 @@ def each_tenant_has_its_store(running):
 
 main(each_tenant_has_its_store, logs_schedules_limits_and_filters_keep_to_their_tenant,
      agent_tokens_expire_and_can_be_revoked, a_direct_job_is_signed_and_has_no_report_key,
+     a_token_can_be_revoked_on_a_disk_that_is_nearly_full,
      tokens_of_an_issuer, tenants_do_not_see_each_other, proxies_and_foreign_pages_are_not_local,
      processes_and_certificates_are_agents_by_name, instances_agree_on_a_key)

@@ -113,6 +113,15 @@ def altered_and_expired_urls_are_refused(running):
     check(get(until(now + 600)) == b"x" and get(until(now - 2)) == put(until(now + 600), b"y") == 403,
           "expired; read only")
 
+    def remove(signed):
+        """As another instance does once the execution is deleted."""
+        mac = hmac.digest(secret, f"draco-delete-v1\n{signed}".encode(), "sha256")
+        query = f"k={key}&s={base64.urlsafe_b64encode(mac).decode()[:-1]}"
+        status = processes.http(node.url(f"/objects/x/{it.id}?{query}"), seconds=120, method="DELETE")[0]
+        return status, os.path.exists(f"{node.data}/objects/{it.id}")
+    check(remove(Run(node).id) == (403, True) and remove(it.id) == (204, False),
+          "files are removed only with the MAC of their execution")
+
 
 def a_large_file_is_refused_while_it_is_sent(running):
     node = draco(running, "--draco.objects.bytes-max=10")

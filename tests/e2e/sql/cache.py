@@ -228,14 +228,17 @@ def bad_settings_and_a_wrong_server(running):
                     connection.recv(1000)
                     connection.sendall(answer)
 
-    for answer in (b"HTTP/1.1 400 Bad Request\r\n\r\n", b"$5\r\nab", b"$1\r\na\r\n$1\r\nb\r\n",
-                   b"*1\r\n" * 100):
+    for scheme, answer in (("redis", b"HTTP/1.1 400 Bad Request\r\n\r\n"), ("redis", b"$5\r\nab"),
+                           ("redis", b"$1\r\na\r\n$1\r\nb\r\n"), ("redis", b"*1\r\n" * 100),
+                           ("rediss", b"-ERR unknown command\r\n")):
         with socket.create_server(("127.0.0.1", 0)) as listener:
             threading.Thread(target=serve, args=(listener, answer), daemon=True).start()
             service = running.service("traced_service", [
-                f"--caches.main.url=redis://127.0.0.1:{listener.getsockname()[1]}", PATIENT])
+                f"--caches.main.url={scheme}://127.0.0.1:{listener.getsockname()[1]}", PATIENT])
             check(says(service, "get k 1") == "1", f"the answer {answer[:16]}")
             wait_for("the log", lambda: "Redis fails" in service.output())
+            if scheme == "rediss":
+                wait_for("the cause", lambda: "TLS: " in readyz(service)[1])
             service.stop()
             listener.shutdown(socket.SHUT_RDWR)
 

@@ -6,6 +6,7 @@
 #include <chassis/plugin/secret_store.h>
 
 #include "auth/internal.h"
+#include "auth/token_file.h"
 #include "tests/unit/auth/vectors_test.h"
 #include "base/base64.h"
 #include "lib/system.h"
@@ -496,6 +497,10 @@ static void a_directory_of_private_files_is_a_secret_store(void **state)
     store = NULL;
     assert_int_equal(chassis_secret_store_file(test_path("none"), &store, &err), -ENOENT);
     assert_int_equal(chassis_secret_store_file(test_path("open"), &store, &err), -ENOTDIR);
+    assert_int_equal(mkdir(test_path("shared"), 0700), 0);
+    assert_int_equal(chmod(test_path("shared"), 01777), 0);
+    assert_error(chassis_secret_store_file(test_path("shared"), &store, &err), &err,
+                 CHASSIS_PERMISSION_DENIED, "can be written by others");
     assert_null(store);
 }
 
@@ -512,6 +517,22 @@ static void the_environment_is_a_secret_store(void **state)
     assert_error(store->ops->get(store, "none", &secret, &err), &err, CHASSIS_NOT_FOUND,
                  "DRAFT_SECRET_NONE");
     store->ops->close(store);
+}
+
+static void a_renewed_token_is_taken_and_counted(void **state)
+{
+    struct chassis_token_file *file = NULL;
+    struct chassis_buf token = {0};
+    put_file(test_path("token"), "first\n", 0600);
+    assert_ok(chassis_token_file_open(test_path("token"), &file, &err));
+    assert_int_equal(chassis_token_file_changes(file), 0);
+    put_file(test_path("renewed"), "second\n", 0600);
+    assert_ok(rename(test_path("renewed"), test_path("token")));
+    test_wait_until(chassis_token_file_changes(file) == 1);
+    chassis_token_file_now(file, &token);
+    assert_string_equal(token.data, "second");
+    chassis_buf_fini(&token);
+    chassis_token_file_close(file);
 }
 
 #define TOKEN_TEST(f) cmocka_unit_test_setup_teardown(f, make_signer, close_signer)
@@ -538,6 +559,7 @@ int main(void)
         cmocka_unit_test(secrets_are_read_however_they_were_saved),
         cmocka_unit_test(a_directory_of_private_files_is_a_secret_store),
         cmocka_unit_test(the_environment_is_a_secret_store),
+        cmocka_unit_test(a_renewed_token_is_taken_and_counted),
     };
     return cmocka_run_group_tests(tests, test_dir_setup, test_dir_teardown);
 }
