@@ -12,7 +12,7 @@ hosts.enter_for_each_case()
 from e2e import check, main  # noqa: E402
 from hosts import shell  # noqa: E402
 from machines import at, first_machine, found, install, machines, on, power_off, refused, until  # noqa: E402
-from placed import APPS, place, sha256, use_restic  # noqa: E402
+from placed import APPS, place, sha256, take_off, use_restic  # noqa: E402
 
 FOLDER, UNITS = "/var/backups/draft", "/etc/systemd/system"
 OUTBOX = "(n integer PRIMARY KEY AUTOINCREMENT, service, id, type, event, stored_ms"
@@ -157,6 +157,22 @@ def nothing_is_missing_without_a_word(running):
         says(on("n3", f"{restore} --force; cat {shop}/file"), "\ntea\n")
 
 
+def data_left_behind_are_saved_until_the_service_runs_elsewhere(running):
+    with machines("backup-left"):
+        first_machine("blueprint")
+        for service, runs_on in ("stopped", []), ("moved", ["n2"]):
+            data = place("n1", service)
+            on("n1", f"echo tea >{data}/of-{service}")
+            take_off("n1", service)
+            record = {"service": service, "number": 2, "status": "STATUS_DONE",
+                      "machines": [{"machine": name, "outcome": "OUTCOME_SWITCHED"} for name in runs_on]}
+            summary = json.dumps({"newest": record, "current": record})
+            on("n1", f"dctl kv set {service} --type draft.deploy.v1.Summary '{summary}'")
+        says(on("n1", "dctl machine backup"), "the archive of n2 has them")
+        files = on("n1", f"tar -tf {FOLDER}/*.tar")
+        check("of-stopped" in files and "of-moved" not in files, f"only current data are saved:\n{files}")
+
+
 def old_archives_give_way(running):
     with machines("backup-room"):
         first_machine("blueprint")
@@ -220,4 +236,5 @@ def a_damaged_file_of_draco_is_not_called_sound(running):
 
 main(databases_are_saved_while_in_use, restic_gives_the_newest_complete_set, old_archives_give_way,
      damage_leaves_the_rest_to_be_saved, a_damaged_file_of_draco_is_not_called_sound,
-     restic_gets_the_settings_that_were_meant, a_schema_runs_no_program, nothing_is_missing_without_a_word)
+     restic_gets_the_settings_that_were_meant, a_schema_runs_no_program, nothing_is_missing_without_a_word,
+     data_left_behind_are_saved_until_the_service_runs_elsewhere)

@@ -1,8 +1,11 @@
 #!/usr/bin/python3
 """dctl machine on the machines of lib/hosts.py: interruptions, refusals, certificates, adoption."""
+import fcntl
 import json
 import os
 import re
+import select
+import subprocess
 import sys
 from pathlib import Path
 
@@ -117,6 +120,26 @@ def invitations_work_once_and_in_their_time(running):
         check("votes" in shell(f"dctl machine add {at('n2')}"), "--force keeps the data, and add finishes")
         refused("n2", "dctl machine join /mnt/home/good", "was used")
         refused("n3", "dctl machine join /mnt/home/good", "was used")
+
+
+def a_machine_joins_while_add_runs_again(running):
+    """After its look at the members, add names three absent services. A pipe for one line holds it there."""
+    with machines("machine-meanwhile"):
+        first_machine("blueprint")
+        install("n2", "blueprint")
+        shell(f"dctl machine add {at('n2')} >invitation")
+        notes, writer = os.pipe2(os.O_DIRECT)
+        fcntl.fcntl(writer, fcntl.F_SETPIPE_SZ, 1)
+        with open("again.log", "w") as log:
+            again = subprocess.Popen(["/mnt/bin/dctl", "machine", "add", at("n2"), "--ssh=root@n2",
+                                      "--timeout=120s"], stdout=log, stderr=writer)
+        os.close(writer)
+        check(select.select([notes], [], [], PATIENCE_S)[0], "add has seen an invited member")
+        on("n2", "dctl machine join /mnt/home/invitation")
+        until("the member votes", lambda: votes("n2") == 1)
+        with open(notes) as pipe:
+            printed = pipe.read() + Path("again.log").read_text()
+        check(again.wait(PATIENCE_S) == 0 and "votes" in printed, f"add finishes:\n{printed}")
 
 
 def machines_are_replaced_and_removed(running):
@@ -268,4 +291,5 @@ def a_cluster_made_by_hand_is_adopted(running):
 
 main(interrupted_commands_are_run_again, invitations_work_once_and_in_their_time,
      machines_are_replaced_and_removed, certificates_are_signed_and_renewed, an_authority_of_ones_own,
-     a_cluster_made_by_hand_is_adopted)
+     a_cluster_made_by_hand_is_adopted,
+     a_machine_joins_while_add_runs_again)

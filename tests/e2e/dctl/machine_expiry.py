@@ -191,5 +191,19 @@ def lost_data_and_an_expiry_lift_no_guard(running):
               lambda: "revoked" in answer_to("n3", CERTIFICATE[:-4], "n2"))
 
 
+def init_keeps_the_guard_of_a_blueprint_without_data(running):
+    """Nothing says whether it has had peers. systemctl fails before init would wait for them."""
+    with machines("machine-guard-kept"):
+        first_machine("blueprint")
+        on("n1", """systemctl stop draft-blueprint; rm -r /var/lib/draft/blueprint/consensus; mkdir /run/bin
+            printf '#!/bin/sh\\n[ "$1" != daemon-reload ] && exec %s "$@"\\n' "$(command -v systemctl)" \\
+                >/run/bin/systemctl; chmod +x /run/bin/systemctl
+            echo '# former' >>/etc/systemd/system/draft-blueprint.service.d/machine.conf""")
+        refused("n1", f"PATH=/run/bin:$PATH dctl machine init {at('n1')}", "daemon-reload")
+        unit = on("n1", "systemctl cat draft-blueprint")
+        check("NEW_CLUSTER=false" in unit and "# former" not in unit, "its new unit begins no cluster either")
+
+
 main(all_that_ends_is_listed_and_announced, contexts_and_the_authority_renew_themselves, a_lone_machine_moves,
-     lost_data_and_an_expiry_lift_no_guard, a_machine_is_set_up_under_a_clock_that_is_ahead)
+     lost_data_and_an_expiry_lift_no_guard, a_machine_is_set_up_under_a_clock_that_is_ahead,
+     init_keeps_the_guard_of_a_blueprint_without_data)

@@ -31,6 +31,14 @@ def place(host, service, also_on=(), **settings):
     return f"{APPS}/{service}/data"
 
 
+def take_off(host, service):
+    """As after a deployment that no longer names the machine. The data stay."""
+    file = hosts.path(host, f"{APPS}/{service}/state")
+    state = json.loads(file.read_text().splitlines()[0])
+    state["kept"] = [state.pop("good")]
+    file.write_text(f"{json.dumps(state)}\n{sha256(json.dumps(state))}\n")
+
+
 def use_restic(host, repository):
     on(host, f"""umask 077
                  printf 'export RESTIC_REPOSITORY={repository}\\r\\nRESTIC_PASSWORD="open sesame"' \

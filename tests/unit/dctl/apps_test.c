@@ -155,6 +155,23 @@ static void the_configuration_wins_over_the_machine(void **state)
     assert_lacks(unit, "root");
 }
 
+static void a_program_registers_with_the_certificate_of_its_configuration(void **state)
+{
+    static const char *const variables[] = {"DRAFT_SERVICE_ENTRYPOINT",
+                                            "DRAFT_SERVICE_NETWORK_TLS_CERTIFICATE", NULL};
+    const struct app_machine m = {.variables = variables};
+    deploy_deployment *p = deployment(8, 'a');
+    p->program = DEPLOY_NEW(d, program);
+    const char *unit = app_unit_text(d, &m, instance_of(p), APP_UNIT_SERVE);
+    assert_contains(unit, "--key=/var/lib/draft/apps/orders/tls/service.key -- ");
+
+    p->config = test_printf("service.network.tls: {certificate: /own.pem, key: /own.key}");
+    unit = app_unit_text(d, &m, instance_of(p), APP_UNIT_SERVE);
+    assert_contains(unit, " \"--ca=/etc/draft/machine/ca.pem\" \"--cert=/own.pem\""
+                          " \"--key=/own.key\" -- ");
+    assert_lacks(unit, "service.key");
+}
+
 static void a_unit_has_the_sandbox_of_the_platform(void **state)
 {
     const char *model = test_text(
@@ -200,6 +217,7 @@ int main(void)
         TEST(a_state_of_the_first_format_opens_whole),
         TEST(a_deployment_cannot_put_text_into_a_unit),
         TEST(the_configuration_wins_over_the_machine),
+        TEST(a_program_registers_with_the_certificate_of_its_configuration),
         TEST(a_unit_has_the_sandbox_of_the_platform),
         TEST(the_words_of_a_command_stay_text),
         TEST(a_failure_shows_each_error_once),
