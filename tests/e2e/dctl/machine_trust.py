@@ -291,7 +291,8 @@ def the_authority_and_the_secrets_change_under_load(running):
             "early", "late", f"app for {ADDRESSES['n2']}", f"echo at {ADDRESSES['n2']}:\\d+")), printed)
         check(findings() == {"rotation-unfinished"} and secrets("n1") == before, "it waits for --finish")
         check(shell("cd late; dctl kv get k") == "v\n", "former certificates still work")
-        check("void" in shell("dctl machine certificate late --to late"), "a new one comes with a warning")
+        check("will invalidate" in shell("dctl machine certificate late --to late"),
+              "a new one comes with a warning")
         on("n3", "dctl machine certificate early --to /mnt/home/early")
         shell("sh deploy n1 && sh deploy n2 && sh deploy n3")
         until("only one holder is left", lambda: [row["what"] for row in dctl(
