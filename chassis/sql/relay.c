@@ -245,18 +245,33 @@ static int send_batch(struct sql_relay *r, struct sql_wait *wait, bool *ret_idle
     return rc;
 }
 
+/* The condition for the numbers that the broker has taken. A range costs far less than a list. */
+static void write_numbers(const struct sql_relay *r, struct chassis_buf *rows)
+{
+    const struct sent *end = r->batch + r->n_batch, *s = r->batch;
+    while (s < end && s->status == 0 && s->n - r->batch->n == s - r->batch) {
+        s++;
+    }
+    if (s == end) {
+        chassis_buf_printf(rows, "n BETWEEN %" PRId64 " AND %" PRId64, r->batch->n, end[-1].n);
+        return;
+    }
+    chassis_buf_append_str(rows, "n IN (NULL");
+    for (s = r->batch; s < end; s++) {
+        if (s->status == 0) {
+            chassis_buf_printf(rows, ",%" PRId64, s->n);
+        }
+    }
+    chassis_buf_append_str(rows, ")");
+}
+
 /* The time of storing must match too. A standby that lacks the last events gives their numbers to new
  * ones once it is promoted, and the deletion may reach that server. */
 static void write_deletion(const struct sql_relay *r, struct chassis_buf *script)
 {
     struct chassis_buf rows = {0};
-    chassis_buf_append_str(&rows, "n IN (NULL");
-    for (const struct sent *s = r->batch; s < r->batch + r->n_batch; s++) {
-        if (s->status == 0) {
-            chassis_buf_printf(&rows, ",%" PRId64, s->n);
-        }
-    }
-    chassis_buf_append_str(&rows, ") AND stored_ms IN (NULL");
+    write_numbers(r, &rows);
+    chassis_buf_append_str(&rows, " AND stored_ms IN (NULL");
     for (const struct sent *s = r->batch; s < r->batch + r->n_batch; s++) {
         if (s == r->batch || s->stored_ms != s[-1].stored_ms) {
             chassis_buf_printf(&rows, ",%" PRId64, s->stored_ms);

@@ -133,6 +133,20 @@ def a_backlog_with_gaps_and_large_events_keeps_its_order(running):
                   "the writer syncs its commits again")
 
 
+def only_what_the_broker_has_taken_is_deleted(running):
+    catalyst = running.service("catalyst")
+    for change in ("service = 'other'", "event = x'ff'"):  # another's, and one that cannot be published
+        flags = ledger.sqlite(running)
+        db = Ledger(running, flags).start()
+        insert_events(db, False, [(n, 0) for n in (1, 2, 3)])
+        db.transaction(statement(f"UPDATE draft_outbox SET {change} WHERE n = 2"))
+        db.service.stop()
+        db = Ledger(running, [*flags, f"--brokers.catalyst.url={catalyst.address}"]).start()
+        wait_for("the relay", lambda db=db: db.sql("SELECT count(*) FROM draft_outbox WHERE n <> 2") == [0])
+        check(db.sql("SELECT n FROM draft_outbox") == [2], f"the event with {change} stays")
+        db.service.stop()
+
+
 def sparse_numbers_still_fill_the_batches(running):
     pg, catalyst = running.add(Postgres()), running.service("catalyst")
     flags = ledger.postgres(running, pg.port)
@@ -263,4 +277,5 @@ def sent_events_expire_unless_a_backup_runs(running):
 main(events_between_two_copies_are_sent_again, sent_events_expire_unless_a_backup_runs,
      events_wait_for_the_broker, postgres_restarts_under_load,
      a_backlog_with_gaps_and_large_events_keeps_its_order, sparse_numbers_still_fill_the_batches,
-     a_number_that_is_used_again_loses_no_event, the_inbox_on_postgres)
+     only_what_the_broker_has_taken_is_deleted, a_number_that_is_used_again_loses_no_event,
+     the_inbox_on_postgres)
