@@ -94,6 +94,7 @@ static int write_row(struct cat_links *all, enum cat_row_kind kind, const char *
 
 static int save_flows(struct cat_flow *const *flows, size_t n, struct chassis_error *err)
 {
+    CHASSIS_ASSERT(n != 0 && n <= ROWS_PER_COMMIT);
     struct cat_change changes[ROWS_PER_COMMIT];
     struct chassis_buf bytes = {0};
     for (size_t i = 0; i < n; i++) {
