@@ -39,7 +39,7 @@ static int add_authority(struct dctl *d, struct listing *l, struct chassis_error
 {
     Draft__Certificates__V1__GetAuthorityRequest req =
         DRAFT__CERTIFICATES__V1__GET_AUTHORITY_REQUEST__INIT;
-    Draft__Certificates__V1__GetAuthorityResponse *res;
+    Draft__Certificates__V1__GetAuthorityResponse *res = NULL;
     struct authority_facts facts;
     int rc = DCTL_READ(d, certificates_get_authority, &req, &res, err);
     if (rc == CHASSIS_NOT_FOUND || rc == CHASSIS_FAILED_PRECONDITION) {
