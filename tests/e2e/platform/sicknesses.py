@@ -53,7 +53,7 @@ class Shop:
         self.releases, self.lock, self.request, self.placed = 0, threading.Lock(), ("/orders", ORDER), []
         self.answers = []
         wait_for("the first order", lambda: self.ask(*self.request)[0] == 200, LIMIT_S, 0.5)
-        running.add(Repeat(self.supervise))
+        self.supervisor = running.add(Repeat(self.supervise))
         running.add(Repeat(self.buy))
         self.is_well()
 
@@ -278,6 +278,7 @@ def a_healthy_shop_has_no_finding(running):
             shop.orders, shop.placed = new, []
         shop.until("and goes on alone", lambda: len(shop.placed) >= 5)
     watcher.finish()
+    shop.supervisor.finish()  # the later releases are removed before it
     handled = 'chassis_broker_handled_total{subscription="invoice.ready of shop/orders",result="ok"}'
     shop.until("the metrics count the events", lambda: shop.orders.metric(handled))
     check(not found, f"no finding during {len(shop.answers)} orders, 404s and 401s: {found}")
