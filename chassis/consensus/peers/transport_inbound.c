@@ -94,11 +94,11 @@ static bool inbound_may_end(struct inbound *in)
 static int check_hello(struct inbound *in, struct chassis_view data, struct chassis_error *err)
 {
     struct grpc_transport *t = in->t;
-    struct hello expected = {.to = t->self.id};
     if (!t->serving) {
         return chassis_error_set(err, CHASSIS_UNAVAILABLE,
                                  "this node does not take part yet or any more");
     }
+    struct hello expected = {.to = t->self.id};
     memcpy(expected.cluster_id, t->self.cluster_id, sizeof expected.cluster_id);
     int rc = hello_verify(data, &expected, t->keyring, &in->hello, err);
     rc = rc != 0 ? rc : admit(in, err);

@@ -40,9 +40,13 @@ static int look_on_loop(void *data)
             seen.streams++;
             seen.heads += s->text.len;
             seen.received += s->received;
-            seen.buffers +=
-                s->in.cap + s->out.cap + (s->exchange != NULL ? s->exchange->out.cap : 0);
+            seen.buffers += s->in.cap + s->out.cap;
             pthread_mutex_unlock(&s->lock);
+            if (s->exchange != NULL) {
+                pthread_mutex_lock(&s->exchange->mutex);
+                seen.buffers += s->exchange->out.cap;
+                pthread_mutex_unlock(&s->exchange->mutex);
+            }
         }
     }
     return 0;

@@ -39,8 +39,9 @@ static bool serve_request(int fd)
         len += (size_t)n;
     }
     memcpy(server.heard, text, sizeof text);
-    const char *answer = server.script[0];
-    server.script = server.script + (server.script[1] != NULL);
+    const char *const *script = atomic_load(&server.script);
+    const char *answer = script[0];
+    server.script = script + (script[1] != NULL);
     server.requests++;
     if (strcmp(answer, "cancel") == 0) {
         chassis_call_cancel(server.work);
