@@ -1,4 +1,4 @@
-"""The README's lines about speed, each against the best peer of its case."""
+"""The README's lines about speed and size, each against the best peer of its case."""
 from __future__ import annotations
 
 import re
@@ -8,19 +8,28 @@ from typing import Any
 import bench
 
 README = Path(bench.SOURCE, "README.md")
-# By benchmark: how its line begins, and the rest. {PATTERN} stands for the rows of one case.
+# By benchmark: how its line begins, and the rest. {PATTERN} stands for the rows of one case, and
+# {=PATTERN} for our lowest figure among them, without a peer.
 LINES = {
     "rest": ("- REST", ", in µs of CPU: a small answer {small/.*}, a row of SQLite {row/.*}, "
              "100 rows {rows/.*}. Synced writes a second: {write/.*}."),
     "rpc": ("- gRPC", ", in µs of CPU: a call {call/.*}, a chain of three services {chain/32/.*}, "
             "a fan-out of eight {fan-out/.*}."),
     "kv": ("- Blueprint's puts", " a second, on three nodes: {put/256/.*}."),
-    "events": ("- Catalyst's events", " a second, synced to disk: {fsync/single.*}."),
+    # The rows of NATS are left out, because it does not sync.
+    "events": ("- Catalyst's events", " a second, synced to disk: {fsync/single-redis}."),
+    "overload": ("- Under five times", " its capacity, a service still completes {=.*-5x} % of that capacity "
+                 "within the callers' deadlines."),
+    "footprint": ("- An idle Blueprint",
+                  " is {=rss} MB resident, and ready {=exec-to-ready} ms after its start."),
 }
 
 
-def against_best(rows: list[dict[str, Any]], pattern: str) -> str:
-    best = min((row for row in rows if re.fullmatch(pattern, row["case"])), key=lambda row: row["ratio"])
+def figure(rows: list[dict[str, Any]], pattern: str) -> str:
+    rows = [row for row in rows if re.fullmatch(pattern.removeprefix("="), row["case"])]
+    if pattern.startswith("="):
+        return bench.number(min(row["ours"] for row in rows))
+    best = min(rows, key=lambda row: row["ratio"])
     return f"{bench.number(best['ours'])} ({best['peer_name']}: {bench.number(best['peer'])})"
 
 
@@ -28,7 +37,7 @@ def rewrite(name: str, rows: list[dict[str, Any]]) -> None:
     if name not in LINES:
         return
     start, rest = LINES[name]
-    line = start + re.sub(r"{(.*?)}", lambda found: against_best(rows, found[1]), rest)
+    line = start + re.sub(r"{(.*?)}", lambda found: figure(rows, found[1]), rest)
     text, count = re.subn(f"^{start}.*", line, README.read_text("utf-8"), flags=re.M)
     if count != 1:
         raise bench.Failed(f"{README.name} has {count} lines that begin with '{start}'")
