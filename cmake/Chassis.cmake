@@ -107,6 +107,8 @@ if(DRAFT_SANITIZE) # all of these programs are for tests
     add_link_options(${DRAFT_TEST_LINK_OPTIONS})
 endif()
 
+add_custom_target(unit_tests) # the programs of all tests with the label "unit"
+
 function(chassis_test)
     cmake_parse_arguments(ARG "" "NAME;KIND;TIMEOUT" "SOURCES;DEPS;LIBS;ARGS" ${ARGN})
     set(target test_${ARG_KIND}_${ARG_NAME})
@@ -123,6 +125,9 @@ function(chassis_test)
     endif()
     add_test(NAME ${ARG_KIND}/${ARG_NAME} COMMAND ${target} ${ARG_ARGS})
     chassis_test_properties(${ARG_KIND} ${ARG_NAME} "${ARG_TIMEOUT}")
+    if(ARG_KIND STREQUAL unit)
+        add_dependencies(unit_tests ${target})
+    endif()
 endfunction()
 
 # Like simulations and linters, they compute for long and have no deadline in real time.

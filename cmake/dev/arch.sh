@@ -7,7 +7,7 @@
 architectures=(armhf s390x arm64)
 arch_libraries=(libc6-dev libgrpc-dev libprotobuf-c-dev libprotoc-dev liblmdb-dev libuv1-dev
     libyaml-dev libjansson-dev libssl-dev libpcre2-dev libcmocka-dev
-    libcurl4-openssl-dev libnghttp2-dev zlib1g-dev)
+    libcurl4-openssl-dev libnghttp2-dev zlib1g-dev libsqlite3-dev)
 arch_variant='' # follows ARCH in the names of both folders, for a build with more libraries
 # codegen and dctl_completion start foreign programs, which needs binfmt.
 arch_left_out='^unit/(codegen|dctl_completion)$'
@@ -36,7 +36,7 @@ arch_sysroot() {
     local suites=$system raft=libraft-dev llhttp=(libllhttp-dev)
     need_debian "building for $1"
     [ "$system" != bookworm ] || suites+=" bookworm-backports" raft+=/bookworm-backports llhttp=()
-    [ ! -d "$deps_dir/root" ] || return 0
+    ! grep -qsxF "${arch_libraries[*]}" "$deps_dir/root/libraries" || return 0
     [ "$no_install" = 0 ] || die "the libraries for $1 are not in build/deps/$1"
     say "fetching the libraries for $1"
     private_apt deb "$suites" "the mirror must have $1" \
@@ -48,6 +48,8 @@ arch_sysroot() {
         ln -sfnr "$deps_dir/new$(readlink "$link")" "$link"
     done
     : >"$deps_dir/new/etc/ld.so.cache" # else the loader reads this machine's, in another byte order
+    echo "${arch_libraries[*]}" >"$deps_dir/new/libraries"
+    rm -rf "$deps_dir/root" "$root/build/$1$arch_variant/build.ninja" # CMake looks for them again
     mv "$deps_dir/new" "$deps_dir/root"
 }
 
@@ -73,7 +75,7 @@ arch_build() {
 arch_test() {
     local arch
     for arch in "${architectures[@]}"; do
-        arch_build "$arch" blueprint catalyst fuse draco drasi dctl tests/unit/all test_unit_sim_history
+        arch_build "$arch" blueprint catalyst fuse draco drasi dctl unit_tests
         say "$arch: the unit tests, but for $arch_left_out"
         run_tests "$arch" -L '^unit$' -R "${1:-.}" -E "$arch_left_out"
     done

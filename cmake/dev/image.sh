@@ -4,7 +4,7 @@
 # image_build_arm64 TARGET…: in build/arm64-image, with the libraries of all plugins.
 image_build_arm64() {
     local arch_variant=-image DRAFT_ARCH_CFLAGS=${DRAFT_ARCH_CFLAGS:--O2}
-    local arch_libraries=("${arch_libraries[@]}" libsqlite3-dev libpq-dev libhiredis-dev libnats-dev
+    local arch_libraries=("${arch_libraries[@]}" libpq-dev libhiredis-dev libnats-dev
         librdkafka-dev libmariadb-dev libmosquitto-dev haproxy base-files ca-certificates tzdata)
     arch_build arm64 "$@"
 }

@@ -5,6 +5,10 @@ add_library(chassis_test_kit STATIC EXCLUDE_FROM_ALL ${wrappers}
     mistakes.c postgres.c query.c requests.c service.c sqlite.c threads.c $<TARGET_OBJECTS:chassis_test_models>)
 add_library(chassis::test ALIAS chassis_test_kit)
 target_link_libraries(chassis_test_kit PRIVATE draft_options PUBLIC chassis::chassis)
+if(TARGET sql-sqlite)
+    set_source_files_properties(sqlite.c PROPERTIES COMPILE_DEFINITIONS KIT_HAS_SQLITE
+        INCLUDE_DIRECTORIES "${SQL_sqlite_INCLUDE_DIRS}")
+endif()
 
 # The linker's option for each WRAP(type, name, …) and WRAP_TIME(type, name, symbol64, …).
 set(options -Wl)

@@ -4,7 +4,7 @@
 
 #include "testing/kit/kit.h"
 
-#if __has_include(<sqlite3.h>)
+#ifdef KIT_HAS_SQLITE
 #include <sqlite3.h>
 
 static int now(sqlite3_vfs *vfs, sqlite3_int64 *ret_julian_ms)
