@@ -107,6 +107,8 @@ def wrong_wishes_change_nothing(running):
     p.unchanged_by("vm1 --domain https://shop.example", 2, "must be a DNS name")
     p.unchanged_by("vm1 vm2 --address 127.0.0.1", 2, "once for each machine")
     p.unchanged_by("vm1 --domain shop.example", 2, "needs --accept-terms")
+    p.unchanged_by("vm1 --accept-terms --domain shop.example", 2, "needs your e-mail address")
+    check("dctl setup" in p.dctl("deploy", "production").err, "a deployment names the missing step")
     p.unchanged_by("vm1 vm2 --address 127.0.1.1 --address 127.0.1.2 --dry-run --domain shop.example "
                    "--accept-terms o'hara@shop.example", 0,
                    "vm2  install dctl draft-blueprint draft-fuse draft-catalyst haproxy",

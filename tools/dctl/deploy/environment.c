@@ -351,9 +351,12 @@ static int read_file(const struct reading *r, node *root)
         names = DEPLOY_TEXT(r->d, "%.200s%s%s", names != NULL ? names : "it has ",
                             names != NULL ? ", " : "", n->key);
     }
+    if (names == NULL) {
+        names = "dctl setup ENVIRONMENT USER@HOST prepares a machine, and adds one to the map "
+                "`environments`";
+    }
     return chassis_error_set(r->err, CHASSIS_CONFIG, "%s has no environment '%.80s': %s", r->file,
-                             r->environment->name,
-                             names != NULL ? names : "add it to the map `environments`");
+                             r->environment->name, names);
 }
 
 int deploy_environment_load(struct dctl *d, const char *file, const char *name,

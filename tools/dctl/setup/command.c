@@ -33,7 +33,11 @@ static bool matches(const char *text, const char *pattern)
 static int check_usage(struct dctl *d, int argc, char **argv)
 {
     const char *domain, *directory = dctl_string(d, "acme-directory");
+    const char *contact = dctl_string(d, "accept-terms");
     size_t n_addresses;
+    if (contact != NULL && strncmp(contact, "--", 2) == 0) {
+        return dctl_usage(d, "--accept-terms needs your e-mail address, not '%s'", contact);
+    }
     if (!deploy_is_name(argv[0])) {
         return dctl_usage(d, "'%s' is no name of an environment, such as production", argv[0]);
     }

@@ -115,7 +115,8 @@ static int cmd_stack(struct dctl *d, int argc, char **argv, struct chassis_error
         }
     }
     if (r.crashes->first == NULL && r.exit_code == DCTL_OK) {
-        return chassis_error_set(err, CHASSIS_NOT_FOUND, "found no record of a crash");
+        const char *hint = argc == 0 ? "; dctl stack SERVICE asks the running instances" : "";
+        return chassis_error_set(err, CHASSIS_NOT_FOUND, "found no record of a crash%s", hint);
     }
     if (d->format != DCTL_TABLE) {
         dctl_print(d, r.crashes, NULL);

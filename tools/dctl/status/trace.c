@@ -198,7 +198,8 @@ static int show(struct dctl *d, const char *id_text, struct chassis_error *err)
     if (tree->first == NULL && records->first == NULL) {
         return chassis_error_set(err, CHASSIS_NOT_FOUND,
                                  "no process that answered has this trace: it was neither sampled "
-                                 "nor slow nor failed, or newer ones have displaced it");
+                                 "nor slow nor failed, newer ones have displaced it, or its "
+                                 "process has ended");
     }
     tell_corrections(d, &parts);
     if (d->format != DCTL_TABLE) {

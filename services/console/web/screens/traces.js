@@ -151,7 +151,7 @@ function openTrace(view, given) {
         beside: root && state(statusOf(root) === "OK" ? "ok" : "bad", clip(statusOf(root), 40)) }),
       loaded(poll, ({ parts, tree }) => [remarksOn(tree, parts), tilesOf(tree),
         tree.items.length + tree.loose.length > 0 ? waterfall.describe(tree) : h("div.card", {},
-          empty("No process that answered has this trace. It was neither sampled nor slow nor failed, or newer ones have displaced it."))]),
+          empty("No process that answered has this trace. It was neither sampled nor slow nor failed, newer ones have displaced it, or its process has ended."))]),
       sameWithDctl(dctl("trace", [id])),
     ];
   };
