@@ -25,8 +25,20 @@ LINES = {
 }
 
 
+def replace(page: Path, text: str) -> None:
+    """A full disk leaves the page as it was."""
+    new = page.with_suffix(".new")
+    try:
+        new.write_text(text, "utf-8")
+        new.replace(page)
+    finally:
+        new.unlink(missing_ok=True)
+
+
 def figure(rows: list[dict[str, Any]], pattern: str) -> str:
     rows = [row for row in rows if re.fullmatch(pattern.removeprefix("="), row["case"])]
+    if not rows:
+        return "(not measured)"
     if pattern.startswith("="):
         return bench.number(min(row["ours"] for row in rows))
     best = min(rows, key=lambda row: row["ratio"])
@@ -41,4 +53,4 @@ def rewrite(name: str, rows: list[dict[str, Any]]) -> None:
     text, count = re.subn(f"^{start}.*", line, README.read_text("utf-8"), flags=re.M)
     if count != 1:
         raise bench.Failed(f"{README.name} has {count} lines that begin with '{start}'")
-    README.write_text(text, "utf-8")
+    replace(README, text)
