@@ -386,7 +386,7 @@ static inline int set_large(unsigned node, const char *key, size_t len)
     int n = snprintf(command, len, "%s=", key);
     memset(command + n, 'x', len - (size_t)n);
     command[len] = '\0';
-    int rc = propose(node, command);
+    int rc = rig_propose(node, command, "", 60000, NULL); /* many queue up under TSan */
     free(command);
     return rc;
 }
