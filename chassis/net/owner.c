@@ -20,29 +20,50 @@ static void copy_end(const union net_address *from, __be32 ret_address[4], __be1
     }
 }
 
-static bool look_up(const struct inet_diag_req_v2 *wanted, struct inet_diag_msg *ret_found)
+struct answer {
+    struct nlmsghdr head;
+    union {
+        struct inet_diag_msg socket;
+        int error; /* of NLMSG_DONE */
+    };
+};
+
+/* The length of the first answer, or -1. */
+static ssize_t ask(const struct inet_diag_req_v2 *wanted, uint16_t flags, struct answer *ret_answer)
 {
     const struct {
         struct nlmsghdr head;
         struct inet_diag_req_v2 body;
     } request = {{.nlmsg_len = sizeof request,
                   .nlmsg_type = SOCK_DIAG_BY_FAMILY,
-                  .nlmsg_flags = NLM_F_REQUEST},
+                  .nlmsg_flags = NLM_F_REQUEST | flags},
                  *wanted};
-    struct {
-        struct nlmsghdr head;
-        struct inet_diag_msg body;
-    } answer = {0};
     int fd = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_SOCK_DIAG);
     if (fd < 0) {
-        return false;
+        return -1;
     }
-    bool found = send(fd, &request, sizeof request, 0) == (ssize_t)sizeof request &&
-                 recv(fd, &answer, sizeof answer, 0) == (ssize_t)sizeof answer &&
-                 answer.head.nlmsg_type == SOCK_DIAG_BY_FAMILY;
+    bool sent = send(fd, &request, sizeof request, 0) == (ssize_t)sizeof request;
+    ssize_t len = sent ? recv(fd, ret_answer, sizeof *ret_answer, 0) : -1;
     close(fd);
-    *ret_found = answer.body;
+    return len;
+}
+
+static bool look_up(const struct inet_diag_req_v2 *wanted, struct inet_diag_msg *ret_found)
+{
+    struct answer answer = {0};
+    bool found = ask(wanted, 0, &answer) == (ssize_t)sizeof answer &&
+                 answer.head.nlmsg_type == SOCK_DIAG_BY_FAMILY;
+    *ret_found = answer.socket;
     return found;
+}
+
+/* A missing module and a missing socket are both ENOENT. A list of no states is never missing. */
+bool net_owners_are_known(void)
+{
+    const struct inet_diag_req_v2 none = {.sdiag_family = AF_INET, .sdiag_protocol = IPPROTO_TCP};
+    struct answer answer = {0};
+    return ask(&none, NLM_F_DUMP, &answer) > 0 && answer.head.nlmsg_type == NLMSG_DONE &&
+           answer.error == 0;
 }
 
 bool net_peer_owner(int fd, uid_t *ret_user)

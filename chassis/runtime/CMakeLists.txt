@@ -14,7 +14,7 @@ chassis_module(NAME runtime LAYER 6
         offline/commands.c offline/recover.c offline/streams.c
         process/look.c process/process.c process/series.c
     DEPS base log metrics os config loop store journal proto auth fetch verifier trace access otlp rpc http
-         consensus streams broker platform extension cache probe
+         net consensus streams broker platform extension cache probe
     LIBS draft_proto_access draft_proto_certificates draft_proto_process draft_proto_cluster)
 target_compile_definitions(chassis_runtime PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")
 set_source_files_properties(plugins.c PROPERTIES

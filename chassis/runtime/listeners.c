@@ -7,6 +7,7 @@
 #include "base/host_port.h"
 #include <stdio.h>
 
+#include "net/owner.h"
 #include "probe/check.h"
 #include "rpc/access/access.h"
 #include "runtime/console_url.h"
@@ -293,6 +294,12 @@ static int open_ports(struct chassis *c, struct chassis_error *err)
         .body_bytes_max = s->message_bytes_max,
     };
     show_versions();
+    if (options.checks_owner && !net_owners_are_known()) {
+        chassis_log_error(c->log,
+                          "the kernel does not tell which user calls, so root is refused "
+                          "like any other: it needs the module tcp_diag (CONFIG_INET_DIAG), "
+                          "and the process needs AF_NETLINK");
+    }
     int rc = chassis_http_open(&options, &c->http, err);
     if (rc != 0) {
         return rc;

@@ -174,6 +174,15 @@ def the_watchdog_restarts_what_hangs(board):
     check(board.sh("dctl kv get up --raw; echo").strip() == "v", "and the data is there")
 
 
+def a_kernel_that_names_no_user_is_reported(board):
+    reports = "journalctl -o cat | grep -c 'needs the module tcp_diag' || true"
+    check(board.sh(reports) == "0", "the services have made the kernel load tcp_diag")
+    for n, module in enumerate(("tcp_diag", "inet_diag"), 1):
+        board.sh(f"echo >/proc/sys/kernel/modprobe; rmmod {module} && systemctl restart draft-fuse")
+        check(board.sh("journalctl --sync; " + reports) == str(n), f"without {module}, the log says so")
+    board.sh("modprobe tcp_diag")
+
+
 def check_copy(path, acked):
     """The programs of this machine read it, which saves a start of the board."""
     running = Running()
@@ -201,6 +210,7 @@ def the_board(running):
     it_works_alone(board)
     the_memory_caps_hold_under_load(board)
     the_watchdog_restarts_what_hangs(board)
+    a_kernel_that_names_no_user_is_reported(board)
     for n in range(1, int(os.environ.get("DRAFT_CUTS", "10")) + 1):
         board.write(n)
         copies = [board.copy(f"{directory}/copy-{n}{which}") for which in "ab"]

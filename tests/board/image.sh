@@ -5,7 +5,7 @@ set -eu
 system=$3/system
 inside() { chroot "$system" env DEBIAN_FRONTEND=noninteractive TMPDIR=/tmp "$@"; }
 
-if [ ! -f "$3/vmlinuz" ]; then
+if [ ! -f "$3/vmlinuz" ] || [ ! -d "$system/lib/modules" ]; then
     rm -rf "$system"
     mkdir -p "$system"
     tar -xf "$1" -C "$system"
@@ -14,6 +14,11 @@ if [ ! -f "$3/vmlinuz" ]; then
     kernel=$(inside apt-cache depends linux-image-cloud-amd64 | sed -n 's/.*Depends: //p')
     inside apt-get download "$kernel"
     dpkg --fsys-tarfile "$system/$kernel"_*.deb | tar -xO --wildcards './boot/vmlinuz-*' >"$3/vmlinuz.new"
+    # Of its modules, only those that tell which user calls. The kernel loads them when it is asked.
+    dpkg --fsys-tarfile "$system/$kernel"_*.deb |
+        tar -x -C "$system" --keep-directory-symlink --wildcards '*/inet_diag.ko*' '*/tcp_diag.ko*'
+    inside apt-get install -y --no-install-recommends kmod
+    inside depmod "${kernel#linux-image-}"
     rm "$system/$kernel"_*.deb
     mv "$3/vmlinuz.new" "$3/vmlinuz"
 fi
