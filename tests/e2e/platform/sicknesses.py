@@ -190,7 +190,7 @@ def fixed_address(drops):
             shop.dctl("routes", "add", "legacy", "--prefix=/livez", f"--address=127.0.0.1:{address[1]}")
             shop.request = ("/livez", None)
             yield
-        shop.running.service("blueprint", ports={"http": address[1]})
+        shop.running.service("blueprint", ports={"rpc": address[1]})  # it answers /livez too
     return route
 
 
