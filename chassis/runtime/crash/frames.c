@@ -70,13 +70,14 @@ void crash_frames_take(struct crash_frames *frames, const siginfo_t *info, ucont
     _Unwind_Backtrace(add_frame, frames);
 }
 
-static void read_notes(const char *notes, size_t len, size_t alignment, char *ret_text)
+/* The segment's alignment is no guide: mold puts notes that are padded to 4 bytes into one of 8. */
+static void read_notes(const char *notes, size_t len, char *ret_text)
 {
     for (size_t at = 0; at + sizeof(ElfW(Nhdr)) <= len;) {
         ElfW(Nhdr) note;
         memcpy(&note, notes + at, sizeof note);
-        size_t name = at + sizeof note, value = roundup(name + note.n_namesz, alignment);
-        at = roundup(value + note.n_descsz, alignment);
+        size_t name = at + sizeof note, value = roundup(name + note.n_namesz, 4);
+        at = roundup(value + note.n_descsz, 4);
         if (at <= len && note.n_type == NT_GNU_BUILD_ID && note.n_namesz == sizeof "GNU" &&
             strcmp(notes + name, "GNU") == 0 && note.n_descsz <= CRASH_BUILD_ID_MAX) {
             hex_encode(notes + value, note.n_descsz, ret_text);
@@ -90,7 +91,7 @@ static int read_program(struct dl_phdr_info *file, size_t size, void *ret_text)
         const ElfW(Phdr) *segment = &file->dlpi_phdr[i];
         if (segment->p_type == PT_NOTE) {
             read_notes((const char *)(file->dlpi_addr + segment->p_vaddr), segment->p_memsz,
-                       segment->p_align == 8 ? 8 : 4, ret_text);
+                       ret_text);
         }
     }
     return 1; /* the program is the first file */
