@@ -75,9 +75,10 @@ def restic_gives_the_newest_complete_set(running):
         two_machines("blueprint")
         shop, web = place("n1", "shop"), place("n2", "web")
         use_restic("n1", "/dev/null/repository")
-        refused("n1", "dctl machine backup", "was not copied off the machine")
-        check("not copied" in until("it is a finding", lambda: found().get("backup-failed/n1"))["reason"] and
-              on("n1", f"ls {FOLDER}").endswith(".tar\n"), "and the archive stays")
+        refused("n1", "dctl machine backup --timeout 20s", "was not copied off the machine")
+        reason = until("it is a finding", lambda: found().get("backup-failed/n1"))["reason"]
+        check("not copied" in reason and "not a directory" in reason, reason)
+        check(on("n1", f"ls {FOLDER}").endswith(".tar\n"), "and the archive stays")
         for host in "n1", "n2":
             use_restic(host, "/mnt/home/repository")
         on("n2", f"echo first >{web}/file; dctl kv set color blue; dctl machine backup")

@@ -78,6 +78,18 @@ static void read_warnings(void *warnings, const int fds[3])
     ((char *)warnings)[MAX(n, 0)] = '\0';
 }
 
+/* restic 0.17 and later retry for a quarter of an hour, even where the cause will not pass. */
+static int no_answer(const char *warnings, struct chassis_error *err)
+{
+    const char *retry = strstr(warnings, "returned error, retrying after");
+    const char *cause = retry != NULL ? strstr(retry, ": ") : NULL;
+    if (cause == NULL) {
+        cause = "";
+    }
+    return chassis_error_set(err, CHASSIS_UNAVAILABLE, "restic's repository does not answer%.*s",
+                             (int)strcspn(cause, "\n"), cause);
+}
+
 /* Without `repository` it is this machine's. restic leaves out a snapshot that it cannot read, which may
  * be the newest, and still succeeds. */
 static int ask_snapshots(struct dctl *d, const char *repository, struct dctl_node **ret_list,
@@ -100,7 +112,7 @@ static int ask_snapshots(struct dctl *d, const char *repository, struct dctl_nod
                            .arg = warnings};
     int rc = run_restic(d, &run, repository != NULL, err);
     if (run.exit_code == HOST_TIMED_OUT) {
-        return chassis_error_set(err, CHASSIS_UNAVAILABLE, "restic's repository does not answer");
+        return no_answer(warnings, err);
     }
     CHASSIS_TRY(rc);
     const char *unread = strstr(warnings, "load snapshot");
