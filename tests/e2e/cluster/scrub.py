@@ -235,7 +235,7 @@ def the_scrub_keeps_its_rate(running):
     node = running.service("blueprint", [*SMALL, "--raft.scrub_interval=1ms", "--raft.scrub_rate=1MiB"])
     with client(node.address) as one:
         for n in range(8):
-            one.set(f"k/{n}", os.urandom(100000))
+            one.set(f"k/{n}", os.urandom(50000).hex())
     checkpoint(node)
 
     def rounds_end(n):
