@@ -7,7 +7,7 @@ from urllib.parse import quote
 
 import lib  # noqa: F401
 import console
-from e2e import check, main, processes, run, wait_for
+from e2e import check, main, processes, release_only, run, wait_for
 
 CRATE = {"id": "a", "shelfNumber": 4, "size": "SIZE_LARGE", "maybe": 0, "tags": ["x", "y"], "person": "ann",
          "price": {"currency": "EUR", "cents": "5"}, "labels": {"a": "1", "fooBar": "2"},
@@ -197,6 +197,7 @@ def page_tokens_are_signed(running):
           == [200, 200, 400], "the same program makes other tokens with another database")
 
 
+@release_only("under sanitizers the linker drops nothing")
 def what_is_not_used_is_not_linked(running):
     for symbol, user, other in (("chassis_consensus_open", "blueprint", "echo"),
                                 ("raft_step", "blueprint", "echo"), ("chassis_update_ops", "depot", "echo"),

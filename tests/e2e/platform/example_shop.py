@@ -10,7 +10,7 @@ from pathlib import Path
 
 import lib  # noqa: F401
 from door import listens_alone
-from e2e import ALL, check, dctl_ok, heavy, main, processes, run, wait_for
+from e2e import ALL, check, dctl_ok, heavy, main, processes, release_only, run, wait_for
 from project import Project
 
 EXAMPLE = Path(processes.SOURCE, "examples/shop")
@@ -160,6 +160,7 @@ def on_postgresql(running):
 
 
 @heavy("builds the shop")
+@release_only("its build links no sanitizer")
 def by_its_own_build(running):
     sells(Shop(running, build=True))
 
