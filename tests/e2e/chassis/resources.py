@@ -149,9 +149,6 @@ def patterns(running):
           "a search may take longer than its text, and the next request has its own limit")
     check(depot("POST /standard", {"marks": ["01" * 250000]})[0] == 200, "a group may repeat for a long text")
     depot.refuses("POST /standard", {"marks": ["01" * 250000 + "2"]}, "must match")
-    for program, wanted in (("depot", True), ("echo", False)):
-        needed = run(["readelf", "-d", f"{processes.BIN}/{program}"]).out
-        check("NEEDED" in needed and ("libpcre2" in needed) == wanted, f"{program} links PCRE2: {wanted}")
 
 
 def processor_time(service):
@@ -205,6 +202,9 @@ def what_is_not_used_is_not_linked(running):
         found = [f" {symbol}\n" in run(["nm", "--defined-only", f"{processes.BIN}/{name}"]).out
                  for name in (user, other)]
         check(found == [True, False], f"{user} has {symbol}, and {other} has not")
+    for program, wanted in (("depot", True), ("echo", False)):
+        needed = run(["readelf", "-d", f"{processes.BIN}/{program}"]).out
+        check("NEEDED" in needed and ("libpcre2" in needed) == wanted, f"{program} links PCRE2: {wanted}")
     done = run([f"{processes.BIN}/echo", "--log-end"])
     check(done.code == 2 and "not replicated" in done.err, "echo says so")
 
