@@ -182,7 +182,8 @@ class Table:
         stolen, total = (now - before for now, before in zip(processor_ticks(), self.ticks))
         steal = stolen / max(1, total)
         os.makedirs(f"{SOURCE}/build/bench", exist_ok=True)
-        with open(f"{SOURCE}/build/bench/{self.bench}.json", "w", encoding="utf-8") as f:
+        name = os.environ.get("DRAFT_BENCH_TABLE", self.bench)  # a table may hold a part of a benchmark
+        with open(f"{SOURCE}/build/bench/{name}.json", "w", encoding="utf-8") as f:
             json.dump({"rows": [r for r, _ in self.rows], "notes": [note for _, note in self.rows],
                        "samples": self.samples, "machine": machine(), "steal": steal,
                        "failed": self.failed, "date": time.strftime("%Y-%m-%d")}, f, indent=1)
@@ -229,8 +230,11 @@ def main(bench: str, cases: Sequence[Callable[[Any], None]]) -> int:
         if (wanted and name not in wanted) or f"--without={name}" in sys.argv:
             continue
         progress(name.replace("_", " "))
+        bad_ends = len(processes.BAD_ENDS)
         try:
             case(table)
+            if len(processes.BAD_ENDS) > bad_ends:
+                raise Failed("a server has crashed, or did not stop")
             progress(f"{name} took {time.monotonic() - began:.0f} s")
         except Exception as error:
             table.failed.append(name)
