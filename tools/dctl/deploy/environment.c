@@ -352,8 +352,8 @@ static int read_file(const struct reading *r, node *root)
                             names != NULL ? ", " : "", n->key);
     }
     if (names == NULL) {
-        names = "dctl setup ENVIRONMENT USER@HOST prepares a machine, and adds one to the map "
-                "`environments`";
+        names = "add it to the map `environments`; for an empty machine with ssh, "
+                "dctl setup ENVIRONMENT USER@HOST does that";
     }
     return chassis_error_set(r->err, CHASSIS_CONFIG, "%s has no environment '%.80s': %s", r->file,
                              r->environment->name, names);
