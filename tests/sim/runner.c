@@ -76,6 +76,7 @@ static void run_seed(uint64_t seed, unsigned nodes)
     if (!passes(seed, nodes)) {
         n_failed++;
         print_failed(stdout);
+        fflush(stdout);
     }
 }
 

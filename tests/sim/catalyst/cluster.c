@@ -1,5 +1,7 @@
 /* Catalyst on the machines of a simulated cluster, with the clients of the lone node. They stay with
  * a broker until it closes, and then look for the next. */
+#include <sys/param.h>
+
 #include "base/hash.h"
 #include "catalyst/broker/catalog.h"
 #include "consensus/clocks.h"
@@ -13,6 +15,9 @@ static struct sim_workload workload;
 static struct machine *machines[SIM_NODES_MAX];
 static unsigned injected_bugs;
 static uint64_t published_sick; /* before everything healed */
+static struct {
+    uint64_t current, newest; /* of the leaders that the clients have been with */
+} terms;
 static struct report total;
 static struct {
     bool known;
@@ -105,6 +110,10 @@ static void find_broker(void)
 {
     struct machine *m = machines[chassis_prng_below(prng(), SIM_NODES_MAX)];
     if (m != NULL && m->state == TERM_SERVING) {
+        struct chassis_consensus_status status;
+        chassis_consensus_status(chassis_streams_node(m->streams), &status);
+        terms.current = status.term;
+        terms.newest = MAX(terms.newest, status.term);
         w.loop = m->loop;
         w.broker = m->broker;
         w.groups = m->groups;
@@ -134,6 +143,9 @@ static void act(void *data)
     }
     if (w.up) {
         producers_act();
+    }
+    /* A leader that has a successor admits no consumer: the service's gate asks for a barrier. */
+    if (w.up && terms.current == terms.newest) {
         consumers_act();
     }
 }
@@ -213,6 +225,7 @@ static struct sim_workload *workload_new(unsigned injected)
 {
     memset(&w, 0, sizeof w);
     records.known = false;
+    terms.newest = 0;
     injected_bugs = injected;
     producers_init();
     consumers_init();
