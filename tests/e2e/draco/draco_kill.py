@@ -61,7 +61,7 @@ class Agent:
         self.folder, self.argv = folder, argv
         self.start()
 
-    def start(self):
+    def start(self, _seconds=None):
         self.server = processes.Server(self.argv, cwd=self.folder, log=f"{self.folder}/agents.log",
                                        env={**os.environ, "DRAFT_TMP": self.folder, "TMPDIR": self.folder})
 
@@ -134,7 +134,7 @@ def kill_under_load(running, pool):
             assert all(process.alive() for process in (*cluster.nodes, *agents, catalyst, blueprint))
             victim = choose()
             victim.kill()
-            victim.start()
+            victim.start(150)  # a third kill within a minute makes a node apply its whole log again
     finally:
         stop.set()
     rate = producer.result(60)
