@@ -9,6 +9,7 @@
 #include "consensus/stores.h"
 #include "consensus/checksum.h"
 #include "os/os.h"
+#include "store/checked.h"
 
 enum { META_FORMAT = 1, META_LEN = 4 + 1 + 8 + 8 };
 
@@ -324,6 +325,7 @@ static void begin_run(struct chassis_consensus *n)
 {
     struct chassis_error err = {0};
     if (n->applier.txn != NULL) {
+        chassis_checked_resume(n->applier.txn);
         return;
     }
     if (chassis_store_begin(n->store, true, &n->applier.txn, &err) != 0) {

@@ -184,6 +184,16 @@ static int checked_begin(struct chassis_store *store, bool write, struct chassis
     return begin_engine(s, write, ret_txn, err);
 }
 
+void chassis_checked_resume(struct chassis_txn *txn)
+{
+    struct checked_store *s = checked_store_of(txn_of(txn));
+    CHASSIS_ASSERT(txn->write);
+    txn_of(txn)->read_from = NULL;
+    for (struct checked_table *k = s->tables; k < s->tables + s->base.n_tables; k++) {
+        k->recent.len = 0;
+    }
+}
+
 static void close_miss_cursors(struct checked_store *s)
 {
     for (struct checked_table *k = s->tables; k < s->tables + s->base.n_tables; k++) {

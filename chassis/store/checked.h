@@ -38,6 +38,9 @@ int chassis_checked_open(struct chassis_store *engine,
                          const struct chassis_checked_options *options,
                          struct chassis_store **ret_store, struct chassis_error *err);
 
+/* For a write transaction that has rested: it verifies again the records that it has used last. */
+void chassis_checked_resume(struct chassis_txn *txn);
+
 /* The number of a table's records, and the sum of their checksums. They do not depend on the engine.
  * On the writer's thread; its open transaction counts. */
 uint64_t chassis_checked_totals(struct chassis_store *store, unsigned table, uint32_t *ret_sum);

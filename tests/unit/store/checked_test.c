@@ -351,6 +351,39 @@ static void an_insertion_overwrites_no_damaged_record(void **state)
     assert_int_equal(reports, 1);
 }
 
+/* Between two batches of one transaction, the key before the last one that was used turns into it. */
+static void a_resumed_transaction_overwrites_no_damaged_record(void **state)
+{
+    struct chassis_cursor *c;
+    struct chassis_view k, v;
+    fill(&chassis_repository_memory);
+    struct chassis_txn *txn = begin(false);
+    assert_ok(chassis_cursor_open(txn, 0, &c));
+    assert_ok(chassis_cursor_seek(c, key_of(4), &k, &v));
+    chassis_txn_abort(txn);
+    txn = begin(true);
+    v = value_of(6);
+    assert_ok(chassis_txn_put(txn, 0, key_of(6), v));
+    *(uint8_t *)(uintptr_t)&k.data[3] ^= 2;
+    chassis_checked_resume(txn);
+    int rc = chassis_txn_put(txn, 0, key_of(6), v);
+    chassis_txn_abort(txn);
+    assert_int_equal(rc, CHASSIS_CORRUPT);
+}
+
+static void a_resumed_transaction_reads_no_damaged_value(void **state)
+{
+    struct chassis_view v;
+    fill(&chassis_repository_memory);
+    struct chassis_txn *txn = begin(true);
+    assert_ok(chassis_txn_get(txn, 0, key_of(6), &v));
+    *(uint8_t *)(uintptr_t)v.data ^= 1;
+    chassis_checked_resume(txn);
+    int rc = chassis_txn_get(txn, 0, key_of(6), &v);
+    chassis_txn_abort(txn);
+    assert_int_equal(rc, CHASSIS_CORRUPT);
+}
+
 /* The record is sound by itself, as one in an old page is. */
 static void an_old_record_does_not_match_the_summary(void **state)
 {
@@ -395,6 +428,8 @@ int main(void)
         T(a_damaged_key_misplaces_no_other_record),
         T(a_damaged_key_misplaces_no_record_of_a_queue),
         T(an_insertion_overwrites_no_damaged_record),
+        T(a_resumed_transaction_overwrites_no_damaged_record),
+        T(a_resumed_transaction_reads_no_damaged_value),
         T(an_old_record_does_not_match_the_summary),
         T(a_file_that_is_cut_short_is_refused),
     };
