@@ -26,6 +26,7 @@ struct producer {
     struct batch *out; /* not acknowledged */
     unsigned n_out;
     struct cat_publish_order order;
+    bool lost; /* as the service's queue: after a change of leader it passes on no later batch */
     uint64_t retry_ns;
     uint64_t sequences[NUMBERS]; /* of acknowledged events */
     bool refused[NUMBERS];       /* later ones may have been taken then: it pipelines */
@@ -44,6 +45,12 @@ static void batch_free(struct batch *b)
 static void on_done(struct cat_publish *publish)
 {
     chassis_container_of(publish, struct batch, publish)->done = true;
+}
+
+static void on_refused(struct cat_publish *publish, uint32_t event, const char *text)
+{
+    struct producer *p = chassis_container_of(publish->order, struct producer, order);
+    p->lost |= cat_is_change_of_leader(publish->events[event].status);
 }
 
 /* A node knows the clocks of the others only within a round trip, so a leader's time may be a little
@@ -100,6 +107,7 @@ static struct batch *batch_new(struct producer *p)
     b->publish.events = b->events;
     b->publish.n_events = n;
     b->publish.order = &p->order;
+    b->publish.refused = on_refused;
     b->publish.done = on_done;
     struct batch **end = &p->out;
     while (*end != NULL) {
@@ -165,6 +173,7 @@ static void take_answers(struct producer *p)
                 note_refused(p, later);
                 later->sent = later->done = false;
             }
+            p->lost = false;
             w.report.refused++;
             p->retry_ns = chassis_sim_now_ns(w.sim) + 20 * CHASSIS_NS_PER_MS;
             return;
@@ -180,7 +189,7 @@ static void take_answers(struct producer *p)
 
 static void send_waiting(struct producer *p)
 {
-    if (!w.up || chassis_sim_now_ns(w.sim) < p->retry_ns) {
+    if (!w.up || p->lost || chassis_sim_now_ns(w.sim) < p->retry_ns) {
         return;
     }
     for (struct batch *b = p->out; b != NULL; b = b->next) {
@@ -226,6 +235,7 @@ void producers_lost(void)
             b->sent = b->done = false;
         }
         p->order = (struct cat_publish_order){0};
+        p->lost = false;
     }
 }
 

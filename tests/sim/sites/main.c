@@ -21,6 +21,7 @@ static struct story {
     bool restores;
     uint64_t newest[SITES_MAX];    /* command that a site had before any restore */
     uint64_t confirmed[SITES_MAX]; /* the same when it lost all marks: it may lack these */
+    uint64_t produced[SITES_MAX];  /* the last event of a site before its last restore */
     uint64_t fault_at;
     enum fault fault;
 } story;
@@ -153,7 +154,10 @@ static void check(void)
         struct announced announced = {m->name, 0};
         /* A site that loses its tail may get older events back, which were counted as lost. */
         uint64_t may_lack = story.unsynced && story.site_drops ? up.lost : 0;
-        compare("up", ids_of(m, "up", NULL, false), ids_of(&w.centre, "up", m->name, true),
+        /* So may a restored one. */
+        uint64_t old = story.site_drops ? story.produced[m - w.sites] : 0;
+        compare("up", newer_than(ids_of(m, "up", NULL, false), old),
+                ids_of(&w.centre, "up", m->name, true),
                 story.centre_drops || story.centre_refuses ? UINT64_MAX : may_lack,
                 !exact || story.site_drops);
         uint64_t confirmed = story.confirmed[m - w.sites];
@@ -331,6 +335,7 @@ static void replace(struct machine *m)
     if (m != &w.centre) {
         uint64_t id = newest_command(m);
         story.newest[m - w.sites] = MAX(story.newest[m - w.sites], id);
+        story.produced[m - w.sites] = m->last_id;
     }
     machine_crash(m, true);
     machine_restore(m);
