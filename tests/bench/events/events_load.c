@@ -227,7 +227,7 @@ static void run_replay(double seconds)
     uint64_t end = now_ns() + (uint64_t)(seconds * 1e9);
     struct consumer *consumer = &consumers[0];
     while (now_ns() < end) {
-        if (consumer->received == options.events) { /* once more from the beginning */
+        if (consumer->received >= options.events) { /* once more from the beginning */
             options.side->consume_close(consumer);
             memset(consumer, 0, sizeof *consumer);
         }
