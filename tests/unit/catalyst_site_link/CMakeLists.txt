@@ -2,3 +2,4 @@ chassis_test(NAME site-link KIND unit SOURCES link_test.c scene.c LIBS sim_sites
 foreach(topic keys streams clocks commands tunnels)
     chassis_test(NAME site-link-${topic} KIND unit SOURCES ${topic}_test.c scene.c LIBS sim_sites_world)
 endforeach()
+target_link_options(test_unit_site_link_streams PRIVATE LINKER:--wrap=chassis_streams_append)

@@ -2,6 +2,18 @@
 #include "scene.h"
 
 #include "base/fault.h"
+#include "streams/streams.h"
+
+static bool disk_is_low; /* at the centre, which then expects another node to take over */
+
+__typeof__(chassis_streams_append) __real_chassis_streams_append, __wrap_chassis_streams_append;
+int __wrap_chassis_streams_append(struct chassis_streams *streams,
+                                  struct chassis_streams_append *append, struct chassis_error *err)
+{
+    return disk_is_low && chassis_streams_journal(streams) == centre->journal
+               ? chassis_error_set(err, CHASSIS_UNAVAILABLE, "another node takes over")
+               : __real_chassis_streams_append(streams, append, err);
+}
 
 static uint64_t syncs_for_readings(void)
 {
@@ -23,6 +35,20 @@ static void forwarding_costs_the_site_no_sync(void **state)
     go_offline(a);
     assert_in_range(online, 100, syncs_for_readings());
     assert_int_equal(status_of(a, CAT_LINK_CENTRE).streams[UP].backlog, 100);
+}
+
+static void a_leader_that_leads_on_after_a_low_disk_stores_again(void **state)
+{
+    start();
+    produce_up(1, 1);
+    world_run(SECOND);
+    disk_is_low = true;
+    produce_up(2, 1);
+    world_run(SECOND);
+    disk_is_low = false;
+    assert_int_equal(count(centre, "up"), 1);
+    world_run(MINUTE);
+    assert_int_equal(count(centre, "up"), 3);
 }
 
 static void a_backlog_is_compressed(void **state)
@@ -284,6 +310,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         SCENE(forwarding_costs_the_site_no_sync),
+        SCENE(a_leader_that_leads_on_after_a_low_disk_stores_again),
         SCENE(a_backlog_is_compressed),
         SCENE(what_a_full_stream_drops_before_the_first_contact_is_announced),
         SCENE(the_limit_on_age_spares_unsent_events_also_after_a_restart),

@@ -196,7 +196,8 @@ static void on_published(struct cat_publish *publish)
     struct cat_flow *f = s->flow;
     struct cat_links *all = f->peer->all;
     cat_inflow_settle(f);
-    all->deposed |= cat_is_change_of_leader(publish->status);
+    /* CHASSIS_NOT_LEADER has stored nothing, and a node that gives it may lead on. */
+    all->deposed |= publish->status == CHASSIS_OUTCOME_UNKNOWN;
     all->n_storing -= publish->n_events;
     f->in.storing = NULL;
     if (s->n_settled == publish->n_events) {
