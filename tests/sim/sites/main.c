@@ -21,7 +21,8 @@ static struct story {
     bool restores;
     uint64_t newest[SITES_MAX];    /* command that a site had before any restore */
     uint64_t confirmed[SITES_MAX]; /* the same when it lost all marks: it may lack these */
-    uint64_t produced[SITES_MAX];  /* the last event of a site before its last restore */
+    uint64_t
+        dropped[SITES_MAX]; /* the newest event that a site can have dropped before a restore */
     uint64_t fault_at;
     enum fault fault;
 } story;
@@ -155,7 +156,7 @@ static void check(void)
         /* A site that loses its tail may get older events back, which were counted as lost. */
         uint64_t may_lack = story.unsynced && story.site_drops ? up.lost : 0;
         /* So may a restored one. */
-        uint64_t old = story.site_drops ? story.produced[m - w.sites] : 0;
+        uint64_t old = story.site_drops ? story.dropped[m - w.sites] : 0;
         compare("up", newer_than(ids_of(m, "up", NULL, false), old),
                 ids_of(&w.centre, "up", m->name, true),
                 story.centre_drops || story.centre_refuses ? UINT64_MAX : may_lack,
@@ -335,7 +336,7 @@ static void replace(struct machine *m)
     if (m != &w.centre) {
         uint64_t id = newest_command(m);
         story.newest[m - w.sites] = MAX(story.newest[m - w.sites], id);
-        story.produced[m - w.sites] = m->last_id;
+        story.dropped[m - w.sites] = m->last_id - stream_info(m, "up").events;
     }
     machine_crash(m, true);
     machine_restore(m);
