@@ -193,7 +193,7 @@ static void compare(void)
 
 static void random_commands_give_the_state_of_the_naive_model(void **state)
 {
-    for (unsigned seed = test_is_long_form() ? 1000 : 30; seed != 0; seed--) {
+    for (unsigned seed = test_is_long_form() ? TEST_ROUNDS(1000) : 30; seed != 0; seed--) {
         rig_open(state);
         chassis_prng_init(&prng, seed);
         create();
