@@ -3,12 +3,13 @@
 import glob
 import json
 import os
+import re
 import signal
 from pathlib import Path
 
 import lib  # noqa: F401
 from catalysts import EVENTS, PATIENCE, SMALL, Catalysts, Load, ask, batch, join, leads
-from e2e import check, client, dctl, events_pb, grpc, main, processes, run, wait_for
+from e2e import check, client, cluster_pb, dctl, events_pb, grpc, main, processes, run, wait_for
 from frozen import flip
 from streams import ids
 
@@ -230,6 +231,28 @@ def damage_on_every_node_is_named_and_purged(running):
     check(len(done.out.splitlines()) == 293, "a purge gets past it")
 
 
+def a_backup_names_lost_events_and_marks_their_place(running):
+    """`dctl machine backup` allows gaps, and `dctl cluster backup` does not."""
+    cluster = filled(running, SCRUBBING)
+    spoil_everywhere(cluster, "<7>")
+    file = Path(running.directory("backups"), "gaps.draft")
+    address = cluster.led().address
+    refused = dctl(address, "cluster", "backup", str(file), "--service", "catalyst")
+    check(refused.code != 0 and "lost" in refused.err and not file.exists(), f"it is refused: {refused.err}")
+    with client(address) as c:
+        chunks = list(c.server_stream("draft.cluster.v1.ClusterService/Backup",
+                                      cluster_pb.BackupRequest(allow_gaps=True), cluster_pb.BackupChunk,
+                                      PATIENCE))
+    gaps = chunks[-1].gaps
+    check(re.fullmatch(r"events 7 to 7 of .*orders.*, which are lost on every node\n", gaps), gaps)
+    file.write_bytes(b"".join(chunk.data for chunk in chunks))
+    node = restored(running, str(file)).start(PATIENCE)
+    done = ask(node.address, "events", "consume", "orders", "--from", "earliest", "-o", "json", "--until-end")
+    events = [json.loads(line)["event"] for line in done.out.splitlines()]
+    check(events.pop(6)["type"] == "draft.event.lost", "an event stands for the lost one")
+    check([int(event["id"]) for event in events] == [*range(1, 7), *range(8, 301)], "all others are there")
+
+
 def a_repair_keeps_the_last_good_copy(running):
     cluster = filled(running, ["--catalyst.journal.cache-bytes=64KiB", "--raft.checkpoint_entries=100"])
     for number in range(301, 551):  # the log moves on
@@ -284,5 +307,5 @@ def lost_events_stop_neither_producers_nor_limits(running):
 main(a_lone_node_is_backed_up_restored_and_verified, a_cluster_is_backed_up_at_a_follower,
      a_flipped_bit_heals, damage_to_a_stopped_node_heals, a_new_leader_repairs_its_catalog_and_its_searches,
      a_new_member_fetches_what_the_log_still_held, damage_on_every_node_is_named_and_purged,
-     a_repair_keeps_the_last_good_copy,
+     a_backup_names_lost_events_and_marks_their_place, a_repair_keeps_the_last_good_copy,
      lost_events_stop_neither_producers_nor_limits)
