@@ -81,6 +81,9 @@ locals {
     DRAFT_SERVICE_NETWORK_PEERS               = "draft-machine"
     DRAFT_SERVICE_NETWORK_OPERATORS           = "operator,console"
     DRAFT_SERVICE_NETWORK_OPERATOR_LOOPBACK   = "never"
+
+    # A stop may take 20 s longer than this, and by default Nomad allows no kill_timeout above 30 s.
+    DRAFT_SERVICE_DRAIN_GRACE = "10s"
   }
 }
 

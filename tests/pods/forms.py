@@ -22,6 +22,14 @@ def nomad_accepts_the_job(running):
         check("Job validation successful" in nomad(["validate"], nodes), f"for {len(nodes)} nodes")
 
 
+def nomad_waits_for_a_stop(running):
+    """As in the packages' units, a stop has 20 s more than its drain."""
+    for group in json.loads(nomad(["run", "-output"], ["n1"]))["Job"]["TaskGroups"]:
+        task = group["Tasks"][0]
+        drain = int(task["Env"].get("DRAFT_SERVICE_DRAIN_GRACE", "25s").removesuffix("s"))
+        check(drain + 20 <= task["KillTimeout"] / 1e9 <= 30, f"{group['Name']}, within max_kill_timeout")
+
+
 def helm_refuses_mistakes(running):
     chart = str(SOURCE / "deploy/helm")
     must("helm", "lint", "--strict", chart, "--set=image.repository=localhost/draft")
@@ -90,6 +98,5 @@ def kubernetes_accepts_the_chart_and_its_upgrade(running):
 
 
 sandbox.enter()
-main(the_files_name_this_version, nomad_accepts_the_job, helm_refuses_mistakes,
-     helm_passes_values_on_as_they_were_written,
-     kubernetes_accepts_the_chart_and_its_upgrade)
+main(the_files_name_this_version, nomad_accepts_the_job, nomad_waits_for_a_stop, helm_refuses_mistakes,
+     helm_passes_values_on_as_they_were_written, kubernetes_accepts_the_chart_and_its_upgrade)
