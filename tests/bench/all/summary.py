@@ -18,7 +18,7 @@ LINES = {
     "kv": ("- Blueprint's puts", " a second, on three nodes: {put/256/.*}."),
     # The rows of NATS are left out, because it does not sync.
     "events": ("- Catalyst's events", " a second, synced to disk: {fsync/single-redis}."),
-    "overload": ("- Under five times", " its capacity, a service still completes {=.*-5x} % of that capacity "
+    "overload": ("- At five times", " its capacity, a service still completes {=.*-5x} % of that capacity "
                  "within the callers' deadlines."),
     "footprint": ("- An idle Blueprint",
                   " is {=rss} MB resident, and ready {=exec-to-ready} ms after its start."),
