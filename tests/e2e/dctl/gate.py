@@ -90,8 +90,8 @@ def migrations_are_named(running):
     with load(lambda port: "fail" if trial.exists() else ""):
         processes.wait_for("traffic", lambda: b'Make",code="OK"' in processes.http(
             f"http://127.0.0.1:{OLD + 101}/metrics")[2])
-        shop.deploy(1, r"before the migration: 0 of .*the old release fails too .*: 0002_items.sql",
-                    min_calls=30)
+        shop.deploy(1, r"before the migration: 0 of .*the old release fails too .*: 0002_items.sql"
+                       r"\n.*no rollback repairs this.*--service with-sql", min_calls=30)
     with load(lambda port: "fail"):
         shop.deploy(1, "before the migration: 0 of ", min_calls=30)  # the same release again
         shop.release(3)

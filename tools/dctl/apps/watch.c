@@ -389,6 +389,13 @@ static bool conclude(struct dctl *d, struct app_watch *w, const struct gate_inpu
                                                      : "these migrations stay in the database",
                                w->migrations));
         }
+        if (verdict->by_migration) {
+            remark(d, w,
+                   DEPLOY_TEXT(d,
+                               "no rollback repairs this: deploy a further migration, or restore "
+                               "the database (SQLite: dctl machine restore FILE --service %s)",
+                               w->new->deployment->service));
+        }
         remark(d, w, "if this is intended, give --allow-worse or set allow_worse in draft.yaml");
         return false;
     }
