@@ -37,6 +37,7 @@ CASES = (services.the_unit_is_confined,
          services.the_libraries_of_the_machine,
          services.a_replicated_service_keeps_its_majority,
          restore.a_service_goes_back_and_moves,
+         restore.a_machine_that_was_taken_for_lost_returns,
          restore.three_machines_come_back_on_one)
 
 

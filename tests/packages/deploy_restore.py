@@ -44,6 +44,22 @@ def a_service_goes_back_and_moves(site, lab):
     says(site.on("n3", "dctl machine backup"), "has backup: false")
 
 
+def a_machine_that_was_taken_for_lost_returns(site, lab):
+    lab.describe("notes", machines=["n2"])
+    lab.deploy("--leave-data")
+    add_note(site, "before")
+    restore = f"dctl machine restore {back_up(site, 'n2', 'n3')} --service notes --force"
+    site.cut_power("n2")
+    says(site.on("n3", restore), "if n2 is switched on again, its notes may take calls")
+    site.switch_on("n2")
+    until("both instances run", lambda: "do not share" in site.operator("dctl status || true"))
+    lab.describe("notes", machines=["n3"])
+    says(lab.deploy(code=1), "without its data on n2, and keep those")
+    lab.deploy("--leave-data")
+    check(lab.units("n2", "notes") == [] and lab.units("n3", "notes"), "only the restored instance is left")
+    says(lab.deploy(), "unchanged")
+
+
 def three_machines_come_back_on_one(site, lab):
     def count(host):
         return int(re.search(r"\d+", site.operator(
@@ -74,3 +90,8 @@ def three_machines_come_back_on_one(site, lab):
     until("SQLite has its data", lambda: "last" in notes(site, "n4"))
     until("the history has the new machine", lambda: "eployment" not in site.on("n4", "dctl status || true"))
     site.on("n4", "dctl machine rollback notes; systemctl start draft-backup")
+    site.switch_on("n3")
+    until("a former machine runs its services", lambda: lab.units("n3", "notes"))
+    says(site.on("n4", "dctl machine add n3@192.0.2.3 --ssh root@n3 --force"), "has not deployed notes here")
+    site.on("n3", "systemctl restart draft-apps")
+    check(lab.units("n3", "notes") == lab.units("n3", "counter") == [], "once added, it runs none of them")

@@ -18,6 +18,7 @@ from e2e import check, main, note  # noqa: E402
 from hosts import ADDRESSES, shell  # noqa: E402
 from machines import (CLUSTERS, at, boot, dctl, endpoints, first_machine, found, install,  # noqa: E402
                       interrupted, machines, metric, on, power_off, refused, until)
+from placed import APPS, place  # noqa: E402
 
 UPPER = "/mnt/source/examples/up/upper"
 FOLDER, WORK = "/var/backups/draft", ".draft-backup-work"
@@ -262,6 +263,35 @@ def former_machines_do_not_undo_a_restore(running):
               "and a former machine joins it")
 
 
+def a_former_machine_stops_what_was_restored_elsewhere(running):
+    def deployed(service):
+        return "good" in json.loads(on("n2", f"head -n 1 {APPS}/{service}/state"))
+
+    with machines("machine-returns"):
+        first_machine("blueprint")
+        install("n2", "blueprint")
+        add = f"dctl machine add {at('n2')} --ssh root@{ADDRESSES['n2']}"
+        shell(add, seconds=300)
+        data = place("n2", "shop")
+        place("n2", "web")
+        place("n1", "shop")  # the history now has it there, as after its restore
+        on("n2", f"echo old >{data}/file")
+        summary = dctl("kv", "get", "shop", "--type", "draft.deploy.v1.Summary")["value"]
+        summary["newest"] = {"service": "shop", "number": 2, "status": "STATUS_FAILED",
+                             "machines": [{"machine": "n2", "outcome": "OUTCOME_FAILED"}]}
+        shell(f"dctl kv set shop --type draft.deploy.v1.Summary '{json.dumps(summary)}'")
+        shell(add, seconds=300)
+        check(deployed("shop"), "a member is left as it is")
+        on("n1", f"rm {APPS}/shop/state; dctl machine backup")  # its release could not start
+        power_off("n2")
+        on("n1", f"dctl machine restore {FOLDER}/*.tar {at('n1')} --force --supersede")
+        boot("n2")
+        printed = on(None, f"{add} --force {endpoints('blueprint', ['n1'])}")
+        check("has not deployed shop here" in printed and not deployed("shop"), printed)
+        check(on("n2", f"cat {data}/file") == "old\n", "its data stay")
+        check(deployed("web"), "and so does a service that no other machine has")
+
+
 def a_centre_and_a_site_are_restored(running):
     def arrives(reading):
         until("a reading is stored", lambda: "stored" in on("n2", "dctl events produce --stream readings "
@@ -356,6 +386,6 @@ def init_keeps_a_restored_authority(running):
 
 
 main(the_platform_returns_on_another_machine, a_damaged_archive_is_refused, force_replaces_a_platform,
-     former_machines_do_not_undo_a_restore,
+     former_machines_do_not_undo_a_restore, a_former_machine_stops_what_was_restored_elsewhere,
      a_centre_and_a_site_are_restored, the_timer_keeps_seven_and_trouble_is_a_finding,
      init_keeps_a_restored_authority)

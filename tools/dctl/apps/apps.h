@@ -70,6 +70,9 @@ int app_suspend(struct dctl *d, const char *service, struct chassis_error *err);
 /* Stops the service for good. Its data stay. */
 int app_remove(struct dctl *d, const char *service, uint64_t number, deploy_state **ret_state,
                struct chassis_error *err);
+/* The same without a deployment, for a service that the platform runs on other machines. It says
+ * so if the service was deployed here. */
+int app_give_up(struct dctl *d, const char *service, struct chassis_error *err);
 /* Ends a canary, or returns to the deployment `to` under a new number. 0 = the previous one. */
 int app_rollback(struct dctl *d, const char *service, uint64_t to, deploy_state **ret_state,
                  struct chassis_error *err);

@@ -300,19 +300,39 @@ int app_suspend(struct dctl *d, const char *service, struct chassis_error *err)
     return match_units(d, &(deploy_state){.service = DEPLOY_TEXT(d, "%s", service)}, err);
 }
 
-int app_remove(struct dctl *d, const char *service, uint64_t number, deploy_state **ret_state,
-               struct chassis_error *err)
+static int stop_for_good(struct dctl *d, deploy_state *state, uint64_t number,
+                         struct chassis_error *err)
 {
-    if (resume_for(d, service, number, ret_state, err) != 0) {
-        return dctl_code_of(err);
-    }
-    deploy_state *state = *ret_state;
     state->trial = NULL;
     state->last_number = number;
     app_state_commit(d, state);
     app_state_conclude(d, state, number, DEPLOY_OUTCOME(REMOVED), "stopped");
     int rc = app_state_write(d, state, err);
     return rc != 0 ? rc : match_units(d, state, err);
+}
+
+int app_remove(struct dctl *d, const char *service, uint64_t number, deploy_state **ret_state,
+               struct chassis_error *err)
+{
+    CHASSIS_TRY(resume_for(d, service, number, ret_state, err));
+    return stop_for_good(d, *ret_state, number, err);
+}
+
+/* It does not resume the service first, which would start it. A damaged state starts nothing. */
+int app_give_up(struct dctl *d, const char *service, struct chassis_error *err)
+{
+    deploy_state *state;
+    int rc = app_state_read(d, service, &state, err);
+    if (rc == CHASSIS_CORRUPT || (rc == 0 && state->good == NULL && state->trial == NULL)) {
+        chassis_error_clear(err);
+        return app_suspend(d, service, err);
+    }
+    CHASSIS_TRY(rc);
+    dctl_printf(d->err,
+                "dctl: the platform has not deployed %s here, so it is stopped. Its data stay "
+                "in " APP_FOLDERS "/%s/data\n",
+                service, service);
+    return stop_for_good(d, state, state->last_number, err);
 }
 
 int app_rollback(struct dctl *d, const char *service, uint64_t to, deploy_state **ret_state,

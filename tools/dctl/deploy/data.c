@@ -62,12 +62,28 @@ void deploy_note_data(struct deploy_rollout *r, bool done)
     r->record->n_data_machines = holders.n;
 }
 
+static bool stays_with_other_data(const struct deploy_rollout *r)
+{
+    for (size_t i = 0; i < r->targets.n; i++) {
+        if (r->targets.items[i].wanted && has_local_data(good_of(&r->targets.items[i]))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int check_holder(const struct deploy_rollout *r, const char *machine,
                         struct chassis_error *err)
 {
     const char *service = r->deployment->service;
     if (!r->guards_data || r->plan.n_wanted == 0 || deploy_service_wants(r->service, machine)) {
         return 0;
+    }
+    if (stays_with_other_data(r)) { /* a move would replace those */
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "%s would run without its data on %.64s, and keep those on its "
+                                 "`machines`. If they are the right ones, give --leave-data",
+                                 service, machine);
     }
     return chassis_error_set(
         err, CHASSIS_FAILED_PRECONDITION,

@@ -63,6 +63,36 @@ int deploy_history_read(struct dctl *d, const char *service, struct deploy_histo
     return 0;
 }
 
+int deploy_summaries_read(struct dctl *d, deploy_summary ***ret_summaries,
+                          struct chassis_error *err)
+{
+    Core__Registry__KeyValue__V1__ListRequest req =
+        CORE__REGISTRY__KEY_VALUE__V1__LIST_REQUEST__INIT;
+    void **entries;
+    size_t n, count = 0;
+    req.value = deploy_any(d, DEPLOY_TYPE(summary), NULL);
+    req.limit = PAGE_SIZE;
+    CHASSIS_TRY(dctl_read_all(d, &key_value_list_method, &req, "values", &entries, &n, err));
+    deploy_summary **all = chassis_arena_zalloc(&d->arena, (n + 1) * sizeof(deploy_summary *));
+    for (size_t i = 0; i < n; i++) {
+        const Core__Registry__KeyValue__V1__ListResponse__ValuesEntry *entry = entries[i];
+        const Google__Protobuf__Any *any = entry->value;
+        void *summary;
+        if (any == NULL ||
+            chassis_decode(DEPLOY_TYPE(summary), chassis_view(any->value.data, any->value.len),
+                           &d->arena, &summary, &(struct chassis_error){0}) != 0) {
+            continue;
+        }
+        const deploy_record *current = ((deploy_summary *)summary)->current;
+        if (current != NULL && deploy_is_name(current->service) &&
+            strcmp(current->service, DEPLOY_PLATFORM) != 0) {
+            all[count++] = summary;
+        }
+    }
+    *ret_summaries = all;
+    return 0;
+}
+
 deploy_record *deploy_record_new(struct dctl *d, const struct deploy_lock *lock,
                                  const char *service, uint64_t number)
 {

@@ -57,6 +57,9 @@ int deploy_records_read(struct dctl *d, const ProtobufCMessageDescriptor *type, 
 /* From d->client, which must be one of Blueprint. */
 int deploy_history_read(struct dctl *d, const char *service, struct deploy_history *ret_history,
                         struct chassis_error *err);
+/* The summary of each service that has a deployment which is done. The list ends with NULL. */
+int deploy_summaries_read(struct dctl *d, deploy_summary ***ret_summaries,
+                          struct chassis_error *err);
 /* A record of this user that begins now, with the status RUNNING. */
 deploy_record *deploy_record_new(struct dctl *d, const struct deploy_lock *lock,
                                  const char *service, uint64_t number);

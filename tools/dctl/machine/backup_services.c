@@ -8,13 +8,10 @@
 #include "apps/restored.h"
 #include "backup.h"
 #include "base/array.h"
-#include "core/registry/key_value/v1/key_value.chassis.h"
 #include "deployment/history.h"
 #include "host/stop.h"
 #include "needs.h"
 #include "release/release.h"
-
-#define KV(name) Core__Registry__KeyValue__V1__##name
 
 /* --- what the history says --- */
 
@@ -75,26 +72,11 @@ static void note_placement(struct dctl *d, struct archive *a, const deploy_recor
 
 static int note_other_machines(struct dctl *d, struct archive *a, struct chassis_error *err)
 {
-    KV(ListRequest) req = CORE__REGISTRY__KEY_VALUE__V1__LIST_REQUEST__INIT;
-    void **entries;
-    size_t n;
-    req.value = deploy_any(d, DEPLOY_TYPE(summary), NULL);
-    req.limit = 100;
+    deploy_summary **summaries;
     CHASSIS_TRY(machine_call_as_self(d, err));
-    CHASSIS_TRY(dctl_read_all(d, &key_value_list_method, &req, "values", &entries, &n, err));
-    for (size_t i = 0; i < n; i++) {
-        const Google__Protobuf__Any *any = ((KV(ListResponse__ValuesEntry) *)entries[i])->value;
-        void *summary;
-        if (any == NULL ||
-            chassis_decode(DEPLOY_TYPE(summary), chassis_view(any->value.data, any->value.len),
-                           &d->arena, &summary, &(struct chassis_error){0}) != 0) {
-            continue;
-        }
-        const deploy_record *current = ((deploy_summary *)summary)->current;
-        if (current != NULL && deploy_is_name(current->service) &&
-            strcmp(current->service, DEPLOY_PLATFORM) != 0) {
-            note_placement(d, a, current);
-        }
+    CHASSIS_TRY(deploy_summaries_read(d, &summaries, err));
+    for (; *summaries != NULL; summaries++) {
+        note_placement(d, a, (*summaries)->current);
     }
     return 0;
 }

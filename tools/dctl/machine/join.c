@@ -11,12 +11,14 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "apps/apps.h"
 #include "auth/auth.h"
 #include "base/hex.h"
 #include "config/join_file.h"
 #include "machine.h"
 #include "os/files.h"
 #include "cli/value.h"
+#include "update/follower.h"
 
 #define JOINED MACHINE_ETC "/joined"
 #define TRIAL  MACHINE_ETC "/.trial.yaml"
@@ -199,8 +201,9 @@ static int look_at_data(struct dctl *d, struct joining *j, enum machine_service 
          machine_data_unused(d, s, now.port))) {
         return 0;
     }
-    return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                             "'%s' is in use: with --force its files are moved aside", then->data);
+    return chassis_error_set(
+        err, CHASSIS_FAILED_PRECONDITION,
+        "'%s' is in use: dctl machine add or join moves its files aside with --force", then->data);
 }
 
 static int look(struct dctl *d, struct joining *j, struct chassis_error *err)
@@ -255,6 +258,29 @@ static int stop_services(struct dctl *d, const struct joining *j, bool all,
             continue;
         }
         rc = rc != 0 ? rc : host_systemctl(d, "stop", machine_unit(d, s), err);
+    }
+    return rc;
+}
+
+/* A former member still has what it ran before a restore. Beside the restored instance, that would
+ * take a share of the writes into its old data. What a follower of updates runs is its own. */
+static int stop_deployed_elsewhere(struct dctl *d, const struct joining *j,
+                                   struct chassis_error *err)
+{
+    const char *elsewhere = chassis_yaml_text(chassis_yaml_root(j->file.yaml), "elsewhere", "");
+    if (access(FOLLOWER_SOURCE, F_OK) == 0) {
+        return 0;
+    }
+    int rc = 0;
+    for (const char *const *name = app_services(d); rc == 0 && *name != NULL; name++) {
+        if (machine_listed(elsewhere, *name)) {
+            int lock = app_lock(d, err);
+            if (lock < 0) {
+                return lock;
+            }
+            rc = app_give_up(d, *name, err);
+            close(lock);
+        }
     }
     return rc;
 }
@@ -339,7 +365,8 @@ static int change(struct dctl *d, const struct joining *j, struct chassis_error 
         machine_env_text(d, &j->machine, j->configs[MACHINE_BLUEPRINT].peers,
                          list_for(d, j, MACHINE_BLUEPRINT), list_for(d, j, MACHINE_CATALYST));
     bool again = host == NULL || j->parts[MACHINE_BLUEPRINT] == PART_JOINS;
-    int rc = stop_services(d, j, again, err);
+    int rc = j->parts[MACHINE_BLUEPRINT] == PART_JOINS ? stop_deployed_elsewhere(d, j, err) : 0;
+    rc = rc != 0 ? rc : stop_services(d, j, again, err);
     for (enum machine_service s = 0; rc == 0 && s < MACHINE_SERVICES; s++) {
         rc = j->parts[s] >= PART_STAYS ? prepare(d, j, s, err) : 0;
     }

@@ -6,6 +6,7 @@
 #include "auth/auth.h"
 #include "base/prng.h"
 #include "config/join_file.h"
+#include "deployment/history.h"
 #include "host/ssh.h"
 #include "machine.h"
 #include "members.h"
@@ -27,7 +28,8 @@ struct adding {
     uint64_t lifetime_s;
     struct machine_survey survey;
     struct join_file invitation;
-    bool invites; /* a member has yet to start */
+    const char *elsewhere; /* the services that only other members run, with commas */
+    bool invites;          /* a member has yet to start */
 };
 
 static int check_ssh(struct dctl *d)
@@ -135,6 +137,39 @@ static int certify(struct dctl *d, struct adding *a, struct chassis_error *err)
     return rc;
 }
 
+static bool runs_on_others_only(const struct adding *a, const deploy_record *record)
+{
+    bool on_others = false;
+    for (size_t i = 0; i < record->n_machines; i++) {
+        const deploy_result *m = record->machines[i];
+        if (m->outcome == DEPLOY_OUTCOME(REMOVED)) {
+            continue;
+        }
+        if (strcmp(m->machine, a->machine.name) == 0) {
+            return false;
+        }
+        on_others = on_others || members_have(&a->survey, m->machine);
+    }
+    return on_others;
+}
+
+/* The machine cannot ask for them in time: an invitation's certificate has no rights. */
+static int find_services_elsewhere(struct dctl *d, struct adding *a, struct chassis_error *err)
+{
+    deploy_summary **summaries;
+    CHASSIS_TRY(dctl_client_at(d, a->survey.targets[MACHINE_BLUEPRINT], err));
+    CHASSIS_TRY(deploy_summaries_read(d, &summaries, err));
+    a->elsewhere = "";
+    for (; *summaries != NULL; summaries++) {
+        const deploy_record *current = (*summaries)->current;
+        if (runs_on_others_only(a, current)) {
+            a->elsewhere = MACHINE_TEXT(d, "%s%s%s", a->elsewhere,
+                                        a->elsewhere[0] != '\0' ? "," : "", current->service);
+        }
+    }
+    return 0;
+}
+
 static int add_member(struct dctl *d, struct adding *a, enum machine_service service,
                       uint64_t *ret_id, struct chassis_error *err)
 {
@@ -236,6 +271,7 @@ static const char *invite(struct dctl *d, struct adding *a, struct chassis_error
     chassis_buf_printf(&text, "fuse: %s\n",
                        a->survey.targets[MACHINE_FUSE] != NULL ? "true" : "false");
     chassis_buf_printf(&text, "lasting: %s\n", dctl_flag(d, "machine-cert") ? "true" : "false");
+    chassis_buf_printf(&text, "elsewhere: \"%s\"\n", a->elsewhere);
     if (a->machine.bind != NULL) {
         chassis_buf_printf(&text, "bind: \"%s\"\n", a->machine.bind);
     }
@@ -360,7 +396,8 @@ static int add(struct dctl *d, struct adding *a, struct chassis_error *err)
         trust_removal_is_open(d, &a->survey, a->machine.name)) {
         a->old = a->machine.name;
     }
-    if (check_members(d, a, err) != 0 || certify(d, a, err) != 0 || remove_silent(d, a, err) != 0) {
+    if (check_members(d, a, err) != 0 || find_services_elsewhere(d, a, err) != 0 ||
+        certify(d, a, err) != 0 || remove_silent(d, a, err) != 0) {
         return dctl_code_of(err);
     }
     const char *invitation = invite(d, a, err);

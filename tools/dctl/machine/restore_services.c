@@ -334,6 +334,23 @@ static void move_record(struct dctl *d, deploy_record *record, const char *forme
     here->summary = MACHINE_TEXT(d, "restored from a backup");
 }
 
+static void warn_of_former_machines(struct dctl *d, const deploy_record *record, const char *former)
+{
+    for (size_t i = 0; i < record->n_machines; i++) {
+        const deploy_result *m = record->machines[i];
+        if (m->outcome == DEPLOY_OUTCOME(SWITCHED) &&
+            strcmp(m->machine, machine_own_name(d)) != 0 &&
+            (former == NULL || strcmp(m->machine, former) == 0)) {
+            dctl_printf(d->err,
+                        "dctl: if %s is switched on again, its %s may take calls with its old data "
+                        "until %s stops it\n",
+                        m->machine, record->service,
+                        former == NULL ? "dctl machine add --force"
+                                       : "a deployment without that machine");
+        }
+    }
+}
+
 /* The next deployment, the next backup and dctl status look there for the service and its data. */
 static int move_in_history(struct dctl *d, struct deploy_lock *lock, const struct restore_set *set,
                            struct chassis_error *err)
@@ -346,6 +363,7 @@ static int move_in_history(struct dctl *d, struct deploy_lock *lock, const struc
         if (current == NULL) {
             continue;
         }
+        warn_of_former_machines(d, current, former);
         move_record(d, current, former, present_instance(d, s->name) != NULL);
         CHASSIS_TRY(deploy_history_write(d, lock, &h, current, err));
         if (h.records[0] != current) {
