@@ -34,6 +34,12 @@ static uint64_t ms_since(uint64_t then_ns)
     return (chassis_os_monotonic_ns() - then_ns) / CHASSIS_NS_PER_MS;
 }
 
+static bool write_hangs(const struct sql_database *db)
+{
+    uint64_t writing_ns = db->writing_ns;
+    return writing_ns != 0 && ms_since(writing_ns) > WRITING_MS;
+}
+
 void sql_observe(struct sql_database *db, int code)
 {
     if (code == 0) {
@@ -42,8 +48,8 @@ void sql_observe(struct sql_database *db, int code)
         return;
     }
     db->outage = code;
-    chassis_gauge_set(db->metrics.up,
-                      code == 0 && db->fault == SQL_SOUND && db->stall == SQL_SOUND);
+    chassis_gauge_set(db->metrics.up, code == 0 && db->fault == SQL_SOUND &&
+                                          db->stall == SQL_SOUND && !write_hangs(db));
 }
 
 /* A read shows nothing about the disk's room or a lock, and a write nothing about damage elsewhere. */
@@ -169,7 +175,6 @@ enum chassis_check_state sql_check(void *data, struct chassis_buf *ret_why)
         db->stall = SQL_SOUND;
     }
     int outage = db->outage, stall = db->stall, fault = stall != SQL_SOUND ? stall : db->fault;
-    uint64_t writing_ns = db->writing_ns;
     if (outage != 0 && db->login_refused) {
         chassis_buf_append_str(ret_why,
                                "the database cannot be used: the password is wrong or missing");
@@ -181,7 +186,7 @@ enum chassis_check_state sql_check(void *data, struct chassis_buf *ret_why)
                            SILENT_MS / 1000);
     } else if (fault != SQL_SOUND) {
         chassis_buf_append_str(ret_why, faults[fault]);
-    } else if (db->open && writing_ns != 0 && ms_since(writing_ns) > WRITING_MS) {
+    } else if (db->open && write_hangs(db)) {
         chassis_buf_printf(ret_why,
                            "a write has taken over %d s, and no other can begin: the "
                            "disk hangs, or a transaction does not end",

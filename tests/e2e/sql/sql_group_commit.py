@@ -109,7 +109,9 @@ def a_write_that_hangs_alone_degrades_the_service(running):
     rig = Rig(running)
     call, = rig.queue(INSERTS[:1], "h")
     wait_for("the check", lambda: "the disk hangs" in rig.db.readiness()[1], 60)
-    check(rig.db.metric("up") == 0, "the metric shows it too")
+    for _ in range(3):
+        rig.db.sql("SELECT count(*) FROM notes")
+        check(rig.db.metric("up") == 0, "the metric shows it too, also after a read that succeeds")
     rig.faults.unlink()
     check(call.result() == ("OK", [0]), "the write ends with the cause")
     wait_for("and so does the problem", lambda: rig.db.readiness() == (200, ""), 60)
