@@ -17,6 +17,9 @@
 #define APP_RUN      "/run/draft/apps"
 #define APP_USER     "draft-app"
 
+#define FOLLOWER_FOLDER APP_STORE "/updates"
+#define FOLLOWER_SOURCE FOLLOWER_FOLDER "/source" /* it exists while the machine follows updates */
+
 /* --- store.c --- */
 
 /* Makes the folders, and waits for another step on this machine. Close the result. The steps below

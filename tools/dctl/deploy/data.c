@@ -64,8 +64,9 @@ void deploy_note_data(struct deploy_rollout *r, bool done)
 
 static bool stays_with_other_data(const struct deploy_rollout *r)
 {
-    for (size_t i = 0; i < r->targets.n; i++) {
-        if (r->targets.items[i].wanted && has_local_data(good_of(&r->targets.items[i]))) {
+    const deploy_record *last = r->history.n != 0 ? r->history.records[0] : NULL;
+    for (size_t i = 0; last != NULL && i < last->n_data_machines; i++) {
+        if (deploy_service_wants(r->service, last->data_machines[i])) {
             return true;
         }
     }

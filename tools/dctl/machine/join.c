@@ -18,7 +18,6 @@
 #include "machine.h"
 #include "os/files.h"
 #include "cli/value.h"
-#include "update/follower.h"
 
 #define JOINED MACHINE_ETC "/joined"
 #define TRIAL  MACHINE_ETC "/.trial.yaml"

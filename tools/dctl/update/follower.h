@@ -7,12 +7,11 @@
 #ifndef DCTL_UPDATE_FOLLOWER_H
 #define DCTL_UPDATE_FOLLOWER_H
 
+#include "apps/apps.h"
 #include "cli/output.h"
 #include "download.h"
 #include "update.h"
 
-#define FOLLOWER_FOLDER "/var/lib/draft/updates"
-#define FOLLOWER_SOURCE FOLLOWER_FOLDER "/source"
 #define FOLLOWER_STATE  FOLLOWER_FOLDER "/state"
 #define FOLLOWER_RESULT FOLLOWER_FOLDER "/result" /* a draft.site.v1.LastDeployment, as JSON */
 #define FOLLOWER_STAGE  FOLLOWER_FOLDER "/stage"
