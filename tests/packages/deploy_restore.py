@@ -48,16 +48,21 @@ def a_machine_that_was_taken_for_lost_returns(site, lab):
     lab.describe("notes", machines=["n2"])
     lab.deploy("--leave-data")
     add_note(site, "before")
-    restore = f"dctl machine restore {back_up(site, 'n2', 'n3')} --service notes --force"
+    restore = f"dctl machine restore {back_up(site, 'n2', 'n3')} --service notes"
     site.cut_power("n2")
-    says(site.on("n3", restore), "if n2 is switched on again, its notes may take calls")
+    says(site.on("n3", f"! {restore} --force"), "run dctl machine remove n2")
+    site.on("n3", f"dctl machine remove n2; {restore}")
+    add_note(site, "after")
     site.switch_on("n2")
-    until("both instances run", lambda: "do not share" in site.operator("dctl status || true"))
-    lab.describe("notes", machines=["n3"])
-    says(lab.deploy(code=1), "without its data on n2, and keep those")
-    lab.deploy("--leave-data")
+    until("its old instance is refused", lambda: "revoked" in site.on("n2", "journalctl -b -u 'draft-app-*'"))
+    check(all("after" in notes(site) for _ in range(10)), "every call reaches the restored data")
+    says(site.on("n3", "dctl machine add n2@192.0.2.2 --ssh root@n2 --force"), "has not deployed notes here")
     check(lab.units("n2", "notes") == [] and lab.units("n3", "notes"), "only the restored instance is left")
-    says(lab.deploy(), "unchanged")
+    lab.describe("notes", machines=["n2"])
+    says(lab.deploy(code=1), "without its data on n3")
+    lab.deploy("--leave-data")
+    until("with a new certificate it can run there again", lambda: "before" in (now := notes(site))
+          and "after" not in now)
 
 
 def three_machines_come_back_on_one(site, lab):
@@ -92,6 +97,8 @@ def three_machines_come_back_on_one(site, lab):
     site.on("n4", "dctl machine rollback notes; systemctl start draft-backup")
     site.switch_on("n3")
     until("a former machine runs its services", lambda: lab.units("n3", "notes"))
+    says(site.on("n3", f"! dctl services list --endpoint 192.0.2.4:2221 --ca /etc/draft/machine/ca.pem "
+                       f"--cert {APPS}/notes/tls/service.pem --key {APPS}/notes/tls/service.key"), "revoked")
     says(site.on("n4", "dctl machine add n3@192.0.2.3 --ssh root@n3 --force"), "has not deployed notes here")
     site.on("n3", "systemctl restart draft-apps")
     check(lab.units("n3", "notes") == lab.units("n3", "counter") == [], "once added, it runs none of them")

@@ -275,18 +275,25 @@ def a_former_machine_stops_what_was_restored_elsewhere(running):
         data = place("n2", "shop")
         place("n2", "web")
         place("n1", "shop")  # the history now has it there, as after its restore
-        on("n2", f"echo old >{data}/file")
+        on("n2", f"""echo old >{data}/file; echo draft-app:x:0:0::/:/bin/false >>/etc/passwd
+                     cd {APPS}/web; mkdir tls.1; ln -s tls.1 tls; dctl machine renew""")
         summary = dctl("kv", "get", "shop", "--type", "draft.deploy.v1.Summary")["value"]
         summary["newest"] = {"service": "shop", "number": 2, "status": "STATUS_FAILED",
                              "machines": [{"machine": "n2", "outcome": "OUTCOME_FAILED"}]}
         shell(f"dctl kv set shop --type draft.deploy.v1.Summary '{json.dumps(summary)}'")
         shell(add, seconds=300)
         check(deployed("shop"), "a member is left as it is")
+        certificate = on("n2", f"cat {APPS}/web/tls/service.pem")
         on("n1", f"rm {APPS}/shop/state; dctl machine backup")  # its release could not start
         power_off("n2")
         on("n1", f"dctl machine restore {FOLDER}/*.tar {at('n1')} --force --supersede")
         boot("n2")
+        until("its Blueprint has ended", hosts.path("n2", "/var/lib/draft/blueprint/consensus/superseded").exists)
+        for command in "renew --force", "backup":
+            refused("n2", f"dctl machine {command}", "n2 is no longer a machine of the platform")
+        check(on("n2", f"cat {APPS}/web/tls/service.pem") == certificate, "it gets no certificates")
         printed = on(None, f"{add} --force {endpoints('blueprint', ['n1'])}")
+        check(on("n2", f"cat {APPS}/web/tls/service.pem") != certificate, "until it is added")
         check("has not deployed shop here" in printed and not deployed("shop"), printed)
         check(on("n2", f"cat {data}/file") == "old\n", "its data stay")
         check(deployed("web"), "and so does a service that no other machine has")

@@ -161,17 +161,18 @@ def nothing_is_missing_without_a_word(running):
 def data_left_behind_are_saved_until_the_service_runs_elsewhere(running):
     with machines("backup-left"):
         first_machine("blueprint")
-        for service, runs_on in ("stopped", []), ("moved", ["n2"]):
+        for service, runs_on, data_on in (("stopped", [], []), ("held", [], ["n1"]), ("moved", ["n2"], []),
+                                          ("gone", [], ["n2"])):
             data = place("n1", service)
             on("n1", f"echo tea >{data}/of-{service}")
             take_off("n1", service)
-            record = {"service": service, "number": 2, "status": "STATUS_DONE",
+            record = {"service": service, "number": 2, "status": "STATUS_DONE", "dataMachines": data_on,
                       "machines": [{"machine": name, "outcome": "OUTCOME_SWITCHED"} for name in runs_on]}
             summary = json.dumps({"newest": record, "current": record})
             on("n1", f"dctl kv set {service} --type draft.deploy.v1.Summary '{summary}'")
-        says(on("n1", "dctl machine backup"), "the archive of n2 has them")
+        says(on("n1", "dctl machine backup"), "the archive of n2 has them", "data that gone has on n2")
         files = on("n1", f"tar -tf {FOLDER}/*.tar")
-        check("of-stopped" in files and "of-moved" not in files, f"only current data are saved:\n{files}")
+        check(sorted(re.findall(r"data/\w+/of-(\w+)", files)) == ["held", "stopped"], f"only current data:\n{files}")
 
 
 def old_archives_give_way(running):

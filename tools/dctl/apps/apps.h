@@ -17,6 +17,9 @@
 #define APP_RUN      "/run/draft/apps"
 #define APP_USER     "draft-app"
 
+/* Begins the name in a service's certificate, so that it cannot be that of an operator. */
+#define APP_HOLDER_PREFIX "app-"
+
 #define FOLLOWER_FOLDER APP_STORE "/updates"
 #define FOLLOWER_SOURCE FOLLOWER_FOLDER "/source" /* it exists while the machine follows updates */
 

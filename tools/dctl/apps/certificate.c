@@ -57,8 +57,7 @@ static int install(struct dctl *d, const char *service, const struct machine_tls
     return rc != 0 ? rc : release_remove_tree(path_of(d, service, first ? "tls.1" : "tls.2"), err);
 }
 
-/* The prefix keeps a service from getting the name of an operator. The last name ties the
- * certificate to its machine, with which it is revoked. */
+/* The last name ties the certificate to its machine, with which it is revoked. */
 static int sign(struct dctl *d, const char *service, struct machine_tls *ret_tls,
                 struct chassis_error *err)
 {
@@ -68,7 +67,7 @@ static int sign(struct dctl *d, const char *service, struct machine_tls *ret_tls
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "%s does not name this machine",
                                  MACHINE_ENV);
     }
-    const char *names[] = {DEPLOY_TEXT(d, "app-%s", service), host,
+    const char *names[] = {DEPLOY_TEXT(d, APP_HOLDER_PREFIX "%s", service), host,
                            DEPLOY_TEXT(d, "%s." MACHINE_HOLDER, name)};
     if (machine_call_as_self(d, err) != 0) {
         return dctl_code_of(err);

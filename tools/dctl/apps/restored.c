@@ -1,5 +1,6 @@
 #include "restored.h"
 
+#include <errno.h>
 #include <unistd.h>
 
 #include "deployment/progress.h"
@@ -9,6 +10,27 @@
 const char *app_path(struct dctl *d, const char *service, const char *name)
 {
     return DEPLOY_TEXT(d, APP_FOLDERS "/%s/%s", service, name);
+}
+
+const deploy_instance *app_good_instance(struct dctl *d, const char *service)
+{
+    deploy_state *state;
+    return app_state_read(d, service, &state, &(struct chassis_error){0}) == 0 ? state->good : NULL;
+}
+
+bool app_has_own_certificate(struct dctl *d, const deploy_instance *instance)
+{
+    const struct app_machine machine = app_machine_read(d);
+    return !app_needs_certificate(d, &machine, instance->deployment);
+}
+
+int app_drop_certificate(struct dctl *d, const char *service, struct chassis_error *err)
+{
+    const char *link = app_path(d, service, "tls");
+    if (unlink(link) != 0 && errno != ENOENT) {
+        return chassis_error_code(err, -errno, "remove '%s'", link);
+    }
+    return host_sync_folder(app_path(d, service, ""), err);
 }
 
 int app_check_restored(struct dctl *d, const char *service, struct chassis_error *err)

@@ -274,7 +274,7 @@ static int plan_service(struct deploy_rollout *r, const struct release_layout *l
                         struct chassis_error *err)
 {
     if (deploy_targets_find(r, err) != 0 || deploy_inspect_all(r, err) != 0 ||
-        deploy_inspect_former_machines(r, err) != 0 || check_machines(r, err) != 0 ||
+        check_machines(r, err) != 0 ||
         deploy_plan(r->run->d, r->deployment, &r->targets, &r->history, &r->plan, err) != 0) {
         return dctl_code_of(err);
     }

@@ -15,25 +15,15 @@ static const deploy_result *result_in(const deploy_record *record, const char *m
     return NULL;
 }
 
-static const deploy_result *last_result(const struct deploy_history *history, const char *machine)
-{
-    const deploy_result *result = NULL;
-    for (size_t i = 0; result == NULL && i < history->n; i++) {
-        result = result_in(history->records[i], machine);
-    }
-    return result;
-}
-
 bool deploy_history_names(const struct deploy_history *history, const char *machine)
 {
-    const deploy_result *result = last_result(history, machine);
-    return result != NULL && result->outcome != DEPLOY_OUTCOME(REMOVED);
-}
-
-bool deploy_history_has_removed(const struct deploy_history *history, const char *machine)
-{
-    const deploy_result *result = last_result(history, machine);
-    return result != NULL && result->outcome == DEPLOY_OUTCOME(REMOVED);
+    for (size_t i = 0; i < history->n; i++) {
+        const deploy_result *result = result_in(history->records[i], machine);
+        if (result != NULL) {
+            return result->outcome != DEPLOY_OUTCOME(REMOVED);
+        }
+    }
+    return false;
 }
 
 static const deploy_instance *good_of(const struct deploy_target *t)

@@ -37,8 +37,6 @@ struct deploy_plan {
 bool deploy_has_ended_badly(const deploy_record *record);
 /* Whether the history shows that the machine may still run the service. */
 bool deploy_history_names(const struct deploy_history *history, const char *machine);
-/* Whether it shows that the service was there, and was taken off. */
-bool deploy_history_has_removed(const struct deploy_history *history, const char *machine);
 /* The environment from which the service was deployed. NULL if no machine runs it. */
 const char *deploy_history_environment(const struct deploy_history *history);
 /* The first machine on which a trial is held; NULL if there is none. */

@@ -126,9 +126,6 @@ int deploy_forget_secrets(struct deploy_rollout *r, struct chassis_error *err);
 
 /* --- registry.c --- */
 
-/* Adds to the targets each machine that still runs the service, although the history has removed
- * it from there. A restore does that for a machine which it takes for lost. */
-int deploy_inspect_former_machines(struct deploy_rollout *r, struct chassis_error *err);
 /* After an undo. */
 void deploy_forget_trials(struct deploy_rollout *r);
 

@@ -88,11 +88,11 @@ static int restore(struct deploy_rollout *r, const struct changed *c, char *name
 /* An instance that has failed has reported no name. That of the instances before it is used then. */
 const char *deploy_registered_name(const struct deploy_rollout *r)
 {
-    const char *name = r->record != NULL ? r->record->registered_name : "";
+    const char *name = r->record->registered_name;
     for (size_t i = 0; name[0] == '\0' && i < r->history.n; i++) {
         name = r->history.records[i]->registered_name;
     }
-    return name[0] != '\0' ? name : r->service->settings->service;
+    return name[0] != '\0' ? name : r->record->service;
 }
 
 void deploy_restore_routes(struct deploy_rollout *r)

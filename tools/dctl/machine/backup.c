@@ -137,6 +137,7 @@ static int find_services(struct dctl *d, struct saving *s, struct chassis_error 
     if (machine_survey_led(d, &s->survey, limit_ms, err) != 0) {
         return dctl_code_of(err);
     }
+    CHASSIS_TRY(machine_check_member(d, s->survey.clusters[MACHINE_BLUEPRINT], err));
     for (enum machine_service i = 0; i < MACHINE_FUSE; i++) {
         if (s->archive.has[i] != (s->survey.clusters[i] != NULL)) {
             return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,

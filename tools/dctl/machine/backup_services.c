@@ -70,24 +70,35 @@ static void note_placement(struct dctl *d, struct archive *a, const deploy_recor
     }
 }
 
-static int note_other_machines(struct dctl *d, struct archive *a, struct chassis_error *err)
+/* Whether the service runs only on other machines, or has its data only there while it is stopped. */
+static bool has_left(const deploy_record *record, const char *machine)
+{
+    bool runs = false, holds = record->n_data_machines == 0;
+    for (size_t i = 0; i < record->n_machines; i++) {
+        runs = runs || record->machines[i]->outcome == DEPLOY_OUTCOME(SWITCHED);
+    }
+    for (size_t i = 0; i < record->n_data_machines; i++) {
+        holds = holds || strcmp(record->data_machines[i], machine) == 0;
+    }
+    return runs ? !is_placed(record, machine) : !holds;
+}
+
+/* Lists the services that have left this machine, with commas. */
+static int note_other_machines(struct dctl *d, struct archive *a, const char **ret_left,
+                               struct chassis_error *err)
 {
     deploy_summary **summaries;
     CHASSIS_TRY(machine_call_as_self(d, err));
     CHASSIS_TRY(deploy_summaries_read(d, &summaries, err));
+    *ret_left = "";
     for (; *summaries != NULL; summaries++) {
-        note_placement(d, a, (*summaries)->current);
+        const deploy_record *record = (*summaries)->current;
+        note_placement(d, a, record);
+        if (has_left(record, a->machine)) {
+            *ret_left = MACHINE_TEXT(d, "%s,%s", *ret_left, record->service);
+        }
     }
     return 0;
-}
-
-static bool runs_elsewhere(const struct archive *a, const char *service)
-{
-    const struct archive_note *n = a->notes;
-    while (n != NULL && (n->kind != ARCHIVE_ELSEWHERE || strcmp(n->service, service) != 0)) {
-        n = n->next;
-    }
-    return n != NULL;
 }
 
 /* --- one service --- */
@@ -239,15 +250,15 @@ static int save_data(struct dctl *d, struct archive *a, const deploy_instance *i
     return instance->replicated ? save_checkpoint(d, a, instance, err) : 0;
 }
 
-/* A service that was removed keeps its data, which may be on their way to another machine. Once it runs
- * there they are out of date. */
-static int save_service(struct dctl *d, struct archive *a, const char *service,
+/* A service that was removed keeps its data, which may be on their way to another machine. Once it has
+ * `left`, they are out of date. */
+static int save_service(struct dctl *d, struct archive *a, const char *service, bool left,
                         struct chassis_error *err)
 {
     deploy_state *state;
     CHASSIS_TRY(app_check_restored(d, service, err));
     CHASSIS_TRY(app_state_read(d, service, &state, err));
-    if (state->good == NULL && (state->n_kept == 0 || runs_elsewhere(a, service))) {
+    if (state->good == NULL && (state->n_kept == 0 || left)) {
         return 0;
     }
     CHASSIS_TRY(archive_add_tree(d, a, app_path(d, service, ""),
@@ -266,7 +277,7 @@ static int save_service(struct dctl *d, struct archive *a, const char *service,
 }
 
 /* The lock keeps a deployment from changing the secrets, the release or the schema in between. */
-static int save_or_note(struct dctl *d, struct archive *a, const char *service,
+static int save_or_note(struct dctl *d, struct archive *a, const char *service, bool left,
                         struct chassis_error *err)
 {
     struct chassis_error why = {0};
@@ -280,7 +291,7 @@ static int save_or_note(struct dctl *d, struct archive *a, const char *service,
                               is_no_data, err);
     }
     size_t before = archive_n_entries(a);
-    if (rc == 0 && save_service(d, a, service, &why) != 0) {
+    if (rc == 0 && save_service(d, a, service, left, &why) != 0) {
         archive_truncate(d, a, before);
         archive_note(d, a, ARCHIVE_FAILED, service,
                      MACHINE_TEXT(d, "%s: %s", service, chassis_error_text(&why)));
@@ -316,9 +327,10 @@ int backup_save_services(struct dctl *d, struct archive *a, struct chassis_error
     for (const char *const *folder = folders; *folder != NULL; folder++) {
         CHASSIS_TRY(archive_add_folder(d, a, *folder, err));
     }
-    CHASSIS_TRY(note_other_machines(d, a, err));
+    const char *left;
+    CHASSIS_TRY(note_other_machines(d, a, &left, err));
     for (const char *const *service = app_services(d); *service != NULL; service++) {
-        CHASSIS_TRY(save_or_note(d, a, *service, err));
+        CHASSIS_TRY(save_or_note(d, a, *service, machine_listed(left, *service), err));
     }
     return save_drop_ins(d, a, err);
 }

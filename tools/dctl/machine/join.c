@@ -397,8 +397,9 @@ static int join(struct dctl *d, struct joining *j, struct chassis_error *err)
         }
         return dctl_code_of(err);
     }
+    /* A removal or a restore may have revoked the certificates of its deployed services. */
     if (change(d, j, err) != 0 || machine_settle(d, &signs, err) != 0 ||
-        note(d, used_line(d, j), err) != 0) {
+        app_renew_certificates(d, true, err) != 0 || note(d, used_line(d, j), err) != 0) {
         return dctl_code_of(err);
     }
     struct dctl_node *map = dctl_map(&d->arena);

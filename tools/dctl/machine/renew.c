@@ -313,6 +313,17 @@ static void update_addresses(struct dctl *d)
     }
 }
 
+/* A former machine must not replace the certificates that a restore has revoked. */
+static int keep_up(struct dctl *d, const struct renewal *r, struct chassis_error *err)
+{
+    machine_cluster *blueprint;
+    CHASSIS_TRY(machine_status(d, d->target, &blueprint, err));
+    CHASSIS_TRY(machine_check_member(d, blueprint, err));
+    expect_backups(d, r);
+    update_addresses(d);
+    return app_renew_certificates(d, r->renewed, err);
+}
+
 int machine_cmd_renew(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     struct renewal r = {0};
@@ -322,9 +333,7 @@ int machine_cmd_renew(struct dctl *d, int argc, char **argv, struct chassis_erro
     }
     int rc = renew(d, dctl_flag(d, "force"), &r, err);
     if (rc == 0) {
-        expect_backups(d, &r);
-        update_addresses(d);
-        rc = app_renew_certificates(d, r.renewed, err);
+        rc = keep_up(d, &r, err);
     }
     close(lock);
     if (rc != 0) {

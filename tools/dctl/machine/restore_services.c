@@ -9,9 +9,9 @@
 #include "apps/state.h"
 #include "backup.h"
 #include "databases.h"
-#include "deployment/history.h"
 #include "needs.h"
 #include "release/release.h"
+#include "takeover.h"
 
 enum { CLOCKS_DIFFER_S = 60 };
 enum { BLOCK_MAX = 4096 }; /* NFS and ZFS report far more than a small file takes */
@@ -65,49 +65,7 @@ static const char *within_data(const struct service *s, const struct archive_ent
     return strncmp(e->path, folder, strlen(folder)) == 0 ? e->path + strlen(folder) : NULL;
 }
 
-/* NULL unless it is deployed here. */
-static const deploy_instance *present_instance(struct dctl *d, const char *service)
-{
-    deploy_state *state;
-    return app_state_read(d, service, &state, &(struct chassis_error){0}) == 0 ? state->good : NULL;
-}
-
-/* The newest that is done; NULL if there is none. */
-static deploy_record *current_of(const struct deploy_history *h)
-{
-    for (size_t i = 0; i < h->n; i++) {
-        if (h->records[i]->status == DEPLOY_STATUS(DONE)) {
-            return h->records[i];
-        }
-    }
-    return NULL;
-}
-
 /* --- checking --- */
-
-/* A second instance would split the data, and a restored node is of another cluster. */
-static int check_alone(struct dctl *d, const char *service, struct chassis_error *err)
-{
-    const deploy_instance *present = present_instance(d, service);
-    struct deploy_history h;
-    if (dctl_flag(d, "force") || (present != NULL && !present->replicated)) {
-        return 0;
-    }
-    CHASSIS_TRY(machine_call_as_self(d, err));
-    CHASSIS_TRY(deploy_history_read(d, service, &h, err));
-    const deploy_record *current = current_of(&h);
-    for (size_t i = 0; current != NULL && i < current->n_machines; i++) {
-        const deploy_result *m = current->machines[i];
-        if (m->outcome == DEPLOY_OUTCOME(SWITCHED) &&
-            strcmp(m->machine, machine_own_name(d)) != 0) {
-            return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                                     "%s is deployed on %s: first deploy it with machines: [], or "
-                                     "give --force if that machine is lost",
-                                     service, m->machine);
-        }
-    }
-    return 0;
-}
 
 /* A data directory may have a disk of its own. `*shared_bytes` adds up those that have not. */
 static int check_room(struct dctl *d, const struct service *s, uint64_t *shared_bytes,
@@ -169,18 +127,23 @@ int restore_services_check(struct dctl *d, const struct restore_set *set, struct
                                  set->only);
     }
     uint64_t bytes = 0;
+    deploy_state *state = NULL;
     for (const struct service *s = all; s->name != NULL; s++) {
         const char *text = host_read(
             d, MACHINE_TEXT(d, "%s/" ARCHIVE_DEPLOYED "/%s/state", s->archive->tree, s->name),
             NULL);
-        deploy_state *state;
         if (text != NULL && app_state_decode(d, text, &state, err) != 0) {
             return chassis_error_wrap(err, "the state of %s", s->name);
         }
         CHASSIS_TRY(check_room(d, s, &bytes, err));
     }
     CHASSIS_TRY(check_programs(d, set, err));
-    return set->only != NULL ? check_alone(d, set->only, err) : 0;
+    const deploy_instance *present = set->only != NULL ? app_good_instance(d, set->only) : NULL;
+    if (set->only == NULL || (present != NULL && !present->replicated)) {
+        return 0;
+    }
+    bool shares = state != NULL && state->good != NULL && state->good->deployment->local_data;
+    return takeover_check(d, set->only, all->archive->machine, shares, err);
 }
 
 /* --- replacing --- */
@@ -260,7 +223,7 @@ static int replace_service(struct dctl *d, const struct restore_set *set, const 
     CHASSIS_TRY(
         host_write(app_path(d, s->name, APP_RESTORING), chassis_view_str(""), 0644, false, err));
     CHASSIS_TRY(app_suspend(d, s->name, err));
-    if (set->only == NULL || present_instance(d, s->name) == NULL) {
+    if (set->only == NULL || app_good_instance(d, s->name) == NULL) {
         CHASSIS_TRY(extract_deployment(d, s, err));
     }
     if (archive_find(s->archive, saved) == NULL) {
@@ -305,73 +268,17 @@ int restore_services_replace(struct dctl *d, const struct restore_set *set,
 
 /* --- starting --- */
 
-/* This machine takes the place of `former`, or with NULL of all. */
-static void move_record(struct dctl *d, deploy_record *record, const char *former, bool runs)
+static int take_over_all(struct dctl *d, const struct restore_set *set, struct chassis_error *err)
 {
-    const char *own = machine_own_name(d), *host = machine_env_get(d, "DRAFT_RAFT_HOST");
-    size_t before = record->n_data_machines;
-    record->n_data_machines = 0;
-    for (size_t i = 0; former != NULL && i < before; i++) {
-        char *machine = record->data_machines[i];
-        if (strcmp(machine, former) != 0 && strcmp(machine, own) != 0) {
-            record->data_machines[record->n_data_machines++] = machine;
-        }
+    struct deploy_lock *lock;
+    int rc = 0;
+    CHASSIS_TRY(machine_call_as_self(d, err));
+    CHASSIS_TRY(deploy_lock_take(d, "machine restore", MACHINE_PATIENCE_MS, &lock, err));
+    for (const struct service *s = services_of(d, set); rc == 0 && s->name != NULL; s++) {
+        rc = takeover_make(d, lock, s->name, set->only != NULL ? s->archive->machine : NULL, err);
     }
-    if (before != 0) {
-        deploy_add_line(d, &record->data_machines, &record->n_data_machines, own);
-    }
-    if (!runs || host == NULL) {
-        return;
-    }
-    for (size_t i = 0; i < record->n_machines; i++) {
-        if (former == NULL || strcmp(record->machines[i]->machine, former) == 0) {
-            record->machines[i]->outcome = DEPLOY_OUTCOME(REMOVED);
-        }
-    }
-    deploy_result *here = deploy_record_machine(d, record, own, host);
-    here->outcome = DEPLOY_OUTCOME(SWITCHED);
-    here->host = MACHINE_TEXT(d, "%s", host);
-    here->summary = MACHINE_TEXT(d, "restored from a backup");
-}
-
-static void warn_of_former_machines(struct dctl *d, const deploy_record *record, const char *former)
-{
-    for (size_t i = 0; i < record->n_machines; i++) {
-        const deploy_result *m = record->machines[i];
-        if (m->outcome == DEPLOY_OUTCOME(SWITCHED) &&
-            strcmp(m->machine, machine_own_name(d)) != 0 &&
-            (former == NULL || strcmp(m->machine, former) == 0)) {
-            dctl_printf(d->err,
-                        "dctl: if %s is switched on again, its %s may take calls with its old data "
-                        "until %s stops it\n",
-                        m->machine, record->service,
-                        former == NULL ? "dctl machine add --force"
-                                       : "a deployment without that machine");
-        }
-    }
-}
-
-/* The next deployment, the next backup and dctl status look there for the service and its data. */
-static int move_in_history(struct dctl *d, struct deploy_lock *lock, const struct restore_set *set,
-                           struct chassis_error *err)
-{
-    for (const struct service *s = services_of(d, set); s->name != NULL; s++) {
-        const char *former = set->only != NULL ? s->archive->machine : NULL;
-        struct deploy_history h;
-        CHASSIS_TRY(deploy_history_read(d, s->name, &h, err));
-        deploy_record *current = current_of(&h);
-        if (current == NULL) {
-            continue;
-        }
-        warn_of_former_machines(d, current, former);
-        move_record(d, current, former, present_instance(d, s->name) != NULL);
-        CHASSIS_TRY(deploy_history_write(d, lock, &h, current, err));
-        if (h.records[0] != current) {
-            move_record(d, h.records[0], former, false);
-            CHASSIS_TRY(deploy_history_write(d, lock, &h, h.records[0], err));
-        }
-    }
-    return 0;
+    deploy_lock_release(lock);
+    return rc;
 }
 
 /* All start before any is waited for, because they may need each other. */
@@ -404,15 +311,11 @@ static int start_all(struct dctl *d, const struct service *all, struct chassis_e
 int restore_services_start(struct dctl *d, const struct restore_set *set, struct chassis_error *err)
 {
     const struct service *all = services_of(d, set);
-    struct deploy_lock *lock;
     if (all->name == NULL) {
         return 0;
     }
-    CHASSIS_TRY(machine_call_as_self(d, err));
-    CHASSIS_TRY(deploy_lock_take(d, "machine restore", MACHINE_PATIENCE_MS, &lock, err));
-    int rc = move_in_history(d, lock, set, err);
-    deploy_lock_release(lock);
-    return rc != 0 ? rc : start_all(d, all, err);
+    CHASSIS_TRY(take_over_all(d, set, err));
+    return start_all(d, all, err);
 }
 
 void restore_services_print(struct dctl *d, const struct restore_set *set)

@@ -41,6 +41,18 @@ const machine_member *machine_find(const machine_cluster *cluster, const char *n
     return NULL;
 }
 
+int machine_check_member(struct dctl *d, const machine_cluster *blueprint,
+                         struct chassis_error *err)
+{
+    if (machine_find(blueprint, machine_own_name(d)) != NULL) {
+        return 0;
+    }
+    return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                             "%s is no longer a machine of the platform: switch it off, or add it "
+                             "with dctl machine add --force",
+                             machine_own_name(d));
+}
+
 const char *machine_voters(struct dctl *d, const machine_cluster *cluster, bool all)
 {
     const char *list = NULL;
