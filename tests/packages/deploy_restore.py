@@ -45,8 +45,9 @@ def a_service_goes_back_and_moves(site, lab):
 
 
 def a_machine_that_was_taken_for_lost_returns(site, lab):
-    lab.describe("notes", machines=["n2"])
-    lab.deploy("--leave-data")
+    for machine in "n1", "n2":
+        lab.describe("notes", machines=[machine])
+        lab.deploy("--leave-data")
     add_note(site, "before")
     restore = f"dctl machine restore {back_up(site, 'n2', 'n3')} --service notes"
     site.cut_power("n2")
@@ -63,6 +64,8 @@ def a_machine_that_was_taken_for_lost_returns(site, lab):
     lab.deploy("--leave-data")
     until("with a new certificate it can run there again", lambda: "before" in (now := notes(site))
           and "after" not in now)
+    lab.describe("notes", machines=["n1"])  # its certificate there was revoked with the others
+    lab.deploy("--leave-data")
 
 
 def three_machines_come_back_on_one(site, lab):

@@ -18,7 +18,6 @@ from e2e import check, main, note  # noqa: E402
 from hosts import ADDRESSES, shell  # noqa: E402
 from machines import (CLUSTERS, at, boot, dctl, endpoints, first_machine, found, install,  # noqa: E402
                       interrupted, machines, metric, on, power_off, refused, until)
-from placed import APPS, place  # noqa: E402
 
 UPPER = "/mnt/source/examples/up/upper"
 FOLDER, WORK = "/var/backups/draft", ".draft-backup-work"
@@ -263,42 +262,6 @@ def former_machines_do_not_undo_a_restore(running):
               "and a former machine joins it")
 
 
-def a_former_machine_stops_what_was_restored_elsewhere(running):
-    def deployed(service):
-        return "good" in json.loads(on("n2", f"head -n 1 {APPS}/{service}/state"))
-
-    with machines("machine-returns"):
-        first_machine("blueprint")
-        install("n2", "blueprint")
-        add = f"dctl machine add {at('n2')} --ssh root@{ADDRESSES['n2']}"
-        shell(add, seconds=300)
-        data = place("n2", "shop")
-        place("n2", "web")
-        place("n1", "shop")  # the history now has it there, as after its restore
-        on("n2", f"""echo old >{data}/file; echo draft-app:x:0:0::/:/bin/false >>/etc/passwd
-                     cd {APPS}/web; mkdir tls.1; ln -s tls.1 tls; dctl machine renew""")
-        summary = dctl("kv", "get", "shop", "--type", "draft.deploy.v1.Summary")["value"]
-        summary["newest"] = {"service": "shop", "number": 2, "status": "STATUS_FAILED",
-                             "machines": [{"machine": "n2", "outcome": "OUTCOME_FAILED"}]}
-        shell(f"dctl kv set shop --type draft.deploy.v1.Summary '{json.dumps(summary)}'")
-        shell(add, seconds=300)
-        check(deployed("shop"), "a member is left as it is")
-        certificate = on("n2", f"cat {APPS}/web/tls/service.pem")
-        on("n1", f"rm {APPS}/shop/state; dctl machine backup")  # its release could not start
-        power_off("n2")
-        on("n1", f"dctl machine restore {FOLDER}/*.tar {at('n1')} --force --supersede")
-        boot("n2")
-        until("its Blueprint has ended", hosts.path("n2", "/var/lib/draft/blueprint/consensus/superseded").exists)
-        for command in "renew --force", "backup":
-            refused("n2", f"dctl machine {command}", "n2 is no longer a machine of the platform")
-        check(on("n2", f"cat {APPS}/web/tls/service.pem") == certificate, "it gets no certificates")
-        printed = on(None, f"{add} --force {endpoints('blueprint', ['n1'])}")
-        check(on("n2", f"cat {APPS}/web/tls/service.pem") != certificate, "until it is added")
-        check("has not deployed shop here" in printed and not deployed("shop"), printed)
-        check(on("n2", f"cat {data}/file") == "old\n", "its data stay")
-        check(deployed("web"), "and so does a service that no other machine has")
-
-
 def a_centre_and_a_site_are_restored(running):
     def arrives(reading):
         until("a reading is stored", lambda: "stored" in on("n2", "dctl events produce --stream readings "
@@ -393,6 +356,6 @@ def init_keeps_a_restored_authority(running):
 
 
 main(the_platform_returns_on_another_machine, a_damaged_archive_is_refused, force_replaces_a_platform,
-     former_machines_do_not_undo_a_restore, a_former_machine_stops_what_was_restored_elsewhere,
+     former_machines_do_not_undo_a_restore,
      a_centre_and_a_site_are_restored, the_timer_keeps_seven_and_trouble_is_a_finding,
      init_keeps_a_restored_authority)

@@ -9,6 +9,7 @@
 #include "auth/authority.h"
 #include "internal.h"
 #include "os/os.h"
+#include "restored.h"
 
 enum condition { USABLE, DUE, UNUSABLE };
 
@@ -106,7 +107,7 @@ int app_certificate_install(struct dctl *d, const char *service, const struct ma
     return rc;
 }
 
-static int issue(struct dctl *d, const char *service, struct chassis_error *err)
+int app_certificate_issue(struct dctl *d, const char *service, struct chassis_error *err)
 {
     struct machine_tls tls = {0};
     if (sign(d, service, &tls, err) != 0 ||
@@ -116,9 +117,16 @@ static int issue(struct dctl *d, const char *service, struct chassis_error *err)
     return app_certificate_install(d, service, &tls, err);
 }
 
+/* While the service did not run here, a restore on another machine may have revoked its certificate. */
 int app_certificate_ensure(struct dctl *d, const char *service, struct chassis_error *err)
 {
-    return condition_of(d, service) == UNUSABLE ? issue(d, service, err) : 0;
+    if (condition_of(d, service) == UNUSABLE) {
+        return app_certificate_issue(d, service, err);
+    }
+    if (app_good_instance(d, service) == NULL) {
+        (void)app_certificate_issue(d, service, &(struct chassis_error){0});
+    }
+    return 0;
 }
 
 /* A file that cannot be read is not the clock's fault, and is reported by the next steps. */
@@ -157,7 +165,7 @@ int app_renew_certificates(struct dctl *d, bool force, struct chassis_error *err
         struct chassis_error why = {0};
         bool has_one = access(path_of(d, *service, "tls"), F_OK) == 0;
         if (has_one && (force || condition_of(d, *service) != USABLE) &&
-            issue(d, *service, &why) != 0) {
+            app_certificate_issue(d, *service, &why) != 0) {
             *err = why;
             rc = dctl_code_of(err);
         }

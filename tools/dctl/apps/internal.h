@@ -119,6 +119,8 @@ void app_packages_outdated(struct dctl *d, const struct release_contents *conten
 
 /* Has Blueprint sign one, unless the service has a certificate that can be used. */
 int app_certificate_ensure(struct dctl *d, const char *service, struct chassis_error *err);
+/* A new one in any case. */
+int app_certificate_issue(struct dctl *d, const char *service, struct chassis_error *err);
 
 /* --- prepare.c --- */
 

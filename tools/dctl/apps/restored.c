@@ -1,6 +1,5 @@
 #include "restored.h"
 
-#include <errno.h>
 #include <unistd.h>
 
 #include "deployment/progress.h"
@@ -22,15 +21,6 @@ bool app_has_own_certificate(struct dctl *d, const deploy_instance *instance)
 {
     const struct app_machine machine = app_machine_read(d);
     return !app_needs_certificate(d, &machine, instance->deployment);
-}
-
-int app_drop_certificate(struct dctl *d, const char *service, struct chassis_error *err)
-{
-    const char *link = app_path(d, service, "tls");
-    if (unlink(link) != 0 && errno != ENOENT) {
-        return chassis_error_code(err, -errno, "remove '%s'", link);
-    }
-    return host_sync_folder(app_path(d, service, ""), err);
 }
 
 int app_check_restored(struct dctl *d, const char *service, struct chassis_error *err)
@@ -68,7 +58,7 @@ int app_start_restored(struct dctl *d, const char *service, struct chassis_error
     CHASSIS_TRY(app_state_read(d, service, &state, err));
     const deploy_instance *good = state->good;
     if (good != NULL && app_needs_certificate(d, &machine, good->deployment)) {
-        CHASSIS_TRY(app_certificate_ensure(d, service, err));
+        CHASSIS_TRY(app_certificate_issue(d, service, err));
     }
     int unpacked = good != NULL ? app_unpack(d, good->deployment, err) : 0;
     deploy_progress_end(d);

@@ -20,11 +20,9 @@ const char *app_path(struct dctl *d, const char *service, const char *name);
 const deploy_instance *app_good_instance(struct dctl *d, const char *service);
 /* Whether its configuration names a certificate, in place of the one that the machine gets for it. */
 bool app_has_own_certificate(struct dctl *d, const deploy_instance *instance);
-/* app_start_restored then gets a new one. */
-int app_drop_certificate(struct dctl *d, const char *service, struct chassis_error *err);
 /* Fails while APP_RESTORING exists. */
 int app_check_restored(struct dctl *d, const char *service, struct chassis_error *err);
-/* Unpacks the release, gets a certificate, and starts the service. It needs app_lock, and can be repeated. */
+/* Unpacks the release, gets a new certificate, and starts the service. It needs app_lock, and can be repeated. */
 int app_start_restored(struct dctl *d, const char *service, struct chassis_error *err);
 /* Waits until it is ready. */
 int app_await_restored(struct dctl *d, const char *service, struct chassis_error *err);

@@ -36,9 +36,12 @@ struct restore_set {
 /* Changes nothing. */
 int restore_services_check(struct dctl *d, const struct restore_set *set,
                            struct chassis_error *err);
-/* Stops them, and puts their files in place. Not even a boot starts them before the next step. */
+/* Stops them, and puts their files in place. Not even a boot starts them before the last step. */
 int restore_services_replace(struct dctl *d, const struct restore_set *set,
                              struct chassis_error *err);
+/* Puts this machine in the place of the lost ones. It needs Blueprint. */
+int restore_services_take_over(struct dctl *d, const struct restore_set *set,
+                               struct chassis_error *err);
 /* Waits until they are ready. One that fails does not keep the others from starting. */
 int restore_services_start(struct dctl *d, const struct restore_set *set,
                            struct chassis_error *err);

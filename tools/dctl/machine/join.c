@@ -388,6 +388,14 @@ static int change(struct dctl *d, const struct joining *j, struct chassis_error 
     return rc;
 }
 
+/* A removal or a restore may have revoked their certificates. An invitation of 0.6.0 does not say which
+ * of them have a successor. */
+static int renew_deployed(struct dctl *d, const struct joining *j, struct chassis_error *err)
+{
+    bool knows = chassis_yaml_text(chassis_yaml_root(j->file.yaml), "elsewhere", NULL) != NULL;
+    return knows ? app_renew_certificates(d, true, err) : 0;
+}
+
 static int join(struct dctl *d, struct joining *j, struct chassis_error *err)
 {
     bool signs;
@@ -397,9 +405,8 @@ static int join(struct dctl *d, struct joining *j, struct chassis_error *err)
         }
         return dctl_code_of(err);
     }
-    /* A removal or a restore may have revoked the certificates of its deployed services. */
     if (change(d, j, err) != 0 || machine_settle(d, &signs, err) != 0 ||
-        app_renew_certificates(d, true, err) != 0 || note(d, used_line(d, j), err) != 0) {
+        (signs && renew_deployed(d, j, err) != 0) || note(d, used_line(d, j), err) != 0) {
         return dctl_code_of(err);
     }
     struct dctl_node *map = dctl_map(&d->arena);

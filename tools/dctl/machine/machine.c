@@ -28,7 +28,7 @@ struct adding {
     uint64_t lifetime_s;
     struct machine_survey survey;
     struct join_file invitation;
-    const char *elsewhere; /* the services that only other members run, with commas */
+    const char *elsewhere; /* the services that run on other members or nowhere, with commas */
     bool invites;          /* a member has yet to start */
 };
 
@@ -137,9 +137,10 @@ static int certify(struct dctl *d, struct adding *a, struct chassis_error *err)
     return rc;
 }
 
-static bool runs_on_others_only(const struct adding *a, const deploy_record *record)
+/* If only machines that have left have it, this may be one of them under a new name. */
+static bool belongs_elsewhere(const struct adding *a, const deploy_record *record)
 {
-    bool on_others = false;
+    bool on_members = false, on_any = false;
     for (size_t i = 0; i < record->n_machines; i++) {
         const deploy_result *m = record->machines[i];
         if (m->outcome == DEPLOY_OUTCOME(REMOVED)) {
@@ -148,9 +149,10 @@ static bool runs_on_others_only(const struct adding *a, const deploy_record *rec
         if (strcmp(m->machine, a->machine.name) == 0) {
             return false;
         }
-        on_others = on_others || members_have(&a->survey, m->machine);
+        on_any = true;
+        on_members = on_members || members_have(&a->survey, m->machine);
     }
-    return on_others;
+    return on_members || !on_any;
 }
 
 /* The machine cannot ask for them in time: an invitation's certificate has no rights. */
@@ -162,7 +164,7 @@ static int find_services_elsewhere(struct dctl *d, struct adding *a, struct chas
     a->elsewhere = "";
     for (; *summaries != NULL; summaries++) {
         const deploy_record *current = (*summaries)->current;
-        if (runs_on_others_only(a, current)) {
+        if (belongs_elsewhere(a, current)) {
             a->elsewhere = MACHINE_TEXT(d, "%s%s%s", a->elsewhere,
                                         a->elsewhere[0] != '\0' ? "," : "", current->service);
         }

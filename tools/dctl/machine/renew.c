@@ -299,28 +299,32 @@ static const char *voters_of(struct dctl *d, const struct machine_survey *s,
 }
 
 /* A service that starts while this machine's Blueprint or Catalyst is down needs the other members. */
-static void update_addresses(struct dctl *d)
+static int update_addresses(struct dctl *d, const struct machine_survey *s,
+                            struct chassis_error *err)
 {
-    struct machine_survey s = {.targets[MACHINE_BLUEPRINT] =
-                                   machine_env_get(d, "DRAFT_SERVICE_ENTRYPOINT"),
-                               .invites = true};
-    struct chassis_error err = {0};
-    if (machine_call_as_self(d, &err) != 0 || machine_survey(d, &s, &err) != 0 ||
-        machine_env_set_lists(d, voters_of(d, &s, MACHINE_BLUEPRINT),
-                              voters_of(d, &s, MACHINE_CATALYST), &err) != 0) {
-        dctl_printf(d->err, "dctl: the addresses in %s were not updated: %s\n", MACHINE_ENV,
-                    chassis_error_text(&err));
-    }
+    return machine_env_set_lists(d, voters_of(d, s, MACHINE_BLUEPRINT),
+                                 voters_of(d, s, MACHINE_CATALYST), err);
 }
 
 /* A former machine must not replace the certificates that a restore has revoked. */
 static int keep_up(struct dctl *d, const struct renewal *r, struct chassis_error *err)
 {
-    machine_cluster *blueprint;
-    CHASSIS_TRY(machine_status(d, d->target, &blueprint, err));
-    CHASSIS_TRY(machine_check_member(d, blueprint, err));
+    struct machine_survey s = {.targets[MACHINE_BLUEPRINT] = d->target, .invites = true};
+    struct chassis_error why = {0};
+    uint64_t began_ns = chassis_os_monotonic_ns();
+    while (machine_survey(d, &s, err) != 0) {
+        if (!machine_pause(began_ns, dctl_duration_ms(d, "timeout", MACHINE_PATIENCE_MS))) {
+            return dctl_code_of(err);
+        }
+        chassis_error_clear(err);
+    }
+    CHASSIS_TRY(machine_check_member(d, s.clusters[MACHINE_BLUEPRINT], err));
+    if (update_addresses(d, &s, &why) != 0) {
+        dctl_printf(d->err, "dctl: the addresses in %s were not updated: %s\n", MACHINE_ENV,
+                    chassis_error_text(&why));
+    }
+    CHASSIS_TRY(dctl_client_at(d, s.targets[MACHINE_BLUEPRINT], err));
     expect_backups(d, r);
-    update_addresses(d);
     return app_renew_certificates(d, r->renewed, err);
 }
 

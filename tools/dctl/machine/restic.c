@@ -210,6 +210,24 @@ static uint64_t epoch_of(struct dctl *d, const struct snapshot *all, const char 
     return continues ? all->epoch : all->epoch + 1;
 }
 
+/* The machines from before a restore may come back. Their old data would then be the newest set. */
+static int check_no_successor(struct dctl *d, const struct snapshot *all,
+                              const struct restic_position *at, struct chassis_error *err)
+{
+    const char *own = MACHINE_TEXT(d, "cluster=%s", at->cluster);
+    const struct snapshot *s = all;
+    while (s->id != NULL && !machine_listed(s->tags, own)) {
+        s++;
+    }
+    if (s == all || s->id == NULL) {
+        return 0;
+    }
+    return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                             "%.64s has put a later platform into the repository: switch this one "
+                             "off, or restic forget the snapshots with the tag epoch=%" PRIu64,
+                             all->host, all->epoch);
+}
+
 /* A comment would become a part of the password. A URL without its scheme would be a local folder. */
 static int check_settings(struct dctl *d, struct chassis_error *err)
 {
@@ -250,6 +268,7 @@ int restic_prepare(struct dctl *d, const struct archive *a, const struct restic_
     if (all == NULL) {
         return dctl_code_of(err);
     }
+    CHASSIS_TRY(check_no_successor(d, all, at, err));
     const char *tags =
         MACHINE_TEXT(d, TAG ",cluster=%s,epoch=%" PRIu64 ",index=%" PRIu64 ",saved=%" PRIu64,
                      at->cluster, epoch_of(d, all, a->machine, at), at->index, at->saved_ms);

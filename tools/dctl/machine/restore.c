@@ -434,6 +434,7 @@ static int forget_former_members(struct dctl *d, const struct restoring *r,
         }
     }
     chassis_error_clear(err);
+    CHASSIS_TRY(restore_services_take_over(d, r->set, err));
     for (size_t i = 0; i < archive_n_members(r->archive); i++) {
         const struct archive_member *m = archive_member(r->archive, i);
         const char *host = machine_host_of(d, m->address);

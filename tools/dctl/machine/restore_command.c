@@ -65,6 +65,7 @@ static int restore_one_service(struct dctl *d, const struct restore_set *set,
     CHASSIS_TRY(restore_services_replace(d, set, err));
     restore_services_print(d, set);
     if (starts) {
+        CHASSIS_TRY(restore_services_take_over(d, set, err));
         CHASSIS_TRY(restore_services_start(d, set, err));
     }
     struct dctl_node *map = dctl_map(&d->arena);

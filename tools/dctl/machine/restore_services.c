@@ -138,12 +138,11 @@ int restore_services_check(struct dctl *d, const struct restore_set *set, struct
         CHASSIS_TRY(check_room(d, s, &bytes, err));
     }
     CHASSIS_TRY(check_programs(d, set, err));
-    const deploy_instance *present = set->only != NULL ? app_good_instance(d, set->only) : NULL;
-    if (set->only == NULL || (present != NULL && !present->replicated)) {
+    if (set->only == NULL) {
         return 0;
     }
-    bool shares = state != NULL && state->good != NULL && state->good->deployment->local_data;
-    return takeover_check(d, set->only, all->archive->machine, shares, err);
+    bool local_data = state != NULL && state->good != NULL && state->good->deployment->local_data;
+    return takeover_check(d, set->only, all->archive->machine, local_data, err);
 }
 
 /* --- replacing --- */
@@ -268,13 +267,18 @@ int restore_services_replace(struct dctl *d, const struct restore_set *set,
 
 /* --- starting --- */
 
-static int take_over_all(struct dctl *d, const struct restore_set *set, struct chassis_error *err)
+int restore_services_take_over(struct dctl *d, const struct restore_set *set,
+                               struct chassis_error *err)
 {
     struct deploy_lock *lock;
+    const struct service *all = services_of(d, set);
     int rc = 0;
+    if (all->name == NULL) {
+        return 0;
+    }
     CHASSIS_TRY(machine_call_as_self(d, err));
     CHASSIS_TRY(deploy_lock_take(d, "machine restore", MACHINE_PATIENCE_MS, &lock, err));
-    for (const struct service *s = services_of(d, set); rc == 0 && s->name != NULL; s++) {
+    for (const struct service *s = all; rc == 0 && s->name != NULL; s++) {
         rc = takeover_make(d, lock, s->name, set->only != NULL ? s->archive->machine : NULL, err);
     }
     deploy_lock_release(lock);
@@ -282,11 +286,15 @@ static int take_over_all(struct dctl *d, const struct restore_set *set, struct c
 }
 
 /* All start before any is waited for, because they may need each other. */
-static int start_all(struct dctl *d, const struct service *all, struct chassis_error *err)
+int restore_services_start(struct dctl *d, const struct restore_set *set, struct chassis_error *err)
 {
+    const struct service *all = services_of(d, set);
     int (*const steps[])(struct dctl *, const char *,
                          struct chassis_error *) = {app_start_restored, app_await_restored};
     const char *failed = "";
+    if (all->name == NULL) {
+        return 0;
+    }
     int lock = app_lock(d, err);
     if (lock < 0) {
         return lock;
@@ -306,16 +314,6 @@ static int start_all(struct dctl *d, const struct service *all, struct chassis_e
                : chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                    "the data are restored, but these services are not ready: %s",
                                    failed + 1);
-}
-
-int restore_services_start(struct dctl *d, const struct restore_set *set, struct chassis_error *err)
-{
-    const struct service *all = services_of(d, set);
-    if (all->name == NULL) {
-        return 0;
-    }
-    CHASSIS_TRY(take_over_all(d, set, err));
-    return start_all(d, all, err);
 }
 
 void restore_services_print(struct dctl *d, const struct restore_set *set)

@@ -24,9 +24,10 @@ static int look(struct dctl *d, const char *service, struct takeover *ret_t,
     return machine_status(d, d->target, &ret_t->blueprint, err);
 }
 
-static bool runs_elsewhere(struct dctl *d, const deploy_result *m)
+/* A machine that a deployment has skipped still runs what it had. */
+static bool may_run_elsewhere(struct dctl *d, const deploy_result *m)
 {
-    return m->outcome == DEPLOY_OUTCOME(SWITCHED) && strcmp(m->machine, machine_own_name(d)) != 0;
+    return m->outcome != DEPLOY_OUTCOME(REMOVED) && strcmp(m->machine, machine_own_name(d)) != 0;
 }
 
 static bool is_member(const struct takeover *t, const char *machine)
@@ -34,54 +35,61 @@ static bool is_member(const struct takeover *t, const char *machine)
     return machine_find(t->blueprint, machine) != NULL;
 }
 
-/* A second instance would split the data, and a restored node is of another cluster. */
+/* A second instance would split the data, and a restored node is of another cluster. A service that
+ * is deployed here already may share its work with others, but not with the machine that it has left. */
+static bool is_rival(const deploy_result *m, const deploy_instance *present, const char *source,
+                     bool local_data)
+{
+    bool is_source = strcmp(m->machine, source) == 0;
+    if (present != NULL && !present->replicated) {
+        return is_source && m->outcome != DEPLOY_OUTCOME(SWITCHED);
+    }
+    return is_source || !local_data;
+}
+
 int takeover_check(struct dctl *d, const char *service, const char *source, bool local_data,
                    struct chassis_error *err)
 {
+    const deploy_instance *present = app_good_instance(d, service);
     struct takeover t;
+    if (present != NULL && !present->replicated && strcmp(source, machine_own_name(d)) == 0) {
+        return 0; /* its own data return, also while Blueprint is down */
+    }
     CHASSIS_TRY(look(d, service, &t, err));
     for (size_t i = 0; t.current != NULL && i < t.current->n_machines; i++) {
-        const char *machine = t.current->machines[i]->machine;
-        if (runs_elsewhere(d, t.current->machines[i]) && is_member(&t, machine) &&
-            (!local_data || strcmp(machine, source) == 0)) {
+        const deploy_result *m = t.current->machines[i];
+        if (may_run_elsewhere(d, m) && is_member(&t, m->machine) &&
+            is_rival(m, present, source, local_data)) {
             return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                                     "%s is deployed on %s: first deploy it %s, or if that machine "
-                                     "is lost run dctl machine remove %s",
-                                     service, machine,
-                                     local_data ? "without that" : "with machines: []", machine);
+                                     "%s is deployed on %s: first stop it there by a deployment, "
+                                     "or if that machine is lost run dctl machine remove %s",
+                                     service, m->machine, m->machine);
         }
     }
     return 0;
 }
 
-/* Instances on members have the same name in their certificates, so they prevent this. The lost
- * machine then was removed from this platform, which has revoked all that it has. */
-static bool needs_revocation(struct dctl *d, const struct takeover *t, const char *source)
+/* Instances on members have the same name in their certificates, so they prevent a revocation. The
+ * lost machine then was removed from this platform, which has revoked all that it has. */
+static int cut_off_lost_instances(struct dctl *d, const struct takeover *t, const char *service,
+                                  bool all_lost, struct chassis_error *err)
 {
-    bool lost = source == NULL;
+    const deploy_instance *restored = app_good_instance(d, service);
+    CERT(RevokeRequest) req = CERT_INIT(REVOKE_REQUEST);
+    bool on_lost = all_lost, on_member = false;
     for (size_t i = 0; t->current != NULL && i < t->current->n_machines; i++) {
         const deploy_result *m = t->current->machines[i];
-        if (runs_elsewhere(d, m) && is_member(t, m->machine)) {
-            return false;
-        }
-        lost = lost || runs_elsewhere(d, m);
+        on_lost = on_lost || (may_run_elsewhere(d, m) && !is_member(t, m->machine));
+        on_member = on_member || (may_run_elsewhere(d, m) && is_member(t, m->machine));
     }
-    return lost;
-}
-
-static int revoke_former_instances(struct dctl *d, const char *service,
-                                   const deploy_instance *restored, struct chassis_error *err)
-{
-    CERT(RevokeRequest) req = CERT_INIT(REVOKE_REQUEST);
-    if (restored != NULL && app_has_own_certificate(d, restored)) {
+    if (on_lost && restored != NULL && app_has_own_certificate(d, restored)) {
         dctl_printf(d->err,
                     "dctl: %s has a certificate of your own: replace and revoke it, or a lost "
                     "machine that returns takes calls with its old data\n",
                     service);
     }
     req.name = MACHINE_TEXT(d, APP_HOLDER_PREFIX "%s", service);
-    CHASSIS_TRY(app_drop_certificate(d, service, err));
-    if (trust_revoke(d, &req, NULL, err) != 0) {
+    if (on_lost && !on_member && trust_revoke(d, &req, NULL, err) != 0) {
         return chassis_error_wrap(err, "revoke the former certificates of %s", service);
     }
     return 0;
@@ -123,17 +131,14 @@ int takeover_make(struct dctl *d, struct deploy_lock *lock, const char *service,
                   struct chassis_error *err)
 {
     const char *host = machine_env_get(d, "DRAFT_RAFT_HOST");
-    const deploy_instance *restored = app_good_instance(d, service);
     struct takeover t;
     CHASSIS_TRY(look(d, service, &t, err));
-    if (needs_revocation(d, &t, source)) {
-        CHASSIS_TRY(revoke_former_instances(d, service, restored, err));
-    }
+    CHASSIS_TRY(cut_off_lost_instances(d, &t, service, source == NULL, err));
     if (t.current == NULL) {
         return 0;
     }
     move_data(d, &t, t.current, source);
-    if (restored != NULL && host != NULL) {
+    if (app_good_instance(d, service) != NULL && host != NULL) {
         move_instance(d, &t, host);
     }
     CHASSIS_TRY(deploy_history_write(d, lock, &t.history, t.current, err));

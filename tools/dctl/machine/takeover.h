@@ -14,7 +14,7 @@
  * may go on running the service. */
 int takeover_check(struct dctl *d, const char *service, const char *source, bool local_data,
                    struct chassis_error *err);
-/* Before the service starts here. `source` is NULL if the whole platform was restored. It can be
+/* Before the service starts here, with a new certificate. `source` is NULL if the whole platform was restored. It can be
  * repeated. */
 int takeover_make(struct dctl *d, struct deploy_lock *lock, const char *service, const char *source,
                   struct chassis_error *err);

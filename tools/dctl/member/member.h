@@ -202,7 +202,8 @@ int machine_status(struct dctl *d, const char *targets, machine_cluster **ret_cl
                    struct chassis_error *err);
 /* NULL if there is none. `cluster` may be NULL. */
 const machine_member *machine_find(const machine_cluster *cluster, const char *name);
-/* Fails on a machine from before a restore or a recovery, whose certificate is still good. */
+/* Fails on a machine from before a restore or a recovery, whose certificate is still good.
+ * A successor may have its name. */
 int machine_check_member(struct dctl *d, const machine_cluster *blueprint,
                          struct chassis_error *err);
 /* "host:port,…" of the voters: the leader, those that answer, and with `all` the rest. */

@@ -44,7 +44,10 @@ const machine_member *machine_find(const machine_cluster *cluster, const char *n
 int machine_check_member(struct dctl *d, const machine_cluster *blueprint,
                          struct chassis_error *err)
 {
-    if (machine_find(blueprint, machine_own_name(d)) != NULL) {
+    const machine_member *own = machine_find(blueprint, machine_own_name(d));
+    const char *host = machine_env_get(d, "DRAFT_RAFT_HOST");
+    if (own != NULL &&
+        (host == NULL || strcasecmp(machine_host_of(d, own->peer_address), host) == 0)) {
         return 0;
     }
     return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,

@@ -1,0 +1,133 @@
+#!/usr/bin/python3
+"""Machines that were taken for lost, and come back after a restore."""
+import json
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+import hosts  # noqa: E402
+
+hosts.enter_for_each_case()
+from e2e import check, main  # noqa: E402
+from hosts import ADDRESSES, shell  # noqa: E402
+from machines import (at, boot, dctl, endpoints, first_machine, install, machines, on,  # noqa: E402
+                      power_off, refused, until)
+from placed import APPS, place, use_restic  # noqa: E402
+
+ARCHIVES = "/var/backups/draft/*.tar"
+
+
+def add(host, name=None):
+    return f"dctl machine add {name or host}@{ADDRESSES[host]} --ssh root@{ADDRESSES[host]}"
+
+
+def two_machines():
+    first_machine("blueprint")
+    install("n2", "blueprint")
+    shell(add("n2"), seconds=300)
+
+
+def record(service, **outcomes):
+    return {"service": service, "number": 1, "status": "STATUS_DONE",
+            "machines": [{"machine": name, "outcome": f"OUTCOME_{end}"} for name, end in outcomes.items()]}
+
+
+def store(kind, key, value):
+    shell(f"dctl kv set {key} --type draft.deploy.v1.{kind} '{json.dumps(value)}'")
+
+
+def is_deployed(host, service):
+    return "good" in json.loads(on(host, f"head -n 1 {APPS}/{service}/state"))
+
+
+def a_member_that_may_run_the_service_prevents_its_restore(running):
+    def restore(service, **outcomes):
+        store("Record", f"{service}/1", record(service, **outcomes))
+        return f"dctl machine restore /mnt/home/*.tar --no-start --force --service {service}"
+
+    with machines("takeover-refused"):
+        two_machines()
+        install("n3", "blueprint")
+        shell(add("n3"), seconds=300)
+        place("n2", "shop")
+        place("n2", "cache", localData=True)
+        on("n2", "dctl machine backup --to /mnt/home")
+        for outcome in "SWITCHED", "SKIPPED":
+            for service in "shop", "cache":
+                refused("n1", restore(service, n2=outcome), "run dctl machine remove n2")
+        refused("n1", restore("shop", n2="REMOVED", n3="SWITCHED"), "shop is deployed on n3")
+        check("restored cache" in on("n1", restore("cache", n2="REMOVED", n3="SWITCHED")),
+              "each machine may have data of its own")
+        check("restored shop" in on("n1", restore("shop", n9="SWITCHED")), "one that has left is no rival")
+        refused("n1", restore("shop", n1="SWITCHED", n2="SKIPPED"), "shop is deployed on n2")
+
+
+def a_former_machine_stops_what_was_restored_elsewhere(running):
+    def certificate():
+        return on("n2", f"cat {APPS}/web/tls/service.pem")
+
+    with machines("takeover-returns"):
+        two_machines()
+        data = place("n2", "shop")
+        place("n2", "web")
+        place("n2", "idle")
+        place("n1", "shop")  # the history now has it there, as after its restore
+        on("n2", f"""echo old >{data}/file; echo draft-app:x:0:0::/:/bin/false >>/etc/passwd
+                     cd {APPS}/web; mkdir tls.1; ln -s tls.1 tls; dctl machine renew""")
+        summary = dctl("kv", "get", "shop", "--type", "draft.deploy.v1.Summary")["value"]
+        summary["newest"] = {**record("shop", n2="FAILED"), "number": 2, "status": "STATUS_FAILED"}
+        store("Summary", "shop", summary)
+        store("Summary", "idle", {"newest": record("idle"), "current": record("idle")})
+        shell(add("n2"), seconds=300)
+        check(is_deployed("n2", "shop"), "a member is left as it is")
+        before = certificate()
+        on("n1", f"rm {APPS}/shop/state; dctl machine backup")  # its release could not start
+        power_off("n2")
+        on("n1", f"dctl machine restore {ARCHIVES} {at('n1')} --force --supersede")
+        boot("n2")
+        for command in "renew --force", "backup":
+            refused("n2", f"dctl machine {command}", "n2 is no longer a machine of the platform")
+        check(certificate() == before, "its services get no certificates")
+        printed = on(None, f"{add('n2')} --force {endpoints('blueprint', ['n1'])}")
+        check(certificate() != before, "until it is added")
+        check("has not deployed shop here" in printed and not is_deployed("n2", "shop"), printed)
+        check(not is_deployed("n2", "idle"), "a service that runs nowhere stops too")
+        check(on("n2", f"cat {data}/file") == "old\n", "the data stay")
+        check(is_deployed("n2", "web"), "and so does a service that no other machine has")
+
+
+def a_former_machine_is_not_its_namesake(running):
+    with machines("takeover-namesake"):
+        two_machines()
+        on("n1", "dctl machine backup")
+        power_off("n2")
+        on("n1", f"dctl machine restore {ARCHIVES} {at('n1')} --force")
+        install("n3", "blueprint")
+        on("n1", add("n3", name="n2"))
+        boot("n2")
+        for command in "renew", "backup":
+            refused("n2", f"dctl machine {command}", "n2 is no longer a machine of the platform")
+            on("n3", f"dctl machine {command}")
+
+
+def a_former_platform_does_not_copy_over_its_successor(running):
+    restic = "RESTIC_PASSWORD='open sesame' restic --no-cache -r /mnt/home/repository"
+    with machines("takeover-restic"):
+        first_machine("blueprint")
+        use_restic("n1", "/mnt/home/repository")
+        on("n1", "dctl machine backup --to /mnt/home/archives")
+        power_off("n1")
+        install("n2", "blueprint")
+        on("n2", f"dctl machine restore /mnt/home/archives/*.tar {at('n2')}; dctl machine backup")
+        boot("n1")
+        until("the former platform runs", lambda: "leader n1" in on("n1", "dctl cluster status || true"))
+        refused("n1", "dctl machine backup", "n2 has put a later platform into the repository")
+        later = json.loads(on("n1", f"{restic} snapshots --json --tag epoch=2"))
+        check([s["hostname"] for s in later] == ["n2"], "the newest set is the successor's")
+        on("n1", f"{restic} forget {later[0]['id']}")
+        check("copied by restic" in on("n1", "dctl machine backup"), "without that, it may copy again")
+
+
+main(a_member_that_may_run_the_service_prevents_its_restore,
+     a_former_machine_stops_what_was_restored_elsewhere, a_former_machine_is_not_its_namesake,
+     a_former_platform_does_not_copy_over_its_successor)
