@@ -29,6 +29,14 @@ static void synced(void *data)
     core->options.synced(core->options.data);
 }
 
+static void revoked(void *data, bool is_revoked)
+{
+    struct fuse_core *core = data;
+    if (core->options.revoked != NULL) {
+        core->options.revoked(core->options.data, is_revoked);
+    }
+}
+
 static void addresses_changed(void *data)
 {
     struct fuse_core *core = data;
@@ -251,6 +259,7 @@ void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *opt
         .store = &core->store.store,
         .quarantine = quarantine,
         .synced = synced,
+        .revoked = revoked,
         .data = core,
         .address = {.self = options->self, .data = options->data},
     };

@@ -35,6 +35,7 @@ struct fuse_core_options {
     void (*regrouped)(void *data, const char *group);
     void (*addresses_changed)(void *data); /* a host name moved, or first look-ups have ended */
     void (*more_follow)(void *data, bool more); /* see rpc.h */
+    void (*revoked)(void *data, bool revoked);  /* see link.h; may be NULL */
     void *data;
 };
 

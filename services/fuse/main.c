@@ -78,6 +78,13 @@ static void on_more_follow(void *data, bool more)
     }
 }
 
+static void on_revoked(void *data, bool revoked)
+{
+    if (node.local.haproxy != NULL) {
+        fuse_haproxy_withdraw(node.local.haproxy, revoked);
+    }
+}
+
 static void on_statics_changed(void *data)
 {
     fuse_core_statics_changed(&node.core);
@@ -164,6 +171,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
                                     .lookup_interval_ms = config.statics.lookup_interval_ms,
                                     .addresses_changed = on_addresses_changed,
                                     .more_follow = on_more_follow,
+                                    .revoked = on_revoked,
                                     .self = self,
                                     .synced = on_synced,
                                     .regrouped = on_regrouped,

@@ -10,6 +10,8 @@
 #include "store.h"
 #include "platform/blueprint.h"
 
+enum { REVOKED_MS = 2000 };
+
 static void may_be_synced(void *data)
 {
     struct fuse_link *link = data;
@@ -20,6 +22,33 @@ static void may_be_synced(void *data)
                          chassis_f_u64("routes", fuse_model_n_routes(link->model)),
                          chassis_f_u64("revision", link->routes.revision));
         link->synced(link->data);
+    }
+}
+
+/* ---- a revoked certificate ---- */
+
+/* While a certificate is being replaced, a connection may still have the former one. So a Fuse that
+ * has been following needs more than one refusal. */
+static void lost(void *data, const char *why)
+{
+    struct fuse_link *link = data;
+    uint64_t now_ns = chassis_now_ns(link->loop);
+    if (link->is_revoked || strstr(why, "the client certificate is revoked") == NULL) {
+        return;
+    }
+    link->refused_ns = link->refused_ns != 0 ? link->refused_ns : now_ns;
+    if (!link->was_synced || now_ns - link->refused_ns >= REVOKED_MS * CHASSIS_NS_PER_MS) {
+        link->is_revoked = true;
+        link->revoked(link->data, true);
+    }
+}
+
+static void accepted(struct fuse_link *link)
+{
+    link->refused_ns = 0;
+    if (link->is_revoked) {
+        link->is_revoked = false;
+        link->revoked(link->data, false);
     }
 }
 
@@ -232,6 +261,7 @@ static void process_deleted(void *data, const char *pid, uint64_t revision)
 static void processes_end(void *data, uint64_t revision)
 {
     fuse_model_instances_end(((struct fuse_link *)data)->model, revision);
+    accepted(data);
     may_be_synced(data);
 }
 
@@ -256,7 +286,8 @@ void fuse_link_start(struct fuse_link *link)
     static const struct informer_ops processes = {.begin = processes_begin,
                                                   .put_process = process_put,
                                                   .deleted = process_deleted,
-                                                  .end = processes_end};
+                                                  .end = processes_end,
+                                                  .lost = lost};
     const struct informer_options options = {
         .client = link->client, .executor = link->loop, .log = link->log, .data = link};
     link->invalid = chassis_counter("fuse_routes_invalid_total",

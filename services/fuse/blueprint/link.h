@@ -26,6 +26,8 @@ struct fuse_link {
     void (*quarantine)(void *data, const char *group, const char *route,
                        struct chassis_view record);
     void (*synced)(void *data); /* once */
+    /* Blueprint refuses this Fuse's certificate as revoked, or has sent its processes since. */
+    void (*revoked)(void *data, bool revoked);
     void *data;
     struct fuse_address address; /* set `self` and `data` */
     /* Private to link.c. */
@@ -34,7 +36,8 @@ struct fuse_link {
     struct fuse_link_mark *marks;
     size_t n_marks, cap_marks;
     struct chassis_counter *invalid;
-    bool listing_routes, was_synced;
+    uint64_t refused_ns; /* since when Blueprint has refused the certificate; 0 = it has not */
+    bool listing_routes, was_synced, is_revoked;
 };
 /* The caller first sets all fields that are not private. */
 void fuse_link_start(struct fuse_link *link);

@@ -24,6 +24,7 @@ add_library(fuse_haproxy STATIC
     resume.c
     runtime.c
     servers.c
+    withdraw.c
 )
 target_include_directories(fuse_haproxy PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(fuse_haproxy PRIVATE draft_options

@@ -191,6 +191,10 @@ static void on_iteration(struct chassis_timer *timer)
         close_on(h);
         return;
     }
+    if (h->standing != FUSE_HAPROXY_WANTED && h->phase == FUSE_HAPROXY_IDLE) {
+        haproxy_withdraw_step(h);
+        return;
+    }
     uint64_t now = chassis_now_ns(h->loop);
     if (!h->ready) {
         resume_when_due(h, now);

@@ -58,6 +58,9 @@ void fuse_haproxy_changed(struct fuse_haproxy *haproxy, const struct fuse_change
 void fuse_haproxy_addresses_changed(struct fuse_haproxy *haproxy);
 /* While more routes are announced, the next configuration waits for them. */
 void fuse_haproxy_more_follow(struct fuse_haproxy *haproxy, bool more);
+/* Ends HAProxy with its connections and deletes its configuration, until a call with false. For a
+ * machine that the platform has given up: the instances that it knows may have successors. */
+void fuse_haproxy_withdraw(struct fuse_haproxy *haproxy, bool withdrawn);
 /* True if nothing is left to do: HAProxy has all changes, or has refused them. */
 bool fuse_haproxy_is_current(const struct fuse_haproxy *haproxy);
 bool fuse_haproxy_runs(const struct fuse_haproxy *haproxy);

@@ -90,6 +90,10 @@ enum chassis_check_state fuse_haproxy_check(const struct fuse_haproxy *h,
 {
     enum { PROBES_MAX = 5, STEP_S = 5 };
     const struct fuse_haproxy_track *track = &h->configuration_track;
+    if (h->standing != FUSE_HAPROXY_WANTED) {
+        chassis_buf_append_str(ret_why, "HAProxy is stopped, because the certificate is revoked");
+        return CHASSIS_CHECK_FAILING;
+    }
     if (h->master.pid == 0 && h->n_retries != 0) {
         chassis_buf_append_str(ret_why, "HAProxy does not run: see Fuse's log");
         return CHASSIS_CHECK_FAILING;

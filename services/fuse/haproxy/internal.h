@@ -93,6 +93,7 @@ struct fuse_haproxy {
     struct chassis_timer iteration, watch;
     enum fuse_haproxy_phase phase;
     bool ready, closing;
+    enum { FUSE_HAPROXY_WANTED, FUSE_HAPROXY_WITHDRAWING, FUSE_HAPROXY_WITHDRAWN } standing;
     bool saved_for_stop;
     void (*closed)(void *data);
     void *closed_data;
@@ -163,6 +164,9 @@ void haproxy_resume(struct fuse_haproxy *h);
 /* Writes the present servers into that file, without a reload. */
 void haproxy_save(struct fuse_haproxy *h);
 void haproxy_save_later(struct fuse_haproxy *h);
+
+/* In the phase IDLE, while HAProxy is not wanted. */
+void haproxy_withdraw_step(struct fuse_haproxy *h);
 
 void haproxy_nack_begin(struct fuse_haproxy *h);
 void haproxy_nack_end(struct fuse_haproxy *h);
