@@ -23,7 +23,7 @@ const char *judge_count(struct judge *j, uint64_t n, const char *noun); /* "2 ev
 const char *judge_word(struct judge *j, const char *text);    /* as one argument of a shell */
 const char *judge_operand(struct judge *j, const char *text); /* the same, but never an option */
 const char *judge_part(struct judge *j, const char *text);    /* as one part of an address */
-/* Adds an item to a list for people, which ends with "…" when it gets long. */
+/* Adds a new item to a list for people, which ends with "…" when it gets long. */
 const char *judge_list(const struct judge *j, const char *list, const char *item);
 const char *judge_method_name(const char *path); /* "Get" of "/shop.v1.Orders/Get" */
 void judge_sort(void *items, size_t n, size_t size, int (*cmp)(const void *, const void *));

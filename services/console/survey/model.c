@@ -104,10 +104,9 @@ const char *judge_list(const struct judge *j, const char *list, const char *item
     if (list == NULL) {
         return item;
     }
-    size_t len = strlen(list), item_len = strlen(item);
-    bool is_last = len >= item_len && strcmp(list + len - item_len, item) == 0 &&
-                   (len == item_len || list[len - item_len - 1] == ' ');
-    if (is_last || (len >= 3 && strcmp(list + len - 3, "…") == 0)) {
+    size_t len = strlen(list);
+    bool is_listed = strstr(JUDGE_TEXT(j, ", %s, ", list), JUDGE_TEXT(j, ", %s, ", item)) != NULL;
+    if (is_listed || (len >= 3 && strcmp(list + len - 3, "…") == 0)) {
         return list;
     }
     return JUDGE_TEXT(j, "%s, %s", list, len < LIST_MAX ? item : "…");
