@@ -52,10 +52,12 @@ def a_machine_that_was_taken_for_lost_returns(site, lab):
     restore = f"dctl machine restore {back_up(site, 'n2', 'n3')} --service notes"
     site.cut_power("n2")
     says(site.on("n3", f"! {restore} --force"), "run dctl machine remove n2")
-    site.on("n3", f"dctl machine remove n2; {restore}")
+    says(site.on("n3", f"dctl machine remove n2; {restore}"), "take n2 out of DNS")
+    says(lab.dctl("deploy list test"), "n2:removed")
     add_note(site, "after")
     site.switch_on("n2")
     until("its old instance is refused", lambda: "revoked" in site.on("n2", "journalctl -b -u 'draft-app-*'"))
+    until("and so is its Fuse", lambda: "stopping haproxy" in site.on("n2", "journalctl -b -u draft-fuse"))
     check(all("after" in notes(site) for _ in range(10)), "every call reaches the restored data")
     says(site.on("n3", "dctl machine add n2@192.0.2.2 --ssh root@n2 --force"), "has not deployed notes here")
     check(lab.units("n2", "notes") == [] and lab.units("n3", "notes"), "only the restored instance is left")

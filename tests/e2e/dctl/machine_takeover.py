@@ -10,8 +10,8 @@ import hosts  # noqa: E402
 hosts.enter_for_each_case()
 from e2e import check, main  # noqa: E402
 from hosts import ADDRESSES, shell  # noqa: E402
-from machines import (at, boot, dctl, endpoints, first_machine, install, machines, on,  # noqa: E402
-                      power_off, refused, until)
+from machines import (TAKE_CONTEXT, at, boot, dctl, endpoints, first_machine, install,  # noqa: E402
+                      machines, on, power_off, refused, until)
 from placed import APPS, place, use_restic  # noqa: E402
 
 ARCHIVES = "/var/backups/draft/*.tar"
@@ -60,6 +60,48 @@ def a_member_that_may_run_the_service_prevents_its_restore(running):
               "each machine may have data of its own")
         check("restored shop" in on("n1", restore("shop", n9="SWITCHED")), "one that has left is no rival")
         refused("n1", restore("shop", n1="SWITCHED", n2="SKIPPED"), "shop is deployed on n2")
+        check("restored shop" in on("n1", restore("shop", n1="SWITCHED", n2="SWITCHED")), "unless both run it")
+
+
+def a_restore_that_another_has_overtaken_is_given_up(running):
+    with machines("takeover-overtaken"):
+        two_machines()
+        place("n2", "shop")
+        on("n2", "dctl machine backup --to /mnt/home")
+        restore = "dctl machine restore /mnt/home/*.tar --service shop"
+        store("Record", "shop/1", record("shop", n2="REMOVED"))
+        on("n1", f"{restore} --no-start")
+        refused("n1", "dctl machine backup", "is unfinished")
+        store("Record", "shop/1", record("shop", n2="SWITCHED"))
+        refused("n1", restore, "shop is deployed on n2")
+        check(not is_deployed("n1", "shop"), "the instance that the first run has left does not count")
+        check("shop" not in on("n1", "dctl machine backup 2>/dev/null"), "backups work, and lack it")
+
+
+def a_revoked_machine_closes_its_entry_port(running):
+    def is_open():
+        return on("n3", "curl -s -o /dev/null http://127.0.0.1:8080/ && echo open || true") == "open\n"
+
+    files = "/etc/draft/machine/machine"
+    with machines("takeover-port"):
+        install("n1", "blueprint", "fuse")
+        on("n1", f"""printf '%s\\n' 'fuse.haproxy.enabled: true' 'fuse.listener.port: 8080' >>/etc/draft/fuse.yaml
+                     dctl machine init {at('n1')}""")
+        shell(TAKE_CONTEXT)
+        for host in "n2", "n3":
+            install(host, "blueprint", "fuse")
+            shell(add(host), seconds=300)
+        until("the port is open", is_open)
+        shell("dctl machine revoke n3")
+        until("it closes", lambda: not is_open())
+        shell(f"dctl machine certificate operator --host {ADDRESSES['n3']} --to /mnt/home/new")
+        on("n3", f"for x in pem key; do cp {files}.$x old.$x; cat /mnt/home/new/operator.$x >{files}.$x; done")
+        until("with another certificate it opens", is_open)
+        on("n3", f"kill -9 $(cat /run/draft-fuse.pid); for x in pem key; do cat old.$x >{files}.$x; done")
+        check(is_open(), "HAProxy outlives Fuse")
+        boot("n3")
+        until("a Fuse that starts stops it too", lambda: not is_open())
+        check(not hosts.path("n3", "/var/lib/draft/fuse/haproxy/haproxy.cfg").exists(), "nothing can resume")
 
 
 def a_former_machine_stops_what_was_restored_elsewhere(running):
@@ -129,5 +171,6 @@ def a_former_platform_does_not_copy_over_its_successor(running):
 
 
 main(a_member_that_may_run_the_service_prevents_its_restore,
+     a_restore_that_another_has_overtaken_is_given_up, a_revoked_machine_closes_its_entry_port,
      a_former_machine_stops_what_was_restored_elsewhere, a_former_machine_is_not_its_namesake,
      a_former_platform_does_not_copy_over_its_successor)

@@ -434,7 +434,7 @@ static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error 
     }
     for (size_t i = 0; i < run.environment.n_services; i++) {
         struct deploy_rollout r = {.run = &run, .service = &run.environment.services[i]};
-        if (deploy_targets_find(&r, err) != 0) {
+        if (deploy_targets_read(&r, err) != 0) {
             return dctl_code_of(err);
         }
         if (dctl_flag(d, "commands")) {

@@ -72,8 +72,8 @@ static int check_holder(const struct deploy_rollout *r, const char *machine,
     return chassis_error_set(
         err, CHASSIS_FAILED_PRECONDITION,
         "%s would run without its data on %.64s. To move them, deploy it with machines: [], back "
-        "that machine up, and run dctl machine restore --service on the new one. To do without "
-        "them, give --leave-data",
+        "that machine up, and run dctl machine restore --service on the new one. To run it on "
+        "whatever data the new one has, even old ones, give --leave-data",
         service, machine);
 }
 

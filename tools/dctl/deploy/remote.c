@@ -29,7 +29,7 @@ bool deploy_is_skipped(const struct dctl *d, const char *machine)
     return name != NULL;
 }
 
-int deploy_targets_find(struct deploy_rollout *r, struct chassis_error *err)
+int deploy_targets_read(struct deploy_rollout *r, struct chassis_error *err)
 {
     const struct deploy_run *run = r->run;
     struct dctl *d = run->d;
@@ -47,6 +47,14 @@ int deploy_targets_find(struct deploy_rollout *r, struct chassis_error *err)
                 (struct deploy_target){.machine = run->machines[i], .wanted = wanted};
         }
     }
+    return 0;
+}
+
+int deploy_targets_find(struct deploy_rollout *r, struct chassis_error *err)
+{
+    const struct deploy_run *run = r->run;
+    const char *service = r->service->settings->service;
+    CHASSIS_TRY(deploy_targets_read(r, err));
     for (const char *const *name = r->service->machines; name != NULL && *name != NULL; name++) {
         size_t i = 0;
         while (i < run->n_machines && strcmp(run->machines[i].name, *name) != 0) {

@@ -47,6 +47,8 @@ const char *deploy_nothing(const struct deploy_rollout *r);
 /* --- remote.c: the steps on the machines --- */
 
 /* Reads the history, and finds the service's machines. Asks none of them. */
+int deploy_targets_read(struct deploy_rollout *r, struct chassis_error *err);
+/* The same, but it refuses `machines` that the platform does not have. */
 int deploy_targets_find(struct deploy_rollout *r, struct chassis_error *err);
 bool deploy_is_skipped(const struct dctl *d, const char *machine);
 /* Sets the target's report. With `wait`, after a step that is in progress there has ended. */

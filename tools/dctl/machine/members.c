@@ -103,6 +103,11 @@ int members_remove_machine(struct dctl *d, struct machine_survey *s, const char 
     if (blueprint != NULL && blueprint->connected) {
         dctl_printf(d->err, "Fuse, the console and your services go on running on %s: stop them\n",
                     name);
+    } else {
+        dctl_printf(d->err,
+                    "take %s out of DNS: if it returns, its entry port serves its old data until "
+                    "it reaches the platform\n",
+                    name);
     }
     return trust_removal_end(d, s, name, host, NULL, err);
 }

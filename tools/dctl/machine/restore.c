@@ -503,6 +503,9 @@ static void warn_of_former_members(struct dctl *d, const struct restoring *r)
     if (here != n && (here == 0 || !dctl_flag(d, "supersede"))) {
         dctl_printf(d->err, "dctl: former machines serve their old data whenever they run; only "
                             "--supersede at the address of one of them ends the others\n");
+    } else if (here != n) {
+        dctl_printf(d->err, "dctl: the entry ports of former machines may serve their old data: "
+                            "keep them out of DNS until they are added\n");
     }
 }
 

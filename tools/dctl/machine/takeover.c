@@ -1,5 +1,7 @@
 #include "takeover.h"
 
+#include <unistd.h>
+
 #include "apps/restored.h"
 #include "machine.h"
 #include "trust/trust.h"
@@ -30,43 +32,82 @@ static bool may_run_elsewhere(struct dctl *d, const deploy_result *m)
     return m->outcome != DEPLOY_OUTCOME(REMOVED) && strcmp(m->machine, machine_own_name(d)) != 0;
 }
 
+static bool is_placed_here(struct dctl *d, const struct takeover *t)
+{
+    for (size_t i = 0; t->current != NULL && i < t->current->n_machines; i++) {
+        const deploy_result *m = t->current->machines[i];
+        if (strcmp(m->machine, machine_own_name(d)) == 0) {
+            return m->outcome != DEPLOY_OUTCOME(REMOVED);
+        }
+    }
+    return false;
+}
+
 static bool is_member(const struct takeover *t, const char *machine)
 {
     return machine_find(t->blueprint, machine) != NULL;
 }
 
+/* A local instance is not enough: an interrupted restore may have left it. */
+static bool shares_its_work(struct dctl *d, const struct takeover *t, const char *service)
+{
+    const deploy_instance *present = app_good_instance(d, service);
+    return present != NULL && !present->replicated && is_placed_here(d, t);
+}
+
 /* A second instance would split the data, and a restored node is of another cluster. A service that
  * is deployed here already may share its work with others, but not with the machine that it has left. */
-static bool is_rival(const deploy_result *m, const deploy_instance *present, const char *source,
-                     bool local_data)
+static bool is_rival(const deploy_result *m, const char *source, bool shares, bool local_data)
 {
     bool is_source = strcmp(m->machine, source) == 0;
-    if (present != NULL && !present->replicated) {
+    if (shares) {
         return is_source && m->outcome != DEPLOY_OUTCOME(SWITCHED);
     }
     return is_source || !local_data;
 }
 
+/* A restore that can never finish must not keep this machine from making backups. */
+static int abandon(struct dctl *d, const char *service, struct chassis_error *err)
+{
+    int lock = app_lock(d, err);
+    if (lock < 0) {
+        return lock;
+    }
+    int rc = app_give_up(d, service, err);
+    if (rc == 0) {
+        unlink(app_path(d, service, APP_RESTORING));
+    }
+    close(lock);
+    return rc;
+}
+
+static int refuse_rivals(struct dctl *d, const struct takeover *t, const char *service,
+                         const char *source, bool local_data, struct chassis_error *err)
+{
+    bool shares = shares_its_work(d, t, service);
+    for (size_t i = 0; t->current != NULL && i < t->current->n_machines; i++) {
+        const deploy_result *m = t->current->machines[i];
+        if (!may_run_elsewhere(d, m) || !is_member(t, m->machine) ||
+            !is_rival(m, source, shares, local_data)) {
+            continue;
+        }
+        if (!is_placed_here(d, t) && access(app_path(d, service, APP_RESTORING), F_OK) == 0) {
+            CHASSIS_TRY(abandon(d, service, err));
+        }
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "%s is deployed on %s: first stop it there by a deployment, or if "
+                                 "that machine is lost run dctl machine remove %s",
+                                 service, m->machine, m->machine);
+    }
+    return 0;
+}
+
 int takeover_check(struct dctl *d, const char *service, const char *source, bool local_data,
                    struct chassis_error *err)
 {
-    const deploy_instance *present = app_good_instance(d, service);
     struct takeover t;
-    if (present != NULL && !present->replicated && strcmp(source, machine_own_name(d)) == 0) {
-        return 0; /* its own data return, also while Blueprint is down */
-    }
     CHASSIS_TRY(look(d, service, &t, err));
-    for (size_t i = 0; t.current != NULL && i < t.current->n_machines; i++) {
-        const deploy_result *m = t.current->machines[i];
-        if (may_run_elsewhere(d, m) && is_member(&t, m->machine) &&
-            is_rival(m, present, source, local_data)) {
-            return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                                     "%s is deployed on %s: first stop it there by a deployment, "
-                                     "or if that machine is lost run dctl machine remove %s",
-                                     service, m->machine, m->machine);
-        }
-    }
-    return 0;
+    return refuse_rivals(d, &t, service, source, local_data, err);
 }
 
 /* Instances on members have the same name in their certificates, so they prevent a revocation. The
@@ -131,14 +172,19 @@ int takeover_make(struct dctl *d, struct deploy_lock *lock, const char *service,
                   struct chassis_error *err)
 {
     const char *host = machine_env_get(d, "DRAFT_RAFT_HOST");
+    const deploy_instance *restored = app_good_instance(d, service);
     struct takeover t;
     CHASSIS_TRY(look(d, service, &t, err));
+    if (source != NULL) { /* the first check was without the lock */
+        bool local_data = restored != NULL && restored->deployment->local_data;
+        CHASSIS_TRY(refuse_rivals(d, &t, service, source, local_data, err));
+    }
     CHASSIS_TRY(cut_off_lost_instances(d, &t, service, source == NULL, err));
     if (t.current == NULL) {
         return 0;
     }
     move_data(d, &t, t.current, source);
-    if (app_good_instance(d, service) != NULL && host != NULL) {
+    if (restored != NULL && host != NULL) {
         move_instance(d, &t, host);
     }
     CHASSIS_TRY(deploy_history_write(d, lock, &t.history, t.current, err));

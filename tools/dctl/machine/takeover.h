@@ -11,7 +11,7 @@
 #include "deployment/history.h"
 
 /* Whether the data that `source` has saved may be restored here. With `local_data`, other machines
- * may go on running the service. */
+ * may go on running the service. A refusal ends an unfinished restore of it. */
 int takeover_check(struct dctl *d, const char *service, const char *source, bool local_data,
                    struct chassis_error *err);
 /* Before the service starts here, with a new certificate. `source` is NULL if the whole platform was restored. It can be
