@@ -66,7 +66,8 @@ def a_machine_that_was_taken_for_lost_returns(site, lab):
     lab.deploy("--leave-data")
     until("with a new certificate it can run there again", lambda: "before" in (now := notes(site))
           and "after" not in now)
-    lab.describe("notes", machines=["n1"])  # its certificate there was revoked with the others
+    site.operator("dctl machine revoke app-notes")  # as a restore may: n1 still has an old certificate
+    lab.describe("notes", machines=["n1"])
     lab.deploy("--leave-data")
 
 

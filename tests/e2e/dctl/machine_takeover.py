@@ -58,7 +58,10 @@ def a_member_that_may_run_the_service_prevents_its_restore(running):
         refused("n1", restore("shop", n2="REMOVED", n3="SWITCHED"), "shop is deployed on n3")
         check("restored cache" in on("n1", restore("cache", n2="REMOVED", n3="SWITCHED")),
               "each machine may have data of its own")
-        check("restored shop" in on("n1", restore("shop", n9="SWITCHED")), "one that has left is no rival")
+        refused("n1", restore("shop", n9="SWITCHED").replace("--force", ""), "n9, which is no member")
+        shell("dctl machine revoke n9 --force")
+        check("restored shop" in on("n1", restore("shop", n9="SWITCHED").replace("--force", "")),
+              "a removed machine is no rival")
         refused("n1", restore("shop", n1="SWITCHED", n2="SKIPPED"), "shop is deployed on n2")
         check("restored shop" in on("n1", restore("shop", n1="SWITCHED", n2="SWITCHED")), "unless both run it")
 
@@ -150,6 +153,8 @@ def a_former_machine_is_not_its_namesake(running):
         for command in "renew", "backup":
             refused("n2", f"dctl machine {command}", "n2 is no longer a machine of the platform")
             on("n3", f"dctl machine {command}")
+        on("n3", "sed -i 's/^DRAFT_RAFT_HOST=.*/DRAFT_RAFT_HOST=n3/' /etc/draft/machine.env")
+        check("is good" in on("n3", "dctl machine renew"), "a member may have a name for its address")
 
 
 def a_former_platform_does_not_copy_over_its_successor(running):

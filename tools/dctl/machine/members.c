@@ -101,7 +101,9 @@ int members_remove_machine(struct dctl *d, struct machine_survey *s, const char 
     }
     trust_removal_await_exit(d, blueprint);
     if (blueprint != NULL && blueprint->connected) {
-        dctl_printf(d->err, "Fuse, the console and your services go on running on %s: stop them\n",
+        dctl_printf(d->err,
+                    "the entry ports of %s close, but Fuse, the console and your services go on "
+                    "running: stop them\n",
                     name);
     } else {
         dctl_printf(d->err,

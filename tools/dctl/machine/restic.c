@@ -223,8 +223,9 @@ static int check_no_successor(struct dctl *d, const struct snapshot *all,
         return 0;
     }
     return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                             "%.64s has put a later platform into the repository: switch this one "
-                             "off, or restic forget the snapshots with the tag epoch=%" PRIu64,
+                             "%.64s has put a later platform into the repository. If that was a "
+                             "trial, restic forget the snapshots with the tag epoch=%" PRIu64
+                             ". If it has replaced this one, switch this machine off",
                              all->host, all->epoch);
 }
 

@@ -6,98 +6,133 @@
 #include "machine.h"
 #include "trust/trust.h"
 
-struct takeover {
-    struct deploy_history history;
-    deploy_record *current;     /* the newest that is done; NULL if there is none */
-    machine_cluster *blueprint; /* its members are the platform's machines */
+enum standing {
+    MEMBER,
+    REVOKED, /* it was removed */
+    MISSING, /* it is from before a restore or a recovery, and its certificates are good */
 };
 
-static int look(struct dctl *d, const char *service, struct takeover *ret_t,
-                struct chassis_error *err)
+struct takeover {
+    const char *service, *source;
+    bool local_data;
+    struct deploy_history history;
+    deploy_record *current; /* the newest that is done; NULL if there is none */
+    bool placed_here;       /* by that record */
+    bool shares;            /* it runs here already, and may do so beside other instances */
+    machine_cluster *blueprint;
+    CERT(Revocations) * revocations;
+};
+
+static size_t n_machines(const struct takeover *t)
 {
-    *ret_t = (struct takeover){0};
-    CHASSIS_TRY(machine_call_as_self(d, err));
-    CHASSIS_TRY(deploy_history_read(d, service, &ret_t->history, err));
-    for (size_t i = 0; ret_t->current == NULL && i < ret_t->history.n; i++) {
-        if (ret_t->history.records[i]->status == DEPLOY_STATUS(DONE)) {
-            ret_t->current = ret_t->history.records[i];
-        }
-    }
-    return machine_status(d, d->target, &ret_t->blueprint, err);
+    return t->current != NULL ? t->current->n_machines : 0;
 }
 
 /* A machine that a deployment has skipped still runs what it had. */
+static bool may_run(const deploy_result *m)
+{
+    return m->outcome != DEPLOY_OUTCOME(REMOVED);
+}
+
 static bool may_run_elsewhere(struct dctl *d, const deploy_result *m)
 {
-    return m->outcome != DEPLOY_OUTCOME(REMOVED) && strcmp(m->machine, machine_own_name(d)) != 0;
+    return may_run(m) && strcmp(m->machine, machine_own_name(d)) != 0;
 }
 
-static bool is_placed_here(struct dctl *d, const struct takeover *t)
+/* An instance on the disk does not show that the service belongs here: an interrupted restore may
+ * have left it. */
+static int look(struct dctl *d, struct takeover *t, struct chassis_error *err)
 {
-    for (size_t i = 0; t->current != NULL && i < t->current->n_machines; i++) {
-        const deploy_result *m = t->current->machines[i];
-        if (strcmp(m->machine, machine_own_name(d)) == 0) {
-            return m->outcome != DEPLOY_OUTCOME(REMOVED);
+    const deploy_instance *present = app_good_instance(d, t->service);
+    CHASSIS_TRY(machine_call_as_self(d, err));
+    CHASSIS_TRY(deploy_history_read(d, t->service, &t->history, err));
+    for (size_t i = 0; t->current == NULL && i < t->history.n; i++) {
+        if (t->history.records[i]->status == DEPLOY_STATUS(DONE)) {
+            t->current = t->history.records[i];
         }
     }
-    return false;
+    for (size_t i = 0; i < n_machines(t); i++) {
+        if (strcmp(t->current->machines[i]->machine, machine_own_name(d)) == 0) {
+            t->placed_here = may_run(t->current->machines[i]);
+        }
+    }
+    t->shares = t->placed_here && present != NULL && !present->replicated;
+    CHASSIS_TRY(trust_list(d, &t->revocations, err));
+    return machine_status(d, d->target, &t->blueprint, err);
 }
 
-static bool is_member(const struct takeover *t, const char *machine)
+static enum standing standing_of(const struct takeover *t, const char *machine)
 {
-    return machine_find(t->blueprint, machine) != NULL;
+    if (machine_find(t->blueprint, machine) != NULL) {
+        return MEMBER;
+    }
+    for (size_t i = 0; i < t->revocations->n_revocations; i++) {
+        if (strcmp(t->revocations->revocations[i]->name, machine) == 0) {
+            return REVOKED;
+        }
+    }
+    return MISSING;
 }
 
-/* A local instance is not enough: an interrupted restore may have left it. */
-static bool shares_its_work(struct dctl *d, const struct takeover *t, const char *service)
+/* Whether that instance must not run beside the restored one. It would split the data, or be a node
+ * of another cluster. */
+static bool is_rival(struct dctl *d, const struct takeover *t, const deploy_result *m)
 {
-    const deploy_instance *present = app_good_instance(d, service);
-    return present != NULL && !present->replicated && is_placed_here(d, t);
-}
-
-/* A second instance would split the data, and a restored node is of another cluster. A service that
- * is deployed here already may share its work with others, but not with the machine that it has left. */
-static bool is_rival(const deploy_result *m, const char *source, bool shares, bool local_data)
-{
-    bool is_source = strcmp(m->machine, source) == 0;
-    if (shares) {
+    if (!may_run_elsewhere(d, m)) {
+        return false;
+    }
+    if (t->source == NULL) {
+        return standing_of(t, m->machine) != MEMBER;
+    }
+    bool is_source = strcmp(m->machine, t->source) == 0;
+    if (t->shares) {
         return is_source && m->outcome != DEPLOY_OUTCOME(SWITCHED);
     }
-    return is_source || !local_data;
+    return is_source || !t->local_data;
 }
 
+/* --- refusing --- */
+
 /* A restore that can never finish must not keep this machine from making backups. */
-static int abandon(struct dctl *d, const char *service, struct chassis_error *err)
+static int abandon(struct dctl *d, const struct takeover *t, struct chassis_error *err)
 {
+    const char *mark = app_path(d, t->service, APP_RESTORING);
+    if (t->placed_here || access(mark, F_OK) != 0) {
+        return 0;
+    }
     int lock = app_lock(d, err);
     if (lock < 0) {
         return lock;
     }
-    int rc = app_give_up(d, service, err);
+    int rc = app_give_up(d, t->service, err);
     if (rc == 0) {
-        unlink(app_path(d, service, APP_RESTORING));
+        unlink(mark);
     }
     close(lock);
     return rc;
 }
 
-static int refuse_rivals(struct dctl *d, const struct takeover *t, const char *service,
-                         const char *source, bool local_data, struct chassis_error *err)
+static int refuse_rivals(struct dctl *d, const struct takeover *t, struct chassis_error *err)
 {
-    bool shares = shares_its_work(d, t, service);
-    for (size_t i = 0; t->current != NULL && i < t->current->n_machines; i++) {
-        const deploy_result *m = t->current->machines[i];
-        if (!may_run_elsewhere(d, m) || !is_member(t, m->machine) ||
-            !is_rival(m, source, shares, local_data)) {
+    for (size_t i = 0; t->source != NULL && i < n_machines(t); i++) {
+        const char *machine = t->current->machines[i]->machine;
+        if (!is_rival(d, t, t->current->machines[i])) {
             continue;
         }
-        if (!is_placed_here(d, t) && access(app_path(d, service, APP_RESTORING), F_OK) == 0) {
-            CHASSIS_TRY(abandon(d, service, err));
+        if (standing_of(t, machine) == MEMBER) {
+            CHASSIS_TRY(abandon(d, t, err));
+            return chassis_error_set(
+                err, CHASSIS_FAILED_PRECONDITION,
+                "%s is deployed on %s: first stop it there by a deployment, or "
+                "if that machine is lost run dctl machine remove %s",
+                t->service, machine, machine);
         }
-        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                                 "%s is deployed on %s: first stop it there by a deployment, or if "
-                                 "that machine is lost run dctl machine remove %s",
-                                 service, m->machine, m->machine);
+        if (standing_of(t, machine) == MISSING && !dctl_flag(d, "force")) {
+            return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                     "%s is deployed on %s, which is no member: add that machine, "
+                                     "or give --force if it is lost",
+                                     t->service, machine);
+        }
     }
     return 0;
 }
@@ -105,46 +140,51 @@ static int refuse_rivals(struct dctl *d, const struct takeover *t, const char *s
 int takeover_check(struct dctl *d, const char *service, const char *source, bool local_data,
                    struct chassis_error *err)
 {
-    struct takeover t;
-    CHASSIS_TRY(look(d, service, &t, err));
-    return refuse_rivals(d, &t, service, source, local_data, err);
+    struct takeover t = {.service = service, .source = source, .local_data = local_data};
+    CHASSIS_TRY(look(d, &t, err));
+    return refuse_rivals(d, &t, err);
 }
 
-/* Instances on members have the same name in their certificates, so they prevent a revocation. The
- * lost machine then was removed from this platform, which has revoked all that it has. */
-static int cut_off_lost_instances(struct dctl *d, const struct takeover *t, const char *service,
-                                  bool all_lost, struct chassis_error *err)
+/* --- taking over --- */
+
+/* All instances have one name in their certificates. So that is revoked only if none is to go on, and
+ * no removal has cut the rivals off already. */
+static int cut_off_rivals(struct dctl *d, const struct takeover *t, const deploy_instance *restored,
+                          struct chassis_error *err)
 {
-    const deploy_instance *restored = app_good_instance(d, service);
     CERT(RevokeRequest) req = CERT_INIT(REVOKE_REQUEST);
-    bool on_lost = all_lost, on_member = false;
-    for (size_t i = 0; t->current != NULL && i < t->current->n_machines; i++) {
+    bool has_rivals = t->source == NULL, trusted = t->source == NULL, others_go_on = false;
+    for (size_t i = 0; i < n_machines(t); i++) {
         const deploy_result *m = t->current->machines[i];
-        on_lost = on_lost || (may_run_elsewhere(d, m) && !is_member(t, m->machine));
-        on_member = on_member || (may_run_elsewhere(d, m) && is_member(t, m->machine));
+        if (is_rival(d, t, m)) {
+            has_rivals = true;
+            trusted = trusted || standing_of(t, m->machine) == MISSING;
+        } else if (may_run_elsewhere(d, m)) {
+            others_go_on = true;
+        }
     }
-    if (on_lost && restored != NULL && app_has_own_certificate(d, restored)) {
+    if (has_rivals && restored != NULL && app_has_own_certificate(d, restored)) {
         dctl_printf(d->err,
                     "dctl: %s has a certificate of your own: replace and revoke it, or a lost "
                     "machine that returns takes calls with its old data\n",
-                    service);
+                    t->service);
+        return 0;
     }
-    req.name = MACHINE_TEXT(d, APP_HOLDER_PREFIX "%s", service);
-    if (on_lost && !on_member && trust_revoke(d, &req, NULL, err) != 0) {
-        return chassis_error_wrap(err, "revoke the former certificates of %s", service);
+    req.name = MACHINE_TEXT(d, APP_HOLDER_PREFIX "%s", t->service);
+    if (trusted && !others_go_on && trust_revoke(d, &req, NULL, err) != 0) {
+        return chassis_error_wrap(err, "revoke the former certificates of %s", t->service);
     }
     return 0;
 }
 
-static void move_data(struct dctl *d, const struct takeover *t, deploy_record *record,
-                      const char *source)
+static void move_data(struct dctl *d, const struct takeover *t, deploy_record *record)
 {
     const char *own = machine_own_name(d);
     size_t before = record->n_data_machines;
     record->n_data_machines = 0;
-    for (size_t i = 0; source != NULL && i < before; i++) {
+    for (size_t i = 0; t->source != NULL && i < before; i++) {
         char *machine = record->data_machines[i];
-        if (is_member(t, machine) && strcmp(machine, source) != 0 && strcmp(machine, own) != 0) {
+        if (strcmp(machine, t->source) != 0 && strcmp(machine, own) != 0) {
             record->data_machines[record->n_data_machines++] = machine;
         }
     }
@@ -155,8 +195,8 @@ static void move_data(struct dctl *d, const struct takeover *t, deploy_record *r
 
 static void move_instance(struct dctl *d, const struct takeover *t, const char *host)
 {
-    for (size_t i = 0; i < t->current->n_machines; i++) {
-        if (!is_member(t, t->current->machines[i]->machine)) {
+    for (size_t i = 0; i < n_machines(t); i++) {
+        if (is_rival(d, t, t->current->machines[i])) {
             t->current->machines[i]->outcome = DEPLOY_OUTCOME(REMOVED);
         }
     }
@@ -173,17 +213,16 @@ int takeover_make(struct dctl *d, struct deploy_lock *lock, const char *service,
 {
     const char *host = machine_env_get(d, "DRAFT_RAFT_HOST");
     const deploy_instance *restored = app_good_instance(d, service);
-    struct takeover t;
-    CHASSIS_TRY(look(d, service, &t, err));
-    if (source != NULL) { /* the first check was without the lock */
-        bool local_data = restored != NULL && restored->deployment->local_data;
-        CHASSIS_TRY(refuse_rivals(d, &t, service, source, local_data, err));
-    }
-    CHASSIS_TRY(cut_off_lost_instances(d, &t, service, source == NULL, err));
+    struct takeover t = {.service = service,
+                         .source = source,
+                         .local_data = restored != NULL && restored->deployment->local_data};
+    CHASSIS_TRY(look(d, &t, err));
+    CHASSIS_TRY(refuse_rivals(d, &t, err)); /* takeover_check did not have the lock */
+    CHASSIS_TRY(cut_off_rivals(d, &t, restored, err));
     if (t.current == NULL) {
         return 0;
     }
-    move_data(d, &t, t.current, source);
+    move_data(d, &t, t.current);
     if (restored != NULL && host != NULL) {
         move_instance(d, &t, host);
     }
@@ -192,6 +231,6 @@ int takeover_make(struct dctl *d, struct deploy_lock *lock, const char *service,
     if (newest == t.current) {
         return 0;
     }
-    move_data(d, &t, newest, source);
+    move_data(d, &t, newest);
     return deploy_history_write(d, lock, &t.history, newest, err);
 }

@@ -41,13 +41,20 @@ const machine_member *machine_find(const machine_cluster *cluster, const char *n
     return NULL;
 }
 
+/* An adopted cluster may know this machine by another of its names or addresses. */
+static bool is_here(struct dctl *d, const char *address)
+{
+    const struct machine member = {.host = machine_host_of(d, address)};
+    const char *host = machine_env_get(d, "DRAFT_RAFT_HOST");
+    return host == NULL || strcasecmp(member.host, host) == 0 ||
+           machine_check_here(&member, &(struct chassis_error){0}) == 0;
+}
+
 int machine_check_member(struct dctl *d, const machine_cluster *blueprint,
                          struct chassis_error *err)
 {
     const machine_member *own = machine_find(blueprint, machine_own_name(d));
-    const char *host = machine_env_get(d, "DRAFT_RAFT_HOST");
-    if (own != NULL &&
-        (host == NULL || strcasecmp(machine_host_of(d, own->peer_address), host) == 0)) {
+    if (own != NULL && (is_here(d, own->peer_address) || is_here(d, own->address))) {
         return 0;
     }
     return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
