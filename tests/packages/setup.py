@@ -98,6 +98,8 @@ def ci_deploys_through_a_bastion(site):
     as_ci = "cd /home/ci/shop; runuser -u ci -- dctl"
     says(site.operator(f"{as_ci} deploy list production"), r"shop +5 +done .* ci@workstation")
     says(site.operator(f"{as_ci} status --context ssh://root@n2 --timeout 30s || true"), "10 instances")
+    says(refused(site, f"{as_ci} machine rotate --context ssh://root@n2"), "run it as root on a machine")
+    says(refused(site, f"{as_ci} machine remove n2 --context ssh://root@n2"), "go through another machine")
     says(site.operator(f"{as_ci} logs shop --env production"), "n1")
     site.ip("workstation", "route delete prohibit 192.0.2.0/30")
     destroy(site, *site.running())

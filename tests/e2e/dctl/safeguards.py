@@ -103,6 +103,8 @@ def a_service_stays_with_its_data(running):
     deployer.deploy(dist)
     deployer.describe("crud", ports=[8094])
     check("warning     crud uses a repository" in deployer.deploy(dist).out, "one that runs so may go on")
+    deployer.describe("crud", machines=["b"])
+    refused(deployer, dist, "without its data on a, and keep those on its `machines`")
 
 
 def a_service_stays_with_its_sqlite_file(running):

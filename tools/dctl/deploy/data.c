@@ -62,12 +62,29 @@ void deploy_note_data(struct deploy_rollout *r, bool done)
     r->record->n_data_machines = holders.n;
 }
 
+static bool stays_with_other_data(const struct deploy_rollout *r)
+{
+    const deploy_record *last = r->history.n != 0 ? r->history.records[0] : NULL;
+    for (size_t i = 0; last != NULL && i < last->n_data_machines; i++) {
+        if (deploy_service_wants(r->service, last->data_machines[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int check_holder(const struct deploy_rollout *r, const char *machine,
                         struct chassis_error *err)
 {
     const char *service = r->deployment->service;
     if (!r->guards_data || r->plan.n_wanted == 0 || deploy_service_wants(r->service, machine)) {
         return 0;
+    }
+    if (stays_with_other_data(r)) { /* a move would replace those */
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "%s would run without its data on %.64s, and keep those on its "
+                                 "`machines`. If they are the right ones, give --leave-data",
+                                 service, machine);
     }
     return chassis_error_set(
         err, CHASSIS_FAILED_PRECONDITION,

@@ -108,7 +108,7 @@ int members_remove_machine(struct dctl *d, struct machine_survey *s, const char 
     } else {
         dctl_printf(d->err,
                     "take %s out of DNS: if it returns, its entry port serves its old data until "
-                    "it reaches the platform\n",
+                    "seconds after it reaches the platform\n",
                     name);
     }
     return trust_removal_end(d, s, name, host, NULL, err);

@@ -1,6 +1,7 @@
 #include "gateway.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -9,6 +10,8 @@
 #include "host/ssh.h"
 #include "host/tunnel.h"
 #include "member.h"
+
+#define COPIES "/proc/%d/fd/"
 
 enum { READ_MS = 60000 };
 
@@ -41,7 +44,7 @@ static int copy(struct dctl *d, const char *to, const char *name, const char **r
     if (rc != 0) {
         return chassis_error_code(err, rc, "copy '%s'", name);
     }
-    *ret_path = MACHINE_TEXT(d, "/proc/%d/fd/%d", (int)getpid(), fd);
+    *ret_path = MACHINE_TEXT(d, COPIES "%d", (int)getpid(), fd);
     return 0;
 }
 
@@ -81,4 +84,12 @@ int machine_gateway_open(struct dctl *d, const char *destination, struct chassis
     }
     d->context = context;
     return host_tunnel_open(d, destination, err);
+}
+
+bool machine_gateway_is_in_use(void)
+{
+    char folder[32];
+    const char *key = dctl_tls().key;
+    int len = snprintf(folder, sizeof folder, COPIES, (int)getpid());
+    return key != NULL && strncmp(key, folder, (size_t)len) == 0;
 }

@@ -9,5 +9,7 @@
 
 /* Sets d->context. All later calls of this process go through that machine. */
 int machine_gateway_open(struct dctl *d, const char *destination, struct chassis_error *err);
+/* Whether the present client has a copy in memory of that context. Nothing can renew the copy. */
+bool machine_gateway_is_in_use(void);
 
 #endif

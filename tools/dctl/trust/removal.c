@@ -3,6 +3,7 @@
  * One that runs is revoked last, because its own removal may need its vote. Blueprint notes the
  * beginning, so that a second run finds the name although no member has it any more.
  */
+#include "member/gateway.h"
 #include "os/os.h"
 #include "trust.h"
 
@@ -23,12 +24,26 @@ bool trust_removal_is_open(struct dctl *d, const struct machine_survey *survey, 
     return false;
 }
 
+static bool is_context_from(struct dctl *d, const char *name)
+{
+    const char *file = dctl_tls().certificate;
+    struct certificate_id id;
+    return file != NULL && certificate_id_of_pem(chassis_view_str(host_read(d, file, NULL)), &id) &&
+           strcmp(id.machine, name) == 0;
+}
+
 int trust_removal_begin(struct dctl *d, const struct machine_survey *survey, const char *name,
                         struct chassis_error *err)
 {
     int rc = trust_at_blueprint(d, survey, err);
     if (rc != 0) {
         return rc;
+    }
+    if (machine_gateway_is_in_use() && is_context_from(d, name)) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "that would revoke the context of %s, which this command uses: go "
+                                 "through another machine",
+                                 name);
     }
     rc = trust_note_removal(d, name, false, err);
     if (rc == CHASSIS_UNIMPLEMENTED) { /* the end says so */
@@ -61,10 +76,7 @@ static int detach_context(struct dctl *d, const char *name, struct chassis_error
     struct chassis_tls_files own = dctl_tls();
     struct machine_tls paths = {own.ca, own.certificate, own.key};
     const char *here = machine_env_get(d, "DRAFT_RAFT_NODE_ID");
-    struct certificate_id id;
-    if (own.certificate == NULL || (here != NULL && strcmp(here, name) == 0) ||
-        !certificate_id_of_pem(chassis_view_str(host_read(d, own.certificate, NULL)), &id) ||
-        strcmp(id.machine, name) != 0) {
+    if ((here != NULL && strcmp(here, name) == 0) || !is_context_from(d, name)) {
         return 0;
     }
     if (trust_reissue_files(d, NULL, &paths, false, err) != 0) {

@@ -14,6 +14,7 @@
 
 #include "auth/keyring.h"
 #include "cli/value.h"
+#include "member/gateway.h"
 #include "os/os.h"
 #include "trust.h"
 
@@ -224,8 +225,13 @@ static int find_plan(struct dctl *d, struct rotation *r, struct chassis_error *e
 
 static int look(struct dctl *d, struct rotation *r, struct chassis_error *err)
 {
-    if (trust_survey(d, &r->platform, err) != 0 || trust_list(d, &r->list, err) != 0 ||
-        check_members(d, r, err) != 0 ||
+    CHASSIS_TRY(trust_survey(d, &r->platform, err));
+    if (machine_gateway_is_in_use()) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "a rotation would shut out a context of ssh://: run it as root on "
+                                 "a machine, or with a context from dctl context import");
+    }
+    if (trust_list(d, &r->list, err) != 0 || check_members(d, r, err) != 0 ||
         trust_machines(d, &r->platform.survey, &r->machines, err) != 0) {
         return dctl_code_of(err);
     }
