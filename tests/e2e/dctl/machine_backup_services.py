@@ -172,7 +172,8 @@ def data_left_behind_are_saved_until_the_service_runs_elsewhere(running):
             on("n1", f"dctl kv set {service} --type draft.deploy.v1.Summary '{summary}'")
         says(on("n1", "dctl machine backup"), "the archive of n2 has them", "data that gone has on n2")
         files = on("n1", f"tar -tf {FOLDER}/*.tar")
-        check(sorted(re.findall(r"data/\w+/of-(\w+)", files)) == ["held", "stopped"], f"only current data:\n{files}")
+        check(sorted(re.findall(r"data/\w+/of-(\w+)", files)) == ["held", "stopped"],
+              f"only current data are saved:\n{files}")
 
 
 def old_archives_give_way(running):

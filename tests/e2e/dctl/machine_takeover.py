@@ -63,7 +63,8 @@ def a_member_that_may_run_the_service_prevents_its_restore(running):
         check("restored shop" in on("n1", restore("shop", n9="SWITCHED").replace("--force", "")),
               "a removed machine is no rival")
         refused("n1", restore("shop", n1="SWITCHED", n2="SKIPPED"), "shop is deployed on n2")
-        check("restored shop" in on("n1", restore("shop", n1="SWITCHED", n2="SWITCHED")), "unless both run it")
+        check("restored shop" in on("n1", restore("shop", n1="SWITCHED", n2="SWITCHED")),
+              "unless both run it")
 
 
 def a_restore_that_another_has_overtaken_is_given_up(running):
@@ -88,7 +89,8 @@ def a_revoked_machine_closes_its_entry_port(running):
     files = "/etc/draft/machine/machine"
     with machines("takeover-port"):
         install("n1", "blueprint", "fuse")
-        on("n1", f"""printf '%s\\n' 'fuse.haproxy.enabled: true' 'fuse.listener.port: 8080' >>/etc/draft/fuse.yaml
+        on("n1", f"""printf '%s\\n' 'fuse.haproxy.enabled: true' 'fuse.listener.port: 8080' \
+                         >>/etc/draft/fuse.yaml
                      dctl machine init {at('n1')}""")
         shell(TAKE_CONTEXT)
         for host in "n2", "n3":
@@ -98,7 +100,9 @@ def a_revoked_machine_closes_its_entry_port(running):
         shell("dctl machine revoke n3")
         until("it closes", lambda: not is_open())
         shell(f"dctl machine certificate operator --host {ADDRESSES['n3']} --to /mnt/home/new")
-        on("n3", f"for x in pem key; do cp {files}.$x old.$x; cat /mnt/home/new/operator.$x >{files}.$x; done")
+        on("n3", f"""for x in pem key; do
+                         cp {files}.$x old.$x; cat /mnt/home/new/operator.$x >{files}.$x
+                     done""")
         until("with another certificate it opens", is_open)
         on("n3", f"kill -9 $(cat /run/draft-fuse.pid); for x in pem key; do cat old.$x >{files}.$x; done")
         check(is_open(), "HAProxy outlives Fuse")
