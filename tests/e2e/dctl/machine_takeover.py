@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Machines that were taken for lost, and come back after a restore."""
+import base64
 import json
 import os
 import sys
@@ -67,6 +68,42 @@ def a_member_that_may_run_the_service_prevents_its_restore(running):
               "unless both run it")
 
 
+def a_restore_cuts_off_a_former_member_or_says_that_it_cannot(running):
+    def restore(service, **outcomes):
+        """The service takes over, and then fails to start."""
+        store("Record", f"{service}/1", record(service, **outcomes))
+        return on("n1", f"dctl machine restore /mnt/home/*.tar --service {service} --force 2>&1 || true")
+
+    def is_revoked(service):
+        stored = json.loads(shell("dctl kv get revocations --type draft.certificates.v1.Authority"))
+        return f"app-{service}".encode() in base64.b64decode(stored["value"])
+
+    with machines("takeover-former"):
+        two_machines()
+        shell("dctl machine remove n2")
+        shell(f"{add('n2')} --force", seconds=300)  # its name stays on the list of revocations
+        for service in "cache", "index":
+            place("n2", service, localData=True)
+        place("n2", "shop")
+        place("n2", "own", config="service.network.tls.certificate: /etc/own.pem\n")
+        on("n2", "dctl machine backup --to /mnt/home")
+        on("n1", "dctl machine backup")
+        power_off("n2")
+        on("n1", f"dctl machine restore {ARCHIVES} {at('n1')} --force")
+        store("Record", "shop/1", record("shop", n2="SWITCHED"))
+        refused("n1", "dctl machine restore /mnt/home/*.tar --service shop", "n2, which is no member")
+        printed = restore("shop", n2="SWITCHED")
+        check(is_revoked("shop"), printed)
+        printed = restore("own", n2="SWITCHED")
+        check("own has a certificate of your own" in printed and not is_revoked("own"), printed)
+        printed = restore("cache", n2="SWITCHED", n9="SWITCHED")
+        check("run dctl machine revoke n2" in printed and not is_revoked("cache"), printed)
+        shell("dctl machine revoke n9 --force")
+        printed = restore("index", n2="SWITCHED", n9="SWITCHED")
+        check(is_revoked("index"), f"n9 does not go on: {printed}")
+        refused("n1", "dctl machine revoke n2", "it is revoked")  # only the backup after it fails
+
+
 def a_restore_that_another_has_overtaken_is_given_up(running):
     with machines("takeover-overtaken"):
         two_machines()
@@ -99,6 +136,8 @@ def a_revoked_machine_closes_its_entry_port(running):
         until("the port is open", is_open)
         shell("dctl machine revoke n3")
         until("it closes", lambda: not is_open())
+        ready = on("n3", "curl -s -w '%{http_code}' http://127.0.0.1:18101/readyz")
+        check("because the certificate is revoked" in ready and ready.endswith("503"), ready)
         shell(f"dctl machine certificate operator --host {ADDRESSES['n3']} --to /mnt/home/new")
         on("n3", f"""for x in pem key; do
                          cp {files}.$x old.$x; cat /mnt/home/new/operator.$x >{files}.$x
@@ -180,6 +219,7 @@ def a_former_platform_does_not_copy_over_its_successor(running):
 
 
 main(a_member_that_may_run_the_service_prevents_its_restore,
+     a_restore_cuts_off_a_former_member_or_says_that_it_cannot,
      a_restore_that_another_has_overtaken_is_given_up, a_revoked_machine_closes_its_entry_port,
      a_former_machine_stops_what_was_restored_elsewhere, a_former_machine_is_not_its_namesake,
      a_former_platform_does_not_copy_over_its_successor)

@@ -21,6 +21,8 @@ struct takeover {
     bool shares;            /* it runs here already, and may do so beside other instances */
     machine_cluster *blueprint;
     CERT(Revocations) * revocations;
+    struct trust_certificate *issued;
+    size_t n_issued;
 };
 
 static size_t n_machines(const struct takeover *t)
@@ -58,6 +60,7 @@ static int look(struct dctl *d, struct takeover *t, struct chassis_error *err)
     }
     t->shares = t->placed_here && present != NULL && !present->replicated;
     CHASSIS_TRY(trust_list(d, &t->revocations, err));
+    CHASSIS_TRY(trust_issued(d, &t->issued, &t->n_issued, err));
     return machine_status(d, d->target, &t->blueprint, err);
 }
 
@@ -65,6 +68,12 @@ static enum standing standing_of(const struct takeover *t, const char *machine)
 {
     if (machine_find(t->blueprint, machine) != NULL) {
         return MEMBER;
+    }
+    /* A name stays on the list when its machine is added again. */
+    for (const struct trust_certificate *c = t->issued; c < t->issued + t->n_issued; c++) {
+        if (strcmp(c->id.machine, machine) == 0 && !trust_list_covers(t->revocations, &c->id)) {
+            return MISSING;
+        }
     }
     for (size_t i = 0; i < t->revocations->n_revocations; i++) {
         if (strcmp(t->revocations->revocations[i]->name, machine) == 0) {
@@ -153,13 +162,15 @@ static int cut_off_rivals(struct dctl *d, const struct takeover *t, const deploy
                           struct chassis_error *err)
 {
     CERT(RevokeRequest) req = CERT_INIT(REVOKE_REQUEST);
-    bool has_rivals = t->source == NULL, trusted = t->source == NULL, others_go_on = false;
+    bool has_rivals = t->source == NULL, others_go_on = false;
+    const char *trusted = NULL; /* a rival whose certificates are good */
     for (size_t i = 0; i < n_machines(t); i++) {
         const deploy_result *m = t->current->machines[i];
+        enum standing standing = standing_of(t, m->machine);
         if (is_rival(d, t, m)) {
             has_rivals = true;
-            trusted = trusted || standing_of(t, m->machine) == MISSING;
-        } else if (may_run_elsewhere(d, m)) {
+            trusted = standing == MISSING ? m->machine : trusted;
+        } else if (may_run_elsewhere(d, m) && standing != REVOKED) {
             others_go_on = true;
         }
     }
@@ -171,7 +182,14 @@ static int cut_off_rivals(struct dctl *d, const struct takeover *t, const deploy
         return 0;
     }
     req.name = MACHINE_TEXT(d, APP_HOLDER_PREFIX "%s", t->service);
-    if (trusted && !others_go_on && trust_revoke(d, &req, NULL, err) != 0) {
+    if (others_go_on && trusted != NULL) {
+        dctl_printf(d->err,
+                    "dctl: %s keeps its certificates, because it also runs on other machines: run "
+                    "dctl machine revoke %s, or that machine takes calls with its old data if it "
+                    "returns\n",
+                    t->service, trusted);
+    } else if (!others_go_on && (trusted != NULL || t->source == NULL) &&
+               trust_revoke(d, &req, NULL, err) != 0) {
         return chassis_error_wrap(err, "revoke the former certificates of %s", t->service);
     }
     return 0;
