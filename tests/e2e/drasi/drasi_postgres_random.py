@@ -158,7 +158,7 @@ def one_seed(running, seed, rounds):
             shop.rest.dctl("sources", "load", "shop")
         elif accident == "kill":
             shop.rest.node.kill()
-            shop.rest.node.start()
+            shop.rest.node.start(150)  # a third kill within a minute makes a node apply its whole log again
         judge.catch_up()
     note(f"{shop.loads()} loads, {shop.copies()} single tables")
     check(judge.events > rounds,
