@@ -87,9 +87,10 @@ def produce(cluster, pdf, created, stop):
 
 def judge(cluster, catalyst, created):
     hub = Hub(cluster.nodes[0])
+    limit_s = 300 + len(created) / 100  # on a slow machine, half of them are still queued
     wait_for("the end of all", lambda: all(
         hub.metric("draco_running") == 0 and not hub.executions(status=status)
-        for status in ("Processing", "Queued", "Processing")), 300, 0.25)
+        for status in ("Processing", "Queued", "Processing")), limit_s, 0.25)
     found = {e["executionId"]: e for e in hub.executions()}
     with open(f"{cluster.directory}/runs", encoding="ascii") as f:
         runs = collections.Counter(f.read().split())
