@@ -289,7 +289,29 @@ def a_cluster_made_by_hand_is_adopted(running):
               "a machine with the packages replaces the first")
 
 
+def a_restart_spares_the_last_majority(running):
+    with machines("machine-restart"):
+        first_machine("blueprint")
+        for host in ("n2", "n3"):
+            install(host, "blueprint")
+            shell(f"dctl machine add {at(host)} --ssh root@{host}", seconds=300)
+        until("three voters", one_may_fail)
+        on("n3", "systemctl disable --now draft-blueprint")
+        until("one is missing", lambda: one_may_fail() is False)
+        # The steps on a machine need packages, and more of systemd than the hosts have.
+        more = Path("/mnt/more")
+        more.mkdir()
+        for name, line in (("systemd-run", 'echo "$*" >>/mnt/steps'),
+                           ("dpkg-query", "echo draft draft-blueprint 0.7.0 amd64 installed"),
+                           ("systemctl", '[ "$1" = show ] || [ -e "/run/$3.enabled" ]')):
+            (more / name).write_text(f"#!/bin/sh\n{line}\n")
+            (more / name).chmod(0o755)
+        refused(None, "PATH=/mnt/more:$PATH dctl machine restart --ready-within 2s",
+                "because blueprint on n3 does not answer")
+        check("restart_now" not in shell("cat /mnt/steps"), "no machine was restarted")
+
+
 main(interrupted_commands_are_run_again, invitations_work_once_and_in_their_time,
      machines_are_replaced_and_removed, certificates_are_signed_and_renewed, an_authority_of_ones_own,
-     a_cluster_made_by_hand_is_adopted,
+     a_cluster_made_by_hand_is_adopted, a_restart_spares_the_last_majority,
      a_machine_joins_while_add_runs_again)

@@ -3,12 +3,14 @@
 import json
 import os
 import re
+import socketserver
+import threading
 from pathlib import Path
 
 import lib  # noqa: F401
 import hosts
 from deployer import Deployer
-from e2e import check, dctl, dctl_ok, main, processes, wait_for
+from e2e import check, dctl, dctl_ok, main, processes, run, wait_for
 
 hosts.enter()
 
@@ -153,6 +155,49 @@ def a_first_deployment_names_the_risks_of_a_program(running):
           "a worker on one machine, or with local_data, has neither risk")
 
 
+def a_program_is_judged_by_its_own_requests(running):
+    """HAProxy's table also has the instances of other machines, at the same port."""
+    class Proxy(socketserver.StreamRequestHandler):
+        address, failures = "", 0
+
+        def handle(self):
+            self.rfile.readline()
+            Proxy.failures += 100
+            columns = ["0"] * 75
+            columns[43], columns[73] = str(Proxy.failures), Proxy.address  # hrsp_5xx and addr
+            self.wfile.write(",".join(columns).encode() + b"\n\n")
+
+    deployer = Deployer(running)
+    (deployer.folder / "web").mkdir()
+    deployer.describe("web", directory="web", command="/usr/bin/python3 -m http.server 8090", route="/",
+                      libraries="release", watch="5s")
+    os.makedirs("/var/lib/draft/fuse/haproxy")
+    proxy = socketserver.UnixStreamServer("/var/lib/draft/fuse/haproxy/runtime.sock", Proxy)
+    threading.Thread(target=proxy.serve_forever, daemon=True).start()
+
+    def deploy(failing):
+        Proxy.address = failing
+        (deployer.folder / "web/page").write_text(failing)
+        return deployer.dctl("deploy", "production")
+
+    for elsewhere in ("192.0.2.1:8090", "127.0.0.2:8091"):
+        done = deploy(elsewhere)
+        check(done.code == 0 and "no HAProxy" not in done.out, f"{elsewhere} is not it: {done.out}")
+    done = deploy("127.0.0.2:8090")
+    check(done.code != 0 and "calls failed" in done.out, f"any address of this machine is: {done.out}")
+
+
+def the_newest_fifty_commands_are_kept(running):
+    deployer = Deployer(running)
+    deployer.deploy(1)
+    env = {"PATH": f"{deployer.folder}:{deployer.board.env['PATH']}"}
+    for n in range(52):  # the machine cannot run them, but they are recorded first
+        run([f"{processes.BIN}/dctl", "deploy", "exec", f"--endpoint={deployer.at}", "production", "echo",
+             "--", f"job{n}"], cwd=deployer.folder, env=env)
+    listed = re.findall(r"job(\d+)", deployer.ok("deploy", "list", "production", "--commands").out)
+    check(sorted(map(int, listed)) == list(range(2, 52)), listed)
+
+
 def a_function_that_the_machine_lacks_is_named(running):
     """The program is linked with a later revision of zlib, and does not call the function at its start."""
     deployer = Deployer(running)
@@ -254,5 +299,6 @@ def dctl_tells_clusters_apart_without_tls(running):
 main(a_new_secret_counts_once_it_is_committed, a_service_stays_with_its_data, an_older_commit_is_named,
      what_a_release_lacks_is_named, a_context_keeps_its_platform, an_older_gate_is_named,
      a_program_stays_with_its_files, a_first_deployment_names_the_risks_of_a_program,
-     a_service_stays_with_its_sqlite_file,
+     a_service_stays_with_its_sqlite_file, a_program_is_judged_by_its_own_requests,
+     the_newest_fifty_commands_are_kept,
      a_function_that_the_machine_lacks_is_named, dctl_tells_clusters_apart_without_tls)

@@ -87,7 +87,7 @@ def produce(cluster, pdf, created, stop):
 
 def judge(cluster, catalyst, created):
     hub = Hub(cluster.nodes[0])
-    limit_s = 300 + len(created) / 100  # on a slow machine, half of them are still queued
+    limit_s = 300 + len(created) / 100  # a slow machine may still have a long queue
     wait_for("the end of all", lambda: all(
         hub.metric("draco_running") == 0 and not hub.executions(status=status)
         for status in ("Processing", "Queued", "Processing")), limit_s, 0.25)
