@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(draft VERSION 0.7.0 LANGUAGES C)
+project(draft VERSION 0.8.0 LANGUAGES C)
 
 set(DRAFT_TREE TRUE) # not seen by a project that takes Draft in
 list(PREPEND CMAKE_MODULE_PATH "${PROJECT_SOURCE_DIR}/cmake")
