@@ -49,6 +49,7 @@ static void nothing_is_overwritten(void **state)
 
     const char *cmake = test_printf("%s# chassis_service(NAME a-b)", text_of("CMakeLists.txt"));
     const char *yaml = text_of("draft.yaml");
+    assert_contains(yaml, "\"*.cc\", \"*.cpp\", \"*.cxx\", \"*.hh\", \"*.hpp\"");
     test_write_file(test_path("CMakeLists.txt"), V(cmake));
     assert_ok(mkdir("a-b", 0755));
     test_write_file(test_path("a-b/a_b_test.c"), V("mine"));
