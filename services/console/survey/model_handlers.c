@@ -140,6 +140,10 @@ static void judge_handler(struct judge *j, const char *service, const struct sur
         f.since_ns = time_of(j, h->oldest_age_ns);
         f.advice =
             "Look for a deadlock, a wait without a limit, or a missing reply. Then restart it.";
+        if (h->kind == SURVEY_METHOD) {
+            f.advice = JUDGE_TEXT(j, "%s To see a deadlock: dctl stack %s", f.advice,
+                                  judge_operand(j, service));
+        }
         f.origin = (struct survey_origin){SURVEY_HANGING, .service = service};
         judge_add(j, f);
     }

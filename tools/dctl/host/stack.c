@@ -13,16 +13,17 @@ enum { BUILD_ID_DIGITS_MIN = 8, TOOL_MS = 60000 };
 /* The tools must not translate their output, nor ask a debuginfod. */
 static char *no_variables[] = {NULL};
 
-/* "" if the line has no such key. */
+/* "" if the line has no such key. The last one counts, because the text of an exception comes first. */
 static const char *value_of(const char *line, const char *key)
 {
+    const char *value = "";
     for (const char *p = line; (p = strstr(p, key)) != NULL;) {
         p += strlen(key);
         if (*p == '=' || strncmp(p, "\":", 2) == 0) {
-            return p + strspn(p, "\":= ");
+            value = p + strspn(p, "\":= ");
         }
     }
-    return "";
+    return value;
 }
 
 static bool is_offset(const char *text)

@@ -183,7 +183,7 @@ static void print_stack(struct instance *in, const struct stack *stack)
     const char *program = dctl_service_program(&d->arena, &in->started, in->s->options->path);
     char *text = program != NULL ? stack_resolve(d, stack, program, &err) : NULL;
     if (err.code != 0) {
-        voice_say(&in->voice, "no lines for this crash: %s", chassis_error_text(&err));
+        voice_say(&in->voice, "no lines for this stack: %s", chassis_error_text(&err));
     }
     while (text != NULL) {
         voice_say(&in->voice, "%s", strsep(&text, "\n"));

@@ -10,7 +10,7 @@
 #include "host/stack.h"
 #include "trace.h"
 
-enum { LINE_BYTES_MAX = 32 << 10 };
+enum { LINE_BYTES_MAX = 32 << 10, RECORDS_MAX = 2000, STACKS_MAX = 32, LOGS_MS = 10000 };
 
 struct report {
     struct dctl *d;
@@ -79,6 +79,62 @@ static void add_end(struct report *r, const struct dctl_part *part,
     chassis_buf_fini(&line);
 }
 
+/* The newest record of each stack in a log, oldest first. */
+struct logged_stacks {
+    const char *records[STACKS_MAX];
+    size_t n;
+};
+
+/* The frames are the last member of a record. */
+static const char *find_frames(const char *record)
+{
+    const char *frames = strstr(record, ",\"frames\":\"");
+    return frames != NULL ? frames : "";
+}
+
+static void keep_stack(struct logged_stacks *all, const char *record)
+{
+    size_t kept = 0;
+    for (size_t i = all->n == STACKS_MAX ? 1 : 0; i < all->n; i++) {
+        if (strcmp(find_frames(all->records[i]), find_frames(record)) != 0) {
+            all->records[kept++] = all->records[i];
+        }
+    }
+    all->records[kept] = record;
+    all->n = kept + 1;
+}
+
+static bool on_records(struct dctl_follower *f, const void *message, struct chassis_view encoded)
+{
+    const Draft__Process__V1__LogsResponse *logs = message;
+    for (size_t i = 0; i < logs->n_records; i++) {
+        if (find_frames(logs->records[i])[0] != '\0') {
+            keep_stack(f->data, chassis_arena_strdup(&f->d->arena, logs->records[i]));
+        }
+    }
+    return true;
+}
+
+/* Adds the exceptions and hanging calls in the log that the instance keeps in memory. */
+static void add_logged_stacks(struct report *r, const struct dctl_part *part)
+{
+    Draft__Process__V1__LogsRequest request = DRAFT__PROCESS__V1__LOGS_REQUEST__INIT;
+    const struct chassis_call_options options = dctl_call_options(r->d, LOGS_MS);
+    struct logged_stacks all = {0};
+    struct dctl_follower follower = {.message = on_records, .d = r->d, .data = &all};
+    struct chassis_error why = {0};
+    char level[] = "warn";
+    request.last = RECORDS_MAX;
+    request.level = level;
+    if (dctl_follow(r->d, &process_service_logs_method, &request, &options, &follower, &why) != 0) {
+        dctl_printf(r->d->err, "dctl: the log of %s is left out: %s\n", part->address,
+                    chassis_error_text(&why));
+    }
+    for (size_t i = 0; i < all.n; i++) {
+        add_record(r, part->name, chassis_view_str(all.records[i]));
+    }
+}
+
 static int read_instances(struct report *r, const char *service, struct chassis_error *err)
 {
     struct dctl *d = r->d;
@@ -97,6 +153,7 @@ static int read_instances(struct report *r, const char *service, struct chassis_
         for (size_t i = 0; i < look->n_unclean_ends; i++) {
             add_end(r, part, look->unclean_ends[i]);
         }
+        add_logged_stacks(r, part);
     }
     return 0;
 }
@@ -116,7 +173,8 @@ static int cmd_stack(struct dctl *d, int argc, char **argv, struct chassis_error
     }
     if (r.crashes->first == NULL && r.exit_code == DCTL_OK) {
         const char *hint = argc == 0 ? "; dctl stack SERVICE asks the running instances" : "";
-        return chassis_error_set(err, CHASSIS_NOT_FOUND, "found no record of a crash%s", hint);
+        return chassis_error_set(err, CHASSIS_NOT_FOUND,
+                                 "found no record of a crash, an exception or a deadlock%s", hint);
     }
     if (d->format != DCTL_TABLE) {
         dctl_print(d, r.crashes, NULL);
@@ -132,9 +190,9 @@ static const struct dctl_option stack_options[] = {
 };
 
 const struct dctl_command dctl_stack_commands[] = {
-    {"stack", "[SERVICE]", "Show the function, file and line at which a service has crashed.",
-     "Asks each instance for the last crash before its start. Without SERVICE it reads the crash\n"
-     "records of a log from standard input. Needs addr2line and readelf.",
+    {"stack", "[SERVICE]", "Show the function, file and line of a crash, an exception or a deadlock.",
+     "Asks each instance for the last crash before its start, and for the stacks in its recent log.\n"
+     "Without SERVICE it reads a log from standard input. Needs addr2line and readelf.",
      0, 1, stack_options, cmd_stack},
     {0},
 };
