@@ -1,6 +1,7 @@
 #include "consensus/proposal.h"
 
 #include "base/assert.h"
+#include "consensus/timeout.h"
 
 static void run_done(struct chassis_task *task)
 {
@@ -12,7 +13,7 @@ static void release(struct chassis_consensus *n, struct chassis_proposal *p)
 {
     uint32_t held = proposal_state(p)->held_bytes;
     if (held != 0) {
-        uint64_t timeout = p->timeout_ns != 0 ? p->timeout_ns : 10 * CHASSIS_NS_PER_S;
+        uint64_t timeout = consensus_timeout_ns(p->timeout_ns, 10);
         uint64_t accepted = proposal_state(p)->deadline_ns - timeout;
         chassis_histogram_observe(n->metrics.proposal, (double)(node_now(n) - accepted) / 1e9);
     }

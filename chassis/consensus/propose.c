@@ -9,6 +9,7 @@
 #include "consensus/digest.h"
 #include "consensus/peers/peer.h"
 #include "consensus/space.h"
+#include "consensus/timeout.h"
 #include "os/os.h"
 
 enum { ROUND_FORWARDED_MAX = 65536, GATHERED_MAX = 256 };
@@ -50,7 +51,7 @@ static void accept(struct chassis_consensus *n, struct chassis_proposal *p)
 {
     struct proposal_state *s = proposal_state(p);
     s->sequence = ++n->next_sequence;
-    s->deadline_ns = node_now(n) + (p->timeout_ns != 0 ? p->timeout_ns : 10 * CHASSIS_NS_PER_S);
+    s->deadline_ns = node_now(n) + consensus_timeout_ns(p->timeout_ns, 10);
     proposal_enqueue(n, p);
     const char *why = "this node is shutting down";
     int rc =

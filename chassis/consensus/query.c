@@ -2,6 +2,7 @@
 
 #include "base/view.h"
 #include "consensus/peers/peer.h"
+#include "consensus/timeout.h"
 
 struct query_state {
     struct chassis_list link;
@@ -78,7 +79,7 @@ static void on_query(struct chassis_task *task)
     }
     s->sequence = ++n->next_sequence;
     s->peer = leader_only ? n->leader : s->peer;
-    s->deadline_ns = node_now(n) + (a->timeout_ns != 0 ? a->timeout_ns : 2 * CHASSIS_NS_PER_S);
+    s->deadline_ns = node_now(n) + consensus_timeout_ns(a->timeout_ns, 2);
     struct frame_message m = {.type = leader_only ? FRAME_ASK : FRAME_ASK_NODE,
                               .boot = n->identity.boot,
                               .sequence = s->sequence,

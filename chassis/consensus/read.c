@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "consensus/peers/peer.h"
+#include "consensus/timeout.h"
 
 /* A read waiting, here or on a follower that asked us. */
 struct read_item {
@@ -78,7 +79,7 @@ static void on_read(struct chassis_task *task)
     struct chassis_read *r = chassis_container_of(task, struct chassis_read, task);
     struct read_item *i = (struct read_item *)(void *)r->internal;
     struct chassis_consensus *n = i->node;
-    i->deadline_ns = node_now(n) + (r->timeout_ns != 0 ? r->timeout_ns : 10 * CHASSIS_NS_PER_S);
+    i->deadline_ns = node_now(n) + consensus_timeout_ns(r->timeout_ns, 10);
     chassis_list_append(&n->reads_waiting, &i->link);
     if (n->closing || n->self->removing || n->members.removed) {
         finish(n, i, CHASSIS_SHUTTING_DOWN, "this node is shutting down");

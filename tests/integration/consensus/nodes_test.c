@@ -243,7 +243,10 @@ static void without_a_majority_nothing_is_acknowledged(void **state)
     unsigned lead = leader();
     rig_stop((lead + 1) % 3);
     rig_stop((lead + 2) % 3);
+    static struct rig_read endless = {.r.done = rig_read_done, .r.timeout_ns = UINT64_MAX};
+    chassis_consensus_read(rig.nodes[lead].node, &endless.r);
     int rc = rig_propose(lead, "a=1", "", 1500, NULL);
+    assert_false(endless.done);
     assert_true(rc == CHASSIS_OUTCOME_UNKNOWN || rc == CHASSIS_NO_QUORUM);
     struct rig_read r = {.r.done = rig_read_done, .r.timeout_ns = CHASSIS_NS_PER_S};
     chassis_consensus_read(rig.nodes[lead].node, &r.r);
