@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
+#include "base/utf8.h"
 #include "metrics/series.h"
 
 pthread_mutex_t chassis_metrics_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -56,13 +57,22 @@ static void check_family(const char *name, enum chassis_metrics_kind kind)
     CHASSIS_PANIC("unknown kind %d of metric '%s'", (int)kind, name);
 }
 
+/* A byte that is not UTF-8 becomes U+FFFD, because Prometheus would refuse the whole page for it. */
 void chassis_metrics_escape(const char *text, bool quoted, struct chassis_buf *out)
 {
-    for (const char *p = text; *p != '\0'; p++) {
-        if (*p == '\\' || *p == '\n' || (quoted && *p == '"')) {
+    struct chassis_view all = chassis_view_str(text);
+    for (size_t at = 0; at < all.len;) {
+        const uint8_t *p = all.data + at;
+        size_t n = chassis_utf8_len(p, all.len - at);
+        if (n == 0) {
+            chassis_utf8_append(0xfffd, out);
+        } else if (*p == '\\' || *p == '\n' || (quoted && *p == '"')) {
             chassis_buf_append_byte(out, '\\');
+            chassis_buf_append_byte(out, *p == '\n' ? 'n' : *p);
+        } else {
+            chassis_buf_append(out, p, n);
         }
-        chassis_buf_append_byte(out, *p == '\n' ? 'n' : (uint8_t)*p);
+        at += n != 0 ? n : 1;
     }
 }
 

@@ -1,8 +1,8 @@
 /* The hot path: adding, setting and observing, all relaxed atomics and no lock. */
 #include <math.h>
 #include <string.h>
+#include <sys/param.h>
 
-#include "base/assert.h"
 #include "metrics/registry.h"
 
 void chassis_counter_add(struct chassis_counter *counter, uint64_t n)
@@ -71,8 +71,8 @@ uint64_t chassis_histogram_count(const struct chassis_histogram *histogram)
  * the last bound, and 0 without observations. */
 double chassis_histogram_quantile(const struct chassis_histogram *histogram, double quantile)
 {
-    CHASSIS_ASSERT(quantile >= 0 && quantile <= 1);
-    double rank = quantile * (double)chassis_histogram_count(histogram);
+    double rank =
+        (quantile > 0 ? MIN(quantile, 1) : 0) * (double)chassis_histogram_count(histogram);
     double below = 0;
     for (size_t i = 0; i < histogram->n_bounds; i++) {
         double here = (double)atomic_load_explicit(&histogram->buckets[i], memory_order_relaxed);

@@ -38,6 +38,9 @@ static void label_values_and_help_are_escaped(void **state)
     chassis_counter("odd_total", "A \\ and\na new line.", labels, 2);
     assert_contains(test_metrics(), "\nodd_total{a=\"x\\\\y\\\"z\\nw\",b=\"\"} 0\n");
     assert_contains(test_metrics(), "# HELP odd_total A \\\\ and\\na new line.\n");
+    struct chassis_label of_a_caller[] = {{"a", "\xc3\xa4 \xe4"}, {"b", NULL}};
+    chassis_counter("odd_total", "Odd.", of_a_caller, 2);
+    assert_contains(test_metrics(), "\nodd_total{a=\"\xc3\xa4 \xef\xbf\xbd\",b=\"\"} 0\n");
 }
 
 static void a_histogram_counts_what_is_at_or_below_each_bound(void **state)
@@ -60,6 +63,8 @@ static void a_histogram_counts_what_is_at_or_below_each_bound(void **state)
     assert_true(chassis_histogram_quantile(h, 0.6) == 2);
     assert_true(chassis_histogram_quantile(h, 0.7) == 3);
     assert_true(chassis_histogram_quantile(h, 1) == 4);
+    assert_true(chassis_histogram_quantile(h, 99) == 4);
+    assert_true(chassis_histogram_quantile(h, NAN) == 0);
 }
 
 static int64_t read_number(void *data)
