@@ -4,6 +4,7 @@
 #define CHASSIS_CXX_SQL_HPP
 
 extern "C++" {
+#include <string>
 #include <string_view>
 #include <type_traits>
 
@@ -38,39 +39,65 @@ template <typename T> chassis_sql_items chassis_sql_list_(const T *items, size_t
             }};
 }
 
-/* Owns the array of a query's values. Texts and the items of lists are borrowed. */
-template <size_t N> class chassis_sql_statement_
+/* The text or a value of a query, and whether it ends with the expression that makes the query. */
+struct chassis_sql_argument_ {
+    template <typename T> chassis_sql_argument_(const T &given)
+    {
+        if constexpr (std::is_same_v<T, chassis_sql_items>) {
+            value = chassis_sql_items_(&given);
+        } else {
+            value = chassis_sql_value_(given);
+            ends_with_nul = std::is_convertible_v<const T &, const char *>;
+        }
+    }
+    template <typename T> chassis_sql_argument_(const T &&given) : chassis_sql_argument_(given)
+    {
+        temporary = true;
+    }
+
+    chassis_sql_value value = {};
+    bool temporary = false, ends_with_nul = false;
+};
+
+/* Owns the array of a query's values, and a copy of each temporary text. Named texts, bytes and the
+ * items of lists are borrowed. */
+template <typename... T> class chassis_sql_statement_
 {
   public:
-    template <typename... T>
-    explicit chassis_sql_statement_(const char *text, const T &...values) : text_(text)
+    explicit chassis_sql_statement_(chassis_sql_argument_ text,
+                                    std::conditional_t<true, chassis_sql_argument_, T *>... values)
     {
+        text.temporary = text.temporary || !text.ends_with_nul;
+        add(text);
         (add(values), ...);
     }
     chassis_sql_statement_(const chassis_sql_statement_ &) = delete;
     operator chassis_sql_query() const
     {
-        return {text_, values_, n_};
+        return chassis_sql_query_(values_, n_);
     }
 
   private:
-    template <typename T> void add(const T &value)
+    void add(const chassis_sql_argument_ &argument)
     {
-        values_[n_++] = chassis_sql_value_(value);
-    }
-    void add(const chassis_sql_items &list)
-    {
-        lists_[n_] = list;
-        add(chassis_sql_items_(&lists_[n_]));
+        chassis_sql_value value = argument.value;
+        if (value.type == CHASSIS_SQL_ITEMS) {
+            lists_[n_] = *value.items;
+            value.items = &lists_[n_];
+        } else if (value.type == CHASSIS_SQL_TEXT && argument.temporary) {
+            texts_[n_].assign(reinterpret_cast<const char *>(value.view.data), value.view.len);
+            value.view = chassis_view(texts_[n_].c_str(), value.view.len);
+        }
+        values_[n_++] = value;
     }
 
-    const char *text_;
     size_t n_ = 0;
-    chassis_sql_value values_[N + 1] = {};
-    chassis_sql_items lists_[N + 1] = {};
+    chassis_sql_value values_[sizeof...(T) + 1] = {}; /* the text comes first */
+    chassis_sql_items lists_[sizeof...(T) + 1] = {};
+    std::string texts_[sizeof...(T) + 1];
 };
 template <typename... T>
-chassis_sql_statement_(const char *, const T &...) -> chassis_sql_statement_<sizeof...(T)>;
+chassis_sql_statement_(const char *, const T &...) -> chassis_sql_statement_<T...>;
 }
 
 #undef CHASSIS_SQL
