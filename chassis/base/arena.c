@@ -128,7 +128,7 @@ char *chassis_arena_strndup(struct chassis_arena *arena, const void *text, size_
 
 char *chassis_arena_strdup(struct chassis_arena *arena, const char *text)
 {
-    return chassis_arena_strndup(arena, text, strlen(text));
+    return text != NULL ? chassis_arena_strndup(arena, text, strlen(text)) : NULL;
 }
 
 char *chassis_arena_printf(struct chassis_arena *arena, const char *format, ...)

@@ -90,7 +90,7 @@ void chassis_buf_append_view(struct chassis_buf *buf, struct chassis_view view)
 
 void chassis_buf_append_str(struct chassis_buf *buf, const char *text)
 {
-    chassis_buf_append(buf, text, strlen(text));
+    chassis_buf_append_view(buf, chassis_view_str(text));
 }
 
 /* The functions that grow a buffer are out of line, so that the usual paths save no registers. */

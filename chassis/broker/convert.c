@@ -59,6 +59,10 @@ static void add_time(struct encoding *e, int64_t time_ns)
     google__protobuf__timestamp__init(v->ce_timestamp);
     v->ce_timestamp->seconds = time_ns / (int64_t)CHASSIS_NS_PER_S;
     v->ce_timestamp->nanos = (int32_t)(time_ns % (int64_t)CHASSIS_NS_PER_S);
+    if (v->ce_timestamp->nanos < 0) { /* they count forward, also before 1970 */
+        v->ce_timestamp->seconds--;
+        v->ce_timestamp->nanos += (int32_t)CHASSIS_NS_PER_S;
+    }
 }
 
 static bool is_text(struct chassis_view data, struct chassis_view type)
@@ -102,7 +106,10 @@ static int check(const struct chassis_event *event, struct chassis_error *err)
     for (size_t i = 0; i < sizeof texts / sizeof texts[0] + event->n_attributes; i++) {
         size_t fixed = sizeof texts / sizeof texts[0];
         struct chassis_view v = i < fixed ? texts[i] : event->attributes[i - fixed].value;
-        if (v.len != 0 && !chassis_utf8_valid(v)) {
+        struct chassis_view name =
+            i < fixed ? chassis_view(NULL, 0) : event->attributes[i - fixed].name;
+        if (v.len != 0 &&
+            (!chassis_utf8_valid(v) || (name.len != 0 && !chassis_utf8_valid(name)))) {
             return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                      "an attribute of the event is not UTF-8 text");
         }

@@ -1,12 +1,14 @@
 /* Messages as the data of events. */
 #include <chassis/plugin/broker.h>
 
+#include "base/default_arena.h"
 #include "base/view.h"
 #include "proto/message.h"
 
 int chassis_event_set(struct chassis_event *event, const void *message, struct chassis_arena *arena,
                       struct chassis_error *err)
 {
+    CHASSIS_TRY(arena_use_default(&arena, err));
     struct chassis_buf json = {0};
     int rc = chassis_to_json(message, &json, err);
     char *copy = rc == 0 ? chassis_arena_strndup(arena, json.data, json.len) : NULL;
@@ -35,6 +37,7 @@ static bool has_format(struct chassis_view type, const char *format)
 int chassis_event_get(const struct chassis_event *event, void *message, struct chassis_arena *arena,
                       struct chassis_error *err)
 {
+    CHASSIS_TRY(arena_use_default(&arena, err));
     const ProtobufCMessageDescriptor *type = ((const ProtobufCMessage *)message)->descriptor;
     struct chassis_view content = event->content_type;
     void *read = NULL;

@@ -9,6 +9,7 @@
 #include "os/os.h"
 #include "rpc/child.h"
 #include "rpc/context.h"
+#include "rpc/exceptions.h"
 #include "rpc/span.h"
 
 enum { TYPE_SIZE = 256 };
@@ -88,6 +89,18 @@ int broker_publish_traced(struct chassis_broker *broker, const struct chassis_ev
 
 /* ---- handling ---- */
 
+struct handler_call {
+    chassis_event_fn handler;
+    const struct chassis_event *event;
+    void *data;
+};
+
+static int invoke_handler(void *data, struct chassis_error *err)
+{
+    const struct handler_call *call = data;
+    return call->handler(call->event, call->data);
+}
+
 int broker_run_handler(const struct chassis_event *event, const char *group,
                        chassis_event_fn handler, void *data, struct handler_stats *stats)
 {
@@ -107,7 +120,7 @@ int broker_run_handler(const struct chassis_event *event, const char *group,
     given.group = chassis_view_str(group != NULL ? group : "");
     struct handler_run run;
     handler_stats_begin(stats, &run, chassis_os_monotonic_ns());
-    int rc = handler(&given, data);
+    int rc = rpc_run_catching(invoke_handler, &(struct handler_call){handler, &given, data}, NULL);
     uint64_t now_ns = chassis_os_monotonic_ns();
     handler_stats_end(stats, &run, now_ns);
     if (rc == 0) {

@@ -8,6 +8,7 @@
 
 #include "base/array.h"
 #include "base/assert.h"
+#include "base/default_arena.h"
 #include "base/prng.h"
 #include "base/siphash.h"
 #include "base/view.h"
@@ -391,7 +392,13 @@ int chassis_cache_command(struct chassis_cache *cache, const struct chassis_view
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "commands need Redis: set caches.%s.url", cache->name);
     }
-    rc = cache_redis_command(cache->redis, words, n_words, arena, ret_reply, err);
+    struct chassis_arena full = {0}; /* enough for a reply that is an integer */
+    struct chassis_cache_reply ignored;
+    if (arena_use_default(&arena, NULL) != 0) {
+        arena = &full;
+    }
+    rc = cache_redis_command(cache->redis, words, n_words, arena,
+                             ret_reply != NULL ? ret_reply : &ignored, err);
     rpc_call_child_failed(chassis_current(), rc, chassis_view(NULL, 0));
     return rc;
 }

@@ -94,7 +94,7 @@ static void unary_client(const struct codegen_method *m, struct chassis_buf *out
         "    int rc = chassis_client_call_sync(client, &%s_method, req, options, "
         "arena,\n"
         "                                      &response, err);\n"
-        "    if (rc == 0) {\n"
+        "    if (rc == 0 && ret_response != NULL) {\n"
         "        *ret_response = (%s *)response;\n"
         "    }\n"
         "    return rc;\n"

@@ -17,6 +17,7 @@
 #include "os/os.h"
 #include "os/files.h"
 #include "rpc/context.h"
+#include "rpc/exceptions.h"
 
 enum {
     WALK_FILES_MAX = 16,
@@ -358,13 +359,18 @@ static void report_stopped(struct chassis_job *job)
     (void)send_report(job, &report, &ignored);
 }
 
+static int invoke_extension(void *data, struct chassis_error *err)
+{
+    struct chassis_job *job = data;
+    return job->options->extension.run(job, job->options->extension.data);
+}
+
 /* The signal that stops an agent often reaches the work, too. So a failure then says nothing. */
 static int run(struct chassis_job *job)
 {
-    const struct chassis_extension *extension = &job->options->extension;
     job->outcome = WORK_BEGUN;
     struct chassis_call *before = chassis_current_swap(job->context);
-    int rc = extension->run(job, extension->data);
+    int rc = rpc_run_catching(invoke_extension, job, &job->error);
     chassis_current_swap(before);
     chassis_call_ref(job->context); /* the agent may still cancel it */
     chassis_context_end(job->context, rc);

@@ -250,17 +250,24 @@ static size_t query_len(const struct chassis_call *call)
     return call->ops->end == http_ops_route.end ? of(call)->n_query : 0;
 }
 
-/* Any other call then ends with INTERNAL. */
-static bool check_is_route(struct chassis_call *call)
+/* Whether the answer can begin with this status. If not, the call will end with INTERNAL. */
+static bool check_status(struct chassis_call *call, unsigned status)
 {
-    if (call->ops == &http_ops_route) {
+    struct chassis_error why;
+    if (call->ops != &http_ops_route) {
+        chassis_error_set(
+            &why, CHASSIS_INTERNAL,
+            "chassis_http_answer and chassis_http_begin are for HTTP routes: in a method, use "
+            "chassis_call_set_http_status, and google.api.HttpBody for a body that is no JSON");
+    } else if (status < 200 || status > 599) {
+        chassis_error_set(&why, CHASSIS_INTERNAL, "%u is no HTTP status from 200 to 599%s", status,
+                          status == 101 ? ": the chassis serves no WebSockets" : "");
+    } else if (http_is_now(of(call), http_begun)) {
+        chassis_error_set(&why, CHASSIS_INTERNAL,
+                          "the status %u comes after chassis_http_begin has sent one", status);
+    } else {
         return true;
     }
-    struct chassis_error why;
-    chassis_error_set(
-        &why, CHASSIS_INTERNAL,
-        "chassis_http_answer and chassis_http_begin are for HTTP routes: in a method, use "
-        "chassis_call_set_http_status, and google.api.HttpBody for a body that is no JSON");
     rpc_call_refuse_answer(call, &why);
     return false;
 }
@@ -286,7 +293,6 @@ static void set_status(struct chassis_call *call, unsigned status, const char *c
                        bool begin)
 {
     struct http_exchange *x = of(call);
-    CHASSIS_ASSERT(x->route != NULL && status >= 200 && status <= 599);
     if (status >= 500) {
         rpc_span_fail(call, status == 501                    ? CHASSIS_UNIMPLEMENTED
                             : status == 502 || status == 503 ? CHASSIS_UNAVAILABLE
@@ -313,7 +319,7 @@ void chassis_http_answer(struct chassis_call *call, unsigned status, const char 
                          struct chassis_view body)
 {
     /* After the end, the reply is reported as a second answer. */
-    if (!chassis_call_ended(call) && check_is_route(call)) {
+    if (!chassis_call_ended(call) && check_status(call, status)) {
         set_status(call, status, content_type, false);
     }
     chassis_call_reply_bytes(call, body);
@@ -327,7 +333,7 @@ void chassis_http_begin(struct chassis_call *call, unsigned status, const char *
 void chassis_http_begin_sized(struct chassis_call *call, unsigned status, const char *content_type,
                               uint64_t bytes)
 {
-    if (chassis_call_ended(call) || !check_is_route(call)) {
+    if (chassis_call_ended(call) || !check_status(call, status)) {
         return;
     }
     of(call)->answer_bytes = bytes; /* read only after HTTP_HEADERS_DUE was seen under the lock */

@@ -9,6 +9,7 @@
 #include "http/internal.h"
 #include "http/protocols/rest_answer.h"
 #include "proto/rest.h"
+#include "rpc/call_impl.h"
 #include "rpc/span.h"
 
 enum {
@@ -176,12 +177,28 @@ static int enqueue(struct chassis_call *call, struct chassis_view data, bool com
     return rc;
 }
 
+static bool takes_pieces(const struct http_exchange *x)
+{
+    return http_begun(x) || http_is_cut(x);
+}
+
+static int send_piece(struct chassis_call *call, const void *message, struct chassis_view piece)
+{
+    if (message == NULL && http_is_now(of(call), takes_pieces)) {
+        return enqueue(call, piece, false);
+    }
+    struct chassis_error why;
+    chassis_error_set(&why, CHASSIS_INTERNAL,
+                      "an HTTP route sends only bytes, and only after chassis_http_begin");
+    rpc_call_refuse_answer(call, &why);
+    return why.code;
+}
+
 static int op_send(struct chassis_call *call, const void *message, struct chassis_view encoded)
 {
     struct http_exchange *x = of(call);
     if (x->route != NULL) {
-        CHASSIS_ASSERT(message == NULL);
-        return enqueue(call, encoded, false);
+        return send_piece(call, message, encoded);
     }
     struct chassis_buf data = {0};
     struct chassis_error err = {0};

@@ -200,7 +200,7 @@ void chassis_log_set_level(const char *module, enum chassis_log_level level)
 
 int chassis_log_level_parse(const char *text, enum chassis_log_level *ret_level)
 {
-    for (int i = 0; i <= CHASSIS_LOG_OFF; i++) {
+    for (int i = 0; text != NULL && i <= CHASSIS_LOG_OFF; i++) {
         if (strcmp(text, level_names[i]) == 0) {
             *ret_level = (enum chassis_log_level)i;
             return 0;

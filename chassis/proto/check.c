@@ -113,6 +113,9 @@ static bool check_message(const ProtobufCMessage *message, unsigned depth, struc
 
 int chassis_message_check(const ProtobufCMessage *message, struct chassis_error *err)
 {
+    if (message == NULL) {
+        return chassis_error_set(err, CHASSIS_MALFORMED, "the message is NULL");
+    }
     struct flaw flaw;
     if (check_message(message, 1, &flaw)) {
         return 0;

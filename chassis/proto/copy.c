@@ -4,6 +4,7 @@
 
 #include <chassis/message.h>
 
+#include "base/default_arena.h"
 #include "proto/member.h"
 
 static void *duplicate(struct chassis_arena *arena, const void *data, size_t len)
@@ -67,7 +68,7 @@ static bool copy_unknown_fields(ProtobufCMessage *message, struct chassis_arena 
 
 void *chassis_message_copy(const void *message, struct chassis_arena *arena)
 {
-    if (message == NULL) {
+    if (message == NULL || arena_use_default(&arena, NULL) != 0) {
         return NULL;
     }
     const ProtobufCMessageDescriptor *type = ((const ProtobufCMessage *)message)->descriptor;

@@ -1,4 +1,5 @@
 /* The public JSON functions of <chassis/message.h>. */
+#include "base/default_arena.h"
 #include "proto/check.h"
 #include "proto/json_parse.h"
 
@@ -16,6 +17,7 @@ int chassis_from_json(const void *descriptor, struct chassis_view json,
                       enum chassis_json_unknown unknown, struct chassis_arena *arena,
                       void **ret_message, struct chassis_error *err)
 {
+    CHASSIS_TRY(arena_use_default(&arena, err));
     ProtobufCMessage *message;
     int rc = chassis_json_parse(descriptor, parse_without_bom(json), NULL,
                                 unknown == CHASSIS_JSON_IGNORE_UNKNOWN, arena, &message, err);

@@ -6,6 +6,7 @@
 
 #include <chassis/message.h>
 
+#include "base/default_arena.h"
 #include "base/json_lex.h"
 #include "base/json_text.h"
 #include "base/utf8.h"
@@ -36,6 +37,9 @@ static int arena_full(struct chassis_error *err)
 
 static struct chassis_json *root_new(struct chassis_arena *arena, const char *bracket)
 {
+    if (arena_use_default(&arena, NULL) != 0) {
+        return NULL;
+    }
     struct document *document = chassis_arena_zalloc(arena, sizeof *document);
     struct chassis_json *json = document != NULL ? chassis_arena_alloc(arena, sizeof *json) : NULL;
     if (json != NULL) {

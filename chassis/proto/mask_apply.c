@@ -2,6 +2,7 @@
  * nothing half done, and constant messages may be parts of both sides. */
 #include <chassis/resource.h>
 
+#include "base/default_arena.h"
 #include "proto/mask.h"
 #include "proto/member.h"
 #include "proto/new.h"
@@ -192,7 +193,9 @@ ProtobufCMessage *mask_merge(const struct mask *mask, const ProtobufCMessage *fr
 int chassis_mask_apply(const struct Google__Protobuf__FieldMask *mask, const void *from, void *to,
                        struct chassis_arena *arena, struct chassis_error *err)
 {
-    const ProtobufCMessageDescriptor *type = ((const ProtobufCMessage *)to)->descriptor;
+    CHASSIS_TRY(arena_use_default(&arena, err));
+    const ProtobufCMessageDescriptor *type =
+        to != NULL ? ((const ProtobufCMessage *)to)->descriptor : NULL;
     if (type == NULL || (from != NULL && ((const ProtobufCMessage *)from)->descriptor != type)) {
         return chassis_error_set(err, CHASSIS_INTERNAL,
                                  "a mask needs two initialised messages of one type");

@@ -1,6 +1,7 @@
 #include "proto/message.h"
 
 #include "base/assert.h"
+#include "base/default_arena.h"
 #include "proto/wire.h"
 
 /* protobuf-c's allocator over an arena. Memory is released only with the arena. */
@@ -66,12 +67,15 @@ void chassis_message_encode(const ProtobufCMessage *message, struct chassis_buf 
 
 void chassis_encode(const void *message, struct chassis_buf *out)
 {
-    chassis_message_encode(message, out);
+    if (message != NULL) {
+        chassis_message_encode(message, out);
+    }
 }
 
 int chassis_decode(const void *descriptor, struct chassis_view encoded, struct chassis_arena *arena,
                    void **ret_message, struct chassis_error *err)
 {
+    CHASSIS_TRY(arena_use_default(&arena, err));
     ProtobufCMessage *message;
     int rc = chassis_message_decode(descriptor, encoded, NULL, arena, &message, err);
     if (rc == 0) {

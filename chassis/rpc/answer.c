@@ -195,9 +195,17 @@ static void call_answer(struct chassis_call *call, const void *message, struct c
     call_end(call);
 }
 
+/* A message that is passed on may have been absent from the request or from another answer. */
+static void refuse_null(struct chassis_call *call, const void *message)
+{
+    if (message == NULL) {
+        rpc_call_refuse_answer(call, &(struct chassis_error){.text = "the message is NULL"});
+    }
+}
+
 void chassis_call_reply(struct chassis_call *call, const void *message)
 {
-    CHASSIS_ASSERT(message != NULL);
+    refuse_null(call, message);
     call_answer(call, message, chassis_view(NULL, 0));
 }
 
@@ -291,7 +299,7 @@ static int call_send(struct chassis_call *call, const void *message, struct chas
 
 int chassis_call_send(struct chassis_call *call, const void *message)
 {
-    CHASSIS_ASSERT(message != NULL);
+    refuse_null(call, message);
     return call_send(call, message, chassis_view(NULL, 0));
 }
 

@@ -2,7 +2,9 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/default_arena.h"
 #include "base/view.h"
+#include "log/mistake.h"
 #include "os/os.h"
 #include "proto/message.h"
 #include "rpc/rank.h"
@@ -92,7 +94,11 @@ struct chassis_executor *chassis_call_executor(const struct chassis_call *call)
 
 struct chassis_view chassis_call_encoded(const struct chassis_call *call)
 {
-    CHASSIS_ASSERT(call->method->encoded || call->method->method->request == NULL);
+    if (!call->method->encoded && call->method->method->request != NULL) {
+        log_mistake("chassis_call_encoded gives no bytes for a method without the option `encoded`",
+                    "method", call->method->method->path);
+        return chassis_view(NULL, 0);
+    }
     return call->raw_request;
 }
 
@@ -116,6 +122,12 @@ struct chassis_arena *chassis_call_answer_arena(struct chassis_call *call)
         chassis_arena_init(&call->answer_arena, NULL, 0, 0);
     }
     return &call->answer_arena;
+}
+
+struct chassis_arena *arena_of_current_call(void)
+{
+    struct chassis_call *call = chassis_current();
+    return call != NULL && !chassis_call_ended(call) ? chassis_call_answer_arena(call) : NULL;
 }
 
 const void *chassis_call_request(const struct chassis_call *call)
@@ -158,11 +170,26 @@ void chassis_call_waited(struct chassis_call *call, uint64_t waited_ns)
     }
 }
 
+const char *rpc_lower_key(struct chassis_arena *arena, const char *key)
+{
+    char *lower = NULL;
+    for (size_t i = 0; key[i] != '\0'; i++) {
+        if (key[i] < 'A' || key[i] > 'Z') {
+            continue;
+        }
+        if (lower == NULL && (lower = chassis_arena_strdup(arena, key)) == NULL) {
+            break;
+        }
+        lower[i] = (char)(key[i] - 'A' + 'a');
+    }
+    return lower != NULL ? lower : key;
+}
+
 const char *chassis_call_metadata(const struct chassis_call *call, const char *key)
 {
     struct chassis_call *own = (struct chassis_call *)(uintptr_t)call; /* only its arena is used */
     struct chassis_view value;
-    if (!call->ops->header(own, key, &value)) {
+    if (!call->ops->header(own, rpc_lower_key(&own->arena, key), &value)) {
         return NULL;
     }
     return chassis_arena_strndup(&own->arena, value.data, value.len);
@@ -334,23 +361,10 @@ static void set_content_type(struct chassis_call *call, struct chassis_view valu
     }
 }
 
-static const char *in_lower_case(struct chassis_call *call, const char *key)
-{
-    static const char capitals[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ";
-    char *lower = strpbrk(key, capitals) != NULL ? chassis_arena_strdup(&call->arena, key) : NULL;
-    if (lower == NULL) {
-        return key;
-    }
-    for (char *p = strpbrk(lower, capitals); p != NULL; p = strpbrk(p, capitals)) {
-        *p = (char)(*p - 'A' + 'a');
-    }
-    return lower;
-}
-
 static void set_pair(struct chassis_call *call, struct rpc_pairs *pairs, const char *key,
                      struct chassis_view value)
 {
-    key = in_lower_case(call, key);
+    key = rpc_lower_key(&call->arena, key);
     if (!pair_legal(key, value)) {
         chassis_log_warn(chassis_call_logger(call),
                          "response metadata dropped: not legal in a header",
@@ -360,6 +374,10 @@ static void set_pair(struct chassis_call *call, struct rpc_pairs *pairs, const c
     if (pairs == &call->headers && strcmp(key, "content-type") == 0) {
         set_content_type(call, value);
         return;
+    }
+    if (pairs->n == CHASSIS_RPC_PAIRS_MAX) {
+        log_mistake("an answer has at most 64 headers and 64 trailers: further ones are dropped",
+                    "method", call->method->method->path);
     }
     rpc_pairs_set(call, pairs, key, value);
 }
@@ -388,7 +406,7 @@ static void keep_detail(struct chassis_call *call, const char *type_url, struct 
 void chassis_call_add_detail(struct chassis_call *call, const void *message)
 {
     const ProtobufCMessage *m = message;
-    if (!rpc_call_check_answer(call, m)) {
+    if (m == NULL || !rpc_call_check_answer(call, m)) {
         return;
     }
     size_t len = chassis_message_size(m);

@@ -9,6 +9,7 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <sys/types.h>
 
 #include "base/list.h"
 #include "metrics/trace.h"
@@ -118,6 +119,7 @@ struct chassis_call {
     struct chassis_task task;       /* runs steps on a worker or the loop */
     struct chassis_task drain_task; /* runs on_drain of a method that is not on the loop */
     bool prepared;                  /* the next message needs no `prepare` */
+    _Atomic pid_t thread; /* that runs the step or the authenticator; 0 = none, or the loop */
     enum rpc_step step;
     const void *request; /* of the step */
     struct chassis_view raw_request;
@@ -144,6 +146,7 @@ struct chassis_call {
     atomic_uint messages_out;
 
     struct chassis_trace trace;
+    atomic_bool has_trace; /* for threads that find the call in the list of open ones */
     struct rpc_span span;
     char trace_text[33], traceparent[56]; /* empty until asked for */
 
@@ -202,9 +205,13 @@ void rpc_call_await_callback(struct chassis_call *call);
 /* Ends the call on this thread, unless it has ended. */
 void rpc_call_fail_once(struct chassis_call *call, const struct chassis_error *err);
 void rpc_call_end_once(struct chassis_call *call, int code, const char *text); /* 0 is fine */
+/* Runs the method's `prepare`. After a failure `err` has a code. */
+int rpc_request_prepare(struct chassis_call *call, struct chassis_error *err);
 void rpc_call_refuse_answer(struct chassis_call *call, const struct chassis_error *why);
 /* False if this message (NULL: bytes) or an earlier one cannot be sent. The call ends with INTERNAL. */
 bool rpc_call_check_answer(struct chassis_call *call, const void *message);
+/* The name of a header in lower case: `key` itself, or a copy. `key` also if the arena is full. */
+const char *rpc_lower_key(struct chassis_arena *arena, const char *key);
 void rpc_pairs_set(struct chassis_call *call, struct rpc_pairs *pairs, const char *key,
                    struct chassis_view value);
 /* google.rpc.Status {1 code, 2 message, 3 repeated Any}. */

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "os/current.h"
 #include "os/os.h"
+#include "rpc/exceptions.h"
 
 struct rpc_decision { /* in the call's arena */
     struct chassis_call *call;
@@ -63,6 +64,13 @@ static enum progress await_decision(struct rpc_decision *d)
     return apply_decision(d);
 }
 
+static int invoke_begin(void *data, struct chassis_error *err)
+{
+    const struct rpc_decision *d = data;
+    const struct chassis_interceptor *i = &d->call->server->options.interceptors[d->begun - 1];
+    return i->begin(d->call, i->data, err);
+}
+
 static enum progress begin_next(struct rpc_decision *d)
 {
     struct chassis_call *call = d->call;
@@ -78,7 +86,7 @@ static enum progress begin_next(struct rpc_decision *d)
     chassis_error_clear(&err);
     atomic_store(&d->missing, 2);
     struct chassis_call *before = chassis_current_swap(call);
-    int rc = i->begin(call, i->data, &err);
+    int rc = rpc_run_catching(invoke_begin, d, &err);
     chassis_current_swap(before);
     if (rc == CHASSIS_BUSY) {
         return await_decision(d);

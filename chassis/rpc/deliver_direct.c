@@ -2,6 +2,7 @@
  * time, and callbacks run on the thread that reports their event. */
 #include "base/arena_checks.h"
 #include "base/assert.h"
+#include "os/blocked.h"
 #include "os/current.h"
 #include "os/short_tasks.h"
 #include "rpc/deliver.h"
@@ -68,6 +69,7 @@ static void step_run(struct chassis_call *call)
         rpc_call_fail_once(call, &late);
     }
     call->seen = true;
+    atomic_store_explicit(&call->thread, os_thread_id(), memory_order_relaxed);
     struct chassis_call *before = chassis_current_swap(call);
     enum rpc_step step = call->step;
     const struct chassis_method_binding *b = call->method->binding;
@@ -77,7 +79,7 @@ static void step_run(struct chassis_call *call)
     if (step == RPC_STEP_MESSAGE && !call->prepared && !chassis_call_ended(call)) {
         struct chassis_error err = {0};
         call->prepared = !call->method->prepare_each;
-        if (call->method->prepare(call, call->request, &err) != 0) {
+        if (rpc_request_prepare(call, &err) != 0) {
             rpc_call_fail_once(call, &err);
         }
     }
@@ -86,6 +88,7 @@ static void step_run(struct chassis_call *call)
         fn(call->method->service->handlers, call, call->request);
     }
     chassis_current_swap(before);
+    atomic_store_explicit(&call->thread, 0, memory_order_relaxed);
     rpc_shed_ran(call);
     step_done(call, step);
     chassis_call_unref(call);

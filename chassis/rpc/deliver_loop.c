@@ -182,7 +182,7 @@ static void run_prepare(struct chassis_call *call)
     select_first(call);
     call->loop.preparing = true;
     rpc_loop_unlock(call);
-    int rc = call->method->prepare(call, call->request, &err);
+    int rc = rpc_request_prepare(call, &err);
     rpc_shed_ran(call);
     pthread_mutex_lock(&call->lock);
     call->loop.preparing = false;

@@ -2,13 +2,28 @@
 #include <stdatomic.h>
 
 #include <chassis/call.h>
+#include <chassis/message.h>
 
+#include "base/arena_checks.h"
 #include "base/assert.h"
 #include "log/mistake.h"
+#include "proto/check.h"
 #include "rpc/functions.h"
 
 void (*rpc_response_hook)(const struct chassis_call *call, const void *message,
                           const void *live_stack);
+
+/* Copies the response, so that AddressSanitizer reports any part of it that is dead. It does not see
+ * the library's own reads, but it does see memcpy. */
+static __attribute__((cold)) void show_to_sanitizer(const void *message)
+{
+    struct chassis_arena scratch;
+    chassis_arena_init(&scratch, NULL, 0, 0);
+    if (chassis_message_check(message, NULL) == 0) {
+        (void)chassis_message_copy(message, &scratch);
+    }
+    chassis_arena_fini(&scratch);
+}
 
 void chassis_call_end(struct chassis_call *call, int code, const void *message,
                       const struct chassis_error *err)
@@ -16,6 +31,9 @@ void chassis_call_end(struct chassis_call *call, int code, const void *message,
     if (code == 0) {
         if (rpc_response_hook != NULL) {
             rpc_response_hook(call, message, __builtin_dwarf_cfa());
+        }
+        if (arena_has_sanitizer()) {
+            show_to_sanitizer(message);
         }
         chassis_call_reply(call, message);
     } else if (err != NULL && err->code == code) {

@@ -1,10 +1,13 @@
 /* Lists open calls for the requests page, and warns of calls that do not end. */
 #include <string.h>
 
+#include "base/array.h"
+#include "os/blocked.h"
 #include "os/os.h"
 #include "rpc/server_impl.h"
+#include "rpc/stack_log.h"
 
-enum { NAMED_MAX = 16 }; /* warnings per pass */
+enum { NAMED_MAX = 16, STACKS_MS = 500 }; /* per pass: warnings, and the wait for their stacks */
 
 static void describe(const struct chassis_call *call, uint64_t now_ns,
                      struct chassis_open_call *ret_open)
@@ -18,7 +21,7 @@ static void describe(const struct chassis_call *call, uint64_t now_ns,
 }
 
 struct search {
-    uint64_t now_ns, age_ns;
+    uint64_t now_ns;
     struct chassis_open_call *found; /* oldest first */
     size_t n, max;
 };
@@ -63,28 +66,51 @@ static bool is_late(const struct chassis_call *call, uint64_t age_ns)
             (!call->named && !call->long_poll && call->method->method->kind == CHASSIS_UNARY));
 }
 
+struct late_calls {
+    uint64_t now_ns, age_ns;
+    struct late_call {
+        struct chassis_open_call open;
+        char trace_id[33];
+        pid_t thread;
+    } items[NAMED_MAX];
+    size_t n;
+};
+
 static bool add_if_late(struct chassis_call *call, void *data)
 {
-    struct search *s = data;
-    if (s->n == s->max || s->now_ns < call->started_ns + s->age_ns) {
+    struct late_calls *all = data;
+    if (all->n == NAMED_MAX || all->now_ns < call->started_ns + all->age_ns) {
         return false; /* those after it are younger */
     }
-    if (is_late(call, s->age_ns)) {
+    if (is_late(call, all->age_ns)) {
+        struct late_call *late = &all->items[all->n++];
         call->named = true;
-        add(s, call);
+        describe(call, all->now_ns, &late->open);
+        if (atomic_load(&call->has_trace)) {
+            chassis_trace_id_text(&call->trace, late->trace_id);
+        }
+        late->thread = atomic_load_explicit(&call->thread, memory_order_relaxed);
     }
     return true;
 }
 
 void rpc_open_calls_name(struct chassis_server *server, uint64_t age_ns, const char *what)
 {
-    struct chassis_open_call late[NAMED_MAX];
-    struct search search = {chassis_os_monotonic_ns(), age_ns, late, .max = NAMED_MAX};
-    rpc_pool_scan(server, add_if_late, &search);
-    for (size_t i = 0; i < search.n; i++) {
-        chassis_log_warn(server->log, what, chassis_f_str("method", late[i].path),
-                         chassis_f_str("transport", late[i].transport),
-                         chassis_f_f64("seconds", (double)late[i].age_ns / 1e9));
+    struct late_calls all = {.now_ns = chassis_os_monotonic_ns(), .age_ns = age_ns};
+    unsigned budget_ms = STACKS_MS;
+    rpc_pool_scan(server, add_if_late, &all);
+    for (const struct late_call *late = all.items; late != all.items + all.n; late++) {
+        const struct chassis_log_field fields[] = {
+            chassis_f_str("method", late->open.path),
+            chassis_f_str("transport", late->open.transport),
+            chassis_f_f64("seconds", (double)late->open.age_ns / 1e9),
+            chassis_f_str("trace_id", late->trace_id),
+        };
+        struct os_frames frames = {0};
+        if (late->thread != 0) {
+            os_blocked_take_frames(late->thread, &budget_ms, &frames);
+        }
+        rpc_log_with_stack(server->log, CHASSIS_LOG_WARN, what, fields, ARRAY_LEN(fields), &frames);
     }
 }
 

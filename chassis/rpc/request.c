@@ -1,6 +1,7 @@
 /* What is done with a request wherever its method runs. */
 #include "proto/message.h"
 #include "rpc/deliver.h"
+#include "rpc/exceptions.h"
 #include "rpc/server_impl.h"
 
 int rpc_request_no_memory(struct chassis_error *err)
@@ -70,4 +71,19 @@ int rpc_request_decode(struct chassis_call *call, struct chassis_arena *arena,
     }
     *ret_request = raw ? NULL : message;
     return has_rules ? rpc_rules_check(call, message, err) : 0;
+}
+
+static int invoke_prepare(void *data, struct chassis_error *err)
+{
+    struct chassis_call *call = data;
+    return call->method->prepare(call, call->request, err);
+}
+
+int rpc_request_prepare(struct chassis_call *call, struct chassis_error *err)
+{
+    int rc = rpc_run_catching(invoke_prepare, call, err);
+    if (rc != 0 && err->code == 0) {
+        err->code = rc;
+    }
+    return rc;
 }

@@ -44,6 +44,7 @@ void rpc_span_begin(struct chassis_call *call, struct chassis_view traceparent)
     } else {
         chassis_trace_new(&call->trace);
     }
+    atomic_store_explicit(&call->has_trace, true, memory_order_release);
 }
 
 static struct chassis_span *own_span(struct chassis_call *call)

@@ -8,7 +8,7 @@ chassis_module(NAME runtime LAYER 6
         cluster/backup.c cluster/checks.c cluster/cluster.c cluster/founding.c cluster/join.c
         cluster/lost_member.c cluster/members.c cluster/service.c cluster/sizes.c cluster/succession.c cluster/status.c
         cluster/watch.c
-        children.c crash/ends.c crash/frames.c crash/handler.c crash/record.c
+        children.c crash/ends.c crash/handler.c crash/record.c
         repair/auto_join.c repair/calls.c repair/checks.c repair/enter.c repair/files.c repair/rules.c
         repair/scrub.c repair/waiting.c
         offline/commands.c offline/recover.c offline/streams.c

@@ -2,6 +2,7 @@
 #include <chassis/cache.h>
 
 #include "base/amount.h"
+#include "base/view.h"
 #include "cache/cache.h"
 #include "cache/plugin.h"
 #include "cache/url.h"
@@ -46,7 +47,7 @@ struct runtime_caches {
 static struct entry *find(struct runtime_caches *all, const char *name)
 {
     for (unsigned i = 0; all != NULL && i < all->n; i++) {
-        if (strcmp(all->entries[i].name, name) == 0) {
+        if (chassis_view_is(chassis_view_str(name), all->entries[i].name)) {
             return &all->entries[i];
         }
     }

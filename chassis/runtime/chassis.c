@@ -270,6 +270,9 @@ struct chassis_broker *chassis_broker(struct chassis *c, const char *kind)
 int chassis_secret(struct chassis *c, const char *name, struct chassis_buf *ret_secret,
                    struct chassis_error *err)
 {
+    if (name == NULL) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "a secret needs a name");
+    }
     for (unsigned i = 0; i < c->n_secret_stores; i++) {
         int rc = c->secret_stores[i]->ops->get(c->secret_stores[i], name, ret_secret, err);
         if (rc != CHASSIS_NOT_FOUND) {
@@ -354,6 +357,9 @@ static int authors_client(struct chassis *c, const char *target, struct chassis_
 int chassis_client(struct chassis *c, const char *target, struct chassis_client **ret_client,
                    struct chassis_error *err)
 {
+    if (target == NULL) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "a client needs a target");
+    }
     static const char scheme[] = "draft:///";
     bool named = strncmp(target, scheme, strlen(scheme)) == 0 && is_name(target + strlen(scheme));
     target += named ? strlen(scheme) : 0;
@@ -383,10 +389,10 @@ static int new_client(struct chassis *c, const char *target, uint32_t keepalive_
                       struct chassis_executor *executor, struct chassis_client **ret_client,
                       struct chassis_error *err)
 {
-    char name[300];
-    snprintf(name, sizeof name, "%s%s", is_name(target) ? "draft:///" : "", target);
+    struct chassis_buf name = {0};
+    chassis_buf_printf(&name, "%s%s", is_name(target) ? "draft:///" : "", target);
     struct chassis_client_options options = {
-        .target = name,
+        .target = (const char *)name.data,
         .keepalive_ms = keepalive_ms,
         .target_key = settings_key_of_target(&c->settings, target),
         .tls = c->tls,
@@ -397,6 +403,7 @@ static int new_client(struct chassis *c, const char *target, uint32_t keepalive_
         .token_data = c->registry,
     };
     int rc = chassis_client_new(&options, ret_client, err);
+    chassis_buf_fini(&name);
     if (rc == 0 && c->resolver != NULL) {
         rpc_client_set_resolving_loop(*ret_client, chassis_loop(c));
     }

@@ -10,6 +10,7 @@
 #include <chassis/trace.h>
 
 #include "base/assert.h"
+#include "base/default_arena.h"
 #include "base/host_port.h"
 #include "base/prng.h"
 #include "base/view.h"
@@ -366,6 +367,9 @@ int chassis_fetch(struct chassis *c, const struct chassis_fetch *request,
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "an HTTP request needs a URL, and a method of one word");
     }
+    if (ret_body != NULL || request->ret_headers != NULL) {
+        CHASSIS_TRY(arena_use_default(&arena, err));
+    }
     bool bound;
     struct chassis_call *from = rpc_inherit_from(NULL, request->detached, true, &bound);
     struct chassis_buf headers = {0};
@@ -392,7 +396,7 @@ int chassis_fetch(struct chassis *c, const struct chassis_fetch *request,
     rc = rc != 0 ? rc : exchange_open(&x, err);
     rc = rc != 0 ? rc : run(&x, bound ? from : NULL, timeout_ms, err);
     rc = rc != 0 ? rc : hand_over(&x.request, arena, ret_body, request->ret_headers, err);
-    if (rc == 0) {
+    if (rc == 0 && ret_status != NULL) {
         *ret_status = x.request.status;
     }
     end_span(span, &x, rc);

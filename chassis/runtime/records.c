@@ -1,7 +1,9 @@
 /* Get, set, delete and list of <chassis/records.h>. */
 #include "runtime/records.h"
 
+#include "base/default_arena.h"
 #include "platform/blueprint.h"
+#include "proto/check.h"
 #include "runtime/internal.h"
 
 enum { PAGE = 1000 };
@@ -27,6 +29,15 @@ struct records_selection records_select(struct chassis_arena *arena, const void 
     s.prefix = chassis_arena_strndup(arena, keys, s.exact ? len : len - 1);
     s.kind = chassis_arena_printf(arena, "type.googleapis.com/%s", s.type->name);
     return s;
+}
+
+static int check_key(const char *key, struct chassis_error *err)
+{
+    if (key != NULL) {
+        return 0;
+    }
+    chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "a record needs a key");
+    return CHASSIS_INVALID_ARGUMENT;
 }
 
 /* `finish` follows, also after a failure. */
@@ -88,6 +99,8 @@ int chassis_record_get(struct chassis *c, const void *type, const char *key,
                        const struct chassis_record_options *options, struct chassis_arena *arena,
                        struct chassis_record *ret_record, struct chassis_error *err)
 {
+    CHASSIS_TRY(check_key(key, err));
+    CHASSIS_TRY(arena_use_default(&arena, err));
     struct operation op;
     KV(GetRequest) req = KV_INIT(GET_REQUEST);
     KV(GetResponse) * res;
@@ -104,6 +117,8 @@ int chassis_record_set(struct chassis *c, const char *key, const void *message,
                        const struct chassis_record_options *options, uint64_t *ret_revision,
                        struct chassis_error *err)
 {
+    CHASSIS_TRY(check_key(key, err));
+    CHASSIS_TRY(chassis_message_check(message, err)); /* or no get could read it */
     struct operation op;
     struct chassis_buf encoded = {0};
     char pid[64] = "";
@@ -137,6 +152,7 @@ int chassis_record_set(struct chassis *c, const char *key, const void *message,
 int chassis_record_delete(struct chassis *c, const void *type, const char *key,
                           const struct chassis_record_options *options, struct chassis_error *err)
 {
+    CHASSIS_TRY(check_key(key, err));
     struct operation op;
     KV(DeleteRequest) req = KV_INIT(DELETE_REQUEST);
     KV(DeleteResponse) * res;
@@ -182,6 +198,8 @@ int chassis_record_list(struct chassis *c, const void *type, const char *keys,
                         struct chassis_record **ret_records, size_t *ret_n,
                         struct chassis_error *err)
 {
+    CHASSIS_TRY(check_key(keys, err));
+    CHASSIS_TRY(arena_use_default(&arena, err));
     struct operation op;
     struct chassis_buf found = {0};
     KV(ListRequest) req = KV_INIT(LIST_REQUEST);

@@ -9,6 +9,7 @@
 #include "os/future.h"
 #include "rpc/context.h"
 #include "log/file.h"
+#include "rpc/exceptions.h"
 #include "runtime/hung.h"
 #include "runtime/internal.h"
 
@@ -274,13 +275,26 @@ struct runner_call {
     struct chassis_error *err;
 };
 
+struct runner_step {
+    int (*run)(struct chassis *c, void *data, struct chassis_error *err);
+    struct chassis *c;
+    void *data;
+};
+
+static int invoke_runner(void *data, struct chassis_error *err)
+{
+    const struct runner_step *step = data;
+    return step->run != NULL ? step->run(step->c, step->data, err) : 0;
+}
+
 static int start_runners(void *data)
 {
     struct runner_call *call = data;
     struct chassis *c = call->c;
     for (; c->n_runners_started < c->n_runners; c->n_runners_started++) {
         struct chassis_runner *r = &c->runners[c->n_runners_started];
-        int rc = r->start != NULL ? r->start(c, r->data, call->err) : 0;
+        int rc =
+            rpc_run_catching(invoke_runner, &(struct runner_step){r->start, c, r->data}, call->err);
         if (rc != 0) {
             return rc;
         }
@@ -305,7 +319,7 @@ static int prepare_runner(struct chassis *c, const struct chassis_runner *r,
     struct chassis_call *call =
         chassis_context_new(&(struct chassis_context_options){.kind = "prepare", .data = r->data});
     struct chassis_call *before = chassis_current_swap(call);
-    int rc = r->prepare(c, r->data, err);
+    int rc = rpc_run_catching(invoke_runner, &(struct runner_step){r->prepare, c, r->data}, err);
     chassis_current_swap(before);
     chassis_context_end(call, rc);
     return rc;

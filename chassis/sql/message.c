@@ -1,4 +1,5 @@
 /* Rows as messages. */
+#include "base/default_arena.h"
 #include "base/view.h"
 #include "log/mistake.h"
 #include "proto/new.h"
@@ -66,7 +67,7 @@ static int new_message(struct reader *r, size_t row, const ProtobufCMessageDescr
 int chassis_sql_message(const struct chassis_sql_result *result, size_t row, const void *descriptor,
                         struct chassis_arena *arena, void **ret_message, struct chassis_error *err)
 {
-    int rc = row < result->n_rows ? sql_arena(&arena, err)
+    int rc = row < result->n_rows ? arena_use_default(&arena, err)
                                   : chassis_error_set(err, CHASSIS_NOT_FOUND, "not found");
     if (rc != 0) {
         return rc;
@@ -97,7 +98,7 @@ int chassis_sql_get(struct chassis_sql *db, struct chassis_sql_query query,
 {
     struct chassis_sql_result result = {0};
     struct chassis_error why = {0};
-    int rc = sql_arena(&arena, err);
+    int rc = arena_use_default(&arena, err);
     rc = rc == 0 ? chassis_sql(db, query, arena, &result, err) : rc;
     if (rc != 0) {
         return rc;
@@ -149,7 +150,7 @@ int chassis_sql_list(struct chassis_sql *db, struct chassis_sql_query query,
 {
     struct chassis_sql_result result = {0};
     struct chassis_error why = {0};
-    int rc = sql_arena(&arena, err);
+    int rc = arena_use_default(&arena, err);
     rc = rc == 0 ? chassis_sql(db, query, arena, &result, err) : rc;
     if (rc == 0 && sql_fill_list(&result, arena, message, field, &why) != 0) {
         return sql_report_mistake(db->db, &why, err);

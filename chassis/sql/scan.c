@@ -160,6 +160,37 @@ bool sql_sets_session(const char *statement)
     return is_one_of(first, sets) && !is_one_of(sql_next_token(&statement), local);
 }
 
+/* `rest` follows the name and its "(". A table of such a name would have columns there. */
+static const char *match_session_function(struct chassis_view name, const char *rest)
+{
+    static const char *const names[] = {"last_insert_rowid", "changes", "total_changes", "lastval",
+                                        NULL};
+    if (*after_space(rest) != ')') {
+        return chassis_view_is_nocase(name, "currval") ? "currval" : NULL;
+    }
+    const char *const *found = names;
+    while (*found != NULL && !chassis_view_is_nocase(name, *found)) {
+        found++;
+    }
+    return *found;
+}
+
+const char *sql_find_session_function(const char *statement)
+{
+    static const char *const harmless[] = {"TRIGGER", "NEXTVAL", NULL};
+    const char *last = strrchr(statement, '(');
+    struct chassis_view before = {0};
+    for (const char *at = statement; last != NULL && at <= last;) {
+        struct chassis_view token = sql_next_token(&at);
+        const char *name = chassis_view_is(token, "(") ? match_session_function(before, at) : NULL;
+        if (name != NULL) {
+            return statement_has(statement, harmless) ? NULL : name;
+        }
+        before = token;
+    }
+    return NULL;
+}
+
 void sql_find_positions(const char *statement, size_t n, bool *ret_positions)
 {
     enum { DEPTH_MAX = 64 };

@@ -24,6 +24,9 @@ bool sql_may_return_rows(const char *statement);
 bool sql_opens_body(const char *statement);
 /* Whether it changes a setting for the rest of its connection. */
 bool sql_sets_session(const char *statement);
+/* The name of a function in it whose result comes from an earlier statement of the same connection,
+ * such as last_insert_rowid. NULL if there is none. */
+const char *sql_find_session_function(const char *statement);
 /* `word` is in upper case. Quoted texts and comments do not count. */
 bool sql_has_word(const char *statement, const char *word);
 /* For each of the parameters $1 to $n: whether it is used only for positions and lengths of substring.

@@ -4,7 +4,9 @@
 
 #include <chassis/trace.h>
 
+#include "base/default_arena.h"
 #include "base/utf8.h"
+#include "log/mistake.h"
 #include "rpc/blocking.h"
 #include "sql/internal.h"
 #include "sql/scan.h"
@@ -27,17 +29,6 @@ int sql_check_use(const struct chassis_sql *sql, struct chassis_error *err)
         return sql_report_mistake(sql->db, &why, err);
     }
     return chassis_check_may_block(chassis_loop(sql->db->c), "chassis_sql", err);
-}
-
-int sql_arena(struct chassis_arena **arena, struct chassis_error *err)
-{
-    if (*arena == NULL && sql_call() == NULL) {
-        return chassis_error_set(
-            err, CHASSIS_INTERNAL,
-            "a result needs an arena: this thread has no call, or it has ended");
-    }
-    *arena = *arena != NULL ? *arena : chassis_call_answer_arena(sql_call());
-    return 0;
 }
 
 static const char *fault_of(const struct chassis_sql_value *v)
@@ -231,6 +222,19 @@ static struct chassis_span *begin_span(const struct sql_database *db, const char
     return span;
 }
 
+/* A database in memory has one connection, but warns too, so that tests show the mistake. */
+static void warn_of_session_function(const char *text)
+{
+    const char *name = sql_find_session_function(text);
+    if (name != NULL) {
+        log_mistake(
+            "outside a transaction each statement may get another connection, so this function "
+            "gives 0 or the value of another call: use RETURNING, the result's `changed`, or "
+            "chassis_sql_transaction",
+            "function", name);
+    }
+}
+
 static int run_checked(struct chassis_sql *sql, struct chassis_sql_query query,
                        struct chassis_arena *arena, struct chassis_sql_result *ret_result,
                        struct chassis_error *err)
@@ -244,6 +248,9 @@ static int run_checked(struct chassis_sql *sql, struct chassis_sql_query query,
         return sql_report_mistake(db, &why, err);
     }
     const char *text = query.text;
+    if (sql->txn == NULL) {
+        warn_of_session_function(text);
+    }
     struct chassis_span *span = begin_span(db, text);
     uint64_t since_ns = span != NULL ? span->start_ns : chassis_os_monotonic_ns();
     chassis_arena_init(&lists, NULL, 0, 0);
@@ -281,7 +288,7 @@ static int run(struct chassis_sql *sql, struct chassis_sql_query query, struct c
 int chassis_sql(struct chassis_sql *db, struct chassis_sql_query query, struct chassis_arena *arena,
                 struct chassis_sql_result *ret_result, struct chassis_error *err)
 {
-    int rc = sql_arena(&arena, err);
+    int rc = arena_use_default(&arena, err);
     return rc == 0 ? run(db, query, arena, ret_result, err) : rc;
 }
 
@@ -321,5 +328,5 @@ int chassis_sql_get_i64(struct chassis_sql *db, struct chassis_sql_query query, 
 
 const char *chassis_sql_engine(const struct chassis_sql *db)
 {
-    return db->db->engine != NULL ? db->db->engine->name : "";
+    return db != NULL && db->db->engine != NULL ? db->db->engine->name : "";
 }

@@ -46,6 +46,12 @@ These conventions hold unless a page says otherwise:
   in its last parameter, `struct chassis_error *err`.
 - A parameter named `ret_…` is an output. It is written only on success.
 - A `struct chassis_view` borrows its bytes, and a `struct chassis_buf` owns them.
+- As the `arena` for a result, NULL stands for the answer arena of `chassis_current()`. Without an open
+  call the function then fails. The functions of `<chassis/arena.h>` always need an arena.
+- `err` may be NULL. So may the options of an outgoing call, and its `done` or the address for its response.
+- An absent field of a message type is NULL. As a request, and for `chassis_encode`, that is an empty
+  message. As an answer, a record or the data of an event, and for `chassis_to_json`, it is an error.
+- Names of headers may have any case. gRPC calls and answers send them in lower case.
 - A name ends with its unit, as in `timeout_ms`.
 - The top of each page says which threads may call its functions, and who owns the memory.
 """

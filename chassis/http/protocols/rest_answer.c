@@ -6,6 +6,7 @@
 #include "log/mistake.h"
 #include "proto/validate.h"
 #include "rpc/call_impl.h"
+#include "rpc/exceptions.h"
 
 enum { VIOLATIONS_MAX = 100 };
 
@@ -74,6 +75,20 @@ static size_t read_violations(const struct chassis_outcome *outcome, struct chas
     return n;
 }
 
+struct writer_call {
+    const struct chassis_http_options *options;
+    const struct chassis_failure *failure;
+    struct chassis_json *body;
+    unsigned status; /* stays 0 after an exception */
+};
+
+static int invoke_writer(void *data, struct chassis_error *err)
+{
+    struct writer_call *w = data;
+    w->status = w->options->rest_errors(w->failure, w->body, w->options->rest_errors_data);
+    return 0;
+}
+
 /* 0 if nothing is written. */
 static unsigned ask_writer(const struct chassis_http_options *o,
                            const struct chassis_outcome *outcome, unsigned usual,
@@ -90,7 +105,9 @@ static unsigned ask_writer(const struct chassis_http_options *o,
     const struct chassis_failure failure = {&error, violations,
                                             read_violations(outcome, &arena, violations), usual};
     struct chassis_json *body = chassis_json_new(&arena);
-    unsigned status = o->rest_errors(&failure, body, o->rest_errors_data);
+    struct writer_call writer = {.options = o, .failure = &failure, .body = body};
+    (void)rpc_run_catching(invoke_writer, &writer, NULL);
+    unsigned status = writer.status;
     if (status >= 400 && status <= 599 && chassis_json_finish(body, &text, NULL) == 0) {
         chassis_buf_append_view(out, text);
     } else if (status != 0) {

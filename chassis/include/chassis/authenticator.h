@@ -21,8 +21,8 @@ struct chassis_call;
 
 /* Reads the call's headers, and adds what they prove to the object `claims`, such as "sub", "scope"
  * and "exp". The method option `scope` and chassis_call_claim take these as those of a token. Without
- * a claim the caller is anonymous. Any status but 0 refuses the call, also that of a public method.
- * It must not end the call itself. */
+ * a claim, with only empty ones, or with an empty "sub", the caller is anonymous. Any status but 0
+ * refuses the call, also that of a public method. It must not end the call itself. */
 typedef int (*chassis_authenticator_fn)(struct chassis_call *call, struct chassis_json *claims,
                                         void *data, struct chassis_error *err);
 /* At most once, before chassis_run. It counts as one of the interceptors. */

@@ -7,8 +7,8 @@
  *
  * Invariants: each call behaves as its _sync form does. One that fails does not cancel the others.
  * Threads: one at a time. Running blocks: only on workers and in tools.
- * Ownership: the request and the options are copied into the arena. The other arguments, and what the
- * options point to, are borrowed until the run. A fan-out that is never run needs no cleanup.
+ * Ownership: the request, the options and their headers are copied into the arena. The other
+ * arguments are borrowed until the run. A fan-out that is never run needs no cleanup.
  */
 #ifndef CHASSIS_FANOUT_H
 #define CHASSIS_FANOUT_H
@@ -27,7 +27,7 @@ struct chassis_fanout {
 
 /* Adds a call of a generated unary method, such as catalog_get. The further arguments are those of
  * catalog_get_sync: client, request, options, arena, the address for the response, and the call's own
- * error. The last two may be NULL. The response is NULL until the call has succeeded. */
+ * error. The last four may be NULL. The response is NULL until the call has succeeded. */
 #define CHASSIS_FANOUT_ADD(fanout, name, ...)                                                      \
     (0 ? (void)name##_sync(__VA_ARGS__) : chassis_fanout_add(fanout, &name##_method, __VA_ARGS__))
 /* The same without the check of types. `ret_response` is the address of a pointer to a message. */

@@ -42,7 +42,7 @@ struct chassis_fetch {
 };
 
 /* 0 for any complete answer, also for 404 and 500. The body is in `arena`, with a NUL behind it.
- * `ret_body` may be NULL: the body is then discarded.
+ * `ret_status` and `ret_body` may be NULL. Some servers send a status above 599.
  * CHASSIS_UNAVAILABLE, CHASSIS_DEADLINE_EXCEEDED, CHASSIS_CANCELLED, CHASSIS_INVALID_ARGUMENT;
  * CHASSIS_PERMISSION_DENIED: a foreign URL leads to no public address; CHASSIS_RESOURCE_EXHAUSTED:
  * the answer is larger than allowed, or than the arena. */

@@ -78,7 +78,8 @@ const char *chassis_http_query(const struct chassis_call *call, const char *name
 /* The name of parameter `i`, counted from 0; NULL after the last. */
 const char *chassis_http_query_name(const struct chassis_call *call, size_t i);
 
-/* The whole answer; ends the call. `content_type` NULL = none. The body is copied. */
+/* The whole answer; ends the call. `content_type` NULL = none. The body is copied.
+ * Here and below, a status outside 200 to 599, or a second one, fails the call with CHASSIS_INTERNAL. */
 void chassis_http_answer(struct chassis_call *call, unsigned status, const char *content_type,
                          struct chassis_view body);
 /* Status and headers of an answer that comes in pieces; they leave at once. */

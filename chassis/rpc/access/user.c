@@ -66,6 +66,9 @@ int chassis_call_check_scope(struct chassis_call *call, const char *scope,
     if (rc == CHASSIS_UNAUTHENTICATED) {
         chassis_call_set_header(call, "www-authenticate", chassis_view_str("Bearer"));
     }
+    if (rc == 0 && scope == NULL) {
+        return chassis_error_set(err, CHASSIS_PERMISSION_DENIED, "the scope to check is NULL");
+    }
     if (rc != 0 || call->user == NULL || scope[0] == '\0') {
         return rc;
     }

@@ -47,7 +47,9 @@ static void unary_unref(struct rpc_unary *u)
 static void call_back(struct chassis_task *task)
 {
     struct rpc_unary *u = chassis_container_of(task, struct rpc_unary, task);
-    u->done(&u->decided->received.reply, u->data);
+    if (u->done != NULL) {
+        u->done(&u->decided->received.reply, u->data);
+    }
     unary_unref(u);
 }
 

@@ -2,7 +2,9 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "base/array.h"
 #include "base/fault.h"
+#include "base/view.h"
 #include "metrics/trace.h"
 #include "os/os.h"
 #include "rpc/access/access.h"
@@ -18,13 +20,13 @@ enum {
 struct chassis_view rpc_options_header(const struct chassis_call_options *options, const char *key)
 {
     for (size_t i = 0; i < options->n_metadata; i++) {
-        if (strcmp(options->metadata[i].key, key) == 0) {
+        if (chassis_view_is_nocase(chassis_view_str(options->metadata[i].key), key)) {
             return chassis_view_str(options->metadata[i].value != NULL ? options->metadata[i].value
                                                                        : "");
         }
     }
     for (size_t i = 0; i < options->n_headers; i++) {
-        if (strcmp(options->headers[i].key, key) == 0) {
+        if (chassis_view_is_nocase(chassis_view_str(options->headers[i].key), key)) {
             return options->headers[i].value.data != NULL ? options->headers[i].value
                                                           : chassis_view_str("");
         }
@@ -91,6 +93,30 @@ static void add_checked(const struct chassis_client *client, const char *key,
     } else {
         chassis_log_warn(client->log, "request metadata dropped: not legal in a header",
                          chassis_f_str("key", key));
+    }
+}
+
+/* These describe one hop, or have a meaning inside gRPC's library. They get here when a handler passes
+ * on all headers of its request. */
+static bool belongs_to_transport(const char *key)
+{
+    static const char *const keys[] = {
+        "connection",  "content-length",     "keep-alive", "proxy-connection",
+        "te",          "transfer-encoding",  "upgrade",    "grpc-encoding",
+        "grpc-status", "grpclb_client_stats"};
+    for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
+        if (strcmp(key, keys[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void add_given(struct chassis_outgoing *out, const char *key, struct chassis_view value)
+{
+    key = rpc_lower_key(out->arena, key != NULL ? key : "");
+    if (!belongs_to_transport(key)) {
+        add_checked(out->op->client, key, value, &out->headers);
     }
 }
 
@@ -209,10 +235,10 @@ int rpc_outgoing_headers(struct chassis_outgoing *out, const struct chassis_call
     add_authorization(out, o);
     size_t borrowed = ret->n; /* from here on, until their size is known */
     for (size_t i = 0; i < o->n_metadata; i++) {
-        add_checked(client, o->metadata[i].key, chassis_view_str(o->metadata[i].value), ret);
+        add_given(out, o->metadata[i].key, chassis_view_str(o->metadata[i].value));
     }
     for (size_t i = 0; i < o->n_headers; i++) {
-        add_checked(client, o->headers[i].key, o->headers[i].value, ret);
+        add_given(out, o->headers[i].key, o->headers[i].value);
     }
     size_t size = FIXED_BYTES + strlen(out->path) + size_of(ret);
     /* Too much metadata may make a server close the connection, which ends other calls too. */

@@ -1,5 +1,6 @@
 /* What the server sends beside messages, and what it means. For unary calls and streams. */
 #include "base/view.h"
+#include "rpc/call_impl.h"
 #include "rpc/child.h"
 #include "rpc/client/client_impl.h"
 #include "rpc/transport.h"
@@ -58,6 +59,7 @@ static struct rpc_received *of(const struct chassis_reply *reply)
 static const char *reply_trailer(const struct chassis_reply *reply, const char *key)
 {
     struct rpc_received *r = of(reply);
+    key = rpc_lower_key(r->arena, key);
     struct chassis_view value = metadata_view(r, RPC_STATUS, key);
     value = value.data != NULL ? value : metadata_view(r, RPC_HEADERS, key);
     return value.data != NULL ? chassis_arena_text(r->arena, value) : NULL;

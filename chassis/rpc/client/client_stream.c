@@ -370,9 +370,8 @@ static int send_message(struct chassis_client_stream *s, const void *message,
 
 int chassis_stream_send(struct chassis_client_stream *stream, const void *message)
 {
-    CHASSIS_ASSERT(message != NULL);
     struct chassis_error err;
-    if (chassis_message_check(message, &err) != 0) {
+    if (message != NULL && chassis_message_check(message, &err) != 0) {
         pthread_mutex_lock(&stream->lock);
         if (stream->local_code == 0) { /* `closed` tells, also if the result is ignored */
             stream->local_code =

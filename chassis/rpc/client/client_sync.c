@@ -1,6 +1,7 @@
 /* The blocking forms of unary calls: one, and several at the same time. */
 #include <chassis/fanout.h>
 
+#include "base/default_arena.h"
 #include "os/future.h"
 #include "proto/message.h"
 #include "rpc/blocking.h"
@@ -56,6 +57,7 @@ int chassis_client_call_sync(struct chassis_client *client, const struct chassis
                              struct chassis_arena *arena, void **ret_response,
                              struct chassis_error *err)
 {
+    CHASSIS_TRY(arena_use_default(&arena, err));
     struct waiter w = {
         .method = method, .limits = rpc_client_decode_limits(client), .arena = arena, .err = err};
     int rc = check_may_wait(client, method->path, err);
@@ -97,6 +99,37 @@ static void refuse(struct chassis_fanout *fanout, const struct chassis_error *wh
     }
 }
 
+static bool copy_header(struct chassis_arena *arena, const char *key, struct chassis_view value,
+                        struct chassis_pair *ret_copy)
+{
+    ret_copy->key = chassis_arena_strdup(arena, key != NULL ? key : "");
+    ret_copy->value = chassis_arena_copy(arena, value);
+    return ret_copy->key != NULL && ret_copy->value.data != NULL;
+}
+
+/* Replaces both lists of headers by one in the arena. False if that is full. */
+static bool copy_headers(struct chassis_call_options *o, struct chassis_arena *arena)
+{
+    size_t n = o->n_metadata + o->n_headers;
+    if (n == 0) {
+        return true;
+    }
+    struct chassis_pair *all = chassis_arena_alloc(arena, n * sizeof *all), *next = all;
+    bool fits = all != NULL;
+    for (size_t i = 0; fits && i < o->n_metadata; i++) {
+        fits =
+            copy_header(arena, o->metadata[i].key, chassis_view_str(o->metadata[i].value), next++);
+    }
+    for (size_t i = 0; fits && i < o->n_headers; i++) {
+        fits = copy_header(arena, o->headers[i].key, o->headers[i].value, next++);
+    }
+    o->metadata = NULL;
+    o->n_metadata = 0;
+    o->headers = all;
+    o->n_headers = n;
+    return fits;
+}
+
 void chassis_fanout_add(struct chassis_fanout *fanout, const struct chassis_method *method,
                         struct chassis_client *client, const void *request,
                         const struct chassis_call_options *options, struct chassis_arena *arena,
@@ -106,14 +139,15 @@ void chassis_fanout_add(struct chassis_fanout *fanout, const struct chassis_meth
     if (ret_response != NULL) {
         memset(ret_response, 0, sizeof(void *));
     }
-    if (check_may_wait(client, method->path, &why) != 0 ||
+    if (arena_use_default(&arena, &why) != 0 || check_may_wait(client, method->path, &why) != 0 ||
         (request != NULL && rpc_request_check(request, method->path, &why) != 0)) {
         refuse(fanout, &why, err);
         return;
     }
     size_t len = request != NULL ? chassis_message_size(request) : 0;
     struct chassis_fanout_call *call = chassis_arena_alloc(arena, sizeof *call + len);
-    if (call == NULL) {
+    struct chassis_call_options own = options != NULL ? *options : (struct chassis_call_options){0};
+    if (call == NULL || !copy_headers(&own, arena)) {
         chassis_error_set(&why, CHASSIS_RESOURCE_EXHAUSTED, "the request of '%s' fills its arena",
                           method->path);
         refuse(fanout, &why, err);
@@ -121,7 +155,7 @@ void chassis_fanout_add(struct chassis_fanout *fanout, const struct chassis_meth
     }
     *call = (struct chassis_fanout_call){
         .client = client,
-        .options = options != NULL ? *options : (struct chassis_call_options){0},
+        .options = own,
         .waiter = {.method = method, .limits = rpc_client_decode_limits(client), .arena = arena},
         .ret_response = ret_response,
         .err = err,

@@ -4,6 +4,7 @@
 #include "base/view.h"
 #include "os/os.h"
 #include "rpc/call_impl.h"
+#include "rpc/exceptions.h"
 
 /* ---- inheritance ---- */
 
@@ -97,6 +98,14 @@ void chassis_outgoing_add_metadata(struct chassis_outgoing *call, const char *ke
     o->headers = more;
 }
 
+static int invoke_begin(void *data, struct chassis_error *err)
+{
+    struct chassis_outgoing *out = data;
+    const struct chassis_client_interceptor *i =
+        &out->op->client->interceptors[out->intercepted - 1];
+    return i->begin(out, i->data, err);
+}
+
 static int intercept(struct chassis_outgoing *out, struct chassis_call_options *options,
                      struct chassis_error *ret_err)
 {
@@ -106,7 +115,7 @@ static int intercept(struct chassis_outgoing *out, struct chassis_call_options *
     while (rc == 0 && out->intercepted < client->n_interceptors) {
         const struct chassis_client_interceptor *i = &client->interceptors[out->intercepted++];
         struct chassis_error err = {0};
-        rc = i->begin != NULL ? i->begin(out, i->data, &err) : 0;
+        rc = i->begin != NULL ? rpc_run_catching(invoke_begin, out, &err) : 0;
         if (rc != 0 && err.text[0] != '\0') {
             chassis_error_set(ret_err, rc, "%s", err.text);
         } else if (rc != 0) {

@@ -27,6 +27,16 @@ enum {
 /* Every sanitizer has this function. */
 __attribute__((weak)) void sanitizer_mark(const char *path) __asm__("__sanitizer_set_report_path");
 
+/* The defaults of AddressSanitizer in a service that is built with it. gcc 12 has this check off.
+ * ASAN_OPTIONS overrides them, and so does a function of this name in the service. */
+#ifndef __SANITIZE_ADDRESS__
+__attribute__((weak)) const char *asan_default_options(void) __asm__("__asan_default_options");
+__attribute__((no_sanitize("address"))) const char *asan_default_options(void)
+{
+    return "detect_stack_use_after_return=1";
+}
+#endif
+
 static void on_fatal_signal(int number, siginfo_t *info, void *context);
 
 static const struct sigaction ours = {.sa_sigaction = on_fatal_signal,
@@ -182,7 +192,7 @@ static void describe_call(void)
 
 static void take_frames(void)
 {
-    crash_frames_take(&crash.record.frames, crash.info, crash.context);
+    os_frames_take_in_signal(&crash.record.frames, crash.info, crash.context);
 }
 
 static void write_record(void)
@@ -260,7 +270,7 @@ void crash_handler_install(const struct crash_options *options)
     crash.options = *options;
     crash.process = getpid();
     snprintf(crash.record.version, sizeof crash.record.version, "%s", options->version);
-    crash_build_id(crash.record.build_id);
+    os_read_build_id(crash.record.build_id);
     (void)chassis_signal_stack_open(); /* it stays, as the handler does */
     for (size_t i = 0; i < ARRAY_LEN(signals); i++) {
         struct sigaction before;

@@ -102,10 +102,10 @@ static void put_field(struct chassis_log_render *out, const struct syntax *s, co
     }
 }
 
-static void put_frames(struct chassis_log_render *out, const struct crash_frames *frames)
+static void put_frames(struct chassis_log_render *out, const struct os_frames *frames)
 {
     for (unsigned i = 0; i < frames->n; i++) {
-        const struct crash_frame *frame = &frames->items[i];
+        const struct os_frame *frame = &frames->items[i];
         chassis_log_render_puts(out, i != 0 ? " " : "");
         put_text(out, frame->file, strnlen(frame->file, FILE_NAME_MAX));
         chassis_log_render_puts(out, frame->file[0] != '\0' ? "+" : "");

@@ -6,7 +6,7 @@
 #define CHASSIS_RUNTIME_CRASH_RECORD_H
 
 #include "log/render.h"
-#include "runtime/crash/frames.h"
+#include "os/frames.h"
 
 enum { CRASH_RECORD_MAX = 4096 }; /* bytes; a pipe takes so many in one piece */
 
@@ -17,8 +17,8 @@ struct crash_record {
     uintptr_t address;
     pid_t sender; /* of a signal from another process; otherwise 0 */
     char thread[16], method[256], trace_id[33];
-    char version[160], build_id[2 * CRASH_BUILD_ID_MAX + 1];
-    struct crash_frames frames;
+    char version[160], build_id[2 * OS_BUILD_ID_MAX + 1];
+    struct os_frames frames;
 };
 
 enum crash_format {

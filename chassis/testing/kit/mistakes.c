@@ -122,8 +122,8 @@ static char program[32];
 static void print_stack(const struct crash_record *record, void *data)
 {
     enum { WORDS = 3 };
-    char addresses[CRASH_FRAMES_MAX][24] = {0};
-    char *argv[WORDS + CRASH_FRAMES_MAX + 1] = {"addr2line", "-Cfipe", program};
+    char addresses[OS_FRAMES_MAX][24] = {0};
+    char *argv[WORDS + OS_FRAMES_MAX + 1] = {"addr2line", "-Cfipe", program};
     unsigned n = 0;
     for (unsigned i = 0; i < record->frames.n; i++) {
         if (record->frames.items[i].file[0] == '\0') {

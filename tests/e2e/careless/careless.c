@@ -1,6 +1,7 @@
 /* Makes the mistake that a request names. */
 /* NOLINTBEGIN: the mistakes are intended */
 #include <poll.h>
+#include <pthread.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdio.h>
@@ -67,7 +68,11 @@ static int pass_on(struct chassis_call *call, const Item *req, struct chassis_er
     if (chassis_client(c, req->text, &client, err) != 0) {
         return err->code;
     }
-    return careless_make_sync(client, req->part, NULL, chassis_call_arena(call), &answer, err);
+    struct chassis_call_options options = {0};
+    if (chassis_call_metadata(call, "x-pass-on") != NULL) {
+        options.headers = chassis_call_all_metadata(call, &options.n_headers);
+    }
+    return careless_make_sync(client, req->part, &options, chassis_call_arena(call), &answer, err);
 }
 
 static char *guarded;
@@ -96,12 +101,27 @@ static void touch_guarded_page(void)
     }
 }
 
+static void lock_twice(void)
+{
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+    pthread_mutex_lock(&lock);
+    pthread_mutex_lock(&lock);
+}
+
+static void answer_after_begin(struct chassis_call *call,
+                               const struct chassis_http_request *request)
+{
+    chassis_http_begin(call, 200, NULL);
+    chassis_http_answer(call, 502, NULL, chassis_view_str("the source has failed"));
+}
+
 #define IS(name) (strcmp(req->mistake, name) == 0)
 
 static int make(struct chassis_call *call, const Item *req, Item *res, struct chassis_error *err)
 {
     struct chassis_arena *arena = chassis_call_answer_arena(call);
     char local[] = "tea";
+    Item local_part = CARELESS__V1__ITEM__INIT;
     if (IS("null")) {
         res->text = req->part->text; /* the line of the crash */
     } else if (IS("null function")) {
@@ -130,6 +150,12 @@ static int make(struct chassis_call *call, const Item *req, Item *res, struct ch
     } else if (IS("local")) {
         res->part = chassis_message_copy(req, arena);
         res->part->parts[1]->text = local;
+    } else if (IS("local part")) {
+        res->part = &local_part;
+    } else if (IS("leak")) {
+        res->text = strdup(req->text);
+    } else if (IS("deadlock")) {
+        lock_twice();
     } else if (IS("fail") || IS("refuse")) {
         return chassis_error_set(err, IS("fail") ? CHASSIS_INTERNAL : CHASSIS_NOT_FOUND,
                                  "no such column");
@@ -191,6 +217,9 @@ int main(int argc, char **argv)
     if (strstr(argv[0], "with-sql") != NULL) {
         chassis_database(c, "main");
     }
+    chassis_with_http_route(c, &(struct chassis_http_route){.method = "GET",
+                                                            .path = "/export",
+                                                            .handle = answer_after_begin});
     chassis_register(c, "tests", NULL, 0);
     return chassis_run(c);
 }

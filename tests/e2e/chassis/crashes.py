@@ -5,6 +5,7 @@ import os
 import re
 import resource
 import signal
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from pathlib import Path
 
@@ -182,6 +183,31 @@ def dctl_stack_has_the_lines(running):
     check(re.search(line, dctl_ok(None, *advice.split(), **there).out), "the advice keeps the context")
 
 
+def dctl_stack_shows_a_deadlock(running):
+    node = start(running)
+    with ThreadPoolExecutor() as pool:
+        calls = [pool.submit(make, node, mistake) for mistake in ("deadlock", "hang")]
+        wait_for("two warnings with the trace",
+                 lambda: len(re.findall(f"is not answered.*{TRACE}", node.output())) == 2, 60)
+        [found] = dctl_ok(None, "stack", "careless", "--address", node.address, "--debug", PROGRAM,
+                          "-o", "json").json()
+        check(re.search(r"lock_twice at .*careless.c:\d+", str(found["stack"])), f"{found}")
+        check(not any(call.done() for call in calls), "no signal has cut the poll or the lock short")
+        node.kill()
+
+
+def what_a_handler_passes_on_ends_no_process(running):
+    node = running.service("careless")
+    body = json.dumps({"mistake": "pass on", "text": node.address, "part": {}})
+    for header in ("connection: keep-alive", "upgrade: h3", "te: gzip", "grpc-encoding: br", "grpc-status: x",
+                   "grpclb_client_stats: 1", "lb-cost-bin: AA", "grpc-internal-encoding-request: br",
+                   "grpc-accept-encoding: br", "grpc-previous-rpc-attempts: x", "x-name: \u00e4"):
+        done = run(["curl", "-sS", "--json", body, "-H", "x-pass-on: 1", "-H", header, node.url(METHOD)])
+        check(done.out.strip() == "{}", f"a call with the caller's {header}: {done.out}{done.err}")
+    check(run(["curl", "-sf", node.url("/export")]).code != 0, "a second status breaks the answer off")
+    wait_for("the reason", lambda: "502 comes after chassis_http_begin" in node.output())
+
+
 def dctl_run_sanitizes_and_prints_the_stack(running):
     project = Project(running)
     project.write("CMakeLists.txt", "cmake_minimum_required(VERSION 3.25)\nproject(shop C)\n"
@@ -236,6 +262,14 @@ def asan_sees_into_the_plain_library(running):
     check("use-after-poison" in report_of("index", text="5"), "one byte too far in an arena")
     check("use-after-poison" in report_of("index", text="16"), "where the next allocation would be")
     check(PLACE in report_of("null"), "a null pointer")
+    check("stack-use-after-return" in report_of("local", parts=[{}, {}]), "a local text in the response")
+    check("stack-use-after-return" in report_of("local part"), "a local message in the response")
+    node = start(running, "careless_asan")
+    for _ in range(20):  # a pointer to the last ones may remain somewhere
+        make(node, "leak", text="tea")
+    node.stop()
+    check(processes.BAD_ENDS.pop() and re.search(r"(?s)Direct leak.* in make .*careless.c:", node.output()),
+          "a leak, at the stop")
 
 
 def the_kit_names_the_mistake(running):
@@ -248,7 +282,7 @@ def the_kit_names_the_mistake(running):
 
 
 main(a_crash_leaves_one_record, the_next_start_reports_unclean_ends, old_and_damaged_files_are_removed,
-     a_start_on_a_full_disk_warns,
+     a_start_on_a_full_disk_warns, dctl_stack_shows_a_deadlock, what_a_handler_passes_on_ends_no_process,
      a_deadly_request_ends_two_instances, a_child_can_be_stopped, asan_sees_into_the_plain_library,
      the_kit_names_the_mistake, dctl_stack_has_the_lines, dctl_run_sanitizes_and_prints_the_stack,
      lack_of_memory_is_told_from_a_kill, an_earlier_handler_may_recover)

@@ -8,7 +8,7 @@ import sys
 import lib  # noqa: F401
 import console
 import installed
-from e2e import check, heavy, main, processes, run
+from e2e import check, dctl_ok, heavy, main, processes, run
 
 SOURCE = f"{processes.SOURCE}/tests/e2e/out_of_tree/cxx"
 BUILD = os.environ["DRAFT_BUILD"]
@@ -27,10 +27,13 @@ $2 -std=c++17 -Wall -Wextra -Werror -I. -o stock_test "$1"/*.cc all.cc *.o \\
 
 def check_tests(program):
     done = run([program, "--seeds=2"], seconds=200)
-    check("3 passed, 2 failed" in done.out, f"SQL, events and exceptions {done.err[:1500]}")
+    check("5 passed, 3 failed" in done.out, f"SQL, events and exceptions {done.err[:1500]}")
     check("FAILED any_other_handler_terminates" in done.err and "std::invalid_argument" in done.err,
           "an exception that nothing catches ends the process, and is named")
     check("POST /items differs at 'note'" in done.err, "the kit minds the form of JSON")
+    [caught] = [line for line in done.err.splitlines() if '"what":"frames=of runner"' in line]
+    check("throw_if" in dctl_ok(None, "stack", "--debug", program, stdin=caught).out,
+          "dctl stack names the function that has thrown")
 
 
 def build_by_hand(compiler):

@@ -11,24 +11,31 @@
 extern "C++" {
 #include <exception>
 
-/* The exception's text may hold what the caller must not see, so only the log gets it. */
-static inline int chassis_caught_(const char *what, struct chassis_error *err)
+extern "C" {
+/* The library is C. It finds this function by a weak reference, and runs each callback that returns
+ * a status within it. */
+__attribute__((used, visibility("default"))) inline int
+chassis_try_(int (*step)(void *, struct chassis_error *), void *data, struct chassis_error *err,
+             int (*caught)(const char *what, struct chassis_error *)) noexcept
 {
-    struct chassis_call *call = chassis_current();
-    chassis_log_error(call != nullptr ? chassis_call_logger(call) : chassis_log_module("rpc"),
-                      "uncaught exception", chassis_f_str("what", what));
-    return chassis_error_set(err, CHASSIS_INTERNAL, "uncaught exception: see the service's log");
+    try {
+        return step(data, err);
+    } catch (const std::exception &e) {
+        return caught(e.what(), err);
+    } catch (...) {
+        return caught("no std::exception", err);
+    }
+}
+/* Runs `step` within `try_step`, and logs an exception with the stack of its throw. */
+int chassis_run_in_try_(decltype(chassis_try_) *try_step,
+                        int (*step)(void *, struct chassis_error *), void *data,
+                        struct chassis_error *err);
 }
 
 template <typename Step> static int chassis_catch_(struct chassis_error *err, Step step) noexcept
 {
-    try {
-        return step();
-    } catch (const std::exception &e) {
-        return chassis_caught_(e.what(), err);
-    } catch (...) {
-        return chassis_caught_("no std::exception", err);
-    }
+    auto run = [](void *data, struct chassis_error *) { return (*static_cast<Step *>(data))(); };
+    return chassis_run_in_try_(chassis_try_, run, &step, err);
 }
 }
 #define CHASSIS_CATCH(err, step) chassis_catch_((err), [&]() -> int { return (step); })

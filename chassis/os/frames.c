@@ -1,4 +1,4 @@
-#include "runtime/crash/frames.h"
+#include "os/frames.h"
 
 #include <dlfcn.h>
 #include <link.h>
@@ -19,26 +19,26 @@ static const struct link_map *file_at(void *address)
 #endif
 }
 
-static struct crash_frame frame_at(uintptr_t address)
+static struct os_frame frame_at(uintptr_t address)
 {
     const struct link_map *file = file_at((void *)address);
     if (file == NULL) { /* the address is left out, because it may be data of a request */
-        return (struct crash_frame){"?", 0};
+        return (struct os_frame){"?", 0};
     }
     const char *slash = strrchr(file->l_name, '/');
-    return (struct crash_frame){slash != NULL ? slash + 1 : file->l_name, address - file->l_addr};
+    return (struct os_frame){slash != NULL ? slash + 1 : file->l_name, address - file->l_addr};
 }
 
 static _Unwind_Reason_Code add_frame(struct _Unwind_Context *context, void *data)
 {
-    struct crash_frames *frames = data;
+    struct os_frames *frames = data;
     int interrupted = 0;
     uintptr_t address = _Unwind_GetIPInfo(context, &interrupted);
     if (interrupted && !frames->past_handler) {
         frames->past_handler = true;
         frames->n = 0;
     }
-    if (address == 0 || frames->n == CRASH_FRAMES_MAX) {
+    if (address == 0 || frames->n == OS_FRAMES_MAX) {
         return _URC_END_OF_STACK;
     }
     /* A return address may belong to the next line. */
@@ -62,12 +62,22 @@ static void undo_bad_call(mcontext_t *registers, uintptr_t fault)
 #endif
 }
 
-void crash_frames_take(struct crash_frames *frames, const siginfo_t *info, ucontext_t *context)
+void os_frames_take_in_signal(struct os_frames *frames, const siginfo_t *info, ucontext_t *context)
 {
     if (info->si_signo == SIGSEGV) {
         undo_bad_call(&context->uc_mcontext, (uintptr_t)info->si_addr);
     }
     _Unwind_Backtrace(add_frame, frames);
+}
+
+__attribute__((noinline)) void os_frames_take(struct os_frames *ret_frames)
+{
+    struct os_frames all = {0};
+    _Unwind_Backtrace(add_frame, &all);
+    ret_frames->n = 0;
+    for (unsigned i = 2; i < all.n; i++) {
+        ret_frames->items[ret_frames->n++] = all.items[i];
+    }
 }
 
 /* The segment's alignment is no guide: mold puts notes that are padded to 4 bytes into one of 8. */
@@ -79,7 +89,7 @@ static void read_notes(const char *notes, size_t len, char *ret_text)
         size_t name = at + sizeof note, value = roundup(name + note.n_namesz, 4);
         at = roundup(value + note.n_descsz, 4);
         if (at <= len && note.n_type == NT_GNU_BUILD_ID && note.n_namesz == sizeof "GNU" &&
-            strcmp(notes + name, "GNU") == 0 && note.n_descsz <= CRASH_BUILD_ID_MAX) {
+            strcmp(notes + name, "GNU") == 0 && note.n_descsz <= OS_BUILD_ID_MAX) {
             hex_encode(notes + value, note.n_descsz, ret_text);
         }
     }
@@ -97,7 +107,7 @@ static int read_program(struct dl_phdr_info *file, size_t size, void *ret_text)
     return 1; /* the program is the first file */
 }
 
-void crash_build_id(char ret_text[2 * CRASH_BUILD_ID_MAX + 1])
+void os_read_build_id(char ret_text[2 * OS_BUILD_ID_MAX + 1])
 {
     ret_text[0] = '\0';
     dl_iterate_phdr(read_program, ret_text);

@@ -1,0 +1,18 @@
+/* The stack of another thread that waits for a lock or a condition.
+ *
+ * The thread unwinds its own stack in a handler of SIGPROF. A signal would cut a sleep or a poll
+ * short. So it is sent only during a futex wait without a timeout, which Linux resumes.
+ * Threads: any.
+ */
+#ifndef CHASSIS_OS_BLOCKED_H
+#define CHASSIS_OS_BLOCKED_H
+
+#include "os/frames.h"
+
+/* gettid(), with one system call for each thread. */
+pid_t os_thread_id(void);
+/* False if the thread does something else, or if a profiler uses the signal. It waits for the thread
+ * for at most `*budget_ms`, and deducts that time. */
+bool os_blocked_take_frames(pid_t thread, unsigned *budget_ms, struct os_frames *ret_frames);
+
+#endif
