@@ -13,14 +13,39 @@ int chassis_to_json(const void *message, struct chassis_buf *out, struct chassis
     return rc;
 }
 
+/* Adds a type and those of its fields, at any depth. */
+static void add_reachable_types(struct chassis_type_registry *types,
+                                const ProtobufCMessageDescriptor *type)
+{
+    if (chassis_type_registry_find(types, chassis_view_str(type->name)) != NULL) {
+        return;
+    }
+    chassis_type_registry_add(types, type);
+    for (unsigned i = 0; i < type->n_fields; i++) {
+        if (type->fields[i].type == PROTOBUF_C_TYPE_MESSAGE) {
+            add_reachable_types(types, type->fields[i].descriptor);
+        }
+    }
+}
+
 int chassis_from_json(const void *descriptor, struct chassis_view json,
                       enum chassis_json_unknown unknown, struct chassis_arena *arena,
                       void **ret_message, struct chassis_error *err)
 {
     CHASSIS_TRY(arena_use_default(&arena, err));
     ProtobufCMessage *message;
-    int rc = chassis_json_parse(descriptor, parse_without_bom(json), NULL,
-                                unknown == CHASSIS_JSON_IGNORE_UNKNOWN, arena, &message, err);
+    unsigned style = unknown == CHASSIS_JSON_IGNORE_UNKNOWN;
+    json = parse_without_bom(json);
+    int rc = chassis_json_parse(descriptor, json, NULL, style, arena, &message, err);
+    if (rc == CHASSIS_NOT_FOUND) { /* the type of an Any; few texts need the registry */
+        struct chassis_type_registry *types = chassis_type_registry_new();
+        add_reachable_types(types, descriptor);
+        if (err != NULL) {
+            chassis_error_clear(err);
+        }
+        rc = chassis_json_parse(descriptor, json, types, style, arena, &message, err);
+        chassis_type_registry_free(types);
+    }
     if (rc == 0) {
         *ret_message = message;
     }

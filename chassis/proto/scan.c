@@ -1,15 +1,19 @@
 /* The pre-scan validates wire bytes before protobuf-c sees them. protobuf-c has no depth limit,
  * accepts any bytes as a string, and lets a hostile message allocate many times its size. */
+#include "proto/budget.h"
 #include "proto/message.h"
 #include "proto/schema.h"
 #include "proto/wire.h"
 
 #include <stdio.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/utf8.h"
 
-enum { DEPTH_MAX = 64, FIELDS_MAX = 100000 };
+/* Without a limit from the caller, a message may have further fields while it fits its budget. That
+ * is checked after every FIELDS_STEP of them. */
+enum { DEPTH_MAX = 64, FIELDS_MAX = 100000, FIELDS_STEP = 1000 };
 
 /* Where in the message the scan stands, for the text of an error. */
 struct frame {
@@ -19,6 +23,10 @@ struct frame {
 struct scan {
     unsigned depth_max;
     uint32_t fields_left, fields_max;
+    const ProtobufCMessageDescriptor *type; /* of the whole message */
+    uint64_t bytes;                         /* a low estimate of the memory that decoding takes */
+    size_t budget;                          /* for `bytes`; 0 = `fields_max` is final */
+    bool repeats;  /* some message has more singular fields than its type */
     bool unknown;  /* there are fields that protobuf-c refuses */
     bool bad_text; /* a string was refused */
     const struct chassis_type_registry *types;
@@ -52,12 +60,44 @@ static int fail(const struct scan *s, int code, const struct frame *frame,
     return chassis_error_set(s->err, code, "field '%s' %s", path, what);
 }
 
+/* The platform stores and passes on what it accepts. Nodes and clients of earlier releases must be
+ * able to decode that, and they stop at FIELDS_MAX. */
+static bool is_platform_type(const ProtobufCMessageDescriptor *type)
+{
+    static const char *const packages[] = {
+        "core.consensus.", "core.control_plane.", "core.message_broker.",    "core.registry.",
+        "draft.",          "drasi.v1.",           "envoy.service.discovery."};
+    for (size_t i = 0; i < ARRAY_LEN(packages); i++) {
+        if (strncmp(type->name, packages[i], strlen(packages[i])) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* protobuf-c copies the lists of a message each time that it comes again. `bytes` leaves that out,
+ * so such input gets no further fields. */
+static int allow_more_fields(struct scan *s, const struct frame *frame,
+                             const ProtobufCFieldDescriptor *field)
+{
+    char what[80];
+    if (s->budget == 0 || s->repeats || is_platform_type(s->type)) {
+        snprintf(what, sizeof what, "holds more than %u fields", s->fields_max);
+        return fail(s, CHASSIS_TOO_LARGE, frame, field, what);
+    }
+    s->bytes += FIELDS_STEP * sizeof(uint64_t);
+    if (s->bytes > s->budget) {
+        snprintf(what, sizeof what, "takes more than %zu bytes of memory when decoded", s->budget);
+        return fail(s, CHASSIS_TOO_LARGE, frame, field, what);
+    }
+    s->fields_left = FIELDS_STEP - 1;
+    return 0;
+}
+
 static int count(struct scan *s, const struct frame *frame, const ProtobufCFieldDescriptor *field)
 {
     if (s->fields_left == 0) {
-        char what[64];
-        snprintf(what, sizeof what, "holds more than %u fields", s->fields_max);
-        return fail(s, CHASSIS_TOO_LARGE, frame, field, what);
+        return allow_more_fields(s, frame, field);
     }
     s->fields_left--;
     return 0;
@@ -166,7 +206,8 @@ static int scan_message(struct scan *s, const ProtobufCMessageDescriptor *type,
         return fail(s, CHASSIS_TOO_LARGE, frame, NULL, what);
     }
     const uint8_t *p = encoded.data, *end = wire_end(encoded);
-    unsigned hint = 0;
+    unsigned hint = 0, n_singular = 0;
+    s->bytes += type->sizeof_message;
     while (p < end) {
         struct wire_field got;
         const uint8_t *next = wire_next(p, end, &got);
@@ -180,7 +221,10 @@ static int scan_message(struct scan *s, const ProtobufCMessageDescriptor *type,
         int rc = count(s, frame, field);
         if (rc == 0 && field != NULL) {
             rc = scan_known(s, frame, field, &got, depth);
-            hint += field->label != PROTOBUF_C_LABEL_REPEATED;
+            bool singular = field->label != PROTOBUF_C_LABEL_REPEATED;
+            hint += singular;
+            n_singular += singular;
+            s->repeats |= n_singular > type->n_fields;
         }
         if (rc != 0) {
             return rc;
@@ -220,14 +264,19 @@ int chassis_message_scan(const ProtobufCMessageDescriptor *type, struct chassis_
                          const struct chassis_decode_limits *limits, struct chassis_buf *room,
                          struct chassis_view *ret_known, struct chassis_error *err)
 {
-    struct scan s = {
-        .depth_max = DEPTH_MAX, .fields_left = FIELDS_MAX, .fields_max = FIELDS_MAX, .err = err};
+    struct scan s = {.depth_max = DEPTH_MAX,
+                     .fields_left = FIELDS_MAX,
+                     .fields_max = FIELDS_MAX,
+                     .type = type,
+                     .budget = budget_for_decoding(encoded.len),
+                     .err = err};
     *ret_known = encoded;
     if (limits != NULL && limits->depth_max != 0) {
         s.depth_max = limits->depth_max;
     }
     if (limits != NULL && limits->fields_max != 0) {
         s.fields_left = s.fields_max = limits->fields_max;
+        s.budget = 0;
     }
     s.types = limits != NULL ? limits->types : NULL;
     if (encoded.len == 0) {

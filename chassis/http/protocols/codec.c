@@ -6,11 +6,10 @@
 
 #include "http/protocols/gzip.h"
 #include "log/mistake.h"
+#include "proto/budget.h"
 #include "proto/message.h"
 #include "proto/rest.h"
 #include "proto/schema.h"
-
-enum { ARENA_MAX = 64 * 1024 * 1024 };
 
 static int print_encoded(const struct http_codec *codec, struct chassis_view encoded,
                          struct chassis_buf *out, struct chassis_error *err)
@@ -22,7 +21,7 @@ static int print_encoded(const struct http_codec *codec, struct chassis_view enc
     }
     static const struct chassis_decode_limits wide = {.fields_max = CHASSIS_ANSWER_FIELDS_MAX};
     struct chassis_arena arena;
-    chassis_arena_init(&arena, NULL, 0, ARENA_MAX);
+    chassis_arena_init(&arena, NULL, 0, budget_for_decoding(encoded.len));
     ProtobufCMessage *message;
     int rc = chassis_message_decode(chassis_message_descriptor(type), encoded, &wide, &arena,
                                     &message, err);
@@ -72,7 +71,7 @@ static int deliver_encoded(const struct http_codec *codec, struct chassis_call *
     struct chassis_arena arena;
     struct chassis_buf encoded = {0};
     ProtobufCMessage *message = NULL;
-    chassis_arena_init(&arena, NULL, 0, ARENA_MAX);
+    chassis_arena_init(&arena, NULL, 0, budget_for_decoding(json.len));
     int rc = parse(codec, json, &arena, &message, err);
     if (rc == 0) {
         chassis_message_encode(message, &encoded);

@@ -86,10 +86,25 @@ static void a_copy_shares_nothing(void **state)
     assert_null(chassis_message_copy(NULL, of_copy));
 }
 
+static void an_any_can_hold_the_type_of_a_field(void **state)
+{
+    Draft__Test__V1__All *all = NULL;
+    struct chassis_error err = {0};
+    const char *json = test_json("{'any':{'@type':'x/draft.test.v1.All.Inner','number':7}}");
+    assert_ok(draft__test__v1__all__from_json(V(json), arena_of(0), &all, &err));
+    assert_int_equal(err.code, 0);
+    assert_int_equal(all->any->value.len, 2);
+    assert_memory_equal(all->any->value.data, "\x08\x07", 2);
+    json = test_json("{'any':{'@type':'x/other.Type','number':7}}");
+    assert_error(draft__test__v1__all__from_json(V(json), arena_of(0), &all, &err), &err,
+                 CHASSIS_NOT_FOUND, "@bytes");
+}
+
 int public_tests(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_message_goes_to_json_and_back),
+        cmocka_unit_test(an_any_can_hold_the_type_of_a_field),
         cmocka_unit_test(a_copy_shares_nothing),
         cmocka_unit_test(an_event_carries_a_message),
     };

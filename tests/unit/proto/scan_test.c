@@ -140,6 +140,28 @@ static void amplification_is_bounded(void **state)
                  "more than 100000 fields");
 }
 
+static int scan_copies(const ProtobufCMessageDescriptor *type, const char field[2], int n,
+                       struct chassis_error *err)
+{
+    struct chassis_buf *buf = test_buf();
+    struct chassis_view known;
+    for (int i = 0; i < n; i++) {
+        chassis_buf_append(buf, field, 2);
+    }
+    return chassis_message_scan(type, chassis_buf_view(buf), NULL, test_buf(), &known, err);
+}
+
+static void memory_bounds_the_fields_of_other_contracts(void **state)
+{
+    const ProtobufCMessageDescriptor *list = &google__protobuf__list_value__descriptor;
+    struct chassis_error err = {0};
+    assert_ok(scan_copies(list, "\x0a", 200000, &err));
+    assert_error(scan_copies(list, "\x0a", 3000000, &err), &err, CHASSIS_TOO_LARGE,
+                 "more than 96000000 bytes");
+    assert_error(scan_copies(&google__protobuf__value__descriptor, "\x32", 200000, &err), &err,
+                 CHASSIS_TOO_LARGE, "more than 100000 fields"); /* one field again and again */
+}
+
 static void registry_finds_what_was_added(void **state)
 {
     struct chassis_type_registry *types = chassis_type_registry_new();
@@ -237,6 +259,7 @@ int scan_tests(void)
         cmocka_unit_test(groups_and_fields_of_another_type_are_passed_over),
         cmocka_unit_test(deep_nesting_is_refused_without_a_crash),
         cmocka_unit_test(amplification_is_bounded),
+        cmocka_unit_test(memory_bounds_the_fields_of_other_contracts),
         cmocka_unit_test(texts_inside_an_any_are_checked_where_its_type_is_known),
         cmocka_unit_test(what_cannot_be_encoded_is_named_by_field),
         cmocka_unit_test(registry_finds_what_was_added),
