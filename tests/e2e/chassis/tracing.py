@@ -81,12 +81,14 @@ def a_slow_trace_is_whole_without_sampling(running):
     check([s["service"] for s in trace(slow, f"--address={c.address}")["spans"]] == ["c"],
           "--address needs no Blueprint")
 
+    dctl_ok(cluster.endpoint, "services", "register", "legacy", "--grpc", processes.held_address())
     b.server.freeze()
     try:
         done = dctl_ok(cluster.endpoint, "trace", slow)
     finally:
         b.server.process.send_signal(signal.SIGCONT)
     check(f"b at {b.address} did not answer" in done.err, "a silent process is named")
+    check("legacy" not in done.err, "a program without the chassis is not asked")
     check(dctl(cluster.endpoint, "trace", "0" * 31 + "1", "--timeout=30s").code == 3,
           "an unknown trace is not found")
     check(dctl(cluster.endpoint, "trace", "abc").code == 2, "a wrong id is a mistake of usage")

@@ -37,16 +37,11 @@ static int fit(const char *full, const char *name)
     return strncmp(full, "grpc.", 5) != 0 && strcasestr(full, name) != NULL ? 1 : 0;
 }
 
-int dctl_reflect_find(struct dctl *d, const char *name, const char **ret_service,
+int dctl_reflect_find(const char *const *names, const char *name, const char **ret_service,
                       struct chassis_error *err)
 {
-    const char *const *names;
     const char *best = NULL, *second = NULL;
     int best_fit = 0;
-    int rc = dctl_reflect_services(d, &names, err);
-    if (rc != 0) {
-        return rc;
-    }
     for (; *names != NULL; names++) {
         int f = fit(*names, name);
         if (f > best_fit) {

@@ -10,8 +10,8 @@
 
 /* The full names of the services, ending with NULL. */
 int dctl_reflect_services(struct dctl *d, const char *const **ret_names, struct chassis_error *err);
-/* The one service that `name` means: its full name, or a part of only one full name. */
-int dctl_reflect_find(struct dctl *d, const char *name, const char **ret_service,
+/* The one of `names` that `name` means: its full name, or a part of only one full name. */
+int dctl_reflect_find(const char *const *names, const char *name, const char **ret_service,
                       struct chassis_error *err);
 /* The files that declare `symbol`, with all they import, linked. */
 int dctl_reflect_load(struct dctl *d, const char *symbol, struct chassis_dynamic *dynamic,

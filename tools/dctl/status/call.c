@@ -1,8 +1,9 @@
-/* dctl call: any method of any kind, described by the server itself. */
+/* dctl call: any method of any kind, described by the server itself or by .proto files. */
 #include <string.h>
 
 #include "base/hex.h"
 #include "base/prng.h"
+#include "call_protos.h"
 #include "cli/connect.h"
 #include "cli/output.h"
 #include "cli/reflect.h"
@@ -117,19 +118,61 @@ static bool on_answer(struct dctl_follower *f, const void *message, struct chass
     return rc == 0 && !ferror(d->out);
 }
 
+/* Lists the services in the files of --proto, or else those of the server. Ends with NULL. */
+static int read_services(struct dctl *d, struct calling *c, const char *const **ret_names,
+                         struct chassis_error *err)
+{
+    if (!dctl_flag(d, "proto")) {
+        int rc = dctl_reflect_services(d, ret_names, err);
+        if (rc == CHASSIS_UNIMPLEMENTED) {
+            chassis_error_wrap(err, "name the server's contract with --proto");
+        }
+        return rc;
+    }
+    CHASSIS_TRY(dctl_call_load_protos(d, c->dynamic, err));
+    size_t n = 0;
+    while (chassis_dynamic_service_name(c->dynamic, n) != NULL) {
+        n++;
+    }
+    const char **names = chassis_arena_alloc(&d->arena, (n + 1) * sizeof *names);
+    for (size_t i = 0; i <= n; i++) {
+        names[i] = chassis_dynamic_service_name(c->dynamic, i);
+    }
+    *ret_names = names;
+    return 0;
+}
+
+/* Finds the full name of a service, and loads its descriptors. */
+static int load_service(struct dctl *d, const char *service, struct calling *c,
+                        const char **ret_full, struct chassis_error *err)
+{
+    const char *const *names;
+    CHASSIS_TRY(read_services(d, c, &names, err));
+    int rc = dctl_reflect_find(names, service, ret_full, err);
+    if (rc == CHASSIS_NOT_FOUND && dctl_flag(d, "proto")) {
+        return chassis_error_set(
+            err, rc, "no service '%s' in the files: --list shows what they have", service);
+    }
+    if (rc != 0 || dctl_flag(d, "proto")) {
+        return rc;
+    }
+    return dctl_reflect_load(d, *ret_full, c->dynamic, err);
+}
+
 static int call_method(struct dctl *d, const char *service, const char *method, struct calling *c,
                        struct chassis_error *err)
 {
     const char *full;
     struct dctl_follower follower = {.message = on_answer, .d = d, .data = c, .transient = true};
     d->format = d->format == DCTL_TABLE ? DCTL_JSON : d->format;
-    int rc = dctl_reflect_find(d, service, &full, err);
-    rc = rc != 0 ? rc : dctl_reflect_load(d, full, c->dynamic, err);
+    int rc = load_service(d, service, c, &full, err);
     rc = rc != 0 ? rc : chassis_dynamic_method(c->dynamic, full, method, &c->method, err);
     rc = rc != 0 ? rc : read_requests(d, c, err);
     const char *through = dctl_string(d, "through");
     if (rc == 0 && through != NULL) {
         rc = dctl_client_at(d, through, err); /* the call goes to another server than reflection */
+    } else if (rc == 0 && !dctl_connect(d, NULL, err)) {
+        rc = dctl_code_of(err);
     }
     struct chassis_call_options options =
         dctl_call_options(d, c->method.kind == CHASSIS_UNARY ? 10000 : 0);
@@ -144,10 +187,10 @@ static int call_method(struct dctl *d, const char *service, const char *method, 
     return c->err.code != 0 ? chassis_error_set(err, c->err.code, "%s", c->err.text) : 0;
 }
 
-static int list_services(struct dctl *d, struct chassis_error *err)
+static int list_services(struct dctl *d, struct calling *c, struct chassis_error *err)
 {
     const char *const *names;
-    int rc = dctl_reflect_services(d, &names, err);
+    int rc = read_services(d, c, &names, err);
     if (rc != 0) {
         return rc;
     }
@@ -163,8 +206,7 @@ static int list_methods(struct dctl *d, const char *service, struct calling *c,
 {
     static const char *const kinds[] = {"unary", "server stream", "client stream", "bidi stream"};
     const char *full, *name;
-    int rc = dctl_reflect_find(d, service, &full, err);
-    rc = rc != 0 ? rc : dctl_reflect_load(d, full, c->dynamic, err);
+    int rc = load_service(d, service, c, &full, err);
     if (rc != 0) {
         return rc;
     }
@@ -206,7 +248,7 @@ static int cmd_call(struct dctl *d, int argc, char **argv, struct chassis_error 
     struct calling c = {.dynamic = chassis_dynamic_new()};
     int rc = !list          ? call_method(d, name, slash + 1, &c, err)
              : name != NULL ? list_methods(d, name, &c, err)
-                            : list_services(d, err);
+                            : list_services(d, &c, err);
     chassis_dynamic_free(c.dynamic);
     return rc;
 }
@@ -220,6 +262,12 @@ static const struct dctl_option call_options[] = {
     {"through", 0, DCTL_STRING, "HOST:PORT",
      "Send the call there, such as the entry port of a proxy; the method is described by the "
      "service or the endpoint.", NULL, false},
+    {"proto", 0, DCTL_STRING, "FILE",
+     "Read the contract from this .proto file, for a server without reflection. It needs protoc.",
+     NULL, true},
+    {"import-path", 0, DCTL_STRING, "DIR",
+     "Look there for the files of --proto and their imports, instead of in the current folder and "
+     "beside them.", NULL, true},
     {"header", 'H', DCTL_STRING, "KEY: VALUE", "Metadata to send.", NULL, true},
     {"trace", 0, DCTL_FLAG, NULL, "Have the call's trace kept, and print its id on standard error.",
      NULL, false},

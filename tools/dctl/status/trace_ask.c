@@ -52,6 +52,18 @@ static bool is_wanted(const struct dctl *d, const char *service, const char *nam
     return wanted != NULL || i == 0;
 }
 
+/* A program that `dctl services register` has registered lacks these entries. */
+static bool has_chassis(const Core__Registry__ServiceDiscovery__V1__Process *p)
+{
+    for (size_t i = 0; i < p->n_metadata; i++) {
+        const char *key = p->metadata[i]->key;
+        if (strcmp(key, "draft.version") == 0 || strcmp(key, "draft.rpc_services") == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Blueprint is not in its own registry. */
 static int add_registered(struct dctl *d, const char *service, struct chassis_buf *list,
                           struct chassis_error *err)
@@ -71,10 +83,11 @@ static int add_registered(struct dctl *d, const char *service, struct chassis_bu
     if (is_wanted(d, service, "blueprint")) {
         add_addresses(d, list, "blueprint", d->target);
     }
+    bool is_named = service != NULL || dctl_flag(d, "service");
     for (size_t i = 0; i < n; i++) {
         const Core__Registry__ServiceDiscovery__V1__Process *p = ((query_entry *)entries[i])->value;
         if (p != NULL && p->left_time == NULL && p->ip_address[0] != '\0' &&
-            is_wanted(d, service, p->name)) {
+            is_wanted(d, service, p->name) && (is_named || has_chassis(p))) {
             add_part(d, list, p->name, p->ip_address, p);
         }
     }
