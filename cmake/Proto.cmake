@@ -1,10 +1,11 @@
 # chassis_proto(TARGET t PROTOS a/b.proto … [SERVICES] [PREFIX p] [IMPORTS dirs…] [LIBS targets…]
-#               [OPENAPI name])
+#               [OPENAPI name] [ALLOW_UNCHECKED_RULES])
 #
 # Makes the static library t from .proto files: message code by protobuf-c (a/b.pb-c.h) and, with
 # SERVICES, handlers, clients and descriptors by protoc-gen-chassis (a/b.chassis.h). Linking t gives
 # its include directory. A path is looked up in the IMPORTS, the calling directory, the platform's
-# own contracts and the system's well-known types, in this order.
+# own contracts and the system's well-known types, in this order. Imported files get their message
+# code without being listed (ProtoImports.cmake).
 #
 # PREFIX names the generated functions (echo → echo_speak_reply) of one file with one service; in a file
 # with several it is followed by the service's name. Without it: package and service in snake case. A
@@ -13,12 +14,16 @@
 #
 # OPENAPI writes name.openapi.json, which describes the services of PROTOS, into the build folder.
 #
+# ALLOW_UNCHECKED_RULES lets a service start although its requests have rules of buf.validate that the
+# chassis does not check.
+#
 # Works inside the tree and after installation. What it needs, each settable before the include:
 #   CHASSIS_PROTOC_GEN    the plugin: a target or a path
 #   CHASSIS_PROTO_ROOT    the folder of the platform's own .proto files
 #   CHASSIS_INCLUDE_DIR   the folder of chassis/service.h
 #   CHASSIS_PROTO_WKT     the target with google.protobuf's own types
 include_guard(GLOBAL)
+include(${CMAKE_CURRENT_LIST_DIR}/ProtoImports.cmake)
 
 find_program(PROTOC_EXECUTABLE protoc)
 find_program(PROTOC_GEN_C_EXECUTABLE protoc-gen-c)
@@ -75,25 +80,17 @@ function(_chassis_proto_find_compiled protos services ret_target)
     set(${ret_target} "${found}" PARENT_SCOPE)
 endfunction()
 
-# A file without comments, for the checks below.
-function(_chassis_proto_read file ret_text)
-    file(READ "${file}" text)
-    string(REGEX REPLACE "//[^\n]*" "" text "${text}")
-    string(REGEX REPLACE "/\\*([^*]|\\*+[^*/])*\\*+/" "" text "${text}")
-    set(${ret_text} "${text}" PARENT_SCOPE)
-endfunction()
-
 # Mistakes that would otherwise show as a page of C errors.
 function(_chassis_proto_check target prefix sources)
     set(alone "")
     foreach(source IN LISTS sources)
-        _chassis_proto_read("${source}" text)
-        if(NOT text MATCHES "(^|[\n;])[ \t\r]*package[ \t]+[A-Za-z_]")
+        _chassis_proto_scan("${source}" "^package" package)
+        if(NOT package)
             message(WARNING "chassis_proto(${target}): '${source}' has no package: its messages are "
                 "called GreetRequest instead of Shop__Greet__V1__GreetRequest, and may meet others of "
                 "that name. Write 'package shop.greet.v1;' into shop/greet/v1/greet.proto")
         endif()
-        string(REGEX MATCHALL "service[ \t\r\n]+[A-Za-z0-9_]+[ \t\r\n]*{" services "${text}")
+        _chassis_proto_scan("${source}" "^service" services)
         list(LENGTH services n)
         if(n EQUAL 1)
             list(APPEND alone "${source}")
@@ -116,21 +113,92 @@ function(_chassis_proto_document_after document code)
     endif()
 endfunction()
 
+function(_chassis_proto_make_command roots ret_command)
+    list(TRANSFORM roots PREPEND "-I")
+    set(plugin "${CHASSIS_PROTOC_GEN}")
+    if(TARGET ${CHASSIS_PROTOC_GEN})
+        set(plugin "$<TARGET_FILE:${CHASSIS_PROTOC_GEN}>")
+    endif()
+    set(${ret_command} ${PROTOC_EXECUTABLE} --plugin=protoc-gen-chassis=${plugin} ${roots} PARENT_SCOPE)
+endfunction()
+
+# Adds the rule that generates the code of one file in the folder `out`.
+function(_chassis_proto_generate proto roots options out ret_made)
+    _chassis_proto_locate("${proto}" "${roots}" source)
+    _chassis_proto_make_command("${roots}" protoc)
+    string(REGEX REPLACE "\\.proto$" "" base "${proto}")
+    set(made "${out}/${base}.pb-c.c" "${out}/${base}.pb-c.h")
+    if(options MATCHES "^services")
+        list(APPEND made "${out}/${base}.chassis.c" "${out}/${base}.chassis.h")
+    endif()
+    list(APPEND options "protoc-gen-c=${PROTOC_GEN_C_EXECUTABLE}")
+    # The platform's own contracts are in every program, which their descriptions would enlarge.
+    if(NOT source STREQUAL "${CHASSIS_PROTO_ROOT}/${proto}" OR proto MATCHES "^examples/")
+        list(APPEND options openapi)
+    endif()
+    list(JOIN options "," options)
+    list(SORT made) # as in protoc's file of dependencies; else Ninja generates them at each build
+    string(REPLACE "/" "_" stamp "${base}")
+    file(MAKE_DIRECTORY "${out}")
+    add_custom_command(OUTPUT ${made}
+        COMMAND ${protoc} "--chassis_out=${options}:${out}" "--dependency_out=${out}/${stamp}.d" ${proto}
+        DEPENDS ${source} ${CHASSIS_PROTOC_GEN}
+        DEPFILE "${out}/${stamp}.d"
+        COMMENT "protoc ${proto}" VERBATIM)
+    set(${ret_made} "${made}" PARENT_SCOPE)
+endfunction()
+
+function(_chassis_proto_add_library target sources out libs)
+    add_library(${target} STATIC ${sources})
+    set_property(TARGET ${target} PROPERTY LINKER_LANGUAGE C) # it may have only headers
+    target_include_directories(${target} SYSTEM PUBLIC "$<BUILD_INTERFACE:${out}>")
+    target_include_directories(${target} PUBLIC "$<BUILD_INTERFACE:${CHASSIS_INCLUDE_DIR}>")
+    target_link_libraries(${target} PUBLIC ${CHASSIS_PROTO_WKT} ${libs})
+endfunction()
+
+# Makes the library of chassis_proto(), whose ARG_ variables it reads.
+function(_chassis_proto_compile roots options document)
+    set(out "${CMAKE_CURRENT_BINARY_DIR}/${ARG_TARGET}.gen")
+    set(sources "")
+    set(checked "")
+    _chassis_proto_provide_imports("${ARG_PROTOS}" "${roots}" imported)
+    foreach(proto IN LISTS ARG_PROTOS)
+        _chassis_proto_locate("${proto}" "${roots}" source)
+        _chassis_proto_generate("${proto}" "${roots}" "${options}" "${out}" made)
+        set(property "CHASSIS_PROTO_MESSAGES${DRAFT_TREE}_${proto}_${source}")
+        get_property(owner GLOBAL PROPERTY "${property}")
+        if(NOT owner)
+            set_property(GLOBAL PROPERTY "${property}" ${ARG_TARGET})
+        elseif(owner MATCHES "^chassis_import_") # it was imported before it was listed
+            list(FILTER made EXCLUDE REGEX "\\.pb-c\\.c$")
+            list(APPEND imported ${owner})
+        endif()
+        list(APPEND sources ${made})
+        list(APPEND checked "${source}")
+        set_property(GLOBAL PROPERTY "CHASSIS_PROTO_OWNER${DRAFT_TREE}_${ARG_SERVICES}_${proto}" ${ARG_TARGET})
+    endforeach()
+    if(ARG_SERVICES)
+        _chassis_proto_check(${ARG_TARGET} "${ARG_PREFIX}" "${checked}")
+    endif()
+    list(REMOVE_ITEM imported "" ${ARG_LIBS})
+    _chassis_proto_add_library(${ARG_TARGET} "${sources};${document}" "${out}" "${ARG_LIBS};${imported}")
+    _chassis_proto_document_after("${document}" "${sources}")
+    set_property(TARGET ${ARG_TARGET} PROPERTY CHASSIS_ALLOW_UNCHECKED_RULES ${ARG_ALLOW_UNCHECKED_RULES})
+    set_property(TARGET ${ARG_TARGET} PROPERTY CHASSIS_PROTOS ${ARG_PROTOS}) # for Release.cmake
+    set_property(TARGET ${ARG_TARGET} PROPERTY CHASSIS_PROTO_IMPORTS ${roots})
+endfunction()
+
 function(chassis_proto)
-    cmake_parse_arguments(ARG "SERVICES" "TARGET;PREFIX;OPENAPI" "PROTOS;IMPORTS;LIBS" ${ARGN})
+    cmake_parse_arguments(ARG "SERVICES;ALLOW_UNCHECKED_RULES" "TARGET;PREFIX;OPENAPI"
+        "PROTOS;IMPORTS;LIBS" ${ARGN})
     if(NOT ARG_TARGET OR NOT ARG_PROTOS OR ARG_UNPARSED_ARGUMENTS)
         message(FATAL_ERROR "chassis_proto(TARGET t PROTOS files… [SERVICES] [PREFIX p] "
-            "[IMPORTS dirs…] [LIBS targets…] [OPENAPI name]): got '${ARGN}'")
+            "[IMPORTS dirs…] [LIBS targets…] [OPENAPI name] [ALLOW_UNCHECKED_RULES]): got '${ARGN}'")
     endif()
     set(roots ${ARG_IMPORTS} ${CMAKE_CURRENT_SOURCE_DIR} ${CHASSIS_PROTO_ROOT}
         ${PROTOBUF_SYSTEM_ROOT})
     list(REMOVE_DUPLICATES roots)
-    list(TRANSFORM roots PREPEND "-I" OUTPUT_VARIABLE includes)
-    if(TARGET ${CHASSIS_PROTOC_GEN})
-        set(plugin "$<TARGET_FILE:${CHASSIS_PROTOC_GEN}>")
-    else()
-        set(plugin "${CHASSIS_PROTOC_GEN}")
-    endif()
+    _chassis_proto_prepare(${ARG_TARGET} "${ARG_PROTOS}" "${roots}" roots)
     set(document "")
     if(ARG_OPENAPI)
         set(document "${CMAKE_CURRENT_BINARY_DIR}/${ARG_OPENAPI}.openapi.json")
@@ -138,9 +206,9 @@ function(chassis_proto)
         if(PROJECT_VERSION)
             string(APPEND options ",version=${PROJECT_VERSION}")
         endif()
+        _chassis_proto_make_command("${roots}" protoc)
         add_custom_command(OUTPUT "${document}"
-            COMMAND ${PROTOC_EXECUTABLE} --plugin=protoc-gen-chassis=${plugin} ${includes}
-                "--chassis_out=${options}:${CMAKE_CURRENT_BINARY_DIR}" ${ARG_PROTOS}
+            COMMAND ${protoc} "--chassis_out=${options}:${CMAKE_CURRENT_BINARY_DIR}" ${ARG_PROTOS}
             DEPENDS ${CHASSIS_PROTOC_GEN} COMMENT "OpenAPI ${ARG_OPENAPI}" VERBATIM)
     endif()
     _chassis_proto_find_compiled("${ARG_PROTOS}" "${ARG_SERVICES}" compiled)
@@ -151,6 +219,11 @@ function(chassis_proto)
                 message(FATAL_ERROR "chassis_proto(${ARG_TARGET}): '${compiled}' has compiled "
                     "${ARG_PROTOS} already, with another PREFIX than '${ARG_PREFIX}'")
             endif()
+        endif()
+        get_property(allowed TARGET ${compiled} PROPERTY CHASSIS_ALLOW_UNCHECKED_RULES)
+        if(ARG_ALLOW_UNCHECKED_RULES AND NOT allowed)
+            message(FATAL_ERROR "chassis_proto(${ARG_TARGET}): '${compiled}' has compiled "
+                "${ARG_PROTOS} already: give ALLOW_UNCHECKED_RULES to that target")
         endif()
         add_library(${ARG_TARGET} INTERFACE ${document})
         _chassis_proto_document_after("${document}" ${compiled})
@@ -165,51 +238,8 @@ function(chassis_proto)
         _chassis_proto_claim_prefix(${ARG_PREFIX} ${ARG_TARGET})
         list(APPEND options prefix=${ARG_PREFIX})
     endif()
-    list(APPEND options "protoc-gen-c=${PROTOC_GEN_C_EXECUTABLE}")
-    list(JOIN options "," options)
-
-    set(out "${CMAKE_CURRENT_BINARY_DIR}/${ARG_TARGET}.gen")
-    file(MAKE_DIRECTORY "${out}")
-    set(sources "")
-    set(checked "")
-    foreach(proto IN LISTS ARG_PROTOS)
-        string(REGEX REPLACE "\\.proto$" "" base "${proto}")
-        set(source "")
-        foreach(root IN LISTS roots)
-            if(NOT source AND EXISTS "${root}/${proto}")
-                set(source "${root}/${proto}")
-            endif()
-        endforeach()
-        if(NOT source)
-            message(FATAL_ERROR "chassis_proto(${ARG_TARGET}): no '${proto}' in ${roots}")
-        endif()
-        set(made "${out}/${base}.pb-c.c" "${out}/${base}.pb-c.h")
-        if(ARG_SERVICES)
-            list(APPEND checked "${source}")
-            list(APPEND made "${out}/${base}.chassis.c" "${out}/${base}.chassis.h")
-        endif()
-        # The platform's own contracts are in every program, which their descriptions would enlarge.
-        set(more ",openapi")
-        if(source STREQUAL "${CHASSIS_PROTO_ROOT}/${proto}" AND NOT proto MATCHES "^examples/")
-            set(more "")
-        endif()
-        list(SORT made) # as in protoc's file of dependencies; else Ninja generates them at each build
-        string(REPLACE "/" "_" stamp "${base}")
-        add_custom_command(OUTPUT ${made}
-            COMMAND ${PROTOC_EXECUTABLE} --plugin=protoc-gen-chassis=${plugin} ${includes}
-                "--chassis_out=${options}${more}:${out}" "--dependency_out=${out}/${stamp}.d" ${proto}
-            DEPENDS ${source} ${CHASSIS_PROTOC_GEN}
-            DEPFILE "${out}/${stamp}.d"
-            COMMENT "protoc ${proto}" VERBATIM)
-        list(APPEND sources ${made})
-        set_property(GLOBAL PROPERTY "CHASSIS_PROTO_OWNER${DRAFT_TREE}_${ARG_SERVICES}_${proto}" ${ARG_TARGET})
-    endforeach()
-    _chassis_proto_check(${ARG_TARGET} "${ARG_PREFIX}" "${checked}")
-    add_library(${ARG_TARGET} STATIC ${sources} ${document})
-    _chassis_proto_document_after("${document}" "${sources}")
-    set_property(TARGET ${ARG_TARGET} PROPERTY CHASSIS_PROTOS ${ARG_PROTOS}) # for Release.cmake
-    set_property(TARGET ${ARG_TARGET} PROPERTY CHASSIS_PROTO_IMPORTS ${roots})
-    target_include_directories(${ARG_TARGET} SYSTEM PUBLIC "$<BUILD_INTERFACE:${out}>")
-    target_include_directories(${ARG_TARGET} PUBLIC "$<BUILD_INTERFACE:${CHASSIS_INCLUDE_DIR}>")
-    target_link_libraries(${ARG_TARGET} PUBLIC ${CHASSIS_PROTO_WKT} ${ARG_LIBS})
+    if(ARG_ALLOW_UNCHECKED_RULES)
+        list(APPEND options allow_unchecked_rules)
+    endif()
+    _chassis_proto_compile("${roots}" "${options}" "${document}")
 endfunction()

@@ -1,7 +1,7 @@
 # chassis_service(NAME n SOURCES files… [PROTOS files…] [PREFIX p] [LIBS …])
 #
 # An executable on the whole chassis: SOURCES are compiled with the code made from PROTOS (see
-# Proto.cmake, PREFIX too). The version is that of the CMake project. LIBS are libraries, also those of messages that PROTOS import. Works inside the tree and, as part of the package "chassis", outside.
+# Proto.cmake, also for PREFIX, IMPORTS and ALLOW_UNCHECKED_RULES). The version is that of the CMake project. LIBS are libraries. Works inside the tree and, as part of the package "chassis", outside.
 # n.openapi.json in the build folder describes the services of PROTOS.
 # TESTS files… are tests with <chassis/test.h>. They become the program n_test.
 # MIGRATIONS dir holds the migrations of its SQL databases.
@@ -20,7 +20,8 @@ if(CHASSIS_SANITIZE)
 endif()
 
 function(chassis_service)
-    cmake_parse_arguments(ARG "" "NAME;PREFIX;MIGRATIONS" "SOURCES;PROTOS;LIBS;TESTS;PLUGINS" ${ARGN})
+    cmake_parse_arguments(ARG "ALLOW_UNCHECKED_RULES" "NAME;PREFIX;MIGRATIONS"
+        "SOURCES;PROTOS;IMPORTS;LIBS;TESTS;PLUGINS" ${ARGN})
     if(NOT ARG_NAME OR NOT ARG_SOURCES OR ARG_UNPARSED_ARGUMENTS)
         message(FATAL_ERROR
             "chassis_service(NAME n SOURCES files… [PROTOS files…] [PREFIX p] [LIBS …]): got '${ARGN}'")
@@ -39,8 +40,12 @@ const char chassis_service_version[] = \"${PROJECT_VERSION}\";
     endif()
     chassis_migrations(TARGET ${ARG_NAME} DIRECTORY "${ARG_MIGRATIONS}")
     if(ARG_PROTOS)
+        set(allow "")
+        if(ARG_ALLOW_UNCHECKED_RULES)
+            set(allow ALLOW_UNCHECKED_RULES)
+        endif()
         chassis_proto(TARGET ${ARG_NAME}_proto PROTOS ${ARG_PROTOS} SERVICES PREFIX "${ARG_PREFIX}"
-            OPENAPI ${ARG_NAME} LIBS ${ARG_LIBS})
+            OPENAPI ${ARG_NAME} ${allow} IMPORTS ${ARG_IMPORTS} LIBS ${ARG_LIBS})
         target_link_libraries(${ARG_NAME} PRIVATE ${ARG_NAME}_proto)
     endif()
     if(DRAFT_TREE)

@@ -146,7 +146,7 @@ static int read_method(struct codegen *g, struct codegen_method *m, struct chass
         return FAIL("http_status is that of a success, from 200 to 399: a failure gets its own "
                     "from chassis_with_rest_errors");
     }
-    if (m->n_bindings == 0) {
+    if (codegen_option(g, m->proto->options, "google.api.http").n == 0) {
         return FAIL("http_status needs a REST path: add the option google.api.http");
     }
     if (streams_out(m) && rest_has_no_body(m->http_status)) {

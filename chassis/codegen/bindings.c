@@ -1,11 +1,13 @@
-/* The option google.api.http: read, checked against the method's messages, and written as a table. */
+/* The option google.api.http: read, checked against the method's messages, and written as a table.
+ * A mistake is an error. A binding that the chassis cannot serve is left out with a warning. */
 #include "contract.h"
 
 #include <ctype.h>
 
 #include "base/view.h"
 
-#define FAIL(...) chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, __VA_ARGS__)
+#define FAIL(...)     chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, __VA_ARGS__)
+#define UNSERVED(...) chassis_error_set(err, CHASSIS_UNIMPLEMENTED, __VA_ARGS__)
 
 const field_proto *codegen_field_at(const struct codegen *g, struct codegen_type **type,
                                     struct chassis_view path)
@@ -85,7 +87,7 @@ static int check(const struct codegen *g, const struct codegen_method *m, struct
     }
     if (is->body[0] != '\0' &&
         (strcmp(is->method, "GET") == 0 || strcmp(is->method, "HEAD") == 0)) {
-        return FAIL("path '%s': a %s has no body", is->pattern, is->method);
+        return UNSERVED("path '%s': a %s has no body", is->pattern, is->method);
     }
     if (is->body[0] != '\0' && strcmp(is->body, "*") != 0 &&
         !has_field(g, m->proto->input_type, is->body)) {
@@ -93,6 +95,10 @@ static int check(const struct codegen *g, const struct codegen_method *m, struct
     }
     if (is->response_body[0] != '\0' && !has_field(g, m->proto->output_type, is->response_body)) {
         return FAIL("response_body '%s' is no field at the top of the response", is->response_body);
+    }
+    if (is->pattern[0] == '/' &&
+        codegen_has_word(" /livez /readyz /version /metrics ", is->pattern)) {
+        return UNSERVED("path '%s' is a page of the chassis", is->pattern);
     }
     int rc = template_parse(is->pattern, &b->path, err);
     return rc != 0 ? rc : check_variables(g, m, b, err);
@@ -122,10 +128,9 @@ static bool is_additional(const struct option_field *given)
     return strcmp(given->name, "additional_bindings") == 0;
 }
 
-static int read_binding(struct codegen *g, struct option option, struct codegen_method *m,
-                        struct chassis_error *err)
+static int read_binding(struct codegen *g, struct option option, const struct codegen_method *m,
+                        struct codegen_binding *b, struct chassis_error *err)
 {
-    struct codegen_binding *b = &m->bindings[m->n_bindings++];
     b->is = (struct chassis_rest_binding){"", "", "", ""};
     for (const struct option_field *f = option.fields; f < option.fields + option.n; f++) {
         if (f->field != NULL && f->field->has_oneof_index) {
@@ -137,37 +142,65 @@ static int read_binding(struct codegen *g, struct option option, struct codegen_
             b->is.body = chassis_arena_text(&g->arena, f->wire.bytes);
         } else if (strcmp(f->name, "response_body") == 0) {
             b->is.response_body = chassis_arena_text(&g->arena, f->wire.bytes);
-        } else if (is_additional(f) && b != m->bindings) {
-            return FAIL("additional_bindings cannot be nested");
         } else if (!is_additional(f) && strcmp(f->name, "selector") != 0) {
-            return FAIL("the chassis does not know '%s' of google.api.http", f->name);
+            return UNSERVED("the chassis does not know '%s' of google.api.http", f->name);
         }
     }
     return check(g, m, b, err);
 }
 
-static int read_method(struct codegen *g, struct codegen_method *m, struct chassis_error *err)
+static int check_distinct(const struct codegen_service *s, const struct codegen_binding *b,
+                          struct chassis_error *err)
 {
-    struct option option = codegen_option(g, m->proto->options, "google.api.http");
-    if (option.n == 0) {
-        return 0;
-    }
-    m->bindings = chassis_arena_zalloc(&g->arena, (option.n + 1) * sizeof *m->bindings);
-    int rc = read_binding(g, option, m, err);
-    for (size_t i = 0; rc == 0 && i < option.n; i++) {
-        if (is_additional(&option.fields[i])) {
-            rc = read_binding(g, codegen_option_within(g, &option.fields[i], 1), m, err);
+    for (const struct codegen_method *m = s->methods; m < s->methods + s->n_methods; m++) {
+        for (size_t i = 0; i < m->n_bindings; i++) {
+            if (strcmp(m->bindings[i].is.method, b->is.method) == 0 &&
+                template_compare(&m->bindings[i].path, &b->path) == 0) {
+                return UNSERVED("'%s %s' takes the same requests as a binding of %s", b->is.method,
+                                b->is.pattern, m->name);
+            }
         }
     }
-    return rc;
+    return 0;
+}
+
+/* Adds the binding in `option` and its additional ones to the method. */
+static int add_bindings(struct codegen *g, const char *file, const struct codegen_service *s,
+                        struct codegen_method *m, struct option option, struct chassis_error *err)
+{
+    const char *where = chassis_arena_printf(&g->arena, "method %s.%s", s->full_name, m->name);
+    struct codegen_binding b = {0};
+    if (read_binding(g, option, m, &b, err) == 0 && check_distinct(s, &b, err) == 0) {
+        struct codegen_binding *all =
+            chassis_arena_alloc(&g->arena, (m->n_bindings + 1) * sizeof b);
+        for (size_t i = 0; i < m->n_bindings; i++) {
+            all[i] = m->bindings[i];
+        }
+        all[m->n_bindings++] = b;
+        m->bindings = all;
+    } else if (err->code == CHASSIS_UNIMPLEMENTED) {
+        chassis_error_wrap(err, "a REST binding is left out");
+        codegen_print_warning(g, file, where, err->text);
+        chassis_error_clear(err);
+    } else {
+        return chassis_error_wrap(err, "%s", where);
+    }
+    for (const struct option_field *f = option.fields; f < option.fields + option.n; f++) {
+        if (is_additional(f) &&
+            add_bindings(g, file, s, m, codegen_option_within(g, f, 1), err) != 0) {
+            return err->code;
+        }
+    }
+    return 0;
 }
 
 int codegen_read_bindings(struct codegen *g, struct codegen_file *file, struct chassis_error *err)
 {
     for (struct codegen_service *s = file->services; s < file->services + file->n_services; s++) {
-        for (size_t i = 0; i < s->n_methods; i++) {
-            if (read_method(g, &s->methods[i], err) != 0) {
-                return chassis_error_wrap(err, "method %s.%s", s->full_name, s->methods[i].name);
+        for (struct codegen_method *m = s->methods; m < s->methods + s->n_methods; m++) {
+            struct option option = codegen_option(g, m->proto->options, "google.api.http");
+            if (option.n != 0 && add_bindings(g, file->proto->name, s, m, option, err) != 0) {
+                return err->code;
             }
         }
     }

@@ -26,10 +26,12 @@ struct codegen {
     const char *protoc_gen_c;       /* option "protoc-gen-c=": the generator of message code */
     bool services;                  /* option "services" */
     bool openapi;                   /* option "openapi" */
+    bool allow_unchecked_rules;     /* the option of this name */
     const char *document, *version; /* options "document=" and "version="; NULL without */
     struct codegen_type *types;     /* of all files, by name */
     size_t n_types;
-    unsigned walks; /* through the types, so far */
+    unsigned walks;        /* through the types, so far */
+    const char *unchecked; /* such rules of the field or message that is being read, or NULL */
 };
 
 /* What the templates need to know of one method. */
@@ -81,9 +83,16 @@ const char *codegen_type_name(struct codegen *g, const char *full_name);       /
 const char *codegen_lower_name(struct codegen *g, const char *full_name);      /* a__b__foo_bar */
 const char *codegen_descriptor_name(struct codegen *g, const char *full_name); /* …__descriptor */
 const char *codegen_snake(struct codegen *g, const char *name);
-/* Fill `ret_file`; CHASSIS_INVALID_ARGUMENT when two generated names would be the same. */
-int codegen_file_init(struct codegen *g, const Google__Protobuf__FileDescriptorProto *proto,
-                      struct codegen_file *ret_file, struct chassis_error *err);
+/* `words` has a space before and after each word. */
+bool codegen_has_word(const char *words, const char *word);
+/* Whether protoc-gen-c appends an underscore to a field of this name. */
+bool codegen_is_escaped_keyword(const char *name);
+/* Whether it is a keyword of C++ that protoc-gen-c does not know. */
+bool codegen_is_newer_keyword(const char *name);
+/* Whether it is a macro with some options of the compiler, or after some header of the system. */
+bool codegen_may_be_macro(const char *name);
+void codegen_file_init(struct codegen *g, const Google__Protobuf__FileDescriptorProto *proto,
+                       struct codegen_file *ret_file);
 const Google__Protobuf__FileDescriptorProto *codegen_find_file(const struct codegen *g,
                                                                const char *name);
 

@@ -44,6 +44,7 @@ enum rules_state {
 struct codegen_type {
     const char *name; /* ".shop.v1.Order" */
     const Google__Protobuf__DescriptorProto *message;
+    const Google__Protobuf__DescriptorProto *renamed; /* as protoc-gen-c got it */
     const Google__Protobuf__EnumDescriptorProto *enumeration;
     const Google__Protobuf__FileDescriptorProto *file;
     const char *place; /* in the file, for codegen_comment */
@@ -51,7 +52,8 @@ struct codegen_type {
     struct field_rules *fields; /* one for each of the message */
     struct chassis_oneof_rule *oneofs;
     size_t n_oneofs;
-    unsigned visited; /* by the walk of this number */
+    const char *unchecked; /* names a rule in or within it that the chassis cannot check, or NULL */
+    unsigned visited;      /* by the walk of this number */
 };
 
 struct codegen_binding {
@@ -135,14 +137,21 @@ void codegen_api_options_source(const struct codegen_service *s, const struct co
 void codegen_describe_api(struct codegen *g, const Google__Protobuf__ServiceDescriptorProto *s,
                           struct chassis_openapi *api);
 
+/* ---- message_request.c ---- */
+int codegen_refuse_groups(const struct codegen *g, struct chassis_error *err);
+/* Appends the request for protoc-gen-c, and sets `renamed` of each message. */
+void codegen_pack_message_request(struct codegen *g, struct chassis_buf *out);
+
 /* ---- message_code.c ---- */
 /* Whether the option json_name gives the field another name than the derived one. */
 bool codegen_has_json_name(const field_proto *field);
-/* Completes the descriptors in `text`, which protoc-gen-c wrote for the file `name`. */
+/* Completes `text`, which protoc-gen-c wrote for the file `name`. */
 int codegen_complete_message_code(struct codegen *g, const char *name, char **text,
                                   struct chassis_error *err);
 
 /* ---- warnings.c ---- */
+void codegen_print_warning(const struct codegen *g, const char *file, const char *where,
+                           const char *text);
 void codegen_warn(struct codegen *g, const Google__Protobuf__FileDescriptorProto *file);
 void codegen_warn_of_bindings(struct codegen *g, const struct codegen_file *file);
 
@@ -154,7 +163,8 @@ int codegen_add_rule(struct codegen *g, const char *group, const struct option_f
                      size_t n, struct value_rules *to, struct chassis_error *err);
 /* Joins a lower bound with an upper one that lies below it. */
 void codegen_join_bounds(struct codegen *g, struct value_rules *rules);
-int codegen_no_such_rule(const char *group, const char *name, struct chassis_error *err);
+/* Adds a rule that the chassis cannot check to g->unchecked. */
+void codegen_note_unchecked(struct codegen *g, const char *group, const char *name);
 
 /* ---- rules.c ---- */
 /* Reads the rules of the file's messages, of those of its methods, and of all within them. */

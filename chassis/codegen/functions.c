@@ -2,12 +2,12 @@
  * service that does not use it nothing. */
 #include "contract.h"
 
-/* A method may have one of the names that this part needs. */
+/* A method may have the name that this part needs. */
 static bool can_have_functions(const struct codegen_service *s)
 {
     bool has_unary = false;
     for (const struct codegen_method *m = s->methods; m < s->methods + s->n_methods; m++) {
-        if (strcmp(m->member, "handlers") == 0 || strcmp(m->member, "service_from") == 0) {
+        if (strcmp(m->member, "service_from") == 0) {
             return false;
         }
         has_unary = has_unary || m->kind == CHASSIS_UNARY;

@@ -5,6 +5,12 @@
 
 static void handlers(const struct codegen_service *s, struct chassis_buf *out)
 {
+    /* These are macros only with GNU extensions. Without those, such a member is in use. */
+    for (size_t i = 0; i < s->n_methods; i++) {
+        if (codegen_has_word(" linux unix ", s->methods[i].member)) {
+            chassis_buf_printf(out, "#undef %s\n", s->methods[i].member);
+        }
+    }
     chassis_buf_printf(
         out,
         "/* What serves the methods; one left NULL answers UNIMPLEMENTED. Of a stream "

@@ -17,7 +17,9 @@
 #include "base/array.h"
 #include "proto/openapi.h"
 
-#define OPTIONS "services, openapi, prefix=NAME, protoc-gen-c=PATH, document=NAME, version=TEXT"
+#define OPTIONS                                                                                    \
+    "services, openapi, allow_unchecked_rules, prefix=NAME, protoc-gen-c=PATH, document=NAME, "    \
+    "version=TEXT"
 
 extern char **environ;
 
@@ -58,52 +60,6 @@ static void write_all(FILE *file, const struct chassis_buf *bytes)
     }
 }
 
-static Google__Protobuf__FileDescriptorProto *
-for_message_code(struct codegen *g, const Google__Protobuf__FileDescriptorProto *file)
-{
-    Google__Protobuf__FileDescriptorProto *copy = chassis_arena_alloc(&g->arena, sizeof *copy);
-    size_t room = file->n_dependency + 1;
-    *copy = *file;
-    copy->n_service = copy->n_dependency = copy->n_public_dependency = copy->n_weak_dependency = 0;
-    if (file->options != NULL) { /* with CODE_SIZE the descriptors would have no names */
-        copy->options = chassis_arena_alloc(&g->arena, sizeof *copy->options);
-        *copy->options = *file->options;
-        copy->options->has_optimize_for = false;
-    }
-    copy->dependency = chassis_arena_alloc(&g->arena, room * sizeof *copy->dependency);
-    copy->public_dependency =
-        chassis_arena_alloc(&g->arena, room * sizeof *copy->public_dependency);
-    for (size_t i = 0; i < file->n_dependency; i++) {
-        bool is_public = false;
-        for (size_t k = 0; k < file->n_public_dependency; k++) {
-            is_public = is_public || (size_t)file->public_dependency[k] == i;
-        }
-        if (codegen_only_options(g, file, i)) {
-            continue;
-        }
-        if (is_public) {
-            copy->public_dependency[copy->n_public_dependency++] = (int32_t)copy->n_dependency;
-        }
-        copy->dependency[copy->n_dependency++] = file->dependency[i];
-    }
-    return copy;
-}
-
-/* The request for protoc-gen-c omits our options and the services. Its service code would be
- * unused, and does not compile for a method called Default. It also omits the imports of options:
- * nobody compiles those files, so their headers do not exist. */
-static void pack_request(struct codegen *g, struct chassis_buf *out)
-{
-    Google__Protobuf__Compiler__CodeGeneratorRequest request = *g->request;
-    request.parameter = NULL;
-    request.proto_file =
-        chassis_arena_alloc(&g->arena, (request.n_proto_file + 1) * sizeof(void *));
-    for (size_t i = 0; i < request.n_proto_file; i++) {
-        request.proto_file[i] = for_message_code(g, g->request->proto_file[i]);
-    }
-    codegen_pack(&request.base, out);
-}
-
 /* The request goes through a file, so that neither side waits for the other with a full pipe. */
 static void run_protoc_gen_c(struct codegen *g, struct chassis_buf *out)
 {
@@ -113,7 +69,7 @@ static void run_protoc_gen_c(struct codegen *g, struct chassis_buf *out)
     if (in == NULL || pipe(pipes) != 0) {
         die("cannot make a temporary file or pipe");
     }
-    pack_request(g, &request);
+    codegen_pack_message_request(g, &request);
     write_all(in, &request);
     chassis_buf_fini(&request);
     if (lseek(fileno(in), 0, SEEK_SET) != 0) {
@@ -179,6 +135,8 @@ static int parse_options(struct codegen *g, struct chassis_error *err)
             g->services = true;
         } else if (strcmp(o, "openapi") == 0) {
             g->openapi = true;
+        } else if (strcmp(o, "allow_unchecked_rules") == 0) {
+            g->allow_unchecked_rules = true;
         } else if (strncmp(o, "document=", 9) == 0) {
             g->document = o + 9;
         } else if (strncmp(o, "version=", 8) == 0) {
@@ -219,9 +177,9 @@ static int read_file(struct codegen *g, const char *name, struct codegen_file *r
         chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "protoc did not send '%s'", name);
         return CHASSIS_INVALID_ARGUMENT;
     }
-    int rc = codegen_file_init(g, proto, ret_file, err);
-    if (rc != 0 || (rc = codegen_read_bindings(g, ret_file, err)) != 0 ||
-        (rc = codegen_read_api_options(g, ret_file, err)) != 0 ||
+    codegen_file_init(g, proto, ret_file);
+    int rc = codegen_read_bindings(g, ret_file, err);
+    if (rc != 0 || (rc = codegen_read_api_options(g, ret_file, err)) != 0 ||
         (rc = codegen_read_rules(g, ret_file, err)) != 0) {
         chassis_error_wrap(err, "%s", name);
     }
@@ -306,8 +264,8 @@ int main(int argc, char **argv)
     }
     g.request = request;
     chassis_arena_init(&g.arena, NULL, 0, 0);
-    if (parse_options(&g, &err) == 0) {
-        codegen_index_types(&g);
+    codegen_index_types(&g);
+    if (parse_options(&g, &err) == 0 && codegen_refuse_groups(&g, &err) == 0) {
         (g.document != NULL ? write_document : write_code)(&g, &response, &err);
     }
     if (err.code != 0) {

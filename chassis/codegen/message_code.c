@@ -1,7 +1,10 @@
 /* Adds to the message code of protoc-gen-c what JSON needs and its descriptors lack: the option
  * json_name, reserved names and the style. They go into reserved pointers, as proto/schema.h describes.
- * The descriptors are constant, so this is done in their text. */
+ * The descriptors are constant, so this is done in their text. So is the part of clashing names that
+ * message_request.c cannot do. */
 #include "contract.h"
+
+#include <ctype.h>
 
 #include "base/view.h"
 #include "proto/schema.h"
@@ -9,7 +12,7 @@
 #define FIELD_POINTERS   "0,NULL,NULL"
 #define MESSAGE_POINTERS "NULL,NULL,NULL"
 
-/* The text of one .pb-c.c file. */
+/* The text of one .pb-c.c or .pb-c.h file. */
 struct code {
     struct codegen *g;
     char *text;
@@ -36,7 +39,7 @@ static int replace(struct code *c, const struct codegen_type *type, const char *
     const char *text = (const char *)chassis_arena_take(&c->g->arena, with).data;
     if (rest == NULL) {
         return chassis_error_set(c->err, CHASSIS_INTERNAL,
-                                 "%s: message %s: json_name and reserved names need descriptors as "
+                                 "%s: message %s: its names and options need descriptors as "
                                  "protoc-gen-c 1.4 and 1.5 write them",
                                  type->file->name, type->name + 1);
     }
@@ -82,6 +85,109 @@ static int add_message_pointers(struct code *c, const struct codegen_type *type)
     return replace(c, type, after(c->text, definition), MESSAGE_POINTERS, &with);
 }
 
+/* ---- names that clash ---- */
+
+static int restore_name(struct code *c, const struct codegen_type *type, size_t index)
+{
+    struct chassis_arena *arena = &c->g->arena;
+    const char *table = chassis_arena_printf(arena, " %s__field_descriptors[",
+                                             codegen_lower_name(c->g, type->name));
+    const field_proto *field = type->message->field[index];
+    const char *row = chassis_arena_printf(arena, "\"%s\",\n    %d,\n",
+                                           type->renamed->field[index]->name, field->number);
+    struct chassis_buf with = {0};
+    chassis_buf_printf(&with, "\"%s\",\n    %d,\n", field->name, field->number);
+    return replace(c, type, after(c->text, table), row, &with);
+}
+
+/* Rewrites the index by name, because "base" sorts before "base64", and "base_" after it. */
+static int restore_name_index(struct code *c, const struct codegen_type *type)
+{
+    struct chassis_arena *arena = &c->g->arena;
+    const Google__Protobuf__DescriptorProto *m = type->message;
+    const char *rows =
+        after(c->text, chassis_arena_printf(arena, " %s__field_indices_by_name[] = {\n",
+                                            codegen_lower_name(c->g, type->name)));
+    struct chassis_buf with = {0};
+    for (size_t i = 0; i < m->n_field; i++) {
+        size_t by_name = 0, by_number = 0;
+        for (size_t k = 0; k < m->n_field; k++) {
+            by_name += strcmp(m->field[k]->name, m->field[i]->name) < 0;
+            by_number += m->field[k]->number < m->field[i]->number;
+        }
+        chassis_buf_printf(&with, "  [%zu] = %zu,\n", by_name, by_number);
+    }
+    const char *old = rows != NULL ? chassis_arena_strndup(arena, rows, strcspn(rows, "}")) : "";
+    return replace(c, type, rows, old, &with);
+}
+
+static int restore_names(struct code *c, const struct codegen_type *type)
+{
+    bool any = false;
+    for (size_t i = 0; i < type->message->n_field; i++) {
+        if (strcmp(type->message->field[i]->name, type->renamed->field[i]->name) == 0) {
+            continue;
+        }
+        any = true;
+        if (restore_name(c, type, i) != 0) {
+            return c->err->code;
+        }
+    }
+    return any ? restore_name_index(c, type) : 0;
+}
+
+/* Returns the name in a line of the header that declares a member. Empty for most other lines. */
+static struct chassis_view find_member(const char *line)
+{
+    const char *end = strstr(line, " PROTOBUF_C__DEPRECATED;");
+    end = end != NULL ? end : strchr(line, ';');
+    if (end == NULL || line[0] != ' ' || line[strspn(line, " ")] == '*') {
+        return chassis_view(line, 0);
+    }
+    const char *begin = end;
+    while (isalnum((unsigned char)begin[-1]) || begin[-1] == '_') {
+        begin--;
+    }
+    return chassis_view(begin, (size_t)(end - begin));
+}
+
+static const char *clash_condition(struct codegen *g, const char *name)
+{
+    if (codegen_may_be_macro(name)) {
+        return chassis_arena_printf(&g->arena, "defined(%s)", name);
+    }
+    if (codegen_has_word(" co_await co_return co_yield concept consteval constinit requires ",
+                         name)) {
+        return "defined(__cplusplus) && __cplusplus > 201703L";
+    }
+    return "defined(__cplusplus)";
+}
+
+/* Gives members such as `linux` and `export` a suffix only where they cannot be compiled. Programs
+ * in which they can be compiled use the plain name. */
+static void guard_members(struct code *c)
+{
+    struct chassis_arena *arena = &c->g->arena;
+    struct chassis_buf out = {0};
+    for (const char *at = c->text; *at != '\0'; at += *at == '\n') {
+        const char *line = chassis_arena_strndup(arena, at, strcspn(at, "\n"));
+        struct chassis_view member = find_member(line);
+        const char *name = chassis_arena_text(arena, member);
+        const char *rest = (const char *)member.data + member.len;
+        if (member.len != 0 && (codegen_may_be_macro(name) || codegen_is_newer_keyword(name))) {
+            chassis_buf_printf(&out, "#if %s\n%.*s_%s\n#else\n%s\n#endif\n",
+                               clash_condition(c->g, name), (int)(rest - line), line, rest, line);
+        } else {
+            chassis_buf_printf(&out, "%s\n", line);
+        }
+        at += strlen(line);
+    }
+    c->text = chassis_arena_strndup(arena, out.data, out.len);
+    chassis_buf_fini(&out);
+}
+
+/* ---- files ---- */
+
 static int complete_message(struct code *c, const struct codegen_type *type)
 {
     for (size_t i = 0; i < type->message->n_field; i++) {
@@ -90,8 +196,13 @@ static int complete_message(struct code *c, const struct codegen_type *type)
         if (rc != 0) {
             return rc;
         }
+        const char *member = codegen_lower_name(c->g, field->name);
+        if (codegen_may_be_macro(member)) { /* the descriptor has the member's plain name */
+            c->text = chassis_arena_printf(&c->g->arena, "#undef %s\n%s", member, c->text);
+        }
     }
-    return add_message_pointers(c, type);
+    int rc = restore_names(c, type);
+    return rc != 0 ? rc : add_message_pointers(c, type);
 }
 
 /* "a/b.pb-c.c" is the source of "a/b.proto". */
@@ -106,6 +217,9 @@ int codegen_complete_message_code(struct codegen *g, const char *name, char **te
                                   struct chassis_error *err)
 {
     struct code c = {g, *text, err};
+    if (name[strlen(name) - 1] == 'h') {
+        guard_members(&c);
+    }
     for (const struct codegen_type *t = g->types; t < g->types + g->n_types; t++) {
         bool here = t->message != NULL && is_source_of(name, t->file->name);
         int rc = here ? complete_message(&c, t) : 0;

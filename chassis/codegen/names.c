@@ -2,8 +2,9 @@
 #include "codegen.h"
 
 #include <ctype.h>
-#include <stdio.h>
+#include <stdlib.h>
 
+#include "base/array.h"
 #include "base/assert.h"
 
 /* protobuf-c drops each underscore and capitalises the next letter. */
@@ -86,32 +87,48 @@ const char *codegen_snake(struct codegen *g, const char *name)
     return snake;
 }
 
-/* A method's name may be a C keyword. A struct member's name may not. */
-static const char *member_name(struct codegen *g, const char *snake)
+/* ---- keywords ---- */
+
+static const char c_keywords[] =
+    " auto bool break case char const continue default do double else enum extern false float for"
+    " goto if inline int long register return short signed sizeof static struct switch true typedef"
+    " union unsigned void volatile while ";
+static const char cxx_keywords[] =
+    " and and_eq asm bitand bitor catch class compl const_cast delete dynamic_cast explicit friend"
+    " mutable namespace new not not_eq operator or or_eq private protected public reinterpret_cast"
+    " static_cast template this throw try typeid typename using virtual wchar_t xor xor_eq ";
+
+bool codegen_has_word(const char *words, const char *word)
 {
-    static const char *const keywords[] = {
-        "auto",    "break",  "case",     "char",   "const",    "continue", "default",
-        "do",      "double", "else",     "enum",   "extern",   "float",    "for",
-        "goto",    "if",     "inline",   "int",    "long",     "register", "restrict",
-        "return",  "short",  "signed",   "sizeof", "static",   "struct",   "switch",
-        "typedef", "union",  "unsigned", "void",   "volatile", "while",
-    };
-    for (size_t i = 0; i < sizeof keywords / sizeof keywords[0]; i++) {
-        if (strcmp(snake, keywords[i]) == 0) {
-            return chassis_arena_printf(&g->arena, "%s_", snake);
+    size_t len = strlen(word);
+    CHASSIS_ASSERT(len != 0 && words[0] == ' ');
+    for (const char *at = words; (at = strstr(at + 1, word)) != NULL;) {
+        if (at[-1] == ' ' && at[len] == ' ') {
+            return true;
         }
     }
-    static const char only_cxx[] =
-        " alignas alignof and and_eq asm bitand bitor catch class co_await co_return co_yield compl"
-        " concept const_cast consteval constexpr constinit decltype delete dynamic_cast explicit"
-        " export friend mutable namespace new noexcept not not_eq nullptr operator or or_eq private"
-        " protected public reinterpret_cast requires static_cast template this throw try typeid"
-        " typename using virtual xor xor_eq ";
-    if (strstr(only_cxx, chassis_arena_printf(&g->arena, " %s ", snake)) != NULL) {
-        return chassis_arena_printf(&g->arena, "CHASSIS_MEMBER(%s)", snake);
-    }
-    return snake;
+    return false;
 }
+
+bool codegen_is_escaped_keyword(const char *name)
+{
+    return codegen_has_word(c_keywords, name) || codegen_has_word(cxx_keywords, name);
+}
+
+bool codegen_is_newer_keyword(const char *name)
+{
+    return codegen_has_word(
+        " alignas alignof co_await co_return co_yield concept consteval constexpr"
+        " constinit decltype export noexcept nullptr requires thread_local ",
+        name);
+}
+
+bool codegen_may_be_macro(const char *name)
+{
+    return codegen_has_word(" errno i386 linux unix ", name);
+}
+
+/* ---- services ---- */
 
 const Google__Protobuf__FileDescriptorProto *codegen_find_file(const struct codegen *g,
                                                                const char *name)
@@ -159,7 +176,7 @@ static void method_init(struct codegen *g, const struct codegen_service *service
     const char *snake = codegen_snake(g, proto->name);
     m->proto = proto;
     m->name = proto->name;
-    m->member = member_name(g, snake);
+    m->member = snake;
     m->symbol = chassis_arena_printf(&g->arena, "%s_%s", service->prefix, snake);
     m->request = codegen_type_name(g, proto->input_type);
     m->response = codegen_type_name(g, proto->output_type);
@@ -172,42 +189,89 @@ static void method_init(struct codegen *g, const struct codegen_service *service
     m->idempotency = idempotency_of(proto->options);
 }
 
-/* Every name a service generates is <symbol> or <symbol>_<word>; SpeakReply beside Speak would
- * define echo_speak_reply twice. */
-static int check_names(const struct codegen_service *service, struct chassis_error *err)
+/* Appends underscores to the members of the struct of handlers that are keywords, or come twice. */
+static void separate_members(struct codegen *g, struct codegen_service *s)
 {
-    static const char *const words[] = {"",      "_reply",  "_send",     "_sync",
-                                        "_open", "_method", "_response", "_stream_send"};
-    enum { N_WORDS = sizeof words / sizeof words[0] };
-    for (size_t i = 0; i < service->n_methods; i++) {
-        const char *a = service->methods[i].symbol;
-        const char *own[] = {"service", "service_type", "handlers"};
-        for (size_t o = 0; o < 3; o++) {
-            if (strcmp(a + strlen(service->prefix) + 1, own[o]) == 0) {
-                return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                         "method '%s' of %s would be called '%s', which the "
-                                         "service itself is",
-                                         service->methods[i].name, service->full_name, a);
-            }
+    struct chassis_buf taken = {0};
+    chassis_buf_printf(&taken, "%shandlers restrict static_assert typeof ", c_keywords);
+    for (struct codegen_method *m = s->methods; m < s->methods + s->n_methods; m++) {
+        while (codegen_has_word((const char *)taken.data, m->member)) {
+            m->member = chassis_arena_printf(&g->arena, "%s_", m->member);
         }
-        for (size_t j = 0; j < service->n_methods; j++) {
-            for (size_t w = 0; w < N_WORDS; w++) {
-                char name[512];
-                snprintf(name, sizeof name, "%s%s", service->methods[j].symbol, words[w]);
-                if (i != j && strcmp(a, name) == 0) {
-                    return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                             "methods '%s' and '%s' of %s would both define '%s'",
-                                             service->methods[i].name, service->methods[j].name,
-                                             service->full_name, name);
-                }
-            }
+        chassis_buf_printf(&taken, "%s ", m->member);
+        if (codegen_has_word(cxx_keywords, m->member) || codegen_is_newer_keyword(m->member)) {
+            m->member = chassis_arena_printf(&g->arena, "CHASSIS_MEMBER(%s)", m->member);
         }
     }
-    return 0;
+    chassis_buf_fini(&taken);
 }
 
-int codegen_file_init(struct codegen *g, const Google__Protobuf__FileDescriptorProto *proto,
-                      struct codegen_file *ret_file, struct chassis_error *err)
+/* Adds all names that are generated for a method to `taken`, unless one of them is there. */
+static bool claim_symbols(struct codegen *g, const struct codegen_method *m,
+                          struct chassis_buf *taken)
+{
+#define OF_ALL        "_method", "_present", "_do_message"
+#define OF_STREAMS_IN "_open", "_stream_send", "_do_open", "_do_end"
+    static const char *const endings[][10] = {
+        [CHASSIS_UNARY] = {OF_ALL, "", "_sync", "_reply", "_response", "__invoke"},
+        [CHASSIS_SERVER_STREAM] = {OF_ALL, "_open", "_send"},
+        [CHASSIS_CLIENT_STREAM] = {OF_ALL, OF_STREAMS_IN, "_reply", "_response"},
+        [CHASSIS_BIDI_STREAM] = {OF_ALL, OF_STREAMS_IN, "_send"},
+    };
+    for (const char *const *ending = endings[m->kind]; *ending != NULL; ending++) {
+        if (codegen_has_word((const char *)taken->data,
+                             chassis_arena_printf(&g->arena, "%s%s", m->symbol, *ending))) {
+            return false;
+        }
+    }
+    for (const char *const *ending = endings[m->kind]; *ending != NULL; ending++) {
+        chassis_buf_printf(taken, "%s%s ", m->symbol, *ending);
+    }
+    return true;
+}
+
+struct claimant {
+    struct codegen_method *method;
+    size_t position; /* in the file */
+};
+
+static int by_symbol(const void *first, const void *second)
+{
+    const struct claimant *a = first, *b = second;
+    int order = strcmp(a->method->symbol, b->method->symbol);
+    return order != 0 ? order : (a->position > b->position) - (a->position < b->position);
+}
+
+/* Appends underscores to the symbols of methods until no name is generated twice. In sorted order
+ * Exec keeps x_exec_sync and ExecSync yields, wherever the two stand in the file. */
+static void separate_symbols(struct codegen *g, struct codegen_file *file)
+{
+    struct chassis_buf taken = {0};
+    struct claimant *all = NULL;
+    size_t n = 0, cap = 0;
+    chassis_buf_printf(&taken, " %s ", file->symbol);
+    for (struct codegen_service *s = file->services; s < file->services + file->n_services; s++) {
+        chassis_buf_printf(&taken, "%s_service %s_service_type %s_handlers %s_bindings ", s->prefix,
+                           s->prefix, s->prefix, s->prefix);
+        for (size_t i = 0; i < s->n_methods; i++, n++) {
+            all = array_grow(all, &cap, n + 1, sizeof *all);
+            all[n] = (struct claimant){&s->methods[i], n};
+        }
+    }
+    if (n != 0) {
+        qsort(all, n, sizeof *all, by_symbol);
+    }
+    for (size_t i = 0; i < n; i++) {
+        while (!claim_symbols(g, all[i].method, &taken)) {
+            all[i].method->symbol = chassis_arena_printf(&g->arena, "%s_", all[i].method->symbol);
+        }
+    }
+    free(all);
+    chassis_buf_fini(&taken);
+}
+
+void codegen_file_init(struct codegen *g, const Google__Protobuf__FileDescriptorProto *proto,
+                       struct codegen_file *ret_file)
 {
     struct codegen_file file = {.proto = proto, .n_services = proto->n_service};
     size_t len = strlen(proto->name);
@@ -229,11 +293,8 @@ int codegen_file_init(struct codegen *g, const Google__Protobuf__FileDescriptorP
         for (size_t m = 0; m < s->n_methods; m++) {
             method_init(g, s, sp->method[m], &s->methods[m]);
         }
-        int rc = check_names(s, err);
-        if (rc != 0) {
-            return rc;
-        }
+        separate_members(g, s);
     }
+    separate_symbols(g, &file);
     *ret_file = file;
-    return 0;
 }

@@ -173,7 +173,6 @@ static bool uses_types(const struct codegen *g, const Google__Protobuf__FileDesc
         for (size_t i = 0; t->file == file && t->message != NULL && i < t->message->n_field; i++) {
             uses = uses || is_from(g, t->message->field[i]->type_name, name);
         }
-        uses = uses || (t->file == file && t->message != NULL && t->message->n_extension != 0);
     }
     for (size_t i = 0; i < file->n_service; i++) {
         for (size_t k = 0; k < file->service[i]->n_method; k++) {
@@ -181,12 +180,13 @@ static bool uses_types(const struct codegen *g, const Google__Protobuf__FileDesc
                    is_from(g, file->service[i]->method[k]->output_type, name);
         }
     }
-    return uses || file->n_extension != 0;
+    return uses;
 }
 
 bool codegen_only_options(const struct codegen *g,
                           const Google__Protobuf__FileDescriptorProto *file, size_t dependency)
 {
+    /* cmake/ProtoImports.cmake has the same list. */
     static const char *const files[] = {
         "google/api/annotations.proto", "google/api/http.proto",
         "google/api/client.proto",      "google/api/field_behavior.proto",

@@ -1,5 +1,5 @@
-/* Reads the options of buf.validate on fields, oneofs and messages. Every part of an option is either
- * understood or an error. */
+/* Reads the options of buf.validate on fields, oneofs and messages. Every part of an option is
+ * understood, noted as unchecked, or an error. */
 #include "contract.h"
 
 #include "base/view.h"
@@ -77,7 +77,8 @@ static int misfit(struct codegen *g, const struct option_field *given, size_t n,
 {
     struct option group = codegen_option_within(g, given, n);
     if (is(given, "any") || is(given, "field_mask")) {
-        return codegen_no_such_rule(given->name, group.n != 0 ? group.fields[0].name : "*", err);
+        codegen_note_unchecked(g, given->name, group.n != 0 ? group.fields[0].name : "*");
+        return 0;
     }
     return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                              "the rules '%s' do not fit its type%s%s%s", given->name,
@@ -107,7 +108,7 @@ static int read_value(struct codegen *g, struct option option, struct target to,
                      ? read_group(g, codegen_option_within(g, given, n), to, err)
                      : misfit(g, given, n, to.group, err);
         } else if (!is(given, "ignore") || ignore > IGNORE_IF_ZERO_VALUE) {
-            rc = codegen_no_such_rule("", given->name, err);
+            codegen_note_unchecked(g, "", given->name);
         }
     }
     return rc;
@@ -138,7 +139,7 @@ static int read_field(struct codegen *g, const struct codegen_type *type, const 
     const struct codegen_type *entry = codegen_map_entry(g, field);
     struct target to = {field, codegen_rules_name(g, field), &rules->field, NULL};
     if (codegen_option(g, field->options, "buf.validate.predefined").n != 0) {
-        return codegen_no_such_rule("predefined", "cel", err);
+        codegen_note_unchecked(g, "predefined", "cel");
     }
     if (codegen_is_repeated(field)) {
         to.group = entry != NULL ? "map" : "repeated";
@@ -156,15 +157,15 @@ static int read_field(struct codegen *g, const struct codegen_type *type, const 
 
 /* ---- oneofs ---- */
 
-static int read_oneof(struct codegen *g, struct codegen_type *type, size_t index,
-                      struct chassis_error *err)
+static void read_oneof(struct codegen *g, struct codegen_type *type, size_t index)
 {
     const Google__Protobuf__DescriptorProto *m = type->message;
     struct option option = codegen_option(g, m->oneof_decl[index]->options, "buf.validate.oneof");
     struct chassis_oneof_rule rule = {.name = m->oneof_decl[index]->name};
     for (size_t i = 0; i < option.n; i++) {
         if (!is(&option.fields[i], "required")) {
-            return codegen_no_such_rule("oneof", option.fields[i].name, err);
+            codegen_note_unchecked(g, "oneof", option.fields[i].name);
+            continue;
         }
         rule.required = option.fields[i].wire.value != 0;
     }
@@ -178,7 +179,6 @@ static int read_oneof(struct codegen *g, struct codegen_type *type, size_t index
     if (rule.required) {
         type->oneofs[type->n_oneofs++] = rule;
     }
-    return 0;
 }
 
 static int read_option_oneof(struct codegen *g, struct codegen_type *type, struct option option,
@@ -193,7 +193,8 @@ static int read_option_oneof(struct codegen *g, struct codegen_type *type, struc
             continue;
         }
         if (!is(given, "fields")) {
-            return codegen_no_such_rule("message.oneof", given->name, err);
+            codegen_note_unchecked(g, "message.oneof", given->name);
+            continue;
         }
         const field_proto *field = codegen_field(type, given->wire.bytes);
         for (size_t i = 0; field != NULL && i < rule.n_numbers; i++) {
@@ -221,17 +222,38 @@ static int read_oneofs(struct codegen *g, struct codegen_type *type, struct chas
     type->oneofs =
         chassis_arena_zalloc(&g->arena, (option.n + m->n_oneof_decl + 1) * sizeof *type->oneofs);
     for (size_t i = 0; rc == 0 && i < option.n; i++) {
-        rc = is(&option.fields[i], "oneof")
-                 ? read_option_oneof(g, type, codegen_option_within(g, &option.fields[i], 1), err)
-                 : codegen_no_such_rule("message", option.fields[i].name, err);
+        if (is(&option.fields[i], "oneof")) {
+            rc = read_option_oneof(g, type, codegen_option_within(g, &option.fields[i], 1), err);
+        } else {
+            codegen_note_unchecked(g, "message", option.fields[i].name);
+        }
     }
     for (size_t i = 0; rc == 0 && i < m->n_oneof_decl; i++) {
-        rc = read_oneof(g, type, i, err);
+        read_oneof(g, type, i);
     }
     return rc;
 }
 
 /* ---- messages ---- */
+
+/* Warns of the unchecked rules that were just read, and marks the type. `field` may be NULL. */
+static void report_unchecked(struct codegen *g, struct codegen_type *type, const field_proto *field)
+{
+    if (g->unchecked == NULL) {
+        return;
+    }
+    const char *where =
+        field != NULL ? chassis_arena_printf(&g->arena, "field %s.%s", type->name + 1, field->name)
+                      : chassis_arena_printf(&g->arena, "message %s", type->name + 1);
+    const char *text =
+        chassis_arena_printf(&g->arena, "the chassis does not check %s", g->unchecked);
+    codegen_print_warning(g, type->file->name, where, text);
+    if (!g->allow_unchecked_rules && type->unchecked == NULL) {
+        type->unchecked = chassis_arena_printf(&g->arena, "%s: %s", where, text);
+        type->state = RULES_NEEDED;
+    }
+    g->unchecked = NULL;
+}
 
 static int read_type(struct codegen *g, struct codegen_type *type, struct chassis_error *err)
 {
@@ -244,10 +266,12 @@ static int read_type(struct codegen *g, struct codegen_type *type, struct chassi
     if (read_oneofs(g, type, err) != 0) {
         return chassis_error_wrap(err, "message %s", type->name + 1);
     }
+    report_unchecked(g, type, NULL);
     for (size_t i = 0; i < m->n_field; i++) {
         if (read_field(g, type, m->field[i], &type->fields[i], err) != 0) {
             return chassis_error_wrap(err, "field %s.%s", type->name + 1, m->field[i]->name);
         }
+        report_unchecked(g, type, m->field[i]);
         if (read_type(g, codegen_type_of(g, m->field[i]), err) != 0) {
             return err->code;
         }
@@ -267,12 +291,28 @@ bool codegen_field_has_rules(const struct field_rules *rules)
            codegen_has_rules(&rules->items);
 }
 
+/* Takes over an unchecked rule from the message in one of the type's fields. False if none is new. */
+static bool inherit_unchecked(struct codegen_type *type)
+{
+    if (type->state == RULES_UNREAD || type->unchecked != NULL) {
+        return false;
+    }
+    for (size_t i = 0; i < type->message->n_field && type->unchecked == NULL; i++) {
+        const struct field_rules *rules = &type->fields[i];
+        const struct codegen_type *inner =
+            rules->field.message != NULL ? rules->field.message : rules->items.message;
+        type->unchecked = inner != NULL ? inner->unchecked : NULL;
+    }
+    return type->unchecked != NULL;
+}
+
 /* Messages may hold each other, so this goes on until nothing changes. */
 static void mark_needed(struct codegen *g)
 {
     for (bool changed = true; changed;) {
         changed = false;
         for (struct codegen_type *t = g->types; t < g->types + g->n_types; t++) {
+            changed = inherit_unchecked(t) || changed;
             for (size_t i = 0; t->state == RULES_NONE && i < t->message->n_field; i++) {
                 if (t->n_oneofs != 0 || codegen_field_has_rules(&t->fields[i])) {
                     t->state = RULES_NEEDED;

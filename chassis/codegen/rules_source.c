@@ -96,6 +96,12 @@ static void write_type(struct codegen *g, const struct codegen_file *file,
     chassis_buf_printf(out, "\n%sconst struct chassis_message_rules %s = {\n",
                        type->file == file->proto ? "" : "static ",
                        codegen_rules_symbol(g, file, type));
+    if (type->unchecked != NULL) { /* see validate_find_unchecked */
+        chassis_buf_append_str(out, "    .oneofs = &(const struct chassis_oneof_rule){");
+        codegen_literal(chassis_view_str(type->unchecked), out);
+        chassis_buf_append_str(out, ", NULL, 0, true},\n    .n_oneofs = 1,\n};\n");
+        return;
+    }
     for (size_t i = 0; i < type->message->n_field; i++) {
         const struct field_rules *rules = &type->fields[i];
         if (codegen_field_has_rules(rules)) {
@@ -130,7 +136,7 @@ static void visit(struct codegen *g, const struct codegen_file *file, struct cod
     if (type->file != file->proto) {
         chassis_buf_printf(out, "static const struct chassis_message_rules %s;\n", symbol);
     }
-    for (size_t i = 0; i < type->message->n_field; i++) {
+    for (size_t i = 0; type->unchecked == NULL && i < type->message->n_field; i++) {
         visit(g, file, type->fields[i].field.message, out);
         visit(g, file, type->fields[i].items.message, out);
     }

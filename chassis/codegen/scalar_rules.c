@@ -95,12 +95,15 @@ const char *codegen_rules_name(const struct codegen *g, const field_proto *field
                                                                          : NULL;
 }
 
-int codegen_no_such_rule(const char *group, const char *name, struct chassis_error *err)
+void codegen_note_unchecked(struct codegen *g, const char *group, const char *name)
 {
-    return chassis_error_set(err, CHASSIS_UNIMPLEMENTED,
-                             "the chassis does not check the rule '%s%s%s': remove it, and check "
-                             "this in the handler",
-                             group, group[0] != '\0' ? "." : "", name);
+    const char *rule = chassis_arena_printf(&g->arena, "the rule '%s%s%s'", group,
+                                            group[0] != '\0' ? "." : "", name);
+    if (g->unchecked == NULL) {
+        g->unchecked = rule;
+    } else if (strstr(g->unchecked, rule) == NULL) {
+        g->unchecked = chassis_arena_printf(&g->arena, "%s or %s", g->unchecked, rule);
+    }
 }
 
 /* ---- operands; each function also appends the JSON ---- */
@@ -237,7 +240,8 @@ int codegen_add_rule(struct codegen *g, const char *group, const struct option_f
     }
     const struct row *row = row_of(group, given);
     if (row == NULL) {
-        return codegen_no_such_rule(group, given->name, err);
+        codegen_note_unchecked(g, group, given->name);
+        return 0;
     }
     if (row->after == NULL && given->wire.value == 0) {
         return 0; /* switched off */

@@ -28,9 +28,17 @@ static const char *const harmless[] = {
     "nanopb",
 };
 
+void codegen_print_warning(const struct codegen *g, const char *file, const char *where,
+                           const char *text)
+{
+    if (g->document == NULL) { /* the run that makes the code prints the same */
+        fprintf(stderr, "%s: warning: %s: %s\n", file, where, text);
+    }
+}
+
 static void warn(const struct review *r, const char *where, const char *text)
 {
-    fprintf(stderr, "%s: warning: %s: %s\n", r->file->name, where, text);
+    codegen_print_warning(r->g, r->file->name, where, text);
 }
 
 static void review_extension(struct review *r, const char *where, const char *name)

@@ -54,6 +54,10 @@ static int compare_decoded(struct chassis_view a, struct chassis_view b)
 
 /* ---- parsing; each function returns what is wrong, or NULL ---- */
 
+/* Other servers take such templates, so these two faults are CHASSIS_UNIMPLEMENTED. */
+static const char too_long[] = "a template has at most 24 segments";
+static const char inner_wildcard[] = "'**' must be the last segment";
+
 static bool take(const char **at, char c)
 {
     bool there = **at == c;
@@ -81,10 +85,10 @@ static const char *parse_segments(const char **at, struct path_template *t, bool
 static const char *add_segment(struct path_template *t, struct template_segment segment)
 {
     if (t->n_segments == TEMPLATE_SEGMENTS_MAX) {
-        return "a template has at most 24 segments";
+        return too_long;
     }
     if (t->n_segments != 0 && t->segments[t->n_segments - 1].kind == SEGMENT_ANY) {
-        return "'**' must be the last segment";
+        return inner_wildcard;
     }
     t->segments[t->n_segments++] = segment;
     return NULL;
@@ -149,8 +153,9 @@ int template_parse(const char *text, struct path_template *ret_template, struct 
         fault = "this character cannot stand here";
     }
     if (fault != NULL) {
-        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "path '%s', column %d: %s", text,
-                                 (int)(at - text) + 1, fault);
+        bool is_limit = fault == too_long || fault == inner_wildcard;
+        return chassis_error_set(err, is_limit ? CHASSIS_UNIMPLEMENTED : CHASSIS_INVALID_ARGUMENT,
+                                 "path '%s', column %d: %s", text, (int)(at - text) + 1, fault);
     }
     *ret_template = t;
     return 0;

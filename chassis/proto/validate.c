@@ -274,10 +274,19 @@ static void check_message(struct report *r, const struct chassis_message_rules *
     }
 }
 
+const char *validate_find_unchecked(const struct chassis_message_rules *rules)
+{
+    return rules->n_oneofs == 1 && rules->oneofs[0].n_numbers == 0 ? rules->oneofs[0].name : NULL;
+}
+
 int validate_message(const struct chassis_message_rules *rules, const void *message,
                      const struct validate_scope *scope, struct chassis_buf *bad_request,
                      struct chassis_error *err)
 {
+    const char *unchecked = validate_find_unchecked(rules);
+    if (unchecked != NULL) {
+        return chassis_error_set(err, CHASSIS_UNIMPLEMENTED, "%s", unchecked);
+    }
     struct report r = {.scope = scope, .bad_request = bad_request};
     validate_patterns.extra_steps = 0;
     check_message(&r, rules, message, NULL);

@@ -41,6 +41,10 @@ struct validate_scope {
     bool (*has)(const struct validate_scope *scope, const struct place *at);
 };
 
+/* Names a rule in or within the message that the chassis cannot check; NULL if there is none. The
+ * table of such a message has only a required oneof without fields, which no message satisfies. */
+const char *validate_find_unchecked(const struct chassis_message_rules *rules);
+
 /* `scope` may be NULL.
  * As chassis_validate. On failure the empty `bad_request` gets an encoded google.rpc.BadRequest. */
 int validate_message(const struct chassis_message_rules *rules, const void *message,

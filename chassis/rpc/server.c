@@ -7,6 +7,8 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "os/os.h"
+#include "proto/budget.h"
+#include "proto/validate.h"
 #include "rpc/deliver.h"
 #include "rpc/method_options.h"
 #include "rpc/quota.h"
@@ -31,7 +33,7 @@ static void defaults(struct chassis_server *server)
     DEFAULT(call_bytes_max, 256UL << 20);
     DEFAULT(partial_bytes_max, rpc_quota_default());
     DEFAULT(queue_bytes_max, 1UL << 20);
-    DEFAULT(arena_bytes_max, 64UL << 20);
+    DEFAULT(arena_bytes_max, budget_for_decoding(server->options.message_bytes_max));
     DEFAULT(keepalive_ms, 30000);
     DEFAULT(keepalive_timeout_ms, 5000);
     DEFAULT(slow_ms, 100);
@@ -87,6 +89,23 @@ static const char *options_problem(const struct chassis_server *server,
     return NULL;
 }
 
+/* Refuses a method that has a handler and a rule that would not be checked. */
+static int refuse_unchecked_rules(const struct chassis_service *service, struct chassis_error *err)
+{
+    for (size_t i = 0; i < service->type->n_methods; i++) {
+        const struct chassis_method_binding *b = &service->type->methods[i];
+        const char *unchecked =
+            b->method->rules != NULL ? validate_find_unchecked(b->method->rules) : NULL;
+        if (unchecked != NULL && (b->present == NULL || b->present(service->handlers))) {
+            return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                     "method '%s' of '%s': %s: check it in the handler, and give "
+                                     "chassis_proto() the option ALLOW_UNCHECKED_RULES",
+                                     b->method->name, service->type->name, unchecked);
+        }
+    }
+    return 0;
+}
+
 int chassis_server_validate(const struct chassis_server *server,
                             const struct chassis_service *service, struct chassis_error *err)
 {
@@ -108,7 +127,7 @@ int chassis_server_validate(const struct chassis_server *server,
                                      o->method, service->type->name, problem);
         }
     }
-    return 0;
+    return refuse_unchecked_rules(service, err);
 }
 
 static void table_put(struct chassis_server *server, struct chassis_server_method *m)

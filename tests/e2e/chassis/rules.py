@@ -79,12 +79,27 @@ def update(fields):
 
 
 STOPS = (
-    (field("string", ".string.uri = true"),
-     "field t.M.f: the chassis does not check the rule 'string.uri'"),
     (field("string", '.string.pattern = "a)(b"'), "the rule 'string.pattern' has no regular expression"),
     (update("M m = 1;"), "method t.S.Do: the request of a partial update needs the field"),
     (update("M a = 1; M b = 2; google.protobuf.FieldMask update_mask = 3;"),
      "one field that is the resource"),
+    (field("int64", ".int32.gt = 1"), "'int32' do not fit its type: write 'int64'"),
+    (field("repeated string", ".string.min_len = 1"), "write 'repeated'"),
+    (field("repeated M", ".repeated.unique = true"), "not for lists of messages"),
+    ('message M { option (buf.validate.message).oneof = {fields: "x"}; }', "names 'x'"),
+    (binding('get: "v1"'), "method t.S.Do: path 'v1', column 1"),
+    (binding('get: "/{s={m.s}}"'), "cannot hold another"),
+    (binding('get: "/a\\"b"'), "column 3"),
+    (binding('get: "/{x}"'), "'x' is no field"),
+    (binding('get: "/{list}"'), "is a list"),
+    (binding('get: "/{s}/{s}"'), "comes twice"),
+    (binding('post: "/a" body: "m.s"'), "body 'm.s' is no field"),
+    (binding('post: "/a" response_body: "x"'), "response_body 'x'"),
+    (binding('body: "*"'), "needs one of"),
+)
+WARNS = (
+    (field("string", ".string.uri = true"),
+     "field t.M.f: the chassis does not check the rule 'string.uri'"),
     (field("string", '.cel = {expression: "true"}'), "the rule 'cel'"),
     (field("string", '.cel_expression = "true"'), "the rule 'cel_expression'"),
     (field("repeated string", ".repeated.items.string.uri = true"), "the rule 'string.uri'"),
@@ -92,23 +107,10 @@ STOPS = (
     (field("google.protobuf.Timestamp", ".timestamp.lt_now = true"), "the rule 'timestamp.lt_now'"),
     (field("google.protobuf.Any", '.any.in = "a"'), "the rule 'any.in'"),
     (field("string", ".string.(own.sku) = true"), "the rule 'string.(sku)'"),
-    (field("int64", ".int32.gt = 1"), "'int32' do not fit its type: write 'int64'"),
-    (field("repeated string", ".string.min_len = 1"), "write 'repeated'"),
-    (field("repeated M", ".repeated.unique = true"), "not for lists of messages"),
     ('message M { option (buf.validate.message).cel = {expression: "true"}; }', "the rule 'message.cel'"),
-    ('message M { option (buf.validate.message).oneof = {fields: "x"}; }', "names 'x'"),
     ("message M { own.Imported i = 1; }", "field own.Imported.s: the chassis does not check"),
-    (binding('get: "v1"'), "method t.S.Do: path 'v1', column 1"),
     (binding('get: "/a/**/b"'), "must be the last"),
-    (binding('get: "/{s={m.s}}"'), "cannot hold another"),
-    (binding('get: "/a\\"b"'), "column 3"),
-    (binding('get: "/{x}"'), "'x' is no field"),
-    (binding('get: "/{list}"'), "is a list"),
-    (binding('get: "/{s}/{s}"'), "comes twice"),
     (binding('get: "/a" body: "*"'), "has no body"),
-    (binding('post: "/a" body: "m.s"'), "body 'm.s' is no field"),
-    (binding('post: "/a" response_body: "x"'), "response_body 'x'"),
-    (binding('body: "*"'), "needs one of"),
 )
 OWN = """syntax = "proto2"; package own; import "buf/validate/validate.proto";
 extend buf.validate.StringRules { optional bool sku = 1001; }
@@ -124,12 +126,13 @@ def generate(folder, text, options="services,openapi"):
                 f"-I{processes.SOURCE}/proto", f"--chassis_out={options}:.", "t.proto"], cwd=folder)
 
 
-def what_the_chassis_cannot_do_stops_the_build(running):
+def mistakes_stop_the_build_and_limits_warn(running):
     folder = Path(running.directory("contract"))
     (folder / "own.proto").write_text(OWN)
-    for text, words in STOPS:
+    for text, words in STOPS + WARNS:
         done = generate(folder, text.encode())
-        check(done.code != 0 and words in done.err, f"{words}: {done.err.splitlines()[-1:]}")
+        check((done.code != 0) == ((text, words) in STOPS) and words in done.err,
+              f"{words}: {done.err.splitlines()[-1:]}")
     text = b"\r\n// caf\xe9 \"a\"\r\n// b\r\n" + binding('get: "/{s}"').encode()
     generate(folder, text, "document=t")
     schemas = json.loads((folder / "t.openapi.json").read_text(encoding="utf-8"))["components"]["schemas"]
@@ -137,4 +140,4 @@ def what_the_chassis_cannot_do_stops_the_build(running):
 
 
 if __name__ == "__main__":
-    main(every_transport_refuses_what_breaks_a_rule, what_the_chassis_cannot_do_stops_the_build)
+    main(every_transport_refuses_what_breaks_a_rule, mistakes_stop_the_build_and_limits_warn)

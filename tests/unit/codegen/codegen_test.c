@@ -205,15 +205,32 @@ static void openapi_and_small_code_have_the_names_of_json(void **state)
     assert_contains(test_text(test_read_file(test_path("a.pb-c.c"))), "\"cents\"");
 }
 
-static void clashing_names_and_bad_options_are_refused(void **state)
+static void only_the_longer_of_two_clashing_names_changes(void **state)
+{
+    assert_string_equal(generate("rpc SpeakReply(M) returns (M); rpc Speak(M) returns (M);"
+                                 "rpc SpeakOpen(M) returns (M);",
+                                 "services"),
+                        "");
+    const char *header = test_text(test_read_file(test_path("a.chassis.h")));
+    assert_contains(header, " s_speak_method;");
+    assert_contains(header, " s_speak_reply__method;");
+    assert_contains(header, " s_speak_open_method;");
+}
+
+static void a_group_is_refused_by_name(void **state)
+{
+    test_write_file(test_path("old.proto"),
+                    V("syntax = 'proto2'; message O { optional group G = 1 {} }"));
+    assert_contains(compile("import 'old.proto'; message M { O o = 1; }", "services"),
+                    "old.proto: field O.g is a group");
+}
+
+static void bad_options_are_refused(void **state)
 {
     static const struct {
         const char *methods, *options, *says;
     } rows[] = {
         {"rpc A(M) returns (M);\n", "services", ""},
-        {"rpc Speak(M) returns (M);\nrpc SpeakReply(M) returns (M);\n", "services,prefix=x",
-         "'SpeakReply' and 'Speak' of S would both define 'x_speak_reply'"},
-        {"rpc Handlers(M) returns (M);\n", "services", "would be called 's_handlers'"},
         {"rpc A(M) returns (M);\n", "servces", "no such option 'servces'"},
         {"rpc A(M) returns (M);\n", "protoc-gen-c=/nowhere/x", "cannot run '/nowhere/x'"},
     };
@@ -233,7 +250,9 @@ int main(void)
         cmocka_unit_test(generated_text_is_as_kept),
         TEST_IN_DIR(options_without_effect_get_one_warning),
         TEST_IN_DIR(openapi_and_small_code_have_the_names_of_json),
-        TEST_IN_DIR(clashing_names_and_bad_options_are_refused),
+        TEST_IN_DIR(only_the_longer_of_two_clashing_names_changes),
+        TEST_IN_DIR(a_group_is_refused_by_name),
+        TEST_IN_DIR(bad_options_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -19,6 +19,9 @@ CASES = (
     ("SERVICES PREFIX shop PROTOS a.proto messages.proto", None),
     ("SERVICES PROTOS a.proto b.proto", None),
     ("SERVICES PREFIX shop PROTOS bare.proto", "has no package"),
+    ("PROTOS lost.proto", "no 'gone.proto', which 'lost.proto' imports,"),
+    ("PROTOS new.proto", "does not support editions"),
+    ("PROTOS ring.proto", None),  # protoc reports it
 )
 
 
@@ -35,6 +38,8 @@ with tempfile.TemporaryDirectory(dir=os.environ.get("DRAFT_TMP")) as place:
                        ("b", "package b.v1; // service C { }\n" + SERVICE.format("B") +
                         MESSAGES.format("B")),
                        ("messages", "package m.v1;\n/* service M { } */\n" + MESSAGES.format("M")),
+                       ("lost", 'import "gone.proto";'), ("new", 'edition = "2023";'),
+                       ("ring", 'import "back.proto";'), ("back", 'import "ring.proto";'),
                        ("bare", "// package c.v1;\n" + SERVICE.format("C") + MESSAGES.format("C"))):
         with open(f"{place}/{name}.proto", "w", encoding="utf-8") as proto:
             proto.write('syntax = "proto3";\n' + text)
