@@ -18,6 +18,7 @@ while [ "$1" != -- ]; do shift; done
 at=$(dirname "$0")/$2
 [ ! -e "$at.down" ] || { echo "ssh: no route to $2" >&2; exit 255; }
 echo $$ >"$at.ssh"
+echo 'Authorized use only.' >&2
 printf 'a greeting without a line end'
 exec setsid nsenter -t "$(cat "$at")" -m sh -c "$3"
 """
@@ -26,6 +27,11 @@ mount -t tmpfs none /etc; mv /run/ld.so.cache /etc; mkdir /etc/systemd
 tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id
 printf '[Journal]\\nReadKMsg=no\\nAudit=\\nRateLimitBurst=0\\n' >/etc/systemd/journald.conf
 exec /lib/systemd/systemd-journald"""
+# journald limits the rate of a unit, which it finds in the writer's cgroup.
+STORM = """mkdir -p /run/systemd/units; cd /run/systemd/units
+ln -s 1000000 log-rate-limit-interval:$0; ln -s 1 log-rate-limit-burst:$0
+printf "%s:/system.slice/$0\n" 1:name=systemd 0: >/run/$0; mount --bind /run/$0 /proc/$$/cgroup
+exec systemd-cat -t storm bash -c 'while sleep 0.2; do printf "%s\n" {1..20}; done'"""
 
 
 def lines_of(text):
@@ -172,6 +178,20 @@ def journals_are_merged_and_followed(running):
           "a broken connection loses and repeats nothing")
     check("\x1b" not in dctl_ok(None, "logs", *both).out, "no control character reaches the terminal")
     check(dctl(None, "logs", "a;b", "--ssh", "n1").code == 2, "a name that a shell would read is refused")
+
+    for service in "orders-archive", "orders":
+        Background(running, "nsenter", "-t", (folder / "n1").read_text(), "-m", "sh", "-ec", STORM,
+                   f"draft-app-{service}@8.service")
+        wait_for("journald's notice", lambda: f"{service}@8  -      Suppressed" in
+                 dctl_ok(None, "logs", service, "--ssh", "n1").out, 120, 0.5)
+    follower.shows("Suppressed")
+    gaps = logs("--trace", "abcdef12", "--level", "error")
+    check(gaps and all(gap.endswith("from draft-app-orders@8.service") for gap in gaps),
+          "no filter hides the service's dropped lines, and those of others are left out")
+    (folder / "journalctl").write_text("#!/bin/sh\necho 'Bad message' >&2; exit 1\n")
+    (folder / "journalctl").chmod(0o755)
+    done = dctl(None, "logs", *both, "--trace", "abcdef12")
+    check(done.code == 4 and "n1: Bad message" in done.err, "journalctl's own complaint counts")
 
 
 main(living_instances_are_merged_and_followed, a_clock_that_is_ahead_hides_no_lines,

@@ -16,6 +16,13 @@
 
 enum { ENTRY_BYTES_MAX = 1 << 20, SILENCE_MS = 60000, RECONNECT_MS = 6000, CURSOR_SIZE = 256 };
 #define NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_.-"
+/* The id of journald's notice "Suppressed N messages from UNIT". */
+#define DROPPED_ID "a596d6fe7bfa4994828e72309e95d61e"
+/* With --grep, journalctl exits with 1 and says nothing if no entry matches. This makes that a success.
+ * It runs on the machine, where journalctl's words are not yet mixed with those of sshd and sudo. */
+#define ALLOW_NO_MATCH                                                                             \
+    "sh -c 'exec 3>&1; said=$(\"$@\" 2>&1 >&3); code=$?; test \"$code$said\" = 1 && exit 0; "      \
+    "echo \"$said\" >&2; exit $code' sh "
 
 struct journal {
     struct logs_merge *merge;
@@ -80,9 +87,14 @@ static void take_entry(struct journal *j, struct chassis_arena *a, const struct 
         snprintf(j->cursor, sizeof j->cursor, "%s", cursor);
     }
     bool by_systemd = strcmp(logs_text_at(entry, "_PID"), "1") == 0;
-    const char *instance =
-        instance_of(a, service, logs_text_at(entry, by_systemd ? "UNIT" : "_SYSTEMD_UNIT"));
-    if (by_systemd && instance == NULL) {
+    bool gap = strcmp(logs_text_at(entry, "_TRANSPORT"), "driver") == 0;
+    const char *unit = logs_text_at(entry, by_systemd ? "UNIT" : "_SYSTEMD_UNIT");
+    if (gap) {
+        const char *last_blank = strrchr(logs_text_at(entry, "MESSAGE"), ' ');
+        unit = last_blank != NULL ? last_blank + 1 : "";
+    }
+    const char *instance = instance_of(a, service, unit);
+    if ((by_systemd || gap) && instance == NULL) {
         return;
     }
     j->entries++;
@@ -92,6 +104,7 @@ static void take_entry(struct journal *j, struct chassis_arena *a, const struct 
                                      .instance = instance != NULL ? instance : service,
                                      .text = message_of(a, entry),
                                      .time_ns = time_us * 1000,
+                                     .gap = gap,
                                      .order = j->state == JOURNAL_PAST ? -j->entries : j->entries});
 }
 
@@ -129,9 +142,12 @@ static void take_lines(struct journal *j)
 static void write_command(const struct journal *j, struct chassis_buf *out)
 {
     const struct logs_query *q = &j->merge->query;
+    if (q->trace[0] != '\0') {
+        chassis_buf_append_str(out, ALLOW_NO_MATCH);
+    }
     chassis_buf_printf(out,
                        "journalctl --quiet --no-pager --all --output=json "
-                       "--output-fields=MESSAGE,_PID,UNIT,_SYSTEMD_UNIT %s",
+                       "--output-fields=MESSAGE,_PID,UNIT,_SYSTEMD_UNIT,_TRANSPORT %s",
                        j->state == JOURNAL_PAST ? "--reverse" : "--follow --no-tail");
     if (j->state == JOURNAL_FOLLOWING && j->cursor[0] != '\0') {
         chassis_buf_printf(out, " '--after-cursor=%s'", j->cursor);
@@ -144,11 +160,11 @@ static void write_command(const struct journal *j, struct chassis_buf *out)
                            (unsigned long long)(q->until_ns / CHASSIS_NS_PER_S) + 1);
     }
     if (q->trace[0] != '\0') {
-        chassis_buf_printf(out, " --grep=%s", q->trace);
+        chassis_buf_printf(out, " '--grep=%s|^suppressed '", q->trace);
     }
     chassis_buf_printf(out,
                        " SYSLOG_IDENTIFIER=%s + _SYSTEMD_UNIT=draft-%s.service + _PID=1 PRIORITY=3 "
-                       "PRIORITY=4 PRIORITY=5",
+                       "PRIORITY=4 PRIORITY=5 + _TRANSPORT=driver MESSAGE_ID=" DROPPED_ID,
                        q->service, q->service);
 }
 
@@ -186,12 +202,11 @@ static void stop(struct journal *j, const char *failure)
     become_idle(j, failure);
 }
 
-/* With --grep, journalctl exits with 1 and says nothing if no entry matches. */
 static void on_end(struct journal *j)
 {
     const char *complaint;
     int code = host_pipe_close(j->merge->d, &j->ssh, &complaint);
-    if (j->state == JOURNAL_PAST && (code == 0 || (code == 1 && complaint[0] == '\0'))) {
+    if (j->state == JOURNAL_PAST && code == 0) {
         become_idle(j, NULL);
     } else {
         become_idle(j, complaint[0] != '\0' ? complaint : "journalctl has ended");

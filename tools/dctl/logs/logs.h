@@ -30,6 +30,7 @@ struct logs_line {
     struct chassis_view text; /* a record of the chassis in JSON, or anything else */
     uint64_t time_ns;
     int64_t order; /* among the lines of one time */
+    bool gap;      /* it says that lines were dropped, which may have been of any trace */
 };
 
 struct logs_merge {

@@ -167,7 +167,7 @@ bool logs_add(struct logs_merge *m, const struct logs_line *line)
     struct chassis_arena a;
     chassis_arena_init(&a, NULL, 0, 0);
     struct dctl_node *record = record_of(&a, line);
-    bool admitted = admits(&a, &m->query, record);
+    bool admitted = line->gap || admits(&a, &m->query, record);
     if (admitted) {
         struct item *item = chassis_base_alloc(sizeof *item);
         *item = (struct item){
