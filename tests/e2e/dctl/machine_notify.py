@@ -32,6 +32,7 @@ class Chat(BaseHTTPRequestHandler):
         message = json.loads(self.rfile.read(int(self.headers["content-length"])))
         self.messages.extend([message] * (self.status == 200))
         self.answer(self.status)
+        self.wfile.write(f"No channel at {self.path}".encode() * (self.status != 200))
 
     def answer(self, status):
         self.send_response(status)
@@ -96,6 +97,26 @@ def three_machines_send_one_message(running):
         check("does not answer" in said and "s3cret" not in said, said)
 
 
+def messages_fit_other_chat_programs(running):
+    with machines("machine-chats"):
+        first_machine("blueprint")
+        chat = ThreadingHTTPServer((HERE, 0), Chat)
+        threading.Thread(target=chat.serve_forever, daemon=True).start()
+        url = f"http://{HERE}:{chat.server_port}/s3cret"
+        on("n1", f"dctl machine notify --webhook {url} --begin-after 0 --expect=service-{{1..30}}")
+        until("many findings are sent", lambda: len(timers(["n1"])) >= 30)
+        text = Chat.messages[0]["text"]
+        check(len(text) <= 2000 and text.endswith("shows more.\n```\n"), f"in {len(text)} characters")
+        Chat.status = 400
+        refused("n1", "dctl machine notify --test", "No channel at /******\n")
+
+        Chat.status = 200
+        guide = Path("/mnt/source/docs/guide/operating.md").read_text(encoding="utf-8")
+        teams = re.search(r"dctl machine notify --command 'jq.*?'", guide, re.S)[0]
+        on("n1", f"echo url = {url} >/etc/draft/chat.curl; {teams}; dctl machine notify --test")
+        check("arrive here" in str(Chat.messages[-1]["attachments"][0]["content"]), "the card is sent")
+
+
 def a_failed_backup_reaches_cron_and_a_command(running):
     with machines("machine-mail"):
         guide = Path("/mnt/source/docs/guide/operating.md").read_text(encoding="utf-8")
@@ -136,4 +157,4 @@ def a_full_blueprint_repeats_and_withholds_nothing(running):
 
 
 main(three_machines_send_one_message, a_failed_backup_reaches_cron_and_a_command,
-     a_full_blueprint_repeats_and_withholds_nothing)
+     a_full_blueprint_repeats_and_withholds_nothing, messages_fit_other_chat_programs)

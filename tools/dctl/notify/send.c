@@ -1,4 +1,5 @@
 /* The message, and its delivery: see notify.h. */
+#include <ctype.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -9,8 +10,10 @@
 #include "status/status.h"
 
 enum { DELIVERY_MS = 20000, LINE_MAX_BYTES = 400 };
-/* Chat programs split a long message, and the rest would be outside the code block. */
-enum { TEXT_BYTES_MAX = 3500 };
+/* Discord refuses more than 2,000 characters. Other chat programs split a long message, and the rest
+ * would be outside the code block. The closing lines come on top of this. */
+enum { TEXT_BYTES_MAX = 1950 };
+enum { ANSWER_BYTES_MAX = 16 << 20, SECRET_BYTES_MIN = 4 };
 
 enum markup { PLAIN, CHAT };
 
@@ -39,12 +42,7 @@ static void add_line(struct text *t, const char *label, const char *line)
     if (line[0] == '\0' || t->full) {
         return;
     }
-    if (t->buf.len + LINE_MAX_BYTES > TEXT_BYTES_MAX) {
-        chassis_buf_append_str(&t->buf, "… dctl status shows more.\n");
-        t->full = true;
-        return;
-    }
-    size_t end = t->buf.len + LINE_MAX_BYTES;
+    size_t start = t->buf.len, end = start + LINE_MAX_BYTES;
     chassis_buf_printf(&t->buf, "%-9s", label);
     dctl_write_plain(chassis_view_str(line), false, &plain);
     for (size_t i = 0; i < plain.len && (t->buf.len < end || (plain.data[i] & 0xc0) == 0x80); i++) {
@@ -52,6 +50,11 @@ static void add_line(struct text *t, const char *label, const char *line)
     }
     chassis_buf_append_byte(&t->buf, '\n');
     chassis_buf_fini(&plain);
+    if (t->buf.len > TEXT_BYTES_MAX) {
+        t->buf.len = start;
+        chassis_buf_append_str(&t->buf, "… dctl status shows more.\n");
+        t->full = true;
+    }
 }
 
 static void add_findings(struct text *t, const struct notify_plan *plan, bool errors)
@@ -128,6 +131,27 @@ static int request(const char *what, struct chassis_fetch_request *r, struct cha
     return 0;
 }
 
+/* Prints the start of a refusal. A server may repeat the URL, so the words of that are masked. */
+static void print_refusal(struct dctl *d, struct chassis_fetch_request *r)
+{
+    struct chassis_buf plain = {0}, *answer = &r->answer;
+    for (const char *word = r->url; *word != '\0';) {
+        size_t len = 0;
+        while (isalnum((unsigned char)word[len])) {
+            len++;
+        }
+        size_t searched = MIN(answer->len, LINE_MAX_BYTES + len);
+        for (void *at;
+             len >= SECRET_BYTES_MIN && (at = memmem(answer->data, searched, word, len)) != NULL;) {
+            memset(at, '*', len);
+        }
+        word += MAX(len, 1);
+    }
+    dctl_write_plain(chassis_view(answer->data, MIN(answer->len, LINE_MAX_BYTES)), false, &plain);
+    dctl_printf(d->err, "dctl: the webhook says: %.*s\n", CHASSIS_VIEW_ARG(plain));
+    chassis_buf_fini(&plain);
+}
+
 int notify_send(struct dctl *d, const notify_settings *settings, const char *machine,
                 const struct notify_plan *plan, struct chassis_error *err)
 {
@@ -136,8 +160,14 @@ int notify_send(struct dctl *d, const notify_settings *settings, const char *mac
         struct chassis_fetch_request r = {.method = "POST",
                                           .url = settings->webhook,
                                           .headers = "Content-Type: application/json\0",
-                                          .body = chassis_view_str(body)};
-        return request("webhook", &r, err);
+                                          .body = chassis_view_str(body),
+                                          .answer_bytes_max = ANSWER_BYTES_MAX};
+        int rc = request("webhook", &r, err);
+        if (rc != 0 && r.answer.len != 0) {
+            print_refusal(d, &r);
+        }
+        chassis_fetch_request_fini(&r);
+        return rc;
     }
     /* Its output may have secrets, so that goes to the journal and not into the finding. */
     struct host_run run = {.argv = (const char *[]){"/bin/sh", "-c", settings->command, NULL},
