@@ -47,6 +47,18 @@ file(GLOB LLHTTP_SOURCES ${DRAFT_LLHTTP_ROOT}/llhttp/*.c)
 if(NOT LLHTTP_SOURCES)
     outside_library(llhttp libllhttp)
     set(LLHTTP_LIBRARY outside::llhttp)
+else() # for the list of parts of a release
+    set(describe ${CMAKE_CURRENT_LIST_DIR}/package-of.sh node-llhttp ${DRAFT_LLHTTP_ROOT})
+    execute_process(COMMAND ${describe} [[${Version}]] OUTPUT_VARIABLE llhttp_version)
+    execute_process(COMMAND ${describe} [[${source:Package}@${source:Version}]] OUTPUT_VARIABLE llhttp_source)
+    if(NOT llhttp_version)
+        file(STRINGS ${LLHTTP_INCLUDE}/llhttp.h llhttp_version REGEX "^#define LLHTTP_VERSION_")
+        list(TRANSFORM llhttp_version REPLACE ".* " "")
+        list(JOIN llhttp_version . llhttp_version)
+        set(llhttp_source "")
+    endif()
+    set_property(GLOBAL PROPERTY CHASSIS_LLHTTP_VERSION "${llhttp_version}")
+    set_property(GLOBAL PROPERTY CHASSIS_LLHTTP_SOURCE "${llhttp_source}")
 endif()
 
 # libraft: exactly 0.22.1, installed or put into build/deps by ./dev (its

@@ -20,6 +20,8 @@ if(NOT several)
   \"name\": \"draft\",
   \"version\": \"${PROJECT_VERSION}\",
   \"chassis_version\": \"${PROJECT_VERSION}\",
+  \"llhttp_version\": \"${llhttp_version}\",
+  \"llhttp_source\": \"${llhttp_source}\",
   \"notice\": ${notice},
   \"strip\": ${strip},
   \"sysroot\": ${sysroot},

@@ -48,6 +48,8 @@ def runs_as_a_container(running, layout, release_id):
     openssl = next(part for part in parts if part["name"].startswith("libssl"))
     check({"license": {"name": "Apache-2.0"}} in openssl["licenses"] and
           (root / f"usr/share/doc/{openssl['name']}/copyright").is_file(), "it has its parts' licences")
+    llhttp, = (part for part in parts if "llhttp" in part["name"])
+    check(llhttp["purl"].startswith("pkg:deb/"), f"what is compiled in has its package: {llhttp['purl']}")
 
     blueprint, (port, http) = running.service("blueprint"), processes.free_ports(2)
     (work / "data").mkdir()

@@ -283,11 +283,41 @@ static struct dctl_node *add_library(struct dctl *d, struct dctl_node *component
 }
 
 /* Scanners for vulnerabilities need the distribution and the source package in the package URL. */
-static void add_packages(const struct release_tree *t, struct dctl_node *components)
+static const char *format_package_url(const struct release_tree *t, const struct release_part *p)
 {
     struct dctl *d = t->d;
     const char *system = system_fact(t, "ID", "debian");
     const char *distro = RELEASE_TEXT(d, "%s-%s", system, system_fact(t, "VERSION_ID", "unstable"));
+    return RELEASE_TEXT(d, "pkg:deb/%s/%s@%s?arch=%s&distro=%s&upstream=%s", system,
+                        escaped(d, p->name), escaped(d, p->version), p->architecture, distro,
+                        escaped(d, p->source));
+}
+
+/* Lists the libraries that are compiled into the program. */
+static void add_static_parts(const struct release_tree *t, struct dctl_node *components)
+{
+    struct dctl *d = t->d;
+    struct dctl_node *part = add_library(d, components, "draft", t->target->chassis_version);
+    add_license(d, json_add_list(d, part, "licenses"), "Apache-2.0");
+    part = add_library(d, components, "libraft", "0.22.1");
+    add_license(d, json_add_list(d, part, "licenses"), "LGPL-3.0 with a linking exception");
+    const struct release_part llhttp = {.name = "node-llhttp",
+                                        .version = t->target->llhttp_version,
+                                        .architecture = "all",
+                                        .source = t->target->llhttp_source};
+    if (llhttp.version[0] == '\0') {
+        return;
+    }
+    part = add_library(d, components, llhttp.name, llhttp.version);
+    add_license(d, json_add_list(d, part, "licenses"), "MIT");
+    if (llhttp.source[0] != '\0') {
+        json_add_text(d, part, "purl", format_package_url(t, &llhttp));
+    }
+}
+
+static void add_packages(const struct release_tree *t, struct dctl_node *components)
+{
+    struct dctl *d = t->d;
     struct release_words listed = {0};
     for (const struct release_entry *e = t->entries; e != t->entries + t->n; e++) {
         const struct release_part *p = e->part;
@@ -296,10 +326,7 @@ static void add_packages(const struct release_tree *t, struct dctl_node *compone
         }
         release_words_add(d, &listed, p->query);
         struct dctl_node *component = add_library(d, components, p->name, p->version);
-        json_add_text(d, component, "purl",
-                      RELEASE_TEXT(d, "pkg:deb/%s/%s@%s?arch=%s&distro=%s&upstream=%s", system,
-                                   escaped(d, p->name), escaped(d, p->version), p->architecture,
-                                   distro, escaped(d, p->source)));
+        json_add_text(d, component, "purl", format_package_url(t, p));
         add_licenses(t, p, component);
         add_files(t, p, json_add_list(d, component, "components"));
     }
@@ -323,11 +350,8 @@ int release_tree_add_parts(struct release_tree *t, struct release_packages *know
     json_add_text(d, subject, "name", t->target->name);
     json_add_text(d, subject, "version", t->target->version);
     struct dctl_node *components = json_add_list(d, bom, "components");
-    if (t->target->chassis_version[0] != '\0') { /* these two are within the program */
-        struct dctl_node *part = add_library(d, components, "draft", t->target->chassis_version);
-        add_license(d, json_add_list(d, part, "licenses"), "Apache-2.0");
-        part = add_library(d, components, "libraft", "0.22.1");
-        add_license(d, json_add_list(d, part, "licenses"), "LGPL-3.0 with a linking exception");
+    if (t->target->chassis_version[0] != '\0') {
+        add_static_parts(t, components);
     }
     add_packages(t, components);
     add_files(t, NULL, components);

@@ -208,6 +208,8 @@ static int read_fields(struct dctl *d, const struct dctl_node *json, struct rele
     const char *sysroot = json_text(json, "sysroot"), *strip = json_text(json, "strip");
     t->version = json_text(json, "version")[0] != '\0' ? json_text(json, "version") : "0.0.0";
     t->chassis_version = json_text(json, "chassis_version");
+    t->llhttp_version = json_text(json, "llhttp_version");
+    t->llhttp_source = json_text(json, "llhttp_source");
     t->notice = json_text(json, "notice");
     t->strip = strip[0] != '\0' ? strip : "strip";
     t->sysroot = sysroot[0] != '\0' && realpath(sysroot, full) != NULL && strcmp(full, "/") != 0

@@ -12,9 +12,12 @@
 struct release_target {
     const char *name, *version;
     const char *chassis_version, *notice; /* of Draft; "" if unknown */
-    const char *strip;                    /* the program */
-    const char *sysroot;                  /* without a slash at its end; "" = this machine */
-    struct release_words programs;        /* the first is /usr/bin/NAME if `has_entry_point` */
+    /* Set with `chassis_version`. The first is "" unless llhttp is compiled into the chassis. The
+     * second is NAME@VERSION of Debian's source package, or "". */
+    const char *llhttp_version, *llhttp_source;
+    const char *strip;             /* the program */
+    const char *sysroot;           /* without a slash at its end; "" = this machine */
+    struct release_words programs; /* the first is /usr/bin/NAME if `has_entry_point` */
     bool has_entry_point;
     struct release_words plugins;   /* files for /usr/lib/draft */
     struct release_words libraries; /* names that are given to dlopen */
