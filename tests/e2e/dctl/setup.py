@@ -51,7 +51,8 @@ class Project:
         for name, text in {
                 "apt-get": "", "apt-cache": f"echo Candidate: {self.version}", "dpkg-query": "", "sshd": "",
                 "dpkg": '[ "$1" = --audit ] || echo amd64', "hostname": f"echo 127.0.0.{i} 127.0.1.{i}",
-                "df": "echo / 0 0 5000", "date": '/bin/date "$@"', "systemctl": "exit 3",
+                "df": '[ "$1" = -Pk ] && echo / 0 0 5000000',
+                "date": '/bin/date "$@"', "systemctl": "exit 3",
                 **dict(programs)}.items():
             self.program(f"vm{i}/{name}", text)
 
@@ -82,7 +83,7 @@ def an_unfit_machine_changes_nothing(running):
     p = Project(running)
     for program, text, complaint in (
             ("date", "echo 1000000000", "its clock differs"),
-            ("df", "echo / 0 0 300", "it has 300 MiB free"),
+            ("df", "echo / 0 0 307200", "it has 300 MiB free"),
             ("sshd", "echo allowtcpforwarding no", "its sshd forbids TCP forwarding"),
             ("apt-cache", "", "its apt sources have no dctl: run ./dev package in"),
             ("apt-cache", "echo Candidate: 0.6.0", "it would run dctl 0.6.0"),

@@ -153,7 +153,7 @@ check_installable() {
 }
 
 check() {
-    free=$(df -Pm /var/lib /var/lib/draft 2>/dev/null | awk 'END { print $4 }')
+    free=$(df -Pk /var/lib /var/lib/draft 2>/dev/null | awk 'END { print int($4 / 1024) }')
     [ "$free" -ge 1024 ] || fail "it has $free MiB free for /var/lib/draft, and needs 1024"
     if sshd -T 2>/dev/null | grep -qE '^(allowtcpforwarding (no|remote)|disableforwarding yes)'; then
         fail "its sshd forbids TCP forwarding, by which dctl calls the platform"
