@@ -109,8 +109,10 @@ def restic_gets_the_settings_that_were_meant(running):
     with machines("backup-settings"):
         first_machine("blueprint")
         for password in "sesame # in the safe", "'sesame'\t#1":
-            write("RESTIC_REPOSITORY=/mnt/home/old", f"RESTIC_PASSWORD={password}")
+            write("RESTIC_REPOSITORY=/mnt/home/old", f"export RESTIC_PASSWORD={password}")
             refused("n1", "dctl machine backup", "backup.env:2: put the comment")
+        write("RESTIC_REPOSITORY=old", "RESTIC_PASSWORD= # in the safe")
+        refused("n1", "dctl machine backup", "backup.env:2: the text from # on is the value")
         write("RESTIC_REPOSITORY=s3.example/bucket", "RESTIC_PASSWORD=sesame#1")
         refused("n1", "cd /mnt/home; dctl machine backup", "must begin with a scheme")
         write("RESTIC_REPOSITORY=/mnt/home/old", "# A=b # c", "export RESTIC_REPOSITORY=/mnt/home/new",
@@ -237,7 +239,22 @@ def a_damaged_file_of_draco_is_not_called_sound(running):
             refused("n2", "dctl machine backup --verify /mnt/home/saved/*.tar", "Draco's file")
 
 
+def the_guides_drill_leaves_production_alone(running):
+    with machines("backup-drill"):
+        first_machine("blueprint")
+        data = place("n1", "shop")
+        on("n1", f"""touch {data}/photo; dctl kv set color blue
+                     dctl machine notify --command 'touch /run/notified' --expect nobody --begin-after 0
+                     dctl machine backup --to /mnt/home/saved""")
+        install("n4", "blueprint")
+        commands = shell("sed -n 's/^ *spare# //p' /mnt/source/docs/guide/backup-restore.md")
+        says(on("n4", f"cd /mnt/home/saved; {commands}"), "only Blueprint runs", "color", "photo")
+        check("notified" not in on("n4", "systemctl start draft-notify; ls /run"), "the drill alarms nobody")
+        check(on("n1", "dctl kv set color red >/dev/null; dctl kv get color") == "red\n" and
+              on("n4", "dctl kv get color") == "blue\n", "production goes on by itself")
+
+
 main(databases_are_saved_while_in_use, restic_gives_the_newest_complete_set, old_archives_give_way,
      damage_leaves_the_rest_to_be_saved, a_damaged_file_of_draco_is_not_called_sound,
      restic_gets_the_settings_that_were_meant, a_schema_runs_no_program, nothing_is_missing_without_a_word,
-     data_left_behind_are_saved_until_the_service_runs_elsewhere)
+     data_left_behind_are_saved_until_the_service_runs_elsewhere, the_guides_drill_leaves_production_alone)

@@ -10,6 +10,7 @@ if(NOT CMAKE_CROSSCOMPILING AND CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|aarch64")
 endif()
 chassis_test(NAME dctl_contract KIND unit SOURCES contract_test.c LIBS dctl_core)
 chassis_test(NAME dctl_routes KIND unit SOURCES routes_test.c LIBS dctl_core)
+chassis_test(NAME dctl_untrusted KIND unit SOURCES untrusted_test.c LIBS dctl_core)
 chassis_script_test(NAME dctl_completion KIND unit TIMEOUT 60
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/completion_test.sh $<TARGET_FILE:dctl>)
 chassis_test(NAME dctl-trace KIND unit SOURCES trace_test.c LIBS dctl_core)

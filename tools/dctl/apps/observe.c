@@ -1,8 +1,11 @@
 /* What the gate can learn of a program that is not on the chassis: its health check, its registration,
  * and the counts of this machine's proxy. */
+#include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <netdb.h>
 #include <poll.h>
+#include <pwd.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -10,10 +13,14 @@
 #include <unistd.h>
 
 #include "base/host_port.h"
+#include "base/view.h"
+#include "cli/value.h"
+#include "host/untrusted.h"
 #include "internal.h"
+#include "os/os.h"
 #include "probe/probe.h"
 
-enum { ANSWER_S = 5, POLL_MS = 10 };
+enum { ANSWER_S = 5, POLL_MS = 10, TABLE_BYTES_MAX = 64 << 20 };
 /* Columns of HAProxy's "show stat", which keep their places in all versions. */
 enum { SCUR = 4, ECON = 13, ERESP = 14, HRSP_2XX = 40, HRSP_3XX, HRSP_4XX, HRSP_5XX, ADDR = 73 };
 
@@ -55,11 +62,19 @@ const char *app_health_problem(struct dctl *d, const deploy_instance *instance)
 
 const char *app_registration_problem(struct dctl *d, const deploy_instance *instance)
 {
-    const char *status = host_read(d, app_status_file(d, instance->deployment), NULL);
+    const struct passwd *user = getpwnam(APP_USER);
+    struct chassis_error err = {0};
+    const char *status = host_read_untrusted(d, app_status_file(d, instance->deployment),
+                                             user != NULL ? user->pw_uid : 0, &err);
     if (status == NULL) {
-        return "starting";
+        return err.code == -ENOENT ? "starting" : DEPLOY_TEXT(d, "%s", chassis_error_text(&err));
     }
-    return strcmp(status, "registered") != 0 ? status : NULL;
+    if (strcmp(status, "registered") == 0) {
+        return NULL;
+    }
+    struct chassis_buf plain = {0};
+    dctl_write_plain(chassis_view_str(status), false, &plain);
+    return plain.len != 0 ? (const char *)chassis_arena_take(&d->arena, &plain).data : "starting";
 }
 
 /* Other machines run the service at the same port. Only an address of this one can be bound. */
@@ -80,37 +95,56 @@ static bool is_here(const char *address, uint32_t port)
     return here;
 }
 
-/* The table of servers. NULL if HAProxy does not answer. */
-static FILE *ask_proxy(const char *path)
+/* Returns a connection to HAProxy's socket, which lies in Fuse's folder, or -1. */
+static int connect_to_proxy(const char *path)
 {
-    static const char command[] = "show stat -1 4 -1\n";
     const struct timeval limit = {.tv_sec = ANSWER_S};
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    snprintf(address.sun_path, sizeof address.sun_path, "%s", path);
+    int file = host_open_untrusted(AT_FDCWD, path, S_IFSOCK, NULL, NULL);
+    if (file < 0) {
+        return -1;
+    }
+    snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d", file);
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (fd < 0) {
-        return NULL;
-    }
-    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
-    setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
-    if (connect(fd, (struct sockaddr *)&address, sizeof address) != 0 ||
-        send(fd, command, strlen(command), MSG_NOSIGNAL) < 0) {
+    if (fd >= 0 && (setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit) != 0 ||
+                    setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit) != 0 ||
+                    connect(fd, (struct sockaddr *)&address, sizeof address) != 0)) {
         close(fd);
-        return NULL;
+        fd = -1;
     }
-    return fdopen(fd, "r");
+    close(file);
+    return fd;
 }
 
-/* Over all routes to the instance. False unless the table has come whole, up to its empty line. */
-static bool sum_columns(const char *path, uint32_t port, const char *address, uint64_t sums[ADDR])
+/* Reads the table of servers as a string. False unless it has come in time, up to its empty line. */
+static bool read_table(const char *path, struct chassis_buf *table)
 {
-    char line[8192] = "";
-    FILE *table = ask_proxy(path);
-    if (table == NULL) {
+    static const char command[] = "show stat -1 4 -1\n";
+    char piece[8192];
+    uint64_t end_ns = chassis_os_monotonic_ns() + ANSWER_S * CHASSIS_NS_PER_S;
+    bool whole = false;
+    int fd = connect_to_proxy(path);
+    if (fd < 0) {
         return false;
     }
-    while (fgets(line, sizeof line, table) != NULL && line[0] != '\n') {
-        char *columns[ADDR + 1], *rest = line;
+    ssize_t n = send(fd, command, strlen(command), MSG_NOSIGNAL);
+    while (n > 0 && !whole && table->len < TABLE_BYTES_MAX && chassis_os_monotonic_ns() < end_ns &&
+           (n = read(fd, piece, sizeof piece)) > 0) {
+        chassis_buf_append(table, piece, (size_t)n);
+        whole = table->len >= 2 && memcmp(table->data + table->len - 2, "\n\n", 2) == 0;
+    }
+    close(fd);
+    chassis_buf_append_byte(table, '\0');
+    return whole;
+}
+
+/* Sums over all routes to the instance. False if HAProxy does not answer. */
+static bool sum_columns(const char *path, uint32_t port, const char *address, uint64_t sums[ADDR])
+{
+    struct chassis_buf table = {0};
+    bool whole = read_table(path, &table);
+    for (char *lines = (char *)table.data; whole && lines != NULL;) {
+        char *columns[ADDR + 1], *rest = strsep(&lines, "\n");
         for (size_t i = 0; i <= ADDR; i++) {
             columns[i] = strsep(&rest, ",");
         }
@@ -120,8 +154,8 @@ static bool sum_columns(const char *path, uint32_t port, const char *address, ui
             sums[i] += strtoull(columns[i], NULL, 10);
         }
     }
-    fclose(table);
-    return line[0] == '\n';
+    chassis_buf_fini(&table);
+    return whole;
 }
 
 static const char *find_socket(struct dctl *d)

@@ -20,5 +20,9 @@ const char *host_unit_show(struct dctl *d, const char *unit, const char *propert
 const char *host_unit_property(struct dctl *d, const char *shown, const char *name);
 /* With its drop-ins. Empty if there is none. */
 const char *host_unit_text(struct dctl *d, const char *unit);
+/* Freezes the unit's processes for at most `limit_s`, also if dctl is killed. Returns the name of a
+ * unit whose stop thaws them sooner, or NULL after an error. It needs cgroup v2. */
+const char *host_unit_freeze(struct dctl *d, const char *unit, unsigned limit_s,
+                             struct chassis_error *err);
 
 #endif

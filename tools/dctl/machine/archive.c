@@ -17,6 +17,7 @@
 #include "auth/digest.h"
 #include "base/hex.h"
 #include "host/stop.h"
+#include "host/untrusted.h"
 #include "machine.h"
 #include "os/disk.h"
 #include "os/files.h"
@@ -132,15 +133,16 @@ const char *archive_file(struct dctl *d, const struct archive *a, const char *pa
 
 const char *const *archive_list(struct dctl *d, const struct archive *a, const char *folder)
 {
-    char **names = chassis_arena_zalloc(&d->arena, (archive_n_entries(a) + 1) * sizeof *names);
+    const char **names =
+        chassis_arena_zalloc(&d->arena, (archive_n_entries(a) + 1) * sizeof *names);
     size_t len = strlen(folder), n = 0;
     for (size_t i = 0; i < archive_n_entries(a); i++) {
         const char *path = archive_entry(a, i)->path;
         if (strncmp(path, folder, len) == 0 && strrchr(path, '/') == path + len) {
-            names[n++] = strrchr(path, '/') + 1;
+            names[n++] = path + len + 1;
         }
     }
-    return (const char *const *)names;
+    return names;
 }
 
 const char *archive_contents(struct dctl *d, const struct archive *a)
@@ -157,14 +159,15 @@ const char *archive_contents(struct dctl *d, const struct archive *a)
 
 /* --- files and programs --- */
 
-/* Reads `from` to its end, and writes it to `to` unless that is -1. 0 or -errno. */
-static int copy(int from, int to, uint64_t *ret_bytes, char ret_hash[HASH_SIZE])
+/* Reads `from` to its end or to `bytes_max`, and writes it to `to` unless that is -1. 0 or -errno. */
+static int copy(int from, int to, uint64_t bytes_max, uint64_t *ret_bytes, char ret_hash[HASH_SIZE])
 {
     uint8_t piece[64 << 10], hash[CHASSIS_AUTH_MAC_LEN];
     struct chassis_digest *digest = chassis_digest_new();
     uint64_t bytes = 0;
     int rc = 0;
-    for (ssize_t n; rc == 0 && (n = read(from, piece, sizeof piece)) != 0;) {
+    for (ssize_t n;
+         rc == 0 && (n = read(from, piece, (size_t)MIN(sizeof piece, bytes_max - bytes))) != 0;) {
         rc = n < 0 ? -errno : dctl_stop_asked() ? -EINTR : 0;
         for (ssize_t done = 0; rc == 0 && to >= 0 && done < n;) {
             ssize_t written = write(to, piece + done, (size_t)(n - done));
@@ -183,10 +186,11 @@ static int copy(int from, int to, uint64_t *ret_bytes, char ret_hash[HASH_SIZE])
     return rc;
 }
 
-/* A descriptor or -errno. A pipe or a device is refused, and does not block. */
-static int open_file(int folder, const char *name, int flags, struct stat *ret_stat)
+/* Opens an archive, or a file that was unpacked from one. Returns a descriptor or -errno. A pipe or
+ * a device is refused, and does not block. */
+static int open_file(const char *name, int flags, struct stat *ret_stat)
 {
-    int fd = openat(folder, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC | flags);
+    int fd = open(name, O_RDONLY | O_NONBLOCK | O_CLOEXEC | flags);
     if (fd < 0) {
         return -errno;
     }
@@ -210,7 +214,7 @@ int archive_run(struct dctl *d, struct host_run *run, struct chassis_error *err)
         }
     }
     run->environment = kept;
-    run->limit_ms = PROGRAM_MS;
+    run->limit_ms = run->limit_ms != 0 ? MIN(run->limit_ms, PROGRAM_MS) : PROGRAM_MS;
     return host_run(d, run, err);
 }
 
@@ -262,8 +266,9 @@ int archive_add_open_file(struct dctl *d, struct archive *a, int from, const str
     if (copies && archive_need_room(d, a, (uint64_t)st->st_size, err) != 0) {
         return dctl_code_of(err);
     }
+    uint64_t bytes_max = copies ? (uint64_t)st->st_size : UINT64_MAX;
     int to = copies ? open(in_tree(d, a, path), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600) : -1;
-    int rc = copies && to < 0 ? -errno : copy(from, to, &e.bytes, hash);
+    int rc = copies && to < 0 ? -errno : copy(from, to, bytes_max, &e.bytes, hash);
     if (to >= 0 && close(to) != 0 && rc == 0) {
         rc = -errno;
     }
@@ -277,14 +282,28 @@ int archive_add_open_file(struct dctl *d, struct archive *a, int from, const str
     return 0;
 }
 
+int archive_rehash_last(struct dctl *d, struct archive *a, int fd, struct chassis_error *err)
+{
+    char hash[HASH_SIZE];
+    struct archive_entry *e =
+        (struct archive_entry *)(void *)(a->entries.data + a->entries.len) - 1;
+    int rc = copy(fd, -1, UINT64_MAX, &e->bytes, hash);
+    if (rc != 0) {
+        return chassis_error_code(err, rc, "read the copy of '%s'", e->path);
+    }
+    (void)futimens(fd, fixed_times);
+    e->hash = MACHINE_TEXT(d, "%s", hash);
+    return 0;
+}
+
 int archive_add_file(struct dctl *d, struct archive *a, const char *source, const char *path,
                      struct chassis_error *err)
 {
     struct stat st = {0};
     const char *file = source != NULL ? source : in_tree(d, a, path);
-    int fd = open_file(AT_FDCWD, file, 0, &st);
+    int fd = host_open_untrusted(AT_FDCWD, file, S_IFREG, &st, err);
     if (fd < 0) {
-        return chassis_error_code(err, fd, "open '%s'", file);
+        return fd;
     }
     int rc = archive_add_open_file(d, a, fd, &st, path, source != NULL, err);
     close(fd);
@@ -294,12 +313,14 @@ int archive_add_file(struct dctl *d, struct archive *a, const char *source, cons
 int archive_add_text(struct dctl *d, struct archive *a, const char *text, const struct stat *st,
                      const char *path, struct chassis_error *err)
 {
+    struct stat sized = *st;
+    sized.st_size = (off_t)strlen(text);
     int fd = memfd_create("dctl", MFD_CLOEXEC);
     if (fd < 0) {
         return chassis_error_code(err, -errno, "write '%s'", path);
     }
     int rc = host_write_all(fd, chassis_view_str(text)) == 0
-                 ? archive_add_open_file(d, a, fd, st, path, true, err)
+                 ? archive_add_open_file(d, a, fd, &sized, path, true, err)
                  : chassis_error_code(err, -errno, "write '%s'", path);
     close(fd);
     return rc;
@@ -364,7 +385,7 @@ static int unpack(struct dctl *d, struct archive *a, const char *file, struct ch
 {
     struct stat st = {0};
     struct chassis_buf text = {0};
-    int fd = open_file(AT_FDCWD, file, 0, &st);
+    int fd = open_file(file, 0, &st);
     if (fd < 0) {
         return fd == -EINVAL ? chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "it is no file")
                              : chassis_error_code(err, fd, "open it");
@@ -409,11 +430,11 @@ static int check_entry(const struct archive *a, const struct archive_entry *e, i
     struct stat st;
     uint64_t bytes;
     snprintf(file, sizeof file, "%s/%s", a->tree, e->path);
-    int from = open_file(AT_FDCWD, file, O_NOFOLLOW, &st);
+    int from = open_file(file, O_NOFOLLOW, &st);
     if (from < 0) {
         return chassis_error_set(err, CHASSIS_CORRUPT, "'%s' is missing", e->path);
     }
-    int rc = copy(from, to, &bytes, hash);
+    int rc = copy(from, to, UINT64_MAX, &bytes, hash);
     close(from);
     if (rc != 0) {
         return chassis_error_code(err, rc, "copy '%s'", e->path);

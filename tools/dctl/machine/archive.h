@@ -54,7 +54,7 @@ struct archive_member {
 };
 
 enum archive_note_kind {
-    ARCHIVE_LACKS,     /* no archive has it, by design */
+    ARCHIVE_LACKS,     /* it is left out by design, or saved without a proof */
     ARCHIVE_ELSEWHERE, /* a deployed service that only other machines can save */
     ARCHIVE_GAP,       /* it should have been saved, so the archive is incomplete */
     ARCHIVE_FAILED,    /* the same for a whole deployed service */
@@ -118,7 +118,8 @@ const char *archive_file(struct dctl *d, const struct archive *a, const char *pa
 const struct archive_entry *archive_find(const struct archive *a, const char *path);
 /* The names directly in this folder of the archive. The list ends with NULL. */
 const char *const *archive_list(struct dctl *d, const struct archive *a, const char *folder);
-/* Runs a program that no setting of the caller or of this machine reaches. */
+/* Runs a program that no setting of the caller or of this machine reaches. Its default limit is
+ * four hours. */
 int archive_run(struct dctl *d, struct host_run *run, struct chassis_error *err);
 
 /* --- making. A path's folder must have been added. --- */
@@ -128,10 +129,12 @@ int archive_add_folder(struct dctl *d, struct archive *a, const char *path,
 /* Copies the file `source`. With NULL the caller has written the file into `tree`. */
 int archive_add_file(struct dctl *d, struct archive *a, const char *source, const char *path,
                      struct chassis_error *err);
-/* The same for an open file, which stays open. `st` has its owner, mode and size. Without `copies`
- * it is the file in `tree`. */
+/* The same for an open file, which stays open. `st` has its owner, mode and size. No more than that
+ * size is copied. Without `copies` it is the file in `tree`. */
 int archive_add_open_file(struct dctl *d, struct archive *a, int from, const struct stat *st,
                           const char *path, bool copies, struct chassis_error *err);
+/* Updates the last entry after its file in `tree` has changed. `fd` is at the start of that file. */
+int archive_rehash_last(struct dctl *d, struct archive *a, int fd, struct chassis_error *err);
 /* A file with this text, or a link to it if `st` is that of a link. */
 int archive_add_text(struct dctl *d, struct archive *a, const char *text, const struct stat *st,
                      const char *path, struct chassis_error *err);

@@ -2,12 +2,16 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <limits.h>
 #include <stdlib.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "archive.h"
 #include "databases.h"
+#include "host/untrusted.h"
+#include "live_file.h"
 
 enum { DEPTH_MAX = 64 };
 
@@ -19,6 +23,7 @@ struct walk {
     const char *source;
     unsigned top; /* the depth of the last folder that a link has led to */
     bool raw;     /* databases are copied like other files */
+    struct live_writer *writer;
     struct chassis_error *err;
 };
 
@@ -57,17 +62,20 @@ static int add_damaged(const struct walk *w, int folder, const char *name, const
 static int add_file(const struct walk *w, int folder, const char *name, int fd,
                     const struct stat *st, const char *path)
 {
-    bool plain = w->service == NULL || w->raw;
-    enum database_kind kind = plain ? DATABASE_NONE : database_kind_of(folder, name);
+    if (w->service == NULL || w->raw) {
+        return archive_add_open_file(w->d, w->archive, fd, st, path, true, w->err);
+    }
+    enum database_kind kind = database_kind_of(folder, name);
     if (kind == DATABASE_SIDE_FILE) {
         return 0;
     }
-    if (kind != DATABASE_NONE) {
-        int rc = database_save(w->d, w->archive, kind, fd, st, path, w->err);
+    if (kind == DATABASE_SQLITE || kind == DATABASE_LMDB) {
+        int rc = database_save(w->d, w->archive, w->service, kind, fd, st, path, w->err);
         return rc == CHASSIS_CORRUPT ? add_damaged(w, folder, name, path) : rc;
     }
-    int rc = archive_add_open_file(w->d, w->archive, fd, st, path, true, w->err);
-    if (rc != -EIO || plain) {
+    struct live_file file = {fd, st, path, kind == DATABASE_OTHER, w->writer};
+    int rc = live_file_save(w->d, w->archive, &file, w->err);
+    if (rc != -EIO) {
         return rc;
     }
     chassis_error_clear(w->err);
@@ -125,11 +133,15 @@ static int add_child(const struct walk *w, int folder, const char *name, const c
     if (!S_ISREG(st.st_mode) && !S_ISDIR(st.st_mode)) {
         return leave_out(w, ARCHIVE_LACKS, path, "it is no file, folder or link");
     }
-    int fd = openat(folder, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC | (follows ? 0 : O_NOFOLLOW));
-    if (fd < 0) {
-        return errno == ENOENT ? 0 : chassis_error_code(w->err, -errno, "open '%s'", path);
+    struct chassis_error why = {0};
+    int fd = host_open_untrusted(folder, name, st.st_mode & S_IFMT, &st, &why);
+    if (fd == -ELOOP || fd == -EMLINK || fd == -EINVAL) {
+        return leave_out(w, ARCHIVE_GAP, path, chassis_error_text(&why));
     }
-    if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode)) {
+    if (fd < 0) {
+        return fd == -ENOENT ? 0 : chassis_error_code(w->err, fd, "open '%s'", path);
+    }
+    if (S_ISDIR(st.st_mode)) {
         struct walk below = *w;
         below.top = follows ? depth + 1 : w->top;
         return add_contents(&below, fd, path, depth + 1);
@@ -144,12 +156,50 @@ static int is_child(const struct dirent *entry)
     return strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0;
 }
 
+/* Whether the file belongs to a database of several files that no tool here can copy, such as
+ * LevelDB, RocksDB, Badger, DuckDB or an encrypted SQLite. */
+static bool marks_multi_file_store(int folder, const char *name)
+{
+    return fnmatch("@(CURRENT|MANIFEST|*[-.]wal|*-journal)", name, FNM_EXTMATCH) == 0 &&
+           database_kind_of(folder, name) != DATABASE_SIDE_FILE;
+}
+
+static bool has_changed_since(int folder, const char *name, struct timespec since)
+{
+    struct stat st;
+    return fstatat(folder, name, &st, AT_SYMLINK_NOFOLLOW) != 0 || st.st_ctime > since.tv_sec ||
+           (st.st_ctime == since.tv_sec && st.st_ctim.tv_nsec >= since.tv_nsec);
+}
+
+/* Names a database of several files that was written during its copy. Each file is of one instant,
+ * but not all of the same. */
+static void note_changed_store(const struct walk *w, int folder, struct dirent **entries, int n,
+                               const char *path, struct timespec began)
+{
+    bool is_store = false, changed = false;
+    for (int i = 0; i < n && !is_store; i++) {
+        is_store = marks_multi_file_store(folder, entries[i]->d_name);
+    }
+    for (int i = 0; is_store && i < n && !changed; i++) {
+        changed = has_changed_since(folder, entries[i]->d_name, began);
+    }
+    if (changed) {
+        archive_note(w->d, w->archive, ARCHIVE_LACKS, w->service,
+                     MACHINE_TEXT(w->d,
+                                  "a consistent copy of the database in '%s': its files changed "
+                                  "meanwhile, so let the service write a dump",
+                                  path));
+    }
+}
+
 /* Closes `fd`, which is a folder. On some file systems a listing misses or repeats a file that is replaced
  * meanwhile. So it is read at once, before anything is copied. */
 static int add_contents(const struct walk *w, int fd, const char *path, unsigned depth)
 {
     struct stat st;
     struct dirent **entries = NULL;
+    struct timespec began;
+    clock_gettime(CLOCK_REALTIME_COARSE, &began); /* the clock of files */
     int n = fstat(fd, &st) == 0 ? scandirat(fd, ".", &entries, is_child, alphasort) : -1;
     if (n < 0) {
         int rc = errno == ENOENT ? 0 : chassis_error_code(w->err, -errno, "list '%s'", path);
@@ -163,6 +213,11 @@ static int add_contents(const struct walk *w, int fd, const char *path, unsigned
         if (rc == 0 && !repeated && !(depth == 0 && w->skips(name))) {
             rc = add_child(w, fd, name, MACHINE_TEXT(w->d, "%s/%s", path, name), depth);
         }
+    }
+    if (rc == 0 && w->service != NULL) {
+        note_changed_store(w, fd, entries, n, path, began);
+    }
+    for (int i = 0; i < n; i++) {
         free(entries[i]);
     }
     free(entries);
@@ -172,9 +227,8 @@ static int add_contents(const struct walk *w, int fd, const char *path, unsigned
 
 static int add_top(const struct walk *w, const char *path)
 {
-    int fd = open(w->source, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return fd < 0 ? chassis_error_code(w->err, -errno, "open '%s'", w->source)
-                  : add_contents(w, fd, path, 0);
+    int fd = host_open_untrusted(AT_FDCWD, w->source, S_IFDIR, NULL, w->err);
+    return fd < 0 ? fd : add_contents(w, fd, path, 0);
 }
 
 int archive_add_tree(struct dctl *d, struct archive *a, const char *source, const char *path,
@@ -186,6 +240,7 @@ int archive_add_tree(struct dctl *d, struct archive *a, const char *source, cons
 int archive_add_data(struct dctl *d, struct archive *a, const char *source, const char *service,
                      bool (*skips)(const char *name), struct chassis_error *err)
 {
-    return add_top(&(struct walk){d, a, skips, service, source, .err = err},
+    struct live_writer writer = {.service = service};
+    return add_top(&(struct walk){d, a, skips, service, source, .writer = &writer, .err = err},
                    MACHINE_TEXT(d, ARCHIVE_DATA "/%s", service));
 }

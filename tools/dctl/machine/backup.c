@@ -211,7 +211,11 @@ int backup_save_state(struct dctl *d, struct archive *a, const char *service, co
     const char *file = MACHINE_TEXT(d, "%s/%s", a->tree, path);
     struct dctl_cluster_saved saved = {.allow_gaps = true};
     uint64_t failed_ns = 0, limit_ms = dctl_duration_ms(d, "timeout", MACHINE_PATIENCE_MS);
-    machine_call_with(d, MACHINE_TLS, secret_file);
+    const char *secret = NULL;
+    if (secret_file != NULL && (secret = machine_secret_pin(d, secret_file, err)) == NULL) {
+        return dctl_code_of(err);
+    }
+    machine_call_with(d, MACHINE_TLS, secret);
     unsigned factor = 1 + archive_trial_factor(service);
     while (receive_state(d, archive_room(a) / factor, targets, file, &saved, err) != 0) {
         unlink(file);

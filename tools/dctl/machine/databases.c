@@ -1,5 +1,6 @@
 #include "databases.h"
 
+#include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
@@ -10,13 +11,19 @@
 #include <unistd.h>
 
 #include "apps/apps.h"
+#include "host/untrusted.h"
 #include "os/os.h"
 
 #define SQLITE "sqlite3", "-batch", "-bail", "-init", "/dev/null"
 /* A schema can call the functions of sqlite3, of which some run programs, and the file may be somebody's
  * upload. -safe forbids them, except in CHECK constraints and in the defaults of columns. */
-#define DISTRUST "-safe", "-cmd", "PRAGMA ignore_check_constraints = ON"
-#define COPY     "database.part" /* in the working folder */
+#define DISTRUST(file)                                                                             \
+    "-safe", file, ".dbconfig defensive off", "PRAGMA ignore_check_constraints = ON"
+/* Skips the parts of a schema whose syntax is newer than this sqlite3. The defensive mode forbids it. */
+#define LENIENT "PRAGMA writable_schema = ON;"
+/* Each call ends with this, because some versions exit with 0 before they have run all arguments. */
+#define CONFIRM "SELECT 'done'"
+#define COPY    "database.part" /* in the working folder */
 
 enum {
     /* These two are the chassis's: the byte of FILE-lock that holds an outbox, and for how long it keeps
@@ -25,7 +32,11 @@ enum {
     OUTBOX_KEEP_S = 15 * 60,
     OUTBOX_LOCK_MS = 10000,
     CLOCKS_DIFFER_S = 60,
-    SQLITE_EXIT_CORRUPT = 11,
+    OUTBOXES_MAX = 512, /* half of the usual limit of descriptors */
+    SQLITE_WRITER_VERSION_AT = 96,
+    /* A program gets this time for a copy, and more for each byte. */
+    COPY_MS = 5 * 60 * 1000,
+    COPY_BYTES_PER_MS = 500,
 };
 
 /* --- recognising --- */
@@ -44,9 +55,9 @@ static bool has_name_and_lock(int folder, const char *name)
 static enum database_kind kind_by_content(int folder, const char *name)
 {
     static const char sqlite_magic[] = "SQLite format 3";
-    static const uint32_t lmdb_magic = 0xBEEFC0DE;
+    static const uint32_t lmdb_magic = 0xBEEFC0DE, bbolt_magic = 0xED0CDAED;
     uint8_t head[32] = {0};
-    int fd = openat(folder, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    int fd = host_open_untrusted(folder, name, S_IFREG, NULL, NULL);
     if (fd < 0) {
         return DATABASE_NONE;
     }
@@ -58,6 +69,11 @@ static enum database_kind kind_by_content(int folder, const char *name)
     const uint8_t *meta = head + sizeof(size_t) + 8; /* behind the header of a page */
     if (memcmp(meta, &lmdb_magic, sizeof lmdb_magic) == 0) {
         return DATABASE_LMDB;
+    }
+    /* In format 2, which npm's package writes, that header also has the number of a transaction. */
+    if (memcmp(meta + sizeof(size_t), &lmdb_magic, sizeof lmdb_magic) == 0 ||
+        memcmp(head + 16, &bbolt_magic, sizeof bbolt_magic) == 0) {
+        return DATABASE_OTHER;
     }
     return whole && has_name_and_lock(folder, name) ? DATABASE_SQLITE : DATABASE_NONE;
 }
@@ -83,86 +99,192 @@ enum database_kind database_kind_of(int folder, const char *name)
         MACHINE_TEXT(d, "--regid=%u", (st)->st_gid),                                               \
         (st)->st_uid != 0 ? "--clear-groups" : "--keep-groups"
 
-/* What it prints; NULL after an error. What writes is done as the file's owner. */
-static const char *query(struct dctl *d, const char *file, bool writes, const char *sql,
-                         struct chassis_error *err)
+struct copying {
+    struct dctl *d;
+    struct archive *archive;
+    const char *service;
+    const char *file, *part; /* the database and its copy */
+    int fd;                  /* this and `st` are of the database */
+    const struct stat *st;
+    uint64_t limit_ms;
+};
+
+/* Runs a sqlite3 that prints one line, the answer and the confirmation. Returns the answer, or NULL. */
+static const char *run_sqlite(struct dctl *d, const char *const *argv, uint64_t limit_ms,
+                              struct chassis_error *err)
 {
-    struct stat st = {0};
-    if (writes && lstat(file, &st) != 0) {
-        chassis_error_code(err, -errno, "look at '%s'", file);
+    struct host_run run = {.argv = argv, .limit_ms = limit_ms};
+    if (archive_run(d, &run, err) != 0) {
         return NULL;
     }
-    struct host_run run = {
-        .argv = (const char *[]){AS_OWNER(d, &st), SQLITE, DISTRUST, file, sql, NULL}};
-    return archive_run(d, &run, err) == 0 ? run.printed : NULL;
+    const char *first = strchr(run.printed, '\n'), *last = strrchr(run.printed, '\n');
+    if (first == NULL || last == NULL || strcmp(last, "\ndone") != 0) {
+        chassis_error_set(err, CHASSIS_CORRUPT, "sqlite3 has ended without an answer");
+        return NULL;
+    }
+    return first == last ? "" : MACHINE_TEXT(d, "%.*s", (int)(last - first - 1), first + 1);
 }
 
-/* Without the open transaction, each write of the service would make the copy begin again. The check
- * cannot run on a database that needs an extension, which is no damage. Root only reads: the owner
- * rolls back the journal that a crash has left, because a journal can name other files to delete. */
-static int copy_sqlite(struct dctl *d, const struct archive *a, const char *file,
-                       struct chassis_error *err)
+/* Returns what the statements print, or NULL. Those that write must run as the file's `owner`. */
+static const char *query(struct dctl *d, const char *file, const struct stat *owner,
+                         const char *sql, uint64_t limit_ms, struct chassis_error *err)
 {
-    static const char backup[] = ".backup " COPY;
-    const char *copy[] = {"env",
-                          "-C",
-                          a->work,
-                          SQLITE,
-                          "-nofollow",
-                          "-readonly",
-                          file,
-                          ".timeout 60000",
-                          "BEGIN; SELECT count(*) FROM sqlite_master",
-                          backup,
-                          NULL};
-    struct host_run check = {.argv = (const char *[]){"env", "-C", a->work, SQLITE, DISTRUST, COPY,
-                                                      "PRAGMA quick_check(1)", NULL}};
-    if (access(MACHINE_TEXT(d, "%s-journal", file), F_OK) == 0) {
-        (void)query(d, file, true, "PRAGMA schema_version", &(struct chassis_error){0});
+    const char *argv[] = {AS_OWNER(d, owner), SQLITE, DISTRUST(file), sql, CONFIRM, NULL};
+    return run_sqlite(d, argv, limit_ms, err);
+}
+
+static const char *query_copy(const struct copying *c, const char *sql, struct chassis_error *err)
+{
+    const char *argv[] = {SQLITE, DISTRUST(c->part), sql, CONFIRM, NULL};
+    return run_sqlite(c->d, argv, 0, err);
+}
+
+/* Refuses a journal or a lock that would make a program wait, or write another file. */
+static int check_side_file(const char *file, struct chassis_error *err)
+{
+    int fd = host_open_untrusted(AT_FDCWD, file, S_IFREG, NULL, err);
+    if (fd == -ENOENT) {
+        chassis_error_clear(err);
+        return 0;
     }
-    CHASSIS_TRY(archive_run(d, &(struct host_run){.argv = copy}, err));
-    (void)archive_run(d, &check, &(struct chassis_error){0});
-    if (check.exit_code == SQLITE_EXIT_CORRUPT ||
-        strstr(check.printed, "*** in database") != NULL) {
-        return chassis_error_set(err, CHASSIS_CORRUPT, "the database is damaged");
+    if (fd < 0) {
+        return fd;
     }
+    close(fd);
     return 0;
 }
 
-/* As the file's owner, because LMDB creates and writes its lock file. */
-static int copy_lmdb(struct dctl *d, const struct archive *a, char *file, const struct stat *st,
-                     struct chassis_error *err)
+/* The header has the version of the last library that wrote the file. For the copy, that is ours. */
+static bool has_newer_writer(const struct copying *c)
 {
-    bool in_folder = strcmp(strrchr(file, '/'), "/data.mdb") == 0;
+    uint32_t theirs = 0, ours = UINT32_MAX;
+    int fd = open(c->part, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return false;
+    }
+    (void)!pread(c->fd, &theirs, sizeof theirs, SQLITE_WRITER_VERSION_AT);
+    (void)!pread(fd, &ours, sizeof ours, SQLITE_WRITER_VERSION_AT);
+    close(fd);
+    return be32toh(theirs) > be32toh(ours);
+}
+
+/* Checks the pages beside a schema that sqlite3 cannot parse. Those of a table or an index that it
+ * skips seem unused, which it reports only after all other damage. */
+static bool has_sound_pages(const struct copying *c)
+{
+    struct chassis_error why = {0};
+    const char *answer = query_copy(c, LENIENT "PRAGMA quick_check(1)", &why);
+    if (answer == NULL) {
+        return strstr(why.text, "malformed") == NULL && has_newer_writer(c);
+    }
+    return strcmp(answer, "ok") == 0 ||
+           (strstr(answer, "never used") != NULL && has_newer_writer(c));
+}
+
+/* Proves the copy sound, fails, or notes why sqlite3 cannot tell. A database may need an extension
+ * or a newer SQLite, which is no damage. */
+static int check_sqlite(const struct copying *c, struct chassis_error *err)
+{
+    struct chassis_error why = {0};
+    const char *answer = query_copy(c, "PRAGMA quick_check(1)", &why);
+    if (why.code == CHASSIS_CORRUPT) {
+        return chassis_error_set(err, why.code, "%s", why.text);
+    }
+    const char *said = answer != NULL ? answer : why.text;
+    if (strcmp(said, "ok") == 0) {
+        return 0;
+    }
+    if (strstr(said, "*** in database") != NULL || strstr(said, "image is malformed") != NULL ||
+        strstr(said, "not a database") != NULL ||
+        (strstr(said, "malformed database schema") != NULL && !has_sound_pages(c))) {
+        return chassis_error_set(err, CHASSIS_CORRUPT, "the database is damaged");
+    }
+    archive_note(c->d, c->archive, ARCHIVE_LACKS, c->service,
+                 MACHINE_TEXT(c->d,
+                              "a full check of '%s', which is saved but may need an extension or a "
+                              "newer sqlite3: %.*s",
+                              c->file, (int)strcspn(said, "\n"), said));
+    return 0;
+}
+
+/* Without the open transaction, each write of the service would make the copy begin again. The pragma
+ * opens it without parsing the schema. Root only reads: the owner rolls back the journal that a crash
+ * has left, because a journal can name other files to delete. */
+static int copy_sqlite(const struct copying *c, struct chassis_error *err)
+{
+    static const char backup[] = ".backup " COPY;
+    struct dctl *d = c->d;
+    const char *journal = MACHINE_TEXT(d, "%s-journal", c->file);
+    const char *argv[] = {"env",
+                          "-C",
+                          c->archive->work,
+                          SQLITE,
+                          "-nofollow",
+                          "-readonly",
+                          c->file,
+                          ".timeout 60000",
+                          "BEGIN; PRAGMA schema_version",
+                          backup,
+                          CONFIRM,
+                          NULL};
+    CHASSIS_TRY(check_side_file(journal, err));
+    CHASSIS_TRY(check_side_file(MACHINE_TEXT(d, "%s-wal", c->file), err));
+    CHASSIS_TRY(check_side_file(MACHINE_TEXT(d, "%s-shm", c->file), err));
+    if (access(journal, F_OK) == 0) {
+        (void)query(d, c->file, c->st, "PRAGMA schema_version", c->limit_ms, NULL);
+    }
+    return run_sqlite(d, argv, c->limit_ms, err) != NULL ? 0 : dctl_code_of(err);
+}
+
+/* As the file's owner, because LMDB creates and writes its lock file. */
+static int copy_lmdb(const struct copying *c, struct chassis_error *err)
+{
+    struct dctl *d = c->d;
+    const char *name = strrchr(c->file, '/');
+    const char *folder = MACHINE_TEXT(d, "%.*s", (int)(name - c->file), c->file);
+    bool in_folder = strcmp(name, "/data.mdb") == 0;
+    const char *lock =
+        in_folder ? MACHINE_TEXT(d, "%s/lock.mdb", folder) : MACHINE_TEXT(d, "%s-lock", c->file);
     const char *argv[] = {"sh",
                           "-c",
                           "exec \"$@\" >\"$0\"",
-                          MACHINE_TEXT(d, "%s/" COPY, a->work),
-                          AS_OWNER(d, st),
+                          c->part,
+                          AS_OWNER(d, c->st),
                           "mdb_copy",
-                          in_folder ? file : "-n",
-                          in_folder ? NULL : file,
+                          in_folder ? folder : "-n",
+                          in_folder ? NULL : c->file,
                           NULL};
-    if (in_folder) {
-        *strrchr(file, '/') = '\0';
-    }
-    return archive_run(d, &(struct host_run){.argv = argv}, err);
+    CHASSIS_TRY(check_side_file(lock, err));
+    return archive_run(d, &(struct host_run){.argv = argv, .limit_ms = c->limit_ms}, err);
 }
 
-int database_save(struct dctl *d, struct archive *a, enum database_kind kind, int fd,
-                  const struct stat *st, const char *path, struct chassis_error *err)
+static int copy_and_check(const struct copying *c, enum database_kind kind,
+                          struct chassis_error *err)
 {
-    char file[PATH_MAX];
-    struct stat wal = {0};
+    CHASSIS_TRY(kind == DATABASE_SQLITE ? copy_sqlite(c, err) : copy_lmdb(c, err));
+    if (kind_by_content(AT_FDCWD, c->part) != kind) {
+        return chassis_error_set(err, CHASSIS_CORRUPT, "the copy is no database");
+    }
+    return kind == DATABASE_SQLITE ? check_sqlite(c, err) : 0;
+}
+
+int database_save(struct dctl *d, struct archive *a, const char *service, enum database_kind kind,
+                  int fd, const struct stat *st, const char *path, struct chassis_error *err)
+{
+    char file[PATH_MAX] = "";
+    struct stat wal = {0}, now;
     const char *part = MACHINE_TEXT(d, "%s/" COPY, a->work),
                *copy = MACHINE_TEXT(d, "%s/%s", a->tree, path);
-    if (realpath(MACHINE_TEXT(d, "/proc/self/fd/%d", fd), file) == NULL) {
+    /* realpath would follow a link that the service has made since the file was opened. */
+    if (readlink(MACHINE_TEXT(d, "/proc/self/fd/%d", fd), file, sizeof file - 1) < 0 ||
+        lstat(file, &now) != 0) {
         return errno == ENOENT ? 0 : chassis_error_code(err, -errno, "find '%s'", path);
     }
-    (void)stat(MACHINE_TEXT(d, "%s-wal", file), &wal);
-    CHASSIS_TRY(archive_need_room(d, a, (uint64_t)(st->st_size + wal.st_size), err));
-    int rc =
-        kind == DATABASE_SQLITE ? copy_sqlite(d, a, file, err) : copy_lmdb(d, a, file, st, err);
+    (void)lstat(MACHINE_TEXT(d, "%s-wal", file), &wal);
+    uint64_t bytes = (uint64_t)st->st_size + (uint64_t)wal.st_size;
+    CHASSIS_TRY(archive_need_room(d, a, bytes, err));
+    struct copying c = {d, a, service, file, part, fd, st, COPY_MS + bytes / COPY_BYTES_PER_MS};
+    int rc = copy_and_check(&c, kind, err);
     if (rc != 0) {
         unlink(part);
         return chassis_error_set(err, CHASSIS_CORRUPT, "copy '%s': %s", file,
@@ -186,9 +308,9 @@ void database_hold_outboxes(struct chassis_buf *held)
     glob_t found = {0};
     uint64_t began_ns = chassis_os_monotonic_ns();
     (void)glob(APP_FOLDERS "/*/data/{,*/}*-lock", GLOB_BRACE, NULL, &found);
-    for (size_t i = 0; i < found.gl_pathc; i++) {
+    for (size_t i = 0; i < found.gl_pathc && held->len < OUTBOXES_MAX * sizeof(int); i++) {
         struct flock lock = {.l_type = F_RDLCK, .l_start = OUTBOX_LOCK_AT, .l_len = 1};
-        int fd = open(found.gl_pathv[i], O_RDONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
+        int fd = host_open_untrusted(AT_FDCWD, found.gl_pathv[i], S_IFREG, NULL, NULL);
         if (fd < 0) {
             continue;
         }
@@ -210,9 +332,14 @@ void database_release_outboxes(struct chassis_buf *held)
 int database_rewind_outbox(struct dctl *d, const char *service, const char *file, int64_t service_s,
                            int64_t catalyst_s, struct chassis_error *err)
 {
-    const char *tables =
-        query(d, file, false,
-              "SELECT group_concat(name) FROM sqlite_master WHERE name GLOB 'draft_outbox*'", err);
+    struct stat owner, root = {0};
+    if (lstat(file, &owner) != 0) {
+        return chassis_error_code(err, -errno, "look at '%s'", file);
+    }
+    const char *tables = query(
+        d, file, &root,
+        LENIENT "SELECT group_concat(name) FROM sqlite_master WHERE name GLOB 'draft_outbox*'", 0,
+        err);
     if (!machine_listed(tables, "draft_outbox")) {
         return tables != NULL ? 0 : dctl_code_of(err);
     }
@@ -221,6 +348,7 @@ int database_rewind_outbox(struct dctl *d, const char *service, const char *file
     /* The first statement prints 1 if an older program has sent the last event, as after a rollback. */
     const char *sql = MACHINE_TEXT(
         d,
+        LENIENT
         "SELECT seq > (SELECT total(seq) FROM sqlite_sequence WHERE name = 'draft_outbox_sent') "
         "+ (SELECT count(*) FROM draft_outbox) FROM sqlite_sequence WHERE name = 'draft_outbox';"
         "INSERT OR IGNORE INTO draft_outbox (n, service, id, type, event, stored_ms) "
@@ -228,7 +356,7 @@ int database_rewind_outbox(struct dctl *d, const char *service, const char *file
         "WHERE sent_ms >= %" PRId64,
         since_ms);
     const char *older =
-        machine_listed(tables, "draft_outbox_sent") ? query(d, file, true, sql, err) : "1";
+        machine_listed(tables, "draft_outbox_sent") ? query(d, file, &owner, sql, 0, err) : "1";
     if (older == NULL) {
         return dctl_code_of(err);
     }

@@ -12,14 +12,15 @@ enum database_kind {
     DATABASE_NONE,
     DATABASE_SQLITE,
     DATABASE_LMDB,
+    DATABASE_OTHER,     /* one file that neither program reads: LMDB's format 2, or bbolt */
     DATABASE_SIDE_FILE, /* a journal or a lock, which a copy of its database does not need */
 };
 
 enum database_kind database_kind_of(int folder, const char *name);
 /* Adds a copy of one instant. `fd` and `st` are of the database. CHASSIS_CORRUPT if its program
- * cannot make a sound one. */
-int database_save(struct dctl *d, struct archive *a, enum database_kind kind, int fd,
-                  const struct stat *st, const char *path, struct chassis_error *err);
+ * cannot make a sound one. A copy that the program cannot check gets a note. */
+int database_save(struct dctl *d, struct archive *a, const char *service, enum database_kind kind,
+                  int fd, const struct stat *st, const char *path, struct chassis_error *err);
 
 /* Makes the outboxes of all deployed services keep what they send. `held` gets descriptors. */
 void database_hold_outboxes(struct chassis_buf *held);

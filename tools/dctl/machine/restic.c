@@ -233,6 +233,7 @@ static int check_no_successor(struct dctl *d, const struct snapshot *all,
 static int check_settings(struct dctl *d, struct chassis_error *err)
 {
     static const char commented[] = "*([ \t])[A-Za-z]!(*=*)=*([ \t])@(\"*\"|'*'|[!\"' \t]*)[ \t]#*";
+    static const char only_comment[] = "*([ \t])[A-Za-z]!(*=*)=+([ \t])#*";
     struct stat st;
     if (stat(RESTIC_SETTINGS, &st) == 0 && (st.st_mode & 0077) != 0) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
@@ -244,7 +245,14 @@ static int check_settings(struct dctl *d, struct chassis_error *err)
     }
     char *rest = MACHINE_TEXT(d, "%s", text);
     for (unsigned line = 1; rest != NULL; line++) {
-        if (fnmatch(commented, strsep(&rest, "\n"), FNM_EXTMATCH) == 0) {
+        const char *setting = strsep(&rest, "\n");
+        if (fnmatch(only_comment, setting, FNM_EXTMATCH) == 0) {
+            dctl_printf(d->err,
+                        "dctl: warning: " RESTIC_SETTINGS
+                        ":%u: the text from # on is the value, and no comment\n",
+                        line);
+        }
+        if (fnmatch(commented, setting, FNM_EXTMATCH) == 0) {
             return chassis_error_set(err, CHASSIS_CONFIG,
                                      RESTIC_SETTINGS ":%u: put the comment on a line of its own, "
                                                      "or the value into quotes",
@@ -294,8 +302,17 @@ int restic_copy(struct dctl *d, const char *machine, const char *file, const cha
     const char *argv[] = {"restic",  "backup", "--quiet", "--stdin", "--stdin-filename",
                           FILE_NAME, "--host", machine,   "--tag",   tags,
                           NULL};
-    return run_restic(d, &(struct host_run){.argv = argv, .input_file = file, .limit_ms = COPY_MS},
-                      false, err);
+    struct host_run copy = {.argv = argv, .input_file = file, .limit_ms = COPY_MS};
+    struct host_run unlock = {.argv = (const char *[]){"restic", "unlock", NULL}};
+    int rc = run_restic(d, &copy, false, err);
+    /* A killed restic prune leaves its lock. restic unlock removes only stale ones. */
+    if (rc == 0 || copy.exit_code == HOST_TIMED_OUT ||
+        strstr(chassis_error_text(err), "lock") == NULL ||
+        run_restic(d, &unlock, false, &(struct chassis_error){0}) != 0) {
+        return rc;
+    }
+    chassis_error_clear(err);
+    return run_restic(d, &copy, false, err);
 }
 
 /* --- choosing --- */

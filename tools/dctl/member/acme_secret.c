@@ -41,7 +41,8 @@ int machine_acme_secret(struct dctl *d, const char *cluster_secret_file, struct 
 {
     struct chassis_buf secret = {0};
     const char *text = read_lines(d, err);
-    if (text == NULL || chassis_auth_secret_open(cluster_secret_file, false, &secret, err) != 0) {
+    const char *pinned = text != NULL ? machine_secret_pin(d, cluster_secret_file, err) : NULL;
+    if (pinned == NULL || chassis_auth_secret_open(pinned, false, &secret, err) != 0) {
         return dctl_code_of(err);
     }
     const char *line = line_of(d, chassis_buf_view(&secret)), *found = strstr(text, line);

@@ -93,8 +93,10 @@ static int open_record(struct dctl *d, struct chassis_view record, const char *s
     Draft__Certificates__V1__Authority *stored;
     struct keyring_secrets secrets;
     struct chassis_buf key = {0}, extended = {0};
-    if (draft__certificates__v1__authority__decode(record, &d->arena, &stored, err) != 0 ||
-        keyring_read(secret_file, &secrets, err) != 0) {
+    const char *pinned = machine_secret_pin(d, secret_file, err);
+    if (pinned == NULL ||
+        draft__certificates__v1__authority__decode(record, &d->arena, &stored, err) != 0 ||
+        keyring_read(pinned, &secrets, err) != 0) {
         return chassis_error_wrap(err, "open the authority");
     }
     struct authority a = {.certificate = chassis_view_str(stored->certificate)};

@@ -6,8 +6,10 @@
 
 #include "auth/authority.h"
 #include "auth/identity.h"
+#include "auth/keyring.h"
 #include "authority.h"
 #include "draft/certificates/v1/certificates.chassis.h"
+#include "host/untrusted.h"
 #include "os/files.h"
 #include "cli/value.h"
 
@@ -159,6 +161,27 @@ const char *machine_secret_file(const struct machine_config *config)
                : SHARED_SECRET;
 }
 
+const char *machine_secret_pin(struct dctl *d, const char *file, struct chassis_error *err)
+{
+    struct keyring_secrets secrets;
+    struct chassis_error why = {0};
+    const char *pinned = host_pin_untrusted(d, file, err);
+    if (pinned == NULL) {
+        return NULL;
+    }
+    if (keyring_read(pinned, &secrets, &why) == 0) {
+        keyring_wipe(&secrets);
+        return pinned;
+    }
+    /* The message must name the file, and not its descriptor. */
+    const char *text = "", *rest = why.text;
+    for (const char *at; (at = strstr(rest, pinned)) != NULL; rest = at + strlen(pinned)) {
+        text = MACHINE_TEXT(d, "%s%.*s%s", text, (int)(at - rest), rest, file);
+    }
+    chassis_error_set(err, why.code, "%s%s", text, rest);
+    return NULL;
+}
+
 static int find_entrypoint(struct dctl *d, const char **ret_entrypoint, struct chassis_error *err)
 {
     *ret_entrypoint = machine_env_get(d, "DRAFT_SERVICE_ENTRYPOINT");
@@ -176,7 +199,12 @@ int machine_call_as(struct dctl *d, const struct machine_config *blueprint,
     if (find_entrypoint(d, &entrypoint, err) != 0) {
         return dctl_code_of(err);
     }
-    machine_call_with(d, MACHINE_TLS, blueprint != NULL ? machine_secret_file(blueprint) : NULL);
+    const char *file = blueprint != NULL ? machine_secret_file(blueprint) : NULL, *secret = NULL;
+    if (file != NULL && access(file, R_OK) == 0 && /* few calls need it */
+        (secret = machine_secret_pin(d, file, err)) == NULL) {
+        return dctl_code_of(err);
+    }
+    machine_call_with(d, MACHINE_TLS, secret);
     return dctl_client_at(d, entrypoint, err);
 }
 

@@ -151,6 +151,9 @@ int machine_call_as_self(struct dctl *d, struct chassis_error *err);
 int machine_call_as(struct dctl *d, const struct machine_config *blueprint,
                     struct chassis_error *err);
 const char *machine_secret_file(const struct machine_config *config);
+/* Checks a cluster secret, which its service can replace, and returns a path at which root may read
+ * it. NULL after an error. */
+const char *machine_secret_pin(struct dctl *d, const char *file, struct chassis_error *err);
 /* A new key, and Blueprint's certificate for it. Lifetime 0 is a year. */
 int machine_sign(struct dctl *d, const char *const *names, size_t n_names, uint64_t lifetime_s,
                  struct machine_tls *ret_tls, struct chassis_error *err);

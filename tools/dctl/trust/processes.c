@@ -28,6 +28,9 @@ static int connect_anew(struct dctl *d, const char *target, struct chassis_error
 int trust_at_blueprint(struct dctl *d, const struct machine_survey *survey,
                        struct chassis_error *err)
 {
+    if (trust_calls_as_self(d)) { /* a rotation replaces the secret's file, which is pinned */
+        CHASSIS_TRY(machine_call_as_self(d, err));
+    }
     return connect_anew(d, survey->targets[MACHINE_BLUEPRINT], err);
 }
 

@@ -208,7 +208,9 @@ static int change_secret(struct dctl *d, const struct order *o, enum machine_ser
     struct keyring_secrets secrets;
     struct chassis_buf text = {0};
     uint8_t next[KEYRING_SECRET_LEN];
-    if (config_of(d, s, &c, err) != 0 || keyring_read(c.secret_file, &secrets, err) != 0) {
+    CHASSIS_TRY(config_of(d, s, &c, err));
+    const char *pinned = machine_secret_pin(d, c.secret_file, err);
+    if (pinned == NULL || keyring_read(pinned, &secrets, err) != 0) {
         return dctl_code_of(err);
     }
     trust_plan_secret(&o->plan, machine_services[s], next);

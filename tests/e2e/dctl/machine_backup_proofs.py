@@ -1,0 +1,149 @@
+#!/usr/bin/python3
+"""A backup proves each copy, or names it."""
+import contextlib
+import os
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import lib  # noqa: F401
+import hosts
+
+if "DRAFT_HOSTS" not in os.environ and "lmdb" in sys.argv[-1]:  # the machines cannot reach npm
+    subprocess.run([Path(__file__).parents[1] / "clients/run.sh", "lmdb/--version"], check=True)
+hosts.enter_for_each_case()
+from e2e import check, main, run, wait_for  # noqa: E402
+from machines import first_machine, machines, on, refused, until  # noqa: E402
+from placed import place, use_restic  # noqa: E402
+from sqlite_backups import check_backups  # noqa: E402
+
+UNIT = "draft-app-shop@1.service"
+ACCOUNTS = "/mnt/source/build/deps/foreign-clients-lmdb/accounts.mjs"
+# The real systemd, as a user's manager. It gets the commands that name a unit of these tests.
+SYSTEMD = """mkdir -p /run/systemd/system /run/units /run/bin; cd /run
+    for target in default basic; do echo '[Unit]' >units/$target.target; done
+    printf '%s\\n' '#!/bin/sh' 'case "$*" in *draft-app-* | *draft-freeze-*)' \
+        'XDG_RUNTIME_DIR=/run exec /usr/bin/${0##*/} --user "$@" ;; esac' \
+        'exec /mnt/source/tests/e2e/hosts/systemctl "$@"' >bin/systemctl
+    chmod +x bin/systemctl; cp bin/systemctl bin/systemd-run
+    XDG_RUNTIME_DIR=/run SYSTEMD_UNIT_PATH=/run/systemd/transient:/run/units unshare --cgroup sh -ec \
+        'mount -t cgroup2 none /sys/fs/cgroup; exec /lib/systemd/systemd --user' >systemd.log 2>&1 &"""
+
+
+@contextlib.contextmanager
+def systemd():
+    """Runs it on n1, in a cgroup of its own, and yields that."""
+    mount = run(["findmnt", "-fn", "-t", "cgroup2", "-o", "TARGET"]).out.strip()
+    own = Path(mount + Path("/proc/self/cgroup").read_text().partition("0::")[2].strip())
+    if not os.access(own / "cgroup.procs", os.W_OK):
+        print("skipped: needs a cgroup v2 that it may write")
+        sys.exit(77)
+    group = Path(tempfile.mkdtemp(prefix="draft-test-", dir=own))
+    try:
+        on("n1", f"echo $$ >'{group}/cgroup.procs'; {SYSTEMD}")
+        until("systemd answers", lambda: "Id=" in on("n1", f"/run/bin/systemctl show -p Id {UNIT} || true"))
+        yield group
+    finally:
+        (group / "cgroup.kill").write_text("1")
+        wait_for("its end", lambda: "populated 0" in (group / "cgroup.events").read_text(), 120)
+        for folder, _, _ in os.walk(group, topdown=False):
+            os.rmdir(folder)
+
+
+def slow_backup(*files, delay):
+    """The command for a backup that reads these files slowly, so that their writer gets its turn."""
+    return (f"PATH=/run/bin:$PATH strace -o /dev/null -P {' -P '.join(files)} "
+            f"-e inject=read,pread64:delay_exit={delay} dctl machine backup")
+
+
+def a_busy_lmdb_of_node_is_saved_whole(running):
+    node = run(["sh", "-c", "command -v node"]).out.strip()
+    with machines("backup-lmdb"):
+        first_machine("blueprint")
+        store = place("n1", "shop") + "/store"
+        backup = slow_backup(f"{store}/data.mdb", delay="2ms")
+        with systemd() as group:
+            hosts.path("n1", f"/run/units/{UNIT}").write_text(
+                f"[Service]\nExecStart={node} {ACCOUNTS} write {store}\nStandardOutput=file:/run/shop.log\n")
+            on("n1", f"touch /run/shop.log; /run/bin/systemctl start {UNIT}")
+            until("it writes", lambda: "ready" in on("n1", "cat /run/shop.log"))
+            freeze, = group.rglob(f"{UNIT}/cgroup.freeze")
+
+            def says(*words):
+                """On a busy machine the writer may rest by itself, or the pause may be too short."""
+                printed = on("n1", f"rm -rf /run/saved; {backup} --to /run/saved && echo complete. || true")
+                print(printed)
+                return all(word in printed for word in words)
+            until("the service is paused", lambda: says("paused shop for", "complete.\n"))
+            until("and thawed", lambda: freeze.read_text() == "0\n")
+            check(on("n1", f"""cd /run/saved; dctl machine backup --verify *.tar >/dev/null; tar -xf *.tar
+                               {node} {ACCOUNTS} sum draft-backup/data/shop/store""") == "1000 0\n",
+                  "all accounts are of one instant")
+
+            hosts.path("n1", "/run/bin/systemd-run").write_text(
+                '#!/bin/sh\nXDG_RUNTIME_DIR=/run /usr/bin/systemd-run --user "$@"\n'
+                f"cat '/sys/fs/cgroup/{freeze.relative_to(group)}' >/run/frozen; kill -KILL $PPID\n")
+            until("dctl is killed in the pause",
+                  lambda: on("n1", f"{backup} || cat /run/frozen || true").endswith("1\n"))
+            until("the service thaws by itself", lambda: freeze.read_text() == "0\n")
+            on("n1", "rm /run/bin/systemd-run; ln -s /bin/false /run/bin/systemd-run")
+            until("without a pause it is a gap", lambda: says("is incomplete", "data.mdb': it kept changing"))
+
+
+def files_that_keep_changing_are_named(running):
+    with machines("backup-changing"):
+        first_machine("blueprint")
+        data = place("n1", "shop")
+        on("n1", f"""cd {data}; mkdir busy idle; touch {{busy,idle}}/CURRENT; mkfifo /run/never
+            for ((n = 0; ; n++)); do
+                echo $n 1<>counter; echo $n >>busy/log; read -t 0.01 <>/run/never || true
+            done & until test -s busy/log; do sleep 0.1; done""")
+
+        def names_both():
+            printed = on("n1", slow_backup(f"{data}/counter", f"{data}/busy/log", delay="200ms"))
+            return "counter': it kept changing" in printed and "in 'data/shop/busy'" in printed and printed
+        printed = until("a rewritten file and a database of several files are named", names_both)
+        check("log'" not in printed and "idle" not in printed, f"but no log, and no idle database: {printed}")
+
+
+def unknown_syntax_is_no_damage_and_hides_none(running):
+    with machines("backup-syntax"):
+        said = check_backups("sqlite3", {"plain": "", "view": """INSERT INTO sqlite_master
+            VALUES ('view', 'v', 'v', 0, 'CREATE VIEW v AS SELECT x FROM t AS OF TOMORROW')"""})
+        check("data/view', which is saved" in said and "plain" not in said, said)
+
+
+def silence_is_no_proof_and_a_fifo_no_journal(running):
+    with machines("backup-silence"):
+        first_machine("blueprint")
+        data = place("n1", "shop")
+        on("n1", f"""cd {data}; sqlite3 a 'CREATE TABLE t (x)'; printf 'k\\nv\\n' | mdb_load -nT b; cd /run
+            echo '#!/bin/sh\ncase "$*" in *quick_check*) ;; *) exec /usr/bin/sqlite3 "$@" ;; esac' >sqlite3
+            chmod +x sqlite3; mount --bind /bin/true /usr/bin/mdb_copy""")
+        printed = on("n1", "! PATH=/run:$PATH dctl machine backup")
+        check("a': sqlite3 has ended without" in printed and "b': the copy is no data" in printed, printed)
+        on("n1", f"mkfifo {data}/a-journal")
+        refused("n1", "timeout 100 dctl machine backup", "a-journal': it is the wrong type")
+        on("n1", f"""cd {data}; rm a-journal; sed -i 's/CREATE TABLE/CREATE T@BLE/' a""")
+        refused("n1", "dctl machine backup", "the database is damaged")
+
+
+def only_a_stale_lock_of_restic_is_removed(running):
+    with machines("backup-lock"):
+        first_machine("blueprint")
+        use_restic("n1", "/run/repository")
+        index = f"/run/repository/index/{'0' * 64}"  # a FIFO there stalls the prune
+        on("n1", f"""dctl machine backup; mkfifo {index}
+            RESTIC_PASSWORD='open sesame' restic --no-cache -r /run/repository prune & echo $! >/run/prune
+            until ls /run/repository/locks | grep -qx '[0-9a-f]*'; do sleep 0.1; done
+            kill -STOP $!; rm {index}""")
+        refused("n1", "dctl machine backup", "lock")
+        printed = on("n1", """kill -KILL $(cat /run/prune); tail -s .1 --pid $(cat /run/prune) -f /dev/null
+                              dctl machine backup""")
+        check("copied by restic" in printed, printed)
+
+
+main(a_busy_lmdb_of_node_is_saved_whole, files_that_keep_changing_are_named,
+     unknown_syntax_is_no_damage_and_hides_none, silence_is_no_proof_and_a_fifo_no_journal,
+     only_a_stale_lock_of_restic_is_removed)

@@ -1,0 +1,33 @@
+/* Copies a file that its service may be writing, and proves that the copy is of one instant.
+ *
+ * The copy is compared with the file, and takes over the blocks that differ. A pass that finds no
+ * difference is the proof. If the file never rests for that long, the service is frozen for the
+ * last passes. The copy then holds what a crash of the service would have left.
+ *
+ * Threads: the main thread. Ownership: everything lives in dctl->arena.
+ */
+#ifndef DCTL_MACHINE_LIVE_FILE_H
+#define DCTL_MACHINE_LIVE_FILE_H
+
+#include "archive.h"
+
+/* The service that writes the files. */
+struct live_writer {
+    const char *service;
+    uint64_t frozen_ms; /* so far in this backup */
+};
+
+struct live_file {
+    int fd;
+    const struct stat *st;
+    const char *path; /* in the archive */
+    bool database;
+    struct live_writer *writer;
+};
+
+/* Adds the file. A copy that cannot be proved is added too, with a note. For a database that note
+ * is a gap. */
+int live_file_save(struct dctl *d, struct archive *a, const struct live_file *file,
+                   struct chassis_error *err);
+
+#endif
