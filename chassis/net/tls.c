@@ -3,6 +3,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <sys/param.h>
+#include <time.h>
 
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -151,14 +152,30 @@ static void list_issuers(const SSL *ssl, X509 *x509, struct chassis_buf *out)
     sk_X509_pop_free(left, X509_free);
 }
 
+/* What a ticket says of the client's certificate. */
+struct ticket {
+    int64_t expires_s;
+    struct chassis_view intermediates;
+};
+
+static struct ticket read_ticket(SSL_SESSION *session)
+{
+    struct ticket ticket = {0};
+    void *data = NULL;
+    size_t len = 0, head = sizeof ticket.expires_s;
+    SSL_SESSION_get0_ticket_appdata(session, &data, &len);
+    if (len >= head) {
+        memcpy(&ticket.expires_s, data, head);
+        ticket.intermediates = chassis_view((const uint8_t *)data + head, len - head);
+    }
+    return ticket;
+}
+
 /* A resumed session has no chain, so its ticket carries the list. */
 static void list_intermediates(SSL *ssl, struct chassis_buf *out)
 {
     if (SSL_session_reused(ssl)) {
-        void *data = NULL;
-        size_t len = 0;
-        SSL_SESSION_get0_ticket_appdata(SSL_get_session(ssl), &data, &len);
-        chassis_buf_append_view(out, chassis_view(data, len));
+        chassis_buf_append_view(out, read_ticket(SSL_get_session(ssl)).intermediates);
         return;
     }
     STACK_OF(X509) *chain = SSL_get0_verified_chain(ssl);
@@ -172,9 +189,40 @@ static void list_intermediates(SSL *ssl, struct chassis_buf *out)
     }
 }
 
+/* Returns when the first certificate of the client's chain expires, or 0 if the chain was refused. */
+static int64_t find_expiry_s(const SSL *ssl)
+{
+    if (SSL_session_reused(ssl)) {
+        return read_ticket(SSL_get_session(ssl)).expires_s;
+    }
+    int64_t first_s = SSL_get_verify_result(ssl) == X509_V_OK ? INT64_MAX : 0;
+    STACK_OF(X509) *chain = SSL_get0_verified_chain(ssl);
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        int days = 0, seconds = 0;
+        int64_t now_s = time(NULL);
+        ASN1_TIME_diff(&days, &seconds, NULL, X509_get0_notAfter(sk_X509_value(chain, i)));
+        first_s = MIN(first_s, now_s + days * INT64_C(86400) + seconds);
+    }
+    return first_s;
+}
+
+/* Asks for a full handshake unless the ticket's chain was accepted and is still valid. A resumed
+ * session would keep the verdict of its first handshake. */
+static SSL_TICKET_RETURN check_ticket(SSL *ssl, SSL_SESSION *session, const unsigned char *key_name,
+                                      size_t key_name_len, SSL_TICKET_STATUS status, void *data)
+{
+    bool decrypted = status == SSL_TICKET_SUCCESS || status == SSL_TICKET_SUCCESS_RENEW;
+    if (!decrypted || read_ticket(session).expires_s <= time(NULL)) {
+        return SSL_TICKET_RETURN_IGNORE_RENEW;
+    }
+    return status == SSL_TICKET_SUCCESS ? SSL_TICKET_RETURN_USE : SSL_TICKET_RETURN_USE_RENEW;
+}
+
 static int fill_ticket(SSL *ssl, void *data)
 {
     struct chassis_buf list = {0};
+    int64_t expires_s = find_expiry_s(ssl);
+    chassis_buf_append(&list, &expires_s, sizeof expires_s);
     list_intermediates(ssl, &list);
     int done = SSL_SESSION_set1_ticket_appdata(SSL_get_session(ssl), list.data, list.len);
     chassis_buf_fini(&list);
@@ -198,7 +246,7 @@ static bool serve_http(SSL_CTX *context, enum net_tls_policy policy, bool has_au
     SSL_CTX_set_read_ahead(context, 1); /* a record takes one bio_read, not two */
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_num_tickets(context, 1);
-    SSL_CTX_set_session_ticket_cb(context, fill_ticket, NULL, NULL);
+    SSL_CTX_set_session_ticket_cb(context, fill_ticket, check_ticket, NULL);
     return SSL_CTX_set_session_id_context(context, id, sizeof id - 1) == 1 &&
            SSL_CTX_set_cipher_list(context, CIPHERS_OF_TLS_1_2) == 1 &&
            (policy != NET_TLS_REPORT_CLIENT || allow_more_ciphers(context)) &&
@@ -521,9 +569,7 @@ enum net_certificate net_tls_client(const struct net_tls *tls, struct chassis_au
     if (x509 == NULL) {
         return NET_NO_CERTIFICATE;
     }
-    /* A resumed session has the result of its first handshake, so the date is checked again. */
-    if (SSL_get_verify_result(tls->ssl) != X509_V_OK ||
-        X509_cmp_current_time(X509_get0_notAfter(x509)) <= 0) {
+    if (SSL_get_verify_result(tls->ssl) != X509_V_OK) {
         return NET_BAD_CERTIFICATE;
     }
     if (tls->revoked) {

@@ -3,12 +3,13 @@
 import contextlib
 import socket
 import ssl
+import time
 import warnings
 from pathlib import Path
 
 import lib  # noqa: F401
-from certificates import Authority, Files, bundle, intermediate
-from e2e import check, main, processes, run
+from certificates import Authority, Files, bundle, intermediate, openssl
+from e2e import check, main, processes, run, wait_for
 
 REQUESTS = {"http/1.1": b"GET /none HTTP/1.1\r\nHost: localhost\r\n\r\n",
             "h2": b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0"
@@ -44,7 +45,10 @@ def ask(port, protocol, context, session=None):
             heard += more
             for word, verdict in VERDICTS.items():
                 if word in heard:
-                    return verdict if tls.session_reused or session is None else "not resumed", tls.session
+                    resumes = session is not None and verdict != "untrusted"
+                    if tls.session_reused != resumes:
+                        verdict += ", resumed" if tls.session_reused else ", not resumed"
+                    return verdict, tls.session
     return "closed", None
 
 
@@ -101,6 +105,44 @@ def certificates_have_one_verdict(running):
                 ("revoked", "revoked", stolen),
                 ("two below a revoked intermediate", "revoked", lower.issue("c"))):
         judge(echo, *row)
+
+
+def set_dates(issuer, certificate, start, end):
+    """Signs the certificate again."""
+    folder = issuer.directory
+    Path(folder, "index").write_text("")
+    Path(folder, "conf").write_text(f"[own]\ndatabase={folder}/index\npolicy=any\ncopy_extensions=copy\n"
+                                    f"serial={folder}/serial\n[any]\ncommonName=supplied\n")
+    start, end = (time.strftime("%y%m%d%H%M%SZ", time.gmtime(at)) for at in (start, end))
+    openssl("x509", "-x509toreq", "-copy_extensions", "copy", "-in", certificate,
+            "-key", certificate.removesuffix("pem") + "key", "-out", f"{folder}/request")
+    openssl("ca", "-batch", "-notext", "-config", f"{folder}/conf", "-name", "own", "-md", "sha256",
+            "-rand_serial", "-outdir", folder, "-cert", issuer.ca, "-keyfile", issuer.key,
+            "-startdate", start, "-enddate", end, "-in", f"{folder}/request", "-out", certificate)
+
+
+def a_ticket_does_not_outlast_its_verdict(running):
+    directory = running.directory("tls")
+    root = Authority(directory)
+    echo = running.add(processes.service("echo", Files(directory, "echo", root, "echo").flags()))
+    port, middle = echo.spawn().listening().ports["http"], intermediate(directory, root, "middle")
+    early, (leaf, key) = root.issue("early"), middle.issue("leaf")
+    for seconds in (4, 16, 64):  # an overloaded machine may miss the moment
+        moment = int(time.time()) + seconds
+        set_dates(root, early[0], moment, moment + 3600)
+        set_dates(root, middle.ca, moment - 3600, moment)
+        bundle(f"{directory}/chain", leaf, middle.ca)
+        ways = [(port, protocol, client(protocol, pair, version))
+                for pair in (early, (f"{directory}/chain", key))
+                for protocol in REQUESTS for version in (TLS.TLSv1_2, TLS.TLSv1_3)]
+        first, sessions = zip(*(ask(*way) for way in ways))
+        if time.time() < moment:
+            break
+    check(first == ("untrusted",) * 4 + ("served",) * 4, f"before: {first}")
+    wait_for("the moment", lambda: time.time() > moment + 1.1, 90, 0.1)
+    later = [ask(*way, session)[0] for way, session in zip(ways, sessions)]
+    check(later[:4] == ["served, not resumed"] * 4, f"a certificate has become valid: {later[:4]}")
+    check(later[4:] == ["untrusted"] * 4, f"an intermediate has expired: {later[4:]}")
 
 
 def versions_and_ciphers(running):
@@ -165,4 +207,5 @@ def records_that_arrive_together_are_all_read(running):
 
 
 main(certificates_have_one_verdict, versions_and_ciphers, the_suites_of_the_release_are_served,
-     older_clients_are_served, records_that_arrive_together_are_all_read)
+     older_clients_are_served, records_that_arrive_together_are_all_read,
+     a_ticket_does_not_outlast_its_verdict)
