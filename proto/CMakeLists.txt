@@ -93,6 +93,7 @@ chassis_proto(TARGET draft_proto_envoy_messages SERVICES LIBS draft_proto_rpc_st
     envoy/config/core/v3/health_check.proto
     envoy/config/core/v3/http_uri.proto
     envoy/config/core/v3/protocol.proto
+    envoy/config/core/v3/socket_option.proto
     envoy/config/core/v3/substitution_format_string.proto
     envoy/config/endpoint/v3/endpoint.proto
     envoy/config/endpoint/v3/endpoint_components.proto

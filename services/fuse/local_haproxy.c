@@ -26,6 +26,9 @@
         "Its files and sockets, at most 80 bytes; empty = the folder \"haproxy\" of the data "     \
         "directory, or one in /tmp if that is too long.")                                          \
     KEY(group, STRING, "fuse.haproxy.group", "haproxy", "Its node group.")                         \
+    KEY(allows_half_close, BOOL, "fuse.haproxy.allow_half_close", "false",                         \
+        "Answer clients that close their sending side after the request. Calls of clients that "   \
+        "have left then stay open for a minute or more.")                                          \
     KEY(max_connections, INT, "fuse.haproxy.max_connections", "50000",                             \
         "Connections of clients it takes at a time; fewer where fewer files may be open.",         \
         .min = 1, .max = 1000000)                                                                  \
@@ -165,6 +168,7 @@ int fuse_local_haproxy_open(struct fuse_local_haproxy *local, struct fuse_core *
         .program = config.program,
         .directory = directory,
         .max_connections = (unsigned)config.max_connections,
+        .allows_half_close = config.allows_half_close,
         .max_old_workers = (unsigned)config.max_old_workers,
         .route_metrics = config.route_metrics,
         .stop_with_us = config.stop,

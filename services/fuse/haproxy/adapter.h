@@ -33,6 +33,7 @@ struct fuse_haproxy_options {
     const char *program;      /* "haproxy" */
     const char *directory;    /* its files and sockets: 0700; absolute, at most 80 bytes */
     unsigned max_connections; /* of clients; 0 = bounded by the open file limit */
+    bool allows_half_close;   /* a client's FIN does not cancel its request */
     unsigned max_old_workers; /* replaced ones that still have connections; 0 = no limit */
     bool route_metrics;       /* HAProxy reports every request (requests.h) */
     bool stop_with_us;        /* stop HAProxy on close; else it keeps running */

@@ -131,6 +131,7 @@ struct fuse_plan *haproxy_render(struct fuse_haproxy *h)
         .snapshot = h->options.snapshot,
         .statics = h->options.statics,
         .max_connections = h->options.max_connections,
+        .allows_half_close = h->options.allows_half_close,
         .reports = h->options.route_metrics,
         .directory = h->directory,
         .hidden = haproxy_hides,

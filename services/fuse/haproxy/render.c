@@ -33,6 +33,12 @@ static const char defaults[] = "defaults\n"
                                "    option redispatch 1\n"
                                "    option idle-close-on-response\n"
                                "    option tcpka\n"
+                               "    clitcpka-idle 30s\n"
+                               "    clitcpka-intvl 10s\n"
+                               "    clitcpka-cnt 3\n"
+                               "    srvtcpka-idle 30s\n"
+                               "    srvtcpka-intvl 10s\n"
+                               "    srvtcpka-cnt 3\n"
                                "    http-reuse safe\n"
                                "    retries 3\n"
                                "    retry-on conn-failure\n"
@@ -43,7 +49,15 @@ static const char defaults[] = "defaults\n"
                                "    timeout queue 30s\n"
                                "    timeout http-request 30s\n"
                                "    timeout http-keep-alive 1m\n"
-                               "    timeout check 5s\n\n";
+                               "    timeout check 5s\n";
+
+/* Without abortonclose, HAProxy notices that a client has left only when it has data for it. The
+ * option is not reliable in a backend: the frontend must know it too. */
+static void write_defaults(const struct fuse_plan_options *options, struct chassis_buf *out)
+{
+    chassis_buf_append_str(out, defaults);
+    chassis_buf_append_str(out, options->allows_half_close ? "\n" : "    option abortonclose\n\n");
+}
 
 /* A gRPC call gets UNIMPLEMENTED. HAProxy gives an answer without a body no content type. */
 static void write_no_route(struct chassis_buf *out)
@@ -438,12 +452,12 @@ static void put_together(struct render *r)
     write_global(r, out);
     chassis_buf_append_view(&structure, chassis_buf_view(out));
     chassis_buf_append_view(&structure, chassis_buf_view(&r->frontends));
-    chassis_buf_append_str(&structure, defaults);
+    write_defaults(r->options, &structure);
     plan->structure = chassis_fnv1a(structure.data, structure.len);
     plan->structure += plan->structure == 0; /* 0 = none */
     chassis_buf_printf(out, "    description '%s%016llx'\n\n", description_start,
                        (unsigned long long)plan->structure);
-    chassis_buf_append_str(out, defaults);
+    write_defaults(r->options, out);
     chassis_buf_append_view(out, chassis_buf_view(&r->frontends));
     chassis_buf_append_view(out, chassis_buf_view(&backends));
     chassis_buf_fini(&backends);

@@ -23,6 +23,7 @@ struct fuse_plan_options {
     const struct fuse_statics *statics;
     const char *directory;    /* absolute: where its sockets are */
     unsigned max_connections; /* of clients; 0 = bounded by the open file limit */
+    bool allows_half_close;   /* a client's FIN does not cancel its request */
     bool reports;             /* of the requests of all listeners, not only of those with a log */
     /* Returns true to omit a route. One with a closed form gets that. NULL = omit none. */
     bool (*hidden)(const struct fuse_entry *entry, void *data);

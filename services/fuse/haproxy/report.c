@@ -10,7 +10,7 @@
 
 /* The words of a line. After the details, if there are any, come the outcome of authorization and
  * "<flags>,<bytes received>,<txn.length>,<txn.late>,<txn.unanswered>,<txn.missing>,<txn.added>,
- * <name of the socket>". */
+ * <name of the socket>,<retries>". */
 enum word {
     MARK,
     LISTENER,
@@ -53,7 +53,7 @@ static void write_format(unsigned number, bool details, const char *duration, co
     }
     chassis_buf_append_str(out, " %[var(txn.q)] %ts,%U,%[var(txn.length)],%[var(txn.late)],"
                                 "%[var(txn.unanswered)],%[var(txn.missing)],"
-                                "%[var(txn.added)],%[so_name]'");
+                                "%[var(txn.added)],%[so_name],%rc'");
 }
 
 /* txn.report is made before the request has ended, when HAProxy has no duration or size yet. */
@@ -200,13 +200,14 @@ static bool parse_ending(struct chassis_view word, struct fuse_report *r)
     bool whole = number_of(next_field(&word)) == 0;
     int64_t added = number_of(next_field(&word));
     bool second_pass = chassis_view_is(next_field(&word), "second");
+    int64_t retries = number_of(next_field(&word));
     if (flags.len != 2) {
         return true;
     }
     flags = added >= 0 ? remove_added(added, flags, r) : flags;
     /* While a retry waits for an interim answer to leave, HAProxy passes the target's close on to the
-     * client, and then blames that. A client itself causes this pair only by ending an upload. */
-    if (whole && r->status == 400 && chassis_view_is(flags, "CH")) {
+     * client, and then blames that. Without a retry, this pair means that the client has left. */
+    if (whole && retries != 0 && r->status == 400 && chassis_view_is(flags, "CH")) {
         r->status = 502;
         r->bytes = -1;
         r->ended = chassis_view_str("SH");

@@ -49,6 +49,9 @@
 #define ADDED                                                                                      \
     "{'append':{'header':{'key':'x-forwarded-host','value':'%REQ(:authority)%'},"                  \
     "'appendAction':'ADD_IF_ABSENT'}}]}}]"
+#define KEEPALIVE                                                                                  \
+    "'socketOptions':[{'level':'1','name':'9','intValue':'1'},{'level':'6','name':'4','intValue':" \
+    "'30'},{'level':'6','name':'5','intValue':'10'},{'level':'6','name':'6','intValue':'3'}]"
 #define SOCKET(name, address, port, tls)                                                           \
     "{'name':'listener/" name "','address':{'socketAddress':{'address':'" address                  \
     "','portValue':" port "}},'filterChains':[{'filters':[{'name':"                                \
@@ -63,7 +66,7 @@
                           "streamIdleTimeout':'0s',"                                               \
                           "'serverHeaderTransformation':'PASS_THROUGH','"                          \
                           "requestHeadersTimeout':'10s','stripTrailingHostDot':true," FORWARD      \
-                              DROPPED ADDED "}}]" tls "}]}"
+                              DROPPED ADDED "}}]" tls "}]," KEEPALIVE "}"
 
 static void a_socket_serves_http_with_the_routes_of_its_name(void **state)
 {

@@ -10,6 +10,9 @@
 #include "fuse/xds/resources/part.h"
 #include "fuse/xds/resources/tls.h"
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+
 #include <chassis/message.h>
 
 static const char listener_prefix[] = "listener/";
@@ -213,12 +216,36 @@ static LISTENER(FilterChain) * chain_of(const char *routes, const struct fuse_st
     return chain;
 }
 
+/* Turns TCP keep-alive on, because HTTP/1.1 has no pings. Accepted sockets inherit the options. */
+static void add_keepalive(LISTENER(Listener) * message, struct chassis_arena *arena)
+{
+    static const struct {
+        int level, name, value;
+    } options[] = {
+        {SOL_SOCKET, SO_KEEPALIVE, 1},
+        {IPPROTO_TCP, TCP_KEEPIDLE, 30},
+        {IPPROTO_TCP, TCP_KEEPINTVL, 10},
+        {IPPROTO_TCP, TCP_KEEPCNT, 3},
+    };
+    message->n_socket_options = ARRAY_LEN(options);
+    message->socket_options = chassis_arena_alloc(arena, ARRAY_LEN(options) * sizeof(void *));
+    for (size_t i = 0; i < ARRAY_LEN(options); i++) {
+        CORE(SocketOption) *option = CORE_NEW(arena, socket_option);
+        option->level = options[i].level;
+        option->name = options[i].name;
+        option->value_case = ENVOY__CONFIG__CORE__V3__SOCKET_OPTION__VALUE_INT_VALUE;
+        option->int_value = options[i].value;
+        message->socket_options[i] = option;
+    }
+}
+
 /* Trusted proxies have a filter chain of their own. Envoy takes the most specific one. */
 static void listen_on_socket(LISTENER(Listener) * message, const struct fuse_statics *statics,
                              const struct fuse_socket_listener *listener,
                              struct chassis_arena *arena)
 {
     message->address = fuse_message_address(arena, listener->address, listener->port);
+    add_keepalive(message, arena);
     message->n_filter_chains = listener->n_trusted != 0 ? 2 : 1;
     message->filter_chains = chassis_arena_alloc(arena, 2 * sizeof(void *));
     for (size_t i = 0; i < message->n_filter_chains; i++) {
