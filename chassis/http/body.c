@@ -61,6 +61,7 @@ static void look_for_stalls(struct chassis_timer *timer)
     uint64_t now_ns = chassis_os_monotonic_ns();
     struct http_exchange *x;
     while ((x = slowest(home, now_ns)) != NULL && chassis_server_is_full(x->http->options.server)) {
+        http_report_cut(x, RPC_CUT_REQUEST_MEMORY);
         refuse_for_others(x);
     }
     if (!chassis_list_empty(&home->bodies)) {
@@ -82,6 +83,7 @@ static bool reserve(struct http_exchange *x, size_t len)
         if (other == NULL) {
             return false;
         }
+        http_report_cut(other, RPC_CUT_REQUEST_MEMORY);
         refuse_for_others(other);
     }
     x->body_reserved += len;

@@ -65,6 +65,7 @@ unsigned http_refusal(struct http_listener *l, const struct http_peer *from, con
 {
     struct chassis_http *http = l->http;
     if (!from->admitted) {
+        rpc_note_refused_connection(http->options.server);
         uint64_t now_ns = chassis_os_monotonic_ns();
         if (now_ns >= atomic_load(&http->warn_again_ns)) {
             atomic_store(&http->warn_again_ns, now_ns + 60000 * CHASSIS_NS_PER_MS);
@@ -94,12 +95,12 @@ static enum http_result on_head(struct http_exchange *x)
     const char *why;
     enum http_result result;
     unsigned status = http_refusal(x->listener, x->from, &why);
-    if (status == 403 && x->from->certificate != NET_BAD_CERTIFICATE &&
-        http_probe_page(x, &result)) {
+    x->last = status == 503;
+    if (status != 0 && x->http->options.only == NULL &&
+        x->from->certificate != NET_BAD_CERTIFICATE && http_probe_page(x, &result)) {
         return result;
     }
     if (status != 0) {
-        x->last = status == 503;
         return http_answer_text(x, status, "%s", why);
     }
     const struct chassis_server_method *only = x->http->options.only;

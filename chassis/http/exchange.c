@@ -174,6 +174,11 @@ bool http_expects_continue(const struct http_exchange *x)
     return expect != NULL && strcasecmp(expect, "100-continue") == 0 && !x->old;
 }
 
+void http_report_cut(const struct http_exchange *x, enum rpc_cut_reason reason)
+{
+    rpc_report_cut(reason, x->rpc != NULL ? x->rpc->method->path : NULL, x->from->address);
+}
+
 bool http_is_get(const struct http_exchange *x)
 {
     return strcmp(x->method, "GET") == 0 || strcmp(x->method, "HEAD") == 0;

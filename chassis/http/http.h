@@ -109,7 +109,7 @@ struct chassis_http_options {
     size_t header_bytes_max;    /* of a request, with its URL; 0 = 32 KiB */
     size_t body_bytes_max;      /* 0 = 4 MiB; a method's own limit may be lower */
     uint32_t idle_timeout_ms;   /* for the next request's headers, all of them; 0 = 30,000 */
-    uint32_t upload_timeout_ms; /* for a whole request body; 0 = 30,000 */
+    uint32_t upload_timeout_ms; /* over which the rate of a request body is measured; 0 = 30,000 */
     uint32_t call_timeout_ms;   /* of unary calls that ask for none; 0 = 60,000 */
 };
 

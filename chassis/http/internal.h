@@ -28,6 +28,7 @@
 #include "os/os.h"
 #include "proto/message.h"
 #include "rpc/server.h"
+#include "rpc/slow_clients.h"
 #include "rpc/transport.h"
 
 enum {
@@ -122,6 +123,7 @@ struct http_response {
     struct chassis_buf owned;
     bool in_pieces; /* the body comes from http_rpc_read instead */
     uint64_t bytes; /* of all pieces, or HTTP_SIZE_UNKNOWN */
+    uint64_t read_bytes;
 };
 
 typedef void (*http_header_fn)(void *data, const char *name, const char *value);
@@ -283,6 +285,7 @@ void http_exchange_detach(struct http_exchange *x); /* answered, or the client i
  * first. */
 void http_wake(struct http_exchange *x);
 void http_exchange_unref(struct http_exchange *x);
+void http_report_cut(const struct http_exchange *x, enum rpc_cut_reason reason);
 bool http_is_get(const struct http_exchange *x); /* or HEAD */
 /* The host that the request names, or NULL. */
 const char *http_host(const struct http_exchange *x);
@@ -322,7 +325,6 @@ enum http_result http_body_add(struct http_exchange *x, const char *data, size_t
 void http_compact(struct chassis_buf *buf, size_t *begin);
 
 /* Bodies that a route gets in pieces. */
-#define HTTP_UPLOAD_TOO_SLOW  "the request body comes too slowly: try again on a faster connection"
 #define HTTP_UPLOAD_TOO_LARGE "the request body is larger than this route's limit"
 enum { HTTP_PIECE_BYTES = 64 * 1024 };
 
@@ -348,10 +350,13 @@ int http_rpc_deliver(struct http_exchange *x, uint8_t flags, struct chassis_view
                      struct chassis_error *err);
 /* Answers with an error, unless the call has ended, and cancels it. `status` is for a route. */
 void http_rpc_cut(struct http_exchange *x, int code, unsigned status, const char *text);
+/* Fails a slow request with 408. `bytes` of its body came in `upload_timeout_ms` of waiting. */
+void http_enforce_body_rate(struct http_exchange *x, uint64_t bytes);
 /* Sets how the request is compressed. False: that is unknown, and `*ret_result` is the answer. */
 bool http_rpc_take_coding(struct http_exchange *x, const char *name, enum http_result *ret_result);
 void http_add_call_headers(struct http_exchange *x); /* with the lock */
-/* The next piece of the answer, or HTTP_READ_END or HTTP_READ_FAILED. 0 = none yet. */
+/* The next piece of the answer, or HTTP_READ_END or HTTP_READ_FAILED. 0 = none yet. After
+ * HTTP_READ_FAILED the wire must end in a way that the client cannot take for a complete answer. */
 ssize_t http_rpc_read(struct http_exchange *x, char *room, size_t max);
 /* A wire calls this when it is resumed, so that reading runs no handler. */
 void http_rpc_offer_room(struct http_exchange *x);

@@ -150,6 +150,9 @@ static uint64_t deadline_of(struct http_exchange *x)
     bool lasts = x->route != NULL ? x->lasts : x->rpc->method->kind != CHASSIS_UNARY;
     uint64_t own_ms = x->rpc->timeout_ms, asked_ms;
     uint64_t ms = own_ms != 0 || lasts ? own_ms : x->http->options.call_timeout_ms;
+    if (own_ms == 0 && !lasts && x->has_body) { /* the default leaves out the time of the upload */
+        ms += (chassis_os_monotonic_ns() - x->began_ns) / CHASSIS_NS_PER_MS;
+    }
     if (asked_timeout(x, &asked_ms)) {
         ms = MAX(asked_ms, 1);
     }
@@ -205,6 +208,21 @@ void http_rpc_cut(struct http_exchange *x, int code, unsigned status, const char
     }
     if (running && x->from != NULL) {
         x->wire->resume(x);
+    }
+}
+
+void http_enforce_body_rate(struct http_exchange *x, uint64_t bytes)
+{
+    static const char why[] = "the request body comes too slowly: try again on a faster connection";
+    if (x->phase == HTTP_DECIDED || http_is_now(x, http_is_over) ||
+        !rpc_sender_is_too_slow(bytes, x->http->options.upload_timeout_ms, x->bytes_per_s_min)) {
+        return;
+    }
+    http_report_cut(x, RPC_CUT_SENDING);
+    if (x->phase == HTTP_BODY) {
+        http_answer_error(x, CHASSIS_DEADLINE_EXCEEDED, 408, why);
+    } else {
+        http_rpc_cut(x, CHASSIS_DEADLINE_EXCEEDED, 408, why);
     }
 }
 
@@ -313,6 +331,18 @@ void http_rpc_offer_room(struct http_exchange *x)
     }
 }
 
+/* Whether an answer that has no more bytes is complete. No wire decides that by itself. The stream
+ * of a method ends with its status, so it is complete even if that is an error. Under the lock. */
+static bool is_complete(const struct http_exchange *x)
+{
+    const struct http_response *r = &x->response;
+    if (x->output == HTTP_OUTPUT_DROPPED) {
+        return false;
+    }
+    return !http_begun(x) ||
+           (x->code == 0 && (r->bytes == HTTP_SIZE_UNKNOWN || r->read_bytes >= r->bytes));
+}
+
 ssize_t http_rpc_read(struct http_exchange *x, char *room, size_t max)
 {
     pthread_mutex_lock(&x->mutex);
@@ -321,13 +351,13 @@ ssize_t http_rpc_read(struct http_exchange *x, char *room, size_t max)
     if (n != 0) {
         memcpy(room, x->out.data + x->out_begin, n);
         x->out_begin += n;
+        x->response.read_bytes += n;
         if (x->out_begin > x->out.len / 2) {
             http_compact(&x->out, &x->out_begin);
         }
     }
     chassis_call_unsent(x->call, x->out.len - x->out_begin);
-    bool over = http_ended(x) || http_is_cut(x);
-    bool broken = over && http_begun(x) && x->code != 0; /* the answer must not look complete */
+    bool over = http_is_over(x), complete = is_complete(x);
     bool writable =
         x->refused_send && !over && x->out.len - x->out_begin < chassis_call_queue_max(x->call) / 2;
     x->refused_send = x->refused_send && !writable;
@@ -337,7 +367,7 @@ ssize_t http_rpc_read(struct http_exchange *x, char *room, size_t max)
         x->wire->resume(x);
     }
     if (n == 0 && over) {
-        return broken ? HTTP_READ_FAILED : HTTP_READ_END;
+        return complete ? HTTP_READ_END : HTTP_READ_FAILED;
     }
     return (ssize_t)n;
 }
@@ -364,6 +394,10 @@ static enum http_result answer_stream(struct http_exchange *x)
 static enum http_result answer_whole(struct http_exchange *x)
 {
     pthread_mutex_lock(&x->mutex);
+    if (!is_complete(x)) {
+        pthread_mutex_unlock(&x->mutex);
+        return HTTP_ABORT;
+    }
     struct chassis_buf body = chassis_buf_move(&x->out);
     int code = x->code;
     unsigned status = x->status != 0 ? x->status : http_call_status(x, code);

@@ -88,12 +88,24 @@ void net_surplus_remove(struct net_acceptor *a, struct net_surplus *surplus)
     }
 }
 
+/* Ends the connection and keeps its descriptor. One that is to be reset on close must send no FIN. */
+static void hang_up(int fd)
+{
+    const struct sockaddr nowhere = {.sa_family = AF_UNSPEC};
+    struct linger linger = {0};
+    socklen_t len = sizeof linger;
+    (void)getsockopt(fd, SOL_SOCKET, SO_LINGER, &linger, &len);
+    if (!linger.l_onoff || connect(fd, &nowhere, sizeof nowhere) != 0) {
+        shutdown(fd, SHUT_RDWR);
+    }
+}
+
 void net_surplus_add(struct net_acceptor *a, struct net_surplus *surplus, int fd)
 {
     if (a->n_surplus == a->surplus_max) {
         struct net_surplus *oldest = chassis_list_entry(a->surplus.next, struct net_surplus, link);
         net_surplus_remove(a, oldest);
-        shutdown(oldest->fd, SHUT_RDWR);
+        hang_up(oldest->fd);
         a->displaced = true;
         net_acceptor_warn(a, -EMFILE);
     }

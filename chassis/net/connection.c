@@ -10,6 +10,12 @@
 #include "base/assert.h"
 
 enum { KEPT_BYTES = 4 << 10 }; /* a larger `out` is freed when it is empty */
+enum {
+    KEEPALIVE_IDLE_S = 30,
+    KEEPALIVE_INTERVAL_S = 10,
+    KEEPALIVE_PROBES = 3,
+    UNREACHABLE_MS = (KEEPALIVE_IDLE_S + KEEPALIVE_PROBES * KEEPALIVE_INTERVAL_S) * 1000,
+};
 
 #define FROM(state) (1U << (state))
 
@@ -97,6 +103,20 @@ void net_connection_limit_unacknowledged(struct net_connection *c, unsigned ms)
 void net_connection_limit_unsent(struct net_connection *c, unsigned bytes)
 {
     set_option(c, TCP_NOTSENT_LOWAT, (int)bytes);
+}
+
+/* The idle time is set last: the kernel then counts the silence so far. */
+void net_connection_keep_alive(struct net_connection *c)
+{
+    const int on = 1;
+    if (c->keeps_alive) {
+        return;
+    }
+    c->keeps_alive = true;
+    (void)setsockopt(c->socket.fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
+    set_option(c, TCP_KEEPINTVL, KEEPALIVE_INTERVAL_S);
+    set_option(c, TCP_KEEPCNT, KEEPALIVE_PROBES);
+    set_option(c, TCP_KEEPIDLE, KEEPALIVE_IDLE_S);
 }
 
 /* ---- writing ---- */
@@ -187,6 +207,16 @@ struct net_window net_connection_window(const struct net_connection *c)
     bool waits = info.tcpi_unacked == 0 || (has_window && info.tcpi_snd_wnd == 0);
     uint64_t end = acknowledged + info.tcpi_snd_wnd;
     return (struct net_window){end, c->sent > end && waits && info.tcpi_probes <= 1};
+}
+
+/* TCP_USER_TIMEOUT would also end a connection whose reader only pauses. */
+bool net_connection_is_unreachable(const struct net_connection *c)
+{
+    struct tcp_info info = {0};
+    socklen_t len = sizeof info;
+    (void)getsockopt(c->socket.fd, IPPROTO_TCP, TCP_INFO, &info, &len);
+    return info.tcpi_last_ack_recv >= UNREACHABLE_MS &&
+           (info.tcpi_retransmits > 1 || info.tcpi_probes > 1) && !net_connection_window(c).shut;
 }
 
 /* ---- reading ---- */
@@ -281,6 +311,12 @@ void net_connection_shutdown(struct net_connection *c)
     c->out_begin = 0;
     net_connection_want_write(c, false);
     (void)shutdown(c->socket.fd, SHUT_WR);
+}
+
+void net_connection_reset_on_close(struct net_connection *c, bool resets)
+{
+    const struct linger linger = {.l_onoff = resets};
+    (void)setsockopt(c->socket.fd, SOL_SOCKET, SO_LINGER, &linger, sizeof linger);
 }
 
 void net_connection_close(struct net_connection *c)

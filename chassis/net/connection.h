@@ -39,6 +39,7 @@ struct net_connection {
     uint64_t received; /* bytes from the socket, before decryption */
     int error;         /* -errno of connecting or sending */
     bool wants_write;  /* report when the socket has room, also with nothing in `out` */
+    bool keeps_alive;
 };
 
 /* Takes over an accepted, non-blocking socket. */
@@ -55,6 +56,11 @@ int net_connection_start_tls(struct net_connection *c, struct net_tls_context *c
                              struct chassis_error *err);
 /* The kernel ends the connection if sent bytes are not acknowledged for so long. */
 void net_connection_limit_unacknowledged(struct net_connection *c, unsigned ms);
+/* Turns TCP keep-alive on: an idle connection fails after a minute without a packet from the other
+ * machine. */
+void net_connection_keep_alive(struct net_connection *c);
+/* Whether that minute has passed while bytes wait to be delivered. Keep-alive is suspended then. */
+bool net_connection_is_unreachable(const struct net_connection *c);
 /* The other side's receive window. */
 struct net_window {
     uint64_t end; /* bytes up to this value of `sent` fit in */
@@ -82,6 +88,8 @@ uint64_t net_connection_acknowledged(const struct net_connection *c);
 
 /* Ends the sending direction. What is read afterwards is discarded. */
 void net_connection_shutdown(struct net_connection *c);
+/* While this is set, a close is a TCP reset, also at the death of the process. */
+void net_connection_reset_on_close(struct net_connection *c, bool resets);
 void net_connection_close(struct net_connection *c); /* also if it is closed already */
 
 #endif

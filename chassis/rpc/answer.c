@@ -7,8 +7,6 @@
 #include "rpc/deliver.h"
 #include "rpc/server_impl.h"
 
-enum { SEND_STALL_S = 30 }; /* a worker's longest wait for a stalled client */
-
 /* ---- the end ---- */
 
 void (*rpc_second_answer_hook)(const char *path);
@@ -79,10 +77,24 @@ static void encode_answer(struct chassis_call *call, struct chassis_outcome *out
     }
 }
 
+/* Fails a call whose handler gave up after a failed send, and then ended it as if all was sent. */
+static void fail_if_incomplete(const struct chassis_call *call, struct chassis_outcome *out)
+{
+    int code = atomic_load_explicit(&call->send_error, memory_order_relaxed);
+    if (code == 0 || out->code != 0) {
+        return;
+    }
+    if (chassis_os_monotonic_ns() >= call->deadline_ns) {
+        code = CHASSIS_DEADLINE_EXCEEDED;
+    }
+    *out = (struct chassis_outcome){.code = code, .text = "the answer was not sent to its end"};
+}
+
 /* Afterwards only holders of a reference may use the call. */
 static void call_end(struct chassis_call *call)
 {
     struct chassis_outcome *out = &call->outcome;
+    fail_if_incomplete(call, out);
     encode_answer(call, out);
     out->trailers = call->trailers.items;
     out->n_trailers = call->trailers.n;
@@ -259,10 +271,15 @@ static int wait_writable(struct chassis_call *call, unsigned seen)
 {
     if (!chassis_os_pool_replace_worker()) {
         chassis_counter_add(call->server->refused, 1);
+        call->server->thread_refused_ns = chassis_os_monotonic_ns();
+        if (call->send_error == 0) {
+            rpc_report_cut(RPC_CUT_THREADS, call->method->method->path, NULL);
+        }
         return CHASSIS_RESOURCE_EXHAUSTED;
     }
     size_t queued = chassis_call_queued_bytes(call);
-    for (unsigned stalled_s = 0; stalled_s < SEND_STALL_S;) {
+    uint64_t moved_ns = chassis_os_monotonic_ns();
+    while (!rpc_reader_is_too_slow(call->server, moved_ns)) {
         bool room = await_room(call, seen, chassis_os_monotonic_ns() + CHASSIS_NS_PER_S);
         if (chassis_call_cancelled(call) || is_over(call)) {
             return CHASSIS_CANCELLED;
@@ -272,8 +289,9 @@ static int wait_writable(struct chassis_call *call, unsigned seen)
         }
         size_t before = queued;
         queued = chassis_call_queued_bytes(call);
-        stalled_s = queued != before ? 0 : stalled_s + 1;
+        moved_ns = queued != before ? chassis_os_monotonic_ns() : moved_ns;
     }
+    rpc_memory_drop(call, RPC_CUT_READING);
     return CHASSIS_RESOURCE_EXHAUSTED;
 }
 
@@ -282,18 +300,23 @@ static int call_send(struct chassis_call *call, const void *message, struct chas
     int rc = rpc_call_check_answer(call, message) || is_over(call) ? 0 : CHASSIS_INTERNAL;
     while (rc == 0) {
         if (is_over(call)) {
-            return CHASSIS_CANCELLED;
+            rc = CHASSIS_CANCELLED;
+            break;
         }
         if (rpc_memory_is_short(call->server)) {
             rpc_memory_drop_slowest(call->server);
         }
         unsigned seen = atomic_load(&call->n_writable);
         rc = call->ops->send(call, message, encoded);
-        if (rc != CHASSIS_RESOURCE_EXHAUSTED || !may_wait(call)) {
+        if (rc != CHASSIS_RESOURCE_EXHAUSTED) {
+            break;
+        }
+        if (!may_wait(call)) {
             return rc;
         }
         rc = wait_writable(call, seen);
     }
+    atomic_store_explicit(&call->send_error, rc, memory_order_relaxed);
     return rc;
 }
 

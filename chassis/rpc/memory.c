@@ -12,7 +12,6 @@ enum {
     GRAIN_BYTES = 16 << 10, /* smaller send queues are not counted */
     STANDS_MS = 1000,       /* a client that reads nothing this long is stalled */
     LOOK_AGAIN_MS = 50,     /* after a search found too few stalled clients */
-    LOG_AGAIN_MS = 1000,
     SHARES = 16,
     POSTPONE_MS = 20,
     POSTPONED_MAX_S = 30, /* from the call's arrival */
@@ -112,24 +111,16 @@ static bool note_if_stalled(struct chassis_call *call, void *data)
     return true;
 }
 
-/* Returns the bytes that the call held. `calls` in the record counts those since the last record. */
-static size_t drop(struct chassis_call *call, uint64_t now_ns)
+size_t rpc_memory_drop(struct chassis_call *call, enum rpc_cut_reason reason)
 {
     struct chassis_server *server = call->server;
     size_t bytes = set_unsent(call, 0);
     atomic_fetch_add(&call->dropped, bytes);
     atomic_fetch_add(&server->dropped_bytes, bytes);
-    atomic_store(&server->dropped_ns, now_ns);
-    atomic_fetch_add(&server->drops_unlogged, 1);
-    if (now_ns >= atomic_load(&server->log_again_ns)) {
-        atomic_store(&server->log_again_ns, now_ns + LOG_AGAIN_MS * CHASSIS_NS_PER_MS);
-        unsigned calls = atomic_exchange(&server->drops_unlogged, 0);
-        chassis_log_warn(
-            server->log, "a client that does not read was cut off: memory for calls is full",
-            chassis_f_str("method", call->method->method->path),
-            chassis_f_u64("unsent_bytes", bytes),
-            chassis_f_u64("limit", server->options.call_bytes_max), chassis_f_u64("calls", calls));
-    }
+    atomic_store(&server->dropped_ns, chassis_os_monotonic_ns());
+    struct chassis_transport_peer peer = {0};
+    call->ops->peer(call, &peer);
+    rpc_report_cut(reason, call->method->method->path, peer.address);
     call->ops->drop(call);
     return bytes;
 }
@@ -159,7 +150,7 @@ bool rpc_memory_drop_slowest(struct chassis_server *server)
     }
     for (size_t i = 0; i < n; i++) {
         if (freed <= share && !connection_is_read(stalled[i].call, now)) {
-            freed += drop(stalled[i].call, now);
+            freed += rpc_memory_drop(stalled[i].call, RPC_CUT_ANSWER_MEMORY);
         }
         chassis_call_unref(stalled[i].call);
     }

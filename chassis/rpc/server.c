@@ -36,6 +36,7 @@ static void defaults(struct chassis_server *server)
     DEFAULT(arena_bytes_max, budget_for_decoding(server->options.message_bytes_max));
     DEFAULT(keepalive_ms, 30000);
     DEFAULT(keepalive_timeout_ms, 5000);
+    DEFAULT(send_timeout_ms, 15 * 60000);
     DEFAULT(slow_ms, 100);
 }
 

@@ -80,6 +80,7 @@ struct chassis_server_options {
     size_t arena_bytes_max;        /* memory of one call; 0 = 64 MiB */
     uint32_t keepalive_ms;         /* 0 = 30,000 */
     uint32_t keepalive_timeout_ms; /* 0 = 5,000 */
+    uint32_t send_timeout_ms;      /* see slow_clients.h; 0 = 15 minutes */
     uint32_t slow_ms;              /* calls at least this long are kept as slow; 0 = 100 */
 
     /* Overload: overload/README.md. */

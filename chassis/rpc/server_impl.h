@@ -17,6 +17,7 @@
 #include "rpc/overload/jam.h"
 #include "rpc/overload/queue.h"
 #include "rpc/access/precheck.h"
+#include "rpc/slow_clients.h"
 
 enum { RPC_GRPC_CODES = 17, RPC_FREE_CALLS_MAX = 256 };
 
@@ -85,8 +86,8 @@ struct chassis_server {
     atomic_size_t answer_bytes;      /* the part of that which unary answers hold */
     atomic_size_t dropped_bytes;     /* of calls that were cut off, until they are freed */
     atomic_uint_fast64_t dropped_ns; /* when the last one was cut off */
-    atomic_uint_fast64_t look_again_ns, log_again_ns, next_turn_ns;
-    atomic_uint drops_unlogged;
+    atomic_uint_fast64_t look_again_ns, next_turn_ns;
+    atomic_uint_fast64_t thread_refused_ns, connection_refused_ns; /* the last time; 0 = never */
     atomic_uint peak_polls; /* until a peak counts as over; 0 = there was none */
     struct chassis_gauge *in_flight;
     struct chassis_counter *refused;
@@ -125,6 +126,8 @@ void rpc_each_open_call(struct chassis_server *server, void (*visit)(struct chas
 
 /* memory.c: whether answers have to wait for clients that read */
 bool rpc_memory_is_short(const struct chassis_server *server);
+/* Discards the unsent answer, breaks the call off and reports that. Returns the bytes that it held. */
+size_t rpc_memory_drop(struct chassis_call *call, enum rpc_cut_reason reason);
 /* Drops the calls whose clients have been stalled longest. False if none is stalled. */
 bool rpc_memory_drop_slowest(struct chassis_server *server);
 /* Whether a unary answer is to be discarded, because others have filled the limit twice over. */

@@ -15,6 +15,7 @@
 #include "os/backlog.h"
 #include "rpc/access/guard.h"
 #include "rpc/client/denials.h"
+#include "rpc/slow_clients.h"
 #include "runtime/internal.h"
 
 enum { LOG_STALL_MS = 2000 };
@@ -94,6 +95,11 @@ static enum chassis_check_state check_log(void *data, struct chassis_buf *ret_wh
 static enum chassis_check_state check_overload(void *server, struct chassis_buf *ret_why)
 {
     enum { LATELY_MS = 5000 };
+    if (rpc_has_refused_connection(server, LATELY_MS)) {
+        chassis_buf_append_str(ret_why, "connections have reached service.limits.connections, so "
+                                        "new ones are refused");
+        return CHASSIS_CHECK_DEGRADED;
+    }
     if (!chassis_server_was_overloaded(server, LATELY_MS)) {
         return CHASSIS_CHECK_OK;
     }

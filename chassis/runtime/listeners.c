@@ -85,6 +85,7 @@ static int new_server(struct chassis *c, const char **operators, const char **pe
         .partial_bytes_max = s->grpc_bytes_max,
         .wait_ms = (uint32_t)s->wait_ms,
         .waits_for_ever = s->wait_ms == 0,
+        .send_timeout_ms = (uint32_t)s->send_timeout_ms,
         .caller_rate = (uint32_t)s->caller_rate,
         .interceptors = c->interceptors,
         .n_interceptors = c->n_interceptors,

@@ -88,6 +88,7 @@ enum settings_store {
     KEY(grpc_bytes_max, SIZE, "service.limits.grpc_bytes", "0", "Memory that a gRPC port may hold for connections and unread bytes before it resets streams, healthy ones too; 0 = a third of what the process may use.", .min = 0, .max = 64LL << 30) \
     KEY(calls_max, INT, "service.limits.calls", "16384", "Calls in flight.", .min = 1, .max = 10000000) \
     KEY(wait_ms, DURATION, "service.limits.wait", "20ms", "Time that calls may wait in overload before they are refused; more where handlers are slow. 0 = none is refused because of waiting.", .min = 0, .max = 600000) \
+    KEY(send_timeout_ms, DURATION, "service.limits.send_timeout", "15m", "Time in which a client must take some of its answer, or be cut off. It is shorter while memory, threads or connections run out.", .min = 1000, .max = 86400000) \
     KEY(caller_rate, INT, "service.limits.caller_rate", "0", "Calls a second of one caller (certificate, process or address); 0 = no limit.", .min = 0, .max = 10000000) \
     KEY(connections_max, INT, "service.limits.connections", "1024", "Connections of each HTTP listener, for HTTP/1.1 and HTTP/2 each; those beyond get 503. With one_port, only those of HTTP/1.1.", .min = 1, .max = 1000000) \
     \

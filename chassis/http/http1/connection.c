@@ -51,9 +51,6 @@ static void begin_wait(struct http1_connection *c, enum http1_wait wait)
         c->turn.waited_ns += chassis_os_monotonic_ns() - c->since_ns;
     }
     c->wait = wait;
-    if (wait == HTTP1_FOR_CALL) {
-        return;
-    }
     c->since_ns = chassis_os_monotonic_ns();
     c->until_ns = c->since_ns + limit_ns(c);
     if (c->timer.slot == 0 || c->until_ns < c->timer.due_ns) {
@@ -61,13 +58,14 @@ static void begin_wait(struct http1_connection *c, enum http1_wait wait)
     }
 }
 
-/* Only the time counts in which the route waits for the client. */
-static void check_rate(struct http1_connection *c)
+/* Fails a slow request with 408. Only time spent waiting for the client counts. An answer that does
+ * not need the body waits for it no longer. */
+static void enforce_upload_rate(struct http1_connection *c)
 {
     struct http1_turn *t = &c->turn;
-    uint64_t period_ms = c->listener->http->options.upload_timeout_ms;
-    if (t->uploaded - t->uploaded_before < t->exchange->bytes_per_s_min * period_ms / 1000) {
-        http_rpc_cut(t->exchange, CHASSIS_DEADLINE_EXCEEDED, 408, HTTP_UPLOAD_TOO_SLOW);
+    http_enforce_body_rate(t->exchange, t->uploaded - t->uploaded_before);
+    if (t->exchange->phase == HTTP_DECIDED) {
+        http_send_answer(t->exchange);
     }
     t->uploaded_before = t->uploaded;
     t->waited_ns = 0;
@@ -75,22 +73,42 @@ static void check_rate(struct http1_connection *c)
     http1_schedule(c);
 }
 
+/* Closes the connection if the client of a long call has vanished or does not read. Keep-alive
+ * begins only now, so that short calls do not pay for it. It would wake a device that sleeps. */
+static void check_reader(struct http1_connection *c)
+{
+    const struct chassis_http_options *o = &c->listener->http->options;
+    bool too_slow = c->wait != HTTP1_FOR_CALL &&
+                    (!c->peer.admitted || rpc_reader_is_too_slow(o->server, c->since_ns));
+    if (too_slow && c->turn.exchange != NULL) {
+        http_report_cut(c->turn.exchange, RPC_CUT_READING);
+    } else if (too_slow) {
+        rpc_report_cut(RPC_CUT_READING, NULL, c->peer.address);
+    }
+    if (too_slow || net_connection_is_unreachable(&c->net)) {
+        http1_connection_free(c);
+        return;
+    }
+    if (o->only == NULL) {
+        net_connection_keep_alive(&c->net);
+    }
+    chassis_post_after(c->h1->home.executor, &c->timer, limit_ns(c));
+}
+
 static void on_timer(struct chassis_timer *timer)
 {
     struct http1_connection *c = chassis_container_of(timer, struct http1_connection, timer);
     uint64_t now_ns = chassis_os_monotonic_ns();
-    if (c->wait == HTTP1_FOR_CALL) {
-        return;
-    }
     if (now_ns < c->until_ns) {
         chassis_post_after(c->h1->home.executor, timer, c->until_ns - now_ns);
-    } else if (c->wait == HTTP1_FOR_PIECE) {
-        check_rate(c);
+    } else if (c->wait == HTTP1_FOR_BODY || c->wait == HTTP1_FOR_PIECE) {
+        enforce_upload_rate(c);
+    } else if (c->wait == HTTP1_FOR_CALL || c->wait == HTTP1_FOR_ROOM || http1_is_delivering(c)) {
+        check_reader(c);
     } else {
-        chassis_log_debug(c->listener->http->log,
-                          c->wait == HTTP1_FOR_ROOM
-                              ? "connection cut off: it does not read"
-                              : "connection cut off: its request did not come in time");
+        if (c->wait == HTTP1_FOR_HEAD && http1_unread(c) != 0) {
+            rpc_report_cut(RPC_CUT_SENDING, NULL, c->peer.address);
+        }
         http1_connection_free(c);
     }
 }
@@ -145,7 +163,7 @@ static bool may_still_read(struct http1_connection *c)
     return t->probed;
 }
 
-static bool is_in_vain(struct http1_connection *c, enum http1_wait wait)
+static bool should_close(struct http1_connection *c, enum http1_wait wait)
 {
     if (c->state == HTTP1_OVER || c->net.error != 0) {
         return true;
@@ -188,7 +206,7 @@ void http1_connection_run(struct http1_connection *c)
 {
     uint64_t before = c->net.sent + c->turn.uploaded;
     enum http1_wait wait = run_steps(c);
-    if (is_in_vain(c, wait)) {
+    if (should_close(c, wait)) {
         http1_connection_free(c);
         return;
     }

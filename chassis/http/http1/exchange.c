@@ -20,10 +20,10 @@ static size_t each_header(const struct http_exchange *x, http_header_fn visit, v
     return request->n_fields;
 }
 
-/* Only a step leads here. */
+/* A step is running, or follows. */
 static enum http_result respond(struct http_exchange *x)
 {
-    http1_move(x->connection, http_is_now(x, http1_is_dropped) ? HTTP1_OVER : HTTP1_ANSWER);
+    http1_move(x->connection, HTTP1_ANSWER);
     return HTTP_CONTINUE;
 }
 
@@ -138,6 +138,7 @@ static enum http1_wait read_body(struct http1_connection *c)
     if (fault.status != 0) {
         return refuse(c, fault);
     }
+    c->turn.uploaded += data.len;
     if (data.len != 0) {
         return go_on(c, http_exchange_body(x, (const char *)data.data, data.len));
     }
@@ -202,12 +203,15 @@ static enum http1_wait finish(struct http1_connection *c)
 {
     bool last = c->turn.exchange->last;
     bool more_comes = c->turn.request == NULL || !c->turn.request->whole || http1_unread(c) != 0;
+    if (c->turn.ends_by_close) {
+        net_connection_reset_on_close(&c->net, false);
+    }
     http1_end_turn(c);
     if (!last) {
         return http1_move(c, HTTP1_HEAD);
     }
     net_connection_shutdown(&c->net);
-    return http1_move(c, more_comes ? HTTP1_LINGERING : HTTP1_OVER);
+    return http1_move(c, more_comes || http1_is_delivering(c) ? HTTP1_LINGERING : HTTP1_OVER);
 }
 
 enum http1_wait http1_step(struct http1_connection *c)

@@ -73,6 +73,7 @@ struct http1_turn {
     bool continued; /* "100 Continue" is sent, or not wanted */
     bool probed;    /* whether the client, which has closed its side, still reads */
     bool head_sent, chunked;
+    bool ends_by_close;  /* the body has neither a length nor chunks */
     uint64_t left_bytes; /* of the answer's body, or HTTP_SIZE_UNKNOWN */
 
     bool uploads;                       /* the call has yet to get the end of the body */
@@ -94,7 +95,7 @@ struct http1_connection {
     struct chassis_buf in; /* what is not used yet, from `in_begin` on; freed when empty */
     size_t in_begin;
     enum http1_wait wait;
-    uint64_t since_ns, until_ns; /* of that wait */
+    uint64_t since_ns, until_ns; /* of that wait, and its next check */
     struct chassis_timer timer;  /* it is never put off, so it may fire early */
     struct http1_turn turn;
 };
@@ -102,6 +103,12 @@ struct http1_connection {
 static inline size_t http1_unread(const struct http1_connection *c)
 {
     return c->in.len - c->in_begin;
+}
+/* Whether the end of a large answer waits in the socket for the client to read. After a close, the
+ * kernel would give it up within minutes. */
+static inline bool http1_is_delivering(const struct http1_connection *c)
+{
+    return c->net.sent > HTTP_PIECE_BYTES && c->net.sent > net_connection_window(&c->net).end;
 }
 /* The listener of the gRPC port admits everybody, as the limit is not for gRPC. */
 static inline void http1_admit(struct http1_connection *c)
@@ -123,10 +130,6 @@ static inline enum http1_wait http1_move(struct http1_connection *c, enum http1_
 {
     c->state = to;
     return HTTP1_FOR_NOTHING;
-}
-static inline bool http1_is_dropped(const struct http_exchange *x)
-{
-    return x->output == HTTP_OUTPUT_DROPPED;
 }
 
 /* response.c */

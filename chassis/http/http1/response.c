@@ -107,6 +107,7 @@ static void add_head(struct http1_turn *t, struct chassis_buf *out)
     bool has_body = r->status != 204 && r->status != 304 && strcmp(x->method, "HEAD") != 0;
     t->left_bytes = has_body ? bytes : 0;
     t->chunked = has_body && !sized && !x->old;
+    t->ends_by_close = has_body && !sized && x->old;
     x->last = x->last || x->listener->quiesced || !t->request->keeps_alive || !t->request->whole ||
               (!sized && !t->chunked);
 
@@ -149,7 +150,7 @@ static enum http1_wait add_piece(struct http1_connection *c, struct chassis_buf 
     chassis_buf_reserve(out, CHUNK_HEAD_MAX + max);
     char *end = (char *)out->data + out->len, *room = end + (t->chunked ? CHUNK_HEAD_MAX : 0);
     ssize_t n = http_rpc_read(t->exchange, room, max);
-    if (n == HTTP_READ_END && !sized && !http_is_now(t->exchange, http1_is_dropped)) {
+    if (n == HTTP_READ_END) {
         chassis_buf_append_str(out, t->chunked ? "0\r\n\r\n" : "");
         t->left_bytes = 0;
         return HTTP1_FOR_NOTHING;
@@ -178,6 +179,9 @@ enum http1_wait http1_write_answer(struct http1_connection *c)
     if (!t->head_sent) {
         t->head_sent = true;
         add_head(t, out);
+        if (t->ends_by_close) { /* until all is sent, since a FIN would mark the answer's end */
+            net_connection_reset_on_close(&c->net, true);
+        }
     }
     if (t->left_bytes != 0 && t->exchange->response.in_pieces) {
         wait = add_piece(c, out);

@@ -7,15 +7,17 @@
 enum {
     WINDOW_BYTES = 8 << 20, /* it is opened as data comes: the streams' windows bound memory */
     WRITE_BYTES = 64 << 10,
-    WRITES_MAX = 4,      /* in one iteration */
-    GOODBYE_MS = 1000,   /* for the answer to the last ping, and for the client's FIN */
-    GOODBYE_BYTES = 256, /* the frames that end a connection take less */
-    GREETING_MS = 10000, /* for the SETTINGS of a client of the gRPC port */
-    QUIET_MS = 1000,     /* longest time in which bytes arrive and none leave */
-    SPARE_FRAMES = 2000, /* that may wait to be sent, beyond those of open streams */
+    WRITES_MAX = 4,           /* in one iteration */
+    GOODBYE_MS = 1000,        /* for the answer to the last ping, and for the client's FIN */
+    GOODBYE_BYTES = 256,      /* the frames that end a connection take less */
+    GREETING_MS = 10000,      /* for the SETTINGS of a client of the gRPC port */
+    QUIET_MS = 1000,          /* longest time in which bytes arrive and none leave */
+    BACKLOG_BYTES = 16 << 10, /* fewer unread bytes do not stop a client from reading a ping */
+    SPARE_FRAMES = 2000,      /* that may wait to be sent, beyond those of open streams */
 };
 
 static const uint8_t goodbye[8] = {'g', 'o', 'o', 'd', 'b', 'y', 'e', 0};
+static const uint8_t keepalive[8] = {0};
 
 static uint64_t ns(uint64_t ms)
 {
@@ -284,6 +286,9 @@ static void name_last_stream(struct http2_connection *c)
 
 void http2_connection_pong(struct http2_connection *c, const uint8_t data[8])
 {
+    if (c->n_pings != 0 && memcmp(data, keepalive, sizeof keepalive) == 0 && --c->n_pings == 0) {
+        c->known_read = c->before_ping;
+    }
     if (c->state == HTTP2_NOTIFIED && memcmp(data, goodbye, sizeof goodbye) == 0) {
         name_last_stream(c);
     }
@@ -308,6 +313,23 @@ bool http2_connection_is_delivering(const struct http2_connection *c)
            net_connection_acknowledged(&c->net) + GOODBYE_BYTES < c->net.sent;
 }
 
+/* Whether the unanswered ping may wait behind answers, on a machine that is alive. A proxy stops
+ * reading while its own client is behind. The chassis' clients always read. */
+static bool has_backlog(const struct http2_connection *c)
+{
+    return !c->from_chassis && c->before_ping >= c->known_read + BACKLOG_BYTES &&
+           (c->acknowledged > c->before_ping || net_connection_window(&c->net).shut);
+}
+
+/* Closing a connection without calls is not worth a warning. */
+static void cut_slow_client(struct http2_connection *c, enum rpc_cut_reason reason)
+{
+    if (c->n_streams != 0) {
+        rpc_report_cut(reason, NULL, c->peer.address);
+    }
+    http2_connection_close(c);
+}
+
 static uint64_t keep_alive(struct http2_connection *c, uint64_t now_ns)
 {
     const struct chassis_server_options *o = c->h2->limits;
@@ -322,14 +344,20 @@ static uint64_t keep_alive(struct http2_connection *c, uint64_t now_ns)
         c->ping_ns = now_ns;
         c->before_ping = c->net.sent + net_connection_unsent(&c->net);
         c->acknowledged = net_connection_acknowledged(&c->net);
-        nghttp2_submit_ping(c->session, NGHTTP2_FLAG_NONE, NULL);
+        nghttp2_submit_ping(c->session, NGHTTP2_FLAG_NONE, keepalive);
+        c->n_pings++;
         http2_schedule_flush(c);
     } else if (now_ns < c->ping_ns + ns(timeout_ms)) {
         return c->ping_ns + ns(timeout_ms);
     } else if (is_receiving(c, c->before_ping)) {
         c->ping_ns = now_ns;
+    } else if (!has_backlog(c)) {
+        cut_slow_client(c, RPC_CUT_PING);
+    } else if (rpc_reader_is_too_slow(c->h2->server, c->ping_ns)) {
+        cut_slow_client(c, RPC_CUT_READING);
     } else {
-        cut_off(c, "it does not answer a ping");
+        net_connection_keep_alive(&c->net);
+        return now_ns + ns(timeout_ms);
     }
     return c->ping_ns + ns(timeout_ms);
 }
@@ -344,8 +372,12 @@ static uint64_t leave_if_idle(struct http2_connection *c, uint64_t now_ns, uint6
     if (now_ns < since_ns + idle_ns) {
         return since_ns + idle_ns;
     }
+    if (c->n_streams == 0 && c->net.sent >= c->known_read + BACKLOG_BYTES &&
+        !rpc_reader_is_too_slow(c->h2->server, c->used_ns)) {
+        return keep_alive(c, now_ns); /* a close could destroy an answer that is still being read */
+    }
     if (c->state == HTTP2_LEAVING) {
-        cut_off(c, "its request did not come in time");
+        cut_slow_client(c, RPC_CUT_SENDING);
     }
     http2_connection_leave(c);
     return now_ns + ns(GOODBYE_MS);
@@ -370,8 +402,8 @@ static void check_time_limits(struct http2_connection *c)
     bool stuck = net_connection_unsent(&c->net) != 0 && now_ns >= c->wrote_ns + idle_ns;
     if (stuck && is_receiving(c, c->net.sent)) {
         c->wrote_ns = c->heard_ns = now_ns;
-    } else if (stuck) {
-        cut_off(c, "it does not read");
+    } else if (stuck && rpc_reader_is_too_slow(c->h2->server, c->wrote_ns)) {
+        cut_slow_client(c, RPC_CUT_READING);
     } else if (c->listener->grpc_only && !c->greeted && now_ns >= c->used_ns + ns(GREETING_MS)) {
         cut_off(c, "it does not begin with HTTP/2");
     } else if (c->state == HTTP2_NOTIFIED) {
@@ -413,7 +445,7 @@ static void on_timer(struct chassis_timer *timer)
 
 void http2_connection_carries_grpc(struct http2_connection *c)
 {
-    if (!c->carries_grpc && c->state == HTTP2_OPEN) {
+    if (!c->carries_grpc && c->state == HTTP2_OPEN && c->peer.admitted) {
         arm(c, ns(c->h2->limits->keepalive_ms));
     }
     c->carries_grpc = true;

@@ -71,7 +71,7 @@ static ssize_t read_piece(struct http2_stream *s, uint8_t *room, size_t max, uin
     struct http_exchange *x = s->exchange;
     uint64_t bytes = x->response.bytes;
     ssize_t n = http_rpc_read(x, (char *)room, (size_t)MIN(max, bytes - s->sent));
-    if (n == HTTP_READ_END && bytes == HTTP_SIZE_UNKNOWN) {
+    if (n == HTTP_READ_END) {
         *flags |= NGHTTP2_DATA_FLAG_EOF;
         return 0;
     }
@@ -268,16 +268,28 @@ static void feed_call(struct http2_stream *s)
 
 /* ---- slow clients ---- */
 
-static void check_upload(struct http2_stream *s, uint64_t period_ms)
+static void enforce_upload_rate(struct http2_stream *s)
 {
     struct http_exchange *x = s->exchange;
-    bool waits_for_us = !http_is_now(x, http_wants_piece);
-    if (!s->was_held_back && !waits_for_us &&
-        s->received - s->received_mark < x->bytes_per_s_min * period_ms / 1000) {
-        http_rpc_cut(x, CHASSIS_DEADLINE_EXCEEDED, 408, HTTP_UPLOAD_TOO_SLOW);
+    bool waits_for_us = is_upload(x) && !http_is_now(x, http_wants_piece);
+    if (!s->was_held_back && !waits_for_us) {
+        http_enforce_body_rate(x, s->received - s->received_mark);
     }
     s->was_held_back = waits_for_us;
     s->received_mark = s->received;
+}
+
+static void check_reader(struct http2_stream *s)
+{
+    if (s->exchange->phase != HTTP_ANSWERING || s->deferred) {
+        s->stalled_ns = 0;
+    } else if (s->stalled_ns == 0 || s->sent != s->sent_mark) {
+        s->stalled_ns = chassis_os_monotonic_ns();
+        s->sent_mark = s->sent;
+    } else if (rpc_reader_is_too_slow(s->h2->server, s->stalled_ns)) {
+        http_report_cut(s->exchange, RPC_CUT_READING);
+        http2_stream_reset(s, NGHTTP2_CANCEL);
+    }
 }
 
 static void on_upload_timeout(struct chassis_timer *timer)
@@ -289,16 +301,10 @@ static void on_upload_timeout(struct chassis_timer *timer)
         http2_stream_reset(s, NGHTTP2_NO_ERROR);
         return;
     }
-    bool sending = x->phase == HTTP_ANSWERING && !s->deferred;
-    if (x->phase == HTTP_BODY || (sending && s->was_sending && s->sent == s->sent_mark)) {
-        http2_stream_reset(s, NGHTTP2_CANCEL);
-        return;
+    check_reader(s);
+    if (x->phase == HTTP_BODY || (is_upload(x) && !s->input_ended)) {
+        enforce_upload_rate(s);
     }
-    if (is_upload(x) && !s->input_ended) {
-        check_upload(s, period_ms);
-    }
-    s->was_sending = sending;
-    s->sent_mark = s->sent;
     http2_arm(s->h2, timer, period_ms);
 }
 

@@ -9,8 +9,7 @@
 
 enum {
     MESSAGES_IN_A_ROW = 256,
-    LAST_WORDS_MS = 1000,            /* after the deadline, for queued messages and the status */
-    BYTES_PER_PERIOD_MIN = 16 << 10, /* of a request that is not whole; else it is given up */
+    LAST_WORDS_MS = 1000, /* after the deadline, for queued messages and the status */
 };
 
 /* ---- ending a call ourselves ---- */
@@ -91,7 +90,11 @@ static void on_deadline(struct chassis_timer *timer)
 static void on_upload_timeout(struct chassis_timer *timer)
 {
     struct http2_stream *s = chassis_container_of(timer, struct http2_stream, upload_timer);
-    if (s->received < s->received_mark + BYTES_PER_PERIOD_MIN && s->permit != HTTP2_WAITING) {
+    uint64_t period_ms = s->h2->http->options.upload_timeout_ms;
+    if (s->permit != HTTP2_WAITING &&
+        rpc_sender_is_too_slow(s->received - s->received_mark, period_ms, 0)) {
+        rpc_report_cut(RPC_CUT_SENDING, s->grpc.codec.rpc->method->path,
+                       s->connection->peer.address);
         http2_grpc_cut(s, CHASSIS_DEADLINE_EXCEEDED, "the request comes too slowly");
     } else {
         http2_schedule(s);
@@ -173,6 +176,20 @@ static void refuse_connection(struct http2_stream *s, const char *why)
     http2_connection_leave(s->connection);
 }
 
+/* A health check passes the limit of connections, but no check of certificates. */
+static bool is_refused(const struct http2_stream *s, const char **ret_why)
+{
+    const struct http2_connection *c = s->connection;
+    const char *path = http2_known(s, HTTP2_PATH);
+    if (http_refusal(c->listener, &c->peer, ret_why) == 0) {
+        return false;
+    }
+    struct http_peer admitted = c->peer;
+    admitted.admitted = true;
+    return path == NULL || strcmp(path, "/grpc.health.v1.Health/Check") != 0 ||
+           http_refusal(c->listener, &admitted, ret_why) != 0;
+}
+
 static int read_head(struct http2_stream *s, struct chassis_error *err)
 {
     struct http2_grpc *g = &s->grpc;
@@ -224,7 +241,7 @@ bool http2_grpc_begin(struct http2_stream *s)
     g->deadline.run = on_deadline;
     g->wake.run = http2_grpc_on_wake;
     s->upload_timer.run = on_upload_timeout;
-    if (http_refusal(s->connection->listener, &s->connection->peer, &why) != 0) {
+    if (is_refused(s, &why)) {
         refuse_connection(s, why);
         return true;
     }

@@ -221,14 +221,13 @@ static bool is_crowded(const struct http2 *h2)
 
 static void deny_the_slow(struct http2 *h2)
 {
-    size_t stalled = 0;
     chassis_list_foreach_safe (it, &h2->permitted) {
         struct http2_stream *s = of_permit(it);
         if (s->received >= s->permit_mark + PROGRESS_BYTES) {
             s->permit_mark = s->received;
             s->permit_ticks = 0;
         } else if (++s->permit_ticks > STALLED_TICKS) {
-            stalled++;
+            rpc_report_cut(RPC_CUT_REQUEST_MEMORY, NULL, s->connection->peer.address);
             deny(s);
         }
     }
@@ -236,11 +235,6 @@ static void deny_the_slow(struct http2 *h2)
         if (!h2->progress && ++of_permit(it)->permit_ticks > WAIT_TICKS) {
             deny(of_permit(it));
         }
-    }
-    if (stalled != 0) {
-        chassis_log_warn(
-            h2->http->log, "clients with half-sent requests were cut off: memory for calls is full",
-            chassis_f_u64("calls", stalled), chassis_f_u64("limit", h2->limits->call_bytes_max));
     }
     h2->progress = false;
 }

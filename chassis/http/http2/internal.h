@@ -134,6 +134,8 @@ struct http2_connection {
     uint64_t unanswered_ns;            /* the first read since the last write; 0 = none */
     uint64_t acknowledged;             /* by the client's machine, at the last check of a limit */
     uint64_t before_ping;              /* bytes that were written before the unanswered ping */
+    uint64_t known_read;               /* bytes before the last ping that was answered */
+    unsigned n_pings;                  /* of keepalive, unanswered */
     uint64_t used_ns;                  /* the end of the last stream */
     uint64_t ping_ns;                  /* 0 = none is unanswered */
     bool limits_unacknowledged;        /* the kernel does, while the client's window is open */
@@ -248,7 +250,8 @@ struct http2_stream {
     struct chassis_timer last_reset;   /* after an early answer of gRPC */
     uint64_t received, sent, received_mark, sent_mark;
     bool was_held_back; /* by us, in this period of `upload_timer` */
-    bool was_sending;   /* at the end of the last period */
+    uint64_t
+        stalled_ns; /* since when the answer is known to wait at `sent_mark`; 0 = it does not */
 
     struct http_exchange *exchange; /* NULL once it is detached */
     bool continued;                 /* "100 Continue" is sent, or not wanted */

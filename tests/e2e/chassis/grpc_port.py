@@ -67,14 +67,14 @@ def http1_beyond_the_limit_gets_503(running):
     with contextlib.ExitStack() as stack:
         def answers(status):  # a client that is late is taken for one of HTTP/2
             wire = stack.enter_context(connect(echo))
-            wire.sendall(b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            wire.sendall(b"GET /none HTTP/1.1\r\nHost: localhost\r\n\r\n")
             head = wire.recv(4096)
             return head.startswith(b"HTTP/1.1 " + status) if head[:1] != b"\0" else answers(status)
-        check(answers(b"200") and answers(b"200"), "two are served")
+        check(answers(b"404") and answers(b"404"), "two are served")
         check(all(answers(b"503") for _ in range(40)), "the others are told at once")
         check("hello" in stack.enter_context(own_channel(echo)).speak("hello"), "gRPC is served meanwhile")
         stack.close()
-        wait_for("room for another", lambda: answers(b"200"))
+        wait_for("room for another", lambda: answers(b"404"))
 
 
 def connections_are_spread_over_threads(running):

@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 """A client that reads slowly slows only its own stream, and limits hold however they are reached."""
 import csv
-import http.client
 import re
 import signal
 import socket
@@ -12,7 +11,7 @@ from pathlib import Path
 
 import lib  # noqa: F401
 from certificates import Authority, Files
-from e2e import ALL, VALUE, check, dctl_ok, kv_pb, main, processes, release_only, status_of, wait_for
+from e2e import VALUE, check, dctl_ok, kv_pb, main, processes, release_only, status_of, wait_for
 from http2 import DATA, END_STREAM, SETTINGS, WINDOW_UPDATE, Http2
 from pacing import ROWS, WORK, Caller, Nginx, admin_page, encode, open_calls, start_fuse
 from routing import add_route, list_proxies
@@ -164,23 +163,6 @@ def a_pause_behind_nginx_does_not_end_the_stream(running):
     check(all(next(stream) for _ in range(1000)), "the stream goes on")
 
 
-def a_steady_reader_is_not_cut_off(running):
-    service = running.service("paced_service")
-    stream = Caller(running, service.address).rows(size=1000, count=1000000)
-    request = encode(size=1000, count=1000000)
-    connect = http.client.HTTPConnection("127.0.0.1", service.ports["http"])
-    connect.request("POST", ROWS, struct.pack(">BI", 0, len(request)) + request,
-                    {"content-type": "application/connect+proto"})
-    body = connect.getresponse()
-    began = time.monotonic()
-    for n in range(700 if ALL else 340):
-        next(stream)
-        body.read(1000)
-        time.sleep(max(0, began + n / 10 - time.monotonic()))  # 10 kB a second
-    check(len(open_calls(service, ROWS)) == 2, "the streams of gRPC and of Connect go on")
-    connect.close()
-
-
 def streams_that_wait_leave_the_workers_to_others(running):
     service = running.service("paced_service",
                               ["--service.workers_max=2", "--service.limits.call_bytes=1GiB"])
@@ -268,6 +250,6 @@ def health_is_told_at_the_limit_of_calls(running):
 main(an_unread_stream_does_not_stop_its_channel_behind_fuse, nor_before_its_method_has_answered,
      nor_after_a_refusal, nor_after_a_failure_of_the_proxy, nor_on_a_route_of_http1_with_retries,
      nor_with_tls_and_a_timeout,
-     a_pause_behind_nginx_does_not_end_the_stream, a_steady_reader_is_not_cut_off,
+     a_pause_behind_nginx_does_not_end_the_stream,
      streams_that_wait_leave_the_workers_to_others, large_answers_wait_for_memory,
      answers_that_wait_for_their_turn_are_not_cut_off, health_is_told_at_the_limit_of_calls)

@@ -370,7 +370,8 @@ static void shut_windows_give_way_when_memory_is_short(void **state)
 
 static void a_client_that_does_not_read_its_socket_is_cut_off(void **state)
 {
-    START(.idle_timeout_ms = 200, .upload_timeout_ms = 600000);
+    start_with((struct chassis_http_options){.idle_timeout_ms = 200, .upload_timeout_ms = 600000},
+               (struct chassis_server_options){.send_timeout_ms = 200});
     dial(BYTES("\0\4\x7f\0\0\0"));
     add(NGHTTP2_WINDOW_UPDATE, 0, 0, BYTES("\x7f\0\0\0"));
     add(NGHTTP2_HEADERS, WHOLE | END, 1, BYTES(GET_POUR));

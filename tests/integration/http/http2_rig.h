@@ -64,6 +64,19 @@ static void pour(struct chassis_call *call, const struct chassis_http_request *r
     pour_on(call, NULL);
 }
 
+/* Drops its answer as a shortage of memory does. The wire reads it before that news arrives. */
+static void drop(struct chassis_call *call, const struct chassis_http_request *request)
+{
+    if (strcmp(request->rest, "whole") == 0) {
+        chassis_http_answer(call, 200, "text/plain", V("lost"));
+    } else {
+        chassis_http_begin(call, 200, "text/plain");
+        chassis_call_send_bytes(call, V("lost"));
+        chassis_call_finish(call);
+    }
+    http_ops_route.drop(call);
+}
+
 static void hold(struct chassis_call *call, const struct chassis_http_request *request)
 {
     if (strcmp(request->rest, "held") == 0) {
@@ -99,6 +112,7 @@ static void spin(struct chassis_call *call, const struct chassis_http_request *r
 static const struct chassis_http_route routes[] = {
     {.method = "POST", .path = "/tell", .handle = tell},
     {.method = "GET", .path = "/pour", .handle = pour, .lasting = true, .never_blocks = true},
+    {.method = "GET", .path = "/drop", .handle = drop, .never_blocks = true},
     {.method = "GET", .path = "/spin", .handle = spin, .never_blocks = true},
     {.method = "PUT",
      .path = "/up",

@@ -81,7 +81,7 @@ static void a_connection_over_the_limit_is_told_so_and_closed(void **state)
     for (int tries = 0; status == 0 && tries < 10; tries++) { /* it has a second for its request */
         refused = (struct request){0};
         client_open(&second);
-        submit(&second, &refused, "GET", "/livez", "");
+        submit(&second, &refused, "GET", "/version", "");
         status = await(&second, &refused);
         pump_until(&second, second.closed);
         client_close(&second);
@@ -219,18 +219,27 @@ static void unread_bytes_have_a_quota(void **state)
 
 static void slow_clients_are_cut_off(void **state)
 {
-    START(.upload_timeout_ms = 100);
+    start_with((struct chassis_http_options){.upload_timeout_ms = 100},
+               (struct chassis_server_options){.send_timeout_ms = 100});
     client.deaf = true;
     struct request *call = begin("POST", SERVICE "EmptyCall", GRPC, chassis_view("\0\0", 2), true);
     struct request *body = begin("POST", "/tell", "", V("x"), true);
     struct request *upload = begin("PUT", "/up", "", V("x"), true);
     await(&client, call);
     assert_contains(call->headers, "grpc-status: 4\n");
-    assert_int_equal(await(&client, body), 0);
+    pump_until(&client, body->closed);
+    assert_contains(body->headers, ":status: 408\n");
     pump_until(&client, upload->closed);
     assert_contains(upload->headers, ":status: 408\n");
     assert_int_equal(fetch("GET", "/pour", "", V("")), 0);
     test_wait_until(chassis_server_calls_in_flight(rig.server) == 0);
+}
+
+static void a_dropped_answer_does_not_look_complete(void **state)
+{
+    START();
+    assert_int_equal(fetch("GET", "/drop/pieces", "", V("")), 0);
+    assert_int_equal(fetch("GET", "/drop/whole", "", V("")), 0);
 }
 
 static void an_idle_connection_is_closed(void **state)
@@ -343,6 +352,7 @@ int main(void)
         TEST(unread_bytes_have_a_quota),
         TEST(slow_clients_are_cut_off),
         TEST(a_server_that_leaves_refuses_only_the_chassis),
+        TEST(a_dropped_answer_does_not_look_complete),
         TEST(an_idle_connection_is_closed),
         TEST(an_endless_answer_keeps_no_other_waiting),
         TEST(timers_of_the_loop_run_between_long_requests),

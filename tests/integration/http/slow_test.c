@@ -43,8 +43,8 @@ static int drip(int fd, const char *text)
     assert_int_equal(send(fd, text, strlen(text), MSG_NOSIGNAL), (ssize_t)strlen(text));
     for (int i = 0; i < BYTES; i++) {
         struct pollfd pollfd = {.fd = fd, .events = POLLIN};
-        char byte;
-        if (poll(&pollfd, 1, EVERY_MS) == 1 && read(fd, &byte, 1) <= 0) {
+        char answer[1024];
+        if (poll(&pollfd, 1, EVERY_MS) == 1 && read(fd, answer, sizeof answer) <= 0) {
             return i;
         }
         if (send(fd, "x", 1, MSG_NOSIGNAL) != 1) {

@@ -301,7 +301,7 @@ static void an_old_client_that_stops_sending_is_told_from_one_that_is_gone(void 
 /* Whether a new connection is served, refused with a text, or not even taken. */
 static int liveness(uint16_t port)
 {
-    int status = ask(port, "GET", "/livez", "", NULL);
+    int status = ask(port, "GET", "/metrics", "", NULL);
     assert_true(status != 503 || strstr((char *)last.body.data, "too many connections") != NULL);
     return status;
 }

@@ -1,6 +1,7 @@
 /* The memory limit that all calls share. The test is the transport, and no handler runs. */
 #include "test.h"
 
+#include "lib/metrics_page.h"
 #include "os/os.h"
 #include "rpc/memory.h"
 #include "rpc/server_impl.h"
@@ -47,13 +48,16 @@ static void op_drop(struct chassis_call *call)
     n_dropped++;
 }
 
+static void op_peer(struct chassis_call *call, struct chassis_transport_peer *ret_peer)
+{
+    ret_peer->address = "ipv4:127.0.0.1:1";
+}
+
 static void one_search_cuts_off_many_stalled_clients(void **state)
 {
     enum { CALLS = 64, MIB = 1 << 20 };
-    static const struct chassis_transport_ops ops = {.name = "test",
-
-                                                     .end = op_end,
-                                                     .drop = op_drop};
+    static const struct chassis_transport_ops ops = {
+        .name = "test", .peer = op_peer, .end = op_end, .drop = op_drop};
     struct chassis_call *calls[CALLS];
     struct chassis_server *server = serve();
     server->options.call_bytes_max = (size_t)CALLS * MIB;
@@ -74,10 +78,9 @@ static void one_search_cuts_off_many_stalled_clients(void **state)
         calls[i]->moved_ns = CALLS - i;
     }
     server->look_again_ns = 0;
-    server->log_again_ns = UINT64_MAX;
     assert_true(rpc_memory_drop_slowest(server));
     assert_int_equal(n_dropped, 5);
-    assert_int_equal(server->drops_unlogged, 5);
+    assert_true(test_metric("draft_rpc_server_cut_off_total{reason='memory'}") == 5);
     assert_true(calls[CALLS - 5]->unsent == 0 && calls[CALLS - 6]->unsent == MIB);
     server->dropped_ns = chassis_os_monotonic_ns() + 3600 * CHASSIS_NS_PER_S;
     assert_false(chassis_call_has_memory(calls[0], MIB)); /* those calls are not freed yet */
