@@ -13,6 +13,10 @@ void chassis_config_problem(struct chassis_config *config, const char *format, .
 {
     va_list args;
     va_start(args, format);
+    if (config->reading != NULL) {
+        config->n_optional_problems++;
+        config->mistaken |= 1U << (config->reading - config->optional);
+    }
     if (config->n_problems++ < 100) {
         size_t start = config->problems.len;
         chassis_buf_vprintf(&config->problems, format, args);
@@ -221,6 +225,51 @@ static void fill(struct chassis_config *config, void *const *structs)
     }
 }
 
+/* Compares the names of their variables, which all spellings of a key have in common. */
+static bool is_in_section(const char *name, const char *section)
+{
+    char variable[512], prefix[512];
+    if (strncmp(name, "DRAFT_", strlen("DRAFT_")) != 0) {
+        chassis_config_env_name(name, variable, sizeof variable);
+        name = variable;
+    }
+    chassis_config_env_name(section, prefix, sizeof prefix);
+    size_t len = strlen(prefix);
+    return strncmp(name, prefix, len) == 0 && (name[len] == '\0' || name[len] == '_');
+}
+
+const struct config_optional *config_find_optional(const struct chassis_config *config,
+                                                   const char *name)
+{
+    for (const struct config_optional *o = config->optional; o != NULL && o->name != NULL; o++) {
+        if (is_in_section(name, o->name)) {
+            return o;
+        }
+    }
+    return NULL;
+}
+
+void config_switch_off(struct chassis_config *config, const struct config_optional *section,
+                       void *const *structs)
+{
+    for (size_t i = 0; section->reset != NULL && i < config->n; i++) {
+        struct config_entry *entry = &config->entries[i];
+        if (!is_in_section(entry->name, section->reset) ||
+            strcmp(entry->origin, "profile small") == 0) {
+            continue;
+        }
+        entry->text = entry->shown = NULL;
+        entry->origin = "default";
+        memset(&entry->value, 0, sizeof entry->value);
+        if (entry->key->initial != NULL) {
+            chassis_config_assign(config, entry, entry->key->initial, "default");
+        }
+        if (entry->wild == NULL) {
+            chassis_config_value_store(entry->key, &entry->value, structs[entry->table]);
+        }
+    }
+}
+
 static int by_name(const void *a, const void *b)
 {
     return strcmp(((const struct config_entry *)a)->name, ((const struct config_entry *)b)->name);
@@ -242,9 +291,18 @@ int chassis_config_load(const struct chassis_config_source *source,
                         struct chassis_config **ret_config, struct chassis_buf *ret_problems,
                         struct chassis_error *err)
 {
+    return config_load_with_optional(source, NULL, ret_config, ret_problems, err);
+}
+
+int config_load_with_optional(const struct chassis_config_source *source,
+                              const struct config_optional *optional,
+                              struct chassis_config **ret_config, struct chassis_buf *ret_problems,
+                              struct chassis_error *err)
+{
     char **environment = source->environment != NULL ? source->environment : environ;
     struct chassis_config *config = chassis_base_zalloc(sizeof *config);
     chassis_arena_init(&config->arena, NULL, 0, 0);
+    config->optional = optional;
     take_tables(config, source->tables);
     const char *file = named_file(source, environment);
     if (file != NULL) {
@@ -254,20 +312,26 @@ int chassis_config_load(const struct chassis_config_source *source,
     }
     chassis_config_take_environment(config, environment);
     chassis_config_take_flags(config, source->argc, source->argv);
+    config->reading = NULL;
     chassis_config_take_profile(config, source->small);
     check_required(config);
-    if (config->n_problems != 0) {
+    if (config->n_problems > 100) {
+        chassis_buf_printf(&config->problems, "and %u more\n", config->n_problems - 100);
+    }
+    if (config->n_problems != 0 && ret_problems != NULL) {
+        chassis_buf_append_view(ret_problems, chassis_buf_view(&config->problems));
+    }
+    if (config->n_problems != config->n_optional_problems) {
         int rc = report(config, err);
-        if (config->n_problems > 100) {
-            chassis_buf_printf(&config->problems, "and %u more\n", config->n_problems - 100);
-        }
-        if (ret_problems != NULL) {
-            chassis_buf_append_view(ret_problems, chassis_buf_view(&config->problems));
-        }
         chassis_config_free(config);
         return rc;
     }
     fill(config, source->structs);
+    for (unsigned i = 0; optional != NULL && optional[i].name != NULL; i++) {
+        if ((config->mistaken >> i & 1) != 0) {
+            config_switch_off(config, &optional[i], source->structs);
+        }
+    }
     qsort(config->entries, config->n, sizeof *config->entries, by_name);
     *ret_config = config;
     return 0;

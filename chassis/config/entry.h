@@ -8,6 +8,7 @@
 #include <chassis/arena.h>
 #include <chassis/config.h>
 
+#include "config/optional.h"
 #include "config/yaml.h"
 
 enum { CHASSIS_CONFIG_ITEMS_MAX = 1024 /* of a list, and names for one `*` */ };
@@ -42,6 +43,10 @@ struct chassis_config {
     size_t n, cap;
     struct chassis_buf problems; /* one per line */
     unsigned n_problems;
+    const struct config_optional *optional; /* the list; may be NULL */
+    const struct config_optional *reading;  /* that of the key which is being read, or NULL */
+    unsigned n_optional_problems;
+    uint32_t mistaken;           /* a bit for each optional section with a problem */
     struct chassis_buf warnings; /* one per line */
     struct chassis_config_file file;
 };

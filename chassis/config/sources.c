@@ -116,7 +116,9 @@ static void take_map(struct chassis_config *config, const char *file, const char
     for (const struct chassis_yaml_node *node = map->first; node != NULL; node = node->next) {
         char name[512], where[512];
         snprintf(where, sizeof where, "%.400s:%u", file, node->line);
-        if ((size_t)snprintf(name, sizeof name, "%s%s", prefix, node->key) >= sizeof name - 1) {
+        size_t len = (size_t)snprintf(name, sizeof name, "%s%s", prefix, node->key);
+        config->reading = config_find_optional(config, name);
+        if (len >= sizeof name - 1) {
             chassis_config_problem(config, "%s: a key longer than 510 bytes", where);
             continue;
         }
@@ -295,6 +297,7 @@ void chassis_config_take_environment(struct chassis_config *config, char **envir
         for (size_t i = 0; i < sizeof other_variables / sizeof other_variables[0]; i++) {
             other = other || strcmp(name, other_variables[i]) == 0;
         }
+        config->reading = config_find_optional(config, name);
         struct config_entry *entry = other ? NULL : find_variable(config, name);
         if (entry != NULL) {
             chassis_config_assign(config, entry, equals + 1, name);
@@ -309,6 +312,7 @@ void chassis_config_take_flags(struct chassis_config *config, int argc, char **a
 {
     for (int i = 1; i < argc; i++) {
         if (strncmp(argv[i], "--", 2) != 0 || argv[i][2] == '\0') {
+            config->reading = NULL;
             chassis_config_problem(config, "command line: unexpected argument '%.128s'",
                                    chassis_config_shown(config, argv[i]));
             continue;
@@ -317,6 +321,7 @@ void chassis_config_take_flags(struct chassis_config *config, int argc, char **a
         size_t len = equals != NULL ? (size_t)(equals - argv[i]) : strlen(argv[i]);
         const char *flag = chassis_arena_strndup(&config->arena, argv[i], len);
         const char *value = equals != NULL ? equals + 1 : NULL;
+        config->reading = config_find_optional(config, flag + 2);
         bool is_config = strcmp(flag, "--config") == 0;
         struct config_entry *entry = is_config ? NULL : chassis_config_find(config, flag + 2);
         if (entry == NULL && !is_config) {

@@ -8,6 +8,7 @@
 #include "replica/internal.h"
 #include "runtime/cluster/service.h"
 #include "runtime/runtime.h"
+#include "runtime/validate.h"
 
 struct program {
     struct replica *replica;
@@ -37,6 +38,17 @@ static enum chassis_check_state check_changes(void *data, struct chassis_buf *re
     return CHASSIS_CHECK_DEGRADED;
 }
 
+static int validate_stream(struct chassis *c, void *data, struct chassis_error *err)
+{
+    const struct program *p = data;
+    if (chassis_runtime_broker_url(c, "catalyst") != NULL && p->stream != NULL &&
+        strlen(p->stream) >= sizeof p->catalyst.stream) {
+        return chassis_error_set(err, CHASSIS_CONFIG, "%s '%s': at most %zu bytes", p->stream_key,
+                                 p->stream, sizeof p->catalyst.stream - 1);
+    }
+    return 0;
+}
+
 static int open_sink(struct program *p, struct chassis *c, struct chassis_error *err)
 {
     const char *url = chassis_runtime_broker_url(c, "catalyst");
@@ -44,10 +56,6 @@ static int open_sink(struct program *p, struct chassis *c, struct chassis_error 
     char target[1024];
     if (url == NULL || p->stream == NULL || p->stream[0] == '\0') {
         return 0;
-    }
-    if (strlen(p->stream) >= sizeof p->catalyst.stream) {
-        return chassis_error_set(err, CHASSIS_CONFIG, "%s '%s': at most %zu bytes", p->stream_key,
-                                 p->stream, sizeof p->catalyst.stream - 1);
     }
     int r = chassis_broker_target(url, target, sizeof target, err);
     r = r == 0 ? chassis_runtime_client(c, target, chassis_loop(c), &client, err) : r;
@@ -117,6 +125,8 @@ int replica_main(struct replica *replica, int argc, char **argv,
     struct chassis_state_machine machine = replica_machine(replica);
     if (replica->events != NULL) {
         chassis_with_config(c, keys, &p);
+        chassis_runtime_with_validator(
+            c, (struct chassis_validator){.validate = validate_stream, .data = &p});
     }
     chassis_with_consensus(c, &machine);
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .stop = stop, .data = &p});

@@ -318,13 +318,30 @@ static void load(void *data)
 
 /* ---- the stages ---- */
 
+static int open_token_file(const struct chassis *c, struct chassis_token_file **ret_token,
+                           struct chassis_error *err)
+{
+    if (config.token_file != NULL && config.token_file[0] != '\0' && !c->in_memory &&
+        chassis_token_file_open(config.token_file, ret_token, err) != 0) {
+        return chassis_error_wrap(err, "service.token_file");
+    }
+    return 0;
+}
+
+int runtime_validate_token_file(struct chassis *c, void *data, struct chassis_error *err)
+{
+    struct chassis_token_file *token = NULL;
+    int rc = open_token_file(c, &token, err);
+    chassis_token_file_close(token);
+    return rc;
+}
+
 int stage_access(struct chassis *c, struct chassis_error *err)
 {
     struct chassis_token_file *token = NULL;
     struct chassis_buf path = {0};
-    if (config.token_file != NULL && config.token_file[0] != '\0' && !c->in_memory &&
-        chassis_token_file_open(config.token_file, &token, err) != 0) {
-        return chassis_error_wrap(err, "service.token_file");
+    if (open_token_file(c, &token, err) != 0) {
+        return err->code;
     }
     chassis_buf_printf(&path, "%s/access-rules", c->settings.data_directory);
     c->access = chassis_base_zalloc(sizeof *c->access);

@@ -90,6 +90,7 @@ static int stage_join(struct chassis *c, struct chassis_error *err)
  * Repositories and databases outlive the workers, whose tasks may go on after their answer. */
 static const struct runtime_stage stages[] = {
     {"log", stage_log, NULL},
+    {"settings", stage_settings, NULL},
     {"loop", stage_loop, unstage_loop},
     {"crashes", stage_crashes, unstage_crashes},
     {"secrets", stage_secrets, unstage_secrets},

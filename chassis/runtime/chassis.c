@@ -172,6 +172,7 @@ void chassis_runtime_with_closer(struct chassis *c,
 void chassis_runtime_with_platform_service(struct chassis *c, const char *port)
 {
     c->platform = true;
+    runtime_add_validators(c);
     chassis_runtime_with_default(c, "service.network.bind_port", port);
     /* All services depend on these, and their callers bring bursts: only a long jam is overload. */
     chassis_runtime_with_default(c, "service.limits.wait", "1s");

@@ -274,7 +274,11 @@ static bool load(struct chassis *c, int argc, char **argv, bool joins)
                                            .name = c->platform ? c->name : NULL,
                                            .section = c->own_section,
                                            .small = c->small_defaults};
-    int rc = chassis_config_load(&source, &c->config, &problems, &err);
+    int rc =
+        config_load_with_optional(&source, c->validation.optional, &c->config, &problems, &err);
+    if (rc == 0) {
+        rc = runtime_tolerate_mistakes(c, &problems);
+    }
     if (rc == 0) {
         c->settings.name = c->settings.name != NULL ? c->settings.name : c->name;
         if (joins) {
@@ -294,6 +298,11 @@ static bool load(struct chassis *c, int argc, char **argv, bool joins)
     }
     if (rc == 0 && c->streams != NULL) {
         rc = c->streams->configure(c, &err);
+    }
+    if (rc == 0 && c->validation.only_checks) {
+        runtime_validate_all(c, &problems);
+        add_places(c->config, &problems);
+        rc = problems.len != 0 ? CHASSIS_CONFIG : 0;
     }
     if (rc != 0) {
         complain(c, &problems, &err);
@@ -319,6 +328,10 @@ int runtime_load(struct chassis *c)
     int argc;
     struct flags flags = take_flags(c->argc, c->argv, argv, &argc);
     c->survivor = flags.survivor;
+    c->validation.only_checks = flags.check;
+    if (flags.check || flags.print || flags.join != NULL) {
+        c->validation.optional = NULL;
+    }
     apply_defaults(c);
     for (const struct config_declared *d = config_declared(); d != NULL; d = d->next) {
         chassis_with_config(c, d->table, d->values);

@@ -23,6 +23,7 @@
 #include "runtime/life.h"
 #include "runtime/process/process.h"
 #include "runtime/runtime.h"
+#include "runtime/validate.h"
 
 enum {
     RUNTIME_SERVICES_MAX = 64,
@@ -149,6 +150,21 @@ struct runtime_survivor {
 
 struct runtime_cluster; /* cluster.c: the consensus node with its threads and transport */
 
+struct runtime_validation {
+    struct chassis_validator validators[24];
+    unsigned n_validators;
+    struct runtime_port {
+        const char *key, *host;
+        int64_t port;
+    } ports[8]; /* that validators have claimed */
+    unsigned n_ports;
+    const struct config_optional *optional;
+    bool (*optional_applies)(void);
+    bool only_checks; /* --check-config */
+    bool tolerates;   /* mistakes in optional sections */
+    struct chassis_buf tolerated;
+};
+
 struct chassis {
     const char *name;
     bool platform; /* one of Draft's own services */
@@ -201,6 +217,7 @@ struct chassis {
     struct runtime_streams_ops *streams; /* NULL = none */
     struct runtime_closer closers[RUNTIME_CLOSERS_MAX];
     unsigned n_closers;
+    struct runtime_validation validation;
     /* Set by chassis_with_extension, so that other services do not link an agent. */
     struct runtime_extensions *extensions;
     int (*start_agents)(struct chassis *c, struct chassis_error *err);
@@ -337,6 +354,22 @@ void runtime_end_calls_of_boot(struct chassis *c); /* of one that is given up */
 /* With --migrate it ends after the databases, and closes again. */
 int runtime_boot(struct chassis *c, struct chassis_error *err);
 void runtime_unboot(struct chassis *c); /* undoes the started stages in reverse order */
+
+/* validate.c */
+void runtime_add_validators(struct chassis *c); /* for the keys of the chassis */
+void runtime_validate_all(struct chassis *c, struct chassis_buf *problems); /* a line for each */
+/* After loading. `problems` has those of the optional sections. If the service tolerates them, it is
+ * emptied, and the sections that fail chassis_settings_check are switched off too. */
+int runtime_tolerate_mistakes(struct chassis *c, struct chassis_buf *problems);
+int stage_settings(struct chassis *c, struct chassis_error *err);
+/* Validators, each in the file of its stage. */
+int runtime_validate_tracing(struct chassis *c, void *data, struct chassis_error *err);
+int runtime_validate_issuer(struct chassis *c, void *data, struct chassis_error *err);
+int runtime_validate_token_file(struct chassis *c, void *data, struct chassis_error *err);
+int runtime_claim_ports(struct chassis *c, void *data, struct chassis_error *err);
+int runtime_validate_listeners(struct chassis *c, void *data, struct chassis_error *err);
+int runtime_validate_probe(struct chassis *c, void *data, struct chassis_error *err);
+int cluster_validate(struct chassis *c, void *data, struct chassis_error *err);
 
 /* plugins.c */
 void runtime_plugin_path(const char *file, char out[PATH_MAX]);

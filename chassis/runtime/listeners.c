@@ -4,6 +4,7 @@
 
 #include <chassis/metrics.h>
 
+#include "base/array.h"
 #include "base/host_port.h"
 #include <stdio.h>
 
@@ -237,6 +238,42 @@ static void make_addresses(const struct chassis *c, struct addresses *a)
     }
 }
 
+int runtime_claim_ports(struct chassis *c, void *data, struct chassis_error *err)
+{
+    const struct chassis_settings *s = &c->settings;
+    int64_t http = derived_port(s->http_port, s->bind_port, c->http_offset);
+    struct addresses at = {0};
+    make_addresses(c, &at);
+    const struct runtime_port ports[] = {
+        {"service.network.bind_port", s->bind_address, s->bind_port},
+        {"service.network.http_port", s->bind_address, s->one_port ? 0 : http},
+        {"service.network.admin_port", s->admin_address,
+         at.admin[0] != '\0' ? derived_port(s->admin_port, http, 100) : 0},
+        {"raft.port", s->bind_address, at.peers[0] != '\0' ? s->raft_port : 0},
+    };
+    for (size_t i = 0; i < ARRAY_LEN(ports); i++) {
+        if (chassis_runtime_claim_port(c, ports[i].key, ports[i].host, ports[i].port, err) != 0) {
+            return err->code;
+        }
+    }
+    return 0;
+}
+
+int runtime_validate_listeners(struct chassis *c, void *data, struct chassis_error *err)
+{
+    const struct chassis_settings *s = &c->settings;
+    if (chassis_runtime_validate_host("service.network.bind_address", s->bind_address,
+                                      s->plaintext || s->tls_certificate != NULL, err) != 0) {
+        return err->code;
+    }
+    if (s->admin_address != NULL && s->admin_address[0] != '\0' &&
+        chassis_runtime_validate_host("service.network.admin_address", s->admin_address,
+                                      s->plaintext, err) != 0) {
+        return err->code;
+    }
+    return chassis_runtime_validate_file(c, "service.network.port_file", s->port_file, err);
+}
+
 static const char *unless_empty(const char *text)
 {
     return text[0] != '\0' ? text : NULL;
@@ -402,6 +439,22 @@ void unstage_registry(struct chassis *c)
     c->token_now = NULL;
 }
 
+static int parse_probe(const char *text, struct health_check *ret_check, struct chassis_error *err)
+{
+    if (health_check_parse(chassis_view_str(text), ret_check, err) != 0) {
+        err->code = CHASSIS_CONFIG;
+        return chassis_error_wrap(err, "service.check.probe");
+    }
+    return 0;
+}
+
+int runtime_validate_probe(struct chassis *c, void *data, struct chassis_error *err)
+{
+    const char *text = c->settings.check_probe;
+    struct health_check check;
+    return text != NULL && text[0] != '\0' ? parse_probe(text, &check, err) : 0;
+}
+
 static int ask_for_probes(struct chassis *c, struct chassis_error *err)
 {
     const struct chassis_settings *s = &c->settings;
@@ -410,9 +463,8 @@ static int ask_for_probes(struct chassis *c, struct chassis_error *err)
     if (s->check_probe == NULL || s->check_probe[0] == '\0') {
         return 0;
     }
-    if (health_check_parse(chassis_view_str(s->check_probe), &check, err) != 0) {
-        err->code = CHASSIS_CONFIG;
-        return chassis_error_wrap(err, "service.check.probe");
+    if (parse_probe(s->check_probe, &check, err) != 0) {
+        return err->code;
     }
     chassis_runtime_add_metadata(c, "draft.check", check.text);
     snprintf(time, sizeof time, "%ums", (unsigned)s->check_interval_ms);

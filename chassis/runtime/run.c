@@ -290,6 +290,7 @@ void runtime_free(struct chassis *c)
         c->streams->free(c);
     }
     free(c->schedules);
+    chassis_buf_fini(&c->validation.tolerated);
     chassis_buf_fini(&c->checks_encoded);
     background_fini(&c->background);
     free(c->record_watches);

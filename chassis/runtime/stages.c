@@ -119,6 +119,9 @@ int stage_secrets(struct chassis *c, struct chassis_error *err)
             unstage_secrets(c);
             return CHASSIS_CONFIG;
         }
+        if (c->validation.only_checks && strcmp(url, "systemd:") == 0) {
+            continue; /* only the service's unit has the credentials */
+        }
         struct chassis_secret_store **slot = &c->secret_stores[c->n_secret_stores];
         int rc = chassis_secret_store_open(url, slot, err);
         if (rc != 0) {

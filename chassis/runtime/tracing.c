@@ -2,6 +2,7 @@
 #include <unistd.h>
 
 #include "base/array.h"
+#include "fetch/fetch.h"
 #include "log/observer.h"
 #include "otlp/variables.h"
 #include "rpc/span.h"
@@ -146,6 +147,16 @@ void settings_check_tracing(const struct chassis_settings *s, struct chassis_buf
                 i + 1);
         }
     }
+}
+
+int runtime_validate_tracing(struct chassis *c, void *data, struct chassis_error *err)
+{
+    const char *url = c->settings.tracing_url;
+    char host[CHASSIS_FETCH_HOST_MAX];
+    if (url != NULL && url[0] != '\0' && chassis_fetch_host(url, host, NULL, err) != 0) {
+        return chassis_error_wrap(err, "service.tracing.url");
+    }
+    return 0;
 }
 
 int stage_tracing(struct chassis *c, struct chassis_error *err)

@@ -53,6 +53,9 @@ int chassis_runtime_verifier_start(struct chassis *c,
                                    struct chassis_error *err)
 {
     CHASSIS_ASSERT(c->verifier == NULL);
+    if (c->validation.only_checks) {
+        return chassis_verifier_validate(options, err);
+    }
     int rc = chassis_verifier_start(options, &c->verifier, err);
     if (rc == 0) {
         chassis_with_readiness(c, "issuer_asked", issuer_asked, c->verifier);
@@ -92,6 +95,11 @@ int stage_users(struct chassis *c, struct chassis_error *err)
     };
     struct chassis_verifier *verifier;
     return chassis_runtime_verifier_start(c, &options, &verifier, err);
+}
+
+int runtime_validate_issuer(struct chassis *c, void *data, struct chassis_error *err)
+{
+    return stage_users(c, err);
 }
 
 void unstage_users(struct chassis *c)

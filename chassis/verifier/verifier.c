@@ -227,8 +227,8 @@ static const char *or_null(const char *text)
     return text != NULL && text[0] != '\0' ? text : NULL;
 }
 
-int chassis_verifier_start(const struct chassis_verifier_options *options,
-                           struct chassis_verifier **ret_verifier, struct chassis_error *err)
+static int verifier_new(const struct chassis_verifier_options *options,
+                        struct chassis_verifier **ret_verifier, struct chassis_error *err)
 {
     struct chassis_verifier_options o = *options;
     o.issuer = or_null(o.issuer);
@@ -255,12 +255,37 @@ int chassis_verifier_start(const struct chassis_verifier_options *options,
     pthread_mutex_init(&v->lock, NULL);
     pthread_cond_init(&v->wake, NULL);
     int r = open_sources(v, err);
-    if (r == 0 && (r = -pthread_create(&v->thread, NULL, run, v)) != 0) {
-        chassis_error_code(err, r, "start a thread");
-    }
     if (r != 0) {
         verifier_free(v);
         return r;
+    }
+    *ret_verifier = v;
+    return 0;
+}
+
+int chassis_verifier_validate(const struct chassis_verifier_options *options,
+                              struct chassis_error *err)
+{
+    struct chassis_verifier *v = NULL;
+    int r = verifier_new(options, &v, err);
+    if (v != NULL) {
+        verifier_free(v);
+    }
+    return r;
+}
+
+int chassis_verifier_start(const struct chassis_verifier_options *options,
+                           struct chassis_verifier **ret_verifier, struct chassis_error *err)
+{
+    struct chassis_verifier *v = NULL;
+    int r = verifier_new(options, &v, err);
+    if (v == NULL) {
+        return r;
+    }
+    r = -pthread_create(&v->thread, NULL, run, v);
+    if (r != 0) {
+        verifier_free(v);
+        return chassis_error_code(err, r, "start a thread");
     }
     *ret_verifier = v;
     return 0;

@@ -31,6 +31,9 @@ struct chassis_verifier;
 /* Reads the files. URLs are fetched afterwards. CHASSIS_CONFIG names the key that is wrong. */
 int chassis_verifier_start(const struct chassis_verifier_options *options,
                            struct chassis_verifier **ret_verifier, struct chassis_error *err);
+/* Fails as the start would, but fetches nothing. */
+int chassis_verifier_validate(const struct chassis_verifier_options *options,
+                              struct chassis_error *err);
 void chassis_verifier_stop(struct chassis_verifier *verifier); /* NULL is fine */
 /* The first attempt to get the keys has ended. */
 bool chassis_verifier_tried(struct chassis_verifier *verifier);

@@ -22,6 +22,7 @@
 #include "runtime/cluster/service.h"
 #include "runtime/runtime.h"
 #include "runtime/trust.h"
+#include "runtime/validate.h"
 #include "service_discovery/hosts.h"
 #include "service_discovery/rpc.h"
 
@@ -55,11 +56,32 @@ static int open_key(struct chassis *c, struct chassis_error *err)
     return chassis_auth_key_open(path, &key, err);
 }
 
+static int configure(struct chassis *c, void *data, struct chassis_error *err)
+{
+    if (dns_options.address == NULL || dns_options.address[0] == '\0') {
+        dns_options.address = chassis_runtime_settings(c)->bind_address;
+    }
+    return bp_sd_check_options(&sd, err) != 0 ? err->code
+                                              : bp_health_configure(&health, &health_options, err);
+}
+
+static int validate_dns(struct chassis *c, void *data, struct chassis_error *err)
+{
+    const char *host = dns_options.address;
+    if (dns_options.port == 0) {
+        return 0;
+    }
+    if (bp_dns_validate(&dns_options, err) != 0 ||
+        chassis_runtime_validate_host("blueprint.dns.address", host, true, err) != 0) {
+        return err->code;
+    }
+    return chassis_runtime_claim_port(c, "blueprint.dns.port", host, dns_options.port, err);
+}
+
 static int start(struct chassis *c, void *data, struct chassis_error *err)
 {
     const struct chassis_settings *own = chassis_runtime_settings(c);
-    int r = bp_sd_check_options(&sd, err);
-    r = r == 0 ? open_key(c, err) : r;
+    int r = open_key(c, err);
     if (r != 0) {
         return r;
     }
@@ -116,9 +138,6 @@ static int verify_token(void *data, const char *token, struct chassis_auth_claim
 
 static int start_dns(struct chassis *c, void *data, struct chassis_error *err)
 {
-    if (dns_options.address == NULL || dns_options.address[0] == '\0') {
-        dns_options.address = chassis_runtime_settings(c)->bind_address;
-    }
     return bp_dns_start(&dns, &dns_options, &blueprint.sd, err);
 }
 
@@ -132,7 +151,8 @@ static int start_health(struct chassis *c, void *data, struct chassis_error *err
     const struct chassis_settings *own = chassis_runtime_settings(c);
     health_options.tls =
         (struct chassis_tls_files){own->tls_ca, own->tls_certificate, own->tls_key, NULL};
-    return bp_health_start(&health, &health_options, &blueprint.sd, err);
+    bp_health_start(&health, &health_options, &blueprint.sd);
+    return 0;
 }
 
 static void stop_health(struct chassis *c, void *data)
@@ -187,6 +207,9 @@ static void setup(struct chassis *c, struct replica *replica)
     chassis_with_config(c, bp_sd_config, &sd);
     chassis_with_config(c, bp_dns_config, &dns_options);
     chassis_with_config(c, bp_health_config, &health_options);
+    chassis_runtime_with_validator(c, (struct chassis_validator){.validate = configure});
+    chassis_runtime_with_validator(
+        c, (struct chassis_validator){.validate = validate_dns, .dry_run = true});
     chassis_runtime_with_type(c, &core__registry__key_value__v1__value__descriptor);
     chassis_runtime_with_type(c, &core__control_plane__networking__v1__route__descriptor);
     chassis_runtime_with_type(c, &draft__routing__v1__route_version__descriptor);

@@ -17,6 +17,7 @@
 #include "runtime/runtime.h"
 #include "runtime/streams.h"
 #include "catalyst/rpc/access.h"
+#include "runtime/validate.h"
 
 /* Room for an event of 64 KB in binary mode, plus the server's overhead for about 2,000 headers. */
 enum { HEADER_BYTES_MAX = 192 << 10 };
@@ -68,6 +69,26 @@ static bool is_replicated(const struct chassis_settings *s)
     return journal.replicated || s->raft_members.n > 1 || s->raft_join == SETTINGS_JOIN_AUTO ||
            access(path, F_OK) == 0;
 }
+
+static bool is_site(void)
+{
+    return cat_site_role_is_site(&node.sites);
+}
+
+/* A site starts without these parts if their settings are wrong, so that the centre can reach it. */
+static const struct config_optional optional_at_site[] = {
+    {"catalyst.mqtt", "catalyst.mqtt"},
+    {"catalyst.devices", "catalyst.devices.port"},
+    {"catalyst.engines", "catalyst.engines"},
+    {"catalyst.push", "catalyst.push.origin"},
+    {"catalyst.sites.public", "catalyst.sites.public"},
+    {"catalyst.site.callable", "catalyst.site.callable"},
+    {"catalyst.site", NULL}, /* the valid entries of `reachable` still count */
+    {"service.tracing", "service.tracing"},
+    {"service.check", "service.check"},
+    {"secrets", "secrets"},
+    {NULL, NULL},
+};
 
 /* A site with a damaged journal runs only for its link, so that it can be repaired from the centre. */
 static int refuse_if_damaged(struct chassis_call *call, void *data, struct chassis_error *err)
@@ -133,12 +154,28 @@ static int configure(struct chassis *c, struct chassis_runtime_streams *ret,
     };
     if (ret->replicated) {
         node.term.gate = cat_gate_new(c, &node.service, &node.devices);
-    } else if (cat_site_role_is_site(&node.sites)) {
+    } else if (is_site()) {
         ret->damage = &node.damage;
         chassis_with_interceptor(
             c, &(struct chassis_interceptor){.name = "rescue", .begin = refuse_if_damaged});
     }
     return 0;
+}
+
+static int validate_journal(struct chassis *c, void *data, struct chassis_error *err)
+{
+    return chassis_runtime_validate_directory(c, "catalyst.journal.directory", journal.directory,
+                                              err);
+}
+
+static int validate_push(struct chassis *c, void *data, struct chassis_error *err)
+{
+    return cat_push_check_origin(node.term.push_options.origin, err);
+}
+
+static int validate_engines(struct chassis *c, void *data, struct chassis_error *err)
+{
+    return cat_engines_validate(err);
 }
 
 static int secret(void *data, const char *name, struct chassis_buf *ret_secret,
@@ -154,7 +191,7 @@ static enum chassis_check_state check_engines(void *data, struct chassis_buf *re
     return well ? CHASSIS_CHECK_OK : CHASSIS_CHECK_DEGRADED;
 }
 
-static int init_engines(struct chassis *c, struct chassis_error *err)
+static void init_engines(struct chassis *c)
 {
     const struct cat_engines_options options = {.loop = chassis_loop(c),
                                                 .log = chassis_log_module("catalyst.engines"),
@@ -163,7 +200,7 @@ static int init_engines(struct chassis *c, struct chassis_error *err)
                                                 .secret = secret,
                                                 .secret_data = c};
     chassis_with_check(c, "engines", check_engines, NULL);
-    return cat_engines_init(&node.engines, &options, err);
+    cat_engines_init(&node.engines, &options);
 }
 
 static int start(struct chassis *c, void *data, struct chassis_error *err)
@@ -192,10 +229,11 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     t->push_options.secret_data = c;
     t->push_options.has_rules = cat_has_rules;
     t->push_options.ca = chassis_runtime_settings(c)->tls_ca;
-    if (cat_push_check_origin(t->push_options.origin, err) != 0 || init_engines(c, err) != 0 ||
-        cat_mqtt_configure(&t->mqtt, c, err) != 0 ||
-        cat_site_role_configure(&node.sites, node.directory, t->broker.publish_bytes_max, err) !=
-            0) {
+    node.devices.optional = is_site();
+    init_engines(c);
+    cat_mqtt_configure(&t->mqtt, c);
+    if (cat_site_role_configure(&node.sites, node.directory, t->broker.publish_bytes_max, err) !=
+        0) {
         return err->code;
     }
     return cat_term_start(t, err);
@@ -222,6 +260,16 @@ int main(int argc, char **argv)
     chassis_with_config(c, cat_broker_keys, &node.term.broker);
     chassis_with_config(c, cat_push_keys, &node.term.push_options);
     chassis_with_config(c, cat_mqtt_keys, &node.term.mqtt.options);
+    chassis_runtime_with_optional(c, optional_at_site, is_site);
+    chassis_runtime_with_validator(
+        c, (struct chassis_validator){.validate = validate_journal, .dry_run = true});
+    chassis_runtime_with_validator(
+        c, (struct chassis_validator){.validate = validate_push, .section = "catalyst.push"});
+    chassis_runtime_with_validator(
+        c, (struct chassis_validator){.validate = validate_engines, .section = "catalyst.engines"});
+    chassis_runtime_with_validator(c, (struct chassis_validator){.validate = cat_mqtt_validate,
+                                                                 .data = &node.term.mqtt,
+                                                                 .section = "catalyst.mqtt"});
     chassis_runtime_with_streams(c, configure);
     chassis_with_runner(c, &(struct chassis_runner){.start = start});
     chassis_runtime_with_closer(c, close_engines, NULL); /* closers run in reverse order */

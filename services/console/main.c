@@ -10,6 +10,7 @@
 #include "os/disk.h"
 #include "rpc/grpc/proxy.h"
 #include "runtime/runtime.h"
+#include "runtime/validate.h"
 
 /* clang-format off */
 #define KEYS(KEY) \
@@ -35,6 +36,7 @@ CONFIG_KEYS(config, KEYS);
 
 static struct console console = {.lock = PTHREAD_MUTEX_INITIALIZER};
 static struct chassis_buf addresses[SURVEY_PARTS];
+static enum url_scheme blueprint_scheme;
 static struct chassis_tls_files tls;
 static struct chassis_token_file *token;
 
@@ -120,15 +122,8 @@ static int open_platform(struct chassis *c, enum url_scheme scheme, struct chass
     return rc != 0 ? rc : survey_new(&survey, &console.survey, err);
 }
 
-static int start(struct chassis *c, void *data, struct chassis_error *err)
+static int configure(struct chassis *c, void *data, struct chassis_error *err)
 {
-    const struct chassis_settings *settings = chassis_runtime_settings(c);
-    enum url_scheme scheme = URL_NO_SCHEME;
-    console.chassis = c;
-    console.files = config.files;
-    console.context = config.context != NULL ? config.context : "";
-    console.session_life_s = (int64_t)(config.session_ms / 1000);
-    console.invitation_life_s = (int64_t)(config.invitation_ms / 1000);
     if (config.files != NULL && access(config.files, R_OK | X_OK) != 0) {
         return chassis_error_set(err, CHASSIS_CONFIG, "console.files: '%s': %s", config.files,
                                  strerror(errno));
@@ -139,12 +134,22 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     if (config.token_file != NULL && chassis_token_file_open(config.token_file, &token, err) != 0) {
         return chassis_error_wrap(err, "console.token_file");
     }
+    return read_addresses(chassis_runtime_settings(c), &blueprint_scheme, err);
+}
+
+static int start(struct chassis *c, void *data, struct chassis_error *err)
+{
+    const struct chassis_settings *settings = chassis_runtime_settings(c);
+    console.chassis = c;
+    console.files = config.files;
+    console.context = config.context != NULL ? config.context : "";
+    console.session_life_s = (int64_t)(config.session_ms / 1000);
+    console.invitation_life_s = (int64_t)(config.invitation_ms / 1000);
     if (config.proxy != NULL) {
         rpc_grpc_use_proxy((char *)(uintptr_t)config.proxy);
     }
-    int rc = read_addresses(settings, &scheme, err);
-    rc = rc != 0 ? rc : open_key(settings->data_directory, err);
-    return rc != 0 ? rc : open_platform(c, scheme, err);
+    int rc = open_key(settings->data_directory, err);
+    return rc != 0 ? rc : open_platform(c, blueprint_scheme, err);
 }
 
 static void announce(struct chassis *c, void *data)
@@ -201,6 +206,7 @@ int main(int argc, char **argv)
     chassis_runtime_with_http_offset(c, 100);
     /* Else the page's own calls would fill the traces that it shows. */
     chassis_runtime_with_default(c, "service.tracing.rate", "0");
+    chassis_runtime_with_validator(c, (struct chassis_validator){.validate = configure});
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .ready = announce});
     chassis_runtime_with_closer(c, close_platform, NULL);
     chassis_with_check(c, "processes", check_blueprint, NULL);

@@ -14,9 +14,11 @@
 #include "base/utf8.h"
 #include "fuse/haproxy/process.h"
 #include "fuse/haproxy/render.h"
+#include "fuse/haproxy/text.h"
 #include "os/disk.h"
 #include "runtime/drain.h"
 #include "runtime/runtime.h"
+#include "runtime/validate.h"
 
 #define KEYS(KEY)                                                                                  \
     KEY(enabled, BOOL, "fuse.haproxy.enabled", "false",                                            \
@@ -135,6 +137,42 @@ static int directory_of(const char *data_directory, char ret_path[PATH_MAX],
     return n < PATH_MAX ? 0
                         : chassis_error_set(err, CHASSIS_CONFIG,
                                             "fuse.haproxy.directory '%.200s': too long", text);
+}
+
+static int validate_directory(struct chassis *c, struct chassis_error *err)
+{
+    const char *data_directory = chassis_runtime_settings(c)->data_directory;
+    char path[PATH_MAX] = "";
+    if (config.directory == NULL || config.directory[0] == '\0') {
+        return chassis_runtime_validate_directory(c, "service.data_directory", data_directory, err);
+    }
+    if (directory_of(data_directory, path, err) != 0) {
+        return err->code;
+    }
+    if (strlen(path) > FUSE_PLAN_DIRECTORY_MAX || !fuse_text_is_plain(path)) {
+        return chassis_error_set(
+            err, CHASSIS_CONFIG,
+            "fuse.haproxy.directory: '%.200s' must be at most %d printable bytes", path,
+            FUSE_PLAN_DIRECTORY_MAX);
+    }
+    return chassis_runtime_validate_directory(c, "fuse.haproxy.directory", path, err);
+}
+
+int fuse_local_haproxy_validate(struct chassis *c, const struct fuse_statics *statics,
+                                struct chassis_error *err)
+{
+    if (!config.enabled) {
+        return 0;
+    }
+    for (unsigned i = 0; i < statics->n_listeners; i++) {
+        const struct fuse_socket_listener *l = &statics->listeners[i];
+        if (l->access_log != NULL && strcmp(l->access_log, "-") != 0 &&
+            fuse_listener_in_group(l, config.group) &&
+            chassis_runtime_validate_file(c, "access_log", l->access_log, err) != 0) {
+            return chassis_error_wrap(err, "listener '%s'", l->name);
+        }
+    }
+    return validate_directory(c, err);
 }
 
 int fuse_local_haproxy_open(struct fuse_local_haproxy *local, struct fuse_core *core,

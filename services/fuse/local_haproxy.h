@@ -14,6 +14,9 @@ struct fuse_local_haproxy {
     struct chassis_logger *log;
     struct fuse_haproxy *haproxy; /* NULL = there is none */
 };
+/* Fails if the directory or an access log could not be opened. Writes nothing. */
+int fuse_local_haproxy_validate(struct chassis *c, const struct fuse_statics *statics,
+                                struct chassis_error *err);
 int fuse_local_haproxy_open(struct fuse_local_haproxy *local, struct fuse_core *core,
                             struct chassis *c, struct chassis_error *err);
 bool fuse_local_haproxy_is_enabled(void);

@@ -9,6 +9,7 @@
 #include "os/os.h"
 #include "platform/blueprint.h"
 #include "runtime/runtime.h"
+#include "runtime/validate.h"
 
 static struct {
     struct fuse_statics_config statics;
@@ -42,10 +43,6 @@ static int open_blueprint(struct chassis *c, struct chassis_client **ret_client,
 {
     const struct chassis_config_list *urls = &chassis_runtime_settings(c)->entrypoints;
     struct chassis_buf target = {0};
-    if (urls->n == 0) {
-        return chassis_error_set(err, CHASSIS_CONFIG,
-                                 "service.entrypoint names no Blueprint, where routes are kept");
-    }
     int rc = blueprint_target(urls->items, urls->n, &target, err);
     rc = rc == 0 ? chassis_runtime_blueprint_client(c, (char *)target.data, chassis_loop(c),
                                                     ret_client, err)
@@ -146,19 +143,37 @@ static void start_acme(struct chassis *c, struct chassis_client *blueprint)
                     });
 }
 
-static int start(struct chassis *c, void *data, struct chassis_error *err)
+static int configure(struct chassis *c, void *data, struct chassis_error *err)
 {
-    struct chassis_client *client = NULL;
-    fuse_access_start(chassis_runtime_server(c));
-    int rc = open_blueprint(c, &client, err);
     const struct chassis_settings *settings = chassis_runtime_settings(c);
     config.statics.own =
         (struct fuse_own_files){settings->tls_ca, settings->tls_certificate, settings->tls_key};
     config.statics.automatic = fuse_acme_is_on(&config.acme) ? &node.acme.automatic : NULL;
-    rc = rc == 0 ? fuse_acme_validate(&config.acme, err) : rc;
-    rc = rc == 0 ? fuse_statics_open(&config.statics, &node.statics, err) : rc;
-    if (rc != 0) {
-        return rc;
+    if (settings->entrypoints.n == 0) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "service.entrypoint names no Blueprint, where routes are kept");
+    }
+    return fuse_acme_validate(&config.acme, err);
+}
+
+static int validate_statics(struct chassis *c, void *data, struct chassis_error *err)
+{
+    struct fuse_static_set *statics = NULL;
+    int rc = fuse_statics_open(&config.statics, &statics, err);
+    if (rc == 0) {
+        rc = fuse_local_haproxy_validate(c, fuse_statics_of(statics), err);
+    }
+    fuse_statics_close(statics);
+    return rc;
+}
+
+static int start(struct chassis *c, void *data, struct chassis_error *err)
+{
+    struct chassis_client *client = NULL;
+    fuse_access_start(chassis_runtime_server(c));
+    if (open_blueprint(c, &client, err) != 0 ||
+        fuse_statics_open(&config.statics, &node.statics, err) != 0) {
+        return err->code;
     }
     fuse_core_start(&node.core, &(struct fuse_core_options){
                                     .blueprint = client,
@@ -190,7 +205,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
                                          .loop = chassis_loop(c),
                                          .changed = on_statics_changed,
                                      });
-    rc = fuse_local_haproxy_open(&node.local, &node.core, c, err);
+    int rc = fuse_local_haproxy_open(&node.local, &node.core, c, err);
     if (node.local.haproxy != NULL) {
         chassis_with_readiness(c, "haproxy_started", haproxy_runs, NULL);
         chassis_with_check(c, "haproxy", check_haproxy, NULL);
@@ -284,6 +299,9 @@ int main(int argc, char **argv)
     chassis_with_config(c, fuse_statics_keys, &config.statics);
     chassis_with_config(c, fuse_controller_keys, &config.controller);
     chassis_with_config(c, fuse_acme_keys, &config.acme);
+    chassis_runtime_with_validator(c, (struct chassis_validator){.validate = configure});
+    chassis_runtime_with_validator(
+        c, (struct chassis_validator){.validate = validate_statics, .dry_run = true});
     chassis_with_runner(c, &(struct chassis_runner){.start = start});
     chassis_with_readiness(c, "blueprint", synced, NULL);
     chassis_with_check(c, "blueprint_watch", check_watch, NULL);

@@ -8,6 +8,7 @@
 #include "base/hex.h"
 #include "base/host_port.h"
 #include "base/prng.h"
+#include "consensus/identity.h"
 #include "consensus/observer.h"
 #include "consensus/recovery/restore.h"
 #include "consensus/peers/transport_tcp.h"
@@ -78,12 +79,16 @@ void cluster_secret_path(const struct chassis_settings *s, char *out, size_t siz
 
 /* The secret proves membership of the cluster. A single or bootstrapping node creates it. The other
  * nodes need a copy of the file, or get one when they join. */
+static bool creates_secret(const struct chassis_settings *s)
+{
+    return (s->raft_bootstrap || s->raft_members.n <= 1) && !settings_members_changed(s);
+}
+
 static int open_secret(struct runtime_cluster *k, struct chassis_error *err)
 {
     const struct chassis_settings *s = &k->c->settings;
     cluster_secret_path(s, k->secret_file, sizeof k->secret_file);
-    bool create = (s->raft_bootstrap || s->raft_members.n <= 1) && !settings_members_changed(s);
-    int rc = read_secret(k->c, k->secret_file, create, err);
+    int rc = read_secret(k->c, k->secret_file, creates_secret(s), err);
     if (rc != 0) {
         chassis_error_wrap(err, "raft.secret_file must name the cluster's secret");
         return rc;
@@ -222,6 +227,25 @@ int cluster_check_owner(struct chassis *c, struct chassis_error *err)
     return chassis_error_set(err, CHASSIS_CONFIG,
                              "'%s' holds the data of %s: give %s another service.data_directory",
                              directory, owner, c->name);
+}
+
+int cluster_validate(struct chassis *c, void *data, struct chassis_error *err)
+{
+    struct runtime_cluster k = {.c = c};
+    struct identity identity;
+    unsigned n = 0;
+    if (c->machine == NULL) {
+        return 0;
+    }
+    if (list_members(&k, &n, err) != 0 || identity_members(k.members, n, &identity, err) != 0) {
+        return chassis_error_wrap(err, "raft.node-id and raft.host");
+    }
+    if (cluster_check_owner(c, err) != 0) {
+        return err->code;
+    }
+    cluster_secret_path(&c->settings, k.secret_file, sizeof k.secret_file);
+    return chassis_runtime_validate_secret_file(c, "raft.secret_file", k.secret_file,
+                                                creates_secret(&c->settings), err);
 }
 
 /* Only a node that got ready has shown that the data are its own. A mark that fails or is lost is

@@ -1,5 +1,6 @@
 #include "controller.h"
 
+#include <arpa/inet.h>
 #include <ctype.h>
 #include <stdio.h>
 
@@ -134,6 +135,21 @@ static int take_zone(struct bp_dns *dns, struct chassis_error *err)
             zone, ZONE_MAX);
     }
     return 0;
+}
+
+int bp_dns_validate(const struct bp_dns_options *options, struct chassis_error *err)
+{
+    struct bp_dns dns = {.options = *options};
+    struct in6_addr bytes;
+    char host[INET6_ADDRSTRLEN + 1]; /* without the interface of a link-local address */
+    snprintf(host, sizeof host, "%.*s", (int)strcspn(options->address, "%"), options->address);
+    if (strcmp(host, "localhost") != 0 && inet_pton(AF_INET, host, &bytes) != 1 &&
+        inet_pton(AF_INET6, host, &bytes) != 1) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "blueprint.dns.address: '%s' is not an IP address",
+                                 options->address);
+    }
+    return take_zone(&dns, err);
 }
 
 static void make_counters(struct bp_dns *dns)

@@ -34,6 +34,8 @@ struct bp_dns {
     struct chassis_counter *responses[DNS_BADVERS + 1]; /* by code */
 };
 
+/* CHASSIS_CONFIG for an address or a zone that the start would refuse. */
+int bp_dns_validate(const struct bp_dns_options *options, struct chassis_error *err);
 /* CHASSIS_CONFIG for a zone that is no domain. Does nothing while the port is 0. */
 int bp_dns_start(struct bp_dns *dns, const struct bp_dns_options *options, struct bp_sd *sd,
                  struct chassis_error *err);

@@ -156,8 +156,8 @@ static struct chassis_counter *probes_counter(const char *result)
                            &(struct chassis_label){"result", result}, 1);
 }
 
-int bp_health_start(struct bp_health *h, const struct bp_health_options *options, struct bp_sd *sd,
-                    struct chassis_error *err)
+int bp_health_configure(struct bp_health *h, const struct bp_health_options *options,
+                        struct chassis_error *err)
 {
     h->networks = chassis_base_zalloc((options->networks.n + 1) * sizeof *h->networks);
     for (; h->n_networks < options->networks.n; h->n_networks++) {
@@ -168,6 +168,11 @@ int bp_health_start(struct bp_health *h, const struct bp_health_options *options
                 "blueprint.health.networks: '%s' is no IP address or network (10.0.0.0/8)", text);
         }
     }
+    return 0;
+}
+
+void bp_health_start(struct bp_health *h, const struct bp_health_options *options, struct bp_sd *sd)
+{
     h->sd = sd;
     h->tls = options->tls;
     h->log = chassis_log_module("blueprint.health");
@@ -189,7 +194,6 @@ int bp_health_start(struct bp_health *h, const struct bp_health_options *options
     chassis_post_after(sd->options.loop, &h->timer, FOLLOW_MS * CHASSIS_NS_PER_MS);
     sd->admit = admit;
     sd->admit_data = h;
-    return 0;
 }
 
 void bp_health_stop(struct bp_health *h)

@@ -51,9 +51,12 @@ struct bp_health {
     struct chassis_counter *successes, *failures, *errors, *unconfirmed, *late;
 };
 
-/* CHASSIS_CONFIG for a network that is none. Sets sd->admit. */
-int bp_health_start(struct bp_health *health, const struct bp_health_options *options,
-                    struct bp_sd *sd, struct chassis_error *err);
+/* Once, before the start. CHASSIS_CONFIG for a network that is none. */
+int bp_health_configure(struct bp_health *health, const struct bp_health_options *options,
+                        struct chassis_error *err);
+/* Sets sd->admit. */
+void bp_health_start(struct bp_health *health, const struct bp_health_options *options,
+                     struct bp_sd *sd);
 void bp_health_stop(struct bp_health *health);
 void bp_health_fini(struct bp_health *health);
 /* Answers another node's question for a second opinion. */

@@ -95,11 +95,14 @@ static const char *mistake_in(const struct cat_engine_plugin_options *o)
     return NULL;
 }
 
-int cat_engines_init(struct cat_engines *engines, const struct cat_engines_options *options,
-                     struct chassis_error *err)
+void cat_engines_init(struct cat_engines *engines, const struct cat_engines_options *options)
 {
     *engines = (struct cat_engines){.options = *options};
     chassis_list_init(&engines->troubles);
+}
+
+int cat_engines_validate(struct chassis_error *err)
+{
     for (unsigned i = 0; i < CAT_ENGINES_MAX; i++) {
         struct cat_engine_plugin_options o = configured(i);
         if (mistake_in(&o) != NULL) {

@@ -32,9 +32,10 @@ struct cat_engines {
     void *closed_data;
 };
 
-/* CHASSIS_CONFIG for keys that do not fit together. What `options` points to is borrowed. */
-int cat_engines_init(struct cat_engines *engines, const struct cat_engines_options *options,
-                     struct chassis_error *err);
+/* CHASSIS_CONFIG for keys that do not fit together. */
+int cat_engines_validate(struct chassis_error *err);
+/* What `options` points to is borrowed. */
+void cat_engines_init(struct cat_engines *engines, const struct cat_engines_options *options);
 /* False if a stream elsewhere cannot be used. `ret_why` then names it. */
 bool cat_engines_are_well(struct cat_engines *engines, struct cat_broker *broker,
                           struct chassis_buf *ret_why);

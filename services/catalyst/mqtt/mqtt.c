@@ -44,7 +44,7 @@ static bool is_loopback(const char *host)
                                              : strcmp(host, "localhost") == 0;
 }
 
-static int load_plugin(struct cat_mqtt *mqtt, struct chassis_error *err)
+static int load_plugin(const struct cat_mqtt_plugin **ret_plugin, struct chassis_error *err)
 {
     char directory[PATH_MAX], path[PATH_MAX + sizeof PLUGIN];
     void *symbol;
@@ -61,7 +61,7 @@ static int load_plugin(struct cat_mqtt *mqtt, struct chassis_error *err)
         return chassis_error_set(err, CHASSIS_BAD_VERSION,
                                  "'%s' was of another release when Catalyst started", path);
     }
-    mqtt->plugin = plugin;
+    *ret_plugin = plugin;
     return 0;
 }
 
@@ -100,18 +100,12 @@ static struct chassis_counter *messages_that_are(const char *outcome)
                            &(struct chassis_label){"outcome", outcome}, 1);
 }
 
-/* A board far away must keep its link, so a missing plugin or secret only degrades it. */
-int cat_mqtt_configure(struct cat_mqtt *mqtt, struct chassis *c, struct chassis_error *err)
+int cat_mqtt_validate(struct chassis *c, void *data, struct chassis_error *err)
 {
-    struct cat_mqtt_options *o = &mqtt->options;
+    struct cat_mqtt_options *o = &((struct cat_mqtt *)data)->options;
+    const struct cat_mqtt_plugin *plugin = NULL;
     bool has_filters = o->subscribe.n + o->publish.n != 0;
-    if (strcmp(o->url, "none") == 0) {
-        return 0;
-    }
-    if (o->url[0] == '\0' && !has_filters) {
-        if (chassis_consensus(c) != NULL) {
-            chassis_with_check(c, "mqtt_settings", check_settings, mqtt);
-        }
+    if (strcmp(o->url, "none") == 0 || (o->url[0] == '\0' && !has_filters)) {
         return 0;
     }
     if (!parse_url(o) || !has_filters) {
@@ -121,6 +115,23 @@ int cat_mqtt_configure(struct cat_mqtt *mqtt, struct chassis *c, struct chassis_
     }
     if (o->ca[0] != '\0' && !o->tls) {
         return chassis_error_set(err, CHASSIS_CONFIG, "catalyst.mqtt.ca needs a url with mqtts://");
+    }
+    load_plugin(&plugin, &(struct chassis_error){0}); /* the start reports a missing one */
+    return plugin != NULL ? plugin->check_filters(o, err) : 0;
+}
+
+/* A board far away must keep its link, so a missing plugin or secret only degrades it. */
+void cat_mqtt_configure(struct cat_mqtt *mqtt, struct chassis *c)
+{
+    struct cat_mqtt_options *o = &mqtt->options;
+    if (strcmp(o->url, "none") == 0) {
+        return;
+    }
+    if (o->url[0] == '\0') {
+        if (chassis_consensus(c) != NULL) {
+            chassis_with_check(c, "mqtt_settings", check_settings, mqtt);
+        }
+        return;
     }
     mqtt->broker_is_private = chassis_consensus(c) != NULL && is_loopback(o->address.host) &&
                               !is_loopback(chassis_runtime_settings(c)->bind_address);
@@ -138,10 +149,9 @@ int cat_mqtt_configure(struct cat_mqtt *mqtt, struct chassis *c, struct chassis_
         chassis_secret(c, o->password_secret, &o->password, &mqtt->unusable) != 0) {
         chassis_error_wrap(&mqtt->unusable, "restart Catalyst once it can read the password");
     }
-    if (mqtt->unusable.code != 0 || load_plugin(mqtt, &mqtt->unusable) != 0) {
+    if (mqtt->unusable.code != 0 || load_plugin(&mqtt->plugin, &mqtt->unusable) != 0) {
         chassis_log_error(o->log, "there is no bridge to MQTT", chassis_f_err(&mqtt->unusable));
     }
-    return mqtt->plugin != NULL ? mqtt->plugin->check_filters(o, err) : 0;
 }
 
 void cat_mqtt_open(struct cat_mqtt *mqtt, struct cat_broker *broker, struct cat_groups *groups)

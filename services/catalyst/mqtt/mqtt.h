@@ -19,8 +19,10 @@ struct cat_mqtt {
 };
 extern const struct chassis_config_key cat_mqtt_keys[];
 
+/* The validator of catalyst.mqtt. `data` is the struct cat_mqtt. */
+int cat_mqtt_validate(struct chassis *c, void *data, struct chassis_error *err);
 /* In a runner's start, before the first term. */
-int cat_mqtt_configure(struct cat_mqtt *mqtt, struct chassis *c, struct chassis_error *err);
+void cat_mqtt_configure(struct cat_mqtt *mqtt, struct chassis *c);
 void cat_mqtt_open(struct cat_mqtt *mqtt, struct cat_broker *broker, struct cat_groups *groups);
 /* `closed` may run at once. */
 void cat_mqtt_close(struct cat_mqtt *mqtt, void (*closed)(void *data), void *data);

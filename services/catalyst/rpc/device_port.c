@@ -15,8 +15,10 @@
 #include "rpc/relay.h"
 #include "runtime/cluster/service.h"
 #include "runtime/runtime.h"
+#include "runtime/validate.h"
 
 enum { HEADER_BYTES_MAX = 8 << 10 }; /* allocated for each connection */
+enum { RETRY_MS = 3000 };
 
 CONFIG_TABLE(cat_device_keys, cat_device_port, CAT_DEVICE_KEYS);
 
@@ -139,27 +141,45 @@ static bool key_of(void *data, const char *identity, uint8_t ret_key[CHASSIS_HTT
     return true;
 }
 
-static int start_listener(struct cat_device_port *p, struct chassis_error *err)
+static const char *host_of(const struct cat_device_port *p)
 {
-    const struct chassis_settings *s = chassis_runtime_settings(p->chassis);
-    struct chassis_server *server = chassis_runtime_server(p->chassis);
-    if (!p->tls && !s->plaintext) {
+    return p->address[0] != '\0' ? p->address : chassis_runtime_settings(p->chassis)->bind_address;
+}
+
+static int validate_port(struct chassis *c, void *data, struct chassis_error *err)
+{
+    const struct cat_device_port *p = data;
+    if (p->port != 0 && !p->tls && !chassis_runtime_settings(c)->plaintext) {
         return chassis_error_set(err, CHASSIS_CONFIG,
                                  "catalyst.devices.tls is false, so tokens can be read on their "
                                  "way: set service.network.plaintext if a proxy ends TLS");
     }
-    p->exchange = cat_device_service(p);
-    if (chassis_consensus(p->chassis) != NULL) {
-        rpc_relay_serve(server, &p->exchange);
+    return chassis_runtime_claim_port(c, "catalyst.devices.port", host_of(p), p->port, err);
+}
+
+static int validate_host_and_secret(struct chassis *c, void *data, struct chassis_error *err)
+{
+    const struct cat_device_port *p = data;
+    char path[PATH_MAX];
+    if (p->port != 0 &&
+        chassis_runtime_validate_host("catalyst.devices.address", host_of(p), true, err) != 0) {
+        return err->code;
     }
+    secret_path(chassis_runtime_settings(c), data, path);
+    return chassis_runtime_validate_secret_file(c, "catalyst.devices.secret", path, true, err);
+}
+
+static int start_listener(struct cat_device_port *p, struct chassis_error *err)
+{
+    const struct chassis_settings *s = chassis_runtime_settings(p->chassis);
+    struct chassis_server *server = chassis_runtime_server(p->chassis);
     struct chassis_http_options options = {
-        .address = host_port_join(p->address[0] != '\0' ? p->address : s->bind_address,
-                                  (unsigned)p->port, p->listen_at, sizeof p->listen_at),
+        .address = host_port_join(host_of(p), (unsigned)p->port, p->listen_at, sizeof p->listen_at),
         .psk = p->tls ? key_of : NULL,
         .psk_data = p,
         .plaintext_beyond_loopback = s->plaintext,
         .server = server,
-        .only = chassis_server_add_private(server, &p->exchange, p->exchange.type->methods),
+        .only = p->method,
         .connections_max = (uint32_t)s->connections_max,
         .header_bytes_max = HEADER_BYTES_MAX,
         .body_bytes_max = CAT_EXCHANGE_BYTES_MAX,
@@ -288,6 +308,35 @@ void cat_device_port_close(struct cat_device_port *p, void (*closed)(void *data)
     }
 }
 
+static int open_port(struct cat_device_port *p, struct chassis_error *err)
+{
+    if (cat_device_port_secret(p, err) != 0 || start_listener(p, err) != 0) {
+        return err->code;
+    }
+    chassis_log_info(chassis_log_module("catalyst.devices"), "listening for devices",
+                     chassis_f_str("address", p->listen_at), chassis_f_bool("tls", p->tls));
+    return 0;
+}
+
+static void retry_opening(struct chassis_timer *timer)
+{
+    struct cat_device_port *p = chassis_container_of(timer, struct cat_device_port, retry);
+    chassis_error_clear(&p->failure);
+    if (open_port(p, &p->failure) != 0) {
+        chassis_post_after(p->catalyst->loop, timer, RETRY_MS * CHASSIS_NS_PER_MS);
+    }
+}
+
+static enum chassis_check_state check_port(void *data, struct chassis_buf *ret_why)
+{
+    const struct cat_device_port *p = data;
+    if (p->http != NULL) {
+        return CHASSIS_CHECK_OK;
+    }
+    chassis_buf_append_str(ret_why, p->failure.text);
+    return CHASSIS_CHECK_DEGRADED;
+}
+
 /* A lone node has opened its devices by now. */
 static int start(struct chassis *c, void *data, struct chassis_error *err)
 {
@@ -296,15 +345,29 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     if (rc != 0 || p->port == 0) {
         return rc;
     }
-    rc = cat_device_port_secret(p, err);
-    rc = rc == 0 ? connect_to_blueprint(p, err) : rc;
-    rc = rc == 0 ? start_listener(p, err) : rc;
-    if (rc == 0) {
-        follow_settings(p);
-        chassis_log_info(chassis_log_module("catalyst.devices"), "listening for devices",
-                         chassis_f_str("address", p->listen_at), chassis_f_bool("tls", p->tls));
+    if (connect_to_blueprint(p, err) != 0) {
+        return err->code;
     }
-    return rc;
+    struct chassis_server *server = chassis_runtime_server(c);
+    p->exchange = cat_device_service(p);
+    if (chassis_consensus(p->chassis) != NULL) {
+        rpc_relay_serve(server, &p->exchange);
+    }
+    p->method = chassis_server_add_private(server, &p->exchange, p->exchange.type->methods);
+    rc = open_port(p, &p->failure);
+    if (rc != 0 && !p->optional) {
+        *err = p->failure;
+        return rc;
+    }
+    if (rc != 0) { /* the address may come later, or the port become free */
+        chassis_log_error(chassis_log_module("catalyst.devices"), "the port for devices is closed",
+                          chassis_f_err(&p->failure));
+        chassis_with_check(c, "device_port", check_port, p);
+        p->retry.run = retry_opening;
+        chassis_post_after(p->catalyst->loop, &p->retry, RETRY_MS * CHASSIS_NS_PER_MS);
+    }
+    follow_settings(p);
+    return 0;
 }
 
 static void on_listener_stopped(struct chassis_task *task)
@@ -325,6 +388,7 @@ static void stop_listener(struct chassis_task *task)
 static void close_port(void *data, void (*closed)(void *closed_data), void *closed_data)
 {
     struct cat_device_port *p = data;
+    chassis_cancel(chassis_loop(p->chassis), &p->retry);
     if (p->http == NULL) {
         closed(closed_data);
         return;
@@ -341,6 +405,12 @@ void cat_device_port_add(struct chassis *c, const struct cat_service *catalyst,
     p->chassis = c;
     p->catalyst = catalyst;
     chassis_with_config(c, cat_device_keys, p);
+    chassis_runtime_with_validator(c, (struct chassis_validator){.validate = validate_port,
+                                                                 .data = p,
+                                                                 .section = "catalyst.devices"});
+    chassis_runtime_with_validator(
+        c, (struct chassis_validator){
+               .validate = validate_host_and_secret, .data = p, .dry_run = true});
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .data = p});
     chassis_runtime_with_closer(c, close_port, p);
     chassis_runtime_with_shared_file(c, "devices.secret", secret_path, p);

@@ -40,6 +40,10 @@ struct cat_device_port {
     bool unsaved;      /* the secret was derived, and is in no file yet */
     struct chassis_client *blueprint;
     struct chassis_service exchange;
+    const struct chassis_server_method *method; /* of `exchange`, as the server has it */
+    bool optional;                /* the process starts even if the port cannot be opened */
+    struct chassis_error failure; /* why it is not open */
+    struct chassis_timer retry;
     struct chassis_http *http;
     char listen_at[HOST_PORT_SIZE];
     struct informer informer;

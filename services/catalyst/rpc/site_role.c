@@ -12,6 +12,7 @@
 #include "platform/blueprint.h"
 #include "runtime/cluster/service.h"
 #include "runtime/runtime.h"
+#include "runtime/validate.h"
 
 #define PACKAGED_CONFIG "catalyst.yaml"
 
@@ -243,18 +244,27 @@ static int read_file(const char *path, struct cat_site_file *file, struct chassi
     return rc;
 }
 
+static int load_site_file(const struct cat_site_role *r, const char *path,
+                          struct cat_site_file *file, struct chassis_error *err)
+{
+    if (r->port != 0) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "'%s' is ignored: a centre (catalyst.sites.port) cannot be a site",
+                                 path);
+    }
+    if (read_file(path, file, err) != 0) {
+        return chassis_error_wrap(err, "the site file is unusable, so there is no link");
+    }
+    return 0;
+}
+
 /* A board far away must keep serving its own services, so a bad file only degrades it. */
 static void become_site(struct cat_site_role *r, const char *path)
 {
     struct cat_site_file file;
     chassis_with_check(r->chassis, CAT_CENTRE_CHECK, check_centre, r);
     chassis_with_check(r->chassis, "copying", check_copying, r);
-    if (r->port != 0) {
-        chassis_error_set(&r->unusable, CHASSIS_CONFIG,
-                          "'%s' is ignored: a centre (catalyst.sites.port) cannot be a site", path);
-    } else if (read_file(path, &file, &r->unusable) != 0) {
-        chassis_error_wrap(&r->unusable, "the site file is unusable, so there is no link");
-    } else {
+    if (load_site_file(r, path, &file, &r->unusable) == 0) {
         r->file = memcpy(chassis_base_alloc(sizeof file), &file, sizeof file);
         explicit_bzero(file.key, sizeof file.key);
     }
@@ -339,8 +349,9 @@ static void stop_port(void *data, void (*closed)(void *closed_data), void *close
 
 /* ---- the process ---- */
 
-static int check_keys(const struct cat_site_role *r, struct chassis_error *err)
+static int validate_public(struct chassis *c, void *data, struct chassis_error *err)
 {
+    const struct cat_site_role *r = data;
     struct cat_site_file file = {0};
     for (size_t i = 0; i < r->dialled.n; i++) {
         if (cat_site_file_add_address(&file, r->dialled.items[i], err) != 0) {
@@ -348,17 +359,49 @@ static int check_keys(const struct cat_site_role *r, struct chassis_error *err)
             return chassis_error_wrap(err, "catalyst.sites.public");
         }
     }
+    return 0;
+}
+
+static int validate_reachable(struct chassis *c, void *data, struct chassis_error *err)
+{
+    const struct cat_site_role *r = data;
     for (size_t i = 0; i < r->reachable.n; i++) {
         if (cat_site_target_parse(r->reachable.items[i], &(struct cat_site_target){0}, err) != 0) {
             return chassis_error_wrap(err, "catalyst.site.reachable");
         }
     }
+    return 0;
+}
+
+static int validate_callable(struct chassis *c, void *data, struct chassis_error *err)
+{
+    const struct cat_site_role *r = data;
     for (size_t i = 0; i < r->callable.n; i++) {
         if (cat_callable_check(r->callable.items[i], err) != 0) {
             return err->code;
         }
     }
     return 0;
+}
+
+/* Validates the port of a centre, or the file of a site. With a bad file a site starts, but has no link. */
+static int validate_role(struct chassis *c, void *data, struct chassis_error *err)
+{
+    const struct cat_site_role *r = data;
+    char path[PATH_MAX];
+    if (find_file(r, path)) {
+        struct cat_site_file file;
+        int rc = load_site_file(r, path, &file, err);
+        explicit_bzero(file.key, sizeof file.key);
+        return rc;
+    }
+    if (r->port == 0) {
+        return 0;
+    }
+    if (chassis_runtime_validate_host("catalyst.sites.address", host_of(r), true, err) != 0) {
+        return err->code;
+    }
+    return chassis_runtime_claim_port(c, "catalyst.sites.port", host_of(r), r->port, err);
 }
 
 static int connect_to_blueprint(struct cat_site_role *r, struct chassis_error *err)
@@ -387,9 +430,6 @@ int cat_site_role_configure(struct cat_site_role *r, const char *directory,
     r->memory_max = 4 * (publish_bytes_max < 64 << 20 ? publish_bytes_max : 64 << 20);
     r->started_ns = chassis_now_ns(r->catalyst->loop);
     r->upgraded.run = on_upgraded;
-    if (check_keys(r, err) != 0) {
-        return err->code;
-    }
     host_port_join(host_of(r), (unsigned)r->port, r->listen_at, sizeof r->listen_at);
     if (find_file(r, path)) {
         become_site(r, path);
@@ -405,6 +445,17 @@ void cat_site_role_add(struct chassis *c, struct cat_service *catalyst,
     r->devices = devices;
     catalyst->sites = r;
     chassis_with_config(c, cat_site_keys, r);
+    chassis_runtime_with_validator(
+        c, (struct chassis_validator){
+               .validate = validate_public, .data = r, .section = "catalyst.sites.public"});
+    chassis_runtime_with_validator(
+        c, (struct chassis_validator){
+               .validate = validate_reachable, .data = r, .section = "catalyst.site.reachable"});
+    chassis_runtime_with_validator(
+        c, (struct chassis_validator){
+               .validate = validate_callable, .data = r, .section = "catalyst.site.callable"});
+    chassis_runtime_with_validator(
+        c, (struct chassis_validator){.validate = validate_role, .data = r, .dry_run = true});
     chassis_with_runner(c, &(struct chassis_runner){.start = start_port, .data = r});
     chassis_runtime_with_closer(c, stop_port, r);
     chassis_runtime_with_shared_file(c, "site", shared_path, r);

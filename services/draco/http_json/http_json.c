@@ -9,6 +9,7 @@
 #include "draco/io/report.h"
 #include "draco/json/json.h"
 #include "base/view.h"
+#include "runtime/validate.h"
 
 enum {
     ANSWER_BYTES_MAX = 1 << 20,
@@ -254,12 +255,12 @@ void draco_http_json_cancel(struct draco_http_json_call *call)
     call->cancelled = true;
 }
 
-static int start(struct chassis *c, void *data, struct chassis_error *err)
+static int validate_hosts(struct chassis *c, void *data, struct chassis_error *err)
 {
     return draco_hosts_validate(&options.hosts, err);
 }
 
 void draco_http_json_setup(struct chassis *c)
 {
-    chassis_with_runner(c, &(struct chassis_runner){.start = start});
+    chassis_runtime_with_validator(c, (struct chassis_validator){.validate = validate_hosts});
 }

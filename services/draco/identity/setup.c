@@ -1,6 +1,7 @@
 /* Configuration, start and stop, and the thread that follows the key files. */
 #include <stdatomic.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "draco/identity/setup.h"
 #include "os/future.h"
@@ -8,6 +9,7 @@
 #include "rpc/access/access.h"
 #include "runtime/cluster/service.h"
 #include "runtime/runtime.h"
+#include "runtime/validate.h"
 
 enum { LOOK_MS = 1000, LOOK_WITHOUT_KEY_MS = 50, PATIENCE_MS = 5000 };
 
@@ -133,11 +135,27 @@ static void keys_directory(const struct chassis_settings *settings, void *data,
     }
 }
 
+static int validate(struct chassis *c, void *data, struct chassis_error *err)
+{
+    const char *keys = draco_identity.options.directory;
+    if (start_verifier(&draco_identity, err) != 0) {
+        return err->code;
+    }
+    if (keys[0] == '\0' || access(keys, F_OK) != 0) {
+        return chassis_runtime_validate_file(c, "draco.keys", keys, err);
+    }
+    struct draco_keys *opened; /* as in a cluster, where no first key is made */
+    if (draco_keys_open(keys, false, &opened, err) != 0) {
+        return chassis_error_wrap(err, "draco.keys");
+    }
+    draco_keys_close(opened);
+    return 0;
+}
+
 static int start(struct chassis *c, void *data, struct chassis_error *err)
 {
     struct draco_identity *self = &draco_identity;
     char directory[PATH_MAX];
-    self->chassis = c;
     self->settings = chassis_runtime_settings(c);
     self->consensus = chassis_consensus(c);
     keys_directory(self->settings, NULL, directory);
@@ -164,7 +182,10 @@ static bool ready(void *data)
 
 void draco_identity_setup(struct chassis *c, struct replica *replica)
 {
+    draco_identity.chassis = c;
     chassis_with_config(c, draco_identity_table, &draco_identity.options);
+    chassis_runtime_with_validator(
+        c, (struct chassis_validator){.validate = validate, .dry_run = true});
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .stop = stop});
     chassis_runtime_with_shared_file(c, "keys", keys_directory, NULL);
     chassis_runtime_with_closer(c, close_keys, NULL);

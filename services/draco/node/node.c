@@ -8,6 +8,7 @@
 #include "draco/node/metrics.h"
 #include "draco/objects/objects.h"
 #include "runtime/runtime.h"
+#include "runtime/validate.h"
 
 enum { BOOT_MS = 20, UPKEEP_MS = 1000, UPKEEPS_PER_TOKEN_SAMPLE = 10 };
 
@@ -111,6 +112,13 @@ static int set_public_url(struct draco *d, const char *url, struct chassis_error
     return 0;
 }
 
+static int configure(struct chassis *c, void *data, struct chassis_error *err)
+{
+    return options.public_url != NULL && options.public_url[0] != '\0'
+               ? set_public_url(data, options.public_url, err)
+               : 0;
+}
+
 static int start(struct chassis *c, void *data, struct chassis_error *err)
 {
     struct draco *d = data;
@@ -120,9 +128,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     draco_index_init(&d->taker_groups);
     draco_leader_init(&d->leader, &d->replica);
     draco_changes_init(&d->changes, &d->replica);
-    return options.public_url != NULL && options.public_url[0] != '\0'
-               ? set_public_url(d, options.public_url, err)
-               : 0;
+    return 0;
 }
 
 static void stop(struct chassis *c, void *data)
@@ -150,5 +156,6 @@ void draco_node_init(struct draco *d, const struct replica_schema *schema)
 
 void draco_node_setup(struct chassis *c, struct draco *d)
 {
+    chassis_runtime_with_validator(c, (struct chassis_validator){.validate = configure, .data = d});
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .stop = stop, .data = d});
 }

@@ -9,6 +9,7 @@
 #include "replica/store.h"
 #include "runtime/runtime.h"
 #include "os/files.h"
+#include "runtime/validate.h"
 
 enum { INLINE_SHARE = 16 }; /* outputs are inline while the store is filled to less than 1/16 */
 
@@ -208,13 +209,28 @@ bool objects_find_root(void)
     return (size_t)len < sizeof o->root;
 }
 
-static int open_directory(struct objects *o, struct chassis_error *err)
+static int validate_sharing(struct chassis *c, void *data, struct chassis_error *err)
 {
-    struct chassis_disk *disk = chassis_disk_posix();
+    const struct objects *o = &draco_objects;
     if (o->shared && !objects_is_set(o->directory)) {
         return chassis_error_set(err, CHASSIS_CONFIG,
                                  "draco.objects.shared needs draco.objects.directory");
     }
+    return 0;
+}
+
+static int validate_stores(struct chassis *c, void *data, struct chassis_error *err)
+{
+    if (chassis_runtime_validate_directory(c, "draco.objects.directory", draco_objects.directory,
+                                           err) != 0) {
+        return err->code;
+    }
+    return objects_stores_configure(err);
+}
+
+static int open_directory(struct objects *o, struct chassis_error *err)
+{
+    struct chassis_disk *disk = chassis_disk_posix();
     int rc = objects_find_root() ? disk->ops->mkdir(disk, o->root) : -ENAMETOOLONG;
     snprintf(o->partial, sizeof o->partial, "%s/.partial-%s", o->root, draco_objects_node());
     rc = rc == 0 ? chassis_os_remove_tree(o->partial) : rc; /* what a crash has left */
@@ -268,5 +284,8 @@ void draco_objects_setup(struct chassis *c, struct replica *replica)
     draco_objects.replica = replica;
     draco_objects.chassis = c;
     chassis_with_config(c, draco_objects_config, &draco_objects);
+    chassis_runtime_with_validator(c, (struct chassis_validator){.validate = validate_sharing});
+    chassis_runtime_with_validator(
+        c, (struct chassis_validator){.validate = validate_stores, .dry_run = true});
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .stop = stop});
 }

@@ -7,6 +7,7 @@
 #include "draco/objects/rule.h"
 #include "draco/objects/storage.h"
 #include "runtime/registered.h"
+#include "runtime/validate.h"
 
 /* clang-format off */
 #define KEYS(KEY) \
@@ -225,7 +226,11 @@ static int open_remote(struct objects_store *store, const struct settings *s,
                                  "%s.secret must be the name of a secret, not the key itself",
                                  s->section);
     }
-    if (chassis_secret(draco_objects.chassis, s->secret, &secret, err) != 0) {
+    int found = chassis_secret(draco_objects.chassis, s->secret, &secret, err);
+    if (found == CHASSIS_NOT_FOUND && chassis_runtime_may_lack_secrets(draco_objects.chassis)) {
+        chassis_error_clear(err);
+        chassis_buf_append_str(&secret, "none:AAAA"); /* so that the URL is still validated */
+    } else if (found != 0) {
         return chassis_error_wrap(err, "%s.secret", s->section);
     }
     const char *text = secret.len != 0 ? (const char *)secret.data : "";
@@ -266,7 +271,7 @@ static int add_store(const struct settings *s, struct chassis_error *err)
     if (store->directory != NULL && strlen(store->directory) >= sizeof draco_objects.root) {
         return chassis_error_set(err, CHASSIS_CONFIG, "%s: the path is too long", s->section);
     }
-    return store->directory != NULL ? draco_io_add_threads("store", &store->threads, err) : 0;
+    return 0;
 }
 
 /* NULL if it is not set. */
@@ -369,7 +374,7 @@ static int add_rule(const char *text, struct chassis_error *err)
     return 0;
 }
 
-int objects_stores_open(struct chassis_error *err)
+int objects_stores_configure(struct chassis_error *err)
 {
     const struct settings of_providers[PROVIDER_RULES] = {
         {"s3", "draco.s3", OBJECTS_BUCKET, options.s3_url, NULL, options.s3_region,
@@ -401,6 +406,17 @@ int objects_stores_open(struct chassis_error *err)
             (struct draco_rule){.provider = provider,
                                 .store = chassis_view_str(all.stores[i].name),
                                 .store_provider = provider};
+    }
+    return rc;
+}
+
+int objects_stores_open(struct chassis_error *err)
+{
+    int rc = objects_stores_configure(err);
+    for (size_t i = 0; rc == 0 && i < all.n_stores; i++) {
+        if (all.stores[i].directory != NULL) {
+            rc = draco_io_add_threads("store", &all.stores[i].threads, err);
+        }
     }
     return rc;
 }

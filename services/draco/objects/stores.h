@@ -47,6 +47,8 @@ static inline bool objects_store_is_remote(const struct objects_store *store)
 
 /* stores.c */
 /* Reads the configuration and the secrets. CHASSIS_CONFIG. */
+int objects_stores_configure(struct chassis_error *err);
+/* Does that, and starts the threads of the stores. */
 int objects_stores_open(struct chassis_error *err);
 /* Without Draco's own. */
 struct objects_store *objects_stores(size_t *ret_n);

@@ -7,6 +7,7 @@
 #include "drasi/resources/resources.h"
 #include "os/os.h"
 #include "runtime/runtime.h"
+#include "runtime/validate.h"
 #include "verifier/verifier.h"
 
 /* Consensus shares the loop, so listeners give it back after this long. */
@@ -181,8 +182,9 @@ static void every_second(struct chassis_timer *timer)
 }
 
 /* Only if drasi.auth says where the keys of tokens are. */
-static int start_verifier(struct drs_node *node, struct chassis *c, struct chassis_error *err)
+static int start_verifier(struct chassis *c, void *data, struct chassis_error *err)
 {
+    struct drs_node *node = data;
     const struct drs_options *o = &node->options;
     const struct chassis_verifier_options options = {
         .name = "drasi.auth",
@@ -204,9 +206,9 @@ static int start_verifier(struct drs_node *node, struct chassis *c, struct chass
 
 /* ---- life ---- */
 
-static int start(struct chassis *c, void *data, struct chassis_error *err)
+static int validate_options(struct chassis *c, void *data, struct chassis_error *err)
 {
-    struct drs_node *node = data;
+    const struct drs_node *node = data;
     if (drs_name_validate(node->options.container, err) != 0) {
         err->code = CHASSIS_CONFIG;
         return chassis_error_wrap(err, "drasi.container");
@@ -214,7 +216,13 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     if (drs_secret_hosts_validate(node->options.secret_hosts, err) != 0) {
         return chassis_error_wrap(err, "drasi.secret-hosts");
     }
-    if (start_verifier(node, c, err) != 0) {
+    return 0;
+}
+
+static int start(struct chassis *c, void *data, struct chassis_error *err)
+{
+    struct drs_node *node = data;
+    if (start_verifier(c, node, err) != 0) {
         return err->code;
     }
     chassis_runtime_add_metadata(c, "container", node->options.container);
@@ -274,6 +282,10 @@ void drs_node_init(struct drs_node *node)
 void drs_node_setup(struct drs_node *node, struct chassis *c)
 {
     chassis_with_config(c, drs_keys, &node->options);
+    chassis_runtime_with_validator(
+        c, (struct chassis_validator){.validate = validate_options, .data = node});
+    chassis_runtime_with_validator(
+        c, (struct chassis_validator){.validate = start_verifier, .data = node, .dry_run = true});
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .stop = stop, .data = node});
     chassis_runtime_with_closer(c, close_works, node);
     chassis_runtime_with_closer(c, drs_supervisor_close, node);
