@@ -34,7 +34,8 @@ filter *broker_filter_of_type(struct chassis_arena *arena, const char *type)
 {
     size_t len = strlen(type);
     bool prefix =
-        (len != 0 && type[len - 1] == '*') || (len > 1 && strcmp(type + len - 2, ".>") == 0);
+        (len != 0 && type[len - 1] == '*') ||
+        (len > 1 && (strcmp(type + len - 2, ".>") == 0 || strcmp(type + len - 2, "/>") == 0));
     return len > (size_t)prefix
                ? broker_filter_of_attribute(arena, "type", chassis_view(type, len - prefix), prefix)
                : NULL;

@@ -127,6 +127,13 @@ static void set_class_stream(struct chassis_call *call, const SITE(SetClassStrea
         chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT, "the settings are missing");
         return;
     }
+    const struct cat_site_class *class = cat_centre_class(centre_of(call), req->name, NULL);
+    if (class != NULL && cat_stream_settings_discard_confirmed(req->settings) &&
+        cat_link_routes_have(&class->routes, req->settings->stream, false)) {
+        chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT,
+                          "discard-confirmed is for a stream that goes up");
+        return;
+    }
     SITE(StreamSettings) settings = *req->settings;
     struct cat_stream_config config = {.name = chassis_view_str(settings.stream)};
     settings.stream = UNCONST(""); /* the key has it */

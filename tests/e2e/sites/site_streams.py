@@ -44,4 +44,40 @@ def a_class_sets_the_rules_and_limits_of_its_streams(running):
     check(again["streams"] == [], "settings go with --reset, and with their stream")
 
 
-main(a_class_sets_the_rules_and_limits_of_its_streams)
+def confirmed_events_make_room_and_no_others(running):
+    centre = Centre(running)
+    centre.ask("sites", "class", "set", "shop", "--up", "readings", "--down", "commands")
+    check("discard-confirmed" in centre.ask(*STREAM, "--when-full=refuse-new").err, "refuse-new warns")
+    check("goes up" in dctl(centre.address, *STREAM[:-1], "commands", "--when-full=discard-confirmed").err,
+          "the centre confirms no commands")
+    check(not centre.ask(*STREAM, "--max-bytes=16KiB", "--when-full=discard-confirmed").err, "no warning")
+    site, sent = centre.site("a"), []
+    wait_for_stream(site, "readings", PATIENCE)
+    wait_for("the limit", lambda: "refuse" in site.ask("streams", "get", "readings").out, PATIENCE, 0.1)
+
+    def produce():
+        data = f"{len(sent)} {'x' * 3000}"
+        stored = dctl(site.address, "events", "produce", "-s", "readings", "-t", "t", data).code == 0
+        sent.extend([data] * stored)
+        return stored
+
+    def arrive():
+        wait_for("all", lambda: [e["data"] for e in events(centre, "readings")] == sent, PATIENCE, 0.1)
+    for _ in range(12):
+        wait_for("room", produce, PATIENCE, 0.1)
+    centre.catalyst.stop()
+    check(not all(produce() for _ in range(7)), "without the centre the stream refuses")
+    centre.catalyst.start(PATIENCE)
+    wait_for("room", produce, PATIENCE, 0.1)
+    site.ask("groups", "create", "readings/local")
+    while produce():
+        check(len(sent) < 40, "a local group keeps its events")
+        arrive()
+    arrive()
+    site.ask("groups", "delete", "readings/local")
+    wait_for("room without a further confirmation", produce, PATIENCE, 0.5)
+    arrive()
+    check(not centre.show("a")["lost"], "nothing is lost")
+
+
+main(a_class_sets_the_rules_and_limits_of_its_streams, confirmed_events_make_room_and_no_others)

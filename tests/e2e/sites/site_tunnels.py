@@ -13,7 +13,7 @@ import hosts
 hosts.enter_for_each_case()
 from catalysts import PATIENCE, SMALL, Catalysts, ask  # noqa: E402
 from e2e import ALL, check, dctl, main, processes, run, wait_for  # noqa: E402
-from sites import Centre, Site, blueprint_flags, events  # noqa: E402
+from sites import Centre, Site, blueprint_flags, events, findings_of  # noqa: E402
 from streams import wait_for_stream  # noqa: E402
 from uplink import CENTRE, Uplink, enter_internet  # noqa: E402
 
@@ -191,19 +191,57 @@ def frozen_callers_lose_their_tunnels(running):
             client.kill()
 
 
+def mistakes_in_optional_parts_leave_the_tunnel_up(running):
+    hosts.shell("ip link set lo up")
+    centre, config = Centre(running), Path(running.directory("config"), "site.yaml")
+    centre.ask(*CLASS)
+    site, target = centre.site("a", flags=[f"--config={config}"], start=False), echo_target()
+    node = site.catalyst
+    rounds = [  # each line, and what the site says of it
+        {"catalyst.mqtt: {url: 'mqtt://127.0.0.1:1', subscribe: [a/#, a/b]}": "overlap"},
+        {"catalyst.mqtt: {url: 'mqtt://127.0.0.1:1', subscribe: [a], steam: b}": "mqtt.steam",
+         "catalyst.devices.port: many": "devices.port", "service.tracing.url: collector": "tracing.url"},
+        {f"catalyst.devices.port: {node.ports['rpc']}": "is also", "catalyst.push.origin: a b": "origin",
+         "catalyst.engines.nats.user: u": "engines.nats", "catalyst.site.callable: ['*/Speak']": "callable",
+         "secrets.files.url: file:///missing": "secrets.files", "service.check.probe: ping": "probe"}]
+    for mistakes in rounds:
+        config.write_text("\n".join([*mistakes, f"catalyst.site.reachable: [ssh, '{target}']"]))
+        check(run([*node.argv(), "--check-config"]).code == 2, "--check-config refuses")
+        node.start(PATIENCE)
+        centre.until("a", "is reported", lambda s: "settings" in findings_of(s).get("unhealthy", ""))
+        wait_for("the tunnel", lambda: echoes(centre.address), PATIENCE, 0.1)
+        said = site.readiness() + node.output().rpartition("starting without")[2]
+        check(all(word in said for word in mistakes.values()), site.readiness())
+        check(node.metric("catalyst_mqtt_connected") is None, "there is no bridge")
+        done = dctl(centre.address, "sites", "call", "a", "echo", "a.B/C")
+        check("does not list" in done.err, "a wrong entry allows no call")
+        node.stop()
+    config.write_text("catalyst.mqtt.steam: b\nservice.network.tls.kye: k")
+    check(run(node.argv()).code == 2, "a mistake in another part stops the start")
+
+    port = processes.free_port()
+    config.write_text(f"catalyst.devices.port: {port}")
+    with socketserver.TCPServer(("127.0.0.1", port), Echo):
+        node.start(PATIENCE)
+        centre.until("a", "a port in use", lambda s: "device_port" in findings_of(s).get("unhealthy", ""))
+    centre.until("a", "it is opened later", lambda s: s["health"] == "healthy")
+
+
 def scp_works_behind_nat_at_64_kbit_while_a_backlog_drains(running):
     enter_internet()
     line, home = running.add(Uplink("64kbit")), Path(running.directory("ssh"))
     centre = Centre(running, [f"--catalyst.sites.address={CENTRE}"])
     centre.ask(*CLASS)
-    text = centre.add("a")
+    text = centre.add("DE-7")
     (home / "passwd").write_text(f"root:x:0:0::{home}:/bin/sh\npi:x:1000:1000::{home}:/bin/sh\n")
     (home / "log").write_text("a line of the log\n" * 100)
     hosts.shell(f"mount -n --bind {home}/passwd /etc/passwd; ssh-keygen -qt ed25519 -N '' -f {home}/key")
     (home / "sshd").write_text(f"ListenAddress 127.0.0.1:2022\nHostKey {home}/key\nStrictModes no\n"
                                f"AuthorizedKeysFile {home}/key.pub\nPidFile none\n")
+    guide = Path(processes.SOURCE, "docs/guide/sites.md").read_text("utf-8")
+    recipe = guide.split("ProxyCommand ")[1].split(" --context")[0]
     (home / "ssh").write_text(
-        f"Host *.site\nProxyCommand {processes.BIN}/dctl sites connect %h ssh --endpoint {centre.address}\n"
+        f"Host *.site\nProxyCommand {processes.BIN}/{recipe} --endpoint {centre.address}\n"
         f"User pi\nIdentityFile {home}/key\nIdentityAgent none\nStrictHostKeyChecking no\nBatchMode yes\n")
     with line.board:
         sshd = running.add(processes.Server(["unshare", "--map-user=1000", "--map-group=1000",
@@ -213,15 +251,16 @@ def scp_works_behind_nat_at_64_kbit_while_a_backlog_drains(running):
         site.ask("events", "produce", "-q", "--stream", "readings", "--type", "t", "-n", "40000",
                  '{"celsius":4}')
     wait_for("sshd", lambda: "listening" in sshd.tail())
-    centre.until("a", "the drain", lambda s: s["flows"][0]["stored"])
-    done = run(["scp", "-OF", f"{home}/ssh", "a.site:log", f"{home}/copy"], seconds=150)
+    centre.until("DE-7", "the drain", lambda s: s["flows"][0]["stored"])
+    done = run(["scp", "-OF", f"{home}/ssh", "DE-7.site:log", f"{home}/copy"], seconds=150)
     check(done.code == 0 and (home / "copy").read_text() == (home / "log").read_text(), f"scp {done.err}")
-    check(centre.show("a")["flows"][0]["stored"] < 40000, "it has not waited for the backlog")
+    check(centre.show("DE-7")["flows"][0]["stored"] < 40000, "it has not waited for the backlog")
 
 
 main(only_named_targets_are_reached_and_a_stalled_reader_delays_nothing,
      a_follower_relays_and_a_change_of_leader_ends_the_tunnel,
      tunnels_work_on_full_disks_and_settings_wait_for_room,
      a_site_with_a_damaged_journal_is_reported_and_reached,
+     mistakes_in_optional_parts_leave_the_tunnel_up,
      scp_works_behind_nat_at_64_kbit_while_a_backlog_drains,
      *[frozen_callers_lose_their_tunnels] * ALL)

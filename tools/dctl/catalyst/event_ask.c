@@ -44,7 +44,7 @@ static filter *filter_new(struct dctl *d)
     return f;
 }
 
-/* "a" matches exactly, "a*" a prefix, "*a" a suffix. */
+/* "a" matches exactly, "a*", "a.>" and "a/>" a prefix, "*a" a suffix. */
 static filter *attribute_filter(struct dctl *d, const char *name, const char *text)
 {
     filter *f = filter_new(d);
@@ -58,7 +58,8 @@ static filter *attribute_filter(struct dctl *d, const char *name, const char *te
     a->n_values = 1;
     v->key = chassis_arena_strdup(&d->arena, name);
     f->exact = a; /* exact, prefix and suffix share this union member */
-    if (len > 1 && (text[len - 1] == '*' || strcmp(text + len - 2, ".>") == 0)) {
+    if (len > 1 && (text[len - 1] == '*' || strcmp(text + len - 2, ".>") == 0 ||
+                    strcmp(text + len - 2, "/>") == 0)) {
         f->dialect_case = DRAFT__EVENTS__V1__FILTER__DIALECT_PREFIX;
         v->value = chassis_arena_strndup(&d->arena, text, len - 1);
     } else if (len > 1 && text[0] == '*') {

@@ -7,7 +7,6 @@
 #include "base/hex.h"
 #include "catalyst/sites.h"
 #include "catalyst/sites/file.h"
-#include "catalyst/streams.h"
 #include "cli/value.h"
 #include "member/member.h"
 #include "os/disk.h"
@@ -508,6 +507,7 @@ static int cmd_call(struct dctl *d, int argc, char **argv, struct chassis_error 
 }
 
 /* clang-format off */
+static const char *const when_full[] = {"discard-old", "discard-confirmed", "refuse-new", NULL};
 static const struct dctl_option class_options[] = {
     {"up", 0, DCTL_STRING, "STREAM", "Copy this stream from each site to the centre.", NULL, true},
     {"down", 0, DCTL_STRING, "STREAM",
@@ -520,7 +520,7 @@ static const struct dctl_option class_options[] = {
     {"max-age", 0, DCTL_DURATION, "TIME", "With stream: older events go.", NULL, false},
     {"max-bytes", 0, DCTL_SIZE, "SIZE", "With stream: of all its events.", NULL, false},
     {"max-events", 0, DCTL_NUMBER, "COUNT", "With stream: of all its events.", NULL, false},
-    {"when-full", 0, DCTL_CHOICE, "WHAT", "With stream: discard-old or refuse-new.", streams_when_full, false},
+    {"when-full", 0, DCTL_CHOICE, "WHAT", "With stream: discard-old, discard-confirmed or refuse-new.", when_full, false},
     {"reset", 0, DCTL_FLAG, NULL, "With stream: forget the earlier settings. Sites keep what they have.", NULL, false},
     {"yes", 0, DCTL_FLAG, NULL, "Do not ask on a terminal.", NULL, false},
     {0},
@@ -574,7 +574,7 @@ const struct dctl_command dctl_sites_commands[] = {
      "The site lists what may be called in catalyst.site.callable. A call is never repeated.", 3, 3,
      call_options, cmd_call},
     {"sites connect", "NAME TARGET", "Join standard input and output to a port at a site.",
-     "ssh -o 'ProxyCommand dctl sites connect %h ssh' shop-7.site\n"
+     "ssh -o 'ProxyCommand dctl sites connect %n ssh' shop-7.site\n"
      "The site lists its targets in catalyst.site.reachable.", 2, 2, NULL, sites_cmd_connect},
     {0},
 };

@@ -1,4 +1,6 @@
 /* dctl sites class stream. */
+#include <stdio.h>
+
 #include "catalyst/sites.h"
 #include "catalyst/streams.h"
 
@@ -62,6 +64,13 @@ int sites_set_stream(struct dctl *d, const SITE(SiteClass) * class, char *stream
     req.settings = &settings;
     if (sites_has_stream_options(d) && DCTL_READ(d, sites_set_class_stream, &req, &res, err) != 0) {
         return dctl_code_of(err);
+    }
+    if (strcmp(settings.when_full, "refuse-new") == 0 && settings.age_max_ms == 0) {
+        fprintf(stderr,
+                "dctl: warning: once '%s' is full at a site, it refuses events until it is purged "
+                "there: "
+                "give --max-age, or --when-full discard-confirmed if it goes up\n",
+                stream);
     }
     return dctl_print_message(d, &settings);
 }

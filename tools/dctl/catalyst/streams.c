@@ -11,7 +11,7 @@ typedef Draft__Events__V1__Selection selection;
 enum { TAKES_MAX = 64, PAGE = 500 };
 
 static const char *const durabilities[] = {"fsync", "interval", "memory", NULL};
-const char *const streams_when_full[] = {"discard-old", "refuse-new", NULL};
+static const char *const streams_when_full[] = {"discard-old", "refuse-new", NULL};
 
 /* "type=order.*,source=/shop": a rule, or CHASSIS_INVALID_ARGUMENT. */
 static int parse_rule(struct dctl *d, const char *text, selection *rule)

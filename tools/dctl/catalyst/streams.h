@@ -4,7 +4,6 @@
 
 #include "catalyst/event.h"
 
-extern const char *const streams_when_full[];
 /* Replaces the rules if --take is given. Returns 0 or the exit code. */
 int streams_take_rules(struct dctl *d, Draft__Events__V1__StreamConfig *config);
 

@@ -144,10 +144,17 @@ void cat_reports_start(struct cat_own_site *s);
 void cat_reports_stop(struct cat_own_site *s);
 
 /* trim.c */
-void cat_own_site_trim(void *site, const struct cat_stream_info *stream, uint64_t confirmed);
+void cat_own_site_trim(struct cat_own_site *s, const struct cat_stream_info *stream,
+                       uint64_t confirmed);
+/* For discard-confirmed. `periodic` also frees a little, if a large event may be waiting for that. */
+void cat_own_site_make_room(struct cat_own_site *s, const struct cat_stream_info *stream,
+                            uint64_t confirmed, bool periodic);
 
 /* streams.c */
 void cat_class_streams_add(void *site, struct chassis_view stream, struct chassis_view settings);
+/* The link's callback: the centre has the events up to `confirmed`. */
+void cat_class_streams_confirmed(void *site, const struct cat_stream_info *stream,
+                                 uint64_t confirmed);
 void cat_class_streams_stop(struct cat_own_site *s);
 
 /* tunnels.c */

@@ -122,7 +122,7 @@ static int open_links(struct cat_own_site *s, struct chassis_error *err)
     static const struct cat_links_ops ops = {.up = on_up,
                                              .down = on_down,
                                              .message = on_message,
-                                             .confirmed = cat_own_site_trim,
+                                             .confirmed = cat_class_streams_confirmed,
                                              .tunnel = cat_tunnels_accept,
                                              .settings = cat_class_streams_add};
     bool has_boot_id = chassis_os_boot_id(s->boot_id) == 0;

@@ -1,4 +1,5 @@
-/* Gives the site's streams the settings of its class, once on each link. */
+/* Gives the site's streams the settings of its class, once on each link. While the link is up, it
+ * also makes room in those with discard-confirmed. */
 #include "catalyst/sites/site/streams.h"
 
 #include <inttypes.h>
@@ -14,11 +15,16 @@ enum { SOON_MS = 100, RETRY_MS = 10000, QUICK_ROUNDS = 50, DISK_TENTHS = 5, BYTE
 struct cat_class_streams {
     struct cat_own_site *site;
     struct chassis_arena arena;
-    struct chassis_timer timer;
+    struct chassis_timer timer, room;
     SITE(StreamSettings) * list[CAT_LINK_ROUTES_MAX];
     unsigned n, rounds;
     struct chassis_error failure, lowered;
 };
+
+bool cat_stream_settings_discard_confirmed(const SITE(StreamSettings) * settings)
+{
+    return strcmp(settings->when_full, "discard-confirmed") == 0;
+}
 
 int cat_stream_settings_apply(const SITE(StreamSettings) * settings,
                               struct cat_selection rules[CAT_SELECTIONS_MAX],
@@ -46,11 +52,12 @@ int cat_stream_settings_apply(const SITE(StreamSettings) * settings,
         settings->_events_max_case != 0 ? settings->events_max : config->events_max;
     if (strcmp(settings->when_full, "discard-old") == 0) {
         config->when_full = CAT_DISCARD_OLD;
-    } else if (strcmp(settings->when_full, "refuse-new") == 0) {
+    } else if (strcmp(settings->when_full, "refuse-new") == 0 ||
+               cat_stream_settings_discard_confirmed(settings)) {
         config->when_full = CAT_REFUSE_NEW;
     } else if (settings->when_full[0] != '\0') {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                 "when_full is discard-old or refuse-new");
+                                 "when_full is discard-old, discard-confirmed or refuse-new");
     }
     return cat_stream_validate(config, err);
 }
@@ -140,6 +147,52 @@ static void on_timer(struct chassis_timer *timer)
     }
 }
 
+static bool discards_confirmed(const struct cat_class_streams *all, struct chassis_view stream)
+{
+    for (unsigned i = 0; i < all->n; i++) {
+        if (chassis_view_is(stream, all->list[i]->stream)) {
+            return cat_stream_settings_discard_confirmed(all->list[i]);
+        }
+    }
+    return false;
+}
+
+/* A full stream gets no further confirmation, and a consumer group may catch up after the last. */
+static void make_room(struct chassis_timer *timer)
+{
+    struct cat_class_streams *all = chassis_container_of(timer, struct cat_class_streams, room);
+    struct cat_own_site *s = all->site;
+    struct cat_link_status link;
+    struct cat_stream_info info;
+    bool needed = false;
+    cat_links_status(s->links, CAT_LINK_CENTRE, &link);
+    for (uint32_t i = 0; i < link.n_streams; i++) {
+        struct chassis_view name = chassis_view_str(link.streams[i].route.stream);
+        if (!link.streams[i].route.up || !discards_confirmed(all, name)) {
+            continue;
+        }
+        needed = true;
+        if (cat_stream_get(s->options.broker, name, &info, NULL) == 0) {
+            cat_own_site_make_room(s, &info,
+                                   info.log.readable - cat_links_unsettled(s->links, name), true);
+        }
+    }
+    if (needed) {
+        chassis_post_after(s->loop, timer, RETRY_MS * CHASSIS_NS_PER_MS);
+    }
+}
+
+void cat_class_streams_confirmed(void *site, const struct cat_stream_info *stream,
+                                 uint64_t confirmed)
+{
+    struct cat_own_site *s = site;
+    if (s->class_streams != NULL && discards_confirmed(s->class_streams, stream->config.name)) {
+        cat_own_site_make_room(s, stream, confirmed, false);
+    } else {
+        cat_own_site_trim(s, stream, confirmed);
+    }
+}
+
 void cat_class_streams_add(void *site, struct chassis_view stream, struct chassis_view settings)
 {
     struct cat_own_site *s = site;
@@ -147,9 +200,10 @@ void cat_class_streams_add(void *site, struct chassis_view stream, struct chassi
     void *message = NULL;
     if (all == NULL) {
         all = s->class_streams = chassis_base_alloc(sizeof *all);
-        *all = (struct cat_class_streams){.site = s, .timer.run = on_timer};
+        *all = (struct cat_class_streams){.site = s, .timer.run = on_timer, .room.run = make_room};
         chassis_arena_init(&all->arena, NULL, 0, 0);
         chassis_post_after(s->loop, &all->timer, 0);
+        chassis_post_after(s->loop, &all->room, RETRY_MS * CHASSIS_NS_PER_MS);
     }
     if (all->n < CAT_LINK_ROUTES_MAX &&
         chassis_decode(&draft__site__v1__stream_settings__descriptor, settings, &all->arena,
@@ -172,6 +226,7 @@ void cat_class_streams_stop(struct cat_own_site *s)
 {
     if (s->class_streams != NULL) {
         chassis_cancel(s->loop, &s->class_streams->timer);
+        chassis_cancel(s->loop, &s->class_streams->room);
         chassis_arena_fini(&s->class_streams->arena);
         free(s->class_streams);
         s->class_streams = NULL;

@@ -9,5 +9,6 @@
 int cat_stream_settings_apply(const Draft__Site__V1__StreamSettings *settings,
                               struct cat_selection rules[CAT_SELECTIONS_MAX],
                               struct cat_stream_config *config, struct chassis_error *err);
+bool cat_stream_settings_discard_confirmed(const Draft__Site__V1__StreamSettings *settings);
 
 #endif
