@@ -6,12 +6,15 @@
 #include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include <mosquitto.h>
+#if LIBMOSQUITTO_VERSION_NUMBER < 2001000 /* from 2.1 on, mosquitto.h has these definitions */
 #include <mqtt_protocol.h>
+#endif
 
 #include "os/os.h"
 
@@ -42,12 +45,16 @@ static void on_log(struct mosquitto *mosq, void *data, int level, const char *te
     }
 }
 
-static void on_connect(struct mosquitto *mosq, void *data, int code, int flags)
+static void on_connect(struct mosquitto *mosq, void *data, int code, int flags,
+                       const mosquitto_property *properties)
 {
     struct mqtt_client *m = data;
     m->accepted = code == 0;
     m->refused = code != 0 && code != MQTT_RC_UNSUPPORTED_PROTOCOL_VERSION;
     m->has_session = (flags & 1) != 0;
+    m->retain_available = 1;
+    mosquitto_property_read_byte(properties, MQTT_PROP_RETAIN_AVAILABLE, &m->retain_available,
+                                 false);
     m->until_ms = 0;
     if (!m->accepted) {
         chassis_error_set(&m->error, CHASSIS_UNAUTHENTICATED, "MQTT: %s",
@@ -98,6 +105,7 @@ static void on_publish(struct mosquitto *mosq, void *data, int id, int code,
 {
     struct mqtt_client *m = data;
     m->published = true;
+    m->no_subscriber = code == MQTT_RC_NO_MATCHING_SUBSCRIBERS;
     m->denial = code >= FAILURE_MIN ? mosquitto_reason_string(code) : NULL;
     m->denial_may_pass = code == MQTT_RC_QUOTA_EXCEEDED || code == MQTT_RC_UNSPECIFIED ||
                          code == MQTT_RC_IMPLEMENTATION_SPECIFIC ||
@@ -105,17 +113,24 @@ static void on_publish(struct mosquitto *mosq, void *data, int id, int code,
     m->until_ms = 0;
 }
 
-static void on_message(struct mosquitto *mosq, void *data, const struct mosquitto_message *message)
+static void on_message(struct mosquitto *mosq, void *data, const struct mosquitto_message *message,
+                       const mosquitto_property *properties)
 {
     struct mqtt_client *m = data;
     size_t len = MIN((size_t)message->payloadlen, MQTT_PAYLOAD_MAX + 1);
+    char *content_type = NULL;
+    mosquitto_property_read_string(properties, MQTT_PROP_CONTENT_TYPE, &content_type, false);
     const struct mqtt_message copy = {
         chassis_arena_copy(&m->arena, chassis_view_str(message->topic)),
         chassis_arena_copy(&m->arena, chassis_view(message->payload, len)),
-        message->qos != 0 ? (uint16_t)message->mid : 0, message->retain, m->resent};
+        message->qos != 0 ? (uint16_t)message->mid : 0,
+        message->retain,
+        m->resent,
+        chassis_arena_copy(&m->arena, chassis_view_str(content_type != NULL ? content_type : ""))};
+    free(content_type);
     chassis_buf_append(&m->received, &copy, sizeof copy);
     m->messages = (struct mqtt_message *)(void *)(m->received.data + m->received.len) - ++m->n;
-    m->bytes += len;
+    m->bytes += len + copy.content_type.len;
 }
 
 /* Of a call of the library, which has just returned. */
@@ -217,10 +232,10 @@ static int open_from(struct mqtt_client *m, const struct mqtt_options *o, const 
     mosquitto_threaded_set(m->mosq, true); /* so it queues what it has to send */
     mosquitto_int_option(m->mosq, MOSQ_OPT_TCP_NODELAY, 1);
     mosquitto_log_callback_set(m->mosq, on_log);
-    mosquitto_connect_with_flags_callback_set(m->mosq, on_connect);
+    mosquitto_connect_v5_callback_set(m->mosq, on_connect);
     mosquitto_subscribe_callback_set(m->mosq, on_subscribe);
     mosquitto_unsubscribe_callback_set(m->mosq, on_unsubscribe);
-    mosquitto_message_callback_set(m->mosq, on_message);
+    mosquitto_message_v5_callback_set(m->mosq, on_message);
     mosquitto_publish_v5_callback_set(m->mosq, on_publish);
     mosquitto_disconnect_callback_set(m->mosq, on_disconnect);
     if (o->version_5) {
@@ -314,14 +329,35 @@ int mqtt_unsubscribe(struct mqtt_client *m, const char *filter, struct chassis_e
     return outcome(m, mosquitto_unsubscribe(m->mosq, NULL, filter), err);
 }
 
-int mqtt_publish(struct mqtt_client *m, const char *topic, struct chassis_view payload,
-                 struct chassis_error *err)
+/* Returns the library's code. The library would clear the flag RETAIN if the broker lacks it. */
+static int queue_publication(struct mqtt_client *m, const struct mqtt_publication *p)
 {
-    int code = mosquitto_publish(m->mosq, NULL, topic, (int)payload.len, payload.data, 1, false);
-    m->published = code == MOSQ_ERR_OVERSIZE_PACKET || code == MOSQ_ERR_QOS_NOT_SUPPORTED;
+    mosquitto_property *properties = NULL;
+    if (p->retain && m->retain_available == 0) {
+        return MOSQ_ERR_RETAIN_NOT_SUPPORTED;
+    }
+    if (m->options.version_5 && p->expiry_s != 0) {
+        mosquitto_property_add_int32(&properties, MQTT_PROP_MESSAGE_EXPIRY_INTERVAL, p->expiry_s);
+    }
+    if (m->options.version_5 && p->content_type != NULL) {
+        mosquitto_property_add_string(&properties, MQTT_PROP_CONTENT_TYPE, p->content_type);
+    }
+    int code = mosquitto_publish_v5(m->mosq, NULL, p->topic, (int)p->payload.len, p->payload.data,
+                                    1, p->retain, properties);
+    mosquitto_property_free_all(&properties);
+    return code;
+}
+
+int mqtt_publish(struct mqtt_client *m, const struct mqtt_publication *p, struct chassis_error *err)
+{
+    int code = queue_publication(m, p);
+    m->published = code == MOSQ_ERR_OVERSIZE_PACKET || code == MOSQ_ERR_QOS_NOT_SUPPORTED ||
+                   code == MOSQ_ERR_RETAIN_NOT_SUPPORTED;
     if (m->published) { /* the broker has named these limits at the login */
-        m->denial = mosquitto_strerror(code);
-        m->denial_may_pass = false;
+        m->denial = code == MOSQ_ERR_RETAIN_NOT_SUPPORTED
+                        ? mosquitto_reason_string(MQTT_RC_RETAIN_NOT_SUPPORTED)
+                        : mosquitto_strerror(code);
+        m->denial_may_pass = m->no_subscriber = false;
         return 0;
     }
     await_answer(m);

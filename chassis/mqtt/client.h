@@ -17,7 +17,17 @@ struct mqtt_message {
     struct chassis_view topic, payload;
     uint16_t packet_id; /* 0: it has QoS 0 */
     bool retained;
-    bool resent; /* it has the flag DUP */
+    bool resent;                      /* it has the flag DUP */
+    struct chassis_view content_type; /* of MQTT 5; empty = none */
+};
+
+struct mqtt_publication {
+    const char *topic;
+    struct chassis_view payload;
+    bool retain;
+    /* MQTT 3.1.1 lacks these two. */
+    const char *content_type; /* NULL = none */
+    uint32_t expiry_s;        /* 0 = never */
 };
 
 struct mqtt_options {
@@ -41,6 +51,7 @@ struct mqtt_client {
     bool qos_0;         /* the broker has granted no more, although QoS 1 was asked for */
     const char *denial; /* with `published`: why the broker has refused the message; else NULL */
     bool denial_may_pass;
+    bool no_subscriber; /* with `published`: the broker has accepted the message for nobody */
     /* Received since mqtt_clear. */
     struct mqtt_message *messages;
     size_t n, bytes;
@@ -52,6 +63,7 @@ struct mqtt_client {
     struct mosquitto *mosq;
     uint64_t until_ms; /* for the answer that is awaited */
     int echo_id;
+    uint8_t retain_available;
     bool resent; /* of the message that is being read */
     struct chassis_error error;
 };
@@ -66,7 +78,7 @@ int mqtt_subscribe(struct mqtt_client *m, const char *const *filters, size_t n,
                    struct chassis_error *err);
 int mqtt_unsubscribe(struct mqtt_client *m, const char *filter, struct chassis_error *err);
 /* With QoS 1, one at a time. `published` is set when the broker has answered. */
-int mqtt_publish(struct mqtt_client *m, const char *topic, struct chassis_view payload,
+int mqtt_publish(struct mqtt_client *m, const struct mqtt_publication *p,
                  struct chassis_error *err);
 /* `echoed` is set when the broker has answered. What it had to send at once has come by then. */
 int mqtt_echo(struct mqtt_client *m, struct chassis_error *err);

@@ -57,6 +57,16 @@ const char *cat_bridge_unshared(const char *filter)
     return slash != NULL ? slash + 1 : filter;
 }
 
+bool cat_bridge_is_command_topic(const struct cat_bridge *b, const char *topic)
+{
+    for (size_t i = 0; i < b->o->publish.n; i++) {
+        if (mqtt_matches(b->o->publish.items[i], topic)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Whether some topic fits both. One that begins with '$' fits no leading wildcard. */
 static bool overlap(const char *a, const char *b)
 {
@@ -77,6 +87,36 @@ static bool overlap(const char *a, const char *b)
     return true;
 }
 
+/* For filters that overlap: whether `outer` has a wildcard wherever `inner` has one. */
+static bool covers(const char *outer, const char *inner)
+{
+    while (outer[0] != '#' && strcmp(outer, "+/#") != 0 && inner[0] != '\0') {
+        if (inner[0] == '#' || (inner[0] == '+' && outer[0] != '+')) {
+            return false;
+        }
+        outer += strcspn(outer, "/");
+        inner += strcspn(inner, "/");
+        outer += outer[0] == '/';
+        inner += inner[0] == '/';
+    }
+    return true;
+}
+
+/* The broker counts the bridge itself as a subscriber of such commands. */
+static void warn_of_overlaps(const struct cat_mqtt_options *o)
+{
+    for (size_t i = 0; o->retry_ms != 0 && i < o->publish.n; i++) {
+        for (size_t k = 0; k < o->subscribe.n; k++) {
+            if (overlap(o->publish.items[i], cat_bridge_unshared(o->subscribe.items[k]))) {
+                chassis_log_warn(o->log,
+                                 "filters overlap, so a command to an absent device is not retried",
+                                 chassis_f_str("subscribe", o->subscribe.items[k]),
+                                 chassis_f_str("publish", o->publish.items[i]));
+            }
+        }
+    }
+}
+
 static int check_filters(const struct cat_mqtt_options *o, struct chassis_error *err)
 {
     size_t n_in = o->subscribe.n;
@@ -87,12 +127,21 @@ static int check_filters(const struct cat_mqtt_options *o, struct chassis_error 
                                      filter);
         }
         for (size_t k = 0; k < i && k < n_in; k++) {
-            if (overlap(cat_bridge_unshared(filter), cat_bridge_unshared(o->subscribe.items[k]))) {
+            const char *earlier = o->subscribe.items[k];
+            if (!overlap(cat_bridge_unshared(filter), cat_bridge_unshared(earlier))) {
+                continue;
+            }
+            if (i < n_in) {
                 return chassis_error_set(err, CHASSIS_CONFIG,
-                                         "catalyst.mqtt: '%s' and '%s' overlap, so %s", filter,
-                                         o->subscribe.items[k],
-                                         i < n_in ? "a broker may send messages twice"
-                                                  : "commands would come back as messages");
+                                         "catalyst.mqtt.subscribe: '%s' and '%s' overlap, so a "
+                                         "broker may send messages twice",
+                                         filter, earlier);
+            }
+            if (covers(filter, cat_bridge_unshared(earlier))) {
+                return chassis_error_set(err, CHASSIS_CONFIG,
+                                         "catalyst.mqtt.publish: '%s' covers '%s', whose messages "
+                                         "would all be ignored as commands",
+                                         filter, earlier);
             }
         }
     }
@@ -119,7 +168,17 @@ static const char *problem(struct cat_bridge *b)
     if (is_recent(b, b->row.doubt_ns, WARNING_NS)) {
         return cat_mqtt_doubts[b->row.doubt];
     }
-    return b->row.qos_0 ? "the broker grants only QoS 0, so it keeps no message for Catalyst"
+    if (is_recent(b, b->skipped_ns, WARNING_NS)) {
+        return b->skipped_text;
+    }
+    if (b->o->allows_qos_0) {
+        return NULL;
+    }
+    if (b->row.qos_0) {
+        return "the broker grants only QoS 0, so it keeps no message for Catalyst";
+    }
+    return b->got_qos_0 ? "messages arrive with QoS 0, so a restart of Catalyst loses some: give "
+                          "Mosquitto upgrade_outgoing_qos true, or set catalyst.mqtt.allow-qos-0"
                         : NULL;
 }
 
@@ -190,6 +249,7 @@ static int bridge_open(const struct cat_mqtt_options *options, struct cat_bridge
         bridge_free(b);
         return rc;
     }
+    warn_of_overlaps(options);
     chassis_os_post_call(b->thread, run_thread, b);
     *ret_bridge = b;
     return 0;

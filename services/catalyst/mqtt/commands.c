@@ -2,14 +2,40 @@
  *
  * The bridge is a member of its consumer group only while it is connected. So commands wait and expire
  * in their stream, and an outage uses up no deliveries.
+ *
+ * A command that finds no subscriber is deferred, which uses up none either. Its time for retries runs
+ * from when it could first have been sent. So those that wait behind it do not add theirs to it.
  */
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "catalyst/mqtt/internal.h"
+#include "os/os.h"
 
 #define GROUP chassis_view_str("draft.mqtt")
 
+enum { RETRY_MIN_MS = 500, RETRY_MAX_MS = 10000 };
+
 /* ---- on the loop ---- */
+
+/* Reads the command's times here, because the clock belongs to the loop. */
+static void read_times(struct cat_bridge *b, const struct cat_log_event *stored)
+{
+    struct cat_clock *clock = cat_broker_clock(b->o->broker);
+    struct cat_event event;
+    b->expiry_ns = 0;
+    if (cat_event_parse(stored->bytes, &event, NULL) != 0) {
+        return;
+    }
+    int64_t stored_ns = cat_clock_stored(clock, stored),
+            due_ns = cat_clock_due(clock, stored, &event);
+    int64_t expiry_ns = cat_clock_expiry(clock, &event), now_ns = cat_clock_settled(clock);
+    b->waiting_since_ns = MAX(b->joined_ns, MAX(stored_ns, due_ns));
+    if (expiry_ns != INT64_MAX) {
+        b->expiry_ns =
+            chassis_os_monotonic_ns() + (uint64_t)MAX(expiry_ns, now_ns) - (uint64_t)now_ns;
+    }
+}
 
 static void on_deliver(void *bridge, const struct cat_log_event *stored, uint32_t attempt)
 {
@@ -17,6 +43,7 @@ static void on_deliver(void *bridge, const struct cat_log_event *stored, uint32_
     chassis_buf_clear(&b->command);
     chassis_buf_append_view(&b->command, stored->bytes);
     b->answer = (struct cat_answer){.sequence = stored->sequence, .kind = CAT_ACK};
+    read_times(b, stored);
     b->has_command = true;
 }
 
@@ -60,6 +87,7 @@ static void join_group(struct cat_bridge *b)
     struct chassis_error err = {0};
     int rc = cat_member_join(b->o->groups, &options, &b->member, &(uint64_t){0}, &err);
     if (rc == 0) {
+        b->joined_ns = cat_clock_now(cat_broker_clock(b->o->broker));
         cat_member_credit(b->member, 1);
     }
     cat_bridge_end_step(b, rc, &err);
@@ -67,8 +95,6 @@ static void join_group(struct cat_bridge *b)
 
 static void settle(struct cat_bridge *b)
 {
-    chassis_counter_add(b->answer.kind == CAT_ACK ? b->o->published : b->o->denied,
-                        b->command_sent);
     b->has_command = b->command_sent = false;
     if (b->member != NULL) {
         cat_member_answer(b->member, &b->answer);
@@ -77,12 +103,34 @@ static void settle(struct cat_bridge *b)
     cat_bridge_end_step(b, 0, NULL);
 }
 
+/* Answers with a retry, or with a dead letter once there is no hope or no time left. */
+static void answer_failure(struct cat_bridge *b, bool may_pass)
+{
+    int64_t waited_ms = (cat_clock_now(cat_broker_clock(b->o->broker)) - b->waiting_since_ns) /
+                        (int64_t)CHASSIS_NS_PER_MS;
+    b->answer.reason = chassis_view_str(b->denial);
+    if (may_pass && waited_ms < (int64_t)b->o->retry_ms) {
+        b->answer.kind = CAT_DEFER;
+        b->answer.delay_ms = (uint32_t)MIN(MAX(waited_ms / 2, RETRY_MIN_MS), RETRY_MAX_MS);
+        chassis_counter_add(b->o->retried, 1);
+    } else {
+        /* A temporary refusal still has the deliveries of its group. */
+        b->answer.kind = b->client.denial_may_pass ? CAT_NACK : CAT_TERM;
+        chassis_counter_add(b->o->denied, 1);
+    }
+}
+
 static void settle_sent(struct cat_bridge *b)
 {
     if (b->client.denial != NULL) {
         snprintf(b->denial, sizeof b->denial, "the broker refuses it: %s", b->client.denial);
-        b->answer.kind = b->client.denial_may_pass ? CAT_NACK : CAT_TERM;
-        b->answer.reason = chassis_view_str(b->denial);
+        answer_failure(b, b->client.denial_may_pass);
+    } else if (b->client.no_subscriber && !b->command_retained && b->o->retry_ms != 0) {
+        snprintf(b->denial, sizeof b->denial,
+                 "nobody has subscribed to its topic within catalyst.mqtt.retry-time");
+        answer_failure(b, true);
+    } else {
+        chassis_counter_add(b->o->published, 1);
     }
     settle(b);
 }
@@ -112,6 +160,34 @@ int cat_bridge_commands_join(struct cat_bridge *b)
     return rc != 0 ? rc : cat_bridge_run(b, join_group);
 }
 
+/* An attribute is a text if it came by dctl or in a header of HTTP. */
+static bool asks_to_retain(const struct cat_event *event)
+{
+    struct cat_value value;
+    return cat_event_attribute(event, CAT_MQTT_RETAIN, &value) &&
+           ((value.type == CAT_BOOLEAN && value.boolean) ||
+            (value.type == CAT_STRING && chassis_view_is(value.text, "true")));
+}
+
+static int publish_command(struct cat_bridge *b, const char *topic, const struct cat_event *event)
+{
+    struct mqtt_publication p = {
+        .topic = topic, .payload = event->data, .retain = asks_to_retain(event)};
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    if (b->expiry_ns != 0 && b->expiry_ns <= now_ns) {
+        return cat_bridge_run(b, settle);
+    }
+    if (b->expiry_ns != 0) {
+        p.expiry_s = (uint32_t)MIN(MAX((b->expiry_ns - now_ns) / CHASSIS_NS_PER_S, 1), UINT32_MAX);
+    }
+    if (event->datacontenttype.len != 0) {
+        p.content_type = chassis_arena_text(&b->client.arena, event->datacontenttype);
+    }
+    b->command_sent = true;
+    b->command_retained = p.retain;
+    return mqtt_publish(&b->client, &p, &b->error);
+}
+
 static int send_command(struct cat_bridge *b)
 {
     struct cat_event event;
@@ -121,11 +197,8 @@ static int send_command(struct cat_bridge *b)
     }
     const char *topic =
         event.subject.len != 0 ? chassis_arena_text(&b->client.arena, event.subject) : "";
-    for (size_t i = 0; i < b->o->publish.n; i++) {
-        if (mqtt_matches(b->o->publish.items[i], topic)) {
-            b->command_sent = true;
-            return mqtt_publish(&b->client, topic, event.data, &b->error);
-        }
+    if (cat_bridge_is_command_topic(b, topic)) {
+        return publish_command(b, topic, &event);
     }
     b->answer.kind = CAT_TERM;
     b->answer.reason = chassis_view_str("its subject is no topic of catalyst.mqtt.publish");

@@ -23,6 +23,8 @@ enum { RECENT_MAX = 32768 };
 enum cat_mqtt_doubt { DOUBT_EQUAL, DOUBT_UNKNOWN, DOUBT_GAP, DOUBTS }; /* stored */
 extern const char *const cat_mqtt_doubts[DOUBTS];
 
+#define CAT_MQTT_RETAIN chassis_view_str("mqttretain")
+
 enum { HEARD_BITS = 64 };
 
 #define CAT_MQTT_ROW(FIELD, RECORD, LIST, LOCAL)                                                   \
@@ -66,13 +68,19 @@ struct cat_bridge {
     uint64_t last_packet_id, ids_in_a_row; /* of this connection */
     uint64_t next_id, warn_again_ns;
     struct cat_fetch fetch;
+    int64_t skipped_ns;     /* wall time of the last skipped message; 0 = none in this term */
+    char skipped_text[320]; /* for the check */
+    bool got_qos_0;         /* a message of this connection had it */
 
     struct cat_member *member; /* the loop's */
     atomic_bool member_ended, has_command;
     struct chassis_buf command; /* the thread's while `has_command`, as is its answer */
     struct cat_answer answer;
     bool command_sent;
-    char denial[128]; /* the reason of that answer */
+    bool command_retained;
+    int64_t joined_ns, waiting_since_ns; /* of the member and of the command, by cat_clock_now */
+    uint64_t expiry_ns;                  /* of the command, monotonic; 0 = never */
+    char denial[128];                    /* the reason of that answer */
 
     void (*closed)(void *data);
     void *closed_data;
@@ -83,6 +91,7 @@ struct cat_bridge {
 int cat_bridge_run(struct cat_bridge *b, cat_bridge_step step);
 void cat_bridge_end_step(void *bridge, int status, const struct chassis_error *err);
 const char *cat_bridge_unshared(const char *filter); /* FILTER of $share/GROUP/FILTER */
+bool cat_bridge_is_command_topic(const struct cat_bridge *b, const char *topic);
 void cat_bridge_wake(struct cat_bridge *b);
 int cat_bridge_wait(void *bridge, int fd, short events, int timeout_ms);
 

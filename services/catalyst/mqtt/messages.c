@@ -17,15 +17,19 @@
 #include "base/hash.h"
 #include "base/utf8.h"
 #include "catalyst/event/build.h"
+#include "catalyst/event/check.h"
 #include "catalyst/mqtt/internal.h"
 
 #define SOURCE    "/mqtt"
 #define PACKET_ID chassis_view_str("mqttid")
+#define REPEAT    chassis_view_str("mqttrepeat")
 #define ID_PREFIX "%08" PRIx32 "-"
 #define WARN_NS   (60 * CHASSIS_NS_PER_S)
 
 enum {
     ID_SIZE = 32,
+    CONTENT_TYPE_MAX = 255,
+    SHOWN_MAX = 128,   /* bytes of a text in the check; cutting one could split a character */
     COUNTING_MIN = 64, /* consecutive packet ids, which show that the broker counts them */
     SKIPPED_MAX = 64,  /* messages after the newest stored one that may have left no event */
 };
@@ -117,9 +121,11 @@ static bool hash_of(const struct cat_event *e, uint32_t *ret_hash)
     return true;
 }
 
+/* A possible repeat is left out, because the ring has its original. */
 static void remember(struct cat_bridge *b, const struct cat_event *event)
 {
-    if (hash_of(event, &b->recent[b->n_recent % RECENT_MAX])) {
+    if (!cat_event_attribute(event, REPEAT, &(struct cat_value){0}) &&
+        hash_of(event, &b->recent[b->n_recent % RECENT_MAX])) {
         b->n_recent++;
     }
 }
@@ -194,15 +200,20 @@ void cat_messages_recall(struct cat_bridge *b)
 /* ---- storing ---- */
 
 static struct chassis_view event_of(struct cat_bridge *b, const struct mqtt_message *m,
-                                    int64_t now_ns)
+                                    int64_t now_ns, bool may_be_repeat)
 {
     const struct cat_value none = {0};
+    /* MQTT allows any text there, and CloudEvents only a media type. */
+    bool typed = m->content_type.len != 0 && m->content_type.len <= CONTENT_TYPE_MAX &&
+                 cat_check_media_type(m->content_type);
     const struct cat_attribute attributes[] = {
         {chassis_view_str("subject"), cat_value_string(m->topic)},
         {chassis_view_str("time"),
          cat_value_timestamp(now_ns / CHASSIS_TIME_S_NS, (int32_t)(now_ns % CHASSIS_TIME_S_NS))},
         {PACKET_ID, m->packet_id != 0 ? cat_value_integer(m->packet_id) : none},
-        {chassis_view_str("mqttretain"), m->retained ? cat_value_boolean(true) : none},
+        {CAT_MQTT_RETAIN, m->retained ? cat_value_boolean(true) : none},
+        {REPEAT, may_be_repeat ? cat_value_boolean(true) : none},
+        {chassis_view_str("datacontenttype"), typed ? cat_value_string(m->content_type) : none},
     };
     bool is_text =
         chassis_utf8_valid(m->payload) && memchr(m->payload.data, 0, m->payload.len) == NULL;
@@ -227,9 +238,60 @@ static void skip(struct cat_bridge *b, const struct mqtt_message *m, const char 
     chassis_counter_add(b->o->skipped, 1);
     if (now_ns >= b->warn_again_ns) {
         b->warn_again_ns = now_ns + WARN_NS;
+        b->skipped_ns = cat_clock_wall(cat_broker_clock(b->o->broker));
+        snprintf(b->skipped_text, sizeof b->skipped_text,
+                 "a message of '%s' was skipped within the last day: %s",
+                 m->topic.len <= SHOWN_MAX ? (const char *)m->topic.data : "a long topic",
+                 strlen(why) <= SHOWN_MAX ? why : "see the log");
         chassis_log_warn(b->o->log, "a message of MQTT is skipped",
                          chassis_f_view("topic", m->topic), chassis_f_str("why", why));
     }
+}
+
+/* False if the stream cannot hold it. The message is then skipped. */
+static bool parse_event(struct cat_bridge *b, const struct mqtt_message *m,
+                        const struct cat_stream_config *stream, struct chassis_view bytes,
+                        struct cat_event *ret_event)
+{
+    struct chassis_error err = {0};
+    if (bytes.len > stream->event_bytes_max ||
+        (stream->bytes_max != 0 && bytes.len > stream->bytes_max)) {
+        skip(b, m, "it is too large for the stream");
+        return false;
+    }
+    if (cat_event_parse(bytes, ret_event, &err) != 0) {
+        skip(b, m, chassis_error_text(&err));
+        return false;
+    }
+    return true;
+}
+
+/* False if the message is not to be stored. */
+static bool convert_message(struct cat_bridge *b, const struct mqtt_message *m,
+                            const struct cat_stream_config *stream, int64_t now_ns,
+                            struct cat_event *ret_event)
+{
+    follow_packet_id(b, m);
+    if (cat_bridge_is_command_topic(b, (const char *)m->topic.data)) {
+        chassis_counter_add(b->o->ignored, 1);
+        return false;
+    }
+    note_heard(b, m);
+    b->got_qos_0 |= m->packet_id == 0 && !m->retained;
+    if (!parse_event(b, m, stream, event_of(b, m, now_ns, false), ret_event)) {
+        return false;
+    }
+    if (!is_repeat(b, m, ret_event)) {
+        return true;
+    }
+    if (!m->resent && b->o->stores_repeats) {
+        return parse_event(b, m, stream, event_of(b, m, now_ns, true), ret_event);
+    }
+    chassis_counter_add(b->o->repeated, 1);
+    if (!m->resent) {
+        doubt(b, m, DOUBT_EQUAL);
+    }
+    return false;
 }
 
 static void on_published(struct cat_publish *publish)
@@ -269,22 +331,8 @@ void cat_messages_store(struct cat_bridge *b)
                                           .stop_at_refusal = true,
                                           .done = on_published};
     for (size_t i = 0; i < b->client.n; i++) {
-        const struct mqtt_message *m = &b->client.messages[i];
         struct cat_event *event = &batch->events[batch->publish.n_events].event;
-        struct chassis_view bytes = event_of(b, m, now_ns);
-        note_heard(b, m);
-        follow_packet_id(b, m);
-        if (bytes.len > info.config.event_bytes_max ||
-            (info.config.bytes_max != 0 && bytes.len > info.config.bytes_max)) {
-            skip(b, m, "it is too large for the stream");
-        } else if (cat_event_parse(bytes, event, &err) != 0) {
-            skip(b, m, chassis_error_text(&err));
-        } else if (is_repeat(b, m, event)) {
-            chassis_counter_add(b->o->repeated, 1);
-            if (!m->resent) {
-                doubt(b, m, DOUBT_EQUAL);
-            }
-        } else {
+        if (convert_message(b, &b->client.messages[i], &info.config, now_ns, event)) {
             batch->publish.n_events++;
         }
     }

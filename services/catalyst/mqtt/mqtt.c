@@ -140,8 +140,10 @@ void cat_mqtt_configure(struct cat_mqtt *mqtt, struct chassis *c)
     o->stored = messages_that_are("stored");
     o->repeated = messages_that_are("repeated");
     o->skipped = messages_that_are("skipped");
+    o->ignored = messages_that_are("ignored");
     o->published = messages_that_are("published");
     o->denied = messages_that_are("denied");
+    o->retried = messages_that_are("retried");
     o->connected =
         chassis_gauge("catalyst_mqtt_connected", "1 while the bridge to MQTT works.", NULL, 0);
     chassis_with_check(c, "mqtt", check, mqtt);

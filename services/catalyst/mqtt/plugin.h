@@ -29,7 +29,14 @@
     KEY(stream, STRING, "catalyst.mqtt.stream", "default", "The stream for those events.")         \
     KEY(publish, LIST, "catalyst.mqtt.publish", NULL,                                              \
         "Filters of the topics that events of the type mqtt.publish may go to.")                   \
-    KEY(commands, STRING, "catalyst.mqtt.commands", "commands", "The stream with those events.")
+    KEY(commands, STRING, "catalyst.mqtt.commands", "commands", "The stream with those events.")   \
+    KEY(retry_ms, DURATION, "catalyst.mqtt.retry-time", "5m",                                      \
+        "How long a command is retried while its topic has no subscriber; 0 = it needs none.",     \
+        .min = 0, .max = 86400000)                                                                 \
+    KEY(allows_qos_0, BOOL, "catalyst.mqtt.allow-qos-0", "false",                                  \
+        "Stay healthy although messages arrive with QoS 0, which an outage of the bridge loses.")  \
+    KEY(stores_repeats, BOOL, "catalyst.mqtt.store-possible-repeats", "false",                     \
+        "After a crash of the broker, store what may be a repeat, with the attribute mqttrepeat.")
 
 enum { CAT_MQTT_5, CAT_MQTT_3_1_1 };
 
@@ -42,7 +49,7 @@ struct cat_mqtt_options {
     struct chassis_buf password;
     struct chassis_executor *loop;
     struct chassis_logger *log;
-    struct chassis_counter *stored, *repeated, *skipped, *published, *denied;
+    struct chassis_counter *stored, *repeated, *skipped, *ignored, *published, *denied, *retried;
     struct chassis_gauge *connected;
     struct cat_broker *broker; /* these two are of the term */
     struct cat_groups *groups;

@@ -108,7 +108,7 @@ static void report_failure(struct cat_bridge *b)
         chassis_log_warn(b->o->log, "the bridge to MQTT is down", chassis_f_err(&b->error));
     }
     chassis_gauge_set(b->o->connected, 0);
-    b->working = false;
+    b->working = b->got_qos_0 = false;
     b->problem = b->error;
     cat_bridge_commands_leave(b);
 }

@@ -13,7 +13,7 @@ class Mosquitto:
         guide = Path(processes.SOURCE, "docs/guide/mqtt.md").read_text("utf-8")
         (self.folder / "conf").write_text(
             f"user root\nallow_anonymous true\npersistence_location {self.folder}/\n"
-            f"{guide.split('```')[3]}listener {self.port} 127.0.0.1\n{more}")
+            f"{guide.split('```')[1]}listener {self.port} 127.0.0.1\n{more}")
         self.flags = [f"--catalyst.mqtt.url=mqtt://127.0.0.1:{self.port}", "--catalyst.mqtt.stream=readings",
                       "--catalyst.mqtt.publish=cmd/#", "--catalyst.mqtt.subscribe=sensors/#"]
         self.start()
@@ -28,6 +28,14 @@ class Mosquitto:
         return subprocess.run([f"mosquitto_{program}", "-h", "127.0.0.1", "-p", str(self.port), "-q", "1",
                                "-t", topic, *words], input=data, stdout=subprocess.PIPE, timeout=PATIENCE,
                               check=True).stdout
+
+
+def counted(node, *outcomes):
+    return sum(node.metric(f'catalyst_mqtt_messages_total{{outcome="{one}"}}') or 0 for one in outcomes)
+
+
+def says(node, text):
+    wait_for(text, lambda: text.encode() in processes.http(node.url("/readyz"))[2], PATIENCE, 0.1)
 
 
 def connected(node):

@@ -126,7 +126,7 @@ def tls_a_password_and_wrong_settings(running):
     node = running.service("catalyst", flags)
     wait_for("an unknown authority", lambda: b"verif" in processes.http(node.url("/readyz"))[2], PATIENCE)
     connected(running.service("catalyst", [*flags, f"--catalyst.mqtt.ca={authority.ca}"]))
-    for wrong, reason in (("+", "overlap"), ("$share/g/cmd/a", "come back"), ("a/+,a/b", "twice"),
+    for wrong, reason in (("cmd/+", "covers"), ("$share/g/cmd/a", "covers"), ("a/+,a/b", "twice"),
                           ("a/#/b", "no topic filter")):
         node = running.add(processes.service("catalyst", [*broker.flags[:-1],
                                                           f"--catalyst.mqtt.subscribe={wrong}"])).spawn()

@@ -14,7 +14,7 @@ import hosts
 hosts.enter_for_each_case()
 from catalysts import PATIENCE, SMALL, Catalysts, ask  # noqa: E402
 from e2e import ALL, check, dctl, main, processes, wait_for  # noqa: E402
-from mqtt_broker import Mosquitto, connected  # noqa: E402
+from mqtt_broker import Mosquitto, connected, counted, says  # noqa: E402
 from sites import Centre, blueprint_flags, events  # noqa: E402
 
 
@@ -31,17 +31,9 @@ def send(broker, lines):
         broker.client("pub", "sensors/n", "-l", data=data.encode())
 
 
-def counted(node, *outcomes):
-    return sum(node.metric(f'catalyst_mqtt_messages_total{{outcome="{one}"}}') or 0 for one in outcomes)
-
-
 def faketime(offset):
     return {"LD_PRELOAD": "/usr/$LIB/faketime/libfaketimeMT.so.1", "FAKETIME": offset,
             "FAKETIME_DONT_FAKE_MONOTONIC": "1", "FAKETIME_FORCE_MONOTONIC_FIX": "0"}
-
-
-def says(node, text):
-    wait_for(text, lambda: text.encode() in processes.http(node.url("/readyz"))[2], PATIENCE, 0.1)
 
 
 def the_next_leader_goes_on_without_a_gap_or_a_repeat(running):
@@ -162,6 +154,7 @@ def what_the_broker_denies_is_reported(running):
                                         "--catalyst.mqtt.publish=cmd/#"])
     ask(node.address, "streams", "create", "commands")
     connected(node)
+    broker.client("sub", "cmd/valve", "-c", "-i", "valve", "-E")
     broker.client("pub", "alarms", "-m", "fire")
     send(broker, ["allowed"])
     for topic, data in (("cmd/door", "open"), ("cmd/valve", "x" * 2000), ("cmd/valve", "open")):
