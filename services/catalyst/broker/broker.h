@@ -63,6 +63,7 @@ struct cat_stream_info { /* borrowed from the broker until the loop iteration en
     struct cat_stream_config config;
     uint32_t number;
     int64_t created_ns;
+    int64_t available_ns; /* when the broker was opened */
     struct cat_log_state log;
     uint64_t events;
     double rate; /* events stored a second, over about the last ten seconds */

@@ -102,6 +102,7 @@ struct cat_broker {
     struct chassis_executor *loop, *workers;
     struct chassis_logger *log;
     struct cat_clock clock;
+    int64_t opened_ns; /* on that clock */
     int (*engine)(void *data, struct chassis_view name, struct cat_log_engine **ret_engine,
                   struct chassis_error *err);
     void *engine_data;

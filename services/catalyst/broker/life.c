@@ -248,6 +248,7 @@ int cat_broker_load(struct cat_broker *b, struct chassis_error *err)
 void cat_broker_begin(struct cat_broker *b)
 {
     b->opening = OPENING_DONE;
+    b->opened_ns = cat_clock_now(&b->clock);
     if (b->replicated) {
         b->dedupe_pool.roomy_until_ns = broker_now(b) + ROOMY_NS;
     }

@@ -68,7 +68,9 @@ static void get(struct chassis_call *call, const EV(GetStreamRequest) * req)
         chassis_call_fail_error(call, &err);
         return;
     }
-    cat_reply_with(call, message_of(call, &info));
+    EV(Stream) *stream = message_of(call, &info);
+    stream->available_time_ns = req->availability ? (uint64_t)info.available_ns : 0;
+    cat_reply_with(call, stream);
 }
 
 static void purged(void *call, int status, uint64_t n, const struct chassis_error *err)
