@@ -2,10 +2,11 @@
 #include "drasi/postgres/source.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "drasi/connectors/plugin.h"
 
-enum { SLOT_WAIT_MS = 3000, PAUSE_MS = 20 };
+enum { SLOT_WAIT_MS = 3000, PAUSE_MS = 20, SENDER_TIMEOUT_MIN_MS = 10000 };
 
 const struct drs_plugin drs_plugin = {DRS_PLUGIN_VERSION, pg_source, pg_reaction};
 
@@ -102,6 +103,21 @@ int pg_advise(struct pg_source *s, struct chassis_error *err)
 
 /* --- an attempt --- */
 
+/* Has the server free the slot soon after this node freezes or is cut off, so that the next leader can
+ * read. Before version 12, a session cannot set that. */
+static int lower_sender_timeout(struct pg_source *s, struct chassis_error *err)
+{
+    uint64_t ms =
+        MIN(MAX(s->connector->options->postgres_timeout_ms, SENDER_TIMEOUT_MIN_MS), INT32_MAX);
+    return pg_run(
+        &s->replication, err,
+        "SELECT set_config(name, '%" PRIu64 "', false) FROM pg_settings "
+        "WHERE name = 'wal_sender_timeout' AND context = 'user' "
+        "AND current_setting('wal_sender_timeout')::interval NOT BETWEEN '1 ms' AND '%" PRIu64
+        " ms'",
+        ms, ms);
+}
+
 static int start_stream(struct pg_source *s, struct chassis_error *err)
 {
     uint64_t lsn = s->feed.committed.offset;
@@ -164,6 +180,7 @@ static int follow(struct pg_source *s, struct chassis_error *err)
     rc = rc == 0 ? require_tables(s, err) : rc;
     rc = rc == 0 ? pg_describe(s, err) : rc;
     rc = rc == 0 ? pg_load(s, &slot, pg_lsn_parse(pg_text(r, 0, 2)), err) : rc;
+    rc = rc == 0 ? lower_sender_timeout(s, err) : rc;
     rc = rc == 0 ? start_stream(s, err) : rc;
     return rc == 0 ? pg_stream(s, err) : rc;
 }

@@ -10,6 +10,7 @@ enum {
     WATCH_MS = 500,
     WATCH_PAUSES = 4, /* behind a look at the catalog, changes wait so many times its length */
     CONFIRM_MS = 10000,
+    STATUS_MS = 2000,    /* the server's request for a status may wait behind a backlog */
     SILENT_TIMEOUTS = 6, /* a server that decodes a large transaction answers late */
 };
 
@@ -86,14 +87,19 @@ static void end_transaction(struct drs_feed *feed, uint64_t lsn)
     }
 }
 
+static int send_status(struct pg_source *s, bool want_reply, struct chassis_error *err)
+{
+    uint8_t status[PG_STATUS_BYTES];
+    pg_status_write(s->feed.committed.offset, chassis_wall_ns(chassis_clock_posix()), want_reply,
+                    status);
+    return pg_copy_write(&s->replication, chassis_view(status, sizeof status), err);
+}
+
 /* It stores the LSN of the last keepalive, too. Else a quiet table would keep WAL for ever. */
 static int confirm(struct pg_source *s, bool want_reply, struct chassis_error *err)
 {
-    uint8_t status[PG_STATUS_BYTES];
     int rc = drs_feed_commit(&s->feed, s->feed.read.offset != s->feed.committed.offset, err);
-    pg_status_write(s->feed.committed.offset, chassis_wall_ns(chassis_clock_posix()), want_reply,
-                    status);
-    return rc == 0 ? pg_copy_write(&s->replication, chassis_view(status, sizeof status), err) : rc;
+    return rc == 0 ? send_status(s, want_reply, err) : rc;
 }
 
 static int take_message(struct stream *st, struct pg_message *m, struct chassis_arena *arena,
@@ -176,12 +182,20 @@ static int is_read(void *data, struct chassis_error *err)
     struct stream *st = data;
     struct pg_source *s = st->source;
     if (st->flushed_ms != 0 && drs_connector_now_ms() >= st->flushed_ms) {
-        int rc = pg_run(&s->sql, err, "SELECT %s", WAL_END("flush"));
+        int rc = pg_run(&s->sql, err,
+                        "SELECT %s, current_setting('wal_block_size'), pg_is_in_recovery()",
+                        WAL_END("flush"));
         if (rc != 0) {
             return rc;
         }
         st->end_lsn = MIN(st->end_lsn, pg_lsn_parse(pg_text(&s->sql, 0, 0)));
         st->flushed_ms = 0;
+        /* Only full pages are flushed of an open transaction. The server cannot pass a record that
+         * goes on behind them, so an empty commit has the rest flushed. */
+        bool ends_with_page = st->end_lsn % (uint64_t)MAX(pg_number(&s->sql, 0, 1), 1) == 0;
+        if (s->feed.read.offset < st->end_lsn && ends_with_page && !pg_true(&s->sql, 0, 2)) {
+            return pg_run(&s->sql, err, "SELECT txid_current()");
+        }
     }
     return s->feed.read.offset >= st->end_lsn;
 }
@@ -200,7 +214,7 @@ static const struct drs_log_ops log_ops = {ask_end, is_read, ask_time};
 
 /* When things were last done. */
 struct times {
-    uint64_t heard_ms, committed_ms, watched_ms, confirmed_ms;
+    uint64_t heard_ms, committed_ms, watched_ms, confirmed_ms, status_ms;
 };
 
 static void report(struct pg_source *s)
@@ -236,6 +250,10 @@ static int keep_up(struct pg_source *s, struct times *last, struct chassis_error
         rc = pg_watch(s, err);
         last->watched_ms = drs_connector_now_ms();
     }
+    if (rc == 0 && now_ms >= last->status_ms + STATUS_MS) {
+        rc = send_status(s, false, err);
+        last->status_ms = now_ms;
+    }
     if (rc == 0 && now_ms >= last->confirmed_ms + MIN(timeout_ms, CONFIRM_MS)) {
         rc = confirm(s, true, err);
         rc = rc == 0 ? pg_advise(s, err) : rc;
@@ -264,7 +282,7 @@ int pg_stream(struct pg_source *s, struct chassis_error *err)
     struct drs_watermark watermark = {&s->feed, &log_ops, .data = &st};
     struct drs_connector *c = s->connector;
     uint64_t now_ms = drs_connector_now_ms();
-    struct times last = {now_ms, now_ms, now_ms, now_ms};
+    struct times last = {now_ms, now_ms, now_ms, now_ms, now_ms};
     bool idle = false, ends = false; /* idle: everything is committed */
     int rc = pg_watch_prepare(s, err);
     s->feed.verify = verify;
