@@ -238,6 +238,26 @@ def version_6_goes_on(api):
     wait_for("its row, when the source is back", lambda: api.rows("parked") == [{"n": 1}], 60, 0.1)
 
 
+def store_of_version_7(api):
+    """A percentile, and a timer that is dropped while it waits for the source of version 6."""
+    api.source("gongs")
+    api.query("median", "MATCH (g:Gong) RETURN percentileCont(g.v, 0.5) AS v", ["gongs"])
+    api.query("dropped", "MATCH (g:Gong) WHERE drasi.trueFor(g.v = 1, duration('PT1S')) RETURN g.v",
+              ["chained", "gongs"])
+    api.push("gongs", node("a", "Gong", v=1), node("b", "Gong", v=4))
+    end = time.monotonic() + 3
+    wait_for("its deadline", lambda: time.monotonic() > end, every=0.2)
+    api.push("gongs", node("a", "Gong", v=2))
+    return api.rows("median")
+
+
+def version_7_goes_on(api):
+    api.push("gongs", node("b", "Gong", v=5))
+    check(api.rows("median") == [{"v": 3.5}], "a percentile follows a change")
+    wait_for("the count of dropped timers",
+             lambda: api.metric('drasi_timers_dropped_total{query="dropped"}') == 1, 60, 0.2)
+
+
 def store(hub, api):
     strict, vaulted = store_of_version_2(hub), store_in_vault(hub)
     jobs, rated, inline = store_jobs(hub), store_rated(hub), [store_inline(hub)]
@@ -253,6 +273,7 @@ def store(hub, api):
         api.query(name, text, ["house"], joins=[JOIN] if name == "joined" else [])
     store_of_version_4(api)
     warnings, parked = store_of_version_5(api), store_of_version_6(api)
+    median = store_of_version_7(api)
     for service in (hub.node, api.node):  # what follows stands behind a checkpoint
         check(dctl(service.address, "cluster", "backup", f"{service.data}.backup").code == 0, "a checkpoint")
     api.push("house", node("a", "Room", temp=2.5))
@@ -262,7 +283,7 @@ def store(hub, api):
     hub.report(job, "Queued")
     inline.append(store_inline(hub))
     stopping = store_stopping(hub)
-    return {"stopping": stopping, "inline": inline, "parked": parked,
+    return {"stopping": stopping, "inline": inline, "parked": parked, "median": median,
             "pdf": pdf, "strict": strict, "vaulted": vaulted, "jobs": jobs, "warnings": warnings,
             "rated": rated, "rows": {name: api.rows(name) for name in QUERIES | QUERIES_3 | QUERIES_4}}
 
@@ -326,6 +347,8 @@ def data_of_earlier_releases_opens_whole(running):
             version_5_goes_on(api)
         if "parked" in expected:
             version_6_goes_on(api)
+        if "median" in expected:
+            version_7_goes_on(api)
         drasi_goes_on(api, expected["rows"])
         if "stopping" in expected and (ALL or archive.endswith("killed.tar.xz")):  # it waits for a lease
             stopping_goes_on(hub, expected["stopping"])

@@ -330,9 +330,15 @@ static bool ask_queries(struct survey_round *r)
     const DQ(ListResponse) *res = list_resources(r, "ContinuousQuery", "queries");
     for (size_t i = 0; res != NULL && i < res->n_resources; i++) {
         const DQ(Resource) *q = res->resources[i];
-        if (q->spec_case == DRAFT__QUERIES__V1__RESOURCE__SPEC_CONTINUOUS_QUERY &&
-            q->status != NULL && strcmp(q->status->state, "TerminalError") == 0) {
-            struct survey_query query = {q->continuous_query->name, q->status->error};
+        if (q->spec_case != DRAFT__QUERIES__V1__RESOURCE__SPEC_CONTINUOUS_QUERY ||
+            q->status == NULL) {
+            continue;
+        }
+        bool stopped = strcmp(q->status->state, "TerminalError") == 0;
+        if (stopped || q->status->incident[0] != '\0') {
+            struct survey_query query = {q->continuous_query->name,
+                                         stopped ? q->status->error : q->status->incident,
+                                         !stopped};
             chassis_buf_append(&list, &query, sizeof query);
         }
     }

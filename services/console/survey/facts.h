@@ -128,6 +128,7 @@ struct survey_order {
 
 struct survey_query {
     const char *name, *error;
+    bool lacks_timer; /* else it has stopped */
 };
 
 /* A source or reaction of Drasi that fails, or has had an incident. */

@@ -202,15 +202,25 @@ static void judge_proxy(struct judge *j, const struct survey_proxy *p)
 
 static void judge_query(struct judge *j, const struct survey_query *q)
 {
-    judge_add(j, (struct survey_finding){
-                     .id = JUDGE_TEXT(j, "query-failed/%s", q->name),
-                     .error = true,
-                     .text = JUDGE_TEXT(j, "Query %s has stopped with an error", q->name),
-                     .reason = q->error,
-                     .address = JUDGE_TEXT(j, "#/queries/%s", judge_part(j, q->name)),
-                     .command = JUDGE_TEXT(j, "dctl queries get %s", judge_operand(j, q->name)),
-                     .advice = "Correct the cause, then delete the query and apply it again."});
+    struct survey_finding finding = {
+        .error = !q->lacks_timer,
+        .reason = q->error,
+        .address = JUDGE_TEXT(j, "#/queries/%s", judge_part(j, q->name)),
+        .command = JUDGE_TEXT(j, "dctl queries get %s", judge_operand(j, q->name))};
+    if (q->lacks_timer) {
+        finding.id = JUDGE_TEXT(j, "query-no-timer/%s", q->name);
+        finding.text = JUDGE_TEXT(j, "Query %s may never raise its alarm", q->name);
+        finding.advice = "Rewrite or upgrade the query, as its warning says.";
+    } else {
+        finding.id = JUDGE_TEXT(j, "query-failed/%s", q->name);
+        finding.text = JUDGE_TEXT(j, "Query %s has stopped with an error", q->name);
+        finding.advice = "Correct the cause, then delete the query and apply it again.";
+    }
+    judge_add(j, finding);
 }
+
+#define LOAD_RISK                                                                                  \
+    "Reloading a stream removes the elements whose events have expired, and ends their alarms."
 
 static void judge_connector(struct judge *j, const struct survey_connector *c)
 {
@@ -226,9 +236,11 @@ static void judge_connector(struct judge *j, const struct survey_connector *c)
             .reason = c->reason,
             .address = "#/queries",
             .command = JUDGE_TEXT(j, "dctl %ss get %s", c->kind, judge_operand(j, c->name)),
-            .advice = c->failing ? "Correct the cause. Drasi keeps trying."
-                      : source ? "Correct the cause, then reload the source with dctl sources load."
-                               : "Correct the cause, and check what its receiver has."});
+            .advice =
+                c->failing ? "Correct the cause. Drasi keeps trying."
+                : source
+                    ? "Correct the cause, then reload the source with dctl sources load. " LOAD_RISK
+                    : "Correct the cause, and check what its receiver has."});
 }
 
 /* A source forgets its incident when the leader changes, and knows nothing of middleware. The stream
@@ -242,15 +254,16 @@ static void judge_connectors(struct judge *j)
         named |= !f->connectors[i].failing && strcmp(f->connectors[i].kind, "source") == 0;
     }
     if (!named && f->dead_change_ns != 0 && judge_age_ns(j, f->dead_change_ns) < SURVEY_DAY_NS) {
-        judge_add(j,
-                  (struct survey_finding){
-                      .id = "dead-changes",
-                      .text = "Drasi has dropped changes that it could not read",
-                      .reason = JUDGE_TEXT(j, "the last one %s ago",
-                                           judge_duration(j, judge_age_ns(j, f->dead_change_ns))),
-                      .address = "#/streams/drasi.dead",
-                      .command = "dctl events consume drasi.dead --from earliest --until-end",
-                      .advice = "Correct the cause, reload their source, and purge the stream."});
+        judge_add(
+            j, (struct survey_finding){
+                   .id = "dead-changes",
+                   .text = "Drasi has dropped changes that it could not read",
+                   .reason = JUDGE_TEXT(j, "the last one %s ago",
+                                        judge_duration(j, judge_age_ns(j, f->dead_change_ns))),
+                   .address = "#/streams/drasi.dead",
+                   .command = "dctl events consume drasi.dead --from earliest --until-end",
+                   .advice =
+                       "Correct the cause, reload their source, and purge the stream. " LOAD_RISK});
     }
 }
 

@@ -52,6 +52,7 @@ int drs_catalyst_stream(struct drs_remote *remote, const char *name, bool create
     EVENTS(GetStreamRequest) request = EVENTS_INIT(GET_STREAM_REQUEST);
     void *message;
     request.name = drs_unconst(name);
+    request.availability = true;
     int rc = drs_remote_call(remote, &events_stream_service_get_method, &request, &message, err);
     if (rc == CHASSIS_NOT_FOUND && create) {
         rc = create_stream(remote, name, err);

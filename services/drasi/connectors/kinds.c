@@ -1,6 +1,7 @@
 /* The kinds of sources and reactions, and their properties. */
 #include <stdio.h>
 
+#include "base/amount.h"
 #include "base/host_port.h"
 #include "base/json_text.h"
 #include "base/utf8.h"
@@ -66,6 +67,18 @@ static const char *name(struct drs_value *v)
 static const char *flag(struct drs_value *v)
 {
     return v->type == DRS_BOOLEAN ? NULL : "true or false";
+}
+
+static const char *period(struct drs_value *v)
+{
+    const uint64_t most_ms = (uint64_t)24 * 3600 * 1000;
+    uint64_t ms;
+    if (v->type == DRS_INTEGER && v->integer == 0) {
+        *v = drs_text(chassis_view_str("0"));
+    }
+    return amount_parse_ms(text_of(v), 0, &ms) && ms <= most_ms
+               ? NULL
+               : "0 or a duration of up to a day, such as 2m";
 }
 
 static const char *secret(struct drs_value *v)
@@ -341,7 +354,8 @@ static const struct kind {
     {DRS_KIND_SOURCE, "Blueprint", drs_blueprint_source, validate_blueprint, 0,
      {{"types", words, OPTIONAL}, {"processes", flag, "false"}, {"descriptors", text, OPTIONAL}}},
     {DRS_KIND_SOURCE, "Catalyst", drs_catalyst_source, NULL, 0,
-     {{"stream", name, NULL}, {"label", word, NULL}}},
+     {{"stream", name, NULL}, {"label", word, NULL}, {"bySite", flag, OPTIONAL},
+      {"gracePeriod", period, OPTIONAL}}},
     {DRS_KIND_SOURCE, "Debezium", by_catalyst_or_kafka, validate_debezium, DRS_VERSION_SOURCES,
      {{"stream", name, OPTIONAL}, {"brokers", brokers, OPTIONAL}, {"topics", topics, OPTIONAL},
       {"keys", keys, OPTIONAL}, {"fullNames", flag, "false"}, {"user", word_or_secret, OPTIONAL},

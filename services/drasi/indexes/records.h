@@ -22,6 +22,8 @@ enum {
     DRS_VERSION_HOLDS = 2,   /* the cluster version that brought holds, omissions and rebuilds */
     DRS_VERSION_SOURCES = 4, /* that of the sources Debezium, MySQL, MQTT and Query */
 };
+/* A warning of a source with these words is repeated by its queries that have timers. */
+#define DRS_EARLY_TIMERS "so timers may run early"
 enum drs_kind { DRS_KIND_SOURCE = 1, DRS_KIND_CONTAINER, DRS_KIND_QUERY, DRS_KIND_REACTION };
 enum drs_state {
     DRS_STATE_STARTING,
@@ -133,7 +135,8 @@ RECORD_DEFINE(drs_wait, 0, "wait", DRS_WAIT);
     FIELD(watermark_ms, I64, 6, 0)      /* read it with drs_source_watermark_ms */                 \
     FIELD(requested_ms, I64, 6, 0)      /* the watermark that timers wait for */                   \
     FIELD(snapshot_ms, I64, 6, 0)       /* when its newest load or copy began */                   \
-    FIELD(grace_end_ms, I64, 6, 0)      /* without a connector, the clock counts from then on */
+    FIELD(grace_end_ms, I64, 6, 0)      /* without a connector, the clock counts from then on */   \
+    FIELD(removed, U64, 7, 0)           /* elements that its newest load did not bring */
 RECORD_DEFINE(drs_source_progress, 21, "progress of a source", DRS_SOURCE_PROGRESS);
 
 /* All that the source had committed by this time is applied. */
@@ -152,7 +155,8 @@ static inline int64_t drs_source_watermark_ms(const struct drs_source_progress *
     FIELD(spelling, U32, 2, 0) /* a drs_spelling */                                                \
     FIELD(on_reading, TEXT, 2, 1024)                                                               \
     FIELD(on_order, TEXT, 2, 1024)                                                                 \
-    FIELD(on_equality, TEXT, 2, 1024)
+    FIELD(on_equality, TEXT, 2, 1024)                                                              \
+    FIELD(added_ms, I64, 7, 0) /* set by the machine: when its table got it, or 0 */
 RECORD_DEFINE(drs_described_column, 0, "column", DRS_DESCRIBED_COLUMN);
 
 /* All columns of all tables of a source. It stands in `rows`, where a query has its columns. */
@@ -179,7 +183,12 @@ RECORD_DEFINE(drs_delivery, 22, "delivery", DRS_DELIVERY);
     FIELD(value_errors, U64, 1, 0)                                                                 \
     FIELD(outbox_bytes, U64, 1, 0)                                                                 \
     FIELD(overdue_ms, I64, 6, 0)    /* when it last went on without a source, or 0 */              \
-    FIELD(overdue_input, U32, 6, 0) /* the index of that subscription */
+    FIELD(overdue_input, U32, 6, 0) /* the index of that subscription */                           \
+    FIELD(changed_ms, I64, 7, 0)    /* the latest time of a change in what it reads */             \
+    FIELD(reordered_ms, I64, 7, 0)  /* when it last got a change long behind that, or 0 */         \
+    FIELD(reordered_input, U32, 7, 0)                                                              \
+    FIELD(dropped_timers, U64, 7, 0) /* they were due, but their rows changed first */             \
+    FIELD(dropped_ms, I64, 7, 0)     /* when the last one was dropped, or 0 */
 RECORD_DEFINE(drs_query_progress, 23, "progress of a query", DRS_QUERY_PROGRESS);
 
 #endif

@@ -62,7 +62,8 @@ RECORD_DEFINE(drs_meta, 24, "counters", DRS_META);
     FIELD(held_memory, U64, 2,                                                                     \
           0)                /* not 0: it holds. The owner of its memory as that was before. */     \
     FIELD(zones, U64, 3, 0) /* not 0: the part with the time zones of a build */                   \
-    FIELD(requested_ms, I64, 6, 0) /* the watermark that its bootstrap waits for */
+    FIELD(requested_ms, I64, 6, 0) /* the watermark that its bootstrap waits for */                \
+    FIELD(started_ms, I64, 7, 0)   /* when that began */
 RECORD_DEFINE(drs_stored_part, 25, "part", DRS_STORED_PART);
 
 #define DRS_STORED_ELEMENT(FIELD, RECORD, LIST, LOCAL)                                             \

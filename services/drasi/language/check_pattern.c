@@ -145,9 +145,31 @@ static void note_slots(const struct builder *b, const struct drs_expr *e,
     }
 }
 
-static bool is_disconnected(const struct builder *b)
+/* Whether it is `n.key = constant` or `elementId(n) = constant`, which select one element. */
+static bool selects_one(const struct drs_expr *e)
 {
-    uint32_t reached = b->c->query->clause_count == b->c->branch;
+    if (e->kind != EXPR_CALL || strcmp(e->function->names, "=") != 0 ||
+        e->operands[1]->kind != EXPR_CONSTANT) {
+        return false;
+    }
+    e = e->operands[0];
+    return (e->kind == EXPR_PROPERTY && chassis_view_is(e->name, "key")) ||
+           (e->kind == EXPR_CALL &&
+            drs_word_among(chassis_view_str("elementId"), e->function->names));
+}
+
+static bool is_disconnected(const struct builder *b, const struct drs_condition *conditions)
+{
+    uint32_t single = 0;
+    for (size_t i = 0; i < b->terms.count && !b->p->failed; i++) {
+        single |= selects_one(conditions[i].expr) ? conditions[i].places : 0;
+    }
+    for (unsigned i = 0; i < b->count; i++) { /* one node may have many neighbours */
+        const struct drs_place *place = &b->places[i];
+        single &= place->is_relation ? ~(1U << i | 1U << place->left | 1U << place->right) : ~0U;
+    }
+    uint32_t first_other = ~single & (single + 1) & ((1U << b->count) - 1);
+    uint32_t reached = single | (b->c->query->clause_count == b->c->branch ? first_other : 0);
     for (unsigned round = 0; round < b->count; round++) {
         for (unsigned i = 0; i < b->count; i++) {
             const struct drs_place *place = &b->places[i];
@@ -238,7 +260,7 @@ void drs_check_pattern(struct drs_checker *c, const struct drs_statement *s,
     c->paths = (struct drs_values){0};
     c->in_pattern = false;
     struct drs_pattern pattern = {b.places,      b.count,  conditions,
-                                  b.terms.count, c->width, is_disconnected(&b)};
+                                  b.terms.count, c->width, is_disconnected(&b, conditions)};
     if (s->kind == DRS_CLAUSE_OPTIONAL && c->width == b.width_in) {
         return; /* without a new place it leaves every row as it is */
     }

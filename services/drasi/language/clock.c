@@ -8,6 +8,8 @@ struct search {
     struct drs_query *query;
     struct drs_clause *remember; /* the clause whose output is being read, or NULL */
     bool timed;                  /* trueLater or trueNowOrLater evaluates the rows again */
+    bool periodic;               /* at a moment that moves on with the clock */
+    bool in_later;               /* the condition of such a call is being read */
     enum drs_history_kind clock; /* the call that is looked for */
     bool of_clock[DRS_SLOTS_MAX];
 };
@@ -46,12 +48,55 @@ static bool reads_clock(const struct search *s, const struct drs_expr *e)
     return reads;
 }
 
+static bool reads_call(const struct drs_clause *c, const struct drs_expr *e,
+                       enum drs_history_kind kind)
+{
+    bool reads = e->kind == EXPR_SLOT && e->index >= c->width_in &&
+                 c->calls[e->index - c->width_in].kind == kind;
+    for (size_t i = 0; !reads && i < e->count; i++) {
+        reads = reads_call(c, e->operands[i], kind);
+    }
+    return reads;
+}
+
+/* The operand with the clock, if `e` is its sum with or difference from a value of the row. */
+static const struct drs_expr *moves_with(const struct search *s, const struct drs_expr *e)
+{
+    if (!is_call(e, "+") && !is_call(e, "-")) {
+        return NULL;
+    }
+    bool second = reads_call(s->remember, e->operands[1], DRS_REALTIME);
+    const struct drs_expr *other = e->operands[!second];
+    bool has_months =
+        other->kind == EXPR_CONSTANT && other->value.type == DRS_DURATION && !is_fixed(other);
+    bool moves_too = s->clock == DRS_REALTIME && reads_clock(s, other);
+    return has_months || moves_too ? NULL : e->operands[second];
+}
+
+/* Notes that older engines treat `e` otherwise. Returns whether the query has the new meaning. */
+static bool note_revised(struct search *s, const struct drs_expr *e)
+{
+    s->query->clock.revised = e->text;
+    return drs_engine_has(s->query->engine, DRS_ENGINE_ALARMS);
+}
+
+/* A deadline that counts from the transaction time would never come if each timer moved that on. */
+static void visit_deadline(struct search *s, const struct drs_expr *e)
+{
+    if (reads_call(s->remember, e, DRS_TRANSACTION_TIME)) {
+        s->remember->keeps_transaction_time = note_revised(s, e);
+    }
+}
+
 static bool add_comparison(struct search *s, const struct drs_expr *e, unsigned side)
 {
     struct drs_clause *c = s->remember;
     const struct drs_expr *clock = e->operands[side];
-    while (clock != NULL && clock->kind != EXPR_SLOT) {
-        clock = grows_with(clock);
+    bool revised = s->in_later;
+    while (c != NULL && clock != NULL && clock->kind != EXPR_SLOT) {
+        const struct drs_expr *operand = grows_with(clock);
+        revised |= operand == NULL;
+        clock = operand != NULL ? operand : moves_with(s, clock);
     }
     if (c == NULL || clock == NULL || clock->index < c->width_in ||
         c->calls[clock->index - c->width_in].kind != DRS_REALTIME) {
@@ -60,9 +105,10 @@ static bool add_comparison(struct search *s, const struct drs_expr *e, unsigned 
     if (s->clock != DRS_REALTIME) {
         return true; /* the search for that call has dealt with it */
     }
-    if (reads_clock(s, e->operands[1 - side])) {
+    if (reads_clock(s, e->operands[1 - side]) || (revised && !note_revised(s, e))) {
         return false;
     }
+    visit_deadline(s, e);
     struct drs_comparison *all =
         drs_grow(&s->query->arena, c->comparisons, c->comparison_count, sizeof *all);
     all[c->comparison_count++] = (struct drs_comparison){e, side, clock->index};
@@ -71,9 +117,14 @@ static bool add_comparison(struct search *s, const struct drs_expr *e, unsigned 
     return true;
 }
 
+/* At the moment that trueLater names, both sides of a comparison are often equal. So it does not
+ * help one that needs a difference. */
 static void note_unfollowed(struct search *s, const struct drs_expr *e)
 {
-    if (!s->timed && s->query->clock.unfollowed.len == 0) {
+    bool strict = e->kind == EXPR_CALL && (e->function->flags & FUNCTION_ORDERS) != 0 &&
+                  (e->function->variant & DRS_EQUAL) == 0;
+    bool helped = s->timed && !(s->in_later && strict && s->clock == DRS_REALTIME && !s->periodic);
+    if (!helped && s->query->clock.unfollowed.len == 0) {
         s->query->clock.unfollowed = e->text;
     }
 }
@@ -102,7 +153,6 @@ static void visit_condition(struct search *s, const struct drs_expr *e)
     }
 }
 
-/* The condition of trueLater and trueNowOrLater is evaluated at the moment that they name. */
 static void visit_calls(struct search *s, struct drs_clause *c)
 {
     s->remember = c;
@@ -113,10 +163,17 @@ static void visit_calls(struct search *s, struct drs_clause *c)
         s->query->clock.has_timers |= kind <= DRS_INSIDE_WINDOW;
     }
     for (size_t i = 0; i < c->call_count; i++) {
-        if (c->calls[i].kind == DRS_TRUE_FOR || c->calls[i].kind == DRS_TRUE_UNTIL) {
-            visit_condition(s, c->calls[i].arguments[0]);
+        const struct drs_history_call *call = &c->calls[i];
+        s->in_later = call->kind == DRS_TRUE_LATER || call->kind == DRS_TRUE_NOW_OR_LATER;
+        if (s->in_later) {
+            s->periodic |= reads_call(c, call->arguments[1], DRS_REALTIME);
+            visit_deadline(s, call->arguments[1]);
+        }
+        if (call->kind <= DRS_TRUE_FOR) {
+            visit_condition(s, call->arguments[0]);
         }
     }
+    s->in_later = false;
 }
 
 /* A projection or a grouping. */

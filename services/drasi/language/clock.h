@@ -7,7 +7,7 @@
 
 #include "drasi/language/eval.h"
 
-/* One operand grows with the clock and reads nothing else. The other does not read the clock. */
+/* One operand only rises or only falls with the clock. The other does not read the clock. */
 struct drs_comparison {
     const struct drs_expr *expr;
     unsigned side; /* the operand with the clock */

@@ -1,4 +1,5 @@
 /* Functions of paths, and those that serve the order of rows and statistics. */
+#include <math.h>
 #include <stdlib.h>
 
 #include "drasi/language/expr.h"
@@ -170,6 +171,34 @@ static struct drs_value run_sample(const struct drs_call *call)
     return first;
 }
 
+/* Its parameter takes only numbers, so anything else counts as a failure. */
+static struct drs_value run_number(const struct drs_call *call)
+{
+    return call->args[0];
+}
+
+/* Of a sorted list of numbers, as SQL defines it. The variant interpolates. */
+static struct drs_value run_percentile(const struct drs_call *call)
+{
+    struct drs_list list = call->args[0].list;
+    double fraction = drs_real_of(call->args[1]);
+    if (!(fraction >= 0 && fraction <= 1)) {
+        return drs_eval_fail(call->eval);
+    }
+    if (list.count == 0 || !drs_is_number(list.items[0])) {
+        return drs_null();
+    }
+    double rank = fraction * (double)(call->variant ? list.count - 1 : list.count);
+    size_t below = (size_t)rank;
+    double share = rank - (double)below;
+    if (!call->variant) {
+        return list.items[share > 0 || below == 0 ? below : below - 1];
+    }
+    double low = drs_real_of(list.items[below]);
+    double result = share > 0 ? low + share * (drs_real_of(list.items[below + 1]) - low) : low;
+    return isfinite(result) ? drs_float(result) : drs_eval_fail(call->eval);
+}
+
 enum { CARRIES = FUNCTION_PASSES | FUNCTION_GIVES_NULL };
 
 const struct drs_function drs_row_functions[] = {
@@ -182,5 +211,8 @@ const struct drs_function drs_row_functions[] = {
     {"#unranked", "l", run_unranked, false, FUNCTION_PASSES},
     {"#unranked_distinct", "l", run_unranked, true, FUNCTION_PASSES},
     {"#sample", "aA", run_sample, 0, 0},
+    {"#number", "n", run_number, 0, 0},
+    {"#percentileCont", "ln", run_percentile, true, FUNCTION_GIVES_NULL | FUNCTION_QUICK},
+    {"#percentileDisc", "ln", run_percentile, false, FUNCTION_GIVES_NULL | FUNCTION_QUICK},
     {0},
 };

@@ -139,5 +139,8 @@ const struct drs_expr *drs_tree_gradient(struct drs_parser *p, struct chassis_vi
                                          const struct drs_expr *x, const struct drs_expr *y);
 const struct drs_expr *drs_tree_deviation(struct drs_parser *p, struct chassis_view text,
                                           const struct drs_expr *x, bool of_sample);
+const struct drs_expr *drs_tree_percentile(struct drs_parser *p, struct chassis_view text,
+                                           const struct drs_expr *x,
+                                           const struct drs_expr *fraction, bool continuous);
 
 #endif

@@ -21,6 +21,8 @@ static const struct {
 static const char clocks[] = "date time localtime datetime localdatetime zoned_time local_time "
                              "zoned_datetime local_datetime";
 
+static const char percentiles[] = "percentileCont percentileDisc percentile_cont percentile_disc";
+
 const char *drs_aggregate_name(enum drs_aggregate_kind kind)
 {
     return aggregates[kind];
@@ -226,7 +228,11 @@ static void parse_versions(struct call *c)
 static const struct drs_expr *parse_statistic(struct call *c)
 {
     struct drs_parser *p = c->p;
-    size_t count = drs_word_among(c->name, "drasi.linearGradient") ? 2 : 1;
+    bool is_percentile = drs_word_among(c->name, percentiles);
+    size_t count = is_percentile || drs_word_among(c->name, "drasi.linearGradient") ? 2 : 1;
+    if (is_percentile && !drs_engine_has(p->engine, DRS_ENGINE_ALARMS)) {
+        refuse(c, "needs a newer engine; upgrade all nodes");
+    }
     if (drs_sees(p, 0, "DISTINCT")) {
         refuse(c, "DISTINCT is not supported here; write WITH DISTINCT before it");
     }
@@ -237,10 +243,16 @@ static const struct drs_expr *parse_statistic(struct call *c)
         return drs_tree_constant(p, text, drs_null());
     }
     const struct drs_expr **args = c->args.items;
-    struct drs_expr formula =
-        count == 2
-            ? *drs_tree_gradient(p, text, args[0], args[1])
-            : *drs_tree_deviation(p, text, args[0], drs_word_among(c->name, "stDev stddev_samp"));
+    struct drs_expr formula;
+    if (is_percentile) {
+        formula = *drs_tree_percentile(p, text, args[0], args[1],
+                                       drs_word_among(c->name, "percentileCont percentile_cont"));
+    } else if (count == 2) {
+        formula = *drs_tree_gradient(p, text, args[0], args[1]);
+    } else {
+        formula =
+            *drs_tree_deviation(p, text, args[0], drs_word_among(c->name, "stDev stddev_samp"));
+    }
     formula.title = c->name;
     return drs_tree_node(p, formula);
 }
@@ -308,7 +320,8 @@ const struct drs_expr *drs_parse_call(struct drs_parser *p)
     c.name = drs_text_since(p, c.node.text);
     drs_expect(p, "(");
     if (drs_engine_has(p->engine, DRS_ENGINE_CYPHER) &&
-        drs_word_among(c.name, "stDev stDevP stddev_samp stddev_pop drasi.linearGradient")) {
+        (drs_word_among(c.name, "stDev stDevP stddev_samp stddev_pop drasi.linearGradient") ||
+         drs_word_among(c.name, percentiles))) {
         return parse_statistic(&c);
     }
     if (!parse_aggregate(&c) && !parse_history(&c)) {

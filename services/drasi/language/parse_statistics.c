@@ -1,4 +1,4 @@
-/* Aggregates that are formulas of sums. The sums are decimals, so subtracting them loses nothing. */
+/* Aggregates that are formulas of others. Their sums are decimals, so subtracting them loses nothing. */
 #include "drasi/language/parse.h"
 
 struct formula {
@@ -63,4 +63,13 @@ const struct drs_expr *drs_tree_deviation(struct drs_parser *p, struct chassis_v
     const struct drs_expr *root = call(f, "sqrt", ratio(f, spread(f, x, x), pairs), NULL);
     return drs_tree_node(
         p, (struct drs_expr){.kind = EXPR_CASE, .text = text, DRS_OPERANDS(few, zero, root)});
+}
+
+const struct drs_expr *drs_tree_percentile(struct drs_parser *p, struct chassis_view text,
+                                           const struct drs_expr *x,
+                                           const struct drs_expr *fraction, bool continuous)
+{
+    struct formula f = {p, text};
+    return call(f, continuous ? "#percentileCont" : "#percentileDisc",
+                aggregate(f, DRS_COLLECT, call(f, "#number", x, NULL)), fraction);
 }

@@ -132,8 +132,9 @@ struct drs_clause {
     size_t call_count;
     const struct drs_comparison *comparisons; /* of clock.h, with the clocks among the calls */
     size_t comparison_count;
-    uint64_t skip, limit; /* UINT64_MAX: no limit */
-    bool first;           /* a MATCH without input */
+    bool keeps_transaction_time; /* when a timer runs, because a deadline depends on it */
+    uint64_t skip, limit;        /* UINT64_MAX: no limit */
+    bool first;                  /* a MATCH without input */
 };
 
 /* What the text reads of elements. The keys of joins are not in it. */
@@ -167,7 +168,8 @@ struct drs_query {
         bool has_timers;
         struct chassis_view followed; /* a comparison of clock.h, or empty */
         struct chassis_view
-            unfollowed; /* another condition on the clock without a timer, or empty */
+            unfollowed;              /* another condition on the clock without a timer, or empty */
+        struct chassis_view revised; /* what has the right timer only since engine 7, or empty */
     } clock;
     uint32_t engine;
     struct chassis_view text;       /* the texts of its expressions lie in it */

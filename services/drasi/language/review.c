@@ -379,10 +379,10 @@ struct drs_findings drs_query_review(const struct drs_query *query, const struct
         drs_review_note(&r, query->constant_key, false, "%s", constant_key_advice);
     }
     if (query->clock.unfollowed.len != 0) {
-        drs_review_note(
-            &r, query->clock.unfollowed, false,
-            "this is evaluated when its row changes, and not as time passes; compare "
-            "datetime.realtime() itself with a time of the row, or use drasi.trueLater");
+        drs_review_note(&r, query->clock.unfollowed, false,
+                        DRS_NO_TIMER
+                        "; compare "
+                        "datetime.realtime() itself with a time of the row, or use drasi.trueFor");
     }
     if (query->union_end.len != 0) {
         drs_review_note(

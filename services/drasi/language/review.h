@@ -57,4 +57,7 @@ const char *drs_query_place(struct chassis_view text, size_t offset, size_t len,
 /* Why the expression at that place can fail for a row. It follows the word "because". */
 const char *drs_query_causes(const struct drs_query *query, size_t offset, size_t len);
 
+/* In the finding on a condition that does not follow the clock. */
+#define DRS_NO_TIMER "this is evaluated when its row changes, and not as time passes"
+
 #endif

@@ -337,6 +337,9 @@ static const char *advice_for(const struct drs_reviewer *r, const struct drs_exp
     if (is(e, "size") && arguments[0].types == DRS_TYPE(DRS_BOOLEAN)) {
         return "; COUNT { pattern } counts the matches of a pattern";
     }
+    if (is(e, "#percentileCont") || is(e, "#percentileDisc")) {
+        return "; a percentile is from 0 to 1, such as 0.95";
+    }
     if (is(e, "#round")) {
         return "; the modes are " DRS_ROUNDING_MODES;
     }

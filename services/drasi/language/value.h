@@ -37,7 +37,10 @@ enum {
     /* Comparisons with the clock have timers: see clock.h. In a cluster of this version, the timers
      * of all engines wait for their sources: see machine/watermarks.h. */
     DRS_ENGINE_WATERMARKS = 6,
-    DRS_ENGINE_NEWEST = DRS_ENGINE_WATERMARKS,
+    /* More comparisons have timers, and a timer keeps the transaction time; percentiles. In a cluster
+     * of this version, loads keep the times of elements, and machine/order.c dates late changes. */
+    DRS_ENGINE_ALARMS = 7,
+    DRS_ENGINE_NEWEST = DRS_ENGINE_ALARMS,
 };
 static inline bool drs_engine_has(uint32_t engine, uint32_t since)
 {

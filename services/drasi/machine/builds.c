@@ -187,6 +187,10 @@ static void result_end(struct drs_machine *m, struct drs_part *build,
 {
     result->progress->steps += result->run->eval.steps;
     result->progress->value_errors += result->run->eval.errors;
+    if (result->run->dropped_timers != 0 && drs_keeps_times(m)) {
+        result->progress->dropped_timers += result->run->dropped_timers;
+        result->progress->dropped_ms = m->wall_ms;
+    }
     if (result->n_diffs != 0 && result->progress->ready) {
         send_event(m, build,
                    (struct drs_stored_event){m->time_ms, DRS_SIGNAL_NONE, result->n_diffs,
@@ -233,7 +237,12 @@ static uint32_t next_engine(const struct drs_machine *m, const struct drs_part *
 {
     bool stays = drs_has_watermarks(m) && build->stored.engine < DRS_ENGINE_WATERMARKS &&
                  build->plan->query->clock.followed.len != 0;
-    return stays ? DRS_ENGINE_WATERMARKS - 1 : m->change->version;
+    if (stays) {
+        return DRS_ENGINE_WATERMARKS - 1;
+    }
+    stays = drs_keeps_times(m) && build->stored.engine < DRS_ENGINE_ALARMS &&
+            build->plan->query->clock.revised.len != 0;
+    return stays ? DRS_ENGINE_ALARMS - 1 : m->change->version;
 }
 
 static void add_replacement(struct drs_machine *m, const struct drs_part *of)
@@ -417,6 +426,7 @@ void drs_builds_run(struct drs_machine *m)
         struct drs_run run = run_begin(m, p);
         if (drs_run_select(&run, p->candidates)) {
             struct drs_rows rows = {0};
+            drs_order_change_set(m, p, &run);
             drs_first_match(&run, &rows);
             run_through(m, p, &run, rows);
         }
@@ -510,6 +520,7 @@ static void start(struct drs_machine *m, struct drs_part *build)
 {
     build->stored.phase = DRS_PHASE_WALKING;
     build->stored.end = m->meta.element;
+    build->stored.started_ms = drs_keeps_times(m) ? m->wall_ms : 0;
     drs_note_failure(m, build, NULL);
     if (build->twin == NULL) {
         set_state(m, build, DRS_STATE_BOOTSTRAPPING, NULL);

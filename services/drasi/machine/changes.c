@@ -147,11 +147,13 @@ static const struct drs_element *with_only(const struct drs_element *element,
     return rest;
 }
 
-/* False if the element would be too large. Also if a mirror gets only a part of one that was. */
+/* False if the element would be too large. Also if a mirror gets only a part of one that was.
+ * `dated`: it is a row of a snapshot, with the time of its last write. */
 static bool apply_write(struct drs_machine *m, uint64_t source, const struct drs_write *write,
                         const struct drs_change *change, const struct drs_changes *command,
-                        struct drs_source_progress *progress)
+                        bool dated)
 {
+    struct drs_source_progress *progress = m->progress;
     struct drs_graph *g = &m->graph;
     if (write->truncate.len != 0) {
         truncate_label(m, source, write->truncate, progress->held);
@@ -178,9 +180,14 @@ static bool apply_write(struct drs_machine *m, uint64_t source, const struct drs
     if (old != item) {
         drs_set_delete(m, old);
     }
-    if (command->snapshot && item->at[DRS_AFTER] != NULL &&
-        same_content(item->at[DRS_AFTER], &element)) {
-        return drs_graph_set(g, item, item->at[DRS_AFTER]); /* only its stamp is new */
+    const struct drs_element *known = item->at[DRS_AFTER];
+    if (command->snapshot && known != NULL && !(dated && element.time_ms > known->time_ms)) {
+        if (same_content(known, &element)) {
+            return drs_graph_set(g, item, known); /* only its stamp is new */
+        }
+        if (drs_columns_explain(&m->columns, known, &element)) {
+            element.time_ms = known->time_ms;
+        }
     }
     bool fits = (replace || base != NULL || !command->mirrors) && put(m, item, &element);
     if (!fits && command->mirrors) {
@@ -302,13 +309,20 @@ static size_t end_of_set(const struct drs_changes *command, size_t first)
     return end;
 }
 
+/* Senders could not deliver during an outage. So what they send just after it goes before the timers
+ * that fell due meanwhile. */
+static bool is_in_grace(const struct drs_changes *command, int64_t time_ms)
+{
+    return time_ms >= command->resumed_ms && time_ms < command->resumed_ms + command->grace_ms;
+}
+
 /* Runs the timers that were due before the source logged this change. A time in the future shows a
  * wrong clock, and says nothing. */
 static void run_earlier_timers(struct drs_machine *m, const struct drs_changes *command, size_t i)
 {
     const struct drs_write *writes = command->writes.items;
     if (command->ordered && i < command->writes.n && writes[i].logged_ms > 0 &&
-        writes[i].logged_ms <= m->wall_ms) {
+        writes[i].logged_ms <= m->wall_ms && !is_in_grace(command, writes[i].logged_ms)) {
         drs_watermark_advance(m, writes[i].logged_ms - 1);
     }
 }
@@ -356,12 +370,13 @@ static struct drs_changed apply_sets(struct drs_machine *m, const struct drs_cha
                                            drs_set_time_ms(m, command, &writes[i], &changes[i]),
                                            command->uncertain_ms};
         }
+        bool dated = command->dated && changes[i].time_ms != 0;
         changes[i].time_ms = time_of_change(m, command, changes[i].time_ms);
         m->time_ms = drs_later(m->time_ms, changes[i].time_ms);
         if (command->snapshot || advance(progress, writes[i].position)) {
             progress->changes++;
             progress->time_ms = changes[i].time_ms;
-            if (!apply_write(m, source, &writes[i], &changes[i], command, progress)) {
+            if (!apply_write(m, source, &writes[i], &changes[i], command, dated)) {
                 too_large = drs_grow(&m->change->arena, too_large, n, sizeof *too_large);
                 too_large[n++].value = i;
             }
@@ -466,6 +481,8 @@ int drs_do_changes(struct drs_machine *m, const struct drs_changes *command)
     if (r != 0) {
         return r;
     }
+    m->columns = command->snapshot && drs_keeps_times(m) ? drs_columns_read(m, source.number)
+                                                         : (struct drs_columns){0};
     m->source = source.number;
     m->progress = &progress;
     drs_clock_advance(m);
@@ -491,7 +508,7 @@ int drs_do_changes(struct drs_machine *m, const struct drs_changes *command)
     advance(&progress, command->reached);
     progress.state = command->state.len != 0 ? command->state : progress.state;
     finish(m, source.number, &progress, more, news, progress.time_ms);
-    if (command->watermark_ms != 0) {
+    if (command->watermark_ms != 0 && !is_in_grace(command, command->watermark_ms)) {
         drs_watermark_advance(m, command->watermark_ms);
         drs_store_source(m, source.number, &progress);
     }
@@ -532,6 +549,7 @@ int drs_do_load(struct drs_machine *m, const struct drs_load *command)
                command->position.load > progress.position.load) {
         progress.stamp = progress.changes != 0 ? m->meta.stamp : 0;
         progress.omissions.n = 0;
+        progress.removed = 0;
         progress.snapshot_ms = drs_has_watermarks(m) ? m->wall_ms : 0;
         progress.dropped = needs_count(m, source.number) ? progress.dropped : 0;
         hold(m, source.number, &progress, true, command->waits);

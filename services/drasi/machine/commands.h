@@ -60,7 +60,10 @@ RECORD_DEFINE(drs_write, 0, "change", DRS_WRITE);
     LIST(omissions, drs_omission, 2, DRS_OMISSIONS_MAX + 1)                                        \
     FIELD(ordered, BOOL, 6, 0)     /* no later change was logged before a `logged_ms` */           \
     FIELD(uncertain_ms, U32, 6, 0) /* changes may be so much younger than their times */           \
-    FIELD(watermark_ms, I64, 6, 0) /* optional: the source's, behind these changes */
+    FIELD(watermark_ms, I64, 6, 0) /* optional: the source's, behind these changes */              \
+    FIELD(dated, BOOL, 7, 0)       /* a time in a snapshot is that of the element's last write */  \
+    FIELD(resumed_ms, I64, 7, 0)   /* optional: the source's last outage ended then */             \
+    FIELD(grace_ms, U32, 7, 0)     /* for so long after that, its watermark stands still */
 RECORD_DEFINE(drs_changes, 3, "changes command", DRS_CHANGES);
 /* Its result: the indexes of the changes that were left out, as their elements would pass 64 KiB. */
 #define DRS_CHANGED(FIELD, RECORD, LIST, LOCAL) LIST(too_large, replica_counter, 1, 0)

@@ -7,9 +7,12 @@ int drs_do_describe(struct drs_machine *m, const struct drs_describe *command)
     struct replica_key key;
     int r = drs_require_resource(m, DRS_KIND_SOURCE, command->source, command->number, &source);
     if (r == 0 && command->generation == source.generation) {
+        struct drs_description description = command->description;
+        if (drs_keeps_times(m)) {
+            description = drs_columns_date(m, source.number, description);
+        }
         chassis_buf_clear(&m->scratch);
-        record_encode(&drs_description_layout, m->change->version, &command->description,
-                      &m->scratch);
+        record_encode(&drs_description_layout, m->change->version, &description, &m->scratch);
         replica_change_put(m->change, &drs_table_rows, drs_key_pair(&key, source.number, 0),
                            &(struct drs_stored_bytes){chassis_buf_view(&m->scratch)});
     }

@@ -266,6 +266,25 @@ static void find_origins(struct inquiry *q, const struct drs_plan *plan, bool te
         q->txn, q->arena, origins, n, temporary && !q->incomplete, .err = q->err};
 }
 
+/* Warns of a condition on the clock that gets its timer only with a newer engine. */
+static void check_engine(struct inquiry *q, const struct drs_query *query, uint32_t engine)
+{
+    struct chassis_view text = query->clock.revised;
+    if (query->clock.followed.len != 0 && !drs_engine_has(engine, DRS_ENGINE_WATERMARKS)) {
+        text = query->clock.followed;
+    }
+    if (text.len == 0 || drs_engine_has(engine, DRS_ENGINE_ALARMS)) {
+        return;
+    }
+    q->answer.missing_timer = chassis_arena_printf(
+        q->arena,
+        "%s: with engine %u this may lack a timer; when all nodes are upgraded, apply the query "
+        "with --upgrade",
+        drs_query_place(query->text, (size_t)(text.data - query->text.data), text.len, q->arena),
+        engine);
+    warn(q, q->answer.missing_timer);
+}
+
 static void check_expressions(struct inquiry *q, const struct drs_plan *plan,
                               const struct drs_resource *stored)
 {
@@ -277,21 +296,15 @@ static void check_expressions(struct inquiry *q, const struct drs_plan *plan,
                                                  : NULL;
     for (size_t i = 0; i < findings.count; i++) {
         warn(q, findings.items[i].text);
+        if (strstr(findings.items[i].text, DRS_NO_TIMER) != NULL) {
+            q->answer.missing_timer = findings.items[i].text;
+        }
         failed = failed != NULL && strncmp(findings.items[i].text, failed, strlen(failed)) == 0 &&
                          findings.items[i].fault
                      ? NULL
                      : failed;
     }
-    struct chassis_view followed = query->clock.followed;
-    if (followed.len != 0 && !drs_engine_has(stored->engine, DRS_ENGINE_WATERMARKS)) {
-        warn(q, chassis_arena_printf(
-                    q->arena,
-                    "%s: with engine %u this sets no timer, unlike drasi.trueLater; when all nodes "
-                    "are upgraded, apply the query with --upgrade",
-                    drs_query_place(query->text, (size_t)(followed.data - query->text.data),
-                                    followed.len, q->arena),
-                    stored->engine));
-    }
+    check_engine(q, query, stored->engine);
     if (failed != NULL) {
         warn(q, chassis_arena_printf(
                     q->arena,

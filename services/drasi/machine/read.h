@@ -148,6 +148,7 @@ struct drs_explanation {
     const char **warnings;
     size_t n_warnings;
     size_t join_type_mismatches;
+    const char *missing_timer; /* the warning that a condition on the clock has none, or NULL */
 };
 /* Plan and warnings of a query, which need not be applied. CHASSIS_INVALID_ARGUMENT as from `apply`.
  * With a NULL transaction, the warnings about data are left out. */

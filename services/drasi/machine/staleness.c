@@ -76,6 +76,9 @@ void drs_staleness(const struct drs_plan *plan, bool piped, const struct drs_res
     } else if (progress->held && !progress->awaited &&
                (!progress->loaded || source->state == DRS_STATE_STARTING)) {
         state = "is being loaded again: the query keeps its rows until that is done";
+    } else if (plan->query->clock.has_timers &&
+               strstr(chassis_arena_text(arena, source->warnings), DRS_EARLY_TIMERS) != NULL) {
+        state = "may have a delay that Drasi cannot see, " DRS_EARLY_TIMERS ": see its status";
     }
     for (size_t i = 0; i <= progress->omissions.n; i++) {
         const char *text =

@@ -19,6 +19,12 @@ struct drs_set_time {
     int64_t uncertain_ms; /* as in drs_changes */
 };
 
+/* The described columns of a source, and the range of the table that was last looked up. */
+struct drs_columns {
+    struct record_list all;
+    size_t first, end;
+};
+
 struct drs_machine {
     struct replica_schema schema;
     struct drs_machine_hooks hooks;
@@ -40,6 +46,7 @@ struct drs_machine {
     size_t timers;                        /* that have run or were parked */
     uint64_t source;                      /* whose changes it brings, or 0 */
     struct drs_source_progress *progress; /* of that source; it is stored at the end */
+    struct drs_columns columns;           /* of that source, if the changes are a snapshot */
     /* Of the present change set. */
     struct drs_set_time set;
     int64_t time_ms;
@@ -84,6 +91,24 @@ int drs_do_load(struct drs_machine *m, const struct drs_load *command);
 int drs_do_walk(struct drs_machine *m, const struct drs_walk *command);
 int drs_do_tick(struct drs_machine *m, const struct drs_tick *command);
 int drs_do_describe(struct drs_machine *m, const struct drs_describe *command);
+
+/* Loads keep the times of elements, and late changes are dated. */
+static inline bool drs_keeps_times(const struct drs_machine *m)
+{
+    return m->change->version >= DRS_ENGINE_ALARMS;
+}
+
+/* order.c: after the run has selected its changes. */
+void drs_order_change_set(struct drs_machine *m, struct drs_part *build, struct drs_run *run);
+
+/* columns.c. What these return lives as long as the command. */
+struct drs_columns drs_columns_read(struct drs_machine *m, uint64_t source);
+/* Sets `added_ms` by comparing with the stored description. */
+struct drs_description drs_columns_date(struct drs_machine *m, uint64_t source,
+                                        struct drs_description given);
+/* Whether the two differ only in columns that were added or dropped since `old` was written. */
+bool drs_columns_explain(struct drs_columns *columns, const struct drs_element *old,
+                         const struct drs_element *copy);
 
 /* describe.c */
 void drs_forget_description(struct drs_machine *m, uint64_t source);

@@ -52,7 +52,8 @@ void drs_walks_update(struct drs_machine *m)
     m->meta.frees = first_task(m, 0, true) != NULL;
 }
 
-static void visit(struct drs_machine *m, struct drs_part *part, struct drs_item *item)
+/* True if it has deleted the element. */
+static bool visit(struct drs_machine *m, struct drs_part *part, struct drs_item *item)
 {
     part->stored.mark = item->number;
     if (part->stored.type == DRS_PART_INDEX) {
@@ -61,6 +62,21 @@ static void visit(struct drs_machine *m, struct drs_part *part, struct drs_item 
         drs_set_pipe(m, part, item, NULL);
     } else if (drs_sweep_takes(&part->stored, item)) {
         drs_set_delete(m, item);
+        return true;
+    }
+    return false;
+}
+
+/* Counts what the sweep of a load has deleted. Other sweeps have a label, or no source any more. */
+static void count_removed(struct drs_machine *m, const struct drs_stored_part *sweep, size_t n)
+{
+    struct replica_key key;
+    struct drs_source_progress progress;
+    if (n != 0 && sweep->name.len == 0 && drs_keeps_times(m) &&
+        replica_change_get(m->change, &drs_table_positions,
+                           drs_key_progress(&key, DRS_OF_SOURCE, sweep->owner), true, &progress)) {
+        progress.removed += n;
+        drs_store_source(m, sweep->owner, &progress);
     }
 }
 
@@ -73,7 +89,7 @@ static bool walk_elements(struct drs_machine *m, struct drs_part *part, size_t l
     drs_numbers_cut(&elements, s->end);
     uint64_t source = s->owner;
     uint32_t type = s->type; /* a pipeline that fails becomes a sweep */
-    size_t i = 0;
+    size_t i = 0, removed = 0;
     if (type == DRS_PART_PIPELINE && s->mark == 0 && drs_notes_dead(m)) {
         s->engine = m->change->version; /* all its failures are noted */
     }
@@ -81,12 +97,13 @@ static bool walk_elements(struct drs_machine *m, struct drs_part *part, size_t l
     for (bool large = false; i < elements.n && !large;) {
         drs_set_begin(m);
         for (size_t n = 0; n < SET_ELEMENTS && i < elements.n && !large; n++) {
-            visit(m, part, drs_graph_item(&m->graph, elements.items[i++]));
+            removed += visit(m, part, drs_graph_item(&m->graph, elements.items[i++]));
             large = drs_set_large(m) || m->steps > DRS_COMMAND_STEPS || s->type != type;
         }
         drs_set_end(m);
         large = large || s->type != type;
     }
+    count_removed(m, s, removed);
     if (m->dropped != 0) {
         struct drs_source_progress progress = drs_stored_source(m, source);
         progress.dropped += m->dropped;

@@ -3,7 +3,7 @@
 
 #include "drasi/mysql/source.h"
 
-enum { REOPEN_MS = 2000 };
+enum { REOPEN_MS = 2000, LAG_POLL_MS = 500, LAG_RESOLUTION_MS = 1000 };
 
 static void close_after_failure(struct my_source *s)
 {
@@ -30,24 +30,41 @@ bool my_monitor_open(struct my_source *s)
     return false;
 }
 
+/* Reads the end of the log, once a replica has applied what its primary had at the question. */
+static void find_end(struct my_source *s)
+{
+    struct chassis_error ignored = {0};
+    uint64_t now_ms = drs_connector_now_ms(), lag_ms = 0;
+    if (now_ms < s->lag_poll_ms || !my_monitor_open(s)) {
+        return;
+    }
+    if (my_replication_read_lag(s, &lag_ms, &ignored) != 0) {
+        close_after_failure(s);
+        return;
+    }
+    if (lag_ms == UINT64_MAX ||
+        (lag_ms != 0 && now_ms - s->asked_ms < lag_ms + LAG_RESOLUTION_MS)) {
+        s->lag_poll_ms = now_ms + LAG_POLL_MS;
+    } else if (my_read_end(&s->monitor, &s->end, &ignored) != 0) {
+        close_after_failure(s);
+    }
+}
+
 static int ask_end(void *data, struct chassis_error *err)
 {
     struct my_source *s = data;
-    struct chassis_error ignored = {0};
-    if (!my_monitor_open(s)) {
-        return 0;
-    }
-    if (my_read_end(&s->monitor, &s->end, &ignored) != 0) {
-        close_after_failure(s);
-        return 0;
-    }
+    s->asked_ms = drs_connector_now_ms();
+    s->end = 0;
     return 1;
 }
 
 static int is_read(void *data, struct chassis_error *err)
 {
-    const struct my_source *s = data;
-    return s->feed.ordered && s->feed.read.offset >= s->end;
+    struct my_source *s = data;
+    if (s->end == 0) {
+        find_end(s);
+    }
+    return s->end != 0 && s->feed.ordered && s->feed.read.offset >= s->end;
 }
 
 static int ask_time(void *data, int64_t *ret_ms, struct chassis_error *err)

@@ -1,8 +1,10 @@
-/* Notices a replica that does not log what it replicates. Such changes cannot be followed.
+/* Notices a replica that is behind, or does not log what it replicates. The latter cannot be followed.
  *
  * The state of replication is part of the feed's origin. So when it changes, the source loads.
  */
 #include <inttypes.h>
+#include <stdlib.h>
+#include <sys/param.h>
 
 #include "drasi/mysql/source.h"
 
@@ -56,6 +58,41 @@ int my_replication_read(struct my_connection *db, struct my_replication *ret_rep
         *ret_replication = (struct my_replication){r.running, r.running ? 0 : r.position};
     }
     return rc;
+}
+
+int my_replication_read_lag(struct my_source *s, uint64_t *ret_ms, struct chassis_error *err)
+{
+    enum { MYSQL_SECONDS_BEHIND = 32, MARIADB_SECONDS_BEHIND = 34 };
+    struct my_connection *db = &s->monitor;
+    struct my_replication hidden = {0};
+    const char *word = db->version < 80022 ? "SLAVE" : "REPLICA", *advice = NULL;
+    uint64_t lag_ms = 0;
+    int rc = my_run(db, err, "SHOW %s STATUS", db->is_mariadb ? "ALL SLAVES" : word);
+    while (rc == 0 && my_next(db, err) > 0) {
+        const char *seconds =
+            my_text(db, db->is_mariadb ? MARIADB_SECONDS_BEHIND : MYSQL_SECONDS_BEHIND);
+        lag_ms = seconds[0] != '\0' ? MAX(lag_ms, strtoull(seconds, NULL, 10) * 1000) : UINT64_MAX;
+    }
+    if (rc != 0 && db->is_mariadb && db->error == MY_PRIVILEGE_DENIED) {
+        rc = read_mariadb(db, &hidden, err);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (lag_ms == UINT64_MAX) {
+        advice =
+            "timers wait, because the server's replication has stopped: start it, or run RESET "
+            "REPLICA ALL if the server is a primary now";
+    } else if (hidden.running || hidden.position != 0) {
+        advice = "the user may not read the lag of this replica, " DRS_EARLY_TIMERS
+                 ": grant it SLAVE MONITOR";
+    }
+    if (advice != s->lag_advice) {
+        s->lag_advice = advice;
+        my_advise(s);
+    }
+    *ret_ms = lag_ms;
+    return 0;
 }
 
 const char *my_replication_origin(struct my_source *s)

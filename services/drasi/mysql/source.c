@@ -62,6 +62,9 @@ static int check_settings(struct my_source *s, struct drs_value settings, struct
 void my_advise(struct my_source *s)
 {
     struct chassis_buf lines = {0};
+    if (s->lag_advice != NULL) {
+        chassis_buf_printf(&lines, "%s%s", s->lag_advice, s->doubts->statements ? "\n" : "");
+    }
     if (s->doubts->statements) {
         chassis_buf_append_str(&lines,
                                "a session wrote with another binlog_format than ROW, so all "

@@ -94,7 +94,9 @@ struct my_source {
     struct my_connection monitor;
     uint64_t polled_ms;
     uint64_t reopen_ms; /* `monitor` has failed, and is not opened before this time */
-    uint64_t end;       /* of the log, when a watermark was asked for */
+    uint64_t end;       /* of the log, when a watermark was asked for; 0: not known yet */
+    uint64_t asked_ms, lag_poll_ms; /* when that was, and when a replica's lag is read next */
+    const char *lag_advice;         /* why that lag is not known, or NULL */
     struct my_catalog catalog;
     struct my_charsets *charsets;
     struct drs_feed feed;
@@ -159,6 +161,8 @@ extern const struct drs_log_ops my_log_ops; /* their data is the source */
 /* replication.c */
 int my_replication_read(struct my_connection *db, struct my_replication *ret_replication,
                         struct chassis_error *err);
+/* How far the server is behind its primaries: 0 if it has none, UINT64_MAX while it does not follow. */
+int my_replication_read_lag(struct my_source *s, uint64_t *ret_ms, struct chassis_error *err);
 /* The end of the feed's origin. */
 const char *my_replication_origin(struct my_source *s);
 /* Fails while the server replicates without logging. */

@@ -6,7 +6,7 @@
 #include "drasi/node/node.h"
 #include "metrics/series.h"
 
-enum { CHANGES, RESULTS, STEPS, VALUE_ERRORS, COUNTS };
+enum { CHANGES, RESULTS, STEPS, VALUE_ERRORS, DROPPED_TIMERS, COUNTS };
 
 static const struct {
     const char *name, *help;
@@ -16,6 +16,8 @@ static const struct {
     {"drasi_results_total", "Rows sent in events.", DRS_KIND_QUERY},
     {"drasi_steps_total", "Steps taken by operators.", DRS_KIND_QUERY},
     {"drasi_value_errors_total", "Expressions that failed and became null.", DRS_KIND_QUERY},
+    {"drasi_timers_dropped_total", "Due timers whose rows changed while they waited.",
+     DRS_KIND_QUERY},
 };
 
 /* What the metrics hold of one resource. A new resource of the same name adds to them. */
@@ -85,8 +87,8 @@ static void take(struct sampling *s, struct chassis_txn *txn, const struct drs_r
         chassis_gauge_add(sample.gauge, mismatches - sample.mismatches);
         sample.mismatches = mismatches;
     }
-    const uint64_t counts[COUNTS] = {source.changes, query.results, query.steps,
-                                     query.value_errors};
+    const uint64_t counts[COUNTS] = {source.changes, query.results, query.steps, query.value_errors,
+                                     query.dropped_timers};
     for (size_t i = 0; i < COUNTS; i++) {
         if (counts[i] > sample.counts[i]) {
             chassis_counter_add(sample.counters[i], counts[i] - sample.counts[i]);

@@ -88,8 +88,10 @@ void drs_naive_remember(struct drs_naive *n, const struct drs_clause *c, const s
         *m = last != NULL ? last->memory[i] : (struct naive_memory){0};
         m->present = drs_value_copy(m->present, arena);
         m->former = drs_value_copy(m->former, arena);
-        row->values[slot] = again ? evaluate(n, &c->calls[i], row, m, since_ms)
-                                  : drs_value_copy(last->values[slot], arena);
+        bool stays =
+            !brought && c->keeps_transaction_time && c->calls[i].kind == DRS_TRANSACTION_TIME;
+        row->values[slot] = again && !stays ? evaluate(n, &c->calls[i], row, m, since_ms)
+                                            : drs_value_copy(last->values[slot], arena);
     }
     for (size_t i = 0; again && i < comparisons; i++) {
         int64_t ms =

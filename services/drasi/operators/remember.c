@@ -4,7 +4,10 @@
 #include "drasi/language/clock.h"
 #include "drasi/operators/run.h"
 
-enum { PERIOD_MIN_MS = 1000 };
+enum {
+    PERIOD_MIN_MS = 1000,
+    USUAL_WAIT_MS = 1000, /* of a timer for a source that is not behind */
+};
 
 /* One evaluation of a row. */
 struct evaluation {
@@ -132,19 +135,43 @@ static size_t count_comparisons(const struct memory *m)
     return drs_engine_has(m->run->engine, DRS_ENGINE_WATERMARKS) ? m->clause->comparison_count : 0;
 }
 
+/* Whether the clause's rows depend on elements that they do not hold, such as absent ones. The time
+ * of a row says nothing about those. */
+static bool depends_on_others(const struct drs_clause *c)
+{
+    for (; !c->first; c--) {
+        if (c->kind == DRS_CLAUSE_OPTIONAL || c->kind == DRS_CLAUSE_GROUP ||
+            c->kind == DRS_CLAUSE_SLICE || drs_is_subquery(c->kind)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether a call keeps its last result, because the row has not changed. */
+static bool keeps_result(const struct memory *m, enum drs_history_kind kind)
+{
+    if (kind == DRS_TRANSACTION_TIME) {
+        return m->retyped || (m->wakes != 0 && m->clause->keeps_transaction_time);
+    }
+    return m->retyped && kind == DRS_PREVIOUS_VALUE;
+}
+
 static void evaluate(struct memory *m, const struct drs_row *row, struct drs_stored_row *stored)
 {
     const struct drs_clause *c = m->clause;
     struct evaluation e = {m->run, m->now_ms, stored->time_ms, .retyped = m->retyped};
     e.since_ms = m->wakes != 0 && count_comparisons(m) != 0 ? e.now_ms : e.row_ms;
+    if (m->run->overtaken_ms != 0 && depends_on_others(c)) {
+        e.since_ms = MAX(e.since_ms, m->run->overtaken_ms);
+    }
     struct drs_value *values = drs_run_values(m->run, row->values, c->width_in, c->width_out);
     size_t waiting = 0;
     for (size_t i = 0; i < c->call_count; i++) {
         enum drs_history_kind kind = c->calls[i].kind;
-        bool stays = m->retyped && (kind == DRS_PREVIOUS_VALUE || kind == DRS_TRANSACTION_TIME);
         struct drs_value result = call(&e, &c->calls[i], values, &m->calls[c->call_count + i]);
         waiting += kind != DRS_REALTIME && kind != DRS_TRANSACTION_TIME;
-        values[c->width_in + i] = m->calls[i] = stays ? m->calls[i] : result;
+        values[c->width_in + i] = m->calls[i] = keeps_result(m, kind) ? m->calls[i] : result;
     }
     for (size_t i = 0; i < count_comparisons(m); i++, waiting++) {
         int64_t ms = drs_comparison_changes_ms(&m->run->eval, &c->comparisons[i], values, e.now_ms);
@@ -271,6 +298,15 @@ static bool take_over(struct memory *m, struct drs_stored_row *stored)
     return true;
 }
 
+/* Whether the old build of an upgrade has set no timers for some of the comparisons. */
+static bool gains_timers(const struct memory *m)
+{
+    uint32_t old = m->run->predecessor_engine;
+    bool revised = old < DRS_ENGINE_ALARMS && m->run->engine >= DRS_ENGINE_ALARMS &&
+                   m->run->plan->query->clock.revised.len != 0;
+    return count_comparisons(m) != 0 && (old < DRS_ENGINE_WATERMARKS || revised);
+}
+
 /* Evaluates and stores the row. Returns when it is due. */
 static int64_t renew(struct memory *m, const struct drs_row *row, int64_t time_ms)
 {
@@ -279,7 +315,7 @@ static int64_t renew(struct memory *m, const struct drs_row *row, int64_t time_m
     stored.time_ms = time_ms;
     if (!take_over(m, &stored)) {
         evaluate_or_defer(m, row, &stored);
-    } else if (count_comparisons(m) != 0 && run->predecessor_engine < DRS_ENGINE_WATERMARKS) {
+    } else if (gains_timers(m)) {
         m->retyped = true; /* its comparisons get their timers, which is no history */
         evaluate(m, row, &stored);
     }
@@ -308,6 +344,13 @@ static bool wakes_are_timers(const struct drs_run *run)
     return run->predecessor == 0;
 }
 
+/* Whether a change ends or postpones a timer that was due before it, and still waits for a source. */
+static bool drops_timer(const struct drs_run *run, int64_t from_ms, int64_t to_ms)
+{
+    return from_ms > MAX(run->watermark_ms, 0) && from_ms < run->time_ms &&
+           from_ms < run->wall_ms - USUAL_WAIT_MS && (to_ms == 0 || to_ms > from_ms);
+}
+
 /* `has_run`: the old timer has left the table already. */
 static void move_timer(const struct memory *m, int64_t from_ms, int64_t to_ms, bool has_run)
 {
@@ -315,6 +358,7 @@ static void move_timer(const struct memory *m, int64_t from_ms, int64_t to_ms, b
     if (from_ms == to_ms) {
         return;
     }
+    m->run->dropped_timers += drops_timer(m->run, from_ms, to_ms);
     drs_set_timer(change, has_run ? 0 : from_ms, m->key, false);
     if (from_ms == 0 && chassis_txn_count(change->txn, drs_table_due.number) >= DRS_TIMERS_MAX) {
         drs_run_fail(m->run, "the container has 1,000,000 timers, which is the limit");

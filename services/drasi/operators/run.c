@@ -64,6 +64,32 @@ bool drs_run_select(struct drs_run *run, struct drs_items candidates)
     return run->n_changed != 0 || run->wakes.n != 0;
 }
 
+void drs_run_note_times(struct drs_run *run)
+{
+    for (size_t i = 0; i < run->n_changed; i++) {
+        const struct drs_item *item = run->changed[i];
+        struct replica_key room;
+        struct chassis_view key = drs_key_pair(&room, run->build, item->number);
+        if (item->visible[DRS_AFTER] &&
+            drs_interests_admit(run->plan->interests, item->at[DRS_AFTER])) {
+            replica_change_put(run->graph->change, &drs_table_keys, key,
+                               &(struct replica_counter){(uint64_t)run->time_ms});
+        } else { /* the query would not see its deletion */
+            replica_change_del(run->graph->change, &drs_table_keys, key);
+        }
+    }
+}
+
+int64_t drs_run_find_time(const struct drs_run *run, const struct drs_element *element)
+{
+    struct replica_key key;
+    struct replica_counter note;
+    bool noted = replica_change_get(run->graph->change, &drs_table_keys,
+                                    drs_key_pair(&key, run->build, element->number), false, &note);
+    int64_t time_ms = noted ? (int64_t)note.value : run->noted_since_ms;
+    return time_ms < element->time_ms ? time_ms : element->time_ms;
+}
+
 struct chassis_view drs_run_key(const struct drs_run *run, const struct drs_clause *clause,
                                 struct replica_key *key)
 {

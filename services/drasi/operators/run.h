@@ -52,6 +52,10 @@ struct drs_run {
     size_t n_changed;
     uint64_t item_bytes;    /* the part of `eval.bytes` that is spent once for each element */
     struct drs_wakes wakes; /* rows to evaluate again */
+    /* Late changes: see machine/order.c. */
+    int64_t overtaken_ms;   /* not 0: the query has already seen a change with this later time */
+    int64_t noted_since_ms; /* not 0: `keys` has the times of the changes that it has seen since */
+    uint64_t dropped_timers;
     /* Bootstrap. */
     uint64_t mark, end;   /* a live match does not count if mark < its first node <= end */
     bool walking, first;  /* the run is part of a walk; of the first one */
@@ -96,6 +100,10 @@ static inline int64_t drs_later(int64_t a_ms, int64_t b_ms)
 void drs_run_fail(struct drs_run *run, const char *why);
 /* With `visible` and `changed` set for this run. */
 const struct drs_item *drs_run_item(struct drs_run *run, uint64_t number);
+/* Stores the time of the change set for each changed element. */
+void drs_run_note_times(struct drs_run *run);
+/* The element has not changed after this time in what the query reads. Needs `noted_since_ms`. */
+int64_t drs_run_find_time(const struct drs_run *run, const struct drs_element *element);
 /* Is there a changed element in the value? */
 bool drs_run_holds_changed(struct drs_run *run, struct drs_value value);
 /* Begins a key of the clause's state. */

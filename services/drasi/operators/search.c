@@ -522,10 +522,11 @@ void drs_search_node(struct drs_search *s, uint64_t node)
     }
 }
 
-static void add_element(struct drs_row *row, const struct drs_element *e,
+static void add_element(const struct drs_run *run, struct drs_row *row, const struct drs_element *e,
                         struct chassis_buf *identity)
 {
-    row->time_ms = drs_later(row->time_ms, e->time_ms);
+    bool is_ahead = run->noted_since_ms != 0 && e->time_ms > run->time_ms;
+    row->time_ms = drs_later(row->time_ms, is_ahead ? drs_run_find_time(run, e) : e->time_ms);
     drs_append_number(identity, e->number);
     if (e->number == 0) {
         drs_key_encode(drs_element_value(e), identity);
@@ -545,12 +546,12 @@ struct drs_row drs_search_result(struct drs_search *s)
     }
     for (unsigned i = 0; i < pattern->place_count; i++) {
         if (!pattern->places[i].is_relation && !pattern->places[i].bound) {
-            add_element(&row, s->nodes[i], identity);
+            add_element(s->run, &row, s->nodes[i], identity);
         } else if (pattern->places[i].is_chain) {
             drs_append_number(identity, length_of(&s->chains[i]));
         }
         for (unsigned k = 0; k < length_of(&s->chains[i]); k++) {
-            add_element(&row, member(&s->chains[i], k), identity);
+            add_element(s->run, &row, member(&s->chains[i], k), identity);
         }
     }
     row.side = s->side;

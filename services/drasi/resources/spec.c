@@ -130,8 +130,10 @@ static int fill_wait(struct drs_specs *specs, struct drs_spec *spec, struct chas
     }
     spec->limits_wait = true;
     spec->wait_max_ms = (uint32_t)ms;
-    specs->version = DRS_ENGINE_WATERMARKS;
-    specs->newest = "'spec.sourceWaitMax'";
+    if (specs->version < DRS_ENGINE_WATERMARKS) {
+        specs->version = DRS_ENGINE_WATERMARKS;
+        specs->newest = "'spec.sourceWaitMax'";
+    }
     return 0;
 }
 
@@ -272,6 +274,11 @@ static int fill_connector(struct drs_specs *specs, struct drs_spec *spec, struct
     if (drs_connector_since(&connector) > specs->version) {
         specs->version = drs_connector_since(&connector);
         specs->newest = chassis_arena_printf(specs->arena, "the kind %s", connector.kind);
+    }
+    if (rc == 0 && (drs_value_get(properties, "bySite").type != DRS_NULL ||
+                    drs_value_get(properties, "gracePeriod").type != DRS_NULL)) {
+        specs->version = DRS_ENGINE_ALARMS;
+        specs->newest = "a source with 'bySite' or 'gracePeriod'";
     }
     return rc;
 }

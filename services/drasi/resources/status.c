@@ -6,6 +6,8 @@
 #include "drasi/machine/delays.h"
 #include "drasi/resources/resources.h"
 
+enum { DAY_MS = 24 * 3600 * 1000 };
+
 int drs_resource_find(struct chassis_txn *txn, const char *container, enum drs_kind kind,
                       const char *name, struct chassis_arena *arena,
                       struct drs_resource *ret_resource, struct chassis_error *err)
@@ -62,7 +64,6 @@ static int warn_of_delays(struct chassis_txn *txn, const struct drs_resource *qu
                           struct drs_warnings *warnings, struct chassis_arena *arena,
                           struct chassis_error *err)
 {
-    enum { DAY_MS = 24 * 3600 * 1000 };
     const struct drs_subscription *subscriptions = query->spec.subscriptions.items;
     struct drs_delays delays = {0};
     int rc = drs_read_delays(txn, query->number, now_ms, arena, &delays, err);
@@ -82,7 +83,42 @@ static int warn_of_delays(struct chassis_txn *txn, const struct drs_resource *qu
                                  CHASSIS_VIEW_ARG(subscriptions[progress->overdue_input].source));
         drs_warn(warnings, arena, chassis_view_str(text));
     }
+    if (progress->reordered_ms != 0 && now_ms - progress->reordered_ms < DAY_MS) {
+        const char *text = chassis_arena_printf(
+            arena,
+            "within the last day, changes of source '%.*s' were read after newer ones: rows of "
+            "that time may be late, left out or wrong",
+            CHASSIS_VIEW_ARG(subscriptions[progress->reordered_input].source));
+        drs_warn(warnings, arena, chassis_view_str(text));
+    }
+    if (progress->dropped_ms != 0 && now_ms - progress->dropped_ms < DAY_MS) {
+        const char *text = chassis_arena_printf(
+            arena,
+            "within the last day, due timers were dropped (%" PRIu64 " in all), because their rows "
+            "changed while they waited for a source: short alarms may be left out",
+            progress->dropped_timers);
+        drs_warn(warnings, arena, chassis_view_str(text));
+    }
     return rc;
+}
+
+/* What the load of a table removes was deleted. What that of a stream removes may only be silent. */
+static void warn_of_removals(const struct drs_resource *source,
+                             const struct drs_source_progress *progress, int64_t now_ms,
+                             struct drs_warnings *warnings, struct chassis_arena *arena)
+{
+    struct drs_value body;
+    if (progress->removed == 0 || now_ms - progress->snapshot_ms >= DAY_MS ||
+        drs_json_parse(source->spec.body, arena, &body, NULL) != 0 ||
+        !drs_value_same(drs_value_get(body, "kind"), drs_text(chassis_view_str("Catalyst")))) {
+        return;
+    }
+    const char *text = chassis_arena_printf(arena,
+                                            "the last load removed %" PRIu64
+                                            " of its elements, which the stream no longer has: "
+                                            "alarms on their silence have ended",
+                                            progress->removed);
+    drs_warn(warnings, arena, chassis_view_str(text));
 }
 
 int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource, int64_t now_ms,
@@ -102,6 +138,7 @@ int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource
         }
     } else if (resource->spec.kind == DRS_KIND_SOURCE) {
         rc = drs_read_source(txn, resource->number, arena, &source, err);
+        warn_of_removals(resource, &source, now_ms, &warnings, arena);
     } else {
         rc = read_behind(txn, resource, arena, status, err);
     }
@@ -110,6 +147,9 @@ int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource
     }
     for (size_t i = 0; i < explanation.n_warnings; i++) {
         drs_warn(&warnings, arena, chassis_view_str(explanation.warnings[i]));
+    }
+    if (explanation.missing_timer != NULL) {
+        status->incident = chassis_arena_strdup(arena, explanation.missing_timer);
     }
     char *rest = valid_text(resource->warnings, arena);
     if (rest[0] != '\0' && rest[strlen(rest) - 1] == '\n') { /* see on_status of the supervisor */

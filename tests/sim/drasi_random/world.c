@@ -352,7 +352,9 @@ static void invent_query(struct world *w, struct subject *s, enum history histor
     } else {
         grammar_query(&w->prng, history, w->newest, &s->text);
     }
-    if (drs_query_new(chassis_buf_view(&s->text), DRS_CYPHER, &s->query, &err) != 0) {
+    /* The first engine sets no timer for a comparison inside trueNowOrLater. */
+    uint32_t engine = w->newest ? DRS_ENGINE_NEWEST : DRS_ENGINE_ALARMS - 1;
+    if (drs_query_new_for(chassis_buf_view(&s->text), DRS_CYPHER, engine, &s->query, &err) != 0) {
         CHASSIS_PANIC("%s in %s", err.text, s->text.data);
     }
     s->naive = drs_naive_new(s->query, joins, 2, NAIVE_STEPS);

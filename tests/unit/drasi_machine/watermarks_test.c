@@ -256,6 +256,9 @@ static void a_comparison_changes_at_its_millisecond(void **state)
         {"NOT o.at > duration('PT-9S') + localdatetime.realtime()", 10000},
         {"datetime.realtime().epochSeconds - 10 > datetime(o.at).epochSeconds", 12000},
         {"drasi.trueFor(datetime(o.at) <= datetime.realtime(), duration('PT20S'))", 21000},
+        {"datetime.realtime() - datetime(o.at) > duration('PT30S')", 31001},
+        {"datetime(o.at) <= datetime.realtime() - duration({minutes: o.n})", 421000},
+        {"datetime(o.at).epochMillis - datetime.realtime().epochMillis <= -500000", 501000},
         {"date.realtime() > date(datetime(o.at))", 86400000},
     };
     const size_t n = sizeof cases / sizeof cases[0];
@@ -272,7 +275,7 @@ static void a_comparison_changes_at_its_millisecond(void **state)
         expect(text_of("q%zu", i), "none");
         pass(1);
         expect(text_of("q%zu", i), "+ (7)");
-        assert_null(strstr(first_warning(text_of("q%zu", i)), "trueLater"));
+        assert_null(strstr(first_warning(text_of("q%zu", i)), "trueFor"));
     }
     expect("group", "+ (1)");
     assert_int_equal(rig_agenda(&rig).timers, 0);
@@ -288,12 +291,13 @@ static void other_conditions_on_the_clock_warn(void **state)
         "WHERE o.at < datetime.realtime() - duration({months: 1}) RETURN 1",
         "WHERE date.realtime().dayOfWeek IN [6, 7] RETURN 1",
         "WITH o, datetime.realtime() AS now WHERE o.at < now RETURN 1",
+        "WHERE drasi.trueLater(duration.between(o.at, datetime.realtime()).days > 3, o.t) RETURN 1",
         "RETURN duration.between(o.at, datetime.realtime()).days > 3",
     };
     rig.version = DRS_ENGINE_NEWEST;
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         query(text_of("q%zu", i), text_of("MATCH (o:O) %s", texts[i]));
-        assert_non_null(strstr(first_warning(text_of("q%zu", i)), "or use drasi.trueLater"));
+        assert_non_null(strstr(first_warning(text_of("q%zu", i)), "or use drasi.trueFor"));
     }
     query("value", "MATCH (o:O) RETURN datetime.realtime()");
     query("timed", "MATCH (o:O) WHERE drasi.trueLater(o.at <= datetime.realtime(), o.at) RETURN 1");
@@ -323,6 +327,35 @@ static void an_older_comparison_warns_until_its_upgrade(void **state)
     expect("q", "+ (b)");
 }
 
+static void an_older_true_later_warns_until_its_upgrade(void **state)
+{
+    static const char *const texts[] = {
+        "MATCH (o:O) WHERE drasi.trueLater(o.at < datetime.realtime().epochMillis, o.at) RETURN 1",
+        "MATCH (o:O) WHERE drasi.trueLater(true, datetime.transaction() + duration('PT2S')) RETURN "
+        "1",
+    };
+    rig.version = DRS_ENGINE_WATERMARKS;
+    query("q0", texts[0]);
+    query("q1", texts[1]);
+    query("other", UNPAID);
+    push("a:O {'open': true, 'at': %lld}", rig.now_ms + 1000LL);
+    rig.version = DRS_ENGINE_NEWEST;
+    pass(3000);
+    for (size_t i = 0; i < 2; i++) {
+        const char *name = text_of("q%zu", i);
+        expect(name, "none");
+        assert_non_null(strstr(first_warning(name), "--upgrade"));
+        assert_int_equal(rig_query(&rig, name, texts[i], NULL, 0), 0);
+        pass(0);
+        pass(3000);
+        expect(name, "+ (1)");
+        assert_string_equal(first_warning(name), "");
+    }
+    assert_int_equal(rig_resource(&rig, DRS_KIND_QUERY, "other").engine, DRS_ENGINE_NEWEST);
+    pass(6000);
+    expect("other", "+ (a)");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -339,6 +372,7 @@ int main(void)
         SCRIPT_TEST(a_comparison_changes_at_its_millisecond),
         SCRIPT_TEST(other_conditions_on_the_clock_warn),
         SCRIPT_TEST(an_older_comparison_warns_until_its_upgrade),
+        SCRIPT_TEST(an_older_true_later_warns_until_its_upgrade),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -385,7 +385,7 @@ static void routes_and_proxies(void **state)
 static void executions_and_queries(void **state)
 {
     w.facts.n_dead_executions = 1;
-    w.facts.failed_queries = &(struct survey_query){"a b/c", "overflow"};
+    w.facts.failed_queries = &(struct survey_query){"a b/c", "overflow", false};
     w.facts.n_failed_queries = 1;
     assert_found("!query-failed/a b/c dead-executions");
     assert_string_equal(report.findings[0].address, "#/queries/a%20b%2Fc");

@@ -86,6 +86,9 @@ static void take(struct follower *f, const char *key, const struct chassis_view 
                                    &s->error) != 0) {
             change.problem = chassis_arena_strdup(arena, s->error.text);
             change.data = chassis_arena_copy(arena, *value);
+        } else if (f->kind != NULL &&
+                   protobuf_c_message_descriptor_get_field_by_name(f->type, "key") == NULL) {
+            drs_feed_set_text(&change, "key", chassis_arena_strdup(arena, key), arena);
         }
     }
     if (listed) {
@@ -250,7 +253,7 @@ int drs_blueprint_source(struct drs_connector *c, struct chassis_error *err)
         return chassis_error_set(err, CHASSIS_CONFIG,
                                  "Blueprint is not known: set service.entrypoint");
     }
-    struct source s = {.feed.mirrors = true, .flush.run = flush};
+    struct source s = {.feed.mirrors = true, .feed.dated = true, .flush.run = flush};
     struct chassis_buf target = {0};
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);

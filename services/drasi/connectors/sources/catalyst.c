@@ -8,9 +8,11 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/amount.h"
 #include "base/assert.h"
 #include "base/hash.h"
 #include "drasi/connectors/sources/debezium.h"
+#include "drasi/connectors/sources/sites.h"
 #include "drasi/connectors/sources/watermark.h"
 #include "os/future.h"
 #include "rpc/access/guard.h"
@@ -23,7 +25,7 @@
  * A hole is a sequence below the offset that has not come, such as that of a delayed event. */
 enum { GAP_FIRST, GAP_LAST, NEWEST, HOLES, HOLES_MAX = 1000 };
 
-enum { CREDIT = DRS_WRITES_MAX, PROBE_MS = 50 };
+enum { CREDIT = DRS_WRITES_MAX, PROBE_MS = 50, GRACE_DEFAULT_MS = 15000 };
 
 struct subject {
     char *id;
@@ -44,6 +46,8 @@ struct source {
     enum { PROBE_NONE, PROBE_OPEN, PROBE_FOUND, PROBE_EMPTY } probe;
     bool has_envelopes;
     struct drs_debezium debezium;
+    struct drs_sites sites;
+    uint64_t available_ns; /* since then Catalyst takes events */
 };
 
 static int compare(const void *a, const void *b)
@@ -275,6 +279,8 @@ static int take(struct source *s, const EVENTS(Delivery) * delivery, struct chas
         }
     } else {
         read_event(delivery->event, drs_feed_can_hold(&s->feed), &arena, &change);
+        drs_sites_apply(&s->sites, s->feed.connector,
+                        drs_catalyst_attribute(delivery->event, "site"), &change, &arena);
     }
     change.logged_ns = (int64_t)delivery->time_ns;
     drs_watermark_check_time(&s->watermark, &change);
@@ -400,8 +406,15 @@ static int ask_end(void *data, struct chassis_error *err)
 {
     struct source *s = data;
     EVENTS(Stream) stream = {0};
+    if (s->watermark.asking_ms < s->feed.resumed_ms + s->feed.grace_ms) {
+        return 0;
+    }
     int rc = drs_catalyst_stream(&s->remote, s->stream, false, &stream, err);
     s->end = stream.last_sequence + 1;
+    if (rc == 0 && stream.available_time_ns != s->available_ns) {
+        return chassis_error_set(err, CHASSIS_UNAVAILABLE,
+                                 "Catalyst has restarted, or changed its leader or clock");
+    }
     return rc == 0 ? 1 : rc;
 }
 
@@ -505,12 +518,28 @@ static int was_rewound(struct source *s, const EVENTS(Stream) * stream, struct c
            hash_of(found->event) != state_at(s, NEWEST);
 }
 
+/* A stream that was made after Catalyst's start or election has had no outage. */
+static void begin_grace(struct source *s, const EVENTS(Stream) * stream)
+{
+    struct drs_connector *c = s->remote.connector;
+    uint64_t ms;
+    s->available_ns = stream->available_time_ns;
+    if (stream->available_time_ns > stream->created_time_ns) {
+        s->feed.resumed_ms =
+            MIN((int64_t)(s->available_ns / CHASSIS_NS_PER_MS), drs_watermark_now_ms(c));
+        s->feed.grace_ms = amount_parse_ms(drs_property(c, "gracePeriod"), 0, &ms)
+                               ? (uint32_t)ms
+                               : GRACE_DEFAULT_MS;
+    }
+}
+
 static int run(struct source *s, const EVENTS(Stream) * stream, struct chassis_error *err)
 {
     struct drs_connector *c = s->remote.connector;
     char origin[512];
-    snprintf(origin, sizeof origin, "%s %" PRIu64 " %s", s->stream, stream->created_time_ns,
-             s->label);
+    snprintf(origin, sizeof origin, "%s %" PRIu64 " %s%s", s->stream, stream->created_time_ns,
+             s->label, s->sites.separate ? " by site" : "");
+    begin_grace(s, stream);
     int rc = drs_feed_open(&s->feed, c, origin, err);
     rc = rc == 0 && s->feed.loaded ? was_rewound(s, stream, err) : rc;
     if (rc == 1 || (rc == 0 && !s->feed.loaded)) {
@@ -535,6 +564,8 @@ int drs_catalyst_source(struct drs_connector *c, struct chassis_error *err)
     struct source s = {.stream = drs_property(c, "stream"), .label = drs_property(c, "label")};
     EVENTS(Stream) stream;
     s.has_envelopes = strcmp(c->spec.kind, "Debezium") == 0;
+    s.feed.dated = !s.has_envelopes;
+    s.sites.separate = drs_is_true(drs_value_get(c->properties, "bySite"));
     if (s.has_envelopes) {
         drs_debezium_init(&s.debezium, c, &s.feed);
         s.label = s.debezium.origin;

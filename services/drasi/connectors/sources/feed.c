@@ -341,6 +341,11 @@ static int propose_changes(struct drs_feed *f, struct chassis_error *err)
         command.uncertain_ms = (uint32_t)drs_skew_uncertain_ms(&f->skew);
         command.watermark_ms = f->watermark_ms;
     }
+    if (chassis_consensus_version(f->connector->consensus) >= DRS_ENGINE_ALARMS) {
+        command.dated = f->dated;
+        command.resumed_ms = f->resumed_ms;
+        command.grace_ms = f->grace_ms;
+    }
     for (size_t i = 0; i < f->n_closed; i++) {
         next.index++;
         writes[i] = f->entries[i].write;

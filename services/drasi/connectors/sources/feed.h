@@ -34,6 +34,19 @@ struct drs_feed_change {
     struct chassis_view data;
 };
 
+/* Adds or replaces a property. The change borrows both texts. */
+static inline void drs_feed_set_text(struct drs_feed_change *change, const char *name,
+                                     const char *text, struct chassis_arena *arena)
+{
+    size_t n = change->properties.count;
+    struct drs_entry *entries = DRS_NEW(arena, struct drs_entry, n + 1);
+    for (size_t i = 0; i < n; i++) {
+        entries[i] = change->properties.entries[i];
+    }
+    entries[n] = (struct drs_entry){chassis_view_str(name), drs_text(chassis_view_str(text))};
+    change->properties = drs_map_make(entries, n + 1);
+}
+
 enum { DRS_FEED_LABELS_MAX = 256 };
 
 /* The queries of a label hold their events while it is absent, and before the offset from which its
@@ -58,6 +71,9 @@ struct drs_feed {
     bool holding; /* queries hold their events until a commit without it */
     bool copying; /* the changes are a snapshot of the labels that they truncate first */
     bool ordered; /* changes come in the order of their times in the log */
+    bool dated;   /* these three are as in drs_changes */
+    int64_t resumed_ms;
+    uint32_t grace_ms;
     struct drs_skew skew;
     struct drs_feed_label *labels; /* optional */
     size_t n_labels;

@@ -38,7 +38,7 @@ void drs_watermark_check_time(struct drs_watermark *w, const struct drs_feed_cha
     }
     char text[200];
     snprintf(text, sizeof text,
-             "a change was at least %lld s old when it entered the log, so timers may run early: "
+             "a change was at least %lld s old when it entered the log, " DRS_EARLY_TIMERS ": "
              "check the clocks of the source, and delays before it",
              (long long)(behind_ms / 1000));
     drs_connector_advise(w->feed->connector, text);
@@ -81,10 +81,10 @@ static int ask(struct drs_watermark *w, struct chassis_error *err)
         w->requests = requests;
         return rc;
     }
-    int64_t now_ms = MAX(drs_watermark_now_ms(c), request.time_ms);
+    w->asking_ms = MAX(drs_watermark_now_ms(c), request.time_ms);
     rc = w->ops->ask_end(w->data, err);
     if (rc > 0) {
-        w->asked_ms = now_ms;
+        w->asked_ms = w->asking_ms;
         w->requested = request.time_ms != 0;
         w->requests = requests;
     }

@@ -27,6 +27,7 @@ struct drs_watermark {
     bool checks_times; /* the source calls drs_watermark_check_time */
 
     struct chassis_executor *executor;
+    int64_t asking_ms;    /* T, for `ask_end` */
     int64_t asked_ms;     /* T, or 0 if no question is open */
     unsigned requests;    /* of the connector, as far as they are handled */
     uint64_t measured_ms; /* monotonic */
