@@ -1,0 +1,98 @@
+#include "model.h"
+
+#include <stddef.h>
+
+unsigned model_list_sources(const struct rule *rule)
+{
+    return rule->on | rule->absent | rule->silent | rule->overdue;
+}
+
+/* Clears the seconds in which this source speaks against the alarm. */
+static void apply_source(const struct history *h, const struct rule *rule, int source, int id,
+                         bool right[END_S])
+{
+    const struct commit *next = h->commits[source], *end = next + h->n[source];
+    const unsigned bit = 1U << source;
+    struct commit last = {0};
+    for (int t = 0, on_s = 0, absent_s = 0; t < END_S; t++) {
+        for (; next < end && next->time_s <= t; next++) {
+            last = next->id == id && !next->skipped ? *next : last;
+        }
+        on_s = last.on ? on_s + 1 : 0;
+        absent_s = last.exists ? 0 : absent_s + 1;
+        right[t] &= !(rule->on & bit) || on_s > SPAN_S;
+        right[t] &= !(rule->absent & bit) || absent_s > SPAN_S;
+        right[t] &= !(rule->silent & bit) || (last.exists && t - last.time_s >= SPAN_S);
+        right[t] &= !(rule->overdue & bit) || (last.on && t >= last.due_s);
+    }
+}
+
+/* The first second from `t` on that has the value, or END_S. */
+static int find_second(const bool seconds[END_S], int t, bool value)
+{
+    while (t < END_S && seconds[t] != value) {
+        t++;
+    }
+    return t;
+}
+
+static const char *check_alarm(const struct history *h, const struct rule *rule,
+                               const bool right[END_S], const struct alarm *a)
+{
+    int end_s = find_second(right, a->from_s, false);
+    if (!right[a->from_s]) {
+        return "is false";
+    }
+    if (rule->silent == 1U << DRIVERS && a->from_s >= h->outage_s &&
+        end_s < h->resumed_s + GRACE_S) {
+        return "blames a sender for the outage";
+    }
+    if (a->removed_s < end_s) {
+        return "ended while it was right";
+    }
+    if (a->to_s == END_S && !right[END_S - 1]) {
+        return "never ended";
+    }
+    return right[a->from_s - 1] && !rule->may_be_late ? "counted from too late a time" : NULL;
+}
+
+/* The alarm was right from `from_s` until just before `to_s`. */
+static const char *check_period(const struct rule *rule, const struct report *r, int from_s,
+                                int to_s)
+{
+    if (to_s == END_S) {
+        return r->n != 0 && r->alarms[r->n - 1].to_s == END_S ? NULL : "never came";
+    }
+    for (const struct alarm *a = r->alarms; a < r->alarms + r->n; a++) {
+        if (a->from_s < to_s && a->to_s > from_s) {
+            return NULL;
+        }
+    }
+    if (model_list_sources(rule) == 1U << ORDERS) {
+        return "was left out of an ordered log";
+    }
+    return find_second(r->warned, from_s - SPAN_S, true) == END_S ? "was lost unseen" : NULL;
+}
+
+const char *model_check_report(const struct history *h, const struct rule *rule, int id,
+                               const struct report *report, int *ret_time_s)
+{
+    const char *fault = NULL;
+    bool right[END_S];
+    for (int t = 0; t < END_S; t++) {
+        right[t] = true;
+    }
+    for (int source = 0; source < SOURCES; source++) {
+        apply_source(h, rule, source, id, right);
+    }
+    for (int i = 0; fault == NULL && i < report->n; i++) {
+        fault = check_alarm(h, rule, right, &report->alarms[i]);
+        *ret_time_s = report->alarms[i].from_s;
+    }
+    for (int t = 0; fault == NULL && (t = find_second(right, t, true)) < END_S;) {
+        *ret_time_s = t;
+        t = find_second(right, t, false);
+        fault = check_period(rule, report, *ret_time_s, t);
+    }
+    return fault;
+}
