@@ -138,6 +138,23 @@ groups:
         annotations:
           summary: "{{ $labels.service }} has ended uncleanly {{ $value }} times ({{ $labels.cause }})."
           description: "dctl status has the last crash, and dctl stack its lines."
+      # Minima leave out peaks. Growth in three periods in a row leaves out a single step, as when a cache is filled.
+      # The first part finds a fast leak, the second a slow one.
+      - alert: DraftMemoryGrowing
+        expr: >-
+          chassis_anonymous_memory_bytes > 128 * 2^20 and (
+            min_over_time(chassis_anonymous_memory_bytes[15m]) > 2^22 + min_over_time(chassis_anonymous_memory_bytes[15m] offset 15m)
+            and min_over_time(chassis_anonymous_memory_bytes[15m] offset 15m) > 2^22 + min_over_time(chassis_anonymous_memory_bytes[15m] offset 30m)
+            and min_over_time(chassis_anonymous_memory_bytes[15m] offset 30m) > 2^22 + min_over_time(chassis_anonymous_memory_bytes[15m] offset 45m)
+          or
+            min_over_time(chassis_anonymous_memory_bytes[6h]) > 2^22 + min_over_time(chassis_anonymous_memory_bytes[6h] offset 6h)
+            and min_over_time(chassis_anonymous_memory_bytes[6h] offset 6h) > 2^22 + min_over_time(chassis_anonymous_memory_bytes[6h] offset 12h)
+            and min_over_time(chassis_anonymous_memory_bytes[6h] offset 12h) > 2^22 + min_over_time(chassis_anonymous_memory_bytes[6h] offset 18h))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The memory of {{ $labels.service }} at {{ $labels.instance }} keeps growing, and is at {{ $value | humanize1024 }}B."
+          description: "Unless its data or its load grow too, it may leak. dctl run --sanitize names a leak when the service stops."
       - alert: DraftCallsRefused
         expr: rate(draft_rpc_server_refused_total[2m]) > 0 or max without (check) (chassis_check_state{check="overload"}) > 0
         for: 5m

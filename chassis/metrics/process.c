@@ -21,6 +21,15 @@ static const char *slurp(const char *path, char *out, size_t size)
     return out;
 }
 
+/* Returns the number behind `label` in /proc/self/status, or NAN. */
+static double read_status(const char *label)
+{
+    char text[4096];
+    const char *line = strstr(slurp("/proc/self/status", text, sizeof text), label);
+    unsigned long long n;
+    return line != NULL && sscanf(line + strlen(label), "%llu", &n) == 1 ? (double)n : NAN;
+}
+
 static double memory_pages(const char *format)
 {
     char text[256];
@@ -39,6 +48,12 @@ static double virtual_bytes(void)
 static double resident_bytes(void)
 {
     return memory_pages("%*u %llu");
+}
+
+/* Includes swap, because leaked pages are the first to go there. */
+static double anonymous_bytes(void)
+{
+    return (read_status("\nRssAnon:") + read_status("\nVmSwap:")) * 1024;
 }
 
 /* Threads that ended are included. */
@@ -77,10 +92,7 @@ static double max_fds(void)
 
 static double threads(void)
 {
-    char text[4096];
-    const char *line = strstr(slurp("/proc/self/status", text, sizeof text), "\nThreads:");
-    unsigned n;
-    return line != NULL && sscanf(line, " Threads: %u", &n) == 1 ? n : NAN;
+    return read_status("\nThreads:");
 }
 
 /* Start in ticks after boot (field 22 of /proc/self/stat) plus the time of the boot. */
@@ -120,6 +132,8 @@ void chassis_metrics_process(void)
         const char *name, *help;
         double (*read)(void);
     } rows[] = {
+        {"chassis_anonymous_memory_bytes", "Memory without mapped files, resident or in swap.",
+         anonymous_bytes},
         {"chassis_time_seconds", "The clock of this machine, since the epoch.", time_seconds},
         {"process_cpu_seconds_total", "User and system CPU time in seconds.", cpu_seconds},
         {"process_max_fds", "Limit of open file descriptors.", max_fds},

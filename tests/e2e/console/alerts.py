@@ -55,6 +55,7 @@ ACCESS_TOKEN = "blueprint_access_token_not_after_seconds token=t"
 BACKUP_PERIOD = "blueprint_backup_period_seconds"
 REQUESTS, HANDLED = "fuse_route_requests_total route=r", "chassis_broker_handled_total subscription=s"
 ENDED = "chassis_unclean_end_timestamp_seconds"
+MEMORY = "chassis_anonymous_memory_bytes"
 BLIP = "0+0x19 1"  # too short for an alert
 ONCE = "3+0x10 4+0x9"
 LINKED = "chassis_consensus_peer_connected"
@@ -178,6 +179,9 @@ ROWS = [
     Row("Crashing", {**SERVICE, "cause": "killed"}, {"chassis_unclean_ends cause=killed": (5, 4), ENDED: 1}),
     Row("Crashing", {**SERVICE, "cause": "crashed"},
         {"chassis_unclean_ends cause=crashed": 1, ENDED: (1, -3600)}),
+    # A leak, against a small process, a cache that fills, and rising peaks that are freed.
+    *(Row("MemoryGrowing", NODE, {MEMORY: ("3e7+5e6x60", well)}, 60)
+      for well in ("3e7+1e6x60", "3e7+2e7x15 33e7+0x45", " ".join(f"2e8+{n}e7x9" for n in range(1, 8)))),
     Row("NodeRepaired", NODE, {"chassis_data_lost_timestamp_seconds": (1, 0)}),
     Row("RouteQuarantined", SERVICE, {"fuse_xds_quarantines": (1, BLIP)}),
     Row("ProxyBehind", NODE, {"fuse_proxies_behind": (1, BLIP)}),
@@ -211,14 +215,24 @@ def each_alert_fires_and_is_silent(running):
     documented = dict(re.findall(r"^\| `(Draft\w+)` \| (\w+) ", guide, re.M))
     check(documented == {name: re.search(r"severity: (\w+)", rule)[1] for name, rule in rules.items()},
           "and is in the guide, with its severity")
+    check_rows(running, ROWS, "1m")
+
+
+def a_slow_leak_raises_its_alert(running):
+    """These series have one value an hour."""
+    check_rows(running, [Row("MemoryGrowing", NODE, {MEMORY: ("2e8+1e6x30", well)}, 30 * 60)
+                         for well in ("2e8+5e5x30", "2e8+0x15 4e8+0x15")], "1h")
+
+
+def check_rows(running, rows, interval):
     path = running.directory("alerts") + "/tests.json"
-    cases = [(row, f"{n}-{trouble}", trouble) for n, row in enumerate(ROWS) for trouble in (True, False)]
-    test = {"interval": "1m", "input_series": [s for row, *case in cases for s in row.inputs(*case)],
+    cases = [(row, f"{n}-{trouble}", trouble) for n, row in enumerate(rows) for trouble in (True, False)]
+    test = {"interval": interval, "input_series": [s for row, *case in cases for s in row.inputs(*case)],
             "promql_expr_test": [row.expectation(*case) for row, *case in cases]}
     with open(path, "w", encoding="utf-8") as f:
-        json.dump({"rule_files": [RULES], "evaluation_interval": "1m", "tests": [test]}, f)
+        json.dump({"rule_files": [RULES], "evaluation_interval": interval, "tests": [test]}, f)
     done = run(["promtool", "test", "rules", path], seconds=300)
-    check(done.code == 0, f"promtool agrees with {2 * len(ROWS)} expectations {done.err}")
+    check(done.code == 0, f"promtool agrees with {len(cases)} expectations {done.err}")
 
 
-main(each_alert_fires_and_is_silent)
+main(each_alert_fires_and_is_silent, a_slow_leak_raises_its_alert)

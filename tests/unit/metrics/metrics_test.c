@@ -122,6 +122,9 @@ static void the_process_tells_of_itself(void **state)
 {
     double rss = test_metric("process_resident_memory_bytes");
     assert_true(rss > 100e3 && rss < 4e9);
+    double anonymous = test_metric("chassis_anonymous_memory_bytes");
+    memset(test_alloc(40 << 20), 1, 40 << 20);
+    assert_true(test_metric("chassis_anonymous_memory_bytes") > anonymous + 20e6);
     double before = test_metric("process_open_fds");
     int fd = dup(0);
     assert_true(test_metric("process_open_fds") == before + 1);
