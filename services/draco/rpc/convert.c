@@ -150,6 +150,7 @@ EXT(Execution) *draco_execution_message(struct draco_op *op)
     m->executor = executor(op);
     m->attempt = e->now.attempt;
     m->dead = e->now.dead;
+    m->idempotency_key = draco_string(a, op->request.idempotency_key);
     m->input_digest = draco_string(a, op->request.input_digest);
     m->reason = e->now.reason != 0 ? chassis_arena_strdup(a, draco_reason_name(e->now.reason)) : "";
     m->not_before = draco_time_message(a, e->resume_ms);

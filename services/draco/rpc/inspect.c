@@ -43,6 +43,19 @@ static EXT(AttemptRecord) *attempt_message(struct chassis_arena *a, uint32_t num
     return m;
 }
 
+static void add_inputs(struct draco_op *op, EXT(Inspection) *m)
+{
+    const struct draco_object *inputs = op->definition.inputs.items;
+    size_t n = op->definition.inputs.n;
+    m->provided_input_objects = chassis_arena_alloc(op->arena, (n + 1) * sizeof(char *));
+    for (size_t i = 0; i < n; i++) {
+        if ((op->execution.inputs >> i & 1) != 0) {
+            m->provided_input_objects[m->n_provided_input_objects++] =
+                draco_string(op->arena, inputs[i].name);
+        }
+    }
+}
+
 static uint32_t oldest_kept(const struct draco_execution *e)
 {
     return e->now.attempt > DRACO_ATTEMPTS_KEPT ? e->now.attempt - DRACO_ATTEMPTS_KEPT + 1 : 1;
@@ -114,6 +127,7 @@ static int read_inspection(struct chassis_txn *txn, void *data, struct chassis_e
         return r;
     }
     m->request = request_message(op);
+    add_inputs(op, m);
     r = add_attempts(op, txn, m, err);
     return r == 0 && op->execution.now.status == DRACO_QUEUED ? add_hold(op, txn, m, err) : r;
 }

@@ -64,7 +64,7 @@ bool draco_filter_is_empty(const EXT(ListRequest) *m)
 {
     const char *const texts[] = {
         m->status,       m->extension_id, m->execution_id, m->id_suffix, m->extension_version_id,
-        m->profile_name, m->tenant,       m->reason,       m->schedule};
+        m->profile_name, m->tenant,       m->reason,       m->schedule,  m->idempotency_key};
     bool empty = !m->dead && !m->delayed && m->updated_before == NULL;
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         empty = empty && texts[i][0] == '\0';
@@ -165,6 +165,21 @@ static void count(struct listing *l, const struct draco_summary *s)
     (*(s->dead ? &t->dead : draco_is_running(s->status) ? &t->running : &t->waiting))++;
 }
 
+/* Compares the idempotency key of the execution at `key` with that of the filter. */
+static int match_idempotency_key(const struct listing *l, struct chassis_txn *txn,
+                                 struct chassis_view key, bool *ret_same, struct chassis_error *err)
+{
+    struct chassis_arena scratch;
+    struct draco_request request;
+    chassis_arena_init(&scratch, NULL, 0, 0);
+    int r = replica_store_get(txn, &draco_requests, key, &scratch, &request, err);
+    if (r == 0) {
+        *ret_same = chassis_view_is(request.idempotency_key, l->request->idempotency_key);
+    }
+    chassis_arena_fini(&scratch);
+    return r;
+}
+
 /* What has changed since a watch began is left to the log. */
 static int consider(struct listing *l, struct chassis_txn *txn, struct chassis_view key,
                     struct chassis_error *err)
@@ -180,6 +195,10 @@ static int consider(struct listing *l, struct chassis_txn *txn, struct chassis_v
     }
     bool wanted = r == 0 && (!l->watch || e.revision < l->at.next.revision) &&
                   matches(l, &e.now, 0) && (!l->request->delayed || e.resume_ms != 0);
+    if (wanted && l->request->idempotency_key[0] != '\0' &&
+        (r = match_idempotency_key(l, txn, key, &wanted, err)) != 0) {
+        return r;
+    }
     if (wanted && l->selection != NULL) {
         if (l->selection->wants(l->selection, &e)) {
             l->selection->ids[l->selection->n++] = draco_string(l->op->arena, e.now.id);
@@ -462,6 +481,9 @@ void draco_executions_watch(struct chassis_call *call, const EXT(ListRequest) *r
     struct listing *l = listing_new(call, request);
     if (l != NULL && request->delayed) { /* the end of a delay is not in the log */
         draco_op_fail(l->op, CHASSIS_INVALID_ARGUMENT, "'delayed' cannot be watched: use List");
+    } else if (l != NULL && request->idempotency_key[0] != '\0') { /* nor is the key */
+        draco_op_fail(l->op, CHASSIS_INVALID_ARGUMENT,
+                      "'idempotency_key' cannot be watched: use List, then watch the id");
     } else if (l != NULL) {
         chassis_call_hold(call);
         draco_op_barrier(l->op, watch);

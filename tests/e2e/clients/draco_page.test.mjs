@@ -69,6 +69,23 @@ test("an execution is followed to its dead letter, which the keyboard alone retr
   await shows(page, "pre", /"status": "Canceled"/);
 });
 
+test("an execution is found by its key, and shows its files", async (t) => {
+  const { id, versions } = await call("ExtensionService/Publish", { name: "invoice", versions: [{ version: "1.0",
+    inputObjects: [{ name: "logo" }, { name: "order", isRequired: true }],
+    profiles: [{ name: "default", executionModel: "agent/v1", objectProvider: "file/v1" }] }] });
+  const create = (idempotencyKey) => call("ExecutionService/Create", { extensionId: id, extensionVersionId: versions[0].id, idempotencyKey });
+  const { executionId, inputObjects } = await create("order-17");
+  await create("order-170");
+  assert.ok((await fetch(JSON.parse(inputObjects.order.toUpload).url, { method: "PUT", body: "17" })).ok);
+  await call("ExecutionService/Continue", { executionId, providedObjects: ["order"] });
+  const page = await open(t, browser, base);
+  await fill(page, "Idempotency key", "order-17");
+  await shows(page, `${EXECUTIONS} td a`, [executionId.slice(-8), "invoice"]);
+  await press(page, executionId.slice(-8));
+  await shows(page, "dd", /^order-17$/);
+  await shows(page, "dd", /^order$/);
+});
+
 test("the catalog has search, pages and details", async (t) => {
   for (let n = 10; n < 21; n++) await publish(`tool ${n}`);
   const page = await open(t, browser, base);

@@ -10,9 +10,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import lib  # noqa: F401
-from draco import start_one
+from draco import ids, start_one, watch
 from draco_desk import Desk
-from e2e import check, main, processes, wait_for
+from e2e import check, client, dctl, main, processes, refused, wait_for
 
 SECONDS = 60
 WAIT_FOR_GO = 'echo >>$AT/began; until [ -e $AT/go ]; do sleep 0.1; done; '
@@ -129,5 +129,23 @@ def work_counts_after_a_stall(running):
     check(hub.report(job, "Succeeded")["status"] == "Succeeded", "the report is accepted")
 
 
+def a_job_is_found_by_its_key(running):
+    hub = start_one(running)
+    extension = hub.publish("invoice")
+    _, wanted, _ = (hub.create(extension, idempotencyKey=f"order-{n}") for n in (1, 17, 170))
+
+    def find(key):
+        return dctl(hub.node.address, "executions", "list", "--idempotency-key", key, "-o", "json")
+    check(ids(find("order-17").json()) == ids([wanted]), "the whole key must match")
+    check(find("order-2").json() == [], "an unused key finds nothing")
+    check(find("").code == 2, "an empty one is refused")
+    check("order-17" in dctl(hub.node.address, "executions", "get", *ids([wanted])).out, "it shows its key")
+    changed = hub.call("ExecutionService/ChangeMany", action="cancel", filter={"idempotencyKey": "order-17"})
+    check(changed["executionIds"] == ids([wanted]), "a change of many obeys the filter")
+    with client(hub.node.address) as c:
+        refused(lambda: next(watch(c, idempotency_key="order-17")), "INVALID_ARGUMENT", "use List", "a watch")
+
+
 main(an_unread_output_stops_no_job, cancel_stops_descendants, the_client_learns_what_went_wrong,
-     a_key_gives_one_answer, work_counts_after_an_outage, work_counts_after_a_stall)
+     a_key_gives_one_answer, work_counts_after_an_outage, work_counts_after_a_stall,
+     a_job_is_found_by_its_key)

@@ -117,6 +117,9 @@ static int cmd_inspect(struct dctl *d, int argc, char **argv, struct chassis_err
         return dctl_print(d, all, NULL);
     }
     dctl_extension_add_name(d, dctl_map(&d->arena), request, res->request->extension_id);
+    for (size_t i = 0; i < res->n_provided_input_objects; i++) {
+        dctl_add_text(&d->arena, request, "input", res->provided_input_objects[i]);
+    }
     if (res->held_by[0] != '\0') {
         dctl_add_text(&d->arena, request, "held by", res->held_by);
     }

@@ -266,12 +266,21 @@ static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error 
     uint64_t limit = dctl_number(d, "limit", 100), n = 0;
     limit = limit != 0 ? limit : UINT64_MAX;
     req.without_results = d->format == DCTL_TABLE;
+    req.idempotency_key = dctl_field(d, "idempotency-key");
+    if (dctl_flag(d, "idempotency-key") && req.idempotency_key[0] == '\0') {
+        return dctl_usage(d, "--idempotency-key is empty: give it a value, or leave it out");
+    }
     if (read_filter(d, &req, err) != 0) {
         return err->code;
     }
     do {
         if (DCTL_READ(d, extensions_execution_service_list, &req, &res, err) != 0) {
             return err->code;
+        }
+        if (req.idempotency_key[0] != '\0' && res->n_executions != 0 &&
+            res->executions[0]->idempotency_key[0] == '\0') { /* it has ignored the filter */
+            return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                     "--idempotency-key needs Draco 0.8.0 or later");
         }
         for (size_t i = 0; i < res->n_executions && n++ < limit; i++) {
             dctl_add(list, NULL, row_of(d, names, res->executions[i]));
@@ -460,6 +469,7 @@ static int cmd_change(struct dctl *d, int argc, char **argv, struct chassis_erro
 
 static const struct dctl_option list_options[] = {
     {"limit", 0, DCTL_NUMBER, "N", "At most so many (100); 0 = all.", NULL, false},
+    {"idempotency-key", 0, DCTL_STRING, "KEY", "Only those that were created with this key.", NULL, false},
     FILTER_OPTIONS, TIME_OPTIONS,
     {0},
 };

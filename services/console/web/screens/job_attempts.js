@@ -6,15 +6,18 @@ import { draco, shortId, STATUSES } from "./job_parts.js";
  * @typedef {{attempt: number, agent?: string, started?: string, ended?: string, status: string, reason?: string,
  *   statusMessage?: string, logBytes?: string}} Attempt
  */
-/** @typedef {{request: {requestData?: string, properties?: Record<string, string>}, attempts?: Attempt[], heldBy?: string}} Inspection */
+/**
+ * @typedef {{request: {requestData?: string, properties?: Record<string, string>}, attempts?: Attempt[], heldBy?: string,
+ *   providedInputObjects?: string[]}} Inspection
+ */
 
-/** @param {import("../ui.js").View} view @param {string} executionId @returns {() => import("../ui.js").Child} */
+/** @param {import("../ui.js").View} view @param {string} executionId */
 export function openAttempts(view, executionId) {
   /** @type {import("../view.js").Poll<Inspection>} */
   const inspection = view.poll(() => draco("ExecutionService/Inspect", { executionId }));
   /** @type {import("../view.js").Poll<{attempt?: number, text?: string, offset?: string}>} */
   const log = view.poll(() => draco("ExecutionService/GetLog", { executionId, attempt: Number(view.query.attempt ?? 0) }));
-  return () => loaded(inspection, ({ request: { requestData, properties = {} }, attempts = [], heldBy }) => [
+  const describe = () => loaded(inspection, ({ request: { requestData, properties = {} }, attempts = [], heldBy }) => [
     heldBy && notice("warn", h("strong", {}, "It cannot start now: "), heldBy),
     (requestData || Object.keys(properties).length > 0) && section("Request", {},
       facts(Object.entries(properties)), requestData && code(requestData, "Request data")),
@@ -37,4 +40,5 @@ export function openAttempts(view, executionId) {
       sameWithDctl(dctl("executions logs", [shortId(executionId)], { attempt: view.query.attempt })),
     ],
   ]);
+  return { describe, inputs: () => inspection.value?.providedInputObjects ?? [] };
 }

@@ -17,7 +17,7 @@ import { openSchedules } from "./job_schedules.js";
  * @typedef {{executionId: string, extensionId: string, status: string, statusMessage?: string, percentComplete?: number,
  *   attempt?: number, dead?: boolean, lastUpdatedUtc: string, expirationDateTimeUtc?: string, profileName?: string, priority?: string,
  *   executor?: {userId?: string, tenantId?: string}, resultData?: string, reason?: string, notBefore?: string, createdUtc?: string,
- *   executionModel?: string, schedule?: string,
+ *   executionModel?: string, schedule?: string, idempotencyKey?: string, inputObjects?: object, outputObjects?: object,
  *   validationErrors?: {errorId?: string, errorCode?: string, errorMessage?: string}[]}} Execution
  */
 /** @typedef {{extensionId: string, waiting?: number, running?: number, dead?: number}} Count */
@@ -108,6 +108,7 @@ function openExecutions(view, label, filter) {
     columns: [
       ["Execution", ({ executionId }) => executionLink(executionId), "nowrap"],
       ["Extension", (execution) => extensionLink(execution.extensionId), "brief"],
+      ["Key", (execution) => execution.idempotencyKey, "brief"],
       ["Status", statusOf, "nowrap"],
       ["Attempt", (execution) => count(execution.attempt), "number"],
       ["Changed", (execution) => time(execution.lastUpdatedUtc)],
@@ -121,21 +122,22 @@ function openExecutions(view, label, filter) {
 /** The card with all executions, or those of an extension. @param {View} view @param {string} [extensionId] @returns {() => Child} */
 function openAllExecutions(view, extensionId) {
   const filter = () => view.query.status === DELAYED ? { extensionId, delayed: true } : { extensionId, status: view.query.status };
-  const list = openExecutions(view, "Executions", filter);
-  function choose(/** @type {string} */ status) {
+  const list = openExecutions(view, "Executions", () => ({ ...filter(), idempotencyKey: view.query.key }));
+  function choose(/** @type {{status?: string, key?: string}} */ query) {
     list.pages.go();
-    view.set({ status });
+    view.set(query);
   }
   /** @param {string} status @returns {Verb[]} */
   const verbs = (status) => status === DELAYED ? ["Promote", "Cancel"] : OPEN.includes(status) ? ["Cancel"] : [...verbsFor(status), "Delete"];
   return () => {
-    const { status = "" } = view.query;
+    const { status = "", key = "" } = view.query;
     return [
       section("Executions", { actions: [
-        status && list.any() && verbs(status).map((verb) => actionOnAll(verb, filter(), `${status} executions`)),
-        select("Status", status, [["", "any"], ...Object.keys(STATUSES), DELAYED], choose),
+        status && !key && list.any() && verbs(status).map((verb) => actionOnAll(verb, filter(), `${status} executions`)),
+        input("Idempotency key", key, (text) => choose({ key: text }), { type: "search" }),
+        select("Status", status, [["", "any"], ...Object.keys(STATUSES), DELAYED], (chosen) => choose({ status: chosen })),
       ] }, list.describe("None.")),
-      sameWithDctl(dctl("executions list", [], { status: filter().status, delayed: filter().delayed, extension: extensionId })),
+      sameWithDctl(dctl("executions list", [], { status: filter().status, delayed: filter().delayed, extension: extensionId, "idempotency-key": view.query.key })),
     ];
   };
 }
@@ -258,10 +260,12 @@ function openExecution(view, executionId) {
         ["Attempt", execution.attempt ?? 0], ["Created by", [execution.executor?.tenantId, execution.executor?.userId].filter(Boolean).join("/")],
         ["Model", execution.executionModel], ["Schedule", execution.schedule], ["Reason", execution.reason], ["Created", time(execution.createdUtc)],
         ["Changed", time(execution.lastUpdatedUtc)], ["Times out", OPEN.includes(execution.status) && time(execution.expirationDateTimeUtc)],
+        ["Idempotency key", execution.idempotencyKey], ["Inputs", attempts.inputs().join(", ")],
+        ["Missing inputs", Object.keys(execution.inputObjects ?? {}).join(", ")], ["Outputs", Object.keys(execution.outputObjects ?? {}).join(", ")],
         ["Id", h("span.mono", {}, execution.executionId)],
       ])),
       execution.resultData && section("Result", {}, code(execution.resultData, "Result")),
-      attempts(),
+      attempts.describe(),
       asJson(view, execution),
       sameWithDctl(dctl("executions get", [shortId(executionId)])),
     ]),
