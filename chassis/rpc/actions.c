@@ -35,6 +35,10 @@ bool rpc_actions_concern(const struct chassis_server_method *m)
         m->access == CHASSIS_ACCESS_PEER) {
         return false;
     }
+    /* A new job is ordinary work, and a hundred of them would displace all real changes. */
+    if (strcmp(m->method->path, "/draft.extensions.v1.ExecutionService/Create") == 0) {
+        return false;
+    }
     bool found = m->access == CHASSIS_ACCESS_OPERATOR && !m->idempotent;
     for (size_t i = 0; i < ARRAY_LEN(verbs) && !found; i++) {
         found = strncmp(m->method->name, verbs[i], strlen(verbs[i])) == 0;

@@ -201,12 +201,22 @@ static void copy_files(struct survey_round *r, const struct survey_process *from
     to->n_files = from->n_files;
 }
 
+/* Returns the configured entry that is the registered process `k`, or NULL. What answers at the
+ * address of an expired process is its successor. */
+static struct survey_entry *match_configured(struct survey_round *r, const struct survey_process *k)
+{
+    struct survey_entry *e = find_configured(r, k->address, k->pid, NULL);
+    if (e == NULL || k->registration != SURVEY_EXPIRED) {
+        return e;
+    }
+    return e->process.reply == SURVEY_SILENT && strcmp(e->process.name, k->name) == 0 ? e : NULL;
+}
+
 /* `known` has what the registry says. */
 static void add_registered(struct survey_round *r, const struct survey_entry *known)
 {
     const struct survey_process *k = &known->process;
-    struct survey_entry *e =
-        k->registration != SURVEY_EXPIRED ? find_configured(r, k->address, k->pid, NULL) : NULL;
+    struct survey_entry *e = match_configured(r, k);
     if (e == NULL) {
         e = add_entry(r, k->name, k->address);
         e->askable = known->askable;

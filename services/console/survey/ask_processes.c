@@ -66,7 +66,7 @@ static enum survey_cause cause_of(const char *check)
         {"sources", SURVEY_CAUSE_CONNECTOR},   {"reactions", SURVEY_CAUSE_CONNECTOR},
         {"clock", SURVEY_CAUSE_CLOCK},         {"centre", SURVEY_CAUSE_CENTRE},
         {"workers", SURVEY_CAUSE_RESOURCE},    {"overload", SURVEY_CAUSE_RESOURCE},
-        {"issuer", SURVEY_CAUSE_RESOURCE},
+        {"issuer", SURVEY_CAUSE_RESOURCE},     {"timers", SURVEY_CAUSE_TIMERS},
     };
     for (size_t i = 0; i < sizeof causes / sizeof causes[0]; i++) {
         if (strcmp(causes[i].check, check) == 0) {

@@ -37,6 +37,7 @@ enum survey_cause {
     SURVEY_CAUSE_CLOCK = 32,
     SURVEY_CAUSE_RESOURCE = 64, /* something that calls need */
     SURVEY_CAUSE_CENTRE = 128,
+    SURVEY_CAUSE_TIMERS = 256, /* they wait for a source of Drasi */
 };
 
 struct survey_process {

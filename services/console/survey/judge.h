@@ -96,6 +96,9 @@ const char *judge_link_advice(const char *problem); /* on a site, for its check 
 void judge_upkeep(struct judge *j, struct survey_report *report);
 
 /* model_work.c: streams, groups, routes, proxies, and Drasi's resources. */
+/* Whether `connector` is a failing source for which the timers of `process` wait. */
+bool judge_delays_timers(const struct judge *j, const struct survey_connector *connector,
+                         const struct survey_process *process);
 void judge_work(struct judge *j, const struct survey_report *report);
 
 #endif

@@ -196,14 +196,16 @@ static bool is_down(const struct judge *j, const char *service)
     return missed;
 }
 
-static bool has_failing_connector(const struct survey_facts *f)
+/* Returns the causes of `p` that the finding about a failing source or reaction reports. */
+static unsigned find_connector_causes(const struct judge *j, const struct survey_process *p)
 {
-    for (size_t i = 0; i < f->n_connectors; i++) {
-        if (f->connectors[i].failing) {
-            return true;
-        }
+    unsigned causes = 0;
+    for (size_t i = 0; i < j->facts->n_connectors; i++) {
+        const struct survey_connector *c = &j->facts->connectors[i];
+        causes |= c->failing ? SURVEY_CAUSE_CONNECTOR : 0;
+        causes |= judge_delays_timers(j, c, p) ? SURVEY_CAUSE_TIMERS : 0;
     }
-    return false;
+    return causes;
 }
 
 /* Whether each of its failing checks follows from another finding. */
@@ -215,7 +217,7 @@ static bool has_known_causes(const struct judge *j, const struct survey_process 
     unsigned known = (is_down(j, "blueprint") ? SURVEY_CAUSE_BLUEPRINT : 0) |
                      (is_down(j, "catalyst") ? SURVEY_CAUSE_CATALYST : 0) |
                      (judge_is_on_full_disk(j, p->address) ? SURVEY_CAUSE_DISK : 0) |
-                     (has_failing_connector(j->facts) ? SURVEY_CAUSE_CONNECTOR : 0);
+                     find_connector_causes(j, p);
     return (p->causes & ~known) == 0;
 }
 

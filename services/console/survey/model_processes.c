@@ -1,11 +1,13 @@
 /* Findings from what processes say about themselves: calls, certificates, versions and clocks. */
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "judge.h"
 
 #define CERTIFICATE_NS (14 * SURVEY_DAY_NS)
 #define REPAIRED_NS    (3 * SURVEY_DAY_NS)
+#define SETTLING_NS    (30 * SURVEY_SECOND_NS)
 enum { ERRORS_PERCENT = 5, CALLS_MIN = 3 }; /* fewer failed or refused calls are chance */
 
 static struct survey_finding about(struct judge *j, const char *kind, const char *service)
@@ -171,13 +173,28 @@ static void judge_former_nodes(struct judge *j, const struct survey_cluster *c)
     }
 }
 
+/* Whether the process at `address` has just started or registered. An ejection outlasts the outage
+ * of either side by some seconds. */
+static bool has_just_returned(const struct judge *j, const char *address)
+{
+    for (size_t i = 0; i < j->facts->n_processes; i++) {
+        const struct survey_process *p = &j->facts->processes[i];
+        if (judge_age_ns(j, MAX(p->started_ns, p->joined_ns)) < SETTLING_NS &&
+            strcmp(p->address, address) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void judge_ejections(struct judge *j, const struct survey_process *p)
 {
     for (size_t i = 0; i < p->n_ejections; i++) {
         const struct survey_ejection *e = &p->ejections[i];
         bool explained = is_known_unwell(j, e->address) || is_lost_node(j, e->address) ||
                          judge_is_on_dead_machine(j, e->address) ||
-                         judge_link_is_down(j, p->address, e->address);
+                         judge_link_is_down(j, p->address, e->address) ||
+                         has_just_returned(j, p->address) || has_just_returned(j, e->address);
         for (size_t k = 0; k < j->facts->n_clusters && !explained; k++) {
             explained = is_former_node(&j->facts->clusters[k], e);
         }
@@ -193,7 +210,8 @@ static void judge_ejections(struct judge *j, const struct survey_process *p)
                              p->name, e->address, e->target);
         f.reason = e->reason;
         f.advice = "Check that instance, and the network between the two.";
-        f.origin = (struct survey_origin){SURVEY_SYMPTOM, .service = e->target};
+        f.origin =
+            (struct survey_origin){SURVEY_SYMPTOM, .service = e->target, .signature = e->address};
         judge_add(j, f);
     }
 }

@@ -222,6 +222,29 @@ static void judge_query(struct judge *j, const struct survey_query *q)
 #define LOAD_RISK                                                                                  \
     "Reloading a stream removes the elements whose events have expired, and ends their alarms."
 
+bool judge_delays_timers(const struct judge *j, const struct survey_connector *c,
+                         const struct survey_process *p)
+{
+    return (p->causes & SURVEY_CAUSE_TIMERS) != 0 && c->failing && strcmp(c->kind, "source") == 0 &&
+           strstr(p->problems, JUDGE_TEXT(j, "for the source '%s'", c->name)) != NULL;
+}
+
+/* Names the leader, because only that node connects to sources and receivers. */
+static const char *describe_failure(struct judge *j, const struct survey_connector *c)
+{
+    const struct survey_cluster *drasi = judge_find_cluster(j->facts, "drasi");
+    const char *text = "is failing";
+    if (drasi != NULL && drasi->n_nodes > 1 && drasi->leader[0] != '\0') {
+        text = JUDGE_TEXT(j, "is failing on the leader %s", drasi->leader);
+    }
+    for (size_t i = 0; i < j->facts->n_processes; i++) {
+        if (judge_delays_timers(j, c, &j->facts->processes[i])) {
+            return JUDGE_TEXT(j, "%s, and timers wait for it", text);
+        }
+    }
+    return text;
+}
+
 static void judge_connector(struct judge *j, const struct survey_connector *c)
 {
     bool source = strcmp(c->kind, "source") == 0;
@@ -230,7 +253,7 @@ static void judge_connector(struct judge *j, const struct survey_connector *c)
         (struct survey_finding){
             .id = JUDGE_TEXT(j, "%s-%s/%s", c->kind, c->failing ? "failing" : "incident", c->name),
             .text = JUDGE_TEXT(j, "%s %s %s", source ? "Source" : "Reaction", c->name,
-                               c->failing ? "is failing"
+                               c->failing ? describe_failure(j, c)
                                : source   ? "has missed changes"
                                           : "has not delivered everything"),
             .reason = c->reason,

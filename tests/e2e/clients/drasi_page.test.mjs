@@ -129,6 +129,11 @@ test("a source that fails is shown with its reason, and so is a service that is 
   await send("PUT", "v1/sources/events", { kind: "Catalyst", properties: { stream: "s", label: "S" } });
   const page = await open(t, browser, base);
   await shows(page, ".problems .notice", /^events: .*brokers.catalyst.url/);
+  for (const name of ["first", "second"]) {
+    await send("PUT", `v1/continuousQueries/${name}`, { query: "MATCH (s:S) RETURN s.id", sources: { subscriptions: [{ id: "events" }] } });
+  }
+  await shows(page, ".problems .notice", /^events: .*late in: first, second$/s);
+  assert.doesNotMatch(await page.$eval(".problems", (banners) => banners.textContent), /is failing/);
   await drasi.stop();
   await shows(page, ".notice", /^Not updated since .* does not answer$/);
   await shows(page, STATUS, /^stopped$/);

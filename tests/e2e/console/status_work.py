@@ -74,6 +74,34 @@ def a_long_poll_is_not_slow(running):
     check(spans[0] == 200 and b"/Take" not in spans[2], "nor is its span kept as slow")
 
 
+def new_jobs_are_no_changes_of_the_platform(running):
+    _, hub = draco_with_an_extension(running)
+    job = dctl_ok(hub.address, "executions", "create", "shout", "-d", "1", "-o", "json").json()
+    dctl_ok(hub.address, "executions", "cancel", job["executionId"])
+
+    def actions():
+        look = processes.http(hub.url("/draft.process.v1.ProcessService/Look"), b"{}",
+                              {"content-type": "application/json"}, seconds=60)[2]
+        return [action["method"].split("/")[-1] for action in json.loads(look).get("actions", [])]
+    wait_for("the cancellation", lambda: "Cancel" in actions())
+    check("Create" not in actions(), "an operator's cancellation is noted, and the new job is not")
+
+
+def an_expired_process_at_a_configured_address_is_one_instance(running):
+    at = running.service("blueprint", ["--blueprint.registry.ttl=2s"]).address
+    fuse = running.service("fuse", [f"--service.entrypoint=http://{at}", OFTEN])
+    wait_for("its registration", lambda: readyz(fuse, "?registered")[0] == 200)
+    fuse.kill()
+
+    def states(endpoint):
+        report = dctl(at, "status", "-o", "json", "--timeout=30s",
+                      env={"DRAFT_ROUTES_ENDPOINT": endpoint}).json()
+        return [i["state"] for s in report["services"] if s["name"] == "fuse" for i in s["instances"]]
+    wait_for("its expiry", lambda: "expired" in states(fuse.address), 60, 0.3)
+    for endpoint in (fuse.address, f"http://{fuse.address}"):
+        check(states(endpoint) == ["expired"], f"with {endpoint} it is counted once")
+
+
 def a_source_drops_events_or_fails(running):
     at = running.service("blueprint").address
     member = [f"--service.entrypoint=http://{at}", OFTEN]
@@ -176,4 +204,5 @@ def a_frozen_worker_of_haproxy_is_found(running):
 main(tokens_end_and_schedules_miss, a_long_poll_is_not_slow, a_source_drops_events_or_fails,
      streams_of_changes_have_limits_and_a_check, instances_with_their_own_files_are_found,
      a_service_says_that_it_is_not_registered, a_frozen_worker_of_haproxy_is_found,
+     new_jobs_are_no_changes_of_the_platform, an_expired_process_at_a_configured_address_is_one_instance,
      *[a_job_that_nobody_takes_is_found] * ALL)

@@ -242,6 +242,34 @@ static void sources_fail_or_drop_changes(void **state)
     assert_found("instance-degraded/shop/p1 source-incident/bills");
 }
 
+static void timers_that_wait_for_a_failing_source_are_one_finding(void **state)
+{
+    struct survey_connector c = {"source", "bills", true, "no connection"};
+    w.facts.connectors = &c;
+    w.facts.n_connectors = 1;
+    w.clusters[w.facts.n_clusters++] = (struct survey_cluster){"drasi", "n2", w.nodes, 3};
+    struct survey_process *p = add("drasi", "d1", "h1:2224");
+    degrade(p, SURVEY_CAUSE_CONNECTOR | SURVEY_CAUSE_TIMERS);
+    p->problems = "timers: timers have waited 90 s for the source 'bills': see dctl sources get";
+    assert_found("source-failing/bills");
+    assert_string_equal(report.findings[0].text,
+                        "Source bills is failing on the leader n2, and timers wait for it");
+    c.name = "other";
+    assert_found("instance-degraded/drasi/d1 source-failing/other");
+}
+
+static void an_avoided_address_is_one_finding_once_it_has_lasted(void **state)
+{
+    w.p[B1].ejections = w.p[SHOP1].ejections = &(struct survey_ejection){"shop", "h2:80", "silent"};
+    w.p[B1].n_ejections = w.p[SHOP1].n_ejections = 1;
+    assert_found("ejected/blueprint/h2:80 ejected/shop/h2:80");
+    assert_int_equal(survey_fold(&report, test_arena()).n_findings, 1);
+    w.p[B1].started_ns = NOW - 15 * S;
+    assert_found("ejected/shop/h2:80");
+    w.p[SHOP2].joined_ns = NOW - 15 * S;
+    assert_found("");
+}
+
 static void a_stream_has_no_limit(void **state)
 {
     struct survey_stream streams[] = {{"blueprint", 0, true}, {"orders", 499 * MIB, false}};
@@ -308,6 +336,8 @@ int main(void)
         CASE(a_service_is_in_no_recent_backup),
         CASE(a_job_that_has_ended_is_no_instance),
         CASE(sources_fail_or_drop_changes),
+        CASE(timers_that_wait_for_a_failing_source_are_one_finding),
+        CASE(an_avoided_address_is_one_finding_once_it_has_lasted),
         CASE(a_stream_has_no_limit),
         CASE(a_webhook_needs_no_consumers),
         CASE(a_group_that_waits_for_leases_needs_no_consumers),

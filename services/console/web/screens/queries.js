@@ -38,12 +38,26 @@ const top = (current) => [heading("Queries", { note: "Results that Drasi keeps u
   tabs(current, [["", "Results", "#/queries"], ["try", "Try a query", address(["queries"], { tab: "try" })],
     ["apply", "Apply resources", address(["queries"], { tab: "apply" })]])];
 
-/** @param {Resource[]} resources @returns {Child} */
-function problemsOf(resources) {
+/** Whether the warning of a query follows from the failure of `source`. @param {string} warning @param {Resource} source */
+const followsFrom = (warning, source) => Boolean(source.status.error) &&
+  [" is failing", ", so rows are late"].some((words) => warning.includes(`source '${nameOf(source)}'${words}`));
+
+/**
+ * One banner for each cause: that of a failing source names the queries that it holds up.
+ * @param {{queries: Resource[], sources: Resource[], reactions: Resource[]}} all @returns {Child}
+ */
+function problemsOf({ queries, sources, reactions }) {
+  const resources = [...sources, ...queries, ...reactions];
   const about = (/** @type {Resource} */ resource, /** @type {string} */ text) => [h("strong", {}, nameOf(resource)), ": ", clip(text, 1000)];
+  function describeEffects(/** @type {Resource} */ source) {
+    const names = queries.filter(({ status }) => status.warnings?.some((warning) => followsFrom(warning, source))).map(nameOf);
+    return names.length > 0 && h("div", {}, `Rows may be stale or late in: ${clip(names.join(", "), 1000)}`);
+  }
   return h("div.stack.problems", {},
-    resources.map((resource) => resource.status.error && notice("bad", about(resource, resource.status.error))),
-    resources.map((resource) => resource.status.warnings?.map((warning) => notice("warn", about(resource, warning)))));
+    resources.map((resource) => resource.status.error &&
+      notice("bad", about(resource, resource.status.error), sources.includes(resource) && describeEffects(resource))),
+    resources.map((resource) => resource.status.warnings?.map((warning) =>
+      !sources.some((source) => followsFrom(warning, source)) && notice("warn", about(resource, warning)))));
 }
 
 /** @param {Resource[]} sources @param {Resource[]} reactions @returns {Child} */
@@ -93,7 +107,7 @@ function openResults(view) {
   }
   return () => [
     top(""),
-    poll.value && problemsOf(Object.values(poll.value).flat()),
+    poll.value && problemsOf(poll.value),
     section("All queries", {}, loaded(poll, ({ queries }) => table({
       label: "Queries", rows: queries, key: nameOf, pageRows: 10, rowClass: (query) => nameOf(query) === chosen?.name && "chosen",
       empty: ["No query yet.", command("dctl queries apply -f FILE")],
