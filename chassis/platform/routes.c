@@ -8,6 +8,7 @@
  * gets its `service:` name only when it has registered, and a right may be granted at any time.
  */
 #include "platform/routing_impl.h"
+#include "rpc/access/actor.h"
 #include "rpc/client/denials.h"
 
 enum {
@@ -150,6 +151,24 @@ static void end_round(struct chassis_routing *r)
     update_status(r);
 }
 
+/* The headers let Fuse tell the service from an operator, also before it has a token. */
+static void declare_route(struct chassis_routing *r, const struct routing_route *route)
+{
+    Core__ControlPlane__Networking__V1__AddRouteRequest req =
+        CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST__INIT;
+    struct chassis_buf name = {0};
+    rpc_actor_encode(r->options.name, &name);
+    const struct chassis_metadata headers[] = {
+        {CHASSIS_DECLARED_BY_HEADER, (const char *)name.data},
+        {CHASSIS_ACTOR_HEADER, (const char *)name.data}};
+    const struct chassis_call_options options = {.metadata = headers,
+                                                 .n_metadata = name.len != 0 ? 2 : 0};
+    req.route = route->message;
+    r->adding = true;
+    session_call(&r->session, &networking_add_route_method, &req, &options, on_added);
+    chassis_buf_fini(&name);
+}
+
 static void next_route(struct chassis_routing *r)
 {
     const struct routing_route *route = &r->routes[r->at];
@@ -160,11 +179,7 @@ static void next_route(struct chassis_routing *r)
         req.name = route->message->name;
         session_call(&r->session, &routing_get_route_method, &req, NULL, on_looked);
     } else {
-        Core__ControlPlane__Networking__V1__AddRouteRequest req =
-            CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST__INIT;
-        req.route = route->message;
-        r->adding = true;
-        session_call(&r->session, &networking_add_route_method, &req, NULL, on_added);
+        declare_route(r, route);
     }
 }
 

@@ -12,6 +12,11 @@
 #include <chassis/buf.h>
 
 #define CHASSIS_ACTOR_HEADER "draft-actor"
+/* With AddRoute: the name of the service that declares its own route, in the same encoding. */
+#define CHASSIS_DECLARED_BY_HEADER "draft-declared-by"
+/* With Finalize, likewise: how the program has failed. The history has it after this prefix. */
+#define CHASSIS_FAILURE_HEADER "draft-failure"
+#define CHASSIS_FAILURE_PREFIX "failed: "
 enum { CHASSIS_ACTOR_BYTES_MAX = 128 };
 
 /* Not empty, not too long, UTF-8, and without control characters. */

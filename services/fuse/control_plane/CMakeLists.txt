@@ -12,7 +12,7 @@ add_library(fuse_proxies STATIC proxies.c)
 target_include_directories(fuse_proxies PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(fuse_proxies PRIVATE draft_options PUBLIC chassis_base chassis_os draft_proto_routing)
 
-add_library(fuse_controller STATIC controller.c record.c)
+add_library(fuse_controller STATIC controller.c guards.c record.c)
 target_include_directories(fuse_controller PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(fuse_controller PRIVATE draft_options
     PUBLIC fuse_control_plane chassis_log chassis_metrics chassis_proto chassis_os)

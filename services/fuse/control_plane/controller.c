@@ -9,6 +9,7 @@
 #include "base/list.h"
 #include "base/prng.h"
 #include "checks/bypass.h"
+#include "guards.h"
 #include "record.h"
 #include "checks/shadow.h"
 
@@ -38,8 +39,11 @@ struct change {
     struct fuse_write write; /* points to the three copies below */
     char *name, *actor;
     uint64_t expected;
-    enum fuse_record_kind kind;     /* ADDED stands for an upsert */
-    const struct fuse_route *route; /* NULL for a deletion, or until it is read */
+    enum fuse_record_kind kind;        /* ADDED stands for an upsert */
+    const struct fuse_route *route;    /* NULL for a deletion, or until it is read */
+    const struct fuse_route *declared; /* as a service has sent it; else NULL */
+    struct chassis_buf guarded; /* the stored route whose guards are merged, and its version */
+    uint64_t guarded_version;
     struct backoff backoff;
     struct chassis_timer again;   /* retry after a write conflict */
     struct chassis_timer give_up; /* waiting for the model */
@@ -53,6 +57,8 @@ static void change_free(struct change *ch)
     chassis_list_remove(&ch->link);
     ch->controller->n_changes--;
     fuse_route_unref(ch->route);
+    fuse_route_unref(ch->declared);
+    chassis_buf_fini(&ch->guarded);
     free(ch->name);
     free(ch->actor);
     free(ch);
@@ -181,12 +187,55 @@ static void committed(struct change *ch, uint64_t version)
 
 static void attempt(struct change *ch, uint64_t present, struct chassis_view content, bool certain);
 
+static void on_guard_versions(int code, const struct chassis_error *err,
+                              const struct fuse_stored_version *versions, unsigned n, void *data)
+{
+    struct change *ch = data;
+    if (code != 0) {
+        finish(ch, code, err);
+        return;
+    }
+    const struct fuse_redeclaration redeclaration = {
+        .present = chassis_buf_view(&ch->guarded),
+        .declared = ch->declared->encoded,
+        .versions = versions,
+        .n_versions = n,
+        .actors = {ch->actor, ch->write.service, ch->write.certificate}};
+    struct chassis_buf merged = {0};
+    ch->problems = (struct fuse_problems){0};
+    fuse_guards_merge(&redeclaration, &merged, &ch->problems);
+    const struct fuse_route *route =
+        ch->controller->options.parse(chassis_buf_view(&merged), &ch->problems);
+    chassis_buf_fini(&merged);
+    if (take_route(ch, route)) {
+        attempt(ch, ch->guarded_version, redeclaration.present, true);
+    }
+}
+
+/* After one merge each further attempt needs its own, because `route` has the earlier guards. */
+static bool needs_merge(const struct change *ch, struct chassis_view content)
+{
+    return ch->declared != NULL &&
+           (ch->route != ch->declared || fuse_guards_differ(content, ch->declared->encoded));
+}
+
+static void merge_guards(struct change *ch, uint64_t present, struct chassis_view content)
+{
+    struct fuse_store *store = ch->controller->options.store;
+    chassis_buf_clear(&ch->guarded);
+    chassis_buf_append_view(&ch->guarded, content);
+    ch->guarded_version = present;
+    store->ops->versions(store, ch->name, on_guard_versions, ch);
+}
+
 static void on_read(int code, const struct chassis_error *err, uint64_t version,
                     struct chassis_view encoded, void *data)
 {
     struct change *ch = data;
     if (code != 0 && code != CHASSIS_NOT_FOUND) {
         finish(ch, code, err);
+    } else if (needs_merge(ch, encoded)) {
+        merge_guards(ch, code == 0 ? version : 0, encoded);
     } else {
         attempt(ch, code == 0 ? version : 0, encoded, true);
     }
@@ -281,6 +330,10 @@ static void attempt(struct change *ch, uint64_t present, struct chassis_view con
 static void first_attempt(struct change *ch)
 {
     const struct fuse_entry *entry = fuse_model_route(ch->controller->options.model, ch->name);
+    if (entry != NULL && needs_merge(ch, entry->route->encoded)) {
+        ask_store(ch);
+        return;
+    }
     attempt(ch, entry != NULL ? entry->version : 0,
             entry != NULL ? entry->route->encoded : chassis_view(NULL, 0), false);
 }
@@ -349,6 +402,7 @@ void fuse_controller_write(struct fuse_controller *c, const struct fuse_write *w
     switch (write->op) {
     case FUSE_WRITE_PUT:
         ch->kind = FUSE_RECORD_ADDED;
+        ch->declared = write->service != NULL ? fuse_route_ref(write->route) : NULL;
         if (take_route(ch, fuse_route_ref(write->route))) {
             first_attempt(ch);
         }

@@ -78,6 +78,9 @@ struct fuse_write {
     const char *actor;
     fuse_result_cb done;
     void *data; /* of `done` */
+    /* Set if a service declares its own route: see guards.h. Its name, and that in its certificate.
+     * Both are borrowed until `done`. */
+    const char *service, *certificate;
 };
 void fuse_controller_write(struct fuse_controller *controller, const struct fuse_write *write);
 

@@ -8,6 +8,7 @@
 #include "../convert/convert.h"
 #include "../checks/shadow.h"
 #include "access.h"
+#include "rpc/access/actor.h"
 
 struct fuse_rpc *fuse_rpc_begin(struct chassis_call *call)
 {
@@ -191,6 +192,27 @@ static int prepare_add(struct chassis_call *call, const void *request, struct ch
     return prepare_route(call, req->route);
 }
 
+/* The name of the service that declares its own route; NULL if a person or a tool calls. Services of
+ * 0.7.0 do not send it, and are known by their token or by a deployment's certificate. */
+static const char *find_declaring_service(struct chassis_call *call)
+{
+    static const char deployed[] = "app-";
+    const struct chassis_peer *peer = chassis_call_peer(call);
+    const char *header = chassis_call_metadata(call, CHASSIS_DECLARED_BY_HEADER);
+    char name[CHASSIS_ACTOR_BYTES_MAX + 1];
+    if (header != NULL && rpc_actor_decode(header, name)) {
+        return chassis_arena_strdup(chassis_call_answer_arena(call), name);
+    }
+    if (chassis_call_metadata(call, CHASSIS_ACTOR_HEADER) != NULL) {
+        return NULL;
+    }
+    if (peer->process[0] != '\0') {
+        return peer->actor;
+    }
+    return strncmp(peer->name, deployed, strlen(deployed)) == 0 ? peer->name + strlen(deployed)
+                                                                : NULL;
+}
+
 static void add_route(struct chassis_call *call, const NET(AddRouteRequest) * req)
 {
     struct fuse_rpc *rpc = fuse_rpc_begin(call);
@@ -223,7 +245,9 @@ static void add_route(struct chassis_call *call, const NET(AddRouteRequest) * re
     }
     const uint64_t *expected = req->_expected_version_case != 0 ? &req->expected_version : NULL;
     submit(call, conversion->route->name, on_added,
-           (struct fuse_write){FUSE_WRITE_PUT, .route = conversion->route, .expected = expected});
+           (struct fuse_write){FUSE_WRITE_PUT, .route = conversion->route, .expected = expected,
+                               .service = expected == NULL ? find_declaring_service(call) : NULL,
+                               .certificate = chassis_call_peer(call)->name});
 }
 
 /* ---- Validate ---- */
