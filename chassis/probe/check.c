@@ -1,5 +1,6 @@
 #include "probe/check.h"
 
+#include <ctype.h>
 #include <string.h>
 
 static bool is_one_word(struct chassis_view text)
@@ -34,6 +35,20 @@ int health_check_parse(struct chassis_view text, struct health_check *ret_check,
     }
     *ret_check = check;
     return 0;
+}
+
+void health_check_set_host(struct health_check *check, struct chassis_view host)
+{
+    if (check->kind != HEALTH_CHECK_HTTP || host.len == 0 || host.len >= sizeof check->host) {
+        return;
+    }
+    for (size_t i = 0; i < host.len; i++) {
+        if (!isalnum(host.data[i]) && memchr("-._", host.data[i], 3) == NULL) {
+            return;
+        }
+    }
+    memcpy(check->host, host.data, host.len);
+    check->host[host.len] = '\0';
 }
 
 const char *health_check_argument(const struct health_check *check)

@@ -88,9 +88,17 @@ static void start_http(struct health_probe *probe)
     bool own = probe->own_page != NULL;
     chassis_buf_printf(&probe->url, "http://%s%s", probe->address,
                        own ? probe->own_page : health_check_argument(&probe->check));
+    size_t headers_at = probe->url.len + 1;
+    chassis_buf_printf(&probe->url, "%cconnection: close%c", '\0', '\0');
+    if (probe->check.host[0] != '\0') {
+        chassis_buf_printf(&probe->url, "host: %s%c", probe->check.host, '\0');
+    }
     /* Whoever registers chooses the URL. With Via the request is no caller from this machine, which
      * would be an operator. */
-    const char *headers = own ? "connection: close\0" : "connection: close\0via: 1.1 draft-probe\0";
+    if (!own) {
+        chassis_buf_printf(&probe->url, "via: 1.1 draft-probe%c", '\0');
+    }
+    const char *headers = (const char *)probe->url.data + headers_at;
     probe->request = (struct chassis_fetch_request){.url = (const char *)probe->url.data,
                                                     .headers = headers,
                                                     .timeout_ms = probe->timeout_ms,

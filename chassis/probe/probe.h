@@ -32,7 +32,7 @@ struct health_probe {
     struct chassis_list link;
     struct chassis_task task;
     struct chassis_fetch_request request;
-    struct chassis_buf url;
+    struct chassis_buf url; /* and after its end the headers */
     struct chassis_client *client;
 };
 

@@ -168,6 +168,7 @@ void process_look(struct chassis *c, uint64_t after_ns, struct chassis_buf *out)
     process_append_text(out, LOOK_PID, chassis_runtime_pid(c, pid) ? pid : "");
     wire_append_nonzero(out, LOOK_ADMITTED, rpc_load_admitted(c->server));
     wire_append_nonzero(out, LOOK_BEYOND_LOOPBACK, chassis_server_is_exposed(c->server));
+    wire_append_nonzero(out, LOOK_CLIENT_CERTIFICATE_REQUIRED, c->settings.tls_client_required);
     wire_append_nonzero(out, LOOK_ACCESS_RULES,
                         (uint64_t)(highest_gauge("chassis_access_rules") + 1));
     int64_t lost_s = highest_gauge("chassis_data_lost_timestamp_seconds");

@@ -47,6 +47,7 @@ enum {
     LOOK_HANDLERS = 20,
     LOOK_DATA_LOST,
     LOOK_STOPPING,
+    LOOK_CLIENT_CERTIFICATE_REQUIRED = 41,
 };
 
 /* On the main thread, before the server listens and after it is gone. */

@@ -46,6 +46,7 @@ int bp_check_of(const struct bp_sd_details *details, struct bp_check *ret_check,
         chassis_error_wrap(err, "draft.check");
         return CHASSIS_INVALID_ARGUMENT;
     }
+    health_check_set_host(&c.check, bp_sd_metadata_value(details, "draft.check.host"));
     int rc = time_of(details, &interval, &c.interval_ms, err);
     rc = rc == 0 ? time_of(details, &timeout, &c.timeout_ms, err) : rc;
     if (rc != 0) {

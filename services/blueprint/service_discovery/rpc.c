@@ -4,6 +4,7 @@
 #include "convert.h"
 #include "../key_value/convert.h"
 #include "rpc/access/guard.h"
+#include "rpc/access/actor.h"
 
 /* --- Initialize --- */
 
@@ -73,6 +74,17 @@ static void reply_finalized(struct chassis_call *call, const void *result)
     service_discovery_finalize_reply(call, &res);
 }
 
+static const char *describe_end(struct chassis_call *call)
+{
+    const char *header = chassis_call_metadata(call, CHASSIS_FAILURE_HEADER);
+    char failure[CHASSIS_ACTOR_BYTES_MAX + 1];
+    if (header == NULL || !rpc_actor_decode(header, failure)) {
+        return "finalized";
+    }
+    return chassis_arena_printf(chassis_call_answer_arena(call), CHASSIS_FAILURE_PREFIX "%s",
+                                failure);
+}
+
 /* Ending a process requires its token. Returns 0 when the removal is proposed. */
 static int finalize(struct chassis_call *call, struct chassis_error *err)
 {
@@ -84,7 +96,7 @@ static int finalize(struct chassis_call *call, struct chassis_error *err)
         struct bp_sd_remove remove = {
             .actor = bp_sd_actor(call),
             .pid = chassis_view_str(req->pid),
-            .reason = chassis_view_str("finalized"),
+            .reason = chassis_view_str(describe_end(call)),
             .incarnation = claims.incarnation,
             .removal = BP_SD_FINALIZED,
         };

@@ -1,4 +1,5 @@
 /* Reads from Blueprint's history how the last processes of each service ended. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -7,6 +8,7 @@
 #include "draft/registry/v1/history.chassis.h"
 #include "model.h"
 #include "round.h"
+#include "rpc/access/actor.h"
 
 enum { PAGE_SIZE = 1000, PAGES_MAX = 100 };
 
@@ -14,7 +16,8 @@ struct survey_left {
     char *name;
     uint64_t revision, time_ns;
     bool expired;
-    bool meant; /* a job has ended, or an operator has removed it */
+    bool meant;       /* a job has ended, or an operator has removed it */
+    char failure[32]; /* "" = none */
 };
 
 static void note(struct survey_history *h, const Draft__Registry__V1__Change *c)
@@ -22,9 +25,13 @@ static void note(struct survey_history *h, const Draft__Registry__V1__Change *c)
     bool expired = strcmp(c->what, "expired") == 0;
     if (expired || strcmp(c->what, "left") == 0) {
         h->items = array_grow(h->items, &h->cap, h->n + 1, sizeof *h->items);
-        h->items[h->n++] =
-            (struct survey_left){chassis_base_strdup(c->name), c->revision, c->time_ns, expired,
-                                 c->job || strcmp(c->reason, "removed") == 0};
+        h->items[h->n++] = (struct survey_left){chassis_base_strdup(c->name),
+                                                c->revision,
+                                                c->time_ns,
+                                                expired,
+                                                c->job || strcmp(c->reason, "removed") == 0,
+                                                ""};
+        (void)sscanf(c->reason, CHASSIS_FAILURE_PREFIX "%31[ -~]", h->items[h->n - 1].failure);
     }
 }
 
@@ -102,6 +109,13 @@ void survey_ask_history(struct survey_round *r, struct survey_history *h, bool s
              k++) {
             d.n_expiries += h->items[k].time_ns >= recent_ns;
         }
+        for (size_t k = i;
+             k < h->n && h->items[k].failure[0] != '\0' && strcmp(h->items[k].name, d.name) == 0;
+             k++) {
+            d.n_failures += h->items[k].time_ns >= recent_ns;
+        }
+        d.failure =
+            left->failure[0] != '\0' ? chassis_arena_strdup(&r->arena, left->failure) : NULL;
         for (enum survey_part part = 0; part < SURVEY_PARTS; part++) {
             d.platform |= strcmp(d.name, survey_part_names[part]) == 0;
         }

@@ -227,6 +227,7 @@ static void take_look(struct survey_round *r, struct survey_entry *e,
     p->ahead_max_ns = (int64_t)(look->now_ns - q->sent_ns);
     p->open = e->part <= SURVEY_FUSE && look->beyond_loopback &&
               look->access_rules != DRAFT__PROCESS__V1__ACCESS_RULES__ACCESS_RULES_ENFORCED;
+    p->requires_certificate = look->client_certificate_required;
     p->dry_run = look->access_rules == DRAFT__PROCESS__V1__ACCESS_RULES__ACCESS_RULES_DRY_RUN;
     e->enforces = look->access_rules == DRAFT__PROCESS__V1__ACCESS_RULES__ACCESS_RULES_ENFORCED;
     for (size_t i = 0; i < look->n_problems; i++) {

@@ -65,10 +65,11 @@ struct survey_process {
     const char *certificate_file; /* the one that ends first */
     uint64_t certificate_end_ns;
     bool certificate_refused;
-    bool open;        /* other machines can reach it, and it enforces no access rules */
-    bool dry_run;     /* of the access rules */
-    bool denied;      /* they keep it from its work; `problems` says how */
-    const char *lack; /* why its first check of SURVEY_CAUSE_RESOURCE fails; may be NULL */
+    bool open;                 /* other machines can reach it, and it enforces no access rules */
+    bool requires_certificate; /* of its callers */
+    bool dry_run;              /* of the access rules */
+    bool denied;               /* they keep it from its work; `problems` says how */
+    const char *lack;          /* why its first check of SURVEY_CAUSE_RESOURCE fails; may be NULL */
     const struct survey_handler *handlers;
     size_t n_handlers;
     const struct survey_end *ends;
@@ -113,7 +114,9 @@ struct survey_departure {
     const char *name;
     uint64_t time_ns;
     bool expired, platform;
-    size_t n_expiries; /* in the last hour, since an instance was last stopped */
+    size_t n_expiries;   /* in the last hour, since an instance was last stopped */
+    size_t n_failures;   /* likewise: programs that have ended with a signal or an error */
+    const char *failure; /* of the last instance, such as "SIGSEGV"; NULL = none */
 };
 
 struct survey_proxy {

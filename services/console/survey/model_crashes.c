@@ -116,11 +116,56 @@ static void judge_expiries(struct judge *j, const struct survey_process *all, si
     }
 }
 
+static bool was_deployed_since(const struct judge *j, const struct survey_departure *d)
+{
+    for (size_t i = 0; i < j->facts->n_deployments; i++) {
+        if (strcmp(j->facts->deployments[i].service, d->name) == 0) {
+            return j->facts->deployments[i].done_ns > d->time_ns;
+        }
+    }
+    return false;
+}
+
+/* For programs under dctl services register, which reports how they end. Crashes before the present
+ * deployment, and those of a trial that has failed, say nothing about the instances that run. So an
+ * instance must have taken the place of the last one that crashed. */
+static void judge_reported_failures(struct judge *j, const struct survey_process *all, size_t n)
+{
+    uint64_t joined_ns = 0;
+    for (const struct survey_process *p = all; p != all + n; p++) {
+        joined_ns = p->joined_ns > joined_ns ? p->joined_ns : joined_ns;
+    }
+    for (size_t i = 0; n != 0 && i < j->facts->n_departures; i++) {
+        const struct survey_departure *d = &j->facts->departures[i];
+        if (d->n_failures == 0 || strcmp(d->name, all->name) != 0 || joined_ns < d->time_ns ||
+            was_deployed_since(j, d)) {
+            continue;
+        }
+        uint64_t age_ns = judge_age_ns(j, d->time_ns);
+        judge_add(
+            j,
+            (struct survey_finding){
+                .id = JUDGE_TEXT(j, "crashes/%s", d->name),
+                .error = d->n_failures >= ERROR_MIN,
+                .text =
+                    JUDGE_TEXT(j, "Service %s crashed %s", d->name,
+                               d->n_failures == 1 ? "once" : judge_count(j, d->n_failures, "time")),
+                .reason = JUDGE_TEXT(j, "%s, last %s ago", d->failure, judge_duration(j, age_ns)),
+                .address = JUDGE_TEXT(j, "#/services/%s", judge_part(j, d->name)),
+                .command = judge_logs_command(j, d->name),
+                .advice = "Read its log.",
+                .origin = {age_ns < EXPLAINS_NS ? SURVEY_CRASHING : SURVEY_UNRELATED,
+                           .service = d->name}});
+    }
+}
+
 void judge_crashes(struct judge *j, const struct survey_process *all, size_t n)
 {
     struct tally t = count(j, all, n, SURVEY_END_CRASH);
     if (t.last != NULL) {
         judge_crash(j, &t);
+    } else {
+        judge_reported_failures(j, all, n);
     }
     t = count(j, all, n, SURVEY_END_MEMORY);
     if (t.last != NULL) {

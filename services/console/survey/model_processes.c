@@ -317,10 +317,11 @@ static void judge_clocks(struct judge *j)
 void judge_all_processes(struct judge *j)
 {
     const char *open = NULL;
-    bool dry_run = false;
+    bool dry_run = false, to_anybody = false;
     for (size_t i = 0; i < j->facts->n_processes; i++) {
         const struct survey_process *p = &j->facts->processes[i];
         open = p->open ? judge_list(j, open, p->name) : open;
+        to_anybody |= p->open && !p->requires_certificate;
         dry_run |= p->dry_run;
     }
     if (open != NULL) {
@@ -328,7 +329,14 @@ void judge_all_processes(struct judge *j)
             j, (struct survey_finding){
                    .id = "no-access-rules",
                    .text = "The platform listens beyond loopback without access rules",
-                   .reason = JUDGE_TEXT(j, "whoever can connect to %s can change their data", open),
+                   .reason =
+                       to_anybody
+                           ? JUDGE_TEXT(j, "whoever can connect to %s can change their data", open)
+                           : JUDGE_TEXT(j,
+                                        "strangers are refused, but every holder of a certificate, "
+                                        "such as a deployed service, can change the data of %s",
+                                        open),
+                   .quiet = !to_anybody,
                    .address = "#/access",
                    .command = dry_run ? "dctl access denied" : NULL,
                    .advice = dry_run ? "The rules are in a dry run. Grant what is missing, then "

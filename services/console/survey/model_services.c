@@ -308,7 +308,7 @@ static struct survey_finding gone(struct judge *j, const char *name)
 static void judge_departure(struct judge *j, const struct survey_departure *d)
 {
     uint64_t age_ns = judge_age_ns(j, d->time_ns);
-    uint64_t error_ns = d->expired || d->platform ? SURVEY_DAY_NS : 0;
+    uint64_t error_ns = d->expired || d->platform || d->failure != NULL ? SURVEY_DAY_NS : 0;
     uint64_t warning_ns = d->expired ? SURVEY_GONE_NS : SURVEY_HOUR_NS;
     if (age_ns >= MAX(error_ns, warning_ns) || is_expected(j, d->name)) {
         return;
@@ -317,6 +317,9 @@ static void judge_departure(struct judge *j, const struct survey_departure *d)
     f.error = age_ns < error_ns;
     f.reason = d->expired ? "its last instance fell silent and did not return"
                           : "its last instance was stopped";
+    if (d->failure != NULL) {
+        f.reason = JUDGE_TEXT(j, "its last instance ended with %s", d->failure);
+    }
     f.since_ns = d->time_ns;
     if (d->expired) {
         advise_on_crash(j, d->name, &f);

@@ -51,6 +51,7 @@ struct survey_finding {
     const char *cause; /* the id of the finding that it follows from, which has none; "" = none */
     const char *effects[SURVEY_EFFECTS_MAX]; /* after survey_fold: the texts of the first ones */
     size_t n_effects;
+    bool quiet; /* nobody is notified of it */
 };
 
 /* The series of ProcessService.Look, with its units. */

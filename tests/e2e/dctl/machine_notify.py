@@ -18,7 +18,7 @@ from machines import (at, boot, finds, first_machine, found, install, machines, 
 
 THREE, HERE = ("n1", "n2", "n3"), hosts.ADDRESSES["workstation"]
 ODD = "<!channel> ``` &"
-NOISE = " ".join(f"--ignore={kind}" for kind in ("no-access-rules", "calls-fail", "ejected", "unchecked"))
+NOISE = " ".join(f"--ignore={kind}" for kind in ("calls-fail", "ejected", "unchecked"))
 
 
 class Chat(BaseHTTPRequestHandler):

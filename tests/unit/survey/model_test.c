@@ -239,15 +239,16 @@ static void a_service_that_is_gone_fades(void **state)
         {false, true, 23 * HOUR, "!service-gone/x"},
         {false, true, 25 * HOUR, ""},
     };
-    struct survey_departure d[] = {{"shop", NOW - S, true, false, 0}, {"x", 0, false, false, 0}};
+    struct survey_departure d[] = {{"shop", NOW - S, true, false, 0, 0, NULL},
+                                   {"x", 0, false, false, 0, 0, NULL}};
     w.facts.departures = d;
     w.facts.n_departures = 2;
     for (size_t i = 0; i < TEST_COUNT(rows); i++) {
-        d[1] = (struct survey_departure){"x", NOW - rows[i].ago_ns, rows[i].expired,
-                                         rows[i].platform, 0};
+        d[1] = (struct survey_departure){
+            "x", NOW - rows[i].ago_ns, rows[i].expired, rows[i].platform, 0, 0, NULL};
         assert_found(rows[i].ids);
     }
-    d[1] = (struct survey_departure){"x", NOW - S, false, false, 0};
+    d[1] = (struct survey_departure){"x", NOW - S, false, false, 0, 0, NULL};
     w.facts.expected = (const char *[]){"shop", "x", NULL};
     assert_found("!service-gone/x");
 }
@@ -419,6 +420,13 @@ static void an_open_platform(void **state)
     assert_found("no-access-rules");
     assert_contains(report.findings[0].advice, "are in a dry run");
     assert_string_equal(report.findings[0].command, "dctl access denied");
+    w.p[B1].requires_certificate = true;
+    assert_found("no-access-rules");
+    assert_false(report.findings[0].quiet);
+    w.p[B2].requires_certificate = true;
+    assert_found("no-access-rules");
+    assert_contains(report.findings[0].reason, "strangers are refused");
+    assert_true(report.findings[0].quiet);
 }
 
 static void assert_advises_a_grant(void)
@@ -465,7 +473,7 @@ static void a_service_may_not_register(void **state)
     w.facts.n_processes = SHOP1;
     d.caller = "token:shop";
     assert_found("denied/shop");
-    w.facts.departures = &(struct survey_departure){"shop", NOW - S, true, false, 0};
+    w.facts.departures = &(struct survey_departure){"shop", NOW - S, true, false, 0, 0, NULL};
     w.facts.n_departures = 1;
     assert_found("!service-gone/shop");
     assert_advises_a_grant();

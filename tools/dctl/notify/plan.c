@@ -64,7 +64,7 @@ static void observe(notify_state *next, const notify_state *state,
     for (size_t i = 0; i < causes->n_findings; i++) {
         const struct survey_finding *f = &causes->findings[i];
         size_t max = f->error ? ENTRIES_MAX : ENTRIES_MAX / 2;
-        if (next->n_findings < max && find_entry(next, f->id) == NULL) {
+        if (!f->quiet && next->n_findings < max && find_entry(next, f->id) == NULL) {
             notify_entry e = DRAFT__MACHINES__V1__NOTIFICATIONS__FINDING__INIT;
             e.id = chassis_arena_strdup(arena, f->id);
             e.first_seen_s = now_s;
