@@ -130,7 +130,7 @@ def a_healthy_release_that_fails_is_stopped(c):
 
 def python_keeps_its_data_and_logs(c):
     deploy(c, "api")
-    dctl(c, "deploy restart production api")
+    says(dctl(c, "deploy restart production api"), "was killed")
     check(c.sh(f"curl -fsS -H 'Host: api.example' {ENTRY}/starts") == "xx", "both had the data directory")
     logs = dctl(c, "logs api --env production")
     says(logs, "api@2.*the api has started")
@@ -145,6 +145,7 @@ def commands_run_in_a_release(c):
     says(dctl(c, run + "sh -c 'echo $(id -un) $API_KEY $(cat version -) >&2; exit 7'", 7, "echo in |"),
          r"^draft-app sesame \din$")
     dctl(c, run + "cat </usr/bin/curl | cmp - /usr/bin/curl")
+    says(dctl(c, run + "sh -c 'cat /dev/stdin >/dev/stderr'", before="echo in |"), "^in$")
     says(dctl(c, run + "nonesuch", 127), "cannot run 'nonesuch'")
     pid = c.bash(f"cd shop; env --default-signal dctl {run} sh -c 'echo begun; sleep 999' >../out & echo $!")
     wait_for("its output", lambda: (c.root / "root/out").read_text(), 120)

@@ -1,11 +1,11 @@
 #!/usr/bin/python3
-"""Two environments whose contexts lead to one platform."""
+"""Which platform the environments of a project lead to."""
 import json
 import os
 from pathlib import Path
 
 import lib  # noqa: F401
-from e2e import check, dctl_ok, main, processes, run
+from e2e import check, dctl, dctl_ok, main, processes, run
 from updates import releases
 
 
@@ -31,4 +31,25 @@ def a_service_of_another_environment_is_left_alone(running):
             check("the machine was asked" in complaint(allowed), f"{allowed} goes on")
 
 
-main(a_service_of_another_environment_is_left_alone)
+def every_command_takes_an_environment(running):
+    at, folder = running.cluster(1).endpoint, Path(running.directory("shop"))
+    nobody = processes.held_address()
+    (folder / "live").mkdir()
+    (folder / "live/draft.yaml").write_text(json.dumps({"name": "live", "endpoint": at}))
+    (folder / "draft.yaml").write_text(json.dumps({"endpoint": nobody, "environments": {
+        "production": {"context": "live", "services": {"echo": {"ports": [8090, 8092]}}}}}))
+
+    def here(words, **env):
+        return dctl(None, *words.split(), cwd=folder, env={"XDG_CONFIG_HOME": str(folder), **env})
+
+    here("context import live")
+    here("--env production kv set color blue", DRAFT_ENDPOINT=nobody)
+    check("blue" in dctl_ok(at, "kv", "get", "color").out, "it counts before the project and the variable")
+    check(here("status --env production -o json").json()["services"], "dctl status takes it")
+    check("--env: production" in here("status --timeout=1s").err, "and names it if it is missing")
+    check("it has production" in here("kv list --env prod").err, "a wrong name")
+    for words in "run", "machine backup", "kv list --context live", "deploy list staging":
+        check(here(f"{words} --env production").code == 2, f"{words} would act elsewhere")
+
+
+main(a_service_of_another_environment_is_left_alone, every_command_takes_an_environment)

@@ -232,6 +232,7 @@ def former_machines_do_not_undo_a_restore(running):
         restore = f"dctl machine restore {FOLDER}/*.tar {at('n1')} --force"
         check("serve their old data" in on("n1", restore), "a restore warns of the former machines")
         check("restored cluster" in on(None, "dctl kv set color red"), "a context follows it")
+        shell("XDG_STATE_HOME=~/later dctl kv get color")  # this one has never seen the former cluster
         for host in "n2", "n3":
             boot(host)
         until("nobody has asked the former members to end", lambda: "blue" in on(
@@ -244,6 +245,7 @@ def former_machines_do_not_undo_a_restore(running):
             None, f"XDG_STATE_HOME=/none dctl kv get color {endpoints('blueprint', ('n1', 'n2'))}"))
         power_off("n1")
         refused(None, "dctl kv set color grey", "only a former cluster")
+        refused(None, "XDG_STATE_HOME=~/later dctl kv set color grey", "may be from before a restore")
         for host in "n2", "n3":
             power_off(host)
         on("n1", f"{restore} --supersede; dctl kv set color green")

@@ -68,6 +68,21 @@ def a_member_that_may_run_the_service_prevents_its_restore(running):
               "unless both run it")
 
 
+def a_machine_with_data_is_not_removed_unasked(running):
+    with machines("remove-data"):
+        two_machines()
+        store("Summary", "shop", {"current": {**record("shop", n2="REMOVED"), "dataMachines": ["n2"]}})
+        store("Summary", "web", {"current": record("web", n2="SWITCHED")})
+        store("Summary", "api", {"current": record("api", n1="SWITCHED", n2="SWITCHED")})
+        refused(None, "dctl machine remove n2", "of shop, web: move that first, or give --leave-data")
+        shell("dctl machine remove n2 --leave-data")
+        project = {"environments": {"live": {"hosts": {"n2": "root@n2", "n1": "root@n1"},
+                                             "services": {"shop": {"ports": [8090, 8092]}}}}}
+        said = shell(f"cd $(mktemp -dp ~); echo '{json.dumps(project)}' >draft.yaml\n"
+                     "dctl deploy list live --timeout=1s || true")  # this ssh forwards no port
+        check("root@n2 is revoked" in said and "through root@n1" in said, f"commands pass over it: {said}")
+
+
 def a_restore_cuts_off_a_former_member_or_says_that_it_cannot(running):
     def restore(service, **outcomes):
         """The service takes over, and then fails to start."""
@@ -218,7 +233,7 @@ def a_former_platform_does_not_copy_over_its_successor(running):
         check("copied by restic" in on("n1", "dctl machine backup"), "without that, it may copy again")
 
 
-main(a_member_that_may_run_the_service_prevents_its_restore,
+main(a_member_that_may_run_the_service_prevents_its_restore, a_machine_with_data_is_not_removed_unasked,
      a_restore_cuts_off_a_former_member_or_says_that_it_cannot,
      a_restore_that_another_has_overtaken_is_given_up, a_revoked_machine_closes_its_entry_port,
      a_former_machine_stops_what_was_restored_elsewhere, a_former_machine_is_not_its_namesake,

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import lib  # noqa: F401
 from e2e import check, main, processes, run, wait_for
+from findings import findings
 
 DCTL = f"{processes.BIN}/dctl"
 
@@ -123,5 +124,37 @@ def a_stop_waits_for_open_connections(running):
         dctl.kill()
 
 
-main(the_ignore_list_is_read_like_gitignore, links_stay_within_the_folder,
+def crashes_are_a_finding(running):
+    at, folder = running.cluster(1).endpoint, running.directory("web")
+    register = [DCTL, "services", "register", "web", f"--endpoint={at}", "--", "sh", "-c"]
+    check("ended with exit code 3" in run([*register, "exit 3"]).err, "the log says how it has ended")
+    check("exit code 3" in findings(at).get("!service-gone/web", ""), "it was not stopped")
+    for _ in range(2):
+        run([*register, "kill -KILL $$"])
+    with subprocess.Popen([*register, "exec sleep 600"], cwd=folder) as dctl:
+        try:
+            wait_for("the finding", lambda: "SIGKILL" in findings(at).get("!crashes/web", ""))
+        finally:
+            dctl.terminate()
+
+
+def dctl_run_waits_for_the_registered_check(running):
+    folder, port = Path(running.directory("project")), processes.free_ports(1)[0]
+    (folder / "draft.yaml").write_text(json.dumps({"endpoint": running.cluster(1).endpoint, "services": [
+        {"name": "web", "command": f"/usr/bin/python3 -m http.server -b 127.0.0.1 {port}",
+         "register": {"http": f"127.0.0.1:{port}", "check": "http:/page"}}]}))
+    log, ready = folder / "log", folder / "ready"
+    with log.open("w") as out, subprocess.Popen([DCTL, "run", f"--ready-file={ready}"], cwd=folder,
+                                                stdout=out, stderr=out) as dctl:
+        try:
+            wait_for("a check that fails", lambda: "code 404" in log.read_text())
+            check(not ready.exists(), "the project is not ready")
+            (folder / "page").touch()
+            wait_for("the ready file", ready.exists)
+        finally:
+            dctl.terminate()
+
+
+main(crashes_are_a_finding, dctl_run_waits_for_the_registered_check,
+     the_ignore_list_is_read_like_gitignore, links_stay_within_the_folder,
      dependencies_fit_the_machine_and_are_packed_once, mistakes_are_named, a_stop_waits_for_open_connections)

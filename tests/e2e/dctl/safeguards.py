@@ -112,11 +112,37 @@ def a_service_stays_with_its_data(running):
 def a_service_stays_with_its_sqlite_file(running):
     deployer = Deployer(running, machines=2)
     dist = pack(deployer, "sql_ledger")
+    deployer.describe("sql_ledger")
+    refused(deployer, dist, "uses SQLite, so each of its 2 machines", "--dry-run")
     deployer.describe("sql_ledger", machines=["a"])
     deployer.deploy(dist)
     deployer.describe("sql_ledger", machines=["b"])
     refused(deployer, dist, "without its data on a. To move them, deploy it with machines: []")
     deployer.deploy(dist, "--leave-data")
+
+
+def a_changed_configuration_keeps_the_database(running):
+    deployer = Deployer(running)
+    work, described = deployer.folder, "chassis-release/sql_ledger.release.json"
+    dist, config = work / "dist", work / "echo.yaml"
+    target = json.loads(Path(os.environ["DRAFT_BUILD"], described).read_text())
+    hosts.shell(f"""cd {work}; mkdir chassis-release; cp -r {deployer.board.project.releases}/1 dist
+                    cp {target['plugin_directory']}/sql-sqlite.so .""")
+    (work / described).write_text(json.dumps({**target, "plugin_directory": str(work)}))
+    check("postgres" not in deployer.ok("release", "--from", work, "--to", dist, "sql_ledger").err,
+          "an engine that it does not use is not missed")
+    deployer.describe("sql_ledger")
+    deployer.deploy(dist)
+    for same in "main.url: sqlite:./main.sqlite?mode=rwc", "added.url: sqlite:added.db":
+        config.write_text(f"databases.{same}")
+        deployer.deploy(dist, "--dry-run")
+    config.write_text("databases.main.url: postgres://shop:sesame@localhost/shop")
+    refused(deployer, dist, "in main.sqlite, and would use a database server instead")
+    config.write_text("databases.main.url: sqlite:/var/lib/draft/apps/sql_ledger/data/shop.db")
+    deployer.deploy(dist, "--leave-data")
+    config.write_text("")
+    refused(deployer, dist, "in shop.db, and would use main.sqlite instead: correct databases.main.url")
+    check("--leave-data" in deployer.dctl("rollback", "production").err, "a rollback would do the same")
 
 
 def a_program_stays_with_its_files(running):
@@ -300,5 +326,5 @@ main(a_new_secret_counts_once_it_is_committed, a_service_stays_with_its_data, an
      what_a_release_lacks_is_named, a_context_keeps_its_platform, an_older_gate_is_named,
      a_program_stays_with_its_files, a_first_deployment_names_the_risks_of_a_program,
      a_service_stays_with_its_sqlite_file, a_program_is_judged_by_its_own_requests,
-     the_newest_fifty_commands_are_kept,
+     the_newest_fifty_commands_are_kept, a_changed_configuration_keeps_the_database,
      a_function_that_the_machine_lacks_is_named, dctl_tells_clusters_apart_without_tls)

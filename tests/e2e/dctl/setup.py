@@ -17,6 +17,7 @@ case $1 in -[GO]) exit 1 ;; esac
 while [ "$1" != -- ]; do shift; done
 root=$FOLDER/${2#*@}
 [ -d "$root" ] || { echo "no such host" >&2; exit 255; }
+case $3 in *"services list"*) ! cat "$root/complaint" >&2; exit ;; esac
 sed "s|/etc/draft|$root/draft|g; s|/var/lib|$root|g; s| /run| $root/run|g" >"$root/script"
 tail -n 1 "$root/script" | grep -qE '^(inspect|check) ' || { touch "$FOLDER/changed"; exit 255; }
 PATH=$root:$PATH exec sh -c "$3" <"$root/script"
@@ -37,7 +38,7 @@ class Project:
         hosts.shell("ip link set lo up")
         self.program("ssh", SSH)
         self.program("dpkg-deb", "exit 1")  # the checkout may have packages
-        self.dctl("new", ".", "--sql")
+        check("Anybody may" in self.dctl("new", ".", "--sql").out, "a new project says what is open")
         self.version = self.dctl("version").out.split()[1]
         for i in (1, 2, 3):
             self.machine(i)
@@ -100,6 +101,18 @@ def an_unfit_machine_changes_nothing(running):
     p.unchanged_by("vm1 --packages .", 1, "for its processor, amd64")
     (p.folder / "vm2/run/systemd/system").rmdir()
     p.unchanged_by("vm1 vm2 vm4", 1, "vm2: it does not run systemd", "ssh to vm4 failed")
+    p.program("ssh", "echo Please login as the user debian; exit 142")
+    p.unchanged_by("vm1", 1, "as the user debian")
+
+
+def the_lock_of_the_lists_is_waited_for(running):
+    p = Project(running)
+    p.machine(1, {"apt-get": """case $* in
+        *update) if mkdir tried; then echo E: Could not get lock >&2; exit 100; else touch lists; fi ;;
+        *) rm lists ;; esac""", "systemctl": ""})
+    done = run(["sh", "-c", f". {processes.SOURCE}/tools/dctl/setup/step.sh; install=dctl; install_now"],
+               cwd=p.folder, env={"PATH": f"{p.folder}/vm1:{os.environ['PATH']}"})
+    check(done.code == 0, f"the installation has its lists {done.err}")
 
 
 def wrong_wishes_change_nothing(running):
@@ -121,6 +134,8 @@ def wrong_wishes_change_nothing(running):
     p.unchanged_by("vm2", 1, "of another platform")
     p.member(2, "ours")
     p.unchanged_by("vm2 --dry-run", 0, "add vm2@")
+    (p.folder / "vm1/complaint").write_text("dctl: the certificate is revoked")
+    p.unchanged_by("vm2", 1, "if the machine was removed, take it out of `hosts`")
 
 
 def the_environment_is_written(running):
@@ -132,7 +147,8 @@ def the_environment_is_written(running):
     check(production == {"hosts": {"vm1": "root@vm1"}, "services": {
         "orders": {"ports": [8092, 8094], "machines": ["vm1"]},
         "web": {"directory": "web", "command": ["python3", "server.py", "a b"], "health": "/healthz",
-                "route": "/", "ports": [8096, 8098], "machines": ["vm1"]}}}, f"with free ports: {production}")
+                "route": "/", "overlap": "auto",
+                "ports": [8096, 8098], "machines": ["vm1"]}}}, f"with free ports: {production}")
     check(p.environments_after("staging vm3")["production"] == production, "a second one leaves the first")
     after = p.file.read_bytes()
     check(after.startswith(before) and after.count(b"\n") == after.count(b"\r\n"), "the file keeps its form")
@@ -150,4 +166,5 @@ def the_environment_is_written(running):
     p.unchanged_by("vm2", 5, "no service to deploy")
 
 
-main(an_unfit_machine_changes_nothing, wrong_wishes_change_nothing, the_environment_is_written)
+main(an_unfit_machine_changes_nothing, wrong_wishes_change_nothing, the_environment_is_written,
+     the_lock_of_the_lists_is_waited_for)

@@ -134,6 +134,9 @@ def ssh_alone_is_enough(running):
     done = run(["nsenter", "--net=/run/ci", "dctl", "status", "--context=ssh://192.0.2.1", "--timeout=30s",
                 "-o", "json"], env={"PATH": f"{folder}:{deployer.board.env['PATH']}"}, seconds=200)
     check(done.json()["services"][0]["healthy"] == 1, "dctl status gets through too")
+    done = run(["nsenter", "--net=/run/ci", "dctl", "services", "list", "--env=production", "--timeout=30s"],
+               cwd=folder, env={"PATH": f"{folder}:{deployer.board.env['PATH']}"}, seconds=200)
+    check(done.code == 0, f"and so does a command with --env {done.err}")
     console_gets_through(running, deployer, sshd)
     a_signal_leaves_no_master(running, deployer)
     for words in (["apps"], ["rollback", "echo"]):

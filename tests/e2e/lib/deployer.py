@@ -18,7 +18,8 @@ class Deployer:
 
     def __init__(self, running, machines=1):
         self.board = Board(running, follows=False)
-        self.at, self.folder = running.cluster(machines).endpoint, self.board.project.folder
+        self.cluster = running.cluster(machines)
+        self.at, self.folder = self.cluster.endpoint, self.board.project.folder
         (self.folder / "ssh").write_text(SSH)
         (self.folder / "ssh").chmod(0o755)
         (self.folder / "dctl").symlink_to(f"{processes.BIN}/dctl")
@@ -28,6 +29,7 @@ class Deployer:
     def describe(self, name="echo", **keys):
         service = {"ports": [8090], "overlap": False, "libraries": "machine", "watch": "1s",
                    "config": "echo.yaml", **keys}
+        service = {key: value for key, value in service.items() if value is not None}
         (self.folder / "draft.yaml").write_text(json.dumps(
             {"name": "shop", "environments": {"production": {"services": {name: service}}}}))
 

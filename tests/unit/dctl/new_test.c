@@ -44,6 +44,7 @@ static void nothing_is_overwritten(void **state)
     test_write_file(test_path(".gitignore"), V("mine\n"));
     RUN_OK("new", ".", "--port", "1", "--entry-port", "2");
     assert_string_equal(text_of(".gitignore"), "mine\n");
+    assert_contains(text_of("README.md"), "dctl deploy production");
     RUN("new", ".", "--port", "1", "--entry-port", "2");
     assert_contains(ran.err, "draft.yaml' exists");
 

@@ -40,6 +40,7 @@ static int print_result(struct dctl *d, deploy_state *state, struct chassis_erro
     const deploy_result *r = state->result;
     deploy_report *report = DEPLOY_NEW(d, report);
     report->state = state;
+    app_report_data(d, report);
     if (d->format == DCTL_TABLE) {
         app_result_print(
             d->out, DEPLOY_TEXT(d, "%s  deployment %" PRIu64 ": ", state->service, r->number), r);
@@ -360,6 +361,7 @@ static const struct dctl_option secret_options[] = {
 };
 static const struct dctl_option launch_options[] = {
     {"check", 0, DCTL_FLAG, NULL, "Only look for the program and its interpreter.", NULL, false},
+    {"migrate", 0, DCTL_FLAG, NULL, "Run its command `migrate` instead.", NULL, false},
     {0},
 };
 static const struct dctl_option resume_options[] = {

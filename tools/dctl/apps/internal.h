@@ -24,6 +24,17 @@ const char *const *app_list_folder(struct dctl *d, const char *folder);
 /* Gives a file or folder to the group of APP_USER. */
 int app_share(const char *path, struct chassis_error *err);
 
+/* --- files.c --- */
+
+/* Whether it has `overlap: auto`, and keeps files that two instances would overwrite. */
+bool app_needs_single_writer(struct dctl *d, const deploy_deployment *deployment);
+/* Adds what the data directory holds to a report that has its state. */
+void app_report_data(struct dctl *d, deploy_report *report);
+/* Gives the present time to the files of a folder that differ from those of `from`. With an older
+ * time, a file server would tell browsers to keep their copies. Either may be NULL. */
+void app_touch_changed_files(struct dctl *d, const deploy_instance *from,
+                             const deploy_instance *to);
+
 /* --- secrets.c --- */
 
 const char *app_secret_path(struct dctl *d, const char *service, const char *name);
@@ -166,7 +177,8 @@ struct app_watch {
     const char *summary;
     char **details; /* the problems of /readyz after a failure, and the gate's remarks */
     size_t n_details;
-    bool has_errors; /* it has passed although its log should be shown */
+    bool two_writers; /* it has failed because app_needs_single_writer has become true */
+    bool has_errors;  /* it has passed although its log should be shown */
 };
 
 /* Before the migrations of `next`: notes how `good` works. It takes up to 10 s. */

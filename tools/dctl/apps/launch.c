@@ -140,6 +140,10 @@ int app_launch(struct dctl *d, int argc, char **argv, struct chassis_error *err)
         return check_program(d, words[0], err);
     }
     signal(SIGPIPE, SIG_DFL);
+    if (dctl_flag(d, "migrate") && p->program != NULL) {
+        execl("/bin/sh", "sh", "-ec", p->program->migrate, (char *)NULL);
+        return chassis_error_code(err, -errno, "run /bin/sh");
+    }
     execvp(words[0], words);
     dctl_printf(d->err, "dctl: cannot run '%s': %s\n", words[0], strerror(errno));
     return NOT_FOUND;

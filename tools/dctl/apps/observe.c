@@ -50,6 +50,8 @@ const char *app_health_problem(struct dctl *d, const deploy_instance *instance)
         health_prober_open(&prober, &err) != 0) {
         return DEPLOY_TEXT(d, "%s", chassis_error_text(&err));
     }
+    health_check_set_host(&p.probe.check,
+                          chassis_view_str(deploy_route_host(d, instance->deployment->program)));
     health_probe_start(prober, &p.probe);
     while (!p.done) {
         poll(NULL, 0, POLL_MS);

@@ -48,6 +48,7 @@ int app_inspect(struct dctl *d, const deploy_deployment *p, deploy_report **ret_
     if (app_state_read(d, p->service, &report->state, err) != 0) {
         return dctl_code_of(err);
     }
+    app_report_data(d, report);
     const deploy_instance *good = report->state->good;
     if (good != NULL) {
         struct app_status status;
@@ -56,10 +57,6 @@ int app_inspect(struct dctl *d, const deploy_deployment *p, deploy_report **ret_
             return dctl_code_of(err);
         }
         report->state->secrets_changed |= app_secrets_pending(d, p);
-        if (good->deployment->program != NULL) { /* only its files show that it keeps data */
-            report->state->good->repository =
-                *app_list_folder(d, DEPLOY_TEXT(d, APP_FOLDERS "/%s/data", p->service)) != NULL;
-        }
         report->running = status.running;
         report->damaged =
             !report->busy && verify(d, good->deployment, &(struct chassis_error){0}) != 0;
@@ -199,8 +196,9 @@ static int check(struct dctl *d, deploy_instance *instance, struct chassis_error
         return dctl_code_of(err);
     }
     if (p->program != NULL) {
-        instance->overlap = p->overlap && !machine.small;
-        instance->drain_ms = app_has_platform(&machine) ? p->program->drain_ms : 0;
+        instance->overlap = p->overlap && !machine.small && !app_needs_single_writer(d, p);
+        bool drains = app_has_platform(&machine) || p->program->check[0] == '\0';
+        instance->drain_ms = drains ? p->program->drain_ms : 0;
         return 0;
     }
     CHASSIS_TRY(deploy_keys_read(d, printed, "--print-config", &keys, err));
@@ -270,7 +268,7 @@ int app_migrate(struct dctl *d, const deploy_deployment *p, struct chassis_error
     if (state->good != NULL && app_migrations_beyond(d, state->prepared, state->good) != NULL) {
         app_watch_before_migration(d, state->good, state->prepared);
     }
-    return state->prepared->database
+    return deploy_has_migration_step(state->prepared)
                ? app_unit_run(d, state->prepared, APP_UNIT_MIGRATE, &printed, err)
                : 0;
 }

@@ -1,7 +1,9 @@
 /* Writing, starting and stopping the units of deployed services. */
 #include <poll.h>
+#include <pwd.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/array.h"
@@ -13,6 +15,8 @@
 
 #define UNITS "/run/systemd/system"
 #define SMALL "/lib/systemd/system/draft-blueprint.service.d/small.conf"
+
+#define KILLED "exit code 137" /* of dctl services register, if it has killed its program */
 
 enum { RUN_MS = 3 * 3600 * 1000 };
 
@@ -188,7 +192,7 @@ int app_units_stop_others(struct dctl *d, const char *service, const deploy_inst
         }
         struct app_status status;
         if (app_unit_status(d, *unit, &status, &(struct chassis_error){0}) == 0 &&
-            strcmp(status.ending, "timeout") == 0) {
+            (strcmp(status.ending, "timeout") == 0 || strcmp(status.ending, KILLED) == 0)) {
             *killed = true;
         }
         const char *stem = DEPLOY_TEXT(d, "%s@%.*s", service, (int)digits, number);
@@ -280,6 +284,18 @@ static void check_reader(void *arg, const int fds[3])
     }
 }
 
+/* Gives the pipes of sshd to the service's user, who could otherwise not open /dev/stdin. */
+static void share_standard_pipes(void)
+{
+    const struct passwd *user = getpwnam(APP_USER);
+    for (int fd = STDIN_FILENO; user != NULL && fd <= STDERR_FILENO; fd++) {
+        struct stat st;
+        if (fstat(fd, &st) == 0 && S_ISFIFO(st.st_mode)) {
+            (void)!fchown(fd, user->pw_uid, (gid_t)-1);
+        }
+    }
+}
+
 int app_unit_exec(struct dctl *d, const deploy_instance *instance, const deploy_command *command,
                   struct chassis_error *err)
 {
@@ -288,6 +304,7 @@ int app_unit_exec(struct dctl *d, const deploy_instance *instance, const deploy_
                              .limit_ms = DEPLOY_EXEC_MS,
                              .watch = check_reader};
     CHASSIS_TRY(write_unit(d, instance, APP_UNIT_EXEC, command, err));
+    share_standard_pipes();
     dctl_stop_catch();
     (void)host_run(d, &start, NULL);
     (void)dctl_stop_release();

@@ -55,6 +55,7 @@ static int match_units(struct dctl *d, const deploy_state *state, struct chassis
 static int abandon(struct dctl *d, deploy_state *state, struct chassis_error *err)
 {
     struct chassis_error why = {0};
+    app_touch_changed_files(d, state->trial, state->good);
     state->trial = NULL;
     if (app_state_write(d, state, &why) != 0) {
         deploy_add_line(d, &state->result->details, &state->result->n_details,
@@ -148,11 +149,31 @@ static int hold(struct dctl *d, const struct trial *t, const struct app_watch *p
     return app_state_write(d, t->state, err);
 }
 
+static int run(struct dctl *d, const struct trial *t, struct chassis_error *err);
+
+/* Stops the trial and runs it again, so that it reads what the old instance has written. */
+static int rerun_without_overlap(struct dctl *d, const struct trial *t, struct chassis_error *err)
+{
+    deploy_state *state = t->state;
+    bool killed = false;
+    CHASSIS_TRY(app_units_stop_others(d, state->service, state->good, NULL, &killed, err));
+    state->trial->overlap = false;
+    CHASSIS_TRY(run(d, t, err));
+    deploy_add_line(d, &state->result->details, &state->result->n_details,
+                    "warning: its first file appeared during the overlap, so it was restarted "
+                    "alone; what the two instances wrote until then may be incomplete");
+    return 0;
+}
+
 /* Runs the state's trial, which may be a held one. */
 static int run(struct dctl *d, const struct trial *t, struct chassis_error *err)
 {
     deploy_state *state = t->state;
     deploy_instance *trial = state->trial;
+    if (t->mode == APP_SWITCH && !trial->held && app_needs_single_writer(d, trial->deployment)) {
+        trial->overlap = false;
+    }
+    app_touch_changed_files(d, state->good, trial);
     struct app_watch w = {.old = trial->overlap ? state->good : NULL,
                           .new = trial,
                           .allow_worse = t->allow_worse,
@@ -176,7 +197,8 @@ static int run(struct dctl *d, const struct trial *t, struct chassis_error *err)
         return hold(d, t, &(struct app_watch){.summary = "started"}, err);
     }
     if (!app_watch(d, &w)) {
-        return fail(d, t, &w, err);
+        return w.two_writers && t->mode == APP_SWITCH ? rerun_without_overlap(d, t, err)
+                                                      : fail(d, t, &w, err);
     }
     int rc = t->mode == APP_CANARY ? hold(d, t, &w, err) : commit(d, t, &w, err);
     if (rc == 0 && killed) {

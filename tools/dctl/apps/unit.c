@@ -184,7 +184,7 @@ static void put_registration(struct dctl *d, struct chassis_buf *out, const stru
 {
     const deploy_deployment *p = instance->deployment;
     const char *port = DEPLOY_TEXT(d, "%" PRIu32, instance->port);
-    const char *route = p->program->route, *prefix = strchr(route, '/');
+    const char *prefix = strchr(p->program->route, '/');
     chassis_buf_printf(out,
                        "/usr/bin/dctl services register %s --endpoint=${DRAFT_SERVICE_ENTRYPOINT}"
                        " --metadata=draft.release=%s --drain=%" PRIu64 "ms --status-file=%s",
@@ -203,7 +203,7 @@ static void put_registration(struct dctl *d, struct chassis_buf *out, const stru
         put_word(out, DEPLOY_TEXT(d, "--check=%s", p->program->check));
     }
     if (prefix != NULL) {
-        put_word(out, DEPLOY_TEXT(d, "--route-host=%.*s", (int)(prefix - route), route));
+        put_word(out, DEPLOY_TEXT(d, "--route-host=%s", deploy_route_host(d, p->program)));
         put_word(out, DEPLOY_TEXT(d, "--route-prefix=%s", prefix));
     }
     chassis_buf_append_str(out, " -- ");
@@ -226,8 +226,9 @@ static void put_launcher(struct dctl *d, struct chassis_buf *out, const struct a
     if (registers) {
         put_registration(d, out, m, instance);
     }
-    chassis_buf_printf(out, "/usr/bin/dctl machine launch%s -- " APP_RUN "/%s.json",
-                       kind == APP_UNIT_CHECK ? " --check" : "", stem);
+    chassis_buf_printf(out, "/usr/bin/dctl machine launch%s%s -- " APP_RUN "/%s.json",
+                       kind == APP_UNIT_CHECK ? " --check" : "",
+                       kind == APP_UNIT_MIGRATE ? " --migrate" : "", stem);
 }
 
 static void put_chassis(struct dctl *d, struct chassis_buf *out, const struct app_machine *m,

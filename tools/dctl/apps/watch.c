@@ -435,6 +435,11 @@ static bool watch(struct dctl *d, struct app_watch *w, struct subject *new)
         if (!is_alive(d, w, &status)) {
             return false;
         }
+        if (w->old != NULL && app_needs_single_writer(d, w->new->deployment)) {
+            w->two_writers = true;
+            w->summary = "it has begun to keep files, so it cannot overlap";
+            return false;
+        }
         if (in.old != NULL) {
             (void)read_counts(d, &old);
         }

@@ -146,7 +146,7 @@ static const struct dctl_option services_register_options[] = {
     {"tls-name", 0, DCTL_STRING, "NAME", "It has TLS, with this name in its certificate.", NULL,
      false},
     {"metadata", 0, DCTL_STRING, "KEY=VALUE", "An entry of its metadata.", NULL, true},
-    {"drain", 0, DCTL_DURATION, "TIME", "At a stop, wait this long for open connections; kill it 10s after the signal.", NULL, false},
+    {"drain", 0, DCTL_DURATION, "TIME", "At a stop, wait this long for open connections; kill it 10s after the signal. Without an address, it gets this long after the signal.", NULL, false},
     {"ready-at", 0, DCTL_STRING, "HOST:PORT", "Where dctl checks that it has started (its address).", NULL, false},
     {"status-file", 0, DCTL_FILE, "FILE", "Gets the word 'registered', or the reason why it is not.", NULL, false},
     {0},

@@ -230,16 +230,20 @@ static void drain(const struct run *run)
 static int await_group(const struct run *run)
 {
     int status = 0;
-    uint64_t end_ms = now_ms() + KILL_MS;
+    const struct dctl_registration *r = run->registration;
+    bool is_worker = r->http[0] == '\0' && r->grpc[0] == '\0'; /* it drains after the signal */
+    uint64_t drain_ms = is_worker ? dctl_duration_ms(run->d, "drain", 0) : 0;
+    uint64_t grace_ms = drain_ms > KILL_MS ? drain_ms : KILL_MS, end_ms = now_ms() + grace_ms;
     while (kill(-run->child, 0) == 0 && now_ms() < end_ms) {
         poll(NULL, 0, START_POLL_MS);
         waitpid(run->child, &status, WNOHANG);
     }
     if (kill(-run->child, SIGKILL) == 0) {
         dctl_printf(run->d->err,
-                    "dctl: %s: did not end within %d s of the signal, and was killed\n",
-                    run->registration->name, KILL_MS / 1000);
-        waitpid(run->child, &status, 0);
+                    "dctl: %s: did not end within %d s of the signal, and was killed\n", r->name,
+                    (int)(grace_ms / 1000));
+        waitpid(run->child, NULL, 0);
+        return W_EXITCODE(0, SIGKILL);
     }
     return status;
 }
@@ -295,6 +299,20 @@ static int try_first(struct run *run, struct chassis_error *err)
     return 0;
 }
 
+/* NULL if the program has ended well, or somebody has asked it to. */
+static const char *describe_failure(struct dctl *d, int status)
+{
+    if (WIFEXITED(status)) {
+        return status != 0 ? chassis_arena_printf(&d->arena, "exit code %d", WEXITSTATUS(status))
+                           : NULL;
+    }
+    if (WTERMSIG(status) == SIGTERM || WTERMSIG(status) == SIGINT) {
+        return NULL;
+    }
+    const char *name = sigabbrev_np(WTERMSIG(status));
+    return chassis_arena_printf(&d->arena, "SIG%s", name != NULL ? name : "RT");
+}
+
 int dctl_registration_run(struct dctl *d, struct dctl_registration *r, char **argv,
                           struct chassis_error *err)
 {
@@ -309,6 +327,10 @@ int dctl_registration_run(struct dctl *d, struct dctl_registration *r, char **ar
     handle_signals(on_signal);
     rc = rc == 0 ? spawn(&run, argv, err) : rc;
     int status = rc == 0 ? supervise(&run) : 0;
+    r->failure = run.stage != LEAVING ? describe_failure(d, status) : NULL;
+    if (r->failure != NULL) {
+        dctl_printf(d->err, "dctl: %s: ended with %s\n", r->name, r->failure);
+    }
     leave(&run, false);
     chassis_buf_fini(&run.status);
     health_prober_close(run.prober);

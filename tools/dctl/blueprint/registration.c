@@ -8,11 +8,13 @@
 
 #include "base/host_port.h"
 #include "base/prng.h"
+#include "base/view.h"
 #include "cli/lineage.h"
 #include "proto/new.h"
 #include "fuse/routes.h"
+#include "rpc/access/actor.h"
 
-enum { ENTRIES_MAX = DCTL_GIVEN_MAX + 8, INTERVAL_MS = 1000, WITHDRAW_MS = 1000 };
+enum { ENTRIES_MAX = DCTL_GIVEN_MAX + 10, INTERVAL_MS = 1000, WITHDRAW_MS = 1000 };
 
 static void add_entry(struct dctl *d, struct dctl_registration *r, const char *key,
                       const char *value)
@@ -78,7 +80,9 @@ static int read_check(struct dctl *d, struct dctl_registration *r)
     if (dctl_flag(d, "tls-name")) {
         r->ready.kind = HEALTH_CHECK_TCP;
     }
+    health_check_set_host(&r->ready, chassis_view_str(dctl_field(d, "route-host")));
     add_entry(d, r, "draft.check", text);
+    add_entry(d, r, "draft.check.host", r->ready.host);
     add_time(d, r, "draft.check.interval", "check-interval");
     add_time(d, r, "draft.check.timeout", "check-timeout");
     return 0;
@@ -170,12 +174,18 @@ void dctl_registration_fini(struct dctl_registration *r)
 static struct chassis_call_options *as_process(struct dctl *d, const struct dctl_registration *r)
 {
     struct chassis_call_options *options = chassis_arena_zalloc(&d->arena, sizeof *options);
-    struct chassis_metadata *bearer = chassis_arena_alloc(&d->arena, sizeof *bearer);
-    *bearer = (struct chassis_metadata){
+    struct chassis_metadata *headers = chassis_arena_alloc(&d->arena, 4 * sizeof *headers);
+    struct chassis_buf encoded = {0};
+    rpc_actor_encode(r->name, &encoded);
+    const char *name = (const char *)chassis_arena_take(&d->arena, &encoded).data;
+    headers[0] = (struct chassis_metadata){
         "authorization", chassis_arena_printf(&d->arena, "Bearer %s", (const char *)r->token.data)};
+    headers[1] = (struct chassis_metadata){CHASSIS_ACTOR_HEADER, name}; /* in place of the user's */
+    headers[2] = (struct chassis_metadata){CHASSIS_DECLARED_BY_HEADER, name};
+    headers[3] = (struct chassis_metadata){CHASSIS_FAILURE_HEADER, r->failure};
     options->idempotent = true;
-    options->metadata = bearer;
-    options->n_metadata = 1;
+    options->metadata = headers;
+    options->n_metadata = r->failure != NULL ? 4 : 3;
     return options;
 }
 

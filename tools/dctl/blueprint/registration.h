@@ -19,6 +19,7 @@ struct dctl_registration {
     int token_fd;                  /* the file that the program reads; -1 = none */
     uint32_t interval_ms;
     bool warned;
+    const char *failure; /* "exit code 1", if the program has ended unasked; else NULL */
 };
 
 /* From the options of `services register`. Returns as a command. */

@@ -14,7 +14,8 @@
 
 enum { ID_DIGITS = 32, ASK_MS = 2000, STRAGGLERS_MS = 100 };
 
-/* Follows the id of a restored cluster until all endpoints have answered as its members. */
+/* Follows the id of a restored cluster until all endpoints have answered as its members. The
+ * endpoints that did answer come after it. */
 #define PARTLY " partly"
 
 struct node {
@@ -23,6 +24,7 @@ struct node {
     struct chassis_client *client;
     char id[ID_DIGITS + 1]; /* of its cluster; "" = it has not said */
     bool has_leader;
+    size_t n_voters;
 };
 
 struct lineage {
@@ -92,6 +94,7 @@ static void on_voters(struct chassis_client_stream *stream, const void *message,
     if (strlen(res->cluster_id) == ID_DIGITS) {
         memcpy(node->id, res->cluster_id, ID_DIGITS);
         node->has_leader = res->leader_id != 0;
+        node->n_voters = res->n_voters;
     }
     if (relation_of(node) == PRESENT || l->ids[0] == '\0') {
         uint64_t end_ns = chassis_os_monotonic_ns() + STRAGGLERS_MS * CHASSIS_NS_PER_MS;
@@ -160,27 +163,41 @@ static void ask_all(struct dctl *d, struct lineage *l)
     await_answers(l);
 }
 
-/* The id of the only unknown cluster that has a leader, or NULL. */
-static const char *find_successor(const struct lineage *l)
+/* A context that has first seen its cluster after a restore does not know the former one. That may
+ * return at the other endpoints, so it takes no successor from those. */
+static bool may_be_former(struct dctl *d, const struct node *node)
 {
-    const char *id = NULL;
-    for (const struct node *node = l->nodes; node != l->nodes + l->n; node++) {
-        if (relation_of(node) != UNKNOWN || !node->has_leader) {
-            continue;
-        }
-        if (id != NULL && strcmp(id, node->id) != 0) {
-            return NULL;
-        }
-        id = node->id;
-    }
-    return id;
+    const char *ids = node->lineage->ids;
+    return strchr(ids, '\n') == strrchr(ids, '\n') && strstr(ids, PARTLY " ,") != NULL &&
+           strstr(ids, chassis_arena_printf(&d->arena, ",%s,", node->address)) == NULL;
 }
 
-static void follow(struct dctl *d, struct lineage *l, const char *id)
+/* A node of the only unknown cluster that has a leader, or NULL. */
+static const struct node *find_successor(struct dctl *d, const struct lineage *l)
+{
+    const struct node *found = NULL;
+    for (const struct node *node = l->nodes; node != l->nodes + l->n; node++) {
+        if (relation_of(node) != UNKNOWN || !node->has_leader || may_be_former(d, node)) {
+            continue;
+        }
+        if (found != NULL && strcmp(found->id, node->id) != 0) {
+            return NULL;
+        }
+        found = node;
+    }
+    return found;
+}
+
+static void follow(struct dctl *d, struct lineage *l, const struct node *successor)
 {
     struct chassis_error err = {0};
-    bool first = l->ids[0] == '\0'; /* a user without a home is not bothered */
-    l->ids = chassis_arena_printf(&d->arena, "%s%s\n%s", id, first ? "" : PARTLY, l->ids);
+    const char *former = l->ids;
+    bool first = former[0] == '\0'; /* a user without a home is not bothered */
+    l->ids = chassis_arena_printf(&d->arena, "%s\n", successor->id);
+    if (!first || successor->n_voters < l->n) {
+        l->ids = chassis_arena_printf(&d->arena, "%s" PARTLY " ,%s,\n%s", successor->id,
+                                      addresses_of(d, l, PRESENT), former);
+    }
     save(l, &err);
     if (!first && (l->n > 1 || err.code != 0)) {
         dctl_printf(d->err, "dctl: the context now leads to a new or restored cluster, at %s%s%s\n",
@@ -203,7 +220,7 @@ static bool has_two_clusters(const struct lineage *l)
 
 static int choose(struct dctl *d, struct lineage *l, const char *all, struct chassis_error *err)
 {
-    const char *successor = find_successor(l);
+    const struct node *successor = find_successor(d, l);
     if (successor != NULL && addresses_of(d, l, PRESENT) == NULL) {
         follow(d, l, successor);
     }
@@ -214,11 +231,20 @@ static int choose(struct dctl *d, struct lineage *l, const char *all, struct cha
                                  "restored one; or, to use the old data, delete '%s'",
                                  former, l->file);
     }
+    for (const struct node *node = l->nodes; present == NULL && node != l->nodes + l->n; node++) {
+        if (relation_of(node) == UNKNOWN && may_be_former(d, node)) {
+            return chassis_error_set(
+                err, CHASSIS_FAILED_PRECONDITION,
+                "only another cluster than this context's answers, at %s, and it "
+                "may be from before a restore: to use it, delete '%s'",
+                node->address, l->file);
+        }
+    }
     bool two = has_two_clusters(l);
     bool partly = present != NULL && strncmp(l->ids + ID_DIGITS, PARTLY, strlen(PARTLY)) == 0;
     if (partly && strcmp(present, all) == 0) {
         l->ids = chassis_arena_printf(&d->arena, "%.*s%s", ID_DIGITS, l->ids,
-                                      l->ids + ID_DIGITS + strlen(PARTLY));
+                                      l->ids + strcspn(l->ids, "\n"));
         save(l, &(struct chassis_error){0});
     }
     if (two) {

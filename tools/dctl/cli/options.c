@@ -29,6 +29,8 @@ const struct dctl_option dctl_global_options[] = {
      "The project to act for, or a machine as ssh://[USER@]HOST; else the nearest draft.yaml "
      "upward, then the default context.",
      NULL, false},
+    {"env", 0, DCTL_STRING, "ENVIRONMENT", "Call the platform of this environment of the project.",
+     NULL, false},
     {"timeout", 0, DCTL_DURATION, "TIME",
      "Give up after this long: 500ms, 5s, 2m (10s; watches and streams: none).", NULL, false},
     {"ca", 0, DCTL_FILE, "FILE", "PEM certificates to trust; turns TLS on.", NULL, false},

@@ -193,40 +193,6 @@ static int read_build(const struct reading *r, const struct chassis_yaml_node *o
     return 0;
 }
 
-bool dctl_health_parse(struct chassis_arena *arena, const char *url, struct dctl_service *s)
-{
-    static const struct {
-        const char *scheme;
-        enum dctl_health health;
-    } schemes[] = {
-        {"grpc://", DCTL_HEALTH_GRPC}, {"http://", DCTL_HEALTH_HTTP}, {"tcp://", DCTL_HEALTH_TCP}};
-    for (size_t i = 0; i < ARRAY_LEN(schemes); i++) {
-        size_t n = strlen(schemes[i].scheme);
-        if (strncmp(url, schemes[i].scheme, n) == 0) {
-            const char *slash = strchr(url + n, '/');
-            size_t len = slash != NULL ? (size_t)(slash - url) - n : strlen(url + n);
-            s->health = schemes[i].health;
-            s->health_url = url;
-            s->health_address = chassis_arena_strndup(arena, url + n, len);
-            s->health_path = slash != NULL ? slash : "/readyz";
-            return host_port_parse(s->health_address, &(struct host_port){0});
-        }
-    }
-    return false;
-}
-
-struct health_probe dctl_health_probe(const struct dctl_service *s)
-{
-    static const enum health_check_kind kinds[] = {[DCTL_HEALTH_GRPC] = HEALTH_CHECK_GRPC,
-                                                   [DCTL_HEALTH_HTTP] = HEALTH_CHECK_HTTP,
-                                                   [DCTL_HEALTH_TCP] = HEALTH_CHECK_TCP};
-    CHASSIS_ASSERT(s->health != DCTL_HEALTH_NONE);
-    return (struct health_probe){.check.kind = kinds[s->health],
-                                 .address = s->health_address,
-                                 .own_page = s->health_path,
-                                 .timeout_ms = 1000};
-}
-
 static int read_health(const struct reading *r, const struct chassis_yaml_node *service,
                        struct dctl_service *s)
 {
@@ -355,6 +321,9 @@ static int read_registration(const struct reading *r, const struct chassis_yaml_
     }
     const char **words = chassis_arena_zalloc(r->arena, DCTL_WORDS_MAX * sizeof *words);
     s->registration = words;
+    if (chassis_yaml_get(service, "health") == NULL) {
+        dctl_health_from_registration(r->arena, map, s);
+    }
     *words++ = "services";
     *words++ = "register";
     for (const char *const *key = known; *key != NULL; key++) {

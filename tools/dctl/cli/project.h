@@ -41,7 +41,9 @@ struct dctl_service {
     const char *health_url;
     const char *health_address; /* "host:port" */
     const char *health_path;    /* HTTP: "/readyz" */
-    uint64_t after;             /* bit i: service i must be healthy first */
+    const struct health_probe
+        *registered_probe; /* without `health`: the check of `register`, or NULL */
+    uint64_t after;        /* bit i: service i must be healthy first */
     unsigned instances;
     bool auto_ports; /* free ports, and health by the port file */
     bool once;       /* a set-up step; `restart` is NEVER */
@@ -60,6 +62,10 @@ struct dctl_project {
 
 /* Sets the fields about health, which borrow `url`. False if it is no URL of a health check. */
 bool dctl_health_parse(struct chassis_arena *arena, const char *url, struct dctl_service *s);
+/* Sets `registered_probe` from the map `register`, if that has a check which can be probed. */
+struct chassis_yaml_node;
+void dctl_health_from_registration(struct chassis_arena *arena, const struct chassis_yaml_node *map,
+                                   struct dctl_service *s);
 /* The probe for a service that has a `health`. The caller adds `executor` and `done`. */
 struct health_probe dctl_health_probe(const struct dctl_service *s);
 /* CHASSIS_CONFIG with file and line. */

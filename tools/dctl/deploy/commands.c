@@ -19,7 +19,7 @@ static int connect_to_platform(struct deploy_run *run, struct chassis_error *err
         return dctl_code_of(err);
     }
     if (name == NULL && endpoint == NULL && run->environment.n_hosts != 0 &&
-        deploy_gateway_open(run, err) != 0) {
+        deploy_gateway_open(run, true, err) != 0) {
         return dctl_code_of(err);
     }
     d->context = d->context != NULL ? d->context : context;
@@ -222,6 +222,9 @@ static int check_contract(struct deploy_rollout *r, const struct release_layout 
     const char **allowed = chassis_arena_zalloc(&d->arena, used.len + sizeof *allowed);
     r->allowed = used.len != 0 ? memcpy(allowed, used.data, used.len) : allowed;
     chassis_buf_fini(&used);
+    if (rc == 0 && dctl_flag(d, "dry-run")) { /* a real run asks the program itself, later */
+        return deploy_check_data(r, deploy_predict_data(r, &next), err);
+    }
     return rc;
 }
 
@@ -282,6 +285,7 @@ static int plan_service(struct deploy_rollout *r, const struct release_layout *l
     deploy_say_commits(r);
     warn_of_plain_ports(r);
     warn_of_unknown_data(r);
+    deploy_warn_of_two_writers(r);
     if (deploy_check_data_stay(r, err) != 0) {
         return dctl_code_of(err);
     }
@@ -478,7 +482,7 @@ static int cmd_secret(struct dctl *d, int argc, char **argv, struct chassis_erro
 }
 
 /* clang-format off */
-#define LEAVE_DATA {"leave-data", 0, DCTL_FLAG, NULL, "Also if local data stay on a machine that loses the service.", NULL, false}
+#define LEAVE_DATA {"leave-data", 0, DCTL_FLAG, NULL, "Also if the service would run without the data that it had.", NULL, false}
 #define FILE_OPTION {"file", 'f', DCTL_FILE, "FILE", "The project's draft.yaml (the nearest one upward).", NULL, false}
 #define SKIP {"skip", 0, DCTL_STRING, "MACHINE", "Leave out this machine, as when it is down.", NULL, true}
 #define TAKE_OVER {"take-over", 0, DCTL_FLAG, NULL, "Also if another environment has deployed the service here.", NULL, false}

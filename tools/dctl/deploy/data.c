@@ -58,6 +58,12 @@ void deploy_note_data(struct deploy_rollout *r, bool done)
         return;
     }
     struct holders holders = find_holders(r, !done);
+    for (size_t i = 0; done && i < r->record->n_data_machines; i++) {
+        const char *machine = r->record->data_machines[i];
+        if (deploy_is_skipped(r->run->d, machine) && deploy_service_wants(r->service, machine)) {
+            add(r->run->d, &holders, machine);
+        }
+    }
     r->record->data_machines = holders.names;
     r->record->n_data_machines = holders.n;
 }
@@ -94,21 +100,97 @@ static int check_holder(const struct deploy_rollout *r, const char *machine,
         service, machine);
 }
 
+/* NULL if the machine is skipped, or is no member. */
+static const deploy_report *find_report(const struct deploy_rollout *r, const char *machine)
+{
+    for (size_t i = 0; i < r->targets.n; i++) {
+        if (strcmp(r->targets.items[i].machine.name, machine) == 0) {
+            return r->targets.items[i].report;
+        }
+    }
+    return NULL;
+}
+
+/* Whether the machine has neither the service nor its data, as after the loss of its disk. */
+static bool is_blank(const deploy_report *report)
+{
+    return report != NULL && report->no_data && report->state->good == NULL &&
+           report->state->trial == NULL;
+}
+
+static int refuse_empty_start(const struct deploy_rollout *r, const char *which,
+                              const char *machine, struct chassis_error *err)
+{
+    const char *service = r->deployment->service;
+    return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                             "%s would start without %s that it had on %.64s: bring them back with "
+                             "dctl machine restore FILE --service %s, or give --leave-data",
+                             service, which, machine, service);
+}
+
+/* Refuses to replace a program's only instance unseen. The history does not know of files that it
+ * has written since its last deployment. */
+static int check_unseen_files(const struct deploy_rollout *r, struct chassis_error *err)
+{
+    size_t i = 0;
+    while (i < r->history.n && r->history.records[i]->status != DEPLOY_STATUS(DONE)) {
+        i++;
+    }
+    const char *machine =
+        i < r->history.n ? deploy_record_only_machine(r->history.records[i]) : NULL;
+    if (r->deployment->program == NULL || machine == NULL) {
+        return 0;
+    }
+    const deploy_report *report = find_report(r, machine);
+    bool unseen = report == NULL || (is_blank(report) && report->state->n_kept == 0);
+    return unseen && r->plan.n_actions != 0 ? refuse_empty_start(r, "any data", machine, err) : 0;
+}
+
 int deploy_check_data_stay(const struct deploy_rollout *r, struct chassis_error *err)
 {
-    struct holders holders = find_holders(r, true);
-    int rc = 0;
-    for (size_t i = 0; rc == 0 && i < holders.n; i++) {
-        rc = check_holder(r, holders.names[i], err);
+    if (!r->guards_data || r->plan.n_wanted == 0) {
+        return 0;
     }
-    return rc;
+    struct holders holders = find_holders(r, true);
+    for (size_t i = 0; i < holders.n; i++) {
+        if (is_blank(find_report(r, holders.names[i]))) {
+            return refuse_empty_start(r, "the data", holders.names[i], err);
+        }
+        CHASSIS_TRY(check_holder(r, holders.names[i], err));
+        if (r->service->machines == NULL && find_report(r, holders.names[i]) == NULL &&
+            r->plan.n_actions != 0 && deploy_n_running(r) == 0) { /* `all` no longer reaches it */
+            return refuse_empty_start(r, "the data", holders.names[i], err);
+        }
+    }
+    for (size_t i = 0; i < r->targets.n; i++) {
+        if (r->targets.items[i].action != DEPLOY_NOTHING) {
+            CHASSIS_TRY(deploy_check_databases(r, &r->targets.items[i], err));
+        }
+    }
+    return check_unseen_files(r, err);
+}
+
+void deploy_warn_of_two_writers(struct deploy_rollout *r)
+{
+    for (size_t i = 0; i < r->targets.n && !r->service->sets_overlap && !r->warned_of_writers;
+         i++) {
+        const deploy_instance *good = good_of(&r->targets.items[i]);
+        if (r->targets.items[i].action == DEPLOY_SWITCH && good != NULL && good->plain_files) {
+            deploy_say(
+                r->run,
+                "warning     %s keeps files, and may lose writes while old and new both run: "
+                "set overlap: auto, or true if it can share them",
+                r->deployment->service);
+            r->warned_of_writers = true;
+        }
+    }
 }
 
 /* NULL if it has none. A program that is not on the chassis is known by what it has written. */
 static const char *kind_of_data(const struct deploy_rollout *r, const deploy_instance *prepared)
 {
     if (r->deployment->program != NULL) {
-        return r->record->n_data_machines != 0 ? "its data directory" : NULL;
+        return find_holders(r, true).n != 0 ? "its data directory" : NULL;
     }
     if (prepared->sqlite) {
         return "SQLite";

@@ -170,7 +170,7 @@ static int read_check(const struct reading *r, node *service, deploy_program *pr
 static int read_program(const struct reading *r, node *service, deploy_deployment *p)
 {
     static const char *const own[] = {"directory", "build", "environment", "health",
-                                      "route",     "drain", NULL};
+                                      "route",     "drain", "migrate",     NULL};
     node *command = chassis_yaml_get(service, "command");
     if (command == NULL) {
         for (const char *const *key = own; *key != NULL; key++) {
@@ -182,13 +182,14 @@ static int read_program(const struct reading *r, node *service, deploy_deploymen
         return 0;
     }
     struct dctl_service s = {.name = p->service};
-    const char *route = "", *for_release;
+    const char *route = "", *migrate = "", *for_release;
     deploy_program *program = p->program = DEPLOY_NEW(r->d, program);
     program->drain_ms = DRAIN_MS;
     CHASSIS_TRY(dctl_service_read_command(&r->d->arena, r->file, service, &s, r->err));
     CHASSIS_TRY(read_text(r, service, "directory", &for_release));
     CHASSIS_TRY(read_text(r, service, "build", &for_release));
     CHASSIS_TRY(read_text(r, service, "route", &route));
+    CHASSIS_TRY(read_text(r, service, "migrate", &migrate));
     CHASSIS_TRY(read_duration(r, service, "drain", &program->drain_ms));
     for (const char *const *word = s.argv; *word != NULL && !dctl_runs_a_script(s.argv); word++) {
         if (fnmatch("@(*$?({)PORT*|&&)", *word, FNM_EXTMATCH) == 0) {
@@ -198,7 +199,20 @@ static int read_program(const struct reading *r, node *service, deploy_deploymen
     program->command = copy_words(r, s.argv, &program->n_command);
     program->environment = copy_words(r, s.environment, &program->n_environment);
     program->route = DEPLOY_TEXT(r->d, "%s", route);
+    program->migrate = DEPLOY_TEXT(r->d, "%s", migrate);
     return read_check(r, service, program);
+}
+
+static int read_overlap(const struct reading *r, node *service, deploy_deployment *p)
+{
+    node *n = chassis_yaml_get_key(service, "overlap");
+    p->overlap = true;
+    p->single_writer = n != NULL && p->program != NULL && strcmp(text_of(r, n), "auto") == 0;
+    if (p->single_writer || read_bool(r, service, "overlap", &p->overlap) == 0) {
+        return 0;
+    }
+    return wrong(r, n != NULL ? n : service,
+                 "overlap must be true or false, or with a command auto");
 }
 
 static int read_settings(const struct reading *r, node *service, deploy_deployment *p)
@@ -207,10 +221,9 @@ static int read_settings(const struct reading *r, node *service, deploy_deployme
     node *calls = chassis_yaml_get_key(service, "min_calls");
     const char *libraries = "release";
     protobuf_c_boolean backup = true;
-    p->overlap = true;
     p->ready_within_ms = READY_WITHIN_MS;
     p->watch_ms = WATCH_MS;
-    if (read_ports(r, service, p) != 0 || read_bool(r, service, "overlap", &p->overlap) != 0 ||
+    if (read_ports(r, service, p) != 0 || read_overlap(r, service, p) != 0 ||
         read_bool(r, service, "local_data", &p->local_data) != 0 ||
         read_bool(r, service, "backup", &backup) != 0 ||
         read_bool(r, service, "allow_worse", &p->allow_worse) != 0 ||
@@ -235,11 +248,11 @@ static int read_settings(const struct reading *r, node *service, deploy_deployme
 
 static int read_service(const struct reading *r, node *n, struct deploy_service *s)
 {
-    static const char *const known[] = {"machines",  "ports",      "config",       "secrets",
-                                        "overlap",   "watch",      "ready_within", "min_calls",
-                                        "libraries", "local_data", "backup",       "allow_worse",
-                                        "command",   "directory",  "build",        "environment",
-                                        "health",    "route",      "drain",        NULL};
+    static const char *const known[] = {
+        "machines",     "ports",     "config",    "secrets",     "overlap", "watch",
+        "ready_within", "min_calls", "libraries", "local_data",  "backup",  "allow_worse",
+        "command",      "directory", "build",     "environment", "health",  "route",
+        "drain",        "migrate",   NULL};
     node *machines = chassis_yaml_get(n, "machines");
     s->settings = DEPLOY_NEW(r->d, deployment);
     s->settings->service = DEPLOY_TEXT(r->d, "%s", n->key);
@@ -248,6 +261,7 @@ static int read_service(const struct reading *r, node *n, struct deploy_service 
         read_settings(r, n, s->settings) != 0 || read_text(r, n, "config", &s->config_file) != 0) {
         return CHASSIS_CONFIG;
     }
+    s->sets_overlap = chassis_yaml_get_key(n, "overlap") != NULL;
     if (s->config_file != NULL && s->config_file[0] != '/') {
         s->config_file = DEPLOY_TEXT(r->d, "%s/%s", r->environment->root, s->config_file);
     }
@@ -338,20 +352,40 @@ static int read_environment(const struct reading *r, node *map)
     return 0;
 }
 
-static int read_file(const struct reading *r, node *root)
+static const char *list_environments(struct dctl *d, node *root)
 {
     node *all = chassis_yaml_get(root, "environments");
-    node *wanted = chassis_yaml_get(all, r->environment->name);
     const char *names = NULL;
+    for (node *n = all != NULL && all->kind == CHASSIS_YAML_MAP ? all->first : NULL; n != NULL;
+         n = n->next) {
+        names = DEPLOY_TEXT(d, "%.200s%s%s", names != NULL ? names : "", names != NULL ? ", " : "",
+                            n->key);
+    }
+    return names;
+}
+
+const char *deploy_environment_names(struct dctl *d)
+{
+    const char *file = dctl_context_upward(d);
+    struct chassis_yaml *yaml;
+    if (file == NULL || chassis_yaml_load(file, &yaml, &(struct chassis_error){0}) != 0) {
+        return NULL;
+    }
+    const char *names = list_environments(d, chassis_yaml_root(yaml));
+    chassis_yaml_free(yaml);
+    return names;
+}
+
+static int read_file(const struct reading *r, node *root)
+{
+    node *wanted = chassis_yaml_get(chassis_yaml_get(root, "environments"), r->environment->name);
     if (wanted != NULL) {
         return read_environment(r, wanted);
     }
-    for (node *n = all != NULL && all->kind == CHASSIS_YAML_MAP ? all->first : NULL; n != NULL;
-         n = n->next) {
-        names = DEPLOY_TEXT(r->d, "%.200s%s%s", names != NULL ? names : "it has ",
-                            names != NULL ? ", " : "", n->key);
-    }
-    if (names == NULL) {
+    const char *names = list_environments(r->d, root);
+    if (names != NULL) {
+        names = DEPLOY_TEXT(r->d, "it has %s", names);
+    } else {
         names = "add it to the map `environments`; for an empty machine with ssh, "
                 "dctl setup ENVIRONMENT USER@HOST does that";
     }

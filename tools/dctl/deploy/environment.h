@@ -12,6 +12,7 @@
 struct deploy_service {
     const char *const *machines; /* ends with NULL; NULL = all */
     const char *config_file;     /* NULL = none */
+    bool sets_overlap;
     deploy_deployment *settings; /* without number, release and configuration */
 };
 
@@ -35,6 +36,8 @@ struct deploy_environment {
 /* `file` NULL = the nearest draft.yaml upward. */
 int deploy_environment_load(struct dctl *d, const char *file, const char *name,
                             struct deploy_environment *ret_environment, struct chassis_error *err);
+/* "a, b": those of the nearest draft.yaml upward. NULL if there are none. */
+const char *deploy_environment_names(struct dctl *d);
 bool deploy_service_wants(const struct deploy_service *service, const char *machine);
 /* NULL after an error, which names the services that there are. */
 const struct deploy_service *deploy_service_find(struct dctl *d, const struct deploy_environment *e,

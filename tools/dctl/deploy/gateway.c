@@ -1,4 +1,7 @@
 /* An environment without a context reaches its platform through a machine, with root's context there. */
+#include <stdlib.h>
+
+#include "base/array.h"
 #include "member/gateway.h"
 #include "rollout.h"
 
@@ -9,17 +12,21 @@ const char *deploy_destination_of(struct dctl *d, const struct deploy_environmen
     return bare ? DEPLOY_TEXT(d, "%s@%s", e->user, host->destination) : host->destination;
 }
 
-int deploy_gateway_open(struct deploy_run *run, struct chassis_error *err)
+int deploy_gateway_open(struct deploy_run *run, bool skips, struct chassis_error *err)
 {
     struct dctl *d = run->d;
     const struct deploy_environment *e = &run->environment;
     int rc = chassis_error_set(err, CHASSIS_CONFIG, "all hosts of %s are skipped", e->name);
     for (size_t i = 0; i < e->n_hosts; i++) {
         const char *to = deploy_destination_of(d, e, &e->hosts[i]);
-        if (deploy_is_skipped(d, e->hosts[i].machine)) {
+        if (skips && deploy_is_skipped(d, e->hosts[i].machine)) {
             continue;
         }
-        if (machine_gateway_open(d, to, err) == 0) {
+        rc = i + 1 < e->n_hosts ? machine_gateway_check(d, to, err) : 0;
+        if (rc == CHASSIS_PERMISSION_DENIED) {
+            dctl_printf(d->err, "dctl: warning: %s\n", chassis_error_text(err));
+        }
+        if (rc == 0 && machine_gateway_open(d, to, err) == 0) {
             chassis_error_clear(err);
             run->gateway = to;
             return 0;
@@ -27,4 +34,30 @@ int deploy_gateway_open(struct deploy_run *run, struct chassis_error *err)
         rc = chassis_error_wrap(err, "%s has no context", e->name);
     }
     return rc;
+}
+
+int deploy_enter_environment(struct dctl *d, const char *name, struct chassis_error *err)
+{
+    static const char *const overriding[] = {"DRAFT_ENDPOINT", "DRAFT_EVENTS_ENDPOINT",
+                                             "DRAFT_ROUTES_ENDPOINT", "DRAFT_EXTENSIONS_ENDPOINT",
+                                             "DRAFT_QUERIES_ENDPOINT"};
+    struct deploy_run run = {.d = d};
+    CHASSIS_TRY(deploy_environment_load(d, NULL, name, &run.environment, err));
+    for (size_t i = 0; i < ARRAY_LEN(overriding); i++) {
+        unsetenv(overriding[i]);
+    }
+    if (run.environment.context == NULL && run.environment.n_hosts != 0) {
+        return deploy_gateway_open(&run, false, err);
+    }
+    struct dctl_context *context = chassis_arena_zalloc(&d->arena, sizeof *context);
+    if (run.environment.context != NULL) {
+        CHASSIS_TRY(dctl_context_named(d, run.environment.context, context, err));
+    }
+    if (context->endpoint == NULL) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "the environment %s needs a context with an endpoint, or hosts",
+                                 name);
+    }
+    d->context = context;
+    return 0;
 }

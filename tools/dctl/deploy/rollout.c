@@ -222,7 +222,7 @@ static int prepare(struct deploy_rollout *r, uint64_t *sent, struct chassis_erro
 
 static int migrate(struct deploy_rollout *r, struct deploy_target *t, struct chassis_error *err)
 {
-    if (r->deployment->restores != 0 || !t->report->state->prepared->database) {
+    if (r->deployment->restores != 0 || !deploy_has_migration_step(t->report->state->prepared)) {
         return 0;
     }
     return may_go_on(r, err) != 0 ? dctl_code_of(err) : deploy_step(r, t, "migrate", err);
@@ -432,6 +432,10 @@ static int finish(struct deploy_rollout *r, struct chassis_error *err)
     const struct deploy_target *canary = deploy_find_canary(&r->targets);
     const char *environment = r->run->environment.name;
     deploy_note_data(r, canary == NULL);
+    deploy_warn_of_two_writers(r);
+    if (canary == NULL) {
+        deploy_review_routes(r);
+    }
     if (canary == NULL && deploy_forget_secrets(r, err) != 0) {
         return dctl_code_of(err);
     }
@@ -505,6 +509,12 @@ int deploy_roll_out(struct deploy_rollout *r, struct chassis_error *err)
     if (deploy_check_data_stay(r, err) != 0) {
         return dctl_code_of(err);
     }
+    /* A rollback or a restart repeats a deployment that may be older than the program's files. */
+    if (r->deployment->program != NULL && r->service->sets_overlap) {
+        r->deployment->overlap = r->deployment->overlap && r->service->settings->overlap;
+        r->deployment->single_writer = r->service->settings->single_writer;
+    }
+    deploy_warn_of_two_writers(r);
     begin_record(r);
     deploy_note_data(r, false);
     order_turns(&r->targets);

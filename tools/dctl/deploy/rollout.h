@@ -31,7 +31,8 @@ struct deploy_rollout {
     deploy_deployment *deployment;
     const char *blobs; /* the layout that has the release; NULL = the machines must have it */
     bool canary;
-    bool guards_data;           /* refuses to leave local data behind */
+    bool guards_data; /* refuses to leave local data behind */
+    bool warned_of_writers;
     const char *const *allowed; /* by --allow-breaking; ends with NULL */
     struct deploy_plan plan;
     deploy_record *record;
@@ -92,7 +93,20 @@ int deploy_roll_back(struct deploy_rollout *r, uint64_t to, struct chassis_error
 /* Restores the routes that the service has changed since the record began. Problems are printed. */
 void deploy_restore_routes(struct deploy_rollout *r);
 
+/* After a deployment that is done: withdraws the route that has left draft.yaml, and warns of new
+ * routes that hide others, are hidden, or lack a certificate. Problems are printed. */
+void deploy_review_routes(struct deploy_rollout *r);
+
 const char *deploy_registered_name(const struct deploy_rollout *r);
+
+/* --- databases.c --- */
+
+/* Refuses a configuration that leads to another database than the one that the machine has used. */
+int deploy_check_databases(const struct deploy_rollout *r, const struct deploy_target *t,
+                           struct chassis_error *err);
+/* Predicts the kinds of data that a machine would report after preparing the deployment. */
+deploy_instance *deploy_predict_data(const struct deploy_rollout *r,
+                                     const struct release_contents *contents);
 
 /* --- data.c: SQLite and repositories, which lie on one machine --- */
 
@@ -101,6 +115,8 @@ int deploy_check_data_stay(const struct deploy_rollout *r, struct chassis_error 
 /* With what a machine has prepared: the same, and refuses data that would be split over machines. */
 int deploy_check_data(struct deploy_rollout *r, const deploy_instance *prepared,
                       struct chassis_error *err);
+/* Warns once if two instances of a program share files, and `overlap` is not set. */
+void deploy_warn_of_two_writers(struct deploy_rollout *r);
 /* Sets the record's `data_machines`, before the machines change and when all have. */
 void deploy_note_data(struct deploy_rollout *r, bool done);
 /* The number of machines that report a committed instance of the service. */
@@ -110,8 +126,11 @@ size_t deploy_n_running(const struct deploy_rollout *r);
 
 const char *deploy_destination_of(struct dctl *d, const struct deploy_environment *e,
                                   const struct deploy_host *host);
-/* Takes the context from the first of the environment's hosts that answers, and calls through that. */
-int deploy_gateway_open(struct deploy_run *run, struct chassis_error *err);
+/* Takes the context from the first of the environment's hosts that answers, and calls through that.
+ * With `skips`, the command has the option --skip. */
+int deploy_gateway_open(struct deploy_run *run, bool skips, struct chassis_error *err);
+/* For --env: sets d->context to that of the environment. */
+int deploy_enter_environment(struct dctl *d, const char *name, struct chassis_error *err);
 
 /* --- commits.c --- */
 

@@ -1,25 +1,78 @@
-/* Takes back the routes of instances that were stopped. A process adds its routes when it starts, so
- * the instances that kept running would not restore their own. */
+/* What a deployment does about routes. A process adds its own when it starts, and never takes one back. */
+#include <fnmatch.h>
+
+#include "apps/apps.h"
 #include "fuse/routes.h"
 #include "rollout.h"
 
-struct changed {
-    const char *actor;
-    uint64_t revision;
-    struct chassis_buf names; /* char * */
+enum { NAMES_MAX = 5 }; /* in one warning */
+
+struct route {
+    char *name;
+    const char *host;    /* "*" = any */
+    const char *service; /* of its first target; "" = none */
+    uint64_t version;
+    bool general;  /* it is on all listeners, in all groups */
+    bool fallback; /* a more exact host does not hide it */
+    bool certificate;
 };
 
-/* Only the history of a route says who has changed it. */
+struct routes {
+    const struct route *items;
+    size_t n;
+};
+
 static bool on_event(struct dctl_follower *f, const void *message, struct chassis_view encoded)
 {
     const Draft__Routing__V1__RouteEvent *e = message;
-    struct changed *c = f->data;
-    if (e->type == DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__ADDED && e->state != NULL &&
-        e->state->route != NULL && e->state->version > c->revision) {
-        char *name = DEPLOY_TEXT(f->d, "%s", e->state->route->name);
-        chassis_buf_append(&c->names, &name, sizeof name);
+    const route_message *m = e->state != NULL ? e->state->route : NULL;
+    if (e->type == DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__ADDED && m != NULL) {
+        const struct route route = {
+            .name = DEPLOY_TEXT(f->d, "%s", m->name),
+            .host = m->match != NULL && m->match->host[0] != '\0'
+                        ? DEPLOY_TEXT(f->d, "%s", m->match->host)
+                        : "*",
+            .service = m->n_targets != 0 ? DEPLOY_TEXT(f->d, "%s", m->targets[0]->service) : "",
+            .version = e->state->version,
+            .general = m->n_listeners == 0 && m->n_groups == 0,
+            .fallback = m->gateway_api,
+            .certificate = m->certificate[0] != '\0'};
+        chassis_buf_append(f->data, &route, sizeof route);
     }
     return e->type != DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__SYNCED;
+}
+
+/* Leaves d->client at Fuse. A problem is printed. */
+static struct routes read_routes(const struct deploy_rollout *r)
+{
+    struct dctl *d = r->run->d;
+    struct chassis_buf all = {0};
+    struct dctl_follower follower = {.message = on_event, .d = d, .data = &all};
+    Draft__Routing__V1__WatchRequest req = DRAFT__ROUTING__V1__WATCH_REQUEST__INIT;
+    struct chassis_call_options options = dctl_call_options(d, 10000);
+    struct chassis_error err = {0};
+    if (dctl_client_at(d, r->run->blueprints, &err) != 0 ||
+        dctl_client_switch(d, "fuse", &err) != 0 ||
+        dctl_follow(d, &routing_watch_method, &req, &options, &follower, &err) != 0) {
+        if (err.code != CHASSIS_NOT_FOUND) { /* a platform need not have a Fuse */
+            deploy_say(r->run, "warning     the routes were not checked: %s",
+                       chassis_error_text(&err));
+        }
+    }
+    struct routes routes = {.n = all.len / sizeof(struct route)};
+    if (routes.n != 0) {
+        routes.items = memcpy(chassis_arena_alloc(&d->arena, all.len), all.data, all.len);
+    }
+    chassis_buf_fini(&all);
+    return routes;
+}
+
+/* Until it has registered, an instance is known by its certificate. */
+static bool is_by_service(const struct deploy_rollout *r, const Draft__Routing__V1__RouteVersion *v)
+{
+    return strcmp(v->actor, deploy_registered_name(r)) == 0 ||
+           strcmp(v->actor, DEPLOY_TEXT(r->run->d, APP_HOLDER_PREFIX "%s", r->record->service)) ==
+               0;
 }
 
 static int delete_route(struct dctl *d, char *name, uint64_t version, struct chassis_error *err)
@@ -53,8 +106,7 @@ static int roll_back(struct dctl *d, char *name, uint64_t version, uint64_t to,
 }
 
 /* To the newest version that is older than the deployment, or that somebody else has made. */
-static int restore(struct deploy_rollout *r, const struct changed *c, char *name,
-                   struct chassis_error *err)
+static int restore(struct deploy_rollout *r, char *name, struct chassis_error *err)
 {
     struct dctl *d = r->run->d;
     Draft__Routing__V1__HistoryRequest req = DRAFT__ROUTING__V1__HISTORY_REQUEST__INIT;
@@ -64,8 +116,8 @@ static int restore(struct deploy_rollout *r, const struct changed *c, char *name
         return dctl_code_of(err);
     }
     size_t i = 0;
-    while (i < res->n_versions && res->versions[i]->version > c->revision &&
-           strcmp(res->versions[i]->actor, c->actor) == 0) {
+    while (i < res->n_versions && res->versions[i]->version > r->record->revision &&
+           is_by_service(r, res->versions[i])) {
         i++;
     }
     if (i == 0) {
@@ -97,26 +149,137 @@ const char *deploy_registered_name(const struct deploy_rollout *r)
 
 void deploy_restore_routes(struct deploy_rollout *r)
 {
-    struct dctl *d = r->run->d;
-    struct changed c = {.actor = deploy_registered_name(r), .revision = r->record->revision};
-    struct dctl_follower follower = {.message = on_event, .d = d, .data = &c};
-    Draft__Routing__V1__WatchRequest req = DRAFT__ROUTING__V1__WATCH_REQUEST__INIT;
-    struct chassis_call_options options = dctl_call_options(d, 10000);
-    struct chassis_error err = {0};
-    if (dctl_client_at(d, r->run->blueprints, &err) != 0 ||
-        dctl_client_switch(d, "fuse", &err) != 0 ||
-        dctl_follow(d, &routing_watch_method, &req, &options, &follower, &err) != 0) {
-        if (err.code != CHASSIS_NOT_FOUND) { /* a platform need not have a Fuse */
-            deploy_say(r->run, "warning     the routes were not checked: %s",
-                       chassis_error_text(&err));
-        }
-    }
-    char **names = (char **)(void *)c.names.data;
-    for (size_t i = 0; i < c.names.len / sizeof *names; i++) {
-        if (restore(r, &c, names[i], &err) != 0) {
+    const struct routes all = read_routes(r);
+    for (size_t i = 0; i < all.n; i++) {
+        struct chassis_error err = {0};
+        if (all.items[i].version > r->record->revision &&
+            restore(r, all.items[i].name, &err) != 0) {
             deploy_say(r->run, "warning     route %s was not restored: %s; see dctl routes history",
-                       names[i], chassis_error_text(&err));
+                       all.items[i].name, chassis_error_text(&err));
         }
     }
-    chassis_buf_fini(&c.names);
+}
+
+/* --- after a deployment that is done --- */
+
+static bool has_route(const deploy_deployment *p)
+{
+    return p->program != NULL && p->program->route[0] != '\0';
+}
+
+/* Whether the program's previous deployment had the key `route`, and this one has not. */
+static bool has_dropped_route(const struct deploy_rollout *r)
+{
+    if (r->deployment->program == NULL || has_route(r->deployment)) {
+        return false;
+    }
+    for (size_t i = 0; i < r->targets.n; i++) {
+        const deploy_report *report = r->targets.items[i].report;
+        if (report != NULL && report->state->n_kept != 0 &&
+            has_route(report->state->kept[0]->deployment)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Deletes the route, unless somebody else has changed it since it was added. */
+static int withdraw_route(struct deploy_rollout *r, const struct route *route,
+                          struct chassis_error *err)
+{
+    Draft__Routing__V1__HistoryRequest req = DRAFT__ROUTING__V1__HISTORY_REQUEST__INIT;
+    Draft__Routing__V1__HistoryResponse *res;
+    req.name = route->name;
+    if (DCTL_READ(r->run->d, routing_history, &req, &res, err) != 0) {
+        return dctl_code_of(err);
+    }
+    for (size_t i = 0; i < res->n_versions; i++) {
+        if (!is_by_service(r, res->versions[i])) {
+            return chassis_error_set(err, CHASSIS_ABORTED, "%s has changed it",
+                                     res->versions[i]->actor);
+        }
+        if (res->versions[i]->change == DRAFT__ROUTING__V1__ROUTE_VERSION__CHANGE__ADDED) {
+            break;
+        }
+    }
+    CHASSIS_TRY(delete_route(r->run->d, route->name, route->version, err));
+    deploy_say(r->run, "route %s  deleted", route->name);
+    return 0;
+}
+
+static bool is_new(const struct deploy_rollout *r, const struct route *route)
+{
+    return route->version > r->record->revision &&
+           strcmp(route->service, deploy_registered_name(r)) == 0;
+}
+
+/* A proxy looks only at the routes of the most exact host. */
+static bool hides(const struct route *exact, const struct route *other)
+{
+    return exact->general && other->general && !other->fallback &&
+           strcmp(exact->service, other->service) != 0 && strcmp(exact->host, other->host) != 0 &&
+           fnmatch(other->host, exact->host, 0) == 0;
+}
+
+/* Returns whether it has warned. */
+static bool warn_of_hiding(const struct deploy_rollout *r, const struct routes *all,
+                           const struct route *own)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < all->n; i++) {
+        const struct route *other = &all->items[i];
+        const struct route *exact = hides(own, other) ? own : other;
+        const struct route *hidden = exact == own ? other : own;
+        if (hides(exact, hidden) && n++ < NAMES_MAX) {
+            deploy_say(r->run,
+                       "warning     route %s hides route %s at %s: to serve both there, give both "
+                       "that host, or neither",
+                       exact->name, hidden->name, exact->host);
+        }
+    }
+    if (n > NAMES_MAX) {
+        deploy_say(r->run, "warning     and %zu more: see dctl routes explain", n - NAMES_MAX);
+    }
+    return n != 0;
+}
+
+/* Another host's certificate shows that the platform uses ACME. Returns whether it has warned. */
+static bool warn_of_certificate(const struct deploy_rollout *r, const struct routes *all,
+                                const struct route *own)
+{
+    bool uses_acme = false;
+    for (size_t i = 0; i < all->n; i++) {
+        if (all->items[i].certificate && strcmp(all->items[i].host, own->host) == 0) {
+            return false;
+        }
+        uses_acme |= all->items[i].certificate;
+    }
+    if (!uses_acme || own->host[0] == '*') {
+        return false;
+    }
+    deploy_say(r->run,
+               "warning     no certificate is ordered for %s: run dctl setup %s --domain %s",
+               own->host, r->run->environment.name, own->host);
+    return true;
+}
+
+void deploy_review_routes(struct deploy_rollout *r)
+{
+    const struct routes all = read_routes(r);
+    bool hiding = false,
+         uncertified = false; /* the many routes of a contract would all say the same */
+    for (size_t i = 0; i < all.n; i++) {
+        const struct route *route = &all.items[i];
+        struct chassis_error err = {0};
+        if (is_new(r, route)) {
+            hiding = hiding || warn_of_hiding(r, &all, route);
+            uncertified = uncertified || warn_of_certificate(r, &all, route);
+        }
+        if (strcmp(route->name, r->record->service) == 0 && has_dropped_route(r) &&
+            withdraw_route(r, route, &err) != 0) {
+            deploy_say(r->run,
+                       "warning     route %s stays: %s; to close it, run dctl routes delete %s",
+                       route->name, chassis_error_text(&err), route->name);
+        }
+    }
 }

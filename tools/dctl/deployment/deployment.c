@@ -243,6 +243,17 @@ const deploy_image *deploy_image_of(const deploy_deployment *p, const char *arch
     return NULL;
 }
 
+bool deploy_has_migration_step(const deploy_instance *instance)
+{
+    const deploy_program *program = instance->deployment->program;
+    return instance->database || (program != NULL && program->migrate[0] != '\0');
+}
+
+const char *deploy_route_host(struct dctl *d, const deploy_program *program)
+{
+    return chassis_arena_strndup(&d->arena, program->route, strcspn(program->route, "/"));
+}
+
 uint64_t deploy_number_of(const deploy_instance *instance)
 {
     return instance != NULL && instance->deployment != NULL ? instance->deployment->number : 0;

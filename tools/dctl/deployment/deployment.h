@@ -69,6 +69,9 @@ const char *deploy_release_name(struct dctl *d, const deploy_deployment *deploym
 /* NULL after an error, which names the architectures that there are. */
 const deploy_image *deploy_image_of(const deploy_deployment *deployment, const char *architecture,
                                     struct chassis_error *err);
+bool deploy_has_migration_step(const deploy_instance *instance);
+/* The host of a program's route; "" = none. */
+const char *deploy_route_host(struct dctl *d, const deploy_program *program);
 /* 0 for NULL. */
 uint64_t deploy_number_of(const deploy_instance *instance);
 /* "switched", "done". */

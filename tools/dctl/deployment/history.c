@@ -128,6 +128,19 @@ deploy_result *deploy_record_machine(struct dctl *d, deploy_record *record, cons
     return record->machines[i];
 }
 
+const char *deploy_record_only_machine(const deploy_record *record)
+{
+    const char *machine = NULL;
+    size_t n = 0;
+    for (size_t i = 0; i < record->n_machines; i++) {
+        if (record->machines[i]->outcome != DEPLOY_OUTCOME(REMOVED)) {
+            machine = record->machines[i]->machine;
+            n++;
+        }
+    }
+    return n == 1 ? machine : NULL;
+}
+
 static const char *key_of(struct dctl *d, const deploy_record *record)
 {
     return DEPLOY_TEXT(d, "%s/%020" PRIu64, record->service, record->number);

@@ -66,6 +66,8 @@ deploy_record *deploy_record_new(struct dctl *d, const struct deploy_lock *lock,
 /* The result of that machine. It is added as PENDING if the record has none. */
 deploy_result *deploy_record_machine(struct dctl *d, deploy_record *record, const char *machine,
                                      const char *host);
+/* The machine that runs the service, if exactly one does; else NULL. */
+const char *deploy_record_only_machine(const deploy_record *record);
 /* Of the record draft.deploy.v1.Damage. */
 const char *deploy_damage_key(struct dctl *d, const char *service, const char *machine);
 /* Adds or replaces the record in Blueprint and in `history`, and drops the oldest ones. Earlier

@@ -233,6 +233,11 @@ int host_ssh(struct dctl *d, struct host_ssh *ssh, struct chassis_error *err)
     end_line(&s);
     bool confirmed = take_output(d, ssh, run.printed);
     if (run.exit_code != HOST_NOT_STARTED && (rc != 0 || !confirmed)) {
+        if (strstr(run.printed, BEGINS) == NULL && run.printed[0] != '\0') {
+            /* A forced command may say why it refuses, as that of cloud-init does for root. */
+            add_complaint(&s.complaint,
+                          chassis_arena_printf(&d->arena, "it printed: %.200s", run.printed));
+        }
         rc = explain(&s, run.exit_code, err);
     }
     chassis_buf_fini(&s.line);

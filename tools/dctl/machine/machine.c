@@ -502,6 +502,10 @@ static const struct dctl_option renew_options[] = {
     {"force", 0, DCTL_FLAG, NULL, "Also if it is not due.", NULL, false},
     {0},
 };
+static const struct dctl_option remove_options[] = {
+    {"leave-data", 0, DCTL_FLAG, NULL, "Also if it has local data or the only instance of a deployed service.", NULL, false},
+    {0},
+};
 
 const struct dctl_command dctl_machine_commands[] = {
     {"machine init", "NAME@HOST", "Make this machine the first of a platform, with TLS.",
@@ -514,7 +518,7 @@ const struct dctl_command dctl_machine_commands[] = {
      1, 1, add_options, cmd_add},
     {"machine join", "[FILE]", "Take the invitation of dctl machine add, from FILE or standard input.",
      "As root, on the new machine. No data are deleted.", 0, 1, join_options, machine_cmd_join},
-    {"machine remove", "NAME", "Remove a machine from every service, and revoke its certificates.", NULL, 1, 1, NULL, machine_cmd_remove},
+    {"machine remove", "NAME", "Remove a machine from every service, and revoke its certificates.", NULL, 1, 1, remove_options, machine_cmd_remove},
     {"machine list", "", "Services and machines, and whether one may fail.", NULL, 0, 0, NULL, cmd_list},
     {"machine certificate", "NAME", "Have Blueprint sign a certificate for a person or a service.",
      "Writes NAME.pem, NAME.key and ca.pem. The key is made here and is not sent.",

@@ -1,6 +1,7 @@
 /* dctl machine remove, and what add shares with it: see members.h. */
 #include "members.h"
 
+#include "deployment/history.h"
 #include "os/os.h"
 #include "trust/trust.h"
 
@@ -10,7 +11,8 @@ enum { LEADER_MS = 15000 }; /* an election that is under way is no reason to ref
 int members_survey(struct dctl *d, struct machine_survey *s, struct chassis_error *err)
 {
     int rc = machine_survey_led(d, s, dctl_duration_ms(d, "timeout", LEADER_MS), err);
-    for (size_t i = 0; rc == 0 && i < MACHINE_CLUSTERS; i++) {
+    bool started = strcmp(d->command->name, "setup") == 0; /* it has started all that there are */
+    for (size_t i = 0; rc == 0 && !started && i < MACHINE_CLUSTERS; i++) {
         if (s->targets[i] == NULL && !s->elsewhere[i]) {
             dctl_printf(d->err,
                         "dctl: no %s is registered; if the platform has one, start it and run this "
@@ -161,6 +163,51 @@ bool members_have(const struct machine_survey *s, const char *name)
     return known;
 }
 
+/* A service's only machine counts too: it may have written files since it was deployed. */
+static bool may_have_data_on(const deploy_summary *summary, const char *machine)
+{
+    const deploy_record *newest = summary->newest != NULL ? summary->newest : summary->current;
+    for (size_t i = 0; i < newest->n_data_machines; i++) {
+        if (strcmp(newest->data_machines[i], machine) == 0) {
+            return true;
+        }
+    }
+    const char *only = deploy_record_only_machine(summary->current);
+    return only != NULL && strcmp(only, machine) == 0;
+}
+
+/* Refuses to remove a machine with a service's data. For one that is down it only names the loss,
+ * because a restore needs the removal first. */
+static int check_deployed_data(struct dctl *d, const struct machine_survey *s, const char *name,
+                               struct chassis_error *err)
+{
+    const machine_member *member = machine_find(s->clusters[MACHINE_BLUEPRINT], name);
+    deploy_summary **summaries;
+    const char *services = NULL;
+    CHASSIS_TRY(dctl_client_at(d, s->targets[MACHINE_BLUEPRINT], err));
+    CHASSIS_TRY(deploy_summaries_read(d, &summaries, err));
+    for (; *summaries != NULL; summaries++) {
+        const char *service = (*summaries)->current->service;
+        if (may_have_data_on(*summaries, name)) {
+            services = services != NULL ? MACHINE_TEXT(d, "%s, %s", services, service) : service;
+        }
+    }
+    if (services == NULL) {
+        return 0;
+    }
+    if (member != NULL && member->connected) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "%s has local data or the only instance of %.200s: move that "
+                                 "first, or give --leave-data",
+                                 name, services);
+    }
+    dctl_printf(
+        d->err,
+        "dctl: %s had local data or the only instance of %s: see dctl machine restore --service\n",
+        name, services);
+    return 0;
+}
+
 int machine_cmd_remove(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     struct machine_survey s = {0};
@@ -177,6 +224,9 @@ int machine_cmd_remove(struct dctl *d, int argc, char **argv, struct chassis_err
             return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                      "'%s' is the only member of %s", argv[0], machine_services[i]);
         }
+    }
+    if (!dctl_flag(d, "leave-data")) {
+        CHASSIS_TRY(check_deployed_data(d, &s, argv[0], err));
     }
     rc = members_remove_machine(d, &s, argv[0], err);
     return rc != 0 ? rc : members_finish(d, &s, argv[0]);

@@ -3,7 +3,7 @@
 
 #include "cli/ignored.h"
 #include "cli/options.h"
-#include "deploy/environment.h"
+#include "deploy/rollout.h"
 #include "member/gateway.h"
 #include "member/member.h"
 
@@ -121,6 +121,28 @@ static int open_gateway(struct dctl *d, struct chassis_error *err)
     return machine_gateway_open(d, context, err);
 }
 
+/* Applies --env. `operand` is the command's first, or NULL. */
+static int enter_environment(struct dctl *d, const char *operand, struct chassis_error *err)
+{
+    const char *name = dctl_string(d, "env"), *command = d->command->name;
+    if (name == NULL || strcmp(command, "logs") == 0) { /* that finds the machines itself */
+        return 0;
+    }
+    if (strncmp(d->command->args, "ENVIRONMENT", strlen("ENVIRONMENT")) == 0) {
+        return operand != NULL && strcmp(operand, name) == 0
+                   ? 0
+                   : dctl_usage(d, "--env names another environment than the argument");
+    }
+    if (dctl_flag(d, "context")) {
+        return dctl_usage(d, "give only one of --env and --context");
+    }
+    if (acts_on_this_machine(command) || has_words(command, "new") ||
+        has_words(command, "context") || machine_listed("run,release", command)) {
+        return dctl_usage(d, "%s acts on the machine where it runs, and takes no --env", command);
+    }
+    return deploy_enter_environment(d, name, err);
+}
+
 int dctl_dispatch(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     char group[64];
@@ -168,6 +190,7 @@ int dctl_dispatch(struct dctl *d, int argc, char **argv, struct chassis_error *e
     }
     d->format = dctl_choice(d, "output", DCTL_TABLE, DCTL_TABLE);
     dctl_warn_of_ignored(d);
-    int rc = open_gateway(d, err);
-    return rc != 0 ? rc : d->command->run(d, n, rest, err);
+    CHASSIS_TRY(enter_environment(d, rest[0], err));
+    CHASSIS_TRY(open_gateway(d, err));
+    return d->command->run(d, n, rest, err);
 }

@@ -8,9 +8,25 @@
 #include <chassis/log.h>
 
 #include "cli/connect.h"
+#include "cli/lineage.h"
 #include "dctl.h"
+#include "deploy/environment.h"
 #include "host/ssh.h"
 #include "machine/machine.h"
+
+/* Names the project's environments, after a failure of its local platform. */
+static void suggest_environments(struct dctl *d)
+{
+    if (d->context != NULL || d->target == NULL || !dctl_is_loopback(d->target) ||
+        dctl_flag(d, "endpoint") || dctl_flag(d, "context")) {
+        return;
+    }
+    const char *names = deploy_environment_names(d);
+    if (names != NULL) {
+        dctl_printf(d->err, "dctl: this was the local platform; for another, give --env: %s\n",
+                    names);
+    }
+}
 
 int dctl_main(int argc, char **argv, FILE *out, FILE *err)
 {
@@ -27,6 +43,10 @@ int dctl_main(int argc, char **argv, FILE *out, FILE *err)
     int exit_code = rc < 0 ? dctl_fail(&d, &error) : rc;
     if (exit_code != DCTL_UNAVAILABLE) {
         machine_renew_context(&d);
+    }
+    if (exit_code == DCTL_UNAVAILABLE ||
+        (exit_code == DCTL_FAILED && d.command != NULL && strcmp(d.command->name, "status") == 0)) {
+        suggest_environments(&d);
     }
     chassis_client_free(d.client);
     host_ssh_close(&d);

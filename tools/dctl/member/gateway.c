@@ -86,6 +86,27 @@ int machine_gateway_open(struct dctl *d, const char *destination, struct chassis
     return host_tunnel_open(d, destination, err);
 }
 
+int machine_gateway_check(struct dctl *d, const char *destination, struct chassis_error *err)
+{
+    struct host_ssh ssh = {.destination = destination,
+                           .command = "env -C " MACHINE_OPERATOR
+                                      " dctl services list --name=fuse --timeout=3s",
+                           .limit_ms = READ_MS};
+    int rc = host_ssh(d, &ssh, err);
+    if (rc == 0 || rc == CHASSIS_UNAVAILABLE) {
+        return rc;
+    }
+    if (strstr(err->text, "revoked") != NULL) {
+        return chassis_error_set(
+            err, CHASSIS_PERMISSION_DENIED,
+            "the context of %s is revoked: if the machine was removed, take it "
+            "out of `hosts`, or add it again with dctl machine add --force",
+            destination);
+    }
+    chassis_error_clear(err);
+    return 0;
+}
+
 bool machine_gateway_is_in_use(void)
 {
     char folder[32];

@@ -110,11 +110,12 @@ static void on_probe_time(struct chassis_timer *timer)
     struct instance *in = chassis_container_of(timer, struct instance, timer);
     if (in->started.auto_ports && !read_ports(in)) {
         note_health(in, "it has written no port file; ports: auto is for programs on the chassis");
-    } else if (in->started.health == DCTL_HEALTH_NONE) {
+    } else if (in->started.health == DCTL_HEALTH_NONE && in->started.registered_probe == NULL) {
         note_health(in, NULL);
     } else {
         in->probing = true;
-        in->probe = dctl_health_probe(&in->started);
+        in->probe = in->started.registered_probe != NULL ? *in->started.registered_probe
+                                                         : dctl_health_probe(&in->started);
         in->probe.executor = in->s->executor;
         in->probe.done = on_probed;
         health_probe_start(in->s->prober, &in->probe);

@@ -89,6 +89,10 @@ static int report(struct dctl *d, const struct dctl_plan *plan, const char *advi
     if (d->format != DCTL_TABLE) {
         return dctl_print(d, map, NULL);
     }
+    if (dctl_flag(d, "sql")) {
+        fputs("Anybody may read, create and change its items. Only deleting needs the API key.\n",
+              d->out);
+    }
     fprintf(d->out, "%s\n", advice);
     return DCTL_OK;
 }
@@ -312,6 +316,9 @@ static int cmd_project(struct dctl *d, int argc, char **argv, struct chassis_err
     }
     if (!dctl_plan_exists(&plan, ".gitignore")) {
         dctl_plan_create(&plan, ".gitignore", dctl_template_gitignore);
+    }
+    if (!dctl_plan_exists(&plan, "README.md")) {
+        dctl_plan_create(&plan, "README.md", dctl_template_README_md);
     }
     if (dctl_plan_write(&plan, err) != 0) {
         return err->code;

@@ -167,8 +167,11 @@ static bool add_plugin(struct dctl *d, const char *folder, const char *name,
 {
     const char *path = RELEASE_TEXT(d, "%s/%s.so", folder, name);
     if (access(path, F_OK) != 0) {
-        dctl_printf(d->err, "dctl: warning: %s is packed without '%s', of the package draft-%s\n",
-                    t->name, path, name);
+        if (strcmp(name, "sql-postgres") != 0) { /* a deployment that names it is refused */
+            dctl_printf(d->err,
+                        "dctl: warning: %s is packed without '%s', of the package draft-%s\n",
+                        t->name, path, name);
+        }
         return false;
     }
     release_words_add(d, &t->plugins, path);

@@ -3,6 +3,7 @@
 #include <time.h>
 
 #include "auth/authority.h"
+#include "member/gateway.h"
 #include "setup.h"
 #include "setup_step.h"
 
@@ -85,6 +86,9 @@ static int inspect(struct setup *s, struct setup_machine *m, struct chassis_erro
     if ((m->listed && strcmp(m->at.name, name) != 0) ||
         (m->at.host != NULL && strcmp(m->at.host, address) != 0)) {
         return UNFIT(m, err, "it is %s@%s already, and keeps that name and address", name, address);
+    }
+    if (machine_gateway_check(s->d, m->at.destination, err) == CHASSIS_PERMISSION_DENIED) {
+        return dctl_code_of(err);
     }
     m->at.name = name;
     m->at.host = address;

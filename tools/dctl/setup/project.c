@@ -103,7 +103,7 @@ static const char *program_lines(struct dctl *d, const struct dctl_service *serv
         dctl_add_text(&d->arena, words, NULL, *word);
     }
     return DEPLOY_TEXT(
-        d, "%s%s      command: %s # must listen on $HOST:$PORT\n%s%s",
+        d, "%s%s      command: %s # must listen on $HOST:$PORT\n%s%s      overlap: auto\n",
         key_line(d, "directory", chassis_yaml_text(entry, "directory", NULL)),
         key_line(d, "build", service->build.command), dctl_json_text(&d->arena, words),
         key_line(d, "health", strncmp(check, "http:/", 6) == 0 ? check + 5 : service->health_path),

@@ -175,9 +175,19 @@ check() {
     check_installable "$@"
 }
 
+# Waits up to five minutes for another update, as at a first boot. DPkg::Lock::Timeout does not cover this lock.
+update_lists() {
+    for _ in $(seq 150); do
+        said=$(apt-get -q update 2>&1) || true # one broken source need not matter
+        echo "$said"
+        case $said in *'Could not get lock'*) sleep 2 ;; *) return 0 ;; esac
+    done
+    return 1
+}
+
 install_now() {
     dpkg --force-confdef --force-confold --configure -a || true
-    apt-get -q update || true # one broken source need not matter
+    update_lists
     had_haproxy=$(version_of haproxy)
     apt-get install -qy --fix-broken --no-remove --no-install-recommends -o DPkg::Lock::Timeout=300 \
         -o Dpkg::Use-Pty=0 -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold \

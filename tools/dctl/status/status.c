@@ -117,11 +117,12 @@ static void print_since(struct dctl *d, uint64_t since_ns, uint64_t now_ns)
 static const char *for_this_platform(struct dctl *d, const char *command)
 {
     static const char program[] = "dctl ";
-    const char *context = dctl_string(d, "context");
-    if (context == NULL || strncmp(command, program, strlen(program)) != 0) {
+    const char *option = dctl_flag(d, "env") ? "env" : "context", *value = dctl_string(d, option);
+    bool named = dctl_flag(d, "env") && strstr(command, " --env ") != NULL;
+    if (value == NULL || named || strncmp(command, program, strlen(program)) != 0) {
         return command;
     }
-    return chassis_arena_printf(&d->arena, "dctl --context %s %s", context,
+    return chassis_arena_printf(&d->arena, "dctl --%s %s %s", option, value,
                                 command + strlen(program));
 }
 

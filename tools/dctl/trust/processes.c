@@ -14,7 +14,7 @@ enum { ASK_MS = 3000, LEADER_MS = 15000 };
 bool trust_calls_as_self(struct dctl *d)
 {
     return access(MACHINE_ENV, W_OK) == 0 && !dctl_flag(d, "endpoint") &&
-           !dctl_flag(d, "context") && !dctl_flag(d, "cert");
+           !dctl_flag(d, "context") && !dctl_flag(d, "env") && !dctl_flag(d, "cert");
 }
 
 /* Clients share the files that one of them has read, so none may be left. */

@@ -1,0 +1,97 @@
+/* The files of a deployed service: what its data directory holds, and the times in its release. */
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <fts.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "internal.h"
+
+enum { NAMES_MAX = 256 };
+
+static char *data_folder(struct dctl *d, const char *service)
+{
+    return DEPLOY_TEXT(d, APP_FOLDERS "/%s/data", service);
+}
+
+/* Whether it has content that SQLite's locks do not protect. A new database is empty at first. */
+static bool is_plain_file(const FTSENT *file)
+{
+    static const char magic[] = "SQLite format 3";
+    char head[sizeof magic] = "";
+    if (fnmatch("*-@(wal|shm|journal)", file->fts_name, FNM_EXTMATCH) == 0) {
+        return false;
+    }
+    int fd = open(file->fts_path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0) {
+        return false;
+    }
+    bool plain = read(fd, head, sizeof head) > 0 && memcmp(head, magic, sizeof magic) != 0;
+    close(fd);
+    return plain;
+}
+
+/* Searches the data directory, without what a restore has set aside. `matches` NULL = any file. */
+static bool has_file(struct dctl *d, const char *service, bool (*matches)(const FTSENT *))
+{
+    char *roots[] = {data_folder(d, service), NULL};
+    FTS *tree = fts_open(roots, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL);
+    bool found = false;
+    if (tree == NULL) {
+        return true; /* the cautious answer */
+    }
+    for (FTSENT *entry; !found && (entry = fts_read(tree)) != NULL;) {
+        if (entry->fts_level == 1 &&
+            fnmatch("@(aside-[0-9]*|lost+found)", entry->fts_name, FNM_EXTMATCH) == 0) {
+            fts_set(tree, entry, FTS_SKIP);
+        } else if (entry->fts_info == FTS_F) {
+            found = matches == NULL || matches(entry);
+        }
+    }
+    fts_close(tree);
+    return found;
+}
+
+bool app_needs_single_writer(struct dctl *d, const deploy_deployment *p)
+{
+    return p->single_writer && has_file(d, p->service, is_plain_file);
+}
+
+void app_report_data(struct dctl *d, deploy_report *report)
+{
+    const char *service = report->state->service;
+    deploy_instance *good = report->state->good;
+    report->no_data = !has_file(d, service, NULL);
+    if (good != NULL && good->deployment->program != NULL) {
+        good->repository = !report->no_data; /* only its files show that it keeps data */
+        good->plain_files = has_file(d, service, is_plain_file);
+        return;
+    }
+    const char *const *names = app_list_folder(d, data_folder(d, service));
+    for (size_t i = 0; i < NAMES_MAX && names[i] != NULL; i++) {
+        deploy_add_line(d, &report->data_names, &report->n_data_names, names[i]);
+    }
+}
+
+/* Equal files of two releases are hard links, so the inodes show which differ. */
+void app_touch_changed_files(struct dctl *d, const deploy_instance *from, const deploy_instance *to)
+{
+    if (from == NULL || to == NULL || to->deployment->program == NULL) {
+        return;
+    }
+    const char *old_root = app_release_folder(d, from->deployment);
+    const char *root = app_release_folder(d, to->deployment);
+    struct release_contents contents;
+    if (release_contents_load(d, root, to->deployment->service, &contents,
+                              &(struct chassis_error){0}) != 0) {
+        return; /* a damaged release is unpacked again before it starts */
+    }
+    for (size_t i = 0; i < contents.n_files; i++) {
+        const char *path = DEPLOY_TEXT(d, "%s%s", root, contents.files[i].path);
+        struct stat old, new;
+        if (lstat(DEPLOY_TEXT(d, "%s%s", old_root, contents.files[i].path), &old) != 0 ||
+            (lstat(path, &new) == 0 && new.st_ino != old.st_ino)) {
+            (void)utimensat(AT_FDCWD, path, NULL, AT_SYMLINK_NOFOLLOW);
+        }
+    }
+}
