@@ -52,11 +52,12 @@ static const char defaults[] = "defaults\n"
                                "    timeout check 5s\n";
 
 /* Without abortonclose, HAProxy notices that a client has left only when it has data for it. The
- * option is not reliable in a backend: the frontend must know it too. */
+ * option is not reliable in a backend: the frontend must know it too. From 3.3 on it is the default. */
 static void write_defaults(const struct fuse_plan_options *options, struct chassis_buf *out)
 {
     chassis_buf_append_str(out, defaults);
-    chassis_buf_append_str(out, options->allows_half_close ? "\n" : "    option abortonclose\n\n");
+    chassis_buf_printf(out, "    %soption abortonclose\n\n",
+                       options->allows_half_close ? "no " : "");
 }
 
 /* A gRPC call gets UNIMPLEMENTED. HAProxy gives an answer without a body no content type. */

@@ -270,6 +270,14 @@ static void connections_are_limited_whatever_the_machine_allows(void **state)
     assert_contains(plan->config.data, "\n    fd-hard-limit 2200\n");
 }
 
+static void half_close_does_not_rely_on_a_default(void **state)
+{
+    struct fuse_plan_options options = {
+        .snapshot = snapshot, .statics = &statics, .directory = "/run", .allows_half_close = true};
+    assert_ok(fuse_plan_new(&options, &plan, NULL));
+    assert_contains(plan->config.data, "\n    no option abortonclose\n");
+}
+
 static void ten_thousand_routes_need_no_rule_and_share_their_pools(void **state)
 {
     for (unsigned i = 0; i < 10000; i++) {
@@ -414,6 +422,7 @@ int main(void)
         T(a_share_is_the_weight_divided_by_the_instances),
         T(only_listeners_of_the_group_and_with_their_certificate_are_there),
         T(connections_are_limited_whatever_the_machine_allows),
+        T(half_close_does_not_rely_on_a_default),
         T(a_request_of_a_split_is_not_tried_against_the_others),
         T(ten_thousand_routes_need_no_rule_and_share_their_pools),
         T(the_rules_do_not_grow_with_the_routes_of_rest),
