@@ -33,7 +33,10 @@ if(CMAKE_SIZEOF_VOID_P EQUAL 4)
     # Large files, and dates after 2038. The libraries of Debian 12 keep a time_t of 32 bits: never
     # pass them one, nor a struct that holds one.
     add_compile_definitions(_FILE_OFFSET_BITS=64 _TIME_BITS=64)
-    add_compile_options(-funwind-tables) # for the stack of a crash; ARM has none by default
+endif()
+# Stacks and C++ exceptions need unwind tables. 32-bit ARM has none by default, nor has clang 14 on s390x.
+if(CMAKE_SIZEOF_VOID_P EQUAL 4 OR NOT CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+    add_compile_options(-funwind-tables)
 endif()
 # Packed relocations take about 130 kB off each program. Not every architecture's linker has them.
 include(CheckLinkerFlag)
