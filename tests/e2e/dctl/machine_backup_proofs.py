@@ -107,6 +107,25 @@ def files_that_keep_changing_are_named(running):
         check("log'" not in printed and "idle" not in printed, f"but no log, and no idle database: {printed}")
 
 
+def changes_during_a_copy_are_noticed(running):
+    with machines("backup-meanwhile"):
+        first_machine("blueprint")
+        data = place("n1", "shop")
+        on("n1", f"""cd {data}; mkdir -p {{busy,idle}}/base/1; touch {{busy,idle}}/{{PG_VERSION,base/1/table}}
+                     sqlite3 busy/base/1/z 'CREATE TABLE t (x)'; install /dev/null /run/sqlite3""")
+
+        def backup_while(change):
+            hosts.path("n1", "/run/sqlite3").write_text(
+                f'#!/bin/sh\n(cd {data}; {change})\nexec /usr/bin/sqlite3 "$@"\n')
+            return on("n1", "PATH=/run:$PATH dctl machine backup || true")
+        printed = backup_while("echo row >>busy/base/1/table")
+        check("in 'data/shop/busy'" in printed and "idle" not in printed and "incomplete" not in printed,
+              f"a database with subfolders is named: {printed}")
+        for change in "mv busy old; mv old busy", "cp -a busy new; rm -r busy; mv new busy":
+            printed = backup_while(change)
+            check("was moved or replaced" in printed and "incomplete" in printed, f"{change}: {printed}")
+
+
 def unknown_syntax_is_no_damage_and_hides_none(running):
     with machines("backup-syntax"):
         said = check_backups("sqlite3", {"plain": "", "view": """INSERT INTO sqlite_master
@@ -146,4 +165,4 @@ def only_a_stale_lock_of_restic_is_removed(running):
 
 main(a_busy_lmdb_of_node_is_saved_whole, files_that_keep_changing_are_named,
      unknown_syntax_is_no_damage_and_hides_none, silence_is_no_proof_and_a_fifo_no_journal,
-     only_a_stale_lock_of_restic_is_removed)
+     changes_during_a_copy_are_noticed, only_a_stale_lock_of_restic_is_removed)

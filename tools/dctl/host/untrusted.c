@@ -6,6 +6,8 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <string.h>
+#include <sys/inotify.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 enum { LINKS_MAX = 40, TEXT_MAX = 4096 };
@@ -175,4 +177,44 @@ const char *host_pin_untrusted(struct dctl *d, const char *path, struct chassis_
     }
     chassis_buf_append(&pinned, &fd, sizeof fd);
     return chassis_arena_printf(&d->arena, "/proc/self/fd/%d", fd);
+}
+
+/* Watches each folder of the path, from the top down. Returns the highest descriptor, or -errno. */
+static int watch_parts(int fd, const char *path)
+{
+    char part[PATH_MAX];
+    int newest = 0;
+    for (const char *end = path; (end = strchr(end + 1, '/')) != NULL;) {
+        snprintf(part, sizeof part, "%.*s", (int)(end - path), path);
+        int added = inotify_add_watch(fd, part, IN_MOVE_SELF | IN_DONT_FOLLOW | IN_ONLYDIR);
+        if (added < 0) {
+            return -errno;
+        }
+        newest = MAX(newest, added);
+    }
+    return newest;
+}
+
+struct host_path_watch host_watch_path(const char *path)
+{
+    struct host_path_watch watch = {path, inotify_init1(IN_NONBLOCK | IN_CLOEXEC), 0};
+    if (watch.fd >= 0 && (watch.newest = watch_parts(watch.fd, path)) == -ENOSPC) {
+        close(watch.fd);
+        watch.fd = -1;
+    }
+    return watch;
+}
+
+/* A move leaves an event, even if it is undone. A deleted folder cannot return, and its successor
+ * gets a higher descriptor. */
+int host_unwatch_path(struct host_path_watch watch, struct chassis_error *err)
+{
+    struct inotify_event event;
+    if (watch.fd < 0) {
+        return 0;
+    }
+    bool same = watch.newest >= 0 && watch_parts(watch.fd, watch.path) == watch.newest &&
+                read(watch.fd, &event, sizeof event) < 0 && errno == EAGAIN;
+    close(watch.fd);
+    return same ? 0 : chassis_error_set(err, -ESTALE, "its folder was moved or replaced meanwhile");
 }

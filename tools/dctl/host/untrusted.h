@@ -26,4 +26,16 @@ const char *host_read_untrusted(struct dctl *d, const char *path, uid_t owner,
  * open until the process ends. NULL after an error. */
 const char *host_pin_untrusted(struct dctl *d, const char *path, struct chassis_error *err);
 
+/* For a program that must open a file by its real path, as sqlite3 does to find the journal. A watch
+ * tells afterwards whether that path has led through the same folders all the time. The program itself
+ * must refuse a link as the last name. */
+struct host_path_watch {
+    const char *path; /* absolute, without links */
+    int fd;           /* of inotify; -1 = the kernel gives none, and nothing is noticed */
+    int newest;       /* the highest watch descriptor, or -errno */
+};
+struct host_path_watch host_watch_path(const char *path);
+/* Ends the watch. Fails if one of the folders was moved or replaced. */
+int host_unwatch_path(struct host_path_watch watch, struct chassis_error *err);
+
 #endif

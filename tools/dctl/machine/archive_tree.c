@@ -157,18 +157,40 @@ static int is_child(const struct dirent *entry)
 }
 
 /* Whether the file belongs to a database of several files that no tool here can copy, such as
- * LevelDB, RocksDB, Badger, DuckDB or an encrypted SQLite. */
+ * LevelDB, RocksDB, Pebble, Badger, DuckDB, an encrypted SQLite, PGlite, InnoDB or Lucene. */
 static bool marks_multi_file_store(int folder, const char *name)
 {
-    return fnmatch("@(CURRENT|MANIFEST|*[-.]wal|*-journal)", name, FNM_EXTMATCH) == 0 &&
+    static const char marks[] = "@(CURRENT|MANIFEST?(-*)|?(*[-.])wal|*-journal|PG_VERSION|ibdata1|"
+                                "WiredTiger|segments_+([0-9a-z]))";
+    return fnmatch(marks, name, FNM_EXTMATCH) == 0 &&
            database_kind_of(folder, name) != DATABASE_SIDE_FILE;
 }
 
-static bool has_changed_since(int folder, const char *name, struct timespec since)
+/* Whether a file has changed, or anything within a folder. */
+static bool has_changed_since(int folder, const char *name, struct timespec since, unsigned depth)
 {
     struct stat st;
-    return fstatat(folder, name, &st, AT_SYMLINK_NOFOLLOW) != 0 || st.st_ctime > since.tv_sec ||
-           (st.st_ctime == since.tv_sec && st.st_ctim.tv_nsec >= since.tv_nsec);
+    if (fstatat(folder, name, &st, AT_SYMLINK_NOFOLLOW) != 0 || st.st_ctime > since.tv_sec ||
+        (st.st_ctime == since.tv_sec && st.st_ctim.tv_nsec >= since.tv_nsec)) {
+        return true;
+    }
+    if (!S_ISDIR(st.st_mode) || depth == DEPTH_MAX) {
+        return false;
+    }
+    int fd = host_open_untrusted(folder, name, S_IFDIR, NULL, NULL);
+    if (fd < 0) {
+        return true;
+    }
+    struct dirent **entries = NULL;
+    int n = scandirat(fd, ".", &entries, is_child, NULL);
+    bool changed = n < 0;
+    for (int i = 0; i < n; i++) {
+        changed = changed || has_changed_since(fd, entries[i]->d_name, since, depth + 1);
+        free(entries[i]);
+    }
+    free(entries);
+    close(fd);
+    return changed;
 }
 
 /* Names a database of several files that was written during its copy. Each file is of one instant,
@@ -181,7 +203,7 @@ static void note_changed_store(const struct walk *w, int folder, struct dirent *
         is_store = marks_multi_file_store(folder, entries[i]->d_name);
     }
     for (int i = 0; is_store && i < n && !changed; i++) {
-        changed = has_changed_since(folder, entries[i]->d_name, began);
+        changed = has_changed_since(folder, entries[i]->d_name, began, 0);
     }
     if (changed) {
         archive_note(w->d, w->archive, ARCHIVE_LACKS, w->service,

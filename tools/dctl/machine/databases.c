@@ -233,7 +233,10 @@ static int copy_sqlite(const struct copying *c, struct chassis_error *err)
     if (access(journal, F_OK) == 0) {
         (void)query(d, c->file, c->st, "PRAGMA schema_version", c->limit_ms, NULL);
     }
-    return run_sqlite(d, argv, c->limit_ms, err) != NULL ? 0 : dctl_code_of(err);
+    struct host_path_watch watch = host_watch_path(c->file);
+    bool copied = run_sqlite(d, argv, c->limit_ms, err) != NULL;
+    CHASSIS_TRY(host_unwatch_path(watch, err));
+    return copied ? 0 : dctl_code_of(err);
 }
 
 /* As the file's owner, because LMDB creates and writes its lock file. */
