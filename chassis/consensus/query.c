@@ -4,6 +4,9 @@
 #include "consensus/peers/peer.h"
 #include "consensus/timeout.h"
 
+/* Of a question or an answer. A peer closes the connection after a frame that is too large. */
+enum { BODY_BYTES_MAX = FRAME_BYTES_MAX - 1024 };
+
 struct query_state {
     struct chassis_list link;
     struct chassis_consensus *node;
@@ -77,6 +80,10 @@ static void on_query(struct chassis_task *task)
         finish(a, rc, chassis_status_text(rc));
         return;
     }
+    if (a->question.len > BODY_BYTES_MAX) {
+        finish(a, CHASSIS_TOO_LARGE, "a question to another node has at most 8,191 KiB");
+        return;
+    }
     s->sequence = ++n->next_sequence;
     s->peer = leader_only ? n->leader : s->peer;
     s->deadline_ns = node_now(n) + consensus_timeout_ns(a->timeout_ns, 2);
@@ -116,7 +123,11 @@ void query_receive(struct chassis_consensus *n, uint64_t peer, const struct fram
         struct frame_message reply = {
             .type = FRAME_ANSWER, .boot = m->boot, .sequence = m->sequence};
         reply.status = answer(n, m->type == FRAME_ASK, peer, m->body, &out);
-        reply.body = chassis_buf_view(&out);
+        if (out.len > BODY_BYTES_MAX) {
+            reply.status = CHASSIS_TOO_LARGE;
+        } else {
+            reply.body = chassis_buf_view(&out);
+        }
         peer_send(n, peer, &reply);
         chassis_buf_fini(&out);
         return;

@@ -190,7 +190,9 @@ static void transfer_end(struct transfer *t, int status, const char *text)
 {
     chassis_list_remove(&t->link);
     status_iterate(t->n); /* the requester reads the new leader from the status */
-    t->done(status, text, t->data);
+    if (t->done != NULL) {
+        t->done(status, text, t->data);
+    }
     free(t);
 }
 

@@ -79,6 +79,9 @@ bool peer_send(struct chassis_consensus *n, uint64_t id, const struct frame_mess
 {
     struct peer *p = peer_find(n, id);
     bool may = p != NULL && id != n->identity.id && (!p->refused || m->type == FRAME_ABOUT);
+    if (may && m->body.len > FRAME_BYTES_MAX / 2) { /* it might not fit behind others */
+        seal_open(p);
+    }
     struct chassis_buf *frame = may ? open_frame(n, p) : NULL;
     if (frame == NULL) {
         return false;

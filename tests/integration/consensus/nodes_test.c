@@ -217,6 +217,15 @@ static void a_question_reaches_the_leader(void **state)
     assert_string_equal(asked.ask.answer.data,
                         test_printf("n%u heard hello from %u", lead + 1, other + 1));
     chassis_buf_fini(&asked.ask.answer);
+    for (int excess = 0; excess <= 1; excess++) { /* the answer is too large, then the question */
+        asked = (struct asked){.ask.done = on_asked, .ask.timeout_ns = UINT64_MAX};
+        chassis_buf_printf(&asked.ask.question, "%*s", (8191 << 10) + excess * 4096, "");
+        chassis_consensus_ask_leader(rig.nodes[other].node, &asked.ask);
+        test_wait_until(asked.done);
+        assert_int_equal(asked.ask.status, CHASSIS_TOO_LARGE);
+        chassis_buf_fini(&asked.ask.answer);
+    }
+    chassis_consensus_transfer(rig.nodes[other].node, 0, NULL, NULL);
     assert_int_equal(chassis_consensus_version(rig.nodes[lead].node), 3);
 }
 

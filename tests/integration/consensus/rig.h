@@ -195,7 +195,8 @@ static inline int rig_start(unsigned i, struct chassis_error *err)
                                                 .tables = rig_tables,
                                                 .n_tables = n->table_versions != NULL ? 2 : 1,
                                                 .table_versions = n->table_versions};
-    struct chassis_server_options so = {.cluster_secret = V("a test's secret")};
+    struct chassis_server_options so = {.cluster_secret = V("a test's secret"),
+                                        .message_bytes_max = 8 << 20}; /* as over TCP */
     struct chassis_transport_grpc_options to = {.cluster_secret_file = NULL};
     if (rig.n > 1) {
         to.cluster_secret_file = n->secret;
