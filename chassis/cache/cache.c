@@ -392,13 +392,17 @@ int chassis_cache_command(struct chassis_cache *cache, const struct chassis_view
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "commands need Redis: set caches.%s.url", cache->name);
     }
-    struct chassis_arena full = {0}; /* enough for a reply that is an integer */
+    struct chassis_arena own = {0};
     struct chassis_cache_reply ignored;
-    if (arena_use_default(&arena, NULL) != 0) {
-        arena = &full;
+    if (ret_reply == NULL) {
+        chassis_arena_init(&own, NULL, 0, 0);
+        arena = &own;
+        ret_reply = &ignored;
+    } else if (arena_use_default(&arena, NULL) != 0) {
+        arena = &own; /* it has no room, which is enough for an integer */
     }
-    rc = cache_redis_command(cache->redis, words, n_words, arena,
-                             ret_reply != NULL ? ret_reply : &ignored, err);
+    rc = cache_redis_command(cache->redis, words, n_words, arena, ret_reply, err);
+    chassis_arena_fini(&own);
     rpc_call_child_failed(chassis_current(), rc, chassis_view(NULL, 0));
     return rc;
 }

@@ -59,6 +59,9 @@ void chassis_config_redact(struct chassis_view text, struct chassis_buf *out)
 
 void chassis_config_redact_error(struct chassis_error *err)
 {
+    if (err == NULL) {
+        return;
+    }
     struct chassis_buf text = {0};
     chassis_config_redact(chassis_view_str(err->text), &text);
     if (text.len != 0) {

@@ -126,7 +126,7 @@ struct chassis_logger *chassis_log_module(const char *name)
 {
     pthread_once(&once, start);
     pthread_mutex_lock(&lock);
-    struct chassis_log_module *m = module_get(name);
+    struct chassis_log_module *m = module_get(name != NULL ? name : "");
     pthread_mutex_unlock(&lock);
     return &m->logger;
 }
@@ -185,9 +185,20 @@ static void rule_set(const char *prefix, enum chassis_log_level level)
     rules = rule;
 }
 
+/* A level may come from a request, where an enum takes any number. */
+static bool is_level(enum chassis_log_level level)
+{
+    return (unsigned)level <= CHASSIS_LOG_OFF;
+}
+
 void chassis_log_set_level(const char *module, enum chassis_log_level level)
 {
-    CHASSIS_ASSERT(level >= CHASSIS_LOG_TRACE && level <= CHASSIS_LOG_OFF);
+    if (!is_level(level)) {
+        chassis_log_warn(chassis_log_module("log"), "an unknown level was not set",
+                         chassis_f_i64("number", (int)level));
+        return;
+    }
+    module = module != NULL ? module : "";
     pthread_mutex_lock(&lock);
     rule_set(module, level);
     for (struct chassis_log_module *m = modules; m != NULL; m = m->next) {
@@ -211,8 +222,7 @@ int chassis_log_level_parse(const char *text, enum chassis_log_level *ret_level)
 
 const char *chassis_log_level_name(enum chassis_log_level level)
 {
-    CHASSIS_ASSERT(level >= CHASSIS_LOG_TRACE && level <= CHASSIS_LOG_OFF);
-    return level_names[level];
+    return is_level(level) ? level_names[level] : "unknown";
 }
 
 void chassis_log_observe(const struct chassis_log_observer *new_observer)
@@ -247,12 +257,15 @@ static void add_trace(const struct chassis_log_observer *o, struct chassis_log_r
 void chassis_log_write(struct chassis_logger *log, enum chassis_log_level level,
                        const char *message, const struct chassis_log_field *fields, size_t n)
 {
+    if (level == CHASSIS_LOG_OFF) {
+        return;
+    }
     char json[CHASSIS_LOG_RECORD_MAX], inherited[CHASSIS_LOG_INHERITED_MAX + 80];
     const struct chassis_log_observer *o = atomic_load(&observer);
     int saved_errno = errno; /* callers may log before they read errno */
     struct chassis_log_record record = {
         .time_ns = now_ns(),
-        .level = level,
+        .level = is_level(level) ? level : CHASSIS_LOG_ERROR,
         .module = log->module->name,
         .message = message,
         .fields = fields,

@@ -33,9 +33,7 @@ static void set_alarm(struct chassis_loop *loop)
 
 void loop_timer_arm(struct chassis_loop *loop, struct chassis_timer *timer, uint64_t delay_ns)
 {
-    uint64_t now = uv_hrtime();
-    chassis_timers_arm(&loop->timers, timer,
-                       delay_ns < UINT64_MAX - 1 - now ? now + delay_ns : UINT64_MAX - 1);
+    chassis_timers_arm(&loop->timers, timer, chassis_timers_add_delay(uv_hrtime(), delay_ns));
     set_alarm(loop);
 }
 

@@ -122,7 +122,8 @@ static void thread_post_after(struct chassis_executor *ex, struct chassis_timer 
                               uint64_t delay_ns)
 {
     CHASSIS_ASSERT(thread_is_current(ex));
-    chassis_timers_arm(&thread_of(ex)->timers, timer, chassis_os_monotonic_ns() + delay_ns);
+    chassis_timers_arm(&thread_of(ex)->timers, timer,
+                       chassis_timers_add_delay(chassis_os_monotonic_ns(), delay_ns));
 }
 
 static void thread_cancel(struct chassis_executor *ex, struct chassis_timer *timer)

@@ -14,6 +14,11 @@ struct chassis_timers {
 };
 
 void chassis_timers_fini(struct chassis_timers *timers); /* disarms all timers */
+/* Adds a delay without overflow. The result stays below UINT64_MAX, which means "no timer". */
+static inline uint64_t chassis_timers_add_delay(uint64_t now_ns, uint64_t delay_ns)
+{
+    return delay_ns < UINT64_MAX - 1 - now_ns ? now_ns + delay_ns : UINT64_MAX - 1;
+}
 /* Arm, or re-arm, for the absolute time `due_ns`. */
 void chassis_timers_arm(struct chassis_timers *timers, struct chassis_timer *timer,
                         uint64_t due_ns);

@@ -21,6 +21,7 @@
 #include "proto/schema.h"
 #include "proto/update.h"
 #include "proto/value.h"
+#include "rpc/call_impl.h"
 
 enum { SIZE_DEFAULT = 50, SIZE_MAX_DEFAULT = 1000, SIGNATURE_BYTES = 8, SECRET_BYTES_MIN = 16 };
 
@@ -65,6 +66,26 @@ static bool read_request(struct chassis_call *call, struct chassis_paging paging
     return r->size != NULL && r->size->label != PROTOBUF_C_LABEL_REPEATED && is_integer(r->size) &&
            r->token != NULL && r->token->label != PROTOBUF_C_LABEL_REPEATED &&
            r->token->type == PROTOBUF_C_TYPE_STRING;
+}
+
+/* Fills `r`, or says what the author has left out. */
+static int check_paging(struct chassis_call *call, struct chassis_paging paging,
+                        struct list_request *r, struct chassis_error *err)
+{
+    if (paging.secret.len < SECRET_BYTES_MIN) {
+        chassis_error_set(err, CHASSIS_INTERNAL,
+                          "a list in pages needs a secret of at least %d bytes in struct "
+                          "chassis_paging, to sign its tokens",
+                          SECRET_BYTES_MIN);
+        return CHASSIS_INTERNAL;
+    }
+    if (!read_request(call, paging, r)) {
+        chassis_error_set(err, CHASSIS_INTERNAL,
+                          "a list in pages needs a request with the fields int32 page_size "
+                          "and string page_token");
+        return CHASSIS_INTERNAL;
+    }
+    return 0;
 }
 
 static void clear(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field)
@@ -125,8 +146,11 @@ char *chassis_page_token(struct chassis_call *call, struct chassis_paging paging
 {
     struct list_request r;
     struct chassis_buf bytes = {0}, text = {0};
-    bool found = paging.secret.len >= SECRET_BYTES_MIN && read_request(call, paging, &r);
-    CHASSIS_ASSERT(found); /* chassis_page_read has failed */
+    struct chassis_error why;
+    if (check_paging(call, paging, &r, &why) != 0) {
+        rpc_call_refuse_answer(call, &why);
+        return chassis_arena_strdup(chassis_call_answer_arena(call), "");
+    }
     chassis_buf_append_le64(&bytes, signature_of(call, &r, paging, key));
     chassis_buf_append_view(&bytes, key);
     scramble(&r, &bytes);
@@ -164,17 +188,7 @@ int chassis_page_read(struct chassis_call *call, struct chassis_paging paging,
                       struct chassis_page *ret_page, struct chassis_error *err)
 {
     struct list_request r;
-    if (paging.secret.len < SECRET_BYTES_MIN) {
-        return chassis_error_set(err, CHASSIS_INTERNAL,
-                                 "a list in pages needs a secret of at least %d bytes in struct "
-                                 "chassis_paging, to sign its tokens",
-                                 SECRET_BYTES_MIN);
-    }
-    if (!read_request(call, paging, &r)) {
-        return chassis_error_set(err, CHASSIS_INTERNAL,
-                                 "a list in pages needs a request with the fields int32 page_size "
-                                 "and string page_token");
-    }
+    CHASSIS_TRY(check_paging(call, paging, &r, err));
     int64_t size = (int64_t)value_of(&r, r.size).is.bits;
     if (size < 0) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,

@@ -223,7 +223,8 @@ static void sim_post_after(struct chassis_executor *base, struct chassis_timer *
     CHASSIS_ASSERT(ex->sim->current == ex);
     uint64_t late =
         ex->delay_max_ns != 0 ? chassis_prng_below(&ex->sim->prng, ex->delay_max_ns + 1) : 0;
-    chassis_timers_arm(&ex->timers, timer, ex->sim->now_ns + delay_ns + late);
+    chassis_timers_arm(&ex->timers, timer,
+                       chassis_timers_add_delay(ex->sim->now_ns + late, delay_ns));
     set_alarm(ex);
 }
 

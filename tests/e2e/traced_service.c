@@ -22,6 +22,7 @@
 #include <chassis/sql.h>
 
 #include "examples/echo/v1/echo.chassis.h"
+#include "os/current.h"
 
 static struct chassis *chassis;
 static struct chassis_cache *cache;
@@ -83,8 +84,13 @@ static int use_cache(struct step *s, struct chassis_buf *out, struct chassis_err
         chassis_buf_printf(out, "%u", loads);
         return 0;
     }
-    int rc = chassis_cache_command(cache, w + 1, s->n - 1, chassis_call_arena(chassis_current()),
-                                   &reply, err);
+    if (strcmp(verb, "tell") == 0) { /* as on a thread that has no call */
+        struct chassis_call *call = chassis_current_swap(NULL);
+        int rc = chassis_cache_command(cache, w + 1, s->n - 1, NULL, NULL, err);
+        chassis_current_swap(call);
+        return rc;
+    }
+    int rc = chassis_cache_command(cache, w + 1, s->n - 1, NULL, &reply, err);
     if (rc == 0) {
         print_reply(&reply, out);
     }

@@ -83,9 +83,9 @@ static void event_message(struct chassis_client_stream *s)
                                     rpc_client_decode_limits(s->op.client), &s->message_arena,
                                     &message, &s->error);
     }
-    if (rc == 0) {
+    if (rc == 0 && s->handlers.message != NULL) {
         s->handlers.message(s, message, s->message, s->data);
-    } else {
+    } else if (rc != 0) {
         pthread_mutex_lock(&s->lock);
         s->local_code = CHASSIS_INTERNAL;
         pthread_mutex_unlock(&s->lock);

@@ -43,7 +43,8 @@ void catalyst_deliver(void)
 {
     uint64_t next_ns = model_broker_deliver(catalyst_model());
     if (next_ns != MODEL_NEVER) {
-        chassis_post_after(fakes_loop(), &timer, next_ns - threads_now_ns());
+        uint64_t now = threads_now_ns();
+        chassis_post_after(fakes_loop(), &timer, next_ns > now ? next_ns - now : 0);
     }
     threads_wake(catalyst_model());
 }

@@ -80,6 +80,7 @@ def values_and_commands(running):
     check(redis.cli("-n", "3", "KEYS", "draft-lease:*") == "", "no lease is left")
     check(says(one, "redis INCR n;redis MGET n none;redis PING") == "1[1,nil]PONG",
           "commands and their replies")
+    check(says(one, "tell SET told 7;redis GET told") == "7", "a reply that is ignored needs no arena")
     refused(lambda: says(one, "redis LPUSH n 1"), "FAILED_PRECONDITION", "WRONGTYPE", "an error of Redis")
     refused(lambda: says(one, "redis multi"), "INVALID_ARGUMENT", "EVAL", "a command with a state")
     refused(lambda: says(local, "redis PING"), "FAILED_PRECONDITION", "caches.main.url",

@@ -3,6 +3,7 @@
 
 #include <chassis/fanout.h>
 #include <chassis/fetch.h>
+#include <chassis/resource.h>
 #include <chassis/test.h>
 
 #include "bank.h"
@@ -240,6 +241,33 @@ static void any_response_may_be_ignored(struct chassis_test *t)
     chassis_test_called(t, "ledger", &kit_ledger_book_method, NULL, 2);
 }
 
+static void keep_status(struct chassis_client_stream *stream, const struct chassis_reply *status,
+                        void *code)
+{
+    *(int *)code = status->code;
+}
+
+static void send_one(struct chassis_call *call, const order *req)
+{
+    EQUAL(chassis_call_send(call, &(account)KIT__V1__ACCOUNT__INIT), 0);
+    chassis_call_finish(call);
+}
+
+static void a_stream_needs_neither_request_nor_reader(struct chassis_test *t)
+{
+    static const struct kit_bank_handlers fake = {.count = send_one};
+    const struct chassis_stream_handlers handlers = {.closed = keep_status};
+    struct chassis_client *client;
+    struct chassis_client_stream *stream;
+    int code = CHASSIS_UNKNOWN;
+    chassis_test_serve(t, "branch", kit_bank_service(&fake, NULL));
+    start(t);
+    EQUAL(chassis_client(service, "branch", &client, NULL), 0);
+    EQUAL(kit_bank_count_open(client, NULL, NULL, &handlers, &code, &stream, NULL), 0);
+    chassis_test_advance(t, 1000);
+    EQUAL(code, 0);
+}
+
 static void pass_on_absent_header(struct chassis_call *call)
 {
     const char *absent = chassis_call_metadata(call, "x-absent");
@@ -265,6 +293,7 @@ static void pass_on_absent_header(struct chassis_call *call)
     CHECK(chassis_arena_strdup(chassis_call_arena(call), absent) == NULL);
     chassis_buf_append_str(&buf, absent);
     CHECK(buf.len == 0);
+    chassis_config_redact_error(NULL);
     chassis_buf_fini(&buf);
 }
 
@@ -318,6 +347,33 @@ static void a_relayed_status_fails_only_its_call(struct chassis_test *t)
                              "{\"code\":\"internal\"}");
         CHECK(was_logged(cases[i][1]));
     }
+}
+
+static void any_log_level_may_be_passed_on(struct chassis_test *t)
+{
+    const enum chassis_log_level unknown = (enum chassis_log_level)(CHASSIS_LOG_OFF + 1);
+    struct chassis_logger *log = chassis_log_module(NULL);
+    start(t);
+    chassis_log_set_level(NULL, CHASSIS_LOG_INFO);
+    chassis_log_set_level("", unknown);
+    CHECK(was_logged("unknown level") && chassis_log_on(log, CHASSIS_LOG_INFO));
+    CHECK(strcmp(chassis_log_level_name(unknown), "unknown") == 0);
+    chassis_log_at(log, CHASSIS_LOG_OFF, "relayed");
+    CHECK(!was_logged("relayed"));
+    chassis_log_at(log, unknown, "relayed");
+    CHECK(was_logged("relayed"));
+}
+
+static void make_token_without_secret(struct chassis_call *call)
+{
+    CHECK(chassis_page_token(call, (struct chassis_paging){0}, chassis_view_str("k"))[0] == '\0');
+}
+
+static void a_page_token_without_a_secret_fails_the_call(struct chassis_test *t)
+{
+    start(t);
+    in_handler = make_token_without_secret;
+    chassis_test_call(t, "Get", "{}", CHASSIS_INTERNAL, "needs a secret");
 }
 
 static void prepare_needs_no_text_for_its_status(struct chassis_test *t)
@@ -409,7 +465,9 @@ static void the_state_of_a_connection_needs_a_transaction(struct chassis_test *t
 
 CHASSIS_TEST_MAIN(setup_arguments, a_fanout_copies_headers, names_of_headers_have_any_case,
                   dropped_headers_are_logged, a_null_arena_is_that_of_the_call,
-                  any_response_may_be_ignored, an_absent_text_is_no_crash,
-                  an_absent_message_is_no_crash, a_relayed_status_fails_only_its_call,
-                  prepare_needs_no_text_for_its_status, an_event_is_checked_before_it_is_sent,
-                  empty_claims_name_nobody, the_state_of_a_connection_needs_a_transaction)
+                  any_response_may_be_ignored, a_stream_needs_neither_request_nor_reader,
+                  any_log_level_may_be_passed_on, a_page_token_without_a_secret_fails_the_call,
+                  an_absent_text_is_no_crash, an_absent_message_is_no_crash,
+                  a_relayed_status_fails_only_its_call, prepare_needs_no_text_for_its_status,
+                  an_event_is_checked_before_it_is_sent, empty_claims_name_nobody,
+                  the_state_of_a_connection_needs_a_transaction)

@@ -113,6 +113,8 @@ static void on_start(struct chassis_task *task)
     turn.never.run = on_never;
     chassis_post_after(thread, &turn.late, 300 * CHASSIS_NS_PER_MS);
     chassis_post_after(thread, &turn.never, 200 * CHASSIS_NS_PER_MS);
+    static struct chassis_timer endless = {.run = on_never};
+    chassis_post_after(thread, &endless, UINT64_MAX);
     chassis_post_after(thread, &turn.early, 10 * CHASSIS_NS_PER_S);
     chassis_post_after(thread, &turn.early, 100 * CHASSIS_NS_PER_MS); /* re-armed */
     note('s');

@@ -86,7 +86,8 @@ static void setup_with_callbacks(chassis *c)
     chassis_with_client_interceptor(c, &out);
     const chassis_schedule sweep = {"sweep", "every 1m", false, THROW_IN("schedule"), nullptr, 0};
     chassis_with_schedule(c, &sweep);
-    const chassis_runner runner = {nullptr, nullptr, nullptr, THROW_IN("runner"), nullptr};
+    const chassis_runner runner = {THROW_IN("start"), nullptr, nullptr, THROW_IN("runner"),
+                                   nullptr};
     chassis_with_runner(c, &runner);
     chassis_with_subscription(c, "catalyst", "item.lost", nullptr, THROW_IN("event"), nullptr);
     chassis_with_rest_errors(
@@ -126,10 +127,16 @@ static void each_callback_with_a_status_may_throw(chassis_test *t)
     chassis_test_request(t, "GET", "/page", nullptr, 204, nullptr);
 }
 
-// The next three must fail.
+// The next four must fail.
 static void a_runner_fails_the_start(chassis_test *t)
 {
     thrower = "runner";
+    chassis_test_chassis(t);
+}
+
+static void so_does_its_start(chassis_test *t)
+{
+    thrower = "start";
     chassis_test_chassis(t);
 }
 
@@ -146,5 +153,5 @@ static void an_absent_member_is_not_null(chassis_test *t)
 CHASSIS_TEST_MAIN(setup_with_callbacks, values_are_stored,
                   an_exception_fails_the_call_and_rolls_back, calls_fan_out,
                   a_query_owns_its_temporary_texts, each_callback_with_a_status_may_throw,
-                  a_runner_fails_the_start, any_other_handler_terminates,
+                  a_runner_fails_the_start, so_does_its_start, any_other_handler_terminates,
                   an_absent_member_is_not_null)
