@@ -69,11 +69,12 @@ def a_wrong_dns_record_is_reported(site):
 
 
 def the_readme(site):
-    """On a terminal, with a dctl that lies in a checkout."""
+    """Its commands are those of the guide, which have run as printed. On a terminal, a dctl that lies in a
+    checkout needs two options less."""
+    commands = guide_blocks()[1]
     site.switch_on("n5")
     point(site, "readme.example", "n5")
-    commands = re.search(r"(?m)^    dctl new .*\n(    .*\n)+", Path(SOURCE, "README.md").read_text())[0]
-    check("--domain shop.example" in commands, "pebble can take the place of the authority")
+    commands = re.sub(r" --(packages|accept-terms) \S+", "", commands)
     commands = commands.replace("@n1", "@n5").replace("shop.example", f"readme.example {ACME}")
     says(site.operator(f"""mkdir -p draft/{{debian,build/package,build/release/bin}}; cd draft
                            touch debian/dctl.install; ln ../*.deb build/package

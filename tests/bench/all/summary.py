@@ -8,20 +8,22 @@ from typing import Any
 import bench
 
 README = Path(bench.SOURCE, "README.md")
-# By benchmark: how its line begins, and the rest. {PATTERN} stands for the rows of one case, and
-# {=PATTERN} for our lowest figure among them, without a peer.
+# By benchmark: how each of its lines begins, and the rest. {PATTERN} stands for three cells of the table,
+# from the rows of one case, and {=PATTERN} for our lowest figure among them, without a peer.
 LINES = {
-    "rest": ("- REST", ", in µs of CPU: a small answer {small/.*}, a row of SQLite {row/.*}, "
-             "100 rows {rows/.*}. Synced writes a second: {write/.*}."),
-    "rpc": ("- gRPC", ", in µs of CPU: a call {call/.*}, a chain of three services {chain/32/.*}, "
-            "a fan-out of eight {fan-out/.*}."),
-    "kv": ("- Blueprint's puts", " a second, on three nodes: {put/256/.*}."),
+    "rest": {"| a small REST answer": ", µs of CPU | {small/.*} |",
+             "| 100 rows of SQLite": " by REST, µs of CPU | {rows/.*} |",
+             "| synced REST writes": " a second | {write/.*} |"},
+    "rpc": {"| a gRPC call": ", µs of CPU | {call/.*} |",
+            "| a chain of three": " services, µs of CPU | {chain/32/.*} |",
+            "| a fan-out of eight": ", µs of CPU | {fan-out/.*} |"},
+    "kv": {"| Blueprint's puts": " a second, on three nodes | {put/256/.*} |"},
     # The rows of NATS are left out, because it does not sync.
-    "events": ("- Catalyst's events", " a second, synced to disk: {fsync/single-redis}."),
-    "overload": ("- At five times", " its capacity, a service still completes {=.*-5x} % of that capacity "
-                 "within the callers' deadlines."),
-    "footprint": ("- An idle Blueprint",
-                  " is {=rss} MB resident, and ready {=exec-to-ready} ms after its start."),
+    "events": {"| Catalyst's synced events": " a second | {fsync/single-redis} |"},
+    "overload": {"- At five times": " its capacity, a service still completes {=.*-5x} % of that capacity "
+                                    "within the callers' deadlines."},
+    "footprint": {"- An idle Blueprint":
+                  " is {=rss} MB resident, and ready {=exec-to-ready} ms after its start."},
 }
 
 
@@ -42,15 +44,13 @@ def figure(rows: list[dict[str, Any]], pattern: str) -> str:
     if pattern.startswith("="):
         return bench.number(min(row["ours"] for row in rows))
     best = min(rows, key=lambda row: row["ratio"])
-    return f"{bench.number(best['ours'])} ({best['peer_name']}: {bench.number(best['peer'])})"
+    return f"{bench.number(best['ours'])} | {bench.number(best['peer'])} | {best['peer_name']}"
 
 
 def rewrite(name: str, rows: list[dict[str, Any]]) -> None:
-    if name not in LINES:
-        return
-    start, rest = LINES[name]
-    line = start + re.sub(r"{(.*?)}", lambda found: figure(rows, found[1]), rest)
-    text, count = re.subn(f"^{start}.*", line, README.read_text("utf-8"), flags=re.M)
-    if count != 1:
-        raise bench.Failed(f"{README.name} has {count} lines that begin with '{start}'")
-    replace(README, text)
+    for start, rest in LINES.get(name, {}).items():
+        line = start + re.sub(r"{(.*?)}", lambda found: figure(rows, found[1]), rest)
+        text, count = re.subn(f"^{re.escape(start)}.*", line, README.read_text("utf-8"), flags=re.M)
+        if count != 1:
+            raise bench.Failed(f"{README.name} has {count} lines that begin with '{start}'")
+        replace(README, text)

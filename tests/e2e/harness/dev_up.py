@@ -1,13 +1,17 @@
 #!/usr/bin/python3
-"""The first command of the README: ./dev up with three nodes, one of them killed, ./dev down, and up
+"""The README's commands as printed. Then ./dev up with three nodes, one of them killed, ./dev down, and up
 again with what was stored."""
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
+import textwrap
+from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+import console  # noqa: E402
 from e2e import check, dctl, fixed_ports, main, processes, wait_for  # noqa: E402
 
 ENDPOINT = "127.0.0.1:2231,127.0.0.1:2232,127.0.0.1:2233"
@@ -95,4 +99,19 @@ def a_stranger_types_one_command(running):
     check("nothing was running" in out, "a second time there is nothing to stop")
 
 
-main(a_stranger_types_one_command)
+@fixed_ports("./dev up uses them")
+def the_readme_works_as_printed(running):
+    readme = Path(processes.SOURCE, "README.md").read_text("utf-8")
+    running.add(Down())
+    code, out = dev(*re.search(r"(?m)^    \./dev (up.*?) *#", readme)[1].split())
+    check(code == 0, "./dev up ends well" + ("" if code == 0 else f": {out}"))
+    os.chdir(processes.SOURCE)
+    console.follow("README.md", {"PATH": os.environ["PATH"]}, r"revision \d+")
+    console.check_excerpts("README.md", "examples/echo", "proto/examples")
+    guide = Path(processes.SOURCE, "docs/guide/deploying.md").read_text("utf-8")
+    shipping = re.findall(r"(?m)^    (?:apt|dctl new) .*\n(?:    .*\n)*", readme)
+    check(len(shipping) == 2 and all(f"```sh\n{textwrap.dedent(block)}```" in guide for block in shipping),
+          "the way to HTTPS is that of the guide, which the tests of the packages run")
+
+
+main(the_readme_works_as_printed, a_stranger_types_one_command)
