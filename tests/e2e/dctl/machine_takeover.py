@@ -138,6 +138,9 @@ def a_revoked_machine_closes_its_entry_port(running):
     def is_open():
         return on("n3", "curl -s -o /dev/null http://127.0.0.1:8080/ && echo open || true") == "open\n"
 
+    def readiness():
+        return on("n3", "curl -s -w '%{http_code}' http://127.0.0.1:18101/readyz")
+
     files = "/etc/draft/machine/machine"
     with machines("takeover-port"):
         install("n1", "blueprint", "fuse")
@@ -151,8 +154,8 @@ def a_revoked_machine_closes_its_entry_port(running):
         until("the port is open", is_open)
         shell("dctl machine revoke n3")
         until("it closes", lambda: not is_open())
-        ready = on("n3", "curl -s -w '%{http_code}' http://127.0.0.1:18101/readyz")
-        check("because the certificate is revoked" in ready and ready.endswith("503"), ready)
+        until("the next poll of the checks", lambda: readiness().endswith("503"))
+        until("the reason", lambda: "because the certificate is revoked" in readiness())
         shell(f"dctl machine certificate operator --host {ADDRESSES['n3']} --to /mnt/home/new")
         on("n3", f"""for x in pem key; do
                          cp {files}.$x old.$x; cat /mnt/home/new/operator.$x >{files}.$x
