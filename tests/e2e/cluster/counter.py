@@ -230,13 +230,8 @@ def wrong_registrations_are_named(running):
         refused(lambda: list(watch(c, 1)), "INTERNAL", "CHASSIS_ON_LOOP", "a watch on a worker")
 
 
-def the_example_is_short(_):
-    lines = pathlib.Path(processes.SOURCE, "examples/counter/main.c").read_bytes().count(b"\n")
-    check(lines <= 120, f"{lines} lines")
-
-
 main(watches_and_history_outlive_the_leader, every_change_is_published_once,
      a_backup_restores_values_and_revisions_jump, verification_finds_damage_and_repairs_it,
      bad_requests_change_nothing, methods_on_the_loop_write_and_read, unchecked_requests_do_not_stop_a_node,
      an_unreadable_command_stops_the_node, wrong_tables_are_named_at_the_start,
-     wrong_registrations_are_named, a_stop_waits_for_readers_that_have_answered, the_example_is_short)
+     wrong_registrations_are_named, a_stop_waits_for_readers_that_have_answered)

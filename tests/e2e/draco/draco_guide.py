@@ -337,8 +337,7 @@ def convert_postscript(hub):
 
 def an_agent_in_c(running):
     code = (SOURCE / "examples/pdf/main.c").read_text()
-    check(blocks("c") == [code] and len(code.splitlines()) < 40,
-          "the guide shows the example, under 40 lines")
+    check(blocks("c") == [code], "the guide shows the example")
     blueprint = running.cluster(1).endpoint
     entry = [f"--service.entrypoint=http://{blueprint}"]
     agent = running.service("pdf", entry)

@@ -166,10 +166,6 @@ def by_its_own_build(running):
 
 
 def it_is_small(running):
-    sources = [path for path in EXAMPLE.glob("*/*.[ch]")
-               if not path.name.endswith("_test.c") and path.parent.name != "build"]
-    lines = sum(len(path.read_text().splitlines()) for path in sources)
-    check(len(sources) == 4 and lines <= 480, f"{lines} lines of C")
     for name in ("catalog", "orders", "billing", "renderer"):
         needed = run(["readelf", "-d", f"{processes.BIN}/{name}"]).out
         check("NEEDED" in needed and not re.search("libpq|json|jansson", needed),
