@@ -1,12 +1,11 @@
 """setup.py ROOT.tar FOLDER: dctl setup on empty machines, and docs/guide/deploying.md and ci.md."""
 import re
 import shlex
-from pathlib import Path
 
 from setup_lab import ACME, SERVICES, debs, destroy, eventually, main, offer, point, refused
 from deploy_lab import guide_blocks, says
 from install import check
-from processes import SOURCE, wait_for
+from processes import wait_for
 
 PROCESSES = "systemctl show --value -p MainPID draft-blueprint draft-catalyst draft-fuse"
 
