@@ -107,6 +107,7 @@ if(DRAFT_SANITIZE) # all of these programs are for tests
     add_link_options(${DRAFT_TEST_LINK_OPTIONS})
 endif()
 
+include(Quick)
 add_custom_target(unit_tests) # the programs of all tests with the label "unit"
 
 function(chassis_test)
@@ -124,9 +125,12 @@ function(chassis_test)
         target_compile_options(${target} PRIVATE -O0)
     endif()
     add_test(NAME ${ARG_KIND}/${ARG_NAME} COMMAND ${target} ${ARG_ARGS})
-    chassis_test_properties(${ARG_KIND} ${ARG_NAME} "${ARG_TIMEOUT}")
+    chassis_test_properties(${ARG_KIND} ${ARG_NAME} "${ARG_TIMEOUT}" ${target})
     if(ARG_KIND STREQUAL unit)
         add_dependencies(unit_tests ${target})
+    elseif(ARG_KIND STREQUAL sim AND NOT DRAFT_SANITIZE)
+        add_test(NAME sim/${ARG_NAME}-quick COMMAND ${target} --seeds 2)
+        chassis_test_properties(sim ${ARG_NAME}-quick "${ARG_TIMEOUT}" ${target})
     endif()
 endfunction()
 
@@ -136,6 +140,7 @@ set(DRAFT_BACKGROUND_UNIT_TESTS blueprint-kv-random catalyst-broker-model cataly
     fuse-xds-server-random journal-crash sim-failover)
 
 # Label, time limit (a hang is a failure; not a performance check) and environment.
+# A fourth argument names the target of the test's program.
 function(chassis_test_properties kind name timeout)
     if(NOT timeout)
         set(timeout 300)
@@ -152,6 +157,7 @@ function(chassis_test_properties kind name timeout)
     if(kind MATCHES "^(sim|lint)$" OR (kind STREQUAL unit AND name IN_LIST DRAFT_BACKGROUND_UNIT_TESTS))
         set_property(TEST ${kind}/${name} APPEND PROPERTY LABELS background)
     endif()
+    draft_label_if_quick(${kind} ${name} "${ARGN}")
     # The highest cost starts first (see register.py).
     if(kind STREQUAL sim OR "${kind}/${name}" MATCHES "^(lint/format|e2e/.*_(page|screens|source|clients))$")
         set_tests_properties(${kind}/${name} PROPERTIES COST 200)
@@ -202,6 +208,6 @@ function(chassis_fuzz)
     endforeach()
     if(NOT DRAFT_FUZZ)
         add_test(NAME fuzz/${ARG_NAME} COMMAND ${target} ${ARG_CORPUS} ${ARG_MUTATIONS})
-        chassis_test_properties(fuzz ${ARG_NAME} 300)
+        chassis_test_properties(fuzz ${ARG_NAME} 300 ${target})
     endif()
 endfunction()

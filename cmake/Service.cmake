@@ -85,7 +85,7 @@ function(chassis_service_tests name)
             set(seeds --seeds 3) # the release build runs all
         endif()
         add_test(NAME unit/${test} COMMAND ${test} ${seeds})
-        chassis_test_properties(unit ${test} "")
+        chassis_test_properties(unit ${test} "" ${test})
         add_dependencies(unit_tests ${test})
     endif()
 endfunction()

@@ -1,9 +1,9 @@
 # shellcheck shell=bash disable=SC2154,SC2034,SC2016
 # Installing what is missing: the packages of cmake/packages.txt, and libraft.
 
-# The lines of the groups given. Of several for one package, the last.
+# The lines of the groups given. Of several for one package, the last. [test] includes [quick].
 packages_of() {
-    awk -v want=" $* " '/^#/ || NF == 0 { next }
+    awk -v want=" ${*/#test/quick test} " '/^#/ || NF == 0 { next }
         /^\[/ { gsub(/[][]/, ""); on = index(want, " " $1 " "); next }
         on { lines[$1] = $0 }
         END { for (package in lines) print lines[package] }' "$root/cmake/packages.txt" | sort

@@ -14,7 +14,7 @@ conda_install() {
     [ "$(cat "$folder/installed" 2>/dev/null)" != "${wanted[*]}" ] || return 0
     [ "$no_install" = 0 ] || die "${wanted[*]} are not in build/deps/$1; run this without --no-install"
     command -v micromamba >/dev/null || die "the tests against ${wanted[*]} need micromamba, which" \
-        "installs them from conda-forge, and it is not on the PATH. Install it, or run plain ./dev test"
+        "installs them from conda-forge, and it is not on the PATH. Install it, or run ./dev test --full"
     say "installing from conda-forge: ${wanted[*]}"
     mkdir -p "$deps_dir"
     rm -rf "$folder"

@@ -6,6 +6,8 @@
 test_reports=()  # JUnit files
 scripts_passed=0 # tests that ctest does not list
 scripts_failed=0
+tests_left=0     # by a quick run
+release_tests=() # options of ctest that choose among the tests of the release build
 sanitized=sanitized # the label of the end-to-end tests that run under ASan
 unsanitized='.*planted' # the simulations that do not
 
@@ -33,13 +35,14 @@ run_script() {
 # test_report [PATTERN]
 test_report() {
     /usr/bin/python3 tests/lib/report.py --passed "$scripts_passed" --failed "$scripts_failed" \
-        "--pattern=${1:-}" "${test_reports[@]}"
+        --left "$tests_left" "--pattern=${1:-}" "${test_reports[@]}"
 }
 
 # test_in PRESET [PATTERN]: build the preset and run the tests that are meant for it.
 test_in() {
     local options=()
     case $1 in
+    release) options=("${release_tests[@]}") ;;
     asan) options=(-L "^(unit|fuzz|integration|sim|$sanitized)\$" -E "^sim/($unsanitized)\$") ;;
     tsan) options=(-L '^(unit|integration)$') ;;
     esac
@@ -48,6 +51,27 @@ test_in() {
     build "$1"
     say "$1: testing${options[*]:+ what ctest selects by ${options[*]}}"
     run_tests "$1" "${options[@]}"
+}
+
+# Runs the tests with the label "quick", and installs and builds only what they need.
+quick_test() {
+    deps_install build quick
+    say "release: building"
+    build release quick_tests
+    say "release: the quick tests"
+    run_tests release -L '^quick$'
+    tests_left=$(ctest --test-dir build/release -N -LE '^quick$' 2>/dev/null | sed -n 's/^Total Tests: //p')
+    test_report
+}
+
+# Installs npm's packages before the tests, whose time limits would otherwise include the wait for them.
+# If this fails, so do the tests that need the packages.
+npm_install() {
+    local folder
+    [ "$no_install" = 0 ] || return 0
+    for folder in '' azurite/; do
+        DRAFT_SOURCE=$root tests/e2e/clients/run.sh "$folder--version" >/dev/null || true
+    done
 }
 
 # one_port_test [PATTERN]: the end-to-end tests, with service.network.one_port in every service.
@@ -98,8 +122,8 @@ test_in_each() {
     test_in "$1" "$pattern"
 }
 
-# The README's two commands in a clean Debian 13, on the files that git knows, as they are now. The system
-# stays in build/debian13, so a second run installs and builds only what has changed.
+# The README's two commands and --full in a clean Debian 13, on the files that git knows, as they are now.
+# The system stays in build/debian13, so a second run installs and builds only what has changed.
 debian13_test() {
     local folder=$root/build/debian13
     [ "$(id -u)" = 0 ] || die "the test in a clean Debian 13 needs root: run it with sudo"
@@ -113,28 +137,31 @@ debian13_test() {
     git -C "$folder/draft" fetch --quiet "$root" "$(git stash create | grep . || echo HEAD)"
     git -C "$folder/draft" checkout --quiet --force FETCH_HEAD
     run_script tests/systems/enter.sh "$folder" sh -c \
-        './dev up --detach && ./dev down && ./dev test ${1:+"$1"}' sh "$1"
+        './dev up --detach && ./dev down && ./dev test ${1:+"$1"} && { [ -n "$1" ] || ./dev test --full; }' \
+        sh "$1"
 }
 
 cmd_test() {
     local presets=(release) special='' pattern='' foreign=0 kind=''
     export DRAFT_ALL=0     # 1: the long form of the tests that have one
     export DRAFT_REBUILD=0 # 1: also the tests that build all of Draft once more
-    if [ "$*" = --packages ]; then
-        test_packages
-        return
-    fi
+    unset DRAFT_FOREIGN
+    case $* in
+    '') quick_test; return ;;
+    --packages) test_packages; return ;;
+    esac
     while [ $# -gt 0 ]; do
-        if [[ $1 =~ ^--(asan|tsan|ci|all|board|debian13|arch|one-port|containers|coverage)$ ]]; then
+        if [[ $1 =~ ^--(full|asan|tsan|ci|all|board|debian13|arch|one-port|containers|coverage)$ ]]; then
             [ "${kind:-$1}" = "$1" ] || usage_error "test: $kind and $1 do not go together"
             kind=$1
         fi
         case $1 in
         --asan | --tsan) presets=("${1#--}") ;;
         -h | --help) help && return ;;
+        --full) ;;
         --foreign) foreign=1 ;;
         --ci) presets=(release asan) foreign=1 DRAFT_REBUILD=1 sanitized=sanitized-in-ci
-              unsanitized+='|draco-outage' ;;
+              unsanitized+='|draco-outage' release_tests=(-LE '^quick$') ;; # .ci/run has run those
         --all) presets=(release asan tsan) foreign=1 DRAFT_REBUILD=1 DRAFT_ALL=1 ;;
         --board | --debian13 | --containers | --coverage) special=${1#--} ;;
         --one-port) special=one_port ;;
@@ -151,13 +178,13 @@ cmd_test() {
     done
     [ "$DRAFT_ALL" = 0 ] || [ -n "$pattern" ] || [ "$(id -u)" = 0 ] ||
         die "test --all needs root for its clean Debian 13: run it with sudo, or give a pattern"
-    unset DRAFT_FOREIGN
     [ "$foreign" = 0 ] || foreign_install
     deps_install build test
     [ "$DRAFT_ALL" = 0 ] || deps_install long
     if [ -n "$special" ]; then
         "${special}_test" "$pattern"
     else
+        [ -n "$pattern" ] || [ "${presets[0]}" != release ] || npm_install
         test_in_each "$pattern" "${presets[@]}"
         [ "$DRAFT_ALL" = 0 ] || DRAFT_ALL=0 one_port_test "$pattern"
         if [ "$DRAFT_ALL" = 1 ] && [ -z "$pattern" ]; then

@@ -34,6 +34,12 @@ SANITIZED_IN_CI = re.compile(r"access|backup|blueprint_dns|history|members|catal
                              r"|draco_(jobs|adapters)"
                              r"|drasi_(rest|postgres|sql|dctl|limits)|console_calls|status|dctl(_events)?"
                              r"|contract|rest|rules|tokens|cache|sql_statements|tracing|typed_records")
+# The files that plain `./dev test` runs, less their cases that are long or have one of SLOW_MARKS.
+# They need only the packages and programs that cmake/Quick.cmake names.
+QUICK = re.compile(r"access")
+# Single cases of other files, as file/case, with any mark.
+QUICK_CASES = re.compile(r"dev_up/the_readme_.*")
+SLOW_MARKS = {"alone", "heavy", "background"}
 # Long cases, as file/case without PREFIX. They start early, so that none runs alone at the end.
 LONG = re.compile(r"(production|year|machine_commands|dev_up|draco_kill|catalyst_disk_full)/.*"
                   r"|registry/the_living_stay_.*|routes/routes_outlive_.*|small/events_that_fill_.*"
@@ -72,6 +78,14 @@ def cases_of(tree: ast.Module) -> Iterator[Case]:
         yield Case(None, set().union(*marks.values()))
 
 
+def is_quick(file: Path, case: Case) -> bool:
+    name = f"{file.stem}/{case.name}"
+    if QUICK_CASES.fullmatch(name):
+        return True
+    slow = case.long or case.marks & SLOW_MARKS or LONG.fullmatch(name)
+    return bool(QUICK.fullmatch(file.stem)) and not slow
+
+
 def commands(prefix: str, file: Path, case: Case, environment: str) -> str:
     name = f"{prefix}{file.stem}" + (f"/{case.name}" if case.name else "")
     argv = [sys.executable, str(file), *([case.name] if case.name else [])]
@@ -84,6 +98,8 @@ def commands(prefix: str, file: Path, case: Case, environment: str) -> str:
     labels = "e2e;background" if "background" in case.marks else "e2e"
     if SANITIZED.fullmatch(file.stem) and "release_only" not in case.marks:
         labels += ";sanitized" + (";sanitized-in-ci" if SANITIZED_IN_CI.fullmatch(file.stem) else "")
+    if is_quick(file, case):
+        labels += ";quick"
     properties = {"LABELS": labels, "ENVIRONMENT": environment,
                   "TIMEOUT": TIMEOUT_S, "SKIP_RETURN_CODE": 77, "RUN_SERIAL": "alone" in case.marks,
                   "PROCESSORS": 2 if "heavy" in case.marks else 1,

@@ -2,7 +2,9 @@
 """The end of a run of tests, from the scheduler's JUnit files: the slowest tests, what was skipped and why,
 what failed, and the closing line.
 
-report.py [--passed N] [--failed N] [--pattern P] FILE…    N: tests that ran without it
+report.py [--passed N] [--failed N] [--left N] [--pattern P] FILE…
+
+--passed and --failed count tests that ran without the scheduler, and --left those that a quick run left out.
 
 A run without tests has failed. With a pattern, it is enough that the tests of one build match.
 """
@@ -79,6 +81,7 @@ def main() -> int:
     parser = argparse.ArgumentParser()
     parser.add_argument("--passed", type=int, default=0)
     parser.add_argument("--failed", type=int, default=0)
+    parser.add_argument("--left", type=int, default=0)
     parser.add_argument("--pattern", default="")
     parser.add_argument("files", nargs="*", type=Path)
     options = parser.parse_args()
@@ -97,6 +100,8 @@ def main() -> int:
                             break_long_words=False, break_on_hyphens=False))
     for name in results.failed:
         print(f"failed: {name}")
+    if options.left:
+        print(f"{options.left} more tests are left to ./dev test --full")
     skipped = sum(len(names) for names in results.skipped.values())
     print(f"{results.passed} passed, {len(results.failed)} failed, {skipped} skipped")
     return 1 if results.failed else 0

@@ -120,8 +120,26 @@ def another_system_is_told_what_to_install(running):
           "when all is there, it builds")
     check(all(line.startswith("cmake") for line in system.asked().splitlines()), "apt is never asked")
     system.program("pkg-config", '[ "$2" != rdkafka ]')
-    check(system.dev("build").code == 0 and "librdkafka-dev (" in system.dev("test").err,
+    check(system.dev("build").code == 0 and "librdkafka-dev (" in system.dev("test", "--full").err,
           "only the tests need the library of a plugin")
+
+
+def the_quick_run_installs_and_builds_less(running):
+    system = System(running, "bookworm")
+    system.install_raft()
+    system.program("ctest", "echo Total Tests: 7")
+    (system.root / "tests/lib").mkdir(parents=True)
+    shutil.copy(f"{processes.SOURCE}/tests/lib/report.py", system.root / "tests/lib")
+    system.program("../tests/lib/scheduler.py",
+                   """echo "$*" >>"$SYSTEM/asked"; echo '<testsuite><testcase/></testsuite>' >"$2" """)
+    done = system.dev("test")
+    check(done.out.endswith("7 more tests are left to ./dev test --full\n1 passed, 0 failed, 0 skipped\n"),
+          f"it counts what it leaves out: {done.out}{done.err}")
+    asked = system.asked()
+    check("python3-grpcio" in asked and "samba" not in asked and "nanopb" not in asked, "few packages")
+    check("--target quick_tests" in asked and "-L ^quick$" in asked, "the quick tests and their programs")
+    system.dev("test", "--full")
+    check(all(name in system.asked()[len(asked):] for name in ("python3-grpcio", "samba")), "--full has all")
 
 
 def foreign_tests_say_that_they_need_micromamba(running):
@@ -210,4 +228,5 @@ main(debian_13_takes_an_installed_libraft, ubuntu_builds_libraft_from_its_source
      llhttp_is_unpacked_where_apt_cannot_install_it, another_system_is_told_what_to_install,
      a_download_that_hangs_or_breaks_leaves_nothing_behind, wrong_arguments_are_named,
      up_and_down_leave_others_alone, foreign_tests_say_that_they_need_micromamba,
+     the_quick_run_installs_and_builds_less,
      half_an_installation_is_named, micromamba_and_npm_that_hang_are_named, cmake_takes_grpc_from_1_51_on)

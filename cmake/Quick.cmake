@@ -1,0 +1,33 @@
+# What plain `./dev test` runs: the tests with the label "quick". The target quick_tests builds their programs.
+# They need only the packages of [build] and [quick] in packages.txt.
+#
+# A test of these kinds is quick unless it is listed below. Each simulation has a quick form with two seeds.
+# QUICK in tests/lib/register.py names the end-to-end files.
+set(DRAFT_QUICK_KINDS lint unit integration fuzz compat)
+set(DRAFT_NOT_QUICK
+    # They need further packages or sources.
+    "(unit|fuzz)/device.*" integration/catalyst-engines unit/dctl_completion
+    "compat/(page_tokens|machine_archive|trust|sites)"
+    # They compute for long, or build a project.
+    "compat/(programs|shop)")
+
+add_custom_target(quick_tests)
+if(DRAFT_TESTS) # the programs that scripts start
+    add_dependencies(quick_tests installed echo crud audit counter probe_service serving_service)
+endif()
+
+# Gives the test its label if it is quick. `program` is its target, or empty for a script.
+function(draft_label_if_quick kind name program)
+    if(NOT kind IN_LIST DRAFT_QUICK_KINDS AND NOT name MATCHES "-quick$")
+        return()
+    endif()
+    foreach(pattern IN LISTS DRAFT_NOT_QUICK)
+        if("${kind}/${name}" MATCHES "^${pattern}$")
+            return()
+        endif()
+    endforeach()
+    set_property(TEST ${kind}/${name} APPEND PROPERTY LABELS quick)
+    if(program)
+        add_dependencies(quick_tests ${program})
+    endif()
+endfunction()
