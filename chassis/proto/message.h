@@ -19,7 +19,7 @@
 struct chassis_type_registry;
 struct chassis_decode_limits {
     unsigned depth_max;  /* 0 = 64 */
-    uint32_t fields_max; /* of one message and all it holds; 0 = 100,000 */
+    uint32_t fields_max; /* of one message and all it holds; 0 = as many as fit budget.h */
     /* Strings inside an Any of these types are validated too. NULL = do not look inside. */
     const struct chassis_type_registry *types;
 };

@@ -77,7 +77,7 @@ struct chassis_server_options {
     size_t partial_bytes_max;      /* held of requests that no handler has yet; 0 = a third of the
                                       memory that this process may use */
     size_t queue_bytes_max;        /* send queue of one call; 0 = 1 MiB */
-    size_t arena_bytes_max;        /* memory of one call; 0 = 64 MiB */
+    size_t arena_bytes_max;        /* memory of one call; 0 = see proto/budget.h */
     uint32_t keepalive_ms;         /* 0 = 30,000 */
     uint32_t keepalive_timeout_ms; /* 0 = 5,000 */
     uint32_t send_timeout_ms;      /* see slow_clients.h; 0 = 15 minutes */

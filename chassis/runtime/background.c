@@ -19,17 +19,6 @@ struct work {
     void *data;
 };
 
-void background_init(struct runtime_background *b)
-{
-    chassis_list_init(&b->works);
-    pthread_cond_init(&b->ended, NULL);
-}
-
-void background_fini(struct runtime_background *b)
-{
-    pthread_cond_destroy(&b->ended);
-}
-
 static void run_work(struct chassis_task *task)
 {
     struct work *w = chassis_container_of(task, struct work, task);

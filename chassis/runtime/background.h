@@ -36,8 +36,17 @@ struct runtime_schedules_ops {
     bool (*run_now)(struct chassis *c, const char *name, struct chassis_call *call);
 };
 
-void background_init(struct runtime_background *b);
-void background_fini(struct runtime_background *b);
+static inline void background_init(struct runtime_background *b)
+{
+    chassis_list_init(&b->works);
+    pthread_cond_init(&b->ended, NULL);
+}
+
+static inline void background_fini(struct runtime_background *b)
+{
+    pthread_cond_destroy(&b->ended);
+}
+
 /* Any thread. Runs `run` on a worker with `context` as its call, and ends that with the result. */
 void background_start(struct chassis *c, struct chassis_call *context, int (*run)(void *data),
                       void *data);

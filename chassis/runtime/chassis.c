@@ -1,6 +1,7 @@
 /* What a service is made of: the chassis_with_* functions and the accessors. */
 #include <malloc.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "rpc/blocking.h"
 #include "rpc/client/cluster.h"
@@ -167,15 +168,6 @@ void chassis_runtime_with_closer(struct chassis *c,
 {
     ROOM(c->n_closers, RUNTIME_CLOSERS_MAX);
     c->closers[c->n_closers++] = (struct runtime_closer){close, data};
-}
-
-void chassis_runtime_with_platform_service(struct chassis *c, const char *port)
-{
-    c->platform = true;
-    runtime_add_validators(c);
-    chassis_runtime_with_default(c, "service.network.bind_port", port);
-    /* All services depend on these, and their callers bring bursts: only a long jam is overload. */
-    chassis_runtime_with_default(c, "service.limits.wait", "1s");
 }
 
 void chassis_runtime_with_own_section(struct chassis *c, const char *section)
@@ -502,4 +494,11 @@ const char *chassis_rpc_address(struct chassis *c)
 const char *chassis_http_address(struct chassis *c)
 {
     return c->http_address;
+}
+
+bool runtime_logs_for_people(const struct chassis *c)
+{
+    const struct chassis_settings *s = &c->settings;
+    return s->log_format == SETTINGS_LOG_CONSOLE ||
+           (s->log_format == SETTINGS_LOG_AUTO && isatty(STDERR_FILENO));
 }

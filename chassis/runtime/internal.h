@@ -344,10 +344,22 @@ static inline bool runtime_only_migrates(const struct chassis *c)
     return c->databases != NULL && c->databases->migrate_only;
 }
 
+/* chassis.c */
+bool runtime_logs_for_people(const struct chassis *c); /* and not as JSON */
+
 /* run.c */
+void runtime_free(struct chassis *c);
+
+/* stop.c */
+enum {
+    STOP_LAST_MS = 1000, /* of the grace time: kept for closing the connections in order */
+    STOP_OVERDUE_MS =
+        5000, /* after the grace time: for handlers to end calls that were cancelled */
+};
 /* Whether a start that failed so would fail again. Exit code 2 tells the supervisor. */
 bool runtime_restart_is_futile(int status);
-void runtime_free(struct chassis *c);
+/* Cancels the calls that are left after `grace_ms`, and closes the connections of HTTP/2. */
+void runtime_end_calls(struct chassis *c, uint64_t grace_ms);
 void runtime_end_calls_of_boot(struct chassis *c); /* of one that is given up */
 
 /* boot.c */
@@ -356,7 +368,6 @@ int runtime_boot(struct chassis *c, struct chassis_error *err);
 void runtime_unboot(struct chassis *c); /* undoes the started stages in reverse order */
 
 /* validate.c */
-void runtime_add_validators(struct chassis *c); /* for the keys of the chassis */
 void runtime_validate_all(struct chassis *c, struct chassis_buf *problems); /* a line for each */
 /* After loading. `problems` has those of the optional sections. If the service tolerates them, it is
  * emptied, and the sections that fail chassis_settings_check are switched off too. */
@@ -374,11 +385,12 @@ int cluster_validate(struct chassis *c, void *data, struct chassis_error *err);
 /* plugins.c */
 void runtime_plugin_path(const char *file, char out[PATH_MAX]);
 
-/* stages.c */
-bool runtime_logs_for_people(const struct chassis *c); /* and not as JSON */
-int stage_log(struct chassis *c, struct chassis_error *err);
+/* secrets.c */
 int stage_secrets(struct chassis *c, struct chassis_error *err);
 void unstage_secrets(struct chassis *c);
+
+/* stages.c */
+int stage_log(struct chassis *c, struct chassis_error *err);
 int stage_tls(struct chassis *c, struct chassis_error *err);
 void unstage_tls(struct chassis *c);
 int stage_loop(struct chassis *c, struct chassis_error *err);

@@ -16,15 +16,11 @@
 #include "runtime/internal.h"
 
 enum {
-    LEAVE_MS = 2500,      /* for Finalize; allows for an election */
-    LINGER_MS = 250,      /* for callers to hear from the registry that we left */
-    WORK_GRACE_MS = 5000, /* for streams and jobs, which may never end by themselves */
-    LAST_MS = 1000,       /* of the grace time: kept for closing the connections in order */
-    EXPIRE_MS = 1000,     /* after the grace time: for a majority to answer what was cancelled */
-    OVERDUE_MS = 5000,    /* after the grace time: for handlers to end calls that were cancelled */
-    BOOT_MS = 10000,      /* after a signal: for the stage of the boot that is under way */
-    CLOSE_MS = 60000,     /* for the last syncs, unless a check has found the process stuck */
-    LOOK_MS = 100,        /* between two looks at the disk while closing */
+    LEAVE_MS = 2500,  /* for Finalize; allows for an election */
+    LINGER_MS = 250,  /* for callers to hear from the registry that we left */
+    BOOT_MS = 10000,  /* after a signal: for the stage of the boot that is under way */
+    CLOSE_MS = 60000, /* for the last syncs, unless a check has found the process stuck */
+    LOOK_MS = 100,    /* between two looks at the disk while closing */
 };
 
 static void move_to(struct chassis *c, enum life_state to)
@@ -33,26 +29,6 @@ static void move_to(struct chassis *c, enum life_state to)
     life_move(&c->life, to);
     pthread_mutex_unlock(&c->mutex);
     chassis_log_debug(c->log, "life", chassis_f_str("state", life_name(to)));
-}
-
-void chassis_stop(struct chassis *c)
-{
-    pthread_mutex_lock(&c->mutex);
-    c->stop_asked = true;
-    pthread_cond_signal(&c->changed);
-    pthread_mutex_unlock(&c->mutex);
-}
-
-void chassis_runtime_fail(struct chassis *c, const char *text)
-{
-    pthread_mutex_lock(&c->mutex);
-    bool first = !c->failed;
-    c->failed = true;
-    pthread_mutex_unlock(&c->mutex);
-    if (first) {
-        chassis_log_fatal(c->log, "this process ends", chassis_f_str("why", text));
-    }
-    chassis_stop(c);
 }
 
 /* The loop handles signals. Block them before any thread starts, so that all inherit the mask. */
@@ -84,71 +60,6 @@ static void wait_for_stop(struct chassis *c)
     pthread_mutex_unlock(&c->mutex);
 }
 
-/* A handler that ignores cancellation could otherwise keep the process alive for ever. */
-static void on_overdue(struct chassis_timer *timer)
-{
-    struct chassis *c = chassis_container_of(timer, struct chassis, overdue);
-    chassis_log_fatal(c->log, "calls do not end although they were cancelled: ending without them",
-                      chassis_f_u64("calls", chassis_server_calls_in_flight(c->server)));
-    chassis_log_file_flush();
-    _exit(1);
-}
-
-/* A call waits for a majority until its deadline, also when it is cancelled. */
-static void on_expired(struct chassis_timer *timer)
-{
-    struct chassis *c = chassis_container_of(timer, struct chassis, overdue);
-    timer->run = on_overdue;
-    chassis_post_after(chassis_loop(c), timer, (OVERDUE_MS - EXPIRE_MS) * CHASSIS_NS_PER_MS);
-    if (c->cluster != NULL) {
-        c->cluster_ops->expire_all(c);
-    }
-}
-
-struct grace {
-    struct chassis *c;
-    uint64_t ms;
-};
-
-static void watch_overdue(void *data)
-{
-    const struct grace *grace = data;
-    struct chassis *c = grace->c;
-    c->overdue.run = on_expired;
-    chassis_post_after(chassis_loop(c), &c->overdue, (grace->ms + EXPIRE_MS) * CHASSIS_NS_PER_MS);
-}
-
-static void unwatch_overdue(void *data)
-{
-    struct chassis *c = data;
-    chassis_cancel(chassis_loop(c), &c->overdue);
-}
-
-uint64_t chassis_runtime_work_grace_ms(const struct chassis *c)
-{
-    static const char key[] = "service.drain_grace";
-    bool is_set = runtime_origin(c->config, key, sizeof key - 1) != NULL;
-    return is_set ? c->settings.drain_grace_ms : WORK_GRACE_MS;
-}
-
-/* Cancels the calls that are left after `grace_ms`, and closes the connections of HTTP/2. */
-static void end_calls(struct chassis *c, uint64_t grace_ms)
-{
-    chassis_os_call(chassis_loop(c), watch_overdue, &(struct grace){c, grace_ms});
-    chassis_http_quiesce(c->http, grace_ms);
-    chassis_server_drain(c->server, grace_ms);
-    chassis_os_call(chassis_loop(c), unwatch_overdue, c);
-}
-
-void runtime_end_calls_of_boot(struct chassis *c)
-{
-    chassis_server_refuse(c->server);
-    if (c->cluster != NULL) {
-        c->cluster_ops->leave(c); /* ends the reads that wait for its node to start */
-    }
-    end_calls(c, MIN(c->settings.drain_grace_ms, LAST_MS));
-}
-
 static uint64_t ms_until(uint64_t at_ns)
 {
     uint64_t now_ns = chassis_os_monotonic_ns();
@@ -159,7 +70,7 @@ static uint64_t ms_until(uint64_t at_ns)
 static void finish_calls(struct chassis *c)
 {
     uint64_t began_ns = chassis_os_monotonic_ns(), grace_ms = c->settings.drain_grace_ms;
-    uint64_t last_ms = MIN(grace_ms, LAST_MS);
+    uint64_t last_ms = MIN(grace_ms, STOP_LAST_MS);
     uint64_t unary_ns = began_ns + (grace_ms - last_ms) * CHASSIS_NS_PER_MS;
     uint64_t streams_ns =
         began_ns + (chassis_runtime_work_grace_ms(c) - last_ms) * CHASSIS_NS_PER_MS;
@@ -173,7 +84,7 @@ static void finish_calls(struct chassis *c)
         poll(NULL, 0, (int)ms_until(began_ns + LINGER_MS * CHASSIS_NS_PER_MS));
     }
     chassis_server_await_calls(c->server, streams_ns, unary_ns);
-    end_calls(c, ms_until(streams_ns) + last_ms);
+    runtime_end_calls(c, ms_until(streams_ns) + last_ms);
 }
 
 void chassis_runtime_with_drain(struct chassis *c, void (*finish)(struct chassis *c))
@@ -233,7 +144,8 @@ static void look_at_closing(struct chassis_timer *timer)
     uint64_t now = chassis_os_monotonic_ns();
     struct chassis_disk_activity disk = chassis_disk_activity();
     uint64_t stalled_ns = chassis_stall_look(&k->disk, now, disk.waiting != 0, disk.ended);
-    if (now >= k->until_ns || stalled_ns / CHASSIS_NS_PER_MS >= c->settings.stall_ms + OVERDUE_MS) {
+    if (now >= k->until_ns ||
+        stalled_ns / CHASSIS_NS_PER_MS >= c->settings.stall_ms + STOP_OVERDUE_MS) {
         chassis_log_fatal(c->log,
                           disk.waiting != 0
                               ? "closing does not end, as when the disk hangs: ending without it"
@@ -249,7 +161,7 @@ static void watch_closing(void *data)
     struct closing *k = data;
     struct chassis *c = k->c;
     pthread_mutex_lock(&c->mutex);
-    uint64_t ms = c->stuck ? OVERDUE_MS
+    uint64_t ms = c->stuck ? STOP_OVERDUE_MS
                            : MAX(CLOSE_MS, 2 * c->settings.drain_grace_ms) + c->settings.stall_ms;
     pthread_mutex_unlock(&c->mutex);
     k->until_ns = chassis_os_monotonic_ns() + ms * CHASSIS_NS_PER_MS;
@@ -308,11 +220,6 @@ void runtime_free(struct chassis *c)
     free(c);
 }
 
-bool runtime_restart_is_futile(int status)
-{
-    return status == CHASSIS_CONFIG || status == CHASSIS_CORRUPT || status == CHASSIS_BAD_VERSION;
-}
-
 static int serve(struct chassis *c)
 {
     struct chassis_error err = {0};
@@ -342,7 +249,7 @@ static int serve(struct chassis *c)
     wait_for_stop(c);
     move_to(c, LIFE_DRAINING);
     limit = (struct hung_limit){
-        .c = c, .phase = HUNG_DRAIN, .ms = chassis_runtime_work_grace_ms(c) + OVERDUE_MS};
+        .c = c, .phase = HUNG_DRAIN, .ms = chassis_runtime_work_grace_ms(c) + STOP_OVERDUE_MS};
     hung_limit_begin(&limit);
     drain(c);
     hung_limit_end(&limit);

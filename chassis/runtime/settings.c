@@ -10,8 +10,30 @@
 #include "base/host_port.h"
 #include "base/view.h"
 #include "consensus/identity.h"
+#include "otlp/variables.h"
 
 CONFIG_TABLE(chassis_settings_table, chassis_settings, SETTINGS_KEYS);
+
+static void check_tracing(const struct chassis_settings *s, struct chassis_buf *problems)
+{
+    const char *url = s->tracing_url != NULL ? s->tracing_url : "";
+    if (url[0] != '\0' && strncasecmp(url, "http://", 7) != 0 &&
+        strncasecmp(url, "https://", 8) != 0) {
+        chassis_buf_append_str(problems,
+                               "service.tracing.url: must begin with http:// or https://\n");
+    }
+    if (url[0] != '\0' && s->tracing_bytes == 0) {
+        chassis_buf_append_str(problems,
+                               "service.tracing.memory: must not be 0 with service.tracing.url\n");
+    }
+    for (size_t i = 0; i < s->tracing_headers.n; i++) {
+        if (!otlp_header_is_valid(s->tracing_headers.items[i])) {
+            chassis_buf_printf(
+                problems, "service.tracing.headers: item %zu must be name=value, on one line\n",
+                i + 1);
+        }
+    }
+}
 
 bool settings_members_changed(const struct chassis_settings *s)
 {
@@ -77,7 +99,7 @@ int chassis_settings_check(const struct chassis_settings *s, struct chassis_buf 
     check_members(s, problems);
     check_log_modules(s, problems);
     settings_check_urls(s, problems);
-    settings_check_tracing(s, problems);
+    check_tracing(s, problems);
     if ((s->tls_certificate == NULL) != (s->tls_key == NULL)) {
         chassis_buf_append_str(
             problems, "service.network.tls.certificate: certificate and key belong together\n");

@@ -139,9 +139,6 @@ bool settings_peer_listener(const struct chassis_settings *s);
 /* The node has a member table, so raft.members does not count any more. Looks at the disk. */
 bool settings_members_changed(const struct chassis_settings *s);
 
-/* tracing.c */
-void settings_check_tracing(const struct chassis_settings *s, struct chassis_buf *problems);
-
 /* urls.c: the keys that name other services. */
 void settings_check_urls(const struct chassis_settings *s, struct chassis_buf *problems);
 /* The key that names the first endpoint of a client's target. NULL = none does. */

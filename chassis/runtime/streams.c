@@ -253,7 +253,7 @@ void chassis_runtime_with_streams(struct chassis *c,
     chassis_with_runner(c, &(struct chassis_runner){.start = start_lone, .data = k});
     chassis_runtime_with_closer(c, close_streams, k);
     chassis_with_check(c, "records", check_records, k);
-    runtime_backups_init(&k->backups, c, &k->wanted);
+    runtime_backups_init(&k->backups, c, &k->wanted, &k->streams);
 }
 
 const struct chassis_runtime_streams *runtime_streams_wanted(struct chassis *c)

@@ -48,8 +48,7 @@ static void on_lost(void *data, struct chassis_journal_range range)
     }
     chassis_buf_printf(out, "events %llu to %llu of ", (unsigned long long)range.from,
                        (unsigned long long)range.to);
-    s->all->wanted->options.name(chassis_streams_journal(chassis_runtime_streams(s->all->c)),
-                                 range.stream, out);
+    s->all->wanted->options.name(chassis_streams_journal(*s->all->streams), range.stream, out);
     chassis_buf_printf(out, ", which are lost on every node\n");
 }
 
@@ -76,7 +75,7 @@ static void begin(struct sending *s, uint64_t index)
         return;
     }
     s->backup = chassis_streams_backup_begin(&(struct chassis_streams_backup_options){
-        .journal = chassis_streams_journal(chassis_runtime_streams(c)),
+        .journal = chassis_streams_journal(*s->all->streams),
         .worker = chassis_workers(c),
         .service = c->name,
         .time_ns = chassis_wall_ns(chassis_clock_posix()),
@@ -133,9 +132,10 @@ static void close_backups(void *data, void (*closed)(void *closed_data), void *c
 }
 
 void runtime_backups_init(struct runtime_backups *all, struct chassis *c,
-                          const struct chassis_runtime_streams *wanted)
+                          const struct chassis_runtime_streams *wanted,
+                          struct chassis_streams *const *streams)
 {
-    *all = (struct runtime_backups){.c = c, .wanted = wanted};
+    *all = (struct runtime_backups){.c = c, .wanted = wanted, .streams = streams};
     chassis_list_init(&all->sending);
     chassis_runtime_with_backup(c, rpc_backup, all);
     chassis_runtime_with_closer(c, close_backups, all);

@@ -10,12 +10,14 @@
 struct runtime_backups {
     struct chassis *c;
     const struct chassis_runtime_streams *wanted;
+    struct chassis_streams *const *streams; /* set once they are open */
     struct chassis_list sending;
     bool closed;
 };
 /* Serves ClusterService.Backup. Call it after the closer of the journal was added. */
 void runtime_backups_init(struct runtime_backups *backups, struct chassis *c,
-                          const struct chassis_runtime_streams *wanted);
+                          const struct chassis_runtime_streams *wanted,
+                          struct chassis_streams *const *streams);
 
 /* What the service's `configure` has said. */
 const struct chassis_runtime_streams *runtime_streams_wanted(struct chassis *c);

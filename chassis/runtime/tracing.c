@@ -128,27 +128,6 @@ static int start_export(struct chassis *c, struct chassis_error *err)
     return 0;
 }
 
-void settings_check_tracing(const struct chassis_settings *s, struct chassis_buf *problems)
-{
-    const char *url = s->tracing_url != NULL ? s->tracing_url : "";
-    if (url[0] != '\0' && strncasecmp(url, "http://", 7) != 0 &&
-        strncasecmp(url, "https://", 8) != 0) {
-        chassis_buf_append_str(problems,
-                               "service.tracing.url: must begin with http:// or https://\n");
-    }
-    if (url[0] != '\0' && s->tracing_bytes == 0) {
-        chassis_buf_append_str(problems,
-                               "service.tracing.memory: must not be 0 with service.tracing.url\n");
-    }
-    for (size_t i = 0; i < s->tracing_headers.n; i++) {
-        if (!otlp_header_is_valid(s->tracing_headers.items[i])) {
-            chassis_buf_printf(
-                problems, "service.tracing.headers: item %zu must be name=value, on one line\n",
-                i + 1);
-        }
-    }
-}
-
 int runtime_validate_tracing(struct chassis *c, void *data, struct chassis_error *err)
 {
     const char *url = c->settings.tracing_url;

@@ -158,13 +158,14 @@ def check_layers(root: str) -> Iterator[str]:
 
 def parts_of(root: str, readme: str, full: str) -> tuple[list[str], dict[str, str]]:
     """The parts of a README's table "lowest first", and the part of each file below its folder. A part is
-    a file's name without its ending, or `folder/` for all of a folder."""
+    a file's name without its ending, with or without its folder, or `folder/` for all of a folder."""
     table = "\n".join(lines(full)).partition("| part, lowest first |")[2].split("\n\n")[0]
     parts = [part for row in table.splitlines()[2:] for part in re.findall(r"`([\w/]+)`", row.split("|")[1])]
     folder, part_of = os.path.dirname(readme), {}
     for path, _ in files(root, [folder] if parts else [], (".c", ".h")):
-        top = os.path.relpath(path, folder).split("/")[0] + "/"
-        part_of[path] = top if top in parts else os.path.basename(path)[:-2]
+        within = os.path.relpath(path, folder)[:-2]
+        listed = [part for part in (within.split("/")[0] + "/", within) if part in parts]
+        part_of[path] = listed[0] if listed else os.path.basename(within)
     return parts, part_of
 
 
@@ -173,11 +174,12 @@ NOT_CODE = re.compile(r"""/\*.*?\*/|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])'""", re.S)
 
 def check_order(root: str) -> Iterator[str]:
     """Where a README has a table of parts "lowest first", a part calls only functions of earlier ones, and
-    includes only their headers. A module with headers named *_impl.h shares its structs among all parts,
-    so there only the calls count."""
+    includes only their headers. A module with headers named *_impl.h, or with an internal.h that is no
+    part, shares its structs among all parts, so there only the calls count."""
     for readme, full in files(root, PRODUCT, ("README.md",)):
         parts, part_of = parts_of(root, readme, full)
-        shared = {path for path in part_of if path.endswith("_impl.h")}
+        shared = {path for path, part in part_of.items()
+                  if path.endswith("_impl.h") or (part == "internal" and part not in parts)}
         text = {path: NOT_CODE.sub("", "\n".join(lines(os.path.join(root, path)))) for path in part_of}
         defined = {name: part_of[path] for path in part_of if path.endswith(".c") for name in re.findall(
             r"(?m)^(?!static)\w[^;(){}=]*?\b(\w+)\([^;{}]*\)\n\{", text[path])}

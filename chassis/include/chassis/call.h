@@ -181,8 +181,9 @@ void chassis_call_reply_bytes(struct chassis_call *call, struct chassis_view enc
 /* Server and bidi streams: send one message. Returns 0, CHASSIS_CANCELLED (the call is over for the
  * client) or CHASSIS_RESOURCE_EXHAUSTED (the send queue, 1 MiB by default, is full; nothing was
  * queued). An empty queue accepts a message of any size.
- * On a worker this waits for room, until the deadline or until the client has read nothing for 30
- * s. It never waits on other threads or if on_writable is set: retry from on_writable then. */
+ * On a worker this waits for room, until the deadline or until the client has read nothing for
+ * service.limits.send_timeout. It never waits on other threads or if on_writable is set: retry from
+ * on_writable then. */
 int chassis_call_send(struct chassis_call *call, const void *message);
 int chassis_call_send_bytes(struct chassis_call *call, struct chassis_view encoded);
 /* These do nothing, and remain for programs that call them. All that is sent in one iteration of

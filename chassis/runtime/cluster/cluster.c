@@ -17,6 +17,7 @@
 #include "rpc/client/failover.h"
 #include "runtime/internal.h"
 #include "runtime/cluster/lost_member.h"
+#include "runtime/cluster/node.h"
 #include "runtime/cluster/sizes.h"
 #include "runtime/cluster/succession.h"
 #include "runtime/offline/commands.h"
@@ -24,15 +25,6 @@
 enum {
     HAND_OVER_MS = 2000,
     LAST_CHECKPOINT_MS = 5000,
-};
-
-struct runtime_cluster {
-    struct chassis *c;
-    struct chassis_executor *writer, *preparer, *apply;
-    struct chassis_consensus *node;
-    struct chassis_transport *transport;
-    char member[600], directory[512], secret_file[600];
-    const char *members[CHASSIS_CONSENSUS_NODES_MAX];
 };
 
 void cluster_secret_close(struct chassis *c)
@@ -464,11 +456,6 @@ bool cluster_ready(void *data)
     }
     chassis_consensus_status(c->cluster->node, &status);
     return status.leader_id != 0 && !chassis_consensus_member(&status, status.id)->removing;
-}
-
-struct chassis_consensus *chassis_consensus(struct chassis *c)
-{
-    return c->cluster != NULL ? c->cluster->node : NULL;
 }
 
 int chassis_runtime_member_client_new(struct chassis *c, const char *address,

@@ -6,16 +6,6 @@
 #include "runtime/repair/integrity.h"
 #include "runtime/repair/waiting.h"
 
-struct chassis_consensus *cluster_node_of(struct chassis_call *call)
-{
-    struct chassis *c = chassis_call_data(call);
-    if (chassis_consensus(c) == NULL) {
-        chassis_call_fail(call, CHASSIS_FAILED_PRECONDITION,
-                          "this %s runs alone, without consensus: it has no members", c->name);
-    }
-    return chassis_consensus(c);
-}
-
 static void transferred(int status, const char *text, void *data)
 {
     struct chassis_call *call = data;

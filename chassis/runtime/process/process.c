@@ -14,27 +14,6 @@
 enum { LIMIT = 100, SPANS_MAX = 1000, FOLLOWERS_MAX = 16, MODULE_MAX = 63 };
 enum { ITEMS = 1, LEFT_OUT, NAME }; /* the fields of the responses */
 
-void process_append_text(struct chassis_buf *out, uint32_t number, const char *text)
-{
-    struct chassis_view view = chassis_view_str(text != NULL ? text : "");
-    if (chassis_utf8_valid(view)) {
-        wire_append_bytes(out, number, view);
-        return;
-    }
-    size_t size = 4 * view.len + 8;
-    char *shown = chassis_base_zalloc(size);
-    memcpy(shown, view.data, view.len);
-    chassis_utf8_show(shown, size);
-    wire_append_bytes(out, number, chassis_view_str(shown));
-    free(shown);
-}
-
-void process_append_message(struct chassis_buf *out, uint32_t number, struct chassis_buf *message)
-{
-    wire_append_bytes(out, number, chassis_buf_view(message));
-    chassis_buf_fini(message);
-}
-
 static void reply(struct chassis_call *call, struct chassis_buf *message)
 {
     chassis_call_reply_bytes(call, chassis_buf_view(message));

@@ -56,7 +56,7 @@ void process_fini(struct chassis *c);
 /* On the loop: takes a sample when one is due, and sends new records to those who follow the log. */
 void process_poll(struct chassis *c);
 
-/* Any thread. Appends a string field; what is no UTF-8 is escaped. */
+/* fields.c; any thread. Appends a string field; what is no UTF-8 is escaped. */
 void process_append_text(struct chassis_buf *out, uint32_t number, const char *text);
 /* Appends `*message` as a field, and frees it. */
 void process_append_message(struct chassis_buf *out, uint32_t number, struct chassis_buf *message);

@@ -11,15 +11,6 @@
 #include "runtime/internal.h"
 #include "runtime/trust.h"
 
-struct waiting {
-    struct chassis *c;
-    struct chassis_type_registry *types; /* the service's own, which takes its files only once */
-    char founding_id[JOIN_ID_SIZE], address[CHASSIS_CONSENSUS_ADDRESS_MAX];
-    pthread_mutex_t lock; /* guards the rest */
-    bool would_found;
-    struct waiting_dials dials;
-};
-
 /* --- calls --- */
 
 static bool names_this_node(struct waiting *w, struct chassis_call *call)
@@ -46,38 +37,6 @@ static int precheck(void *data, struct chassis_call *call, struct chassis_error 
     return served ? 0
                   : chassis_error_set(err, CHASSIS_UNAVAILABLE,
                                       "this node is no member of its cluster yet: ask another");
-}
-
-void waiting_rpc_status(struct chassis_call *call)
-{
-    struct chassis *c = chassis_call_data(call);
-    struct waiting *w = c->waiting;
-    struct chassis_arena *arena = chassis_call_answer_arena(call);
-    struct chassis_buf problems = {0};
-    CL(NodeStatus) node = CL_INIT(NODE_STATUS), *nodes[] = {&node};
-    CL(StatusResponse) res = CL_INIT(STATUS_RESPONSE);
-    pthread_mutex_lock(&w->lock);
-    node.join_state = w->would_found ? DRAFT__CLUSTER__V1__JOIN_STATE__JOIN_STATE_EMPTY
-                                     : DRAFT__CLUSTER__V1__JOIN_STATE__JOIN_STATE_WAITING;
-    res.cluster_id = w->would_found ? w->founding_id : res.cluster_id;
-    pthread_mutex_unlock(&w->lock);
-    chassis_runtime_problems(c, &problems);
-    node.problems = problems.len != 0 ? (char *)problems.data : node.problems;
-    node.name = chassis_arena_strdup(arena, settings_node_name(&c->settings));
-    node.address = c->rpc_address;
-    node.peer_address = w->address;
-    node.role = DRAFT__CLUSTER__V1__ROLE__ROLE_STARTING;
-    node.health = DRAFT__CLUSTER__V1__HEALTH__HEALTH_NOT_READY;
-    node.connected = true;
-    node.pid = (uint64_t)getpid();
-    node.version = chassis_arena_strdup(arena, DRAFT_VERSION);
-    node.uptime_ms = (chassis_os_monotonic_ns() - c->booted_ns) / CHASSIS_NS_PER_MS;
-    res.service = chassis_arena_strdup(arena, c->name);
-    res.time = time(NULL);
-    res.nodes = nodes;
-    res.n_nodes = 1;
-    cluster_status_reply(call, &res);
-    chassis_buf_fini(&problems);
 }
 
 /* --- the streams of members: the caller has the rights of a peer, and sends its hello at once --- */

@@ -8,6 +8,8 @@
 #ifndef CHASSIS_RUNTIME_REPAIR_WAITING_H
 #define CHASSIS_RUNTIME_REPAIR_WAITING_H
 
+#include <pthread.h>
+
 #include "runtime/cluster/service.h"
 #include "runtime/repair/files.h"
 
@@ -28,7 +30,14 @@ struct waiting_dials {
 };
 void waiting_dials(struct chassis *c, struct waiting_dials *ret_dials);
 
-/* Any thread. */
-void waiting_rpc_status(struct chassis_call *call);
+/* Status reads it too, on any thread. */
+struct waiting {
+    struct chassis *c;
+    struct chassis_type_registry *types; /* the service's own, which takes its files only once */
+    char founding_id[JOIN_ID_SIZE], address[CHASSIS_CONSENSUS_ADDRESS_MAX];
+    pthread_mutex_t lock; /* guards the rest */
+    bool would_found;
+    struct waiting_dials dials;
+};
 
 #endif
