@@ -305,6 +305,9 @@ static uint64_t lmdb_count(struct chassis_txn *txn, unsigned table)
     chassis_store_check_txn(txn, table, false);
     MDB_stat stat;
     int rc = mdb_stat(txn_of(txn)->txn, store_of(txn->store)->env.tables[table], &stat);
+    if (rc == MDB_BAD_TXN) { /* a write has failed, as in a full store, and so will the commit */
+        return 0;
+    }
     CHASSIS_ASSERT(rc == 0); /* fails only for a transaction or table that is not ours */
     return stat.ms_entries;
 }

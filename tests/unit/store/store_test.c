@@ -384,6 +384,7 @@ static void a_full_store_says_so_and_stays_usable(void **state)
         rc = chassis_txn_put(txn, 0, chassis_view(&n, sizeof n), chassis_view(value, sizeof value));
     }
     assert_int_equal(rc, CHASSIS_NO_SPACE);
+    assert_in_range(chassis_txn_count(txn, 0), 0, n - 1);
     chassis_txn_abort(txn);
     txn = begin(true);
     assert_int_equal(put(txn, 0, "small", "fits"), 0);
