@@ -35,7 +35,7 @@ def grow(running, archive, name, key):
     return m.row("new")["number"]
 
 
-def a_lone_node_of_a_release_grows(running):
+def a_lone_node_of_a_host_grows(running):
     grow(running, f"{HERE}/c907a7e/killed.tar.xz", "renamed", "k001")
 
 
@@ -80,4 +80,4 @@ def make(running):
 
 if "DRAFT_COMPAT_NEW" in os.environ:
     main(make)
-main(a_lone_node_of_a_release_grows, a_member_table_opens, request_ids_keep_their_digests)
+main(a_lone_node_of_a_host_grows, a_member_table_opens, request_ids_keep_their_digests)

@@ -93,6 +93,9 @@ struct dctl {
     const struct dctl_context *context; /* in place of the user's; NULL = none */
 };
 
+/* Formats a text that lives as long as the command. */
+#define DCTL_TEXT(d, ...) chassis_arena_printf(&(d)->arena, __VA_ARGS__)
+
 /* commands.c */
 const struct dctl_command *dctl_commands(void); /* all of them */
 

@@ -1,5 +1,4 @@
 /* The files below APP_STORE: locks, blobs and unpacked releases. */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -13,6 +12,7 @@
 #include "deployment/progress.h"
 #include "internal.h"
 #include "os/os.h"
+#include "host/words.h"
 
 /* Whoever can open a file can lock it. So it is not the folder, which the services can read. */
 #define LOCK          APP_FOLDERS "/.lock"
@@ -72,31 +72,17 @@ bool app_is_locked(void)
     return locked;
 }
 
-static int by_text(const void *a, const void *b)
-{
-    return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
-
 const char *const *app_list_folder(struct dctl *d, const char *folder)
 {
-    struct chassis_buf names = {0};
-    DIR *dir = opendir(folder);
-    for (const struct dirent *e; dir != NULL && (e = readdir(dir)) != NULL;) {
-        if (e->d_name[0] != '.') {
-            const char *name = DEPLOY_TEXT(d, "%s", e->d_name);
-            chassis_buf_append(&names, &name, sizeof name);
+    static const char *const none[] = {NULL};
+    struct host_words names = {0}, visible = {0};
+    (void)host_list_folder(d, folder, &names, NULL);
+    for (size_t i = 0; i < names.n; i++) {
+        if (names.items[i][0] != '.') {
+            host_words_add(d, &visible, names.items[i]);
         }
     }
-    if (dir != NULL) {
-        closedir(dir);
-    }
-    const char **list = chassis_arena_zalloc(&d->arena, names.len + sizeof *list);
-    if (names.len != 0) {
-        memcpy(list, names.data, names.len);
-        qsort(list, names.len / sizeof *list, sizeof *list, by_text);
-    }
-    chassis_buf_fini(&names);
-    return list;
+    return visible.n != 0 ? visible.items : none;
 }
 
 int app_share(const char *path, struct chassis_error *err)

@@ -6,7 +6,7 @@
 #include "catalyst/sites.h"
 #include "cli/value.h"
 
-#define TEXT(d, ...) chassis_arena_printf(&(d)->arena, __VA_ARGS__)
+#define TEXT DCTL_TEXT
 
 enum { PAGE_SITES = 1000 };
 

@@ -447,10 +447,10 @@ const struct deploy_service *deploy_service_find(struct dctl *d, const struct de
 int deploy_build(struct dctl *d, const struct deploy_environment *e, const char *folder,
                  struct chassis_error *err)
 {
-    struct release_words names = {0};
+    struct host_words names = {0};
     struct release_results results;
     for (size_t i = 0; e->has_programs && i < e->n_services; i++) {
-        release_words_add(d, &names, e->services[i].settings->service);
+        host_words_add(d, &names, e->services[i].settings->service);
     }
     const struct release_request request = {.project = e->root,
                                             .file = e->file,

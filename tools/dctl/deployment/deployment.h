@@ -28,7 +28,7 @@ typedef Draft__Deploy__V1__Status deploy_status;
 #define DEPLOY_NEW(d, name)  chassis_message_new(&(d)->arena, DEPLOY_TYPE(name))
 #define DEPLOY_OUTCOME(name) DRAFT__DEPLOY__V1__OUTCOME__OUTCOME_##name
 #define DEPLOY_STATUS(name)  DRAFT__DEPLOY__V1__STATUS__STATUS_##name
-#define DEPLOY_TEXT(d, ...)  chassis_arena_printf(&(d)->arena, __VA_ARGS__)
+#define DEPLOY_TEXT          DCTL_TEXT
 
 #define DEPLOY_PLATFORM "platform" /* stands for Draft's own services in the history */
 /* In a machine's messages, for the file that only the deployer knows. */

@@ -1,6 +1,5 @@
 #include "backup_record.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
@@ -11,6 +10,7 @@
 #include "apps/apps.h"
 #include "backup.h"
 #include "os/os.h"
+#include "host/words.h"
 
 #define BACKUP_TYPE "draft.machines.v1.Backup"
 /* Running backups share its lock. It is empty unless a result is still to be noted. Its one byte is a
@@ -89,21 +89,19 @@ void backup_mark_end(int mark, bool settled)
 }
 
 /* It may have been compressed. */
-static bool has_recent_archive(const char *folder, const backup_record *record)
+static bool has_recent_archive(struct dctl *d, const char *folder, const backup_record *record)
 {
-    DIR *dir = opendir(folder);
-    if (dir == NULL) {
-        return false;
-    }
-    bool found = false;
-    for (const struct dirent *e; !found && (e = readdir(dir)) != NULL;) {
+    struct host_words names = {0};
+    (void)host_list_folder(d, folder, &names, NULL);
+    for (size_t i = 0; i < names.n; i++) {
         struct stat st;
-        found = strncmp(e->d_name, "draft-", strlen("draft-")) == 0 &&
-                fstatat(dirfd(dir), e->d_name, &st, 0) == 0 &&
-                (uint64_t)st.st_mtime + 2 * record->period_s >= record->made_s;
+        if (strncmp(names.items[i], "draft-", strlen("draft-")) == 0 &&
+            stat(DCTL_TEXT(d, "%s/%s", folder, names.items[i]), &st) == 0 &&
+            (uint64_t)st.st_mtime + 2 * record->period_s >= record->made_s) {
+            return true;
+        }
     }
-    closedir(dir);
-    return found;
+    return false;
 }
 
 /* The last archive may be an extra one that was made to be taken away, so the usual folder counts too. */
@@ -120,8 +118,8 @@ static int note_loss(struct dctl *d, bool killed, struct chassis_error *err)
         record->failure = MACHINE_TEXT(d, "it was killed, lost power, or could not reach "
                                           "Blueprint: see journalctl -u draft-backup");
     } else if (record->failed_s == 0 && record->copied_s != record->made_s &&
-               !has_recent_archive(folder, record) &&
-               !has_recent_archive(MACHINE_BACKUPS, record)) {
+               !has_recent_archive(d, folder, record) &&
+               !has_recent_archive(d, MACHINE_BACKUPS, record)) {
         record->failure = MACHINE_TEXT(
             d, "the recent archives in %s are gone, and restic has not copied the last", folder);
     } else {

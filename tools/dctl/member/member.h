@@ -30,7 +30,7 @@
  * this name, which is among the peers. That of an invitation does not. */
 #define MACHINE_HOLDER "draft-machine"
 
-#define MACHINE_TEXT(d, ...) chassis_arena_printf(&(d)->arena, __VA_ARGS__)
+#define MACHINE_TEXT DCTL_TEXT
 
 /* In the order of their start. All but the last are replicated. */
 enum machine_service {

@@ -59,6 +59,7 @@ static bool is_folder(const char *path, const struct dirent *entry)
 static void search_folder(struct search *s, bool named)
 {
     size_t len = strlen(s->path);
+    /* A watch repeats this for hours, so host_list_folder would fill the arena. */
     DIR *folder = opendir(s->path);
     if (folder == NULL) {
         return;

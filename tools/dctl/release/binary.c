@@ -69,7 +69,7 @@ static void read_dynamic(const struct file *f, uint64_t offset, struct release_e
     }
     for (uint64_t i = 0; read_entry(f, offset, i, &e, sizeof e) && e.d_tag != DT_NULL; i++) {
         if (e.d_tag == DT_NEEDED) {
-            release_words_add(f->d, &elf->needed, copy_text(f, strings + e.d_un.d_val));
+            host_words_add(f->d, &elf->needed, copy_text(f, strings + e.d_un.d_val));
         } else if (e.d_tag == DT_RUNPATH || (e.d_tag == DT_RPATH && elf->run_path == NULL)) {
             elf->inherits_run_path = e.d_tag == DT_RPATH;
             elf->run_path = copy_text(f, strings + e.d_un.d_val);
@@ -107,8 +107,8 @@ static void note_symbol(const struct file *f, const char *name, const Elf64_Sym 
     elf->replicated |= strcmp(name, "chassis_runtime_with_cluster_service") == 0;
     if (ELF64_ST_TYPE(symbol->st_info) == STT_OBJECT && len >= sizeof suffix &&
         strcmp(name + len - strlen(suffix), suffix) == 0) {
-        release_words_add(f->d, &elf->serves,
-                          copy_text(f, offset_of(f, pointer_at(f, symbol->st_value))));
+        host_words_add(f->d, &elf->serves,
+                       copy_text(f, offset_of(f, pointer_at(f, symbol->st_value))));
     }
 }
 

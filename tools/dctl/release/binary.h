@@ -13,11 +13,11 @@ struct release_elf {
     const char *interpreter; /* the loader's path; NULL = none */
     const char *run_path;    /* "dir:dir"; NULL = none */
     bool inherits_run_path;  /* it is a DT_RPATH, which also holds for what its libraries need */
-    struct release_words needed;
+    struct host_words needed;
     bool uses_iconv;
     bool has_symbols; /* it is not stripped; the rest is known only then */
     bool uses_sql, uses_cache, uses_repository, replicated;
-    struct release_words serves; /* the full names of the RPC services that it can serve */
+    struct host_words serves; /* the full names of the RPC services that it can serve */
 };
 
 /* CHASSIS_MALFORMED for any other kind of file. */

@@ -19,10 +19,10 @@ struct plan {
 };
 
 static int find_builds(struct dctl *d, const struct release_request *request,
-                       struct release_words *builds, struct chassis_error *err)
+                       struct host_words *builds, struct chassis_error *err)
 {
     for (const char *const *one = request->builds; one != NULL && *one != NULL; one++) {
-        release_words_add(d, builds, *one);
+        host_words_add(d, builds, *one);
     }
     if (builds->n > RELEASE_IMAGES_MAX) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "there are too many --from");
@@ -36,7 +36,7 @@ static int find_builds(struct dctl *d, const struct release_request *request,
     for (int i = 0; rc == 0 && i < (cross ? 2 : 1); i++) {
         const char *build = NULL;
         rc = release_cmake_build(d, request, i == 1, &build, err);
-        release_words_add(d, builds, build);
+        host_words_add(d, builds, build);
     }
     return rc;
 }
@@ -73,7 +73,7 @@ static int check_targets(struct dctl *d, const struct plan *plan, struct chassis
     return 0;
 }
 
-static int read_plan(struct dctl *d, const struct release_words *builds, const char *name,
+static int read_plan(struct dctl *d, const struct host_words *builds, const char *name,
                      const char *work, struct plan *plan, struct chassis_error *err)
 {
     for (; plan->n_targets < builds->n; plan->n_targets++) {
@@ -136,7 +136,7 @@ static void find_commit(struct release_packer *p, const char *project)
 
 /* If only some services were named, the others keep their releases. */
 static int commit(struct release_packer *p, const struct release_request *request,
-                  const struct release_words *names, const struct release_results *results,
+                  const struct host_words *names, const struct release_results *results,
                   struct chassis_error *err)
 {
     bool partial = request->services != NULL && request->services[0] != NULL;
@@ -147,7 +147,7 @@ static int commit(struct release_packer *p, const struct release_request *reques
         all[n] = results->items[n].release;
     }
     for (size_t i = 0; partial && i < p->before.n_releases; i++) {
-        if (!release_words_have(names, p->before.releases[i].service)) {
+        if (!host_words_have(names, p->before.releases[i].service)) {
             all[n++] = p->before.releases[i];
         }
     }
@@ -155,7 +155,7 @@ static int commit(struct release_packer *p, const struct release_request *reques
 }
 
 static int make_with(struct release_packer *p, const struct release_request *request,
-                     struct release_words builds, struct release_words names,
+                     struct host_words builds, struct host_words names,
                      const struct release_folders *folders, const struct release_layout *running,
                      struct release_results *results, struct chassis_error *err)
 {
@@ -197,7 +197,7 @@ static int make_with(struct release_packer *p, const struct release_request *req
         if (release_folder_pack(p, &folders->items[i], &results->items[results->n++], err) != 0) {
             return chassis_error_wrap(err, "pack %s", folders->items[i].service);
         }
-        release_words_add(d, &names, folders->items[i].service);
+        host_words_add(d, &names, folders->items[i].service);
     }
     return commit(p, request, &names, results, err);
 }
@@ -207,7 +207,7 @@ int release_make(struct dctl *d, const struct release_request *request,
 {
     struct release_layout running = {0};
     struct release_results results = {0};
-    struct release_words builds = {0}, names = {0};
+    struct host_words builds = {0}, names = {0};
     struct release_packer packer;
     bool checks = request->check_against != NULL;
     int rc = checks ? release_layout_open(d, request->check_against, &running, err) : 0;

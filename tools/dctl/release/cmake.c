@@ -29,15 +29,15 @@ static const char settings[] =
     "add_link_options(-Wl,--gc-sections)\n";
 
 int release_select(struct dctl *d, const struct release_request *request, const char *build,
-                   struct release_words *ret_names, struct chassis_error *err)
+                   struct host_words *ret_names, struct chassis_error *err)
 {
-    struct release_words all = {0}, chosen = {0};
+    struct host_words all = {0}, chosen = {0};
     int rc = release_target_names(d, build, &all, err);
     if (rc != 0) {
         return rc;
     }
     for (const char *const *name = request->services; name != NULL && *name != NULL; name++) {
-        if (!release_words_have(&all, *name)) {
+        if (!host_words_have(&all, *name)) {
             const char *names = all.items[0];
             for (size_t i = 1; i < all.n; i++) {
                 names = RELEASE_TEXT(d, "%s, %s", names, all.items[i]);
@@ -45,8 +45,8 @@ int release_select(struct dctl *d, const struct release_request *request, const 
             return chassis_error_set(err, CHASSIS_NOT_FOUND, "'%s' has no service '%s', only %s",
                                      build, *name, names);
         }
-        if (!release_words_have(&chosen, *name)) {
-            release_words_add(d, &chosen, *name);
+        if (!host_words_have(&chosen, *name)) {
+            host_words_add(d, &chosen, *name);
         }
     }
     *ret_names = chosen.n != 0 ? chosen : all;
@@ -55,7 +55,7 @@ int release_select(struct dctl *d, const struct release_request *request, const 
 
 /* With dctl's folder in PATH, CMake finds the chassis beside it. SOURCE_DATE_EPOCH fixes __DATE__
  * and __TIME__. */
-static int run_cmake(struct dctl *d, const struct release_words *argv, const char *what,
+static int run_cmake(struct dctl *d, const struct host_words *argv, const char *what,
                      struct chassis_error *err)
 {
     const char *path = getenv("PATH");
@@ -74,10 +74,10 @@ static int run_cmake(struct dctl *d, const struct release_words *argv, const cha
     return rc;
 }
 
-static void add_all(struct dctl *d, struct release_words *argv, const char *const *words)
+static void add_all(struct dctl *d, struct host_words *argv, const char *const *words)
 {
     for (; *words != NULL; words++) {
-        release_words_add(d, argv, *words);
+        host_words_add(d, argv, *words);
     }
 }
 
@@ -95,7 +95,7 @@ static int full_path(struct dctl *d, const char *path, const char **ret_path,
 /* Without a toolchain file, Debian's cross compiler is used, by the file that comes with the
  * sysroot's chassis. */
 static int add_cross_options(struct dctl *d, const struct release_request *request,
-                             struct release_words *argv, struct chassis_error *err)
+                             struct host_words *argv, struct chassis_error *err)
 {
     const char *triplet =
         strcmp(request->architecture, "arm64") == 0 ? "aarch64-linux-gnu" : "x86_64-linux-gnu";
@@ -126,7 +126,7 @@ static int add_cross_options(struct dctl *d, const struct release_request *reque
 
 /* CMake remembers options and the project's folder. So the build begins anew when they change: a
  * release must not depend on what an earlier command said. */
-static int prepare_folder(struct dctl *d, const char *build, const struct release_words *argv,
+static int prepare_folder(struct dctl *d, const char *build, const struct host_words *argv,
                           struct chassis_error *err)
 {
     const char *file = RELEASE_TEXT(d, "%s/release.cmake", build), *text = settings;
@@ -163,7 +163,7 @@ static int prepare_folder(struct dctl *d, const char *build, const struct releas
 static int configure(struct dctl *d, const struct release_request *request, bool foreign,
                      const char *project, const char *build, struct chassis_error *err)
 {
-    struct release_words argv = {0};
+    struct host_words argv = {0};
     add_all(d, &argv,
             RELEASE_WORDS(
                 "cmake", "-G", "Ninja", "-S", project, "-B", build, "--log-level=warning",
@@ -174,7 +174,7 @@ static int configure(struct dctl *d, const struct release_request *request, bool
         return rc;
     }
     for (const char *const *one = request->defines; one != NULL && *one != NULL; one++) {
-        release_words_add(d, &argv, RELEASE_TEXT(d, "-D%s", *one));
+        host_words_add(d, &argv, RELEASE_TEXT(d, "-D%s", *one));
     }
     rc = prepare_folder(d, build, &argv, err);
     return rc != 0 ? rc : run_cmake(d, &argv, "configure the project", err);
@@ -183,7 +183,7 @@ static int configure(struct dctl *d, const struct release_request *request, bool
 int release_cmake_build(struct dctl *d, const struct release_request *request, bool foreign,
                         const char **ret_build, struct chassis_error *err)
 {
-    struct release_words names = {0}, argv = {0};
+    struct host_words names = {0}, argv = {0};
     const char *project = "";
     int rc = full_path(d, request->project, &project, err);
     if (rc != 0) {

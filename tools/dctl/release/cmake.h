@@ -11,6 +11,6 @@ int release_cmake_build(struct dctl *d, const struct release_request *request, b
                         const char **ret_build, struct chassis_error *err);
 /* The requested services, which the build folder must have. */
 int release_select(struct dctl *d, const struct release_request *request, const char *build,
-                   struct release_words *ret_names, struct chassis_error *err);
+                   struct host_words *ret_names, struct chassis_error *err);
 
 #endif

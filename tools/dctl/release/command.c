@@ -33,9 +33,9 @@ static const char *default_layout(struct dctl *d)
 
 static const char *const *all_of(struct dctl *d, const char *option)
 {
-    struct release_words values = {0};
+    struct host_words values = {0};
     for (unsigned i = 0; dctl_repeated(d, option, i) != NULL; i++) {
-        release_words_add(d, &values, dctl_repeated(d, option, i));
+        host_words_add(d, &values, dctl_repeated(d, option, i));
     }
     return values.items;
 }
@@ -143,10 +143,10 @@ static int check_usage(struct dctl *d, const struct release_request *r)
 
 static int cmd_release(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct release_words services = {0};
+    struct host_words services = {0};
     struct release_results results = {0};
     for (int i = 0; i < argc; i++) {
-        release_words_add(d, &services, argv[i]);
+        host_words_add(d, &services, argv[i]);
     }
     struct release_request request = {
         .project = project_folder(d),

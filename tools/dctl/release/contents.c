@@ -16,7 +16,7 @@ static bool read_migrations(struct dctl *d, const struct dctl_node *json,
             return false;
         }
         contract->migrations =
-            release_grow(d, contract->migrations, &cap, contract->n_migrations, sizeof one);
+            host_grow(d, contract->migrations, &cap, contract->n_migrations, sizeof one);
         contract->migrations[contract->n_migrations++] = one;
     }
     return true;
@@ -95,7 +95,7 @@ static bool add_file(struct dctl *d, const struct dctl_node *component,
         return false;
     }
     file.layer = (enum release_layer)(layer - 1);
-    c->files = release_grow(d, c->files, cap, c->n_files, sizeof file);
+    c->files = host_grow(d, c->files, cap, c->n_files, sizeof file);
     c->files[c->n_files++] = file;
     return true;
 }

@@ -50,7 +50,7 @@ static void note(struct comparison *c, enum release_change_kind kind, const char
     va_start(args, format);
     chassis_buf_vprintf(&text, format, args);
     va_end(args);
-    c->items = release_grow(c->d, c->items, &c->cap, c->n, sizeof *c->items);
+    c->items = host_grow(c->d, c->items, &c->cap, c->n, sizeof *c->items);
     c->items[c->n++] = (struct release_change){
         kind == RELEASE_BREAKING && is_allowed(c, subject) ? RELEASE_ALLOWED : kind, subject,
         (const char *)chassis_arena_take(&c->d->arena, &text).data};
@@ -258,7 +258,7 @@ static void compare_symbol(struct comparison *c, const struct release_symbol *wa
     } else if (was->enumeration != NULL && is != NULL && is->enumeration != NULL) {
         compare_enum(c, was->name, was->enumeration, is->enumeration);
     } else if (was->message != NULL && !was->in_request && !was->in_response &&
-               release_words_have(&c->next.files, was->file)) {
+               host_words_have(&c->next.files, was->file)) {
         note(c, RELEASE_WARNING, was->name,
              "message %s was removed: events or records may still hold it", was->name);
     }

@@ -10,7 +10,7 @@ enum { KEPT = 200 };
 
 static int remove_oldest(struct dctl *d, const char *folder, struct chassis_error *err)
 {
-    struct release_words files = {0};
+    struct host_words files = {0};
     CHASSIS_TRY(release_list_files(d, folder, &files, err));
     const char *oldest = NULL;
     time_t oldest_s = 0;

@@ -19,7 +19,7 @@ static const char *full_name(struct dctl *d, const char *scope, const char *name
 
 static void add(struct dctl *d, struct release_symbols *all, struct release_symbol symbol)
 {
-    all->items = release_grow(d, all->items, &all->cap, all->n, sizeof symbol);
+    all->items = host_grow(d, all->items, &all->cap, all->n, sizeof symbol);
     all->items[all->n++] = symbol;
 }
 
@@ -73,7 +73,7 @@ static void add_file(struct dctl *d, struct release_symbols *all, const PB(File)
         strncmp(f->name, "buf/", 4) == 0) {
         return;
     }
-    release_words_add(d, &all->files, f->name);
+    host_words_add(d, &all->files, f->name);
     add_enums(d, all, f->name, f->package, f->enum_type, f->n_enum_type);
     add_messages(d, all, f->name, f->package, f->message_type, f->n_message_type);
     for (size_t i = 0; i < f->n_service; i++) {
@@ -107,12 +107,12 @@ enum use { IN_REQUEST, IN_STRICT_REQUEST, IN_RESPONSE };
 
 static void mark_used(struct dctl *d, const struct release_symbols *all, enum use use)
 {
-    struct release_words due = {0};
+    struct host_words due = {0};
     bool strict = use == IN_STRICT_REQUEST;
     for (const struct release_symbol *s = all->items; s != all->items + all->n; s++) {
         if (s->method != NULL && !(strict && s->ignores_unknown)) {
-            release_words_add(d, &due,
-                              use == IN_RESPONSE ? s->method->output_type : s->method->input_type);
+            host_words_add(d, &due,
+                           use == IN_RESPONSE ? s->method->output_type : s->method->input_type);
         }
     }
     for (size_t i = 0; i < due.n; i++) {
@@ -126,7 +126,7 @@ static void mark_used(struct dctl *d, const struct release_symbols *all, enum us
         }
         *marks[use] = true;
         for (size_t k = 0; k < s->message->n_field; k++) {
-            release_words_add(d, &due, s->message->field[k]->type_name);
+            host_words_add(d, &due, s->message->field[k]->type_name);
         }
     }
 }
@@ -210,7 +210,7 @@ static void add_rule(struct dctl *d, struct chassis_view rule, bool top, struct 
         }
     }
     if (text != NULL) {
-        all->items = release_grow(d, all->items, &all->cap, all->n, sizeof *all->items);
+        all->items = host_grow(d, all->items, &all->cap, all->n, sizeof *all->items);
         all->items[all->n++] = (struct release_binding){
             text, without_names(d, text),
             RELEASE_TEXT(d, "%.*s %.*s", CHASSIS_VIEW_ARG(body), CHASSIS_VIEW_ARG(response_body))};

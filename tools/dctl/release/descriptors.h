@@ -25,7 +25,7 @@ struct release_symbol {
 struct release_symbols {
     struct release_symbol *items; /* sorted by name */
     size_t n, cap;
-    struct release_words files;
+    struct host_words files;
 };
 
 /* Leaves out the files of google/ and buf/, which are not the project's. */

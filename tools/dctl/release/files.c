@@ -1,7 +1,6 @@
 /* Files, programs and JSON: see files.h. */
 #include "files.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -11,32 +10,6 @@
 #include "cli/project.h"
 
 enum { RUN_MS = 30 * 60 * 1000 /* tar on a slow board */ };
-
-void *release_grow(struct dctl *d, void *items, size_t *cap, size_t n, size_t size)
-{
-    if (n + 2 <= *cap) {
-        return items;
-    }
-    *cap = 2 * n + 8;
-    void *larger = chassis_arena_zalloc(&d->arena, *cap * size);
-    return n != 0 ? memcpy(larger, items, n * size) : larger;
-}
-
-void release_words_add(struct dctl *d, struct release_words *words, const char *word)
-{
-    words->items = release_grow(d, words->items, &words->cap, words->n, sizeof *words->items);
-    words->items[words->n++] = word;
-}
-
-bool release_words_have(const struct release_words *words, const char *word)
-{
-    for (size_t i = 0; i < words->n; i++) {
-        if (strcmp(words->items[i], word) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
 
 int release_read_file(struct dctl *d, const char *path, struct chassis_view *ret_bytes,
                       struct chassis_error *err)
@@ -96,44 +69,29 @@ int release_make_parents(struct dctl *d, const char *path, struct chassis_error 
 }
 
 /* `prefix` is empty or ends with a slash. */
-static int list_below(struct dctl *d, const char *top, const char *prefix,
-                      struct release_words *out, struct chassis_error *err)
+static int list_below(struct dctl *d, const char *top, const char *prefix, struct host_words *out,
+                      struct chassis_error *err)
 {
-    const char *path = RELEASE_TEXT(d, "%s/%s", top, prefix);
-    DIR *folder = opendir(path);
-    if (folder == NULL) {
-        return chassis_error_code(err, -errno, "read '%s'", path);
-    }
-    int rc = 0;
-    for (const struct dirent *e; rc == 0 && (e = readdir(folder)) != NULL;) {
+    struct host_words names = {0};
+    CHASSIS_TRY(host_list_folder(d, RELEASE_TEXT(d, "%s/%s", top, prefix), &names, err));
+    for (size_t i = 0; i < names.n; i++) {
         struct stat st;
-        if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0) {
-            continue;
-        }
-        const char *name = RELEASE_TEXT(d, "%s%s", prefix, e->d_name);
+        const char *name = RELEASE_TEXT(d, "%s%s", prefix, names.items[i]);
         if (lstat(RELEASE_TEXT(d, "%s/%s", top, name), &st) == 0 && S_ISDIR(st.st_mode)) {
-            rc = list_below(d, top, RELEASE_TEXT(d, "%s/", name), out, err);
+            CHASSIS_TRY(list_below(d, top, RELEASE_TEXT(d, "%s/", name), out, err));
         } else {
-            release_words_add(d, out, name);
+            host_words_add(d, out, name);
         }
     }
-    closedir(folder);
-    return rc;
+    return 0;
 }
 
-static int by_text(const void *a, const void *b)
-{
-    return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
-
-int release_list_files(struct dctl *d, const char *folder, struct release_words *out,
+int release_list_files(struct dctl *d, const char *folder, struct host_words *out,
                        struct chassis_error *err)
 {
-    int rc = list_below(d, folder, "", out, err);
-    if (rc == 0 && out->n != 0) {
-        qsort(out->items, out->n, sizeof *out->items, by_text);
-    }
-    return rc;
+    CHASSIS_TRY(list_below(d, folder, "", out, err));
+    host_words_sort(out);
+    return 0;
 }
 
 int release_run(struct dctl *d, const char *const *argv, const char **ret_printed,

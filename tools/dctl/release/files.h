@@ -6,10 +6,11 @@
 #define DCTL_RELEASE_FILES_H
 
 #include "cli/output.h"
+#include "host/words.h"
 #include "release.h"
 
-#define RELEASE_TEXT(d, ...) chassis_arena_printf(&(d)->arena, __VA_ARGS__)
-#define RELEASE_WORDS(...)   ((const char *const[]){__VA_ARGS__, NULL})
+#define RELEASE_TEXT       DCTL_TEXT
+#define RELEASE_WORDS(...) ((const char *const[]){__VA_ARGS__, NULL})
 
 #define OCI_INDEX            "application/vnd.oci.image.index.v1+json"
 #define OCI_MANIFEST         "application/vnd.oci.image.manifest.v1+json"
@@ -23,16 +24,6 @@
 
 enum { RELEASE_FILE_MAX = 32 << 20 }; /* of release_read_file */
 
-/* A list of texts that always ends with NULL, once it has one. Zero is empty. */
-struct release_words {
-    const char **items;
-    size_t n, cap;
-};
-void release_words_add(struct dctl *d, struct release_words *words, const char *word);
-bool release_words_have(const struct release_words *words, const char *word);
-/* Returns `items`, or a larger copy, with room for item `n` and one more. New room is zero. */
-void *release_grow(struct dctl *d, void *items, size_t *cap, size_t n, size_t size);
-
 /* A NUL follows the bytes. A missing file is CHASSIS_NOT_FOUND. */
 int release_read_file(struct dctl *d, const char *path, struct chassis_view *ret_bytes,
                       struct chassis_error *err);
@@ -42,7 +33,7 @@ int release_read_json(struct dctl *d, const char *path, const struct dctl_node *
 /* Makes the folders above a file. */
 int release_make_parents(struct dctl *d, const char *path, struct chassis_error *err);
 /* Adds the paths of all files and links below `folder`, relative to it and sorted. */
-int release_list_files(struct dctl *d, const char *folder, struct release_words *out,
+int release_list_files(struct dctl *d, const char *folder, struct host_words *out,
                        struct chassis_error *err);
 /* Runs a program with PATH as its only variable, so that TAR_OPTIONS and the like change nothing.
  * `ret_printed` may be NULL, and is also set after a failure. */

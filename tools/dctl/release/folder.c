@@ -19,7 +19,7 @@
 struct walk {
     struct dctl *d;
     char top[PATH_MAX], layout[PATH_MAX];
-    struct release_words ignored;
+    struct host_words ignored;
     struct release_entry *entries;
     size_t n, cap;
     bool amd64, arm64; /* it has machine code for them */
@@ -148,7 +148,7 @@ static int add_entry(struct walk *w, const char *name, struct chassis_error *err
     } else {
         return 0; /* a socket or a pipe has no content */
     }
-    w->entries = release_grow(w->d, w->entries, &w->cap, w->n, sizeof e);
+    w->entries = host_grow(w->d, w->entries, &w->cap, w->n, sizeof e);
     w->entries[w->n++] = e;
     return e.kind == ENTRY_FOLDER ? add_children(w, RELEASE_TEXT(w->d, "%s/", name), err) : 0;
 }

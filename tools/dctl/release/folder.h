@@ -17,7 +17,7 @@ struct release_folders {
     struct release_folder *items;
     size_t n, cap;
     bool needs_cmake;
-    struct release_words others; /* the requested services that are no folders */
+    struct host_words others; /* the requested services that are no folders */
 };
 
 /* --- folder_list.c --- */
@@ -34,9 +34,9 @@ int release_folder_pack(struct release_packer *p, const struct release_folder *f
 /* --- ignore.c --- */
 
 /* Our own patterns, and those of the folder's .draftignore. */
-int release_ignore_read(struct dctl *d, const char *folder, struct release_words *patterns,
+int release_ignore_read(struct dctl *d, const char *folder, struct host_words *patterns,
                         struct chassis_error *err);
 /* `name` is relative to that folder. */
-bool release_is_ignored(const struct release_words *patterns, const char *name, bool is_folder);
+bool release_is_ignored(const struct host_words *patterns, const char *name, bool is_folder);
 
 #endif

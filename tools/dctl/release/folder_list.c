@@ -49,7 +49,7 @@ static int add(struct dctl *d, const char *project, node *service, struct releas
         .build = RELEASE_TEXT(d, "%s", chassis_yaml_text(service, "build", ""))};
     const struct release_folder *same = find(all, folder.service);
     if (same == NULL) {
-        all->items = release_grow(d, all->items, &all->cap, all->n, sizeof folder);
+        all->items = host_grow(d, all->items, &all->cap, all->n, sizeof folder);
         all->items[all->n++] = folder;
     } else if (strcmp(same->directory, folder.directory) != 0 ||
                strcmp(same->build, folder.build) != 0) {
@@ -95,7 +95,7 @@ int release_folders_build(struct dctl *d, const struct release_request *request,
     }
     for (const char *const *name = request->services; name != NULL && *name != NULL; name++) {
         if (find(&all, *name) == NULL) {
-            release_words_add(d, &all.others, *name);
+            host_words_add(d, &all.others, *name);
         }
     }
     all.needs_cmake |= all.n == 0 || all.others.n != 0;

@@ -9,7 +9,7 @@
 
 enum { LIST_MAX = 64 << 10 };
 
-int release_ignore_read(struct dctl *d, const char *folder, struct release_words *patterns,
+int release_ignore_read(struct dctl *d, const char *folder, struct host_words *patterns,
                         struct chassis_error *err)
 {
     struct chassis_buf text = {0};
@@ -40,7 +40,7 @@ int release_ignore_read(struct dctl *d, const char *folder, struct release_words
         pattern += strncmp(pattern, "./", 2) == 0;
         const char *slash = strchr(pattern, '/');
         bool anchored = slash != NULL && slash[1] != '\0';
-        release_words_add(
+        host_words_add(
             d, patterns,
             RELEASE_TEXT(d, "%s%s%s", sign, anchored ? "" : "**/", pattern + (pattern[0] == '/')));
     }
@@ -68,7 +68,7 @@ static bool matches(const char *pattern, const char *name, bool is_folder)
            (*pattern_end != '\0' && matches(pattern_end + 1, name_end + 1, is_folder));
 }
 
-bool release_is_ignored(const struct release_words *patterns, const char *name, bool is_folder)
+bool release_is_ignored(const struct host_words *patterns, const char *name, bool is_folder)
 {
     for (size_t i = patterns->n; i-- != 0;) {
         bool negated = patterns->items[i][0] == '!';

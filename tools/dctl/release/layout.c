@@ -235,7 +235,7 @@ int release_layout_open(struct dctl *d, const char *folder, struct release_layou
     for (const struct dctl_node *m = json_first(index, "manifests"); rc == 0 && m != NULL;
          m = m->next) {
         layout.releases =
-            release_grow(d, layout.releases, &cap, layout.n_releases, sizeof *layout.releases);
+            host_grow(d, layout.releases, &cap, layout.n_releases, sizeof *layout.releases);
         rc = add_release(d, m, &layout, err);
     }
     if (rc != 0) {

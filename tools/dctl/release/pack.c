@@ -1,7 +1,6 @@
 /* Writing an OCI image layout (image-spec 1.0): see pack.h. */
 #include "pack.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -26,7 +25,7 @@ struct release_known_layer {
 
 static void remember(struct release_packer *p, struct release_known_layer layer)
 {
-    p->layers = release_grow(p->d, p->layers, &p->cap_layers, p->n_layers, sizeof layer);
+    p->layers = host_grow(p->d, p->layers, &p->cap_layers, p->n_layers, sizeof layer);
     p->layers[p->n_layers++] = layer;
 }
 
@@ -43,18 +42,11 @@ static void remember_image(struct release_packer *p, const struct release_image 
     }
 }
 
-static bool is_empty(const char *path)
+static bool is_empty(struct dctl *d, const char *path)
 {
-    DIR *folder = opendir(path);
-    bool empty = true;
-    for (const struct dirent *e; folder != NULL && empty && (e = readdir(folder)) != NULL;) {
-        empty = strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0 ||
-                strcmp(e->d_name, "lost+found") == 0;
-    }
-    if (folder != NULL) {
-        closedir(folder);
-    }
-    return empty;
+    struct host_words names = {0};
+    (void)host_list_folder(d, path, &names, NULL);
+    return names.n == 0 || (names.n == 1 && host_words_have(&names, "lost+found"));
 }
 
 /* Blobs get deleted here, so the folder must be ours. A damaged layout of ours is begun anew. */
@@ -68,7 +60,7 @@ static int claim(struct release_packer *p, struct chassis_error *err)
     if (release_layout_open(d, p->folder, &p->before, &why) == 0) {
         return 0;
     }
-    if (!marked && !is_empty(p->folder)) {
+    if (!marked && !is_empty(d, p->folder)) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "'%s' holds other files than a release: name another folder "
                                  "with --to",
@@ -472,18 +464,18 @@ int release_pack(struct release_packer *p, const struct release_target *targets,
 
 static void remove_unused(struct release_packer *p, const struct release *releases, size_t n)
 {
-    struct release_words used = {0}, present = {0};
+    struct host_words used = {0}, present = {0};
     for (const struct release *r = releases; r != releases + n; r++) {
         for (size_t i = 0; i < r->n_images; i++) {
             struct release_blob blobs[RELEASE_BLOBS_MAX];
             for (size_t k = release_blobs(r, &r->images[i], RELEASE_LIBRARIES, blobs); k-- != 0;) {
-                release_words_add(p->d, &used, blobs[k].digest);
+                host_words_add(p->d, &used, blobs[k].digest);
             }
         }
     }
     release_list_files(p->d, release_blob_path(p->d, p->folder, ""), &present, NULL);
     for (size_t i = 0; i < present.n; i++) {
-        if (!release_words_have(&used, present.items[i])) {
+        if (!host_words_have(&used, present.items[i])) {
             unlink(release_blob_path(p->d, p->folder, present.items[i]));
         }
     }

@@ -28,17 +28,17 @@ static struct release_origin *find_origin(const struct release_packages *known, 
     return NULL;
 }
 
-static struct release_words dpkg_query(struct dctl *d, const char *sysroot, const char *verb)
+static struct host_words dpkg_query(struct dctl *d, const char *sysroot, const char *verb)
 {
-    struct release_words argv = {0};
-    release_words_add(d, &argv, "dpkg-query");
-    release_words_add(d, &argv, RELEASE_TEXT(d, "--admindir=%s/var/lib/dpkg", sysroot));
-    release_words_add(d, &argv, verb);
+    struct host_words argv = {0};
+    host_words_add(d, &argv, "dpkg-query");
+    host_words_add(d, &argv, RELEASE_TEXT(d, "--admindir=%s/var/lib/dpkg", sysroot));
+    host_words_add(d, &argv, verb);
     return argv;
 }
 
 /* Its output is usable also when it fails: it does so if one of the files is unknown. */
-static char *ask_dpkg(struct dctl *d, const struct release_words *argv)
+static char *ask_dpkg(struct dctl *d, const struct host_words *argv)
 {
     struct chassis_error ignored = {0};
     const char *printed = "";
@@ -63,7 +63,7 @@ static struct release_part *part_called(struct dctl *d, const struct release_pac
 
 /* Lines are "libc6:amd64: /lib/x86_64-linux-gnu/libc.so.6", or speak of diversions. */
 static void take_owners(struct dctl *d, struct release_packages *known, const char *sysroot,
-                        char *text, struct release_words *queries)
+                        char *text, struct host_words *queries)
 {
     for (char *line; (line = strsep(&text, "\n")) != NULL;) {
         const char *colon = strstr(line, ": /");
@@ -76,7 +76,7 @@ static void take_owners(struct dctl *d, struct release_packages *known, const ch
         if (o != NULL) {
             const char *query = RELEASE_TEXT(d, "%.*s", (int)len - (line[len] != ','), line);
             o->part = part_called(d, known, sysroot, query);
-            release_words_add(d, queries, query);
+            host_words_add(d, queries, query);
         }
     }
 }
@@ -99,29 +99,29 @@ static void look_up(struct release_tree *t, struct release_packages *known)
 {
     struct dctl *d = t->d;
     const char *sysroot = t->target->sysroot;
-    struct release_words search = dpkg_query(d, sysroot, "--search");
+    struct host_words search = dpkg_query(d, sysroot, "--search");
     size_t before = known->n;
     for (const struct release_entry *e = t->entries; e != t->entries + t->n; e++) {
         if (e->origin == NULL || find_origin(known, sysroot, e->origin) != NULL) {
             continue;
         }
         known->origins =
-            release_grow(d, known->origins, &known->cap, known->n, sizeof *known->origins);
+            host_grow(d, known->origins, &known->cap, known->n, sizeof *known->origins);
         known->origins[known->n++] = (struct release_origin){sysroot, e->origin, NULL};
         if (strpbrk(e->origin, "*?[\\") == NULL) {
-            release_words_add(d, &search, e->origin);
+            host_words_add(d, &search, e->origin);
         }
         if (strncmp(e->origin, "/usr/lib", 8) == 0) {
-            release_words_add(d, &search, e->origin + strlen("/usr"));
+            host_words_add(d, &search, e->origin + strlen("/usr"));
         }
     }
     if (known->n == before) {
         return;
     }
-    struct release_words show = dpkg_query(d, sysroot, "--show");
-    release_words_add(d, &show,
-                      "--showformat=${binary:Package}\\t${Package}\\t${Version}\\t${Architecture}"
-                      "\\t${source:Package}\\n");
+    struct host_words show = dpkg_query(d, sysroot, "--show");
+    host_words_add(d, &show,
+                   "--showformat=${binary:Package}\\t${Package}\\t${Version}\\t${Architecture}"
+                   "\\t${source:Package}\\n");
     size_t options = show.n;
     take_owners(d, known, sysroot, ask_dpkg(d, &search), &show);
     if (show.n != options) {
@@ -185,7 +185,7 @@ static void add_licenses(const struct release_tree *t, const struct release_part
     struct dctl *d = t->d;
     const char *path = copyright_path(d, part), *source = release_tree_resolve(t, path);
     struct chassis_view text = {0};
-    struct release_words names = {0};
+    struct host_words names = {0};
     if (source == NULL || release_read_file(d, source, &text, NULL) != 0) {
         return;
     }
@@ -203,8 +203,8 @@ static void add_licenses(const struct release_tree *t, const struct release_part
             len--;
         }
         const char *name = chassis_arena_strndup(&d->arena, at, len);
-        if (len != 0 && !release_words_have(&names, name)) {
-            release_words_add(d, &names, name);
+        if (len != 0 && !host_words_have(&names, name)) {
+            host_words_add(d, &names, name);
             add_license(d, licenses, name);
         }
     }
@@ -318,13 +318,13 @@ static void add_static_parts(const struct release_tree *t, struct dctl_node *com
 static void add_packages(const struct release_tree *t, struct dctl_node *components)
 {
     struct dctl *d = t->d;
-    struct release_words listed = {0};
+    struct host_words listed = {0};
     for (const struct release_entry *e = t->entries; e != t->entries + t->n; e++) {
         const struct release_part *p = e->part;
-        if (p == NULL || release_words_have(&listed, p->query)) {
+        if (p == NULL || host_words_have(&listed, p->query)) {
             continue;
         }
-        release_words_add(d, &listed, p->query);
+        host_words_add(d, &listed, p->query);
         struct dctl_node *component = add_library(d, components, p->name, p->version);
         json_add_text(d, component, "purl", format_package_url(t, p));
         add_licenses(t, p, component);

@@ -15,10 +15,10 @@
 enum { MIGRATION_MAX = 64 << 20 };
 enum { SET_FILE = 1, FILE_NAME = 1, FILE_PACKAGE = 2, FILE_SERVICE = 6, SERVICE_NAME = 1 };
 
-int release_target_names(struct dctl *d, const char *build, struct release_words *ret_names,
+int release_target_names(struct dctl *d, const char *build, struct host_words *ret_names,
                          struct chassis_error *err)
 {
-    struct release_words files = {0}, names = {0};
+    struct host_words files = {0}, names = {0};
     const char *folder = RELEASE_TEXT(d, "%s/" RELEASE_TARGETS, build);
     int rc = access(folder, F_OK) == 0 ? release_list_files(d, folder, &files, err) : 0;
     if (rc != 0) {
@@ -27,7 +27,7 @@ int release_target_names(struct dctl *d, const char *build, struct release_words
     for (size_t i = 0; i < files.n; i++) {
         const char *file = files.items[i], *suffix = strstr(file, SUFFIX);
         if (suffix != NULL && strcmp(suffix, SUFFIX) == 0 && strchr(file, '/') == NULL) {
-            release_words_add(d, &names, RELEASE_TEXT(d, "%.*s", (int)(suffix - file), file));
+            host_words_add(d, &names, RELEASE_TEXT(d, "%.*s", (int)(suffix - file), file));
         }
     }
     if (names.n == 0) {
@@ -63,11 +63,10 @@ static void append_file(struct dctl *d, const struct release_elf *elf, struct ch
     struct wire_field field;
     for (const uint8_t *at = reader.next; wire_read(&reader, &field); at = reader.next) {
         if (field.number == FILE_SERVICE && elf->has_symbols &&
-            !release_words_have(
-                &elf->serves,
-                RELEASE_TEXT(d, "%.*s%s%.*s", CHASSIS_VIEW_ARG(package),
-                             package.len != 0 ? "." : "",
-                             CHASSIS_VIEW_ARG(bytes_field(field.bytes, SERVICE_NAME))))) {
+            !host_words_have(&elf->serves, RELEASE_TEXT(d, "%.*s%s%.*s", CHASSIS_VIEW_ARG(package),
+                                                        package.len != 0 ? "." : "",
+                                                        CHASSIS_VIEW_ARG(bytes_field(
+                                                            field.bytes, SERVICE_NAME))))) {
             continue;
         }
         chassis_buf_append(&kept, at, (size_t)(reader.next - at));
@@ -80,15 +79,15 @@ static int run_protoc(struct dctl *d, const char *protoc, const struct dctl_node
                       const char *work, struct chassis_view *ret_set, struct chassis_error *err)
 {
     const char *output = RELEASE_TEXT(d, "%s/descriptors", work);
-    struct release_words argv = {0};
-    release_words_add(d, &argv, protoc[0] != '\0' ? protoc : "protoc");
-    release_words_add(d, &argv, "--include_imports");
-    release_words_add(d, &argv, RELEASE_TEXT(d, "--descriptor_set_out=%s", output));
+    struct host_words argv = {0};
+    host_words_add(d, &argv, protoc[0] != '\0' ? protoc : "protoc");
+    host_words_add(d, &argv, "--include_imports");
+    host_words_add(d, &argv, RELEASE_TEXT(d, "--descriptor_set_out=%s", output));
     for (const struct dctl_node *n = json_first(contract, "imports"); n != NULL; n = n->next) {
-        release_words_add(d, &argv, RELEASE_TEXT(d, "-I%s", json_string(n)));
+        host_words_add(d, &argv, RELEASE_TEXT(d, "-I%s", json_string(n)));
     }
     for (const struct dctl_node *n = json_first(contract, "protos"); n != NULL; n = n->next) {
-        release_words_add(d, &argv, json_string(n));
+        host_words_add(d, &argv, json_string(n));
     }
     int rc = release_run(d, argv.items, NULL, err);
     return rc != 0 ? rc : release_read_file(d, output, ret_set, err);
@@ -97,7 +96,7 @@ static int run_protoc(struct dctl *d, const char *protoc, const struct dctl_node
 static int read_descriptors(struct dctl *d, const struct dctl_node *json, const char *work,
                             struct release_target *t, struct chassis_error *err)
 {
-    struct release_words seen = {0};
+    struct host_words seen = {0};
     struct chassis_buf all = {0};
     int rc = 0;
     for (const struct dctl_node *c = json_first(json, "contracts"); rc == 0 && c != NULL;
@@ -108,8 +107,8 @@ static int read_descriptors(struct dctl *d, const struct dctl_node *json, const 
         struct wire_field file;
         while (wire_read(&reader, &file)) {
             const char *name = chassis_arena_text(&d->arena, bytes_field(file.bytes, FILE_NAME));
-            if (!release_words_have(&seen, name)) {
-                release_words_add(d, &seen, name);
+            if (!host_words_have(&seen, name)) {
+                host_words_add(d, &seen, name);
                 append_file(d, &t->elf, file.bytes, &all);
             }
         }
@@ -131,7 +130,7 @@ static bool is_migration(const char *name)
 static int read_migrations(struct dctl *d, const char *folder, struct release_contract *contract,
                            struct chassis_error *err)
 {
-    struct release_words files = {0};
+    struct host_words files = {0};
     int rc = folder[0] != '\0' ? release_list_files(d, folder, &files, err) : 0;
     contract->migrations =
         chassis_arena_zalloc(&d->arena, (files.n + 1) * sizeof *contract->migrations);
@@ -153,10 +152,10 @@ static int read_migrations(struct dctl *d, const char *folder, struct release_co
 }
 
 static void add_words(struct dctl *d, const struct dctl_node *json, const char *key,
-                      struct release_words *words)
+                      struct host_words *words)
 {
     for (const struct dctl_node *n = json_first(json, key); n != NULL; n = n->next) {
-        release_words_add(d, words, json_string(n));
+        host_words_add(d, words, json_string(n));
     }
 }
 
@@ -174,7 +173,7 @@ static bool add_plugin(struct dctl *d, const char *folder, const char *name,
         }
         return false;
     }
-    release_words_add(d, &t->plugins, path);
+    host_words_add(d, &t->plugins, path);
     return true;
 }
 
@@ -220,7 +219,7 @@ static int read_fields(struct dctl *d, const struct dctl_node *json, struct rele
                      : "";
     t->has_entry_point = json_text(json, "program")[0] != '\0';
     if (t->has_entry_point) {
-        release_words_add(d, &t->programs, json_text(json, "program"));
+        host_words_add(d, &t->programs, json_text(json, "program"));
     }
     add_words(d, json, "programs", &t->programs);
     add_words(d, json, "plugins", &t->plugins);

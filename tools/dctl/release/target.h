@@ -15,21 +15,21 @@ struct release_target {
     /* Set with `chassis_version`. The first is "" unless llhttp is compiled into the chassis. The
      * second is NAME@VERSION of Debian's source package, or "". */
     const char *llhttp_version, *llhttp_source;
-    const char *strip;             /* the program */
-    const char *sysroot;           /* without a slash at its end; "" = this machine */
-    struct release_words programs; /* the first is /usr/bin/NAME if `has_entry_point` */
+    const char *strip;          /* the program */
+    const char *sysroot;        /* without a slash at its end; "" = this machine */
+    struct host_words programs; /* the first is /usr/bin/NAME if `has_entry_point` */
     bool has_entry_point;
-    struct release_words plugins;   /* files for /usr/lib/draft */
-    struct release_words libraries; /* names that are given to dlopen */
-    struct release_words modules;   /* files of the system that libraries load by their path */
-    struct release_elf elf;         /* of the first program */
+    struct host_words plugins;   /* files for /usr/lib/draft */
+    struct host_words libraries; /* names that are given to dlopen */
+    struct host_words modules;   /* files of the system that libraries load by their path */
+    struct release_elf elf;      /* of the first program */
     struct release_contract contract;
     struct release_entry *files; /* of a folder, which has no `programs`; else NULL */
     size_t n_files;
 };
 
 /* The names of the services of a build folder, sorted. */
-int release_target_names(struct dctl *d, const char *build, struct release_words *ret_names,
+int release_target_names(struct dctl *d, const char *build, struct host_words *ret_names,
                          struct chassis_error *err);
 /* Runs protoc, which writes into the folder `work`. */
 int release_target_read(struct dctl *d, const char *build, const char *name, const char *work,

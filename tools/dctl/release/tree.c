@@ -45,7 +45,7 @@ struct release_entry *release_tree_add(struct release_tree *t, struct release_en
     if (has_path(t, entry.path)) {
         return NULL;
     }
-    t->entries = release_grow(t->d, t->entries, &t->cap, t->n, sizeof entry);
+    t->entries = host_grow(t->d, t->entries, &t->cap, t->n, sizeof entry);
     t->entries[t->n] = entry;
     return &t->entries[t->n++];
 }
@@ -356,7 +356,7 @@ static int add_binaries(struct release_tree *t, struct chassis_error *err)
 /* --- data of the system --- */
 
 static int list_system_folder(struct release_tree *t, const char *folder, const char *package,
-                              const char **ret_source, struct release_words *out,
+                              const char **ret_source, struct host_words *out,
                               struct chassis_error *err)
 {
     *ret_source = release_tree_resolve(t, folder);
@@ -372,7 +372,7 @@ static int list_system_folder(struct release_tree *t, const char *folder, const 
 static int add_folder(struct release_tree *t, const char *folder, const char *package,
                       struct chassis_error *err)
 {
-    struct release_words names = {0};
+    struct host_words names = {0};
     const char *top = NULL, *origin = NULL;
     int rc = list_system_folder(t, folder, package, &top, &names, err);
     for (size_t i = 0; rc == 0 && i < names.n; i++) {
@@ -403,7 +403,7 @@ static int add_authorities(struct release_tree *t, struct chassis_error *err)
         return release_tree_add_copy(t, (struct release_entry){.path = BUNDLE, .source = bundle},
                                      err);
     }
-    struct release_words names = {0};
+    struct host_words names = {0};
     struct chassis_buf all = {0};
     int rc = list_system_folder(t, AUTHORITIES, "ca-certificates", &top, &names, err);
     for (size_t i = 0; rc == 0 && i < names.n; i++) {
@@ -492,7 +492,7 @@ int release_tree_collect(struct release_tree *t, struct chassis_error *err)
 {
     if (t->target->files != NULL) {
         t->n = t->target->n_files;
-        t->entries = release_grow(t->d, t->target->files, &t->cap, t->n, sizeof *t->entries);
+        t->entries = host_grow(t->d, t->target->files, &t->cap, t->n, sizeof *t->entries);
         return add_description(t, err);
     }
     int rc = add_binaries(t, err);

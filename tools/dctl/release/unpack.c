@@ -1,5 +1,4 @@
 /* Unpacking a release on a machine: see release.h. */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -61,24 +60,21 @@ static bool is_complete(struct dctl *d, const struct release *release,
 }
 
 /* The unpacked releases in `parent`. */
-static struct release_words list_releases(struct dctl *d, const char *parent)
+static struct host_words list_releases(struct dctl *d, const char *parent)
 {
-    struct release_words found = {0};
-    DIR *folder = opendir(parent);
-    for (const struct dirent *e; folder != NULL && (e = readdir(folder)) != NULL;) {
-        const char *path = RELEASE_TEXT(d, "%s/%s", parent, e->d_name);
-        if (e->d_name[0] != '.' && access(RELEASE_TEXT(d, "%s" MARK, path), F_OK) == 0) {
-            release_words_add(d, &found, path);
+    struct host_words names = {0}, found = {0};
+    (void)host_list_folder(d, parent, &names, NULL);
+    for (size_t i = 0; i < names.n; i++) {
+        const char *path = RELEASE_TEXT(d, "%s/%s", parent, names.items[i]);
+        if (names.items[i][0] != '.' && access(RELEASE_TEXT(d, "%s" MARK, path), F_OK) == 0) {
+            host_words_add(d, &found, path);
         }
-    }
-    if (folder != NULL) {
-        closedir(folder);
     }
     return found;
 }
 
 /* Links the file from another release that has it intact. If that fails, tar writes a copy. */
-static void link_file(struct dctl *d, const struct release_words *others, const char *root,
+static void link_file(struct dctl *d, const struct host_words *others, const char *root,
                       const struct release_file *file)
 {
     const char *path = RELEASE_TEXT(d, "%s%s", root, file->path);
@@ -98,7 +94,7 @@ static void link_file(struct dctl *d, const struct release_words *others, const 
 /* A folder that is being filled, and the links that it gets at the end. */
 struct filling {
     const char *root;
-    struct release_words links, targets;
+    struct host_words links, targets;
 };
 
 /* Extracts a folder of a layer, and takes away the links that may lead out of the root. tar writes
@@ -106,7 +102,7 @@ struct filling {
 static int extract(struct dctl *d, struct filling *f, const char *blob, const char *folder,
                    struct chassis_error *err)
 {
-    struct release_words names = {0};
+    struct host_words names = {0};
     if (release_extract(d, blob, folder, f->root, err) != 0 ||
         release_list_files(d, f->root, &names, err) != 0) {
         return dctl_code_of(err);
@@ -129,8 +125,8 @@ static int extract(struct dctl *d, struct filling *f, const char *blob, const ch
         if (unlink(path) != 0) {
             return chassis_error_code(err, -errno, "remove '%s'", path);
         }
-        release_words_add(d, &f->links, path);
-        release_words_add(d, &f->targets, chassis_arena_strdup(&d->arena, target));
+        host_words_add(d, &f->links, path);
+        host_words_add(d, &f->targets, chassis_arena_strdup(&d->arena, target));
     }
     return 0;
 }
@@ -156,7 +152,7 @@ static int restore_links(const struct filling *f, struct chassis_error *err)
 /* The list of parts comes first, so that the files which other releases have can be linked before
  * tar would write them. That saves room, and on a board the flash. */
 static int fill(struct dctl *d, const struct release *release, const struct release_image *image,
-                enum release_layer first, const char *root, const struct release_words *others,
+                enum release_layer first, const char *root, const struct host_words *others,
                 struct chassis_error *err)
 {
     struct release_contents c = {0};
@@ -228,7 +224,7 @@ int release_unpack(struct dctl *d, const struct release *release, const struct r
     if (rc != 0) {
         return rc;
     }
-    struct release_words others = list_releases(d, parent);
+    struct host_words others = list_releases(d, parent);
     rc = host_make_folder(d, part, 0755, err);
     if (rc == 0) {
         rc = fill(d, release, image, first, part, &others, err);

@@ -1,6 +1,5 @@
 #include "follower.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/file.h>
@@ -13,6 +12,7 @@
 #include "base/view.h"
 #include "member/member.h"
 #include "pause.h"
+#include "host/words.h"
 
 enum { FORMAT = 1, FILE_MAX = 4 * UPDATE_BYTES_MAX };
 
@@ -215,20 +215,18 @@ int follower_fetch(struct download *dl, const struct follower_source *source,
     return rc;
 }
 
-void follower_remove_parts(const struct update *update)
+void follower_remove_parts(struct dctl *d, const struct update *update)
 {
-    DIR *blobs = opendir(APP_BLOBS);
-    if (blobs == NULL) {
-        return;
-    }
-    for (const struct dirent *e; (e = readdir(blobs)) != NULL;) {
-        if (strlen(e->d_name) > RELEASE_DIGEST_DIGITS &&
-            strncmp(e->d_name + RELEASE_DIGEST_DIGITS, ".part", strlen(".part")) == 0 &&
-            !update_has_blob(update, e->d_name)) {
-            unlinkat(dirfd(blobs), e->d_name, 0);
+    struct host_words names = {0};
+    (void)host_list_folder(d, APP_BLOBS, &names, NULL);
+    for (size_t i = 0; i < names.n; i++) {
+        const char *name = names.items[i];
+        if (strlen(name) > RELEASE_DIGEST_DIGITS &&
+            strncmp(name + RELEASE_DIGEST_DIGITS, ".part", strlen(".part")) == 0 &&
+            !update_has_blob(update, name)) {
+            unlink(DCTL_TEXT(d, APP_BLOBS "/%s", name));
         }
     }
-    closedir(blobs);
 }
 
 static const char *trust_of(struct dctl *d, const struct follower_source *source)

@@ -80,7 +80,7 @@ bool follower_needs_repair(struct dctl *d, const struct follower_state *state);
  * the applied one. */
 bool follower_repairs_under_hold(struct dctl *d, struct follower_state *state);
 /* Removes unfinished downloads, except those of `update`. */
-void follower_remove_parts(const struct update *update);
+void follower_remove_parts(struct dctl *d, const struct update *update);
 /* Gets the source's present update, and verifies its signature and environment. */
 int follower_fetch(struct download *dl, const struct follower_source *source,
                    struct update *ret_update, struct chassis_error *err);

@@ -1,5 +1,4 @@
 /* dctl deploy key and publish: a folder from which machines update themselves. */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -11,6 +10,7 @@
 #include "download.h"
 #include "member/member.h"
 #include "update.h"
+#include "host/words.h"
 
 struct publishing {
     struct chassis_auth_key *key;
@@ -206,17 +206,16 @@ static int copy_blobs(struct dctl *d, struct publishing *p, const deploy_deploym
 /* The blobs of the last update stay, because a machine may be in the middle of them. */
 static void remove_old_blobs(struct dctl *d, const struct publishing *p)
 {
-    DIR *blobs = opendir(MACHINE_TEXT(d, "%s/blobs/sha256", p->folder));
-    if (blobs == NULL) {
-        return;
-    }
-    for (const struct dirent *e; (e = readdir(blobs)) != NULL;) {
-        if (strspn(e->d_name, "0123456789abcdef") == RELEASE_DIGEST_DIGITS &&
-            !update_has_blob(&p->next, e->d_name) && !update_has_blob(&p->last, e->d_name)) {
-            unlinkat(dirfd(blobs), e->d_name, 0);
+    const char *blobs = MACHINE_TEXT(d, "%s/blobs/sha256", p->folder);
+    struct host_words names = {0};
+    (void)host_list_folder(d, blobs, &names, NULL);
+    for (size_t i = 0; i < names.n; i++) {
+        const char *name = names.items[i];
+        if (strspn(name, "0123456789abcdef") == RELEASE_DIGEST_DIGITS &&
+            !update_has_blob(&p->next, name) && !update_has_blob(&p->last, name)) {
+            unlink(MACHINE_TEXT(d, "%s/%s", blobs, name));
         }
     }
-    closedir(blobs);
 }
 
 static void add_service(struct dctl *d, struct dctl_node *list, const deploy_deployment *deployment,

@@ -135,7 +135,7 @@ static int prepare(struct pull *p, const deploy_deployment *deployment, struct c
 static void give_room_back(struct pull *p)
 {
     int lock = app_lock(p->d, &(struct chassis_error){0});
-    follower_remove_parts(&(struct update){0});
+    follower_remove_parts(p->d, &(struct update){0});
     if (lock >= 0) {
         app_collect_garbage(p->d);
         close(lock);
@@ -452,7 +452,7 @@ static int apply(struct pull *p, struct chassis_error *err)
         return dctl_code_of(err);
     }
     s->held &= !s->begun;
-    follower_remove_parts(&s->update);
+    follower_remove_parts(p->d, &s->update);
     if (s->failure[0] == '\0') {
         if (get_ready(p, steps, err) != 0) {
             return dctl_code_of(err);

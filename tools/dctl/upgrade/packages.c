@@ -1,11 +1,11 @@
 /* The packages of an upgrade, and their way to the machines: see rolling.h. */
-#include <dirent.h>
 #include <errno.h>
 #include <sys/stat.h>
 
 #include "deployment/progress.h"
 #include "release/release.h"
 #include "rolling.h"
+#include "host/words.h"
 
 /* These names reach a shell's word splitting and apt's command line. */
 struct rolling_package *rolling_package_parse(struct dctl *d, const char *file)
@@ -76,24 +76,20 @@ int rolling_packages_read(struct dctl *d, const char *folder, struct rolling_pac
                           struct chassis_error *err)
 {
     struct rolling_package *list = NULL;
-    DIR *files = opendir(folder);
-    if (files == NULL) {
-        return chassis_error_code(err, -errno, "open '%s'", folder);
-    }
-    int rc = 0;
-    for (const struct dirent *e; rc == 0 && (e = readdir(files)) != NULL;) {
-        const char *dot = strrchr(e->d_name, '.');
-        if (e->d_name[0] != '.' && dot != NULL && strcmp(dot, ".deb") == 0) {
-            rc = read_package(d, DEPLOY_TEXT(d, "%s/%s", folder, e->d_name), &list, err);
+    struct host_words names = {0};
+    CHASSIS_TRY(host_list_folder(d, folder, &names, err));
+    for (size_t i = 0; i < names.n; i++) {
+        const char *name = names.items[i], *dot = strrchr(name, '.');
+        if (name[0] != '.' && dot != NULL && strcmp(dot, ".deb") == 0) {
+            CHASSIS_TRY(read_package(d, DEPLOY_TEXT(d, "%s/%s", folder, name), &list, err));
         }
     }
-    closedir(files);
-    if (rc == 0 && list == NULL) {
+    if (list == NULL) {
         return chassis_error_set(err, CHASSIS_NOT_FOUND, "'%s' has none of Draft's packages",
                                  folder);
     }
     *ret_list = list;
-    return rc;
+    return 0;
 }
 
 /* What one machine gets. */
