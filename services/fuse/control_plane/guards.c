@@ -78,9 +78,21 @@ static struct chassis_view find_author(const struct fuse_redeclaration *r, uint3
     return (struct chassis_view){0};
 }
 
+/* Whether the actor is only an address, such as "ipv4:127.0.0.1:50312". */
+static bool is_nameless(struct chassis_view actor)
+{
+    return actor.len > 5 &&
+           (memcmp(actor.data, "ipv4:", 5) == 0 || memcmp(actor.data, "ipv6:", 5) == 0);
+}
+
+/* A service of 0.7.0 is nameless until it has a token, but so is an operator's curl. Such a guard
+ * counts as the service's if that declares a value for it. */
 static bool is_own_guard(const struct fuse_redeclaration *r, uint32_t number)
 {
     struct chassis_view author = find_author(r, number);
+    if (is_nameless(author)) {
+        return guard_differs(r->declared, r->present, number);
+    }
     for (size_t i = 0; author.len != 0 && i < ARRAY_LEN(r->actors); i++) {
         if (chassis_view_is(author, r->actors[i])) {
             return true;

@@ -46,6 +46,10 @@ def a_guard_belongs_to_whoever_set_it(running):
         check(put(service).respond.status == 403, "a closed route stays closed")
         put(operator)
         check(not put(service).allow_addresses, "an operator can take a guard away")
+        put((), max_body_bytes=100, allow_addresses=wide)  # as a service of 0.7.0 calls before it has a token
+        route = put(service, max_body_bytes=50)
+        check(route.max_body_bytes == 50 and route.allow_addresses == wide,
+              "a nameless caller's guard can be changed, but not dropped")
         process.end()
 
 
