@@ -303,12 +303,17 @@ def a_restart_spares_the_last_majority(running):
         more.mkdir()
         for name, line in (("systemd-run", 'echo "$*" >>/mnt/steps'),
                            ("dpkg-query", "echo draft draft-blueprint 0.7.0 amd64 installed"),
-                           ("systemctl", '[ "$1" = show ] || [ -e "/run/$3.enabled" ]')):
+                           ("systemctl", """case $1 in
+                                show) printf '%s\\n' User=draft Group= SupplementaryGroups=ssl-cert \\
+                                    'EnvironmentFiles=/etc/a b (ignore_errors=yes)' ;;
+                                *) [ -e "/run/$3.enabled" ] ;; esac""")):
             (more / name).write_text(f"#!/bin/sh\n{line}\n")
             (more / name).chmod(0o755)
         refused(None, "PATH=/mnt/more:$PATH dctl machine restart --ready-within 2s",
                 "because blueprint on n3 does not answer")
         check("restart_now" not in shell("cat /mnt/steps"), "no machine was restarted")
+        check("-p SupplementaryGroups=ssl-cert -p EnvironmentFile=-/etc/a b " in shell("cat /mnt/steps"),
+              "the configuration was checked with the unit's groups and variables")
 
 
 main(interrupted_commands_are_run_again, invitations_work_once_and_in_their_time,

@@ -157,16 +157,25 @@ detached() {
     fail "${cause:-the unit draft-upgrade has failed} (see $log there)"
 }
 
+# Prints the settings of a unit that decide which files and variables its program can read.
+print_unit_settings() {
+    systemctl show -p User,Group,SupplementaryGroups,WorkingDirectory,Environment,EnvironmentFiles "$1" |
+        sed '/^[A-Za-z]*=$/d; s/^WorkingDirectory=!/WorkingDirectory=-/
+            s/^EnvironmentFiles=\(.*\) (ignore_errors=.*)$/EnvironmentFile=-\1/'
+}
+
 # The program reads its configuration as it would in its unit.
 check_config() {
     for name in "$@"; do
         unit=draft-$name
-        environment=$(systemctl show --value -p Environment "$unit")
         said=$(mktemp -p /run)
-        if ! systemd-run --quiet --collect -p Type=oneshot -p TimeoutStartSec=60 \
-            -p "User=$(systemctl show --value -p User "$unit")" -p "Environment=$environment" \
-            -p EnvironmentFile=-/etc/draft/machine.env \
-            -p "StandardOutput=append:$said" -p "StandardError=append:$said" \
+        set -- -p "StandardOutput=append:$said" -p "StandardError=append:$said"
+        while read -r setting; do
+            [ -z "$setting" ] || set -- "$@" -p "$setting"
+        done <<END
+$(print_unit_settings "$unit")
+END
+        if ! systemd-run --quiet --collect -p Type=oneshot -p TimeoutStartSec=60 "$@" \
             "/usr/bin/$unit" --config "/etc/draft/$name.yaml" --check-config 2>/dev/null; then
             complaint=$(tail -n 3 "$said")
             rm -f "$said"
