@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/text.h"
+#include "host/words.h"
 #include "internal.h"
 
 enum { STATE_MAX = 8 << 20, READS_MAX = 3 };
@@ -25,15 +26,15 @@ static const char *spare_path(struct dctl *d, const char *service)
 
 const char *const *app_services(struct dctl *d)
 {
-    const char **names = (const char **)(uintptr_t)app_list_folder(d, APP_FOLDERS);
-    size_t n = 0;
+    static const char *const none[] = {NULL};
+    const char *const *names = app_list_folder(d, APP_FOLDERS);
+    struct host_words services = {0};
     for (size_t i = 0; names[i] != NULL; i++) {
         if (deploy_is_name(names[i]) && access(state_path(d, names[i]), F_OK) == 0) {
-            names[n++] = names[i];
+            host_words_add(d, &services, names[i]);
         }
     }
-    names[n] = NULL;
-    return names;
+    return services.n != 0 ? services.items : none;
 }
 
 static int load(struct dctl *d, const char *path, deploy_state **ret_state,
