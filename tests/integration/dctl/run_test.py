@@ -2,6 +2,7 @@
 """dctl run with real processes: order of health, merged output, restarts, drain in reverse order."""
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -33,12 +34,12 @@ IDLE = "trap 'echo bye; exit 0' TERM; echo up; tail --pid=$$ -f /dev/null & wait
 class Run:
     """A dctl run whose output is collected line by line."""
 
-    def __init__(self, folder, yaml, *arguments):
+    def __init__(self, folder, yaml, *arguments, dctl=(DCTL,)):
         path = os.path.join(folder, "draft.yaml")
         with open(path, "w", encoding="utf-8") as f:
             f.write(yaml)
         self.lines = []
-        self.process = subprocess.Popen([DCTL, "run", "-f", path, *arguments], text=True,
+        self.process = subprocess.Popen([*dctl, "run", "-f", path, *arguments], text=True,
                                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         self.reader = threading.Thread(target=self.read, daemon=True)
         self.reader.start()
@@ -182,6 +183,10 @@ services:
 def a_program_that_is_missing_is_named(folder):
     with Run(folder, "services:\n  - {name: a, command: no-such-program}\n") as run:
         run.wait(r"cannot be started: .*no-such-program")
+        assert run.stop() == 0 and not run.find("package")
+    alone = ("env", f"PATH={folder}", shutil.copy(DCTL, folder))
+    with Run(folder, "services:\n  - {name: a, command: blueprint}\n", dctl=alone) as run:
+        run.wait("install the package draft-blueprint")
         assert run.stop() == 0
 
 

@@ -1,4 +1,5 @@
 /* One process under the supervisor: its start, its health, its end. See supervisor.h. */
+#include <errno.h>
 #include <limits.h>
 #include <signal.h>
 #include <string.h>
@@ -7,6 +8,7 @@
 
 #include "base/backoff.h"
 #include "host/stack.h"
+#include "member/member.h"
 #include "supervisor_internal.h"
 
 enum {
@@ -255,6 +257,13 @@ void instance_start(struct instance *in)
     if (rc != 0) {
         in->child = NULL;
         voice_say(&in->voice, "cannot be started: %s", chassis_error_text(&err));
+        const char *program = in->service->argv[0];
+        if (rc == -ENOENT && machine_is_packaged(program)) {
+            voice_say(&in->voice,
+                      "install the package draft-%s, free its ports with systemctl disable --now "
+                      "draft-%s, and run this again",
+                      program, program);
+        }
         pause_or_end(in, true);
         return;
     }
