@@ -126,6 +126,36 @@ def changes_during_a_copy_are_noticed(running):
             check("was moved or replaced" in printed and "incomplete" in printed, f"{change}: {printed}")
 
 
+def sqlite_with_a_dot_file_lock_is_not_torn(running):
+    def backup(to):
+        return on("n1", f"PATH=/run/bin:$PATH dctl machine backup --to /run/{to} || true")
+
+    with machines("backup-dot-lock"):
+        first_machine("blueprint")
+        data = place("n1", "shop")
+        writer = f"/usr/bin/sqlite3 -vfs unix-dotfile {data}/db"
+        printed = on("n1", f"""{writer} 'CREATE TABLE t AS SELECT zeroblob(100000); PRAGMA cache_size = 1;
+                BEGIN; INSERT INTO t VALUES (zeroblob(1000000))' '.system dctl machine backup' \
+                'COMMIT; PRAGMA integrity_check; SELECT count(*) FROM t' >/run/rows || true; cat /run/rows""")
+        check(printed.endswith("ok\n2\n"), f"a transaction in progress is left alone: {printed}")
+        check("is incomplete" in printed, "and its database is named")
+
+        with systemd():
+            hosts.path("n1", f"/run/units/{UNIT}").write_text("[Service]\nExecStart=sleep infinity\n")
+            hosts.path("n1", "/run/bin/sqlite3").write_text(f"""#!/bin/sh -e
+                /usr/bin/sqlite3 "$@"
+                {writer} 'INSERT INTO t SELECT 1 WHERE (SELECT count(*) FROM t) < 4'""")
+            on("n1", f"chmod +x /run/bin/sqlite3; /run/bin/systemctl start {UNIT}")
+            printed = backup("busy")
+            check(printed.count("paused shop") == 2 and "lacks" not in printed,
+                  f"each copy that meets a write is repeated in a pause: {printed}")
+            on("n1", f"rm /run/bin/sqlite3; mkdir {data}/db.lock {data}/other.lock")
+            check("paused" not in backup("idle"), "a lock without a write needs no pause")
+        saved = on("n1", """cd /run/idle; tar -xf *.tar; ls draft-backup/data/shop; tar -xf ../busy/*.tar
+                            sqlite3 draft-backup/data/shop/db 'SELECT count(*) FROM t'""")
+        check(saved == "db\nother.lock\n4\n", f"all rows are saved, and the lock is not: {saved}")
+
+
 def unknown_syntax_is_no_damage_and_hides_none(running):
     with machines("backup-syntax"):
         said = check_backups("sqlite3", {"plain": "", "view": """INSERT INTO sqlite_master
@@ -165,4 +195,5 @@ def only_a_stale_lock_of_restic_is_removed(running):
 
 main(a_busy_lmdb_of_node_is_saved_whole, files_that_keep_changing_are_named,
      unknown_syntax_is_no_damage_and_hides_none, silence_is_no_proof_and_a_fifo_no_journal,
-     changes_during_a_copy_are_noticed, only_a_stale_lock_of_restic_is_removed)
+     changes_during_a_copy_are_noticed, only_a_stale_lock_of_restic_is_removed,
+     sqlite_with_a_dot_file_lock_is_not_torn)

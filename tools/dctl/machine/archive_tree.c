@@ -70,7 +70,7 @@ static int add_file(const struct walk *w, int folder, const char *name, int fd,
         return 0;
     }
     if (kind == DATABASE_SQLITE || kind == DATABASE_LMDB) {
-        int rc = database_save(w->d, w->archive, w->service, kind, fd, st, path, w->err);
+        int rc = database_save(w->d, w->archive, w->writer, kind, fd, st, path, w->err);
         return rc == CHASSIS_CORRUPT ? add_damaged(w, folder, name, path) : rc;
     }
     struct live_file file = {fd, st, path, kind == DATABASE_OTHER, w->writer};
@@ -132,6 +132,9 @@ static int add_child(const struct walk *w, int folder, const char *name, const c
     }
     if (!S_ISREG(st.st_mode) && !S_ISDIR(st.st_mode)) {
         return leave_out(w, ARCHIVE_LACKS, path, "it is no file, folder or link");
+    }
+    if (S_ISDIR(st.st_mode) && database_is_dot_lock(folder, name)) {
+        return 0; /* nobody would unlock the restored database */
     }
     struct chassis_error why = {0};
     int fd = host_open_untrusted(folder, name, st.st_mode & S_IFMT, &st, &why);

@@ -8,6 +8,8 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <stdlib.h>
+#include <sys/inotify.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "apps/apps.h"
@@ -22,8 +24,9 @@
 /* Skips the parts of a schema whose syntax is newer than this sqlite3. The defensive mode forbids it. */
 #define LENIENT "PRAGMA writable_schema = ON;"
 /* Each call ends with this, because some versions exit with 0 before they have run all arguments. */
-#define CONFIRM "SELECT 'done'"
-#define COPY    "database.part" /* in the working folder */
+#define CONFIRM  "SELECT 'done'"
+#define DOT_LOCK ".lock"
+#define COPY     "database.part" /* in the working folder */
 
 enum {
     /* These two are the chassis's: the byte of FILE-lock that holds an outbox, and for how long it keeps
@@ -34,6 +37,7 @@ enum {
     CLOCKS_DIFFER_S = 60,
     OUTBOXES_MAX = 512, /* half of the usual limit of descriptors */
     SQLITE_WRITER_VERSION_AT = 96,
+    PAUSES_MAX = 30, /* for one database; a pause in the middle of a commit is of no use */
     /* A program gets this time for a copy, and more for each byte. */
     COPY_MS = 5 * 60 * 1000,
     COPY_BYTES_PER_MS = 500,
@@ -92,6 +96,17 @@ enum database_kind database_kind_of(int folder, const char *name)
     return kind_by_content(folder, name);
 }
 
+bool database_is_dot_lock(int folder, const char *name)
+{
+    char database[PATH_MAX];
+    const char *dot = strrchr(name, '.');
+    if (dot == NULL || strcmp(dot, DOT_LOCK) != 0) {
+        return false;
+    }
+    snprintf(database, sizeof database, "%.*s", (int)(dot - name), name);
+    return kind_by_content(folder, database) == DATABASE_SQLITE;
+}
+
 /* --- copying --- */
 
 #define AS_OWNER(d, st)                                                                            \
@@ -102,7 +117,7 @@ enum database_kind database_kind_of(int folder, const char *name)
 struct copying {
     struct dctl *d;
     struct archive *archive;
-    const char *service;
+    struct live_writer *writer;
     const char *file, *part; /* the database and its copy */
     int fd;                  /* this and `st` are of the database */
     const struct stat *st;
@@ -199,7 +214,7 @@ static int check_sqlite(const struct copying *c, struct chassis_error *err)
         (strstr(said, "malformed database schema") != NULL && !has_sound_pages(c))) {
         return chassis_error_set(err, CHASSIS_CORRUPT, "the database is damaged");
     }
-    archive_note(c->d, c->archive, ARCHIVE_LACKS, c->service,
+    archive_note(c->d, c->archive, ARCHIVE_LACKS, c->writer->service,
                  MACHINE_TEXT(c->d,
                               "a full check of '%s', which is saved but may need an extension or a "
                               "newer sqlite3: %.*s",
@@ -208,13 +223,11 @@ static int check_sqlite(const struct copying *c, struct chassis_error *err)
 }
 
 /* Without the open transaction, each write of the service would make the copy begin again. The pragma
- * opens it without parsing the schema. Root only reads: the owner rolls back the journal that a crash
- * has left, because a journal can name other files to delete. */
-static int copy_sqlite(const struct copying *c, struct chassis_error *err)
+ * opens it without parsing the schema. */
+static int run_sqlite_backup(const struct copying *c, struct chassis_error *err)
 {
     static const char backup[] = ".backup " COPY;
     struct dctl *d = c->d;
-    const char *journal = MACHINE_TEXT(d, "%s-journal", c->file);
     const char *argv[] = {"env",
                           "-C",
                           c->archive->work,
@@ -227,16 +240,97 @@ static int copy_sqlite(const struct copying *c, struct chassis_error *err)
                           backup,
                           CONFIRM,
                           NULL};
-    CHASSIS_TRY(check_side_file(journal, err));
+    CHASSIS_TRY(check_side_file(MACHINE_TEXT(d, "%s-journal", c->file), err));
     CHASSIS_TRY(check_side_file(MACHINE_TEXT(d, "%s-wal", c->file), err));
     CHASSIS_TRY(check_side_file(MACHINE_TEXT(d, "%s-shm", c->file), err));
-    if (access(journal, F_OK) == 0) {
-        (void)query(d, c->file, c->st, "PRAGMA schema_version", c->limit_ms, NULL);
-    }
+    unlink(c->part); /* of an earlier attempt */
     struct host_path_watch watch = host_watch_path(c->file);
     bool copied = run_sqlite(d, argv, c->limit_ms, err) != NULL;
     CHASSIS_TRY(host_unwatch_path(watch, err));
     return copied ? 0 : dctl_code_of(err);
+}
+
+/* Returns a descriptor for saw_dot_lock, or -1 if inotify is used up. */
+static int watch_dot_lock(const struct copying *c)
+{
+    int len = (int)(strrchr(c->file, '/') - c->file);
+    int watch = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+    (void)inotify_add_watch(watch, MACHINE_TEXT(c->d, "%.*s/", len, c->file),
+                            IN_CREATE | IN_DELETE);
+    return watch;
+}
+
+/* Whether the dot-file lock has existed since the watch began. Closes `watch`. */
+static bool saw_dot_lock(const struct copying *c, int watch)
+{
+    const char *lock = MACHINE_TEXT(c->d, "%s" DOT_LOCK, c->file);
+    struct stat st;
+    bool seen = lstat(lock, &st) == 0 && S_ISDIR(st.st_mode);
+    int bytes = 0;
+    if (watch < 0) {
+        return seen;
+    }
+    (void)ioctl(watch, FIONREAD, &bytes);
+    char *events = chassis_arena_alloc(&c->d->arena, (size_t)bytes + 1);
+    ssize_t n = read(watch, events, (size_t)bytes);
+    close(watch);
+    for (ssize_t at = 0; at < n && !seen;) {
+        const struct inotify_event *e = (const void *)(events + at);
+        seen =
+            (e->mask & IN_ISDIR) != 0 && e->len > 0 && strcmp(e->name, strrchr(lock, '/') + 1) == 0;
+        at += (ssize_t)(sizeof *e + e->len);
+    }
+    return seen;
+}
+
+/* Returns a number that changes with each write to the database or its WAL. */
+static uint64_t sum_write_times(const struct copying *c)
+{
+    struct stat file = {0}, wal = {0};
+    (void)fstat(c->fd, &file);
+    (void)lstat(MACHINE_TEXT(c->d, "%s-wal", c->file), &wal);
+    return ((uint64_t)file.st_mtime + (uint64_t)wal.st_mtime) * CHASSIS_NS_PER_S +
+           (uint64_t)file.st_mtim.tv_nsec + (uint64_t)wal.st_mtim.tv_nsec;
+}
+
+/* Copies a database whose writer ignores our locks. In the middle of a commit sqlite3 fails,
+ * because it would have to roll the journal back. */
+static int copy_sqlite_in_pause(const struct copying *c, struct chassis_error *err)
+{
+    for (unsigned pause = 0; pause < PAUSES_MAX; pause++) {
+        chassis_error_clear(err);
+        if (live_writer_freeze(c->d, c->writer, err) != 0) {
+            return chassis_error_wrap(err, "it is being written, and %s cannot be paused",
+                                      c->writer->service);
+        }
+        uint64_t written = sum_write_times(c);
+        bool copied = run_sqlite_backup(c, err) == 0 && sum_write_times(c) == written;
+        live_writer_thaw(c->d, c->writer);
+        if (copied) {
+            return 0;
+        }
+    }
+    return chassis_error_set(err, CHASSIS_CORRUPT,
+                             "it was being written or unreadable in each of %d pauses", PAUSES_MAX);
+}
+
+/* Root only reads: the owner rolls back the journal that a crash has left, because a journal can
+ * name other files to delete. Under a dot-file lock, sqlite3 would also roll back the transaction
+ * of a living writer. */
+static int copy_sqlite(const struct copying *c, struct chassis_error *err)
+{
+    int watch = watch_dot_lock(c);
+    uint64_t written = sum_write_times(c);
+    int rc = run_sqlite_backup(c, err);
+    if (saw_dot_lock(c, watch)) {
+        return rc == 0 && sum_write_times(c) == written ? 0 : copy_sqlite_in_pause(c, err);
+    }
+    if (rc == 0 || strstr(chassis_error_text(err), "readonly database") == NULL) {
+        return rc;
+    }
+    chassis_error_clear(err);
+    (void)query(c->d, c->file, c->st, "PRAGMA schema_version", c->limit_ms, NULL);
+    return run_sqlite_backup(c, err);
 }
 
 /* As the file's owner, because LMDB creates and writes its lock file. */
@@ -271,8 +365,9 @@ static int copy_and_check(const struct copying *c, enum database_kind kind,
     return kind == DATABASE_SQLITE ? check_sqlite(c, err) : 0;
 }
 
-int database_save(struct dctl *d, struct archive *a, const char *service, enum database_kind kind,
-                  int fd, const struct stat *st, const char *path, struct chassis_error *err)
+int database_save(struct dctl *d, struct archive *a, struct live_writer *writer,
+                  enum database_kind kind, int fd, const struct stat *st, const char *path,
+                  struct chassis_error *err)
 {
     char file[PATH_MAX] = "";
     struct stat wal = {0}, now;
@@ -286,7 +381,7 @@ int database_save(struct dctl *d, struct archive *a, const char *service, enum d
     (void)lstat(MACHINE_TEXT(d, "%s-wal", file), &wal);
     uint64_t bytes = (uint64_t)st->st_size + (uint64_t)wal.st_size;
     CHASSIS_TRY(archive_need_room(d, a, bytes, err));
-    struct copying c = {d, a, service, file, part, fd, st, COPY_MS + bytes / COPY_BYTES_PER_MS};
+    struct copying c = {d, a, writer, file, part, fd, st, COPY_MS + bytes / COPY_BYTES_PER_MS};
     int rc = copy_and_check(&c, kind, err);
     if (rc != 0) {
         unlink(part);

@@ -6,7 +6,7 @@
 #ifndef DCTL_MACHINE_DATABASES_H
 #define DCTL_MACHINE_DATABASES_H
 
-#include "archive.h"
+#include "live_file.h"
 
 enum database_kind {
     DATABASE_NONE,
@@ -17,10 +17,14 @@ enum database_kind {
 };
 
 enum database_kind database_kind_of(int folder, const char *name);
+/* Whether `name` is SQLite's dot-file lock, the folder FILE.lock. Builds for WebAssembly use it in
+ * the place of the POSIX locks that sqlite3 respects. */
+bool database_is_dot_lock(int folder, const char *name);
 /* Adds a copy of one instant. `fd` and `st` are of the database. CHASSIS_CORRUPT if its program
  * cannot make a sound one. A copy that the program cannot check gets a note. */
-int database_save(struct dctl *d, struct archive *a, const char *service, enum database_kind kind,
-                  int fd, const struct stat *st, const char *path, struct chassis_error *err);
+int database_save(struct dctl *d, struct archive *a, struct live_writer *writer,
+                  enum database_kind kind, int fd, const struct stat *st, const char *path,
+                  struct chassis_error *err);
 
 /* Makes the outboxes of all deployed services keep what they send. `held` gets descriptors. */
 void database_hold_outboxes(struct chassis_buf *held);

@@ -8,6 +8,7 @@
 
 #include "apps/restored.h"
 #include "apps/unit.h"
+#include "base/assert.h"
 #include "host/stop.h"
 #include "host/systemd.h"
 #include "os/os.h"
@@ -99,20 +100,33 @@ static int converge_copy(struct copy *c)
     return 0;
 }
 
-/* Returns the unit whose stop thaws the service. NULL if it is not frozen. */
-static const char *freeze_writer(struct dctl *d, const struct live_writer *writer,
-                                 struct chassis_error *err)
+int live_writer_freeze(struct dctl *d, struct live_writer *writer, struct chassis_error *err)
 {
+    CHASSIS_ASSERT(writer->freezer == NULL);
     const deploy_instance *good = app_good_instance(d, writer->service);
     if (good == NULL || good->replicated) { /* a pause would cost its cluster an election */
-        chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "it is stopped or replicated");
-        return NULL;
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "it is stopped or replicated");
     }
     if (writer->frozen_ms >= FROZEN_MS_MAX) {
-        chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED, "other files have used up the time");
-        return NULL;
+        return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
+                                 "earlier pauses have used up the time");
     }
-    return host_unit_freeze(d, app_unit_name(d, good->deployment, APP_UNIT_SERVE), FREEZE_S, err);
+    writer->freezer =
+        host_unit_freeze(d, app_unit_name(d, good->deployment, APP_UNIT_SERVE), FREEZE_S, err);
+    writer->frozen_at_ns = chassis_os_monotonic_ns();
+    return writer->freezer != NULL ? 0 : dctl_code_of(err);
+}
+
+void live_writer_thaw(struct dctl *d, struct live_writer *writer)
+{
+    CHASSIS_ASSERT(writer->freezer != NULL);
+    (void)host_systemctl(d, "stop", writer->freezer, NULL); /* it may have ended by itself */
+    writer->freezer = NULL;
+    uint64_t ms = (chassis_os_monotonic_ns() - writer->frozen_at_ns) / CHASSIS_NS_PER_MS;
+    ms = MIN(ms, FREEZE_S * UINT64_C(1000));
+    writer->frozen_ms += ms;
+    dctl_printf(d->err, "paused %s for %.1f s to copy a file that it was writing\n",
+                writer->service, (double)ms / 1000);
 }
 
 static void note_torn_copy(const struct copy *c, const char *why)
@@ -132,19 +146,12 @@ static int prove_or_note(struct copy *c)
     if (c->proved) {
         return 0;
     }
-    const char *freezer = freeze_writer(d, writer, &why);
-    if (freezer == NULL) {
+    if (live_writer_freeze(d, writer, &why) != 0) {
         note_torn_copy(c, MACHINE_TEXT(d, "%s cannot be paused: %s", writer->service, why.text));
         return 0;
     }
-    uint64_t began_ns = chassis_os_monotonic_ns();
     int rc = converge_copy(c);
-    (void)host_systemctl(d, "stop", freezer, NULL); /* it may have ended by itself */
-    uint64_t ms = (chassis_os_monotonic_ns() - began_ns) / CHASSIS_NS_PER_MS;
-    ms = MIN(ms, FREEZE_S * UINT64_C(1000));
-    writer->frozen_ms += ms;
-    dctl_printf(d->err, "paused %s for %.1f s to copy a file that it was writing\n",
-                writer->service, (double)ms / 1000);
+    live_writer_thaw(d, writer);
     if (rc == 0 && !c->proved) {
         note_torn_copy(c, MACHINE_TEXT(d, "a pause of up to %d s was not enough", FREEZE_S));
     }

@@ -15,7 +15,15 @@
 struct live_writer {
     const char *service;
     uint64_t frozen_ms; /* so far in this backup */
+    /* Private, while it is frozen: the unit whose stop thaws it, and since when. */
+    const char *freezer;
+    uint64_t frozen_at_ns;
 };
+
+/* Freezes the service. It thaws by itself after a few seconds, so a pause proves no copy. */
+int live_writer_freeze(struct dctl *d, struct live_writer *writer, struct chassis_error *err);
+/* Ends the pause, and reports it. */
+void live_writer_thaw(struct dctl *d, struct live_writer *writer);
 
 struct live_file {
     int fd;
