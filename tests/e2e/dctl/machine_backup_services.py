@@ -254,7 +254,23 @@ def the_guides_drill_leaves_production_alone(running):
               on("n4", "dctl kv get color") == "blue\n", "production goes on by itself")
 
 
-main(databases_are_saved_while_in_use, restic_gives_the_newest_complete_set, old_archives_give_way,
+def a_restore_brings_back_nothing_outdated(running):
+    with machines("backup-outdated"):
+        first_machine("blueprint")
+        on("n1", """dctl services register former --http 192.0.2.1:3000
+                    dctl services register outside --http 192.0.2.9:3000
+                    dctl machine backup --to /mnt/home/1; sleep 1; dctl machine backup --to /mnt/home/2""")
+        power_off("n1")
+        install("n2", "blueprint")
+        restore = f"dctl machine restore /mnt/home/[12]/*.tar {at('n2')} --no-start"
+        refused("n2", restore, "several archives of n1")
+        says(on("n2", f"{restore} --force"), "warning: of several archives of n1")
+        listed = on("n2", "dctl services list")
+        check("outside" in listed and "former" not in listed, f"nothing is registered at n1: {listed}")
+
+
+main(a_restore_brings_back_nothing_outdated,
+     databases_are_saved_while_in_use, restic_gives_the_newest_complete_set, old_archives_give_way,
      damage_leaves_the_rest_to_be_saved, a_damaged_file_of_draco_is_not_called_sound,
      restic_gets_the_settings_that_were_meant, a_schema_runs_no_program, nothing_is_missing_without_a_word,
      data_left_behind_are_saved_until_the_service_runs_elsewhere, the_guides_drill_leaves_production_alone)

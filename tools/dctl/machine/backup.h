@@ -31,8 +31,12 @@ struct restore_set {
     struct archive *archives;
     size_t n;
     const char *only; /* the one service to restore on a running platform; NULL = all */
+    bool is_newest;   /* dctl has chosen the archives from a repository */
 };
 
+/* Refuses a set in which an archive hides a newer one of its machine, as when a pattern matches the
+ * backups of a week. With --force it only warns. */
+int restore_check_newest(struct dctl *d, const struct restore_set *set, struct chassis_error *err);
 /* Changes nothing. */
 int restore_services_check(struct dctl *d, const struct restore_set *set,
                            struct chassis_error *err);

@@ -241,7 +241,8 @@ static int check(struct dctl *d, struct restoring *r, struct chassis_error *err)
     if (read_configs(d, r, err) != 0 || check_centre(d, r, err) != 0 ||
         check_haproxy(d, r, err) != 0 || choose_tls(d, r, err) != 0 ||
         (careful && check_former_members(d, r, err) != 0) || /* before others advise --force */
-        restore_services_check(d, r->set, err) != 0 || (careful && check_empty(d, r, err) != 0)) {
+        restore_check_newest(d, r->set, err) != 0 || restore_services_check(d, r->set, err) != 0 ||
+        (careful && check_empty(d, r, err) != 0)) {
         return dctl_code_of(err);
     }
     return 0;

@@ -46,6 +46,7 @@ static int open_source(struct dctl *d, struct restore_set *set, const char *sour
     if (id == NULL) {
         return dctl_code_of(err);
     }
+    set->is_newest = true;
     for (; *id != NULL; id++) {
         CHASSIS_TRY(add_archive(d, set, repository, *id, err));
     }

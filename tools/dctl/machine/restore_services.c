@@ -116,6 +116,38 @@ static int check_programs(struct dctl *d, const struct restore_set *set, struct 
         missing);
 }
 
+static bool hides_newer_archive(const struct restore_set *set, size_t index)
+{
+    const struct archive *a = &set->archives[index];
+    for (const struct archive *b = a + 1; a->machine != NULL && b < set->archives + set->n; b++) {
+        if (b->machine != NULL && strcmp(a->machine, b->machine) == 0 && b->time_s > a->time_s) {
+            return true;
+        }
+    }
+    return false;
+}
+
+int restore_check_newest(struct dctl *d, const struct restore_set *set, struct chassis_error *err)
+{
+    size_t i = 0;
+    while (i < set->n && !hides_newer_archive(set, i)) {
+        i++;
+    }
+    if (i == set->n || set->is_newest) {
+        return 0;
+    }
+    const char *text =
+        MACHINE_TEXT(d,
+                     "of several archives of %s, a restore takes the first and lacks the newer "
+                     "data: name only the last archive of each machine",
+                     set->archives[i].machine);
+    if (!dctl_flag(d, "force")) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "%s, or give --force", text);
+    }
+    dctl_printf(d->err, "dctl: warning: %s\n", text);
+    return 0;
+}
+
 int restore_services_check(struct dctl *d, const struct restore_set *set, struct chassis_error *err)
 {
     const struct service *all = services_of(d, set);

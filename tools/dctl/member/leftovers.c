@@ -46,7 +46,8 @@ static bool is_from_before(struct dctl *d, const SD(Process) * p, const char *ow
 
 static bool is_at(struct dctl *d, const SD(Process) * p, const char *host, const char *former)
 {
-    return strcmp(machine_host_of(d, p->ip_address), host) == 0;
+    const char *address = p->ip_address[0] != '\0' ? p->ip_address : p->http_address;
+    return strcmp(machine_host_of(d, address), host) == 0;
 }
 
 static int remove_processes(struct dctl *d,
