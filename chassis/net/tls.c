@@ -154,7 +154,9 @@ static void list_issuers(const SSL *ssl, X509 *x509, struct chassis_buf *out)
 
 /* What a ticket says of the client's certificate. */
 struct ticket {
-    int64_t expires_s;
+    struct validity {
+        int64_t verified_s, expires_s;
+    } validity;
     struct chassis_view intermediates;
 };
 
@@ -162,10 +164,10 @@ static struct ticket read_ticket(SSL_SESSION *session)
 {
     struct ticket ticket = {0};
     void *data = NULL;
-    size_t len = 0, head = sizeof ticket.expires_s;
+    size_t len = 0, head = sizeof ticket.validity;
     SSL_SESSION_get0_ticket_appdata(session, &data, &len);
     if (len >= head) {
-        memcpy(&ticket.expires_s, data, head);
+        memcpy(&ticket.validity, data, head);
         ticket.intermediates = chassis_view((const uint8_t *)data + head, len - head);
     }
     return ticket;
@@ -192,9 +194,6 @@ static void list_intermediates(SSL *ssl, struct chassis_buf *out)
 /* Returns when the first certificate of the client's chain expires, or 0 if the chain was refused. */
 static int64_t find_expiry_s(const SSL *ssl)
 {
-    if (SSL_session_reused(ssl)) {
-        return read_ticket(SSL_get_session(ssl)).expires_s;
-    }
     int64_t first_s = SSL_get_verify_result(ssl) == X509_V_OK ? INT64_MAX : 0;
     STACK_OF(X509) *chain = SSL_get0_verified_chain(ssl);
     for (int i = 0; i < sk_X509_num(chain); i++) {
@@ -207,12 +206,14 @@ static int64_t find_expiry_s(const SSL *ssl)
 }
 
 /* Asks for a full handshake unless the ticket's chain was accepted and is still valid. A resumed
- * session would keep the verdict of its first handshake. */
+ * session would keep the verdict of its first handshake, also after the clock was set back. */
 static SSL_TICKET_RETURN check_ticket(SSL *ssl, SSL_SESSION *session, const unsigned char *key_name,
                                       size_t key_name_len, SSL_TICKET_STATUS status, void *data)
 {
     bool decrypted = status == SSL_TICKET_SUCCESS || status == SSL_TICKET_SUCCESS_RENEW;
-    if (!decrypted || read_ticket(session).expires_s <= time(NULL)) {
+    struct validity validity = decrypted ? read_ticket(session).validity : (struct validity){0};
+    int64_t now_s = time(NULL);
+    if (now_s < validity.verified_s || now_s >= validity.expires_s) {
         return SSL_TICKET_RETURN_IGNORE_RENEW;
     }
     return status == SSL_TICKET_SUCCESS ? SSL_TICKET_RETURN_USE : SSL_TICKET_RETURN_USE_RENEW;
@@ -221,8 +222,10 @@ static SSL_TICKET_RETURN check_ticket(SSL *ssl, SSL_SESSION *session, const unsi
 static int fill_ticket(SSL *ssl, void *data)
 {
     struct chassis_buf list = {0};
-    int64_t expires_s = find_expiry_s(ssl);
-    chassis_buf_append(&list, &expires_s, sizeof expires_s);
+    struct validity validity = SSL_session_reused(ssl)
+                                   ? read_ticket(SSL_get_session(ssl)).validity
+                                   : (struct validity){time(NULL), find_expiry_s(ssl)};
+    chassis_buf_append(&list, &validity, sizeof validity);
     list_intermediates(ssl, &list);
     int done = SSL_SESSION_set1_ticket_appdata(SSL_get_session(ssl), list.data, list.len);
     chassis_buf_fini(&list);

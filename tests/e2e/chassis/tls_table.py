@@ -3,6 +3,7 @@
 import contextlib
 import socket
 import ssl
+import struct
 import time
 import warnings
 from pathlib import Path
@@ -145,6 +146,25 @@ def a_ticket_does_not_outlast_its_verdict(running):
     check(later[4:] == ["untrusted"] * 4, f"an intermediate has expired: {later[4:]}")
 
 
+def nor_a_step_of_the_clock(running):
+    directory = running.directory("tls")
+    root, clock = Authority(directory), Path(directory, "clock")
+    clock.write_bytes(bytes(8))
+    echo = running.add(processes.service("echo", Files(directory, "echo", root, "echo").flags(), env={
+        "LD_PRELOAD": f"{processes.BIN}/libclock_ahead.so", "CLOCK_AHEAD_FILE": str(clock),
+        "CLOCK_AHEAD_TIME": "1"}))
+    port, pair = echo.spawn().listening().ports["http"], root.issue("client")
+    set_dates(root, pair[0], time.time() - 600, time.time() + 600)
+    ways = [(port, protocol, client(protocol, pair, version))
+            for protocol in REQUESTS for version in (TLS.TLSv1_2, TLS.TLSv1_3)]
+    sessions = [None] * len(ways)
+    for ahead_s, wanted in (0, "served"), (1800, "untrusted"), (0, "served"), (-1800, "untrusted"):
+        with clock.open("r+b") as file:
+            file.write(struct.pack("q", ahead_s))
+        verdicts, sessions = zip(*(ask(*way, session) for way, session in zip(ways, sessions)))
+        check(all(verdict.startswith(wanted) for verdict in verdicts), f"{ahead_s} s ahead: {verdicts}")
+
+
 def versions_and_ciphers(running):
     directory = running.directory("tls")
     files = Files(directory, "echo", Authority(directory), "echo")
@@ -208,4 +228,4 @@ def records_that_arrive_together_are_all_read(running):
 
 main(certificates_have_one_verdict, versions_and_ciphers, the_suites_of_the_release_are_served,
      older_clients_are_served, records_that_arrive_together_are_all_read,
-     a_ticket_does_not_outlast_its_verdict)
+     a_ticket_does_not_outlast_its_verdict, nor_a_step_of_the_clock)
