@@ -114,13 +114,15 @@ def changes_during_a_copy_are_noticed(running):
         on("n1", f"""cd {data}; mkdir -p {{busy,idle}}/base/1; touch {{busy,idle}}/{{PG_VERSION,base/1/table}}
                      sqlite3 busy/base/1/z 'CREATE TABLE t (x)'; install /dev/null /run/sqlite3""")
 
-        def backup_while(change):
+        def backup_while(change, ahead_s=0):
             hosts.path("n1", "/run/sqlite3").write_text(
                 f'#!/bin/sh\n(cd {data}; {change})\nexec /usr/bin/sqlite3 "$@"\n')
-            return on("n1", "PATH=/run:$PATH dctl machine backup || true")
-        printed = backup_while("echo row >>busy/base/1/table")
-        check("in 'data/shop/busy'" in printed and "idle" not in printed and "incomplete" not in printed,
-              f"a database with subfolders is named: {printed}")
+            return on("n1", f"LD_PRELOAD=/mnt/bin/libclock_ahead.so CLOCK_AHEAD_S={ahead_s} "
+                            "PATH=/run:$PATH dctl machine backup || true")
+        for ahead_s in -20, 20:  # of the files' times, as around a step of the clock
+            printed = backup_while("echo row >>busy/base/1/table", ahead_s)
+            check("in 'data/shop/busy'" in printed and "idle" not in printed and "incomplete" not in printed,
+                  f"a database with subfolders is named: {printed}")
         for change in "mv busy old; mv old busy", "cp -a busy new; rm -r busy; mv new busy":
             printed = backup_while(change)
             check("was moved or replaced" in printed and "incomplete" in printed, f"{change}: {printed}")
@@ -178,6 +180,20 @@ def silence_is_no_proof_and_a_fifo_no_journal(running):
         refused("n1", "dctl machine backup", "the database is damaged")
 
 
+def a_check_that_breaks_off_is_no_proof(running):
+    with machines("backup-check"):
+        first_machine("blueprint")
+        data = place("n1", "shop")
+        on("n1", f"sqlite3 {data}/a 'CREATE TABLE t (x)'; install /dev/null /run/sqlite3")
+        for end in "kill -KILL $$", "echo Error: disk I/O error >&2; exit 10":
+            hosts.path("n1", "/run/sqlite3").write_text(
+                f'#!/bin/sh\ncase "$*" in *quick_check*) {end} ;; esac\nexec /usr/bin/sqlite3 "$@"\n')
+            refused("n1", "PATH=/run:$PATH dctl machine backup", "incomplete: it lacks a check of")
+        with hosts.path("n1", f"{data}/a").open("r+b") as file:
+            os.pwrite(file.fileno(), b"\x0c", 47)  # one more bit in the format of the schema
+        refused("n1", "dctl machine backup", "the database is damaged")
+
+
 def only_a_stale_lock_of_restic_is_removed(running):
     with machines("backup-lock"):
         first_machine("blueprint")
@@ -196,4 +212,4 @@ def only_a_stale_lock_of_restic_is_removed(running):
 main(a_busy_lmdb_of_node_is_saved_whole, files_that_keep_changing_are_named,
      unknown_syntax_is_no_damage_and_hides_none, silence_is_no_proof_and_a_fifo_no_journal,
      changes_during_a_copy_are_noticed, only_a_stale_lock_of_restic_is_removed,
-     sqlite_with_a_dot_file_lock_is_not_torn)
+     sqlite_with_a_dot_file_lock_is_not_torn, a_check_that_breaks_off_is_no_proof)

@@ -33,7 +33,7 @@ int clock_gettime(clockid_t clock, struct timespec *now)
     int rc = (int)syscall(SYS_clock_gettime, clock, now);
     if (clock == CLOCK_REALTIME && shared_s != NULL) {
         now->tv_sec += (time_t)*shared_s;
-    } else if (clock == CLOCK_REALTIME) {
+    } else if (shared_s == NULL && (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE)) {
         const char *seconds = getenv("CLOCK_AHEAD_S");
         now->tv_sec += seconds != NULL ? strtol(seconds, NULL, 10) : 3600;
     }

@@ -5,10 +5,10 @@
 #include <fnmatch.h>
 #include <limits.h>
 #include <stdlib.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "archive.h"
+#include "base/hash.h"
 #include "databases.h"
 #include "host/untrusted.h"
 #include "live_file.h"
@@ -169,52 +169,54 @@ static bool marks_multi_file_store(int folder, const char *name)
            database_kind_of(folder, name) != DATABASE_SIDE_FILE;
 }
 
-/* Whether a file has changed, or anything within a folder. */
-static bool has_changed_since(int folder, const char *name, struct timespec since, unsigned depth)
+/* Hashes the time and size of a file, or of all within a folder. Comparing the times with the clock
+ * would fail when that is set back. */
+static uint64_t hash_times(int folder, const char *name, unsigned depth)
 {
-    struct stat st;
-    if (fstatat(folder, name, &st, AT_SYMLINK_NOFOLLOW) != 0 || st.st_ctime > since.tv_sec ||
-        (st.st_ctime == since.tv_sec && st.st_ctim.tv_nsec >= since.tv_nsec)) {
-        return true;
-    }
+    struct stat st = {0};
+    (void)fstatat(folder, name, &st, AT_SYMLINK_NOFOLLOW);
+    const int64_t facts[] = {(int64_t)st.st_ino, st.st_size, st.st_ctime, st.st_ctim.tv_nsec};
+    uint64_t hash = chassis_fnv1a(facts, sizeof facts);
     if (!S_ISDIR(st.st_mode) || depth == DEPTH_MAX) {
-        return false;
+        return hash;
     }
     int fd = host_open_untrusted(folder, name, S_IFDIR, NULL, NULL);
     if (fd < 0) {
-        return true;
+        return hash;
     }
     struct dirent **entries = NULL;
     int n = scandirat(fd, ".", &entries, is_child, NULL);
-    bool changed = n < 0;
     for (int i = 0; i < n; i++) {
-        changed = changed || has_changed_since(fd, entries[i]->d_name, since, depth + 1);
+        hash += hash_times(fd, entries[i]->d_name, depth + 1);
         free(entries[i]);
     }
     free(entries);
     close(fd);
-    return changed;
+    return hash;
 }
 
-/* Names a database of several files that was written during its copy. Each file is of one instant,
- * but not all of the same. */
-static void note_changed_store(const struct walk *w, int folder, struct dirent **entries, int n,
-                               const char *path, struct timespec began)
+/* Returns a hash that changes when a database of several files is written. 0 for another folder. */
+static uint64_t hash_store(int folder, struct dirent **entries, int n)
 {
-    bool is_store = false, changed = false;
+    bool is_store = false;
+    uint64_t hash = 0;
     for (int i = 0; i < n && !is_store; i++) {
         is_store = marks_multi_file_store(folder, entries[i]->d_name);
     }
-    for (int i = 0; is_store && i < n && !changed; i++) {
-        changed = has_changed_since(folder, entries[i]->d_name, began, 0);
+    for (int i = 0; is_store && i < n; i++) {
+        hash += hash_times(folder, entries[i]->d_name, 0);
     }
-    if (changed) {
-        archive_note(w->d, w->archive, ARCHIVE_LACKS, w->service,
-                     MACHINE_TEXT(w->d,
-                                  "a consistent copy of the database in '%s': its files changed "
-                                  "meanwhile, so let the service write a dump",
-                                  path));
-    }
+    return hash;
+}
+
+/* Each of its files is of one instant, but not all of the same. */
+static void note_changed_store(const struct walk *w, const char *path)
+{
+    archive_note(w->d, w->archive, ARCHIVE_LACKS, w->service,
+                 MACHINE_TEXT(w->d,
+                              "a consistent copy of the database in '%s': its files changed "
+                              "meanwhile, so let the service write a dump",
+                              path));
 }
 
 /* Closes `fd`, which is a folder. On some file systems a listing misses or repeats a file that is replaced
@@ -223,14 +225,13 @@ static int add_contents(const struct walk *w, int fd, const char *path, unsigned
 {
     struct stat st;
     struct dirent **entries = NULL;
-    struct timespec began;
-    clock_gettime(CLOCK_REALTIME_COARSE, &began); /* the clock of files */
     int n = fstat(fd, &st) == 0 ? scandirat(fd, ".", &entries, is_child, alphasort) : -1;
     if (n < 0) {
         int rc = errno == ENOENT ? 0 : chassis_error_code(w->err, -errno, "list '%s'", path);
         close(fd);
         return rc;
     }
+    uint64_t store = w->service != NULL ? hash_store(fd, entries, n) : 0;
     int rc = archive_add_folder_as(w->d, w->archive, path, &st, w->err);
     for (int i = 0; i < n; i++) {
         const char *name = entries[i]->d_name;
@@ -239,8 +240,8 @@ static int add_contents(const struct walk *w, int fd, const char *path, unsigned
             rc = add_child(w, fd, name, MACHINE_TEXT(w->d, "%s/%s", path, name), depth);
         }
     }
-    if (rc == 0 && w->service != NULL) {
-        note_changed_store(w, fd, entries, n, path, began);
+    if (rc == 0 && store != 0 && hash_store(fd, entries, n) != store) {
+        note_changed_store(w, path);
     }
     for (int i = 0; i < n; i++) {
         free(entries[i]);

@@ -124,12 +124,18 @@ struct copying {
     uint64_t limit_ms;
 };
 
-/* Runs a sqlite3 that prints one line, the answer and the confirmation. Returns the answer, or NULL. */
+/* Runs a sqlite3 that prints one line, the answer and the confirmation. Returns the answer, or NULL.
+ * CHASSIS_ABORTED means that it was killed, or ran out of time, memory or disk. */
 static const char *run_sqlite(struct dctl *d, const char *const *argv, uint64_t limit_ms,
                               struct chassis_error *err)
 {
     struct host_run run = {.argv = argv, .limit_ms = limit_ms};
-    if (archive_run(d, &run, err) != 0) {
+    struct chassis_error why = {0};
+    if (archive_run(d, &run, &why) != 0) {
+        bool aborted =
+            run.exit_code == HOST_TIMED_OUT || run.exit_code > 128 ||
+            fnmatch("*@(disk I/O error|disk is full|out of memory)*", why.text, FNM_EXTMATCH) == 0;
+        chassis_error_set(err, aborted ? CHASSIS_ABORTED : why.code, "%s", why.text);
         return NULL;
     }
     const char *first = strchr(run.printed, '\n'), *last = strrchr(run.printed, '\n');
@@ -205,12 +211,18 @@ static int check_sqlite(const struct copying *c, struct chassis_error *err)
     if (why.code == CHASSIS_CORRUPT) {
         return chassis_error_set(err, why.code, "%s", why.text);
     }
+    if (why.code == CHASSIS_ABORTED) {
+        archive_note(c->d, c->archive, ARCHIVE_GAP, c->writer->service,
+                     MACHINE_TEXT(c->d, "a check of '%s', which is saved: %.*s", c->file,
+                                  (int)strcspn(why.text, "\n"), why.text));
+        return 0;
+    }
     const char *said = answer != NULL ? answer : why.text;
     if (strcmp(said, "ok") == 0) {
         return 0;
     }
     if (strstr(said, "*** in database") != NULL || strstr(said, "image is malformed") != NULL ||
-        strstr(said, "not a database") != NULL ||
+        strstr(said, "not a database") != NULL || strstr(said, "unsupported file format") != NULL ||
         (strstr(said, "malformed database schema") != NULL && !has_sound_pages(c))) {
         return chassis_error_set(err, CHASSIS_CORRUPT, "the database is damaged");
     }
