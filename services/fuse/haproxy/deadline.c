@@ -1,5 +1,6 @@
 #include "fuse/haproxy/deadline.h"
 
+#include "fuse/haproxy/early_answer.h"
 #include "fuse/haproxy/no_answer.h"
 #include "fuse/haproxy/pools.h"
 #include "fuse/haproxy/report.h"
@@ -37,6 +38,21 @@ static void write_server(const char *directory, unsigned number, const char *nam
     chassis_buf_printf(out, " send-proxy-v2%s\n", options);
 }
 
+/* Sends the requests of HTTP/2 to the second pass by HTTP/2. HAProxy 2.6.12 stops reading for good if a
+ * chunk of HTTP/1.1 exactly fills its buffer (its issue 2262), and those of the second pass often do.
+ * Large uploads keep HTTP/1.1, which loses no early answer (early_answer.h). */
+static void write_unchunked_server(const char *directory, unsigned number, struct chassis_buf *out)
+{
+    chassis_buf_append_str(out, ".if version_before(2.7)\n" FUSE_POOL_NO_SHARING);
+    write_server(directory, number, "unchunked",
+                 " weight 0 proto h2" FUSE_POOL_PLAIN(FUSE_POOL_OPTION_ANY), out);
+    chassis_buf_printf(out,
+                       "    use-server unchunked if { fc_http_major 2 }"
+                       " !{ req.hdr(upgrade) -m found } !{ var(txn.length) -m int gt %d }\n"
+                       ".endif\n",
+                       FUSE_AWAITED_BYTES);
+}
+
 /* Between attempts HAProxy may overlook that a connection of HTTP/1.1 was closed, and then makes all
  * of them. It always sees the reset of a stream of HTTP/2, which cannot carry every upgrade. */
 void fuse_deadline_backend(const char *directory, unsigned number,
@@ -59,6 +75,9 @@ void fuse_deadline_backend(const char *directory, unsigned number,
     if (backend->retries && !backend->http2) {
         write_server(directory, number, "upgrade", " weight 0", out);
         chassis_buf_append_str(out, "    use-server upgrade if { req.hdr(upgrade) -m found }\n");
+    }
+    if (!http2) {
+        write_unchunked_server(directory, number, out);
     }
     chassis_buf_append_byte(out, '\n');
 }

@@ -10,7 +10,7 @@
 
 /* The words of a line. After the details, if there are any, come the outcome of authorization and
  * "<flags>,<bytes received>,<txn.length>,<txn.late>,<txn.unanswered>,<txn.missing>,<txn.added>,
- * <name of the socket>,<retries>". */
+ * <name of the socket>,<retries>,<txn.unframed>". */
 enum word {
     MARK,
     LISTENER,
@@ -53,8 +53,15 @@ static void write_format(unsigned number, bool details, const char *duration, co
     }
     chassis_buf_append_str(out, " %[var(txn.q)] %ts,%U,%[var(txn.length)],%[var(txn.late)],"
                                 "%[var(txn.unanswered)],%[var(txn.missing)],"
-                                "%[var(txn.added)],%[so_name],%rc'");
+                                "%[var(txn.added)],%[so_name],%rc,%[var(txn.unframed)]'");
 }
+
+/* txn.unframed = the client speaks HTTP/1.0, and only the close marks the end of its answer. HAProxy
+ * cannot reset such a connection after an error: "option nolinger" applies to every close. */
+static const char unframed_rules[] =
+    "    http-request set-var(txn.http10) int(1) if HTTP_1.0 !METH_HEAD\n"
+    "    http-response set-var(txn.unframed) int(1) if { var(txn.http10) -m found }"
+    " { status 200 } !{ res.fhdr(content-length) -m found }\n";
 
 /* txn.report is made before the request has ended, when HAProxy has no duration or size yet. */
 void fuse_report_frontend(unsigned number, bool details, struct chassis_buf *out)
@@ -68,8 +75,8 @@ void fuse_report_frontend(unsigned number, bool details, struct chassis_buf *out
     write_format(number, details, "%[date(0,ms),sub(txn.began)]", "-", out);
     chassis_buf_append_str(out, " if " FUSE_IS_UNANSWERED " !" FUSE_SECOND_PASS "\n"
                                 "    http-request set-var(txn.began) date(0,ms)\n"
-                                "    http-request set-log-level silent if " FUSE_SECOND_PASS "\n"
-                                ".endif\n");
+                                "    http-request set-log-level silent if " FUSE_SECOND_PASS "\n");
+    chassis_buf_printf(out, "%s.endif\n", unframed_rules);
     if (details) { /* the query string stays out: it may hold a secret */
         chassis_buf_append_str(
             out, "    http-request set-var(txn.m) method,concat(),bytes(0,32)\n"
@@ -201,6 +208,7 @@ static bool parse_ending(struct chassis_view word, struct fuse_report *r)
     int64_t added = number_of(next_field(&word));
     bool second_pass = chassis_view_is(next_field(&word), "second");
     int64_t retries = number_of(next_field(&word));
+    r->unframed = number_of(next_field(&word)) == 1;
     if (flags.len != 2) {
         return true;
     }

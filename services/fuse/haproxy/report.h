@@ -35,6 +35,7 @@ struct fuse_report {
     bool unconnected;         /* it ended without a connection to the target */
     bool failed_inside;       /* of HAProxy, while it waited for the answer */
     bool may_seem_whole;      /* the answer was cut off, and the stream not reset (no_answer.h) */
+    bool unframed;            /* a client of HTTP/1.0 got an answer without a length */
     bool is_duplicate; /* another line reports the request; this one adds only may_seem_whole */
     bool has_details;
     int64_t end_ms, wait_ms, bytes, retries;

@@ -71,7 +71,7 @@ struct fuse_requests {
     struct chassis_counter *overruns, *drops, *early_answers, *cut_answers,
         *auth_failures[AUTH_FAILURES];
     uint64_t quiet_until_ns[AUTH_FAILURES], early_quiet_until_ns, inside_quiet_until_ns,
-        cut_quiet_until_ns;
+        cut_quiet_until_ns, unframed_quiet_until_ns;
     char socket[PATH_MAX];    /* HAProxy's runtime socket */
     uint64_t worker, dropped; /* as it last said */
 };
@@ -175,6 +175,11 @@ static void count_faults(struct fuse_requests *q, const struct fuse_report *repo
             "a client of HTTP/2 may have lost an answer that came before the end of its upload",
             report, "HAProxy resets such a stream, before 3.0.11 with an error");
         chassis_counter_add(q->early_answers, 1);
+    }
+    if (report->unframed) {
+        warn_seldom(q, &q->unframed_quiet_until_ns,
+                    "a client of HTTP/1.0 cannot tell whether its answer is complete", report,
+                    "the answer has no length; if the client is nginx, set proxy_http_version 1.1");
     }
     if (report->failed_inside) {
         warn_seldom(q, &q->inside_quiet_until_ns,
