@@ -115,6 +115,7 @@ struct chassis_call {
     struct rpc_expiry *expiry; /* NULL: the deadline needs no timer of ours */
     bool seen;                 /* the method's code has run; only the present step touches this */
     atomic_int send_error;     /* of the last send, unless on_writable was to repeat it */
+    atomic_bool takes_work;    /* see slow_clients.h */
     struct chassis_error *_Atomic bad_answer; /* the first one, which decides the status */
 
     struct chassis_task task;       /* runs steps on a worker or the loop */

@@ -87,7 +87,8 @@ struct chassis_server {
     atomic_size_t dropped_bytes;     /* of calls that were cut off, until they are freed */
     atomic_uint_fast64_t dropped_ns; /* when the last one was cut off */
     atomic_uint_fast64_t look_again_ns, next_turn_ns;
-    atomic_uint_fast64_t thread_refused_ns, connection_refused_ns; /* the last time; 0 = never */
+    /* the last time that each limit was met; 0 = never */
+    atomic_uint_fast64_t thread_refused_ns, call_refused_ns, connection_refused_ns;
     atomic_uint peak_polls; /* until a peak counts as over; 0 = there was none */
     struct chassis_gauge *in_flight;
     struct chassis_counter *refused;

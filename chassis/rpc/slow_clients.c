@@ -36,10 +36,21 @@ bool rpc_reader_is_too_slow(const struct chassis_server *server, uint64_t since_
     }
     uint64_t timeout_ms = server->options.send_timeout_ms;
     if (is_recent(server->thread_refused_ns, SHORTAGE_MS) ||
+        is_recent(server->call_refused_ns, SHORTAGE_MS) ||
         rpc_has_refused_connection(server, SHORTAGE_MS)) {
         timeout_ms = MIN(timeout_ms, SHORTAGE_SEND_TIMEOUT_MS);
     }
     return !is_recent(since_ns, timeout_ms);
+}
+
+void rpc_call_set_takes_work(struct chassis_call *call)
+{
+    call->takes_work = true;
+}
+
+bool rpc_call_takes_work(const struct chassis_call *call)
+{
+    return call != NULL && call->takes_work;
 }
 
 bool rpc_sender_is_too_slow(uint64_t bytes, uint64_t waited_ms, uint32_t bytes_per_s_min)

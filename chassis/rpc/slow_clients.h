@@ -2,7 +2,8 @@
  * measure, and ask here.
  *
  * Buffers of kernels and proxies hold megabytes, and hide a steady reader's progress for minutes. So
- * a reader has long, unless others need its thread or connection. memory.c frees memory sooner still.
+ * a reader has long, unless others need its thread, call or connection.
+ * memory.c frees memory sooner still.
  *
  * Threads: any. `server` is NULL for a port that has only pages.
  */
@@ -12,6 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct chassis_call;
 struct chassis_server;
 
 enum rpc_cut_reason {
@@ -31,6 +33,11 @@ bool rpc_reader_is_too_slow(const struct chassis_server *server, uint64_t since_
 bool rpc_sender_is_too_slow(uint64_t bytes, uint64_t waited_ms, uint32_t bytes_per_s_min);
 /* Logs and counts a cut. `method` and `peer` may be NULL. */
 void rpc_report_cut(enum rpc_cut_reason reason, const char *method, const char *peer);
+
+/* Marks a call whose client takes work that others could do. It must answer pings in time, even
+ * behind unread answers: a frozen process looks like a slow reader. */
+void rpc_call_set_takes_work(struct chassis_call *call);
+bool rpc_call_takes_work(const struct chassis_call *call); /* false for NULL */
 
 void rpc_note_refused_connection(struct chassis_server *server);
 bool rpc_has_refused_connection(const struct chassis_server *server, uint64_t within_ms);

@@ -321,6 +321,17 @@ static bool has_backlog(const struct http2_connection *c)
            (c->acknowledged > c->before_ping || net_connection_window(&c->net).shut);
 }
 
+static bool takes_work(struct http2_connection *c)
+{
+    chassis_list_foreach (it, &c->streams) {
+        const struct http2_stream *s = chassis_list_entry(it, struct http2_stream, link);
+        if (rpc_call_takes_work(s->exchange != NULL ? s->exchange->call : s->grpc.call)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Closing a connection without calls is not worth a warning. */
 static void cut_slow_client(struct http2_connection *c, enum rpc_cut_reason reason)
 {
@@ -351,7 +362,7 @@ static uint64_t keep_alive(struct http2_connection *c, uint64_t now_ns)
         return c->ping_ns + ns(timeout_ms);
     } else if (is_receiving(c, c->before_ping)) {
         c->ping_ns = now_ns;
-    } else if (!has_backlog(c)) {
+    } else if (!has_backlog(c) || takes_work(c)) {
         cut_slow_client(c, RPC_CUT_PING);
     } else if (rpc_reader_is_too_slow(c->h2->server, c->ping_ns)) {
         cut_slow_client(c, RPC_CUT_READING);

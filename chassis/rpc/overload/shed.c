@@ -293,6 +293,7 @@ static int check_count(struct chassis_call *call, struct chassis_error *err)
         return 0;
     }
     chassis_counter_add(server->refused, 1);
+    atomic_store_explicit(&server->call_refused_ns, call->started_ns, memory_order_relaxed);
     atomic_store_explicit(&server->shed->refused_ns, call->started_ns, memory_order_relaxed);
     return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
                              "%u calls are in flight, the limit of this server: try again later",

@@ -12,6 +12,7 @@
 #include "core/message_broker/actors/v1/actors.chassis.h"
 #include "catalyst/rpc/access.h"
 #include "rpc/relay.h"
+#include "rpc/slow_clients.h"
 
 enum { GAPS_MAX = 16 /* in a message */, GAPS_WAITING_MAX = 1024, WINDOW = 32 };
 
@@ -230,6 +231,7 @@ static void join(struct chassis_call *call)
         chassis_call_fail_error(call, &err);
         return;
     }
+    rpc_call_set_takes_work(call);
     chassis_call_on_writable(call, send_waiting, c);
     cat_member_credit(c->member, WINDOW);
 }

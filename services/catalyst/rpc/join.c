@@ -12,6 +12,7 @@
 #include "catalyst/rpc/reading.h"
 #include "catalyst/rpc/start.h"
 #include "rpc/relay.h"
+#include "rpc/slow_clients.h"
 
 enum {
     CREDIT_DEFAULT = 100,
@@ -315,6 +316,7 @@ static void join(struct chassis_call *call)
         chassis_call_fail_error(call, &err);
         return;
     }
+    rpc_call_set_takes_work(call);
     m->call = call;
     m->tail = &m->head;
     m->first = true;

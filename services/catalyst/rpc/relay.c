@@ -18,6 +18,7 @@
 #include "catalyst/rpc/leader.h"
 #include "catalyst/rpc/tunnel.h"
 #include "rpc/relay.h"
+#include "rpc/slow_clients.h"
 #include "rpc/transport.h"
 
 #define TAKEN_HEADER "draft-taken"
@@ -335,6 +336,12 @@ static void attempt(struct chassis_timer *timer)
 
 /* ---- handlers of relayed methods ---- */
 
+/* Only the leader reads the request, which says whether a Consume has a group. */
+static bool may_join_group(const char *path)
+{
+    return strstr(path, ".GroupService/Join") != NULL || strstr(path, ".Consumer/Consume") != NULL;
+}
+
 static struct relay *relay_new(const void *handlers, struct chassis_call *call)
 {
     struct relay *r = chassis_base_alloc(sizeof *r);
@@ -342,6 +349,9 @@ static struct relay *relay_new(const void *handlers, struct chassis_call *call)
                         .call = call,
                         .path = chassis_call_method(call)->path,
                         .again.run = attempt};
+    if (may_join_group(r->path)) {
+        rpc_call_set_takes_work(call);
+    }
     r->all->leader.users++;
     chassis_counter_add(r->all->relayed, 1);
     chassis_call_ref(call);

@@ -113,7 +113,7 @@ def slow_clients_keep_their_calls(running):
                for way, version in each_version(uplinks)}
     calls = [Caller(running, f"{HERE}:{way.grpc_port}").channel.unary_unary(WORK).future(
         encode(padding=padding), timeout=500) for way in with_grpc(uplinks)]
-    # The downloads have a length, because HAProxy 2.6.12 now and then stalls in a large chunked answer.
+    # The downloads have a length, because HAProxy 2.6.12 can stall in a chunked answer.
     downloads = {(way.name, version): site.curl(way, f"/export/{pieces}?sized", version)
                  for way, version in each_version(site.ways)}
     streams = [Caller(running, f"{HERE}:{way.grpc_port}").channel.unary_stream(ROWS)(
@@ -179,6 +179,27 @@ def broken_answers_do_not_look_complete(running):
     check(all(curl.wait(60) != 0 for curl in clients), "they fail when the service is killed")
 
 
+def fuse_warns_of_answers_whose_end_is_not_marked(running):
+    site = Site(running)
+    harmless, way = site.fuse[0], site.fuse[2]
+    for words in ("/export/1",), ("/export/1?sized", "--http1.0"), ("/export/1", "--http1.0", "--head"):
+        site.curl(harmless, *words).communicate()
+    site.curl(way, "/export/1", "--http1.0").communicate()
+    warnings = wait_for("a warning", lambda: [line for line in site.control.output().splitlines()
+                                              if "proxy_http_version 1.1" in line])
+    check(way.name in warnings[0], f"it names the route: {warnings}")
+
+
+def downloads_do_not_stall_between_the_passes_of_fuse(running):
+    """With chunks between the passes, HAProxy 2.6.12 stalls in about every second one."""
+    site = Site(running)
+    downloads = [site.curl(site.fuse[2], "/export/1500", "--http2-prior-knowledge", "-m120")
+                 for _ in range(8)]
+    site.await_calls(len(downloads), "all wait for their readers")
+    sizes = [len(curl.stdout.read()) for curl in downloads]
+    check(set(sizes) == {15000000}, f"all are complete: {sizes}")
+
+
 def send_request(port, path, host="127.0.0.1", tls=None):
     wire = socket.create_connection((host, port), 60)
     wire = tls.wrap_socket(wire) if tls else wire
@@ -196,6 +217,18 @@ def nor_one_that_had_no_thread_to_wait(running):
         while not answer.endswith(b"\r\n0\r\n\r\n") and (more := wire.recv(1 << 20)):
             answer += more
         assert answer.endswith(b"\r\n0\r\n\r\n") == (len(answer) > 3000000), len(answer)
+
+
+def stalled_clients_give_way_at_the_limit_of_calls(running):
+    ip("link set lo up")
+    service = running.service("paced_service", ["--service.limits.calls=1", "--service.limits.wait=0s"])
+
+    def gets(status):
+        with send_request(service.ports["http"], "/export/1") as wire:
+            return status in wire.recv(20)
+    with send_request(service.ports["http"], "/export/100000") as stalled:
+        check(b" 200 " in stalled.recv(20) and gets(b" 429 "), "a stalled client has the only call")
+        wait_for("another client is served", lambda: gets(b" 200 "), 120, 1)
 
 
 def a_client_may_half_close_if_fuse_allows_it(running):
@@ -272,4 +305,6 @@ hosts.enter_for_each_case()
 main(clients_that_leave_free_their_calls, clients_that_vanish_free_their_calls, slow_clients_keep_their_calls,
      stalled_clients_are_cut_off_and_logged, broken_answers_do_not_look_complete,
      nor_one_that_had_no_thread_to_wait, a_client_may_half_close_if_fuse_allows_it,
-     probes_pass_at_the_limit_of_connections, visitors_leave_nothing_behind)
+     fuse_warns_of_answers_whose_end_is_not_marked,
+     stalled_clients_give_way_at_the_limit_of_calls, probes_pass_at_the_limit_of_connections,
+     visitors_leave_nothing_behind, *[downloads_do_not_stall_between_the_passes_of_fuse] * ALL)
