@@ -173,13 +173,14 @@ static void stalled_senders_give_way_to_other_threads(void **state)
     }
 }
 
-/* 64 may wait for a permit, which is 8 for each thread. */
+/* 64 may wait for a permit, which is 8 for each thread. The method needs no worker, because
+ * requests that wait for a slow one would fill the memory. */
 static void one_thread_may_use_the_places_of_all(void **state)
 {
     start_with((struct chassis_http_options){.n_threads = 8},
                (struct chassis_server_options){.call_bytes_max = 4 * MIB});
     for (size_t i = 0; i < 30; i++) {
-        begin("POST", SERVICE "EmptyCall", GRPC, message_of(300000), false);
+        begin("POST", SERVICE "StreamingOutputCall", GRPC, message_of(300000), false);
     }
     for (size_t i = 0; i < n_requests; i++) {
         await(&client, &requests[i]);
