@@ -2,6 +2,7 @@
 """Small machines: the profile, a partition of 64 MiB, the store in memory. Needs the right to mount."""
 import glob
 import os
+import re
 from concurrent.futures import ThreadPoolExecutor
 
 import lib  # noqa: F401
@@ -19,7 +20,8 @@ def the_profile_changes_only_defaults(running):
     rows = []
     for source in ("chassis/config/profile.c", "services/blueprint/main.c", "services/catalyst/main.c"):
         with open(f"{processes.SOURCE}/{source}", encoding="utf-8") as f:
-            rows += [line.split('"')[1:4:2] for line in f if line.startswith('    {"')]
+            for table in re.findall(r"chassis_config_pair small\w*\[\] = {(.*?)};", f.read(), re.S):
+                rows += re.findall(r'(?m)^    {"(.*?)", "(.*?)"}', table)
     missing = [key for key, value in rows if f"{key}: {value}  # profile small" not in out]
     check(rows and not missing, f"every key of the profile exists and is applied; missing: {missing}")
 
