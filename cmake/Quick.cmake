@@ -7,13 +7,15 @@ set(DRAFT_QUICK_KINDS lint unit integration fuzz compat)
 set(DRAFT_NOT_QUICK
     # They need further packages or sources.
     "(unit|fuzz)/device.*" integration/catalyst-engines unit/dctl_completion
-    "compat/(page_tokens|machine_archive|trust|sites)"
+    "compat/(page_tokens|machine_archive|trust)"
     # They compute for long, or build a project.
-    "compat/(programs|shop)")
+    "compat/(programs|shop)" integration/rpc_drain)
 
 add_custom_target(quick_tests)
 if(DRAFT_TESTS) # the programs that scripts start
-    add_dependencies(quick_tests installed echo crud audit counter probe_service serving_service)
+    add_dependencies(quick_tests installed echo crud audit pdf counter counter_lingers counter_mistakes
+        counter_on_loop billing_service guarded_service probe_service record_service serving_service
+        traced_service interop_server library memos serve_fakes)
 endif()
 
 # Gives the test its label if it is quick. `program` is its target, or empty for a script.

@@ -36,9 +36,20 @@ SANITIZED_IN_CI = re.compile(r"access|backup|blueprint_dns|history|members|catal
                              r"|contract|rest|rules|tokens|cache|sql_statements|tracing|typed_records")
 # The files that plain `./dev test` runs, less their cases that are long or have one of SLOW_MARKS.
 # They need only the packages and programs that cmake/Quick.cmake names.
-QUICK = re.compile(r"access")
+QUICK = re.compile(
+    r"any_api|contract|grpc_port|http1|rest|rules|tls_table"  # the chassis
+    r"|counter|members|recover|request_ids"  # clusters
+    r"|access(_dead_letters|_detours|_drasi)?"
+    r"|backup|bad_input|history|kill|records_guide|typed_(input|records)"  # Blueprint
+    r"|catalyst_(damage|gaps|kill|members|pull|restored|troubles)|events_guide|site_(link|findings)"
+    r"|entry_(limits|names|sites|streams)|gateway_api|guards|route_guards|xds_server"  # Fuse
+    r"|draco_(catalog|executions|inline|jobs|requests|rest|setbacks)"
+    r"|drasi_(access|cluster|dctl|dead|limits|rest)"
+    r"|console_(access|calls)|status(_work)?"
+    r"|dctl(_events|_events_outages)?|environments|first_steps|options|programs|project_watch")
 # Single cases of other files, as file/case, with any mark.
-QUICK_CASES = re.compile(r"dev_up/the_readme_.*")
+QUICK_CASES = re.compile(r"dev_up/the_readme_.*|fuse/two_fuses_and_their_restarts_agree"
+                         r"|draco_guide/draco_is_killed_during_a_job|kill/a_whole_cluster_.*")
 SLOW_MARKS = {"alone", "heavy", "background"}
 # Long cases, as file/case without PREFIX. They start early, so that none runs alone at the end.
 LONG = re.compile(r"(production|year|machine_commands|dev_up|draco_kill|catalyst_disk_full)/.*"
