@@ -9,8 +9,7 @@ import drasi
 import mysql_server
 from consumers import Consumer, becomes, catalyst, says
 from drasi import ever_added
-from e2e import ALL, VALUE, check, client, dctl_ok, main, wait_for
-from findings import findings
+from e2e import ALL, VALUE, check, dctl, client, dctl_ok, main, wait_for
 from postgres_server import Postgres, secret_store
 
 SPAN_S = 4
@@ -162,7 +161,8 @@ def a_source_that_is_down_is_named(running):
     check(rest.rows("waits") == [], "the row waits")
     series = 'drasi_timers_waiting_seconds{source="shop"}'
     becomes(lambda: (rest.metric(series) or 0) >= 40, True, "a metric has the delay")
-    wait_for("a finding", lambda: "s for the source 'shop'" in str(findings(blueprint.endpoint)), 60, 0.5)
+    wait_for("a finding", lambda: "Source shop is failing, and timers wait for it" in dctl(
+        blueprint.endpoint, "status", "--timeout=30s").out, 60, 0.5)
     pg.start()
     has(rest, "waits", 1)
     becomes(lambda: (rest.metric(series), rest.status("continuousQueries", "waits")["warnings"]), (None, []),
