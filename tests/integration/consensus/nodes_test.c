@@ -220,7 +220,8 @@ static void a_question_reaches_the_leader(void **state)
     for (int excess = 0; excess <= 1; excess++) { /* the answer is too large, then the question */
         asked = (struct asked){.ask.done = on_asked, .ask.timeout_ns = UINT64_MAX};
         chassis_buf_printf(&asked.ask.question, "%*s", (8191 << 10) + excess * 4096, "");
-        chassis_consensus_ask_leader(rig.nodes[other].node, &asked.ask);
+        /* By its id, because a new leader would answer itself, without a limit. */
+        chassis_consensus_ask_node(rig.nodes[other].node, lead + 1, &asked.ask);
         test_wait_until(asked.done);
         assert_int_equal(asked.ask.status, CHASSIS_TOO_LARGE);
         chassis_buf_fini(&asked.ask.answer);

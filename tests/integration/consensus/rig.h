@@ -88,6 +88,7 @@ static int rig_ask(void *data, uint64_t from, struct chassis_view question,
 static const struct chassis_state_machine_ops rig_ops = {.apply = rig_apply,
                                                          .leadership = rig_leadership,
                                                          .ask = rig_ask,
+                                                         .ask_node = rig_ask,
                                                          .version = 3,
                                                          .frees = rig_frees};
 
