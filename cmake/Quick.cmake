@@ -7,9 +7,10 @@ set(DRAFT_QUICK_KINDS lint unit integration fuzz compat)
 set(DRAFT_NOT_QUICK
     # They need further packages or sources.
     "(unit|fuzz)/device.*" integration/catalyst-engines unit/dctl_completion
-    "compat/(page_tokens|machine_archive|trust)"
+    "compat/(page_tokens|machine_archive|sites|trust)" unit/metrics integration/runtime_service_manager
     # They compute for long, or build a project.
-    "compat/(programs|shop)" integration/rpc_drain)
+    "compat/(programs|shop)" "integration/(rpc_drain|fuse-haproxy-agree)"
+    "unit/(bank_test|depot_test|serving_service_test)")
 
 add_custom_target(quick_tests)
 if(DRAFT_TESTS) # the programs that scripts start

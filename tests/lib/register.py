@@ -50,6 +50,9 @@ QUICK = re.compile(
 # Single cases of other files, as file/case, with any mark.
 QUICK_CASES = re.compile(r"dev_up/the_readme_.*|fuse/two_fuses_and_their_restarts_agree"
                          r"|draco_guide/draco_is_killed_during_a_job|kill/a_whole_cluster_.*")
+# These cases need dig, NATS, Ruby or zsh.
+NOT_QUICK = re.compile(r"access/no_way_leads_.*|history/a_tail_of_each_.*|dctl_events/every_verb_speaks_.*"
+                       r"|dctl/colours_and_completion")
 SLOW_MARKS = {"alone", "heavy", "background"}
 # Long cases, as file/case without PREFIX. They start early, so that none runs alone at the end.
 LONG = re.compile(r"(production|year|machine_commands|dev_up|draco_kill|catalyst_disk_full)/.*"
@@ -94,7 +97,7 @@ def is_quick(file: Path, case: Case) -> bool:
     if QUICK_CASES.fullmatch(name):
         return True
     slow = case.long or case.marks & SLOW_MARKS or LONG.fullmatch(name)
-    return bool(QUICK.fullmatch(file.stem)) and not slow
+    return bool(QUICK.fullmatch(file.stem)) and not slow and not NOT_QUICK.fullmatch(name)
 
 
 def commands(prefix: str, file: Path, case: Case, environment: str) -> str:
