@@ -91,10 +91,8 @@ def what_releases_offered_is_still_offered(running):
         output("tar", "-x", "-C", root,
                input=output("git", "-C", processes.SOURCE, "archive", release, *FOLDERS))
         then = surface(root, root)
-        lost = {item for item in then - today  # the option of a verb may have become one of all verbs
-                if re.sub(r"^option dctl .* ", "option dctl ", item) not in today}
-        check(not lost, f"{release} offered {len(then)} things" + "".join(
-            f"\n       gone or changed: {item}" for item in sorted(lost)))
+        check(then <= today, f"{release} offered {len(then)} things" + "".join(
+            f"\n       gone or changed: {item}" for item in sorted(then - today)))
 
 
 def a_loss_of_each_kind_is_seen(running):
