@@ -14,7 +14,8 @@ def a_service_that_is_gone_keeps_its_site_unhealthy(running):
     centre.ask("sites", "class", "set", "shop", "--up", "readings")
     site = centre.site("a", flags=[f"--catalyst.site.update-file={update}"], records=True)
     echo = running.service("echo", blueprint_flags(site.blueprint))
-    centre.until("a", "echo is reported", lambda s: s["health"] == "healthy" and "echo" in str(s["report"]))
+    centre.until("a", "echo is reported",
+                 lambda s: s["health"] == "healthy" and "echo" in str(s.get("report")))
     echo.stop()
     centre.until("a", "it is gone", lambda s: "Service echo is gone" in findings_of(s).get("unhealthy", ""))
     update.write_text(json.dumps({"number": 2, "state": "applied", "removed": ["echo"]}), encoding="utf-8")
