@@ -411,6 +411,7 @@ static int read_context(const struct reading *r, const struct chassis_yaml_node 
                                         "tls",
                                         "environment",
                                         "environments",
+                                        "isolate",
                                         "build",
                                         "watch",
                                         "services",

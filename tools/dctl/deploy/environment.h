@@ -27,6 +27,7 @@ struct deploy_environment {
     const char *context; /* NULL = none */
     const char *user;    /* of ssh; NULL = its own choice */
     bool has_programs;   /* one of all its services has a command */
+    protobuf_c_boolean isolate;
     struct deploy_host *hosts;
     size_t n_hosts;
     struct deploy_service *services; /* in the file's order */

@@ -209,6 +209,9 @@ char *deploy_digest(struct dctl *d, const deploy_deployment *p)
     if (p->program != NULL) {
         chassis_buf_printf(&text, "program %s\n", deploy_json(d, p->program));
     }
+    if (p->isolate) {
+        chassis_buf_append_str(&text, "isolate\n");
+    }
     chassis_buf_printf(&text, "%s\n%s", p->no_backup ? "no backup\n" : "", p->config);
     char *digest = DEPLOY_TEXT(d, "%s", release_hash(d, chassis_buf_view(&text)));
     chassis_buf_fini(&text);
