@@ -59,13 +59,21 @@ test_packages() {
     debian_root "$system" systemd-sysv
     cmd_package
     [ -n "${DRAFT_PREVIOUS:-}" ] || previous_packages
-    local name programs
+    local name programs file passed=0
     for name in install three_nodes setup disaster deploy programs upgrade follow; do
         programs=/usr/bin
         case $name in follow | programs) programs=$package_dir/draft/obj/bin ;; esac # for dctl release
         DRAFT_BIN=$programs DRAFT_SOURCE=$root DRAFT_TMP=$root/build/tmp \
             /usr/bin/python3 "$root/tests/packages/$name.py" "$debian_root_tar" "$package_dir" ||
             die "tests/packages/$name.py failed"
+        passed=$((passed + 1))
     done
-    echo "8 passed, 0 failed"
+    deps_install chroot
+    for file in "$root"/tests/packages/*.py; do
+        grep -q '^from lab import .*\bmain\b' "$file" || continue
+        DRAFT_ALL=1 DRAFT_PACKAGES=$package_dir DRAFT_BIN=$package_dir/draft/obj/bin DRAFT_SOURCE=$root \
+            DRAFT_TMP=$root/build/tmp /usr/bin/python3 "$file" || die "${file#"$root"/} failed"
+        passed=$((passed + 1))
+    done
+    echo "$passed passed, 0 failed"
 }

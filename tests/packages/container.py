@@ -1,10 +1,12 @@
 """A Debian 12 in a folder, booted with systemd.
 
 Its mounts, processes and network are in namespaces that end with this program. Nothing is mounted
-in the caller's namespace. It cannot reach the host's network, so packages are downloaded beforehand."""
+in the host's namespace. It cannot reach the host's network, so packages are downloaded beforehand."""
 from __future__ import annotations
 
 import contextlib
+import ctypes
+import functools
 import glob
 import os
 import shlex
@@ -17,6 +19,7 @@ from processes import Failed, wait_for, workdir
 
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root", "LANG": "C.UTF-8",
                "DEBIAN_FRONTEND": "noninteractive"}
+CLONE_NEWNS = 0x20000
 
 
 def host(*argv: str | Path, env: dict[str, str] | None = None) -> str:
@@ -25,6 +28,11 @@ def host(*argv: str | Path, env: dict[str, str] | None = None) -> str:
     if done.returncode != 0:
         raise Failed(f"{argv[-1]}: exit code {done.returncode}\n{done.stdout[-2000:]}{done.stderr[-2000:]}")
     return done.stdout.strip()
+
+
+def own_cgroup() -> Path:
+    hierarchy = host("findmnt", "--first-only", "-n", "-t", "cgroup2", "-o", "TARGET")
+    return Path(hierarchy + Path("/proc/self/cgroup").read_text().split("0::")[1].strip())
 
 
 class Container:
@@ -64,12 +72,22 @@ class Container:
     def reaches(self, target: str) -> None:
         wait_for(target, lambda: self.succeeds(f"systemctl is-active {target}"), 180, 0.5)
 
+    def write(self, path: str, text: str) -> None:
+        """A relative path begins in root's home."""
+        file = self.root / os.path.join("/root", path)[1:]
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(text)
+
+    def shut_down(self) -> None:
+        """Stops the units in their order, and waits for systemd to end."""
+        self.succeeds("systemctl --no-block exit")
+        wait_for("systemd to end", lambda: not os.path.exists(f"/proc/{self.pid}"), 300, 0.1)
+        self.pid = 0
+
     @contextlib.contextmanager
     def booted(self, target: str = "multi-user.target") -> Iterator[None]:
         """It ends with SIGKILL to all its processes."""
-        hierarchy = host("findmnt", "--first-only", "-n", "-t", "cgroup2", "-o", "TARGET")
-        own = Path("/proc/self/cgroup").read_text().split("0::")[1].strip()
-        cgroup = Path(f"{hierarchy}{own}/draft-{self.root.name}")
+        cgroup = own_cgroup() / f"draft-{self.root.name}"
         cgroup.mkdir()
         unshare = subprocess.Popen(
             ["sh", "-ec", 'echo $$ >"$0/cgroup.procs"; exec "$@"', str(cgroup), "setpriv", "--pdeathsig=KILL",
@@ -103,3 +121,27 @@ def unpacked(tar: Path) -> Iterator[Container]:
         if root.name in Path("/proc/self/mountinfo").read_text():
             raise Failed(f"something is mounted below {root}: it is not removed")
         host("rm", "-rf", "--one-file-system", root)
+
+
+@functools.cache
+def unshare_mounts() -> None:
+    """Moves this process into a mount namespace of its own."""
+    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNS) != 0:
+        raise Failed(f"unshare: {os.strerror(ctypes.get_errno())}")
+    host("mount", "--make-rslave", "/")
+
+
+@contextlib.contextmanager
+def layered(image: Path) -> Iterator[Container]:
+    """A copy of that folder whose changes are in memory. Only this process and its children see it."""
+    unshare_mounts()
+    with contextlib.ExitStack() as stack:
+        disk = Path(workdir("debian"))
+        stack.callback(disk.rmdir)
+        host("mount", "-t", "tmpfs", "-o", "mode=700,size=16G", "tmpfs", disk)
+        stack.callback(host, "umount", "--lazy", disk)
+        for name in ("upper", "work", disk.name):
+            (disk / name).mkdir()
+        host("mount", "-t", "overlay", "-o", f"lowerdir={image},upperdir={disk}/upper,workdir={disk}/work",
+             "overlay", disk / disk.name)
+        yield Container(disk / disk.name)

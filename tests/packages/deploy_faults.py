@@ -3,7 +3,8 @@ import fcntl
 import json
 import shlex
 
-from deploy_lab import APPS, MACHINES, is_reported, running, says
+from deploy_lab import APPS, MACHINES, is_reported, running
+from lab import says
 from install import check
 from processes import wait_for
 from three_nodes import until

@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from container import host, unpacked  # noqa: E402
+from container import unpacked  # noqa: E402
 from install import check  # noqa: E402
 from processes import SOURCE, Failed, wait_for  # noqa: E402
 from three_nodes import TOOLS, findings, until  # noqa: E402
@@ -53,8 +53,7 @@ def image(tar, folder):
                      echo "n?,192.0.2.? $(cat /etc/ssh/ssh_host_ed25519_key.pub)" >known_hosts
                      echo 'KexAlgorithms curve25519-sha256' >config""")
         (c.root / "etc/machine-id").write_text("")
-        host("tar", "--numeric-owner", "-C", c.root, "-cf", c.root / "image.tar", *os.listdir(c.root))
-        yield c.root / "image.tar"
+        yield c.root
 
 
 def set_up(site, tar, folder):
@@ -187,13 +186,6 @@ class Lab:
 
 def number_in(printed):
     return int(re.search(r"\(deployment (\d+)", printed)[1])
-
-
-def says(printed, pattern):
-    """Lines of progress, which only slow steps print, do not count."""
-    if not re.search(pattern, re.sub(r"(?m)^    \.\.\. .*\n", "", printed)):
-        raise Failed(f"no '{pattern}' in:\n{printed}")
-    check(True, f"it says: {pattern}")
 
 
 def is_reported(site, *ids):

@@ -2,7 +2,8 @@
 import json
 import re
 
-from deploy_lab import MACHINES, is_reported, number_in, running, says
+from deploy_lab import MACHINES, is_reported, number_in, running
+from lab import says
 from install import check
 from three_nodes import until
 

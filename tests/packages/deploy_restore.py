@@ -2,7 +2,8 @@
 import json
 import re
 
-from deploy_lab import APPS, CURL, MACHINES, says
+from deploy_lab import APPS, CURL, MACHINES
+from lab import says
 from install import check
 from three_nodes import until
 

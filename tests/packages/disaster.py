@@ -6,8 +6,8 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from setup_lab import ACME, PLATFORM, debs, destroy, eventually, main, point, refused
-from deploy_lab import says
+from setup_lab import ACME, PLATFORM, debs, main, point
+from lab import says
 from install import check
 from processes import wait_for
 
@@ -46,7 +46,7 @@ def deploy(site):
     site.operator(f"""cd store; echo '{SECRET}' | dctl deploy secret production notes motto
                       dctl deploy production""")
     for url in URLS.values():
-        eventually(site, f"curl -sf {url}")
+        site.eventually(f"curl -sf {url}")
 
 
 def start_writer(site, service):
@@ -84,7 +84,7 @@ def it_takes_writes_during_a_backup(site):
 
 def all_machines_are_lost(site):
     """So is the authority, which therefore cannot replace a lost certificate."""
-    destroy(site, *site.running())
+    site.destroy(*site.running())
     site.operator("kill $(pidof pebble)")
     site.switch_on("n4")
     point(site, "store.example", "n4")
@@ -104,18 +104,18 @@ def damage_is_refused(site):
                systemctl show -p MainPID draft-blueprint draft-catalyst draft-fuse"""
     before = site.on("n4", state)
     flip_a_bit(site.machines["n4"].root / "root/archive.tar")
-    says(refused(site, "dctl machine restore archive.tar n4@192.0.2.4", "n4"), "damaged")
-    says(refused(site, RESTORE.replace(PASSWORD, "guess"), "n4"), "password")
+    says(site.refused("dctl machine restore archive.tar n4@192.0.2.4", "n4"), "damaged")
+    says(site.refused(RESTORE.replace(PASSWORD, "guess"), "n4"), "password")
     site.operator("cp -a /srv/restic /srv/copy")
     for pack in site.machines["workstation"].root.glob("srv/copy/data/*/*"):
         flip_a_bit(pack)
-    says(refused(site, RESTORE.replace("/srv/restic", "/srv/copy"), "n4"), "damaged")
+    says(site.refused(RESTORE.replace("/srv/restic", "/srv/copy"), "n4"), "damaged")
     check(site.on("n4", state) == before, "nothing has changed")
 
 
 def all_is_there(site):
     for url in URLS.values():
-        eventually(site, f"curl -sf {url}")
+        site.eventually(f"curl -sf {url}")
     items, page = set(), {"nextPageToken": ""}
     while not items or page["nextPageToken"]:
         page = json.loads(site.operator(f"curl -sSf '{URLS['store']}?pageToken={page['nextPageToken']}'"))

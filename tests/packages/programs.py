@@ -11,7 +11,7 @@ from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from container import host, unpacked  # noqa: E402
-from deploy_lab import says  # noqa: E402
+from lab import says  # noqa: E402
 from install import check  # noqa: E402
 from processes import BIN, Failed, wait_for  # noqa: E402
 

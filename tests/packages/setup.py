@@ -2,8 +2,9 @@
 import re
 import shlex
 
-from setup_lab import ACME, SERVICES, debs, destroy, eventually, main, offer, point, refused
-from deploy_lab import guide_blocks, says
+from setup_lab import ACME, SERVICES, debs, main, offer, point
+from deploy_lab import guide_blocks
+from lab import says
 from install import check
 from processes import wait_for
 
@@ -17,9 +18,9 @@ def an_unfit_machine_stops_it(site):
     site.on("n3", "mv /srv/debian/Packages .; touch /srv/debian/Packages")
     files = "find /etc /var/lib/apt /var/lib/dpkg -type f -printf '%p %T@\\n' | sort"
     before = site.on("n1", files)
-    says(refused(site, "dctl new unfit --sql; cd unfit; dctl setup production n1 n2 n3 --packages .."),
+    says(site.refused("dctl new unfit --sql; cd unfit; dctl setup production n1 n2 n3 --packages .."),
          r"(?s)n2: port 443 is in use.*n3: apt cannot install.*no machine was changed")
-    says(refused(site, "cd unfit; dctl setup production n1"), "apt sources have no dctl: give --packages")
+    says(site.refused("cd unfit; dctl setup production n1"), "apt sources have no dctl: give --packages")
     check(site.on("n1", files) == before, "the fit machine is as it was")
     site.on("n2", "kill $(cat /run/other.pid)")
     site.on("n3", "mv Packages /srv/debian")
@@ -50,21 +51,21 @@ def it_grows_to_three(site):
     says(site.operator("cd shop\n" + guide_blocks()[-1]), "any one machine may fail")
     check(site.on("n1", PROCESSES) == before, "the first machine was not restarted")
     for name in site.running():
-        eventually(site, f"curl -sf --connect-to ::{name}: https://shop.example/v1/shop | grep tea")
+        site.eventually(f"curl -sf --connect-to ::{name}: https://shop.example/v1/shop | grep tea")
     before = [site.on(name, PROCESSES) for name in site.running()], site.operator("cat shop/draft.yaml")
     site.operator("cd shop; dctl setup production root@n1 root@n2 root@n3 --domain shop.example")
     after = [site.on(name, PROCESSES) for name in site.running()], site.operator("cat shop/draft.yaml")
     check(after == before, "a second run changes nothing")
-    says(refused(site, "cd unfit; dctl setup production n2 --packages .."), "of another platform")
+    says(site.refused("cd unfit; dctl setup production n2 --packages .."), "of another platform")
 
 
 def a_wrong_dns_record_is_reported(site):
     command = "cd shop; dctl setup production --domain www.shop.example"
     point(site, "www.shop.example", "workstation")
-    says(refused(site, command), r"(?s)the authority says.*has no certificate yet")
+    says(site.refused(command), r"(?s)the authority says.*has no certificate yet")
     point(site, "www.shop.example", "n3")
     site.operator(command)
-    eventually(site, "curl -sf https://www.shop.example/v1/shop | grep tea")
+    site.eventually("curl -sf https://www.shop.example/v1/shop | grep tea")
 
 
 def the_readme(site):
@@ -98,11 +99,11 @@ def ci_deploys_through_a_bastion(site):
     as_ci = "cd /home/ci/shop; runuser -u ci -- dctl"
     says(site.operator(f"{as_ci} deploy list production"), r"shop +5 +done .* ci@workstation")
     says(site.operator(f"{as_ci} status --context ssh://root@n2 --timeout 30s || true"), "10 instances")
-    says(refused(site, f"{as_ci} machine rotate --context ssh://root@n2"), "run it as root on a machine")
-    says(refused(site, f"{as_ci} machine remove n2 --context ssh://root@n2"), "go through another machine")
+    says(site.refused(f"{as_ci} machine rotate --context ssh://root@n2"), "run it as root on a machine")
+    says(site.refused(f"{as_ci} machine remove n2 --context ssh://root@n2"), "go through another machine")
     says(site.operator(f"{as_ci} logs shop --env production"), "n1")
     site.ip("workstation", "route delete prohibit 192.0.2.0/30")
-    destroy(site, *site.running())
+    site.destroy(*site.running())
 
 
 def from_apt_by_sudo_with_power_cuts(site):

@@ -10,8 +10,8 @@ from pathlib import Path
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from container import host, unpacked  # noqa: E402
 from deploy_lab import COMPILER, PLATFORM, guide_blocks  # noqa: E402
-from processes import Failed, wait_for  # noqa: E402
-from three_nodes import ADDRESSES, Site  # noqa: E402
+from lab import ADDRESSES, run_steps  # noqa: E402
+from three_nodes import Site  # noqa: E402
 
 SERVICES = (*PLATFORM, "draft-draco", "draft-console")
 ACME = "--acme-directory https://workstation:14000/dir --acme-ca /root/pebble/tls.pem"
@@ -55,8 +55,7 @@ def image(tar, folder):
                     echo "* $(cat /etc/ssh/ssh_host_ed25519_key.pub)" >known_hosts
                     echo 'KexAlgorithms curve25519-sha256' >config""")
         (c.root / "etc/machine-id").write_text("")
-        host("tar", "--numeric-owner", "-C", c.root, "-cf", c.root / "image.tar", *os.listdir(c.root))
-        yield c.root / "image.tar"
+        yield c.root
 
 
 def equip_workstation(site, tar, folder):
@@ -75,32 +74,10 @@ def point(site, domain, machine):
     site.operator(f"sed -i '/ {domain}$/d' /etc/hosts; echo '{ADDRESSES[machine]} {domain}' >>/etc/hosts")
 
 
-def destroy(site, *names):
-    """The next machine of such a name is empty."""
-    for name in names:
-        site.cut_power(name)
-        del site.machines[name]
-
-
-def refused(site, script, machine="workstation"):
-    """What a command prints that must end with 1."""
-    return site.on(machine, f"code=0; {script} || code=$?; test $code = 1")
-
-
-def eventually(site, script):
-    wait_for(script, lambda: site.machines["workstation"].succeeds(f"cd; {script}"), 120, 1)
-
-
 def main(*steps):
     tar, folder = (Path(argument).resolve() for argument in sys.argv[1:])
     print("making an empty machine and the workstation", flush=True)
     with image(tar, folder) as empty, contextlib.ExitStack() as stack:
         site = Site(stack, empty)
         equip_workstation(site, tar, folder)
-        for step in steps:
-            print(step.__name__.replace("_", " "), flush=True)
-            try:
-                step(site)
-            except Failed:
-                site.journals()
-                raise
+        run_steps(site, steps)

@@ -1,6 +1,5 @@
 """three_nodes.py ROOT.tar FOLDER: docs/guide/three-nodes.md with the packages of the folder, systemd and ssh.
-
-The machines and the workstation are containers. Their network is a bridge in the workstation's namespace."""
+"""
 import contextlib
 import json
 import os
@@ -10,11 +9,11 @@ import sys
 from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import lab  # noqa: E402
 from container import host, unpacked  # noqa: E402
 from install import check  # noqa: E402
 from processes import SOURCE, Failed, wait_for  # noqa: E402
 
-ADDRESSES = {**{f"n{i}": f"192.0.2.{i}" for i in range(1, 6)}, "workstation": "192.0.2.10"}
 CLUSTERS = ("blueprint", "catalyst", "draco", "drasi")
 SERVICES = (*CLUSTERS, "fuse")
 TOOLS = ["openssh-server", "openssh-client", "curl", "jq"]
@@ -32,7 +31,7 @@ def blocks(section):
 
 @contextlib.contextmanager
 def image(tar, folder):
-    """An empty machine, as an archive: Debian with ssh, and the files that the guide has you copy."""
+    """An empty machine: Debian with ssh, and the files that the guide has you copy."""
     with unpacked(tar) as c:
         debs = [shutil.copy(next(folder.glob(f"{name}_*.deb")), c.root / "root")
                 for name in ("dctl", *(f"draft-{service}" for service in SERVICES))]
@@ -49,55 +48,13 @@ def image(tar, folder):
                      ssh-keygen -q -t ed25519 -N '' -f id_ed25519; cp id_ed25519.pub authorized_keys
                      echo "n?,192.0.2.? $(cat /etc/ssh/ssh_host_ed25519_key.pub)" >known_hosts""")
         (c.root / "etc/machine-id").write_text("")
-        host("tar", "--numeric-owner", "-C", c.root, "-cf", c.root / "image.tar", *os.listdir(c.root))
-        yield c.root / "image.tar"
+        yield c.root
 
 
-class Site:
-    def __init__(self, stack, tar):
-        self.stack, self.tar = stack, tar
-        self.machines, self.power = {}, {}
+class Site(lab.Site):
+    def __init__(self, stack, image):
+        super().__init__(stack, image)
         self.rounds = []  # of writes: (name, id of the execution)
-
-    def ip(self, name, command):
-        host("nsenter", f"--target={self.machines[name].pid}", "--net", "ip", *command.split())
-
-    def switch_on(self, name, before_its_address=lambda: None):
-        if name not in self.machines:
-            root = self.machines.setdefault(name, self.stack.enter_context(unpacked(self.tar))).root
-            root.chmod(0o755)
-            (root / "etc/hostname").write_text(f"{name}\n")
-            (root / "etc/hosts").write_text(f"127.0.0.1 localhost\n127.0.1.1 {name}\n" + "".join(
-                f"{address} {other}\n" for other, address in ADDRESSES.items() if other != name))
-        self.power[name] = self.stack.enter_context(contextlib.ExitStack())
-        self.power[name].enter_context(self.machines[name].booted("basic.target"))
-        before_its_address()
-        mac = f"02:00:00:00:00:{ADDRESSES[name].split('.')[3]:0>2}"  # a new one would outdate the ARP caches
-        if name == "workstation":
-            self.ip(name, f"link add name eth0 address {mac} type bridge")
-        else:
-            self.ip("workstation", f"link add name {name} up master eth0 type veth "
-                                   f"peer name eth0 address {mac} netns {self.machines[name].pid}")
-        self.ip(name, f"address add {ADDRESSES[name]}/24 dev eth0")
-        self.ip(name, "link set eth0 up")
-        self.machines[name].reaches("multi-user.target")
-
-    def cut_power(self, name):
-        self.ip("workstation", f"link delete {name}")
-        self.power.pop(name).close()
-
-    def running(self):
-        return sorted(set(self.power) - {"workstation"})
-
-    def on(self, name, script):
-        return self.machines[name].bash(script)
-
-    def operator(self, script):
-        return self.on("workstation", script)
-
-    def answer(self, command):
-        """Of dctl on the workstation. {} if it prints nothing."""
-        return json.loads(self.operator(f"dctl {command} -o json 2>/dev/null || true") or "{}")
 
     def follow(self, section, machines=()):
         printed = ""
@@ -110,10 +67,6 @@ class Site:
     def install(self, name):
         self.switch_on(name)
         self.follow("1.", [name])
-
-    def journals(self):
-        for name in self.running():
-            print(f"--- {name}\n" + self.on(name, "journalctl -n 500 | grep -v '\"info\"' | tail -n 25"))
 
 
 def write(site, name):

@@ -12,8 +12,9 @@ from pathlib import Path
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from container import host, unpacked  # noqa: E402
 from install import check  # noqa: E402
+from lab import ADDRESSES  # noqa: E402
 from processes import Failed, wait_for  # noqa: E402
-from three_nodes import ADDRESSES, CLUSTERS, SERVICES, Site, findings, until  # noqa: E402
+from three_nodes import CLUSTERS, SERVICES, Site, findings, until  # noqa: E402
 
 PACKAGES = ("dctl", *(f"draft-{service}" for service in SERVICES))
 MACHINES = ("n1", "n2", "n3")
@@ -79,8 +80,7 @@ def image(tar, folder, previous):
                      echo 'KexAlgorithms curve25519-sha256' >config""")
         policy.unlink()
         (c.root / "etc/machine-id").write_text("")
-        host("tar", "--numeric-owner", "-C", c.root, "-cf", c.root / "image.tar", *os.listdir(c.root))
-        yield c.root / "image.tar"
+        yield c.root
 
 
 def attempt(site, command):
