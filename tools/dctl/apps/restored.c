@@ -50,6 +50,13 @@ static int restore_checkpoint(struct dctl *d, const deploy_instance *instance,
     return 0;
 }
 
+int app_prepare_restored(struct dctl *d, const deploy_deployment *p, struct chassis_error *err)
+{
+    int rc = app_unpack(d, p, err);
+    deploy_progress_end(d);
+    return rc;
+}
+
 /* Without its release a service stays down, but can be deployed again. */
 int app_start_restored(struct dctl *d, const char *service, struct chassis_error *err)
 {

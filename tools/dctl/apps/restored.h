@@ -22,6 +22,8 @@ const deploy_instance *app_good_instance(struct dctl *d, const char *service);
 bool app_has_own_certificate(struct dctl *d, const deploy_instance *instance);
 /* Fails while APP_RESTORING exists. */
 int app_check_restored(struct dctl *d, const char *service, struct chassis_error *err);
+/* Unpacks the release, so that a command can run in it before the service starts. */
+int app_prepare_restored(struct dctl *d, const deploy_deployment *p, struct chassis_error *err);
 /* Unpacks the release, gets a new certificate, and starts the service. It needs app_lock, and can be repeated. */
 int app_start_restored(struct dctl *d, const char *service, struct chassis_error *err);
 /* Waits until it is ready. */

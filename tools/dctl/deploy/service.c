@@ -120,17 +120,38 @@ static int read_overlap(const struct deploy_reading *r, node *service, deploy_de
                             "overlap must be true or false, or with a command auto");
 }
 
+static int read_backup(const struct deploy_reading *r, node *service, deploy_deployment *p)
+{
+    enum { DUMP_MS = 3600 * 1000 };
+    static const char *const known[] = {"dump", "load", "timeout", NULL};
+    node *map = chassis_yaml_get(service, "backup");
+    if (map == NULL || map->kind != CHASSIS_YAML_MAP) {
+        protobuf_c_boolean backup = true;
+        CHASSIS_TRY(deploy_read_bool(r, service, "backup", &backup));
+        p->no_backup = !backup;
+        return 0;
+    }
+    const char *dump = "", *load = "";
+    CHASSIS_TRY(deploy_check_map(r, map, known));
+    CHASSIS_TRY(deploy_read_text(r, map, "dump", &dump));
+    CHASSIS_TRY(deploy_read_text(r, map, "load", &load));
+    p->dump = DEPLOY_NEW(r->d, dump);
+    p->dump->dump = DEPLOY_TEXT(r->d, "%s", dump);
+    p->dump->load = DEPLOY_TEXT(r->d, "%s", load);
+    p->dump->timeout_ms = DUMP_MS;
+    return deploy_read_duration(r, map, "timeout", &p->dump->timeout_ms);
+}
+
 static int read_settings(const struct deploy_reading *r, node *service, deploy_deployment *p)
 {
     node *secrets = chassis_yaml_get(service, "secrets");
     node *calls = chassis_yaml_get_key(service, "min_calls");
     const char *libraries = "release";
-    protobuf_c_boolean backup = true;
     p->ready_within_ms = READY_WITHIN_MS;
     p->watch_ms = WATCH_MS;
     if (read_ports(r, service, p) != 0 || read_overlap(r, service, p) != 0 ||
         deploy_read_bool(r, service, "local_data", &p->local_data) != 0 ||
-        deploy_read_bool(r, service, "backup", &backup) != 0 ||
+        read_backup(r, service, p) != 0 ||
         deploy_read_bool(r, service, "allow_worse", &p->allow_worse) != 0 ||
         deploy_read_duration(r, service, "ready_within", &p->ready_within_ms) != 0 ||
         deploy_read_duration(r, service, "watch", &p->watch_ms) != 0 ||
@@ -141,7 +162,6 @@ static int read_settings(const struct deploy_reading *r, node *service, deploy_d
     if (calls != NULL && dctl_parse_number(deploy_key_text(r, calls), &p->min_calls) != 0) {
         return deploy_key_error(r, calls, "min_calls must be a number");
     }
-    p->no_backup = !backup;
     p->machine_libraries = strcmp(libraries, "machine") == 0;
     if (!p->machine_libraries && strcmp(libraries, "release") != 0) {
         return deploy_key_error(r, chassis_yaml_get(service, "libraries"),

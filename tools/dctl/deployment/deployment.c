@@ -15,7 +15,7 @@
 #include "probe/check.h"
 #include "release/release.h"
 
-enum { LINE_BYTES_MAX = 400, LABEL_MAX = 100 };
+enum { LINE_BYTES_MAX = 400, LABEL_MAX = 100, DUMP_MAX_MS = 10 * 3600 * 1000 };
 
 bool deploy_is_name(const char *text)
 {
@@ -110,6 +110,10 @@ const char *deploy_problem_of_settings(const deploy_deployment *p)
         if (!deploy_is_name(p->secrets[i])) {
             return "the name of a secret has 1 to 63 letters, digits, '.', '_' and '-'";
         }
+    }
+    if (p->dump != NULL && (p->dump->dump[0] == '\0' || p->dump->load[0] == '\0' ||
+                            p->dump->timeout_ms < 1000 || p->dump->timeout_ms > DUMP_MAX_MS)) {
+        return "backup needs both dump and load, and its timeout is 1s to 10h";
     }
     if (p->ready_within_ms == 0 || p->ready_within_ms > DEPLOY_WAIT_MAX_MS ||
         p->watch_ms > DEPLOY_WAIT_MAX_MS) {
@@ -211,6 +215,9 @@ char *deploy_digest(struct dctl *d, const deploy_deployment *p)
     }
     if (p->isolate) {
         chassis_buf_append_str(&text, "isolate\n");
+    }
+    if (p->dump != NULL) {
+        chassis_buf_printf(&text, "dump %s\n", deploy_json(d, p->dump));
     }
     chassis_buf_printf(&text, "%s\n%s", p->no_backup ? "no backup\n" : "", p->config);
     char *digest = DEPLOY_TEXT(d, "%s", release_hash(d, chassis_buf_view(&text)));

@@ -34,6 +34,7 @@
 #define ARCHIVE_APPS           "apps" /* has a folder with the secrets of each deployed service */
 #define ARCHIVE_DEPLOYED       "deployed" /* the same with its state, */
 #define ARCHIVE_DATA           "data"     /* and with its data directory */
+#define ARCHIVE_DUMPS          "dumps"    /* see dump.h */
 #define ARCHIVE_NEEDS          "needs"    /* see needs.h */
 #define ARCHIVE_BLOBS          "blobs"
 #define ARCHIVE_UNITS          "units" /* the drop-ins of Draft's units */

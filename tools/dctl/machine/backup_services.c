@@ -9,6 +9,7 @@
 #include "backup.h"
 #include "base/array.h"
 #include "deployment/history.h"
+#include "dump.h"
 #include "host/stop.h"
 #include "needs.h"
 #include "release/release.h"
@@ -186,7 +187,9 @@ static void note_databases(struct dctl *d, struct archive *a, const deploy_insta
     if (instance->database && !instance->sqlite && !named_file) {
         chassis_buf_append_str(&settings, "postgres://"); /* the chassis's only other engine */
     }
-    note_servers(d, a, p->service, MACHINE_TEXT(d, "%.*s", CHASSIS_VIEW_ARG(settings)));
+    if (p->dump == NULL) {
+        note_servers(d, a, p->service, MACHINE_TEXT(d, "%.*s", CHASSIS_VIEW_ARG(settings)));
+    }
     chassis_buf_fini(&settings);
 }
 
@@ -265,6 +268,10 @@ static int save_service(struct dctl *d, struct archive *a, const char *service, 
                                  MACHINE_TEXT(d, ARCHIVE_DEPLOYED "/%s", service), is_no_state,
                                  err));
     if (state->good == NULL) {
+        if (state->kept[0]->deployment->dump != NULL) {
+            archive_note(d, a, ARCHIVE_LACKS, service,
+                         MACHINE_TEXT(d, "the dump of %s, which is stopped", service));
+        }
         return save_data(d, a, state->kept[0], false, err);
     }
     note_databases(d, a, state->good);
@@ -273,6 +280,7 @@ static int save_service(struct dctl *d, struct archive *a, const char *service, 
     for (size_t i = 0; i < state->n_kept; i++) {
         CHASSIS_TRY(save_release(d, a, state->kept[i]->deployment, false, err));
     }
+    dump_save(d, a, state->good->deployment); /* first, because its rows may name files */
     return save_data(d, a, state->good, true, err);
 }
 

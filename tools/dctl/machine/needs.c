@@ -71,21 +71,33 @@ static const char *interpreter_of(struct dctl *d, const char *file)
     return MACHINE_TEXT(d, "%s", strcmp(first, "/usr/bin/env") == 0 ? second : first);
 }
 
-int needs_save_program(struct dctl *d, struct archive *a, const deploy_deployment *p,
-                       struct chassis_error *err)
+/* Returns a line with the machine's program that a command of the release needs, or "". */
+static const char *find_needed(struct dctl *d, const deploy_deployment *p, const char *name)
 {
-    if (p->program == NULL || p->program->n_command == 0) {
-        return 0;
-    }
     const char *files = MACHINE_TEXT(d, "%s" RELEASE_APP, app_release_folder(d, p));
-    const char *name = p->program->command[0];
     const char *own = find(
         d, files, strchr(name, '/') != NULL ? "." : ".venv/bin:venv/bin:node_modules/.bin", name);
     name = own != NULL ? interpreter_of(d, own) : name;
-    if (find(d, files, ".venv:venv", "pyvenv.cfg") != NULL) {
+    if (own != NULL && find(d, files, ".venv:venv", "pyvenv.cfg") != NULL) {
         name = "python3";
     }
-    return is_installed(d, name) ? save(d, a, p->service, name, err) : 0;
+    return name[0] != '\0' && is_installed(d, name) ? MACHINE_TEXT(d, "%s\n", name) : "";
+}
+
+int needs_save_program(struct dctl *d, struct archive *a, const deploy_deployment *p,
+                       struct chassis_error *err)
+{
+    const char *files = MACHINE_TEXT(d, "%s" RELEASE_APP, app_release_folder(d, p)), *lines = "";
+    if (p->program != NULL && p->program->n_command != 0) {
+        bool has_venv = find(d, files, ".venv:venv", "pyvenv.cfg") != NULL;
+        lines = find_needed(d, p, has_venv ? "python3" : p->program->command[0]);
+    }
+    if (p->dump != NULL) {
+        const char *load = p->dump->load;
+        const char *name = chassis_arena_strndup(&d->arena, load, strcspn(load, " \t\n"));
+        lines = MACHINE_TEXT(d, "%s%s", lines, find_needed(d, p, name));
+    }
+    return save(d, a, p->service, lines, err);
 }
 
 void needs_find_missing(struct dctl *d, const struct archive *a, const char *service,

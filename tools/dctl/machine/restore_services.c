@@ -9,6 +9,7 @@
 #include "apps/state.h"
 #include "backup.h"
 #include "databases.h"
+#include "dump.h"
 #include "needs.h"
 #include "release/release.h"
 #include "takeover.h"
@@ -168,6 +169,13 @@ int restore_services_check(struct dctl *d, const struct restore_set *set, struct
             return chassis_error_wrap(err, "the state of %s", s->name);
         }
         CHASSIS_TRY(check_room(d, s, &bytes, err));
+        const deploy_instance *next = set->only != NULL ? app_good_instance(d, s->name) : NULL;
+        if (next == NULL && text != NULL) {
+            next = state->good;
+        }
+        if (next != NULL) {
+            CHASSIS_TRY(dump_check(d, s->archive, next->deployment, err));
+        }
     }
     CHASSIS_TRY(check_programs(d, set, err));
     if (set->only == NULL) {
@@ -257,6 +265,7 @@ static int replace_service(struct dctl *d, const struct restore_set *set, const 
     if (set->only == NULL || app_good_instance(d, s->name) == NULL) {
         CHASSIS_TRY(extract_deployment(d, s, err));
     }
+    CHASSIS_TRY(dump_extract(d, s->archive, s->name, err));
     if (archive_find(s->archive, saved) == NULL) {
         return 0;
     }
@@ -317,7 +326,8 @@ int restore_services_take_over(struct dctl *d, const struct restore_set *set,
     return rc;
 }
 
-/* All start before any is waited for, because they may need each other. */
+/* All dumps are loaded before any service starts, because services may share a database. All start
+ * before any is waited for, because they may need each other. */
 int restore_services_start(struct dctl *d, const struct restore_set *set, struct chassis_error *err)
 {
     const struct service *all = services_of(d, set);
@@ -330,6 +340,12 @@ int restore_services_start(struct dctl *d, const struct restore_set *set, struct
     int lock = app_lock(d, err);
     if (lock < 0) {
         return lock;
+    }
+    for (const struct service *s = all; s->name != NULL; s++) {
+        if (dump_load(d, s->archive, s->name, err) != 0) {
+            close(lock);
+            return chassis_error_wrap(err, "%s is not started", s->name);
+        }
     }
     for (size_t step = 0; step < 2; step++) {
         for (const struct service *s = all; s->name != NULL; s++) {

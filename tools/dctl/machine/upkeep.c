@@ -1,5 +1,6 @@
 /* The table of dctl machine expiry, backup and restore. */
 #include "backup.h"
+#include "dump.h"
 #include "options.h"
 
 /* clang-format off */
@@ -13,6 +14,7 @@ static const struct dctl_option backup_options[] = {
 };
 static const struct dctl_option restore_options[] = {
     {"service", 0, DCTL_STRING, "NAME", "Only this service, on a running platform; its present data are moved aside.", NULL, false},
+    DUMPS_OPTION,
     {"no-start", 0, DCTL_FLAG, NULL, "For a drill: start only Blueprint, and none of your services.", NULL, false},
     {"snapshot", 0, DCTL_STRING, "ID", "Take these snapshots of restic, oldest first, not the newest complete set.", NULL, true},
     {"force", 0, DCTL_FLAG, NULL, "Also if a former member answers or still has the service, a program is missing, or an archive hides a newer one; move data that are in use aside.", NULL, false},
