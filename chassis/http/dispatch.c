@@ -130,7 +130,8 @@ static enum http_result on_head(struct http_exchange *x)
         return http_probe_page(x, &result) ? result : wrong_port(x);
     }
     bool known = http_page(x, &result) || http_rest_accept(x, &result) ||
-                 http_route_accept(x, &result) || http_web_file(x, &result) ||
+                 http_route_accept(x, &result) ||
+                 (x->http->embedded != NULL && x->http->options.file_server->accept(x, &result)) ||
                  http_front_page(x, &result);
     return known ? result : no_page(x);
 }

@@ -147,6 +147,13 @@ void http_exchange_unref(struct http_exchange *x)
     chassis_buf_fini(&x->body);
     chassis_buf_fini(&x->out);
     chassis_buf_fini(&x->out_headers);
+    chassis_buf_fini(&x->body_headers);
+    if (x->source != NULL) {
+        x->source->free(x->source);
+    }
+    if (x->form != NULL) {
+        x->free_form(x->form);
+    }
     pthread_mutex_destroy(&x->mutex);
     free(x->query);
     free(x);

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/host_port.h"
+#include "http/date.h"
 #include "http/internal.h"
 #include "net/owner.h"
 
@@ -47,18 +48,12 @@ void http_wait_until(struct chassis_loop *loop, int (*holds)(void *data), void *
     }
 }
 
-/* Not by strftime, whose names follow the locale. */
 const char *http_date(struct http_home *home)
 {
-    static const char days[] = "SunMonTueWedThuFriSat";
-    static const char months[] = "JanFebMarAprMayJunJulAugSepOctNovDec";
     time_t now = time(NULL);
-    struct tm t;
-    if (now != home->date_s && gmtime_r(&now, &t) != NULL) {
+    if (now != home->date_s) {
         home->date_s = now;
-        snprintf(home->date, sizeof home->date, "%.3s, %02d %.3s %d %02d:%02d:%02d GMT",
-                 &days[3 * (size_t)t.tm_wday], t.tm_mday % 100, &months[3 * (size_t)t.tm_mon],
-                 t.tm_year + 1900, t.tm_hour % 100, t.tm_min % 100, t.tm_sec % 100);
+        http_date_format(now, home->date);
     }
     return home->date;
 }

@@ -49,6 +49,8 @@ struct chassis_http_file {
     const void *data;
     size_t len;
 };
+/* The code that serves them. Only a program that names it links it. */
+extern const struct chassis_http_file_server chassis_http_file_server;
 
 struct chassis_http_options {
     /* The listeners: "127.0.0.1:0", "[::1]:8091", "unix:/path"; NULL = none. */
@@ -70,6 +72,7 @@ struct chassis_http_options {
     size_t n_routes;
     const struct chassis_http_file *files; /* the web application */
     size_t n_files;
+    const struct chassis_http_file_server *file_server; /* needed with files */
     const char *const *origins; /* allowed for browsers (CORS), "*" = any; may be NULL */
     size_t n_origins;
     chassis_rest_error_fn rest_errors; /* may be NULL */

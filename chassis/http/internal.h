@@ -23,6 +23,7 @@
 #include "http/http.h"
 #include "http/pairs.h"
 #include "http/escapes.h"
+#include "http/source.h"
 #include "http/states.h"
 #include "net/listener.h"
 #include "os/os.h"
@@ -86,7 +87,7 @@ struct chassis_http {
     struct chassis_logger *log;
     const struct chassis_type_registry *types;
     struct chassis_type_registry *own_types; /* or NULL */
-    uint64_t *etags;                         /* one per file */
+    struct http_embedded_file *embedded;     /* one per file */
     struct http_route **routes;              /* one per route, longest path first */
     pthread_mutex_t routes_mutex;            /* see http_route_enter */
     struct http_rest *rests;                 /* one per REST binding */
@@ -174,6 +175,11 @@ struct http_exchange {
     const struct http_rest *rest;            /* the binding of a REST call; or NULL */
     enum http_frames frames;
     struct chassis_http_request request; /* of a route */
+    /* The handler of a route sets these four before it answers. */
+    struct http_source *source; /* may be NULL */
+    struct http_form *form;     /* may be NULL */
+    void (*free_form)(struct http_form *form);
+    unsigned error_status; /* if the call fails; 0 = that of its code */
     struct http_parameter *query;
     size_t n_query;
     struct connect_request connect;
@@ -195,13 +201,14 @@ struct http_exchange {
     struct chassis_buf out;    /* unary: the body. stream: envelopes not yet written */
     struct chassis_buf answer; /* the one message, from `encode` to `end` */
     bool answer_compressed;
-    size_t out_begin;               /* bytes of `out` already written */
-    struct chassis_buf out_headers; /* key NUL value NUL … */
-    unsigned status;                /* of the answer; 0 = none yet */
-    bool wants_piece;               /* ops->read was called */
-    uint64_t answer_bytes;          /* of a route's answer in pieces, or HTTP_SIZE_UNKNOWN */
-    bool refused_send;              /* notify the call when there is room */
-    int code;                       /* the call's final status */
+    size_t out_begin;                /* bytes of `out` already written */
+    struct chassis_buf out_headers;  /* key NUL value NUL … */
+    struct chassis_buf body_headers; /* the same, of a route's body that an error may replace */
+    unsigned status;                 /* of the answer; 0 = none yet */
+    bool wants_piece;                /* ops->read was called */
+    uint64_t answer_bytes;           /* of a route's answer in pieces, or HTTP_SIZE_UNKNOWN */
+    bool refused_send;               /* notify the call when there is room */
+    int code;                        /* the call's final status */
 };
 
 /* Under the lock, or through http_is_now. */
@@ -358,6 +365,7 @@ void http_add_call_headers(struct http_exchange *x); /* with the lock */
 /* The next piece of the answer, or HTTP_READ_END or HTTP_READ_FAILED. 0 = none yet. After
  * HTTP_READ_FAILED the wire must end in a way that the client cannot take for a complete answer. */
 ssize_t http_rpc_read(struct http_exchange *x, char *room, size_t max);
+ssize_t http_read_queued(struct http_exchange *x, char *room, size_t max); /* without the source */
 /* A wire calls this when it is resumed, so that reading runs no handler. */
 void http_rpc_offer_room(struct http_exchange *x);
 enum http_result http_rpc_resumed(struct http_exchange *x);
@@ -374,6 +382,12 @@ void http_end_stream(const struct http_exchange *x, const struct chassis_outcome
 void http_snapshot_headers(struct http_exchange *x);
 void http_wake_unless_here(struct http_exchange *x);
 
+/* compress.c, on the handler's thread */
+struct chassis_pair *http_find_answer_header(struct chassis_call *call, const char *name);
+/* Whether to compress a route's answer. Sets Vary, and adapts the ETag. */
+bool http_choose_gzip(struct chassis_call *call, unsigned status);
+struct http_source *http_gzip_source_new(void);
+
 /* route.c */
 int http_routes_init(struct chassis_http *http, struct chassis_error *err);
 void http_routes_fini(struct chassis_http *http);
@@ -385,6 +399,18 @@ bool http_route_takes_options(const struct http_exchange *x);
 void http_route_methods(const struct http_exchange *x, struct chassis_buf *out);
 /* The length of the path of the route that would take the request; 0 = none would. */
 size_t http_route_reach(const struct http_exchange *x);
+const char *http_route_path(const struct chassis_call *call); /* the very pointer of its route */
+/* Whether the answer can begin with this status. If not, the call has ended or will end with INTERNAL. */
+bool http_route_may_answer(struct chassis_call *call, unsigned status);
+struct http_route_answer {
+    unsigned status;
+    struct chassis_buf headers; /* http/pairs.h; they describe the body, so an error lacks them */
+    bool in_pieces;
+    uint64_t bytes;             /* of all pieces, or HTTP_SIZE_UNKNOWN */
+    struct http_source *source; /* of the pieces; NULL = the handler sends them */
+};
+/* Takes the headers and the source. It does not wake the home. */
+void http_route_set_answer(struct chassis_call *call, struct http_route_answer *answer);
 
 /* rest.c; as those of routes */
 int http_rest_init(struct chassis_http *http, struct chassis_error *err);
@@ -398,12 +424,14 @@ enum http_result http_openapi_page(struct http_exchange *x);
 /* cors.c */
 /* Whether the request comes from a page of another site that is not allowed. */
 bool http_foreign_origin(const struct http_exchange *x);
+bool http_origin_is_foreign(const struct chassis_http_options *o, const char *origin,
+                            const char *host);
 /* Whether a request from this machine names a host that is not this machine (DNS rebinding). */
 bool http_foreign_host(const struct http_exchange *x);
 bool http_origin_allowed(const struct chassis_http_options *o, const char *origin);
 void http_cors_headers(struct http_exchange *x);
 
-/* pages.c, admin.c, web.c: false when the path is none of theirs */
+/* pages.c, admin.c: false when the path is none of theirs */
 bool http_is_page(const char *path);
 bool http_page(struct http_exchange *x, enum http_result *ret_result);
 /* /livez and /readyz for a caller without the required certificate, such as a kubelet: only the
@@ -411,7 +439,13 @@ bool http_page(struct http_exchange *x, enum http_result *ret_result);
 bool http_probe_page(struct http_exchange *x, enum http_result *ret_result);
 bool http_front_page(struct http_exchange *x, enum http_result *ret_result); /* public listener */
 bool http_admin_page(struct http_exchange *x, enum http_result *ret_result);
-bool http_web_file(struct http_exchange *x, enum http_result *ret_result);
+
+/* files/embedded.c; as those of routes */
+struct chassis_http_file_server {
+    void (*init)(struct chassis_http *http);
+    bool (*accept)(struct http_exchange *x, enum http_result *ret_result);
+    void (*fini)(struct chassis_http *http);
+};
 
 /* dispatch.c. A wire calls the first three in this order. */
 /* `fault`, unless it is NULL, is answered with `status`. */

@@ -1,5 +1,6 @@
 /* The service's own HTTP routes: matching, and the functions for their handlers. */
 #include "http/internal.h"
+#include "http/protocols/gzip.h"
 #include "rpc/call_impl.h"
 #include "rpc/span.h"
 
@@ -78,6 +79,7 @@ static struct http_route *route_new(struct chassis_http *http,
     }
     r->options[0] = (struct chassis_method_options){.method = r->name,
                                                     .access = route->access,
+                                                    .scope = route->scope,
                                                     .never_blocks = route->never_blocks,
                                                     .runs_on = route->runs_on,
                                                     .state_bytes = route->state_bytes,
@@ -250,10 +252,17 @@ static size_t query_len(const struct chassis_call *call)
     return call->ops->end == http_ops_route.end ? of(call)->n_query : 0;
 }
 
-/* Whether the answer can begin with this status. If not, the call will end with INTERNAL. */
-static bool check_status(struct chassis_call *call, unsigned status)
+const char *http_route_path(const struct chassis_call *call)
+{
+    return of(call)->route->route.path;
+}
+
+bool http_route_may_answer(struct chassis_call *call, unsigned status)
 {
     struct chassis_error why;
+    if (chassis_call_ended(call)) {
+        return false;
+    }
     if (call->ops != &http_ops_route) {
         chassis_error_set(
             &why, CHASSIS_INTERNAL,
@@ -289,40 +298,61 @@ const char *chassis_http_query_name(const struct chassis_call *call, size_t i)
     return i < query_len(call) ? x->query[i].name : NULL;
 }
 
-static void set_status(struct chassis_call *call, unsigned status, const char *content_type,
-                       bool begin)
+void http_route_set_answer(struct chassis_call *call, struct http_route_answer *answer)
 {
     struct http_exchange *x = of(call);
+    unsigned status = answer->status;
     if (status >= 500) {
         rpc_span_fail(call, status == 501                    ? CHASSIS_UNIMPLEMENTED
                             : status == 502 || status == 503 ? CHASSIS_UNAVAILABLE
                             : status == 504                  ? CHASSIS_DEADLINE_EXCEEDED
                                                              : CHASSIS_INTERNAL);
     }
-    if (content_type != NULL) {
-        chassis_call_set_header(call, "content-type", chassis_view_str(content_type));
-    }
     pthread_mutex_lock(&x->mutex);
     CHASSIS_ASSERT(x->status == 0 || !http_begun(x));
     if (!http_is_cut(
             x)) { /* else the client is gone, or an error such as the deadline is its answer */
         x->status = status;
-        if (begin) {
+        x->body_headers = chassis_buf_move(&answer->headers);
+        if (answer->in_pieces) {
+            x->answer_bytes = answer->bytes;
+            x->source = answer->source;
+            answer->source = NULL;
             http_snapshot_headers(x);
             http_move_headers(x, HTTP_HEADERS_DUE);
         }
     }
     pthread_mutex_unlock(&x->mutex);
+    chassis_buf_fini(&answer->headers);
+    if (answer->source != NULL) {
+        answer->source->free(answer->source);
+    }
+}
+
+static void set_content_type(struct chassis_call *call, const char *content_type)
+{
+    if (content_type != NULL) {
+        chassis_call_set_header(call, "content-type", chassis_view_str(content_type));
+    }
 }
 
 void chassis_http_answer(struct chassis_call *call, unsigned status, const char *content_type,
                          struct chassis_view body)
 {
+    struct http_route_answer answer = {.status = status};
+    struct chassis_buf compressed = {0};
     /* After the end, the reply is reported as a second answer. */
-    if (!chassis_call_ended(call) && check_status(call, status)) {
-        set_status(call, status, content_type, false);
+    if (http_route_may_answer(call, status)) {
+        if (http_choose_gzip(call, status) && body.len != 0 && body.len <= INT32_MAX) {
+            http_pairs_add(&answer.headers, "content-encoding", "gzip");
+            http_compress(body, HTTP_GZIP, &compressed);
+            body = chassis_buf_view(&compressed);
+        }
+        set_content_type(call, content_type);
+        http_route_set_answer(call, &answer);
     }
     chassis_call_reply_bytes(call, body);
+    chassis_buf_fini(&compressed);
 }
 
 void chassis_http_begin(struct chassis_call *call, unsigned status, const char *content_type)
@@ -333,10 +363,15 @@ void chassis_http_begin(struct chassis_call *call, unsigned status, const char *
 void chassis_http_begin_sized(struct chassis_call *call, unsigned status, const char *content_type,
                               uint64_t bytes)
 {
-    if (chassis_call_ended(call) || !check_status(call, status)) {
+    struct http_route_answer answer = {.status = status, .in_pieces = true, .bytes = bytes};
+    if (!http_route_may_answer(call, status)) {
         return;
     }
-    of(call)->answer_bytes = bytes; /* read only after HTTP_HEADERS_DUE was seen under the lock */
-    set_status(call, status, content_type, true);
+    if (bytes == HTTP_SIZE_UNKNOWN && http_choose_gzip(call, status)) {
+        http_pairs_add(&answer.headers, "content-encoding", "gzip");
+        answer.source = http_gzip_source_new();
+    }
+    set_content_type(call, content_type);
+    http_route_set_answer(call, &answer);
     http_wake_unless_here(of(call));
 }

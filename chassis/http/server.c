@@ -4,7 +4,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/hash.h"
 #include "http/http1/http1.h"
 #include "http/http2/http2.h"
 #include "http/internal.h"
@@ -58,9 +57,8 @@ static void fill_defaults(struct chassis_http *http)
     o->idle_timeout_ms = o->idle_timeout_ms != 0 ? o->idle_timeout_ms : 30000;
     o->upload_timeout_ms = o->upload_timeout_ms != 0 ? o->upload_timeout_ms : 30000;
     o->call_timeout_ms = o->call_timeout_ms != 0 ? o->call_timeout_ms : 60000;
-    http->etags = chassis_base_alloc((o->n_files + 1) * sizeof *http->etags);
-    for (size_t i = 0; i < o->n_files; i++) {
-        http->etags[i] = chassis_fnv1a(o->files[i].data, o->files[i].len);
+    if (o->n_files != 0) {
+        o->file_server->init(http);
     }
 }
 
@@ -408,6 +406,8 @@ void chassis_http_free(struct chassis_http *http)
     chassis_type_registry_free(http->own_types);
     http_routes_fini(http);
     free(http->rests);
-    free(http->etags);
+    if (http->embedded != NULL) {
+        http->options.file_server->fini(http);
+    }
     free(http);
 }

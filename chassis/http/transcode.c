@@ -321,6 +321,9 @@ void http_add_call_headers(struct http_exchange *x)
             http_add_header(x, name, value);
         }
     }
+    if (x->body_headers.len != 0 && (x->code == 0 || http_begun(x))) {
+        chassis_buf_append_view(&x->response.headers, chassis_buf_view(&x->body_headers));
+    }
 }
 
 void http_rpc_offer_room(struct http_exchange *x)
@@ -343,7 +346,7 @@ static bool is_complete(const struct http_exchange *x)
            (x->code == 0 && (r->bytes == HTTP_SIZE_UNKNOWN || r->read_bytes >= r->bytes));
 }
 
-ssize_t http_rpc_read(struct http_exchange *x, char *room, size_t max)
+ssize_t http_read_queued(struct http_exchange *x, char *room, size_t max)
 {
     pthread_mutex_lock(&x->mutex);
     size_t n = x->out.len - x->out_begin;
@@ -370,6 +373,11 @@ ssize_t http_rpc_read(struct http_exchange *x, char *room, size_t max)
         return complete ? HTTP_READ_END : HTTP_READ_FAILED;
     }
     return (ssize_t)n;
+}
+
+ssize_t http_rpc_read(struct http_exchange *x, char *room, size_t max)
+{
+    return x->source != NULL ? x->source->read(x, room, max) : http_read_queued(x, room, max);
 }
 
 static enum http_result answer_stream(struct http_exchange *x)

@@ -320,7 +320,7 @@ static void end_route(struct http_exchange *x, const struct chassis_outcome *out
 {
     x->code = outcome->code;
     if (x->code != 0 && !http_begun(x)) {
-        x->status = connect_http_status(x->code);
+        x->status = x->error_status != 0 ? x->error_status : connect_http_status(x->code);
         connect_error_json(x->code, outcome->text, outcome->details, outcome->n_details, &x->out);
     } else if (x->code == 0 && outcome->has_answer) {
         chassis_buf_append_view(&x->out, outcome->encoded);
@@ -401,7 +401,7 @@ static void op_describe(struct chassis_call *call, int code,
     pthread_mutex_lock(&x->mutex);
     bool in_band = x->connect.stream || http_begun(x) || http_in_pieces(x);
     if (code != 0 && !in_band) {
-        ret_http->status = http_call_status(x, code);
+        ret_http->status = x->error_status != 0 ? x->error_status : http_call_status(x, code);
     } else if (x->route != NULL) {
         ret_http->status = x->status != 0 ? x->status : 204;
     } else {

@@ -24,6 +24,7 @@ struct chassis *chassis_new(const char *name, int argc, char **argv)
     c->booted_ns = chassis_os_monotonic_ns();
     c->log = chassis_log_module(name);
     c->types = chassis_type_registry_new();
+    chassis_arena_init(&c->route_memory, NULL, 0, 0);
     pthread_mutex_init(&c->mutex, NULL);
     pthread_mutex_init(&c->shared_mutex, NULL);
     pthread_cond_init(&c->changed, NULL);
@@ -110,6 +111,7 @@ void chassis_with_client_application(struct chassis *c, const struct chassis_web
     free(c->files);
     c->files = chassis_base_alloc((n + 1) * sizeof *c->files);
     c->n_files = n;
+    c->file_server = &chassis_http_file_server;
     for (size_t i = 0; i < n; i++) {
         c->files[i] = (struct chassis_http_file){files[i].path, files[i].content_type,
                                                  files[i].data, files[i].len};

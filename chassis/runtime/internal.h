@@ -238,6 +238,8 @@ struct chassis {
     unsigned n_routes;
     struct chassis_http_file *files;
     size_t n_files;
+    const struct chassis_http_file_server *file_server;
+    struct chassis_arena route_memory; /* what `routes` point to, if the chassis has made them */
     unsigned http_offset;
     char http_port_help[80];
     size_t header_bytes_max; /* 0 = as http.h says */

@@ -309,6 +309,7 @@ static int open_ports(struct chassis *c, struct chassis_error *err)
         .n_routes = c->n_routes,
         .files = c->files,
         .n_files = c->n_files,
+        .file_server = c->file_server,
         .origins = s->origins.items,
         .n_origins = s->origins.n,
         .rest_errors = c->rest_errors,

@@ -208,6 +208,7 @@ void runtime_free(struct chassis *c)
     free(c->record_watches);
     free(c->group);
     free(c->files);
+    chassis_arena_fini(&c->route_memory);
     free(c->own_table);
     chassis_type_registry_free(c->types);
     chassis_config_free(c->config);

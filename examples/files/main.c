@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include <chassis/chassis.h>
+#include <chassis/files.h>
 
 struct upload {
     char id[CHASSIS_UUID_SIZE];
@@ -56,23 +57,11 @@ static void get(struct chassis_call *call, const struct chassis_http_request *re
 {
     const char *id = request->rest;
     size_t n = strspn(id, "0123456789abcdef-");
-    FILE *file = n == CHASSIS_UUID_SIZE - 1 && id[n] == '\0' ? fopen(id, "rb") : NULL;
-    if (file == NULL) {
+    if (n != CHASSIS_UUID_SIZE - 1 || id[n] != '\0') { /* the directory may have other files */
         chassis_call_fail(call, CHASSIS_NOT_FOUND, "no file has the id '%s'", id);
         return;
     }
-    char piece[16384];
-    int rc = 0;
-    chassis_http_begin(call, 200, "application/octet-stream");
-    while (rc == 0 && (n = fread(piece, 1, sizeof piece, file)) != 0) {
-        rc = chassis_call_send_bytes(call, chassis_view(piece, n)); /* waits for a slow client */
-    }
-    if (rc != 0 || ferror(file)) {
-        chassis_call_fail(call, CHASSIS_ABORTED, "the file was not sent to its end");
-    } else {
-        chassis_call_finish(call);
-    }
-    fclose(file);
+    chassis_http_send_file(call, ".", id);
 }
 
 int main(int argc, char **argv)
@@ -80,7 +69,7 @@ int main(int argc, char **argv)
     static const struct chassis_http_route routes[] = {
         {"PUT", "/files", .open = put_open, .piece = put_piece, .end = put_end,
          .state_bytes = sizeof(struct upload)},
-        {"GET", "/files", .handle = get, .lasting = true},
+        {"GET", "/files", .handle = get},
     };
     struct chassis *c = chassis_new("files", argc, argv);
     chassis_with_http_route(c, &routes[0]);

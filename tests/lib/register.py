@@ -24,7 +24,7 @@ TIMEOUT_S = 3600 if ALL else 600
 SANITIZED = re.compile(r"(dra(co|si)|entry)_.*|catalyst_(engines|engine_access|restored|troubles)|backup"
                        r"|access(_.*)?|contract|rest|rules|dctl(_events)?|first_steps|routes|tokens|unwell"
                        r"|blueprint_(dns|health|probers)|front_door|gateway_api|cache|catalyst_(gaps|pull)"
-                       r"|route_guards|http1|peers|resources"
+                       r"|route_guards|http1|peers|resources|files|forms"
                        r"|contracts?_.*|example_shop|history|project_watch"
                        r"|console_(calls|access)|sql(_.*)?|status|tracing|typed_records|members"
                        r"|catalyst_(cluster|recover|repair)|recover|site_(link|mqtt|streams)")

@@ -170,6 +170,28 @@ static enum http1_wait add_piece(struct http1_connection *c, struct chassis_buf 
     return HTTP1_FOR_NOTHING;
 }
 
+static bool sends_directly(const struct http1_connection *c)
+{
+    const struct http_exchange *x = c->turn.exchange;
+    return x->response.in_pieces && x->source != NULL && x->source->send != NULL &&
+           c->net.tls == NULL;
+}
+
+/* Lets the source write to the socket. That may be megabytes, so the other connections come next. */
+static enum http1_wait send_directly(struct http1_connection *c)
+{
+    struct http_exchange *x = c->turn.exchange;
+    CHASSIS_ASSERT(net_connection_unsent(&c->net) == 0 && !c->turn.chunked);
+    ssize_t n = x->source->send(x, c->net.socket.fd);
+    if (n > 0) {
+        c->net.sent += (size_t)n;
+        c->turn.left_bytes -= (size_t)n;
+    } else if (n != HTTP_SEND_FULL) {
+        return n == 0 ? HTTP1_FOR_CALL : http1_move(c, HTTP1_OVER);
+    }
+    return HTTP1_FOR_ROOM;
+}
+
 enum http1_wait http1_write_answer(struct http1_connection *c)
 {
     struct http1_turn *t = &c->turn;
@@ -183,7 +205,9 @@ enum http1_wait http1_write_answer(struct http1_connection *c)
             net_connection_reset_on_close(&c->net, true);
         }
     }
-    if (t->left_bytes != 0 && t->exchange->response.in_pieces) {
+    if (t->left_bytes != 0 && sends_directly(c)) {
+        wait = out->len == 0 ? send_directly(c) : wait; /* the head takes a step of its own */
+    } else if (t->left_bytes != 0 && t->exchange->response.in_pieces) {
         wait = add_piece(c, out);
     } else if (t->left_bytes != 0) {
         add_slice(t, out);

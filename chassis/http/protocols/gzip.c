@@ -100,3 +100,43 @@ void http_compress(struct chassis_view data, enum http_format format, struct cha
     out->data[out->len] = '\0';
     deflateEnd(&z);
 }
+
+struct http_gzip_stream {
+    z_stream z;
+};
+
+/* A stream may stay open for long, so it takes 70 KiB instead of zlib's usual 262. */
+struct http_gzip_stream *http_gzip_stream_new(void)
+{
+    enum { WINDOW_BITS = 13, SMALL_MEMORY_LEVEL = 6 };
+    struct http_gzip_stream *s = chassis_base_zalloc(sizeof *s);
+    int rc = deflateInit2(&s->z, Z_BEST_SPEED, Z_DEFLATED, WINDOW_BITS + GZIP, SMALL_MEMORY_LEVEL,
+                          Z_DEFAULT_STRATEGY);
+    CHASSIS_ASSERT(rc == Z_OK);
+    return s;
+}
+
+void http_gzip_stream_add(struct http_gzip_stream *s, struct chassis_view data, bool is_last,
+                          struct chassis_buf *out)
+{
+    enum { FRAMING_BYTES = 64 };
+    CHASSIS_ASSERT(data.len <= INT_MAX);
+    s->z.next_in = data.data;
+    s->z.avail_in = (uInt)data.len;
+    do {
+        size_t room = data.len + FRAMING_BYTES;
+        chassis_buf_reserve(out, room);
+        s->z.next_out = out->data + out->len;
+        s->z.avail_out = (uInt)room;
+        int rc = deflate(&s->z, is_last ? Z_FINISH : Z_SYNC_FLUSH);
+        CHASSIS_ASSERT(rc != Z_STREAM_ERROR);
+        out->len += room - s->z.avail_out;
+    } while (s->z.avail_out == 0);
+    out->data[out->len] = '\0';
+}
+
+void http_gzip_stream_free(struct http_gzip_stream *s)
+{
+    deflateEnd(&s->z);
+    free(s);
+}

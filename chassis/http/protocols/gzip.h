@@ -28,4 +28,10 @@ int http_inflate(struct chassis_view data, size_t max, struct chassis_buf *out,
                  struct chassis_error *err);
 void http_compress(struct chassis_view data, enum http_format format, struct chassis_buf *out);
 
+/* gzip in pieces. All that was added so far can be decoded from what has been appended to `out`. */
+struct http_gzip_stream *http_gzip_stream_new(void);
+void http_gzip_stream_add(struct http_gzip_stream *s, struct chassis_view data, bool is_last,
+                          struct chassis_buf *out);
+void http_gzip_stream_free(struct http_gzip_stream *s);
+
 #endif

@@ -19,6 +19,10 @@
  *     chassis_call_fail          the HTTP status that stands for the code, {"code": …, "message": …} as
  *                                body; after a begin the answer is broken off
  *     chassis_call_set_header    further headers, before either
+ *     chassis_call_compress      before either: gzip for clients that accept it, unless the answer
+ *                                begins with its size
+ *
+ * <chassis/files.h> answers with files, and <chassis/forms.h> reads forms.
  *
  * A route with `piece` gets a body of any size as a stream from the client (examples/files). The client
  * is slowed down to the speed of the handlers; chassis_call_hold and chassis_call_resume stop and
@@ -71,6 +75,8 @@ struct chassis_http_route {
     void (*end)(struct chassis_call *call);
     /* A slower upload is cancelled; 0 = 1,024. It is measured over 30 s of waiting for the client. */
     uint32_t bytes_per_s_min;
+    /* As in struct chassis_method_options. The row "*" of a service does not guard routes. */
+    const char *scope;
 };
 
 /* A parameter of the query, percent-decoded; NULL if absent, the first if there are several. */

@@ -92,6 +92,17 @@ const char *chassis_test_call(struct chassis_test *t, const char *method, const 
  * also a zero or null. For any other, `pattern` is a part of it. */
 const char *chassis_test_request(struct chassis_test *t, const char *method, const char *path,
                                  const char *body, unsigned status, const char *pattern);
+/* A field of a form, or with `filename` a file. */
+struct chassis_test_part {
+    const char *name, *value;
+    const char *filename, *content_type; /* may be NULL */
+    size_t len;                          /* of `value`; 0 = up to its NUL */
+};
+/* As chassis_test_request, with a form as the body. `parts` ends with one whose name is NULL. A form of
+ * plain fields is URL-encoded, any other is multipart. */
+const char *chassis_test_form(struct chassis_test *t, const char *method, const char *path,
+                              const struct chassis_test_part *parts, unsigned status,
+                              const char *pattern);
 /* A header of the answer to the last request; NULL if it is absent. Several are joined by ", ". */
 const char *chassis_test_answer_header(struct chassis_test *t, const char *name);
 
@@ -181,6 +192,7 @@ struct chassis_test *chassis_test_at(struct chassis_test *t, const char *file, i
 #define chassis_test_caller(t, ...)       chassis_test_caller(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_call(t, ...)         chassis_test_call(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_request(t, ...)      chassis_test_request(CHASSIS_TEST_AT(t), __VA_ARGS__)
+#define chassis_test_form(t, ...)         chassis_test_form(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_start(t, ...)        chassis_test_start(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_send(t, ...)         chassis_test_send(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_receive(t, ...)      chassis_test_receive(CHASSIS_TEST_AT(t), __VA_ARGS__)

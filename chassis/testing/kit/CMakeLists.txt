@@ -1,7 +1,7 @@
 # chassis::test, the library of <chassis/test.h>.
 set(wrappers libc.c main.c uv.c)
 add_library(chassis_test_kit STATIC EXCLUDE_FROM_ALL ${wrappers}
-    blueprint.c calls.c catalyst.c client_transport.c events.c exchange.c fakes.c http.c match.c
+    blueprint.c calls.c catalyst.c client_transport.c events.c exchange.c fakes.c forms.c http.c match.c
     mistakes.c postgres.c query.c requests.c service.c sqlite.c threads.c $<TARGET_OBJECTS:chassis_test_models>)
 add_library(chassis::test ALIAS chassis_test_kit)
 target_link_libraries(chassis_test_kit PRIVATE draft_options PUBLIC chassis::chassis)

@@ -61,8 +61,12 @@ void match_or_fail(const char *what, const char *json, const char *pattern,
 /* Names and kinds of values must be the same, and nothing matches a member that is absent. */
 void match_form_or_fail(const char *what, const char *json, const char *pattern);
 
-/* requests.c: after the drain */
-void requests_close(struct chassis *c);
+/* requests.c */
+/* chassis_test_request with any bytes. `type` NULL = no body. */
+const char *requests_send(struct chassis_test *t, const char *method, const char *path,
+                          const char *type, struct chassis_view body, unsigned status,
+                          const char *pattern);
+void requests_close(struct chassis *c); /* after the drain */
 
 /* fakes.c */
 void fakes_open(void);

@@ -1,6 +1,7 @@
 /* The test's HTTP requests: a wire of the HTTP server that goes through memory. Its home is the fakes'
  * loop. One request is in flight at a time. */
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "base/view.h"
 #include "http/internal.h"
@@ -82,7 +83,7 @@ static bool read_answer(struct http_exchange *x)
 {
     char room[4096];
     ssize_t n;
-    if (strcmp(x->method, "HEAD") == 0) {
+    if (strcmp(x->method, "HEAD") == 0 || request.status == 304) {
         return true;
     }
     if (!x->response.in_pieces) {
@@ -98,6 +99,21 @@ static bool read_answer(struct http_exchange *x)
     return n == HTTP_READ_END;
 }
 
+/* Gives a route that takes its body in pieces the next one. They are small, so that most files need several. */
+static void feed_piece(struct http_exchange *x)
+{
+    enum { PIECE_BYTES = 4096 };
+    struct chassis_view rest = request.body;
+    size_t len = MIN(rest.len, MIN(x->rpc->request_bytes_max, PIECE_BYTES));
+    http_forget_wish(x);
+    if (len == 0) {
+        chassis_call_deliver_end(x->call);
+        return;
+    }
+    request.body = chassis_view(rest.data + len, rest.len - len);
+    chassis_call_deliver(x->call, chassis_view(rest.data, len));
+}
+
 static void step(struct chassis_task *task)
 {
     struct http_exchange *x = request.x;
@@ -106,6 +122,10 @@ static void step(struct chassis_task *task)
         return;
     }
     http_rpc_offer_room(x);
+    if (x->bytes_per_s_min != 0 && http_is_now(x, http_wants_piece) &&
+        !http_is_now(x, http_is_over)) {
+        feed_piece(x);
+    }
     if (x->phase == HTTP_CALLING && http_rpc_resumed(x) == HTTP_ABORT) {
         break_off(x);
     }
@@ -133,8 +153,8 @@ static void send_request(void *data)
     x->target = request.target;
     x->has_body = request.body.len != 0;
     http_exchange_head(x, http_path_has_nul(x->target) ? HTTP_NUL_IN_PATH : NULL, 400);
-    if (x->phase == HTTP_CALLING) {
-        kit_fail("'%s' takes its body in pieces, which needs a real process", path);
+    if (x->phase == HTTP_CALLING && x->route == NULL) {
+        kit_fail("'%s' takes a stream: use chassis_test_start", path);
     }
     if (x->phase == HTTP_BODY && x->has_body) {
         http_exchange_body(x, (const char *)request.body.data, request.body.len);
@@ -155,6 +175,7 @@ static void open_server(struct chassis *c)
         .n_routes = c->n_routes,
         .files = c->files,
         .n_files = c->n_files,
+        .file_server = c->file_server,
         .origins = c->settings.origins.items,
         .n_origins = c->settings.origins.n,
         .rest_errors = c->rest_errors,
@@ -198,18 +219,19 @@ void requests_close(struct chassis *c)
 
 /* ---- the test's side ---- */
 
-static void prepare(const char *method, const char *target, const char *body)
+static void prepare(const char *method, const char *target, const char *type,
+                    struct chassis_view body)
 {
     request.method = method;
     request.target = chassis_arena_strdup(&kit.arena, target);
-    request.body = chassis_view_str(body);
+    request.body = body;
     chassis_buf_clear(&request.headers);
     chassis_buf_clear(&request.answer_headers);
     const char *certificate = calls_describe_caller(&request.headers);
-    if (body != NULL && !http_pairs_has(&request.headers, "content-type")) {
-        http_pairs_add(&request.headers, "content-type", "application/json");
+    if (type != NULL && !http_pairs_has(&request.headers, "content-type")) {
+        http_pairs_add(&request.headers, "content-type", type);
     }
-    if (body != NULL && !http_pairs_has(&request.headers, "content-length")) {
+    if (type != NULL && !http_pairs_has(&request.headers, "content-length")) {
         http_pairs_add(&request.headers, "content-length",
                        chassis_test_format(&kit, "%zu", request.body.len));
     }
@@ -227,14 +249,15 @@ static bool answer_is_json(void)
     return type != NULL && (strstr(type, "/json") != NULL || strstr(type, "+json") != NULL);
 }
 
-const char *chassis_test_request(struct chassis_test *t, const char *method, const char *path,
-                                 const char *body, unsigned status, const char *pattern)
+const char *requests_send(struct chassis_test *t, const char *method, const char *path,
+                          const char *type, struct chassis_view body, unsigned status,
+                          const char *pattern)
 {
     if (server.http == NULL) {
         open_server(service_running());
     }
     const char *what = chassis_test_format(t, "the answer to %s %s", method, path);
-    prepare(method, path, body);
+    prepare(method, path, type, body);
     kit.doing = chassis_test_format(t, "%s has not ended", what);
     chassis_os_call(server.home.executor, send_request, NULL);
     while (request.x != NULL) {
@@ -254,6 +277,13 @@ const char *chassis_test_request(struct chassis_test *t, const char *method, con
         match_form_or_fail(what, answer, pattern);
     }
     return answer;
+}
+
+const char *chassis_test_request(struct chassis_test *t, const char *method, const char *path,
+                                 const char *body, unsigned status, const char *pattern)
+{
+    const char *type = body != NULL ? "application/json" : NULL;
+    return requests_send(t, method, path, type, chassis_view_str(body), status, pattern);
 }
 
 const char *chassis_test_answer_header(struct chassis_test *t, const char *name)

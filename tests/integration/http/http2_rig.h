@@ -163,6 +163,7 @@ static void start_with(struct chassis_http_options options, struct chassis_serve
     options.files = &file;
     options.origins = &origin;
     options.n_files = options.n_origins = 1;
+    options.file_server = &chassis_http_file_server;
     rig_start(options);
     client_open(&client);
 }

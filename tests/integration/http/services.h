@@ -176,6 +176,7 @@ static struct chassis_http_options http_options(void)
         .server = rig.server,
         .files = files,
         .n_files = 2,
+        .file_server = &chassis_http_file_server,
         .origins = origins,
         .n_origins = 1,
         .name = "test",

@@ -19,6 +19,7 @@ static int setup(void **state)
     static const struct chassis_http_file file = {"/large", "text/plain", large, sizeof large};
     struct chassis_http_options options = {.files = &file,
                                            .n_files = 1,
+                                           .file_server = &chassis_http_file_server,
                                            .address = "127.0.0.1:0",
                                            .admin_address = "127.0.0.1:0",
                                            .name = "slow",

@@ -71,6 +71,7 @@ static int setup(void **state)
                                            .n_routes = TEST_COUNT(routes),
                                            .files = files,
                                            .n_files = 1,
+                                           .file_server = &chassis_http_file_server,
                                            .name = "test",
                                            .version = "1",
                                            .body_bytes_max = BODY_MAX,

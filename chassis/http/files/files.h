@@ -1,0 +1,32 @@
+/* Files on a disk as answers (<chassis/files.h>).
+ *
+ * Threads: the handler's, which may block.
+ */
+#ifndef CHASSIS_HTTP_FILES_H
+#define CHASSIS_HTTP_FILES_H
+
+#include <sys/stat.h>
+
+#include <chassis/files.h>
+#include <chassis/http_route.h>
+
+#include "http/source.h"
+
+struct http_open_file {
+    int fd;
+    struct stat st;
+};
+
+/* beneath.c: opens the regular file `name` followed by `suffix`. -EISDIR for a folder; -ENOENT also for
+ * what is hidden, special, or outside `directory`. */
+int http_open_beneath(const char *directory, const char *name, const char *suffix,
+                      struct http_open_file *ret_file);
+
+/* file_source.c: takes the descriptor, and sets it to -1. NULL if too many files are being sent. */
+struct http_source *http_file_source_new(struct http_open_file *file, uint64_t offset,
+                                         uint64_t bytes);
+
+/* send.c: the handler of a route whose `data` is a struct chassis_folder. */
+void http_serve_folder(struct chassis_call *call, const struct chassis_http_request *request);
+
+#endif

@@ -1,0 +1,85 @@
+/* HTML forms and uploads: application/x-www-form-urlencoded and multipart/form-data.
+ *
+ *     static void greet(struct chassis_call *call, const struct chassis_form *form)
+ *     {
+ *         const char *name = chassis_form_value(form, "name");
+ *         chassis_http_answer(call, 200, "text/plain", chassis_view_str(name != NULL ? name : "you"));
+ *     }
+ *     chassis_with_form_route(c, &(struct chassis_form_route){.path = "/greet", .handle = greet});
+ *
+ * The whole form is kept in memory, unless the route has `file_piece`. Files then come in pieces, and
+ * the client is slowed down to the speed of the handlers.
+ * docs/reference/files-and-forms.md has the rules and limits.
+ *
+ * Invariants: `handle` runs only for a complete and valid form. The chassis answers any other with a
+ * 4xx. So keep files only in `handle`, and remove the others in chassis_call_on_end.
+ * Threads: the handlers of a call run on workers, one at a time, and may block.
+ * Ownership: a route is copied, its texts are borrowed. The form that `handle` gets and all texts live
+ * until the call ends.
+ */
+#ifndef CHASSIS_FORMS_H
+#define CHASSIS_FORMS_H
+
+#include <chassis/http_route.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+struct chassis;
+
+/* A field or a file. Its three texts are UTF-8, and are whatever the client says. */
+struct chassis_form_part {
+    const char *name;
+    const char *filename;      /* NULL for a field. It may be "../x": never use it as a path. */
+    const char *content_type;  /* "" if the client names none */
+    struct chassis_view value; /* a NUL follows it; empty for a file that came in pieces */
+    uint64_t bytes;            /* of the content */
+};
+
+struct chassis_form {
+    const struct chassis_form_part *parts; /* in the order sent; a name may repeat */
+    size_t n_parts;
+    const struct chassis_http_request *request;
+};
+/* The text of the first field with this name; NULL if there is none. */
+const char *chassis_form_value(const struct chassis_form *form, const char *name);
+/* The first file with this name; NULL if there is none, as when the user has chosen no file. */
+const struct chassis_form_part *chassis_form_file(const struct chassis_form *form,
+                                                  const char *name);
+
+struct chassis_form_route {
+    const char *path;
+    /* Answers as the handler of any HTTP route does, now or later. */
+    void (*handle)(struct chassis_call *call, const struct chassis_form *form);
+    /* For files in pieces. `form` has the parts so far, of which `file` is the last; both are valid
+     * until the function returns. Each may end the call. `file_begin` and `file_end` may be NULL. */
+    void (*file_begin)(struct chassis_call *call, const struct chassis_form *form,
+                       const struct chassis_form_part *file);
+    void (*file_piece)(struct chassis_call *call, struct chassis_view piece);
+    void (*file_end)(struct chassis_call *call);
+    uint64_t body_bytes_max; /* of the request; 0 = 100 MiB */
+    size_t memory_bytes_max; /* of all but files in pieces; 0 = the server's limit of a message */
+    uint32_t parts_max;      /* 0 = 1,000 */
+    bool binary_fields;      /* accept fields that are not UTF-8, or have a NUL */
+    bool any_origin;         /* accept forms of all sites, not only of service.network.origins */
+    const char *method;      /* NULL = "POST" */
+    /* As in struct chassis_http_route. */
+    enum chassis_access access;
+    const char *scope;
+    void *data;
+    size_t state_bytes;
+    uint32_t bytes_per_s_min;
+};
+/* Adds an HTTP route that reads a form. It has no deadline. */
+void chassis_with_form_route(struct chassis *c, const struct chassis_form_route *route);
+
+/* Reads the body of an ordinary HTTP route as a form, with the defaults above. It is for a handler that
+ * also needs the bytes, as to verify a signature. NULL: the call has been ended with an error. */
+const struct chassis_form *chassis_form_read(struct chassis_call *call);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

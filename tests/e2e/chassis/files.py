@@ -1,0 +1,303 @@
+#!/usr/bin/python3
+"""Folders, files and compressed answers of HTTP routes, with curl and Chromium."""
+import contextlib
+import gzip
+import os
+import random
+import resource
+import signal
+import socket
+import time
+import zlib
+from email.utils import formatdate
+from urllib.parse import quote
+
+import lib  # noqa: F401
+from e2e import check, main, processes, release_only, wait_for
+from kiosk import Kiosk, each_wire, same
+
+MIB = 1 << 20
+LARGE = 100 * MIB  # more than sockets hold
+NOISE = random.Random(1).randbytes(5 * MIB + 1)
+
+
+def drop_from_cache(path):
+    with open(path) as file:
+        os.fsync(file)
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def stall_download(kiosk, path):
+    """Returns the socket and the status."""
+    client = socket.socket()
+    client.settimeout(60)
+    client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 2048)
+    client.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 536)  # keeps the sender's buffer small
+    client.connect(("127.0.0.1", kiosk.port))
+    client.sendall(f"GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+    return client, int(client.recv(12)[9:])
+
+
+def count_rest(stream):
+    return sum(map(len, iter(lambda: stream.read(MIB), b"")))
+
+
+def curl_gets_and_resumes_files_on_every_wire(running):
+    for kiosk, version, wire in each_wire(running):
+        for size in 0, 16384, 16385, len(NOISE):
+            file = kiosk.put("data", NOISE[:size])
+            check(kiosk.curl("/web/data", version) == (0, NOISE[:size]), f"{wire}: {size} bytes")
+        drop_from_cache(file)
+        copy = kiosk.scratch / "copy"
+        copy.write_bytes(NOISE[:777_777])
+        same(kiosk.curl("/web/data", version, "-C-", "-ocopy", "-w%{http_code}"), (0, b"206"), "curl resumes")
+        check(copy.read_bytes() == NOISE, "and has the file, which came from the disk")
+        code, head = kiosk.curl("/web/data", version, "-I", "--etag-save", "tag")
+        check(code == 0 and b"content-length: %d\r" % len(NOISE) in head.lower(), "HEAD has the length")
+        same(kiosk.curl("/web/data", version, "--etag-compare", "tag", "-w%{http_code}"), (0, b"304"), "304")
+        with kiosk.put_zeros("huge", 5 << 30).open("ab") as huge:
+            huge.write(NOISE[:50000])
+        check(kiosk.curl("/web/huge", version, f"-r{5 << 30}-") == (0, NOISE[:50000]), "a range beyond 4 GiB")
+        wait_for("that all files are closed", lambda: kiosk.count_open_files() == 0)
+
+
+def conditions_and_ranges_follow_rfc_9110(running):
+    kiosk, content, then = Kiosk(running), b"0123456789", 784111777
+    file = kiosk.put("a.txt", content)
+    os.utime(file, (then, then))
+    before, date = (formatdate(t, usegmt=True) for t in (then - 1, then))
+    head = kiosk.ask("/web/a.txt").headers
+    same([head[name] for name in ("last-modified", "content-type", "cache-control", "accept-ranges")],
+         [date, "text/plain; charset=utf-8", "no-cache", "bytes"], "the headers")
+    tag = head["etag"]
+    for status, cases in {
+        304: [dict(if_none_match=value) for value in (tag, "*", f'"a,b", W/{tag}')]
+        + [dict(if_modified_since=value, range="bytes=99-")
+           for value in (date, "Sunday, 06-Nov-94 08:49:37 GMT", "Sun Nov  6 08:49:37 1994")],
+        412: [dict(if_match=f"W/{tag}"), dict(if_match='"x"', if_none_match=tag),
+              dict(if_unmodified_since=before)],
+        206: [dict(range="bytes=1-", if_range=value) for value in (tag, date)],
+        200: [dict(if_none_match='"x"', if_modified_since=date), dict(if_modified_since=before),
+              dict(if_modified_since="Wed, 31 Nov 1999 08:49:37 GMT"), dict(if_match="*"),
+              dict(if_match=tag, if_unmodified_since=before), dict(if_unmodified_since=date),
+              dict(method="HEAD", range="bytes=1-")]
+        + [dict(range="bytes=1-", if_range=value) for value in ('"x"', f"W/{tag}", before)]
+        + [dict(range=value) for value in ("bytes=1-2,4-5", "bytes=3-2", "bytes=-", "bytes=", "lines=1-2")],
+    }.items():
+        for headers in cases:
+            same(kiosk.ask("/web/a.txt", **headers).status, status, f"{status} for {headers}")
+    for asked, first, last in (("0-0", 0, 0), ("7-", 7, 9), ("-2", 8, 9), ("-11", 0, 9),
+                               ("9-" + "9" * 30, 9, 9)):
+        a = kiosk.ask("/web/a.txt", range=f"bytes={asked}")
+        same((a.status, a.headers["content-range"], a.body),
+             (206, f"bytes {first}-{last}/10", content[first:last + 1]), asked)
+    for asked in "10-", "-0", "9" * 30 + "-":
+        a = kiosk.ask("/app/a.txt", range=f"bytes={asked}")
+        same((a.status, a.headers["content-range"], a.headers["cache-control"]), (416, "bytes */10", None),
+             asked)
+
+    def unpack_again():
+        os.utime(kiosk.put("a.txt", content[::-1]), (then, then))
+        return kiosk.ask("/web/a.txt", if_none_match=tag).status == 200
+    wait_for("a new tag for a version with the same size and date", unpack_again)
+    os.utime(file, (1, 1))
+    same(kiosk.ask("/web/a.txt", if_modified_since=date).status, 200,
+         "a reproducible build's date is ignored")
+
+
+def a_folder_has_index_pages_and_a_fallback(running):
+    kiosk = Kiosk(running)
+    for name in "index.html", "ä b/index.html", "plain/猫+1.PNG":
+        kiosk.put(name, name.encode())
+    for path, name in (("/web/", "index.html"), ("/web/ä b/", "ä b/index.html"),
+                       ("/app/orders/7", "index.html"),
+                       ("/app/plain/", "index.html"), ("/app/plain/猫+1.PNG", "plain/猫+1.PNG")):
+        a = kiosk.ask(quote(path, "/+"))
+        same((a.status, a.body.decode()), (200, name), path)
+    same((a.headers["content-type"], a.headers["cache-control"]), ("image/png", "max-age=60"), "its headers")
+    for path, location in ("/web", "web/"), ("/web/%C3%A4%20b?a=%26&b", "%C3%A4%20b/?a=%26&b"):
+        a = kiosk.ask(path)
+        same((a.status, a.headers["location"]), (301, location), path)
+    for path in "/web/plain/", "/web/orders", "/web/index.html/", "/app/lost.js", "/app/.git/config":
+        same(kiosk.ask(path).status, 404, path)
+    same(kiosk.ask("/app/orders", accept="application/json").status, 404, "no page for a client of an API")
+    same(kiosk.ask("/web/index.html", b"").status, 405, "POST")
+    kiosk.folder.rename(kiosk.scratch / "elsewhere")
+    same(kiosk.ask("/web/").status, 500, "a directory that is gone is the service's failure")
+    lost = running.add(processes.service("kiosk")).spawn()
+    check(lost.server.ends_within(60) and "the directory 'web' of the route '/web'" in lost.output(),
+          "and the service does not start without it")
+
+
+def nothing_leads_out_of_the_folder(running):
+    kiosk = Kiosk(running)
+    secret = kiosk.put("../web-private/secret", b"private").resolve()
+    for name in ".env", "sub/.git/config", "sub/file", "..2030_01/key":
+        kiosk.put(name, b"inside")
+    for name, target in {"out": secret, "up": "../web-private", "sub/file.gz": secret, "loop": "loop",
+                         "env": ".env", "latest": "sub", "absolute": kiosk.folder / "sub/file",
+                         "..data": "..2030_01", "key": "..data/key"}.items():
+        (kiosk.folder / name).symlink_to(target)
+    os.mkfifo(kiosk.folder / "fifo")
+    for name in ("../web-private/secret", "sub/%2e%2e%2f..%2fweb-private/secret", secret, ".env", "%2eenv",
+                 "env",
+                 "sub/.git/config", "out", "up", "up/secret", "loop", "fifo", "%ff", "a" * 300, "a/" * 3000):
+        same([kiosk.ask(f"{route}{name}").status for route in ("/web/", "/report?name=")], [404, 404],
+             str(name)[:60])
+    for name in "sub/file", "latest/file", "absolute", "key":
+        same(kiosk.ask(f"/web/{name}", accept_encoding="gzip").body, b"inside", f"{name} stays inside")
+    wait_for("that all files are closed", lambda: kiosk.count_open_files() == 0)
+
+
+def a_handler_answers_with_a_file(running):
+    kiosk = Kiosk(running)
+    kiosk.put("report", NOISE[:99999])
+    path = "/report?name=report&content-type=a/b&etag=%22v1%22"
+    a = kiosk.ask(path)
+    same([a.headers.get_all(name) for name in ("content-type", "etag")], [["a/b"], ['"v1"']],
+         "its own headers")
+    same(kiosk.ask(path, if_none_match='"v1"').status, 304, "its tag is compared")
+    check(kiosk.ask(path, b"", if_none_match="*", range="bytes=1-").body == a.body == NOISE[:99999],
+          "a POST gets all, also from the loop")
+    same([kiosk.ask(path).status for path in ("/report", "/report?name=")], [404, 404], "no name")
+    with socket.create_connection(("127.0.0.1", kiosk.port), 60) as client:
+        client.sendall(b"GET /web/report HTTP/1.1\r\nHost: localhost\r\n\r\n" * 2
+                       + b"GET /web/report HTTP/1.0\r\n\r\n")
+        same(client.makefile("rb").read().count(b"\r\n\r\n" + a.body), 3, "pipelined requests")
+
+
+def a_file_that_shrinks_breaks_its_download_off(running):
+    for kiosk, version, wire in each_wire(running):
+        for what, size in ("shrinks", 1000), ("is overwritten", LARGE):
+            os.utime(kiosk.put_zeros("data", LARGE), (1e9, 1e9))
+            curl = kiosk.start_curl("/web/data", version)
+            curl.stdout.read(1)
+            kiosk.put_zeros("data", size)
+            check(count_rest(curl.stdout) < LARGE - 1 and curl.wait() in (18, 56, 92), f"{wire}: it {what}")
+        wait_for("a warning", lambda: "is broken off" in kiosk.service.output())
+
+
+def a_download_outlasts_a_new_version_and_the_beginning_of_a_stop(running):
+    kiosk = Kiosk(running, ["--service.drain_grace=120s"])
+    file = kiosk.put_zeros("data", LARGE)
+    curls = [kiosk.start_curl("/web/data", version) for version in ("--http1.1", "--http2-prior-knowledge")]
+    for curl in curls:
+        curl.stdout.read(1)
+    os.truncate(file, LARGE + 5)
+    kiosk.put("new", b"new").rename(file)
+    os.kill(kiosk.pid, signal.SIGTERM)
+    wait_for("the closed port", lambda: kiosk.curl("/livez")[0] != 0)
+    same([(count_rest(curl.stdout), curl.wait()) for curl in curls], [(LARGE - 1, 0)] * 2, "both are whole")
+    check(kiosk.service.server.ends_within(60), "then the service ends")
+
+
+@release_only("measures memory")
+def a_thousand_slow_downloads_take_no_more_threads_than_ten(running):
+    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    kiosk = Kiosk(running, ["--service.network.threads=1", "--service.workers_max=4",
+                            "--service.drain_grace=1s"])
+    kiosk.put("data", NOISE)
+    with contextlib.ExitStack() as clients:
+        def add_downloads(n):
+            for _ in range(n):
+                clients.enter_context(stall_download(kiosk, "/web/data")[0])
+            return kiosk.read_status("Threads"), kiosk.read_status("RssAnon")
+        (few_threads, few_kib), (threads, kib) = add_downloads(10), add_downloads(990)
+        same(kiosk.count_open_files(), 1000, "all are in flight")
+        # The pool may start the rest of its workers, and the loop its backup poller.
+        check(threads <= few_threads + 5, f"{few_threads} threads for ten, {threads} for a thousand")
+        check(kib - few_kib < 20 * 990, f"{(kib - few_kib) / 990:.1f} KiB for each")
+        check(kiosk.ask("/web/data").body == NOISE, "a fast client is served meanwhile")
+        same(kiosk.service.stop(), 0, "and they do not hold up a stop")
+
+
+def downloads_leave_descriptors_to_others(running):
+    kiosk = Kiosk(running)
+    kiosk.put("data", NOISE)
+    resource.prlimit(kiosk.pid, resource.RLIMIT_NOFILE, (600, 600))
+    clients, statuses = zip(*(stall_download(kiosk, "/web/data") for _ in range(201)))
+    same(statuses, (200,) * 200 + (503,), "a third of them are for downloads")
+    for client in clients:
+        client.close()
+    wait_for("that all files are closed", lambda: kiosk.count_open_files() == 0)
+    same(kiosk.ask("/web/data").status, 200, "clients that hang up give theirs back")
+
+
+def files_come_compressed_to_those_who_accept_it(running):
+    kiosk, text = Kiosk(running), b";" * 4000
+    file = kiosk.put("a.js", text)
+    kiosk.put("a.js.gz", gzip.compress(text))
+    for path in "/web/a.js", "/embedded.js":
+        plain, packed = (kiosk.ask(path, accept_encoding=value) for value in ("gzip;q=0", "br, gzip"))
+        same([a.headers["content-encoding"] for a in (plain, packed)], [None, "gzip"], path)
+        check(plain.body == text == gzip.decompress(packed.body), "the same text")
+        check(all(a.headers["vary"] == "Accept-Encoding" and "javascript" in a.headers["content-type"]
+                  for a in (plain, packed)), "the same type, and Vary")
+        same([kiosk.ask(path, accept_encoding="gzip", if_none_match=a.headers["etag"]).status
+              for a in (plain, packed)], [200, 304], "each has its own tag")
+        same(kiosk.ask(path, accept_encoding="gzip", range="bytes=2-9").body, packed.body[2:10], "and ranges")
+        same(kiosk.ask(path, range="bytes=4000-").status, 416, "within its size")
+    os.utime(file, (time.time() + 5,) * 2)
+    same(kiosk.ask("/web/a.js", accept_encoding="gzip").body, text, "an outdated NAME.gz is ignored")
+
+
+def a_route_compresses_its_answer(running):
+    text = b"a line of text\n" * 100000 + NOISE[:100000]
+    for kiosk, version, wire in each_wire(running):
+        options = version, "--data-binary", f"@{kiosk.put('text', text)}", "-HAccept-Encoding: gzip"
+        for how in "whole", "pieces":
+            code, packed = kiosk.curl(f"/gzip/{how}", *options)
+            check(code == 0 and len(packed) < len(text) / 5 and gzip.decompress(packed) == text,
+                  f"{wire}: {how}")
+        check(kiosk.curl("/gzip/broken", *options)[0] != 0, "a failure still shows")
+    kiosk = Kiosk(running)
+    for how, accepted, expected in (("whole", "gzip", ["gzip", "Accept-Encoding", 'W/"1"']),
+                                    ("pieces", "gzip", ["gzip", "Accept-Encoding", 'W/"1"']),
+                                    ("whole", "br", [None, "Accept-Encoding", '"1"']),
+                                    ("sized", "gzip", [None, None, '"1"'])):
+        a = kiosk.ask(f"/gzip/{how}?etag=%221%22", b"text", accept_encoding=accepted)
+        same([a.headers[name] for name in ("content-encoding", "vary", "etag")], expected,
+             f"{how}, {accepted}")
+    with contextlib.closing(kiosk.connect()) as connection:
+        connection.request("POST", "/gzip/open", b"event", {"Accept-Encoding": "gzip"})
+        same(zlib.decompressobj(31).decompress(connection.getresponse().read1()), b"event", "no piece waits")
+
+
+def a_route_demands_a_scope(running):
+    kiosk = Kiosk(running, KIOSK_AUTHENTICATES="1")
+    kiosk.put("a", b"a")
+    for path, body in ("/staff/report?name=a", None), ("/staff/web/a", None), ("/staff/form", b"a=1"):
+        same([kiosk.ask(path, body, content_type="application/x-www-form-urlencoded", **caller).status
+              for caller in ({}, {"x_scope": "guest"}, {"x_scope": "staff"})], [401, 403, 200], path)
+
+
+def chromium_revalidates_a_page(running):
+    kiosk = Kiosk(running)
+    kiosk.put("0", b"")  # a form overwrites it
+    (kiosk.folder / "page.html").symlink_to("0")
+    same(kiosk.browse("""
+        const show = async (path) => {
+          await load((frame) => frame.src = "about:blank");
+          return (await load((frame) => frame.src = path)).title;
+        };
+        const store = (html) => {
+          const body = new FormData();
+          body.append("page", new Blob([html]));
+          return fetch("/store", { method: "POST", body });
+        };
+        await store("<title>één</title>");
+        const titles = [await show("page.html"), await show("page.html")];
+        await store("<title>two</title><script>document.title = 'script'</script>");
+        return [...titles, await show("page.html"), await show("/users/page.html")];
+    """), ["één", "één", "script", "two"], "it sees a new version, and runs no untrusted script")
+    same(kiosk.service.metric('chassis_http_requests_total{status="3xx"}'), 1, "the unchanged page got 304")
+
+
+main(curl_gets_and_resumes_files_on_every_wire, conditions_and_ranges_follow_rfc_9110,
+     a_folder_has_index_pages_and_a_fallback, nothing_leads_out_of_the_folder, a_handler_answers_with_a_file,
+     a_file_that_shrinks_breaks_its_download_off,
+     a_download_outlasts_a_new_version_and_the_beginning_of_a_stop,
+     a_thousand_slow_downloads_take_no_more_threads_than_ten, downloads_leave_descriptors_to_others,
+     files_come_compressed_to_those_who_accept_it, a_route_compresses_its_answer, a_route_demands_a_scope,
+     chromium_revalidates_a_page)

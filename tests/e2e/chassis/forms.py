@@ -1,0 +1,195 @@
+#!/usr/bin/python3
+"""Forms of Chromium, curl and requests are read right, and a bad one never reaches its handler."""
+import contextlib
+import json
+import random
+import select
+import socket
+from urllib.parse import parse_qsl, unquote, unquote_to_bytes
+
+import lib  # noqa: F401
+import requests
+from e2e import ALL, check, main, release_only, wait_for
+from kiosk import Kiosk, each_wire, same
+
+ENCODED, MULTIPART = "application/x-www-form-urlencoded", "multipart/form-data; boundary=b"
+FIELDS = [("名前", "Zoë & 猫 = 100% +"), ("tag", "1"), ("tag", "a\r\n--b"), ("empty", ""), ('a"b\\', "😀")]
+FILES = [("файл.png", bytes(range(256))), ('صورة "1"; 50%25.png', b"\r\n--\r\n"), ("a\\b.png", b"")]
+FIELD_PARTS = [(name, "-", "", value.encode()) for name, value in FIELDS]
+ALL_PARTS = FIELD_PARTS + [("f", name, "image/png", content) for name, content in FILES]
+END = b"--b--\r\n"
+
+
+def parts_of(answer):
+    rows = [line.split(" ") for line in answer.splitlines()]
+    return [(*map(unquote, row[:3]), unquote_to_bytes(row[3])) for row in rows]
+
+
+def part(parameters=b'name="a"', content=b"1"):
+    return b"--b\r\nContent-Disposition: form-data; %s\r\n\r\n%s\r\n" % (parameters, content)
+
+
+def begin_post(kiosk, path, type_, length, beginning):
+    client = socket.create_connection(("127.0.0.1", kiosk.port), 60)
+    client.sendall(f"POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: {type_}\r\n"
+                   f"Content-Length: {length}\r\n\r\n".encode() + beginning)
+    return client
+
+
+def forms_of_curl(running):
+    large = random.Random(1).randbytes(5 << 20)
+    for kiosk, version, wire in each_wire(running):
+        options = [word for name, value in FIELDS for word in ("--form-string", f"{name}={value}")]
+        for name, content in FILES:
+            options.append("-Ff=@" + json.dumps(str(kiosk.put(name, content)), ensure_ascii=False))
+        same(parts_of(kiosk.curl("/form", version, *options)[1].decode()), ALL_PARTS, f"{wire}: multipart")
+        encoded = [word for name,
+                   value in FIELDS if value for word in ("--data-urlencode", f"{name}={value}")]
+        same(parts_of(kiosk.curl("/form", version, *encoded)[1].decode()), [p for p in FIELD_PARTS if p[3]],
+             "URL-encoded")
+        options.append(f"-Ff=@{kiosk.put('large', large)}")
+        same(kiosk.curl("/store", version, "-f", *options)[0], 0, "files in pieces")
+        stored = [kiosk.folder / str(len(FIELDS) + i) for i in range(4)]
+        check([file.read_bytes() for file in stored] == [*dict(FILES).values(), large], "are whole")
+        for file in stored:
+            file.unlink()
+        same(kiosk.curl("/form", version, "-oanswer", "-w%{http_code}", *options)[1], b"413", "not in memory")
+
+
+def forms_of_requests(running):
+    kiosk, session = Kiosk(running), requests.Session()
+    session.trust_env = False
+    files = [("f", (name, content, "image/png")) for name, content in FILES]
+
+    def post(path, **more):
+        return session.post(kiosk.url + path, data=FIELDS, timeout=60, **more)
+    same(parts_of(post("/form").text), FIELD_PARTS, "URL-encoded")
+    same(parts_of(post("/form", files=files).text), ALL_PARTS, "multipart")
+    same([post(f"/named/{name}", files=files).content for name in ("tag", "f", "none")],
+         [b"1", FILES[0][1], b""],
+         "by name, in an ordinary route")
+    same(post("/tight", files={"f": bytes(20 << 20)}).status_code, 413, "it gets an early refusal")
+
+
+def forms_of_chromium(running):
+    files = [(name, list(content)) for name, content in FILES]
+    for tls in False, True:  # with TLS it speaks HTTP/2
+        encoded, multipart, fetched, refused = Kiosk(running, tls=tls).browse(
+            f"const fields = {json.dumps(FIELDS)}, files = {json.dumps(files)};" + """
+            const add = (to, tag, more) => to.appendChild(Object.assign(document.createElement(tag), more));
+            const form = add(document.body, "form", { method: "post", action: "/form", target: "frame" });
+            const submit = async () => (await load(() => form.submit())).body.textContent;
+            for (const [name, value] of fields) add(form, "textarea", { name, value });
+            const encoded = await submit(), chosen = new DataTransfer();
+            for (const [name, bytes] of files)
+              chosen.items.add(new File([new Uint8Array(bytes)], name, { type: "image/png" }));
+            add(form, "input", { type: "file", name: "nothing chosen" });
+            add(form, "input", { type: "file", name: "f", multiple: true, files: chosen.files });
+            form.enctype = "multipart/form-data";
+            const body = new FormData(form), post = () => fetch("/form", { method: "POST", body });
+            const fetched = await (await post()).text();
+            body.append("large", new Blob([new Uint8Array(10e6)]));
+            return [encoded, await submit(), fetched, (await post()).status];""")
+        same(parts_of(encoded), FIELD_PARTS, "URL-encoded")
+        same(parts_of(multipart), ALL_PARTS, "multipart")
+        same((fetched, refused), (multipart, 413), "by fetch, also when it is too large")
+
+
+def other_spellings_are_read(running):
+    kiosk = Kiosk(running)
+    for body, expected in (
+        (b"preamble\r\n" + part(b"NAME = a;").replace(b"--b", b"--b \t") + END + b"epilogue",
+         ("a", "-", "", b"1")),
+        (part(b"name=a; filename=x; filename*=utf-8''%C3%A4") + b"--b--", ("a", "ä", "", b"1")),
+        (part(rb'name="a\"b"; filename="c\\d"') + END, ('a"b', "c\\d", "", b"1")),
+        (part(rb'name="a\"; filename="../x"') + END, ("a\\", "../x", "", b"1")),
+        (part(b'name="a"; filename=""') + END, ("a", "", "", b"1")),
+        (part(content=b"")[:-2] + END, ("a", "-", "", b"")),
+    ):
+        a = kiosk.ask("/form", (bytes([byte]) for byte in body),
+                      content_type='Multipart/Form-Data;boundary="b"')
+        same(parts_of(a.body.decode()), [expected], repr(body))
+    for text in "", "a&&=&b==%3d&%2B+=%zz%4&c=%":
+        same(parts_of(kiosk.ask("/form", text, content_type=ENCODED + "; charset=UTF-8").body.decode()),
+             [(name, "-", "", value.encode()) for name, value in parse_qsl(text, True)],
+             f"'{text}' as by Python")
+    same(kiosk.ask("/loose", b"a=%E4%00", "PUT", content_type=ENCODED).body, b"a -  %E4%00 2\n",
+         "binary_fields")
+
+
+def a_bad_form_never_reaches_its_handler(running):
+    kiosk, file = Kiosk(running), b"name=f; filename=f"
+
+    def refuse(status, words, body, type_=MULTIPART, paths=("/form", "/named/a"), **headers):
+        for path in paths:
+            a = kiosk.ask(path, body, content_type=type_, **headers)
+            check(a.status == status and words in json.loads(a.body)["message"],
+                  f"{status}, {words}: {a.body}")
+    refuse(415, "no form", b"{}", "application/json")
+    refuse(415, "Content-Encoding", b"a=1", ENCODED, content_encoding="gzip")
+    refuse(400, "no valid boundary", part() + END, "multipart/form-data")
+    refuse(400, "not in the body", part() + END, MULTIPART + "2")
+    refuse(400, "neither CR LF", (part() + END).replace(b"\r", b""))
+    refuse(400, "neither CR LF", part(file, b"1\r\n--b--2") + END)
+    refuse(400, "no header Content-Disposition", b"--b\r\n\r\n1\r\n" + END)
+    for words, parameters in (("no name", b"filename=a"), ("needs one", b"name=a; name=b"),
+                              ("needs one", b'name="a'), ("one line", b"name=a;\r\n filename=b"),
+                              ("UTF-8", b"name=a; filename=\xe4"), ("8 KiB", b"name=" + b"a" * 9000),
+                              ("Transfer", b"name=a\r\nContent-Transfer-Encoding: base64")):
+        refuse(400, words, part(parameters) + END)
+    for body in b"a=%E4", b"a=1%002", b"%00=1":
+        refuse(400, "UTF-8", body, ENCODED)
+    refuse(413, "1000 fields", b"a&" * 1001, ENCODED)
+    refuse(413, "parts_max", part() * 4 + END, paths=["/tight"])
+    refuse(413, "memory_bytes_max", part(content=b"1" * 500) * 2 + END, paths=["/tight"])
+    refuse(413, "body_bytes_max", iter([part(file, bytes(5000)) + END]), paths=["/tight"])
+    with begin_post(kiosk, "/store", MULTIPART, (100 << 20) + 1, b"") as client:
+        same(client.recv(12), b"HTTP/1.1 413", "a length over the limit is refused before the body")
+    refuse(409, "not this", part(b"name=unwanted; filename=f") + part(file) + END, paths=["/store"])
+    whole = part() + part(file) + b"--b--"
+    same({kiosk.ask("/store", whole[:n], content_type=MULTIPART).status for n in range(len(whole))}, {400},
+         "a form that is cut off at any byte")
+    same(list(kiosk.folder.iterdir()), [], "leaves no file")
+    with begin_post(kiosk, "/form", ENCODED, 99, b"amount=10"), \
+            begin_post(kiosk, "/store", MULTIPART, 999, part(file)):
+        wait_for("the file", (kiosk.folder / "0").exists)
+        wait_for("both calls", lambda: kiosk.service.metric("draft_rpc_server_in_flight") == 2)
+    wait_for("their end", lambda: kiosk.service.metric("draft_rpc_server_in_flight") == 0)
+    wait_for("that a client that hangs up leaves no file", lambda: not (kiosk.folder / "0").exists())
+    same(kiosk.ask("/tight", part() * 3 + END, content_type=MULTIPART).status, 200, "a form at the limit")
+    same(kiosk.service.metric("kiosk_forms_total"), 1, "is the only one that was handled")
+
+
+def a_page_of_another_site_cannot_post(running):
+    kiosk = Kiosk(running, ["--service.network.origins=https://friend.test"])
+    for status, headers in ((403, dict(origin="https://other.test")), (403, dict(origin="null")),
+                            (200, dict(origin="https://friend.test")), (200, dict(origin=kiosk.url)),
+                            (200, dict(origin="null", sec_fetch_site="same-origin"))):
+        same(kiosk.ask("/form", b"a=1", content_type=ENCODED, **headers).status, status, str(headers))
+    same(kiosk.ask("/loose", b"a=1", "PUT", content_type=ENCODED, origin="null").status, 200, "any_origin")
+
+
+def forms_share_the_memory_of_calls(running):
+    kiosk, field = Kiosk(running, ["--service.limits.call_bytes=8MiB"]), b"a=" + b"1" * (3 << 20)
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(begin_post(kiosk, "/form", ENCODED, 4 << 20, field)) for _ in range(3)]
+        same(select.select(clients, [], [], 25)[0][0].recv(12), b"HTTP/1.1 429", "three are too many")
+    wait_for("that the memory is given back",
+             lambda: kiosk.ask("/named/b", field, content_type=ENCODED).status == 200)
+
+
+@release_only("measures memory")
+def a_part_ten_times_as_large_takes_no_more_memory(running):
+    for version in "--http1.1", "--http2-prior-knowledge":
+        kiosk, peaks = Kiosk(running), []
+        for size in (200_000_000, 2_200_000_000) if ALL else (10_000_000, 100_000_000):
+            answer = kiosk.curl("/count", version, f"-Ff=@{kiosk.put_zeros('zeros', size)}")[1]
+            same(answer.split()[-1:], [b"%d" % size], f"{version}: {size:,} bytes")
+            peaks.append(kiosk.read_status("VmHWM"))
+        check(peaks[1] < peaks[0] + 8192, f"peaks of {peaks} KiB")
+
+
+main(forms_of_curl, forms_of_requests, forms_of_chromium, other_spellings_are_read,
+     a_bad_form_never_reaches_its_handler, a_page_of_another_site_cannot_post,
+     forms_share_the_memory_of_calls,
+     a_part_ten_times_as_large_takes_no_more_memory)
