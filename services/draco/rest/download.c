@@ -7,10 +7,10 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "base/json_text.h"
 #include "draco/objects/keeper.h"
 #include "draco/objects/remote.h"
 #include "draco/rest/objects.h"
+#include "http/files/conditions.h"
 #include "replica/step.h"
 
 enum { PIECE_BYTES = 64 * 1024, PIECES_PER_TASK = 16, COMMIT_WAIT_MS = 2 };
@@ -29,7 +29,8 @@ struct download {
     struct replica_step barrier;
     bool stale; /* this node's store may lack rows */
     enum source source;
-    bool partial, begun; /* of the answer */
+    struct http_selection selection;
+    bool begun; /* the answer */
     int fd;
     struct chassis_buf content;    /* of an inline output */
     struct objects_remote *remote; /* NULL for a file by path */
@@ -40,34 +41,27 @@ struct download {
     atomic_uint wake_ups; /* not 0 while the task is posted or running, or a piece is awaited */
 };
 
-/* One range of bytes (RFC 9110, 14.1.2). Anything else is answered with the whole object. */
-static bool take_range(struct download *d)
-{
-    const char *range = chassis_call_metadata(d->call, "range");
-    const char *dash =
-        range != NULL && strncmp(range, "bytes=", 6) == 0 ? strchr(range, '-') : NULL;
-    if (dash == NULL || chassis_call_metadata(d->call, "if-range") != NULL) {
-        return false;
-    }
-    struct chassis_view from = chassis_view(range + 6, (size_t)(dash - range) - 6),
-                        to = chassis_view_str(dash + 1);
-    uint64_t first = 0, last = UINT64_MAX;
-    if (from.len + to.len == 0 || (from.len != 0 && !text_parse_u64(from, UINT64_MAX, &first)) ||
-        (to.len != 0 && !text_parse_u64(to, UINT64_MAX, &last)) || last < first) {
-        return false;
-    }
-    if (from.len == 0) {
-        d->offset = last < d->end ? d->end - last : 0;
-    } else {
-        d->offset = first;
-        d->end = last < d->end ? last + 1 : d->end;
-    }
-    return true;
-}
-
 static void set_header(struct download *d, const char *name, const char *value)
 {
     chassis_call_set_header(d->call, name, chassis_view_str(value));
+}
+
+static void set_content_range(struct download *d)
+{
+    char range[HTTP_CONTENT_RANGE_SIZE];
+    if (http_format_content_range(d->selection, d->size, range)) {
+        set_header(d, "content-range", range);
+    }
+}
+
+/* An object has no validator, so no If-Range matches. */
+static void select_range(struct download *d)
+{
+    bool is_conditional = chassis_call_metadata(d->call, "if-range") != NULL;
+    d->selection =
+        http_select_range(is_conditional ? NULL : chassis_call_metadata(d->call, "range"), d->size);
+    d->offset = d->selection.offset;
+    d->end = d->offset + d->selection.bytes;
 }
 
 static int open_file(struct download *d, const char *path)
@@ -136,7 +130,6 @@ static int find_source(struct download *d)
 
 static void prepare(struct download *d)
 {
-    char range[80];
     int rc = find_source(d);
     if (rc != 0 && d->grant.store != NULL && !objects_store_ready(d->call, &d->grant, true)) {
         return;
@@ -154,11 +147,10 @@ static void prepare(struct download *d)
                        d->grant.name, draco_objects.node, chassis_status_text(rc));
         return;
     }
-    uint64_t size = d->end = d->size;
-    bool partial = d->partial = take_range(d);
-    if (partial && d->offset >= size) {
-        snprintf(range, sizeof range, "bytes */%" PRIu64, size);
-        set_header(d, "content-range", range);
+    uint64_t size = d->size;
+    select_range(d);
+    if (d->selection.status == 416) {
+        set_content_range(d);
         objects_refuse(d->call, 416, "the object has only %" PRIu64 " bytes", size);
     } else if (d->remote != NULL && d->offset == 0 && d->end == size) {
         d->digest = chassis_digest_new();
@@ -167,18 +159,13 @@ static void prepare(struct download *d)
 
 static void begin(struct download *d)
 {
-    char range[80];
     d->begun = true;
-    if (d->partial) {
-        snprintf(range, sizeof range, "bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64, d->offset,
-                 d->end - 1, d->size);
-        set_header(d, "content-range", range);
-    }
+    set_content_range(d);
     set_header(d, "accept-ranges", "bytes");
     set_header(d, "cache-control", "no-store");
     set_header(d, "content-disposition",
                "attachment"); /* a browser must not run it as a page of Draco */
-    chassis_http_begin_sized(d->call, d->partial ? 206 : 200, "application/octet-stream",
+    chassis_http_begin_sized(d->call, d->selection.status, "application/octet-stream",
                              d->end - d->offset);
 }
 
