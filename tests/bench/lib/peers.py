@@ -83,6 +83,7 @@ LABELS: dict[str, Callable[[], str]] = {
     "nats leaf": lambda: f"NATS {printed('nats-server', '--version')}",
     "nats-2.10": lambda: f"NATS {unpacked('nats-server')}",
     "nats-sync": lambda: f"NATS {unpacked('nats-server')}, syncing",
+    "nginx": lambda: f"nginx {installed('nginx')}",
     "plain HAProxy": lambda: f"plain HAProxy {printed('haproxy', '-v')}",
     "postgres": lambda: f"PostgreSQL {installed('postgresql-[0-9][0-9]')}",
     "raft_uv": lambda: f"raft_uv {libraft()}",
