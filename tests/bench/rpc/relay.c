@@ -1,5 +1,5 @@
 /* Our side of the chain and the fan-out: plain blocking handlers, without any option. BENCH_NEXT is
- * the address of the next service. */
+ * the target of the next service. */
 #include <stdlib.h>
 
 #include <chassis/chassis.h>
