@@ -14,6 +14,7 @@
 #include "os/current.h"
 #include "os/os.h"
 #include "os/future.h"
+#include "os/park.h"
 
 enum {
     LOOP_STACK_BYTES = 1024 * 1024,
@@ -99,6 +100,14 @@ static uint64_t loop_now_ns(struct chassis_executor *ex)
     return uv_hrtime();
 }
 
+static bool inbox_empty(struct chassis_loop *loop)
+{
+    pthread_mutex_lock(&loop->mutex);
+    bool empty = loop->inbox.head == NULL;
+    pthread_mutex_unlock(&loop->mutex);
+    return empty;
+}
+
 static bool run_inbox(struct chassis_loop *loop)
 {
     struct chassis_queue tasks;
@@ -178,6 +187,11 @@ static void iterate(struct chassis_loop *loop, int most_ms)
                           : wait_without_set(loop, events, ms);
     if (waits) {
         wait_end(loop);
+    }
+    bool own_thread = most_ms < 0;
+    if (own_thread && loop->serving && os_count_waking(OS_PARK_FOR_ANSWER) != 0 &&
+        !inbox_empty(loop)) {
+        os_linger(); /* more answers are about to be posted, and one write takes them all */
     }
     pthread_mutex_lock(&loop->run_lock);
     due = due || (waits && n <= 0);
@@ -281,14 +295,6 @@ static bool may_go_on(struct chassis_loop *loop)
     bool go_on = !loop->stopping;
     pthread_mutex_unlock(&loop->mutex);
     return go_on;
-}
-
-static bool inbox_empty(struct chassis_loop *loop)
-{
-    pthread_mutex_lock(&loop->mutex);
-    bool empty = loop->inbox.head == NULL;
-    pthread_mutex_unlock(&loop->mutex);
-    return empty;
 }
 
 /* Runs one iteration on the caller's thread. The loop may be gone as soon as run_lock is

@@ -9,9 +9,11 @@
 
 #include "base/assert.h"
 #include "base/fault.h"
+#include "base/list.h"
 #include "base/threads.h"
 #include "os/backlog.h"
 #include "os/os.h"
+#include "os/park.h"
 #include "os/queue.h"
 #include "os/runnable.h"
 #include "os/short_tasks.h"
@@ -32,6 +34,11 @@ struct worker {
     enum { WORKER_NONE, WORKER_RUNS, WORKER_ENDED } state; /* ended: to be joined */
 };
 
+struct idle_worker {
+    struct chassis_list link;
+    struct os_parker parker;
+};
+
 struct chassis_pool {
     struct chassis_executor base;
     char name[16];
@@ -42,8 +49,9 @@ struct chassis_pool {
     atomic_uint n_places; /* taken by threads and guests; at most n_most */
 
     pthread_mutex_t lock;
-    pthread_cond_t wake, backlog;
+    pthread_cond_t backlog;
     struct chassis_queue queue; /* under lock, as all below */
+    struct chassis_list idle;   /* the latest is woken first, so that the others can end */
     unsigned n_threads, n_waiting, n_replaced;
     uint64_t pushed, popped; /* tasks */
     bool watched;            /* one thread runs no tasks yet and watches the backlog */
@@ -125,17 +133,52 @@ static void watch_if_needed(struct chassis_pool *pool)
     atomic_store(&pool->can_grow, pool->watched);
 }
 
-static void pool_post(struct chassis_executor *ex, struct chassis_task *task)
+/* False if none is idle. Under the lock. */
+static bool unpark_worker(struct chassis_pool *pool, struct os_wakeups *wakeups)
 {
-    struct chassis_pool *pool = pool_of(ex);
+    if (chassis_list_empty(&pool->idle)) {
+        return false;
+    }
+    struct idle_worker *idle = chassis_list_entry(pool->idle.next, struct idle_worker, link);
+    chassis_list_remove(&idle->link);
+    os_unpark(&idle->parker, wakeups);
+    return true;
+}
+
+void chassis_os_pool_post_all(struct chassis_executor *executor, struct chassis_queue *tasks)
+{
+    struct chassis_pool *pool = pool_of(executor);
+    struct os_wakeups wakeups = {0};
     pthread_mutex_lock(&pool->lock);
-    CHASSIS_ASSERT(!task->queued);
-    chassis_queue_push(&pool->queue, task);
-    pool->pushed++;
-    if (pool->n_waiting != 0) {
-        pthread_cond_signal(&pool->wake);
+    while (tasks->n != 0) {
+        chassis_queue_push(&pool->queue, chassis_queue_pop(tasks));
+        pool->pushed++;
+        unpark_worker(pool, &wakeups);
     }
     watch_if_needed(pool);
+    pthread_mutex_unlock(&pool->lock);
+    os_wake_all(&wakeups); /* under the lock, they would block again */
+}
+
+static void pool_post(struct chassis_executor *ex, struct chassis_task *task)
+{
+    struct chassis_queue one;
+    CHASSIS_ASSERT(!task->queued);
+    chassis_queue_init(&one);
+    chassis_queue_push(&one, task);
+    chassis_os_pool_post_all(ex, &one);
+}
+
+void chassis_os_pool_grow_for_wait(void)
+{
+    if (current_worker == NULL) {
+        return;
+    }
+    struct chassis_pool *pool = current_worker->pool;
+    pthread_mutex_lock(&pool->lock);
+    if (pool->queue.n > pool->n_waiting && !pool->stopping && take_place(pool)) {
+        (void)worker_start(free_slot(pool)); /* on failure, the existing threads continue */
+    }
     pthread_mutex_unlock(&pool->lock);
 }
 
@@ -174,11 +217,9 @@ static const struct chassis_executor_ops pool_ops = {
     .is_current = pool_is_current,
 };
 
-/* False if nothing woke this thread for IDLE_MS. */
-static bool wait_idle(struct chassis_pool *pool, pthread_cond_t *cond)
+static uint64_t end_of_idling_ns(void)
 {
-    return chassis_os_cond_wait_until(cond, &pool->lock,
-                                      chassis_os_monotonic_ns() + IDLE_MS * CHASSIS_NS_PER_MS);
+    return chassis_os_monotonic_ns() + IDLE_MS * CHASSIS_NS_PER_MS;
 }
 
 static uint64_t processor_ns(void)
@@ -231,7 +272,7 @@ static bool watch(struct chassis_pool *pool)
             continue;
         }
         pool->watcher_sleeps = true;
-        woken = wait_idle(pool, &pool->backlog);
+        woken = chassis_os_cond_wait_until(&pool->backlog, &pool->lock, end_of_idling_ns());
         pool->watcher_sleeps = false;
     }
     pool->watched = false;
@@ -247,13 +288,15 @@ static bool is_spare(const struct chassis_pool *pool)
 /* False if this thread was idle for so long that it may end. Under the lock. */
 static bool wait_for_task(struct chassis_pool *pool)
 {
-    bool woken = true;
+    struct idle_worker idle;
+    bool spare = is_spare(pool);
+    os_parker_init(&idle.parker, OS_PARK_FOR_TASK);
+    chassis_list_prepend(&pool->idle, &idle.link);
     pool->n_waiting++;
-    if (is_spare(pool)) {
-        woken = wait_idle(pool, &pool->wake);
-    } else {
-        pthread_cond_wait(&pool->wake, &pool->lock);
-    }
+    pthread_mutex_unlock(&pool->lock);
+    bool woken = os_park(&idle.parker, spare ? end_of_idling_ns() : UINT64_MAX);
+    pthread_mutex_lock(&pool->lock);
+    chassis_list_remove(&idle.link);
     pool->n_waiting--;
     return woken || pool->queue.n != 0 || !is_spare(pool);
 }
@@ -331,8 +374,8 @@ int chassis_os_pool_start_growing(const char *name, unsigned n_least, unsigned n
     pool->n_slots = n_most * (1 + REPLACED_PER_WORKER);
     pool->workers = chassis_base_zalloc(pool->n_slots * sizeof *pool->workers);
     chassis_queue_init(&pool->queue);
-    pthread_mutex_init(&pool->lock, NULL);
-    pthread_cond_init(&pool->wake, NULL);
+    pool->lock = (pthread_mutex_t)PTHREAD_ADAPTIVE_MUTEX_INITIALIZER_NP;
+    chassis_list_init(&pool->idle);
     pthread_cond_init(&pool->backlog, NULL);
     int rc = 0;
     pthread_mutex_lock(&pool->lock);
@@ -360,9 +403,14 @@ bool chassis_os_pool_can_grow(struct chassis_executor *executor)
            atomic_load_explicit(&pool_of(executor)->can_grow, memory_order_relaxed);
 }
 
+bool chassis_os_is_pool(const struct chassis_executor *executor)
+{
+    return executor->ops == &pool_ops;
+}
+
 bool chassis_os_pool_has_place(struct chassis_executor *executor)
 {
-    return executor->ops == &pool_ops &&
+    return chassis_os_is_pool(executor) &&
            atomic_load(&pool_of(executor)->n_places) < pool_of(executor)->n_most;
 }
 
@@ -413,10 +461,13 @@ void chassis_os_pool_stop(struct chassis_pool *pool)
     if (pool == NULL) {
         return;
     }
+    struct os_wakeups wakeups = {0};
     pthread_mutex_lock(&pool->lock);
     pool->stopping = true;
+    while (unpark_worker(pool, &wakeups)) {
+    }
     pthread_mutex_unlock(&pool->lock);
-    pthread_cond_broadcast(&pool->wake);
+    os_wake_all(&wakeups);
     pthread_cond_broadcast(&pool->backlog);
     for (unsigned i = 0; i < pool->n_slots; i++) {
         pthread_mutex_lock(&pool->lock);
@@ -427,7 +478,6 @@ void chassis_os_pool_stop(struct chassis_pool *pool)
         }
     }
     CHASSIS_ASSERT(atomic_load(&pool->n_places) == 0);
-    pthread_cond_destroy(&pool->wake);
     pthread_cond_destroy(&pool->backlog);
     pthread_mutex_destroy(&pool->lock);
     free(pool->workers);

@@ -5,6 +5,7 @@
  *
  * Such a task has every right of a task of the pool: the thread has left its loop, and counts as one
  * of the pool's. If the task blocks, the loop's backup poller posts the others and serves the loop.
+ * Long tasks are kept only until the iteration is over, so that one system call wakes their workers.
  *
  * Threads: the loop's own, but for `post_all`. Ownership: a pool outlives the loops that run its tasks.
  */
@@ -16,7 +17,9 @@
 #include "os/queue.h"
 
 struct chassis_short_tasks {
-    bool pending;         /* some were kept since the last run */
+    bool pending; /* some were kept since the last run */
+    struct chassis_queue long_tasks;
+    struct chassis_executor *long_pool;
     pthread_mutex_t lock; /* guards the rest against the backup poller */
     struct chassis_queue kept;
     struct chassis_executor *pool; /* of all that are kept */
@@ -24,14 +27,18 @@ struct chassis_short_tasks {
 
 void chassis_short_tasks_init(struct chassis_short_tasks *tasks);
 void chassis_short_tasks_fini(struct chassis_short_tasks *tasks);
-/* From now on this thread keeps the short tasks that it dispatches. NULL = it posts them. */
+/* From now on this thread keeps the short tasks that it dispatches. NULL = it posts them.
+ * The long tasks that it has kept so far are posted. */
 void chassis_short_tasks_keep_in(struct chassis_short_tasks *tasks);
 /* Afterwards none is kept. The thread must not keep further ones meanwhile. */
 void chassis_short_tasks_run(struct chassis_short_tasks *tasks);
-void chassis_short_tasks_post_all(struct chassis_short_tasks *tasks);
+bool chassis_short_tasks_post_all(struct chassis_short_tasks *tasks); /* false if none was kept */
 
 /* Keeps or posts the task. On any thread, and for any executor. */
 void chassis_short_task_dispatch(struct chassis_executor *pool, struct chassis_task *task);
+void chassis_long_task_dispatch(struct chassis_executor *pool, struct chassis_task *task);
+/* Before a wait: if this is a short task, posts those behind it. True if there were any. */
+bool chassis_short_tasks_hand_over(void);
 /* Whether the calling thread will run short tasks after this iteration. */
 bool chassis_short_tasks_pending(void);
 
@@ -40,5 +47,10 @@ bool chassis_short_tasks_pending(void);
 bool chassis_os_pool_has_place(struct chassis_executor *executor); /* false if it is no pool */
 bool chassis_os_pool_enter(struct chassis_executor *pool);         /* false if it is full */
 void chassis_os_pool_leave(struct chassis_executor *pool);
+bool chassis_os_is_pool(const struct chassis_executor *executor);
+void chassis_os_pool_post_all(struct chassis_executor *pool, struct chassis_queue *tasks);
+/* Before a wait for another service: if this is a worker and a task has none, starts one. Otherwise a
+ * pool grows only while processors are idle, and the small batches of few threads keep them busy. */
+void chassis_os_pool_grow_for_wait(void);
 
 #endif

@@ -10,9 +10,9 @@ chassis_module(NAME rpc LAYER 3
         client/client_lane.c client/client_metrics.c client/client_op.c client/client_open.c
         client/client_reply.c client/client_stream.c client/client_sync.c client/cluster.c
         client/cluster_view.c client/cost.c client/denials.c client/ejection.c client/hedge.c
-        client/outgoing.c client/queue.c client/reflect.c client/retry.c client/session.c
+        client/outbox.c client/outgoing.c client/queue.c client/reflect.c client/retry.c client/session.c
         client/stream_states.c client/throttle.c client/transport.c
-        grpc/call.c grpc/channel.c grpc/library.c grpc/poller.c
+        grpc/call.c grpc/channel.c grpc/cork.c grpc/library.c grpc/poller.c
         overload/jam.c overload/queue.c overload/rate.c overload/shed.c
     DEPS base log metrics os proto auth trace access
     LIBS outside::grpc draft_proto_cluster draft_proto_health draft_proto_reflection draft_proto_reflection_v1alpha)

@@ -129,7 +129,7 @@ void rpc_direct_start(struct chassis_call *call)
     } else if (is_short(call)) {
         chassis_short_task_dispatch(call->server->options.workers, &call->task);
     } else {
-        chassis_post(call->server->options.workers, &call->task);
+        chassis_long_task_dispatch(call->server->options.workers, &call->task);
     }
 }
 

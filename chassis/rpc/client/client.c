@@ -159,6 +159,13 @@ void rpc_client_set_learned(struct chassis_client *client, const char *const *ad
     b->n = kept;
 }
 
+void rpc_cluster_wake(struct chassis_client *client)
+{
+    if (client->cluster != NULL && !client->closed) {
+        rpc_timer_start(&client->cluster->timer, 0);
+    }
+}
+
 static void on_endpoints(const struct chassis_endpoint *endpoints, size_t n, const char *why,
                          void *data)
 {
@@ -356,7 +363,9 @@ static int open_target(struct chassis_client *client, struct chassis_error *err)
 static void client_destroy(struct chassis_client *client)
 {
     rpc_target_remove_client(client);
-    rpc_cluster_free(client);
+    if (client->cluster != NULL) {
+        client->cluster->destroy(client->cluster);
+    }
     for (struct rpc_method *m = client->methods, *next; m != NULL; m = next) {
         next = m->next;
         free(m->hedge);
@@ -446,7 +455,7 @@ static int client_new(const struct chassis_client_options *o, uint32_t window_by
     client->token_now = o->token_now;
     client->token_data = o->token_data;
     client->refs = 1;
-    pthread_mutex_init(&client->lock, NULL);
+    client->lock = (pthread_mutex_t)PTHREAD_ADAPTIVE_MUTEX_INITIALIZER_NP;
     pthread_cond_init(&client->changed, NULL);
     chassis_list_init(&client->active);
     chassis_list_init(&client->of_target);
@@ -513,6 +522,8 @@ void chassis_client_free(struct chassis_client *client)
         pthread_cond_wait(&client->changed, &client->lock);
     }
     pthread_mutex_unlock(&client->lock);
-    rpc_cluster_stop(client);
+    if (client->cluster != NULL) {
+        rpc_timer_stop(&client->cluster->timer);
+    }
     rpc_client_unref(client);
 }

@@ -5,14 +5,11 @@
 
 #include "base/assert.h"
 #include "base/fault.h"
-#include "os/future.h"
 #include "os/os.h"
 #include "proto/check.h"
 #include "proto/message.h"
 
-enum { LOST_MAX = 2 };
-
-static void attempt(struct rpc_unary *u);
+enum { LOST_MAX = 2, COPY_BYTES_MAX = 4096 };
 
 static struct chassis_client *client_of(const struct rpc_unary *u)
 {
@@ -61,15 +58,17 @@ static void finish(struct rpc_lane *lane, int code, const char *text)
     lane->received.reply.code = code;
     lane->received.reply.text = text;
     rpc_outgoing_end(&u->out, code, lane->received.reply.details);
-    rpc_queue_call_ends(rpc_client_env_queue(), u->waiter != NULL);
+    struct rpc_queue *queue = rpc_client_env_queue();
+    rpc_queue_call_ends(queue, u->waiter != NULL);
     if (u->waiter != NULL) {
         if (atomic_fetch_sub(&u->waiter->pending, 1) == 1) {
-            chassis_future_done(u->waiter->ended);
+            os_unpark(&u->waiter->parker, &queue->callers);
         }
     } else if (executor != NULL) {
         u->task.run = call_back;
         chassis_post(executor, &u->task);
     } else {
+        os_wake_all(&queue->callers); /* they do not wait for the user's code */
         call_back(&u->task);
     }
 }
@@ -94,6 +93,11 @@ static void succeed(struct rpc_lane *lane)
             return;
         }
         reply->message = message;
+    }
+    /* The thread that has made the transport's call frees it, as in rpc_unary_collect. */
+    if (u->sent_by_queue && reply->encoded.len <= COPY_BYTES_MAX) {
+        reply->encoded = chassis_arena_copy(&u->arena, reply->encoded);
+        rpc_received_clear(&lane->received);
     }
     finish(lane, 0, "");
 }
@@ -204,7 +208,7 @@ static void count_lost_connection(struct rpc_lane *lane, const struct rpc_result
         chassis_f_str("trace_id", trace_id));
 }
 
-void rpc_unary_attempt_over(struct rpc_lane *lane)
+static void on_attempt_over(struct rpc_lane *lane)
 {
     struct rpc_unary *u = lane->u;
     struct rpc_lane *other = lane == &u->main ? u->hedge : &u->main;
@@ -316,9 +320,12 @@ static int attempt_check(struct rpc_unary *u, uint64_t now_ns)
     return 0;
 }
 
-/* The next attempt of the main lane. A failure to start is reported through the queue. */
-static void attempt(struct rpc_unary *u)
+bool rpc_unary_open_attempt(struct rpc_unary *u)
 {
+    if (u->failed) {
+        fail_later(u);
+        return false;
+    }
     struct chassis_client *client = client_of(u);
     struct rpc_lane *lane = &u->main;
     uint64_t now_ns = chassis_os_monotonic_ns();
@@ -344,7 +351,15 @@ static void attempt(struct rpc_unary *u)
         fail_later(u);
     } else if (!wait) {
         rpc_attempt_begin(&u->out, &lane->attempt, &u->out.headers);
-        rpc_lane_send(lane, &u->out.headers);
+    }
+    return rc == 0 && !wait;
+}
+
+static void send_attempt(struct rpc_unary *u)
+{
+    if (rpc_unary_open_attempt(u)) {
+        rpc_lane_send(&u->main, &u->out.headers);
+        rpc_lane_receive(&u->main);
     }
 }
 
@@ -371,7 +386,7 @@ static bool hedge_open(struct rpc_unary *u, uint64_t now_ns)
         return false;
     }
     struct rpc_lane *lane = u->hedge = chassis_arena_zalloc(&u->arena, sizeof *lane);
-    rpc_lane_init(lane, u);
+    rpc_lane_init(lane, u, on_attempt_over);
     lane->op.client = client;
     lane->op.timer.run = on_hedge_timer;
     u->main.op.beside = &lane->op;
@@ -414,6 +429,7 @@ static bool alarm_rang(struct rpc_unary *u)
         u->hedge_headers = rpc_headers_copy(&u->out.headers, &u->arena);
         rpc_attempt_begin(&u->out, &u->hedge->attempt, &u->hedge_headers);
         rpc_lane_send(u->hedge, &u->hedge_headers);
+        rpc_lane_receive(u->hedge);
     }
     return alarm != ALARM_NONE;
 }
@@ -430,7 +446,7 @@ static void on_timer(struct chassis_timer *timer)
         finish(&u->main, u->error.code, u->error.text);
     } else if (!rpc_client_op_connect_due(&u->main.op) && !alarm_rang(u) &&
                !rpc_client_op_due(&u->main.op)) {
-        attempt(u);
+        send_attempt(u);
     }
 }
 
@@ -449,18 +465,6 @@ static enum rpc_repeatable repeatable(const struct rpc_unary *u,
                    u->out.has_request_id
                ? RPC_IDEMPOTENT
                : RPC_ONLY_UNSENT;
-}
-
-/* Only if the queue is lent. Its thread may have ended the call just before. */
-static void read_own_answer(const struct rpc_unary *u)
-{
-    struct rpc_queue *queue = rpc_client_env_queue();
-    if (rpc_queue_borrow(queue)) {
-        if (u->decided == NULL) {
-            rpc_queue_poll_for(queue, &u->main.tag);
-        }
-        rpc_queue_give_back(queue);
-    }
 }
 
 int rpc_request_check(const void *message, const char *path, struct chassis_error *err)
@@ -484,7 +488,7 @@ struct rpc_unary *rpc_unary_start(struct chassis_client *client, const struct rp
     u->done = done;
     u->data = data;
     chassis_arena_init(&u->arena, u->first, FIRST_BYTES, 64UL << 20);
-    rpc_lane_init(&u->main, u);
+    rpc_lane_init(&u->main, u, on_attempt_over);
     rpc_queue_call_begins(rpc_client_env_queue(), r->waiter != NULL);
     rpc_client_enter(client, &u->main.op, on_timer);
     if (options != NULL && options->ret_id != NULL) {
@@ -500,19 +504,11 @@ struct rpc_unary *rpc_unary_start(struct chassis_client *client, const struct rp
     }
     u->request = rc == 0 ? rpc_payload_new(r->message, r->encoded) : NULL;
     u->repeatable = repeatable(u, r->method, options);
-    if (rc != 0) {
-        fail_later(u);
-    } else {
-        attempt(u);
+    u->failed = rc != 0;
+    if (u->waiter == NULL) {
+        send_attempt(u);
     }
     return u;
-}
-
-/* The queue is lent only while one call is in flight, which is then the last. */
-void rpc_unary_wait(const struct rpc_unary *last)
-{
-    read_own_answer(last);
-    chassis_future_wait(last->waiter->ended);
 }
 
 /* The thread that has made the call also frees it. The queue would do that while this thread makes

@@ -6,7 +6,7 @@
  * answer decides the call, and the other is cancelled.
  *
  * Invariants: the callback does not wait for a cancelled lane, and that lane no longer uses the arena.
- * Threads: the first attempt begins on the caller's thread. All else runs on the queue, which a
+ * Threads: the first attempt may begin on the caller's thread. All else runs on the queue, which a
  * blocking caller may borrow.
  */
 #ifndef CHASSIS_RPC_CLIENT_CALL_H
@@ -20,6 +20,7 @@ enum lane_alarm { ALARM_NONE, ALARM_SILENT, ALARM_HEDGE };
 struct rpc_lane {
     struct rpc_client_op op;
     struct rpc_unary *u;
+    void (*on_over)(struct rpc_lane *lane); /* its attempt is sent and answered */
     struct rpc_attempt attempt;
     struct rpc_tag send_tag, tag; /* of the attempt's send and its receive */
     atomic_uint parts;            /* of these, under way */
@@ -37,17 +38,20 @@ enum rpc_repeatable {
 /* Blocking calls that one thread waits for. It is woken once, by the last. */
 struct rpc_wait_group {
     atomic_size_t pending;
-    struct chassis_future *ended;
+    struct os_parker parker;
 };
+
+/* A fan-out that gets no answer for so long sends its next round. Tests lengthen it. */
+extern uint64_t rpc_fanout_slow_ms;
 
 struct rpc_unary {
     struct chassis_outgoing out;
     struct rpc_lane main, *hedge;
     struct rpc_headers hedge_headers;
-    const struct rpc_lane *decided;                   /* the lane with the reply; NULL = none yet */
-    atomic_uint refs;                                 /* the callback, and a cancelled lane */
-    struct chassis_task task;                         /* the callback, on the caller's executor */
-    struct rpc_wait_group *waiter;                    /* of the blocking form */
+    const struct rpc_lane *decided; /* the lane with the reply; NULL = none yet */
+    atomic_uint refs;               /* the callback, and a cancelled lane */
+    struct chassis_task task;       /* the callback, or the link of an unsent call */
+    struct rpc_wait_group *waiter;  /* of the blocking form */
     const struct chassis_message_type *response_type; /* NULL: raw bytes */
     struct rpc_payload *request;
     enum rpc_repeatable repeatable;
@@ -57,6 +61,7 @@ struct rpc_unary {
     bool retry_forbidden; /* by the server of either lane, or because of `lost` */
     bool failed;          /* with `error`, before an attempt could be started */
     bool throttled;       /* that was the reason */
+    bool sent_by_queue;   /* its first attempt went through the outbox */
     chassis_reply_cb done;
     void *data;
     struct chassis_arena arena;
@@ -74,19 +79,18 @@ struct rpc_request {
 };
 /* Whether the message can be encoded. `err` is not NULL. */
 int rpc_request_check(const void *message, const char *path, struct chassis_error *err);
-/* The result is valid only for the blocking form, until rpc_unary_collect. */
+/* The result is valid only for the blocking form, until rpc_unary_collect. That form is not sent yet. */
 struct rpc_unary *rpc_unary_start(struct chassis_client *client, const struct rpc_request *request,
                                   const struct chassis_call_options *options, chassis_reply_cb done,
                                   void *data);
-/* Waits for all calls of a wait group, of which `last` was started last. */
-void rpc_unary_wait(const struct rpc_unary *last);
+/* Chooses the endpoint of the main lane. False: the call waits or fails instead, and may be over. */
+bool rpc_unary_open_attempt(struct rpc_unary *u);
 /* After the wait: runs `done` on this thread, and frees the call. */
 void rpc_unary_collect(struct rpc_unary *u);
-/* The lane's attempt is sent and answered. */
-void rpc_unary_attempt_over(struct rpc_lane *lane);
 
-void rpc_lane_init(struct rpc_lane *lane, struct rpc_unary *u);
-/* Sends the attempt. The call may be over when it returns. */
+void rpc_lane_init(struct rpc_lane *lane, struct rpc_unary *u, void (*on_over)(struct rpc_lane *));
 void rpc_lane_send(struct rpc_lane *lane, struct rpc_headers *headers);
+/* Follows each send. The call may be over when it returns. */
+void rpc_lane_receive(struct rpc_lane *lane);
 
 #endif

@@ -34,6 +34,12 @@ struct rpc_method {
     char path[];
 };
 
+/* What a client knows of the watch of its cluster (cluster.c). */
+struct rpc_cluster_link {
+    struct chassis_timer timer;
+    void (*destroy)(struct rpc_cluster_link *link);
+};
+
 struct chassis_client {
     struct chassis_logger *log;
     char *target;
@@ -64,9 +70,9 @@ struct chassis_client {
 
     pthread_mutex_t lock;
     pthread_cond_t changed;
-    unsigned refs;               /* the owner and each active call */
-    unsigned own_refs;           /* of these, the streams that the client has opened for itself */
-    struct rpc_cluster *cluster; /* NULL = it does not watch one */
+    unsigned refs;     /* the owner and each active call */
+    unsigned own_refs; /* of these, the streams that the client has opened for itself */
+    struct rpc_cluster_link *cluster; /* NULL = it does not watch one */
     bool closed, resolved;
     const struct chassis_auth_tls *tls; /* the version that the endpoints use */
     struct rpc_balancer balancer;       /* with the endpoints */
@@ -198,10 +204,8 @@ void rpc_endpoint_unref(struct rpc_endpoint *endpoint);
 void rpc_client_set_learned(struct chassis_client *client, const char *const *addresses, size_t n,
                             bool https);
 
-/* cluster.c. They do nothing for a client that watches no cluster. */
-void rpc_cluster_wake(struct chassis_client *client); /* the endpoints changed; under the lock */
-void rpc_cluster_stop(struct chassis_client *client); /* once it is closed; without the lock */
-void rpc_cluster_free(struct chassis_client *client);
+/* Has the watch of its cluster, if there is one, look at the endpoints. Under the client's lock. */
+void rpc_cluster_wake(struct chassis_client *client);
 
 /* For its responses. NULL stands for the defaults. */
 const struct chassis_decode_limits *rpc_client_decode_limits(const struct chassis_client *client);

@@ -1,8 +1,9 @@
 /* One attempt of a unary call on the wire. */
 #include "rpc/client/client_call.h"
 
-void rpc_lane_init(struct rpc_lane *lane, struct rpc_unary *u)
+void rpc_lane_init(struct rpc_lane *lane, struct rpc_unary *u, void (*on_over)(struct rpc_lane *))
 {
+    lane->on_over = on_over;
     lane->u = u;
     rpc_received_init(&lane->received, &u->arena);
 }
@@ -10,7 +11,7 @@ void rpc_lane_init(struct rpc_lane *lane, struct rpc_unary *u)
 static void part_over(struct rpc_lane *lane)
 {
     if (atomic_fetch_sub(&lane->parts, 1) == 1) {
-        rpc_unary_attempt_over(lane);
+        lane->on_over(lane);
     }
 }
 
@@ -41,6 +42,11 @@ void rpc_lane_send(struct rpc_lane *lane, struct rpc_headers *headers)
     if (rpc_client_transport->send(call, &send, &lane->send_tag, &ok)) {
         on_sent(&lane->send_tag, ok);
     }
+}
+
+void rpc_lane_receive(struct rpc_lane *lane)
+{
+    struct rpc_transport_call *call = lane->received.call;
     rpc_tag_set(&lane->tag, on_received); /* hands the lane over */
     rpc_client_transport->receive(call, RPC_HEADERS | RPC_MESSAGE | RPC_STATUS, &lane->tag);
 }

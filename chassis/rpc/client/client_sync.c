@@ -2,11 +2,20 @@
 #include <chassis/fanout.h>
 
 #include "base/default_arena.h"
-#include "os/future.h"
+#include "os/os.h"
 #include "proto/message.h"
 #include "rpc/blocking.h"
 #include "rpc/call_impl.h"
-#include "rpc/client/client_call.h"
+#include "rpc/client/outbox.h"
+
+/* A server refuses calls once its queue has stood for 100 of their durations (overload/queue.c). */
+enum {
+    ROUND_CALLS = 64,  /* of a fan-out, to one target */
+    CONNECT_MS = 1000, /* at the start, in which a wait for a connection does not count as slow */
+    STALL_FACTOR = 10, /* after a quick round, a silence is more likely a stall of the machine */
+};
+
+uint64_t rpc_fanout_slow_ms = 25;
 
 struct waiter {
     const struct chassis_method *method;
@@ -52,6 +61,18 @@ static int check_may_wait(struct chassis_client *client, const char *path,
     return 0;
 }
 
+/* Only if the queue is lent. Its thread may have ended the call just before. */
+static void read_own_answer(const struct rpc_unary *u)
+{
+    struct rpc_queue *queue = rpc_client_env_queue();
+    if (rpc_queue_borrow(queue)) {
+        if (u->decided == NULL) {
+            rpc_queue_poll_for(queue, &u->main.tag);
+        }
+        rpc_queue_give_back(queue);
+    }
+}
+
 int chassis_client_call_sync(struct chassis_client *client, const struct chassis_method *method,
                              const void *request, const struct chassis_call_options *options,
                              struct chassis_arena *arena, void **ret_response,
@@ -64,10 +85,16 @@ int chassis_client_call_sync(struct chassis_client *client, const struct chassis
     if (rc != 0) {
         return rc;
     }
-    struct rpc_wait_group group = {1, chassis_future_new()};
+    struct rpc_wait_group group = {.pending = 1};
+    os_parker_init(&group.parker, OS_PARK_FOR_ANSWER);
     const struct rpc_request r = {method, method->path, request, .waiter = &group};
     struct rpc_unary *u = rpc_unary_start(client, &r, options, sync_done, &w);
-    rpc_unary_wait(u);
+    struct chassis_queue one;
+    chassis_queue_init(&one);
+    chassis_queue_push(&one, &u->task);
+    rpc_outbox_send(&one);
+    read_own_answer(u);
+    os_park(&group.parker, UINT64_MAX);
     rpc_unary_collect(u);
     if (w.code == 0 && ret_response != NULL) {
         *ret_response = w.response;
@@ -83,6 +110,8 @@ struct chassis_fanout_call {
     struct chassis_call_options options;
     struct waiter waiter;
     struct rpc_unary *unary;
+    struct chassis_queue unsent; /* in the first call of a target: all of that target */
+    struct chassis_fanout_call *next_target;
     void *ret_response;
     struct chassis_error *err;
     bool after_refusal; /* a call before it could not be added */
@@ -173,20 +202,93 @@ void chassis_fanout_add(struct chassis_fanout *fanout, const struct chassis_meth
     fanout->last = call;
 }
 
-static void start_and_wait(const struct chassis_fanout *fanout)
+/* Begins the calls and their deadlines, and queues each at its target. Returns their number. */
+static size_t start_calls(const struct chassis_fanout *fanout, struct rpc_wait_group *group)
 {
-    struct rpc_wait_group group = {0, chassis_future_new()};
-    for (const struct chassis_fanout_call *call = fanout->first; call != NULL; call = call->next) {
-        group.pending++;
-    }
-    for (struct chassis_fanout_call *call = fanout->first; call != NULL; call = call->next) {
+    size_t n = 0;
+    for (struct chassis_fanout_call *call = fanout->first; call != NULL; call = call->next, n++) {
         const struct rpc_request r = {.method = call->waiter.method,
                                       .path = call->waiter.method->path,
                                       .encoded = chassis_view(call->request, call->len),
-                                      .waiter = &group};
+                                      .waiter = group};
         call->unary = rpc_unary_start(call->client, &r, &call->options, sync_done, &call->waiter);
+        chassis_queue_init(&call->unsent);
+        struct chassis_fanout_call *target = fanout->first;
+        for (; target->client != call->client; target = target->next_target) {
+            if (target->next_target == NULL) {
+                target->next_target = call;
+            }
+        }
+        chassis_queue_push(&target->unsent, &call->unary->task);
     }
-    rpc_unary_wait(fanout->last->unary);
+    return n;
+}
+
+static void take_round(const struct chassis_fanout *fanout, size_t per_target,
+                       struct chassis_queue *ret_round)
+{
+    chassis_queue_init(ret_round);
+    for (struct chassis_fanout_call *t = fanout->first; t != NULL; t = t->next_target) {
+        for (size_t i = 0; i < per_target && t->unsent.n != 0; i++) {
+            chassis_queue_push(ret_round, chassis_queue_pop(&t->unsent));
+        }
+    }
+}
+
+/* Whether a target with unsent calls has not got its first one yet. */
+static bool is_connecting(const struct chassis_fanout *fanout)
+{
+    bool connecting = false;
+    for (const struct chassis_fanout_call *t = fanout->first; t != NULL; t = t->next_target) {
+        pthread_mutex_lock(&t->client->lock);
+        connecting = connecting || (t->unsent.n != 0 && !t->unary->main.op.sent);
+        pthread_mutex_unlock(&t->client->lock);
+    }
+    uint64_t age_ns = chassis_os_monotonic_ns() - fanout->first->unary->out.started_ns;
+    return connecting && age_ns < CONNECT_MS * CHASSIS_NS_PER_MS;
+}
+
+/* Waits for all calls that were sent. False if none has ended for `slow_ms`. */
+static bool wait_for_round(const struct chassis_fanout *fanout, struct rpc_wait_group *group,
+                           uint64_t slow_ms)
+{
+    for (;;) {
+        size_t before = atomic_load(&group->pending);
+        bool connecting = is_connecting(fanout);
+        if (os_park(&group->parker, chassis_os_monotonic_ns() + slow_ms * CHASSIS_NS_PER_MS)) {
+            return true;
+        }
+        if (!connecting && atomic_load(&group->pending) == before) {
+            return false;
+        }
+    }
+}
+
+/* Sends the calls in rounds, between which a server's queue runs empty. Slow calls would take many times
+ * as long that way, so their rounds overlap and double. */
+static void start_and_wait(const struct chassis_fanout *fanout)
+{
+    struct rpc_wait_group group = {0};
+    size_t all = start_calls(fanout, &group), per_target = ROUND_CALLS;
+    bool quick = false;
+    for (size_t sent = 0; sent < all;) {
+        struct chassis_queue round;
+        if (sent != 0) {
+            quick = wait_for_round(fanout, &group, rpc_fanout_slow_ms * (quick ? STALL_FACTOR : 1));
+            per_target = quick ? ROUND_CALLS : 2 * per_target;
+        }
+        take_round(fanout, per_target, &round);
+        if (atomic_fetch_add(&group.pending, round.n) == 0) {
+            if (sent != 0) { /* the last call has ended, and may still be about to unpark */
+                os_park(&group.parker, UINT64_MAX);
+            }
+            os_parker_init(&group.parker, OS_PARK_FOR_ANSWER);
+        }
+        sent += round.n;
+        rpc_outbox_send(&round);
+    }
+    read_own_answer(fanout->last->unary); /* the queue is lent only if that is the only call */
+    os_park(&group.parker, UINT64_MAX);
 }
 
 /* A parent passes on the details of its latest failure. That must be the one which is returned. */

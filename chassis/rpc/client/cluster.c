@@ -37,7 +37,7 @@ struct rpc_cluster {
     struct chassis_client *client;
     struct rpc_cluster_options options;
     struct chassis_list nodes;
-    struct chassis_timer timer;
+    struct rpc_cluster_link link;
     uint64_t leader;              /* that was called last; 0 = none */
     uint64_t first_ns;            /* no watch is opened before */
     char id[RPC_CLUSTER_ID_SIZE]; /* as the endpoints of the target said last */
@@ -46,13 +46,6 @@ struct rpc_cluster {
 static struct node *node_at(struct chassis_list *link)
 {
     return chassis_list_entry(link, struct node, link);
-}
-
-void rpc_cluster_wake(struct chassis_client *client)
-{
-    if (client->cluster != NULL && !client->closed) {
-        rpc_timer_start(&client->cluster->timer, 0);
-    }
 }
 
 /* ---- one watch ---- */
@@ -379,7 +372,7 @@ static void arm(struct rpc_cluster *c, uint64_t now_ns)
             next_ns = MIN(next_ns, node->due_ns);
         }
     }
-    rpc_timer_start(&c->timer, next_ns);
+    rpc_timer_start(&c->link.timer, next_ns);
 }
 
 /* Returns the number of entries for `changed`. */
@@ -403,7 +396,7 @@ static size_t update(struct rpc_cluster *c, uint64_t now_ns, struct rpc_cluster_
 
 static void on_timer(struct chassis_timer *timer)
 {
-    struct rpc_cluster *c = chassis_container_of(timer, struct rpc_cluster, timer);
+    struct rpc_cluster *c = chassis_container_of(timer, struct rpc_cluster, link.timer);
     struct rpc_cluster_node entries[RPC_CLUSTER_NODES_MAX];
     uint64_t now_ns = chassis_os_monotonic_ns();
     pthread_mutex_lock(&c->client->lock);
@@ -428,35 +421,28 @@ static void on_timer(struct chassis_timer *timer)
 
 /* ---- life ---- */
 
+static void destroy_cluster(struct rpc_cluster_link *link)
+{
+    struct rpc_cluster *c = chassis_container_of(link, struct rpc_cluster, link);
+    chassis_list_foreach_safe (it, &c->nodes) {
+        node_free(node_at(it));
+    }
+    free(c);
+}
+
 void rpc_client_watch_cluster(struct chassis_client *client,
                               const struct rpc_cluster_options *options)
 {
     struct rpc_cluster *c = chassis_base_zalloc(sizeof *c);
     c->client = client;
     c->options = *options;
-    c->timer.run = on_timer;
+    c->link.timer.run = on_timer;
+    c->link.destroy = destroy_cluster;
     c->first_ns = chassis_os_monotonic_ns() + options->delay_ms * CHASSIS_NS_PER_MS;
     chassis_list_init(&c->nodes);
     pthread_mutex_lock(&client->lock);
     CHASSIS_ASSERT(client->cluster == NULL);
-    client->cluster = c;
+    client->cluster = &c->link;
     rpc_cluster_wake(client);
     pthread_mutex_unlock(&client->lock);
-}
-
-void rpc_cluster_stop(struct chassis_client *client)
-{
-    if (client->cluster != NULL) {
-        rpc_timer_stop(&client->cluster->timer);
-    }
-}
-
-void rpc_cluster_free(struct chassis_client *client)
-{
-    if (client->cluster != NULL) {
-        chassis_list_foreach_safe (it, &client->cluster->nodes) {
-            node_free(node_at(it));
-        }
-        free(client->cluster);
-    }
 }

@@ -11,6 +11,7 @@
 #define THREAD_NAME "cq0"
 
 enum {
+    BATCH_MAX = 64,        /* answers that are read before their callers are woken */
     SERIES = 4,            /* calls in a row, after which the queue is lent */
     PAUSE_NS = 1000 * 1000 /* from the end of one to that of the next, at most */
 };
@@ -82,6 +83,7 @@ void rpc_queue_call_ends(struct rpc_queue *queue, bool blocking)
         atomic_store(&queue->series, MIN(before + 1, SERIES));
         queue->ended_ns = now_ns;
     }
+    queue->more_may_end = blocking && queue->calls != 0;
     pthread_mutex_unlock(&queue->inbox_lock);
 }
 
@@ -163,14 +165,22 @@ static void on_wake_up(struct rpc_tag *tag, bool ok)
     queue->woken = false;
     chassis_queue_take_all(&tasks, &queue->inbox);
     pthread_mutex_unlock(&queue->inbox_lock);
+    os_wake_all(&queue->callers);
     run_tasks(&tasks);
+}
+
+/* True if the caller must post the tag. Under the lock. */
+static bool claim_wake_up(struct rpc_queue *queue)
+{
+    bool first = !queue->woken;
+    recall_locked(queue);
+    queue->woken = true;
+    return first;
 }
 
 static void wake_locked(struct rpc_queue *queue)
 {
-    recall_locked(queue);
-    if (!queue->woken) {
-        queue->woken = true;
+    if (claim_wake_up(queue)) {
         rpc_client_transport->post(queue->poller, &queue->wake_up);
     }
 }
@@ -190,6 +200,19 @@ static void queue_post(struct chassis_executor *ex, struct chassis_task *task)
     chassis_queue_push(&queue->inbox, task);
     wake_locked(queue); /* after the unlock the task may run and free the queue */
     pthread_mutex_unlock(&queue->inbox_lock);
+}
+
+/* The woken thread usually preempts this one. Under the lock, that would stop every other caller. */
+void rpc_queue_post_for_call(struct rpc_queue *queue, struct chassis_task *task)
+{
+    pthread_mutex_lock(&queue->inbox_lock);
+    CHASSIS_ASSERT(!task->queued);
+    chassis_queue_push(&queue->inbox, task);
+    bool wakes = claim_wake_up(queue);
+    pthread_mutex_unlock(&queue->inbox_lock);
+    if (wakes) {
+        rpc_client_transport->post(queue->poller, &queue->wake_up);
+    }
 }
 
 static void queue_defer(struct chassis_executor *ex, struct chassis_task *task)
@@ -218,6 +241,20 @@ static const struct chassis_executor_ops queue_ops = {.post = queue_post,
 
 /* ---- the thread ---- */
 
+/* Waits for a tag. While each ends a blocking call it takes those that are ready too, and then wakes
+ * the callers together. False after the shutdown. */
+static bool poll_batch(struct rpc_queue *queue, uint64_t until_ns)
+{
+    bool open = true;
+    unsigned n = 0;
+    do {
+        queue->more_may_end = false;
+        open = rpc_client_transport->poll(queue->poller, n == 0 ? until_ns : 0);
+    } while (queue->more_may_end && queue->callers.n != 0 && ++n < BATCH_MAX);
+    os_wake_all(&queue->callers);
+    return open;
+}
+
 static void *queue_main(void *data)
 {
     struct rpc_queue *queue = current = data;
@@ -228,10 +265,11 @@ static void *queue_main(void *data)
         chassis_queue_take_all(&tasks, &queue->deferred);
         run_tasks(&tasks);
         until_ns = queue->timers();
+        os_wake_all(&queue->callers);
         if (queue->deferred.n != 0 || lend(queue, until_ns)) {
             until_ns = 0;
         }
-    } while (rpc_client_transport->poll(queue->poller, until_ns));
+    } while (poll_batch(queue, until_ns));
     return NULL;
 }
 
@@ -241,7 +279,7 @@ int rpc_queue_start(struct rpc_queue *queue, uint64_t (*timers)(void), struct ch
                                 .poller = rpc_client_transport->poller_new(),
                                 .timers = timers,
                                 .pause_ns = PAUSE_NS};
-    pthread_mutex_init(&queue->inbox_lock, NULL);
+    queue->inbox_lock = (pthread_mutex_t)PTHREAD_ADAPTIVE_MUTEX_INITIALIZER_NP;
     pthread_cond_init(&queue->recalled, NULL);
     chassis_queue_init(&queue->inbox);
     chassis_queue_init(&queue->deferred);

@@ -18,6 +18,7 @@
 #include <chassis/error.h>
 #include <chassis/executor.h>
 
+#include "os/park.h"
 #include "os/queue.h"
 #include "rpc/client/transport.h"
 
@@ -39,6 +40,8 @@ struct rpc_queue {
     pthread_cond_t recalled;
     struct rpc_tag wake_up;
     struct chassis_queue deferred; /* to run before the next wait; the queue's thread only */
+    struct os_wakeups callers;     /* to wake before it */
+    bool more_may_end;             /* the latest tag has ended a blocking call, and others remain */
     pthread_t thread;
 };
 
@@ -50,6 +53,8 @@ void rpc_queue_stop(struct rpc_queue *queue);
 struct rpc_queue *rpc_queue_current(void);
 /* Ends the wait of the queue's thread, which then looks at its timers. Any thread. */
 void rpc_queue_wake(struct rpc_queue *queue);
+/* A cheaper post, for the caller of a blocking call: that keeps the queue alive. */
+void rpc_queue_post_for_call(struct rpc_queue *queue, struct chassis_task *task);
 
 /* Around each unary call. The first on any thread, the second on the queue. */
 void rpc_queue_call_begins(struct rpc_queue *queue, bool blocking);

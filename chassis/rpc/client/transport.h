@@ -111,6 +111,9 @@ struct rpc_client_transport {
                                                  const struct rpc_channel_options *options);
     bool (*is_connected)(struct rpc_transport_channel *channel);
     void (*channel_free)(struct rpc_transport_channel *channel);
+    /* Holds back what is sent, until `uncork` gets the result. -1 if it cannot. Both may be NULL. */
+    int (*cork)(struct rpc_transport_channel *channel);
+    void (*uncork)(int cork);
 
     /* If the call will wait for a connection, `ret_connecting_ns` is when the channel began to make
      * it. Otherwise it is 0: the channel has one, or is failing and fails the call at once. */

@@ -24,7 +24,7 @@ enum {
     NUDGE_MS = 5000,   /* of failure, after which gRPC's pause before its next attempt is ended */
     /* gRPC 1.51 closes the whole connection when metadata exceeds its limit. So the limit is high. */
     METADATA_BYTES = 256 << 10,
-    ARGS_MAX = 22,
+    ARGS_MAX = 23,
     METHODS_MAX = 16, /* that are registered with one channel */
 };
 
@@ -41,6 +41,7 @@ struct rpc_transport_channel {
     char *server_name;
     char *authority;
     grpc_channel_credentials *credentials;
+    struct rpc_cork *cork; /* may be NULL */
     grpc_arg args[ARGS_MAX];
     size_t n_args;
 
@@ -91,6 +92,9 @@ static void set_args(struct rpc_transport_channel *c, const struct rpc_channel_o
     add_int(c, GRPC_ARG_ENABLE_HTTP_PROXY, proxy != NULL);
     if (proxy != NULL) {
         add_arg(c, GRPC_ARG_HTTP_PROXY, GRPC_ARG_STRING)->value.string = proxy;
+    }
+    if (c->cork != NULL) {
+        rpc_cork_fill_arg(c->cork, add_arg(c, GRPC_ARG_SOCKET_MUTATOR, GRPC_ARG_POINTER));
     }
     add_int(c, GRPC_ARG_ENABLE_CHANNELZ, 0);
     /* Each filter costs every call. Deadlines are ours, and a call names its authority itself. */
@@ -159,6 +163,7 @@ struct rpc_transport_channel *rpc_grpc_channel_new(struct rpc_poller *poller,
     c->poller = poller;
     c->has_name = !is_unix && is_name(o->address);
     c->credentials = credentials_new(o->tls);
+    c->cork = is_unix ? NULL : rpc_cork_new();
     set_args(c, o);
     c->authority = chassis_base_strdup(c->server_name != NULL ? c->server_name
                                        : is_unix              ? "localhost"
@@ -189,6 +194,7 @@ void rpc_grpc_channel_free(struct rpc_transport_channel *c)
     drop_successor(c);
     drop_current(c);
     grpc_channel_credentials_release(c->credentials);
+    rpc_cork_unref(c->cork);
     pthread_mutex_destroy(&c->lock);
     free(c->server_name);
     free(c->authority);
@@ -251,6 +257,11 @@ static void nudge(struct rpc_transport_channel *c)
 }
 
 /* ---- calls ---- */
+
+int rpc_grpc_channel_cork(struct rpc_transport_channel *c)
+{
+    return c->cork != NULL ? rpc_cork_begin(c->cork) : -1;
+}
 
 /* NULL if there is no room for another. */
 static void *method_handle(struct rpc_transport_channel *c, const char *path)

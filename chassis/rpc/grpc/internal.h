@@ -31,10 +31,18 @@ void rpc_grpc_poller_free(struct rpc_poller *poller);
 bool rpc_grpc_start_batch(struct rpc_poller *poller, grpc_call *call, const grpc_op *ops, size_t n,
                           struct rpc_tag *tag, bool *ret_ok);
 
+/* cork.c */
+struct rpc_cork *rpc_cork_new(void); /* NULL with a release of gRPC that it does not know */
+void rpc_cork_fill_arg(struct rpc_cork *cork, grpc_arg *arg); /* for GRPC_ARG_SOCKET_MUTATOR */
+void rpc_cork_unref(void *cork);                              /* may be NULL */
+int rpc_cork_begin(struct rpc_cork *cork);
+void rpc_cork_end(int own);
+
 /* channel.c */
 struct rpc_transport_channel *rpc_grpc_channel_new(struct rpc_poller *poller,
                                                    const struct rpc_channel_options *options);
 bool rpc_grpc_is_connected(struct rpc_transport_channel *channel);
+int rpc_grpc_channel_cork(struct rpc_transport_channel *channel);
 void rpc_grpc_channel_free(struct rpc_transport_channel *channel);
 struct rpc_poller *rpc_grpc_channel_poller(const struct rpc_transport_channel *channel);
 grpc_call *rpc_grpc_channel_call(struct rpc_transport_channel *channel, const char *path,

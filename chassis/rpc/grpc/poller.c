@@ -37,6 +37,9 @@ static gpr_timespec deadline_of(uint64_t monotonic_ns)
     if (monotonic_ns == UINT64_MAX) {
         return gpr_inf_future(GPR_CLOCK_MONOTONIC);
     }
+    if (monotonic_ns == 0) { /* the core rounds any other time up to a millisecond */
+        return gpr_inf_past(GPR_CLOCK_MONOTONIC);
+    }
     uint64_t now = chassis_os_monotonic_ns();
     int64_t left = monotonic_ns > now ? (int64_t)(monotonic_ns - now) : 0;
     return gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_nanos(left, GPR_TIMESPAN));

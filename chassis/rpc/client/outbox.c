@@ -1,0 +1,132 @@
+#include "rpc/client/outbox.h"
+
+#include "os/short_tasks.h"
+#include "rpc/server_impl.h"
+
+enum {
+    BATCH_MAX = 32,
+    LARGE_BYTES =
+        16 << 10, /* such a request fills packets by itself, and would hold up the queue */
+};
+
+struct batch {
+    struct rpc_unary *calls[BATCH_MAX];
+    size_t n;
+};
+
+static struct {
+    pthread_mutex_t lock;
+    struct chassis_queue calls;
+    atomic_bool sending; /* a second sender would make the core hand its work to a third thread */
+} outbox = {.lock = PTHREAD_ADAPTIVE_MUTEX_INITIALIZER_NP, .calls.tail = &outbox.calls.head};
+
+static struct rpc_unary *call_of(struct chassis_task *task)
+{
+    return chassis_container_of(task, struct rpc_unary, task);
+}
+
+/* Removes and returns the calls that have the channel of the first. */
+static struct batch take_one_channel(struct batch *all)
+{
+    const struct rpc_channel *channel = all->calls[0]->main.op.channel;
+    struct batch taken = {0};
+    size_t left = 0;
+    for (size_t i = 0; i < all->n; i++) {
+        if (all->calls[i]->main.op.channel == channel) {
+            taken.calls[taken.n++] = all->calls[i];
+        } else {
+            all->calls[left++] = all->calls[i];
+        }
+    }
+    all->n = left;
+    return taken;
+}
+
+/* No call can end before it asks for its answer, so the channel lasts until then. */
+static void send_batch(const struct batch *batch)
+{
+    int cork = -1;
+    if (batch->n > 1 && rpc_client_transport->cork != NULL) {
+        cork = rpc_client_transport->cork(batch->calls[0]->main.op.channel->channel);
+    }
+    for (size_t i = 0; i < batch->n; i++) {
+        rpc_lane_send(&batch->calls[i]->main, &batch->calls[i]->out.headers);
+    }
+    if (cork >= 0) {
+        rpc_client_transport->uncork(cork);
+    }
+    for (size_t i = 0; i < batch->n; i++) {
+        rpc_lane_receive(&batch->calls[i]->main);
+    }
+}
+
+static void send_calls(struct chassis_queue *calls)
+{
+    while (calls->n != 0) {
+        struct batch opened = {0};
+        while (calls->n != 0 && opened.n < BATCH_MAX) {
+            struct rpc_unary *u = call_of(chassis_queue_pop(calls));
+            if (rpc_unary_open_attempt(u)) {
+                opened.calls[opened.n++] = u;
+            }
+        }
+        while (opened.n != 0) {
+            struct batch batch = take_one_channel(&opened);
+            send_batch(&batch);
+        }
+    }
+}
+
+static void flush_outbox(struct chassis_task *task)
+{
+    struct chassis_queue calls;
+    os_linger();
+    pthread_mutex_lock(&outbox.lock);
+    chassis_queue_take_all(&calls, &outbox.calls);
+    atomic_store(&outbox.sending, true);
+    pthread_mutex_unlock(&outbox.lock);
+    send_calls(&calls);
+    atomic_store(&outbox.sending, false);
+}
+
+/* Leaves the calls to the queue. False if no others are about to be sent. */
+static bool join_outbox(struct chassis_queue *calls)
+{
+    static struct chassis_task flush = {.run = flush_outbox};
+    pthread_mutex_lock(&outbox.lock);
+    bool first = outbox.calls.n == 0;
+    bool joins = !first || atomic_load(&outbox.sending) || os_count_waking(OS_PARK_FOR_ANY) != 0;
+    while (joins && calls->n != 0) {
+        call_of(calls->head)->sent_by_queue = true;
+        chassis_queue_push(&outbox.calls, chassis_queue_pop(calls));
+    }
+    pthread_mutex_unlock(&outbox.lock);
+    if (joins && first) {
+        rpc_queue_post_for_call(rpc_client_env_queue(), &flush);
+    }
+    return joins;
+}
+
+/* Counts the current handler as long, however soon it ends. As short handlers, those that wait would
+ * each wait for the one before. */
+static void keep_method_on_workers(void)
+{
+    const struct chassis_call *call = chassis_current();
+    if (call != NULL && call->method != NULL && call->method->metrics != NULL) {
+        rpc_brevity_note(&call->method->metrics->brevity, (uint64_t)4 * RPC_SHORT_NS);
+    }
+}
+
+void rpc_outbox_send(struct chassis_queue *calls)
+{
+    const struct rpc_payload *request = call_of(calls->head)->request;
+    bool held_up_others = chassis_short_tasks_hand_over();
+    chassis_os_pool_grow_for_wait();
+    bool joined = request != NULL && request->len < LARGE_BYTES && join_outbox(calls);
+    if (held_up_others || joined) {
+        keep_method_on_workers();
+    }
+    if (!joined) {
+        send_calls(calls);
+    }
+}

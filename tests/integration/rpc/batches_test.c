@@ -1,0 +1,304 @@
+/* Blocking calls that are sent and woken together: callers ──▶ front ──tunnel──▶ back.
+ * Deadlines are an hour unless a test sets one, so a lost wake-up hangs. */
+#include "rig.h"
+
+#include <linux/tcp.h>
+#include <netinet/in.h>
+#include <unistd.h>
+
+#include <chassis/fanout.h>
+#include <google/protobuf/wrappers.pb-c.h>
+
+#include "lib/serve.h"
+#include "rpc/client/client_call.h"
+#include "tunnel.h"
+
+enum { HOUR_MS = 3600 * 1000, CALLERS = 24, HELD = 500 };
+
+typedef Google__Protobuf__UInt32Value Number;
+
+static struct rig front, back;
+static struct tunnel tunnel;
+static struct chassis_client *onward;
+static atomic_uint failed, in_flight_peak;
+
+#define NUMBER ((const void *)&google__protobuf__uint32_value__descriptor)
+#define METHOD(n)                                                                                  \
+    {                                                                                              \
+        .name = (n), .path = "/t.T/" n, .service = "t.T", .request = NUMBER, .response = NUMBER    \
+    }
+static const struct chassis_method echo = METHOD("Echo"), relay = METHOD("Relay"),
+                                   hold = METHOD("Hold"), work = METHOD("Work");
+
+/* Sends the numbers from `first` on. A wrong answer is CHASSIS_DATA_LOSS. */
+static int fan_out(struct chassis_client *client, const struct chassis_method *method,
+                   unsigned first, unsigned n, uint64_t timeout_ms)
+{
+    const struct chassis_call_options options = {.timeout_ms = timeout_ms};
+    struct chassis_fanout fanout = {0};
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 8 << 20);
+    Number ask = GOOGLE__PROTOBUF__UINT32_VALUE__INIT;
+    void **answers = chassis_arena_zalloc(&arena, n * sizeof *answers);
+    ask.value = first;
+    for (unsigned i = 0; n > 1 && i < n; i++, ask.value++) {
+        chassis_fanout_add(&fanout, method, client, &ask, &options, &arena, &answers[i], NULL);
+    }
+    int rc = n > 1
+                 ? chassis_fanout_run(&fanout, NULL)
+                 : chassis_client_call_sync(client, method, &ask, &options, &arena, answers, NULL);
+    for (unsigned i = 0; i < n; i++) {
+        const Number *answer = answers[i];
+        if (answer != NULL ? answer->value != first + i : rc == 0) {
+            rc = CHASSIS_DATA_LOSS;
+        }
+    }
+    chassis_arena_fini(&arena);
+    return rc;
+}
+
+/* ---- the services ---- */
+
+static void on_echo(const void *handlers, struct chassis_call *call, const void *request)
+{
+    chassis_call_reply(call, request);
+}
+
+static void on_relay(const void *handlers, struct chassis_call *call, const void *request)
+{
+    static const unsigned sizes[] = {1, 1, 1, 3, 1, 1, 8};
+    unsigned n = ((const Number *)request)->value;
+    int rc = fan_out(onward, &echo, n, n % 101 == 0 ? 150 : sizes[n % TEST_COUNT(sizes)], 0);
+    if (rc != 0) {
+        chassis_call_fail(call, rc, "the callee has failed");
+    } else {
+        chassis_call_reply(call, request);
+    }
+}
+
+/* Answers only once all are there. */
+static void on_hold(const void *handlers, struct chassis_call *call, const void *request)
+{
+    static struct chassis_call *calls[HELD];
+    static atomic_uint n;
+    calls[((const Number *)request)->value] = call;
+    if (++n == HELD) {
+        Number answer = GOOGLE__PROTOBUF__UINT32_VALUE__INIT;
+        for (; answer.value < HELD; answer.value++) {
+            chassis_call_reply(calls[answer.value], &answer);
+        }
+    }
+}
+
+/* Takes 0.2 ms, one at a time, and notes how many calls its caller has sent. */
+static void on_work(const void *handlers, struct chassis_call *call, const void *request)
+{
+    static pthread_mutex_t one_at_a_time = PTHREAD_MUTEX_INITIALIZER;
+    pthread_mutex_lock(&one_at_a_time);
+    uint64_t until_ns = chassis_os_monotonic_ns() + 200000;
+    while (chassis_os_monotonic_ns() < until_ns) {
+    }
+    pthread_mutex_lock(&back.client->lock);
+    in_flight_peak = MAX(in_flight_peak, back.client->balancer.endpoints[0]->refs - 1);
+    pthread_mutex_unlock(&back.client->lock);
+    pthread_mutex_unlock(&one_at_a_time);
+    chassis_call_reply(call, request);
+}
+
+static void start_service(struct rig *rig)
+{
+    static const struct chassis_method_binding methods[] = {{.method = &echo, .message = on_echo},
+                                                            {.method = &relay, .message = on_relay},
+                                                            {.method = &hold, .message = on_hold},
+                                                            {.method = &work, .message = on_work}};
+    static const struct chassis_service_type type = {
+        .name = "t.T", .methods = methods, .n_methods = TEST_COUNT(methods)};
+    assert_ok(chassis_os_pool_start_growing("worker", 2, 16, &rig->pool));
+    const struct chassis_server_options options = {.workers = chassis_os_pool_executor(rig->pool),
+                                                   .waits_for_ever = true};
+    assert_ok(chassis_server_new(&options, &rig->server, NULL));
+    assert_ok(chassis_server_add(rig->server, (struct chassis_service){.type = &type}, NULL));
+    assert_ok(chassis_server_start(rig->server, NULL));
+    const struct chassis_http_options ports = {
+        .server = rig->server, .grpc_address = "127.0.0.1:0", .n_threads = 2};
+    assert_ok(chassis_http_start(&ports, &rig->http, NULL));
+    chassis_server_set_serving(rig->server, "", true);
+    snprintf(rig->address, sizeof rig->address, "127.0.0.1:%u", chassis_http_grpc_port(rig->http));
+    rig->client = RIG_CLIENT(rig, .timeout_ms = HOUR_MS);
+}
+
+/* ---- fan-outs ---- */
+
+static void a_large_fan_out_sends_short_calls_in_rounds(void **state)
+{
+    start_service(&back);
+    rpc_fanout_slow_ms = HOUR_MS;
+    assert_ok(fan_out(back.client, &work, 0, 1000, 0));
+    assert_in_range(in_flight_peak, 2, 64);
+    rig_stop(&back);
+}
+
+static void slow_calls_of_a_fan_out_all_run_together(void **state)
+{
+    start_service(&back);
+    rpc_fanout_slow_ms = 1;
+    assert_ok(fan_out(back.client, &hold, 0, HELD, 0));
+    rig_stop(&back);
+}
+
+/* ---- the cork ---- */
+
+static int find_socket_to(unsigned port)
+{
+    for (int fd = 0; fd < 1024; fd++) {
+        struct sockaddr_in peer = {0}; /* the port of IPv6 is in the same place */
+        if (getpeername(fd, (struct sockaddr *)&peer, &(socklen_t){sizeof peer}) == 0 &&
+            ntohs(peer.sin_port) == port) {
+            return fd;
+        }
+    }
+    return -1;
+}
+
+static unsigned count_packets_of_a_fan_out(int fd)
+{
+    struct tcp_info before, after;
+    assert_ok(getsockopt(fd, IPPROTO_TCP, TCP_INFO, &before, &(socklen_t){sizeof before}));
+    assert_ok(fan_out(back.client, &echo, 0, 30, 0));
+    assert_ok(getsockopt(fd, IPPROTO_TCP, TCP_INFO, &after, &(socklen_t){sizeof after}));
+    return after.tcpi_data_segs_out - before.tcpi_data_segs_out;
+}
+
+static int read_cork(int fd)
+{
+    int on = -1;
+    assert_ok(getsockopt(fd, IPPROTO_TCP, TCP_CORK, &on, &(socklen_t){sizeof on}));
+    return on;
+}
+
+const char *grpc_version_string(void);
+
+static void calls_share_a_packet_and_no_other_socket_is_corked(void **state)
+{
+    if (strncmp(grpc_version_string(), "29.", 3) != 0) {
+        skip(); /* only gRPC 1.51 is corked */
+    }
+    start_service(&back);
+    assert_ok(fan_out(back.client, &echo, 0, 1, 0));
+    int fd = find_socket_to(chassis_http_grpc_port(back.http));
+    test_wait_until(count_packets_of_a_fan_out(fd) == 1);
+    test_wait_until(read_cork(fd) == 0);
+
+    int other = socket(AF_INET, SOCK_STREAM, 0);
+    serve_end(back.server, back.http, 0);
+    test_wait_until(getsockopt(fd, SOL_SOCKET, SO_TYPE, &(int){0}, &(socklen_t){sizeof(int)}) != 0);
+    assert_int_equal(dup2(other, fd), fd);
+    assert_int_equal(
+        rpc_client_transport->cork(back.client->balancer.endpoints[0]->channel->channel), -1);
+    assert_int_equal(read_cork(other), 0);
+    close(other);
+    close(fd);
+    chassis_client_free(back.client);
+    chassis_os_pool_stop(back.pool);
+}
+
+/* ---- under load ---- */
+
+static atomic_bool troubled, over;
+static atomic_uint seen[17]; /* by gRPC's code */
+
+static void cancel_latest_call(struct chassis_client *client)
+{
+    pthread_mutex_lock(&client->lock);
+    uint64_t id = client->last_id;
+    pthread_mutex_unlock(&client->lock);
+    chassis_client_cancel(client, id);
+}
+
+static void *call_until_over(void *data)
+{
+    static atomic_uint next;
+    while (!over) {
+        unsigned n = next++;
+        if (troubled && n % 5 == 0) {
+            cancel_latest_call(n % 2 == 0 ? front.client : onward);
+        }
+        uint64_t timeout_ms = troubled && n % 3 == 0 ? 1 + n % 8 : 0;
+        int rc = fan_out(front.client, &relay, n, 1, timeout_ms);
+        failed += rc != 0;
+        seen[chassis_status_to_grpc(rc)]++;
+    }
+    return NULL;
+}
+
+static void wait_for_more(int code, unsigned n)
+{
+    const atomic_uint *count = &seen[chassis_status_to_grpc(code)];
+    for (unsigned goal = *count + n, before; (before = *count) < goal;) {
+        test_wait_until(*count != before);
+    }
+}
+
+static void run_load(bool callee_dies)
+{
+    char target[32];
+    pthread_t callers[CALLERS];
+    start_service(&back);
+    start_service(&front);
+    tunnel_start(&tunnel, chassis_http_grpc_port(back.http));
+    snprintf(target, sizeof target, "127.0.0.1:%u", tunnel.port);
+    onward = RIG_CLIENT(&back, .target = target, .timeout_ms = HOUR_MS);
+    rpc_fanout_slow_ms = 1; /* so that its timeouts race with the answers */
+    troubled = false;
+    over = false;
+    failed = 0;
+    for (unsigned i = 0; i < CALLERS; i++) {
+        assert_ok(pthread_create(&callers[i], NULL, call_until_over, NULL));
+    }
+    wait_for_more(0, 500);
+    assert_int_equal(failed, 0);
+    troubled = true;
+    wait_for_more(0, 300);
+    wait_for_more(CHASSIS_DEADLINE_EXCEEDED, 20);
+    wait_for_more(CHASSIS_CANCELLED, 20);
+    if (callee_dies) {
+        tunnel_stop(&tunnel);
+        wait_for_more(CHASSIS_UNAVAILABLE, 100);
+    }
+    serve_end(front.server, front.http, 0);
+    over = true;
+    for (unsigned i = 0; i < CALLERS; i++) {
+        pthread_join(callers[i], NULL);
+    }
+    chassis_os_pool_stop(front.pool);
+    chassis_client_free(front.client);
+    chassis_client_free(onward);
+    if (!callee_dies) {
+        tunnel_stop(&tunnel);
+    }
+    rig_stop(&back);
+    assert_int_equal(seen[chassis_status_to_grpc(CHASSIS_DATA_LOSS)], 0);
+    assert_int_equal(os_count_waking(OS_PARK_FOR_ANY), 0);
+}
+
+static void every_call_ends_with_deadlines_cancels_and_a_stop(void **state)
+{
+    run_load(false);
+}
+
+static void every_call_ends_when_the_callee_dies(void **state)
+{
+    run_load(true);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_large_fan_out_sends_short_calls_in_rounds),
+        cmocka_unit_test(slow_calls_of_a_fan_out_all_run_together),
+        cmocka_unit_test(calls_share_a_packet_and_no_other_socket_is_corked),
+        cmocka_unit_test(every_call_ends_with_deadlines_cancels_and_a_stop),
+        cmocka_unit_test(every_call_ends_when_the_callee_dies),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
