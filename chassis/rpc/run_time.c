@@ -7,6 +7,7 @@
 
 #include "os/os.h"
 #include "rpc/brevity.h"
+#include "rpc/server_impl.h"
 
 enum { SLEEP_MIN_NS = 5000 }; /* a thread that is back sooner has hardly slept */
 enum { EXACT_RUNS = 10000 };
@@ -73,4 +74,12 @@ uint64_t rpc_run_time_end(uint64_t begun_ns, uint64_t now_ns)
     thread.exact_runs = EXACT_RUNS;
     uint64_t cpu_ns = read_cpu_ns() - thread.before.cpu_ns;
     return MIN(cpu_ns, elapsed_ns);
+}
+
+void rpc_keep_method_on_workers(void)
+{
+    const struct chassis_call *call = chassis_current();
+    if (call != NULL && call->method != NULL && call->method->metrics != NULL) {
+        rpc_brevity_note(&call->method->metrics->brevity, (uint64_t)4 * RPC_SHORT_NS);
+    }
 }

@@ -1,7 +1,7 @@
 #include "rpc/client/outbox.h"
 
 #include "os/short_tasks.h"
-#include "rpc/server_impl.h"
+#include "rpc/run_time.h"
 
 enum {
     BATCH_MAX = 32,
@@ -107,16 +107,6 @@ static bool join_outbox(struct chassis_queue *calls)
     return joins;
 }
 
-/* Counts the current handler as long, however soon it ends. As short handlers, those that wait would
- * each wait for the one before. */
-static void keep_method_on_workers(void)
-{
-    const struct chassis_call *call = chassis_current();
-    if (call != NULL && call->method != NULL && call->method->metrics != NULL) {
-        rpc_brevity_note(&call->method->metrics->brevity, (uint64_t)4 * RPC_SHORT_NS);
-    }
-}
-
 void rpc_outbox_send(struct chassis_queue *calls)
 {
     const struct rpc_payload *request = call_of(calls->head)->request;
@@ -124,7 +114,7 @@ void rpc_outbox_send(struct chassis_queue *calls)
     chassis_os_pool_grow_for_wait();
     bool joined = request != NULL && request->len < LARGE_BYTES && join_outbox(calls);
     if (held_up_others || joined) {
-        keep_method_on_workers();
+        rpc_keep_method_on_workers();
     }
     if (!joined) {
         send_calls(calls);
