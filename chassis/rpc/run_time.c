@@ -76,9 +76,8 @@ uint64_t rpc_run_time_end(uint64_t begun_ns, uint64_t now_ns)
     return MIN(cpu_ns, elapsed_ns);
 }
 
-void rpc_keep_method_on_workers(void)
+void rpc_keep_method_on_workers(const struct chassis_call *call)
 {
-    const struct chassis_call *call = chassis_current();
     if (call != NULL && call->method != NULL && call->method->metrics != NULL) {
         rpc_brevity_note(&call->method->metrics->brevity, (uint64_t)4 * RPC_SHORT_NS);
     }

@@ -11,8 +11,10 @@
 void rpc_run_time_begin(uint64_t now_ns);
 /* The result may be too high, but is never too low. */
 uint64_t rpc_run_time_end(uint64_t begun_ns, uint64_t now_ns);
-/* Counts the current handler as long, however soon it ends. As short handlers, those that wait would
+
+struct chassis_call;
+/* Counts the call's handler as long, however soon it ends. As short handlers, those that wait would
  * each wait for the one before. */
-void rpc_keep_method_on_workers(void);
+void rpc_keep_method_on_workers(const struct chassis_call *call); /* may be NULL */
 
 #endif

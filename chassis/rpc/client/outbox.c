@@ -114,7 +114,7 @@ void rpc_outbox_send(struct chassis_queue *calls)
     chassis_os_pool_grow_for_wait();
     bool joined = request != NULL && request->len < LARGE_BYTES && join_outbox(calls);
     if (held_up_others || joined) {
-        rpc_keep_method_on_workers();
+        rpc_keep_method_on_workers(chassis_current());
     }
     if (!joined) {
         send_calls(calls);
