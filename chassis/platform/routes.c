@@ -35,6 +35,7 @@ static void update_status(struct chassis_routing *r)
     r->status.attempts = r->session.backoff.attempts;
     pthread_mutex_unlock(&r->mutex);
     chassis_gauge_set(r->gauge_told, r->status.told);
+    chassis_gauge_set(r->gauge_pending, r->n_routes - r->status.told);
 }
 
 static void refused(struct chassis_routing *r, struct routing_route *route, const char *reason)

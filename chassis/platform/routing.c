@@ -188,6 +188,8 @@ int chassis_routing_open(const struct chassis_routing_options *options,
     pthread_mutex_init(&r->mutex, NULL);
     r->gauge_told =
         chassis_gauge("chassis_routing_told", "Routes of this process that Fuse has.", NULL, 0);
+    r->gauge_pending = chassis_gauge("chassis_routing_pending",
+                                     "Routes of this process that Fuse has not accepted.", NULL, 0);
     r->failures = chassis_counter("chassis_routing_failures_total",
                                   "Times Fuse could not be found, asked or told.", NULL, 0);
     keep_options(r, options);
@@ -217,6 +219,7 @@ int chassis_routing_add(struct chassis_routing *r, const struct chassis_route *r
     if (rc == 0) {
         r->n_routes++;
         r->status.routes = r->n_routes;
+        chassis_gauge_set(r->gauge_pending, r->n_routes);
     }
     return rc;
 }

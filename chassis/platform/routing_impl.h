@@ -38,7 +38,7 @@ struct routing_route {
 struct chassis_routing {
     struct chassis_executor *loop;
     struct chassis_logger *log;
-    struct chassis_gauge *gauge_told;
+    struct chassis_gauge *gauge_told, *gauge_pending;
     struct chassis_counter *failures;
     struct chassis_arena arena; /* copies of options, messages of routes */
     struct chassis_routing_options options;

@@ -85,6 +85,7 @@ class Lab:
             return
         site.operator("rm -rf lab; dctl new lab; cd lab;"
                       "dctl new service subject; dctl new service notes --sql")
+        site.operator("""sed -i 's/method = "[*]"/method = "DeleteItem"/' lab/notes/notes.c""")  # no key
         shutil.copy(Path(__file__).with_name("subject.c"), self.home / "lab/subject/subject.c")
         shutil.copy(Path(SOURCE, "examples/counter/main.c"), self.home / "lab/counter.c")
         with open(self.home / "lab/CMakeLists.txt", "a") as f:

@@ -50,7 +50,6 @@ def sqlite_stays_on_one_machine(site, lab):
     says(lab.deploy(code=5), "uses SQLite")
     lab.describe("notes", machines=["n2"])
     lab.deploy()
-    until("the proxy has its routes", lambda: "items" in site.operator(f"{CURL} https://n1:8443/v1/notes"))
     item = json.loads(site.operator(f"""{CURL} --json '{{"name":"tea"}}' https://n1:8443/v1/notes"""))
     migration = lab.home / "lab/notes/migrations/0002_more.sql"
     for statement, code, pattern in (

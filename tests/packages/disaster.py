@@ -45,6 +45,7 @@ def the_application_goes_live(site):
 def deploy(site):
     site.operator(f"""cd store; echo '{SECRET}' | dctl deploy secret production notes motto
                       dctl deploy production""")
+    site.key = site.operator("cd store; dctl deploy secret production store api-key --show 2>/dev/null")
     for url in URLS.values():
         site.eventually(f"curl -sf {url}")
 
@@ -52,7 +53,7 @@ def deploy(site):
 def start_writer(site, service):
     """Logs the status and the name of each write."""
     (home(site) / f"{service}.curl").write_text("next\n".join(
-        f'url {URLS[service]}\njson {{"name":"w{i}"}}\noutput /dev/null\n'
+        f'url {URLS[service]}\njson {{"name":"w{i}"}}\noutput /dev/null\nheader x-api-key:{site.key}\n'
         f'write-out "%{{stderr}}%{{http_code}} w{i}\\n"\n' for i in range(5000)))
     return site.operator(f"curl -s --rate 5/s -K {service}.curl 2>{service}.log & echo $!")
 
@@ -90,7 +91,8 @@ def all_machines_are_lost(site):
     point(site, "store.example", "n4")
     for file in (*debs(home(site), PLATFORM), home(site) / "archive.tar"):
         shutil.copy(file, site.machines["n4"].root / "root")
-    site.on("n4", "apt-get update; apt-get install -y --no-install-recommends ./*.deb haproxy restic python3")
+    site.on("n4", "apt-get update; apt-get install -y --no-install-recommends ./*.deb "
+                  "haproxy nftables restic python3")
 
 
 def flip_a_bit(path):
@@ -134,7 +136,7 @@ def one_command_brings_it_back(site):
     print(site.on("n4", RESTORE))
     all_is_there(site)
     for url in URLS.values():
-        site.operator(f"""curl -sSf --json '{{"name":"afterwards"}}' {url}""")
+        site.operator(f"""curl -sSf -H x-api-key:{site.key} --json '{{"name":"afterwards"}}' {url}""")
 
 
 def life_goes_on(site):

@@ -40,7 +40,7 @@ def image(tar, folder):
     with unpacked(tar) as c:
         c.download(tar.with_suffix(".setup-debs"),
                    [*debs(folder, SERVICES), "openssh-server", "curl", "sudo",
-                    "haproxy", "ca-certificates", "restic", "python3"])
+                    "haproxy", "ca-certificates", "nftables", "restic", "python3"])
         (c.root / "srv/debian").mkdir()
         offer(c, c.root.glob("var/cache/apt/archives/*.deb"))
         (c.root / "etc/dpkg/dpkg.cfg.d/test").write_text("force-unsafe-io\n")

@@ -14,6 +14,8 @@
 #define CHASSIS_ACTOR_HEADER "draft-actor"
 /* With AddRoute: the name of the service that declares its own route, in the same encoding. */
 #define CHASSIS_DECLARED_BY_HEADER "draft-declared-by"
+/* With "all", such a declaration also keeps the guards that the service itself has set. */
+#define CHASSIS_KEEP_GUARDS_HEADER "draft-keep-guards"
 /* With Finalize, likewise: how the program has failed. The history has it after this prefix. */
 #define CHASSIS_FAILURE_HEADER "draft-failure"
 #define CHASSIS_FAILURE_PREFIX "failed: "

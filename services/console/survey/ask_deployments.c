@@ -19,6 +19,7 @@ void survey_add_deployment_types(struct chassis_type_registry *types)
     chassis_type_registry_add(types, &draft__deploy__v1__record__descriptor);
     chassis_type_registry_add(types, &draft__deploy__v1__lock__descriptor);
     chassis_type_registry_add(types, &draft__deploy__v1__damage__descriptor);
+    chassis_type_registry_add(types, &draft__deploy__v1__firewall__descriptor);
     chassis_type_registry_add(types, &draft__deploy__v1__pending_secrets__descriptor);
     chassis_type_registry_add(types, &draft__machines__v1__backup__descriptor);
     chassis_type_registry_add(types, &draft__machines__v1__notifications__descriptor);
@@ -58,6 +59,19 @@ static const char *damage_of(struct survey_round *r, const KV(ListResponse) * da
     return damage != NULL ? damage->reason : NULL;
 }
 
+static const char *find_exposure(struct survey_round *r, const KV(ListResponse) * firewalls,
+                                 const char *service, const char *machine)
+{
+    const Draft__Deploy__V1__Firewall *firewall =
+        record_in(r, firewalls, &draft__deploy__v1__firewall__descriptor, machine);
+    for (size_t i = 0; firewall != NULL && i < firewall->n_exposed; i++) {
+        if (strcmp(firewall->exposed[i], service) == 0 && firewall->n_problems != 0) {
+            return firewall->problems[0];
+        }
+    }
+    return NULL;
+}
+
 static void ask_pending_secrets(struct survey_round *r)
 {
     const ProtobufCMessageDescriptor *type = &draft__deploy__v1__pending_secrets__descriptor;
@@ -84,7 +98,8 @@ static bool has_data(const Draft__Deploy__V1__Record *record, const char *machin
 }
 
 static void take_current(struct survey_round *r, const Draft__Deploy__V1__Record *from,
-                         const KV(ListResponse) * damages, struct survey_deployment *to)
+                         const KV(ListResponse) * damages, const KV(ListResponse) * firewalls,
+                         struct survey_deployment *to)
 {
     struct survey_placement *machines =
         chassis_arena_alloc(&r->arena, (from->n_machines + 1) * sizeof *machines);
@@ -97,7 +112,8 @@ static void take_current(struct survey_round *r, const Draft__Deploy__V1__Record
                                           m->outcome == DEPLOY(OUTCOME__OUTCOME_SWITCHED),
                                           m->outcome == DEPLOY(OUTCOME__OUTCOME_SKIPPED),
                                           damage_of(r, damages, from->service, m->machine),
-                                          has_data(from, m->machine)};
+                                          has_data(from, m->machine),
+                                          find_exposure(r, firewalls, from->service, m->machine)};
         }
     }
     to->machines = machines;
@@ -110,7 +126,8 @@ static void take_current(struct survey_round *r, const Draft__Deploy__V1__Record
 
 static struct survey_deployment deployment_of(struct survey_round *r,
                                               const Draft__Deploy__V1__Summary *summary,
-                                              const KV(ListResponse) * damages)
+                                              const KV(ListResponse) * damages,
+                                              const KV(ListResponse) * firewalls)
 {
     const Draft__Deploy__V1__Record *newest = summary->newest;
     struct survey_deployment d = {
@@ -127,7 +144,7 @@ static struct survey_deployment deployment_of(struct survey_round *r,
         .release = "",
         .registered_name = newest->registered_name};
     if (summary->current != NULL) {
-        take_current(r, summary->current, damages, &d);
+        take_current(r, summary->current, damages, firewalls, &d);
     }
     return d;
 }
@@ -145,6 +162,7 @@ void survey_ask_deployments(struct survey_round *r)
     f->deployer_at_work = lock == NULL || lock->n_values != 0;
     res = f->deployer_at_work ? res : list(r, &draft__deploy__v1__summary__descriptor);
     const KV(ListResponse) *damages = list(r, &draft__deploy__v1__damage__descriptor);
+    const KV(ListResponse) *firewalls = list(r, &draft__deploy__v1__firewall__descriptor);
     size_t n = res != NULL ? res->n_values : 0;
     f->deployments = chassis_arena_alloc(&r->arena, (n + 1) * sizeof *f->deployments);
     for (size_t i = 0; i < n; i++) {
@@ -155,7 +173,7 @@ void survey_ask_deployments(struct survey_round *r)
                            chassis_view(any->value.data, any->value.len), &r->arena, &message,
                            &(struct chassis_error){0}) == 0 &&
             ((const Draft__Deploy__V1__Summary *)message)->newest != NULL) {
-            f->deployments[f->n_deployments++] = deployment_of(r, message, damages);
+            f->deployments[f->n_deployments++] = deployment_of(r, message, damages, firewalls);
         }
     }
     ask_pending_secrets(r);

@@ -183,6 +183,7 @@ struct survey_placement {
     bool switched, skipped;
     const char *damage; /* what the machine has reported; NULL = none */
     bool has_data;
+    const char *exposure; /* why the firewall has not closed its port; NULL = it has */
 };
 
 /* What `dctl deploy` has recorded of one service. */

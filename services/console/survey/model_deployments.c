@@ -144,6 +144,24 @@ static void judge_damage(struct judge *j, const struct survey_deployment *d,
     }
 }
 
+static void judge_ports(struct judge *j, const struct survey_deployment *d,
+                        const struct survey_cluster *machines)
+{
+    for (size_t i = 0; machines != NULL && i < d->n_machines; i++) {
+        const struct survey_placement *m = &d->machines[i];
+        if (m->exposure == NULL || find_node(machines, m->name) == NULL) {
+            continue;
+        }
+        struct survey_finding f = about(j, "port-open", d);
+        f.id = JUDGE_TEXT(j, "%s/%s", f.id, m->name);
+        f.text = JUDGE_TEXT(j, "The port of %s on %s may be open to anybody", d->service, m->name);
+        f.reason = m->exposure;
+        f.advice = "Install nftables there. If another firewall closes the port, deploy with "
+                   "open_ports: true.";
+        judge_add(j, f);
+    }
+}
+
 static void judge_secrets(struct judge *j, const struct survey_deployment *d)
 {
     if (d->pending_secrets == NULL) {
@@ -164,6 +182,7 @@ void judge_deployments(struct judge *j)
     for (size_t i = 0; i < facts->n_deployments; i++) {
         const struct survey_deployment *d = &facts->deployments[i];
         judge_damage(j, d, machines);
+        judge_ports(j, d, machines);
         if (d->progress == SURVEY_DEPLOYING && facts->deployer_at_work) {
             continue;
         }

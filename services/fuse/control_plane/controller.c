@@ -200,6 +200,7 @@ static void on_guard_versions(int code, const struct chassis_error *err,
         .declared = ch->declared->encoded,
         .versions = versions,
         .n_versions = n,
+        .keeps_own_guards = ch->write.keeps_own_guards,
         .actors = {ch->actor, ch->write.service, ch->write.certificate}};
     struct chassis_buf merged = {0};
     ch->problems = (struct fuse_problems){0};

@@ -109,7 +109,8 @@ void fuse_guards_merge(const struct fuse_redeclaration *r, struct chassis_buf *o
     chassis_buf_append_view(&merged, r->declared);
     for (size_t i = 0; i < ARRAY_LEN(guards); i++) {
         uint32_t number = guards[i].number;
-        if (!guard_differs(r->present, r->declared, number) || is_own_guard(r, number)) {
+        if (!guard_differs(r->present, r->declared, number) ||
+            (!r->keeps_own_guards && is_own_guard(r, number))) {
             continue;
         }
         struct chassis_buf next = {0};

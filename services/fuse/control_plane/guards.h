@@ -14,6 +14,7 @@ struct fuse_redeclaration {
     const struct fuse_stored_version *versions; /* newest first */
     unsigned n_versions;
     const char *actors[3]; /* the names under which the service writes; "" = none */
+    bool keeps_own_guards; /* the declaration may be older than the stored route */
 };
 
 /* Whether `present` has a guard that `declared` would drop or change. */

@@ -2,7 +2,9 @@
 """Deployments of programs that are not on the chassis: their files, routes, migrations and ends."""
 import json
 import os
+import re
 import shutil
+import socket
 from pathlib import Path
 
 import lib  # noqa: F401
@@ -167,6 +169,75 @@ def routes_follow_the_project(running):
           "such a route is only named")
 
 
+def the_project_guards_its_route(running):
+    def allowed():
+        return dctl_ok(fuse, "routes", "get", "web", "-o", "json").json().get("allow_addresses")
+
+    web = Web(running, registers=True)
+    fuse = running.member("fuse", web.cluster).address
+    wait_for("Fuse", lambda: dctl(None, "routes", "list", env={"DRAFT_ENDPOINT": web.at}).code == 0)
+    office = ["192.0.2.0/24"]
+    guarded = {"match": {"host": "shop.example", "path_prefix": "/"}, "allow_addresses": office}
+    for field, value in (("allow_adresses", office), ("allow_addresses", ["office"]), ("allow_addresses", []),
+                         ("allow_addresses", None), ("targets", [{"service": "other"}])):
+        check(field in web.release(route={**guarded, field: value}, code=5) and not web.board.running(),
+              "a wrong field changes nothing")
+    web.release(script=SERVER, route="/")
+    said = web.release(script=SERVER, route=guarded, health="/")
+    check(allowed() == office and "keeps" not in said and "pending" not in said, "the deployment sets it")
+    dctl_ok(fuse, "routes", "delete", "web")
+    web.board.reboot()
+    wait_for("the route", lambda: dctl(fuse, "routes", "get", "web").code == 0)
+    check(allowed() == office, "a start creates a missing route with its guard")
+    for words in ["rollback", "production"], ["deploy", "restart", "production", "web"]:
+        check("keeps allow_addresses" in web.ok(*words).out and allowed() == office, "the guard stays")
+    web.release(script=SERVER, route="/")
+    check(not allowed(), "a deployment without it removes it")
+    web.release(script=SERVER, route=guarded)
+    web.release(script="sleep 1; exit 1", route="/", code=1)
+    check(allowed() == office, "but not one that fails")
+
+
+def a_fuse_without_the_route_is_named(running):
+    web = Web(running, registers=True)
+    running.member("fuse", web.cluster)
+    wait_for("Fuse", lambda: dctl(None, "routes", "list", env={"DRAFT_ENDPOINT": web.at}).code == 0)
+    web.ok("services", "register", "fuse", "--grpc=127.0.0.1:1")
+    said = web.release(script=SERVER, route="/")
+    check(re.search("pending +Fuse at 127.0.0.1:1: .*is done", said, re.S), "before it is done")
+
+
+def ports_close_at_a_deployment(running):
+    def closed():
+        return re.findall(r"dport (\d+) jump", hosts.shell("/usr/sbin/nft list ruleset"))
+
+    web = Web(running)
+    with socket.create_server(("127.0.0.1", 8090)):
+        check("already in use" in web.release(code=1) and not closed(), "another's port is never closed")
+    web.release(open_ports=True)
+    check(not closed(), "the key keeps a port open")
+    check("open_ports: true" in web.release() and closed() == ["8092"], "the deployment names that key")
+    sent = Path("/run/draft/apps/web@3.json").read_text().lower()
+    check(not re.search("isolate|open_?ports|closed|route_?fields", sent), "it has no field that 0.7.0 lacks")
+    web.ok("rollback", "production")
+    check(closed() == ["8090"], "a rollback opens nothing")
+    web.release(open_ports=True)
+    check(not hosts.shell("/usr/sbin/nft list ruleset"), "the table goes with its last port")
+
+
+def a_secret_is_generated_once(running):
+    web = Web(running)
+    show = "deploy secret production web api-key --show"
+    web.release("--dry-run", generated_secrets=["api-key"])
+    check(web.dctl(*show.split()).code == 3, "a dry run makes none")
+    said = web.release(generated_secrets=["api-key"])
+    key = web.dctl(*show.split()).out
+    check(show in said and len(key) == 64 and key not in said, "the first deployment says how to read it")
+    check(show not in web.release(generated_secrets=["api-key"]) and
+          (DATA.parent / "secrets/api-key").read_text() == key, "the second keeps it")
+
+
 main(files_have_one_writer, a_first_file_ends_the_overlap, a_reinstalled_machine_starts_nothing_empty,
      the_new_release_migrates_first, a_file_that_returns_is_newer, a_worker_gets_its_drain,
-     routes_follow_the_project)
+     routes_follow_the_project, the_project_guards_its_route, ports_close_at_a_deployment,
+     a_secret_is_generated_once, a_fuse_without_the_route_is_named)

@@ -81,7 +81,7 @@ def the_plain_ports_of_a_program_are_named(running):
     (deployer.folder / "web").mkdir()
     deployer.describe("web", directory="web", build="touch file", command="true", route="/",
                       ports=[9000, 9002], libraries="release")
-    check("close 9000 and 9002" in deployer.ok("deploy", "production", "--dry-run").out, "for the firewall")
+    check("closing the ports" in deployer.ok("deploy", "production", "--dry-run").out, "for the firewall")
 
 
 main(a_restart_keeps_what_runs, the_history_says_what_happened, an_environment_may_be_called_exec,

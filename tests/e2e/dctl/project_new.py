@@ -11,9 +11,10 @@ from e2e import check, heavy, main, processes, run, wait_for
 from project import FAST_LINKER, Project, started
 
 
-def ask(port, path, body=None, method=None):
+def ask(port, path, body=None, method=None, key="dev"):
+    headers = {"content-type": "application/json", **({"x-api-key": key} if body and key else {})}
     status, _, answer = processes.http(f"http://127.0.0.1:{port}{path}", body and json.dumps(body).encode(),
-                                       {"content-type": "application/json"}, method=method, seconds=30)
+                                       headers, method=method, seconds=30)
     return json.loads(answer) if status in (200, 201) else None
 
 
@@ -37,6 +38,8 @@ def try_out(running, programs, linker=None):
     check(read["name"] == "it's tea", "the entry port leads to it")
     path = f"/v1/orders/{item['id']}"
     item = wait_for("a PATCH", lambda: ask(entry, path, {"description": "green"}, "PATCH"))
+    check(not ask(entry, "/v1/orders", {"name": "milk"}, key=None) and
+          not ask(entry, path, {"name": "milk"}, "PATCH", key=None), "no write passes without the key")
     check(wait_for("the list", lambda: ask(entry, "/v1/orders?utm_source=x"))
           == {"items": [{**read, "description": "green"}], "nextPageToken": ""}, "it changes and lists items")
     document = json.loads((project.folder / "build/orders.openapi.json").read_text())

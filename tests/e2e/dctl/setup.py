@@ -145,7 +145,7 @@ def the_environment_is_written(running):
     with socket.create_server(("127.0.0.1", 8191)):
         production = p.environments_after("production root@vm1")["production"]
     check(production == {"hosts": {"vm1": "root@vm1"}, "services": {
-        "orders": {"ports": [8092, 8094], "machines": ["vm1"]},
+        "orders": {"ports": [8092, 8094], "generated_secrets": ["api-key"], "machines": ["vm1"]},
         "web": {"directory": "web", "command": ["python3", "server.py", "a b"], "health": "/healthz",
                 "route": "/", "overlap": "auto",
                 "ports": [8096, 8098], "machines": ["vm1"]}}}, f"with free ports: {production}")

@@ -1,9 +1,11 @@
 #!/usr/bin/python3
 """dctl deploy through OpenSSH's client and server, within the test's own namespaces."""
 import json
+import os
 import re
 import shutil
 import signal
+import subprocess
 from pathlib import Path
 
 import lib  # noqa: F401
@@ -101,6 +103,24 @@ def a_signal_leaves_no_master(running, deployer):
              60, 0.1)
 
 
+def ctrl_c_spares_the_jump_host(deployer):
+    """The signal goes to the process group, as that of a terminal does."""
+    folder = deployer.folder
+    config = (folder / "ssh_config").read_text()
+    (folder / "ssh_config").write_text(config + "Host * !jump\nProxyJump jump\n")
+    (folder / "draft.yaml").write_text((folder / "draft.yaml").read_text().replace('"1s"', '"3s"'))
+    with subprocess.Popen([f"{folder}/dctl", "deploy", "production",
+                           f"--release={deployer.board.project.releases}/2"], cwd=folder, text=True,
+                          env={**os.environ, "PATH": f"{folder}:{deployer.board.env['PATH']}"},
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True) as deploy:
+        wait_for("the trial", lambda: "echo@2" in deployer.board.running() or deploy.poll() is not None, 120)
+        if deploy.poll() is None:
+            os.killpg(deploy.pid, signal.SIGINT)
+        said = deploy.communicate(timeout=200)[0]
+    check("deployment 2 is done" in said, f"the present step is finished: {said}")
+    (folder / "ssh_config").write_text(config)
+
+
 def ssh_alone_is_enough(running):
     """The deployer has a network namespace of its own, and the platform listens on loopback."""
     deployer = Deployer(running)
@@ -139,6 +159,7 @@ def ssh_alone_is_enough(running):
     check(done.code == 0, f"and so does a command with --env {done.err}")
     console_gets_through(running, deployer, sshd)
     a_signal_leaves_no_master(running, deployer)
+    ctrl_c_spares_the_jump_host(deployer)
     for words in (["apps"], ["rollback", "echo"]):
         done = run(["dctl", "machine", *words, "--context=ssh://192.0.2.1"],
                    env={"PATH": f"{folder}:{deployer.board.env['PATH']}"})

@@ -68,6 +68,7 @@ class Board:
     def remove(self):
         try:
             self.stop_units()
+            hosts.shell("[ ! -e /run/draft/firewall ] || /usr/sbin/nft delete table inet draft || true")
         finally:
             hosts.shell("\n".join(f"umount -n --lazy {path}" for path in reversed(self.mounts)))
         processes.rmtree(str(self.own))

@@ -31,11 +31,11 @@ static void a_service_is_entered_however_the_list_is_written(void **state)
              "  ", "\n") "...\n"},
     };
     for (size_t i = 0; i < TEST_COUNT(cases); i++) {
-        const char *after = dctl_yaml_add_service(test_arena(), cases[i].before, "b");
+        const char *after = dctl_yaml_add_service(test_arena(), cases[i].before, "b", false);
         assert_string_equal(after != NULL ? after : "refused", cases[i].after);
     }
-    assert_null(dctl_yaml_add_service(test_arena(), "services: [{name: a}]\n", "b"));
-    assert_null(dctl_yaml_add_service(test_arena(), "{name: x}\n", "b"));
+    assert_null(dctl_yaml_add_service(test_arena(), "services: [{name: a}]\n", "b", false));
+    assert_null(dctl_yaml_add_service(test_arena(), "{name: x}\n", "b", false));
 }
 
 static void nothing_is_overwritten(void **state)

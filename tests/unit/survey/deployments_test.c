@@ -10,8 +10,8 @@ static int deployed(void **state)
     well(state);
     add("shop", "p3", "h3:80");
     for (int i = 0; i < 3; i++) {
-        placements[i] = (struct survey_placement){
-            w.nodes[i].name, test_printf("h%d", i + 1), true, false, NULL, false};
+        placements[i] =
+            (struct survey_placement){w.nodes[i].name, test_printf("h%d", i + 1), .switched = true};
         w.p[SHOP1 + i].release = "aaa";
     }
     shop = (struct survey_deployment){.service = "shop",

@@ -48,8 +48,10 @@ const char *const *app_services(struct dctl *d);
 /* --- prepare.c --- */
 
 /* Verifies and unpacks the blobs, looks for the secrets and checks the configuration. Nothing that
- * runs changes. A number below the machine's last is CHASSIS_ABORTED. */
-int app_prepare(struct dctl *d, const deploy_deployment *deployment, struct chassis_error *err);
+ * runs changes. A number below the machine's last is CHASSIS_ABORTED. Without `isolate`, a program's
+ * ports begin to be closed only `by_deployer`, because somebody then reads of it. */
+int app_prepare(struct dctl *d, const deploy_deployment *deployment, bool by_deployer,
+                struct chassis_error *err);
 /* Runs the migrations of the prepared deployment, if it has a database. */
 int app_migrate(struct dctl *d, const deploy_deployment *deployment, struct chassis_error *err);
 

@@ -10,6 +10,7 @@
 #include "base/base64.h"
 #include "base/view.h"
 #include "cli/value.h"
+#include "firewall.h"
 #include "internal.h"
 
 enum step { ALL, INSPECT, PREPARE, MIGRATE, START, CANARY, SWITCH, UNDO, REMOVE, VERIFY };
@@ -55,7 +56,7 @@ static int run_quiet_step(struct dctl *d, enum step step, const deploy_deploymen
                           struct chassis_error *err)
 {
     deploy_report *report = DEPLOY_NEW(d, report);
-    int rc = step == PREPARE ? app_prepare(d, p, err) : app_migrate(d, p, err);
+    int rc = step == PREPARE ? app_prepare(d, p, true, err) : app_migrate(d, p, err);
     if (rc != 0) {
         if (chassis_status_to_grpc(rc) == chassis_status_to_grpc(CHASSIS_NO_SPACE)) {
             app_collect_garbage(d);
@@ -371,6 +372,8 @@ static const struct dctl_option resume_options[] = {
 
 const struct dctl_command dctl_apps_commands[] = {
     {"machine apps", "", "List the deployments that this machine has.", "As root.", 0, 0, NULL, cmd_apps},
+    {"machine firewall", "", "Refresh and list the closed ports of this machine's deployed programs.",
+     "As root. The timer draft-firewall runs it every 10 s.", 0, 0, NULL, app_firewall_refresh},
     {"machine rollback", "SERVICE", "Return to an earlier deployment on this machine alone.",
      "As root. It needs no Blueprint, and does not undo data. Ends a canary if there is one.",
      1, 1, rollback_options, cmd_rollback},

@@ -159,6 +159,8 @@ static void read_line(struct reader *r)
         r->sums[COUNT_EVENTS]->counters[COUNT_FAILED] += r->value;
     } else if (is_metric(r, "chassis_registry_registered")) {
         r->counts->registered = r->value != 0;
+    } else if (is_metric(r, "chassis_routing_pending")) {
+        r->counts->routes_pending = r->value != 0;
     }
 }
 

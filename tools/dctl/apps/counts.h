@@ -40,6 +40,7 @@ struct count_row {
 struct counts {
     struct count_row *rows; /* the sums first */
     bool registered;
+    bool routes_pending; /* Fuse has not accepted all of its routes */
     /* The reader's own requests, which are taken out of COUNT_HTTP. */
     uint64_t own_requests[COUNT_OUTCOMES];
 };

@@ -6,6 +6,7 @@
 
 #include "base/amount.h"
 #include "deployment/progress.h"
+#include "firewall.h"
 #include "internal.h"
 
 /* A release whose files are damaged has no contract. It must not block its successor. */
@@ -208,7 +209,8 @@ static int check(struct dctl *d, deploy_instance *instance, struct chassis_error
     return 0;
 }
 
-int app_prepare(struct dctl *d, const deploy_deployment *p, struct chassis_error *err)
+int app_prepare(struct dctl *d, const deploy_deployment *p, bool by_deployer,
+                struct chassis_error *err)
 {
     deploy_instance *instance = DEPLOY_NEW(d, instance);
     deploy_state *state;
@@ -220,6 +222,7 @@ int app_prepare(struct dctl *d, const deploy_deployment *p, struct chassis_error
     if (p->number != deploy_number_of(state->good) && app_secrets_assign(d, p, err) != 0) {
         return dctl_code_of(err);
     }
+    CHASSIS_TRY(app_firewall_prepare(d, instance, state->good, by_deployer, err));
     int rc = check(d, instance, err);
     deploy_progress_end(d);
     if (rc != 0) {

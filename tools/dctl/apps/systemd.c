@@ -8,6 +8,7 @@
 
 #include "base/array.h"
 #include "deployment/progress.h"
+#include "firewall.h"
 #include "host/stop.h"
 #include "internal.h"
 #include "os/os.h"
@@ -149,16 +150,51 @@ static int write_unit(struct dctl *d, const deploy_instance *instance, enum app_
                    err);
 }
 
-int app_unit_start(struct dctl *d, const deploy_instance *instance, struct chassis_error *err)
+/* Only the trial of a new deployment may loosen the route's guards. Any other start may be that of a
+ * deployment from before they were set. */
+static int write_route_files(struct dctl *d, const deploy_state *state,
+                             const deploy_instance *instance, struct chassis_error *err)
+{
+    const deploy_deployment *p = instance->deployment;
+    const char *stem = app_unit_stem(d, p, APP_UNIT_SERVE);
+    const char *mark = DEPLOY_TEXT(d, APP_RUN "/%s.trial", stem);
+    if (p->program == NULL) {
+        return 0;
+    }
+    if (p->program->route_fields[0] != '\0') {
+        CHASSIS_TRY(host_write(DEPLOY_TEXT(d, APP_RUN "/%s.route", stem),
+                               chassis_view_str(p->program->route_fields), 0644, false, err));
+    }
+    if (instance != state->trial || p->restores != 0 ||
+        (state->good != NULL && deploy_same(d, p, state->good->deployment))) {
+        unlink(mark);
+        return 0;
+    }
+    return host_write(mark, chassis_view_str(""), 0644, false, err);
+}
+
+int app_unit_start(struct dctl *d, const deploy_state *state, const deploy_instance *instance,
+                   struct chassis_error *err)
 {
     const char *unit = app_unit_name(d, instance->deployment, APP_UNIT_SERVE);
-    int rc = write_unit(d, instance, APP_UNIT_SERVE, NULL, err);
-    return rc != 0 ? rc : host_unit_start(d, unit, err);
+    if (app_firewall_close_port(d, instance, instance == state->trial, err) != 0) {
+        if (instance == state->trial) {
+            return dctl_code_of(err);
+        }
+        dctl_fail(d, err); /* an error would block the successor, which may have `open_ports` */
+        chassis_error_clear(err);
+        return 0;
+    }
+    CHASSIS_TRY(write_unit(d, instance, APP_UNIT_SERVE, NULL, err));
+    CHASSIS_TRY(write_route_files(d, state, instance, err));
+    return host_unit_start(d, unit, err);
 }
 
 static void remove_files(struct dctl *d, const char *stem)
 {
-    static const char *const endings[] = {"yaml", "json", "damaged", "out", "err"};
+    static const char *const endings[] = {"yaml", "json",  "damaged", "out",
+                                          "err",  "route", "trial"};
+    app_firewall_release_port(d, stem);
     unlink(DEPLOY_TEXT(d, UNITS "/" APP_UNIT_PREFIX "%s.service", stem));
     unlink(DEPLOY_TEXT(d, UNITS "/" APP_VERIFY_PREFIX "%s.service", stem));
     for (size_t i = 0; i < ARRAY_LEN(endings); i++) {

@@ -47,7 +47,7 @@ static int match_units(struct dctl *d, const deploy_state *state, struct chassis
         dctl_fail(d, &why);
         return 0;
     }
-    return app_unit_start(d, state->good, err);
+    return app_unit_start(d, state, state->good, err);
 }
 
 /* The units follow also if the disk is full: a trial that is left in the file counts as
@@ -189,7 +189,7 @@ static int run(struct dctl *d, const struct trial *t, struct chassis_error *err)
     bool killed = false;
     if ((!trial->overlap &&
          app_units_stop_others(d, state->service, trial, NULL, &killed, &why) != 0) ||
-        app_unit_start(d, trial, &why) != 0) {
+        app_unit_start(d, state, trial, &why) != 0) {
         w.summary = DEPLOY_TEXT(d, "%s", chassis_error_text(&why));
         return fail(d, t, &w, err);
     }
@@ -272,7 +272,7 @@ int app_try(struct dctl *d, const deploy_deployment *p, enum app_mode mode,
 int app_apply(struct dctl *d, const deploy_deployment *p, deploy_state **ret_state,
               struct chassis_error *err)
 {
-    if (app_prepare(d, p, err) != 0 || (p->restores == 0 && app_migrate(d, p, err) != 0)) {
+    if (app_prepare(d, p, false, err) != 0 || (p->restores == 0 && app_migrate(d, p, err) != 0)) {
         return dctl_code_of(err);
     }
     return app_try(d, p, APP_SWITCH, ret_state, err);
@@ -378,7 +378,7 @@ int app_rollback(struct dctl *d, const char *service, uint64_t to, deploy_state 
     p->restores = p->number;
     p->number = state->last_number + 1;
     struct trial t = {.mode = APP_SWITCH, .offline = true};
-    if (app_prepare(d, p, err) != 0 || try(d, p, &t, err) != 0) {
+    if (app_prepare(d, p, false, err) != 0 || try(d, p, &t, err) != 0) {
         return dctl_code_of(err);
     }
     *ret_state = t.state;

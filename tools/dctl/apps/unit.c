@@ -179,12 +179,24 @@ static void put_own_certificate(struct dctl *d, struct chassis_buf *out, const d
     }
 }
 
+static void put_route(struct dctl *d, struct chassis_buf *out, const deploy_deployment *p)
+{
+    const char *stem = app_unit_stem(d, p, APP_UNIT_SERVE);
+    chassis_buf_printf(out, " --trial-file=" APP_RUN "/%s.trial%s", stem,
+                       p->isolate ? " --route-acme" : "");
+    if (p->program->route_fields[0] != '\0') {
+        chassis_buf_printf(out, " --route-file=" APP_RUN "/%s.route", stem);
+        return;
+    }
+    put_word(out, DEPLOY_TEXT(d, "--route-host=%s", deploy_route_host(d, p->program)));
+    put_word(out, DEPLOY_TEXT(d, "--route-prefix=%s", strchr(p->program->route, '/')));
+}
+
 static void put_registration(struct dctl *d, struct chassis_buf *out, const struct app_machine *m,
                              const deploy_instance *instance)
 {
     const deploy_deployment *p = instance->deployment;
     const char *port = DEPLOY_TEXT(d, "%" PRIu32, instance->port);
-    const char *prefix = strchr(p->program->route, '/');
     chassis_buf_printf(out,
                        "/usr/bin/dctl services register %s --endpoint=${DRAFT_SERVICE_ENTRYPOINT}"
                        " --metadata=draft.release=%s --drain=%" PRIu64 "ms --status-file=%s",
@@ -202,9 +214,8 @@ static void put_registration(struct dctl *d, struct chassis_buf *out, const stru
         put_word(out, DEPLOY_TEXT(d, "--ready-at=%s", machine_address(d, m->local_host, port)));
         put_word(out, DEPLOY_TEXT(d, "--check=%s", p->program->check));
     }
-    if (prefix != NULL) {
-        put_word(out, DEPLOY_TEXT(d, "--route-host=%s", deploy_route_host(d, p->program)));
-        put_word(out, DEPLOY_TEXT(d, "--route-prefix=%s", prefix));
+    if (p->program->route[0] != '\0') {
+        put_route(d, out, p);
     }
     chassis_buf_append_str(out, " -- ");
 }

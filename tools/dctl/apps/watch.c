@@ -473,6 +473,23 @@ static bool watch(struct dctl *d, struct app_watch *w, struct subject *new)
     }
 }
 
+/* A service on the chassis is ready before it has declared its routes. */
+static void await_declared_routes(struct dctl *d, struct app_watch *w, struct subject *s)
+{
+    enum { DECLARE_MS = 10000 };
+    uint64_t began_ns = chassis_os_monotonic_ns();
+    if (w->offline || access(machine_yaml(d, MACHINE_FUSE), F_OK) != 0) {
+        return;
+    }
+    while (s->counts.routes_pending && machine_pause(began_ns, DECLARE_MS)) {
+        (void)read_counts(d, s);
+    }
+    if (s->counts.routes_pending) {
+        remark(d, w, "pending: Fuse has not accepted all of its routes");
+        w->has_errors = true;
+    }
+}
+
 bool app_watch(struct dctl *d, struct app_watch *w)
 {
     struct subject new = {.instance = w->new};
@@ -481,6 +498,9 @@ bool app_watch(struct dctl *d, struct app_watch *w)
         return false;
     }
     bool passed = watch(d, w, &new);
+    if (passed) {
+        await_declared_routes(d, w, &new);
+    }
     deploy_progress_end(d);
     w->summary = DEPLOY_TEXT(d, "ready%s%s", w->summary[0] != '\0' ? "; " : "", w->summary);
     if (!passed) {

@@ -80,7 +80,8 @@ static int read_check(struct dctl *d, struct dctl_registration *r)
     if (dctl_flag(d, "tls-name")) {
         r->ready.kind = HEALTH_CHECK_TCP;
     }
-    health_check_set_host(&r->ready, chassis_view_str(dctl_field(d, "route-host")));
+    const char *host = r->route != NULL ? r->route->match->host : dctl_field(d, "route-host");
+    health_check_set_host(&r->ready, chassis_view_str(host));
     add_entry(d, r, "draft.check", text);
     add_entry(d, r, "draft.check.host", r->ready.host);
     add_time(d, r, "draft.check.interval", "check-interval");
@@ -117,16 +118,40 @@ static int share_token(struct dctl_registration *r, struct chassis_error *err)
     return rc;
 }
 
+static bool has_route(const struct dctl *d)
+{
+    return dctl_flag(d, "route-prefix") || dctl_flag(d, "route-host") || dctl_flag(d, "route-file");
+}
+
+static int read_route_file(struct dctl *d, struct dctl_registration *r, struct chassis_error *err)
+{
+    struct dctl_routes routes;
+    if (!dctl_flag(d, "route-file")) {
+        return 0;
+    }
+    CHASSIS_TRY(dctl_routes_read(d, dctl_string(d, "route-file"), &routes, err));
+    if (routes.n != 1 || routes.items[0]->match == NULL || routes.items[0]->n_targets != 0 ||
+        dctl_flag(d, "route-prefix") || dctl_flag(d, "route-host")) {
+        return dctl_usage(d, "--route-file needs one route, with a match and without targets, and "
+                             "excludes --route-prefix and --route-host");
+    }
+    dctl_route_mark(d, routes.items[0], true);
+    r->route = routes.items[0];
+    return 0;
+}
+
 int dctl_registration_init(struct dctl *d, const char *name, bool permanent,
                            struct dctl_registration *r, struct chassis_error *err)
 {
     *r = (struct dctl_registration){.name = name,
                                     .grpc = dctl_field(d, "grpc"),
                                     .http = dctl_field(d, "http"),
+                                    .trial_file = dctl_string(d, "trial-file"),
                                     .report = SD_NAME(CLIENT_DETAILS__INIT),
                                     .token_fd = -1,
                                     .interval_ms = INTERVAL_MS};
-    bool is_called = permanent || dctl_flag(d, "route-prefix") || dctl_flag(d, "route-host");
+    CHASSIS_TRY(read_route_file(d, r, err));
+    bool is_called = permanent || has_route(d);
     if (is_called && r->grpc[0] == '\0' && r->http[0] == '\0') {
         return dctl_usage(d, "where does it listen? --http HOST:PORT or --grpc HOST:PORT");
     }
@@ -174,7 +199,7 @@ void dctl_registration_fini(struct dctl_registration *r)
 static struct chassis_call_options *as_process(struct dctl *d, const struct dctl_registration *r)
 {
     struct chassis_call_options *options = chassis_arena_zalloc(&d->arena, sizeof *options);
-    struct chassis_metadata *headers = chassis_arena_alloc(&d->arena, 4 * sizeof *headers);
+    struct chassis_metadata *headers = chassis_arena_alloc(&d->arena, 5 * sizeof *headers);
     struct chassis_buf encoded = {0};
     rpc_actor_encode(r->name, &encoded);
     const char *name = (const char *)chassis_arena_take(&d->arena, &encoded).data;
@@ -182,10 +207,13 @@ static struct chassis_call_options *as_process(struct dctl *d, const struct dctl
         "authorization", chassis_arena_printf(&d->arena, "Bearer %s", (const char *)r->token.data)};
     headers[1] = (struct chassis_metadata){CHASSIS_ACTOR_HEADER, name}; /* in place of the user's */
     headers[2] = (struct chassis_metadata){CHASSIS_DECLARED_BY_HEADER, name};
-    headers[3] = (struct chassis_metadata){CHASSIS_FAILURE_HEADER, r->failure};
+    bool keeps_guards = r->trial_file != NULL && access(r->trial_file, F_OK) != 0;
+    headers[3] =
+        (struct chassis_metadata){CHASSIS_KEEP_GUARDS_HEADER, keeps_guards ? "all" : "foreign"};
+    headers[4] = (struct chassis_metadata){CHASSIS_FAILURE_HEADER, r->failure};
     options->idempotent = true;
     options->metadata = headers;
-    options->n_metadata = r->failure != NULL ? 4 : 3;
+    options->n_metadata = r->failure != NULL ? 5 : 4;
     return options;
 }
 
@@ -292,7 +320,6 @@ static route_message *route_of(struct dctl *d, const struct dctl_registration *r
     struct chassis_arena *a = &d->arena;
     route_message *route =
         chassis_message_new(a, &core__control_plane__networking__v1__route__descriptor);
-    route->name = chassis_arena_strdup(a, r->name);
     route->match =
         chassis_message_new(a, &core__control_plane__networking__v1__route_match__descriptor);
     route->match->host = dctl_field(d, "route-host");
@@ -301,11 +328,11 @@ static route_message *route_of(struct dctl *d, const struct dctl_registration *r
         route->rewrite = chassis_message_new(a, &draft__routing__v1__rewrite__descriptor);
         route->rewrite->prefix = dctl_field(d, "route-rewrite");
     }
-    route->enable_http2 = r->http[0] == '\0';
-    route->n_targets = 1;
-    route->targets = chassis_arena_alloc(a, sizeof *route->targets);
-    route->targets[0] = chassis_message_new(a, &draft__routing__v1__target__descriptor);
-    route->targets[0]->service = route->name;
+    if (r->route != NULL) {
+        *route = *r->route;
+    }
+    route->enable_http2 |= r->http[0] == '\0';
+    dctl_route_set_service(d, route, r->name);
     return route;
 }
 
@@ -324,12 +351,34 @@ static int validate(struct dctl *fuse, const struct dctl_registration *r, struct
     return rc;
 }
 
+/* Sets `certificate: auto`, unless Fuse objects: it may lack ACME, or the host may be an address. */
+static int request_certificate(struct dctl *fuse, const struct dctl_registration *r,
+                               route_message *route, struct chassis_error *err)
+{
+    Draft__Routing__V1__ValidateRequest req = DRAFT__ROUTING__V1__VALIDATE_REQUEST__INIT;
+    Draft__Routing__V1__ValidateResponse *res;
+    if (!dctl_flag(fuse, "route-acme") || route->match->host[0] == '\0' ||
+        (r->route != NULL && r->route->certificate[0] != '\0')) {
+        return 0;
+    }
+    route->certificate = "auto";
+    req.route = route;
+    CHASSIS_TRY(DCTL_CALL(fuse, routing_validate, as_process(fuse, r), &req, &res, err));
+    for (size_t i = 0; i < res->n_problems; i++) {
+        if (strcmp(res->problems[i]->field, "certificate") == 0) {
+            route->certificate = "";
+        }
+    }
+    return 0;
+}
+
 static int add(struct dctl *fuse, const struct dctl_registration *r, struct chassis_error *err)
 {
     Core__ControlPlane__Networking__V1__AddRouteRequest req =
         CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST__INIT;
     Core__ControlPlane__Networking__V1__AddRouteResponse *res;
     req.route = route_of(fuse, r); /* the same again is no change */
+    CHASSIS_TRY(request_certificate(fuse, r, req.route, err));
     int rc = DCTL_CALL(fuse, networking_add_route, as_process(fuse, r), &req, &res, err);
     if (rc == 0 && res->code != CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_RESPONSE_CODE__OK) {
         rc = chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "%s",
@@ -342,7 +391,7 @@ int dctl_registration_route(struct dctl *d, const struct dctl_registration *r, b
                             struct chassis_error *err)
 {
     struct dctl fuse;
-    if (!dctl_flag(d, "route-prefix") && !dctl_flag(d, "route-host")) {
+    if (!has_route(d)) {
         return 0;
     }
     int rc = fuse_open(d, &fuse, err);

@@ -6,6 +6,7 @@
 
 #include "cli/connect.h"
 #include "core/registry/service_discovery/v1/service_discovery.chassis.h"
+#include "fuse/routes.h"
 #include "probe/check.h"
 
 #define SD(name)      Core__Registry__ServiceDiscovery__V1__##name
@@ -14,6 +15,8 @@
 struct dctl_registration {
     const char *name, *grpc, *http; /* addresses; "" = none */
     struct health_check ready;      /* shows that the program has started */
+    const route_message *route;     /* of --route-file; NULL = none */
+    const char *trial_file;         /* NULL = none */
     SD(ClientDetails) report;
     struct chassis_buf pid, token; /* empty while it is not registered */
     int token_fd;                  /* the file that the program reads; -1 = none */

@@ -19,15 +19,15 @@ struct reading {
 
 /* --- text to trees --- */
 
-static struct dctl_node *node_of_yaml(struct chassis_arena *a, const struct chassis_yaml_node *y,
-                                      unsigned before)
+struct dctl_node *dctl_node_of_yaml(struct chassis_arena *a, const struct chassis_yaml_node *y,
+                                    unsigned before)
 {
     struct dctl_node *node = y->kind == CHASSIS_YAML_MAP ? dctl_map(a) : dctl_list(a);
     node->line = before + y->line;
     if (y->kind != CHASSIS_YAML_SCALAR) {
         for (const struct chassis_yaml_node *n = y->first; n != NULL; n = n->next) {
             dctl_add(node, n->key != NULL ? chassis_arena_strdup(a, n->key) : NULL,
-                     node_of_yaml(a, n, before));
+                     dctl_node_of_yaml(a, n, before));
         }
         return node;
     }
@@ -235,7 +235,7 @@ static int read_document(const struct reading *r, struct chassis_view text, unsi
         return rc;
     }
     const struct chassis_yaml_node *root = chassis_yaml_root(yaml);
-    struct dctl_node *node = root != NULL ? node_of_yaml(&r->d->arena, root, before) : NULL;
+    struct dctl_node *node = root != NULL ? dctl_node_of_yaml(&r->d->arena, root, before) : NULL;
     chassis_yaml_free(yaml);
     if (node != NULL && node->kind != DCTL_NULL) {
         dctl_add(r->documents, NULL, node);

@@ -70,7 +70,11 @@ int dctl_config_read(struct dctl *d, const ProtobufCMessageDescriptor *type, voi
 /* The YAML documents or JSON values of a file ("-" = standard input), as a list. */
 int dctl_documents_read(struct dctl *d, const char *file, struct dctl_node **ret_list,
                         struct chassis_error *err);
-/* One of them as a message. The error names file, line and field. `noun` is "route" or the like. */
+/* Converts a tree of YAML. `before` is added to its line numbers. */
+struct chassis_yaml_node;
+struct dctl_node *dctl_node_of_yaml(struct chassis_arena *a, const struct chassis_yaml_node *y,
+                                    unsigned before);
+/* A document as a message. The error names file, line and field. `noun` is "route" or the like. */
 int dctl_document_message(struct dctl *d, const char *file, struct dctl_node *map, const char *noun,
                           const ProtobufCMessageDescriptor *type, void **ret_message,
                           struct chassis_error *err);

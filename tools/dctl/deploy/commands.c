@@ -245,21 +245,6 @@ static int check_machines(const struct deploy_rollout *r, struct chassis_error *
     return 0;
 }
 
-/* The proxies of all machines must reach it, and it has neither TLS nor access rules. */
-static void warn_of_plain_ports(const struct deploy_rollout *r)
-{
-    const deploy_deployment *p = r->deployment;
-    if (p->program == NULL || p->program->check[0] == '\0' || r->plan.n_actions == 0 ||
-        r->plan.n_wanted == 0) {
-        return;
-    }
-    deploy_say(
-        r->run,
-        "firewall    close %u%s to all but the machines: %s answers anybody there, without TLS",
-        p->ports[0], p->n_ports > 1 ? DEPLOY_TEXT(r->run->d, " and %u", p->ports[1]) : "",
-        p->service);
-}
-
 /* Only a later deployment can see whether a program writes files. */
 static void warn_of_unknown_data(const struct deploy_rollout *r)
 {
@@ -283,7 +268,7 @@ static int plan_service(struct deploy_rollout *r, const struct release_layout *l
     }
     deploy_say_heading(r);
     deploy_say_commits(r);
-    warn_of_plain_ports(r);
+    CHASSIS_TRY(deploy_validate_route(r, err));
     warn_of_unknown_data(r);
     deploy_warn_of_two_writers(r);
     if (deploy_check_data_stay(r, err) != 0) {
@@ -473,6 +458,11 @@ static int cmd_secret(struct dctl *d, int argc, char **argv, struct chassis_erro
                                  "%s has no secret '%.80s': add it to its `secrets` in draft.yaml",
                                  p->service, argv[2]);
     }
+    if (dctl_flag(d, "show")) {
+        CHASSIS_TRY(deploy_find_machines(&run, err));
+        CHASSIS_TRY(check_environment(&run, err));
+        return end(&run, deploy_show_secret(&run, argv[2], err));
+    }
     int rc = app_secret_read(&value, err) != 0 || deploy_find_machines(&run, err) != 0 ||
                      check_environment(&run, err) != 0
                  ? dctl_code_of(err)
@@ -511,7 +501,10 @@ static const struct dctl_option rollback_options[] = {
     {0},
 };
 static const struct dctl_option restart_options[] = {ALLOW_WORSE, SKIP, WAIT, TAKE_OVER, FILE_OPTION, {0}};
-static const struct dctl_option secret_options[] = {SKIP, TAKE_OVER, FILE_OPTION, {0}};
+static const struct dctl_option secret_options[] = {
+    {"show", 0, DCTL_FLAG, NULL, "Print the value in use instead.", NULL, false},
+    SKIP, TAKE_OVER, FILE_OPTION, {0},
+};
 static const struct dctl_option list_options[] = {
     {"commands", 0, DCTL_FLAG, NULL, "List the last runs of dctl deploy exec instead.", NULL, false},
     SKIP,

@@ -13,6 +13,8 @@ struct deploy_service {
     const char *const *machines; /* ends with NULL; NULL = all */
     const char *config_file;     /* NULL = none */
     bool sets_overlap;
+    char **generated_secrets;
+    size_t n_generated_secrets;
     deploy_deployment *settings; /* without number, release and configuration */
 };
 

@@ -36,6 +36,10 @@ int deploy_read_duration(const struct deploy_reading *r, const struct chassis_ya
 int deploy_read_names(const struct deploy_reading *r, const struct chassis_yaml_node *list,
                       char ***ret_names, size_t *ret_n);
 
+/* route_key.c: sets `route` and `route_fields`. */
+int deploy_read_route(const struct deploy_reading *r, const struct chassis_yaml_node *service,
+                      deploy_program *program);
+
 /* service.c: reads one entry of `services`. */
 int deploy_read_service(const struct deploy_reading *r, const struct chassis_yaml_node *n,
                         struct deploy_service *s);

@@ -59,6 +59,7 @@ void deploy_say_heading(const struct deploy_rollout *r)
             deploy_say(r->run, "warning     the release that %s runs is damaged", t->machine.name);
         }
     }
+    deploy_announce_firewall(r);
 }
 
 int deploy_conclude(struct deploy_rollout *r, deploy_status status, struct chassis_error *err)
@@ -434,7 +435,9 @@ static int finish(struct deploy_rollout *r, struct chassis_error *err)
     deploy_note_data(r, canary == NULL);
     deploy_warn_of_two_writers(r);
     if (canary == NULL) {
+        deploy_review_ports(r);
         deploy_review_routes(r);
+        deploy_await_routes(r);
     }
     if (canary == NULL && deploy_forget_secrets(r, err) != 0) {
         return dctl_code_of(err);
@@ -504,6 +507,7 @@ int deploy_roll_out(struct deploy_rollout *r, struct chassis_error *err)
         }
     }
     if (r->plan.settled) {
+        deploy_review_ports(r);
         return deploy_forget_secrets(r, err); /* they may have been stored on the machines since */
     }
     if (deploy_check_data_stay(r, err) != 0) {
@@ -515,6 +519,7 @@ int deploy_roll_out(struct deploy_rollout *r, struct chassis_error *err)
         r->deployment->single_writer = r->service->settings->single_writer;
     }
     deploy_warn_of_two_writers(r);
+    CHASSIS_TRY(deploy_provide_secrets(r, err));
     begin_record(r);
     deploy_note_data(r, false);
     order_turns(&r->targets);

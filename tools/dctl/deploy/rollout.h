@@ -99,6 +99,27 @@ void deploy_review_routes(struct deploy_rollout *r);
 
 const char *deploy_registered_name(const struct deploy_rollout *r);
 
+/* --- route_checks.c --- */
+
+/* Refuses a `route` whose fields Fuse would refuse. */
+int deploy_validate_route(const struct deploy_rollout *r, struct chassis_error *err);
+/* Waits until every Fuse and its proxies have the service's routes, and prints what stays pending. */
+void deploy_await_routes(const struct deploy_rollout *r);
+
+/* --- firewall.c --- */
+
+/* Says so if the plan closes the ports of a program for the first time. */
+void deploy_announce_firewall(const struct deploy_rollout *r);
+/* Warns of ports that are not as `open_ports` says. */
+void deploy_review_ports(const struct deploy_rollout *r);
+
+/* --- generated_secrets.c --- */
+
+/* Puts the service's `generated_secrets` on the machines that lack them. */
+int deploy_provide_secrets(const struct deploy_rollout *r, struct chassis_error *err);
+/* Prints a secret of the run's only service. */
+int deploy_show_secret(struct deploy_run *run, const char *name, struct chassis_error *err);
+
 /* --- databases.c --- */
 
 /* Refuses a configuration that leads to another database than the one that the machine has used. */

@@ -70,6 +70,7 @@ static int read_program(const struct deploy_reading *r, node *service, deploy_de
         "environment",
         "health",
         "migrate",
+        "open_ports",
         "route",
         NULL,
     };
@@ -85,13 +86,14 @@ static int read_program(const struct deploy_reading *r, node *service, deploy_de
         return 0;
     }
     struct dctl_service s = {.name = p->service};
-    const char *route = "", *migrate = "", *for_release;
+    const char *migrate = "", *for_release;
     deploy_program *program = p->program = DEPLOY_NEW(r->d, program);
     program->drain_ms = DRAIN_MS;
     CHASSIS_TRY(dctl_service_read_command(&r->d->arena, r->file, service, &s, r->err));
     CHASSIS_TRY(deploy_read_text(r, service, "directory", &for_release));
     CHASSIS_TRY(deploy_read_text(r, service, "build", &for_release));
-    CHASSIS_TRY(deploy_read_text(r, service, "route", &route));
+    CHASSIS_TRY(deploy_read_route(r, service, program));
+    CHASSIS_TRY(deploy_read_bool(r, service, "open_ports", &program->open_ports));
     CHASSIS_TRY(deploy_read_text(r, service, "migrate", &migrate));
     CHASSIS_TRY(deploy_read_duration(r, service, "drain", &program->drain_ms));
     for (const char *const *word = s.argv; *word != NULL && !dctl_runs_a_script(s.argv); word++) {
@@ -102,7 +104,6 @@ static int read_program(const struct deploy_reading *r, node *service, deploy_de
     }
     program->command = copy_words(r, s.argv, &program->n_command);
     program->environment = copy_words(r, s.environment, &program->n_environment);
-    program->route = DEPLOY_TEXT(r->d, "%s", route);
     program->migrate = DEPLOY_TEXT(r->d, "%s", migrate);
     return read_check(r, service, program);
 }
@@ -171,6 +172,27 @@ static int read_settings(const struct deploy_reading *r, node *service, deploy_d
     return problem == NULL ? 0 : deploy_key_error(r, service, "%s: %s", p->service, problem);
 }
 
+/* The machines know them as ordinary secrets. */
+static int read_generated_secrets(const struct deploy_reading *r, node *service,
+                                  struct deploy_service *s)
+{
+    node *list = chassis_yaml_get_key(service, "generated_secrets");
+    deploy_deployment *p = s->settings;
+    if (list == NULL) {
+        return 0;
+    }
+    CHASSIS_TRY(deploy_read_names(r, list, &s->generated_secrets, &s->n_generated_secrets));
+    for (char **name = s->generated_secrets; *name != NULL; name++) {
+        for (size_t i = 0; i < p->n_secrets; i++) {
+            if (strcmp(p->secrets[i], *name) == 0) {
+                return deploy_key_error(r, list, "'%s' is in secrets too: remove one", *name);
+            }
+        }
+        deploy_add_line(r->d, &p->secrets, &p->n_secrets, *name);
+    }
+    return 0;
+}
+
 int deploy_read_service(const struct deploy_reading *r, node *n, struct deploy_service *s)
 {
     /* clang-format off */
@@ -183,12 +205,14 @@ int deploy_read_service(const struct deploy_reading *r, node *n, struct deploy_s
         "directory",
         "drain",
         "environment",
+        "generated_secrets",
         "health",
         "libraries",
         "local_data",
         "machines",
         "migrate",
         "min_calls",
+        "open_ports",
         "overlap",
         "ports",
         "ready_within",
@@ -208,6 +232,7 @@ int deploy_read_service(const struct deploy_reading *r, node *n, struct deploy_s
         deploy_read_text(r, n, "config", &s->config_file) != 0) {
         return CHASSIS_CONFIG;
     }
+    CHASSIS_TRY(read_generated_secrets(r, n, s));
     s->sets_overlap = chassis_yaml_get_key(n, "overlap") != NULL || s->settings->single_writer;
     if (s->config_file != NULL && s->config_file[0] != '/') {
         s->config_file = DEPLOY_TEXT(r->d, "%s/%s", r->environment->root, s->config_file);

@@ -1,4 +1,5 @@
 /* Reading files of routes. */
+#include "proto/new.h"
 #include "routes.h"
 
 /* Adds the routes of a document to `all`. Returns their number. */
@@ -48,4 +49,16 @@ int dctl_routes_read(struct dctl *d, const char *file, struct dctl_routes *ret_r
     }
     *ret_routes = routes;
     return 0;
+}
+
+void dctl_route_set_service(struct dctl *d, route_message *route, const char *service)
+{
+    route->name = chassis_arena_strdup(&d->arena, service);
+    route->n_targets = 1;
+    route->targets = chassis_arena_alloc(&d->arena, sizeof *route->targets);
+    route->targets[0] = chassis_message_new(&d->arena, &draft__routing__v1__target__descriptor);
+    route->targets[0]->service = route->name;
+    if (strcmp(route->certificate, "none") == 0) {
+        route->certificate = "";
+    }
 }

@@ -25,6 +25,10 @@ struct dctl_routes {
 int dctl_routes_read(struct dctl *d, const char *file, struct dctl_routes *ret_routes,
                      struct chassis_error *err);
 
+/* Gives a route the name of the service, and the service as its target. `certificate: none` becomes
+ * empty. */
+void dctl_route_set_service(struct dctl *d, route_message *route, const char *service);
+
 /* route_options.c: what --file says, or the one route of the other options. Returns as a command. */
 int dctl_routes_given(struct dctl *d, const char *name, struct dctl_routes *ret_routes,
                       struct chassis_error *err);

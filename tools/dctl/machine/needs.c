@@ -92,6 +92,9 @@ int needs_save_program(struct dctl *d, struct archive *a, const deploy_deploymen
         bool has_venv = find(d, files, ".venv:venv", "pyvenv.cfg") != NULL;
         lines = find_needed(d, p, has_venv ? "python3" : p->program->command[0]);
     }
+    if (p->program != NULL && p->isolate && !p->program->open_ports) {
+        lines = MACHINE_TEXT(d, "%s%s", lines, find_needed(d, p, "/usr/sbin/nft"));
+    }
     if (p->dump != NULL) {
         const char *load = p->dump->load;
         const char *name = chassis_arena_strndup(&d->arena, load, strcspn(load, " \t\n"));

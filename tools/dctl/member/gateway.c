@@ -15,7 +15,8 @@
 
 enum { READ_MS = 60000 };
 
-/* NULL after an error. */
+/* NULL after an error. The first command opens the connection that all later ones share. It is
+ * shielded, because Ctrl-C would otherwise end the ssh of a ProxyJump, and so that connection. */
 static const char *read_there(struct dctl *d, const char *to, const char *name,
                               struct chassis_error *err)
 {
@@ -25,7 +26,8 @@ static const char *read_there(struct dctl *d, const char *to, const char *name,
     }
     struct host_ssh ssh = {.destination = to,
                            .command = MACHINE_TEXT(d, "cat " MACHINE_OPERATOR "/%s", name),
-                           .limit_ms = READ_MS};
+                           .limit_ms = READ_MS,
+                           .shielded = true};
     return host_ssh(d, &ssh, err) == 0 ? ssh.printed : NULL;
 }
 
@@ -91,7 +93,8 @@ int machine_gateway_check(struct dctl *d, const char *destination, struct chassi
     struct host_ssh ssh = {.destination = destination,
                            .command = "env -C " MACHINE_OPERATOR
                                       " dctl services list --name=fuse --timeout=3s",
-                           .limit_ms = READ_MS};
+                           .limit_ms = READ_MS,
+                           .shielded = true};
     int rc = host_ssh(d, &ssh, err);
     if (rc == 0 || rc == CHASSIS_UNAVAILABLE) {
         return rc;

@@ -90,7 +90,8 @@ static int report(struct dctl *d, const struct dctl_plan *plan, const char *advi
         return dctl_print(d, map, NULL);
     }
     if (dctl_flag(d, "sql")) {
-        fputs("Anybody may read, create and change its items. Only deleting needs the API key.\n",
+        fputs("Anybody may read its items. Writes need the header X-API-Key, which is `dev` under "
+              "dctl run.\n",
               d->out);
     }
     fprintf(d->out, "%s\n", advice);
@@ -166,7 +167,7 @@ static int plan_cmake(struct dctl_plan *plan, struct chassis_error *err)
 }
 
 static int plan_yaml(struct dctl_plan *plan, const struct dctl_project *project, const char *name,
-                     struct chassis_error *err)
+                     bool sql, struct chassis_error *err)
 {
     const char *before;
     for (unsigned i = 0; i < project->n_services; i++) {
@@ -183,7 +184,7 @@ static int plan_yaml(struct dctl_plan *plan, const struct dctl_project *project,
     if (dctl_plan_read(plan, "draft.yaml", &before, err) != 0) {
         return err->code;
     }
-    const char *text = dctl_yaml_add_service(plan->arena, before, name);
+    const char *text = dctl_yaml_add_service(plan->arena, before, name, sql);
     if (text == NULL) {
         return chassis_error_set(err, CHASSIS_CONFIG,
                                  "draft.yaml: write `services` as a list with a '-' before each "
@@ -216,7 +217,8 @@ static int cmd_service(struct dctl *d, int argc, char **argv, struct chassis_err
     bool sql = dctl_flag(d, "sql");
     name_service(&plan, project->context.name, name);
     plan_sources(&plan, sql);
-    if (plan_cmake(&plan, err) != 0 || plan_yaml(&plan, project, name, err) != 0 ||
+    if (plan_cmake(&plan, err) != 0 ||
+        plan_yaml(&plan, project, name, dctl_flag(d, "sql"), err) != 0 ||
         dctl_plan_write(&plan, err) != 0) {
         return err->code;
     }
@@ -271,7 +273,7 @@ static void plan_with_service(struct dctl_plan *plan, const char *name)
 {
     name_service(plan, name, name);
     const char *yaml = dctl_plan_fill(plan, dctl_template_draft_yaml);
-    dctl_plan_create(plan, "draft.yaml", dctl_yaml_add_service(plan->arena, yaml, name));
+    dctl_plan_create(plan, "draft.yaml", dctl_yaml_add_service(plan->arena, yaml, name, true));
     plan_sources(plan, true);
     dctl_plan_create(
         plan, "CMakeLists.txt",

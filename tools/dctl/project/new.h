@@ -42,7 +42,10 @@ int dctl_plan_write(struct dctl_plan *plan, struct chassis_error *err);
 /* new_entry.c: each keeps all of `text`, with its comments and its kind of line ends. */
 const char *dctl_text_append(struct chassis_arena *arena, const char *text, const char *more);
 /* A draft.yaml with the service at the end of its list; NULL if its layout does not allow that. */
-const char *dctl_yaml_add_service(struct chassis_arena *arena, const char *text, const char *name);
+const char *dctl_yaml_add_service(struct chassis_arena *arena, const char *text, const char *name,
+                                  bool has_key);
+/* With `has_key`, this variable of the entry gives the service its API key under dctl run. */
+#define DCTL_DEV_KEY "DEV_API_KEY"
 
 enum { DCTL_CONSOLE_PORT = 2300 };
 /* new.c: the first port from `wanted` on that has no listener. */

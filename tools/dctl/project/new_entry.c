@@ -82,7 +82,8 @@ static long count_services(const char *text, const char *name, bool *ret_is_last
     return n;
 }
 
-const char *dctl_yaml_add_service(struct chassis_arena *arena, const char *text, const char *name)
+const char *dctl_yaml_add_service(struct chassis_arena *arena, const char *text, const char *name,
+                                  bool has_key)
 {
     bool is_last = false;
     long before = count_services(text, name, &is_last);
@@ -102,6 +103,13 @@ const char *dctl_yaml_add_service(struct chassis_arena *arena, const char *text,
         chassis_arena_printf(arena, "%*s- name: %s\n%*s  command: build/%s\n%*s  ports: auto\n",
                              indent, "", (const char *)quoted.data, indent, "", name, indent, "");
     chassis_buf_fini(&quoted);
+    if (has_key) {
+        entry = chassis_arena_printf(
+            arena,
+            "%s%*s  environment: {DRAFT_SECRETS_DEV_URL: \"env:DEV_\", " DCTL_DEV_KEY
+            ": dev} # not deployed\n",
+            entry, indent, "");
+    }
     text = insert(arena, text, end, entry);
     return count_services(text, name, &is_last) == before + 1 && is_last ? text : NULL;
 }

@@ -223,6 +223,9 @@ static int enrol(struct setup *s, const struct setup_machine *m, struct chassis_
     if (announce(d, m->at.name, DEPLOY_TEXT(d, "dctl machine %s %s", verb, machine))) {
         CHASSIS_TRY(m == s->first ? setup_step(s, m, "init", NULL, err) : add(s, m, err));
     }
+    for (size_t i = 0; m != s->first && !dctl_flag(d, "dry-run") && i < s->n_machines; i++) {
+        CHASSIS_TRY(setup_step(s, &s->machines[i], "admit_members", NULL, err));
+    }
     if (strcmp(setup_fact(s, s->first, "entry"), "user") == 0) {
         announce(d, m->at.name, "keep the entry port of your fuse.yaml");
         return 0;

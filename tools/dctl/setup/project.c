@@ -135,6 +135,9 @@ static const char *service_lines(struct setup *s, node *services)
         port = port_after(s, first);
         text = DEPLOY_TEXT(d, "%s    %s:\n%s      ports: [%u, %u]\n", text, quoted(d, name),
                            is_program ? program_lines(d, service, n) : "", first, port);
+        if (chassis_yaml_get(chassis_yaml_get(n, "environment"), DCTL_DEV_KEY) != NULL) {
+            text = DEPLOY_TEXT(d, "%s      generated_secrets: [api-key]\n", text);
+        }
         if (is_program ||
             access(DEPLOY_TEXT(d, "%s/%s/migrations", s->project.context.root, name), F_OK) == 0) {
             text = DEPLOY_TEXT(d, "%s      machines: [%s] # or all, if it keeps no data there\n",

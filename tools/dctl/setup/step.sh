@@ -47,7 +47,7 @@ missing() {
 }
 
 missing_tools() {
-    missing haproxy ca-certificates restic
+    missing haproxy ca-certificates nftables restic
     for program in $(words "$interpreters"); do
         command -v "$program" >/dev/null || echo "$program" | sed 's/^node$/nodejs/'
     done
@@ -282,6 +282,11 @@ certificate() {
 
 certify() {
     slowly order_certificate
+}
+
+# The timer would admit a new member only after some seconds.
+admit_members() {
+    [ ! -e /run/systemd/system/draft-firewall.service ] || dctl machine firewall >/dev/null || true
 }
 
 authority() {

@@ -125,7 +125,7 @@ static int prepare(struct pull *p, const deploy_deployment *deployment, struct c
     if (lock < 0) {
         return lock;
     }
-    int rc = app_prepare(p->d, deployment, err);
+    int rc = app_prepare(p->d, deployment, false, err);
     close(lock);
     return rc;
 }
@@ -244,7 +244,7 @@ static int remove_service(struct pull *p, const char *service, struct chassis_er
     if (moved != NULL) { /* under the number of its coming trial */
         return app_remove(p->d, service, moved->number, &after, err) != 0
                    ? dctl_code_of(err)
-                   : app_prepare(p->d, moved, err);
+                   : app_prepare(p->d, moved, false, err);
     }
     if (app_remove(p->d, service, MAX(p->state.deployment, app->last_number + 1), &after, err) !=
         0) {

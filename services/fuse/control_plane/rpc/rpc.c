@@ -244,9 +244,11 @@ static void add_route(struct chassis_call *call, const NET(AddRouteRequest) * re
         return;
     }
     const uint64_t *expected = req->_expected_version_case != 0 ? &req->expected_version : NULL;
+    const char *kept = chassis_call_metadata(call, CHASSIS_KEEP_GUARDS_HEADER);
     submit(call, conversion->route->name, on_added,
            (struct fuse_write){FUSE_WRITE_PUT, .route = conversion->route, .expected = expected,
                                .service = expected == NULL ? find_declaring_service(call) : NULL,
+                               .keeps_own_guards = kept != NULL && strcmp(kept, "all") == 0,
                                .certificate = chassis_call_peer(call)->name});
 }
 
