@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/hash.h"
 #include "fuse/control_plane/convert/convert.h"
 #include "fuse/control_plane/invalid.h"
 #include "fuse/control_plane/services.h"
@@ -227,6 +228,7 @@ static const char *metadata_of(const SD(Process) * p, const char *key)
 static void process_put(void *data, const SD(Process) * p)
 {
     struct fuse_link *link = data;
+    const char *release = metadata_of(p, "draft.release");
     struct fuse_instance instance = {
         .pid = p->pid,
         .service = p->name,
@@ -237,6 +239,8 @@ static void process_put(void *data, const SD(Process) * p)
         .tls_name = metadata_of(p, "draft.tls_name"),
         .client_required = strcmp(metadata_of(p, "draft.tls_client_required"), "true") == 0,
         .state = state_of(p),
+        .release = {.hash = chassis_fnv1a(release, strlen(release)),
+                    .deployment = strtoull(metadata_of(p, "draft.deployment"), NULL, 10)},
     };
     fuse_model_put_instance(link->model, &instance, p->incarnation);
     if (strcmp(metadata_of(p, "draft.marks_streams"), "true") == 0) {

@@ -41,6 +41,15 @@ enum fuse_instance_state { /* why it gets no requests; texts by fuse_instance_re
                            FUSE_INSTANCE_DISCONNECTED,
                            FUSE_INSTANCE_LOST, /* with its machine */
 };
+/* What an instance runs. */
+struct fuse_release {
+    uint64_t hash;       /* of the release's id */
+    uint64_t deployment; /* its number; 0 = unknown */
+};
+static inline bool fuse_release_equal(struct fuse_release a, struct fuse_release b)
+{
+    return a.hash == b.hash && a.deployment == b.deployment;
+}
 struct fuse_instance {
     const char *pid;
     const char *service;
@@ -51,6 +60,7 @@ struct fuse_instance {
     const char *tls_name;     /* a name in its certificate; "" = no TLS, as is NULL in a put */
     bool client_required;     /* it turns away callers without a certificate */
     enum fuse_instance_state state;
+    struct fuse_release release;
 };
 struct fuse_service {
     const char *name;

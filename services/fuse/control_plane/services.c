@@ -84,6 +84,7 @@ struct fuse_instance_node *fuse_instance_node_new(const struct fuse_instance *in
     struct fuse_instance_node *node = chassis_base_zalloc(sizeof *node + len);
     char *at = node->texts;
     node->instance.state = from.state;
+    node->instance.release = from.release;
     node->instance.client_required = from.client_required;
     for (unsigned i = 0; i < TEXTS; i++) {
         size_t n = strlen(*text_of(&from, i)) + 1;
@@ -103,7 +104,7 @@ bool fuse_instance_node_equal(const struct fuse_instance_node *node,
     b.group = b.group != NULL ? b.group : "";
     b.tls_name = b.tls_name != NULL ? b.tls_name : "";
     if (node->revision != revision || a.state != b.state ||
-        a.client_required != b.client_required) {
+        a.client_required != b.client_required || !fuse_release_equal(a.release, b.release)) {
         return false;
     }
     for (unsigned i = 0; i < TEXTS; i++) {

@@ -328,6 +328,9 @@ static const struct fuse_backend *backend_with(struct fuse_backends *backends,
         backend->retries = route->retry.on != 0;
         backend->hashed = hashed;
         backend->sticky = route->filters->sticky.cookie[0] != '\0';
+        backend->pins_release = route->n_targets == 1 && !route->http2 && !backend->sticky &&
+                                route->hash_kind == FUSE_HASH_NONE &&
+                                auth != fuse_auth_server_lines;
         backend->checked = route->outlier.set;
         backend->name = make_name(backends, backend, route, own, chassis_buf_view(&key));
     }
@@ -377,6 +380,7 @@ const struct fuse_backend *fuse_backends_of_route(struct fuse_backends *backends
 struct share {
     struct place place;
     double of;
+    struct fuse_release release;
 };
 struct shares {
     struct share *items;
@@ -384,21 +388,23 @@ struct shares {
     size_t cap;
 };
 
-static void add_share(struct shares *shares, struct fuse_reach reach, double of)
+static void add_share(struct shares *shares, struct fuse_reach reach, double of,
+                      struct fuse_release release)
 {
     struct place place;
     if (!place_of(&reach, &place)) {
         return;
     }
     shares->items = array_grow(shares->items, &shares->cap, shares->n + 1, sizeof *shares->items);
-    shares->items[shares->n++] = (struct share){place, of};
+    shares->items[shares->n++] = (struct share){place, of, release};
 }
 
 static void add_target(struct shares *shares, const struct fuse_backend *backend,
                        const struct fuse_target *target, const struct fuse_model *model)
 {
     if (target->service[0] == '\0') {
-        add_share(shares, fuse_reach_target(model, target), target->weight);
+        add_share(shares, fuse_reach_target(model, target), target->weight,
+                  (struct fuse_release){0});
         return;
     }
     const struct fuse_service *service = fuse_model_service(model, target->service);
@@ -406,7 +412,8 @@ static void add_target(struct shares *shares, const struct fuse_backend *backend
     for (unsigned i = 0; service != NULL && i < service->n_instances; i++) {
         const struct fuse_instance *instance = service->instances[i];
         if (instance->state == FUSE_INSTANCE_USABLE) {
-            add_share(shares, fuse_reach_instance(model, instance, backend->http2), target->weight);
+            add_share(shares, fuse_reach_instance(model, instance, backend->http2), target->weight,
+                      instance->release);
         }
     }
     for (unsigned i = before; i < shares->n; i++) {
@@ -430,7 +437,11 @@ static void merge(struct shares *shares)
     unsigned n = 1;
     for (unsigned i = 1; i < shares->n; i++) {
         if (strcmp(shares->items[i].place.name, shares->items[n - 1].place.name) == 0) {
-            shares->items[n - 1].of += shares->items[i].of;
+            struct share *kept = &shares->items[n - 1];
+            kept->of += shares->items[i].of;
+            if (shares->items[i].release.deployment > kept->release.deployment) {
+                kept->release = shares->items[i].release;
+            }
         } else {
             shares->items[n++] = shares->items[i];
         }
@@ -490,6 +501,7 @@ unsigned fuse_backend_servers(const struct fuse_backend *backend, const struct f
         servers[i].name = servers[i].backup ? chassis_arena_printf(arena, "%s-backup", name) : name;
         servers[i].address = chassis_arena_strdup(arena, share->place.address);
         servers[i].tls_name = chassis_arena_strdup(arena, share->place.tls_name);
+        servers[i].release = backend->pins_release ? share->release : (struct fuse_release){0};
         servers[i].weight = weight_of(share->of, least, most);
         servers[i].number = backend->hashed ? number_of(servers, i, servers[i].name) : 0;
     }

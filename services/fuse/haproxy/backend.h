@@ -41,6 +41,7 @@ struct fuse_backend {
     bool retries;      /* by a policy, so also after an answer */
     bool hashed;       /* servers have stable numbers */
     bool sticky;       /* servers have cookies */
+    bool pins_release; /* see releases.h */
     bool checked;      /* HAProxy runs its own health checks too */
 };
 struct fuse_backends {
@@ -71,8 +72,9 @@ struct fuse_server {
     const char *address;  /* IP address and port */
     const char *tls_name; /* "" = no TLS */
     unsigned weight;
-    uint32_t number; /* of a hashed backend */
-    bool backup;     /* never ejected; serves only while all others are ejected */
+    uint32_t number;             /* of a hashed backend */
+    bool backup;                 /* never ejected; serves only while all others are ejected */
+    struct fuse_release release; /* zero unless the backend pins releases */
 };
 /* The backend's current servers, sorted by name. They live in `arena`. */
 unsigned fuse_backend_servers(const struct fuse_backend *backend, const struct fuse_model *model,

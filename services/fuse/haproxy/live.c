@@ -4,6 +4,7 @@
 #include "base/array.h"
 #include "fuse/haproxy/live.h"
 #include "fuse/haproxy/pools.h"
+#include "fuse/haproxy/releases.h"
 
 enum { GONE_MAX = 64 };
 
@@ -161,6 +162,27 @@ static void bring(struct live_backend *backend, const struct fuse_backend *of,
     is->cut = false;
 }
 
+static bool is_ready(const struct live_backend *backend, const struct fuse_server *server)
+{
+    bool found;
+    unsigned at = place_of(backend, server->name, &found);
+    return found && backend->items[at].ready;
+}
+
+/* Removes the servers that are not yet in use from the list, unless that would leave none. Returns
+ * the new length. */
+static unsigned defer_new_servers(const struct live_backend *backend, struct fuse_server *wanted,
+                                  unsigned n)
+{
+    unsigned kept = 0;
+    for (unsigned k = 0; k < n; k++) {
+        if (is_ready(backend, &wanted[k])) {
+            wanted[kept++] = wanted[k];
+        }
+    }
+    return kept != 0 ? kept : n;
+}
+
 void fuse_live_change(struct fuse_live *live, unsigned i, const struct fuse_model *model,
                       struct fuse_live_change *change)
 {
@@ -170,6 +192,13 @@ void fuse_live_change(struct fuse_live *live, unsigned i, const struct fuse_mode
     chassis_arena_init(&arena, NULL, 0, 0);
     struct fuse_server *wanted;
     unsigned n = fuse_backend_servers(of, model, &arena, &wanted), gone = 0;
+    const struct fuse_plan_servers all = {wanted, n};
+    if (fuse_releases_need_rules(&live->plan->servers[i], &all)) {
+        change->needs_configuration = true;
+        if (fuse_releases_overlap(&all)) { /* a release serves no page before it has its rules */
+            n = defer_new_servers(backend, wanted, n);
+        }
+    }
     for (unsigned k = 0; k < backend->n; k++) {
         backend->items[k].seen = false;
     }

@@ -23,7 +23,7 @@ struct fuse_live_change {
     unsigned long major_version;         /* of the running HAProxy */
     struct fuse_runtime_batch *commands; /* additions first */
     struct fuse_runtime_batch *removals; /* the subset for draining workers; may be NULL */
-    bool needs_configuration;            /* too many servers have left */
+    bool needs_configuration;            /* too many servers have left, or see releases.h */
     struct chassis_buf *lost;            /* gets the servers whose machine is lost; may be NULL */
 };
 /* Computes the commands for backend `i` of the plan. `live` then assumes that they succeed. */

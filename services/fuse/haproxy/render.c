@@ -16,6 +16,7 @@
 #include "fuse/haproxy/lookup.h"
 #include "fuse/haproxy/no_answer.h"
 #include "fuse/haproxy/pools.h"
+#include "fuse/haproxy/releases.h"
 #include "fuse/haproxy/render.h"
 #include "fuse/haproxy/report.h"
 
@@ -375,6 +376,7 @@ static void write_backends(struct render *r, struct chassis_buf *structure, stru
         chassis_buf_printf(structure, "%s %s\n", backend->name, backend->head);
         chassis_buf_printf(out, "backend %s\n" FUSE_RULE_SKIP_ADDED "%s%s", backend->name,
                            backend->head, backend->names_client ? name_client : "");
+        fuse_releases_write_rules(backend, servers, out);
         for (unsigned s = 0; s < servers->n; s++) {
             chassis_buf_printf(out, "    server %s ", servers->items[s].name);
             fuse_backend_server_text(backend, &servers->items[s], FUSE_POOL_OPTION_ANY, out);

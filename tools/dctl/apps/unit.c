@@ -201,6 +201,7 @@ static void put_registration(struct dctl *d, struct chassis_buf *out, const stru
                        "/usr/bin/dctl services register %s --endpoint=${DRAFT_SERVICE_ENTRYPOINT}"
                        " --metadata=draft.release=%s --drain=%" PRIu64 "ms --status-file=%s",
                        p->service, p->release, p->program->drain_ms, app_status_file(d, p));
+    chassis_buf_printf(out, " --metadata=draft.deployment=%" PRIu64, p->number);
     if (app_needs_certificate(d, m, p)) {
         chassis_buf_printf(out,
                            " --ca=${DRAFT_SERVICE_NETWORK_TLS_CA} --cert=" APP_FOLDERS
