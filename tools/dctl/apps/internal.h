@@ -170,6 +170,7 @@ struct app_watch {
     bool offline;   /* unless the old one was registered, the new one need not reach Blueprint */
     bool continued; /* the new one has run for a while */
     bool ready_is_enough; /* there is no gate */
+    bool switched;        /* a return is committed, and only its errors are wanted */
     bool allow_worse;     /* the gate's verdict on calls and events is a warning */
     /* Set by app_watch_prepare. */
     bool registered;                    /* the old one was, so the new one must be too */

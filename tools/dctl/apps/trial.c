@@ -86,9 +86,6 @@ static deploy_result *conclude(struct dctl *d, deploy_state *state, uint64_t num
     deploy_result *result = app_state_conclude(d, state, number, outcome, w->summary);
     result->details = w->details;
     result->n_details = w->n_details;
-    if (w->has_errors && outcome != DEPLOY_OUTCOME(FAILED)) {
-        app_log_add(d, app_unit_name(d, w->new->deployment, APP_UNIT_SERVE), result);
-    }
     return result;
 }
 
@@ -149,6 +146,26 @@ static int hold(struct dctl *d, const struct trial *t, const struct app_watch *p
     return app_state_write(d, t->state, err);
 }
 
+/* Adds the errors of a committed return to its result. If the data may have changed since that
+ * release, it is first watched again, now that it gets all requests. */
+static void report_return(struct dctl *d, const struct app_watch *trial, deploy_result *result)
+{
+    const deploy_deployment *p = trial->new->deployment;
+    struct app_watch alone = {.new = trial->new, .ready_is_enough = true, .switched = true};
+    bool fails = (p->program != NULL || trial->migrations != NULL) &&
+                 (!app_watch(d, &alone) || alone.has_errors);
+    if (fails) {
+        result->summary = DEPLOY_TEXT(d, "%s", alone.summary);
+    }
+    if (fails && p->program != NULL) {
+        deploy_add_line(d, &result->details, &result->n_details,
+                        "warning: it fails since the switch; a rollback undoes no migration");
+    }
+    if (fails || trial->has_errors) {
+        app_log_add(d, app_unit_name(d, p, APP_UNIT_SERVE), result);
+    }
+}
+
 static int run(struct dctl *d, const struct trial *t, struct chassis_error *err);
 
 /* Stops the trial and runs it again, so that it reads what the old instance has written. */
@@ -203,6 +220,9 @@ static int run(struct dctl *d, const struct trial *t, struct chassis_error *err)
     int rc = t->mode == APP_CANARY ? hold(d, t, &w, err) : commit(d, t, &w, err);
     if (rc == 0 && killed) {
         note_kill(d, state->result);
+    }
+    if (rc == 0 && t->returns && state->result->outcome != DEPLOY_OUTCOME(FAILED)) {
+        report_return(d, &w, state->result);
     }
     return rc;
 }

@@ -19,7 +19,7 @@ enum {
     READY_POLL_MS = 250,
     WATCH_POLL_MS = 1000,
     SETTLE_MS = 1000,  /* the least watch: callers and proxies learn of the new instance */
-    RETURN_MS = 3000,  /* the watch of a return behind a migration */
+    RETURN_MS = 3000,  /* the watch of a return after its switch */
     RECENT_MS = 10000, /* at most, before a migration */
     UNREADY_MAX = 3,   /* polls; a busy machine or an election may cause fewer */
 };
@@ -419,7 +419,7 @@ static bool conclude(struct dctl *d, struct app_watch *w, const struct gate_inpu
 static uint64_t watch_ms_of(const struct app_watch *w)
 {
     if (w->ready_is_enough) {
-        return w->migrations != NULL ? RETURN_MS : SETTLE_MS;
+        return w->switched ? RETURN_MS : SETTLE_MS;
     }
     return MAX(w->new->deployment->watch_ms, SETTLE_MS);
 }
@@ -493,7 +493,7 @@ static void await_declared_routes(struct dctl *d, struct app_watch *w, struct su
 bool app_watch(struct dctl *d, struct app_watch *w)
 {
     struct subject new = {.instance = w->new};
-    if (!await_ready(d, w, &new)) {
+    if (!w->switched && !await_ready(d, w, &new)) {
         deploy_progress_end(d);
         return false;
     }
