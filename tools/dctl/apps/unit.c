@@ -352,6 +352,11 @@ const char *app_unit_text(struct dctl *d, const struct app_machine *m,
                            "After=" APP_VERIFY_PREFIX "%s.service\nAssertPathExists=!%s\n",
                            stem, stem, app_damage_mark(d, p));
     }
+    /* A job fails if a local database starts after its worker, or stops before it. */
+    chassis_buf_append_str(&out, "After=postgresql.service pgbouncer.service mariadb.service "
+                                 "mysql.service mongod.service redis-server.service "
+                                 "valkey-server.service memcached.service rabbitmq-server.service "
+                                 "nats-server.service mosquitto.service beanstalkd.service\n");
     /* At a shutdown the service leaves the registry and the proxies while they still run. */
     chassis_buf_append_str(&out, "After=network.target draft-blueprint.service "
                                  "draft-catalyst.service draft-fuse.service\n\n[Service]\n");
