@@ -176,7 +176,7 @@ def a_first_deployment_names_the_risks_of_a_program(running):
 
     said = plan(route="/")
     check("each of its 2 machines will have other" in said, "it may write files")
-    check(re.search("close 8090 .* anybody", said), "its port is open")
+    check("closing the ports" in said, "its ports will be closed")
     check(not re.search("warning|firewall", plan(machines=["a"]) + plan(local_data=True)),
           "a worker on one machine, or with local_data, has neither risk")
 
