@@ -2,6 +2,7 @@
 #include "base/array.h"
 #include "base/fault.h"
 #include "platform/blueprint.h"
+#include "platform/local_route.h"
 #include "platform/routing_impl.h"
 
 /* False: the attempt has failed. */
@@ -222,6 +223,20 @@ int chassis_routing_add(struct chassis_routing *r, const struct chassis_route *r
         chassis_gauge_set(r->gauge_pending, r->n_routes);
     }
     return rc;
+}
+
+int chassis_routing_add_local(struct chassis_routing *r, const char *grpc_service,
+                              struct chassis_error *err)
+{
+    static char listener[] = LOCAL_LISTENER, *listeners[] = {listener};
+    const struct chassis_route route = {
+        .name = chassis_arena_printf(&r->arena, LOCAL_ROUTE_FORMAT, r->options.name, grpc_service),
+        .grpc_service = grpc_service};
+    CHASSIS_TRY(chassis_routing_add(r, &route, err));
+    routing_message *message = r->routes[r->n_routes - 1].message;
+    message->listeners = listeners;
+    message->n_listeners = 1;
+    return 0;
 }
 
 void chassis_routing_status(struct chassis_routing *r, struct chassis_routing_status *ret_status)

@@ -6,6 +6,8 @@
 #include "config/man.h"
 #include "config/warnings.h"
 #include "runtime/internal.h"
+#include "runtime/local_routes.h"
+#include "runtime/targets.h"
 
 const char *runtime_version(void)
 {
@@ -285,6 +287,12 @@ static bool load(struct chassis *c, int argc, char **argv, bool joins)
             c->settings.raft_members.n = 0; /* the list of the cluster's first start */
         }
         rc = chassis_settings_check(&c->settings, &problems);
+        if (targets_check(c, &problems) != 0) {
+            rc = CHASSIS_CONFIG;
+        }
+        if (local_routes_check(c, &problems) != 0) {
+            rc = CHASSIS_CONFIG;
+        }
         if (c->schedules != NULL && c->schedules_ops->check(c, &problems) != 0) {
             rc = CHASSIS_CONFIG;
         }

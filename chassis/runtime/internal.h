@@ -77,7 +77,8 @@ struct runtime_closer {
 
 struct runtime_shared_client {
     char *target;
-    struct chassis_client *client; /* one of `clients` */
+    struct chassis_client *client;    /* one of `clients` */
+    struct chassis_token_file *token; /* of the target's own; may be NULL */
 };
 
 struct runtime_stage {
@@ -348,6 +349,9 @@ static inline bool runtime_only_migrates(const struct chassis *c)
 
 /* chassis.c */
 bool runtime_logs_for_people(const struct chassis *c); /* and not as JSON */
+
+/* clients.c */
+void runtime_free_clients(struct chassis *c);
 
 /* run.c */
 void runtime_free(struct chassis *c);

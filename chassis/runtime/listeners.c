@@ -426,14 +426,7 @@ int stage_registry(struct chassis *c, struct chassis_error *err)
 
 void unstage_registry(struct chassis *c)
 {
-    /* Clients first: they use its resolver. */
-    for (unsigned i = 0; i < c->n_clients; i++) {
-        chassis_client_free(c->clients[i]);
-    }
-    c->n_clients = 0;
-    while (c->n_shared > 0) {
-        free(c->shared[--c->n_shared].target);
-    }
+    runtime_free_clients(c); /* first, because they use its resolver */
     chassis_registry_close(c->registry, LEAVE_TIME_MS);
     c->registry = NULL;
     c->resolver = NULL;

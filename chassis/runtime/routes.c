@@ -2,6 +2,7 @@
 #include <poll.h>
 
 #include "runtime/internal.h"
+#include "runtime/local_routes.h"
 
 enum {
     UNSURE_MS = 250, /* to withdraw when Blueprint did not answer */
@@ -14,20 +15,30 @@ void chassis_with_route(struct chassis *c, const struct chassis_route *route)
     c->edge_routes[c->n_edge_routes++] = *route;
 }
 
+static int add_routes(struct chassis *c, struct chassis_error *err)
+{
+    for (unsigned i = 0; i < c->n_edge_routes; i++) {
+        CHASSIS_TRY(chassis_routing_add(c->routing, &c->edge_routes[i], err));
+    }
+    CHASSIS_TRY(local_routes_add(c, err));
+    return contract_routes_add(c, err);
+}
+
 /* Others may add routes to any registered process, so it withdraws even without its own routes. */
 int stage_routes(struct chassis *c, struct chassis_error *err)
 {
     const struct chassis_settings *s = &c->settings;
     bool address = s->fuse_address != NULL && s->fuse_address[0] != '\0';
     bool member = c->registry != NULL && c->wants_registration;
+    bool has_routes = c->n_edge_routes + c->n_routed != 0;
     if (!address && c->registry == NULL) {
-        if (c->n_edge_routes + c->n_routed != 0) {
+        if (has_routes) {
             chassis_log_info(c->log,
                              "not routed: neither service.entrypoint nor fuse.address is set");
         }
         return 0;
     }
-    if (c->n_edge_routes + c->n_routed == 0 && !member) {
+    if (!has_routes && !member) {
         return 0;
     }
     struct chassis_routing_options options = {
@@ -46,11 +57,8 @@ int stage_routes(struct chassis *c, struct chassis_error *err)
         .token_now = c->token_now,
         .token_data = c->registry,
     };
-    int rc = chassis_routing_open(&options, &c->routing, err);
-    for (unsigned i = 0; rc == 0 && i < c->n_edge_routes; i++) {
-        rc = chassis_routing_add(c->routing, &c->edge_routes[i], err);
-    }
-    rc = rc == 0 ? contract_routes_add(c, err) : rc;
+    CHASSIS_TRY(chassis_routing_open(&options, &c->routing, err));
+    int rc = add_routes(c, err);
     if (rc != 0) {
         unstage_routes(c);
         return rc;

@@ -8,6 +8,7 @@
 #include "base/host_port.h"
 #include "base/view.h"
 #include "static_set.h"
+#include "platform/local_route.h"
 
 enum { LISTENERS_MAX = 64, TRUSTED_MAX = 256 };
 
@@ -211,6 +212,20 @@ static int parse_listener(struct parse *p, const char *url, struct fuse_socket_l
     return check_secrets(p, l);
 }
 
+static int add_local_listener(struct fuse_static_set *set, int64_t port, struct chassis_error *err)
+{
+    for (unsigned i = 0; i < set->statics.n_listeners; i++) {
+        if (set->listeners[i].port == port) {
+            return chassis_error_set(err, CHASSIS_CONFIG,
+                                     "fuse.local_port: %d is also the port of listener '%s'",
+                                     (int)port, set->listeners[i].name);
+        }
+    }
+    set->listeners[set->statics.n_listeners++] = (struct fuse_socket_listener){
+        .name = LOCAL_LISTENER, .address = "127.0.0.1", .port = (uint16_t)port};
+    return 0;
+}
+
 int fuse_statics_open_listeners(struct fuse_static_set *set,
                                 const struct fuse_statics_config *config, struct chassis_error *err)
 {
@@ -219,8 +234,8 @@ int fuse_statics_open_listeners(struct fuse_static_set *set,
         return chassis_error_set(err, CHASSIS_CONFIG, "fuse.listeners: %zu are more than %d", n,
                                  LISTENERS_MAX);
     }
-    const char *redirects[LISTENERS_MAX + 1] = {NULL};
-    set->listeners = chassis_base_zalloc((n + 1) * sizeof *set->listeners);
+    const char *redirects[LISTENERS_MAX + 2] = {NULL};
+    set->listeners = chassis_base_zalloc((n + 2) * sizeof *set->listeners);
     if (config->listener_port != 0) {
         if (strlen(config->listener_address) >= HOST_SIZE) {
             return chassis_error_set(err, CHASSIS_CONFIG,
@@ -259,7 +274,7 @@ int fuse_statics_open_listeners(struct fuse_static_set *set,
         set->statics.n_listeners++;
     }
     set->statics.listeners = set->listeners;
-    int rc = 0;
+    int rc = config->local_port != 0 ? add_local_listener(set, config->local_port, err) : 0;
     for (unsigned i = 0; i < set->statics.n_listeners && rc == 0; i++) {
         rc = resolve_redirect(set, &set->listeners[i], redirects[i], err);
     }

@@ -36,6 +36,10 @@
         "fuse.acme.email the automatic ones are added, and secret may be left out). "              \
         "Further parameters, joined by &: trusted_proxies, access_log, max_header_size and "       \
         "redirect_to_https.")                                                                      \
+    KEY(local_port, INT, "fuse.local_port", "0",                                                   \
+        "Port of the listener \"draft.local\" on 127.0.0.1, at which programs call gRPC services " \
+        "without TLS. It has only the routes that name it. 0 = there is no such listener.",        \
+        .min = 0, .max = 65535)                                                                    \
     KEY(secrets, PAIRS, "fuse.secrets.*", NULL,                                                    \
         "TLS files of listeners: certificate.pem,key.pem[,ca.pem]; with a ca clients must show"    \
         " a certificate. Read again when they change.")                                            \

@@ -21,8 +21,7 @@
 enum {
     ENDPOINTS_MAX = 256,
     METHODS_MAX = 64,
-    WINDOW_BYTES = 1 << 20,        /* of flow control, for each stream */
-    FOREIGN_KEEPALIVE_MS = 330000, /* gRPC servers take a ping every five minutes by default */
+    WINDOW_BYTES = 1 << 20, /* of flow control, for each stream */
 };
 
 /* ---- endpoints ---- */
@@ -89,6 +88,9 @@ const char *rpc_client_advice(const struct chassis_client *client,
                               const struct rpc_endpoint *endpoint, const struct rpc_result *result,
                               struct chassis_arena *arena)
 {
+    if (client->handshake_advice != NULL) {
+        return result->handshake_failed ? client->handshake_advice : NULL;
+    }
     if (!result->never_run || result->verdict != RPC_UNREACHABLE || !endpoint->https ||
         client->always_tls) {
         return NULL;
@@ -383,6 +385,7 @@ static void client_destroy(struct chassis_client *client)
     free(client->balancer.endpoints);
     free(client->target);
     free(client->target_key);
+    free(client->handshake_advice);
     free(client->authorization);
     free(client->server_name);
     keyring_unref(client->keyring);
@@ -434,6 +437,14 @@ void rpc_client_set_policies(struct chassis_client *client, const struct chassis
     }
 }
 
+void rpc_client_explain_failures(struct chassis_client *client, const char *handshake_advice)
+{
+    client->logs_failures = true;
+    if (handshake_advice != NULL) {
+        client->handshake_advice = chassis_base_strdup(handshake_advice);
+    }
+}
+
 static int client_new(const struct chassis_client_options *o, uint32_t window_bytes,
                       struct chassis_client **ret_client, struct chassis_error *err)
 {
@@ -449,7 +460,7 @@ static int client_new(const struct chassis_client_options *o, uint32_t window_by
     client->response_bytes_max = o->response_bytes_max != 0 ? o->response_bytes_max : 4UL << 20;
     client->keepalive_ms = o->keepalive_ms != 0            ? o->keepalive_ms
                            : is_registered(client->target) ? CHASSIS_KEEPALIVE_MS
-                                                           : FOREIGN_KEEPALIVE_MS;
+                                                           : RPC_FOREIGN_KEEPALIVE_MS;
     client->window_bytes = window_bytes;
     client->resolver = o->resolver;
     client->token_now = o->token_now;

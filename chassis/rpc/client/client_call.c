@@ -57,6 +57,9 @@ static void finish(struct rpc_lane *lane, int code, const char *text)
     u->decided = lane;
     lane->received.reply.code = code;
     lane->received.reply.text = text;
+    if (code != 0) {
+        rpc_log_failure(&u->out, &lane->received.reply);
+    }
     rpc_outgoing_end(&u->out, code, lane->received.reply.details);
     struct rpc_queue *queue = rpc_client_env_queue();
     rpc_queue_call_ends(queue, u->waiter != NULL);

@@ -20,6 +20,7 @@
 #include "rpc/client/channel.h"
 #include "rpc/client/client_metrics.h"
 #include "rpc/client/failover.h"
+#include "rpc/client/failure_log.h"
 #include "rpc/client/hedge.h"
 #include "rpc/client/resolver.h"
 #include "rpc/client/retry.h"
@@ -31,6 +32,7 @@ struct rpc_method {
     struct rpc_method *next;
     struct chassis_histogram *_Atomic seconds;
     struct rpc_hedge *hedge; /* NULL until a call could be hedged */
+    struct rpc_failure_log failures;
     char path[];
 };
 
@@ -62,6 +64,8 @@ struct chassis_client {
     struct chassis_auth_identity *identity; /* NULL = no TLS files */
     bool always_tls;                        /* else only for https:// endpoints */
     char *target_key;
+    char *handshake_advice; /* may be NULL */
+    bool logs_failures;
     struct chassis_auth_watch watch;
     char *server_name;
     struct chassis_resolver *resolver;
@@ -132,6 +136,7 @@ struct rpc_result {
     bool broken_off;            /* by the other side without a status of its own */
     enum rpc_pushback pushback; /* what the server says about a retry (gRPC's proposal A6) */
     uint64_t pushback_ms;
+    bool handshake_failed; /* a server accepted the connection, but no call could be sent */
 };
 void rpc_received_init(struct rpc_received *r, struct chassis_arena *arena); /* `r` is zeroed */
 /* After each attempt: frees its call. */

@@ -130,6 +130,19 @@ static enum rpc_verdict verdict_of(int code, bool bare)
     }
 }
 
+/* gRPC gives the reason why it could not connect only as text. */
+static bool describes_failed_handshake(struct chassis_view text)
+{
+    static const char *const phrases[] = {"andshake", "Peer name", "Socket closed", "reset by peer",
+                                          NULL};
+    for (const char *const *phrase = phrases; text.len != 0 && *phrase != NULL; phrase++) {
+        if (memmem(text.data, text.len, *phrase, strlen(*phrase)) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* gRPC's own statuses have no metadata; those of a chassis handler always have. A gRPC server that
  * shuts down cancels late calls. That looks like any aborted call, so they may have run. */
 struct rpc_result rpc_received_result(const struct rpc_received *r, bool cancelled)
@@ -151,6 +164,7 @@ struct rpc_result rpc_received_result(const struct rpc_received *r, bool cancell
         result.verdict = leaving ? RPC_LEAVING : result.verdict;
         result.never_run =
             !chassis_view_is(not_run, CHASSIS_TRAILER_LEAVING) && (leaving || (bare && r->unsent));
+        result.handshake_failed = bare && r->unsent && describes_failed_handshake(status.text);
     } else if (result.code == CHASSIS_RESOURCE_EXHAUSTED && chassis_view_is(not_run, "1")) {
         result.verdict = RPC_EXCUSED;
         result.never_run = true;

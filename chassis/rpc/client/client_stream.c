@@ -67,6 +67,9 @@ static void event_closed(struct chassis_client_stream *s)
                             rpc_client_advice(s->op.client, endpoint, &result, &s->arena));
         rpc_attempt_end(&s->out, &s->attempt, &result);
     }
+    if (reply->code != 0) {
+        rpc_log_failure(&s->out, reply);
+    }
     rpc_outgoing_end(&s->out, reply->code, reply->details);
     if (s->handlers.closed != NULL) {
         s->handlers.closed(s, reply, s->data);

@@ -7,6 +7,7 @@
 #include "fuse/control_plane/dots.h"
 #include "fuse/control_plane/match.h"
 #include "fuse/control_plane/order.h"
+#include "platform/local_route.h"
 
 /* Iterates over the host patterns that match a request, most specific first: the name itself, "*."
  * with each of its suffixes, then "*". */
@@ -252,6 +253,10 @@ static bool not_here(struct explain *x, const struct fuse_entry *entry)
             chassis_buf_printf(&x->reason,
                                "does not name the listener '%s', which redirects to HTTPS",
                                x->listener + 1);
+            return true;
+        }
+        if (route->n_listeners == 0) {
+            chassis_buf_append_str(&x->reason, "does not name the listener '" LOCAL_LISTENER "'");
             return true;
         }
         chassis_buf_append_str(&x->reason, "only on listener ");

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "fuse/control_plane/filters.h"
 #include "fuse/control_plane/regex.h"
+#include "platform/local_route.h"
 
 /* ---- copying: arrays first, then the encoded bytes, then texts, in one allocation ---- */
 
@@ -341,6 +342,6 @@ bool fuse_route_on_listener(const struct fuse_route *route, const char *listener
 {
     bool named_only = listener[0] == FUSE_NAMED_ONLY[0];
     return route->n_listeners == 0
-               ? !named_only
+               ? !named_only && strcmp(listener, LOCAL_LISTENER) != 0
                : fuse_list_admits(route->listeners, route->n_listeners, listener + named_only);
 }

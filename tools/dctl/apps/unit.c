@@ -210,8 +210,12 @@ static void put_registration(struct dctl *d, struct chassis_buf *out, const stru
     } else {
         put_own_certificate(d, out, p);
     }
+    for (size_t i = 0; i < p->program->n_local_routes; i++) {
+        put_word(out, DEPLOY_TEXT(d, "--local-route=%s", p->program->local_routes[i]));
+    }
     if (p->program->check[0] != '\0') {
-        put_word(out, DEPLOY_TEXT(d, "--http=%s", machine_address(d, m->host, port)));
+        put_word(out, DEPLOY_TEXT(d, "--%s=%s", p->program->grpc ? "grpc" : "http",
+                                  machine_address(d, m->host, port)));
         put_word(out, DEPLOY_TEXT(d, "--ready-at=%s", machine_address(d, m->local_host, port)));
         put_word(out, DEPLOY_TEXT(d, "--check=%s", p->program->check));
     }
@@ -243,6 +247,22 @@ static void put_launcher(struct dctl *d, struct chassis_buf *out, const struct a
                        kind == APP_UNIT_MIGRATE ? " --migrate" : "", stem);
 }
 
+/* A flag would override the configuration, so a target gets none if that says how to reach it. */
+static void put_plain_targets(struct dctl *d, struct chassis_buf *out, const deploy_deployment *p)
+{
+    const struct deploy_key *keys = keys_of(d, p);
+    for (size_t i = 0; i < p->n_plain_targets; i++) {
+        char *prefix = DEPLOY_TEXT(d, "DRAFT_SERVICE_TARGETS_%s", p->plain_targets[i]);
+        for (char *c = prefix; *c != '\0'; c++) {
+            *c = *c == '-' ? '_' : (char)toupper((uint8_t)*c);
+        }
+        if (deploy_key_value(keys, DEPLOY_TEXT(d, "%s_TLS", prefix)) == NULL &&
+            deploy_key_value(keys, DEPLOY_TEXT(d, "%s_ADDRESS", prefix)) == NULL) {
+            put_word(out, DEPLOY_TEXT(d, "--service.targets.%s.tls=off", p->plain_targets[i]));
+        }
+    }
+}
+
 static void put_chassis(struct dctl *d, struct chassis_buf *out, const struct app_machine *m,
                         const deploy_instance *instance, enum app_unit_kind kind)
 {
@@ -264,6 +284,7 @@ static void put_chassis(struct dctl *d, struct chassis_buf *out, const struct ap
                            " \\\n    --service.network.tls.key=" APP_FOLDERS "/%s/tls/service.key",
                            p->service, p->service);
     }
+    put_plain_targets(d, out, p);
     if (m->new_cluster) {
         put_word(out, "--raft.members= ");
     }

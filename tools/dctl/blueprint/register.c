@@ -146,6 +146,7 @@ static const struct dctl_option services_register_options[] = {
     {"route-acme", 0, DCTL_FLAG, NULL, "Order a certificate for the route's host, if Fuse has ACME.", NULL, false},
     {"trial-file", 0, DCTL_FILE, "FILE", "Change or drop guards of the route only while this file exists.", NULL, false},
     {"group", 0, DCTL_STRING, "GROUP", "Its group (default).", NULL, false},
+    {"local-route", 0, DCTL_STRING, "SERVICE", "Let local programs call this gRPC service of it at fuse.local_port.", NULL, true},
     {"tls-name", 0, DCTL_STRING, "NAME", "It has TLS, with this name in its certificate.", NULL,
      false},
     {"metadata", 0, DCTL_STRING, "KEY=VALUE", "An entry of its metadata.", NULL, true},

@@ -10,6 +10,7 @@
 #include "base/prng.h"
 #include "base/view.h"
 #include "cli/lineage.h"
+#include "platform/local_route.h"
 #include "proto/new.h"
 #include "fuse/routes.h"
 #include "rpc/access/actor.h"
@@ -154,6 +155,9 @@ int dctl_registration_init(struct dctl *d, const char *name, bool permanent,
     bool is_called = permanent || has_route(d);
     if (is_called && r->grpc[0] == '\0' && r->http[0] == '\0') {
         return dctl_usage(d, "where does it listen? --http HOST:PORT or --grpc HOST:PORT");
+    }
+    if (dctl_flag(d, "local-route") && r->grpc[0] == '\0') {
+        return dctl_usage(d, "--local-route needs --grpc");
     }
     r->report.metadata = chassis_arena_alloc(&d->arena, ENTRIES_MAX * sizeof *r->report.metadata);
     r->report.advertise_address = dctl_field(d, "grpc");
@@ -336,11 +340,35 @@ static route_message *route_of(struct dctl *d, const struct dctl_registration *r
     return route;
 }
 
-static int validate(struct dctl *fuse, const struct dctl_registration *r, struct chassis_error *err)
+static route_message *make_local_route(struct dctl *d, const char *name, const char *grpc_service)
+{
+    static char listener[] = LOCAL_LISTENER, *listeners[] = {listener};
+    struct chassis_arena *a = &d->arena;
+    route_message *route =
+        chassis_message_new(a, &core__control_plane__networking__v1__route__descriptor);
+    route->name = DCTL_TEXT(d, LOCAL_ROUTE_FORMAT, name, grpc_service);
+    route->match =
+        chassis_message_new(a, &core__control_plane__networking__v1__route_match__descriptor);
+    route->match->_grpc_match_options_case =
+        CORE__CONTROL_PLANE__NETWORKING__V1__ROUTE_MATCH___GRPC_MATCH_OPTIONS_GRPC_MATCH_OPTIONS;
+    route->match->grpc_match_options = chassis_message_new(
+        a, &core__control_plane__networking__v1__grpc_match_options__descriptor);
+    route->match->grpc_match_options->service = chassis_arena_strdup(a, grpc_service);
+    route->enable_http2 = true;
+    route->listeners = listeners;
+    route->n_listeners = route->n_targets = 1;
+    route->targets = chassis_arena_alloc(a, sizeof *route->targets);
+    route->targets[0] = chassis_message_new(a, &draft__routing__v1__target__descriptor);
+    route->targets[0]->service = chassis_arena_strdup(a, name);
+    return route;
+}
+
+static int validate(struct dctl *fuse, const struct dctl_registration *r, route_message *route,
+                    struct chassis_error *err)
 {
     Draft__Routing__V1__ValidateRequest req = DRAFT__ROUTING__V1__VALIDATE_REQUEST__INIT;
     Draft__Routing__V1__ValidateResponse *res;
-    req.route = route_of(fuse, r);
+    req.route = route;
     int rc = DCTL_CALL(fuse, routing_validate, as_process(fuse, r), &req, &res, err);
     for (size_t i = 0; rc == 0 && i < res->n_problems; i++) {
         if (res->problems[i]->severity == DRAFT__ROUTING__V1__PROBLEM__SEVERITY__ERROR) {
@@ -372,12 +400,13 @@ static int request_certificate(struct dctl *fuse, const struct dctl_registration
     return 0;
 }
 
-static int add(struct dctl *fuse, const struct dctl_registration *r, struct chassis_error *err)
+static int add(struct dctl *fuse, const struct dctl_registration *r, route_message *route,
+               struct chassis_error *err)
 {
     Core__ControlPlane__Networking__V1__AddRouteRequest req =
         CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST__INIT;
     Core__ControlPlane__Networking__V1__AddRouteResponse *res;
-    req.route = route_of(fuse, r); /* the same again is no change */
+    req.route = route; /* the same again is no change */
     CHASSIS_TRY(request_certificate(fuse, r, req.route, err));
     int rc = DCTL_CALL(fuse, networking_add_route, as_process(fuse, r), &req, &res, err);
     if (rc == 0 && res->code != CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_RESPONSE_CODE__OK) {
@@ -387,15 +416,37 @@ static int add(struct dctl *fuse, const struct dctl_registration *r, struct chas
     return rc;
 }
 
+static int declare_local_routes(struct dctl *d, const struct dctl_registration *r, bool dry,
+                                struct chassis_error *err)
+{
+    const char *service;
+    for (unsigned i = 0; (service = dctl_repeated(d, "local-route", i)) != NULL; i++) {
+        struct dctl fuse;
+        if (service[0] == '\0') { /* it would match all services */
+            return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "--local-route is empty");
+        }
+        int rc = fuse_open(d, &fuse, err);
+        if (rc == 0) {
+            rc = (dry ? validate : add)(&fuse, r, make_local_route(&fuse, r->name, service), err);
+        }
+        fuse_close(&fuse);
+        if (rc != 0) {
+            return chassis_error_wrap(err, "local route of '%s'", service);
+        }
+    }
+    return 0;
+}
+
 int dctl_registration_route(struct dctl *d, const struct dctl_registration *r, bool dry,
                             struct chassis_error *err)
 {
     struct dctl fuse;
+    CHASSIS_TRY(declare_local_routes(d, r, dry, err));
     if (!has_route(d)) {
         return 0;
     }
     int rc = fuse_open(d, &fuse, err);
-    rc = rc == 0 ? (dry ? validate : add)(&fuse, r, err) : rc;
+    rc = rc == 0 ? (dry ? validate : add)(&fuse, r, route_of(&fuse, r), err) : rc;
     fuse_close(&fuse);
     return rc == 0 ? 0 : chassis_error_wrap(err, "route '%s'", r->name);
 }

@@ -297,14 +297,29 @@ static int read_after(const struct reading *r, const struct chassis_yaml_node *s
     return 0;
 }
 
+/* Appends an option for each item of the list, which may be NULL. */
+static int read_local_routes(const struct reading *r, const struct chassis_yaml_node *list,
+                             const char ***words)
+{
+    if (list == NULL) {
+        return 0;
+    }
+    if (list->kind != CHASSIS_YAML_SEQUENCE || list->n > DCTL_WORDS_MAX / 2) {
+        return wrong(r, list, "not a list of at most 32 gRPC services:", list->key);
+    }
+    for (const struct chassis_yaml_node *n = list->first; n != NULL; n = n->next) {
+        *(*words)++ = chassis_arena_printf(r->arena, "--local-route=%s", word_of(n));
+    }
+    return 0;
+}
+
 /* `register` has the options of `dctl services register`. */
 static int read_registration(const struct reading *r, const struct chassis_yaml_node *service,
                              struct dctl_service *s)
 {
     static const char *const known[] = {
-        "http",          "grpc",         "check",      "check-interval",
-        "check-timeout", "route-prefix", "route-host", "route-rewrite",
-        "group",         "tls-name",     NULL};
+        "http",       "grpc",          "check", "check-interval", "check-timeout", "route-prefix",
+        "route-host", "route-rewrite", "group", "tls-name",       "local-routes",  NULL};
     const struct chassis_yaml_node *map = chassis_yaml_get(service, "register");
     if (map == NULL) {
         return 0;
@@ -328,7 +343,9 @@ static int read_registration(const struct reading *r, const struct chassis_yaml_
     *words++ = "register";
     for (const char *const *key = known; *key != NULL; key++) {
         const char *value = text(r, map, *key, NULL);
-        if (value != NULL) {
+        if (strcmp(*key, "local-routes") == 0) {
+            CHASSIS_TRY(read_local_routes(r, chassis_yaml_get(map, *key), &words));
+        } else if (value != NULL) {
             *words++ = chassis_arena_printf(r->arena, "--%s=%s", *key, value);
         } else if (chassis_yaml_get(map, *key) != NULL) {
             return wrong(r, map, "no single value in register for", *key);

@@ -6,6 +6,7 @@
 
 #include "cli/context.h"
 #include "deployment/ssh.h"
+#include "grpc.h"
 #include "keys.h"
 
 typedef const struct chassis_yaml_node node;
@@ -89,6 +90,7 @@ static int read_environment(const struct deploy_reading *r, node *map)
         }
         e->has_programs |= s->settings->program != NULL;
     }
+    deploy_mark_plain_targets(r->d, e);
     return 0;
 }
 

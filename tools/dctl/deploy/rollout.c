@@ -6,6 +6,7 @@
 #include "apps/apps.h"
 #include "deployment/progress.h"
 #include "host/stack.h"
+#include "grpc.h"
 
 #define EACH_TARGET(t, r)                                                                          \
     for (struct deploy_target *t = (r)->targets.items; t != (r)->targets.items + (r)->targets.n;   \
@@ -437,6 +438,7 @@ static int finish(struct deploy_rollout *r, struct chassis_error *err)
     if (canary == NULL) {
         deploy_review_ports(r);
         deploy_review_routes(r);
+        deploy_review_local_routes(r);
         deploy_await_routes(r);
     }
     if (canary == NULL && deploy_forget_secrets(r, err) != 0) {

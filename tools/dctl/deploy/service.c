@@ -4,6 +4,7 @@
 #include "base/hash.h"
 #include "base/view.h"
 #include "cli/project.h"
+#include "grpc.h"
 #include "keys.h"
 
 enum { READY_WITHIN_MS = 60000, WATCH_MS = 30000, DRAIN_MS = 30000 };
@@ -50,9 +51,14 @@ static int read_check(const struct deploy_reading *r, node *service, deploy_prog
 {
     const char *health = program->route[0] != '\0' ? "tcp" : "none";
     struct dctl_service url = {0};
+    CHASSIS_TRY(deploy_read_grpc(r, service, program));
+    if (program->grpc) {
+        health = "grpc";
+    }
     CHASSIS_TRY(deploy_read_text(r, service, "health", &health));
-    if (dctl_health_parse(&r->d->arena, health, &url) && url.health != DCTL_HEALTH_GRPC) {
-        health = url.health == DCTL_HEALTH_HTTP ? url.health_path : "tcp";
+    if (dctl_health_parse(&r->d->arena, health, &url)) {
+        const char *kind = url.health == DCTL_HEALTH_GRPC ? "grpc" : "tcp";
+        health = url.health == DCTL_HEALTH_HTTP ? url.health_path : kind;
     }
     if (strcmp(health, "none") != 0) {
         program->check = DEPLOY_TEXT(r->d, "%s%s", health[0] == '/' ? "http:" : "", health);
@@ -69,8 +75,10 @@ static int read_program(const struct deploy_reading *r, node *service, deploy_de
         "drain",
         "environment",
         "health",
+        "local_routes",
         "migrate",
         "open_ports",
+        "protocol",
         "route",
         NULL,
     };
@@ -209,12 +217,14 @@ int deploy_read_service(const struct deploy_reading *r, node *n, struct deploy_s
         "health",
         "libraries",
         "local_data",
+        "local_routes",
         "machines",
         "migrate",
         "min_calls",
         "open_ports",
         "overlap",
         "ports",
+        "protocol",
         "ready_within",
         "route",
         "secrets",

@@ -80,8 +80,15 @@ static const char *problem_of_program(const deploy_deployment *p)
     if ((program->check[0] != '\0' || program->route[0] != '\0') &&
         (health_check_parse(chassis_view_str(program->check), &check, &(struct chassis_error){0}) !=
              0 ||
-         check.kind == HEALTH_CHECK_GRPC)) {
-        return "health is a path such as /healthz, or tcp, or without a route none";
+         (check.kind == HEALTH_CHECK_GRPC && !program->grpc))) {
+        return "health is a path such as /healthz, or tcp, or without a route none; grpc needs "
+               "protocol: grpc";
+    }
+    if (program->grpc && (program->check[0] == '\0' || check.kind == HEALTH_CHECK_HTTP)) {
+        return "with protocol: grpc, health is grpc, grpc:SERVICE or tcp";
+    }
+    if (program->grpc && strchr(p->service, '.') != NULL) { /* it is a part of its callers' keys */
+        return "with protocol: grpc, the name cannot have a dot";
     }
     if (program->route[0] != '\0' &&
         (strchr(program->route, '/') == NULL || strstr(program->route, "//") != NULL)) {
@@ -102,6 +109,11 @@ const char *deploy_problem_of_settings(const deploy_deployment *p)
     }
     if (strcmp(p->service, DEPLOY_PLATFORM) == 0) {
         return "the name '" DEPLOY_PLATFORM "' is reserved";
+    }
+    for (size_t i = 0; i < p->n_plain_targets; i++) {
+        if (!deploy_is_name(p->plain_targets[i])) {
+            return "the name of a target has 1 to 63 letters, digits, '_' and '-'";
+        }
     }
     if (p->n_secrets > DEPLOY_SECRETS_MAX) {
         return "a service has at most 64 secrets";
@@ -206,6 +218,9 @@ char *deploy_digest(struct dctl *d, const deploy_deployment *p)
                        p->machine_libraries != 0);
     for (size_t i = 0; i < p->n_ports; i++) {
         chassis_buf_printf(&text, "port %" PRIu32 "\n", p->ports[i]);
+    }
+    for (size_t i = 0; i < p->n_plain_targets; i++) {
+        chassis_buf_printf(&text, "plain target %s\n", p->plain_targets[i]);
     }
     for (size_t i = 0; i < p->n_secrets; i++) {
         chassis_buf_printf(&text, "secret %s\n", p->secrets[i]);

@@ -113,7 +113,7 @@ check_ports() {
             needed="$needed $(ports_of "$package" | awk '{ print $0, $2 + 100 }')"
         fi
     done
-    [ -n "$(entry_owner)" ] || needed="$needed 80 443"
+    [ -n "$(entry_owner)" ] || needed="$needed 80 443 18090"
     for port in $(listening); do
         case "$needed " in *" $port "*) fail "port $port is in use: see ss -ltnp there" ;; esac
     done
@@ -226,7 +226,7 @@ init() {
 
 entry_keys() {
     printf 'fuse.%s\n' 'haproxy.enabled: true' 'listener.address: 0.0.0.0' 'listener.port: 80' \
-        'listener.redirect_to_https: true'
+        'listener.redirect_to_https: true' 'local_port: 18090'
     if [ -z "$acme_email" ]; then
         printf 'fuse.%s\n' 'listeners.web: https://0.0.0.0:443?secret=machine' \
             'secrets.machine: /etc/draft/machine/machine.pem,/etc/draft/machine/machine.key'

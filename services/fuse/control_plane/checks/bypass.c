@@ -91,7 +91,7 @@ static bool is_open_beside(const struct fuse_route *o, const struct fuse_route *
     return lacks(o, g) != NULL && fuse_host_covers(o->host, g->host) && share_a_target(g, o) &&
            fuse_lists_meet(g->methods, g->n_methods, o->methods, o->n_methods) &&
            fuse_lists_meet(g->groups, g->n_groups, o->groups, o->n_groups) &&
-           fuse_lists_meet(g->listeners, g->n_listeners, o->listeners, o->n_listeners);
+           fuse_share_a_listener(g, o);
 }
 
 /* What a client changes to get from `guarded` to `open`; NULL = it has no such choice. An open route for

@@ -11,6 +11,7 @@
 #include "fuse/control_plane/reach.h"
 #include "fuse/control_plane/services.h"
 #include "fuse/control_plane/checks/shadow.h"
+#include "platform/local_route.h"
 
 static bool has(struct chassis_view text, const struct fuse_string_match *match)
 {
@@ -165,7 +166,19 @@ static bool request_covers(const struct fuse_route *a, const struct fuse_route *
 bool fuse_places_cover(const struct fuse_route *a, const struct fuse_route *b)
 {
     return list_covers(a->groups, a->n_groups, b->groups, b->n_groups) &&
-           list_covers(a->listeners, a->n_listeners, b->listeners, b->n_listeners);
+           list_covers(a->listeners, a->n_listeners, b->listeners, b->n_listeners) &&
+           (a->n_listeners != 0 || !fuse_route_on_listener(b, LOCAL_LISTENER));
+}
+
+bool fuse_share_a_listener(const struct fuse_route *a, const struct fuse_route *b)
+{
+    const struct fuse_route *naming = a->n_listeners != 0 ? a : b, *other = naming == a ? b : a;
+    for (unsigned i = 0; i < naming->n_listeners; i++) {
+        if (fuse_route_on_listener(other, naming->listeners[i])) {
+            return true;
+        }
+    }
+    return naming->n_listeners == 0;
 }
 
 bool fuse_host_covers(const char *a, const char *b)
@@ -188,7 +201,7 @@ static bool conflict(const struct fuse_route *a, const struct fuse_route *b)
            a->path_kind == b->path_kind && fuse_route_rank(a) == fuse_route_rank(b) &&
            a->by_method == b->by_method && request_covers(a, b) && request_covers(b, a) &&
            fuse_lists_meet(a->groups, a->n_groups, b->groups, b->n_groups) &&
-           fuse_lists_meet(a->listeners, a->n_listeners, b->listeners, b->n_listeners);
+           fuse_share_a_listener(a, b);
 }
 
 static void check_before(const struct fuse_entry *first, const struct fuse_entry *entry,

@@ -15,6 +15,7 @@ bool fuse_host_covers(const char *a, const char *b);
 bool fuse_path_covers(const struct fuse_route *a, const struct fuse_route *b);
 /* True if `a` is in every group and on every listener of `b`. */
 bool fuse_places_cover(const struct fuse_route *a, const struct fuse_route *b);
+bool fuse_share_a_listener(const struct fuse_route *a, const struct fuse_route *b);
 /* True if both lists admit some text. An empty list admits all. */
 bool fuse_lists_meet(const char *const *a, unsigned n_a, const char *const *b, unsigned n_b);
 /* The kinds of conditions of `a` that a request of `b` may fail, as bits. gRPC counts as a header. */

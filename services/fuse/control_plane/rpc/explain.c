@@ -8,6 +8,7 @@
 #include "../match.h"
 #include "parts.h"
 #include "access.h"
+#include "platform/local_route.h"
 
 enum { HEADERS_MAX = 128, TEXT_MAX = 8192 };
 
@@ -229,6 +230,12 @@ void fuse_rpc_explain(struct chassis_call *call, const ROUTING(ExplainRequest) *
     struct chassis_arena *arena = chassis_call_answer_arena(call);
     if (request_of(req, arena, &request, &err) != 0) {
         chassis_call_fail_error(call, &err);
+        return;
+    }
+    if (strcmp(req->listener, LOCAL_LISTENER) == 0 &&
+        rpc->arrival(rpc->data, LOCAL_LISTENER, "").entrance.port == 0) {
+        chassis_call_fail(call, CHASSIS_FAILED_PRECONDITION,
+                          "Fuse has no listener '" LOCAL_LISTENER "': set fuse.local_port");
         return;
     }
     if (reply_to_challenge(call, &request)) {

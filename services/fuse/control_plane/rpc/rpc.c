@@ -9,6 +9,7 @@
 #include "../checks/shadow.h"
 #include "access.h"
 #include "rpc/access/actor.h"
+#include "platform/local_route.h"
 
 struct fuse_rpc *fuse_rpc_begin(struct chassis_call *call)
 {
@@ -140,6 +141,18 @@ static struct conversion *converted(struct chassis_call *call, const struct fuse
 
 /* ---- AddRoute ---- */
 
+/* Adds the problems that the route has with this Fuse's configuration. */
+static void review_route(const struct fuse_rpc *rpc, const struct fuse_route *route,
+                         struct fuse_problems *problems)
+{
+    rpc->certificates->ops->review(rpc->certificates, route, problems);
+    if (fuse_route_on_listener(route, LOCAL_LISTENER) &&
+        rpc->arrival(rpc->data, LOCAL_LISTENER, "").entrance.port == 0) {
+        fuse_problem_warning(problems, "listeners", "",
+                             "Fuse has no listener '" LOCAL_LISTENER "': set fuse.local_port");
+    }
+}
+
 static char **problem_texts(struct chassis_arena *arena, const struct fuse_problems *const *lists,
                             unsigned n_lists, size_t *ret_n)
 {
@@ -228,7 +241,7 @@ static void add_route(struct chassis_call *call, const NET(AddRouteRequest) * re
     }
     struct conversion *conversion = converted(call, rpc->model, req->route);
     if (conversion->route != NULL) {
-        rpc->certificates->ops->review(rpc->certificates, conversion->route, &conversion->problems);
+        review_route(rpc, conversion->route, &conversion->problems);
     }
     if (conversion->route == NULL || conversion->problems.n_errors != 0) {
         const struct fuse_problem *first = &conversion->problems.items[0];
@@ -275,7 +288,7 @@ static void validate(struct chassis_call *call, const ROUTING(ValidateRequest) *
     ROUTING(ValidateResponse) res = ROUTING_INIT(VALIDATE_RESPONSE);
     struct conversion *conversion = converted(call, rpc->model, req->route);
     if (conversion->route != NULL) {
-        rpc->certificates->ops->review(rpc->certificates, conversion->route, &conversion->problems);
+        review_route(rpc, conversion->route, &conversion->problems);
         fuse_shadow_check(rpc->model, conversion->route, &conversion->problems);
     }
     res.problems = fuse_message_problems(arena, &conversion->problems, &res.n_problems);
