@@ -72,6 +72,9 @@ struct cat_bridge {
     char skipped_text[320]; /* for the check */
     bool got_qos_0;         /* a message of this connection had it */
 
+    uint64_t heartbeat_ns; /* when the next one is due, monotonic */
+    bool heartbeat_asked;  /* it waits for an echo */
+
     struct cat_member *member; /* the loop's */
     atomic_bool member_ended, has_command;
     struct chassis_buf command; /* the thread's while `has_command`, as is its answer */
@@ -102,6 +105,7 @@ void cat_session_keep_up(struct cat_bridge *b); /* on the thread, until it is st
 /* messages.c: steps */
 void cat_messages_recall(struct cat_bridge *b);
 void cat_messages_store(struct cat_bridge *b);
+void cat_messages_store_heartbeat(struct cat_bridge *b);
 
 /* commands.c: the first two on the thread, the last as a step */
 int cat_bridge_commands_join(struct cat_bridge *b);

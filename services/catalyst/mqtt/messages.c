@@ -19,8 +19,10 @@
 #include "catalyst/event/build.h"
 #include "catalyst/event/check.h"
 #include "catalyst/mqtt/internal.h"
+#include "os/os.h"
 
 #define SOURCE    "/mqtt"
+#define HEARTBEAT "draft.mqtt.heartbeat"
 #define PACKET_ID chassis_view_str("mqttid")
 #define REPEAT    chassis_view_str("mqttrepeat")
 #define ID_PREFIX "%08" PRIx32 "-"
@@ -302,7 +304,8 @@ static void on_published(struct cat_publish *publish)
     for (uint32_t i = 0; i < publish->n_events; i++) {
         if (batch->events[i].status == 0 && batch->events[i].sequence != 0) {
             remember(b, &batch->events[i].event);
-            chassis_counter_add(b->o->stored, 1);
+            chassis_counter_add(b->o->stored,
+                                !chassis_view_is(batch->events[i].event.type, HEARTBEAT));
         } else if (status == 0) {
             status = batch->events[i].status;
         }
@@ -311,10 +314,27 @@ static void on_published(struct cat_publish *publish)
     free(batch);
 }
 
-void cat_messages_store(struct cat_bridge *b)
+static int64_t event_time_ns(const struct cat_bridge *b)
 {
     struct cat_clock *clock = cat_broker_clock(b->o->broker);
-    int64_t now_ns = clock->has_centre ? cat_clock_centre(clock) : cat_clock_wall(clock);
+    return clock->has_centre ? cat_clock_centre(clock) : cat_clock_wall(clock);
+}
+
+static struct batch *batch_new(struct cat_bridge *b, size_t events_max)
+{
+    struct batch *batch = chassis_base_zalloc(sizeof *batch + events_max * sizeof batch->events[0]);
+    batch->bridge = b;
+    batch->publish = (struct cat_publish){.stream = chassis_view_str(b->o->stream),
+                                          .events = batch->events,
+                                          .order = &batch->order,
+                                          .stop_at_refusal = true,
+                                          .done = on_published};
+    return batch;
+}
+
+void cat_messages_store(struct cat_bridge *b)
+{
+    int64_t now_ns = event_time_ns(b);
     struct chassis_view stream = chassis_view_str(b->o->stream);
     struct chassis_error err = {0};
     struct cat_stream_info info;
@@ -322,14 +342,7 @@ void cat_messages_store(struct cat_bridge *b)
         cat_bridge_end_step(b, err.code, &err);
         return;
     }
-    struct batch *batch =
-        chassis_base_zalloc(sizeof *batch + b->client.n * sizeof batch->events[0]);
-    batch->bridge = b;
-    batch->publish = (struct cat_publish){.stream = stream,
-                                          .events = batch->events,
-                                          .order = &batch->order,
-                                          .stop_at_refusal = true,
-                                          .done = on_published};
+    struct batch *batch = batch_new(b, b->client.n);
     for (size_t i = 0; i < b->client.n; i++) {
         struct cat_event *event = &batch->events[batch->publish.n_events].event;
         if (convert_message(b, &b->client.messages[i], &info.config, now_ns, event)) {
@@ -341,4 +354,34 @@ void cat_messages_store(struct cat_bridge *b)
     } else {
         on_published(&batch->publish);
     }
+}
+
+/* Its time is when it fell due, so that a stall since then is nobody's silence. Its subject is no
+ * valid topic, so no device can pose as the bridge. */
+void cat_messages_store_heartbeat(struct cat_bridge *b)
+{
+    int64_t ns = event_time_ns(b) - (int64_t)(chassis_os_monotonic_ns() - b->heartbeat_ns);
+    const struct cat_attribute attributes[] = {
+        {chassis_view_str("subject"), cat_value_string(chassis_view_str("#bridge"))},
+        {chassis_view_str("time"),
+         cat_value_timestamp(ns / CHASSIS_TIME_S_NS, (int32_t)(MAX(ns, 0) % CHASSIS_TIME_S_NS))},
+    };
+    struct chassis_buf bytes = {0};
+    char id[ID_SIZE];
+    snprintf(id, sizeof id, ID_PREFIX "%016" PRIx64, b->row.session, b->next_id++);
+    const struct cat_event_parts parts = {.id = chassis_view_str(id),
+                                          .source = chassis_view_str(SOURCE),
+                                          .type = chassis_view_str(HEARTBEAT),
+                                          .attributes = attributes,
+                                          .attribute_count =
+                                              sizeof attributes / sizeof attributes[0],
+                                          .data_kind = CAT_DATA_TEXT,
+                                          .data = chassis_view_str("{}")};
+    cat_event_build(&parts, &bytes);
+    struct batch *batch = batch_new(b, 1);
+    int rc = cat_event_parse(chassis_arena_take(&b->client.arena, &bytes), &batch->events[0].event,
+                             NULL);
+    CHASSIS_ASSERT(rc == 0);
+    batch->publish.n_events = 1;
+    cat_publish(b->o->broker, &batch->publish);
 }

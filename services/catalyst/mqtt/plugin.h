@@ -33,6 +33,9 @@
     KEY(retry_ms, DURATION, "catalyst.mqtt.retry-time", "5m",                                      \
         "How long a command is retried while its topic has no subscriber; 0 = it needs none.",     \
         .min = 0, .max = 86400000)                                                                 \
+    KEY(heartbeat_ms, DURATION, "catalyst.mqtt.heartbeat", "0",                                    \
+        "Store a heartbeat each time the bridge has been connected for so long; 0 = never.",       \
+        .min = 0, .max = 86400000)                                                                 \
     KEY(allows_qos_0, BOOL, "catalyst.mqtt.allow-qos-0", "false",                                  \
         "Stay healthy although messages arrive with QoS 0, which an outage of the bridge loses.")  \
     KEY(stores_repeats, BOOL, "catalyst.mqtt.store-possible-repeats", "false",                     \

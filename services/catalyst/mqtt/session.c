@@ -88,11 +88,18 @@ static void save_new_session(struct cat_bridge *b)
     save(b);
 }
 
+static void schedule_heartbeat(struct cat_bridge *b)
+{
+    b->heartbeat_ns = chassis_os_monotonic_ns() + b->o->heartbeat_ms * CHASSIS_NS_PER_MS;
+    b->heartbeat_asked = false;
+}
+
 static void report_working(struct cat_bridge *b)
 {
     chassis_log_info(b->o->log, "connected to the MQTT broker", chassis_f_str("url", b->o->url));
     chassis_gauge_set(b->o->connected, 1);
     b->working = b->row.subscribed = true;
+    schedule_heartbeat(b);
     b->row.filters = chassis_buf_view(&b->filters);
     b->row.qos_0 = b->client.qos_0;
     if (b->row.filters_ns == 0) {
@@ -155,6 +162,26 @@ static int follow_backlog(struct cat_bridge *b)
     return b->backlog == BACKLOG_FLOWING && m->echoed ? ask_for_echo(b) : 0;
 }
 
+/* Stores a heartbeat that is due, once the broker has answered an echo. It thus follows the messages
+ * of its period. A backlog has echoes of its own. */
+static int advance_heartbeat(struct cat_bridge *b)
+{
+    if (!b->working || b->o->heartbeat_ms == 0 || b->backlog != BACKLOG_OVER ||
+        chassis_os_monotonic_ns() < b->heartbeat_ns) {
+        return 0;
+    }
+    if (!b->heartbeat_asked) {
+        b->heartbeat_asked = true;
+        return mqtt_echo(&b->client, &b->error);
+    }
+    if (!b->client.echoed) {
+        return 0;
+    }
+    int rc = cat_bridge_run(b, cat_messages_store_heartbeat);
+    schedule_heartbeat(b);
+    return rc;
+}
+
 static bool log_in(struct cat_bridge *b)
 {
     const struct cat_mqtt_options *o = b->o;
@@ -212,7 +239,7 @@ static bool exchange(struct cat_bridge *b)
         (cat_bridge_commands_join(b) != 0 || cat_bridge_run(b, report_working) != 0)) {
         return false;
     }
-    return cat_bridge_commands_advance(b) == 0;
+    return advance_heartbeat(b) == 0 && cat_bridge_commands_advance(b) == 0;
 }
 
 void cat_session_keep_up(struct cat_bridge *b)

@@ -205,6 +205,28 @@ static int from_credentials(struct chassis_call *call, struct draco_caller *call
     return r == 0 ? from_oidc_token(&verified_token, caller, err) : r;
 }
 
+/* An operator may act for another tenant. */
+static int select_tenant(struct chassis_call *call, struct draco_caller *caller,
+                         struct chassis_error *err)
+{
+    const char *header = chassis_call_metadata(call, "draco-tenant");
+    if (header == NULL) {
+        return 0;
+    }
+    struct chassis_view tenant = chassis_view_str(header);
+    if (!draco_is_tenant(tenant)) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                 "the header 'draco-tenant' must have 1 to %d letters, digits, "
+                                 "'.', '_' and '-'",
+                                 DRACO_TENANT_MAX);
+    }
+    if (!draco_caller_sees(caller, tenant)) {
+        return draco_caller_lacks(caller, "operator", err);
+    }
+    caller->tenant = tenant;
+    return 0;
+}
+
 int draco_identify(struct chassis_call *call, unsigned roles,
                    const struct draco_caller **ret_caller, struct chassis_error *err)
 {
@@ -221,6 +243,9 @@ int draco_identify(struct chassis_call *call, unsigned roles,
     if (r == CHASSIS_UNAUTHENTICATED) {
         chassis_call_set_header(call, "www-authenticate",
                                 chassis_view_str("Bearer realm=\"draco\""));
+    }
+    if (r == 0) {
+        r = select_tenant(call, caller, err);
     }
     for (size_t i = 0; r == 0 && (caller->roles & roles) == 0 && roles != 0; i++) {
         if ((roles & all_roles[i].bit) != 0) {

@@ -82,6 +82,20 @@ const char *drs_catalyst_attribute(const drs_cloud_event *event, const char *nam
     return "";
 }
 
+struct drs_value drs_catalyst_time(const drs_cloud_event *event, int64_t stored_ns)
+{
+    for (size_t i = 0; i < event->n_attributes; i++) {
+        if (strcmp(event->attributes[i]->key, "time") == 0 && event->attributes[i]->value != NULL &&
+            event->attributes[i]->value->attr_case ==
+                CORE__MESSAGE_BROKER__ACTORS__V1__CLOUD_EVENT__CLOUD_EVENT_ATTRIBUTE_VALUE__ATTR_CE_TIMESTAMP) {
+            const Google__Protobuf__Timestamp *time = event->attributes[i]->value->ce_timestamp;
+            bool fits = time->seconds > INT64_MIN / 2000 && time->seconds < INT64_MAX / 2000;
+            return fits ? drs_datetime(time->seconds * 1000 + time->nanos / 1000000) : drs_null();
+        }
+    }
+    return drs_datetime(stored_ns / 1000000);
+}
+
 void drs_webhook_stream(const char *container, const char *reaction, char out[DRS_STREAM_SIZE])
 {
     enum { KEPT = 100 }; /* leaves room for the name of its dead letters */

@@ -19,6 +19,8 @@ int drs_catalyst_stream(struct drs_remote *remote, const char *name, bool create
                         Draft__Events__V1__Stream *ret_stream, struct chassis_error *err);
 /* An attribute that is a text; "" if there is none. */
 const char *drs_catalyst_attribute(const drs_cloud_event *event, const char *name);
+/* The attribute `time` as a datetime, or else `stored_ns`. */
+struct drs_value drs_catalyst_time(const drs_cloud_event *event, int64_t stored_ns);
 /* The name of the stream behind a reaction of kind Http. */
 void drs_webhook_stream(const char *container, const char *reaction, char out[DRS_STREAM_SIZE]);
 

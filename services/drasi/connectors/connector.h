@@ -54,6 +54,7 @@ struct drs_connector {
 typedef int drs_attempt_fn(struct drs_connector *c, struct chassis_error *err);
 drs_attempt_fn drs_blueprint_source, drs_catalyst_source, drs_query_source;
 drs_attempt_fn drs_catalyst_reaction, drs_http_reaction, drs_grpc_reaction, drs_log_reaction;
+drs_attempt_fn drs_draco_reaction;
 
 /* The attempt of a kind. NULL if nothing has to run. */
 drs_attempt_fn *drs_connector_attempt(const struct drs_connector_spec *spec);

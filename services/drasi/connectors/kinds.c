@@ -355,7 +355,7 @@ static const struct kind {
      {{"types", words, OPTIONAL}, {"processes", flag, "false"}, {"descriptors", text, OPTIONAL}}},
     {DRS_KIND_SOURCE, "Catalyst", drs_catalyst_source, NULL, 0,
      {{"stream", name, NULL}, {"label", word, NULL}, {"bySite", flag, OPTIONAL},
-      {"gracePeriod", period, OPTIONAL}}},
+      {"gracePeriod", period, OPTIONAL}, {"timeProperty", word, OPTIONAL}}},
     {DRS_KIND_SOURCE, "Debezium", by_catalyst_or_kafka, validate_debezium, DRS_VERSION_SOURCES,
      {{"stream", name, OPTIONAL}, {"brokers", brokers, OPTIONAL}, {"topics", topics, OPTIONAL},
       {"keys", keys, OPTIONAL}, {"fullNames", flag, "false"}, {"user", word_or_secret, OPTIONAL},
@@ -383,6 +383,9 @@ static const struct kind {
      {CONNECTION, {"addedResultCommand", command, OPTIONAL},
       {"updatedResultCommand", command, OPTIONAL}, {"deletedResultCommand", command, OPTIONAL},
       {"resetCommand", command, OPTIONAL}, {"databaseClient", database_client, OPTIONAL}, ON_GAP}},
+    {DRS_KIND_REACTION, "Draco", drs_draco_reaction, NULL, DRS_ENGINE_ALARMS,
+     {{"extension", word, NULL}, {"profile", word, "\"default\""}, {"tenant", name, "\"default\""},
+      {"address", address, OPTIONAL}, ON_GAP}},
     {DRS_KIND_REACTION, "Log", drs_log_reaction, NULL, 0, {ON_GAP}},
 };
 /* clang-format on */
@@ -468,7 +471,7 @@ int drs_connector_properties(const struct drs_connector_spec *spec, struct chass
             err, CHASSIS_INVALID_ARGUMENT, "field 'kind' is '%s', it must be %s", spec->kind,
             spec->role == DRS_KIND_SOURCE
                 ? "PostgreSQL, MySQL, Debezium, MQTT, Query, Blueprint, Catalyst or Push"
-                : "Catalyst, Http, Grpc, StoredProc or Log");
+                : "Catalyst, Http, Grpc, StoredProc, Draco or Log");
     }
     struct drs_value given = drs_null();
     struct drs_entry *entries = DRS_NEW(arena, struct drs_entry, PROPERTIES_MAX);

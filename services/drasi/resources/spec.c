@@ -276,9 +276,10 @@ static int fill_connector(struct drs_specs *specs, struct drs_spec *spec, struct
         specs->newest = chassis_arena_printf(specs->arena, "the kind %s", connector.kind);
     }
     if (rc == 0 && (drs_value_get(properties, "bySite").type != DRS_NULL ||
-                    drs_value_get(properties, "gracePeriod").type != DRS_NULL)) {
+                    drs_value_get(properties, "gracePeriod").type != DRS_NULL ||
+                    drs_value_get(properties, "timeProperty").type != DRS_NULL)) {
         specs->version = DRS_ENGINE_ALARMS;
-        specs->newest = "a source with 'bySite' or 'gracePeriod'";
+        specs->newest = "a source with 'bySite', 'gracePeriod' or 'timeProperty'";
     }
     return rc;
 }

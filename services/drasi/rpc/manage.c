@@ -153,8 +153,26 @@ static void check_and_apply(struct drs_request *r)
     drs_request_read(r, start_apply);
 }
 
+/* Drasi calls Draco as an operator, so the scope `manage` must not lend that right. */
+static int authorize_jobs(struct drs_request *r, struct chassis_error *err)
+{
+    for (size_t i = 0; r->caller.access < CHASSIS_ACCESS_OPERATOR && i < r->specs.n; i++) {
+        const struct drs_resource resource = {.spec = r->specs.items[i]};
+        if (resource.spec.kind == DRS_KIND_REACTION &&
+            strcmp(drs_resource_connector(&resource, &r->arena).kind, "Draco") == 0) {
+            return chassis_error_set(err, CHASSIS_PERMISSION_DENIED,
+                                     "reaction '%.*s': only an operator may apply the kind Draco",
+                                     CHASSIS_VIEW_ARG(resource.spec.name));
+        }
+    }
+    return 0;
+}
+
 int drs_prepare_apply(struct drs_request *r, bool upgrade, struct chassis_error *err)
 {
+    if (authorize_jobs(r, err) != 0) {
+        return err->code;
+    }
     bool checks = r->guarded || r->specs.version != 0;
     for (size_t i = 0; !checks && i < r->specs.n; i++) {
         struct chassis_error ignored = {0};

@@ -237,6 +237,9 @@ def tenants_do_not_see_each_other(running):
     pdf = acme.publish("pdf", {"extensionSettings": {"key": "s3cret"}}, inputObjects=[{"name": "in"}])
     hidden, own = acme.create(pdf, idempotencyKey="k"), beta.create(pdf, idempotencyKey="k")
     check(hidden["executor"] == {"userId": "acme", "tenantId": "acme"}, "the token names the executor")
+    for tenant, code in ("acme", "PERMISSION_DENIED"), ("a/b", "INVALID_ARGUMENT"):
+        refuses(Hub(hub.node, {**beta.headers, "draco-tenant": tenant}).executions, code, "",
+                "only an operator acts for another tenant")
     for target in (hidden, {"executionId": hidden["executionId"].replace("_acme_", "_beta_")}):
         for method in ("Get", "Continue", "Cancel", "Retry", "List"):
             refuses(lambda: beta.on(method, target), "NOT_FOUND", "E110", method)

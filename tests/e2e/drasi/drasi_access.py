@@ -82,7 +82,9 @@ def every_call_is_checked(running):
         STRICT, f"--drasi.auth.keys={issuer.public}", "--drasi.auth.issuer=us", "--drasi.container=shop",
         f"--service.entrypoint=http://{blueprint.address}", "--service.report_interval=500ms"])
     node = container.nodes[0]
-    with_rooms(bearer(node, issuer.token("manage")))
+    with_rooms(bearer(node, issuer.token("manage"))).refuses(
+        403, "only an operator", "PUT", "/v1/reactions/jobs",
+        {"kind": "Draco", "queries": {"warm": ""}, "properties": {"extension": "pdf"}})
     with client(blueprint.address) as registry:
         process = Registered(registry, "sensor", "127.0.0.1:1").token
         wait_for("its container in the registry", lambda: any(

@@ -49,6 +49,27 @@ static void end_warning(struct delivery *d, const char *query)
     }
 }
 
+/* A stored state is the origin, then a line with the cursor's signature unless that is 0. */
+static struct chassis_view encode_state(struct delivery *d, const struct drs_cursor *q)
+{
+    if (q->signature == 0) {
+        return chassis_view_str(d->origin);
+    }
+    return chassis_view_str(
+        chassis_arena_printf(&d->arena, "%s\n%" PRIu64, d->origin, q->signature));
+}
+
+/* Sets the cursor's signature, and returns the origin. */
+static const char *decode_state(struct delivery *d, struct chassis_view state, struct drs_cursor *q)
+{
+    char *origin = chassis_arena_text(&d->arena, state), *line = strchr(origin, '\n');
+    if (line != NULL) {
+        *line = '\0';
+        q->signature = strtoull(line + 1, NULL, 10);
+    }
+    return origin;
+}
+
 static int attach(struct delivery *d, struct chassis_txn *txn, struct drs_cursor *q,
                   struct chassis_error *err)
 {
@@ -70,7 +91,7 @@ static int attach(struct delivery *d, struct chassis_txn *txn, struct drs_cursor
     c->query_numbers[q - d->cursors] = q->number;
     pthread_mutex_unlock(&c->mutex);
     rc = drs_read_delivery(txn, c->spec.id, q->number, &d->arena, &stored, err);
-    if (rc == 0 && chassis_view_is(stored.state, d->origin)) {
+    if (rc == 0 && strcmp(decode_state(d, stored.state, q), d->origin) == 0) {
         q->known = true;
         q->sequence = stored.sequence;
     } else if (strcmp(d->on_gap, "skip") == 0) {
@@ -109,8 +130,8 @@ static int save(struct delivery *d, struct chassis_error *err)
     size_t n = 0;
     for (struct drs_cursor *q = d->cursors; q != d->cursors + c->spec.n_queries; q++) {
         if (q->unsaved && q->known) {
-            items[n++] = (struct drs_delivery){c->spec.id, q->number, q->sequence,
-                                               chassis_view_str(d->origin)};
+            items[n++] =
+                (struct drs_delivery){c->spec.id, q->number, q->sequence, encode_state(d, q)};
         }
         q->unsaved = false;
     }

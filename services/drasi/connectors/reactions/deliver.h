@@ -18,11 +18,13 @@ struct drs_cursor {
     /* Delivered pages of the next event; unless `known`, of the reset at `sequence`. */
     uint32_t pages;
     uint64_t at_target; /* the sink's own */
+    uint64_t signature; /* the sink's own too, but saved; it outlasts a reset and a restore */
     struct drs_header header;
+    bool unsaved;
 
     /* Private. */
     uint64_t number, newest;
-    bool found, unsaved;
+    bool found;
 };
 
 /* An event, or one page of it. */

@@ -29,6 +29,7 @@ enum { CREDIT = DRS_WRITES_MAX, PROBE_MS = 50, GRACE_DEFAULT_MS = 15000 };
 
 struct subject {
     char *id;
+    const char *label;
     struct chassis_buf properties; /* an encoded map */
     int64_t time_ns;
 };
@@ -37,7 +38,7 @@ struct source {
     struct drs_feed feed;
     struct drs_watermark watermark;
     struct drs_remote remote;
-    char *stream, *label;
+    char *stream, *label, *time_property;
     void *subjects; /* during a load: a tree of tsearch */
     uint64_t credit_due;
     uint64_t received; /* the sequence behind the highest of this subscription */
@@ -94,6 +95,7 @@ static void fold(struct source *s, struct drs_feed_change *change, struct chassi
     chassis_buf_fini(&subject->properties);
     subject->properties = encoded;
     subject->time_ns = change->time_ns;
+    subject->label = change->label;
     if (change->op == DRS_DELETE) {
         remove_subject(s, subject);
     }
@@ -107,7 +109,7 @@ static int drain(struct source *s, int rc, struct chassis_error *err)
         struct chassis_arena arena;
         chassis_arena_init(&arena, NULL, 0, 0);
         struct drs_feed_change change = {.op = DRS_INSERT,
-                                         .label = s->label,
+                                         .label = subject->label,
                                          .id = chassis_view_str(subject->id),
                                          .properties = properties_of(subject, &arena),
                                          .time_ns = subject->time_ns};
@@ -147,6 +149,9 @@ static void read_event(const drs_cloud_event *event, bool has_decimals, struct c
     struct drs_value data;
     change->id = chassis_view_str(drs_catalyst_attribute(event, "subject"));
     change->data = data_of(event);
+    if (strcmp(event->type, "draft.mqtt.heartbeat") == 0) {
+        change->label = "Bridge";
+    }
     if (change->id.len == 0) {
         change->problem = "the event has no subject";
     } else if (ending != NULL && strcmp(ending, ".deleted") == 0) {
@@ -279,6 +284,10 @@ static int take(struct source *s, const EVENTS(Delivery) * delivery, struct chas
         }
     } else {
         read_event(delivery->event, drs_feed_can_hold(&s->feed), &arena, &change);
+        if (s->time_property[0] != '\0') {
+            drs_feed_set_value(&change, s->time_property,
+                               drs_catalyst_time(delivery->event, change.time_ns), &arena);
+        }
         drs_sites_apply(&s->sites, s->feed.connector,
                         drs_catalyst_attribute(delivery->event, "site"), &change, &arena);
     }
@@ -536,9 +545,10 @@ static void begin_grace(struct source *s, const EVENTS(Stream) * stream)
 static int run(struct source *s, const EVENTS(Stream) * stream, struct chassis_error *err)
 {
     struct drs_connector *c = s->remote.connector;
-    char origin[512];
-    snprintf(origin, sizeof origin, "%s %" PRIu64 " %s%s", s->stream, stream->created_time_ns,
-             s->label, s->sites.separate ? " by site" : "");
+    char origin[768];
+    snprintf(origin, sizeof origin, "%s %" PRIu64 " %s%s%s%s", s->stream, stream->created_time_ns,
+             s->label, s->sites.separate ? " by site" : "",
+             s->time_property[0] != '\0' ? " at " : "", s->time_property);
     begin_grace(s, stream);
     int rc = drs_feed_open(&s->feed, c, origin, err);
     rc = rc == 0 && s->feed.loaded ? was_rewound(s, stream, err) : rc;
@@ -564,6 +574,7 @@ int drs_catalyst_source(struct drs_connector *c, struct chassis_error *err)
     struct source s = {.stream = drs_property(c, "stream"), .label = drs_property(c, "label")};
     EVENTS(Stream) stream;
     s.has_envelopes = strcmp(c->spec.kind, "Debezium") == 0;
+    s.time_property = drs_property(c, "timeProperty");
     s.feed.dated = !s.has_envelopes;
     s.sites.separate = drs_is_true(drs_value_get(c->properties, "bySite"));
     if (s.has_envelopes) {

@@ -35,16 +35,22 @@ struct drs_feed_change {
 };
 
 /* Adds or replaces a property. The change borrows both texts. */
-static inline void drs_feed_set_text(struct drs_feed_change *change, const char *name,
-                                     const char *text, struct chassis_arena *arena)
+static inline void drs_feed_set_value(struct drs_feed_change *change, const char *name,
+                                      struct drs_value value, struct chassis_arena *arena)
 {
     size_t n = change->properties.count;
     struct drs_entry *entries = DRS_NEW(arena, struct drs_entry, n + 1);
     for (size_t i = 0; i < n; i++) {
         entries[i] = change->properties.entries[i];
     }
-    entries[n] = (struct drs_entry){chassis_view_str(name), drs_text(chassis_view_str(text))};
+    entries[n] = (struct drs_entry){chassis_view_str(name), value};
     change->properties = drs_map_make(entries, n + 1);
+}
+
+static inline void drs_feed_set_text(struct drs_feed_change *change, const char *name,
+                                     const char *text, struct chassis_arena *arena)
+{
+    drs_feed_set_value(change, name, drs_text(chassis_view_str(text)), arena);
 }
 
 enum { DRS_FEED_LABELS_MAX = 256 };

@@ -1,0 +1,320 @@
+#!/usr/bin/python3
+"""The guide to alarms, with its own files and commands, through restarts and cuts.
+
+A minute of the guide takes 0.2 s. A busy machine can thus make a shop or a plug late in earnest, so each
+job is judged by what the centre's stream has recorded.
+"""
+import contextlib
+import itertools
+import json
+import os
+import re
+import signal
+import socket
+import time
+from collections import namedtuple
+from datetime import datetime
+from pathlib import Path
+
+import lib  # noqa: F401
+import draco
+import drasi
+from cable import Cable
+from catalysts import PATIENCE, Catalysts, ask
+from e2e import ALL, check, main, note, processes, run, wait_for
+from mqtt_broker import Mosquitto
+from mqtt_devices import ROOT, Gateway
+from sites import Site, events as site_events
+
+MINUTE = 0.2
+HEARTBEAT, WARM, OFFLINE, OVERDUE = (n * MINUTE for n in (10, 20, 40, 5))
+GRACE = 30 if ALL else 4
+ROUNDING = 0.002
+BRIDGE = "#bridge"
+SENSORS = ("freezer-1", "freezer-2", "freezer-3", "door")
+
+Alarm = namedtuple("Alarm", "query site name since")
+Event = namedtuple("Event", "site name sent stored data")
+
+
+def read_guide():
+    """The blocks of the guide. The one minute that allows for the clocks stays."""
+    text = Path(processes.SOURCE, "docs/guide/alarms.md").read_text("utf-8")
+    text = re.sub(r"\{minutes: (?!1\})(\d+)\}",
+                  lambda found: f"{{milliseconds: {round(int(found[1]) * MINUTE * 1000)}}}", text)
+    text = text.replace("heartbeat: 10m", f"heartbeat: {HEARTBEAT:g}s")
+    text = text.replace("gracePeriod: 2m", f"gracePeriod: {GRACE}s")
+    names = ("class", "catalyst.yaml", "extension.yaml", "alarm.sh", "alarms.yaml", "apply", "retire")
+    return dict(zip(names, re.findall(r"^```\w+\n(.*?)^```", text, re.S | re.M), strict=True))
+
+
+def parse_time(text):
+    return datetime.fromisoformat(text).timestamp()
+
+
+def outlast(seconds):
+    end = time.monotonic() + seconds
+    wait_for("the deadline", lambda: time.monotonic() > end, seconds + 30, 0.1)
+
+
+class Centre:
+    """Blueprint, Catalyst, Draco and Drasi on three nodes each."""
+
+    def __init__(self, running):
+        self.guide, self.folder = read_guide(), running.directory("guide")
+        for name, text in self.guide.items():
+            Path(self.folder, name).write_text(text, "utf-8")
+        self.blueprint = running.cluster()
+        entry = "--service.entrypoint=" + ",".join(f"http://{a}" for a in self.blueprint.addresses)
+        self.catalyst, self.ports = Catalysts(running, [entry], start=False), processes.free_ports(3)
+        for node, port in zip(self.catalyst.nodes, self.ports):
+            node.flags.append(f"--catalyst.sites.port={port}")
+        self.draco = draco.start_cluster(running, 3, [entry], start=False)
+        self.drasi = drasi.cluster(running, 3, [entry, f"--brokers.catalyst.url={self.catalyst.endpoint}"],
+                                   start=False)
+        self.clusters = [self.blueprint, self.catalyst, self.draco, self.drasi]
+        self.env = {"PATH": f"{processes.BIN}:{os.environ['PATH']}", "TMPDIR": self.folder,
+                    "DRAFT_ENDPOINT": self.blueprint.endpoint,
+                    "DRAFT_EVENTS_ENDPOINT": self.catalyst.endpoint,
+                    "DRAFT_EXTENSIONS_ENDPOINT": self.draco.endpoint,
+                    "DRAFT_QUERIES_ENDPOINT": self.drasi.endpoint}
+        self.seen, self.outages = {}, []
+        self.start()
+        *commands, agent = (self.guide["class"] + self.guide["apply"]).splitlines()
+        for command in commands:
+            self.run(command)
+        running.add(processes.Server(["sh", "-c", f"exec {agent}"], self.folder, {**os.environ, **self.env},
+                                     f"{self.folder}/agent.log"))
+        for query in ("warm", "silent", "offline", "unconfirmed"):
+            self.rows(query)
+
+    def run(self, command):
+        """It is repeated, because a busy machine causes elections."""
+        def succeeds():
+            done = run(["sh", "-c", command], env=self.env, cwd=self.folder, seconds=PATIENCE)
+            print(done.err, end="")
+            return done.code == 0
+        wait_for(command, succeeds, PATIENCE, 1)
+
+    def start(self):
+        for node in [node.spawn() for c in self.clusters for node in c.nodes if not node.alive()]:
+            node.listening(PATIENCE).wait_ready(PATIENCE)
+
+    def kill_leaders(self):
+        for node in [wait_for("a leader", c.leader, PATIENCE) for c in self.clusters]:
+            node.kill()
+
+    def lose_power(self, seconds):
+        began = time.time()
+        for node in (node for c in reversed(self.clusters) for node in c.nodes):
+            node.kill()
+        outlast(seconds)
+        self.outages.append((began, time.time()))
+        self.start()
+
+    def rows(self, query):
+        def read():
+            status, page = drasi.Rest(self.drasi.living()[0]).call(
+                "GET", f"/v1/continuousQueries/{query}/results")
+            return status == 200 and page
+        return wait_for(f"the rows of {query}", read, PATIENCE, 0.2)["rows"]
+
+    def jobs(self):
+        """The alarm and the status of each execution."""
+        def read():
+            hub = draco.Hub(self.draco.living()[0])
+            with contextlib.suppress(draco.Refused):
+                return [[(self.read_alarm(hub, e), e["status"]) for e in hub.executions()]]
+            return None
+        return wait_for("the executions", read, PATIENCE, 0.2)[0]
+
+    def read_alarm(self, hub, execution):
+        if execution["executionId"] not in self.seen:
+            row = json.loads(hub.on("Inspect", execution)["request"]["requestData"])
+            name = row["device"].split("/")[2] if "device" in row else BRIDGE
+            self.seen[execution["executionId"]] = Alarm(execution["properties"]["query"], row["site"], name,
+                                                        parse_time(row["since"]))
+        return self.seen[execution["executionId"]]
+
+    def expect(self, query, shop, name=BRIDGE):
+        """For `offline`, the job must be that of the open alarm."""
+        def has_job():
+            since = [a.since for a, _ in self.jobs() if a[:3] == (query, shop.name, name)]
+            return since and (query != "offline" or any(
+                row["site"] == shop.name and parse_time(row["since"]) in since for row in self.rows(query)))
+        wait_for(f"{query} for {shop.name}/{name}", has_job, PATIENCE, 0.3)
+        check(True, f"{query}: {shop.name}/{name}")
+
+    def events(self):
+        done = ask(self.catalyst.endpoint, "events", "consume", "readings", "--from", "earliest",
+                   "--until-end", "-o", "json")
+        return [Event(e["site"], e["subject"].removeprefix(f"{ROOT}/"), parse_time(e["time"]),
+                      parse_time(d["time"]), e["data"])
+                for d in map(json.loads, done.out.splitlines()) for e in [d["event"]]]
+
+    def await_event(self, shop, name, condition):
+        wait_for(f"an event of {shop.name}/{name}", lambda: any(
+            e[:2] == (shop.name, name) and condition(e) for e in self.events()), PATIENCE, 0.4)
+
+    def await_heartbeats(self, shops):
+        now = time.time()
+        for shop in shops:
+            self.await_event(shop, BRIDGE, lambda e: e.sent > now)
+
+
+class Shop:
+    def __init__(self, running, centre, name):
+        self.name, self.broker = name, Mosquitto(running)
+        self.cables = [running.add(Cable(port)) for port in centre.ports]
+        text = re.sub(r"(?m)^centre: .*", "centre: " + ", ".join(f"127.0.0.1:{c.port}" for c in self.cables),
+                      ask(centre.catalyst.endpoint, "sites", "add", name, "--class", "shop").out)
+        config = self.broker.folder / "catalyst.yaml"
+        config.write_text(centre.guide["catalyst.yaml"].replace("1883", str(self.broker.port)))
+        self.catalyst = Site(running, text, [f"--config={config}", "--catalyst.site.report-interval=1m"],
+                             name=name).catalyst
+        self.temperatures = dict.fromkeys(SENSORS, -18)
+        self.gateway = running.add(Gateway(self.broker.port, 2 * MINUTE, self.temperatures,
+                                           {"freezer-1-plug"}))
+
+    def cut(self):
+        """Neither end is told."""
+        for cable in self.cables:
+            cable.silent = True
+
+    def mend(self):
+        for cable in self.cables:
+            cable.silent = False
+            for connection in list(cable.clients):
+                with contextlib.suppress(OSError):
+                    connection.shutdown(socket.SHUT_RDWR)
+
+
+def find_warm_spells(events):
+    """The start and the length of each, for one sensor."""
+    for warm, spell in itertools.groupby(events, lambda e: e.data["temperature"] > -15):
+        times = [e.sent for e in spell]
+        if warm:
+            yield times[0], max(times) - times[0]
+
+
+def is_true(alarm, shop, events, outages):
+    """`events` are those of the alarm's subject."""
+    if alarm.query == "warm":
+        return any(abs(start - alarm.since) < ROUNDING and length > WARM - ROUNDING
+                   for start, length in find_warm_spells(events))
+    if alarm.query == "silent":
+        return alarm.name not in shop.temperatures or shop.gateway.longest_pause > HEARTBEAT / 2
+    if alarm.query == "unconfirmed":
+        return not any(alarm.since < e.stored < alarm.since + OVERDUE for e in events)
+    due = alarm.since + OFFLINE
+    due = max([due, *(end + GRACE for began, end in outages if began + 1 < due < end)])
+    return not any(alarm.since + ROUNDING < e.stored < due - MINUTE for e in events)
+
+
+def judge(centre, shops):
+    centre.await_heartbeats(shops)
+    wait_for("all shops to be online", lambda: not centre.rows("offline"), PATIENCE, 0.3)
+    wait_for("all jobs", lambda: all(status == "Succeeded" for _, status in centre.jobs()), PATIENCE, 0.3)
+    alarms, events = [alarm for alarm, _ in centre.jobs()], centre.events()
+    check(len(alarms) == len(set(alarms)), f"each of {len(alarms)} alarms has one job")
+    for shop in shops:
+        note(f"{shop.name}: the sensors paused for at most {shop.gateway.longest_pause:.1f} s")
+        for alarm in (a for a in alarms if a.site == shop.name):
+            own = [e for e in events if e[:2] == alarm[1:3]]
+            check(is_true(alarm, shop, own, centre.outages), f"it is true: {alarm}")
+
+
+def open_shops(running):
+    centre = Centre(running)
+    shops = [Shop(running, centre, f"shop-{n}") for n in (7, 8, 9)]
+    for shop in shops:
+        centre.await_event(shop, SENSORS[-1], bool)
+    centre.await_heartbeats(shops)
+    return centre, shops
+
+
+def each_true_alarm_starts_one_job(running):
+    centre, shops = open_shops(running)
+    online, cut, brokerless = shops
+    online.temperatures.update({"freezer-1": -5, "freezer-3": -5})
+    del online.temperatures["freezer-2"]
+    brokerless.broker.server.stop()
+
+    cut.temperatures["door"] = 3  # the centre's last reading is warm, but the door is closed in time
+    centre.await_event(cut, "door", lambda e: e.data["temperature"] == 3)
+    cut.cut()
+    cut.temperatures.update({"door": -18, "freezer-1": -5})
+    del cut.temperatures["freezer-2"]
+
+    centre.expect("warm", online, "freezer-1")
+    centre.kill_leaders()
+    centre.start()
+    centre.expect("silent", online, "freezer-2")
+    centre.expect("unconfirmed", online, "freezer-3-plug")
+    centre.expect("offline", cut)
+    centre.expect("offline", brokerless)
+
+    def spell_is_stored():
+        times = [parse_time(e["time"]) for e in site_events(cut.catalyst, "readings")
+                 if e["subject"].endswith("freezer-1") and e["data"]["temperature"] == -5]
+        return times and times[-1] - times[0] > WARM + ROUNDING
+    wait_for("a warm spell behind the cut", spell_is_stored, PATIENCE, 0.5)
+    cut.temperatures["freezer-1"] = -18
+    brokerless.broker.start()
+    online.catalyst.kill()
+    online.catalyst.start(PATIENCE)
+    cut.mend()
+    centre.expect("warm", cut, "freezer-1")
+    centre.expect("silent", cut, "freezer-2")
+    for shop in (online, cut):
+        centre.await_event(shop, "freezer-1-plug", lambda e: e.data == {"state": "ON"})
+    judge(centre, shops)
+    check(not brokerless.gateway.commands, "a shop with the same topics gets no command")
+
+    def lacks(query, name):
+        return all(not row["device"].startswith(f"{online.name}/{ROOT}/{name}") for row in centre.rows(query))
+    check(not lacks("warm", "freezer-1") and not lacks("silent", "freezer-2"), "open alarms have stayed")
+    online.temperatures["freezer-1"] = -18
+    centre.run(centre.guide["retire"])
+    for ended in (("warm", "freezer-1"), ("silent", "freezer-2"), ("unconfirmed", "freezer-1")):
+        wait_for(f"the end of {ended}", lambda ended=ended: lacks(*ended), PATIENCE, 0.3)
+
+
+def alarms_outlast_every_outage(running):
+    """A freezer warms and a sensor dies as each outage begins. Their alarms stay open to the end."""
+    centre, shops = open_shops(running)
+    outages = [
+        (Shop.cut, Shop.mend),
+        (lambda s: s.broker.server.stop(), lambda s: s.broker.start()),
+        (lambda s: s.catalyst.stop(), lambda s: s.catalyst.start(PATIENCE)),
+        (lambda s: (s.catalyst.kill(), s.broker.server.stop(signal.SIGKILL)),
+         lambda s: (s.broker.start(), s.catalyst.start(PATIENCE))),
+        (lambda s: s.catalyst.server.freeze(), lambda s: os.kill(s.catalyst.server.pid, signal.SIGCONT)),
+        (lambda s: s.broker.server.freeze(), lambda s: os.kill(s.broker.server.pid, signal.SIGCONT)),
+        (lambda _: centre.kill_leaders(), None),
+        (lambda _: centre.lose_power(OFFLINE + HEARTBEAT), None)]
+    for n, ((begin, end), shop) in enumerate(zip(outages, itertools.cycle(shops))):
+        shop.temperatures[f"dead-{n}"] = -18
+        shop.gateway.plugs.add(f"warm-{n}-plug" if n % 2 else "")
+        centre.await_event(shop, f"dead-{n}", bool)
+        del shop.temperatures[f"dead-{n}"]
+        shop.temperatures[f"warm-{n}"] = -5
+        begin(shop)
+        if end:
+            centre.expect("offline", shop)
+            end(shop)
+        centre.expect("warm", shop, f"warm-{n}")
+        centre.expect("silent", shop, f"dead-{n}")
+        if n % 2:
+            centre.await_event(shop, f"warm-{n}-plug", bool)
+        else:
+            centre.expect("unconfirmed", shop, f"warm-{n}-plug")
+        centre.start()
+        centre.await_heartbeats(shops)
+    shops[0].cut()
+    centre.expect("offline", shops[0])
+    shops[0].mend()
+    judge(centre, shops)
+
+
+main(each_true_alarm_starts_one_job, *[alarms_outlast_every_outage] * ALL)
