@@ -258,6 +258,34 @@ def version_7_goes_on(api):
              lambda: api.metric('drasi_timers_dropped_total{query="dropped"}') == 1, 60, 0.2)
 
 
+def alarm_jobs(hub):
+    return [e for e in hub.executions() if e.get("properties", {}).get("query") == "either"]
+
+
+def store_alarms(hub, api):
+    """A row with alternatives, whose execution is gone. Its reaction is left with another kind, because
+    Draco's address will change."""
+    hub.publish("alarm")
+    api.source("horns")
+    api.query("either", "MATCH (h:Horn) WHERE drasi.trueFor(h.a OR h.b, duration('PT0S')) RETURN h.a",
+              ["horns", "gongs"])
+    api.push("horns", node("old", "Horn", a=True, b=False))
+    api.reaction("alarm", "Draco", ["either"], extension="alarm", address=hub.node.address)
+    execution, = wait_for("its execution", lambda: alarm_jobs(hub))
+    wait_for("the position", lambda: api.status("reactions", "alarm")["behindEvents"] == 0)
+    api.reaction("alarm", "Log", ["either"])
+    hub.on("Cancel", execution)
+    hub.on("Delete", execution)
+    return api.rows("either")
+
+
+def alarms_go_on(hub, api):
+    api.push("horns", node("old", "Horn", a=False, b=True), node("new", "Horn", a=True))
+    api.reaction("alarm", "Draco", ["either"], extension="alarm", address=hub.node.address)
+    first = wait_for("an execution", lambda: alarm_jobs(hub), 60, 0.2)[-1]
+    check(hub.on("Inspect", first)["request"]["requestData"] == '{"a":true}', "an old row starts no job")
+
+
 def store(hub, api):
     strict, vaulted = store_of_version_2(hub), store_in_vault(hub)
     jobs, rated, inline = store_jobs(hub), store_rated(hub), [store_inline(hub)]
@@ -273,7 +301,7 @@ def store(hub, api):
         api.query(name, text, ["house"], joins=[JOIN] if name == "joined" else [])
     store_of_version_4(api)
     warnings, parked = store_of_version_5(api), store_of_version_6(api)
-    median = store_of_version_7(api)
+    median, either = store_of_version_7(api), store_alarms(hub, api)
     for service in (hub.node, api.node):  # what follows stands behind a checkpoint
         check(dctl(service.address, "cluster", "backup", f"{service.data}.backup").code == 0, "a checkpoint")
     api.push("house", node("a", "Room", temp=2.5))
@@ -283,7 +311,7 @@ def store(hub, api):
     hub.report(job, "Queued")
     inline.append(store_inline(hub))
     stopping = store_stopping(hub)
-    return {"stopping": stopping, "inline": inline, "parked": parked, "median": median,
+    return {"stopping": stopping, "inline": inline, "parked": parked, "median": median, "either": either,
             "pdf": pdf, "strict": strict, "vaulted": vaulted, "jobs": jobs, "warnings": warnings,
             "rated": rated, "rows": {name: api.rows(name) for name in QUERIES | QUERIES_3 | QUERIES_4}}
 
@@ -349,6 +377,8 @@ def data_of_earlier_releases_opens_whole(running):
             version_6_goes_on(api)
         if "median" in expected:
             version_7_goes_on(api)
+        if "either" in expected:
+            alarms_go_on(hub, api)
         drasi_goes_on(api, expected["rows"])
         if "stopping" in expected and (ALL or archive.endswith("killed.tar.xz")):  # it waits for a lease
             stopping_goes_on(hub, expected["stopping"])

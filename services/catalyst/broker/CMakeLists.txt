@@ -1,5 +1,5 @@
 # Streams, publishing, reading.
-add_library(catalyst_broker STATIC appending.c unavailable.c catalog.c validate.c clock.c codec.c commit.c controller.c dedupe.c epochs.c fetch.c fingerprints.c
+add_library(catalyst_broker STATIC appending.c availability.c unavailable.c catalog.c validate.c clock.c codec.c commit.c controller.c dedupe.c epochs.c fetch.c fingerprints.c
     journal_log.c journal_read.c journal_search.c delayed.c life.c model.c positions.c publishing.c reader.c reader_log.c reader_offer.c
     refuse.c rebuild.c retention.c size_index.c sizes.c standby.c)
 target_include_directories(catalyst_broker PUBLIC ${PROJECT_SOURCE_DIR}/services)

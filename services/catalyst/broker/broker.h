@@ -63,7 +63,6 @@ struct cat_stream_info { /* borrowed from the broker until the loop iteration en
     struct cat_stream_config config;
     uint32_t number;
     int64_t created_ns;
-    int64_t available_ns; /* when the broker was opened */
     struct cat_log_state log;
     uint64_t events;
     double rate; /* events stored a second, over about the last ten seconds */
@@ -123,6 +122,8 @@ void cat_broker_close(struct cat_broker *broker, void (*closed)(void *data), voi
 struct cat_change;
 int cat_broker_put(struct cat_broker *broker, const struct cat_change *row,
                    struct chassis_error *err);
+/* The wall time at which the broker was opened, or its last stall ended. */
+int64_t cat_broker_available_ns(struct cat_broker *broker);
 /* The broker's clock, for consumer groups. */
 struct cat_clock *cat_broker_clock(struct cat_broker *broker);
 /* For simulations: frees the broker and its readers after the host crashed and the journal was

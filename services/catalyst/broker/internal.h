@@ -102,7 +102,9 @@ struct cat_broker {
     struct chassis_executor *loop, *workers;
     struct chassis_logger *log;
     struct cat_clock clock;
-    int64_t opened_ns; /* on that clock */
+    int64_t available_ns; /* on that clock; availability.c, as the next two */
+    int64_t pulse_ns;
+    struct chassis_timer pulse;
     int (*engine)(void *data, struct chassis_view name, struct cat_log_engine **ret_engine,
                   struct chassis_error *err);
     void *engine_data;

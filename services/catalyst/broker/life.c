@@ -189,6 +189,7 @@ static void stop_timers(struct cat_broker *b)
     cat_retention_fini(b);
     chassis_cancel(b->loop, &b->unavailable);
     chassis_cancel(b->loop, &b->sweep);
+    chassis_cancel(b->loop, &b->pulse);
 }
 
 static void on_close_task(struct chassis_task *task);
@@ -248,7 +249,7 @@ int cat_broker_load(struct cat_broker *b, struct chassis_error *err)
 void cat_broker_begin(struct cat_broker *b)
 {
     b->opening = OPENING_DONE;
-    b->opened_ns = cat_clock_now(&b->clock);
+    b->available_ns = cat_clock_now(&b->clock);
     if (b->replicated) {
         b->dedupe_pool.roomy_until_ns = broker_now(b) + ROOMY_NS;
     }

@@ -69,7 +69,9 @@ static void get(struct chassis_call *call, const EV(GetStreamRequest) * req)
         return;
     }
     EV(Stream) *stream = message_of(call, &info);
-    stream->available_time_ns = req->availability ? (uint64_t)info.available_ns : 0;
+    if (req->availability) {
+        stream->available_time_ns = (uint64_t)cat_broker_available_ns(cat_service_of(call)->broker);
+    }
     cat_reply_with(call, stream);
 }
 

@@ -4,6 +4,8 @@
 
 /* --- finding them --- */
 
+enum { INLINED_NODES_MAX = 100 };
+
 struct search {
     struct drs_query *query;
     struct drs_clause *remember; /* the clause whose output is being read, or NULL */
@@ -12,6 +14,11 @@ struct search {
     bool in_later;               /* the condition of such a call is being read */
     enum drs_history_kind clock; /* the call that is looked for */
     bool of_clock[DRS_SLOTS_MAX];
+    /* The last such clause, while only filters and projections lie between it and `reading`. */
+    struct drs_clause *origin;
+    const struct drs_clause *reading;
+    bool of_clock_at_origin[DRS_SLOTS_MAX];
+    bool inlined; /* the comparison was written behind those clauses */
 };
 
 static bool is_call(const struct drs_expr *e, const char *name)
@@ -92,7 +99,7 @@ static bool add_comparison(struct search *s, const struct drs_expr *e, unsigned 
 {
     struct drs_clause *c = s->remember;
     const struct drs_expr *clock = e->operands[side];
-    bool revised = s->in_later;
+    bool revised = s->in_later || s->inlined;
     while (c != NULL && clock != NULL && clock->kind != EXPR_SLOT) {
         const struct drs_expr *operand = grows_with(clock);
         revised |= operand == NULL;
@@ -117,6 +124,45 @@ static bool add_comparison(struct search *s, const struct drs_expr *e, unsigned 
     return true;
 }
 
+/* Rewrites `e`, which reads the output of clause `c`, to read that of the origin. NULL if it has a
+ * loop, or takes more nodes than the budget has. */
+static const struct drs_expr *inline_columns(const struct search *s, const struct drs_clause *c,
+                                             const struct drs_expr *e, unsigned *budget)
+{
+    while (c->kind == DRS_CLAUSE_FILTER || (c != s->origin && e->kind == EXPR_SLOT)) {
+        e = c->kind == DRS_CLAUSE_PROJECT ? c->exprs[e->index] : e;
+        c--;
+    }
+    if (*budget == 0 || e->kind == EXPR_LOCAL) {
+        return NULL;
+    }
+    --*budget;
+    struct drs_expr *copy = DRS_NEW(&s->query->arena, struct drs_expr, 1);
+    const struct drs_expr **operands = DRS_NEW(&s->query->arena, const struct drs_expr *, e->count);
+    *copy = *e;
+    copy->operands = operands;
+    for (size_t i = 0; i < e->count; i++) {
+        operands[i] = inline_columns(s, c, e->operands[i], budget);
+        if (operands[i] == NULL) {
+            return NULL;
+        }
+    }
+    return copy;
+}
+
+/* Follows a comparison with a named clock, as behind `WITH datetime.realtime() AS now`. */
+static bool add_inlined_comparison(const struct search *s, const struct drs_expr *e)
+{
+    unsigned budget = INLINED_NODES_MAX;
+    if (s->remember != NULL || s->origin == NULL || !reads_clock(s, e)) {
+        return false;
+    }
+    struct search at_origin = {s->query, s->origin, .clock = s->clock, .inlined = true};
+    memcpy(at_origin.of_clock, s->of_clock_at_origin, sizeof at_origin.of_clock);
+    e = inline_columns(s, s->reading - 1, e, &budget);
+    return e != NULL && (add_comparison(&at_origin, e, 0) || add_comparison(&at_origin, e, 1));
+}
+
 /* At the moment that trueLater names, both sides of a comparison are often equal. So it does not
  * help one that needs a difference. */
 static void note_unfollowed(struct search *s, const struct drs_expr *e)
@@ -133,7 +179,8 @@ static void note_unfollowed(struct search *s, const struct drs_expr *e)
 static bool visit(struct search *s, const struct drs_expr *e)
 {
     unsigned flags = e->kind == EXPR_CALL ? e->function->flags : 0;
-    if ((flags & FUNCTION_ORDERS) != 0 && (add_comparison(s, e, 0) || add_comparison(s, e, 1))) {
+    if ((flags & FUNCTION_ORDERS) != 0 &&
+        (add_comparison(s, e, 0) || add_comparison(s, e, 1) || add_inlined_comparison(s, e))) {
         return false;
     }
     bool changes = e->kind == EXPR_SLOT && s->of_clock[e->index];
@@ -174,6 +221,8 @@ static void visit_calls(struct search *s, struct drs_clause *c)
         }
     }
     s->in_later = false;
+    s->origin = c;
+    memcpy(s->of_clock_at_origin, s->of_clock, sizeof s->of_clock);
 }
 
 /* A projection or a grouping. */
@@ -201,12 +250,16 @@ static void search_for(enum drs_history_kind clock, struct drs_query *query,
             visit_calls(&s, c);
             continue;
         }
+        s.reading = c;
         if (c->kind == DRS_CLAUSE_FILTER) {
             visit_condition(&s, c->expr);
         } else if (c->kind == DRS_CLAUSE_PROJECT || c->kind == DRS_CLAUSE_GROUP) {
             visit_row(&s, c);
         }
         s.remember = NULL;
+        if (c->kind != DRS_CLAUSE_FILTER && c->kind != DRS_CLAUSE_PROJECT) {
+            s.origin = NULL;
+        }
         for (size_t i = 0; i < c->pattern.condition_count; i++) {
             visit_condition(&s, c->pattern.conditions[i].expr);
         }
@@ -276,4 +329,53 @@ int64_t drs_comparison_changes_ms(struct drs_eval *eval, const struct drs_compar
         }
     }
     return other_ms;
+}
+
+/* --- arguments of calls --- */
+
+struct drs_value drs_call_eval_limit(struct drs_eval *eval, const struct drs_history_call *call,
+                                     const struct drs_value *row)
+{
+    struct drs_value limit = drs_eval(eval, call->arguments[1], row);
+    if (limit.type != DRS_TEXT || call->kind > DRS_TRUE_UNTIL ||
+        !drs_engine_has(eval->engine, DRS_ENGINE_ALARMS)) {
+        return limit;
+    }
+    limit = drs_time_parse_wide(DRS_DATETIME, limit.text);
+    if (limit.type == DRS_NULL) {
+        eval->errors++;
+        eval->failed = call->arguments[1];
+    }
+    return limit;
+}
+
+static bool is_connective(const struct drs_expr *e)
+{
+    return e->kind == EXPR_AND || e->kind == EXPR_OR || is_call(e, "#xor");
+}
+
+static uint64_t hash_terms(struct drs_eval *eval, const struct drs_expr *e,
+                           const struct drs_value *row, bool alternative, uint64_t hash)
+{
+    if (!is_connective(e)) {
+        if (!alternative) {
+            return hash;
+        }
+        struct drs_value value = drs_eval(eval, e, row);
+        return 3 * hash + 1 + (value.type == DRS_BOOLEAN) + drs_is_true(value);
+    }
+    alternative |= e->kind != EXPR_AND && (e->count > 1 || is_connective(e->operands[0]));
+    for (size_t i = 0; i < e->count; i++) {
+        hash = hash_terms(eval, e->operands[i], row, alternative, hash);
+    }
+    return hash;
+}
+
+uint64_t drs_condition_hash_alternatives(struct drs_eval *eval, const struct drs_expr *condition,
+                                         const struct drs_value *row)
+{
+    struct drs_eval own = *eval; /* errors count where the condition is evaluated */
+    uint64_t hash = hash_terms(&own, condition, row, false, 0);
+    drs_eval_spend(eval, own.steps - eval->steps, own.bytes - eval->bytes);
+    return hash;
 }

@@ -1,4 +1,4 @@
-/* Comparisons with datetime.realtime(), and the moments at which they change.
+/* What timers need to know of expressions: comparisons with the clock, deadlines and alternatives.
  *
  * Threads: any. Ownership: what is found lies in the query's arena.
  */
@@ -20,5 +20,12 @@ void drs_find_comparisons(struct drs_query *query, struct drs_clause *clauses);
  * results of the clause's calls, and is left as it was. */
 int64_t drs_comparison_changes_ms(struct drs_eval *eval, const struct drs_comparison *comparison,
                                   struct drs_value *row, int64_t now_ms);
+/* The value of a call's second argument. Where that is a moment, a text is read as a datetime. */
+struct drs_value drs_call_eval_limit(struct drs_eval *eval, const struct drs_history_call *call,
+                                     const struct drs_value *row);
+/* A hash of the values of the condition's alternatives: its terms below OR, XOR or a negated AND.
+ * 0 if it has none. */
+uint64_t drs_condition_hash_alternatives(struct drs_eval *eval, const struct drs_expr *condition,
+                                         const struct drs_value *row);
 
 #endif

@@ -286,6 +286,16 @@ static void review_row(struct drs_reviewer *r, const struct drs_clause *c)
     }
 }
 
+static uint32_t types_of_limit(const struct drs_reviewer *r, const struct drs_history_call *call)
+{
+    if (call->kind == DRS_TRUE_FOR) {
+        return DURATION;
+    }
+    bool reads_text = call->arguments[1]->kind != EXPR_CONSTANT &&
+                      drs_engine_has(r->query->engine, DRS_ENGINE_ALARMS);
+    return reads_text ? MOMENT | DRS_TYPE(DRS_TEXT) : MOMENT;
+}
+
 static struct drs_facts review_history(struct drs_reviewer *r, const struct drs_history_call *call)
 {
     switch (call->kind) {
@@ -294,7 +304,7 @@ static struct drs_facts review_history(struct drs_reviewer *r, const struct drs_
     case DRS_TRUE_UNTIL:
     case DRS_TRUE_FOR:
         expect(r, call->arguments[0], BOOLEAN);
-        expect(r, call->arguments[1], call->kind == DRS_TRUE_FOR ? DURATION : MOMENT);
+        expect(r, call->arguments[1], types_of_limit(r, call));
         return drs_facts_of(BOOLEAN);
     case DRS_INSIDE_WINDOW:
         expect(r, call->arguments[0], DURATION);

@@ -187,6 +187,9 @@ static void result_end(struct drs_machine *m, struct drs_part *build,
 {
     result->progress->steps += result->run->eval.steps;
     result->progress->value_errors += result->run->eval.errors;
+    if (result->run->reordered) {
+        drs_order_note_late(m, build);
+    }
     if (result->run->dropped_timers != 0 && drs_keeps_times(m)) {
         result->progress->dropped_timers += result->run->dropped_timers;
         result->progress->dropped_ms = m->wall_ms;

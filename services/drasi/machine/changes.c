@@ -535,6 +535,10 @@ int drs_do_load(struct drs_machine *m, const struct drs_load *command)
     if (r != 0) {
         return r;
     }
+    if (command->phase == DRS_LOAD_BACKLOG) {
+        drs_watermarks_request_beside(m, source.number);
+        return 0;
+    }
     struct drs_source_progress progress = drs_stored_source(m, source.number);
     if (command->phase == DRS_LOAD_REQUEST) {
         if (source.spec.pushed) {

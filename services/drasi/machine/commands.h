@@ -77,11 +77,12 @@ enum drs_load_phase {
     DRS_LOAD_BEGIN,   /* ABORTED unless position.load is above the stored one */
     DRS_LOAD_END,     /* removes the elements that it did not bring; ABORTED for another load */
     DRS_LOAD_REQUEST, /* a person asks for it: clears `loaded` and raises `generation` */
+    DRS_LOAD_BACKLOG, /* no load: old changes follow, so watermarks are requested; since version 7 */
 };
 #define DRS_LOAD(FIELD, RECORD, LIST, LOCAL)                                                       \
     FIELD(source, TEXT, 1, DRS_RESOURCE_NAME_MAX)                                                  \
     FIELD(number, U64, 1, 0) /* of the source, or 0 */                                             \
-    FIELD(phase, U32, 1, DRS_LOAD_REQUEST)                                                         \
+    FIELD(phase, U32, 1, DRS_LOAD_BACKLOG)                                                         \
     RECORD(position, drs_position, 1)                                                              \
     FIELD(state, BYTES, 1, 65536) /* optional */                                                   \
     FIELD(more, BOOL, 2, 0)       /* both as in drs_changes */                                     \

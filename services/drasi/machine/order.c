@@ -10,7 +10,7 @@
 
 enum { USUAL_SKEW_MS = 5000 }; /* between sources that are not behind */
 
-static void note_reordering(struct drs_machine *m, struct drs_part *build)
+void drs_order_note_late(struct drs_machine *m, struct drs_part *build)
 {
     struct drs_query_progress *progress = drs_part_progress(m, build);
     for (uint32_t i = 0; i < build->plan->n_inputs; i++) {
@@ -42,7 +42,7 @@ void drs_order_change_set(struct drs_machine *m, struct drs_part *build, struct 
     if (is_read && own_ms < progress->changed_ms) {
         run->overtaken_ms = progress->changed_ms;
         if (plan->n_inputs > 1 && own_ms < progress->changed_ms - USUAL_SKEW_MS) {
-            note_reordering(m, build);
+            drs_order_note_late(m, build);
         }
     }
 }

@@ -100,6 +100,8 @@ static inline bool drs_keeps_times(const struct drs_machine *m)
 
 /* order.c: after the run has selected its changes. */
 void drs_order_change_set(struct drs_machine *m, struct drs_part *build, struct drs_run *run);
+/* Has the query warn that the command's source was read out of order. */
+void drs_order_note_late(struct drs_machine *m, struct drs_part *build);
 
 /* columns.c. What these return lives as long as the command. */
 struct drs_columns drs_columns_read(struct drs_machine *m, uint64_t source);

@@ -113,6 +113,20 @@ void drs_watermarks_request(struct drs_machine *m, struct drs_part *build)
     }
 }
 
+void drs_watermarks_request_beside(struct drs_machine *m, uint64_t source)
+{
+    for (struct drs_part *p = m->parts; p != NULL; p = p->next) {
+        if (p->stored.type != DRS_PART_BUILD || !has_timers(m, p) || p->plan->n_inputs < 2) {
+            continue;
+        }
+        for (size_t i = 0; i < p->plan->n_inputs; i++) {
+            if (p->sources[i] == source) {
+                drs_watermarks_request(m, p);
+            }
+        }
+    }
+}
+
 void drs_watermarks_renew(struct drs_machine *m)
 {
     struct replica_key prefix, key;

@@ -19,6 +19,8 @@ const struct drs_watermarks *drs_build_watermarks(struct drs_machine *m, struct 
 void drs_run_set_times(struct drs_machine *m, struct drs_part *build, struct drs_run *run);
 /* Has the sources of the build asked for a watermark of the present. */
 void drs_watermarks_request(struct drs_machine *m, struct drs_part *build);
+/* The same for all builds whose timers wait for this source and another. */
+void drs_watermarks_request_beside(struct drs_machine *m, uint64_t source);
 /* Resources have changed, so parked timers may depend on other sources now. */
 void drs_watermarks_renew(struct drs_machine *m);
 

@@ -42,9 +42,8 @@ static struct drs_value evaluate(struct drs_naive *n, const struct drs_history_c
                                  struct naive_row *row, struct naive_memory *m, int64_t since_ms)
 {
     struct drs_value args[2];
-    for (size_t i = 0; i < 2; i++) {
-        args[i] = drs_eval(&n->eval, call->arguments[i], row->values);
-    }
+    args[0] = drs_eval(&n->eval, call->arguments[0], row->values);
+    args[1] = drs_call_eval_limit(&n->eval, call, row->values);
     if (call->kind == DRS_TRANSACTION_TIME || call->kind == DRS_REALTIME) {
         return drs_datetime(call->kind == DRS_REALTIME ? n->now_ms : n->time_ms);
     }

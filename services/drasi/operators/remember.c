@@ -17,6 +17,7 @@ struct evaluation {
     int64_t reached_ms; /* the latest moment that it has reached */
     int64_t due_ms;     /* 0: no timer */
     bool retyped;       /* as in struct memory */
+    bool was_true;      /* the last result of the call that is being evaluated */
 };
 
 /* Sets a timer if the moment is still to come. */
@@ -59,6 +60,48 @@ static bool held(struct evaluation *e, enum drs_history_kind kind, bool conditio
     return drs_moment_after_ms(kept->integer, limit, &ms) && reached(e, ms);
 }
 
+static uint64_t hash_alternatives(struct drs_run *run, const struct drs_history_call *c,
+                                  const struct drs_value *row)
+{
+    if (run->plan->n_inputs < 2 || !drs_engine_has(run->engine, DRS_ENGINE_ALARMS)) {
+        return 0;
+    }
+    return drs_condition_hash_alternatives(&run->eval, c->arguments[0], row);
+}
+
+/* As held, for trueFor. If alternatives turn out of order, a moment at which none held may have been
+ * missed. So the duration begins again at the latest turn, unless it has run out already. */
+static bool held_in_order(struct evaluation *e, uint64_t alternatives, bool condition,
+                          struct drs_value duration, struct drs_value *kept)
+{
+    enum {
+        SINCE,
+        HASH,
+        TURNED,
+        ITEMS
+    }; /* of `kept`, which is only the first without alternatives */
+    struct drs_run *run = e->run;
+    if (alternatives == 0 && kept->type != DRS_LIST) {
+        return held(e, DRS_TRUE_FOR, condition, duration, kept);
+    }
+    const struct drs_value first[ITEMS] = {*kept, drs_integer((int64_t)alternatives),
+                                           drs_integer(e->row_ms)};
+    struct drs_value *items =
+        drs_run_values(run, kept->type == DRS_LIST ? kept->list.items : first, ITEMS, ITEMS);
+    *kept = drs_list(items, ITEMS);
+    if (items[HASH].integer != first[HASH].integer) {
+        int64_t own_ms = MIN(run->time_ms, run->newest_ms - run->uncertain_ms) + run->uncertain_ms;
+        bool late = run->overtaken_ms != 0 && own_ms < items[TURNED].integer;
+        if (late && items[SINCE].type == DRS_INTEGER && !e->was_true) {
+            items[SINCE].integer = MAX(items[SINCE].integer, items[TURNED].integer);
+        }
+        run->reordered |= late;
+        items[HASH] = first[HASH];
+        items[TURNED].integer = MAX(items[TURNED].integer, own_ms);
+    }
+    return held(e, DRS_TRUE_FOR, condition, duration, &items[SINCE]);
+}
+
 /* `kept` is a list: the present value, then the previous one if there was one. */
 static struct drs_value previous(struct evaluation *e, bool distinct, struct drs_value value,
                                  struct drs_value otherwise, struct drs_value *kept)
@@ -76,7 +119,7 @@ static struct drs_value call(struct evaluation *e, const struct drs_history_call
                              const struct drs_value *row, struct drs_value *kept)
 {
     struct drs_value a = drs_eval(&e->run->eval, c->arguments[0], row);
-    struct drs_value b = drs_eval(&e->run->eval, c->arguments[1], row);
+    struct drs_value b = drs_call_eval_limit(&e->run->eval, c, row);
     int64_t ms;
     switch (c->kind) {
     case DRS_TRUE_LATER:
@@ -85,8 +128,10 @@ static struct drs_value call(struct evaluation *e, const struct drs_history_call
         reached_value(e, b);
         return drs_boolean(drs_is_true(a));
     case DRS_TRUE_UNTIL:
-    case DRS_TRUE_FOR:
         return drs_boolean(held(e, c->kind, drs_is_true(a), b, kept));
+    case DRS_TRUE_FOR:
+        return drs_boolean(
+            held_in_order(e, hash_alternatives(e->run, c, row), drs_is_true(a), b, kept));
     case DRS_INSIDE_WINDOW:
         return drs_boolean(drs_moment_after_ms(e->row_ms, a, &ms) && !reached(e, ms));
     case DRS_PREVIOUS_VALUE:
@@ -169,6 +214,7 @@ static void evaluate(struct memory *m, const struct drs_row *row, struct drs_sto
     size_t waiting = 0;
     for (size_t i = 0; i < c->call_count; i++) {
         enum drs_history_kind kind = c->calls[i].kind;
+        e.was_true = drs_is_true(m->calls[i]);
         struct drs_value result = call(&e, &c->calls[i], values, &m->calls[c->call_count + i]);
         waiting += kind != DRS_REALTIME && kind != DRS_TRANSACTION_TIME;
         values[c->width_in + i] = m->calls[i] = keeps_result(m, kind) ? m->calls[i] : result;
@@ -307,6 +353,28 @@ static bool gains_timers(const struct memory *m)
     return count_comparisons(m) != 0 && (old < DRS_ENGINE_WATERMARKS || revised);
 }
 
+/* Forgets the deadlines that are texts, if the old build of an upgrade could not read them. Returns
+ * whether there are any. */
+static bool reset_text_deadlines(struct memory *m, const struct drs_row *row)
+{
+    const struct drs_clause *c = m->clause;
+    if (m->run->predecessor_engine >= DRS_ENGINE_ALARMS || m->run->engine < DRS_ENGINE_ALARMS) {
+        return false;
+    }
+    struct drs_eval own = m->run->eval;
+    struct drs_value *values = drs_run_values(m->run, row->values, c->width_in, c->width_out);
+    bool found = false;
+    for (size_t i = 0; i < c->call_count; i++) {
+        values[c->width_in + i] = m->calls[i];
+        if (c->calls[i].kind <= DRS_TRUE_UNTIL &&
+            drs_eval(&own, c->calls[i].arguments[1], values).type == DRS_TEXT) {
+            m->calls[c->call_count + i] = drs_null();
+            found = true;
+        }
+    }
+    return found;
+}
+
 /* Evaluates and stores the row. Returns when it is due. */
 static int64_t renew(struct memory *m, const struct drs_row *row, int64_t time_ms)
 {
@@ -315,7 +383,7 @@ static int64_t renew(struct memory *m, const struct drs_row *row, int64_t time_m
     stored.time_ms = time_ms;
     if (!take_over(m, &stored)) {
         evaluate_or_defer(m, row, &stored);
-    } else if (gains_timers(m)) {
+    } else if (reset_text_deadlines(m, row) || gains_timers(m)) {
         m->retyped = true; /* its comparisons get their timers, which is no history */
         evaluate(m, row, &stored);
     }

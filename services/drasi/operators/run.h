@@ -56,6 +56,7 @@ struct drs_run {
     int64_t overtaken_ms;   /* not 0: the query has already seen a change with this later time */
     int64_t noted_since_ms; /* not 0: `keys` has the times of the changes that it has seen since */
     uint64_t dropped_timers;
+    bool reordered; /* the alternatives of a condition were seen to turn out of order */
     /* Bootstrap. */
     uint64_t mark, end;   /* a live match does not count if mark < its first node <= end */
     bool walking, first;  /* the run is part of a walk; of the first one */

@@ -95,7 +95,8 @@ static int warn_of_delays(struct chassis_txn *txn, const struct drs_resource *qu
         const char *text = chassis_arena_printf(
             arena,
             "within the last day, due timers were dropped (%" PRIu64 " in all), because their rows "
-            "changed while they waited for a source: short alarms may be left out",
+            "changed while they waited for a source, or for senders after a restart or an "
+            "election: short alarms may be left out",
             progress->dropped_timers);
         drs_warn(warnings, arena, chassis_view_str(text));
     }

@@ -57,6 +57,47 @@ def an_outage_of_catalyst_is_no_silence(running):
     becomes(lambda: rest.rows("short"), [{"id": "living"}], "timers run when it is over")
 
 
+def a_frozen_catalyst_is_no_silence(running):
+    """The deadline falls into the freeze."""
+    broker, rest = start_with_stream(running)
+    for name, period in ("long", "1h"), ("none", 0):
+        rest.source(name, "Catalyst", stream="s", label="T", gracePeriod=period)
+        rest.query(name, silence_query(4), [name])
+    began = time.monotonic()
+    produce(broker, "living")
+    broker.server.freeze()
+    in_time = time.monotonic() < began + 4
+    outlast(5.5)
+    os.kill(broker.server.pid, signal.SIGCONT)
+    produce(broker, "living")
+    becomes(lambda: ever_added(rest, "none"), ["living"] * 2, "without a grace period, the freeze counts")
+    check(not in_time or ever_added(rest, "long") == [], "with one, the next event goes first")
+
+
+def an_idle_source_costs_a_backlog_no_alarm(running):
+    """The wait for that source is short, so a busy machine gets further rounds."""
+    broker, rest = start_with_stream(running)
+    dctl_ok(broker.address, "streams", "create", "limits")
+    dctl_ok(broker.address, "events", "produce", "-s", "limits", "-t", "t", "--subject", "l", '{"most":5}')
+    rest.source("limits", "Catalyst", stream="limits", label="L", gracePeriod=0)
+    rest.source("s", "Catalyst", stream="s", label="T", gracePeriod=0)
+    rest.query("q", "MATCH (t:T), (l:L) WHERE drasi.trueFor(t.v > l.most, duration('PT0.3S')) "
+               "RETURN elementId(t) AS id", ["s", "limits"])
+
+    def reports_a_short_alarm():
+        name = f"lasting-{time.monotonic()}"
+        rest.node.kill()
+        produce(broker, "short", v=9)
+        outlast(0.5)
+        produce(broker, "short", v=0)
+        produce(broker, name, v=9)
+        outlast(3)
+        rest.node.start()
+        wait_for("the backlog", lambda: {"id": name} in rest.rows("q"), 90, 0.1)
+        return "short" in ever_added(rest, "q")
+    check(any(reports_a_short_alarm() for _ in range(5)), "an alarm that came and went in a stop is reported")
+
+
 def a_load_says_what_it_has_removed(running):
     broker, rest = start_with_stream(running)
     rest.source("s", "Catalyst", stream="s", label="T")
@@ -206,4 +247,4 @@ main(an_outage_of_catalyst_is_no_silence, a_load_says_what_it_has_removed,
      sites_with_one_subject_are_apart_or_warned_of, a_load_takes_the_time_of_an_equal_record,
      a_migration_keeps_the_times_of_rows, percentiles_are_those_of_postgres, a_frozen_node_loses_its_slot,
      a_threshold_is_fine_but_a_missing_timer_is_found, an_open_transaction_holds_no_timer,
-     timers_wait_for_a_replica)
+     timers_wait_for_a_replica, a_frozen_catalyst_is_no_silence, an_idle_source_costs_a_backlog_no_alarm)

@@ -4,7 +4,7 @@
 
 unsigned model_list_sources(const struct rule *rule)
 {
-    return rule->on | rule->absent | rule->silent | rule->overdue;
+    return rule->on | rule->absent | rule->silent | rule->overdue | rule->either;
 }
 
 /* Clears the seconds in which this source speaks against the alarm. */
@@ -27,6 +27,26 @@ static void apply_source(const struct history *h, const struct rule *rule, int s
     }
 }
 
+/* Clears the seconds before which the alternatives have not held for long enough. */
+static void apply_either(const struct history *h, unsigned sources, int id, bool right[END_S])
+{
+    struct commit last[SOURCES] = {0};
+    int read[SOURCES] = {0};
+    for (int t = 0, held_s = 0; sources != 0 && t < END_S; t++) {
+        unsigned exist = 0, on = 0;
+        for (int i = 0; i < SOURCES; i++) {
+            while (read[i] < h->n[i] && h->commits[i][read[i]].time_s <= t) {
+                const struct commit *c = &h->commits[i][read[i]++];
+                last[i] = c->id == id && !c->skipped ? *c : last[i];
+            }
+            exist |= (unsigned)last[i].exists << i;
+            on |= (unsigned)last[i].on << i;
+        }
+        held_s = (exist & sources) == sources && (on & sources) != 0 ? held_s + 1 : 0;
+        right[t] &= held_s > SPAN_S;
+    }
+}
+
 /* The first second from `t` on that has the value, or END_S. */
 static int find_second(const bool seconds[END_S], int t, bool value)
 {
@@ -37,7 +57,8 @@ static int find_second(const bool seconds[END_S], int t, bool value)
 }
 
 static const char *check_alarm(const struct history *h, const struct rule *rule,
-                               const bool right[END_S], const struct alarm *a)
+                               const bool right[END_S], const struct report *r,
+                               const struct alarm *a)
 {
     int end_s = find_second(right, a->from_s, false);
     if (!right[a->from_s]) {
@@ -47,7 +68,9 @@ static const char *check_alarm(const struct history *h, const struct rule *rule,
         end_s < h->resumed_s + GRACE_S) {
         return "blames a sender for the outage";
     }
-    if (a->removed_s < end_s) {
+    /* One alternative may be seen to end before the other is seen to begin. The query must say so. */
+    bool excused = rule->either != 0 && find_second(r->warned, a->removed_s, true) != END_S;
+    if (a->removed_s < end_s && !excused) {
         return "ended while it was right";
     }
     if (a->to_s == END_S && !right[END_S - 1]) {
@@ -85,8 +108,9 @@ const char *model_check_report(const struct history *h, const struct rule *rule,
     for (int source = 0; source < SOURCES; source++) {
         apply_source(h, rule, source, id, right);
     }
+    apply_either(h, rule->either, id, right);
     for (int i = 0; fault == NULL && i < report->n; i++) {
-        fault = check_alarm(h, rule, right, &report->alarms[i]);
+        fault = check_alarm(h, rule, right, report, &report->alarms[i]);
         *ret_time_s = report->alarms[i].from_s;
     }
     for (int t = 0; fault == NULL && (t = find_second(right, t, true)) < END_S;) {

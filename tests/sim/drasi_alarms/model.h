@@ -28,6 +28,7 @@ struct rule {
     unsigned on, absent; /* the element has been so for SPAN_S */
     unsigned silent;     /* it was last written at least SPAN_S ago */
     unsigned overdue;    /* it is on, and its `due_s` is reached */
+    unsigned either;     /* for SPAN_S all have existed, and one at least has been on */
     bool may_be_late;    /* its time may lie behind the first second at which it was right */
 };
 

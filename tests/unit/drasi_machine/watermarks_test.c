@@ -55,6 +55,14 @@ static const char *first_warning(const char *name)
     return e.n_warnings != 0 ? e.warnings[0] : "";
 }
 
+static struct drs_query_progress progress_of(const char *name)
+{
+    struct drs_query_progress progress;
+    uint64_t number = rig_resource(&rig, DRS_KIND_QUERY, name).number;
+    assert_int_equal(drs_read_query(rig_txn(&rig), number, &progress, NULL), 0);
+    return progress;
+}
+
 static void a_slow_source_holds_only_the_timers_of_its_queries(void **state)
 {
     rig.version = DRS_ENGINE_NEWEST;
@@ -148,6 +156,7 @@ static void senders_deliver_first_after_an_outage(void **state)
     pass(DRS_GRACE_MS - 1001);
     push("a {'open': false}");
     expect("q", "none");
+    assert_int_equal(progress_of("q").dropped_timers, 1); /* its change may have been late */
     pass(1);
     expect("q", "+ (b)");
 
@@ -257,6 +266,10 @@ static void a_comparison_changes_at_its_millisecond(void **state)
         {"datetime.realtime().epochSeconds - 10 > datetime(o.at).epochSeconds", 12000},
         {"drasi.trueFor(datetime(o.at) <= datetime.realtime(), duration('PT20S'))", 21000},
         {"datetime.realtime() - datetime(o.at) > duration('PT30S')", 31001},
+        {"true WITH datetime.realtime() AS now, o WHERE o.n > 0 WITH o, now - datetime(o.at) AS "
+         "age WHERE age > duration('PT40S')",
+         41001},
+        {"drasi.trueLater(true, replace(o.at, ':01', ':50Z'))", 50000},
         {"datetime(o.at) <= datetime.realtime() - duration({minutes: o.n})", 421000},
         {"datetime(o.at).epochMillis - datetime.realtime().epochMillis <= -500000", 501000},
         {"date.realtime() > date(datetime(o.at))", 86400000},
@@ -290,7 +303,7 @@ static void other_conditions_on_the_clock_warn(void **state)
         "WHERE date.realtime() = o.at RETURN 1",
         "WHERE o.at < datetime.realtime() - duration({months: 1}) RETURN 1",
         "WHERE date.realtime().dayOfWeek IN [6, 7] RETURN 1",
-        "WITH o, datetime.realtime() AS now WHERE o.at < now RETURN 1",
+        "WITH o, datetime.realtime() AS now UNWIND o.times AS t WHERE t < now RETURN 1",
         "WHERE drasi.trueLater(duration.between(o.at, datetime.realtime()).days > 3, o.t) RETURN 1",
         "RETURN duration.between(o.at, datetime.realtime()).days > 3",
     };
@@ -356,6 +369,51 @@ static void an_older_true_later_warns_until_its_upgrade(void **state)
     expect("other", "+ (a)");
 }
 
+static void deadlines_in_texts_get_timers_in_the_upgrade(void **state)
+{
+    rig.version = DRS_ENGINE_WATERMARKS;
+    query("q", "MATCH (o:O) WHERE drasi.trueUntil(true, o.at) RETURN elementId(o)");
+    push("a:O {'at': '2026-01-01T00:00:30Z'}");
+    rig.version = DRS_ENGINE_NEWEST;
+    push("x:X");
+    pass(29999);
+    expect("q", "none");
+    pass(1);
+    expect("q", "+ (a)");
+    assert_string_equal(first_warning("q"), "");
+    push("b:O {'at': 'soon'}");
+    assert_non_null(strstr(first_warning("q"), "o.at"));
+}
+
+static void alternatives_that_are_read_out_of_order_count_again(void **state)
+{
+    rig.version = DRS_ENGINE_NEWEST;
+    add_db();
+    query("q", "MATCH (a:A), (b:B) WHERE drasi.trueFor(a.n > 0 OR b.up, duration('PT15S')) RETURN "
+               "elementId(a)");
+    from_db("b:B {'up': true}");
+    push("gap:A {'n': 0}; steady:A {'n': 1}");
+    pass(10000);
+    struct drs_write late = write_of("b {'up': false}");
+    struct chassis_reader in = chassis_reader(late.change);
+    struct drs_change change = drs_change_decode(&in, &rig.arena);
+    late.logged_ms = change.time_ms = rig.now_ms;
+    late.change = rig_write(&change, &rig.arena).change;
+    pass(2000);
+    push("gap {'n': 1}; steady {'n': 2}");
+    send((struct drs_changes){.writes = {&late, 1}});
+    assert_int_equal(progress_of("q").reordered_ms, rig.now_ms);
+    pass(3000);
+    db_catches_up();
+    expect("q", "+ (steady)");
+    pass(11999);
+    db_catches_up();
+    expect("q", "none");
+    pass(1);
+    db_catches_up();
+    expect("q", "+ (gap)");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -373,6 +431,8 @@ int main(void)
         SCRIPT_TEST(other_conditions_on_the_clock_warn),
         SCRIPT_TEST(an_older_comparison_warns_until_its_upgrade),
         SCRIPT_TEST(an_older_true_later_warns_until_its_upgrade),
+        SCRIPT_TEST(alternatives_that_are_read_out_of_order_count_again),
+        SCRIPT_TEST(deadlines_in_texts_get_timers_in_the_upgrade),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,10 +8,10 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "base/amount.h"
 #include "base/assert.h"
 #include "base/hash.h"
 #include "drasi/connectors/sources/debezium.h"
+#include "drasi/connectors/sources/outages.h"
 #include "drasi/connectors/sources/sites.h"
 #include "drasi/connectors/sources/watermark.h"
 #include "os/future.h"
@@ -25,7 +25,7 @@
  * A hole is a sequence below the offset that has not come, such as that of a delayed event. */
 enum { GAP_FIRST, GAP_LAST, NEWEST, HOLES, HOLES_MAX = 1000 };
 
-enum { CREDIT = DRS_WRITES_MAX, PROBE_MS = 50, GRACE_DEFAULT_MS = 15000 };
+enum { CREDIT = DRS_WRITES_MAX, PROBE_MS = 50 };
 
 struct subject {
     char *id;
@@ -48,7 +48,7 @@ struct source {
     bool has_envelopes;
     struct drs_debezium debezium;
     struct drs_sites sites;
-    uint64_t available_ns; /* since then Catalyst takes events */
+    struct drs_outages outages;
 };
 
 static int compare(const void *a, const void *b)
@@ -359,6 +359,8 @@ static void on_message(struct chassis_client_stream *stream, const void *message
     }
     if (response->gap != NULL && response->gap->to_sequence < response->gap->from_sequence) {
         rc = chassis_error_set(&err, CHASSIS_OUT_OF_RANGE, "its newest events are gone");
+    } else if (!s->feed.loading && response->n_deliveries != 0) {
+        rc = drs_outages_poll(&s->outages, &err);
     }
     uint64_t offset = s->feed.read.offset;
     for (size_t i = 0; rc == 0 && i < response->n_deliveries; i++) {
@@ -420,9 +422,8 @@ static int ask_end(void *data, struct chassis_error *err)
     }
     int rc = drs_catalyst_stream(&s->remote, s->stream, false, &stream, err);
     s->end = stream.last_sequence + 1;
-    if (rc == 0 && stream.available_time_ns != s->available_ns) {
-        return chassis_error_set(err, CHASSIS_UNAVAILABLE,
-                                 "Catalyst has restarted, or changed its leader or clock");
+    if (rc == 0) {
+        rc = drs_outages_check(&s->outages, &stream, err);
     }
     return rc == 0 ? 1 : rc;
 }
@@ -527,21 +528,6 @@ static int was_rewound(struct source *s, const EVENTS(Stream) * stream, struct c
            hash_of(found->event) != state_at(s, NEWEST);
 }
 
-/* A stream that was made after Catalyst's start or election has had no outage. */
-static void begin_grace(struct source *s, const EVENTS(Stream) * stream)
-{
-    struct drs_connector *c = s->remote.connector;
-    uint64_t ms;
-    s->available_ns = stream->available_time_ns;
-    if (stream->available_time_ns > stream->created_time_ns) {
-        s->feed.resumed_ms =
-            MIN((int64_t)(s->available_ns / CHASSIS_NS_PER_MS), drs_watermark_now_ms(c));
-        s->feed.grace_ms = amount_parse_ms(drs_property(c, "gracePeriod"), 0, &ms)
-                               ? (uint32_t)ms
-                               : GRACE_DEFAULT_MS;
-    }
-}
-
 static int run(struct source *s, const EVENTS(Stream) * stream, struct chassis_error *err)
 {
     struct drs_connector *c = s->remote.connector;
@@ -549,7 +535,9 @@ static int run(struct source *s, const EVENTS(Stream) * stream, struct chassis_e
     snprintf(origin, sizeof origin, "%s %" PRIu64 " %s%s%s%s", s->stream, stream->created_time_ns,
              s->label, s->sites.separate ? " by site" : "",
              s->time_property[0] != '\0' ? " at " : "", s->time_property);
-    begin_grace(s, stream);
+    if (drs_outages_open(&s->outages, c, stream, &s->feed, err) != 0) {
+        return err->code;
+    }
     int rc = drs_feed_open(&s->feed, c, origin, err);
     rc = rc == 0 && s->feed.loaded ? was_rewound(s, stream, err) : rc;
     if (rc == 1 || (rc == 0 && !s->feed.loaded)) {
@@ -585,6 +573,7 @@ int drs_catalyst_source(struct drs_connector *c, struct chassis_error *err)
     rc = rc == 0 ? drs_catalyst_stream(&s.remote, s.stream, false, &stream, err) : rc;
     rc = rc == 0 ? run(&s, &stream, err) : rc;
     drs_remote_close(&s.remote);
+    drs_outages_close(&s.outages);
     drain(&s, rc, err);
     drs_feed_close(&s.feed);
     drs_debezium_fini(&s.debezium);

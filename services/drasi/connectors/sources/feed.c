@@ -9,6 +9,7 @@
 #include "base/hash.h"
 #include "base/utf8.h"
 #include "drasi/connectors/dead.h"
+#include "drasi/connectors/sources/backlog.h"
 #include "drasi/machine/omissions.h"
 #include "os/os.h"
 #include "replica/store.h"
@@ -385,6 +386,11 @@ int drs_feed_commit(struct drs_feed *f, bool always, struct chassis_error *err)
     bool news = f->n_closed != 0 || ends_hold(f);
     if (!news && !always && new_omissions(f).n == 0) {
         return 0;
+    }
+    if (f->ordered && f->n_closed != 0 &&
+        drs_backlog_prepare(f->connector, f->entries[0].write.logged_ms, &f->backlog_ms, err) !=
+            0) {
+        return err->code;
     }
     int rc = news && f->verify != NULL && !needs_hold(f) ? f->verify(f, err) : 0;
     return rc == 0 ? propose_changes(f, err) : rc;

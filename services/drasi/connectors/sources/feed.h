@@ -104,6 +104,7 @@ struct drs_feed {
     bool held;            /* as stored */
     size_t n_waits;       /* as stored */
     int64_t watermark_ms; /* for the next command, or 0 */
+    int64_t backlog_ms;   /* for drs_backlog_prepare */
     struct record_list omissions;
     size_t omissions_stored;
     struct chassis_arena arena;
