@@ -389,6 +389,9 @@ bool http_choose_gzip(struct chassis_call *call, unsigned status);
 struct http_source *http_gzip_source_new(void);
 
 /* route.c */
+/* As a route's `method`, it promises that the handler sends no pieces. Its calls are then unary, so short
+ * ones run on the connection's thread (os/short_tasks.h). */
+extern const char http_unary_get[];
 int http_routes_init(struct chassis_http *http, struct chassis_error *err);
 void http_routes_fini(struct chassis_http *http);
 /* Handles a request's head. False if no route has its path. */

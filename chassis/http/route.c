@@ -18,6 +18,8 @@ struct http_route {
     const struct chassis_server_method *registered;
 };
 
+const char http_unary_get[] = "GET";
+
 static struct http_exchange *of(const struct chassis_call *call)
 {
     return chassis_call_transport(call);
@@ -65,7 +67,8 @@ static struct http_route *route_new(struct chassis_http *http,
     r->name = (char *)name.data;
     r->path_len = strlen(route->path);
     /* The chassis ends streams on the loop itself. Only a lasting route expects that. */
-    bool unary = route->runs_on == CHASSIS_ON_LOOP && !route->lasting;
+    bool unary =
+        (route->runs_on == CHASSIS_ON_LOOP && !route->lasting) || route->method == http_unary_get;
     r->method = (struct chassis_method){.name = r->name,
                                         .path = r->name,
                                         .service = "http",

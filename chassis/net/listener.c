@@ -17,8 +17,6 @@ enum {
     /* A client of gRPC may wait for the server's SETTINGS before it sends anything. Others send
      * first, but a proxy in between connects before it has the bytes. */
     SILENT_MS = 200,
-    /* A socket that holds megabytes would hide the progress of a slow reader for minutes. */
-    UNSENT_BYTES = 128 << 10,
     HANDSHAKE_READ_BYTES = 4 << 10,
     HANDSHAKE_BYTES_MAX = 128 << 10,
 };
@@ -121,7 +119,7 @@ static void to_http1(struct pending *p)
 {
     struct net_listener *l = p->listener;
     let_go(p);
-    net_connection_limit_unsent(&p->arrival.connection, UNSENT_BYTES);
+    net_connection_limit_unsent(&p->arrival.connection, NET_UNSENT_BYTES);
     if (l->o.http1(l, &p->arrival)) {
         pending_free(p);
     } else if (chassis_os_monotonic_ns() >= p->until_ns ||
@@ -156,7 +154,7 @@ static void to_http2(struct pending *p)
         return;
     }
     let_go(p);
-    net_connection_limit_unsent(&p->arrival.connection, UNSENT_BYTES);
+    net_connection_limit_unsent(&p->arrival.connection, NET_UNSENT_BYTES);
     p->listener->o.http2(p->listener, &p->arrival);
     pending_free(p);
 }

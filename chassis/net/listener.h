@@ -21,6 +21,8 @@
 enum {
     NET_REFUSED_MS = 1000, /* for the request of a connection over the limit */
     NET_SCARCE_MS = 3000,  /* for the first request, while descriptors are scarce */
+    /* A socket that holds megabytes would hide the progress of a slow reader for minutes. */
+    NET_UNSENT_BYTES = 128 << 10,
 };
 
 struct net_listener;

@@ -5,6 +5,7 @@
 #ifndef CHASSIS_HTTP_FILES_H
 #define CHASSIS_HTTP_FILES_H
 
+#include <stdatomic.h>
 #include <sys/stat.h>
 
 #include <chassis/files.h>
@@ -26,7 +27,11 @@ int http_open_beneath(const char *directory, const char *name, const char *suffi
 struct http_source *http_file_source_new(struct http_open_file *file, uint64_t offset,
                                          uint64_t bytes);
 
-/* send.c: the handler of a route whose `data` is a struct chassis_folder. */
-void http_serve_folder(struct chassis_call *call, const struct chassis_http_request *request);
+struct http_folder {
+    struct chassis_folder options;
+    atomic_bool is_missing; /* the last request has not found the directory */
+};
+/* send.c: `folder` outlives the server. */
+struct chassis_http_route http_folder_route(struct http_folder *folder);
 
 #endif

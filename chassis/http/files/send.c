@@ -244,9 +244,10 @@ static int send_index(struct sending *s, const char *folder_name)
     return name != NULL ? send_file(s, name) : -ENOMEM;
 }
 
-void http_serve_folder(struct chassis_call *call, const struct chassis_http_request *request)
+static void serve_folder(struct chassis_call *call, const struct chassis_http_request *request)
 {
-    const struct chassis_folder *folder = chassis_call_data(call);
+    struct http_folder *state = chassis_call_data(call);
+    const struct chassis_folder *folder = &state->options;
     struct sending s = {.call = call, .x = chassis_call_transport(call), .folder = folder};
     bool wants_index = request->path[strlen(request->path) - 1] == '/';
     int rc = wants_index ? send_index(&s, request->rest) : send_file(&s, request->rest);
@@ -258,9 +259,23 @@ void http_serve_folder(struct chassis_call *call, const struct chassis_http_requ
         http_asks_for_page(request->rest, chassis_call_metadata(call, "accept"))) {
         rc = send_file(&s, folder->fallback);
     }
-    if (rc == -ENOENT && access(folder->directory, F_OK) != 0) {
-        chassis_call_fail(call, CHASSIS_INTERNAL, "the directory of '%s' is gone", folder->path);
+    bool is_missing = rc == -ENOENT && access(folder->directory, F_OK) != 0;
+    if (state->is_missing != is_missing) { /* threads share it, so a usual request only reads */
+        state->is_missing = is_missing;
+    }
+    if (is_missing) {
+        chassis_call_fail(call, CHASSIS_INTERNAL, "the directory of '%s' is missing", folder->path);
     } else if (rc != 0) {
         fail_call(&s, rc);
     }
+}
+
+struct chassis_http_route http_folder_route(struct http_folder *folder)
+{
+    return (struct chassis_http_route){.method = http_unary_get,
+                                       .path = folder->options.path,
+                                       .access = folder->options.access,
+                                       .scope = folder->options.scope,
+                                       .handle = serve_folder,
+                                       .data = folder};
 }

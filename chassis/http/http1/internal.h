@@ -74,6 +74,7 @@ struct http1_turn {
     bool probed;    /* whether the client, which has closed its side, still reads */
     bool head_sent, chunked;
     bool ends_by_close;  /* the body has neither a length nor chunks */
+    bool queues_deeply;  /* the socket's limit of unsent bytes is lifted */
     uint64_t left_bytes; /* of the answer's body, or HTTP_SIZE_UNKNOWN */
 
     bool uploads;                       /* the call has yet to get the end of the body */
@@ -92,6 +93,7 @@ struct http1_connection {
     enum http1_state state;
     enum http1_input input;
     bool probed;           /* in any turn */
+    bool reads_fast;       /* as last seen during a file */
     struct chassis_buf in; /* what is not used yet, from `in_begin` on; freed when empty */
     size_t in_begin;
     enum http1_wait wait;

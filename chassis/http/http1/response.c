@@ -177,11 +177,34 @@ static bool sends_directly(const struct http1_connection *c)
            c->net.tls == NULL;
 }
 
+static void measure_reader(struct http1_connection *c)
+{
+    enum { FAST_MS = 100, SLOW_MS = 1000 };
+    enum { BURST_BYTES = 1 << 20 }; /* until its buffers are full, every reader seems fast */
+    if (c->wait == HTTP1_FOR_ROOM && c->net.sent > BURST_BYTES) {
+        uint64_t waited_ms = (chassis_os_monotonic_ns() - c->since_ns) / CHASSIS_NS_PER_MS;
+        c->reads_fast = waited_ms < (c->reads_fast ? SLOW_MS : FAST_MS);
+    }
+}
+
+/* A socket usually takes little in advance, so that a slow reader's progress shows. For a fast reader
+ * that doubles the processor time of a file, whose queued pages are not even copies. */
+static void set_socket_queue(struct http1_connection *c, bool deep)
+{
+    enum { DEEP_BYTES = 8 << 20 };
+    if (deep != c->turn.queues_deeply) {
+        c->turn.queues_deeply = deep;
+        net_connection_limit_unsent(&c->net, deep ? DEEP_BYTES : NET_UNSENT_BYTES);
+    }
+}
+
 /* Lets the source write to the socket. That may be megabytes, so the other connections come next. */
 static enum http1_wait send_directly(struct http1_connection *c)
 {
     struct http_exchange *x = c->turn.exchange;
     CHASSIS_ASSERT(net_connection_unsent(&c->net) == 0 && !c->turn.chunked);
+    measure_reader(c);
+    set_socket_queue(c, c->reads_fast);
     ssize_t n = x->source->send(x, c->net.socket.fd);
     if (n > 0) {
         c->net.sent += (size_t)n;
@@ -215,5 +238,9 @@ enum http1_wait http1_write_answer(struct http1_connection *c)
     if (out->len != 0) {
         net_connection_write(&c->net, chassis_buf_view(out));
     }
-    return t->left_bytes == 0 ? http1_move(c, HTTP1_SENT) : wait;
+    if (t->left_bytes != 0) {
+        return wait;
+    }
+    set_socket_queue(c, false);
+    return http1_move(c, HTTP1_SENT);
 }

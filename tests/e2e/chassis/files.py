@@ -124,9 +124,13 @@ def a_folder_has_index_pages_and_a_fallback(running):
     same(kiosk.ask("/web/index.html", b"").status, 405, "POST")
     kiosk.folder.rename(kiosk.scratch / "elsewhere")
     same(kiosk.ask("/web/").status, 500, "a directory that is gone is the service's failure")
+    wait_for("that /readyz says so", lambda: b"not found the directory" in kiosk.ask("/readyz").body)
+    kiosk.put("index.html", b"")
+    same(kiosk.ask("/web/").status, 200, "it is back")
+    wait_for("that /readyz says so", lambda: b"not found the directory" not in kiosk.ask("/readyz").body)
     lost = running.add(processes.service("kiosk")).spawn()
     check(lost.server.ends_within(60) and "the directory 'web' of the route '/web'" in lost.output(),
-          "and the service does not start without it")
+          "the service does not start without it")
 
 
 def nothing_leads_out_of_the_folder(running):

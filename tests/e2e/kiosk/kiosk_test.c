@@ -1,6 +1,7 @@
 /* Forms and files in the test kit. */
 #include <sys/stat.h>
 
+#include <chassis/files.h>
 #include <chassis/test.h>
 
 void kiosk_setup(struct chassis *c, const char *folder);
@@ -8,6 +9,7 @@ void kiosk_setup(struct chassis *c, const char *folder);
 static void setup(struct chassis *c)
 {
     kiosk_setup(c, SOURCE "/docs/reference");
+    chassis_with_folder(c, &(struct chassis_folder){"/absent", .directory = "not/needed/to/start"});
 }
 
 static void a_test_sends_fields_and_files(struct chassis_test *t)
