@@ -8,7 +8,7 @@ foreach(module log metrics os                        # L1
                extension cache probe
                streams                               # L5
                runtime                               # L6
-               replica sql                           # L7
+               replica sql websocket                 # L7
                codegen)                              # a tool of the build
     if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${module}/CMakeLists.txt)
         add_subdirectory(${module})

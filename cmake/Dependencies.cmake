@@ -61,6 +61,16 @@ else() # for the list of parts of a release
     set_property(GLOBAL PROPERTY CHASSIS_LLHTTP_SOURCE "${llhttp_source}")
 endif()
 
+# wslay has no file for pkg-config. Only a program that opens WebSockets depends on it.
+find_path(WSLAY_INCLUDE wslay/wslay.h)
+find_library(WSLAY_LIBRARY wslay)
+if(WSLAY_INCLUDE AND WSLAY_LIBRARY)
+    add_library(outside::wslay INTERFACE IMPORTED GLOBAL)
+    target_link_libraries(outside::wslay INTERFACE -Wl,--push-state,--as-needed,${WSLAY_LIBRARY},--pop-state)
+else()
+    message(STATUS "No wslay (libwslay-dev): WebSockets are left out")
+endif()
+
 # libraft: exactly 0.22.1, installed or put into build/deps by ./dev (its
 # ownership rules change between versions; Debian 12's own 0.15.0 loses data).
 set(DRAFT_RAFT_ROOT "${PROJECT_SOURCE_DIR}/build/deps/raft/usr" CACHE PATH "Where libraft is")

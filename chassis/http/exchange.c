@@ -2,6 +2,7 @@
 #include <strings.h>
 
 #include "http/internal.h"
+#include "http/upgrade.h"
 #include "rpc/memory.h"
 
 /* Copies method, path and authority behind the new exchange, as a handler may outlive the connection. If the target is an
@@ -166,6 +167,9 @@ void http_exchange_detach(struct http_exchange *x)
     x->connection = NULL;
     x->stream = NULL;
     x->from = NULL;
+    if (x->upgrade != NULL) {
+        x->upgrade->detach(x);
+    }
     leave_call(x);
     http_exchange_unref(x);
 }

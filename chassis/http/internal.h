@@ -80,6 +80,7 @@ struct http1_server;
 struct http2_server;
 struct http2_stream;
 struct http1_connection;
+struct http_upgrade;
 
 /* Constant after the start, but for the listeners' counters and what is marked. */
 struct chassis_http {
@@ -173,6 +174,8 @@ struct http_exchange {
     const struct chassis_server_method *rpc; /* NULL = a page or file */
     const struct http_route *route;          /* NULL for an RPC */
     const struct http_rest *rest;            /* the binding of a REST call; or NULL */
+    const struct http_upgrade *upgrade;      /* of a route that switches protocols; or NULL */
+    void *upgrade_state;
     enum http_frames frames;
     struct chassis_http_request request; /* of a route */
     /* The handler of a route sets these four before it answers. */
@@ -187,7 +190,7 @@ struct http_exchange {
     struct chassis_pair *headers;
     size_t n_headers;
     struct chassis_transport_peer peer;
-    bool in_begin; /* the call is being started at the home */
+    bool in_begin; /* the home runs the call, and looks at its news afterwards */
     bool has_room; /* http_rpc_offer_room has something to tell */
 
     atomic_uint refs;

@@ -1,10 +1,13 @@
 /* The service's own HTTP routes: matching, and the functions for their handlers. */
 #include "http/internal.h"
 #include "http/protocols/gzip.h"
+#include "http/upgrade.h"
 #include "rpc/call_impl.h"
 #include "rpc/span.h"
 
 enum { BYTES_PER_S_MIN = 1024 };
+
+const char http_upgrade_method[] = "WebSocket";
 
 struct http_route {
     struct chassis_http_route route;
@@ -91,6 +94,11 @@ static struct http_route *route_new(struct chassis_http *http,
     r->type = (struct chassis_service_type){.name = "http", .methods = &r->binding, .n_methods = 1};
     r->service = (struct chassis_service){
         .type = &r->type, .handlers = r, .options = r->options, .data = route->data};
+    if (route->method == http_upgrade_method) {
+        const struct http_upgrade *upgrade = route->data;
+        r->service.data = upgrade->data;
+        r->options[0].encoded = true; /* so that its calls keep no room for a message */
+    }
     r->registered = chassis_server_add_private(http->options.server, &r->service, &r->binding);
     return r;
 }
@@ -156,6 +164,25 @@ static const struct http_route *find(const struct http_exchange *x, const char *
     return NULL;
 }
 
+/* The route that takes the request. A WebSocket also takes a plain GET that no route of its path
+ * wants, to say what is wrong. */
+static const struct http_route *select_route(const struct http_exchange *x, size_t *ret_len)
+{
+    const struct http_route *r = find(x, x->method, ret_len);
+    if (r == NULL && strcmp(x->method, "HEAD") == 0) {
+        return find(x, "GET", ret_len); /* the wire leaves the body out */
+    }
+    if (*ret_len == 0 || strcmp(x->method, "GET") != 0) {
+        return r;
+    }
+    const char *upgrade = r != NULL ? http_header(x, "Upgrade") : http_upgrade_method;
+    if (upgrade == NULL || strcasestr(upgrade, http_upgrade_method) == NULL) {
+        return r;
+    }
+    const struct http_route *socket = find(x, http_upgrade_method, ret_len);
+    return socket != NULL ? socket : r;
+}
+
 bool http_route_takes_options(const struct http_exchange *x)
 {
     size_t len;
@@ -166,19 +193,19 @@ bool http_route_takes_options(const struct http_exchange *x)
 size_t http_route_reach(const struct http_exchange *x)
 {
     size_t len;
-    bool found = find(x, x->method, &len) != NULL ||
-                 (strcmp(x->method, "HEAD") == 0 && find(x, "GET", &len) != NULL);
-    return found ? len : 0;
+    return select_route(x, &len) != NULL ? len : 0;
 }
 
 void http_route_methods(const struct http_exchange *x, struct chassis_buf *out)
 {
     size_t len;
-    find(x, "", &len);
+    bool has_get = find(x, "GET", &len) != NULL;
     for (size_t i = 0; i < x->http->options.n_routes && len != 0; i++) {
         const struct http_route *r = x->http->routes[i];
-        if (r->path_len == len && path_fits(r, x->path)) {
-            chassis_buf_printf(out, "%s%s", out->len != 0 ? ", " : "", r->route.method);
+        bool upgrades = r->route.method == http_upgrade_method;
+        if (r->path_len == len && path_fits(r, x->path) && !(upgrades && has_get)) {
+            chassis_buf_printf(out, "%s%s", out->len != 0 ? ", " : "",
+                               upgrades ? "GET" : r->route.method);
             chassis_buf_append_str(out, strcmp(r->route.method, "GET") == 0 ? ", HEAD" : "");
         }
     }
@@ -216,13 +243,25 @@ static enum http_result accept_upload(struct http_exchange *x)
     return http_rpc_open(x, UINT64_MAX);
 }
 
+static enum http_result accept_upgrade(struct http_exchange *x)
+{
+    const struct http_upgrade *upgrade = x->route->route.data;
+    enum http_result result = upgrade->check(x);
+    if (x->phase != HTTP_HEAD) {
+        return result; /* answered */
+    }
+    x->upgrade = upgrade;
+    http_call_new(x, UINT64_MAX);
+    upgrade->attach(x);
+    copy_request(x);
+    x->request.method = x->method;
+    return http_rpc_open(x, UINT64_MAX);
+}
+
 bool http_route_accept(struct http_exchange *x, enum http_result *ret_result)
 {
     size_t len;
-    const struct http_route *r = find(x, x->method, &len);
-    if (r == NULL && strcmp(x->method, "HEAD") == 0) {
-        r = find(x, "GET", &len); /* the wire leaves the body out */
-    }
+    const struct http_route *r = select_route(x, &len);
     if (len == 0) {
         return false;
     }
@@ -237,6 +276,10 @@ bool http_route_accept(struct http_exchange *x, enum http_result *ret_result)
     x->lasts = r->route.lasting;
     x->deliver = deliver;
     x->rpc = r->registered;
+    if (r->route.method == http_upgrade_method) {
+        *ret_result = accept_upgrade(x);
+        return true;
+    }
     if (r->route.piece != NULL) {
         *ret_result = accept_upload(x);
         return true;
@@ -252,7 +295,7 @@ bool http_route_accept(struct http_exchange *x, enum http_result *ret_result)
 /* A call by gRPC has no exchange. */
 static size_t query_len(const struct chassis_call *call)
 {
-    return call->ops->end == http_ops_route.end ? of(call)->n_query : 0;
+    return call->ops->peer == http_ops_route.peer ? of(call)->n_query : 0;
 }
 
 const char *http_route_path(const struct chassis_call *call)
@@ -266,14 +309,16 @@ bool http_route_may_answer(struct chassis_call *call, unsigned status)
     if (chassis_call_ended(call)) {
         return false;
     }
-    if (call->ops != &http_ops_route) {
+    if (call->ops->peer == http_ops_route.peer && of(call)->upgrade != NULL) {
+        chassis_error_set(&why, CHASSIS_INTERNAL, "a WebSocket is refused with chassis_call_fail");
+    } else if (call->ops != &http_ops_route) {
         chassis_error_set(
             &why, CHASSIS_INTERNAL,
             "chassis_http_answer and chassis_http_begin are for HTTP routes: in a method, use "
             "chassis_call_set_http_status, and google.api.HttpBody for a body that is no JSON");
     } else if (status < 200 || status > 599) {
         chassis_error_set(&why, CHASSIS_INTERNAL, "%u is no HTTP status from 200 to 599%s", status,
-                          status == 101 ? ": the chassis serves no WebSockets" : "");
+                          status == 101 ? ": use chassis_with_websocket" : "");
     } else if (http_is_now(of(call), http_begun)) {
         chassis_error_set(&why, CHASSIS_INTERNAL,
                           "the status %u comes after chassis_http_begin has sent one", status);

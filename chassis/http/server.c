@@ -67,7 +67,7 @@ static void make_metrics(struct chassis_http *http)
     static const char *const classes[6] = {"0xx", "1xx", "2xx", "3xx", "4xx", "5xx"};
     http->connections =
         chassis_gauge("chassis_http_connections", "Open HTTP connections.", NULL, 0);
-    for (unsigned i = 2; i < 6; i++) {
+    for (unsigned i = 1; i < 6; i++) {
         struct chassis_label label = {"status", classes[i]};
         http->requests[i] = chassis_counter("chassis_http_requests_total",
                                             "HTTP requests by class of status.", &label, 1);

@@ -6,6 +6,7 @@
 #include "http/protocols/gzip.h"
 #include "http/internal.h"
 #include "http/protocols/rest_answer.h"
+#include "http/upgrade.h"
 #include "proto/rest.h"
 
 enum http_result http_unsupported_type(struct http_exchange *x, const char *types,
@@ -276,6 +277,9 @@ void http_call_new(struct http_exchange *x, uint64_t deadline_ns)
                                               : x->connect.web     ? &http_ops_web
                                               : x->connect.connect ? &http_ops_connect
                                                                    : &http_ops_json;
+    if (x->upgrade != NULL) {
+        ops = &x->upgrade->ops;
+    }
     x->call = chassis_call_new(x->http->options.server, x->rpc, ops, x, deadline_ns);
     http_move_call(x, HTTP_CALL_RUNNING); /* no other thread knows the exchange yet */
     atomic_fetch_add(&x->refs, 1);
@@ -386,6 +390,8 @@ static enum http_result answer_stream(struct http_exchange *x)
     x->response.bytes = x->route != NULL ? x->answer_bytes : HTTP_SIZE_UNKNOWN;
     if (x->rest != NULL) {
         http_rest_stream_headers(x);
+    } else if (x->upgrade != NULL) {
+        x->upgrade->add_headers(x);
     } else if (x->route == NULL) {
         http_add_header(x, "Content-Type", connect_content_type(&x->connect));
     }

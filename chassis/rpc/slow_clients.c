@@ -89,6 +89,7 @@ void rpc_report_cut(enum rpc_cut_reason reason, const char *method, const char *
                                              "calls is full"},
         [RPC_CUT_REQUEST_MEMORY] = {"memory", "clients with half-sent requests were cut off: "
                                               "memory for calls is full"},
+        [RPC_CUT_TOPIC] = {"reading", "a WebSocket was cut off: it does not keep up with a topic"},
     };
     const struct chassis_label label = {"reason", reasons[reason].label};
     chassis_counter_add(chassis_counter("draft_rpc_server_cut_off_total",

@@ -23,6 +23,7 @@ enum rpc_cut_reason {
     RPC_CUT_THREADS,
     RPC_CUT_ANSWER_MEMORY,
     RPC_CUT_REQUEST_MEMORY,
+    RPC_CUT_TOPIC,
 };
 
 /* Whether to cut off a client that has taken none of its answer since `since_ns`. Without a server,

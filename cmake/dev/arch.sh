@@ -7,7 +7,7 @@
 architectures=(armhf s390x arm64)
 arch_libraries=(libc6-dev libgrpc-dev libprotobuf-c-dev libprotoc-dev liblmdb-dev libuv1-dev
     libyaml-dev libjansson-dev libssl-dev libpcre2-dev libcmocka-dev
-    libcurl4-openssl-dev libnghttp2-dev zlib1g-dev libsqlite3-dev)
+    libcurl4-openssl-dev libnghttp2-dev libwslay-dev zlib1g-dev libsqlite3-dev)
 arch_variant='' # follows ARCH in the names of both folders, for a build with more libraries
 # codegen and dctl_completion start foreign programs, which needs binfmt.
 arch_left_out='^unit/(codegen|dctl_completion)$'

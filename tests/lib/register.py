@@ -24,20 +24,20 @@ TIMEOUT_S = 3600 if ALL else 600
 SANITIZED = re.compile(r"(dra(co|si)|entry)_.*|catalyst_(engines|engine_access|restored|troubles)|backup"
                        r"|access(_.*)?|contract|rest|rules|dctl(_events)?|first_steps|routes|tokens|unwell"
                        r"|blueprint_(dns|health|probers)|front_door|gateway_api|cache|catalyst_(gaps|pull)"
-                       r"|route_guards|http1|peers|resources|files|forms"
+                       r"|route_guards|http1|peers|resources|websocket_(protocol|life)|files|forms"
                        r"|contracts?_.*|example_shop|history|project_watch"
                        r"|console_(calls|access)|sql(_.*)?|status|tracing|typed_records|members"
                        r"|catalyst_(cluster|recover|repair)|recover|site_(link|mqtt|streams)")
 # Those of them that do so in CI: some of each service, the console and dctl.
 SANITIZED_IN_CI = re.compile(r"access|backup|blueprint_dns|history|members|catalyst_(engines|troubles|gaps)"
                              r"|entry_tls|gateway_api|draco_(executions|cluster|rest|catalog|moments)"
-                             r"|draco_(jobs|adapters)"
+                             r"|draco_(jobs|adapters)|websocket_life"
                              r"|drasi_(rest|postgres|sql|dctl|limits)|console_calls|status|dctl(_events)?"
                              r"|contract|rest|rules|tokens|cache|sql_statements|tracing|typed_records")
 # The files that plain `./dev test` runs, less their cases that are long or have one of SLOW_MARKS.
 # They need only the packages and programs that cmake/Quick.cmake names.
 QUICK = re.compile(
-    r"any_api|contract|grpc_port|http1|rest|rules|tls_table"  # the chassis
+    r"any_api|contract|grpc_port|http1|rest|rules|tls_table|websocket_protocol"  # the chassis
     r"|counter|members|recover|request_ids"  # clusters
     r"|access(_dead_letters|_detours|_drasi)?"
     r"|backup|bad_input|history|kill|records_guide|typed_(input|records)"  # Blueprint

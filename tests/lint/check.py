@@ -49,6 +49,7 @@ OUTSIDE = {
     r"curl/": r"chassis/fetch/",
     r"libpq-fe\.h": r"services/drasi/postgres/connection\.c$|chassis/sql/engines/postgres",
     r"nghttp2/": r"chassis/http/http2/|tests/",
+    r"wslay/": r"chassis/websocket/frames\.c$",
     r"zlib\.h": r"chassis/http/protocols/gzip\.c$",
     r"pb(_\w+)?\.h": r"chassis/device/",
     r"mbedtls/": r"chassis/device/ports/",

@@ -168,6 +168,9 @@ static bool should_close(struct http1_connection *c, enum http1_wait wait)
     if (c->state == HTTP1_OVER || c->net.error != 0) {
         return true;
     }
+    if (c->state == HTTP1_UPGRADED) {
+        return false; /* its step handles the end of the input */
+    }
     if (wait == HTTP1_FOR_CALL) {
         return c->input != HTTP1_INPUT_OPEN && !may_still_read(c);
     }

@@ -2,6 +2,7 @@
 #include <sys/param.h>
 
 #include "http/http1/internal.h"
+#include "http/upgrade.h"
 
 /* ---- the wire ---- */
 
@@ -23,7 +24,7 @@ static size_t each_header(const struct http_exchange *x, http_header_fn visit, v
 /* A step is running, or follows. */
 static enum http_result respond(struct http_exchange *x)
 {
-    http1_move(x->connection, HTTP1_ANSWER);
+    http1_move(x->connection, x->response.status == 101 ? HTTP1_UPGRADED : HTTP1_ANSWER);
     return HTTP_CONTINUE;
 }
 
@@ -104,6 +105,9 @@ static enum http1_wait read_head(struct http1_connection *c)
     http1_admit(c);
     http1_move(c, HTTP1_BODY);
     enum http_result result = http_exchange_head(attach(c), NULL, 0);
+    if (t->exchange->upgrade != NULL) {
+        return http1_move(c, HTTP1_CALL);
+    }
     t->uploads = t->exchange->phase == HTTP_CALLING;
     return t->uploads ? http1_move(c, HTTP1_UPLOAD) : go_on(c, result);
 }
@@ -188,6 +192,43 @@ static void tell_call(struct http1_turn *t)
     }
 }
 
+/* Adds the answer 101, and frees both heads: the connection may stay for days. */
+static void switch_protocols(struct http1_turn *t, struct chassis_buf *out)
+{
+    struct http_exchange *x = t->exchange;
+    http1_add_upgrade_head(x, out);
+    t->head_sent = true;
+    x->last = true;
+    x->target = x->path;
+    chassis_buf_fini(&x->response.headers);
+    free(t->request);
+    t->request = NULL;
+}
+
+static enum http1_wait run_upgraded(struct http1_connection *c)
+{
+    struct http_exchange *x = c->turn.exchange;
+    struct chassis_buf *out = &c->h1->out;
+    struct chassis_view in = {c->in.len != 0 ? c->in.data + c->in_begin : NULL, http1_unread(c)};
+    out->len = 0;
+    if (!c->turn.head_sent) {
+        switch_protocols(&c->turn, out);
+    }
+    enum http_upgrade_wait wait = x->upgrade->step(x, &in, out);
+    c->in_begin = c->in.len - in.len;
+    if (out->len != 0) {
+        net_connection_write(&c->net, chassis_buf_view(out));
+    }
+    if (wait == HTTP_UPGRADE_FINISHED) {
+        return http1_move(c, HTTP1_SENT);
+    }
+    if (wait == HTTP_UPGRADE_FOR_NOTHING || net_connection_unsent(&c->net) != 0) {
+        return HTTP1_FOR_NOTHING;
+    }
+    bool is_gone = wait == HTTP_UPGRADE_FOR_INPUT && c->input == HTTP1_INPUT_ENDED;
+    return is_gone ? http1_move(c, HTTP1_OVER) : HTTP1_FOR_CALL;
+}
+
 void http1_end_turn(struct http1_connection *c)
 {
     if (c->turn.exchange != NULL) {
@@ -230,6 +271,8 @@ enum http1_wait http1_step(struct http1_connection *c)
     case HTTP1_ANSWER:
         tell_call(&c->turn);
         return http1_write_answer(c);
+    case HTTP1_UPGRADED:
+        return run_upgraded(c);
     case HTTP1_SENT:
         return finish(c);
     case HTTP1_LINGERING:

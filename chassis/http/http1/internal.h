@@ -34,6 +34,7 @@ struct http1_server {
 };
 
 /*   HEAD --> BODY or UPLOAD --> CALL --> ANSWER --> SENT --> HEAD or LINGERING;   any --> OVER
+ *                                 +----> UPGRADED --^
  *
  * ANSWER may follow any state before it. */
 enum http1_state {
@@ -42,6 +43,7 @@ enum http1_state {
     HTTP1_UPLOAD, /* the call has begun, and gets the body in pieces */
     HTTP1_CALL,
     HTTP1_ANSWER,
+    HTTP1_UPGRADED, /* the bytes belong to another protocol (http/upgrade.h) */
     HTTP1_SENT,
     HTTP1_LINGERING, /* the client's bytes are discarded: a reset could destroy the answer */
     HTTP1_OVER,
@@ -68,7 +70,7 @@ enum http1_input {
 /* One request and its answer. Zeroed for the next. */
 struct http1_turn {
     struct http1_lines lines;
-    struct http1_request *request; /* NULL before the head, and if that is malformed */
+    struct http1_request *request; /* NULL before the head, if that is malformed, or upgraded */
     struct http_exchange *exchange;
     bool continued; /* "100 Continue" is sent, or not wanted */
     bool probed;    /* whether the client, which has closed its side, still reads */
@@ -128,13 +130,12 @@ static inline void http1_schedule(struct http1_connection *c)
         chassis_defer(c->h1->home.executor, &c->h1->run);
     }
 }
-static inline enum http1_wait http1_move(struct http1_connection *c, enum http1_state to)
-{
-    c->state = to;
-    return HTTP1_FOR_NOTHING;
-}
+
+/* moves.c: asserts that the move is one of the picture. OVER is final. Returns HTTP1_FOR_NOTHING. */
+enum http1_wait http1_move(struct http1_connection *c, enum http1_state to);
 
 /* response.c */
+void http1_add_upgrade_head(struct http_exchange *x, struct chassis_buf *out);
 enum http1_wait http1_write_answer(struct http1_connection *c); /* one write */
 
 /* exchange.c */

@@ -114,7 +114,7 @@ static int on_value(llhttp_t *parser, const char *at, size_t len)
 static int on_head(llhttp_t *parser)
 {
     struct reader *r = parser->data;
-    parser->upgrade = 0; /* none is granted, so HTTP goes on */
+    parser->upgrade = 0; /* the route decides that */
     r->in_body = true;
     r->chunked = (parser->flags & F_CHUNKED) != 0;
     r->place = r->chunked ? IN_SIZE : IN_DATA;

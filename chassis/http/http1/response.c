@@ -97,6 +97,15 @@ static char *put_headers(char *to, struct http_exchange *x)
     return dated ? to : put_text(put_text(put_text(to, "Date: "), http_date(x->home)), "\r\n");
 }
 
+void http1_add_upgrade_head(struct http_exchange *x, struct chassis_buf *out)
+{
+    enum { DATE_BYTES_MAX = 128 };
+    chassis_buf_append_str(out, HTTP1_VERSION "101 Switching Protocols\r\nConnection: Upgrade\r\n");
+    chassis_buf_reserve(out, DATE_BYTES_MAX + 2 * x->response.headers.len);
+    char *end = put_text(put_headers((char *)out->data + out->len, x), "\r\n");
+    out->len = (size_t)(end - (char *)out->data);
+}
+
 static void add_head(struct http1_turn *t, struct chassis_buf *out)
 {
     enum { OWN_BYTES_MAX = 256 };

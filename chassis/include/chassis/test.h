@@ -122,6 +122,31 @@ int chassis_test_wait(struct chassis_test *t, struct chassis_test_call *call);
 const char *chassis_test_finish(struct chassis_test *t, struct chassis_test_call *call, int code,
                                 const char *answer);
 
+/* ---- WebSockets ---- */
+
+struct chassis_test_socket;
+/* Opens one with the present caller and headers, and expects `status`: 101, or that of a refusal.
+ * It answers pings, and may stay open when the test ends. */
+struct chassis_test_socket *chassis_test_socket_open(struct chassis_test *t, const char *path,
+                                                     unsigned status);
+/* Sends one message, and does not wait for its handler. */
+void chassis_test_socket_send(struct chassis_test *t, struct chassis_test_socket *socket,
+                              const char *text);
+void chassis_test_socket_send_binary(struct chassis_test *t, struct chassis_test_socket *socket,
+                                     struct chassis_view data);
+/* Waits for the next message, and returns it. A `pattern` that begins with '{' is matched as by
+ * chassis_test_request. Any other is the whole text. */
+const char *chassis_test_socket_receive(struct chassis_test *t, struct chassis_test_socket *socket,
+                                        const char *pattern);
+struct chassis_view chassis_test_socket_receive_binary(struct chassis_test *t,
+                                                       struct chassis_test_socket *socket);
+/* Closes it with `code`, and waits for the end. With 1006 the connection is lost instead. */
+void chassis_test_socket_close(struct chassis_test *t, struct chassis_test_socket *socket,
+                               unsigned code);
+/* Waits until the service closes it, with `code` and no further message. Returns the reason. */
+const char *chassis_test_socket_closed(struct chassis_test *t, struct chassis_test_socket *socket,
+                                       unsigned code);
+
 /* ---- events, data, time ---- */
 
 /* Catalyst has a stream whose rule takes the events of `type`, which is written as in a
@@ -209,6 +234,17 @@ struct chassis_test *chassis_test_at(struct chassis_test *t, const char *file, i
 #define chassis_test_match(t, ...)        chassis_test_match(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_fail(t, ...)         chassis_test_fail(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_value(t, ...)        chassis_test_value(CHASSIS_TEST_AT(t), __VA_ARGS__)
+#define chassis_test_socket_open(t, ...)  chassis_test_socket_open(CHASSIS_TEST_AT(t), __VA_ARGS__)
+#define chassis_test_socket_send(t, ...)  chassis_test_socket_send(CHASSIS_TEST_AT(t), __VA_ARGS__)
+#define chassis_test_socket_send_binary(t, ...)                                                    \
+    chassis_test_socket_send_binary(CHASSIS_TEST_AT(t), __VA_ARGS__)
+#define chassis_test_socket_receive(t, ...)                                                        \
+    chassis_test_socket_receive(CHASSIS_TEST_AT(t), __VA_ARGS__)
+#define chassis_test_socket_receive_binary(t, ...)                                                 \
+    chassis_test_socket_receive_binary(CHASSIS_TEST_AT(t), __VA_ARGS__)
+#define chassis_test_socket_close(t, ...) chassis_test_socket_close(CHASSIS_TEST_AT(t), __VA_ARGS__)
+#define chassis_test_socket_closed(t, ...)                                                         \
+    chassis_test_socket_closed(CHASSIS_TEST_AT(t), __VA_ARGS__)
 /* clang-format on */
 #endif
 

@@ -2,7 +2,8 @@
 set(wrappers libc.c main.c uv.c)
 add_library(chassis_test_kit STATIC EXCLUDE_FROM_ALL ${wrappers}
     blueprint.c calls.c catalyst.c client_transport.c events.c exchange.c fakes.c forms.c http.c match.c
-    mistakes.c postgres.c query.c requests.c service.c sqlite.c threads.c $<TARGET_OBJECTS:chassis_test_models>)
+    mistakes.c postgres.c query.c requests.c service.c sqlite.c threads.c websockets.c
+    $<TARGET_OBJECTS:chassis_test_models>)
 add_library(chassis::test ALIAS chassis_test_kit)
 target_link_libraries(chassis_test_kit PRIVATE draft_options PUBLIC chassis::chassis)
 if(TARGET sql-sqlite)

@@ -66,6 +66,13 @@ void match_form_or_fail(const char *what, const char *json, const char *pattern)
 const char *requests_send(struct chassis_test *t, const char *method, const char *path,
                           const char *type, struct chassis_view body, unsigned status,
                           const char *pattern);
+struct http_peer;
+struct http_wire;
+/* Starts the HTTP server unless it runs. Describes the caller of the next request. */
+void requests_prepare(struct chassis_buf *headers, struct http_peer *ret_peer);
+/* On the fakes' loop. `target` is borrowed. */
+struct http_exchange *requests_new_exchange(const struct http_wire *wire, const char *method,
+                                            const char *target);
 void requests_close(struct chassis *c); /* after the drain */
 
 /* fakes.c */

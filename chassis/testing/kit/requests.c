@@ -136,6 +136,17 @@ static void step(struct chassis_task *task)
     }
 }
 
+struct http_exchange *requests_new_exchange(const struct http_wire *wire, const char *method,
+                                            const char *target)
+{
+    char *path = chassis_arena_strndup(&kit.arena, target, strcspn(target, "?"));
+    http_unescape(path);
+    struct http_exchange *x = http_exchange_new(&server.http->listeners[HTTP_PUBLIC_PORT],
+                                                &server.home, wire, method, path);
+    x->target = target;
+    return x;
+}
+
 static void send_request(void *data)
 {
     static const struct http_wire wire = {.duplex = true,
@@ -144,17 +155,13 @@ static void send_request(void *data)
                                           .respond = respond,
                                           .resume = resume,
                                           .abort = break_off};
-    char *path = chassis_arena_strndup(&kit.arena, request.target, strcspn(request.target, "?"));
-    http_unescape(path);
-    struct http_exchange *x = http_exchange_new(&server.http->listeners[HTTP_PUBLIC_PORT],
-                                                &server.home, &wire, request.method, path);
+    struct http_exchange *x = requests_new_exchange(&wire, request.method, request.target);
     request.x = x;
     x->from = &request.peer;
-    x->target = request.target;
     x->has_body = request.body.len != 0;
     http_exchange_head(x, http_path_has_nul(x->target) ? HTTP_NUL_IN_PATH : NULL, 400);
     if (x->phase == HTTP_CALLING && x->route == NULL) {
-        kit_fail("'%s' takes a stream: use chassis_test_start", path);
+        kit_fail("'%s' takes a stream: use chassis_test_start", x->path);
     }
     if (x->phase == HTTP_BODY && x->has_body) {
         http_exchange_body(x, (const char *)request.body.data, request.body.len);
@@ -219,6 +226,20 @@ void requests_close(struct chassis *c)
 
 /* ---- the test's side ---- */
 
+void requests_prepare(struct chassis_buf *headers, struct http_peer *ret_peer)
+{
+    if (server.http == NULL) {
+        open_server(service_running());
+    }
+    const char *certificate = calls_describe_caller(headers);
+    *ret_peer = (struct http_peer){.address = KIT_CALLER, .admitted = true};
+    server.http->listeners[HTTP_PUBLIC_PORT].tls = certificate != NULL;
+    if (certificate != NULL) {
+        ret_peer->certificate = NET_GOOD_CERTIFICATE;
+        snprintf(ret_peer->caller.name, sizeof ret_peer->caller.name, "%s", certificate);
+    }
+}
+
 static void prepare(const char *method, const char *target, const char *type,
                     struct chassis_view body)
 {
@@ -227,19 +248,13 @@ static void prepare(const char *method, const char *target, const char *type,
     request.body = body;
     chassis_buf_clear(&request.headers);
     chassis_buf_clear(&request.answer_headers);
-    const char *certificate = calls_describe_caller(&request.headers);
+    requests_prepare(&request.headers, &request.peer);
     if (type != NULL && !http_pairs_has(&request.headers, "content-type")) {
         http_pairs_add(&request.headers, "content-type", type);
     }
     if (type != NULL && !http_pairs_has(&request.headers, "content-length")) {
         http_pairs_add(&request.headers, "content-length",
                        chassis_test_format(&kit, "%zu", request.body.len));
-    }
-    request.peer = (struct http_peer){.address = KIT_CALLER, .admitted = true};
-    server.http->listeners[HTTP_PUBLIC_PORT].tls = certificate != NULL;
-    if (certificate != NULL) {
-        request.peer.certificate = NET_GOOD_CERTIFICATE;
-        snprintf(request.peer.caller.name, sizeof request.peer.caller.name, "%s", certificate);
     }
 }
 
@@ -253,9 +268,6 @@ const char *requests_send(struct chassis_test *t, const char *method, const char
                           const char *type, struct chassis_view body, unsigned status,
                           const char *pattern)
 {
-    if (server.http == NULL) {
-        open_server(service_running());
-    }
     const char *what = chassis_test_format(t, "the answer to %s %s", method, path);
     prepare(method, path, type, body);
     kit.doing = chassis_test_format(t, "%s has not ended", what);

@@ -33,7 +33,7 @@ WANT_JSON = "--json" in sys.argv
 OURS_ONLY = "--ours-only" in sys.argv
 PEERS = ("etcd", "raft_uv", "jetstream", "redis", "bare", "cpp", "core", "go", "fastify", "d2ts", "postgres",
          "beanstalkd", "bullmq", "axum", "h2o", "grpc-go", "tonic", "etcd-3.5", "nats-2.10", "nats-sync",
-         "nginx")
+         "nginx", "ws")
 ONLY_PEERS = [word.removeprefix("--peer=") for word in sys.argv if word.startswith("--peer=")]
 # Where the load generators are. Two builds are driven by the same ones.
 GENERATORS = os.environ.get("DRAFT_BENCH_GENERATORS", BIN)

@@ -73,6 +73,7 @@ LABELS: dict[str, Callable[[], str]] = {
     "d2ts": lambda: f"d2ts {npm('@electric-sql/d2ts')}",
     "etcd": lambda: f"etcd {printed('etcd', '--version')}",
     "etcd-3.5": lambda: f"etcd {unpacked('etcd-server')}",
+    "ws": lambda: f"ws {npm('ws', 'e2e/clients/ws')}",
     "fastify": lambda: f"fastify {npm('fastify', 'bench/peers/fastify')}",
     "go": lambda: f"Go {printed(f'{BUILT}/toolchain/bin/go', 'version')}",
     "gRPC C++": lambda: f"gRPC C++ {installed('libgrpc++-dev')}",

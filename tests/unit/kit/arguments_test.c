@@ -340,7 +340,7 @@ static void a_relayed_status_fails_only_its_call(struct chassis_test *t)
     static const char *const cases[][2] = {{"answer=999", "999 is no HTTP status"},
                                            {"begin=600", "600 is no HTTP status"},
                                            {"answer=0", ": 0 is no HTTP status"},
-                                           {"begin=101", "no WebSockets"},
+                                           {"begin=101", "chassis_with_websocket"},
                                            {"", "only after chassis_http_begin"}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         chassis_test_request(t, "GET", chassis_test_format(t, "/relay?%s", cases[i][0]), NULL, 500,

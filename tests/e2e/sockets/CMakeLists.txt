@@ -1,0 +1,5 @@
+if(TARGET chassis_websocket)
+    chassis_service(NAME sockets_service SOURCES main.c TESTS test.c)
+else()
+    chassis_missing_test(NAME sockets_service_test KIND unit NEEDS libwslay-dev)
+endif()
