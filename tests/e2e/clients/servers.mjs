@@ -51,7 +51,7 @@ export async function freePort() {
 }
 
 // A service of the chassis on free ports: { rpc, http, dir, child, log(), stop() }.
-export async function service(name, flags = [], env = {}) {
+export async function service(name, flags = [], env = {}, cwd = null) {
   mkdirSync(tmp, { recursive: true });
   const dir = mkdtempSync(join(tmp, `e2e-${name}-`));
   const portFile = join(dir, "ports");
@@ -61,7 +61,7 @@ export async function service(name, flags = [], env = {}) {
     "--service.network.admin_port=0",
     `--service.network.port_file=${portFile}`, `--service.data_directory=${join(dir, "data")}`,
     ...flags,
-  ], { cwd: dir, env: { ...process.env, ...env }, stdio: ["ignore", "pipe", "pipe"] });
+  ], { cwd: cwd ?? dir, env: { ...process.env, ...env }, stdio: ["ignore", "pipe", "pipe"] });
   child.stdout.on("data", (d) => { log += d; });
   child.stderr.on("data", (d) => { log += d; });
   const stop = async () => {

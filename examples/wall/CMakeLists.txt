@@ -1,0 +1,3 @@
+if(TARGET chassis_websocket)
+    chassis_service(NAME picture_wall SOURCES main.c)
+endif()
