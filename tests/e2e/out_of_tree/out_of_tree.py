@@ -12,6 +12,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import tarfile
 import tempfile
 import time
 import urllib.request
@@ -91,6 +92,21 @@ def test_kit(prefix, work):
     flags = run("pkg-config", "--cflags", "--libs", "chassis-test", env=env).split()
     run("cc", "-std=c17", "-o", f"{work}/kit_test", f"{HERE}/kit_test.c", *flags)
     assert run(f"{work}/kit_test", "--seeds", "2").endswith("1 passed, 0 failed")
+
+
+def websockets(prefix, work):
+    """A service with WebSockets finds wslay in both ways, and its release brings the library along."""
+    source = shutil.copytree(f"{HERE}/../sockets", f"{work}/sockets")
+    with open(f"{source}/CMakeLists.txt", "w", encoding="utf-8") as f:
+        f.write("cmake_minimum_required(VERSION 3.25)\nproject(sockets VERSION 1.0.0 LANGUAGES C)\n"
+                "find_package(chassis REQUIRED)\nchassis_service(NAME sockets SOURCES main.c)\n")
+    env = dict(os.environ, PKG_CONFIG_PATH=":".join(glob.glob(f"{prefix}/lib*/**/pkgconfig", recursive=True)),
+               CMAKE_PREFIX_PATH=prefix)
+    run(f"{prefix}/bin/dctl", "release", cwd=source, env=env)
+    layers = filter(tarfile.is_tarfile, glob.glob(f"{source}/**/blobs/sha256/*", recursive=True))
+    assert any("/libwslay.so.1" in run("tar", "-tf", layer) for layer in layers), "the release lacks wslay"
+    run("sh", "-c", "cc -o test main.c test.c $(pkg-config --cflags --libs chassis-test) "
+        "$(pkg-config --variable=websocket_libs chassis) && ./test --seeds 1", cwd=source, env=env)
 
 
 def from_source(work):
@@ -216,6 +232,7 @@ def main():
             print(build.__name__, flush=True)
             call(build(prefix, work), work, talk)
         test_kit(prefix, work)
+        websockets(prefix, work)
 
 
 main()
