@@ -1,10 +1,13 @@
 /* The C library's locks, waits, clocks and random bytes, over threads.h. */
 #include <errno.h>
+#include <linux/futex.h>
 #include <poll.h>
 #include <sched.h>
 #include <semaphore.h>
+#include <stdatomic.h>
 #include <sys/eventfd.h>
 #include <sys/random.h>
+#include <sys/syscall.h>
 #include <sys/time.h>
 #include <unistd.h>
 
@@ -126,6 +129,39 @@ WRAP(int, sem_wait, (sem_t * lock))
 WRAP(int, sem_post, (sem_t * lock))
 {
     return released(lock, real_sem_post(lock));
+}
+
+/* ---- the futexes of os/park.c. A wake-up ignores the bits, as waiters allow for vain ones. ---- */
+
+static long wait_on_futex(const atomic_uint *futex, unsigned seen, const long *until)
+{
+    uint64_t until_ns =
+        until != NULL ? (uint64_t)until[0] * CHASSIS_NS_PER_S + (uint64_t)until[1] : THREADS_NEVER;
+    if (*futex != seen || threads_wait(futex, until_ns)) {
+        return 0;
+    }
+    errno = ETIMEDOUT;
+    return -1;
+}
+
+/* Like the C library, it passes six arguments on, however many there are. */
+WRAP(long, syscall, (long number, ...))
+{
+    va_list args;
+    va_start(args, number);
+    void *first = va_arg(args, void *);
+    long second = va_arg(args, long), third = va_arg(args, long);
+    void *fourth = va_arg(args, void *);
+    long fifth = va_arg(args, long), sixth = va_arg(args, long);
+    va_end(args);
+    bool is_virtual = number == SYS_futex && threads_active();
+    if (is_virtual && (int)second == FUTEX_WAIT_BITSET_PRIVATE) {
+        return wait_on_futex(first, (unsigned)third, fourth);
+    }
+    if (is_virtual && (int)second == FUTEX_WAKE_BITSET_PRIVATE) {
+        threads_wake(first);
+    }
+    return real_syscall(number, first, second, third, fourth, fifth, sixth);
 }
 
 /* ---- clocks ---- */
