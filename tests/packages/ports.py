@@ -151,10 +151,27 @@ def three_machines_are_closed(site):
     for name in site.running():
         scan(site, name)
     wait_for("a member to reach the port", lambda: reaches_program(site, "n3"))
+    if not ALL:
+        return
     dctl(site, "machine remove n3 --leave-data --context ssh://n1")
     wait_for("a removed machine to be a stranger", lambda: not reaches_program(site, "n3"), 120, 2)
 
 
+def a_restored_machine_is_closed(site):
+    describe(site, machines="all")
+    dctl(site, "deploy production web")
+    site.on("n1", "dctl machine backup; scp /var/backups/draft/*.tar workstation:archive.tar")
+    site.destroy(*site.running())
+    site.switch_on("n1")
+    add_ipv6(site, "n1")
+    site.operator("scp archive.tar {dctl,draft-{blueprint,fuse,catalyst}}_*.deb n1:")
+    site.on("n1", "dpkg -i ./*.deb; dctl machine restore archive.tar n1@192.0.2.1")
+    site.eventually("curl -sf https://web.example")
+    check(not reaches_program(site), "its port is closed")
+    says(site.on("stranger", f"{FETCH} -k --connect-to ::n1: https://web.example"), "403")
+
+
 if __name__ == "__main__":
     main(a_program_is_served_when_it_is_done, *[a_new_service_needs_its_key] * ALL, one_machine_is_closed,
-         the_table_comes_back, a_missing_firewall_is_reported, three_machines_are_closed)
+         the_table_comes_back, a_missing_firewall_is_reported, three_machines_are_closed,
+         *[a_restored_machine_is_closed] * ALL)

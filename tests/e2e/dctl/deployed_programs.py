@@ -225,6 +225,22 @@ def ports_close_at_a_deployment(running):
     check(not hosts.shell("/usr/sbin/nft list ruleset"), "the table goes with its last port")
 
 
+def a_pull_closes_only_with_isolate(running):
+    web = Web(running, registers=True)
+    fuse = running.member("fuse", web.cluster).address
+    wait_for("Fuse", lambda: dctl(None, "routes", "list", env={"DRAFT_ENDPOINT": web.at}).code == 0)
+    web.release("--dry-run", script=SERVER, route={"match": {"path": "/"}, "max_body_bytes": 4321})
+    project, file = web.board.project, web.folder / "draft.yaml"
+    web.board.ok("follow", f"{web.board.server.url}/production", "--public-key", project.public_key)
+    for isolate in False, True:
+        file.write_text(json.dumps({**json.loads(file.read_text()), "isolate": isolate}))
+        done = project.dctl("deploy", "publish", "production", "--to=www", "--signing-key=release.key")
+        check(done.returncode == 0, done.stderr)
+        web.board.ok("pull")
+        check(("dport" in hosts.shell("/usr/sbin/nft list ruleset")) == isolate, f"isolate: {isolate}")
+        check("4321" in dctl_ok(fuse, "routes", "get", "web", "-o", "json").out, "it writes the route")
+
+
 def a_secret_is_generated_once(running):
     web = Web(running)
     show = "deploy secret production web api-key --show"
@@ -240,4 +256,4 @@ def a_secret_is_generated_once(running):
 main(files_have_one_writer, a_first_file_ends_the_overlap, a_reinstalled_machine_starts_nothing_empty,
      the_new_release_migrates_first, a_file_that_returns_is_newer, a_worker_gets_its_drain,
      routes_follow_the_project, the_project_guards_its_route, ports_close_at_a_deployment,
-     a_secret_is_generated_once, a_fuse_without_the_route_is_named)
+     a_secret_is_generated_once, a_fuse_without_the_route_is_named, a_pull_closes_only_with_isolate)
