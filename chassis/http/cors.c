@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/host_port.h"
+#include "base/unix_address.h"
 #include "http/internal.h"
 
 bool http_origin_allowed(const struct chassis_http_options *o, const char *origin)
@@ -77,6 +78,9 @@ bool http_foreign_host(const struct http_exchange *x)
     const char *authority = http_host(x);
     bool tls = x->listener->tls; /* proves the name */
     if (authority == NULL || tls || strcmp(authority, last_local) == 0) {
+        return false;
+    }
+    if (unix_address_path(x->from->address) != NULL) { /* no browser can connect there */
         return false;
     }
     struct host_port at;

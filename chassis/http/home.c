@@ -29,10 +29,12 @@ void http_peer_identify(const struct chassis_http *http, struct http_peer *peer,
     struct host_port at = host_port_of_socket(address);
     if (address->sa_family == AF_UNIX) {
         snprintf(peer->address, sizeof peer->address, "unix:");
-    } else {
-        snprintf(peer->address, sizeof peer->address,
-                 at.bracketed ? "ipv6:[%.46s]:%u" : "ipv4:%.46s:%u", at.host, at.port);
+        peer->loopback = true;
+        peer->is_stranger = true; /* the socket's mode admits callers, and gives them no rights */
+        return;
     }
+    snprintf(peer->address, sizeof peer->address,
+             at.bracketed ? "ipv6:[%.46s]:%u" : "ipv4:%.46s:%u", at.host, at.port);
     peer->loopback = net_is_loopback(address);
     uid_t user = 0;
     peer->is_stranger = http->options.checks_owner &&

@@ -37,7 +37,7 @@ static struct chassis_log_module *modules;
 static struct rule *rules;
 
 static pthread_mutex_t sink_lock = PTHREAD_MUTEX_INITIALIZER; /* sink and everything in it */
-static struct chassis_log_sink *sink;
+static struct chassis_log_sink *default_sink, *sink;
 static _Atomic(const struct chassis_log_observer *) observer;
 
 static int64_t now_ns(void)
@@ -80,9 +80,7 @@ static void on_panic(const char *text)
 static void start(void)
 {
     pthread_mutex_lock(&sink_lock);
-    if (sink == NULL) {
-        sink = chassis_log_sink_console(STDERR_FILENO, isatty(STDERR_FILENO) == 1);
-    }
+    sink = default_sink = chassis_log_sink_console(STDERR_FILENO, isatty(STDERR_FILENO) == 1);
     pthread_mutex_unlock(&sink_lock);
     chassis_base_on_panic(on_panic);
 }
@@ -292,6 +290,6 @@ void chassis_log_set_sink(struct chassis_log_sink *new_sink)
     if (sink->flush != NULL) {
         sink->flush(sink);
     }
-    sink = new_sink;
+    sink = new_sink != NULL ? new_sink : default_sink;
     pthread_mutex_unlock(&sink_lock);
 }

@@ -3,14 +3,13 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netdb.h>
-#include <stddef.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include "base/fault.h"
 #include "base/host_port.h"
+#include "base/unix_address.h"
+#include "net/unix_socket.h"
 
 /* `port` 0 is any free one, and is replaced. */
 static int bind_listen(const struct addrinfo *info, uint16_t *port)
@@ -117,31 +116,6 @@ bool net_is_loopback(const struct sockaddr *address)
     return IN6_IS_ADDR_LOOPBACK(in6) || (IN6_IS_ADDR_V4MAPPED(in6) && in6->s6_addr[12] == 127);
 }
 
-/* The socket, or -errno. A socket file that an earlier process has left is replaced. */
-static int bind_unix(const char *name, bool abstract)
-{
-    struct sockaddr_un at = {.sun_family = AF_UNIX};
-    struct stat file;
-    if (strlen(name) + 1 >= sizeof at.sun_path) {
-        return -ENAMETOOLONG;
-    }
-    memcpy(at.sun_path + abstract, name, strlen(name));
-    if (!abstract && stat(name, &file) == 0 && S_ISSOCK(file.st_mode)) {
-        (void)unlink(name);
-    }
-    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (fd < 0) {
-        return -errno;
-    }
-    socklen_t len = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + strlen(name) + 1);
-    if (bind(fd, (struct sockaddr *)&at, len) != 0 || listen(fd, SOMAXCONN) != 0) {
-        int rc = -errno;
-        close(fd);
-        return rc;
-    }
-    return fd;
-}
-
 static int bind_ip(const char *address, bool beyond_loopback, struct net_sockets *sockets,
                    struct chassis_error *err)
 {
@@ -183,11 +157,12 @@ int net_bind(const char *address, bool beyond_loopback, struct net_sockets *ret_
 {
     struct net_sockets sockets = {.n = 1, .local = true};
     bool abstract = strncmp(address, "unix-abstract:", 14) == 0;
-    if (abstract || strncmp(address, "unix:", 5) == 0) {
-        size_t scheme = abstract ? 14 : strncmp(address, "unix://", 7) == 0 ? 7 : 5;
-        sockets.fds[0] = bind_unix(address + scheme, abstract);
+    const char *name = abstract ? address + 14 : unix_address_path(address);
+    if (name != NULL) {
+        sockets.fds[0] = net_unix_listen(name, abstract, err);
         if (sockets.fds[0] < 0) {
-            return chassis_error_code(err, sockets.fds[0], "listen on '%s'", address);
+            chassis_error_wrap(err, "listen on '%s'", address);
+            return sockets.fds[0];
         }
     } else {
         int rc = bind_ip(address, beyond_loopback, &sockets, err);

@@ -74,10 +74,17 @@ static bool waits_without_timeout(pid_t thread)
     return in_futex && argument == 0;
 }
 
+static atomic_bool disabled;
+
+void os_blocked_disable(void)
+{
+    disabled = true;
+}
+
 bool os_blocked_take_frames(pid_t thread, unsigned *budget_ms, struct os_frames *ret_frames)
 {
     static atomic_flag busy = ATOMIC_FLAG_INIT;
-    if (*budget_ms == 0 || !waits_without_timeout(thread) || !install_handler() ||
+    if (disabled || *budget_ms == 0 || !waits_without_timeout(thread) || !install_handler() ||
         atomic_flag_test_and_set(&busy)) {
         return false;
     }

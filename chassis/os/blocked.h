@@ -14,5 +14,7 @@ pid_t os_thread_id(void);
 /* False if the thread does something else, or if a profiler uses the signal. It waits for the thread
  * for at most `*budget_ms`, and deducts that time. */
 bool os_blocked_take_frames(pid_t thread, unsigned *budget_ms, struct os_frames *ret_frames);
+/* From now on no frames are taken, so the signal stays the program's. */
+void os_blocked_disable(void);
 
 #endif

@@ -1,12 +1,11 @@
-#include "log/file.h"
 #include "runtime/background.h"
 
 #include <sys/param.h>
-#include <unistd.h>
 
 #include "rpc/context.h"
 #include "runtime/drain.h"
 #include "runtime/internal.h"
+#include "runtime/owner.h"
 
 enum { OVERDUE_MS = 5000 }; /* for work to end after it was cancelled */
 
@@ -206,8 +205,10 @@ void background_finish(struct chassis *c)
     if (late != NULL) {
         chassis_log_fatal(c->log, "work does not end although it was cancelled: ending without it",
                           chassis_f_str("work", late));
-        chassis_log_file_flush();
-        _exit(1);
+        runtime_give_up();
+        while (c->background.n != 0) {
+            pthread_cond_wait(&c->background.ended, &c->mutex);
+        }
     }
     pthread_mutex_unlock(&c->mutex);
 }

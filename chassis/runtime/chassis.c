@@ -1,5 +1,4 @@
 /* What a service is made of: the chassis_with_* functions and the accessors. */
-#include <malloc.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -11,7 +10,6 @@
 
 struct chassis *chassis_new(const char *name, int argc, char **argv)
 {
-    mallopt(M_ARENA_MAX, 2); /* before the first thread: each arena costs memory */
     struct chassis *c = chassis_base_zalloc(sizeof *c);
     c->name = name;
     c->argc = argc;

@@ -7,6 +7,8 @@
 #include "config/warnings.h"
 #include "runtime/internal.h"
 #include "runtime/local_routes.h"
+#include "runtime/owner.h"
+#include "runtime/socket_file.h"
 #include "runtime/targets.h"
 
 const char *runtime_version(void)
@@ -264,13 +266,38 @@ static void add_places(const struct chassis_config *config, struct chassis_buf *
     *problems = out;
 }
 
-/* False: the mistakes were printed. */
-static bool load(struct chassis *c, int argc, char **argv, bool joins)
+/* Joins the lines of `problems` into one error. */
+static void report_mistakes(const struct chassis_buf *problems, const struct chassis_error *err,
+                            struct chassis_error *mistakes)
+{
+    struct chassis_buf text = {0};
+    const char *line = problems->len != 0 ? (const char *)problems->data : chassis_error_text(err);
+    while (*line != '\0') {
+        size_t len = strcspn(line, "\n");
+        chassis_buf_append_str(&text, text.len != 0 ? "; " : "");
+        chassis_config_redact(chassis_view(line, len), &text);
+        line += len + (line[len] == '\n');
+    }
+    chassis_error_set(mistakes, CHASSIS_CONFIG, "%.*s", CHASSIS_VIEW_ARG(text));
+    chassis_buf_fini(&text);
+}
+
+/* A ./config.yaml would be that of the program which embeds the chassis. */
+static const char *choose_default_file(void)
+{
+    const char *named = getenv("DRAFT_CONFIG");
+    return runtime_is_embedded() && (named == NULL || named[0] == '\0') ? "/dev/null" : NULL;
+}
+
+/* False: the mistakes were printed or reported. */
+static bool load(struct chassis *c, int argc, char **argv, bool joins,
+                 struct chassis_error *mistakes)
 {
     struct chassis_buf problems = {0};
     struct chassis_error err = {0};
     struct chassis_config_source source = {.tables = c->tables,
                                            .structs = c->structs,
+                                           .file = choose_default_file(),
                                            .argc = argc,
                                            .argv = argv,
                                            .name = c->platform ? c->name : NULL,
@@ -293,6 +320,9 @@ static bool load(struct chassis *c, int argc, char **argv, bool joins)
         if (local_routes_check(c, &problems) != 0) {
             rc = CHASSIS_CONFIG;
         }
+        if (socket_file_check(c, &problems) != 0) {
+            rc = CHASSIS_CONFIG;
+        }
         if (c->schedules != NULL && c->schedules_ops->check(c, &problems) != 0) {
             rc = CHASSIS_CONFIG;
         }
@@ -312,7 +342,9 @@ static bool load(struct chassis *c, int argc, char **argv, bool joins)
         add_places(c->config, &problems);
         rc = problems.len != 0 ? CHASSIS_CONFIG : 0;
     }
-    if (rc != 0) {
+    if (rc != 0 && mistakes != NULL) {
+        report_mistakes(&problems, &err, mistakes);
+    } else if (rc != 0) {
         complain(c, &problems, &err);
     }
     chassis_buf_fini(&problems);
@@ -331,6 +363,11 @@ static int join(struct chassis *c, const char *file)
 }
 
 int runtime_load(struct chassis *c)
+{
+    return runtime_load_reporting(c, NULL);
+}
+
+int runtime_load_reporting(struct chassis *c, struct chassis_error *mistakes)
 {
     char **argv = chassis_base_alloc(((size_t)c->argc + 1) * sizeof *argv);
     int argc;
@@ -357,7 +394,7 @@ int runtime_load(struct chassis *c)
     } else if (flags.version) {
         printf(chassis_service_version != NULL ? "%s %s\n" : "%s (Draft %s)\n", c->name,
                runtime_version());
-    } else if (!load(c, argc, argv, flags.join != NULL)) {
+    } else if (!load(c, argc, argv, flags.join != NULL, mistakes)) {
         result = 2;
     } else if (flags.print) {
         fputs(chassis_config_warnings(c->config), stderr);

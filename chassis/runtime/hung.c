@@ -2,11 +2,10 @@
 
 #include <signal.h>
 #include <stdatomic.h>
-#include <unistd.h>
 
-#include "log/file.h"
 #include "os/future.h"
 #include "runtime/drain.h"
+#include "runtime/owner.h"
 
 static atomic_int came; /* the last signal */
 static atomic_bool noted[NSIG];
@@ -78,8 +77,8 @@ static void look(struct chassis_timer *timer)
                           limit->phase == HUNG_BOOT
                               ? "told to stop, but the start does not end: ending without it"
                               : "the loop hangs, as when the disk does: ending without it");
-        chassis_log_file_flush();
-        _exit(1);
+        runtime_give_up();
+        return;
     }
     look_later(limit);
 }

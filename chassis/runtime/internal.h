@@ -336,6 +336,8 @@ extern const char chassis_service_version[] __attribute__((weak));
 
 /* command_line.c: -1 = go on, else the exit code. */
 int runtime_load(struct chassis *c);
+/* The same. Unless `mistakes` is NULL, it gets those of the configuration, and they are not printed. */
+int runtime_load_reporting(struct chassis *c, struct chassis_error *mistakes);
 /* Where a key was set; NULL if it has the default of its table. */
 const char *runtime_origin(const struct chassis_config *config, const char *key, size_t len);
 const char *runtime_version(void); /* the service's own, else Draft's */
@@ -354,6 +356,8 @@ bool runtime_logs_for_people(const struct chassis *c); /* and not as JSON */
 void runtime_free_clients(struct chassis *c);
 
 /* run.c */
+/* Boots, calls `started`, serves until a stop, and returns the exit code. `err` gets a failed boot. */
+int runtime_serve(struct chassis *c, void (*started)(void), struct chassis_error *err);
 void runtime_free(struct chassis *c);
 
 /* stop.c */

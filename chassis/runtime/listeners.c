@@ -13,6 +13,7 @@
 #include "rpc/access/access.h"
 #include "runtime/console_url.h"
 #include "runtime/internal.h"
+#include "runtime/socket_file.h"
 #include "runtime/trust.h"
 #include "rpc/access/guard.h"
 #include "rpc/method_options.h"
@@ -283,10 +284,35 @@ static const char *unless_empty(const char *text)
 static void set_own_addresses(struct chassis *c, int64_t grpc_port, int64_t http_port)
 {
     const struct chassis_settings *s = &c->settings;
+    if (socket_file_path(c) != NULL) {
+        snprintf(c->rpc_address, sizeof c->rpc_address, "%s", s->bind_address);
+        snprintf(c->http_address, sizeof c->http_address, "%s", s->bind_address);
+        return;
+    }
     grpc_port = s->internal_port != 0 ? s->internal_port : grpc_port;
     host_port_join(c->host, (unsigned)grpc_port, c->rpc_address, sizeof c->rpc_address);
     host_port_join(c->host, (unsigned)(s->one_port ? grpc_port : http_port), c->http_address,
                    sizeof c->http_address);
+}
+
+/* One socket without TLS takes the place of both ports. The socket's mode does not guard the admin pages,
+ * so they are opened only if their port is set. */
+static void use_socket_file(const struct chassis_settings *s, struct chassis_http_options *options)
+{
+    options->address = s->bind_address;
+    options->grpc_address = NULL;
+    options->one_port = true;
+    options->identity = NULL;
+    if (s->admin_port < 0) {
+        options->admin_address = NULL;
+    }
+}
+
+static void close_ports(struct chassis *c)
+{
+    chassis_http_stop(c->http);
+    c->http = NULL;
+    socket_file_remove(c);
 }
 
 static int open_ports(struct chassis *c, struct chassis_error *err)
@@ -332,6 +358,9 @@ static int open_ports(struct chassis *c, struct chassis_error *err)
         .header_bytes_max = c->header_bytes_max,
         .body_bytes_max = s->message_bytes_max,
     };
+    if (socket_file_path(c) != NULL) {
+        use_socket_file(s, &options);
+    }
     show_versions();
     if (options.checks_owner && !net_owners_are_known()) {
         chassis_log_error(c->log,
@@ -344,10 +373,12 @@ static int open_ports(struct chassis *c, struct chassis_error *err)
         return rc;
     }
     set_own_addresses(c, chassis_http_grpc_port(c->http), chassis_http_port(c->http));
-    rc = chassis_http_serve(c->http, err);
+    rc = socket_file_set_mode(c, err);
+    if (rc == 0) {
+        rc = chassis_http_serve(c->http, err);
+    }
     if (rc != 0) {
-        chassis_http_stop(c->http);
-        c->http = NULL;
+        close_ports(c);
     }
     return rc;
 }
@@ -366,8 +397,7 @@ void unstage_listen(struct chassis *c)
     if (c->life.state == LIFE_BOOT) { /* there was no drain, and requests may be under way */
         runtime_end_calls_of_boot(c);
     }
-    chassis_http_stop(c->http);
-    c->http = NULL;
+    close_ports(c);
 }
 
 int stage_ports(struct chassis *c, struct chassis_error *err)
@@ -505,6 +535,11 @@ int stage_register(struct chassis *c, struct chassis_error *err)
         .identity = c->settings.tls_certificate != NULL ? c->identity : NULL,
         .client_required = c->settings.tls_client_required,
     };
+    if (socket_file_path(c) != NULL) { /* it gets a token, but other machines cannot reach it */
+        registration.address = "";
+        registration.http_address = NULL;
+        registration.identity = NULL;
+    }
     int rc = chassis_registry_register(c->registry, &registration, err);
     free(names);
     return rc;

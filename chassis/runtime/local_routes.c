@@ -2,6 +2,7 @@
 
 #include "platform/local_route.h"
 #include "runtime/internal.h"
+#include "runtime/socket_file.h"
 
 /* clang-format off */
 #define KEYS(KEY) \
@@ -24,7 +25,7 @@ int local_routes_check(const struct chassis *c, struct chassis_buf *problems)
     size_t before = problems->len;
     for (size_t i = 0; i < config.local_routes.n; i++) {
         const char *name = config.local_routes.items[i];
-        if (!has_service(c, name) || !c->wants_registration) {
+        if (!has_service(c, name) || !c->wants_registration || socket_file_path(c) != NULL) {
             chassis_buf_printf(
                 problems, "service.local_routes: this process registers no service '%s'\n", name);
         }

@@ -8,10 +8,17 @@
 #include <unistd.h>
 
 #include "runtime/internal.h"
+#include "runtime/owner.h"
+
+/* NULL if there is none, or if it listens to the program that embeds the chassis. */
+static const char *find_manager(void)
+{
+    return runtime_is_embedded() ? NULL : getenv("NOTIFY_SOCKET");
+}
 
 void notify_send(const char *state)
 {
-    const char *path = getenv("NOTIFY_SOCKET");
+    const char *path = find_manager();
     struct sockaddr_un addr = {.sun_family = AF_UNIX};
     size_t len = path != NULL ? strlen(path) : 0;
     if (len < 2 || len >= sizeof addr.sun_path || (path[0] != '/' && path[0] != '@')) {
@@ -88,7 +95,7 @@ static void arm(void *data)
 struct notify_start *notify_start_begin(void)
 {
     struct chassis_executor *thread;
-    if (getenv("NOTIFY_SOCKET") == NULL || chassis_os_thread_start("starting", &thread) != 0) {
+    if (find_manager() == NULL || chassis_os_thread_start("starting", &thread) != 0) {
         return NULL;
     }
     struct notify_start *s = chassis_base_zalloc(sizeof *s);

@@ -3,6 +3,7 @@
 
 #include "runtime/internal.h"
 #include "runtime/local_routes.h"
+#include "runtime/socket_file.h"
 
 enum {
     UNSURE_MS = 250, /* to withdraw when Blueprint did not answer */
@@ -31,6 +32,12 @@ int stage_routes(struct chassis *c, struct chassis_error *err)
     bool address = s->fuse_address != NULL && s->fuse_address[0] != '\0';
     bool member = c->registry != NULL && c->wants_registration;
     bool has_routes = c->n_edge_routes + c->n_routed != 0;
+    if (socket_file_path(c) != NULL) {
+        if (has_routes) {
+            chassis_log_warn(c->log, "not routed: proxies cannot reach a Unix socket");
+        }
+        return 0;
+    }
     if (!address && c->registry == NULL) {
         if (has_routes) {
             chassis_log_info(c->log,

@@ -1,19 +1,19 @@
 /* chassis_run: from the command line to the last thread's end. */
+#include <malloc.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 #include "os/disk_activity.h"
 #include "os/files.h"
 #include "os/future.h"
 #include "os/stall.h"
-#include "log/file.h"
 #include "runtime/children.h"
 #include "runtime/drain.h"
 #include "runtime/hung.h"
 #include "runtime/internal.h"
+#include "runtime/owner.h"
 
 enum {
     LEAVE_MS = 2500,  /* for Finalize; allows for an election */
@@ -150,8 +150,8 @@ static void look_at_closing(struct chassis_timer *timer)
                           disk.waiting != 0
                               ? "closing does not end, as when the disk hangs: ending without it"
                               : "closing does not end: ending without it");
-        chassis_log_file_flush();
-        _exit(1);
+        runtime_give_up();
+        return;
     }
     chassis_post_after(c->closing, timer, LOOK_MS * CHASSIS_NS_PER_MS);
 }
@@ -221,14 +221,12 @@ void runtime_free(struct chassis *c)
     free(c);
 }
 
-static int serve(struct chassis *c)
+int runtime_serve(struct chassis *c, void (*started)(void), struct chassis_error *err)
 {
-    struct chassis_error err = {0};
-    chassis_os_files_raise();
     struct notify_start *starting = notify_start_begin();
     struct hung_limit limit = {.c = c, .phase = HUNG_BOOT, .ms = BOOT_MS};
     hung_limit_begin(&limit);
-    int rc = runtime_boot(c, &err);
+    int rc = runtime_boot(c, err);
     hung_limit_end(&limit);
     notify_start_end(starting);
     if (rc != 0 || runtime_only_migrates(c)) {
@@ -238,7 +236,7 @@ static int serve(struct chassis *c)
         } else if (stopped) {
             chassis_log_info(c->log, "stopped while booting");
         } else {
-            chassis_log_fatal(c->log, "cannot start", chassis_f_err(&err), chassis_f_code(rc));
+            chassis_log_fatal(c->log, "cannot start", chassis_f_err(err), chassis_f_code(rc));
         }
         move_to(c, LIFE_CLOSING);
         move_to(c, LIFE_DONE);
@@ -246,7 +244,8 @@ static int serve(struct chassis *c)
         return c->removed || c->hopeless || runtime_restart_is_futile(rc) ? 2 : clean ? 0 : 1;
     }
     move_to(c, LIFE_READY);
-    notify_send("READY=1");
+    chassis_error_clear(err);
+    started();
     wait_for_stop(c);
     move_to(c, LIFE_DRAINING);
     limit = (struct hung_limit){
@@ -261,6 +260,17 @@ static int serve(struct chassis *c)
     return c->removed || c->hopeless ? 2 : c->failed ? 1 : 0;
 }
 
+static void notify_ready(void)
+{
+    notify_send("READY=1");
+}
+
+static int serve(struct chassis *c)
+{
+    chassis_os_files_raise();
+    return runtime_serve(c, notify_ready, &(struct chassis_error){0});
+}
+
 static int run_survivor(struct chassis *c)
 {
     if (c->machine == NULL) {
@@ -273,6 +283,7 @@ static int run_survivor(struct chassis *c)
 
 int chassis_run(struct chassis *c)
 {
+    mallopt(M_ARENA_MAX, 2); /* before the first thread: each arena costs memory */
     int result = runtime_load(c);
     if (result < 0) {
         block_signals(c);

@@ -11,6 +11,7 @@
 #include "rpc/exceptions.h"
 #include "runtime/hung.h"
 #include "runtime/internal.h"
+#include "runtime/owner.h"
 
 enum { ONE_SIGNAL_MS = 1000 };
 
@@ -80,6 +81,9 @@ static int stop_on(struct chassis *c, int signal, struct chassis_error *err)
 int stage_loop(struct chassis *c, struct chassis_error *err)
 {
     int rc = chassis_loop_start("loop", &c->loop, err);
+    if (runtime_is_embedded()) {
+        return rc;
+    }
     rc = rc == 0 ? stop_on(c, SIGTERM, err) : rc;
     rc = rc == 0 ? stop_on(c, SIGINT, err) : rc;
     if (rc == 0 && !c->ignores_sighup) {

@@ -1,11 +1,10 @@
 /* Asks the process to stop, and ends its open calls within a time limit. */
 #include <sys/param.h>
-#include <unistd.h>
 
-#include "log/file.h"
 #include "os/future.h"
 #include "runtime/drain.h"
 #include "runtime/internal.h"
+#include "runtime/owner.h"
 
 enum {
     WORK_GRACE_MS = 5000, /* for streams and jobs, which may never end by themselves */
@@ -43,8 +42,7 @@ static void on_overdue(struct chassis_timer *timer)
     struct chassis *c = chassis_container_of(timer, struct chassis, overdue);
     chassis_log_fatal(c->log, "calls do not end although they were cancelled: ending without them",
                       chassis_f_u64("calls", chassis_server_calls_in_flight(c->server)));
-    chassis_log_file_flush();
-    _exit(1);
+    runtime_give_up();
 }
 
 /* A call waits for a majority until its deadline, also when it is cancelled. */

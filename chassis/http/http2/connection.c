@@ -2,6 +2,7 @@
 #include <sys/param.h>
 
 #include "base/array.h"
+#include "base/unix_address.h"
 #include "http/http2/internal.h"
 
 enum {
@@ -475,6 +476,10 @@ void http2_connection_open(struct chassis_task *task)
         {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE,
          (uint32_t)(HTTP2_HEAD_BYTES_MAX + h2->head_bytes_max)},
     };
+    /* Many programs on grpc-go send a socket's path as :authority, which nghttp2 refuses. So its checks
+     * of messages are off there, frames.c makes those that gRPC needs, and nothing else is served. */
+    c->on_unix_socket = unix_address_path(c->peer.address) != NULL;
+    nghttp2_option_set_no_http_messaging(h2->option, c->on_unix_socket);
     int rc = nghttp2_session_server_new2(&c->session, h2->callbacks, c, h2->option);
     CHASSIS_ASSERT(rc == 0);
     nghttp2_submit_settings(c->session, NGHTTP2_FLAG_NONE, settings, ARRAY_LEN(settings));

@@ -319,6 +319,9 @@ static const char *head_fault(const struct http2_stream *s, const char *target,
         *ret_status = 431;
         return "the headers of the request are too large";
     }
+    if (s->connection->on_unix_socket) {
+        return "on a Unix socket, HTTP/2 is only for gRPC: use HTTP/1.1";
+    }
     if (target[0] != '/' && strcmp(target, "*") != 0) {
         return "a path begins with /";
     }

@@ -63,6 +63,12 @@ static bool count_decoded(struct http2_connection *c, size_t bytes)
     return c->decoded_bytes <= DECODED_BYTES_MAX;
 }
 
+static void reset_malformed(nghttp2_session *session, struct http2_stream *s, int32_t id)
+{
+    nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, id, NGHTTP2_PROTOCOL_ERROR);
+    http2_stream_stop(s, HTTP2_STREAM_OVER);
+}
+
 /* Headers over the limit are only counted. Their request gets a clear refusal. */
 static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const uint8_t *name,
                      size_t name_len, const uint8_t *value, size_t value_len, uint8_t flags,
@@ -80,6 +86,11 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     if (s->state != HTTP2_STREAM_HEAD) { /* trailers, which nobody reads */
         s->trailer_bytes += bytes;
         return s->trailer_bytes <= max ? 0 : NGHTTP2_ERR_CALLBACK_FAILURE;
+    }
+    if (c->on_unix_socket && (!nghttp2_check_header_name(name, name_len) ||
+                              !nghttp2_check_header_value(value, value_len))) {
+        reset_malformed(session, s, frame->hd.stream_id);
+        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
     }
     struct chassis_view key = chassis_view(name, name_len);
     if (s->head_bytes < max && chassis_view_is(key, HTTP2_TOO_LONG)) {
@@ -155,6 +166,10 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
     struct http2_stream *s =
         is_request(frame) || ends_stream(frame) ? stream_of(session, frame->hd.stream_id) : NULL;
     if (s != NULL && s->state == HTTP2_STREAM_HEAD) {
+        if (c->on_unix_socket && s->known[HTTP2_PATH] == 0) {
+            reset_malformed(session, s, frame->hd.stream_id);
+            return 0;
+        }
         on_head(s, frame);
     }
     if (s != NULL && ends_stream(frame)) {

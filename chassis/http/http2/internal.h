@@ -127,6 +127,7 @@ struct http2_connection {
     size_t held_head_bytes;            /* of its streams */
     size_t decoded_bytes;              /* of headers, in the present read */
     bool carries_grpc;                 /* it is kept while it answers pings */
+    bool on_unix_socket;               /* nghttp2 does not check its messages */
     bool from_chassis;                 /* by its first call */
     bool ignores_goaway;               /* so its FIN is not awaited either */
     bool greeted;                      /* the client's SETTINGS have come */

@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "base/fault.h"
 #include "base/host_port.h"
+#include "base/unix_address.h"
 #include "os/os.h"
 #include "rpc/access/access.h"
 #include "rpc/client/policies.h"
@@ -299,6 +300,21 @@ static int open_tls(struct chassis_client *client, const struct chassis_tls_file
     return 0;
 }
 
+/* Cuts off the spaces after an endpoint, and validates the path of a socket, which may have spaces. */
+static int trim_endpoint(char *endpoint, struct chassis_error *err)
+{
+    const char *path = unix_address_path(endpoint);
+    size_t len = path != NULL ? strlen(endpoint) : strcspn(endpoint, " ");
+    while (len != 0 && endpoint[len - 1] == ' ') {
+        len--;
+    }
+    endpoint[len] = '\0';
+    const char *problem = path != NULL ? unix_path_problem(path) : NULL;
+    return problem == NULL
+               ? 0
+               : chassis_error_set(err, CHASSIS_CONFIG, "target '%.200s': %s", endpoint, problem);
+}
+
 /* "a:1, b:2" into endpoints. */
 static int fixed_endpoints(struct chassis_client *client, struct chassis_error *err)
 {
@@ -308,7 +324,10 @@ static int fixed_endpoints(struct chassis_client *client, struct chassis_error *
     int rc = 0;
     while (rc == 0 && (one = strsep(&rest, ",")) != NULL) {
         one += strspn(one, " ");
-        one[strcspn(one, " ")] = '\0';
+        rc = trim_endpoint(one, err);
+        if (rc != 0) {
+            break;
+        }
         struct chassis_view host;
         char *address = one + (without_scheme(one) - one);
         if (address != one) {

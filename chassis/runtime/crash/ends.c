@@ -14,6 +14,7 @@
 #include "log/output.h"
 #include "runtime/crash/handler.h"
 #include "runtime/internal.h"
+#include "runtime/owner.h"
 
 enum {
     ENDS_MAX = 32,
@@ -281,7 +282,7 @@ static void report_ends(struct runtime_ends *e)
 
 int stage_crashes(struct chassis *c, struct chassis_error *err)
 {
-    if (c->in_memory) { /* the test kit installs the handler */
+    if (c->in_memory || runtime_is_embedded()) { /* the test kit or the program has the signals */
         return 0;
     }
     struct runtime_ends *e = c->ends = chassis_base_zalloc(sizeof *e);

@@ -4,6 +4,8 @@ add_dependencies(test_integration_runtime echo)
 
 chassis_test(NAME runtime_boot KIND integration SOURCES boot_test.c
     DEPS runtime LIBS draft_proto_echo)
+chassis_test(NAME runtime_embed KIND integration SOURCES embed_test.c
+    DEPS runtime LIBS draft_proto_echo)
 chassis_test(NAME runtime_plugins KIND integration SOURCES plugins_test.c DEPS runtime)
 chassis_test(NAME runtime_fetch KIND integration SOURCES fetch_test.c DEPS runtime)
 

@@ -336,6 +336,19 @@ static void a_panic_leaves_a_fatal_record(void **state)
     assert_contains(text_of(o, "msg"), "the invariant is wrong");
 }
 
+static void a_null_sink_restores_standard_error(void **state)
+{
+    int saved = dup(STDERR_FILENO);
+    dup2(ends[1], STDERR_FILENO);
+    chassis_log_set_sink(NULL);
+    chassis_log_error(chassis_log_module("restored"), "for a person");
+    dup2(saved, STDERR_FILENO);
+    close(saved);
+    const char *line = what_came();
+    assert_non_null(strstr(line, "for a person"));
+    assert_int_not_equal(line[0], '{');
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, catch_json, done)
 
 int main(void)
@@ -350,6 +363,7 @@ int main(void)
         cmocka_unit_test(colours_only_when_asked_and_no_color_is_unset),
         TEST(a_reader_that_stays_away_costs_records_and_is_told_so),
         TEST(lines_of_many_threads_never_mix),
+        TEST(a_null_sink_restores_standard_error),
         TEST(a_panic_leaves_a_fatal_record),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

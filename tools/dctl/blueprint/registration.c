@@ -346,7 +346,6 @@ static route_message *make_local_route(struct dctl *d, const char *name, const c
     struct chassis_arena *a = &d->arena;
     route_message *route =
         chassis_message_new(a, &core__control_plane__networking__v1__route__descriptor);
-    route->name = DCTL_TEXT(d, LOCAL_ROUTE_FORMAT, name, grpc_service);
     route->match =
         chassis_message_new(a, &core__control_plane__networking__v1__route_match__descriptor);
     route->match->_grpc_match_options_case =
@@ -356,10 +355,9 @@ static route_message *make_local_route(struct dctl *d, const char *name, const c
     route->match->grpc_match_options->service = chassis_arena_strdup(a, grpc_service);
     route->enable_http2 = true;
     route->listeners = listeners;
-    route->n_listeners = route->n_targets = 1;
-    route->targets = chassis_arena_alloc(a, sizeof *route->targets);
-    route->targets[0] = chassis_message_new(a, &draft__routing__v1__target__descriptor);
-    route->targets[0]->service = chassis_arena_strdup(a, name);
+    route->n_listeners = 1;
+    dctl_route_set_service(d, route, name);
+    route->name = DCTL_TEXT(d, LOCAL_ROUTE_FORMAT, name, grpc_service);
     return route;
 }
 
