@@ -16,6 +16,7 @@ static const struct {
     {"manage", "streams"},
     {"read", "routes"},
     {"write", "routes"},
+    {"expose", "services"},
     {"?", "?"},
 };
 
@@ -315,4 +316,31 @@ int access_refuse(const struct access_caller *caller, const struct access_need *
                       (const char *)name.data, (const char *)text.data);
     chassis_buf_fini(&text);
     return CHASSIS_PERMISSION_DENIED;
+}
+
+/* Whether the name means itself within the double quotes of YAML, and is short enough for a message. */
+static bool is_quotable(struct chassis_view name)
+{
+    for (size_t i = 0; i < name.len; i++) {
+        if (name.data[i] <= ' ' || name.data[i] > '~' || strchr("\"\\", name.data[i]) != NULL) {
+            return false;
+        }
+    }
+    return name.len <= 128;
+}
+
+bool access_suggest_line(struct chassis_view caller, const struct access_need *need,
+                         struct chassis_buf *out)
+{
+    const size_t skipped = strlen(ACCESS_DEPLOYED_CALLER);
+    if (!STARTS(caller, ACCESS_DEPLOYED_CALLER) || need->right == ACCESS_NO_RIGHT ||
+        !is_quotable(caller) || !is_quotable(need->name)) {
+        return false;
+    }
+    chassis_buf_printf(out, "in draft.yaml, give %.*s rights: [\"%s %s ", (int)(caller.len - skipped),
+                       (const char *)caller.data + skipped, access_verb(need->right),
+                       access_resource(need->right));
+    access_pattern_of(need, out);
+    chassis_buf_append_str(out, "\"]");
+    return true;
 }

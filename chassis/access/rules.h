@@ -17,6 +17,12 @@
 /* The platform's services register this key, since they enforce the rules. Blueprint sets its value
  * to the caller that has registered. */
 #define ACCESS_METADATA "draft.access"
+/* Before the name of a deployed service: its caller, and the role that its deployments write. */
+#define ACCESS_DEPLOYED_CALLER "cert:app-"
+#define ACCESS_DEPLOYED_ROLE   "draft.app."
+/* Roles that deployed services share: that of an environment, and that of projects without `isolate`. */
+#define ACCESS_ENVIRONMENT_ROLE "draft.env."
+#define ACCESS_UNISOLATED_ROLE  "draft.unisolated"
 
 enum {
     ACCESS_RULES_BYTES_MAX = 256 << 10,
@@ -41,6 +47,7 @@ enum access_right {
     ACCESS_MANAGE_STREAMS,
     ACCESS_READ_ROUTES,
     ACCESS_WRITE_ROUTES,
+    ACCESS_EXPOSE_SERVICES,
     ACCESS_RIGHTS,
 };
 
@@ -121,6 +128,10 @@ void access_explain(const struct access_rules *rules, const struct access_caller
 /* Returns CHASSIS_PERMISSION_DENIED. The text names caller, right and resource. */
 int access_refuse(const struct access_caller *caller, const struct access_need *need,
                   struct chassis_error *err);
+/* Appends the line of draft.yaml that grants the need, and where it belongs. False unless the caller
+ * is a deployed service, and the pattern is plain text. */
+bool access_suggest_line(struct chassis_view caller, const struct access_need *need,
+                         struct chassis_buf *out);
 enum access_builtin access_builtin_of(const struct access_rules *rules,
                                       const struct access_caller *caller);
 /* Changes whenever the caller's permissions with this right change. 0: it has none. */

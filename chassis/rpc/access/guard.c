@@ -193,6 +193,22 @@ static int refuse_by_class(const struct chassis_call *call, const struct access_
                              chassis_error_text(&denial));
 }
 
+/* Refuses the call, and tells a deployed service how to get the right. That is no part of
+ * access_refuse, whose text is a result of Blueprint's state machine. */
+static int refuse_with_advice(const struct access_caller *caller, const struct access_need *need,
+                              struct chassis_error *err)
+{
+    struct chassis_error denial;
+    struct chassis_buf line = {0};
+    if (!access_suggest_line(access_name_of(caller, need->right), need, &line)) {
+        return access_refuse(caller, need, err);
+    }
+    int code = access_refuse(caller, need, &denial);
+    chassis_error_set(err, code, "%s; %.*s", chassis_error_text(&denial), CHASSIS_VIEW_ARG(line));
+    chassis_buf_fini(&line);
+    return code;
+}
+
 static int decide_one(struct chassis_call *call, const struct access_need *need, bool note,
                       struct chassis_error *err)
 {
@@ -215,7 +231,7 @@ static int decide_one(struct chassis_call *call, const struct access_need *need,
         return chassis_error_set(err, gc->failure, "%s", gc->why);
     }
     return guard_mode(call->server) == ACCESS_DRY_RUN ? refuse_by_class(call, need, err)
-                                                      : access_refuse(&gc->caller, need, err);
+                                                      : refuse_with_advice(&gc->caller, need, err);
 }
 
 int guard_decide(struct chassis_call *call, const struct access_need *need, bool note,
@@ -395,6 +411,15 @@ bool access_passes(struct chassis_call *call, const struct access_need *need)
 {
     return !access_is_on(call) ||
            (lock(call, NULL) != NULL && unlock(call, guard_decide(call, need, false, NULL)) == 0);
+}
+
+bool access_is_granted(struct chassis_call *call, const struct access_need *need)
+{
+    if (!access_is_on(call) || lock(call, NULL) == NULL) {
+        return false;
+    }
+    const struct access_rules *rules = call->server->guard->rules;
+    return unlock(call, rules != NULL && access_allows(rules, &call->guard->caller, need));
 }
 
 bool access_require(struct chassis_call *call, enum access_right right, struct chassis_view name)

@@ -45,6 +45,9 @@ int access_begin_filter(struct chassis_call *call, enum access_right right,
 bool access_shows(struct chassis_call *call, const struct access_need *need, bool remember);
 /* Whether a check would pass. Nothing is remembered. */
 bool access_passes(struct chassis_call *call, const struct access_need *need);
+/* Whether one of the caller's roles has it. Neither a dry run nor the caller's class counts. False while
+ * the rules are off. */
+bool access_is_granted(struct chassis_call *call, const struct access_need *need);
 
 /* ACCESS_OPERATOR also for callers of class operator or peer. Bindings count unless the rules are off.
  * The guard does not end a stream that has asked when the role goes: it must ask again. */

@@ -58,6 +58,15 @@ static struct holders holders_of(const struct access_rules *rules, struct chassi
     return h;
 }
 
+/* Whether a deployment would rewrite the role, or further callers will get it. */
+static bool is_managed(struct chassis_view role)
+{
+    return chassis_view_is(role, "draft.clients") || chassis_view_is(role, "draft.discovery") ||
+           chassis_view_is(role, ACCESS_UNISOLATED_ROLE) ||
+           chassis_view_starts_with(role, chassis_view_str(ACCESS_DEPLOYED_ROLE)) ||
+           chassis_view_starts_with(role, chassis_view_str(ACCESS_ENVIRONMENT_ROLE));
+}
+
 /* A role that the caller has for itself. A service and the certificate or token by which it
  * registers count as one caller. Empty if there is none. */
 static struct chassis_view own_role(const struct access_rules *rules, struct chassis_view caller)
@@ -66,7 +75,7 @@ static struct chassis_view own_role(const struct access_rules *rules, struct cha
          b++) {
         if (chassis_view_eq(b->caller, caller) &&
             access_builtin_named(b->role) == ACCESS_NO_BUILTIN &&
-            !chassis_view_is(b->role, "draft.clients")) {
+            !is_managed(b->role)) {
             struct holders h = holders_of(rules, b->role, caller);
             if (is_service(caller) ? h.services == 0 && h.others <= 1
                                    : h.services <= 1 && h.others == 0) {

@@ -8,6 +8,11 @@
 #include "base/hash.h"
 #include "base/wire.h"
 
+static bool all_nodes_know(const struct replica_change *change, enum access_right right)
+{
+    return right != ACCESS_EXPOSE_SERVICES || change->version >= BP_VERSION_EXPOSE;
+}
+
 /* ---- denials ---- */
 
 bool bp_denial_read(struct chassis_view encoded, struct bp_denial *ret_denial)
@@ -199,7 +204,7 @@ static int apply_denials(struct replica_change *change, const void *command)
     for (struct wire_field f; r == 0 && wire_read(&reader, &f);) {
         char key[BP_DENIAL_KEY_LEN + 1];
         struct bp_denial d;
-        if (is_news(&keys, rules, f.bytes, &d, key)) {
+        if (is_news(&keys, rules, f.bytes, &d, key) && all_nodes_know(change, d.right)) {
             r = remember(change, &d, key);
             memcpy(keys.items[keys.n++], key, BP_DENIAL_KEY_LEN);
         }
@@ -229,6 +234,16 @@ static int store(struct replica_change *change, struct chassis_view encoded)
     return replica_change_reply(change, &result);
 }
 
+/* Marks the rights that some node does not know as unknown, so that all nodes refuse them alike. */
+static void mask_newer_rights(const struct replica_change *change, struct access_rules *rules)
+{
+    for (size_t i = 0; i < rules->n_permissions; i++) {
+        if (!all_nodes_know(change, rules->permissions[i].right)) {
+            rules->permissions[i].right = ACCESS_RIGHTS;
+        }
+    }
+}
+
 static int apply_change(struct replica_change *change, const void *command)
 {
     static const struct access_rules none;
@@ -242,6 +257,8 @@ static int apply_change(struct replica_change *change, const void *command)
     int r = access_rules_parse(c->add, &add, &err);
     r = r == 0 ? access_rules_parse(c->remove, &remove, &err) : r;
     if (r == 0) {
+        mask_newer_rights(change, add);
+        mask_newer_rights(change, remove);
         add->mode = c->sets_mode ? add->mode : rules->mode;
         r = access_rules_change(rules, add, remove, &changed, &err);
     }

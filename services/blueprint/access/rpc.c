@@ -180,6 +180,17 @@ static bool binds_users(const AC(ChangeRulesRequest) * req)
     return false;
 }
 
+static bool grants_newer_right(struct chassis_call *call, const AC(ChangeRulesRequest) * req)
+{
+    const struct replica *replica = chassis_call_data(call);
+    for (size_t i = 0; i < req->n_grant; i++) {
+        if ((enum access_right)req->grant[i]->right == ACCESS_EXPOSE_SERVICES) {
+            return chassis_consensus_version(replica->consensus) < BP_VERSION_EXPOSE;
+        }
+    }
+    return false;
+}
+
 static void rpc_change_rules(struct chassis_call *call, const AC(ChangeRulesRequest) * req)
 {
     struct chassis_arena *arena = chassis_call_answer_arena(call);
@@ -189,6 +200,12 @@ static void rpc_change_rules(struct chassis_call *call, const AC(ChangeRulesRequ
         chassis_call_fail(call, CHASSIS_FAILED_PRECONDITION,
                           "users and groups need an issuer: set service.identity.issuer and "
                           "service.identity.audience of Blueprint, Catalyst and Fuse");
+        return;
+    }
+    if (grants_newer_right(call, req)) {
+        chassis_call_fail(call, CHASSIS_FAILED_PRECONDITION,
+                          "the right 'expose' needs release 0.8.0 on all nodes of Blueprint: "
+                          "finish the upgrade");
         return;
     }
     add.issuer = binds_users(req) ? chassis_arena_strdup(arena, issuer) : add.issuer;

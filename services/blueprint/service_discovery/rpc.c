@@ -85,6 +85,21 @@ static const char *describe_end(struct chassis_call *call)
                                 failure);
 }
 
+/* A deployed service gets the tokens of its callers, and must not end their registrations with them.
+ * Other processes may have no name here but that of the token. */
+static int check_holder(struct chassis_call *call, const char *service, struct chassis_error *err)
+{
+    if (!access_is_on(call)) {
+        return 0;
+    }
+    const struct access_caller caller = access_caller_of(call);
+    const struct access_need need = {ACCESS_REGISTER_SERVICES, .name = chassis_view_str(service)};
+    struct chassis_view name = access_name_of(&caller, need.right);
+    bool is_foreign = chassis_view_starts_with(name, chassis_view_str(ACCESS_DEPLOYED_CALLER)) &&
+                      strcmp((const char *)name.data + strlen(ACCESS_DEPLOYED_CALLER), service) != 0;
+    return is_foreign ? access_check(call, &need, err) : 0;
+}
+
 /* Ending a process requires its token. Returns 0 when the removal is proposed. */
 static int finalize(struct chassis_call *call, struct chassis_error *err)
 {
@@ -93,6 +108,7 @@ static int finalize(struct chassis_call *call, struct chassis_error *err)
     struct chassis_auth_claims claims;
     int r = bp_sd_authenticate(bp_sd_of(call), token, chassis_view_str(req->pid), &claims, err);
     if (r == 0) {
+        CHASSIS_TRY(check_holder(call, claims.name, err));
         struct bp_sd_remove remove = {
             .actor = bp_sd_actor(call),
             .pid = chassis_view_str(req->pid),

@@ -4,6 +4,7 @@
  * could not register, but any caller can add to that list, so it gives no error by itself. */
 #include <string.h>
 
+#include "access/rules.h"
 #include "judge.h"
 
 #define DENIED_COMMAND "dctl access denied"
@@ -69,12 +70,17 @@ void judge_denied_instance(struct judge *j, const struct survey_process *p)
 /* NULL if the denial concerns no service. Anybody can try to register without a name. */
 static const char *service_of(const struct survey_report *r, const struct survey_denial *d)
 {
-    static const char kind[] = "service:";
+    static const char *const kinds[] = {"service:", ACCESS_DEPLOYED_CALLER, NULL};
     if (d->registers != NULL) {
         return strcmp(d->caller, "anyone") != 0 ? d->registers : NULL;
     }
-    const char *name = strncmp(d->caller, kind, strlen(kind)) == 0 ? d->caller + strlen(kind) : "";
-    return judge_find_service(r, name) != NULL ? name : NULL;
+    for (const char *const *kind = kinds; *kind != NULL; kind++) {
+        size_t len = strlen(*kind);
+        if (strncmp(d->caller, *kind, len) == 0 && judge_find_service(r, d->caller + len) != NULL) {
+            return d->caller + len;
+        }
+    }
+    return NULL;
 }
 
 void judge_denials(struct judge *j, const struct survey_report *r)

@@ -2,6 +2,7 @@
 #include "access.h"
 
 #include "base/view.h"
+#include "../checks/overlap.h"
 #include "../convert/convert.h"
 #include "../record.h"
 
@@ -30,7 +31,7 @@ static const char *const methods[] = {
 
 void fuse_access_start(struct chassis_server *server)
 {
-    access_guard_set_methods(server, methods, 1 << ACCESS_READ_ROUTES | 1 << ACCESS_WRITE_ROUTES);
+    access_guard_set_methods(server, methods, 1 << ACCESS_READ_ROUTES | 1 << ACCESS_WRITE_ROUTES | 1 << ACCESS_EXPOSE_SERVICES);
 }
 
 static struct access_need need_of(enum access_right right, const char *host)
@@ -105,7 +106,7 @@ bool fuse_may_expose(struct chassis_call *call, const struct fuse_route *route)
          may && access_is_on(call) && (target = fuse_route_destination(route, i)) != NULL; i++) {
         const struct access_need need = {ACCESS_FIND_SERVICES,
                                          .name = chassis_view_str(target->service),
-                                         .others = 1 << ACCESS_REGISTER_SERVICES};
+                                         .others = 1 << ACCESS_REGISTER_SERVICES | 1 << ACCESS_EXPOSE_SERVICES};
         may = need.name.len == 0 || is_own_service(call, target->service) || require(call, &need);
     }
     return may;
@@ -125,6 +126,110 @@ bool fuse_may_restore(struct chassis_call *call, const struct fuse_stored_versio
     bool may = route == NULL || fuse_may_expose(call, route);
     fuse_route_unref(route);
     return may;
+}
+
+static bool exposes(struct chassis_call *call, const char *service)
+{
+    return service[0] != '\0' &&
+           access_is_granted(call, &(struct access_need){ACCESS_EXPOSE_SERVICES, .name = chassis_view_str(service)});
+}
+
+static bool exposes_all_targets(struct chassis_call *call, const struct fuse_route *route)
+{
+    for (unsigned i = 0; i < route->n_targets; i++) {
+        if (!exposes(call, route->targets[i].service)) {
+            return false;
+        }
+    }
+    return route->n_targets != 0;
+}
+
+bool fuse_declares_only(struct chassis_call *call, const struct fuse_route *route)
+{
+    if (route == NULL || !exposes_all_targets(call, route)) {
+        return false;
+    }
+    const struct access_need need = need_of(ACCESS_WRITE_ROUTES, route->host);
+    return !access_is_exempt(call) && !access_is_granted(call, &need);
+}
+
+bool fuse_exposes_target(struct chassis_call *call, const NET(Route) * message)
+{
+    return message != NULL && message->n_targets != 0 && exposes(call, message->targets[0]->service);
+}
+
+bool fuse_exposes_version(struct chassis_call *call, const struct fuse_stored_version *versions,
+                          unsigned n)
+{
+    for (unsigned i = 0; i < n && access_is_on(call) && !access_is_exempt(call); i++) {
+        ROUTING(RouteVersion) * m;
+        if (draft__routing__v1__route_version__decode(
+                versions[i].encoded, chassis_call_answer_arena(call), &m, NULL) == 0 &&
+            fuse_exposes_target(call, m->route)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A redirect or a fixed answer with a negative priority is meant for what no other route wants. */
+static bool is_foreign(const struct fuse_route *other, void *call)
+{
+    return (other->n_targets != 0 || other->priority >= 0) && !exposes_all_targets(call, other);
+}
+
+/* Whether a mirror or the authorization server is one that the caller may not call. The proxy would do
+ * so with the machine's certificate. */
+static bool has_foreign_destination(struct chassis_call *call, const struct fuse_route *route)
+{
+    const struct fuse_target *target;
+    for (unsigned i = 0; (target = fuse_route_destination(route, i)) != NULL; i++) {
+        const struct access_need need = {ACCESS_CALL_SERVICES, .name = chassis_view_str(target->service),
+                                         .others = 1 << ACCESS_EXPOSE_SERVICES};
+        if (need.name.len == 0 || !access_is_granted(call, &need)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Requires the right for what `route` would take from `other`, and names both in the refusal. */
+static bool may_take(struct chassis_call *call, const struct fuse_route *route,
+                     const struct fuse_route *other, enum fuse_overlap overlap)
+{
+    struct access_need need = need_of(ACCESS_WRITE_ROUTES, route->host);
+    struct chassis_buf place = {0};
+    struct chassis_error err;
+    if (overlap == FUSE_TAKES_PART) {
+        chassis_buf_printf(&place, "%s:", route->targets[0].service);
+        fuse_overlap_append_place(route, &place);
+        need = (struct access_need){ACCESS_EXPOSE_SERVICES, .name = chassis_buf_view(&place)};
+    }
+    int rc = access_check(call, &need, &err);
+    chassis_buf_fini(&place);
+    if (rc != 0) {
+        chassis_call_fail(call, rc, "it would take requests from route '%s': %s", other->name,
+                          chassis_error_text(&err));
+    }
+    return rc == 0;
+}
+
+bool fuse_may_declare(struct chassis_call *call, const struct fuse_model *model,
+                      const struct fuse_route *route)
+{
+    const struct fuse_entry *present = fuse_model_route(model, route->name);
+    const struct fuse_route *other = NULL;
+    /* Somebody's fixed answer, as during maintenance, is a guard: the declaration leaves it as it is. */
+    if (present != NULL && !exposes_all_targets(call, present->route) &&
+        (present->route->filters->respond.status == 0 || present->route->invalid != NULL) &&
+        !fuse_may_write(call, present->route->host)) {
+        return false;
+    }
+    if (fuse_route_is_for_challenges(route) || has_foreign_destination(call, route)) {
+        return fuse_may_write(call, route->host);
+    }
+    enum fuse_overlap overlap = fuse_overlap_find(model, route, is_foreign, call, &other);
+    return overlap <= FUSE_TAKES_OWN_NAME || may_take(call, route, other, overlap);
 }
 
 bool fuse_shows(struct chassis_call *call, const struct fuse_route *route)

@@ -20,6 +20,18 @@ bool fuse_may_use_version(struct chassis_call *call, const struct fuse_stored_ve
 bool fuse_may_expose(struct chassis_call *call, const struct fuse_route *route);
 /* Whether the caller could add this version as a new route. */
 bool fuse_may_restore(struct chassis_call *call, const struct fuse_stored_version *version);
+/* For a route of which fuse_declares_only holds: whether it takes nothing from others. */
+bool fuse_may_declare(struct chassis_call *call, const struct fuse_model *model,
+                      const struct fuse_route *route);
+
+/* Whether the caller has the right `expose` on all targets, but may not write the route's host. NULL is
+ * fine. */
+bool fuse_declares_only(struct chassis_call *call, const struct fuse_route *route);
+/* Whether it has `expose` on the first target of a route that is not converted. NULL is fine. */
+bool fuse_exposes_target(struct chassis_call *call, const NET(Route) * message);
+/* The same for any of these versions. */
+bool fuse_exposes_version(struct chassis_call *call, const struct fuse_stored_version *versions,
+                          unsigned n);
 
 /* Whether a list has the route. */
 bool fuse_shows(struct chassis_call *call, const struct fuse_route *route);

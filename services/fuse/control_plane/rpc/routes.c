@@ -75,7 +75,8 @@ static void on_got(int code, const struct chassis_error *err,
         chassis_call_fail(call, CHASSIS_NOT_FOUND, "there is no route '%.160s'", req->name);
         return;
     }
-    if (!fuse_may_read(call, entry->route->host)) {
+    bool is_own = fuse_declares_only(call, entry->route) || fuse_exposes_version(call, versions, n);
+    if (!is_own && !fuse_may_read(call, entry->route->host)) {
         return;
     }
     ROUTING(RouteState) *state =

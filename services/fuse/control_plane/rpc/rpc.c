@@ -46,7 +46,12 @@ static void submit(struct chassis_call *call, const char *name, fuse_result_cb d
         return;
     }
     const struct fuse_entry *present = fuse_model_route(rpc->model, name);
-    if ((present != NULL && !fuse_may_write(call, present->route->host)) ||
+    if (write.route != NULL && fuse_declares_only(call, write.route)) {
+        if (!fuse_may_declare(call, rpc->model, write.route)) {
+            return;
+        }
+        write.service = write.route->targets[0].service; /* others' guards stay, whatever it sends */
+    } else if ((present != NULL && !fuse_may_write(call, present->route->host)) ||
         (write.route != NULL &&
          !(fuse_may_write(call, write.route->host) && fuse_may_expose(call, write.route)))) {
         return;
@@ -233,13 +238,14 @@ static void add_route(struct chassis_call *call, const NET(AddRouteRequest) * re
         return;
     }
     const NET(RouteMatch) *match = req->route != NULL ? req->route->match : NULL;
-    if (!fuse_may_write(call, match != NULL ? match->host : "")) {
+    struct conversion *conversion = converted(call, rpc->model, req->route);
+    if (!fuse_exposes_target(call, req->route) && !fuse_declares_only(call, conversion->route) &&
+        !fuse_may_write(call, match != NULL ? match->host : "")) {
         return;
     }
     if (req->more_follow) {
         rpc->more_follow(rpc->data, true);
     }
-    struct conversion *conversion = converted(call, rpc->model, req->route);
     if (conversion->route != NULL) {
         review_route(rpc, conversion->route, &conversion->problems);
     }
@@ -281,7 +287,7 @@ static void validate(struct chassis_call *call, const ROUTING(ValidateRequest) *
         return;
     }
     const NET(RouteMatch) *match = req->route != NULL ? req->route->match : NULL;
-    if (!fuse_may_read(call, match != NULL ? match->host : "")) {
+    if (!fuse_exposes_target(call, req->route) && !fuse_may_read(call, match != NULL ? match->host : "")) {
         return;
     }
     struct chassis_arena *arena = chassis_call_answer_arena(call);

@@ -1,0 +1,204 @@
+#include "fuse/control_plane/checks/overlap.h"
+
+#include <ctype.h>
+#include <string.h>
+
+#include "fuse/control_plane/checks/shadow.h"
+#include "fuse/control_plane/order.h"
+
+/* ---- paths ---- */
+
+#define ANY_SEGMENT "\n" /* no path has this character */
+
+/* A superset of the paths that a route matches. */
+struct shape {
+    char text[256];
+    enum { ENDS, ENDS_OR_DESCENDS, GOES_ON } tail;
+};
+
+static struct shape parse_regex(const char *p)
+{
+    static const char segment[] = "[^/]+", descent[] = "(?:/.*)?";
+    struct shape s = {.tail = GOES_ON};
+    size_t len = 0;
+    if (strchr(p, '|') != NULL) {
+        return s;
+    }
+    for (p += *p == '^'; *p != '\0' && len < sizeof s.text - 1; p++) {
+        if (len != 0 && s.text[len - 1] == '/' && strncmp(p, segment, strlen(segment)) == 0 &&
+            (p[strlen(segment)] == '/' || p[strlen(segment)] == '\0')) {
+            s.text[len++] = ANY_SEGMENT[0];
+            p += strlen(segment) - 1;
+        } else if (*p == '\\' && ispunct((uint8_t)p[1])) {
+            s.text[len++] = *++p;
+        } else if (strchr("\\.^$()[]{}*+?", *p) == NULL) {
+            s.text[len++] = *p;
+        } else {
+            break;
+        }
+    }
+    if (*p == '\0' || strcmp(p, "$") == 0) {
+        s.tail = ENDS;
+    } else if (strcmp(p, descent) == 0) {
+        s.tail = ENDS_OR_DESCENDS;
+    } else if (len != 0 && strchr("*?{", *p) != NULL) { /* the last character may be missing */
+        s.text[len - 1] = '\0';
+    }
+    return s;
+}
+
+static struct shape make_shape(const struct fuse_route *route)
+{
+    if (route->path_kind == FUSE_PATH_REGEX) {
+        return parse_regex(route->path);
+    }
+    struct shape s = {.tail = GOES_ON};
+    size_t len = strnlen(route->path, sizeof s.text - 1);
+    memcpy(s.text, route->path, len);
+    if (route->path[len] == '\0' && route->path_kind == FUSE_PATH_EXACT) {
+        s.tail = ENDS;
+    } else if (route->path[len] == '\0' && fuse_route_needs_boundary(route)) {
+        s.tail = ENDS_OR_DESCENDS;
+    }
+    return s;
+}
+
+static bool tail_admits(const struct shape *s, const char *rest)
+{
+    return rest[0] == '\0' || s->tail == GOES_ON || (s->tail == ENDS_OR_DESCENDS && rest[0] == '/');
+}
+
+static bool shapes_meet(const struct shape *a, const struct shape *b)
+{
+    const char *x = a->text, *y = b->text;
+    while (*x != '\0' && *y != '\0') {
+        if (*x == ANY_SEGMENT[0] || *y == ANY_SEGMENT[0]) {
+            x += strcspn(x, "/");
+            y += strcspn(y, "/");
+        } else if (*x++ != *y++) {
+            return false;
+        }
+    }
+    return *x == '\0' ? tail_admits(a, y) : tail_admits(b, x);
+}
+
+/* Whether the service's name is a whole word of all paths, at `from` or later. In the name of a
+ * protobuf package, '_' stands for '-'. */
+static bool names_service(const struct shape *s, size_t from, const char *service)
+{
+    for (const char *p = s->text + from; *p != '\0'; p++) {
+        size_t n = 0;
+        while (service[n] != '\0' && (p[n] == service[n] || (p[n] == '_' && service[n] == '-'))) {
+            n++;
+        }
+        bool begins = p != s->text && (p[-1] == '/' || p[-1] == '.');
+        bool ends = p[n] != '\0' ? strchr("/.:", p[n]) != NULL : s->tail != GOES_ON;
+        if (service[n] == '\0' && begins && ends) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void fuse_overlap_append_place(const struct fuse_route *route, struct chassis_buf *out)
+{
+    const struct shape s = make_shape(route);
+    size_t len = strcspn(s.text, ANY_SEGMENT);
+    len -= len != 0 && s.text[len - 1] == '/';
+    chassis_buf_printf(out, "%s%.*s", strcmp(route->host, "*") != 0 ? route->host : "", (int)len,
+                       s.text);
+}
+
+/* ---- routes ---- */
+
+struct search {
+    struct fuse_entry entry;
+    const struct fuse_entry *present; /* NULL unless it matches all that the new version does */
+    struct shape shape;
+    bool adds_host; /* somewhere it is the first route of its host, which hides less exact hosts */
+    bool (*is_foreign)(const struct fuse_route *other, void *data);
+    void *data;
+    enum fuse_overlap most;
+    const struct fuse_route **from;
+};
+
+static bool comes_first(const struct fuse_entry *entry, const struct fuse_entry *other)
+{
+    return strcmp(entry->route->host, other->route->host) != 0 || fuse_order(entry, other) < 0;
+}
+
+static enum fuse_overlap compare_with(const struct search *s, const struct fuse_entry *entry)
+{
+    const struct fuse_route *route = s->entry.route, *other = entry->route;
+    bool same_host = strcmp(route->host, other->host) == 0;
+    if (!fuse_lists_meet(route->groups, route->n_groups, other->groups, other->n_groups) ||
+        !fuse_lists_meet(route->listeners, route->n_listeners, other->listeners,
+                         other->n_listeners)) {
+        return FUSE_TAKES_NOTHING;
+    }
+    if (!same_host && !fuse_route_is_fallback(other)) {
+        return s->adds_host && !fuse_route_is_for_challenges(other) ? FUSE_TAKES_PART
+                                                                    : FUSE_TAKES_NOTHING;
+    }
+    const struct shape theirs = make_shape(other);
+    if (!comes_first(&s->entry, entry) || (s->present != NULL && comes_first(s->present, entry)) ||
+        !fuse_lists_meet(route->methods, route->n_methods, other->methods, other->n_methods) ||
+        !shapes_meet(&s->shape, &theirs)) {
+        return FUSE_TAKES_NOTHING;
+    }
+    size_t len = strlen(other->path);
+    bool lies_below = other->path_kind == FUSE_PATH_PREFIX &&
+                      strncmp(s->shape.text, other->path, len) == 0 &&
+                      strspn(s->shape.text + len, "/") < strcspn(s->shape.text + len, ANY_SEGMENT);
+    if (lies_below && names_service(&s->shape, len, route->targets[0].service)) {
+        return FUSE_TAKES_OWN_NAME;
+    }
+    return lies_below || !same_host ? FUSE_TAKES_PART : FUSE_TAKES_ANY;
+}
+
+static bool search_host(const struct fuse_vhost *vhost, void *data)
+{
+    struct search *s = data;
+    unsigned n = fuse_host_covers(vhost->host, s->entry.route->host) ? vhost->n_entries : 0;
+    for (unsigned i = 0; i < n; i++) {
+        const struct fuse_route *other = vhost->entries[i]->route;
+        enum fuse_overlap overlap = compare_with(s, vhost->entries[i]);
+        if (overlap > s->most && strcmp(other->name, s->entry.route->name) != 0 &&
+            s->is_foreign(other, s->data)) {
+            s->most = overlap;
+            *s->from = other;
+        }
+    }
+    return true;
+}
+
+enum fuse_overlap fuse_overlap_find(const struct fuse_model *model, const struct fuse_route *route,
+                                    bool (*is_foreign)(const struct fuse_route *other, void *data),
+                                    void *data, const struct fuse_route **ret_from)
+{
+    const struct fuse_entry *present = fuse_model_route(model, route->name);
+    const struct fuse_vhost *vhost = fuse_model_vhost(model, route->host);
+    struct fuse_route widened = *route;
+    if (present != NULL && !fuse_places_cover(route, present->route)) {
+        /* The present listeners and groups may be kept, as guards. */
+        widened.n_listeners = present->route->n_listeners != 0 ? 0 : route->n_listeners;
+        widened.n_groups = present->route->n_groups != 0 ? 0 : route->n_groups;
+        route = &widened;
+    }
+    struct search s = {
+        .entry = {route, .created_version = present != NULL ? present->created_version : UINT64_MAX},
+        .shape = make_shape(route),
+        .adds_host = true,
+        .is_foreign = is_foreign,
+        .data = data,
+        .from = ret_from};
+    if (present != NULL && strcmp(present->route->host, route->host) == 0 &&
+        fuse_covers(present->route, route)) {
+        s.present = present;
+    }
+    for (unsigned i = 0; vhost != NULL && i < vhost->n_entries; i++) {
+        s.adds_host = s.adds_host && !fuse_places_cover(vhost->entries[i]->route, route);
+    }
+    fuse_model_each_vhost(model, search_host, &s);
+    return s.most;
+}
