@@ -70,8 +70,7 @@ int access_check_permission(enum access_right right, struct chassis_view pattern
     }
     bool suffix = chassis_view_starts_with(pattern, chassis_view_str("*."));
     bool of_routes = right == ACCESS_READ_ROUTES || right == ACCESS_WRITE_ROUTES;
-    if (of_routes && !chassis_view_is(pattern, "*") &&
-        !is_word(pattern, suffix ? 2 : 0)) {
+    if (of_routes && !chassis_view_is(pattern, "*") && !is_word(pattern, suffix ? 2 : 0)) {
         return chassis_error_set(err, code, "'%.*s': routes are named by a host, '*.suffix' or '*'",
                                  SHORT(pattern));
     }

@@ -337,9 +337,9 @@ bool access_suggest_line(struct chassis_view caller, const struct access_need *n
         !is_quotable(caller) || !is_quotable(need->name)) {
         return false;
     }
-    chassis_buf_printf(out, "in draft.yaml, give %.*s rights: [\"%s %s ", (int)(caller.len - skipped),
-                       (const char *)caller.data + skipped, access_verb(need->right),
-                       access_resource(need->right));
+    chassis_buf_printf(out, "in draft.yaml, give %.*s rights: [\"%s %s ",
+                       (int)(caller.len - skipped), (const char *)caller.data + skipped,
+                       access_verb(need->right), access_resource(need->right));
     access_pattern_of(need, out);
     chassis_buf_append_str(out, "\"]");
     return true;

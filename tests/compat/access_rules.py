@@ -63,6 +63,8 @@ def stored_rules_hold(running):
         check([ann.call(blueprint, *get("orders/1"))[0], ann.call(blueprint, *get("billing/1"))[0],
                bob.call(blueprint, *get("orders/1"))[0]] == ["OK", "PERMISSION_DENIED", "UNAUTHENTICATED"],
               "Blueprint enforces the role, and refuses the revoked token")
+        if Path(folder, "with-expose").exists():
+            dctl_ok(blueprint.address, "access", "can", "token:ann", "expose", "services", "orders")
         if Path(folder, "drasi").exists():
             the_mark_of_a_source_holds(running, drasi_node(running, folder, blueprint, catalyst), blueprint)
 
@@ -91,6 +93,8 @@ def make(running):
         return dctl_ok(blueprint.address, *line.split()).out
     dctl("kv set orders/1 tea")
     dctl("access role grant orders read,write records orders/*")
+    dctl("access role grant orders expose services orders")
+    Path(folder, "with-expose").touch()
     dctl("access role grant orders consume streams default")
     dctl("access role grant orders consume streams morgue")
     for line in ("streams create blueprint", "streams create morgue",
@@ -116,7 +120,7 @@ def make(running):
     wait_for("the revocation", lambda: saved.read_bytes() != before)
     node.kill(), catalyst.kill(), blueprint.kill()
     subprocess.run(["tar", "-cJf", f"{target}/killed.tar.xz", "-C", folder, "blueprint", "ann.token",
-                    "bob.token", "catalyst", "drasi", "with-origins"], check=True)
+                    "bob.token", "catalyst", "drasi", "with-origins", "with-expose"], check=True)
 
 
 if "DRAFT_COMPAT_NEW" in os.environ:

@@ -74,8 +74,7 @@ static struct chassis_view own_role(const struct access_rules *rules, struct cha
     for (const struct access_binding *b = rules->bindings; b < rules->bindings + rules->n_bindings;
          b++) {
         if (chassis_view_eq(b->caller, caller) &&
-            access_builtin_named(b->role) == ACCESS_NO_BUILTIN &&
-            !is_managed(b->role)) {
+            access_builtin_named(b->role) == ACCESS_NO_BUILTIN && !is_managed(b->role)) {
             struct holders h = holders_of(rules, b->role, caller);
             if (is_service(caller) ? h.services == 0 && h.others <= 1
                                    : h.services <= 1 && h.others == 0) {

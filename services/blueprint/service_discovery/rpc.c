@@ -95,8 +95,9 @@ static int check_holder(struct chassis_call *call, const char *service, struct c
     const struct access_caller caller = access_caller_of(call);
     const struct access_need need = {ACCESS_REGISTER_SERVICES, .name = chassis_view_str(service)};
     struct chassis_view name = access_name_of(&caller, need.right);
-    bool is_foreign = chassis_view_starts_with(name, chassis_view_str(ACCESS_DEPLOYED_CALLER)) &&
-                      strcmp((const char *)name.data + strlen(ACCESS_DEPLOYED_CALLER), service) != 0;
+    bool is_foreign =
+        chassis_view_starts_with(name, chassis_view_str(ACCESS_DEPLOYED_CALLER)) &&
+        strcmp((const char *)name.data + strlen(ACCESS_DEPLOYED_CALLER), service) != 0;
     return is_foreign ? access_check(call, &need, err) : 0;
 }
 

@@ -47,7 +47,12 @@ def blueprint_keeps_its_records(running):
     def work(leader, n):
         ask(leader.address, "kv", "set", f"k/{n}", "v")
         check(ask(leader.address, "kv", "list", "k/", "--keys").out.count("k/") == n, f"{n} records")
-    upgrade(running.add(processes.Cluster(3, start=False)), "blueprint", work)
+        if cluster.nodes[-1].program != "blueprint":
+            check(dctl(leader.address, *grant).code != 0, "a new right waits for the last node")
+    cluster = running.add(processes.Cluster(3, start=False))
+    grant = "access role grant r expose services s".split()
+    upgrade(cluster, "blueprint", work)
+    wait_for("the new right", lambda: dctl(cluster.endpoint, *grant).code == 0, PATIENCE, 0.2)
 
 
 @heavy(BUILDS)

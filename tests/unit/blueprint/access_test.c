@@ -275,6 +275,16 @@ static void the_advice_gives_no_more_than_was_asked_for(void **state)
                         "role grant t register services s; bind t token:t; bind t service:s");
 }
 
+static void the_right_expose_is_unknown_beside_an_older_node(void **state)
+{
+    struct access_permission p = {V("ann"), V("s"), .right = ACCESS_EXPOSE_SERVICES};
+    const struct access_rules rules = {.permissions = &p, .n_permissions = 1};
+    assert_int_equal(
+        apply(&bp_access_change_layout, &(struct bp_access_change){.add = encoded(&rules)}),
+        CHASSIS_INVALID_ARGUMENT);
+    assert_contains(result.data, "the right is not known");
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -285,6 +295,7 @@ int main(void)
         CASE(a_store_from_a_checkpoint_brings_its_rules),
         CASE(a_transaction_needs_all_that_it_may_touch),
         CASE(no_rules_can_be_made_while_an_older_node_is_a_member),
+        CASE(the_right_expose_is_unknown_beside_an_older_node),
         CASE(denials_are_bounded_and_go_when_they_are_allowed),
         CASE(services_that_flood_leave_room_for_the_denials_of_others),
         CASE(the_advice_gives_no_more_than_was_asked_for),

@@ -43,6 +43,12 @@ static void mistakes_are_named_with_their_line(void **state)
 {
     static const char *const cases[][2] = {
         {"a: {}", ":4: a needs ports"},
+        {"a: {ports: [8090, 8092], rights: read records x}", ":4: rights must be a list"},
+        {"a: {ports: [8090, 8092], rights: [read,write records x]}", "within one pair of quotes"},
+        {"a: {ports: [8090, 8092], rights: [~]}", "is no right"},
+        {"a: {ports: [8090, 8092], rights: [read streams x]}", "'read streams' is no right"},
+        {"a: {ports: [8090, 8092], rights: [write routes /x]}", "routes are named by a host"},
+        {"a: {command: x}\n      a.b: {command: x}\n    isolate: true", "would also belong to a"},
         {"a: {ports: [8090]}", "two ports"},
         {"a: {ports: [8090, 8091]}", "collide"},
         {"a: {ports: [80, 82]}", "between 1024"},

@@ -8,6 +8,7 @@ chassis_test(NAME fuse-model-random KIND unit SOURCES model_random_test.c LIBS f
 chassis_test(NAME fuse-decide KIND unit SOURCES decide_test.c LIBS fuse_control_plane)
 chassis_test(NAME fuse-decide-random KIND unit SOURCES decide_random_test.c LIBS fuse_control_plane)
 chassis_test(NAME fuse-shadow KIND unit SOURCES shadow_test.c LIBS fuse_control_plane)
+chassis_test(NAME fuse-overlap KIND unit SOURCES overlap_test.c LIBS fuse_control_plane)
 chassis_test(NAME fuse-guards KIND unit SOURCES guards_test.c LIBS fuse_control_plane)
 chassis_test(NAME fuse-footprint KIND unit SOURCES footprint_test.c LIBS fuse_control_plane)
 

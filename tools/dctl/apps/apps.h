@@ -2,7 +2,7 @@
  *
  * Invariants: the file `state` of a service is the truth, and a commit is one synced rename of it.
  * Units are derived from it and live in /run, so a trial does not survive a reboot. No step needs
- * Blueprint, a network or a writable /etc, except to get a certificate on a machine with TLS.
+ * Blueprint, a network or a writable /etc, except to get a certificate, new rights or a new user.
  * Threads: the main thread. Ownership: everything lives in dctl->arena.
  */
 #ifndef DCTL_APPS_APPS_H

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -35,6 +36,23 @@ static enum condition condition_of(struct dctl *d, const char *service)
     return left_s <= 0 ? UNUSABLE : left_s < (facts.ends_s - facts.begins_s) / 2 ? DUE : USABLE;
 }
 
+/* Gives a new key the group of the one that it replaces. The first gets its group when a unit is written. */
+static int share_key(struct dctl *d, const char *service, const char *key,
+                     struct chassis_error *err)
+{
+    struct stat old;
+    if (stat(path_of(d, service, "tls/service.key"), &old) == 0) {
+        return chown(key, (uid_t)-1, old.st_gid) == 0
+                   ? 0
+                   : chassis_error_code(err, -errno, "change the group of '%s'", key);
+    }
+    const deploy_instance *good = app_good_instance(d, service);
+    if (good != NULL) { /* during a restore its user may not exist yet */
+        (void)app_share(key, app_user_name(d, good->deployment), &(struct chassis_error){0});
+    }
+    return 0;
+}
+
 static int install(struct dctl *d, const char *service, const struct machine_tls *tls,
                    struct chassis_error *err)
 {
@@ -45,7 +63,7 @@ static int install(struct dctl *d, const char *service, const struct machine_tls
     const char *key = DEPLOY_TEXT(d, "%s/service.key", folder);
     if (host_make_folder(d, folder, 0755, err) != 0 ||
         host_write(key, chassis_view_str(tls->key), 0640, false, err) != 0 ||
-        app_share(key, err) != 0 ||
+        share_key(d, service, key, err) != 0 ||
         host_write(DEPLOY_TEXT(d, "%s/service.pem", folder), chassis_view_str(tls->certificate),
                    0644, false, err) != 0) {
         return dctl_code_of(err);

@@ -8,6 +8,7 @@
 #include "release/release.h"
 #include "state.h"
 #include "unit.h"
+#include "users.h"
 
 /* --- store.c --- */
 
@@ -21,8 +22,6 @@ int app_receive(struct dctl *d, FILE *from, struct release_blob *ret_blob,
                 struct chassis_error *err);
 /* The entries of a folder without those that begin with '.', sorted. The list ends with NULL. */
 const char *const *app_list_folder(struct dctl *d, const char *folder);
-/* Gives a file or folder to the group of APP_USER. */
-int app_share(const char *path, struct chassis_error *err);
 
 /* --- files.c --- */
 

@@ -64,7 +64,7 @@ const char *app_health_problem(struct dctl *d, const deploy_instance *instance)
 
 const char *app_registration_problem(struct dctl *d, const deploy_instance *instance)
 {
-    const struct passwd *user = getpwnam(APP_USER);
+    const struct passwd *user = getpwnam(app_user_name(d, instance->deployment));
     struct chassis_error err = {0};
     const char *status = host_read_untrusted(d, app_status_file(d, instance->deployment),
                                              user != NULL ? user->pw_uid : 0, &err);

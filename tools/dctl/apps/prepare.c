@@ -8,6 +8,7 @@
 #include "deployment/progress.h"
 #include "firewall.h"
 #include "internal.h"
+#include "roles.h"
 
 /* A release whose files are damaged has no contract. It must not block its successor. */
 static void add_contents(struct dctl *d, const deploy_instance *instance, bool good,
@@ -228,6 +229,7 @@ int app_prepare(struct dctl *d, const deploy_deployment *p, bool by_deployer,
     if (rc != 0) {
         return rc;
     }
+    CHASSIS_TRY(app_grant_rights(d, p, state->good, err));
     state->prepared = instance;
     state->last_number = p->number;
     if (app_state_write(d, state, err) != 0) {

@@ -5,6 +5,7 @@
 #include "deployment/progress.h"
 #include "internal.h"
 #include "os/files.h"
+#include "roles.h"
 
 const char *app_path(struct dctl *d, const char *service, const char *name)
 {
@@ -66,6 +67,9 @@ int app_start_restored(struct dctl *d, const char *service, struct chassis_error
     const deploy_instance *good = state->good;
     if (good != NULL && app_needs_certificate(d, &machine, good->deployment)) {
         CHASSIS_TRY(app_certificate_issue(d, service, err));
+    }
+    if (good != NULL) { /* the platform's archive may be older than the deployment */
+        CHASSIS_TRY(app_grant_rights(d, good->deployment, NULL, err));
     }
     int unpacked = good != NULL ? app_unpack(d, good->deployment, err) : 0;
     deploy_progress_end(d);

@@ -153,6 +153,9 @@ void app_state_begin(struct dctl *d, deploy_state *state, const deploy_instance 
     const deploy_deployment *p = trial->deployment;
     trial->held = false;
     trial->overlap = trial->overlap && (state->good == NULL || !state->good->replicated);
+    if (state->good != NULL && state->good->deployment->isolate != p->isolate) {
+        trial->overlap = false; /* the data directory changes its owner */
+    }
     choose_port(state->good, trial);
     if (instance->port == 0) { /* else it has run here, and a failed deployment returns to it */
         const deploy_instance *restored = app_state_find(state, p->restores);

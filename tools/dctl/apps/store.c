@@ -2,7 +2,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <pwd.h>
 #include <stdlib.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -83,18 +82,6 @@ const char *const *app_list_folder(struct dctl *d, const char *folder)
         }
     }
     return visible.n != 0 ? visible.items : none;
-}
-
-int app_share(const char *path, struct chassis_error *err)
-{
-    const struct passwd *user = getpwnam(APP_USER);
-    if (user == NULL) {
-        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                                 "there is no user '" APP_USER "': install the package dctl");
-    }
-    return chown(path, (uid_t)-1, user->pw_gid) == 0
-               ? 0
-               : chassis_error_code(err, -errno, "give '%s' to the group " APP_USER, path);
 }
 
 /* --- blobs --- */

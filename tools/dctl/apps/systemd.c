@@ -129,6 +129,32 @@ static int write_verify_unit(struct dctl *d, const deploy_deployment *p, struct 
                    app_verify_unit_text(d, p), err);
 }
 
+/* Returns the deployment whose user a unit gets. A check or a migration runs beside the service, and
+ * must not take the data directory from it. */
+static const deploy_deployment *find_data_owner(struct dctl *d, const deploy_deployment *p,
+                                                enum app_unit_kind kind)
+{
+    deploy_state *state;
+    if (kind == APP_UNIT_SERVE ||
+        app_state_read(d, p->service, &state, &(struct chassis_error){0}) != 0) {
+        return p;
+    }
+    const deploy_instance *running = state->trial != NULL ? state->trial : state->good;
+    return running != NULL ? running->deployment : p;
+}
+
+/* Creates the service's own user, and lets the unit's user read its key. */
+static int prepare_user(struct dctl *d, const deploy_deployment *p, const char *user,
+                        struct chassis_error *err)
+{
+    const char *key = app_path(d, p->service, "tls/service.key");
+    if (p->isolate) {
+        CHASSIS_TRY(app_create_user(d, p->service, err));
+    }
+    CHASSIS_TRY(app_make_run_folder(d, user, err));
+    return access(key, F_OK) == 0 ? app_share(key, user, err) : 0;
+}
+
 /* It gets a copy of the deployment, so that a service with a damaged state can still restart. */
 static int write_unit(struct dctl *d, const deploy_instance *instance, enum app_unit_kind kind,
                       const deploy_command *command, struct chassis_error *err)
@@ -137,12 +163,13 @@ static int write_unit(struct dctl *d, const deploy_instance *instance, enum app_
     const deploy_deployment *p = instance->deployment;
     machine.secret_files = app_secret_files(d, p);
     machine.command = command;
+    machine.user = app_user_name(d, find_data_owner(d, p, kind));
     machine.new_cluster = access(app_path(d, p->service, APP_NEW_CLUSTER), F_OK) == 0;
     const char *copy = DEPLOY_TEXT(d, APP_RUN "/%s.json", app_unit_stem(d, p, kind));
     const char *config = DEPLOY_TEXT(d, APP_RUN "/%s.yaml", app_unit_stem(d, p, kind));
-    if (host_make_folder(d, APP_RUN, 0750, err) != 0 || app_share(APP_RUN, err) != 0 ||
-        host_write(config, chassis_view_str(p->config), 0644, false, err) != 0 ||
-        host_write(copy, chassis_view_str(deploy_json(d, p)), 0644, false, err) != 0 ||
+    if (prepare_user(d, p, machine.user, err) != 0 ||
+        app_write_private(d, config, p->config, machine.user, err) != 0 ||
+        app_write_private(d, copy, deploy_json(d, p), machine.user, err) != 0 ||
         (kind == APP_UNIT_SERVE && write_verify_unit(d, p, err) != 0)) {
         return dctl_code_of(err);
     }
@@ -162,8 +189,8 @@ static int write_route_files(struct dctl *d, const deploy_state *state,
         return 0;
     }
     if (p->program->route_fields[0] != '\0') {
-        CHASSIS_TRY(host_write(DEPLOY_TEXT(d, APP_RUN "/%s.route", stem),
-                               chassis_view_str(p->program->route_fields), 0644, false, err));
+        CHASSIS_TRY(app_write_private(d, DEPLOY_TEXT(d, APP_RUN "/%s.route", stem),
+                                      p->program->route_fields, app_user_name(d, p), err));
     }
     if (instance != state->trial || p->restores != 0 ||
         (state->good != NULL && deploy_same(d, p, state->good->deployment))) {
@@ -321,9 +348,9 @@ static void check_reader(void *arg, const int fds[3])
 }
 
 /* Gives the pipes of sshd to the service's user, who could otherwise not open /dev/stdin. */
-static void share_standard_pipes(void)
+static void share_standard_pipes(const char *name)
 {
-    const struct passwd *user = getpwnam(APP_USER);
+    const struct passwd *user = getpwnam(name);
     for (int fd = STDIN_FILENO; user != NULL && fd <= STDERR_FILENO; fd++) {
         struct stat st;
         if (fstat(fd, &st) == 0 && S_ISFIFO(st.st_mode)) {
@@ -340,7 +367,7 @@ int app_unit_exec(struct dctl *d, const deploy_instance *instance, const deploy_
                              .limit_ms = DEPLOY_EXEC_MS,
                              .watch = check_reader};
     CHASSIS_TRY(write_unit(d, instance, APP_UNIT_EXEC, command, err));
-    share_standard_pipes();
+    share_standard_pipes(app_user_name(d, instance->deployment));
     dctl_stop_catch();
     (void)host_run(d, &start, NULL);
     (void)dctl_stop_release();

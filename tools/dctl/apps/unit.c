@@ -389,8 +389,13 @@ const char *app_unit_text(struct dctl *d, const struct app_machine *m,
     for (size_t i = 0; i < p->n_secrets; i++) {
         chassis_buf_printf(&out, "LoadCredential=%s:%s\n", p->secrets[i], m->secret_files[i]);
     }
+    if (p->isolate) { /* a release may hold a file such as .env, so it sees only its own */
+        chassis_buf_printf(&out, "TemporaryFileSystem=" APP_RELEASES ":ro\nBindReadOnlyPaths=%s\n",
+                           app_release_folder(d, p));
+    }
+    chassis_buf_printf(&out, "User=%s\n", m->user != NULL ? m->user : APP_USER);
     chassis_buf_printf(&out,
-                       "User=" APP_USER "\nSyslogIdentifier=%s\n"
+                       "SyslogIdentifier=%s\n"
                        "StateDirectory=draft/apps/%s/data\nStateDirectoryMode=0700\n"
                        "WorkingDirectory=" APP_FOLDERS "/%s/data\nUMask=0077\nLimitNOFILE=65536\n",
                        p->service, p->service, p->service);

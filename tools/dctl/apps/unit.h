@@ -25,6 +25,7 @@ struct app_machine {
     bool blueprint, catalyst;        /* are installed */
     bool small;                      /* the package draft-small is installed */
     const char *operators;           /* "a,b" of Blueprint's configuration; NULL = none */
+    const char *user;                /* NULL = APP_USER */
     const char *const *secret_files; /* one for each secret of the deployment */
     const char *host, *local_host;   /* where others reach a service, and where this machine does */
     const deploy_command *command;   /* of APP_UNIT_EXEC */

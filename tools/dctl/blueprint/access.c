@@ -53,7 +53,7 @@ static enum access_right right_of(struct dctl *d, const char *verb, const char *
     if (right == ACCESS_NO_RIGHT) {
         dctl_usage(d,
                    "'%s %s' is no right. Of records: read, write. Of services: register, find, "
-                   "call. Of streams: produce, consume, manage. Of routes: read, write",
+                   "call, expose. Of streams: produce, consume, manage. Of routes: read, write",
                    verb, resource);
     }
     return right;
@@ -205,6 +205,12 @@ static int change_role(struct dctl *d, bool grant, char **argv, struct chassis_e
         if (all[n]->right == DRAFT__ACCESS__V1__RIGHT__RIGHT_UNSPECIFIED) {
             return DCTL_USAGE;
         }
+    }
+    if (grant && strncmp(argv[0], ACCESS_DEPLOYED_ROLE, strlen(ACCESS_DEPLOYED_ROLE)) == 0) {
+        return dctl_usage(d,
+                          "each deployment rewrites the role %s: add to `rights` in draft.yaml, or "
+                          "bind a role of another name to " ACCESS_DEPLOYED_CALLER "%s",
+                          argv[0], argv[0] + strlen(ACCESS_DEPLOYED_ROLE));
     }
     if (grant && strcmp(argv[2], "routes") != 0) { /* Blueprint checks the patterns of hosts */
         warn_of_inner_star(d, argv[3]);
@@ -380,6 +386,23 @@ static void print_commands(struct dctl *d, const AC(ListDenialsResponse) * res)
     }
 }
 
+static void print_project_lines(struct dctl *d, const AC(ListDenialsResponse) * res)
+{
+    const char *heading = "\nOr, for a deployed service:\n";
+    for (size_t i = 0; i < res->n_denials; i++) {
+        const AC(Denial) *denial = res->denials[i];
+        const struct access_need need =
+            access_need_of_pattern((enum access_right)denial->right,
+                                   chassis_view_str(denial->pattern), chassis_view_str(""));
+        struct chassis_buf line = {0};
+        if (access_suggest_line(chassis_view_str(denial->caller), &need, &line)) {
+            fprintf(d->out, "%s%.*s\n", heading, CHASSIS_VIEW_ARG(line));
+            heading = "";
+        }
+        chassis_buf_fini(&line);
+    }
+}
+
 static int cmd_denied(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     AC(ListDenialsRequest) req = AC_INIT(LIST_DENIALS_REQUEST);
@@ -407,6 +430,7 @@ static int cmd_denied(struct dctl *d, int argc, char **argv, struct chassis_erro
     if (d->format == DCTL_TABLE && res->n_denials != 0) {
         fputs("\nTo allow them:\n", d->out);
         print_commands(d, res);
+        print_project_lines(d, res);
     }
     return DCTL_OK;
 }
@@ -443,7 +467,7 @@ const struct dctl_command dctl_access_commands[] = {
      "dctl access role revoke orders write records 'orders/*'\n"
      "dctl access role list [ROLE]\n"
      "dctl access role delete orders\n"
-     "Rights of records: read, write. Of services: register, find, call.\n"
+     "Rights of records: read, write. Of services: register, find, call, expose.\n"
      "Of streams: produce, consume, manage. Of routes, by host: read, write.", 1, 5, type_options, cmd_role},
     {"access bind", "ROLE CALLER…", "Give a role to callers.",
      "A caller is cert:NAME, token:NAME, user:SUBJECT, group:NAME, service:NAME or anyone.\n"

@@ -8,6 +8,7 @@
 #include "deployment/ssh.h"
 #include "grpc.h"
 #include "keys.h"
+#include "rights.h"
 
 typedef const struct chassis_yaml_node node;
 
@@ -91,7 +92,7 @@ static int read_environment(const struct deploy_reading *r, node *map)
         e->has_programs |= s->settings->program != NULL;
     }
     deploy_mark_plain_targets(r->d, e);
-    return 0;
+    return deploy_read_rights(r, services);
 }
 
 static const char *list_environments(struct dctl *d, node *root)

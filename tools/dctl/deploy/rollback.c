@@ -1,6 +1,7 @@
 /* dctl rollback for one service: ends a canary, or rolls out an earlier deployment. */
 #include <inttypes.h>
 
+#include "rights.h"
 #include "rollout.h"
 
 /* Also ends a deployment that has stopped halfway with its trial still held. */
@@ -20,6 +21,7 @@ static int end_canary(struct deploy_rollout *r, const deploy_instance *canary,
     if (deploy_undo(r, err) != 0 || deploy_conclude(r, DEPLOY_STATUS(WITHDRAWN), err) != 0) {
         return dctl_code_of(err);
     }
+    deploy_review_rights(d, r->run->blueprints, p, &r->targets);
     deploy_say(r->run, "deployment %" PRIu64 " is withdrawn; %s", p->number,
                deploy_describe_machines(d, &r->targets));
     dctl_add(r->run->records, NULL, deploy_record_node(d, r->record));
@@ -50,6 +52,7 @@ static int withdraw(struct deploy_rollout *r, struct chassis_error *err)
     if (deploy_conclude(r, DEPLOY_STATUS(WITHDRAWN), err) != 0) {
         return dctl_code_of(err);
     }
+    deploy_review_rights(r->run->d, r->run->blueprints, r->service->settings, &r->targets);
     deploy_say(r->run, "%s  deployment %" PRIu64 " is withdrawn; %s", r->record->service,
                r->record->number, deploy_describe_machines(r->run->d, &r->targets));
     dctl_add(r->run->records, NULL, deploy_record_node(r->run->d, r->record));

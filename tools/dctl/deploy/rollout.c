@@ -7,6 +7,7 @@
 #include "deployment/progress.h"
 #include "host/stack.h"
 #include "grpc.h"
+#include "rights.h"
 
 #define EACH_TARGET(t, r)                                                                          \
     for (struct deploy_target *t = (r)->targets.items; t != (r)->targets.items + (r)->targets.n;   \
@@ -419,6 +420,9 @@ static int stop(struct deploy_rollout *r, const struct chassis_error *cause)
     if (err.code == CHASSIS_ABORTED) { /* another deployer may have changed the machines since */
         return exit_code;
     }
+    if (err.code == 0) {
+        deploy_review_rights(r->run->d, r->run->blueprints, r->deployment, &r->targets);
+    }
     deploy_say(r->run, "deployment %" PRIu64 " %s; %s", r->plan.number,
                status == DEPLOY_STATUS(FAILED) ? "failed" : "is unfinished",
                deploy_describe_machines(d, &r->targets));
@@ -448,6 +452,7 @@ static int finish(struct deploy_rollout *r, struct chassis_error *err)
         0) {
         return dctl_code_of(err);
     }
+    deploy_review_rights(r->run->d, r->run->blueprints, r->deployment, &r->targets);
     if (canary != NULL) {
         deploy_say(r->run,
                    "deployment %" PRIu64 " is a canary on %s; dctl deploy %s goes on, dctl "
@@ -510,6 +515,7 @@ int deploy_roll_out(struct deploy_rollout *r, struct chassis_error *err)
     }
     if (r->plan.settled) {
         deploy_review_ports(r);
+        deploy_review_rights(r->run->d, r->run->blueprints, r->deployment, &r->targets);
         return deploy_forget_secrets(r, err); /* they may have been stored on the machines since */
     }
     if (deploy_check_data_stay(r, err) != 0) {

@@ -226,6 +226,7 @@ int deploy_read_service(const struct deploy_reading *r, node *n, struct deploy_s
         "ports",
         "protocol",
         "ready_within",
+        "rights",
         "route",
         "secrets",
         "watch",

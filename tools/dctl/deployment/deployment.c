@@ -228,6 +228,9 @@ char *deploy_digest(struct dctl *d, const deploy_deployment *p)
     if (p->program != NULL) {
         chassis_buf_printf(&text, "program %s\n", deploy_json(d, p->program));
     }
+    for (size_t i = 0; i < p->n_rights; i++) {
+        chassis_buf_printf(&text, "right %s\n", p->rights[i]);
+    }
     if (p->isolate) {
         chassis_buf_append_str(&text, "isolate\n");
     }

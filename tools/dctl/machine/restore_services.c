@@ -7,6 +7,7 @@
 
 #include "apps/restored.h"
 #include "apps/state.h"
+#include "apps/users.h"
 #include "backup.h"
 #include "databases.h"
 #include "dump.h"
@@ -268,6 +269,9 @@ static int replace_service(struct dctl *d, const struct restore_set *set, const 
     CHASSIS_TRY(dump_extract(d, s->archive, s->name, err));
     if (archive_find(s->archive, saved) == NULL) {
         return 0;
+    }
+    if (strcmp(archive_find(s->archive, saved)->user, app_own_user_name(d, s->name)) == 0) {
+        CHASSIS_TRY(app_create_user(d, s->name, err));
     }
     CHASSIS_TRY(machine_data_move_aside(d, data, err));
     CHASSIS_TRY(archive_extract(d, s->archive, saved, data, err));

@@ -220,6 +220,7 @@ static int enrol(struct setup *s, const struct setup_machine *m, struct chassis_
     const char *machine = DEPLOY_TEXT(d, "%s@%s", m->at.name, m->at.host);
     const char *verb = m == s->first ? "init" : "add";
     setup_set(s, "machine", machine);
+    setup_set(s, "isolate", s->environment.isolate ? "yes" : "");
     if (announce(d, m->at.name, DEPLOY_TEXT(d, "dctl machine %s %s", verb, machine))) {
         CHASSIS_TRY(m == s->first ? setup_step(s, m, "init", NULL, err) : add(s, m, err));
     }

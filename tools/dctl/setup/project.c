@@ -4,6 +4,7 @@
 #include "base/view.h"
 #include "config/yaml.h"
 #include "project/new.h"
+#include "deploy/keys.h"
 #include "setup.h"
 
 enum { FIRST_PORT = 8090 };
@@ -47,7 +48,11 @@ int setup_read_project(struct setup *s, const char *environment, struct chassis_
               with_programs(d, "dctl,draft-blueprint,draft-fuse", services,
                             "catalyst,draco,drasi,console", "draft-"));
     setup_set(s, "interpreters", with_programs(d, "", deployed, "python3,node,npm", ""));
+    const struct deploy_reading reading = {d, s->file, &s->environment, err};
+    int rc =
+        deploy_read_bool(&reading, chassis_yaml_root(yaml), "isolate", &s->environment.isolate);
     chassis_yaml_free(yaml);
+    CHASSIS_TRY(rc);
     return exists ? deploy_environment_load(d, s->file, environment, &s->environment, err) : 0;
 }
 

@@ -220,8 +220,28 @@ END
     systemctl daemon-reload
 }
 
+# The platform's services are peers, and need no roles. Bound to their tokens, those would go to every
+# service that they call. DNS has no callers' names, so anyone may find services.
+enable_rules() {
+    cd /etc/draft/operator
+    dctl access role grant draft.unisolated read,write records '*'
+    dctl access role grant draft.unisolated register,find,call services '*'
+    dctl access role grant draft.unisolated produce,consume,manage streams '*'
+    dctl access role grant draft.unisolated read,write routes '*'
+    dctl access role grant draft.discovery find services '*'
+    dctl access bind draft.discovery anyone
+    dctl access enable
+    for service in catalyst fuse draco drasi; do
+        dctl access unbind "draft.$service" "service:$service" || [ $? = 3 ]
+    done
+}
+
+# The mark tells a second run that the first has created the platform, and was interrupted.
 init() {
+    [ -e /etc/draft/machine.env ] || [ -z "$isolate" ] || put /etc/draft/rules.pending </dev/null
     slowly dctl machine init "$machine"
+    [ ! -e /etc/draft/rules.pending ] || slowly enable_rules
+    rm -f /etc/draft/rules.pending
 }
 
 entry_keys() {

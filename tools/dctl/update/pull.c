@@ -5,6 +5,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "apps/roles.h"
 #include "apps/apps.h"
 #include "deployment/ssh.h"
 #include "displaced.h"
@@ -250,6 +251,7 @@ static int remove_service(struct pull *p, const char *service, struct chassis_er
         0) {
         return chassis_error_wrap(err, "remove %s", service);
     }
+    app_settle_rights(p->d, service);
     dctl_printf(p->log, "%s  removed; its data stay\n", service);
     return 0;
 }
@@ -291,6 +293,7 @@ static int run_trial(struct pull *p, const deploy_deployment *deployment, struct
     if (app_try(p->d, deployment, APP_SWITCH, &app, err) != 0) {
         return dctl_code_of(err);
     }
+    app_settle_rights(p->d, deployment->service);
     const deploy_result *r = app->result;
     dctl_printf(p->log, "%s  %s; %s\n", deployment->service, r->summary,
                 deploy_outcome_word(r->outcome));

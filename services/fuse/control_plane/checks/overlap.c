@@ -132,8 +132,7 @@ static enum fuse_overlap compare_with(const struct search *s, const struct fuse_
     const struct fuse_route *route = s->entry.route, *other = entry->route;
     bool same_host = strcmp(route->host, other->host) == 0;
     if (!fuse_lists_meet(route->groups, route->n_groups, other->groups, other->n_groups) ||
-        !fuse_lists_meet(route->listeners, route->n_listeners, other->listeners,
-                         other->n_listeners)) {
+        !fuse_share_a_listener(route, other)) {
         return FUSE_TAKES_NOTHING;
     }
     if (!same_host && !fuse_route_is_fallback(other)) {
@@ -172,33 +171,41 @@ static bool search_host(const struct fuse_vhost *vhost, void *data)
     return true;
 }
 
+static void search_model(const struct fuse_model *model, const struct fuse_route *route,
+                         struct search *s)
+{
+    const struct fuse_entry *present = fuse_model_route(model, route->name);
+    const struct fuse_vhost *vhost = fuse_model_vhost(model, route->host);
+    bool is_covered = present != NULL && strcmp(present->route->host, route->host) == 0 &&
+                      fuse_covers(present->route, route);
+    s->entry.route = route;
+    s->entry.created_version = present != NULL ? present->created_version : UINT64_MAX;
+    s->present = is_covered ? present : NULL;
+    s->adds_host = true;
+    for (unsigned i = 0; vhost != NULL && i < vhost->n_entries; i++) {
+        s->adds_host = s->adds_host && !fuse_places_cover(vhost->entries[i]->route, route);
+    }
+    fuse_model_each_vhost(model, search_host, s);
+}
+
+/* The present listeners and groups may be kept as guards (guards.h), so each outcome is searched. */
 enum fuse_overlap fuse_overlap_find(const struct fuse_model *model, const struct fuse_route *route,
                                     bool (*is_foreign)(const struct fuse_route *other, void *data),
                                     void *data, const struct fuse_route **ret_from)
 {
     const struct fuse_entry *present = fuse_model_route(model, route->name);
-    const struct fuse_vhost *vhost = fuse_model_vhost(model, route->host);
-    struct fuse_route widened = *route;
-    if (present != NULL && !fuse_places_cover(route, present->route)) {
-        /* The present listeners and groups may be kept, as guards. */
-        widened.n_listeners = present->route->n_listeners != 0 ? 0 : route->n_listeners;
-        widened.n_groups = present->route->n_groups != 0 ? 0 : route->n_groups;
-        route = &widened;
-    }
+    const struct fuse_route *versions[] = {route, present != NULL ? present->route : route};
     struct search s = {
-        .entry = {route, .created_version = present != NULL ? present->created_version : UINT64_MAX},
-        .shape = make_shape(route),
-        .adds_host = true,
-        .is_foreign = is_foreign,
-        .data = data,
-        .from = ret_from};
-    if (present != NULL && strcmp(present->route->host, route->host) == 0 &&
-        fuse_covers(present->route, route)) {
-        s.present = present;
+        .shape = make_shape(route), .is_foreign = is_foreign, .data = data, .from = ret_from};
+    struct fuse_route merged = *route;
+    for (int i = 0; i < (versions[1]->n_listeners != 0 ? 2 : 1); i++) {
+        merged.listeners = versions[i]->listeners;
+        merged.n_listeners = versions[i]->n_listeners;
+        for (int k = 0; k < (versions[1]->n_groups != 0 ? 2 : 1); k++) {
+            merged.groups = versions[k]->groups;
+            merged.n_groups = versions[k]->n_groups;
+            search_model(model, &merged, &s);
+        }
     }
-    for (unsigned i = 0; vhost != NULL && i < vhost->n_entries; i++) {
-        s.adds_host = s.adds_host && !fuse_places_cover(vhost->entries[i]->route, route);
-    }
-    fuse_model_each_vhost(model, search_host, &s);
     return s.most;
 }

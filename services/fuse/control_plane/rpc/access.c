@@ -31,7 +31,9 @@ static const char *const methods[] = {
 
 void fuse_access_start(struct chassis_server *server)
 {
-    access_guard_set_methods(server, methods, 1 << ACCESS_READ_ROUTES | 1 << ACCESS_WRITE_ROUTES | 1 << ACCESS_EXPOSE_SERVICES);
+    access_guard_set_methods(server, methods,
+                             1 << ACCESS_READ_ROUTES | 1 << ACCESS_WRITE_ROUTES |
+                                 1 << ACCESS_EXPOSE_SERVICES);
 }
 
 static struct access_need need_of(enum access_right right, const char *host)
@@ -104,9 +106,9 @@ bool fuse_may_expose(struct chassis_call *call, const struct fuse_route *route)
     bool may = true;
     for (unsigned i = 0;
          may && access_is_on(call) && (target = fuse_route_destination(route, i)) != NULL; i++) {
-        const struct access_need need = {ACCESS_FIND_SERVICES,
-                                         .name = chassis_view_str(target->service),
-                                         .others = 1 << ACCESS_REGISTER_SERVICES | 1 << ACCESS_EXPOSE_SERVICES};
+        const struct access_need need = {
+            ACCESS_FIND_SERVICES, .name = chassis_view_str(target->service),
+            .others = 1 << ACCESS_REGISTER_SERVICES | 1 << ACCESS_EXPOSE_SERVICES};
         may = need.name.len == 0 || is_own_service(call, target->service) || require(call, &need);
     }
     return may;
@@ -131,7 +133,8 @@ bool fuse_may_restore(struct chassis_call *call, const struct fuse_stored_versio
 static bool exposes(struct chassis_call *call, const char *service)
 {
     return service[0] != '\0' &&
-           access_is_granted(call, &(struct access_need){ACCESS_EXPOSE_SERVICES, .name = chassis_view_str(service)});
+           access_is_granted(call, &(struct access_need){ACCESS_EXPOSE_SERVICES,
+                                                         .name = chassis_view_str(service)});
 }
 
 static bool exposes_all_targets(struct chassis_call *call, const struct fuse_route *route)
@@ -155,7 +158,8 @@ bool fuse_declares_only(struct chassis_call *call, const struct fuse_route *rout
 
 bool fuse_exposes_target(struct chassis_call *call, const NET(Route) * message)
 {
-    return message != NULL && message->n_targets != 0 && exposes(call, message->targets[0]->service);
+    return message != NULL && message->n_targets != 0 &&
+           exposes(call, message->targets[0]->service);
 }
 
 bool fuse_exposes_version(struct chassis_call *call, const struct fuse_stored_version *versions,
@@ -184,7 +188,8 @@ static bool has_foreign_destination(struct chassis_call *call, const struct fuse
 {
     const struct fuse_target *target;
     for (unsigned i = 0; (target = fuse_route_destination(route, i)) != NULL; i++) {
-        const struct access_need need = {ACCESS_CALL_SERVICES, .name = chassis_view_str(target->service),
+        const struct access_need need = {ACCESS_CALL_SERVICES,
+                                         .name = chassis_view_str(target->service),
                                          .others = 1 << ACCESS_EXPOSE_SERVICES};
         if (need.name.len == 0 || !access_is_granted(call, &need)) {
             return true;

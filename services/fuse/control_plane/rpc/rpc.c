@@ -50,10 +50,11 @@ static void submit(struct chassis_call *call, const char *name, fuse_result_cb d
         if (!fuse_may_declare(call, rpc->model, write.route)) {
             return;
         }
-        write.service = write.route->targets[0].service; /* others' guards stay, whatever it sends */
+        write.service =
+            write.route->targets[0].service; /* others' guards stay, whatever it sends */
     } else if ((present != NULL && !fuse_may_write(call, present->route->host)) ||
-        (write.route != NULL &&
-         !(fuse_may_write(call, write.route->host) && fuse_may_expose(call, write.route)))) {
+               (write.route != NULL &&
+                !(fuse_may_write(call, write.route->host) && fuse_may_expose(call, write.route)))) {
         return;
     }
     /* The model may be behind, and the stored route may be that of another host. */
@@ -287,7 +288,8 @@ static void validate(struct chassis_call *call, const ROUTING(ValidateRequest) *
         return;
     }
     const NET(RouteMatch) *match = req->route != NULL ? req->route->match : NULL;
-    if (!fuse_exposes_target(call, req->route) && !fuse_may_read(call, match != NULL ? match->host : "")) {
+    if (!fuse_exposes_target(call, req->route) &&
+        !fuse_may_read(call, match != NULL ? match->host : "")) {
         return;
     }
     struct chassis_arena *arena = chassis_call_answer_arena(call);
