@@ -11,6 +11,7 @@
 #include "base/view.h"
 #include "cli/value.h"
 #include "firewall.h"
+#include "data.h"
 #include "internal.h"
 
 enum step { ALL, INSPECT, PREPARE, MIGRATE, START, CANARY, SWITCH, UNDO, REMOVE, VERIFY };
@@ -111,6 +112,16 @@ static int read_deployment(struct dctl *d, enum step step, struct chassis_view j
     return deploy_parse(d, json, ret_deployment, err);
 }
 
+static int verify_before_start(struct dctl *d, const deploy_deployment *p,
+                               struct chassis_error *err)
+{
+    if (app_data_check(d, p->service, err) == 0) {
+        return app_repair(d, p, err);
+    }
+    CHASSIS_TRY(host_write(app_damage_mark(d, p), chassis_view_str(""), 0644, false, err));
+    return dctl_code_of(err);
+}
+
 static int cmd_apply(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     enum step step = (enum step)dctl_choice(d, "step", ALL, ALL);
@@ -127,7 +138,7 @@ static int cmd_apply(struct dctl *d, int argc, char **argv, struct chassis_error
                                                     : print_report(d, report, err);
     }
     if (step == VERIFY) { /* the holder of the lock may be waiting for the unit that runs this */
-        return app_repair(d, p, err);
+        return verify_before_start(d, p, err);
     }
     signal(SIGPIPE, SIG_IGN); /* a step goes on without its reader */
     if (step != PREPARE && step != MIGRATE && !dctl_flag(d, "foreground")) {
@@ -173,6 +184,17 @@ static int cmd_rollback(struct dctl *d, int argc, char **argv, struct chassis_er
     return rc != 0 ? rc : print_result(d, state, err);
 }
 
+/* The unit itself refuses a start without data, after it has waited for their mount. */
+static int resume_one(struct dctl *d, const char *service, deploy_state **ret_state,
+                      struct chassis_error *err)
+{
+    if (dctl_flag(d, "leave-data")) {
+        CHASSIS_TRY(app_data_accept(d, service, err));
+    }
+    CHASSIS_TRY(app_resume(d, service, ret_state, err));
+    return (*ret_state)->good != NULL ? app_data_check(d, service, err) : 0;
+}
+
 /* One damaged state must not keep the other services from starting. */
 static int resume_all(struct dctl *d, const char *const *services, struct chassis_error *err)
 {
@@ -183,7 +205,7 @@ static int resume_all(struct dctl *d, const char *const *services, struct chassi
     for (; *services != NULL; services++) {
         struct chassis_error why = {0};
         deploy_state *state;
-        if (app_resume(d, *services, &state, &why) != 0) {
+        if (resume_one(d, *services, &state, &why) != 0) {
             exit_code = dctl_fail(d, &why);
         } else if (state->good != NULL && !app_unit_exists(d, state->good)) {
             exit_code = DCTL_FAILED; /* its release is damaged */
@@ -197,9 +219,14 @@ static int cmd_resume(struct dctl *d, int argc, char **argv, struct chassis_erro
 {
     const char *step = dctl_string(d, "after-step");
     const char *const *services = argc != 0 ? (const char *const *)argv : app_services(d);
+    if (dctl_flag(d, "leave-data") && (argc == 0 || !deploy_is_name(argv[0]))) {
+        return dctl_usage(d, "--leave-data needs the name of a service");
+    }
     int rc = step != NULL && app_step_has_exited() ? DCTL_OK : resume_all(d, services, err);
     if (step != NULL) {
         app_note_exit(d, step);
+    } else if (argc != 0 && access(MACHINE_ENV, F_OK) == 0) {
+        app_report_damage(d, machine_own_name(d));
     }
     return rc;
 }
@@ -340,6 +367,7 @@ static int cmd_exec(struct dctl *d, int argc, char **argv, struct chassis_error 
         return chassis_error_set(err, CHASSIS_ABORTED,
                                  "the deployment of %s has changed: try again", command->service);
     }
+    CHASSIS_TRY(app_data_check(d, command->service, err)); /* it could make an empty database */
     return app_unit_exec(d, state->good, command, err);
 }
 
@@ -366,6 +394,7 @@ static const struct dctl_option launch_options[] = {
     {0},
 };
 static const struct dctl_option resume_options[] = {
+    {"leave-data", 0, DCTL_FLAG, NULL, "Let the service start without the data that it had.", NULL, false},
     {"after-step", 0, DCTL_FILE, "DIRECTORY", "For the unit of a step: report its end there.", NULL, false},
     {0},
 };

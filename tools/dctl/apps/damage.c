@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "core/registry/key_value/v1/key_value.chassis.h"
+#include "data.h"
 #include "deployment/history.h"
 #include "internal.h"
 #include "os/os.h"
@@ -17,6 +18,9 @@ static const char *damage_of(struct dctl *d, const char *service)
     }
     if (state->good == NULL) {
         return NULL;
+    }
+    if (app_data_check(d, service, &why) != 0) {
+        return DEPLOY_TEXT(d, "%s", chassis_error_text(&why));
     }
     const deploy_deployment *p = state->good->deployment;
     enum release_layer first = p->machine_libraries ? RELEASE_PROGRAM : RELEASE_LIBRARIES;

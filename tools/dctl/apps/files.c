@@ -5,6 +5,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "data.h"
+#include "host/words.h"
 #include "internal.h"
 
 enum { NAMES_MAX = 256 };
@@ -52,6 +54,29 @@ static bool has_file(struct dctl *d, const char *service, bool (*matches)(const 
     return found;
 }
 
+static bool holds_data(const FTSENT *file)
+{
+    return file->fts_statp->st_size != 0 &&
+           fnmatch("@(*.pid|*.lock|*.tmp|unclean-ends)", file->fts_name, FNM_EXTMATCH) != 0;
+}
+
+bool app_has_files(struct dctl *d, const char *service, enum app_files kind)
+{
+    const char *pattern = kind == APP_FILES_SQLITE ? "*.@(db|sqlite|sqlite3)"
+                                                   : "!(aside-[0-9]*|lost+found|unclean-ends)";
+    struct host_words names = {0};
+    if (kind == APP_FILES_OF_DATA) {
+        return has_file(d, service, holds_data);
+    }
+    (void)host_list_folder(d, data_folder(d, service), &names, NULL);
+    for (size_t i = 0; i < names.n; i++) {
+        if (fnmatch(pattern, names.items[i], FNM_EXTMATCH) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool app_needs_single_writer(struct dctl *d, const deploy_deployment *p)
 {
     return p->single_writer && has_file(d, p->service, is_plain_file);
@@ -62,8 +87,10 @@ void app_report_data(struct dctl *d, deploy_report *report)
     const char *service = report->state->service;
     deploy_instance *good = report->state->good;
     report->no_data = !has_file(d, service, NULL);
+    report->data_missing = app_data_check(d, service, &(struct chassis_error){0}) != 0;
     if (good != NULL && good->deployment->program != NULL) {
-        good->repository = !report->no_data; /* only its files show that it keeps data */
+        good->repository =
+            !report->no_data || report->data_missing; /* only its files show that it keeps data */
         good->plain_files = has_file(d, service, is_plain_file);
         return;
     }

@@ -27,8 +27,13 @@ const char *const *app_list_folder(struct dctl *d, const char *folder);
 
 /* Whether it has `overlap: auto`, and keeps files that two instances would overwrite. */
 bool app_needs_single_writer(struct dctl *d, const deploy_deployment *deployment);
-/* Adds what the data directory holds to a report that has its state. */
-void app_report_data(struct dctl *d, deploy_report *report);
+enum app_files {
+    APP_FILES_OR_FOLDERS,
+    APP_FILES_OF_DATA, /* not empty, and no lock or the like */
+    APP_FILES_SQLITE,  /* at its top, by their names */
+};
+/* Whether the service's data directory has any of these. */
+bool app_has_files(struct dctl *d, const char *service, enum app_files kind);
 /* Gives the present time to the files of a folder that differ from those of `from`. With an older
  * time, a file server would tell browsers to keep their copies. Either may be NULL. */
 void app_touch_changed_files(struct dctl *d, const deploy_instance *from,

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/amount.h"
+#include "data.h"
 #include "deployment/progress.h"
 #include "firewall.h"
 #include "internal.h"
@@ -220,6 +221,9 @@ int app_prepare(struct dctl *d, const deploy_deployment *p, bool by_deployer,
         app_state_admit(d, state, p, err) != 0) {
         return dctl_code_of(err);
     }
+    CHASSIS_TRY(p->leave_data ? app_data_accept(d, p->service, err)
+                              : app_data_check(d, p->service, err));
+    instance->deployment->leave_data = false; /* a rollback must not repeat it */
     if (p->number != deploy_number_of(state->good) && app_secrets_assign(d, p, err) != 0) {
         return dctl_code_of(err);
     }

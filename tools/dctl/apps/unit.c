@@ -416,9 +416,11 @@ const char *app_verify_unit_text(struct dctl *d, const deploy_deployment *p)
     return DEPLOY_TEXT(d,
                        "# Written by dctl from " APP_FOLDERS "/%s/state.\n"
                        "[Unit]\nDescription=Verify the release of %s, deployment %" PRIu64 "\n"
+                       "RequiresMountsFor=" APP_FOLDERS "/%s/data\n"
                        "StartLimitIntervalSec=0\n\n[Service]\nType=oneshot\n"
                        "ExecStart=/usr/bin/dctl machine apply --step verify " APP_RUN "/%s.json\n"
                        "TimeoutStartSec=30min\nNoNewPrivileges=yes\n"
                        "ProtectSystem=yes\nProtectHome=read-only\n",
-                       p->service, p->service, p->number, app_unit_stem(d, p, APP_UNIT_SERVE));
+                       p->service, p->service, p->number, p->service,
+                       app_unit_stem(d, p, APP_UNIT_SERVE));
 }

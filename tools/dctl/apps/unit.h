@@ -40,7 +40,8 @@ const char *app_unit_name(struct dctl *d, const deploy_deployment *deployment,
                           enum app_unit_kind kind);
 /* The folder of the unpacked release. */
 const char *app_release_folder(struct dctl *d, const deploy_deployment *deployment);
-/* The file that keeps the deployment's unit from starting while its release is damaged. */
+/* The file that keeps the deployment's unit from starting while its release is damaged, or its
+ * data are missing. */
 const char *app_damage_mark(struct dctl *d, const deploy_deployment *deployment);
 /* Whether the machine knows a Blueprint. */
 bool app_has_platform(const struct app_machine *machine);

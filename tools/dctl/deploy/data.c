@@ -124,8 +124,8 @@ static int refuse_empty_start(const struct deploy_rollout *r, const char *which,
     const char *service = r->deployment->service;
     return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                              "%s would start without %s that it had on %.64s: bring them back with "
-                             "dctl machine restore FILE --service %s, or give --leave-data",
-                             service, which, machine, service);
+                             "dctl machine restore --env %s --service %s, or give --leave-data",
+                             service, which, machine, r->run->environment.name, service);
 }
 
 /* Refuses to replace a program's only instance unseen. The history does not know of files that it
@@ -146,10 +146,28 @@ static int check_unseen_files(const struct deploy_rollout *r, struct chassis_err
     return unseen && r->plan.n_actions != 0 ? refuse_empty_start(r, "any data", machine, err) : 0;
 }
 
+/* The first machine that is to run the service, and has lost its data. NULL if there is none. */
+static const struct deploy_target *find_missing_data(const struct deploy_rollout *r)
+{
+    for (const struct deploy_target *t = r->targets.items; t != r->targets.items + r->targets.n;
+         t++) {
+        if (t->wanted && t->report != NULL && t->report->data_missing) {
+            return t;
+        }
+    }
+    return NULL;
+}
+
 int deploy_check_data_stay(const struct deploy_rollout *r, struct chassis_error *err)
 {
+    /* Only where it is needed, because 0.7.0 refuses the field. A restart has no --leave-data. */
+    const struct deploy_target *emptied = find_missing_data(r);
+    r->deployment->leave_data = emptied != NULL && !r->guards_data && !emptied->restarts;
     if (!r->guards_data || r->plan.n_wanted == 0) {
         return 0;
+    }
+    if (emptied != NULL) {
+        return refuse_empty_start(r, "the data", emptied->machine.name, err);
     }
     struct holders holders = find_holders(r, true);
     for (size_t i = 0; i < holders.n; i++) {
@@ -164,7 +182,8 @@ int deploy_check_data_stay(const struct deploy_rollout *r, struct chassis_error 
     }
     for (size_t i = 0; i < r->targets.n; i++) {
         if (r->targets.items[i].action != DEPLOY_NOTHING) {
-            CHASSIS_TRY(deploy_check_databases(r, &r->targets.items[i], err));
+            CHASSIS_TRY(
+                deploy_check_databases(r->run->d, r->deployment, r->targets.items[i].report, err));
         }
     }
     return check_unseen_files(r, err);

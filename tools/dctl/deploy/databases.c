@@ -97,26 +97,25 @@ static int compare_stores(struct dctl *d, const deploy_report *report, const dep
 }
 
 /* The instance that runs, or that ran last. NULL if there is none. */
-static const deploy_instance *find_last_instance(const struct deploy_target *t)
+static const deploy_instance *find_last_instance(const deploy_report *report)
 {
-    if (t->report == NULL) {
+    if (report == NULL) {
         return NULL;
     }
-    const deploy_state *state = t->report->state;
+    const deploy_state *state = report->state;
     return state->good == NULL && state->n_kept != 0 ? state->kept[0] : state->good;
 }
 
-int deploy_check_databases(const struct deploy_rollout *r, const struct deploy_target *t,
-                           struct chassis_error *err)
+int deploy_check_databases(struct dctl *d, const deploy_deployment *new,
+                           const deploy_report *report, struct chassis_error *err)
 {
-    struct dctl *d = r->run->d;
-    const deploy_instance *last = find_last_instance(t);
-    if (last == NULL || r->deployment->program != NULL) {
+    const deploy_instance *last = find_last_instance(report);
+    if (last == NULL || new->program != NULL) {
         return 0;
     }
-    const deploy_deployment *old = last->deployment, *new = r->deployment;
-    CHASSIS_TRY(compare_stores(d, t->report, old, new, read_keys(d, old), err));
-    return compare_stores(d, t->report, old, new, read_keys(d, new), err);
+    const deploy_deployment *old = last->deployment;
+    CHASSIS_TRY(compare_stores(d, report, old, new, read_keys(d, old), err));
+    return compare_stores(d, report, old, new, read_keys(d, new), err);
 }
 
 static bool predict_sqlite(const struct deploy_rollout *r, const struct release_contents *contents)
@@ -124,7 +123,7 @@ static bool predict_sqlite(const struct deploy_rollout *r, const struct release_
     struct dctl *d = r->run->d;
     bool has_engine = false, has_url = false, has_file = false;
     for (size_t i = 0; i < r->targets.n; i++) { /* a machine's variables may set the URL too */
-        const deploy_instance *last = find_last_instance(&r->targets.items[i]);
+        const deploy_instance *last = find_last_instance(r->targets.items[i].report);
         if (last != NULL && last->database &&
             strcmp(last->deployment->config, r->deployment->config) == 0) {
             return last->sqlite;

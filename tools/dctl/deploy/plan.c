@@ -52,7 +52,7 @@ static enum deploy_action action_of(struct dctl *d, const deploy_deployment *p,
         return state->good != NULL || state->trial != NULL ? DEPLOY_REMOVE : DEPLOY_NOTHING;
     }
     return state->good != NULL && state->trial == NULL && t->report->running && !t->restarts &&
-                   !t->report->damaged && !state->secrets_changed &&
+                   !t->report->damaged && !t->report->data_missing && !state->secrets_changed &&
                    deploy_same(d, state->good->deployment, p)
                ? DEPLOY_NOTHING
                : DEPLOY_SWITCH;

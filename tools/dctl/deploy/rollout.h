@@ -123,15 +123,16 @@ int deploy_show_secret(struct deploy_run *run, const char *name, struct chassis_
 /* --- databases.c --- */
 
 /* Refuses a configuration that leads to another database than the one that the machine has used. */
-int deploy_check_databases(const struct deploy_rollout *r, const struct deploy_target *t,
-                           struct chassis_error *err);
+int deploy_check_databases(struct dctl *d, const deploy_deployment *new,
+                           const deploy_report *report, struct chassis_error *err);
 /* Predicts the kinds of data that a machine would report after preparing the deployment. */
 deploy_instance *deploy_predict_data(const struct deploy_rollout *r,
                                      const struct release_contents *contents);
 
 /* --- data.c: SQLite and repositories, which lie on one machine --- */
 
-/* Refuses a plan that would run the service without the data that it has on a machine. */
+/* Refuses a plan that would run the service without the data that it has on a machine. With
+ * --leave-data, sets the deployment's `leave_data` instead. */
 int deploy_check_data_stay(const struct deploy_rollout *r, struct chassis_error *err);
 /* With what a machine has prepared: the same, and refuses data that would be split over machines. */
 int deploy_check_data(struct deploy_rollout *r, const deploy_instance *prepared,

@@ -13,7 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "apps/apps.h"
+#include "apps/data.h"
 #include "backup_record.h"
 #include "databases.h"
 #include "needs.h"
@@ -490,6 +490,7 @@ static int back_up(struct dctl *d, struct saving *s, struct chassis_error *err)
                                  "add; elsewhere use dctl cluster backup");
     }
     if (dctl_flag(d, "check")) {
+        app_data_monitor(d);
         return backup_check(d, err);
     }
     int mark = backup_mark_begin(d);

@@ -5,6 +5,7 @@
 #include <regex.h>
 #include <unistd.h>
 
+#include "apps/data.h"
 #include "apps/restored.h"
 #include "backup.h"
 #include "base/array.h"
@@ -46,10 +47,38 @@ static void note_data_on(struct dctl *d, struct archive *a, const char *service,
                  MACHINE_TEXT(d, "any data that %s has on %s", service, machine));
 }
 
+/* Whether the history places the service here, and the disk knows nothing of it. */
+static bool is_lost_here(struct dctl *d, const deploy_record *record, const char *machine)
+{
+    deploy_state *state;
+    return is_placed(record, machine) &&
+           app_state_read(d, record->service, &state, &(struct chassis_error){0}) == 0 &&
+           state->good == NULL && state->n_kept == 0;
+}
+
+static bool is_member(const struct archive *a, const char *machine)
+{
+    for (size_t i = 0; i < archive_n_members(a); i++) {
+        if (strcmp(archive_member(a, i)->name, machine) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void note_placement(struct dctl *d, struct archive *a, const deploy_record *record)
 {
     const char *service = record->service;
-    bool here = is_placed(record, a->machine);
+    bool lost = is_lost_here(d, record, a->machine), here = !lost && is_placed(record, a->machine);
+    const char *only = deploy_record_only_machine(record);
+    if (only != NULL && (lost || !is_member(a, only))) {
+        archive_note(d, a, ARCHIVE_FAILED, service,
+                     MACHINE_TEXT(d,
+                                  "%s, which was lost with %s: see dctl machine restore --service, "
+                                  "or deploy it with machines: []",
+                                  service, only));
+        return;
+    }
     for (size_t i = 0; i < record->n_machines; i++) {
         const char *machine = record->machines[i]->machine;
         if (!is_placed(record, machine) || strcmp(machine, a->machine) == 0) {
@@ -245,7 +274,8 @@ static int save_data(struct dctl *d, struct archive *a, const deploy_instance *i
                                       : "is replicated and was removed"));
         return 0;
     }
-    if (!runs && access(data, F_OK) != 0) {
+    if (!runs &&
+        (access(data, F_OK) != 0 || app_data_check(d, service, &(struct chassis_error){0}) != 0)) {
         return 0;
     }
     CHASSIS_TRY(
@@ -274,6 +304,7 @@ static int save_service(struct dctl *d, struct archive *a, const char *service, 
         }
         return save_data(d, a, state->kept[0], false, err);
     }
+    CHASSIS_TRY(app_data_check(d, service, err));
     note_databases(d, a, state->good);
     CHASSIS_TRY(needs_save_program(d, a, state->good->deployment, err));
     CHASSIS_TRY(save_release(d, a, state->good->deployment, true, err));

@@ -1,6 +1,7 @@
 /* dctl machine restore: opens and verifies all archives, and then restores the platform or one service. */
 #include <unistd.h>
 
+#include "apps/apps.h"
 #include "backup.h"
 #include "cli/value.h"
 #include "os/files.h"
@@ -68,6 +69,7 @@ static int restore_one_service(struct dctl *d, const struct restore_set *set,
     if (starts) {
         CHASSIS_TRY(restore_services_take_over(d, set, err));
         CHASSIS_TRY(restore_services_start(d, set, err));
+        app_report_damage(d, machine_own_name(d));
     }
     struct dctl_node *map = dctl_map(&d->arena);
     dctl_add_text(&d->arena, map, "service", set->only);

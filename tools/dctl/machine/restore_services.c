@@ -5,6 +5,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "apps/data.h"
 #include "apps/restored.h"
 #include "apps/state.h"
 #include "apps/users.h"
@@ -275,6 +276,7 @@ static int replace_service(struct dctl *d, const struct restore_set *set, const 
     }
     CHASSIS_TRY(machine_data_move_aside(d, data, err));
     CHASSIS_TRY(archive_extract(d, s->archive, saved, data, err));
+    CHASSIS_TRY(app_data_accept(d, s->name, err));
     return set->only == NULL ? rewind_outboxes(d, s, set->archives[0].time_s, err) : 0;
 }
 

@@ -74,6 +74,7 @@ static int make_deployments(struct dctl *d, struct publishing *p,
         if (deploy_make(d, &e->services[i], &p->layout, &p->next.deployments[i], err) != 0) {
             return dctl_code_of(err);
         }
+        p->next.deployments[i]->leave_data = dctl_flag(d, "leave-data");
     }
     p->next.n_deployments = e->n_services;
     return 0;
@@ -347,6 +348,7 @@ static const struct dctl_option publish_options[] = {
     {"release", 0, DCTL_FILE, "DIRECTORY", "Take this finished release, and build nothing.", NULL, false},
     {"number", 0, DCTL_NUMBER, "NUMBER", "The update's number (one above that in the folder).", NULL, false},
     {"allow-breaking", 0, DCTL_STRING, "NAME", "Permit this breaking change of a contract.", NULL, true},
+    {"leave-data", 0, DCTL_FLAG, NULL, "Let the services start without the data that they had.", NULL, false},
     {"file", 'f', DCTL_FILE, "FILE", "The project's file (the nearest draft.yaml upward).", NULL, false},
     {0},
 };

@@ -6,7 +6,8 @@
 #include <unistd.h>
 
 #include "apps/roles.h"
-#include "apps/apps.h"
+#include "apps/data.h"
+#include "deploy/rollout.h"
 #include "deployment/ssh.h"
 #include "displaced.h"
 #include "follower.h"
@@ -120,8 +121,17 @@ static int fetch(struct pull *p, const deploy_deployment *deployment, struct cha
     return 0;
 }
 
-static int prepare(struct pull *p, const deploy_deployment *deployment, struct chassis_error *err)
+/* The update's --leave-data does not cover a loss after this machine has applied it. */
+static int prepare(struct pull *p, const deploy_deployment *published, struct chassis_error *err)
 {
+    deploy_deployment *deployment = deploy_copy(p->d, published);
+    deploy_report *report = DEPLOY_NEW(p->d, report);
+    CHASSIS_TRY(app_state_read(p->d, deployment->service, &report->state, err));
+    app_report_data(p->d, report);
+    if (!published->leave_data && deploy_check_databases(p->d, deployment, report, err) != 0) {
+        return chassis_error_wrap(err, "publish it again");
+    }
+    deployment->leave_data = published->leave_data && !p->state.begun;
     int lock = app_lock(p->d, err);
     if (lock < 0) {
         return lock;
@@ -536,6 +546,7 @@ static int run(struct pull *p, struct chassis_error *err)
     follower_note_refusal(d, &p->source, s, p->postponed, err);
     follower_result_write(d, s);
     follower_send_events(d, s, err);
+    app_data_monitor(d);
     if (rc != 0) {
         return rc;
     }
