@@ -1,5 +1,6 @@
 /* Findings about backups, notifications, and the ends of access tokens and of issued certificates. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "judge.h"
 
@@ -87,6 +88,42 @@ static void judge_saved(struct judge *j, const struct survey_deployment *d)
     }
 }
 
+static bool is_member(const struct judge *j, const char *machine)
+{
+    const struct survey_cluster *c = judge_find_cluster(j->facts, "blueprint");
+    for (size_t i = 0; c != NULL && i < c->n_nodes; i++) {
+        if (strcmp(c->nodes[i].name, machine) == 0) {
+            return true;
+        }
+    }
+    return c == NULL;
+}
+
+/* Finds a platform whose backups succeed without a copy, although it once made copies. That happens
+ * when the only machine with restic's settings is replaced. */
+static void judge_copies(struct judge *j)
+{
+    uint64_t copied_ns = 0, uncopied_ns = 0;
+    for (size_t i = 0; i < j->facts->n_backups; i++) {
+        const struct survey_backup *b = &j->facts->backups[i];
+        bool tries = b->copied_ns == b->made_ns || b->failed_ns != 0;
+        if (tries && is_copied(j, b) && is_member(j, b->machine)) {
+            return;
+        }
+        copied_ns = MAX(copied_ns, b->copied_ns);
+        uncopied_ns = tries ? uncopied_ns : MAX(uncopied_ns, b->made_ns);
+    }
+    if (copied_ns != 0 && uncopied_ns > copied_ns) {
+        judge_add(j, (struct survey_finding){
+                         .id = "backup-not-copied",
+                         .text = "No machine copies its archives elsewhere any more",
+                         .since_ns = copied_ns,
+                         .address = "#/cluster",
+                         .advice = "Run dctl machine backup --settings FILE with --env, and make a "
+                                   "backup. If no copy is wanted, give --stop-copying."});
+    }
+}
+
 /* Each archive holds the whole platform, so one machine that makes them is enough. A machine that
  * has just joined gets no time of its own for the first one. */
 static void judge_backups(struct judge *j, struct survey_report *report)
@@ -168,6 +205,7 @@ static void judge_notifications(struct judge *j)
 void judge_upkeep(struct judge *j, struct survey_report *report)
 {
     judge_backups(j, report);
+    judge_copies(j);
     judge_notifications(j);
     for (size_t i = 0; i < j->facts->n_expiries; i++) {
         const struct survey_expiry *e = &j->facts->expiries[i];

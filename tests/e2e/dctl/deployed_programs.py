@@ -101,6 +101,31 @@ def a_reinstalled_machine_starts_nothing_empty(running):
     web.release("--dry-run")  # the data are there, though the state is not
 
 
+def an_emptied_directory_stops_a_boot(running):
+    def empty_it():
+        (DATA / "job").write_text("tea")
+        web.board.ok("resume")
+        (DATA / "job").unlink()
+
+    web = Web(running)
+    web.release()
+    empty_it()
+    web.board.reboot()  # as in 0.7.0
+    web.release(overlap="auto")
+    web.board.reboot()
+    empty_it()
+    Path("/etc/draft/machine.env").touch()
+    web.board.ok("backup", "--check")  # sees it run without the file
+    Path("/etc/draft/machine.env").unlink()
+    web.board.reboot()
+    empty_it()
+    web.board.stop_units()
+    web.board.refuses("data of web are missing", "resume")
+    check("without the data" in web.release(overlap="auto", code=1), "a deployment is refused too")
+    web.release("--leave-data", overlap="auto")
+    web.board.reboot()
+
+
 def the_new_release_migrates_first(running):
     web = Web(running)
     web.release()
@@ -253,7 +278,8 @@ def a_secret_is_generated_once(running):
           (DATA.parent / "secrets/api-key").read_text() == key, "the second keeps it")
 
 
-main(files_have_one_writer, a_first_file_ends_the_overlap, a_reinstalled_machine_starts_nothing_empty,
+main(an_emptied_directory_stops_a_boot,
+     files_have_one_writer, a_first_file_ends_the_overlap, a_reinstalled_machine_starts_nothing_empty,
      the_new_release_migrates_first, a_file_that_returns_is_newer, a_worker_gets_its_drain,
      routes_follow_the_project, the_project_guards_its_route, ports_close_at_a_deployment,
      a_secret_is_generated_once, a_fuse_without_the_route_is_named, a_pull_closes_only_with_isolate)

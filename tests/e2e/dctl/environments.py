@@ -48,7 +48,7 @@ def every_command_takes_an_environment(running):
     check(here("status --env production -o json").json()["services"], "dctl status takes it")
     check("--env: production" in here("status --timeout=1s").err, "and names it if it is missing")
     check("it has production" in here("kv list --env prod").err, "a wrong name")
-    for words in "run", "machine backup", "kv list --context live", "deploy list staging":
+    for words in "run", "machine renew", "machine restore", "kv list --context live", "deploy list staging":
         check(here(f"{words} --env production").code == 2, f"{words} would act elsewhere")
 
 

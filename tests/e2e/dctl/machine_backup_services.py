@@ -162,7 +162,7 @@ def nothing_is_missing_without_a_word(running):
 
 def data_left_behind_are_saved_until_the_service_runs_elsewhere(running):
     with machines("backup-left"):
-        first_machine("blueprint")
+        two_machines("blueprint")
         for service, runs_on, data_on in (("stopped", [], []), ("held", [], ["n1"]), ("moved", ["n2"], []),
                                           ("gone", [], ["n2"])):
             data = place("n1", service)
@@ -211,7 +211,7 @@ def damage_leaves_the_rest_to_be_saved(running):
             grep -Habo DECAYS /var/lib/draft/catalyst/journal/*.seg | while IFS=: read file at _; do
                 printf X | dd of=$file bs=1 seek=$at conv=notrunc
             done""")
-        gaps = "events 2 to 2 of stream 'orders'", f"lacks shop: open '{data}'"
+        gaps = "events 2 to 2 of stream 'orders'", "lacks shop: the data of shop are missing"
         says(on("n1", "! dctl machine backup --keep 1"), "is incomplete", *gaps)
         until("it is a finding", lambda: "backup-failed/n1" in found("n1"))
         on("n1", f"test -e {good}; cp {FOLDER}/*.incomplete.tar /mnt/home/a.tar")

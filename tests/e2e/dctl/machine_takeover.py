@@ -83,6 +83,22 @@ def a_machine_with_data_is_not_removed_unasked(running):
         check("root@n2 is revoked" in said and "through root@n1" in said, f"commands pass over it: {said}")
 
 
+def a_returning_machine_gets_the_settings_and_serves_no_old_data(running):
+    with machines("takeover-returning"):
+        two_machines()
+        for service in "shop", "web":
+            place("n2", service)
+        shell("dctl machine remove n2 --leave-data")
+        store("Summary", "shop", {"current": record("shop", n3="SWITCHED")})
+        refused("n1", "dctl machine backup", "shop, which was lost with n3")
+        use_restic("n1", "/mnt/home/repository")
+        on("n1", "dctl machine notify --command 'mail ann'")
+        shell(f"{add('n2', 'renamed')} --force", seconds=300)
+        check(is_deployed("n2", "web") and not is_deployed("n2", "shop"), "shop has had a later machine")
+        settings = "cd /etc/draft; stat -c %a backup.env notify.json; cat backup.env notify.json"
+        check(on("n2", settings) == on("n1", settings), "both have the same settings")
+
+
 def a_restore_cuts_off_a_former_member_or_says_that_it_cannot(running):
     def restore(service, **outcomes):
         """The service takes over, and then fails to start."""
@@ -187,7 +203,7 @@ def a_former_machine_stops_what_was_restored_elsewhere(running):
         shell(add("n2"), seconds=300)
         check(is_deployed("n2", "shop"), "a member is left as it is")
         before = certificate()
-        on("n1", f"rm {APPS}/shop/state; dctl machine backup")  # its release could not start
+        on("n1", f"rm {APPS}/shop/state; ! dctl machine backup")  # its release could not start
         power_off("n2")
         on("n1", f"dctl machine restore {ARCHIVES} {at('n1')} --force --supersede")
         boot("n2")
@@ -240,4 +256,5 @@ main(a_member_that_may_run_the_service_prevents_its_restore, a_machine_with_data
      a_restore_cuts_off_a_former_member_or_says_that_it_cannot,
      a_restore_that_another_has_overtaken_is_given_up, a_revoked_machine_closes_its_entry_port,
      a_former_machine_stops_what_was_restored_elsewhere, a_former_machine_is_not_its_namesake,
+     a_returning_machine_gets_the_settings_and_serves_no_old_data,
      a_former_platform_does_not_copy_over_its_successor)

@@ -57,9 +57,11 @@ class Project:
                 **dict(programs)}.items():
             self.program(f"vm{i}/{name}", text)
 
-    def member(self, i, authority):
+    def member(self, i, authority, members=""):
         etc = self.folder / f"vm{i}/draft"
         (etc / "machine").mkdir(parents=True, exist_ok=True)
+        (etc / "operator").mkdir(exist_ok=True)
+        self.program(f"vm{i}/dctl", f"printf '%s\\n' NODE {members}")
         (etc / "machine/ca.pem").write_text(authority)
         (etc / "machine.env").write_text(f"DRAFT_RAFT_NODE_ID=vm{i}\nDRAFT_RAFT_HOST=127.0.0.{i}\n")
 
@@ -135,7 +137,48 @@ def wrong_wishes_change_nothing(running):
     p.member(2, "ours")
     p.unchanged_by("vm2 --dry-run", 0, "add vm2@")
     (p.folder / "vm1/complaint").write_text("dctl: the certificate is revoked")
-    p.unchanged_by("vm2", 1, "if the machine was removed, take it out of `hosts`")
+    p.unchanged_by("vm2", 1, "vm1 was removed: put a member")
+
+
+def former_hosts_are_added_again(running):
+    p = Project(running)
+    p.environments_after("production vm1 vm2 vm3")
+    p.unchanged_by("--dry-run", 0, "starts without data; --restore")
+    p.member(1, "ours")
+    p.member(2, "ours", members="vm2 vm3")
+    p.unchanged_by("", 1, "take it out of `hosts`, or add it again with dctl setup production vm1")
+    p.unchanged_by("vm1 --dry-run", 0, "init vm2@", "add --force vm1@", "add --replace vm3 vm3@")
+
+
+def a_restore_corrects_the_project(running):
+    p = Project(running)
+    (p.folder / "a.tar").touch()
+    text = """name: shop
+environments:
+  production:
+    hosts:%s
+    services:
+      a: {ports: [9000, 9002], machines: [%s]} # has SQLite
+      b:
+        machines:%s
+        ports: [9004, 9006]
+      c: {ports: [9008, 9010], machines: []}
+  staging: {hosts: {old: old}, services: {a: {ports: [9000, 9002], machines: [old]}}}
+"""
+    p.file.write_text(text.replace("{old: old}", "*same") % (" &same {old: old}", "old", " all"))
+    p.unchanged_by("vm1 --restore a.tar", 5, "hosts: {vm1: vm1}", "set them yourself")
+    p.unchanged_by("vm1 --restore s3:host/bucket", 2, "RESTIC_REPOSITORY=")
+    p.unchanged_by("vm1 --dumps load", 2, "need --restore")
+    p.member(2, "ours")
+    p.unchanged_by("vm2 --restore a.tar", 1, "needs an empty machine")
+    p.program("ssh", SSH.replace("exit 255; }\nPATH",
+                                 "printf -- '--dctl-%s--\\n' begins done; exit; }\nPATH"))
+    for old, new, end in ((" {old: old,\n      x: x}", " {vm1: vm1, vm3: vm3}", "\n"),
+                          (" # rented\n      old: old", " # rented\n      vm1: vm1\n      vm3: vm3", "\r\n")):
+        p.file.write_text(text % (old, "old", "\n        - vm3\n        - old"), newline=end)
+        done = p.dctl("setup", "production", "vm1", "vm3", "--restore", "a.tar")
+        check(p.file.read_bytes().decode() == (text % (new, "vm1", " [vm1]")).replace("\n", end),
+              f"only those keys change: {done.err}")
 
 
 def the_environment_is_written(running):
@@ -167,4 +210,4 @@ def the_environment_is_written(running):
 
 
 main(an_unfit_machine_changes_nothing, wrong_wishes_change_nothing, the_environment_is_written,
-     the_lock_of_the_lists_is_waited_for)
+     the_lock_of_the_lists_is_waited_for, former_hosts_are_added_again, a_restore_corrects_the_project)

@@ -80,4 +80,33 @@ def ports_change_hands(running):
     check(len(board.running()) == 2, "and the update can be tried again")
 
 
-main(an_outage_is_no_refusal_but_a_bad_certificate_is, ports_change_hands)
+def a_board_starts_nothing_without_its_data(running):
+    def lose(files):
+        Path("/var/lib/draft/apps/echo/data/readings.db").write_text("7")
+        board.ok("pull")
+        board.stop_units()
+        hosts.shell(f"rm -r /run/draft /run/systemd/system/* /var/lib/draft/apps/{files}")
+
+    board = site_board(running)
+    p = board.project
+    p.publish(1)
+    board.ok("pull")
+    lose("echo/data/*")
+    board.refuses("data of echo are missing", "resume")
+    p.publish(2)
+    board.refuses("data of echo are missing")
+    reports("refused", "data of echo are missing")
+    p.publish(2, "--leave-data")
+    board.ok("pull")
+    lose("echo")
+    board.refuses("data of echo are missing")  # the option was for the first loss
+    board.ok("resume", "echo", "--leave-data")
+    board.ok("pull")
+
+    Path("/var/lib/draft/apps/echo/data/main.sqlite").write_text("rows")
+    p.publish(2, config="databases.main.url: sqlite:other.db\n")
+    board.refuses("has its data in main.sqlite")
+
+
+main(an_outage_is_no_refusal_but_a_bad_certificate_is, ports_change_hands,
+     a_board_starts_nothing_without_its_data)

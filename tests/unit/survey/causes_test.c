@@ -219,6 +219,22 @@ static void a_service_is_in_no_recent_backup(void **state)
     assert_found("backup-lacks/notes");
 }
 
+static void the_copies_of_archives_have_stopped(void **state)
+{
+    struct survey_backup b[] = {{"gone", "", .made_ns = NOW - DAY, .period_ns = DAY},
+                                {"n1", "", .made_ns = NOW - HOUR, .period_ns = DAY}};
+    w.facts.backups = b;
+    w.facts.n_backups = 2;
+    assert_found("");
+    b[0].copied_ns = b[0].made_ns;
+    assert_found("backup-not-copied");
+    b[1].failed_ns = NOW;
+    assert_found("backup-failed/n1");
+    b[1].failed_ns = 0;
+    b[1].copied_ns = b[1].made_ns;
+    assert_found("");
+}
+
 static void a_job_that_has_ended_is_no_instance(void **state)
 {
     w.p[SHOP1].job = w.p[SHOP2].job = true;
@@ -334,6 +350,7 @@ int main(void)
         CASE(an_access_token_or_an_issued_certificate_ends),
         CASE(backups_are_old_or_fail),
         CASE(a_service_is_in_no_recent_backup),
+        CASE(the_copies_of_archives_have_stopped),
         CASE(a_job_that_has_ended_is_no_instance),
         CASE(sources_fail_or_drop_changes),
         CASE(timers_that_wait_for_a_failing_source_are_one_finding),

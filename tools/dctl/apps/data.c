@@ -32,12 +32,29 @@ static void set_mark(struct dctl *d, const char *service, const char *kind)
 
 static void mark_data(struct dctl *d, const deploy_instance *good)
 {
+    if (good == NULL) {
+        return;
+    }
     const char *service = good->deployment->service;
     if (has_mark(d, service, "lasting") || !app_has_files(d, service, APP_FILES_OF_DATA)) {
         return;
     }
     bool lasting = good->sqlite || good->repository || app_has_files(d, service, APP_FILES_SQLITE);
     set_mark(d, service, lasting ? "lasting" : "files");
+}
+
+/* A program may delete its last file when it stops. That must break neither a project of 0.7.0, which
+ * has none of these keys, nor a trial, whose data were checked before the old instance stopped. */
+static bool must_keep_its_files(struct dctl *d, const char *service)
+{
+    deploy_state *state;
+    if (!has_mark(d, service, "files") ||
+        app_state_read(d, service, &state, &(struct chassis_error){0}) != 0 ||
+        (state->good == NULL && state->n_kept == 0)) {
+        return false;
+    }
+    const deploy_deployment *p = (state->good != NULL ? state->good : state->kept[0])->deployment;
+    return state->trial == NULL && (p->isolate || p->single_writer);
 }
 
 int app_data_check(struct dctl *d, const char *service, struct chassis_error *err)
@@ -52,15 +69,17 @@ int app_data_check(struct dctl *d, const char *service, struct chassis_error *er
         unlink(mark_path(d, service, "lasting"));
         return 0;
     }
-    /* Its first start has made the directory, which may have got files since the last check. */
-    bool is_gone = good != NULL && access(data, F_OK) != 0 && errno == ENOENT;
-    if (is_gone) {
-        set_mark(d, service, "files");
-    } else if (good != NULL) {
+    if (access(data, F_OK) != 0 && errno == ENOENT) {
+        /* Its first start has made the directory, which may have got files since the last check. */
+        if (good == NULL && !has_mark(d, service, "files") && !has_mark(d, service, "lasting")) {
+            return 0;
+        }
+        set_mark(d, service, "lasting");
+    } else if (app_has_files(d, service, APP_FILES_OR_FOLDERS)) {
         mark_data(d, good);
-    }
-    bool had_data = has_mark(d, service, "files") || has_mark(d, service, "lasting");
-    if (!is_gone && (!had_data || app_has_files(d, service, APP_FILES_OR_FOLDERS))) {
+        return 0;
+    } else if (!has_mark(d, service, "lasting") && !must_keep_its_files(d, service)) {
+        unlink(mark_path(d, service, "files"));
         return 0;
     }
     return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,

@@ -9,6 +9,8 @@
 #include "host/words.h"
 #include "internal.h"
 
+#define NO_DATA "aside-[0-9]*|lost+found|unclean-ends"
+
 enum { NAMES_MAX = 256 };
 
 static char *data_folder(struct dctl *d, const char *service)
@@ -44,7 +46,7 @@ static bool has_file(struct dctl *d, const char *service, bool (*matches)(const 
     }
     for (FTSENT *entry; !found && (entry = fts_read(tree)) != NULL;) {
         if (entry->fts_level == 1 &&
-            fnmatch("@(aside-[0-9]*|lost+found)", entry->fts_name, FNM_EXTMATCH) == 0) {
+            fnmatch("@(" NO_DATA ")", entry->fts_name, FNM_EXTMATCH) == 0) {
             fts_set(tree, entry, FTS_SKIP);
         } else if (entry->fts_info == FTS_F) {
             found = matches == NULL || matches(entry);
@@ -57,13 +59,12 @@ static bool has_file(struct dctl *d, const char *service, bool (*matches)(const 
 static bool holds_data(const FTSENT *file)
 {
     return file->fts_statp->st_size != 0 &&
-           fnmatch("@(*.pid|*.lock|*.tmp|unclean-ends)", file->fts_name, FNM_EXTMATCH) != 0;
+           fnmatch("*.@(pid|lock|tmp)", file->fts_name, FNM_EXTMATCH) != 0;
 }
 
 bool app_has_files(struct dctl *d, const char *service, enum app_files kind)
 {
-    const char *pattern = kind == APP_FILES_SQLITE ? "*.@(db|sqlite|sqlite3)"
-                                                   : "!(aside-[0-9]*|lost+found|unclean-ends)";
+    const char *pattern = kind == APP_FILES_SQLITE ? "*.@(db|sqlite|sqlite3)" : "!(" NO_DATA ")";
     struct host_words names = {0};
     if (kind == APP_FILES_OF_DATA) {
         return has_file(d, service, holds_data);

@@ -21,6 +21,9 @@ static const struct rule {
     {"access denied", "commands", WITH, "clear"},
     {"routes add", "expect", WITH, "dry-run"},
     {"machine upgrade", "backups", WITH, "no-backup"},
+    {"machine backup", "skip", WITHOUT, "env"},
+    {"machine restore", "skip", WITHOUT, "env"},
+    {"machine notify", "skip", WITHOUT, "env"},
     {"machine follow", "environment", WITH, "stop"},
 };
 

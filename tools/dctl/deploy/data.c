@@ -111,6 +111,16 @@ static const deploy_report *find_report(const struct deploy_rollout *r, const ch
     return NULL;
 }
 
+static bool is_member(const struct deploy_rollout *r, const char *machine)
+{
+    for (size_t i = 0; i < r->run->n_machines; i++) {
+        if (strcmp(r->run->machines[i].name, machine) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Whether the machine has neither the service nor its data, as after the loss of its disk. */
 static bool is_blank(const deploy_report *report)
 {
@@ -171,7 +181,8 @@ int deploy_check_data_stay(const struct deploy_rollout *r, struct chassis_error 
     }
     struct holders holders = find_holders(r, true);
     for (size_t i = 0; i < holders.n; i++) {
-        if (is_blank(find_report(r, holders.names[i]))) {
+        bool has_left = !is_member(r, holders.names[i]) && !stays_with_other_data(r);
+        if (has_left || is_blank(find_report(r, holders.names[i]))) {
             return refuse_empty_start(r, "the data", holders.names[i], err);
         }
         CHASSIS_TRY(check_holder(r, holders.names[i], err));

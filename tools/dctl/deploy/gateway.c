@@ -36,7 +36,8 @@ int deploy_gateway_open(struct deploy_run *run, bool skips, struct chassis_error
     return rc;
 }
 
-int deploy_enter_environment(struct dctl *d, const char *name, struct chassis_error *err)
+int deploy_enter_environment(struct dctl *d, const char *name, const char *leaving,
+                             struct chassis_error *err)
 {
     static const char *const overriding[] = {"DRAFT_ENDPOINT", "DRAFT_EVENTS_ENDPOINT",
                                              "DRAFT_ROUTES_ENDPOINT", "DRAFT_EXTENSIONS_ENDPOINT",
@@ -45,6 +46,13 @@ int deploy_enter_environment(struct dctl *d, const char *name, struct chassis_er
     CHASSIS_TRY(deploy_environment_load(d, NULL, name, &run.environment, err));
     for (size_t i = 0; i < ARRAY_LEN(overriding); i++) {
         unsetenv(overriding[i]);
+    }
+    for (size_t i = 0; leaving != NULL && i + 1 < run.environment.n_hosts; i++) {
+        struct deploy_host *hosts = run.environment.hosts, host = hosts[i];
+        if (strcmp(host.machine, leaving) == 0) {
+            hosts[i] = hosts[i + 1];
+            hosts[i + 1] = host;
+        }
     }
     if (run.environment.context == NULL && run.environment.n_hosts != 0) {
         return deploy_gateway_open(&run, false, err);

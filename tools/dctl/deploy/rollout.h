@@ -151,8 +151,10 @@ const char *deploy_destination_of(struct dctl *d, const struct deploy_environmen
 /* Takes the context from the first of the environment's hosts that answers, and calls through that.
  * With `skips`, the command has the option --skip. */
 int deploy_gateway_open(struct deploy_run *run, bool skips, struct chassis_error *err);
-/* For --env: sets d->context to that of the environment. */
-int deploy_enter_environment(struct dctl *d, const char *name, struct chassis_error *err);
+/* For --env: sets d->context to that of the environment. The machine `leaving`, which may be NULL, is
+ * the last choice as a gateway. */
+int deploy_enter_environment(struct dctl *d, const char *name, const char *leaving,
+                             struct chassis_error *err);
 
 /* --- commits.c --- */
 

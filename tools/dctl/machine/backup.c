@@ -20,6 +20,7 @@
 #include "os/files.h"
 #include "restic.h"
 #include "retention.h"
+#include "settings.h"
 #include "archive.h"
 #include "base/array.h"
 #include "cli/value.h"
@@ -493,6 +494,9 @@ static int back_up(struct dctl *d, struct saving *s, struct chassis_error *err)
         app_data_monitor(d);
         return backup_check(d, err);
     }
+    if (dctl_flag(d, "settings") || dctl_flag(d, "stop-copying")) {
+        return settings_change_backups(d, err);
+    }
     int mark = backup_mark_begin(d);
     dctl_stop_catch();
     int rc = end_catching(save_in_folder(d, s, err), err);
@@ -569,8 +573,11 @@ int machine_cmd_backup(struct dctl *d, int argc, char **argv, struct chassis_err
                        .keep = dctl_number(d, "keep", 0),
                        .period_s = dctl_duration_ms(d, "period", 0) / 1000};
     bool makes = dctl_flag(d, "to") || dctl_flag(d, "keep") || dctl_flag(d, "period");
-    if (makes + dctl_flag(d, "verify") + dctl_flag(d, "check") > 1) {
-        return dctl_usage(d, "--verify and --check make no backup, and take no other option");
+    if (makes + dctl_flag(d, "verify") + dctl_flag(d, "check") + dctl_flag(d, "settings") +
+            dctl_flag(d, "stop-copying") >
+        1) {
+        return dctl_usage(d, "--settings, --stop-copying, --verify and --check make no backup, and "
+                             "take no other option");
     }
     if (dctl_flag(d, "verify")) {
         return verify(d, dctl_string(d, "verify"), err);

@@ -9,6 +9,8 @@
 
 #include "apps/apps.h"
 #include "backup.h"
+#include "core/registry/key_value/v1/key_value.chassis.h"
+#include "deployment/history.h"
 #include "os/os.h"
 #include "host/words.h"
 
@@ -49,6 +51,33 @@ bool backup_never_copied(struct dctl *d)
     const backup_record *record =
         backup_record_read(d, machine_own_name(d), &(bool){false}, &ignored);
     return record != NULL && record->copied_s == 0;
+}
+
+int backup_forget_copies(struct dctl *d, struct chassis_error *err)
+{
+    Core__Registry__KeyValue__V1__ListRequest req =
+        CORE__REGISTRY__KEY_VALUE__V1__LIST_REQUEST__INIT;
+    machine_cluster *members;
+    void **entries;
+    size_t n;
+    req.value = deploy_any(d, &draft__machines__v1__backup__descriptor, NULL);
+    CHASSIS_TRY(machine_call_as_self(d, err));
+    CHASSIS_TRY(machine_status(d, d->target, &members, err));
+    CHASSIS_TRY(dctl_read_all(d, &key_value_list_method, &req, "values", &entries, &n, err));
+    for (size_t i = 0; i < n; i++) {
+        const char *name =
+            ((Core__Registry__KeyValue__V1__ListResponse__ValuesEntry *)entries[i])->key;
+        if (machine_find(members, name) != NULL && strcmp(name, machine_own_name(d)) != 0) {
+            continue;
+        }
+        backup_record *record = backup_record_read(d, name, &(bool){false}, err);
+        if (record == NULL) {
+            return dctl_code_of(err);
+        }
+        record->copied_s = 0;
+        CHASSIS_TRY(machine_record_set(d, name, &record->base, err));
+    }
+    return 0;
 }
 
 int machine_backup_expect(struct dctl *d, const char *name, struct chassis_error *err)

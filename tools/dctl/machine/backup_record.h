@@ -12,6 +12,8 @@ typedef Draft__Machines__V1__Backup backup_record;
 
 /* False also if Blueprint does not say. */
 bool backup_never_copied(struct dctl *d);
+/* Notes that this machine and the former ones have copied nothing, so that no copy is expected. */
+int backup_forget_copies(struct dctl *d, struct chassis_error *err);
 
 /* Notes on the disk that a backup runs. A failure only warns. */
 int backup_mark_begin(struct dctl *d);

@@ -18,6 +18,7 @@
 #include "machine.h"
 #include "os/files.h"
 #include "cli/value.h"
+#include "settings.h"
 
 #define JOINED MACHINE_ETC "/joined"
 #define TRIAL  MACHINE_ETC "/.trial.yaml"
@@ -261,6 +262,16 @@ static int stop_services(struct dctl *d, const struct joining *j, bool all,
     return rc;
 }
 
+/* Whether the history places the service under neither the old nor the new name of this machine. Its
+ * data here are then out of date, even if its later machine has left too. */
+static bool has_moved_away(struct dctl *d, const struct joining *j, const char *service)
+{
+    const char *placed = chassis_yaml_text(chassis_yaml_root(j->file.yaml), "placed", "");
+    return strstr(placed, MACHINE_TEXT(d, ",%s@", service)) != NULL &&
+           !machine_listed(placed, MACHINE_TEXT(d, "%s@%s", service, machine_own_name(d))) &&
+           !machine_listed(placed, MACHINE_TEXT(d, "%s@%s", service, j->machine.name));
+}
+
 /* A former member still has what it ran before a restore. Beside the restored instance, that would
  * take a share of the writes into its old data. What a follower of updates runs is its own. */
 static int stop_deployed_elsewhere(struct dctl *d, const struct joining *j,
@@ -272,7 +283,7 @@ static int stop_deployed_elsewhere(struct dctl *d, const struct joining *j,
     }
     int rc = 0;
     for (const char *const *name = app_services(d); rc == 0 && *name != NULL; name++) {
-        if (machine_listed(elsewhere, *name)) {
+        if (machine_listed(elsewhere, *name) || has_moved_away(d, j, *name)) {
             int lock = app_lock(d, err);
             if (lock < 0) {
                 return lock;
@@ -405,6 +416,8 @@ static int join(struct dctl *d, struct joining *j, struct chassis_error *err)
         }
         return dctl_code_of(err);
     }
+    bool is_new = j->parts[MACHINE_BLUEPRINT] == PART_JOINS;
+    CHASSIS_TRY(settings_install(d, chassis_yaml_root(j->file.yaml), is_new, err));
     if (change(d, j, err) != 0 || machine_settle(d, &signs, err) != 0 ||
         (signs && renew_deployed(d, j, err) != 0) || note(d, used_line(d, j), err) != 0) {
         return dctl_code_of(err);

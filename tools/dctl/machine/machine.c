@@ -12,6 +12,7 @@
 #include "members.h"
 #include "options.h"
 #include "os/os.h"
+#include "settings.h"
 #include "trust/trust.h"
 
 enum {
@@ -24,11 +25,13 @@ struct adding {
     struct machine machine;
     const char *ssh; /* its destination; NULL = the invitation is printed */
     const char *old; /* of --replace; NULL = none */
+    bool force;
     struct machine_tls tls;
     uint64_t lifetime_s;
     struct machine_survey survey;
     struct join_file invitation;
     const char *elsewhere; /* the services that run on other members or nowhere, with commas */
+    const char *placed;    /* ",SERVICE@MACHINE" for each machine of the other services */
     bool invites;          /* a member has yet to start */
 };
 
@@ -161,12 +164,19 @@ static int find_services_elsewhere(struct dctl *d, struct adding *a, struct chas
     deploy_summary **summaries;
     CHASSIS_TRY(dctl_client_at(d, a->survey.targets[MACHINE_BLUEPRINT], err));
     CHASSIS_TRY(deploy_summaries_read(d, &summaries, err));
-    a->elsewhere = "";
+    a->elsewhere = a->placed = "";
     for (; *summaries != NULL; summaries++) {
         const deploy_record *current = (*summaries)->current;
         if (belongs_elsewhere(a, current)) {
             a->elsewhere = MACHINE_TEXT(d, "%s%s%s", a->elsewhere,
                                         a->elsewhere[0] != '\0' ? "," : "", current->service);
+            continue;
+        }
+        for (size_t i = 0; i < current->n_machines; i++) {
+            if (current->machines[i]->outcome != DEPLOY_OUTCOME(REMOVED)) {
+                a->placed = MACHINE_TEXT(d, "%s,%s@%s", a->placed, current->service,
+                                         current->machines[i]->machine);
+            }
         }
     }
     return 0;
@@ -274,6 +284,11 @@ static const char *invite(struct dctl *d, struct adding *a, struct chassis_error
                        a->survey.targets[MACHINE_FUSE] != NULL ? "true" : "false");
     chassis_buf_printf(&text, "lasting: %s\n", dctl_flag(d, "machine-cert") ? "true" : "false");
     chassis_buf_printf(&text, "elsewhere: \"%s\"\n", a->elsewhere);
+    chassis_buf_printf(&text, "placed: \"%s\"\n", a->placed);
+    if (a->ssh != NULL || a->invites) {
+        chassis_buf_append_str(
+            &text, settings_fetch(d, a->survey.clusters[MACHINE_BLUEPRINT], &a->machine, a->ssh));
+    }
     if (a->machine.bind != NULL) {
         chassis_buf_printf(&text, "bind: \"%s\"\n", a->machine.bind);
     }
@@ -398,6 +413,9 @@ static int add(struct dctl *d, struct adding *a, struct chassis_error *err)
         trust_removal_is_open(d, &a->survey, a->machine.name)) {
         a->old = a->machine.name;
     }
+    if (a->old != NULL && old_machine_leaves(a) && !dctl_flag(d, "leave-data")) {
+        CHASSIS_TRY(members_check_data(d, &a->survey, a->old, err));
+    }
     if (check_members(d, a, err) != 0 || find_services_elsewhere(d, a, err) != 0 ||
         certify(d, a, err) != 0 || remove_silent(d, a, err) != 0) {
         return dctl_code_of(err);
@@ -408,8 +426,7 @@ static int add(struct dctl *d, struct adding *a, struct chassis_error *err)
     }
     bool catches_up, renamed = a->old != NULL && strcmp(a->old, a->machine.name) != 0;
     if (a->ssh != NULL) {
-        const char *command =
-            dctl_flag(d, "force") ? "dctl machine join --force" : "dctl machine join";
+        const char *command = a->force ? "dctl machine join --force" : "dctl machine join";
         if (run_there(d, a->ssh, command, invitation, err) != 0) {
             return dctl_code_of(err);
         }
@@ -428,10 +445,15 @@ static int add(struct dctl *d, struct adding *a, struct chassis_error *err)
     return members_finish(d, &a->survey, renamed ? a->old : NULL);
 }
 
-int machine_add(struct dctl *d, const struct machine *m, const char *ssh, struct chassis_error *err)
+int machine_add(struct dctl *d, const struct machine *m, const char *ssh, enum machine_past past,
+                struct chassis_error *err)
 {
-    struct adding a = {
-        .machine = *m, .ssh = ssh, .survey.invites = true, .lifetime_s = DAY_MS / 1000};
+    struct adding a = {.old = past == MACHINE_REINSTALLED ? m->name : NULL,
+                       .force = past == MACHINE_REMOVED,
+                       .machine = *m,
+                       .ssh = ssh,
+                       .survey.invites = true,
+                       .lifetime_s = DAY_MS / 1000};
     /* The steps read the options of dctl machine add, of which the caller has given none. */
     const struct dctl_command *caller = d->command;
     unsigned n_given = d->n_given;
@@ -450,6 +472,7 @@ static int cmd_add(struct dctl *d, int argc, char **argv, struct chassis_error *
 {
     struct adding a = {.ssh = dctl_string(d, "ssh"),
                        .old = dctl_string(d, "replace"),
+                       .force = dctl_flag(d, "force"),
                        .survey.invites = true,
                        .lifetime_s = dctl_duration_ms(d, "lifetime", DAY_MS) / 1000};
     int rc = machine_parse(d, argv[0], &a.machine);
@@ -483,6 +506,7 @@ static const struct dctl_option add_options[] = {
     {"ssh", 0, DCTL_STRING, "[USER@]HOST",
      "Run dctl machine join there, as root or by sudo; else the invitation is printed.", NULL, false},
     {"replace", 0, DCTL_STRING, "NAME", "Remove this machine: first if it is dead, else last.", NULL, false},
+    {"leave-data", 0, DCTL_FLAG, NULL, "Also if the replaced machine runs, and has local data or a service's only instance.", NULL, false},
     FORCE,
     {"lifetime", 0, DCTL_DURATION, "TIME", "How long the invitation is valid (24h).", NULL, false},
     {"wait", 0, DCTL_DURATION, "TIME", "How long the machine may take to catch up (24h).", NULL, false},

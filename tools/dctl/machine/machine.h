@@ -39,8 +39,13 @@ int machine_cmd_init(struct dctl *d, int argc, char **argv, struct chassis_error
 int machine_cmd_join(struct dctl *d, int argc, char **argv, struct chassis_error *err);
 int machine_cmd_certificate(struct dctl *d, int argc, char **argv, struct chassis_error *err);
 
+enum machine_past {
+    MACHINE_NO_PAST,     /* it is new, or a member */
+    MACHINE_REMOVED,     /* as with --force */
+    MACHINE_REINSTALLED, /* as with --replace and its own name */
+};
 /* machine.c: dctl machine add --ssh, with the result of that command. */
-int machine_add(struct dctl *d, const struct machine *m, const char *ssh,
+int machine_add(struct dctl *d, const struct machine *m, const char *ssh, enum machine_past past,
                 struct chassis_error *err);
 
 #endif

@@ -176,10 +176,8 @@ static bool may_have_data_on(const deploy_summary *summary, const char *machine)
     return only != NULL && strcmp(only, machine) == 0;
 }
 
-/* Refuses to remove a machine with a service's data. For one that is down it only names the loss,
- * because a restore needs the removal first. */
-static int check_deployed_data(struct dctl *d, const struct machine_survey *s, const char *name,
-                               struct chassis_error *err)
+int members_check_data(struct dctl *d, const struct machine_survey *s, const char *name,
+                       struct chassis_error *err)
 {
     const machine_member *member = machine_find(s->clusters[MACHINE_BLUEPRINT], name);
     deploy_summary **summaries;
@@ -226,7 +224,7 @@ int machine_cmd_remove(struct dctl *d, int argc, char **argv, struct chassis_err
         }
     }
     if (!dctl_flag(d, "leave-data")) {
-        CHASSIS_TRY(check_deployed_data(d, &s, argv[0], err));
+        CHASSIS_TRY(members_check_data(d, &s, argv[0], err));
     }
     rc = members_remove_machine(d, &s, argv[0], err);
     return rc != 0 ? rc : members_finish(d, &s, argv[0]);

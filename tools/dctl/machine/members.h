@@ -25,5 +25,9 @@ int members_remove_machine(struct dctl *d, struct machine_survey *s, const char 
 int members_finish(struct dctl *d, struct machine_survey *s, const char *gone);
 
 int machine_cmd_remove(struct dctl *d, int argc, char **argv, struct chassis_error *err);
+/* Refuses to remove a machine with a service's data. For one that is down it only names the loss,
+ * because a restore needs the removal first. */
+int members_check_data(struct dctl *d, const struct machine_survey *s, const char *name,
+                       struct chassis_error *err);
 
 #endif

@@ -280,6 +280,9 @@ int machine_settle(struct dctl *d, bool *ret_signs, struct chassis_error *err)
     struct renewal r = {0};
     start_timer(d, "renew");
     start_timer(d, "backup");
+    if (access(MACHINE_NOTIFY, F_OK) == 0) { /* from an invitation or an archive */
+        start_timer(d, "notify");
+    }
     if (renew(d, false, &r, err) != 0) {
         return dctl_code_of(err);
     }

@@ -1,8 +1,10 @@
 #include "restic.h"
 
+#include <errno.h>
 #include <fnmatch.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/param.h>
 #include <unistd.h>
 
@@ -10,6 +12,7 @@
 #include "cli/value.h"
 #include "deployment/history.h"
 #include "host/transfer.h"
+#include "host/words.h"
 
 #define FILE_NAME "draft.tar"
 #define TAG       "draft"
@@ -23,6 +26,9 @@ struct snapshot {
     uint64_t epoch, index, saved_ms;
 };
 
+/* The file with restic's environment, and its name in messages. */
+static const char *settings = RESTIC_SETTINGS, *settings_name = RESTIC_SETTINGS;
+
 /* The caller's variables come last, and so count only where the file has none. A caller with a password
  * means another repository than this machine's. */
 static int run_restic(struct dctl *d, struct host_run *run, bool restores,
@@ -31,11 +37,13 @@ static int run_restic(struct dctl *d, struct host_run *run, bool restores,
     bool has_password = getenv("RESTIC_PASSWORD") != NULL ||
                         getenv("RESTIC_PASSWORD_FILE") != NULL ||
                         getenv("RESTIC_PASSWORD_COMMAND") != NULL;
-    if (restores && !has_password && access(RESTIC_SETTINGS, F_OK) != 0) {
+    has_password = has_password && !dctl_flag(d, "settings");
+    if (restores && !has_password && access(settings, F_OK) != 0) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                                 "set RESTIC_PASSWORD or RESTIC_PASSWORD_FILE");
+                                 "this machine has no " RESTIC_SETTINGS
+                                 ": name an archive, give --settings, or set RESTIC_PASSWORD");
     }
-    run->environment = restores && has_password ? NULL : machine_environment_of(d, RESTIC_SETTINGS);
+    run->environment = restores && has_password ? NULL : machine_environment_of(d, settings);
     int rc = host_run_transfer(d, run, dctl_duration_ms(d, "timeout", IDLE_MS), err);
     if (run->exit_code == HOST_TIMED_OUT) {
         return chassis_error_wrap(err, "the repository makes little or no progress");
@@ -43,6 +51,26 @@ static int run_restic(struct dctl *d, struct host_run *run, bool restores,
     return run->exit_code == HOST_NOT_STARTED
                ? chassis_error_wrap(err, "install the package restic")
                : rc;
+}
+
+/* The repository of the settings stays off the command line, because its URL may hold a password. */
+static const char *const *make_reader_argv(struct dctl *d, const char *repository,
+                                           const char *const *words)
+{
+    struct host_words argv = {0};
+    host_words_add(d, &argv, "restic");
+    host_words_add(d, &argv, "--no-lock");
+    if (repository != NULL) {
+        host_words_add(d, &argv, "--no-cache");
+    }
+    if (repository != NULL && repository[0] != '\0') {
+        host_words_add(d, &argv, "--repo");
+        host_words_add(d, &argv, repository);
+    }
+    for (; *words != NULL; words++) {
+        host_words_add(d, &argv, *words);
+    }
+    return argv.items;
 }
 
 /* --- listing --- */
@@ -96,16 +124,8 @@ static int ask_snapshots(struct dctl *d, const char *repository, struct dctl_nod
                          struct chassis_error *err)
 {
     char warnings[WARNINGS_MAX + 1] = "";
-    const char *argv[] = {"restic",
-                          "--no-lock",
-                          "snapshots",
-                          "--json",
-                          "--tag",
-                          TAG,
-                          repository != NULL ? "--no-cache" : NULL,
-                          "--repo",
-                          repository,
-                          NULL};
+    const char *const *argv = make_reader_argv(
+        d, repository, (const char *[]){"snapshots", "--json", "--tag", TAG, NULL});
     struct host_run run = {.argv = argv,
                            .limit_ms = dctl_duration_ms(d, "timeout", 0),
                            .watch = read_warnings,
@@ -235,11 +255,11 @@ static int check_settings(struct dctl *d, struct chassis_error *err)
     static const char commented[] = "*([ \t])[A-Za-z]!(*=*)=*([ \t])@(\"*\"|'*'|[!\"' \t]*)[ \t]#*";
     static const char only_comment[] = "*([ \t])[A-Za-z]!(*=*)=+([ \t])#*";
     struct stat st;
-    if (stat(RESTIC_SETTINGS, &st) == 0 && (st.st_mode & 0077) != 0) {
+    if (stat(settings, &st) == 0 && (st.st_mode & 0077) != 0) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "others can read the password: run chmod 600 " RESTIC_SETTINGS);
     }
-    const char *text = host_read(d, RESTIC_SETTINGS, err);
+    const char *text = host_read(d, settings, err);
     if (text == NULL) {
         return dctl_code_of(err);
     }
@@ -248,18 +268,17 @@ static int check_settings(struct dctl *d, struct chassis_error *err)
         const char *setting = strsep(&rest, "\n");
         if (fnmatch(only_comment, setting, FNM_EXTMATCH) == 0) {
             dctl_printf(d->err,
-                        "dctl: warning: " RESTIC_SETTINGS
-                        ":%u: the text from # on is the value, and no comment\n",
-                        line);
+                        "dctl: warning: %s:%u: the text from # on is the value, and no comment\n",
+                        settings_name, line);
         }
         if (fnmatch(commented, setting, FNM_EXTMATCH) == 0) {
             return chassis_error_set(err, CHASSIS_CONFIG,
-                                     RESTIC_SETTINGS ":%u: put the comment on a line of its own, "
-                                                     "or the value into quotes",
-                                     line);
+                                     "%s:%u: put the comment on a line of its own, "
+                                     "or the value into quotes",
+                                     settings_name, line);
         }
     }
-    for (char **pair = machine_environment_of(d, RESTIC_SETTINGS); *pair != NULL; pair++) {
+    for (char **pair = machine_environment_of(d, settings); *pair != NULL; pair++) {
         if (fnmatch("RESTIC_REPOSITORY=[!/]*", *pair, 0) == 0 && strchr(*pair, ':') == NULL) {
             return chassis_error_set(err, CHASSIS_CONFIG,
                                      "RESTIC_REPOSITORY must begin with a scheme such as s3: or "
@@ -267,6 +286,50 @@ static int check_settings(struct dctl *d, struct chassis_error *err)
         }
     }
     return 0;
+}
+
+static bool has_setting(struct dctl *d, const char *pattern)
+{
+    char **pair = machine_environment_of(d, settings);
+    while (*pair != NULL && fnmatch(pattern, *pair, FNM_EXTMATCH) != 0) {
+        pair++;
+    }
+    return *pair != NULL;
+}
+
+int restic_read_settings(struct dctl *d, struct chassis_error *err)
+{
+    static const char *const own[] = {"RESTIC_REPOSITORY",       "RESTIC_REPOSITORY_FILE",
+                                      "RESTIC_PASSWORD",         "RESTIC_PASSWORD_FILE",
+                                      "RESTIC_PASSWORD_COMMAND", NULL};
+    struct chassis_view text;
+    CHASSIS_TRY(dctl_read_text(d, dctl_file_input(d, dctl_string(d, "settings")), &text, err));
+    int fd = memfd_create("settings", MFD_CLOEXEC); /* it stays open */
+    int rc = fd < 0 || fchmod(fd, 0600) != 0 ? -errno : host_write_all(fd, text);
+    if (rc != 0) {
+        return chassis_error_code(err, rc, "copy the settings");
+    }
+    settings = MACHINE_TEXT(d, "/proc/self/fd/%d", fd);
+    settings_name = "settings";
+    for (const char *const *name = own; *name != NULL; name++) {
+        unsetenv(*name); /* the timer will not have the caller's */
+    }
+    if (!has_setting(d, "RESTIC_REPOSITORY?(_FILE)=?*") ||
+        !has_setting(d, "RESTIC_PASSWORD?(_FILE|_COMMAND)=?*")) {
+        return chassis_error_set(
+            err, CHASSIS_CONFIG,
+            "the settings need the lines RESTIC_REPOSITORY=… and RESTIC_PASSWORD=…");
+    }
+    return check_settings(d, err);
+}
+
+int restic_store_settings(struct dctl *d, struct chassis_error *err)
+{
+    const char *text = host_read(d, settings, err);
+    if (text == NULL || open_repository(d, true, err) == NULL) {
+        return chassis_error_wrap(err, "the settings are not stored");
+    }
+    return host_write(RESTIC_SETTINGS, chassis_view_str(text), 0600, false, err);
 }
 
 int restic_prepare(struct dctl *d, const struct archive *a, const struct restic_position *at,
@@ -410,8 +473,8 @@ const char *const *restic_choose(struct dctl *d, const char *repository, const c
 static int check_room(struct dctl *d, const struct archive *a, const char *repository,
                       const char *id, struct chassis_error *err)
 {
-    struct host_run run = {.argv = (const char *[]){"restic", "--no-lock", "--no-cache", "--repo",
-                                                    repository, "stats", "--json", "--", id, NULL}};
+    struct host_run run = {.argv = make_reader_argv(
+                               d, repository, (const char *[]){"stats", "--json", "--", id, NULL})};
     if (run_restic(d, &run, true, err) != 0) {
         return chassis_error_wrap(err, "it is damaged, or cannot be fetched");
     }
@@ -422,8 +485,8 @@ int restic_open(struct dctl *d, struct archive *a, const char *repository, const
                 struct chassis_error *err)
 {
     const char *file = MACHINE_TEXT(d, "%s/" FILE_NAME, a->work);
-    const char *argv[] = {"restic",   "--no-lock", "--no-cache", "--repo", repository, "restore",
-                          "--target", a->work,     "--",         id,       NULL};
+    const char *const *argv = make_reader_argv(
+        d, repository, (const char *[]){"restore", "--target", a->work, "--", id, NULL});
     dctl_printf(d->err, "fetching the snapshot %.8s\n", id);
     CHASSIS_TRY(check_room(d, a, repository, id, err));
     if (run_restic(d, &(struct host_run){.argv = argv, .limit_ms = COPY_MS}, true, err) != 0) {

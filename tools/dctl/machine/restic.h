@@ -20,12 +20,19 @@ struct restic_position {
     uint64_t index, saved_ms;
 };
 
+/* From now on this process uses the file of the option --settings in place of RESTIC_SETTINGS. */
+int restic_read_settings(struct dctl *d, struct chassis_error *err);
+/* Opens or makes the repository of those settings, and only then stores them as RESTIC_SETTINGS. */
+int restic_store_settings(struct dctl *d, struct chassis_error *err);
+
 /* Opens the repository of RESTIC_SETTINGS. A machine's `first` copy makes it if there is none. A machine
  * must prepare its archives in their order; their copies may overlap. */
 int restic_prepare(struct dctl *d, const struct archive *a, const struct restic_position *at,
                    bool first, const char **ret_tags, struct chassis_error *err);
 int restic_copy(struct dctl *d, const char *machine, const char *file, const char *tags,
                 struct chassis_error *err);
+/* Below, the repository "" is that of the settings. */
+
 /* The ids of the newest complete set, the platform's first; or of the newest snapshot with `service`,
  * unless that is NULL. The list ends with NULL. NULL after an error. */
 const char *const *restic_choose(struct dctl *d, const char *repository, const char *service,

@@ -109,6 +109,14 @@ int machine_cmd_restore(struct dctl *d, int argc, char **argv, struct chassis_er
 {
     struct machine machine = {0};
     bool whole = !dctl_flag(d, "service");
+    char *own_repository[] = {MACHINE_TEXT(d, RESTIC_PREFIX)};
+    if (argc == 0) {
+        argc = 1;
+        argv = own_repository;
+    }
+    if (dctl_flag(d, "machine")) {
+        return dctl_usage(d, "--machine needs --env");
+    }
     if (whole == (argc == 1)) {
         return dctl_usage(d, "give either NAME@HOST, or one source and --service");
     }
@@ -121,6 +129,9 @@ int machine_cmd_restore(struct dctl *d, int argc, char **argv, struct chassis_er
     }
     if (whole) {
         CHASSIS_TRY(machine_check_here(&machine, err));
+    }
+    if (dctl_flag(d, "settings")) {
+        CHASSIS_TRY(restic_read_settings(d, err));
     }
     int lock = machine_lock(err);
     if (lock < 0) {

@@ -6,6 +6,7 @@
 #include "deploy/rollout.h"
 #include "member/gateway.h"
 #include "member/member.h"
+#include "setup/forward.h"
 
 /* Is `name` a whole word (or several) at the beginning of `command`? */
 static bool has_words(const char *command, const char *name)
@@ -140,7 +141,11 @@ static int enter_environment(struct dctl *d, const char *operand, struct chassis
         has_words(command, "context") || machine_listed("run,release", command)) {
         return dctl_usage(d, "%s acts on the machine where it runs, and takes no --env", command);
     }
-    return deploy_enter_environment(d, name, err);
+    const char *leaving = machine_listed("machine remove,machine revoke", command) ? operand : NULL;
+    if (strcmp(command, "machine add") == 0) {
+        leaving = dctl_string(d, "replace");
+    }
+    return deploy_enter_environment(d, name, leaving, err);
 }
 
 int dctl_dispatch(struct dctl *d, int argc, char **argv, struct chassis_error *err)
@@ -190,6 +195,9 @@ int dctl_dispatch(struct dctl *d, int argc, char **argv, struct chassis_error *e
     }
     d->format = dctl_choice(d, "output", DCTL_TABLE, DCTL_TABLE);
     dctl_warn_of_ignored(d);
+    if (forward_is_needed(d)) {
+        return forward_command(d, n, rest, err);
+    }
     CHASSIS_TRY(enter_environment(d, rest[0], err));
     CHASSIS_TRY(open_gateway(d, err));
     return d->command->run(d, n, rest, err);

@@ -15,6 +15,13 @@
 
 enum { READ_MS = 60000 };
 
+static const char *gateway;
+
+const char *machine_gateway_destination(void)
+{
+    return gateway;
+}
+
 /* NULL after an error. The first command opens the connection that all later ones share. It is
  * shielded, because Ctrl-C would otherwise end the ssh of a ProxyJump, and so that connection. */
 static const char *read_there(struct dctl *d, const char *to, const char *name,
@@ -85,6 +92,7 @@ int machine_gateway_open(struct dctl *d, const char *destination, struct chassis
         return chassis_error_wrap(err, "read root's context on %s", destination);
     }
     d->context = context;
+    gateway = destination;
     return host_tunnel_open(d, destination, err);
 }
 
@@ -103,8 +111,8 @@ int machine_gateway_check(struct dctl *d, const char *destination, struct chassi
         return chassis_error_set(
             err, CHASSIS_PERMISSION_DENIED,
             "the context of %s is revoked: if the machine was removed, take it "
-            "out of `hosts`, or add it again with dctl machine add --force",
-            destination);
+            "out of `hosts`, or add it again with dctl setup ENVIRONMENT %s",
+            destination, destination);
     }
     chassis_error_clear(err);
     return 0;

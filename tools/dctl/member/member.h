@@ -19,6 +19,7 @@
 #define MACHINE_ETC      "/etc/draft"
 #define MACHINE_ENV      MACHINE_ETC "/machine.env"
 #define MACHINE_TLS      MACHINE_ETC "/machine" /* a link to the folder with the three TLS files */
+#define MACHINE_NOTIFY   MACHINE_ETC "/notify.json"
 #define MACHINE_SITE     MACHINE_ETC "/site"
 #define MACHINE_OPERATOR MACHINE_ETC "/operator" /* root's context */
 /* The authority's key, from before the first certificate until Blueprint has it. */

@@ -2,13 +2,14 @@
 #include <errno.h>
 #include <unistd.h>
 
+#include "base/view.h"
 #include "cli/output.h"
 #include "cli/value.h"
 #include "fetch/fetch.h"
 #include "member/member.h"
 #include "notify.h"
 
-#define SETTINGS MACHINE_ETC "/notify.json"
+#define SETTINGS MACHINE_NOTIFY
 #define TIMER    "draft-notify.timer"
 #define SPACE    " \t\r\n"
 
@@ -77,7 +78,7 @@ static int read_url(struct dctl *d, const char *option, char **ret_url, struct c
     return 0;
 }
 
-static int set_up(struct dctl *d, struct chassis_error *err)
+static int encode_options(struct dctl *d, const char **ret_json, struct chassis_error *err)
 {
     notify_settings s = DRAFT__MACHINES__V1__NOTIFY_SETTINGS__INIT;
     uint64_t begin_ms = dctl_duration_ms(d, "begin-after", BEGIN_AFTER_MS);
@@ -94,15 +95,48 @@ static int set_up(struct dctl *d, struct chassis_error *err)
     s.end_after_s = (uint32_t)(end_ms / 1000);
     s.expect = dctl_fields(d, "expect", &s.n_expect);
     s.ignore = dctl_fields(d, "ignore", &s.n_ignore);
+    CHASSIS_TRY(read_url(d, "webhook", &s.webhook, err));
+    CHASSIS_TRY(read_url(d, "heartbeat", &s.heartbeat, err));
     struct chassis_buf json = {0};
-    bool done = read_url(d, "webhook", &s.webhook, err) == 0 &&
-                read_url(d, "heartbeat", &s.heartbeat, err) == 0 &&
-                chassis_to_json(&s, &json, err) == 0 &&
-                host_write(SETTINGS, chassis_buf_view(&json), 0600, false, err) == 0 &&
-                host_systemctl(d, "enable", TIMER, err) == 0 &&
-                host_systemctl(d, "restart", TIMER, err) == 0;
-    chassis_buf_fini(&json);
-    return done ? show(d, &s) : dctl_code_of(err);
+    int rc = chassis_to_json(&s, &json, err);
+    *ret_json = chassis_arena_text(&d->arena, chassis_arena_take(&d->arena, &json));
+    return rc;
+}
+
+int notify_read_options(struct dctl *d, const char **ret_json, struct chassis_error *err)
+{
+    static const char *const keys[] = {"webhook", "command",     "heartbeat", "expect",
+                                       "ignore",  "begin-after", "end-after"};
+    bool sets = false;
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        sets |= dctl_flag(d, keys[i]);
+    }
+    if (sets + dctl_flag(d, "settings") + dctl_flag(d, "test") + dctl_flag(d, "run") +
+            dctl_flag(d, "off") >
+        1) {
+        return dctl_usage(d, "--settings, --test, --run and --off take no other option");
+    }
+    *ret_json = NULL;
+    if (dctl_flag(d, "settings")) {
+        struct chassis_view text;
+        CHASSIS_TRY(dctl_read_text(d, dctl_file_input(d, dctl_string(d, "settings")), &text, err));
+        *ret_json = chassis_arena_text(&d->arena, text);
+    }
+    return sets ? encode_options(d, ret_json, err) : 0;
+}
+
+static int store_settings(struct dctl *d, const char *json, struct chassis_error *err)
+{
+    notify_settings *s;
+    if (draft__machines__v1__notify_settings__from_json(chassis_view_str(json), &d->arena, &s,
+                                                        NULL) != 0 ||
+        (host_of(d, s->webhook) == NULL) == (s->command[0] == '\0')) {
+        return dctl_usage(d, "--settings needs a copy of " SETTINGS);
+    }
+    CHASSIS_TRY(host_write(SETTINGS, chassis_view_str(json), 0600, false, err));
+    CHASSIS_TRY(host_systemctl(d, "enable", TIMER, err));
+    CHASSIS_TRY(host_systemctl(d, "restart", TIMER, err));
+    return show(d, s);
 }
 
 static int test(struct dctl *d, const notify_settings *s, struct chassis_error *err)
@@ -125,22 +159,16 @@ static int switch_off(struct dctl *d, struct chassis_error *err)
 
 static int cmd_notify(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    static const char *const keys[] = {"webhook", "command",     "heartbeat", "expect",
-                                       "ignore",  "begin-after", "end-after"};
     notify_settings *s = NULL;
-    bool sets = false;
-    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
-        sets |= dctl_flag(d, keys[i]);
-    }
-    if (sets + dctl_flag(d, "test") + dctl_flag(d, "run") + dctl_flag(d, "off") > 1) {
-        return dctl_usage(d, "--test, --run and --off take no other option");
-    }
+    const char *json = NULL;
+    CHASSIS_TRY(notify_read_options(d, &json, err));
     if (geteuid() != 0) {
-        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                                 "run this command as root, on a machine of the platform");
+        return chassis_error_set(
+            err, CHASSIS_FAILED_PRECONDITION,
+            "run this command as root, on a machine of the platform, or give --env");
     }
-    if (sets) {
-        return set_up(d, err);
+    if (json != NULL) {
+        return store_settings(d, json, err);
     }
     if (dctl_flag(d, "off")) {
         return switch_off(d, err);
@@ -163,6 +191,8 @@ static const struct dctl_option options[] = {
     {"ignore", 0, DCTL_STRING, "ID", "Leave out a finding or a kind.", NULL, true},
     {"begin-after", 0, DCTL_DURATION, "TIME", "Send a finding when it is seen again after this time (30s).", NULL, false},
     {"end-after", 0, DCTL_DURATION, "TIME", "Send its end when it was not seen for this time (5m).", NULL, false},
+    {"settings", 0, DCTL_FILE, "FILE", "Take all these from a copy of " SETTINGS ".", NULL, false},
+    {"skip", 0, DCTL_STRING, "MACHINE", "With --env: leave out this machine, as when it is down.", NULL, true},
     {"test", 0, DCTL_FLAG, NULL, "Send a test message and a heartbeat.", NULL, false},
     {"run", 0, DCTL_FLAG, NULL, "Check now and send what is due, as the timer does.", NULL, false},
     {"off", 0, DCTL_FLAG, NULL, "Delete this machine's settings.", NULL, false},
@@ -171,7 +201,7 @@ static const struct dctl_option options[] = {
 
 const struct dctl_command dctl_notify_commands[] = {
     {"machine notify", "", "Send a message when a finding begins or ends.",
-     "As root, with the same options on every machine. The timer draft-notify runs the checks of\n"
+     "As root on a machine, or with --env on all. The timer draft-notify runs the checks of\n"
      "dctl status every minute. Without options, shows where messages go.", 0, 0, options, cmd_notify},
     {0},
 };

@@ -39,6 +39,12 @@ int notify_send(struct dctl *d, const notify_settings *settings, const char *mac
 /* Does nothing if none is set. */
 int notify_heartbeat(const notify_settings *settings, struct chassis_error *err);
 
+/* --- command.c --- */
+
+/* Checks the command's options. `*ret_json` gets the settings among them, or NULL if there are none.
+ * Returns as a command. */
+int notify_read_options(struct dctl *d, const char **ret_json, struct chassis_error *err);
+
 /* --- run.c --- */
 
 /* One run of the timer. */

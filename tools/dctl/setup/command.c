@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "deploy/rollout.h"
+#include "machine/dump.h"
 #include "machine/machine.h"
 #include "member/gateway.h"
 #include "project/supervisor.h"
@@ -69,12 +70,17 @@ static int check_usage(struct dctl *d, int argc, char **argv)
     return 0;
 }
 
-/* The hosts of the environment, and then the new ones. */
+static bool is_host(struct setup *s, const struct deploy_host *host, const char *destination)
+{
+    return strcmp(deploy_destination_of(s->d, &s->environment, host), destination) == 0;
+}
+
+/* The hosts of the environment, and then the new ones. A restore drops the hosts that are not named. */
 static void list_machines(struct setup *s, unsigned n, char **destinations)
 {
     const struct deploy_environment *e = &s->environment;
     s->machines = chassis_arena_zalloc(&s->d->arena, (e->n_hosts + n + 1) * sizeof *s->machines);
-    for (size_t i = 0; i < e->n_hosts; i++) {
+    for (size_t i = 0; i < e->n_hosts && !(s->restores && n != 0); i++) {
         s->machines[s->n_machines++] = (struct setup_machine){
             .at = {e->hosts[i].machine, NULL, deploy_destination_of(s->d, e, &e->hosts[i])},
             .listed = true};
@@ -87,6 +93,10 @@ static void list_machines(struct setup *s, unsigned n, char **destinations)
         }
         s->n_machines += m->at.destination == NULL;
         m->at.destination = to;
+        m->named = true;
+        for (size_t k = 0; m->at.name == NULL && k < e->n_hosts; k++) {
+            m->at.name = is_host(s, &e->hosts[k], to) ? e->hosts[k].machine : NULL;
+        }
         m->at.host = dctl_repeated(s->d, "address", i);
     }
 }
@@ -209,7 +219,7 @@ static int add(struct setup *s, const struct setup_machine *m, struct chassis_er
     FILE *out = d->out;
     d->out = d->err; /* its table is not our result */
     int rc = machine_add(d, &(struct machine){.name = m->at.name, .host = m->at.host},
-                         m->at.destination, err);
+                         m->at.destination, m->past, err);
     d->out = out;
     return rc;
 }
@@ -221,6 +231,11 @@ static int enrol(struct setup *s, const struct setup_machine *m, struct chassis_
     const char *verb = m == s->first ? "init" : "add";
     setup_set(s, "machine", machine);
     setup_set(s, "isolate", s->environment.isolate ? "yes" : "");
+    if (m->past == MACHINE_REMOVED) {
+        verb = "add --force";
+    } else if (m->past == MACHINE_REINSTALLED) {
+        verb = DEPLOY_TEXT(d, "add --replace %s", m->at.name);
+    }
     if (announce(d, m->at.name, DEPLOY_TEXT(d, "dctl machine %s %s", verb, machine))) {
         CHASSIS_TRY(m == s->first ? setup_step(s, m, "init", NULL, err) : add(s, m, err));
     }
@@ -320,13 +335,12 @@ static int report(struct setup *s, struct chassis_error *err)
                          ports);
 }
 
-static int cmd_setup(struct dctl *d, int argc, char **argv, struct chassis_error *err)
+/* Reads the project and checks the machines. Returns as a command. */
+static int make_plan(struct setup *s, int argc, char **argv, struct chassis_error *err)
 {
-    struct setup *s = chassis_arena_zalloc(&d->arena, sizeof *s);
-    s->d = d;
+    struct dctl *d = s->d;
     s->variables = "";
     s->file = dctl_field_or(d, "file", dctl_context_upward(d));
-    CHASSIS_TRY(check_usage(d, argc, argv));
     if (s->file == NULL) {
         return dctl_usage(d, "no draft.yaml here or above: make a project with dctl new DIRECTORY");
     }
@@ -337,8 +351,55 @@ static int cmd_setup(struct dctl *d, int argc, char **argv, struct chassis_error
     }
     CHASSIS_TRY(find_packages(s, err));
     CHASSIS_TRY(setup_check(s, err));
-    CHASSIS_TRY(choose_authority(s, err));
+    return choose_authority(s, err);
+}
+
+/* draft.yaml comes last, because the restore is refused while the old machines still run. */
+static int restore_first_machine(struct setup *s, struct chassis_error *err)
+{
+    struct dctl *d = s->d;
+    const char *text = NULL, *name = s->first->at.name;
+    CHASSIS_TRY(setup_rehost_project(s, &text, err));
+    CHASSIS_TRY(install(s, s->first, err));
+    if (strcmp(setup_fact(s, s->first, "restore"), "done") == 0) {
+        announce(d, name, "keep what the last run has restored");
+    } else if (announce(d, name,
+                        DEPLOY_TEXT(d, "dctl machine restore %s@%s", name, s->first->at.host))) {
+        CHASSIS_TRY(setup_restore(s, err));
+    }
+    if (s->environment.context != NULL) {
+        dctl_printf(d->err, "dctl: warning: put %s into the endpoint of the context %s\n",
+                    s->first->at.host, s->environment.context);
+    }
+    if (!announce(d, basename(s->file),
+                  DEPLOY_TEXT(d, "replace the hosts, and put the services on %s", name))) {
+        return 0;
+    }
+    return host_replace(s->file, chassis_view_str(text), err);
+}
+
+/* A restored machine is a member, so the usual steps follow. */
+static int cmd_setup(struct dctl *d, int argc, char **argv, struct chassis_error *err)
+{
+    struct setup *s = chassis_arena_alloc(&d->arena, sizeof *s);
+    CHASSIS_TRY(check_usage(d, argc, argv));
+    CHASSIS_TRY(setup_check_restore(d, err));
+    if (dctl_flag(d, "restore")) {
+        *s = (struct setup){.d = d, .restores = true};
+        CHASSIS_TRY(make_plan(s, argc, argv, err));
+        CHASSIS_TRY(restore_first_machine(s, err));
+        if (dctl_flag(d, "dry-run")) {
+            return report(s, err);
+        }
+    }
+    *s = (struct setup){.d = d};
+    CHASSIS_TRY(make_plan(s, argc, argv, err));
     CHASSIS_TRY(take_steps(s, err));
+    if (setup_fact(s, s->first, "restore")[0] != '\0' &&
+        announce(d, s->first->at.name,
+                 "is restored: point DNS and outside programs at the new machines")) {
+        CHASSIS_TRY(setup_step(s, s->first, "end_restore", NULL, err));
+    }
     return report(s, err);
 }
 
@@ -350,6 +411,11 @@ static const struct dctl_option options[] = {
     {"acme-ca", 0, DCTL_FILE, "FILE", "The certificate that verifies that URL, if it is private.", NULL, false},
     {"packages", 0, DCTL_FILE, "DIRECTORY", "Draft's packages; else those of this checkout, or of the machines' apt sources.", NULL, false},
     {"address", 0, DCTL_STRING, "ADDRESS", "Where the others call a machine (its first address); one for each, in order.", NULL, true},
+    {"restore", 0, DCTL_FILE, "FILE", "Bring a lost platform back, from the settings of restic or from archives (*.tar), oldest first.", NULL, true},
+    DUMPS_OPTION,
+    {"snapshot", 0, DCTL_STRING, "ID", "Restore these snapshots of restic, not the newest complete set.", NULL, true},
+    {"centre", 0, DCTL_FLAG, NULL, "Also restore a centre, whose sites go back to its records and keys.", NULL, false},
+    {"force", 0, DCTL_FLAG, NULL, "Also restore if a former machine answers, or a program is missing.", NULL, false},
     {"file", 'f', DCTL_FILE, "FILE", "The project (the nearest draft.yaml upward).", NULL, false},
     {"dry-run", 0, DCTL_FLAG, NULL, "Check the machines and print the steps.", NULL, false},
     {0},
@@ -358,7 +424,8 @@ static const struct dctl_option options[] = {
 const struct dctl_command dctl_setup_commands[] = {
     {"setup", "ENVIRONMENT [[USER@]HOST…]", "Make empty machines a platform with HTTPS for this project.",
      "By ssh, as root or by sudo. It checks all machines first, and writes the environment into\n"
-     "draft.yaml. Run it again after an interruption, or with more machines.",
+     "draft.yaml. Run it again after an interruption, with more machines, or to add a removed or\n"
+     "reinstalled one again.",
      1, 1 + MACHINES_MAX, options, cmd_setup},
     {0},
 };

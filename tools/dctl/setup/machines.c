@@ -87,19 +87,65 @@ static int inspect(struct setup *s, struct setup_machine *m, struct chassis_erro
         (m->at.host != NULL && strcmp(m->at.host, address) != 0)) {
         return UNFIT(m, err, "it is %s@%s already, and keeps that name and address", name, address);
     }
-    if (machine_gateway_check(s->d, m->at.destination, err) == CHASSIS_PERMISSION_DENIED) {
-        return dctl_code_of(err);
+    if (!s->restores &&
+        machine_gateway_check(s->d, m->at.destination, err) == CHASSIS_PERMISSION_DENIED) {
+        m->past = MACHINE_REMOVED;
     }
     m->at.name = name;
     m->at.host = address;
-    if (s->first == NULL && m->listed) {
-        s->first = m;
+    return 0;
+}
+
+/* Prefers a host whose platform answers: a removed machine may not know that it is one. */
+static struct setup_machine *find_member(struct setup *s)
+{
+    struct setup_machine *silent = NULL;
+    for (struct setup_machine *m = s->machines; m != s->machines + s->n_machines; m++) {
+        if (!m->listed || !is_member(s, m) || m->past == MACHINE_REMOVED) {
+            continue;
+        }
+        if (machine_listed(setup_fact(s, m, "members"), m->at.name)) {
+            return m;
+        }
+        silent = silent != NULL ? silent : m;
+    }
+    return silent;
+}
+
+/* A removed machine may have been stolen, so it gets the secrets again only if the user names it. */
+static int find_past(struct setup *s, struct setup_machine *m, struct chassis_error *err)
+{
+    const char *members = s->first != NULL ? setup_fact(s, s->first, "members") : "";
+    const char *restore = setup_fact(s, m, "restore");
+    if (s->restores && m == s->first && is_member(s, m) && restore[0] == '\0') {
+        return UNFIT(m, err, "it is %s of a platform, and --restore needs an empty machine",
+                     m->at.name);
+    }
+    if (!s->restores && strcmp(restore, "unfinished") == 0) {
+        return UNFIT(m, err, "its restore is %s: run that command again", restore);
+    }
+    if (is_member(s, m) && members[0] != '\0' && !machine_listed(members, m->at.name)) {
+        m->past = MACHINE_REMOVED;
+    } else if (!is_member(s, m) && m->listed && machine_listed(members, m->at.name)) {
+        m->past = MACHINE_REINSTALLED;
+    }
+    if (m->past == MACHINE_REMOVED && s->first == NULL) {
+        return UNFIT(m, err, "%s was removed: put a member of the platform into `hosts`",
+                     m->at.name);
+    }
+    if (m->past == MACHINE_REMOVED && !m->named) {
+        return UNFIT(
+            m, err, "it was removed: take it out of `hosts`, or add it again with dctl setup %s %s",
+            s->environment.name, m->at.destination);
     }
     return 0;
 }
 
-static bool is_free_name(const struct setup *s, const char *name)
+static bool is_free_name(struct setup *s, const char *name)
 {
+    if (s->first != NULL && machine_listed(setup_fact(s, s->first, "members"), name)) {
+        return false;
+    }
     for (const struct setup_machine *m = s->machines; m != s->machines + s->n_machines; m++) {
         if (m->at.name != NULL && strcmp(m->at.name, name) == 0) {
             return false;
@@ -185,12 +231,20 @@ int setup_check(struct setup *s, struct chassis_error *err)
 {
     setup_set(s, "version", DRAFT_VERSION);
     CHASSIS_TRY(for_all(s, inspect, err));
+    s->first = s->restores ? s->machines : find_member(s);
+    CHASSIS_TRY(for_all(s, find_past, err));
     CHASSIS_TRY(for_all(s, identify, err));
     if (s->first == NULL && s->environment.context != NULL) {
         return chassis_error_set(err, CHASSIS_CONFIG,
                                  "%s has a context, and so a platform: put one of its machines "
                                  "into `hosts`, or use dctl machine add",
                                  s->environment.name);
+    }
+    if (s->first == NULL && s->environment.n_hosts != 0) {
+        dctl_printf(s->d->err,
+                    "dctl: warning: no host of %s has a platform, so this one starts without data; "
+                    "--restore brings a lost one back\n",
+                    s->environment.name);
     }
     s->first = s->first != NULL ? s->first : s->machines;
     return for_all(s, check_fitness, err);

@@ -9,11 +9,14 @@
 
 #include "cli/project.h"
 #include "deploy/environment.h"
+#include "machine/machine.h"
 #include "upgrade/rolling.h"
 
 struct setup_machine {
     struct deploy_machine at;
-    bool listed;       /* among the hosts of the environment */
+    bool listed; /* among the hosts of the environment */
+    bool named;  /* on the command line */
+    enum machine_past past;
     const char *facts; /* what step.sh has found, for setup_fact */
 };
 
@@ -26,7 +29,8 @@ struct setup {
     size_t n_machines;
     struct setup_machine *first;    /* a member of the platform, or else its founder */
     struct rolling_package *folder; /* NULL = the packages come from apt's sources */
-    const char *variables;          /* of step.sh, as assignments */
+    bool restores; /* `first` gets its data from a backup, and the machines replace the hosts */
+    const char *variables; /* of step.sh, as assignments */
 };
 
 extern const struct dctl_command dctl_setup_commands[];
@@ -52,5 +56,17 @@ int setup_check(struct setup *s, struct chassis_error *err);
 int setup_read_project(struct setup *s, const char *environment, struct chassis_error *err);
 /* The text of draft.yaml with the environment and all its hosts. NULL if it has them already. */
 int setup_edit_project(struct setup *s, const char **ret_text, struct chassis_error *err);
+
+/* --- rehost.c --- */
+
+/* The text of draft.yaml with the machines as the only hosts, and with the services on `first`. */
+int setup_rehost_project(struct setup *s, const char **ret_text, struct chassis_error *err);
+
+/* --- restore.c --- */
+
+/* Checks the options of a restore, and its files. Returns as a command. */
+int setup_check_restore(struct dctl *d, struct chassis_error *err);
+/* Runs dctl machine restore on `first`, which has its packages. */
+int setup_restore(struct setup *s, struct chassis_error *err);
 
 #endif

@@ -6,6 +6,8 @@ set -eu
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive PATH="$PATH:/usr/sbin:/sbin"
 umask 022
 fuse=/etc/draft/fuse.yaml
+# It exists while dctl setup --restore is unfinished, and has the archives that were sent.
+restoring=/var/backups/draft/setup-restore
 begins='# dctl setup rewrites the lines from here'
 ends='# to here.'
 
@@ -94,6 +96,11 @@ inspect() {
     echo "tools $(missing_tools | commas)"
     echo "entry $(entry_owner)"
     cd /etc/draft 2>/dev/null || return 0
+    if [ -e restoring ]; then
+        echo "restore unfinished"
+    elif [ -e machine.env ] && [ -e $restoring ]; then
+        echo "restore done"
+    fi
     [ ! -e $fuse ] || sed -n 's/^fuse\.acme\.\(email\|directory\): "\(.*\)"$/acme-\1 \2/p' $fuse
     if grep -qs '^fuse\.acme\.ca: /etc/draft/acme-ca.pem' $fuse; then
         echo "acme-ca $(tr '\n' '|' <acme-ca.pem)"
@@ -101,6 +108,8 @@ inspect() {
     if [ -e machine.env ]; then
         sed -n 's/^DRAFT_RAFT_NODE_ID=/name /p; s/^DRAFT_RAFT_HOST=/address /p' machine.env
         echo "authority $(sha256sum <machine/ca.pem)"
+        echo "members $(env -C operator dctl cluster status --timeout=5s 2>/dev/null |
+            awk 'NR > 1 { print $1 }' | commas)"
     elif [ -e /var/lib/draft/blueprint/consensus/members ]; then
         fail "it belongs to another platform, which was set up by hand"
     fi
@@ -220,6 +229,16 @@ END
     systemctl daemon-reload
 }
 
+begin_restore() {
+    umask 077
+    mkdir -p $restoring
+    sync $restoring/..
+}
+
+end_restore() {
+    rm -rf $restoring
+}
+
 # The platform's services are peers, and need no roles. Bound to their tokens, those would go to every
 # service that they call. DNS has no callers' names, so anyone may find services.
 enable_rules() {
@@ -239,6 +258,7 @@ enable_rules() {
 # The mark tells a second run that the first has created the platform, and was interrupted.
 init() {
     [ -e /etc/draft/machine.env ] || [ -z "$isolate" ] || put /etc/draft/rules.pending </dev/null
+    [ -e /etc/draft/machine.env ] || end_restore # of a restore that was refused
     slowly dctl machine init "$machine"
     [ ! -e /etc/draft/rules.pending ] || slowly enable_rules
     rm -f /etc/draft/rules.pending

@@ -128,7 +128,7 @@ static bool is_same(struct dctl *d, const deploy_deployment *a, const deploy_dep
 {
     return deploy_same(d, a, b) && a->overlap == b->overlap && a->watch_ms == b->watch_ms &&
            a->ready_within_ms == b->ready_within_ms && a->min_calls == b->min_calls &&
-           a->allow_worse == b->allow_worse;
+           a->allow_worse == b->allow_worse && a->leave_data == b->leave_data;
 }
 
 /* A folder with a damaged blob gets a new update, which repairs it. */
