@@ -53,7 +53,8 @@ class Site:
 def chromium_and_node_talk_on_each_way(running):
     site = Site(running)
     site.talk("ws/client.mjs")
-    foreign = site.talk("websocket_page.mjs")[-1]
+    *_, foreign, statuses = site.talk("websocket_page.mjs")
+    check(200 in statuses, f"it has also reached Fuse by HTTP/2 (RFC 8441): {statuses}")
     check(foreign == ["error", [1006, "", False]] * 2 and "another site" in site.services[1].output(),
           "a page of another site is refused, and the log says why")
 
