@@ -47,10 +47,13 @@ static int share_key(struct dctl *d, const char *service, const char *key,
                    : chassis_error_code(err, -errno, "change the group of '%s'", key);
     }
     const deploy_instance *good = app_good_instance(d, service);
-    if (good != NULL) { /* during a restore its user may not exist yet */
-        (void)app_share(key, app_user_name(d, good->deployment), &(struct chassis_error){0});
+    if (good == NULL) {
+        return 0;
     }
-    return 0;
+    if (good->deployment->isolate) { /* during a restore its user may not exist yet */
+        CHASSIS_TRY(app_create_user(d, service, err));
+    }
+    return app_share(key, app_user_name(d, good->deployment), err);
 }
 
 static int install(struct dctl *d, const char *service, const struct machine_tls *tls,
