@@ -24,7 +24,7 @@ def describe(site, **backup):
     web.update(directory="web", command="sh main.sh", watch="0s", drain="1s")
     (site.home / "web").mkdir(exist_ok=True)
     (site.home / "web/main.sh").write_text(PROGRAM)
-    (site.home / "draft.yaml").write_text(yaml.safe_dump({"name": "shop", "environments": {
+    (site.home / "draft.yaml").write_text(yaml.safe_dump({"name": "shop", "isolate": True, "environments": {
         "production": {"hosts": {"n1": "root@n1"}, "services": {"web": web}}}}))
 
 

@@ -36,7 +36,7 @@ while True:
 def make_project(site, services=tuple(PORTS), isolate=True):
     site.operator("rm -rf app dist repository; mkdir app")
     (site.home / "app/main.py").write_text(PROGRAM)
-    (site.home / "backup.env").write_text(SETTINGS)
+    (site.home / "backup.env").write_text(SETTINGS, "utf-8-sig", newline="\r\n")  # as Windows saves it
     environment = {"isolate": isolate, "hosts": {"n1": "root@n1"}, "services": {
         name: {"directory": "app", "command": f"python3 -IS main.py {name}", "route": f"/{name}/",
                "ports": list(PORTS[name]), "machines": ["n1"], "overlap": "auto",

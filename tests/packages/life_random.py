@@ -229,7 +229,7 @@ class Life:
             self.note_restore(service, self.members[0], self.last_backup_is_whole)
 
     WEIGHTS = {deploy: 5, roll_back: 3, leave_data: 1, move: 2, reboot: 2, lose_data_disk: 2, add: 6,
-               remove: 3, replace: 3, back_up: 4, restore_service: 4, restore_platform: 1}
+               remove: 3, replace: 3, back_up: 3, restore_service: 4, restore_platform: 3}
 
     def take_step(self):
         while self.random.choices(list(self.WEIGHTS), list(self.WEIGHTS.values()))[0](self) is False:
