@@ -96,6 +96,10 @@ class Life:
         self.expect(source.groups() in list(self.saved[service])[-1 if must_be_newest else 0:],
                     f"{service} comes from the right one of {self.saved[service]}")
         self.acknowledged[service], self.home[service] = list(self.saved[service][source.groups()]), machine
+        if f"{service} was stopped at that time" in (printed := self.printed):
+            self.place(service, [machine])
+            self.must(f"dctl deploy production {service}")
+            self.printed = printed
 
     # --- the steps. One that is impossible now returns False. ---
 

@@ -176,6 +176,7 @@ def data_left_behind_are_saved_until_the_service_runs_elsewhere(running):
         files = on("n1", f"tar -tf {FOLDER}/*.tar")
         check(sorted(re.findall(r"data/\w+/of-(\w+)", files)) == ["held", "stopped"],
               f"only current data are saved:\n{files}")
+        says(on("n1", f"dctl machine restore {FOLDER}/*.tar --service held"), "dctl deploy starts it")
 
 
 def old_archives_give_way(running):

@@ -391,6 +391,10 @@ void restore_services_print(struct dctl *d, const struct restore_set *set)
         dctl_printf(d->err, "%s is from the archive of %s, as of %s\n", s->name,
                     s->archive->machine, when);
         archive_print_notes(d, s->archive, s->name);
+        if (app_good_instance(d, s->name) == NULL) {
+            dctl_printf(d->err, "dctl: %s was stopped at that time: dctl deploy starts it\n",
+                        s->name);
+        }
         if (archive_has_damaged_data(s->archive, s->name)) {
             dctl_printf(d->err,
                         "dctl: for the last sound data, restore with --service %s: name an "
