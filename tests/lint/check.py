@@ -64,7 +64,8 @@ WORDS = re.compile(r"\b(TODO|FIXME|XXX)\b|\bstub\b|\bplaceholder\b(?!=)|\bnot ye
 SLEEP = re.compile(r"\b(sleep|usleep|nanosleep)\b *\(|^ *sleep [0-9]")
 # Servers of tests that have to pause because their contract says so (interval_us of grpc.testing), or
 # because they stand for a handler that blocks, a slow proxy or a slow reader.
-MAY_PAUSE = ("tests/bench/overload/work.h", "tests/e2e/chassis/grpc_port.py",
+MAY_PAUSE = ("tests/packages/real/web/jobs.py",  # a deployed job, whose work is to take time
+             "tests/bench/overload/work.h", "tests/e2e/chassis/grpc_port.py",
              "tests/e2e/chassis/slow_readers.py", "tests/e2e/cluster/peers.py",
              "tests/e2e/chassis/visitors.py", "tests/e2e/lib/visiting.py",
              "tests/interop/server/test_service.c", "tests/integration/serving/service.c")

@@ -143,5 +143,5 @@ def layered(image: Path) -> Iterator[Container]:
         for name in ("upper", "work", disk.name):
             (disk / name).mkdir()
         host("mount", "-t", "overlay", "-o", f"lowerdir={image},upperdir={disk}/upper,workdir={disk}/work",
-             "overlay", disk / disk.name)
+             "-o", "redirect_dir=on", "overlay", disk / disk.name)
         yield Container(disk / disk.name)

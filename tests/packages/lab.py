@@ -18,7 +18,7 @@ from pathlib import Path
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from container import host, layered, own_cgroup  # noqa: E402
 from install import check  # noqa: E402
-from lab_image import PACKAGES, assemble_packages, base_image, built_files  # noqa: E402
+from lab_image import PACKAGES, SUITE, assemble_packages, base_image, built_files  # noqa: E402
 from processes import BIN, Failed, wait_for  # noqa: E402
 
 ALL = os.environ.get("DRAFT_ALL") == "1"
@@ -128,7 +128,7 @@ def says(printed, pattern):
 
 def skip_if_unfit():
     try:
-        if os.geteuid() != 0 or platform.freedesktop_os_release()["ID"] != "debian":
+        if os.geteuid() != 0 or platform.freedesktop_os_release().get("VERSION_CODENAME") != SUITE:
             raise Failed("this is another user or system")
         os.rmdir(tempfile.mkdtemp(dir=own_cgroup()))
         host("unshare", "--mount", "--pid", "--net", "--cgroup", "--fork", "--mount-proc", "sh", "-ec",
@@ -136,7 +136,7 @@ def skip_if_unfit():
         with layered(Path(__file__).resolve().parent):
             pass
     except (Failed, OSError) as error:
-        print(f"skipped: needs root on Debian, namespaces, cgroup2 and overlayfs ({error})")
+        print(f"skipped: needs root on Debian 12, namespaces, cgroup2 and overlayfs ({error})")
         sys.exit(77)
 
 
@@ -216,6 +216,10 @@ def keep_site(path):
 
 
 if __name__ == "__main__":
-    if sys.argv[1:]:
+    if sys.argv[1:] == ["--image"]:
+        skip_if_unfit()
+        print(base_image())
+    elif sys.argv[1:]:
         send_steps(os.environ["DRAFT_LAB"], sys.argv[1:])
-    keep_site(os.environ["DRAFT_LAB"])
+    else:
+        keep_site(os.environ["DRAFT_LAB"])

@@ -2,14 +2,15 @@
 import fcntl
 import hashlib
 import os
-import platform
 import shutil
 from pathlib import Path
 
 from container import host
 from processes import BIN, SOURCE, Failed, shared
 
-CACHE = Path(os.environ.get("DRAFT_LAB_CACHE", f"{SOURCE}/build/deps"))
+CACHE = Path(os.environ.get("DRAFT_LAB_CACHE") or
+             Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "draft-lab"))
+SUITE = "bookworm"  # it fixes the versions of the programs
 DEBIAN = """systemd-sysv dbus openssh-server iproute2 procps curl jq ca-certificates tzdata netbase
     haproxy nftables restic sqlite3 lmdb-utils liblmdb0 libgrpc29 libprotobuf-c1 libuv1 libyaml-0-2
     nodejs python3 python3-grpcio python3-protobuf gunicorn python3-django python3-whitenoise python3-psycopg2
@@ -26,26 +27,25 @@ PACKAGES = ("dctl", "draft-blueprint", "draft-catalyst", "draft-fuse", "draft-dr
 
 
 def bootstrap(root):
-    """Installs the host's release of Debian, from the host's mirror."""
-    suite = platform.freedesktop_os_release()["VERSION_CODENAME"]
-    mirrors = host("apt-get", "indextargets", "--format", "$(REPO_URI)", f"Codename: {suite}",
+    """Installs Debian from the host's mirror."""
+    mirrors = host("apt-get", "indextargets", "--format", "$(REPO_URI)", f"Codename: {SUITE}",
                    "Origin: Debian", "Component: main").split()
     if not mirrors:
-        raise Failed(f"apt knows no source of {suite} main: run apt-get update")
+        raise Failed(f"apt knows no source of {SUITE} main: run apt-get update")
     options = [line for line in host("apt-config", "dump").splitlines()
                if line.startswith(("Acquire::http", "Acquire::Check-"))]
     host("unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
          "mmdebstrap", "--mode=root", "--variant=apt", "--format=directory", f"--include={','.join(DEBIAN)}",
          *(f"--aptopt={option}" for option in (*options, 'Acquire::Retries "5";')),
          "--dpkgopt=force-unsafe-io", *(f"--dpkgopt=path-exclude={path}" for path in UNUSED),
-         '--customize-hook=chroot "$1" sh -ec "$CUSTOMIZE"', suite, root, f"deb {mirrors[0]} {suite} main",
+         '--customize-hook=chroot "$1" sh -ec "$CUSTOMIZE"', SUITE, root, f"deb {mirrors[0]} {SUITE} main",
          env={**os.environ, "CUSTOMIZE": CUSTOMIZE})
 
 
-def cached(name, inputs, fill):
-    """A folder of CACHE. One process fills it, and the others wait for that."""
-    path = CACHE / f"{name}-{hashlib.sha256(repr(inputs).encode()).hexdigest()[:12]}"
-    CACHE.mkdir(parents=True, exist_ok=True)
+def base_image():
+    """Returns its folder. One process makes it, and the others wait for that."""
+    path = CACHE / f"lab-{hashlib.sha256(repr((DEBIAN, UNUSED, CUSTOMIZE)).encode()).hexdigest()[:12]}"
+    CACHE.mkdir(0o700, parents=True, exist_ok=True)
     with open(path.with_suffix(".lock"), "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not path.exists():
@@ -53,13 +53,9 @@ def cached(name, inputs, fill):
             new = path.with_suffix(".new")
             host("rm", "-rf", "--one-file-system", new)
             new.mkdir()
-            fill(new)
+            bootstrap(new)
             new.rename(path)
     return path
-
-
-def base_image():
-    return cached("lab", (DEBIAN, UNUSED, CUSTOMIZE), bootstrap)
 
 
 def listed_files(package):
