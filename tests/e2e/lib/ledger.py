@@ -23,11 +23,11 @@ def plain(cell):
 
 
 class Ledger:
-    """Not started yet. It sheds no load: beside other tests, a slow disk would make it refuse calls."""
+    """Not started yet. It sheds load only if asked to: beside other tests, a slow disk would start that."""
 
-    def __init__(self, running, flags=(), **options):
-        self.service = running.add(processes.service("sql_ledger", ["--service.limits.wait=0", *flags],
-                                                     **options))
+    def __init__(self, running, flags=(), sheds=False, **options):
+        flags = flags if sheds else ["--service.limits.wait=0", *flags]
+        self.service = running.add(processes.service("sql_ledger", flags, **options))
         self.client = e2e.Client(self.service.address)
         running.add(self)
 

@@ -130,6 +130,19 @@ def each_caller_gets_its_own_result_under_load(running):
           "each number is returned once")
 
 
-main(a_failed_write_or_sync_is_answered_truly, a_power_cut_loses_no_acknowledged_write,
+def with_default_shedding_a_write_is_stored_or_refused(running):
+    db = Ledger(running, [f"--databases.main.url=sqlite:{running.directory('db')}/main.sqlite",
+                          "--databases.main.timeout=5m"], sheds=True).start()
+    db.sql("CREATE TABLE log (n integer)")
+    with ThreadPoolExecutor(100) as pool:
+        codes = list(pool.map(lambda n: status_of(lambda: db.sql(f"INSERT INTO log VALUES ({n})"))[0],
+                              range(1500)))
+    check(set(codes) - {"RESOURCE_EXHAUSTED"} == {"OK"}, f"only overload refuses a write: {set(codes)}")
+    check(db.sql("SELECT n FROM log ORDER BY n") == [n for n, code in enumerate(codes) if code == "OK"],
+          "exactly the acknowledged rows are stored")
+
+
+main(with_default_shedding_a_write_is_stored_or_refused,
+     a_failed_write_or_sync_is_answered_truly, a_power_cut_loses_no_acknowledged_write,
      a_slow_statement_does_not_hold_the_answers_of_its_group, a_hung_disk_holds_only_the_thread_that_writes,
      a_write_that_hangs_alone_degrades_the_service, each_caller_gets_its_own_result_under_load)
