@@ -14,6 +14,12 @@ function(outside_library name pkg)
     set(DRAFT_PKG_${name} ${pkg} PARENT_SCOPE) # for the installed package
 endfunction()
 
+outside_library(protobuf_c libprotobuf-c)
+outside_library(pcre2 libpcre2-8) # regular expressions of routes and rules
+if(DRAFT_GENERATOR_ONLY)
+    return()
+endif()
+
 # pkgconf takes seconds to walk through all of Abseil, which a shared gRPC brings along by itself.
 set(ENV{PKG_CONFIG_MAXIMUM_TRAVERSE_DEPTH} 3)
 unset(OUTSIDE_grpc_FOUND CACHE) # another version may have come since
@@ -23,7 +29,6 @@ if(OUTSIDE_grpc_VERSION VERSION_LESS 29) # the version of its core
     message(FATAL_ERROR "Draft needs gRPC 1.51 (core 29) or newer, and this one has core ${OUTSIDE_grpc_VERSION}.")
 endif()
 include(${CMAKE_CURRENT_LIST_DIR}/StaticGrpc.cmake)
-outside_library(protobuf_c libprotobuf-c)
 outside_library(lmdb lmdb)
 outside_library(uv libuv)
 outside_library(nghttp2 libnghttp2)
@@ -31,20 +36,29 @@ outside_library(zlib zlib)
 outside_library(yaml yaml-0.1)
 outside_library(crypto libcrypto)
 outside_library(ssl libssl)
-outside_library(pcre2 libpcre2-8) # regular expressions of routes and rules
 if(DRAFT_TESTS)
     outside_library(cmocka cmocka)
     outside_library(jansson jansson) # reads JSON that our own code wrote
 endif()
 
 # llhttp: the sources of the package node-llhttp, which serve every processor and become a part of the
-# chassis. Systems without them have it as a library.
-find_path(DRAFT_LLHTTP_ROOT llhttp/llhttp.c
-    PATHS ENV DRAFT_LLHTTP /usr/share "${PROJECT_SOURCE_DIR}/build/deps/llhttp/usr/share"
+# chassis. Systems without them have it as a library. A cross build takes none from this machine unasked.
+if(CMAKE_CROSSCOMPILING)
+    set(llhttp_places ${CMAKE_SYSROOT} ${CMAKE_FIND_ROOT_PATH})
+    list(TRANSFORM llhttp_places APPEND /usr/share)
+else()
+    set(llhttp_places /usr/share "${PROJECT_SOURCE_DIR}/build/deps/llhttp/usr/share")
+endif()
+find_path(DRAFT_LLHTTP_ROOT llhttp/llhttp.c PATHS ENV DRAFT_LLHTTP ${llhttp_places}
     NO_DEFAULT_PATH NO_CMAKE_FIND_ROOT_PATH DOC "Has llhttp/llhttp.c and include/llhttp/llhttp.h")
 set(LLHTTP_INCLUDE ${DRAFT_LLHTTP_ROOT}/include/llhttp)
 file(GLOB LLHTTP_SOURCES ${DRAFT_LLHTTP_ROOT}/llhttp/*.c)
 if(NOT LLHTTP_SOURCES)
+    pkg_check_modules(HAS_LLHTTP QUIET libllhttp)
+    if(NOT HAS_LLHTTP_FOUND)
+        message(FATAL_ERROR "llhttp was not found. Install libllhttp, or set DRAFT_LLHTTP_ROOT to a folder "
+            "with llhttp/llhttp.c and include/llhttp/llhttp.h (/usr/share, with Debian's node-llhttp).")
+    endif()
     outside_library(llhttp libllhttp)
     set(LLHTTP_LIBRARY outside::llhttp)
 else() # for the list of parts of a release
@@ -73,6 +87,9 @@ endif()
 
 # libraft: exactly 0.22.1, installed or put into build/deps by ./dev (its
 # ownership rules change between versions; Debian 12's own 0.15.0 loses data).
+if(CMAKE_CROSSCOMPILING)
+    set(DRAFT_RAFT_ROOT "${CMAKE_SYSROOT}/usr" CACHE PATH "Where libraft is")
+endif()
 set(DRAFT_RAFT_ROOT "${PROJECT_SOURCE_DIR}/build/deps/raft/usr" CACHE PATH "Where libraft is")
 unset(RAFT_INCLUDE CACHE) # the right one may have come since
 unset(RAFT_LIBRARY CACHE)

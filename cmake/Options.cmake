@@ -1,5 +1,6 @@
 # Language level, warnings and sanitizers: the same for every target.
 option(DRAFT_TESTS "Build the tests; the presets do" OFF)
+option(DRAFT_GENERATOR_ONLY "Build only protoc-gen-chassis, which a cross build runs on this machine" OFF)
 option(DRAFT_FUZZ "Build the fuzz targets for libFuzzer (clang)" OFF)
 option(DRAFT_WERROR "Warnings are errors; in the presets but asan they are" OFF)
 option(DRAFT_STATIC_DCTL "Link gRPC into dctl, which then starts faster; the preset release does" OFF)

@@ -17,6 +17,9 @@ endforeach()
 add_library(draft_proto_wkt STATIC ${made})
 target_include_directories(draft_proto_wkt SYSTEM PUBLIC $<BUILD_INTERFACE:${out}>)
 target_link_libraries(draft_proto_wkt PUBLIC outside::protobuf_c)
+if(DRAFT_GENERATOR_ONLY)
+    return()
+endif()
 
 chassis_proto(TARGET draft_proto_key_value SERVICES PREFIX key_value
     PROTOS core/registry/key_value/v1/key_value.proto)

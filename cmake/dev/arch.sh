@@ -7,7 +7,7 @@
 architectures=(armhf s390x arm64)
 arch_libraries=(libc6-dev libgrpc-dev libprotobuf-c-dev libprotoc-dev liblmdb-dev libuv1-dev
     libyaml-dev libjansson-dev libssl-dev libpcre2-dev libcmocka-dev
-    libcurl4-openssl-dev libnghttp2-dev libwslay-dev zlib1g-dev libsqlite3-dev)
+    libcurl4-openssl-dev libnghttp2-dev libwslay-dev zlib1g-dev libsqlite3-dev libmosquitto-dev)
 arch_variant='' # follows ARCH in the names of both folders, for a build with more libraries
 # codegen and dctl_completion start foreign programs, which needs binfmt.
 arch_left_out='^unit/(codegen|dctl_completion)$'
@@ -58,13 +58,13 @@ arch_build() {
     local arch=${1:-} folder=${1:-}$arch_variant sysroot=$root/build/deps/${1:-}$arch_variant/root
     [ -n "$(arch_triplet "$arch")" ] || usage_error "--arch: one of ${architectures[*]}"
     shift
-    [ $# != 0 ] || set -- blueprint catalyst fuse draco drasi dctl
+    [ $# != 0 ] || set -- blueprint catalyst catalyst-mqtt fuse draco drasi dctl
     deps_install build "$arch"
     arch_sysroot "$arch"
     build release protoc-gen-chassis
     local configure=(--preset release -B "build/$folder" --toolchain "$root/cmake/Cross.cmake"
         "-DDRAFT_TRIPLET=$(arch_triplet "$arch")" "-DDRAFT_SYSROOT=$sysroot"
-        "-DDRAFT_RAFT_ROOT=$sysroot/usr" -DCMAKE_BUILD_TYPE=None
+        "-DDRAFT_LLHTTP_ROOT=${DRAFT_LLHTTP:-/usr/share}" -DCMAKE_BUILD_TYPE=None
         "-DCMAKE_C_FLAGS=${DRAFT_ARCH_CFLAGS:--O1}"
         "-DCHASSIS_PROTOC_GEN=$root/build/release/bin/protoc-gen-chassis")
     build "$folder" "$@"
@@ -82,7 +82,9 @@ arch_test() {
     [ -z "$1" ] || return 0
     build release blueprint catalyst dctl
     run_script tests/board/moved.py "${architectures[@]}"
-    [[ " ${architectures[*]} " != *" arm64 "* ]] || arm64_release_test
+    [[ " ${architectures[*]} " == *" arm64 "* ]] || return 0
+    run_script tests/board/cross.py
+    arm64_release_test
 }
 
 board_test() {
