@@ -53,12 +53,13 @@ def the_site_bridges_a_reading(running):
     broker, centre = Mosquitto(running), Centre(running)
     centre.ask("sites", "class", "set", "shop", "--up", "readings")
     (root / "run").mkdir()
+    (root / "var/lib/draft").mkdir(parents=True)
     (root / "etc/draft/site").touch(0o600)
     (root / "etc/draft/site").write_text(centre.add("a"))
     for name, more in ("blueprint", ""), ("catalyst", KEYS):
         config = root / f"etc/draft/{name}.yaml"
         config.write_text(relocate(config.read_text() + more))
-        script = relocate(INIT).replace("logger", "logger --no-act --stderr")
+        script = relocate(INIT).replace("logger -t draft-$1", "cat")
         running.add(processes.Server(["sh", "-c", script, "draft", name], log=f"{root}/{name}.log"))
 
     def has_arrived():
