@@ -10,6 +10,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "base/hash.h"
 #include "http/files/files.h"
 #include "http/internal.h"
 #include "rpc/server_impl.h"
@@ -17,6 +18,7 @@
 enum {
     WINDOW_BYTES = 2 << 20,
     LOAD_BYTES = 64 << 10,
+    TAIL_BYTES = 256,
     DESCRIPTORS_SHARE = 3, /* one connection of HTTP/2 could otherwise use up all of them */
 };
 
@@ -24,6 +26,7 @@ struct file_source {
     struct http_source source;
     struct http_open_file file;
     off_t offset, window_end, end;
+    uint64_t tail_hash;            /* when the file was opened */
     struct http_exchange *loading; /* a reference, while `task` is posted or runs */
     struct chassis_task task;
 };
@@ -94,15 +97,28 @@ static ssize_t break_off(const struct http_exchange *x, const char *why)
     return HTTP_READ_FAILED;
 }
 
-/* A file that has grown is taken for a log, whose earlier bytes are unchanged. */
-static bool was_rewritten(const struct http_open_file *file)
+/* Hashes the last bytes of the answer. */
+static uint64_t hash_tail(const struct file_source *f)
 {
+    uint8_t tail[TAIL_BYTES];
+    off_t len = MIN(TAIL_BYTES, f->end);
+    ssize_t n = pread(f->file.fd, tail, (size_t)len, f->end - len);
+    return chassis_fnv1a(tail, (size_t)MAX(n, 0));
+}
+
+/* A file that has grown is taken for a log, if the answer would still end with the same bytes. */
+static bool was_rewritten(const struct file_source *f)
+{
+    const struct http_open_file *file = &f->file;
     struct stat now;
     if (fstat(file->fd, &now) != 0 || now.st_size < file->st.st_size) {
         return true;
     }
-    return now.st_size == file->st.st_size && (now.st_mtim.tv_sec != file->st.st_mtim.tv_sec ||
-                                               now.st_mtim.tv_nsec != file->st.st_mtim.tv_nsec);
+    if (now.st_size > file->st.st_size) {
+        return hash_tail(f) != f->tail_hash;
+    }
+    return now.st_mtim.tv_sec != file->st.st_mtim.tv_sec ||
+           now.st_mtim.tv_nsec != file->st.st_mtim.tv_nsec;
 }
 
 /* How many bytes to read now, or another result of http_rpc_read. */
@@ -119,7 +135,7 @@ static ssize_t count_readable(struct http_exchange *x, size_t max)
         return 0;
     }
     ssize_t len = (ssize_t)MIN(max, (size_t)(f->window_end - f->offset));
-    if (f->offset + len == f->window_end && was_rewritten(&f->file)) {
+    if (f->offset + len == f->window_end && was_rewritten(f)) {
         return break_off(x, "it has shrunk or was overwritten: replace files by renaming");
     }
     return len;
@@ -183,6 +199,7 @@ struct http_source *http_file_source_new(struct http_open_file *file, uint64_t o
                               .offset = (off_t)offset,
                               .window_end = (off_t)offset,
                               .end = (off_t)(offset + bytes)};
+    f->tail_hash = hash_tail(f);
     file->fd = -1;
     return &f->source;
 }

@@ -172,8 +172,10 @@ def a_handler_answers_with_a_file(running):
 
 def a_file_that_shrinks_breaks_its_download_off(running):
     for kiosk, version, wire in each_wire(running):
-        for what, size in ("shrinks", 1000), ("is overwritten", LARGE):
-            os.utime(kiosk.put_zeros("data", LARGE), (1e9, 1e9))
+        for what, size in ("shrinks", 1000), ("is overwritten", LARGE), ("gets longer content", LARGE + 9):
+            with kiosk.put_zeros("data", LARGE - 3).open("ab") as file:
+                file.write(b"old")
+            os.utime(file.name, (1e9, 1e9))
             curl = kiosk.start_curl("/web/data", version)
             curl.stdout.read(1)
             kiosk.put_zeros("data", size)
