@@ -11,7 +11,15 @@
 #include "rpc/call_impl.h"
 #include "rpc/memory.h"
 
-enum { BODY_BYTES_MAX = 100 << 20, PARTS_MAX = 1000 };
+enum {
+    BODY_BYTES_MAX = 100 << 20,
+    PARTS_MAX = 1000,
+    STALL_MS = 1000,            /* a form that stalls this long may lose its memory to others */
+    UNWATCHED_BYTES = 16 << 10, /* unless it has no more than this */
+};
+
+static const char memory_is_full[] =
+    "requests and answers in flight have reached service.limits.call_bytes: try again later";
 
 /* The HTTP route's `data` is the author's. So its handlers find this by the route's `path`. */
 struct form_route {
@@ -32,8 +40,12 @@ struct http_form {
     struct chassis_form_part *part; /* the present one; NULL until it is known to count */
     struct chassis_buf value;       /* of that part */
     uint32_t n_heads;
-    uint64_t body_bytes;
-    size_t memory_bytes; /* taken from the memory limit of all calls */
+    _Atomic uint64_t body_bytes;
+    size_t memory_bytes;       /* taken from the memory limit of all calls */
+    struct chassis_task watch; /* posted once, with a reference to the exchange */
+    /* The home's. */
+    struct chassis_timer stall;
+    uint64_t body_bytes_before; /* when `stall` was armed */
 };
 
 static struct http_form *form_of_parser(struct form_parser *parser)
@@ -63,12 +75,52 @@ static int reserve_memory(struct http_form *f, size_t bytes, struct chassis_erro
         return refuse_size(f, f->route.memory_bytes_max, "bytes in memory (memory_bytes_max)", err);
     }
     if (!chassis_server_reserve(f->call->server, bytes)) {
-        return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
-                                 "requests and answers in flight have reached "
-                                 "service.limits.call_bytes: try again later");
+        return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED, "%s", memory_is_full);
     }
     f->memory_bytes += bytes;
     return 0;
+}
+
+/* ---- stalled clients ---- */
+
+static void arm_stall_timer(struct http_form *f)
+{
+    f->body_bytes_before = f->body_bytes;
+    chassis_post_after(f->x->home->executor, &f->stall, STALL_MS * CHASSIS_NS_PER_MS);
+}
+
+/* While memory is full, a half-sent form must give way, as any other body does. */
+static void on_stall(struct chassis_timer *timer)
+{
+    struct http_form *f = chassis_container_of(timer, struct http_form, stall);
+    struct http_exchange *x = f->x;
+    if (x->from == NULL || http_is_now(x, http_is_over)) {
+        return;
+    }
+    if (!chassis_server_is_full(x->http->options.server) || !http_is_now(x, http_wants_piece) ||
+        !rpc_sender_is_too_slow(f->body_bytes - f->body_bytes_before, STALL_MS, 0)) {
+        arm_stall_timer(f);
+        return;
+    }
+    http_report_cut(x, RPC_CUT_REQUEST_MEMORY);
+    http_rpc_cut(x, CHASSIS_RESOURCE_EXHAUSTED, 429, memory_is_full);
+}
+
+static void begin_watch(struct chassis_task *task)
+{
+    struct http_form *f = chassis_container_of(task, struct http_form, watch);
+    f->stall.run = on_stall;
+    arm_stall_timer(f);
+    http_exchange_unref(f->x);
+}
+
+static void watch_for_stall(struct http_form *f)
+{
+    if (f->memory_bytes > UNWATCHED_BYTES && f->watch.run == NULL) {
+        f->watch.run = begin_watch;
+        atomic_fetch_add(&f->x->refs, 1);
+        chassis_post(f->x->home->executor, &f->watch);
+    }
 }
 
 /* ---- parts ---- */
@@ -169,6 +221,7 @@ static int on_part_end(struct form_parser *parser, struct chassis_error *err)
 
 static void free_form(struct http_form *f)
 {
+    chassis_cancel(f->x->home->executor, &f->stall);
     chassis_server_unreserve(f->x->http->options.server, f->memory_bytes);
     form_parser_fini(&f->parser);
     chassis_buf_fini(&f->parts);
@@ -195,6 +248,28 @@ static struct http_form *attach_form(struct chassis_call *call,
     return f;
 }
 
+/* Whether the request has credentials that a browser adds by itself. A bearer token is the page's. */
+static bool has_ambient_credentials(struct chassis_call *call)
+{
+    const char *authorization = chassis_call_metadata(call, "authorization");
+    return chassis_call_metadata(call, "cookie") != NULL ||
+           (authorization != NULL && strncasecmp(authorization, "Bearer ", strlen("Bearer ")) != 0);
+}
+
+/* As in CORS, "*" does not let other sites use the user's credentials. */
+static bool is_origin_allowed(const struct http_form *f, const char *origin)
+{
+    static const struct chassis_http_options only_own;
+    const struct chassis_http_options *o = &f->x->http->options;
+    for (size_t i = 0; origin != NULL && i < o->n_origins; i++) {
+        if (strcasecmp(o->origins[i], origin) == 0) {
+            return true;
+        }
+    }
+    return !http_origin_is_foreign(has_ambient_credentials(f->call) ? &only_own : o, origin,
+                                   chassis_call_metadata(f->call, "host"));
+}
+
 /* Any site can make a browser post a form, without a preflight, and with the user's cookies and address.
  * Sec-Fetch-Site also holds where a proxy changes Host, or a referrer policy hides the origin. */
 static int check_origin(const struct http_form *f, struct chassis_error *err)
@@ -202,8 +277,7 @@ static int check_origin(const struct http_form *f, struct chassis_error *err)
     const char *origin = chassis_call_metadata(f->call, "origin");
     const char *site = chassis_call_metadata(f->call, "sec-fetch-site");
     if (f->route.any_origin || (site != NULL && strcmp(site, "same-origin") == 0) ||
-        !http_origin_is_foreign(&f->x->http->options, origin,
-                                chassis_call_metadata(f->call, "host"))) {
+        is_origin_allowed(f, origin)) {
         return 0;
     }
     return chassis_error_set(err, CHASSIS_PERMISSION_DENIED,
@@ -303,7 +377,9 @@ static void on_piece(struct chassis_call *call, struct chassis_view piece)
     if (check_body_bytes(f, f->body_bytes, &err) != 0 ||
         form_parser_feed(&f->parser, piece, &err) != 0) {
         rpc_call_fail_once(call, &err);
+        return;
     }
+    watch_for_stall(f);
 }
 
 static void on_end(struct chassis_call *call)

@@ -167,6 +167,13 @@ def a_page_of_another_site_cannot_post(running):
                             (200, dict(origin="null", sec_fetch_site="same-origin"))):
         same(kiosk.ask("/form", b"a=1", content_type=ENCODED, **headers).status, status, str(headers))
     same(kiosk.ask("/loose", b"a=1", "PUT", content_type=ENCODED, origin="null").status, 200, "any_origin")
+    kiosk = Kiosk(running, ["--service.network.origins=https://friend.test,*"])
+    for status, headers in ((200, {}), (403, dict(cookie="a=1")), (403, dict(authorization="Basic YTpi")),
+                            (200, dict(authorization="Bearer a")),
+                            (200, dict(cookie="a=1", origin="https://friend.test")),
+                            (200, dict(cookie="a=1", origin=kiosk.url))):
+        headers.setdefault("origin", "https://other.test")
+        same(kiosk.ask("/form", b"a=1", content_type=ENCODED, **headers).status, status, f"*: {headers}")
 
 
 def forms_share_the_memory_of_calls(running):
@@ -176,6 +183,10 @@ def forms_share_the_memory_of_calls(running):
         same(select.select(clients, [], [], 25)[0][0].recv(12), b"HTTP/1.1 429", "three are too many")
     wait_for("that the memory is given back",
              lambda: kiosk.ask("/named/b", field, content_type=ENCODED).status == 200)
+    with begin_post(kiosk, "/form", ENCODED, 4 << 20, field + b"1" * 500_000) as first, \
+            begin_post(kiosk, "/form", ENCODED, 4 << 20, field) as second:
+        answered = select.select([first, second], [], [], 25)[0]
+        same([client.recv(12) for client in answered[:1]], [b"HTTP/1.1 429"], "a stalled form gives way")
 
 
 @release_only("measures memory")
