@@ -157,7 +157,8 @@ local function copy_headers(txn, headers, copied)
         end
     end
     for name in pairs(headers_of(txn)) do
-        if replaced[dashed(name)] then
+        -- Without x-draft-proxy, the request would have the rights of the proxy's certificate.
+        if replaced[dashed(name)] and name ~= "x-draft-proxy" then
             txn.http:req_del_header(name)
         end
     end

@@ -49,6 +49,7 @@ class Guard(BaseHTTPRequestHandler):
         "ann": b"200 OK\r\nX-User: ann\r\nx-role: a\r\nx-role: b\r\nx-other: 1\r\ncontent-type: a/b\r\n"
                b"content-length: 2\r\n\r\nok",
         "nameless": b"200 OK\r\ncontent-length: 0\r\n\r\n",
+        "marker": b"200 OK\r\nx_draft_proxy: 0\r\ncontent-length: 0\r\n\r\n",
         "large": b"200 OK\r\nx-user: " + b"u" * 6000 + b"\r\ncontent-length: 0\r\n\r\n",
         "empty": b"204 No Content\r\n\r\n",
         "login": b"302 Found\r\nlocation: /login\r\nset-cookie: a=1\r\nset-cookie: b=2\r\n"
@@ -231,6 +232,7 @@ def an_authorization_server_decides(running):
     seen = ask("/all", "ann", x_other="2").json["headers"]
     check(seen["x-other"] == ["1"] and not {"content-type", "x_other"} & set(seen)
           and len(with_tls.seen) == 1, "all of them, from a server with TLS, which is asked once")
+    check(ask("/all", "marker").json["headers"].get("x-draft-proxy") == ["1"], "the proxy's mark stays")
     for body in (b"b" * 30000, iter([b"b" * 10000] * 3)):
         check(ask("/body", "ann", "POST", body).status == 200 and guard.seen[-1][3] == b"b" * 30000,
               "the server gets the body")
