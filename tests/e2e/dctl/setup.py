@@ -22,6 +22,7 @@ sed "s|/etc/draft|$root/draft|g; s|/var/lib|$root|g; s| /run| $root/run|g" >"$ro
 tail -n 1 "$root/script" | grep -qE '^(inspect|check) ' || { touch "$FOLDER/changed"; exit 255; }
 PATH=$root:$PATH exec sh -c "$3" <"$root/script"
 """
+SSH_THAT_SUCCEEDS = SSH.replace("exit 255; }\nPATH", "printf -- '--dctl-%s--\\n' begins done; exit; }\nPATH")
 WEB = """  - name: web
     directory: web
     command: python3 server.py 'a b'
@@ -97,6 +98,13 @@ def an_unfit_machine_changes_nothing(running):
     p.machine(2)
     with socket.create_server(("127.0.0.1", 443)):
         p.unchanged_by("vm1", 1, "port 443 is in use")
+    fuse = p.folder / "vm3/draft/fuse.yaml"
+    fuse.parent.mkdir()
+    fuse.write_text("# dctl setup rewrites the lines from here\n")
+    with socket.create_server(("127.0.0.1", 18090)):
+        p.unchanged_by("vm3", 1, "port 18090 is in use")
+        fuse.write_text(fuse.read_text() + "fuse.local_port: 18090\n")
+        p.unchanged_by("vm3 --dry-run", 0)
     p.unchanged_by("vm1 --address 127.0.0.9", 1, "none of its addresses")
     (p.folder / "dctl.deb").touch()
     p.program("dpkg-deb", f"echo draft dctl_{p.version}_arm64.deb")
@@ -171,8 +179,7 @@ environments:
     p.unchanged_by("vm1 --dumps load", 2, "need --restore")
     p.member(2, "ours")
     p.unchanged_by("vm2 --restore a.tar", 1, "needs an empty machine")
-    p.program("ssh", SSH.replace("exit 255; }\nPATH",
-                                 "printf -- '--dctl-%s--\\n' begins done; exit; }\nPATH"))
+    p.program("ssh", SSH_THAT_SUCCEEDS)
     for old, new, end in ((" {old: old,\n      x: x}", " {vm1: vm1, vm3: vm3}", "\n"),
                           (" # rented\n      old: old", " # rented\n      vm1: vm1\n      vm3: vm3", "\r\n")):
         p.file.write_text(text % (old, "old", "\n        - vm3\n        - old"), newline=end)
@@ -195,6 +202,10 @@ def the_environment_is_written(running):
     check(p.environments_after("staging vm3")["production"] == production, "a second one leaves the first")
     after = p.file.read_bytes()
     check(after.startswith(before) and after.count(b"\n") == after.count(b"\r\n"), "the file keeps its form")
+    p.program("ssh", SSH_THAT_SUCCEEDS)
+    done = p.dctl("setup", "production")
+    check(done.out.rstrip().endswith(",8094,8095"), f"web's ports need no advice: {done.out}{done.err}")
+    p.program("ssh", SSH)
 
     head = "name: shop\nenvironments:\n    production:\n        services: {orders: {ports: [9000, 9002]}}\n"
     p.file.write_text(head)

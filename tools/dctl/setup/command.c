@@ -304,6 +304,23 @@ static int take_steps(struct setup *s, struct chassis_error *err)
     return certify(s, err);
 }
 
+/* `with_closed` includes the ports of programs, which their deployments close. */
+static const char *list_internal_ports(struct setup *s, bool with_closed)
+{
+    const char *ports = setup_fact(s, s->first, "ports");
+    for (size_t i = 0; i < s->environment.n_services; i++) {
+        const deploy_deployment *p = s->environment.services[i].settings;
+        if (!with_closed && p->program != NULL && !p->program->open_ports) {
+            continue;
+        }
+        for (size_t k = 0; k < p->n_ports; k++) {
+            ports =
+                DEPLOY_TEXT(s->d, "%s,%u,%u", ports, p->ports[k], p->ports[k] + DEPLOY_HTTP_OFFSET);
+        }
+    }
+    return ports;
+}
+
 static int report(struct setup *s, struct chassis_error *err)
 {
     struct dctl *d = s->d;
@@ -320,19 +337,11 @@ static int report(struct setup *s, struct chassis_error *err)
         return dctl_print_or(d, map, "dry run: nothing was changed");
     }
     CHASSIS_TRY(deploy_environment_load(d, s->file, e->name, e, err));
-    const char *ports = setup_fact(s, s->first, "ports");
-    for (size_t i = 0; i < e->n_services; i++) {
-        const deploy_deployment *p = e->services[i].settings;
-        for (size_t k = 0; k < p->n_ports; k++) {
-            ports =
-                DEPLOY_TEXT(d, "%s,%u,%u", ports, p->ports[k], p->ports[k] + DEPLOY_HTTP_OFFSET);
-        }
-    }
-    dctl_add_text(&d->arena, map, "internal_ports", ports);
+    dctl_add_text(&d->arena, map, "internal_ports", list_internal_ports(s, true));
     return dctl_print_or(d, map,
-                         "Firewall: only SSH, 80 and 443 need to be open. Close these to all but "
-                         "the machines: %s",
-                         ports);
+                         "Firewall: only SSH, 80 and 443 need to be open. You can close these to "
+                         "all but the machines: %s",
+                         list_internal_ports(s, false));
 }
 
 /* Reads the project and checks the machines. Returns as a command. */

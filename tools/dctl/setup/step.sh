@@ -122,7 +122,10 @@ check_ports() {
             needed="$needed $(ports_of "$package" | awk '{ print $0, $2 + 100 }')"
         fi
     done
-    [ -n "$(entry_owner)" ] || needed="$needed 80 443 18090"
+    case $(entry_owner) in
+    '') needed="$needed 80 443 18090" ;;
+    setup) grep -q '^fuse\.local_port:' $fuse || needed="$needed 18090" ;; # 0.7.0 did not set it
+    esac
     for port in $(listening); do
         case "$needed " in *" $port "*) fail "port $port is in use: see ss -ltnp there" ;; esac
     done
