@@ -91,6 +91,15 @@ static void note_ungrouped(struct drs_checker *c)
     }
 }
 
+/* The list of a percentile is sorted by value, whatever the order of the rows. */
+static bool keeps_row_order(const struct drs_expr *call)
+{
+    const struct drs_expr *argument = call->operands[0];
+    return call->index == DRS_COLLECT &&
+           !(argument->kind == EXPR_CALL &&
+             argument->function == drs_function_find(chassis_view_str("#number")));
+}
+
 /* Ordered rows are collected with their ranks, which sort the list. Then those are taken out. */
 static void unrank_lists(struct drs_checker *c, struct drs_exprs calls)
 {
@@ -98,7 +107,7 @@ static void unrank_lists(struct drs_checker *c, struct drs_exprs calls)
     for (size_t i = 0; i < calls.count && !c->p->failed; i++) {
         const struct drs_expr *call = calls.items[i];
         unsigned slot = (unsigned)(c->width - calls.count + i);
-        if (call->index == DRS_COLLECT) {
+        if (keeps_row_order(call)) {
             const char *function = call->distinct ? "#unranked_distinct" : "#unranked";
             const struct drs_expr *pairs = drs_check_slot(c, call->text, slot);
             drs_values_add(c, &lists, drs_tree_call(c->p, call->text, function, pairs, NULL),
@@ -130,7 +139,7 @@ static void emit_group(struct drs_checker *c, struct drs_exprs keys, struct drs_
     for (size_t i = 0; i < calls.count; i++) {
         const struct drs_expr *call = calls.items[i], *argument = checked[keys.count + i];
         aggregates[i] = (struct drs_aggregate){call->index, call->distinct, argument};
-        if (rank != NULL && call->index == DRS_COLLECT) {
+        if (rank != NULL && keeps_row_order(call)) {
             aggregates[i].argument = drs_tree_call(c->p, argument->text, "#ranked", rank, argument);
         }
         variables[keys.count + i] =

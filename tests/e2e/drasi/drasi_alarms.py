@@ -180,10 +180,15 @@ def percentiles_are_those_of_postgres(running):
     ours = ", ".join(f"percentile{kind}(t.v, {p})" for kind, p in calls)
     theirs = ", ".join(f"percentile_{kind}({p}) WITHIN GROUP (ORDER BY v)" for kind, p in calls)
     rest.query("q", f"MATCH (t:t) RETURN [{ours}] AS l", ["s"])
+    rest.query("last", "MATCH (t:t) WITH t ORDER BY t.id DESC LIMIT 5 "
+                       f"RETURN [{ours}] AS l, collect(t.id) AS ids", ["s"])
     for change in ("INSERT INTO t SELECT i, nullif(i * i % 23 - 9, 0) FROM generate_series(1, 22) i",
                    "DELETE FROM t WHERE id > 7", "DELETE FROM t WHERE id > 1", "DELETE FROM t"):
         pg.sql(change)
         becomes(lambda: rest.rows("q"), pg.rows(f"SELECT ARRAY[{theirs}] AS l FROM t"), change)
+        last = pg.rows(f"SELECT ARRAY[{theirs}] AS l, coalesce(array_agg(id ORDER BY id DESC), '{{}}') "
+                       "AS ids FROM (SELECT * FROM t ORDER BY id DESC LIMIT 5) u")
+        becomes(lambda: rest.rows("last"), last, f"of ordered rows: {change}")
     check(rest.status("continuousQueries", "q")["warnings"] == [], "nothing has failed")
     rest.refuses(400, "from 0 to 1", "PUT", "/v1/continuousQueries/bad", {
         "query": "MATCH (t:t) RETURN percentileCont(t.v, 95)", "sources": {"subscriptions": [{"id": "s"}]}})
