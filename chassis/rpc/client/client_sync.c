@@ -1,6 +1,8 @@
 /* The blocking forms of unary calls: one, and several at the same time. */
 #include <chassis/fanout.h>
 
+#include <sys/param.h>
+
 #include "base/default_arena.h"
 #include "os/os.h"
 #include "proto/message.h"
@@ -202,10 +204,13 @@ void chassis_fanout_add(struct chassis_fanout *fanout, const struct chassis_meth
     fanout->last = call;
 }
 
-/* Begins the calls and their deadlines, and queues each at its target. Returns their number. */
-static size_t start_calls(const struct chassis_fanout *fanout, struct rpc_wait_group *group)
+/* Begins the calls and their deadlines, and queues each at its target. Returns their number.
+ * At `ret_urgent_ns`, a call that is not in the first round has used half of its time. */
+static size_t start_calls(const struct chassis_fanout *fanout, struct rpc_wait_group *group,
+                          uint64_t *ret_urgent_ns)
 {
     size_t n = 0;
+    *ret_urgent_ns = UINT64_MAX;
     for (struct chassis_fanout_call *call = fanout->first; call != NULL; call = call->next, n++) {
         const struct rpc_request r = {.method = call->waiter.method,
                                       .path = call->waiter.method->path,
@@ -220,6 +225,10 @@ static size_t start_calls(const struct chassis_fanout *fanout, struct rpc_wait_g
             }
         }
         chassis_queue_push(&target->unsent, &call->unary->task);
+        if (target->unsent.n > ROUND_CALLS && !call->unary->failed) {
+            const struct chassis_outgoing *out = &call->unary->out;
+            *ret_urgent_ns = MIN(*ret_urgent_ns, out->started_ns / 2 + out->deadline_ns / 2);
+        }
     }
     return n;
 }
@@ -248,33 +257,37 @@ static bool is_connecting(const struct chassis_fanout *fanout)
     return connecting && age_ns < CONNECT_MS * CHASSIS_NS_PER_MS;
 }
 
-/* Waits for all calls that were sent. False if none has ended for `slow_ms`. */
+/* Waits for all calls that were sent. False if none has ended for `slow_ms`, or at `until_ns`. */
 static bool wait_for_round(const struct chassis_fanout *fanout, struct rpc_wait_group *group,
-                           uint64_t slow_ms)
+                           uint64_t slow_ms, uint64_t until_ns)
 {
     for (;;) {
         size_t before = atomic_load(&group->pending);
         bool connecting = is_connecting(fanout);
-        if (os_park(&group->parker, chassis_os_monotonic_ns() + slow_ms * CHASSIS_NS_PER_MS)) {
+        uint64_t slow_ns = chassis_os_monotonic_ns() + slow_ms * CHASSIS_NS_PER_MS;
+        if (os_park(&group->parker, MIN(slow_ns, until_ns))) {
             return true;
         }
-        if (!connecting && atomic_load(&group->pending) == before) {
+        if (until_ns <= slow_ns || (!connecting && atomic_load(&group->pending) == before)) {
             return false;
         }
     }
 }
 
 /* Sends the calls in rounds, between which a server's queue runs empty. Slow calls would take many times
- * as long that way, so their rounds overlap and double. */
+ * as long that way, so their rounds overlap and double. Answers that trickle in do not look slow, so
+ * no call waits for more than half of its time. */
 static void start_and_wait(const struct chassis_fanout *fanout)
 {
     struct rpc_wait_group group = {0};
-    size_t all = start_calls(fanout, &group), per_target = ROUND_CALLS;
+    uint64_t urgent_ns;
+    size_t all = start_calls(fanout, &group, &urgent_ns), per_target = ROUND_CALLS;
     bool quick = false;
     for (size_t sent = 0; sent < all;) {
         struct chassis_queue round;
         if (sent != 0) {
-            quick = wait_for_round(fanout, &group, rpc_fanout_slow_ms * (quick ? STALL_FACTOR : 1));
+            uint64_t slow_ms = rpc_fanout_slow_ms * (quick ? STALL_FACTOR : 1);
+            quick = wait_for_round(fanout, &group, slow_ms, urgent_ns);
             per_target = quick ? ROUND_CALLS : 2 * per_target;
         }
         take_round(fanout, per_target, &round);

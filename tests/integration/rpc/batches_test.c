@@ -82,7 +82,7 @@ static void on_hold(const void *handlers, struct chassis_call *call, const void 
     static struct chassis_call *calls[HELD];
     static atomic_uint n;
     calls[((const Number *)request)->value] = call;
-    if (++n == HELD) {
+    if (++n % HELD == 0) {
         Number answer = GOOGLE__PROTOBUF__UINT32_VALUE__INIT;
         for (; answer.value < HELD; answer.value++) {
             chassis_call_reply(calls[answer.value], &answer);
@@ -143,6 +143,27 @@ static void slow_calls_of_a_fan_out_all_run_together(void **state)
     start_service(&back);
     rpc_fanout_slow_ms = 1;
     assert_ok(fan_out(back.client, &hold, 0, HELD, 0));
+    rig_stop(&back);
+}
+
+/* The last call has little time, and may well miss it. The others end only if all are sent. */
+static void rounds_end_when_a_waiting_call_runs_out_of_time(void **state)
+{
+    const struct chassis_call_options urgent = {.timeout_ms = 50};
+    struct chassis_fanout fanout = {0};
+    struct chassis_arena arena;
+    Number ask = GOOGLE__PROTOBUF__UINT32_VALUE__INIT, *answer = NULL;
+    start_service(&back);
+    rpc_fanout_slow_ms = HOUR_MS;
+    chassis_arena_init(&arena, NULL, 0, 8 << 20);
+    for (; ask.value < HELD; ask.value++) {
+        chassis_fanout_add(&fanout, &hold, back.client, &ask, NULL, &arena, &answer, NULL);
+    }
+    chassis_fanout_add(&fanout, &echo, back.client, &ask, &urgent, &arena, NULL, NULL);
+    int rc = chassis_fanout_run(&fanout, NULL);
+    assert_true(rc == 0 || rc == CHASSIS_DEADLINE_EXCEEDED);
+    assert_true(answer != NULL && answer->value == HELD - 1);
+    chassis_arena_fini(&arena);
     rig_stop(&back);
 }
 
@@ -296,6 +317,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_large_fan_out_sends_short_calls_in_rounds),
         cmocka_unit_test(slow_calls_of_a_fan_out_all_run_together),
+        cmocka_unit_test(rounds_end_when_a_waiting_call_runs_out_of_time),
         cmocka_unit_test(calls_share_a_packet_and_no_other_socket_is_corked),
         cmocka_unit_test(every_call_ends_with_deadlines_cancels_and_a_stop),
         cmocka_unit_test(every_call_ends_when_the_callee_dies),
