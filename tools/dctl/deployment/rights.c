@@ -9,7 +9,9 @@
 #define AC_INIT(name) DRAFT__ACCESS__V1__##name##__INIT
 
 /* The platform's own records and streams. A service of such a name does not get them unasked. */
-#define PLATFORM_RECORDS "device,device-class,site,site-class,fuse_acme,fuse_address"
+#define PLATFORM_RECORDS                                                                           \
+    "device,device-class,site,site-class,fuse_acme,fuse_address,"                                  \
+    "draft,leader,events_position,site-records"
 #define PLATFORM_STREAMS "default,devices,sites,executions,blueprint,drasi"
 
 /* A set of permissions and bindings. Zero is empty. */
