@@ -139,9 +139,8 @@ def certificates_are_not_used_on_a_socket(running):
     running.add(processes.service("traced_service", [
         *files.flags(), "--service.network.bind_address=unix:s", "--service.targets.self.address=unix:s",
         "--service.targets.self.tls=off"], directory=folder.path)).spawn().listening()
-    Path("draft.yaml").write_text(f"tls: {{ca: {files.ca}}}\n")
     done = dctl_ok("unix:s", "call", SPEAK, "-d", '{"input": "call unix:s header traceparent"}')
-    check("00-" in done.out, "neither by dctl in a project with TLS, nor by the service")
+    check("00-" in done.out, "the service serves and calls without them")
 
 
 main(the_daemon_of_the_guide_keeps_its_signals, any_authority_is_accepted, only_a_stale_socket_is_replaced,

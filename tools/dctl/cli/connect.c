@@ -11,7 +11,6 @@
 #include "base/array.h"
 #include "base/backoff.h"
 #include "base/host_port.h"
-#include "base/unix_address.h"
 #include "connect.h"
 #include "context.h"
 #include "core/registry/key_value/v1/key_value.chassis.h"
@@ -132,13 +131,6 @@ static const struct chassis_client_interceptor *actor_interceptor(struct dctl *d
     return &interceptor;
 }
 
-/* A socket that the command line names gets TLS only by an option, and not from the current context. */
-static bool is_plain_socket(struct dctl *d, const char *target)
-{
-    return unix_address_path(target) != NULL && dctl_flag(d, "endpoint") && !dctl_flag(d, "ca") &&
-           !dctl_flag(d, "cert") && !dctl_flag(d, "context");
-}
-
 int dctl_client_at(struct dctl *d, const char *target, struct chassis_error *err)
 {
     return dctl_client_named(d, target, NULL, err);
@@ -161,7 +153,7 @@ int dctl_client_named(struct dctl *d, const char *target, const char *server_nam
     if (files.server_name == NULL && server_name != NULL && server_name[0] != '\0') {
         files.server_name = server_name;
     }
-    bool secure = (tls.ca != NULL || tls.certificate != NULL) && !is_plain_socket(d, target);
+    bool secure = tls.ca != NULL || tls.certificate != NULL;
     if (plain_target(d, target, secure, &target, err) != 0 ||
         open_token_file(dctl_string(d, "token-file"), err) != 0) {
         return err->code;
