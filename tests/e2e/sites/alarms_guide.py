@@ -191,7 +191,8 @@ class Shop:
 
 def find_warm_spells(events):
     """The start and the length of each, for one sensor."""
-    for warm, spell in itertools.groupby(events, lambda e: e.data["temperature"] > -15):
+    readings = (e for e in events if e.data["temperature"] is not None)
+    for warm, spell in itertools.groupby(readings, lambda e: e.data["temperature"] > -15):
         times = [e.sent for e in spell]
         if warm:
             yield times[0], max(times) - times[0]
@@ -203,7 +204,7 @@ def is_true(alarm, shop, events, outages):
         return any(abs(start - alarm.since) < ROUNDING and length > WARM - ROUNDING
                    for start, length in find_warm_spells(events))
     if alarm.query == "silent":
-        return alarm.name not in shop.temperatures or shop.gateway.longest_pause > HEARTBEAT / 2
+        return shop.temperatures.get(alarm.name) is None or shop.gateway.longest_pause > HEARTBEAT / 2
     if alarm.query == "unconfirmed":
         return not any(alarm.since < e.stored < alarm.since + OVERDUE for e in events)
     due = alarm.since + OFFLINE
@@ -237,7 +238,7 @@ def each_true_alarm_starts_one_job(running):
     centre, shops = open_shops(running)
     online, cut, brokerless = shops
     online.temperatures.update({"freezer-1": -5, "freezer-3": -5})
-    del online.temperatures["freezer-2"]
+    online.temperatures["freezer-2"] = None  # its probe has broken
     brokerless.broker.server.stop()
 
     cut.temperatures["door"] = 3  # the centre's last reading is warm, but the door is closed in time
@@ -251,6 +252,7 @@ def each_true_alarm_starts_one_job(running):
     centre.start()
     centre.expect("silent", online, "freezer-2")
     centre.expect("unconfirmed", online, "freezer-3-plug")
+    online.temperatures["freezer-3"] = None
     centre.expect("offline", cut)
     centre.expect("offline", brokerless)
 
@@ -274,6 +276,7 @@ def each_true_alarm_starts_one_job(running):
     def lacks(query, name):
         return all(not row["device"].startswith(f"{online.name}/{ROOT}/{name}") for row in centre.rows(query))
     check(not lacks("warm", "freezer-1") and not lacks("silent", "freezer-2"), "open alarms have stayed")
+    check(not lacks("warm", "freezer-3"), "a reading of null ends no alarm")
     online.temperatures["freezer-1"] = -18
     centre.run(centre.guide["retire"])
     for ended in (("warm", "freezer-1"), ("silent", "freezer-2"), ("unconfirmed", "freezer-1")):
