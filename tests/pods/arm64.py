@@ -30,13 +30,14 @@ def a_release_for_two_processors(running):
     must("umoci", "unpack", "--rootless", "--image", f"{work}/copy:orders", work / "bundle")
     root, port = work / "bundle/rootfs", processes.free_port()
     service = running.add(processes.Server(
-        ["qemu-aarch64", "-L", str(root), f"{root}/usr/bin/orders", f"--service.network.http_port={port}",
+        ["env", "DRAFT_SECRETS_DEV_URL=env:DEV_", "DEV_API_KEY=dev",
+         "qemu-aarch64", "-L", str(root), f"{root}/usr/bin/orders", f"--service.network.http_port={port}",
          "--service.network.bind_port=0", "--service.network.admin_port=0"], cwd=work, log=f"{work}/log"))
     url = f"http://127.0.0.1:{port}"
     wait_for("the service", lambda: not service.alive() or processes.http(f"{url}/readyz")[0] == 200, 120)
     check(service.alive(), "it runs on its own libraries" if service.alive() else service.tail())
     item = json.loads(processes.http(f"{url}/v1/orders", b'{"name":"tea"}',
-                                     {"content-type": "application/json"}, 60)[2])
+                                     {"content-type": "application/json", "x-api-key": "dev"}, 60)[2])
     check(json.loads(processes.http(f"{url}/v1/orders/{item['id']}")[2]) == item, "and answers from SQLite")
 
 

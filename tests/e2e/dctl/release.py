@@ -58,13 +58,14 @@ def runs_as_a_container(running, layout, release_id):
         ["bwrap", "--unshare-user", "--uid", uid, "--gid", gid, "--unshare-pid", "--as-pid-1",
          "--die-with-parent", "--ro-bind", str(root), "/", "--proc", "/proc", "--dev", "/dev",
          "--bind", f"{work}/data", "/data", "--chdir", config["WorkingDir"], "--clearenv", *env,
+         "--setenv", "DRAFT_SECRETS_DEV_URL", "env:DEV_", "--setenv", "DEV_API_KEY", "dev",
          *config["Entrypoint"], f"--service.network.bind_port={port}", f"--service.network.http_port={http}",
          "--service.network.admin_port=0", f"--service.entrypoint=http://{blueprint.address}"],
         log=f"{work}/log"))
 
     def ask(path, body=None):
         status, _, answer = processes.http(f"http://127.0.0.1:{http}{path}", body,
-                                           {"content-type": "application/json"}, 30)
+                                           {"content-type": "application/json", "x-api-key": "dev"}, 30)
         return json.loads(answer) if status in (200, 201) else None
     wait_for("the service", lambda: not box.alive() or ask("/readyz?registered"))
     check(box.alive() and uid == "65532", f"it runs as the user 65532 {'' if box.alive() else box.tail()}")
