@@ -237,7 +237,7 @@ def open_shops(running):
 def each_true_alarm_starts_one_job(running):
     centre, shops = open_shops(running)
     online, cut, brokerless = shops
-    online.temperatures.update({"freezer-1": -5, "freezer-3": -5})
+    online.temperatures.update({"freezer-1": -5, "freezer-3": -5, "lamp-plug": 27})
     online.temperatures["freezer-2"] = None  # its probe has broken
     brokerless.broker.server.stop()
 
@@ -276,6 +276,7 @@ def each_true_alarm_starts_one_job(running):
     def lacks(query, name):
         return all(not row["device"].startswith(f"{online.name}/{ROOT}/{name}") for row in centre.rows(query))
     check(not lacks("warm", "freezer-1") and not lacks("silent", "freezer-2"), "open alarms have stayed")
+    check(lacks("warm", "lamp-plug"), "a plug with a temperature is no freezer")
     check(not lacks("warm", "freezer-3"), "a reading of null ends no alarm")
     online.temperatures["freezer-1"] = -18
     centre.run(centre.guide["retire"])
