@@ -227,9 +227,14 @@ def a_fuse_without_the_route_is_named(running):
     web = Web(running, registers=True)
     running.member("fuse", web.cluster)
     wait_for("Fuse", lambda: dctl(None, "routes", "list", env={"DRAFT_ENDPOINT": web.at}).code == 0)
+    crashed = running.member("fuse", web.cluster)
+    wait_for("the second Fuse", lambda: crashed.address in web.ok("services", "list").out)
+    crashed.kill()
+    wait_for("its expiry", lambda: "disconnected" in web.ok("services", "list").out, 120, 1)
     web.ok("services", "register", "fuse", "--grpc=127.0.0.1:1")
     said = web.release(script=SERVER, route="/")
     check(re.search("pending +Fuse at 127.0.0.1:1: .*is done", said, re.S), "before it is done")
+    check(re.findall(r"Fuse at (\S+): it is not running", said) == [crashed.address], "so is a crashed one")
 
 
 def ports_close_at_a_deployment(running):

@@ -192,6 +192,25 @@ static int await_fuse(struct dctl *d, const struct stored_routes *own, uint64_t 
     return 0;
 }
 
+/* HAProxy outlives a Fuse that has crashed, and serves the routes without their new guards. An
+ * address in `seen` has a running Fuse, or has been reported. */
+static void report_absent_fuses(const struct deploy_rollout *r, const SD(QueryResponse) * fuses,
+                                struct host_words *seen)
+{
+    for (size_t i = 0; i < fuses->n_data; i++) {
+        const SD(Process) *fuse = fuses->data[i]->value;
+        if (fuse == NULL || fuse->ip_address[0] == '\0' ||
+            host_words_have(seen, fuse->ip_address)) {
+            continue;
+        }
+        host_words_add(r->run->d, seen, fuse->ip_address);
+        deploy_say(r->run,
+                   "pending     Fuse at %s: it is not running, and its proxy may still serve the "
+                   "old routes",
+                   fuse->ip_address);
+    }
+}
+
 static int await_all_fuses(const struct deploy_rollout *r, const struct stored_routes *own,
                            struct chassis_error *err)
 {
@@ -205,6 +224,7 @@ static int await_all_fuses(const struct deploy_rollout *r, const struct stored_r
     CHASSIS_TRY(dctl_client_at(d, r->run->blueprints, err));
     CHASSIS_TRY(DCTL_READ(d, service_discovery_query, &req, &res, err));
     uint64_t began_ns = chassis_os_monotonic_ns();
+    struct host_words seen = {0};
     for (size_t i = 0; i < res->n_data; i++) {
         const SD(Process) *fuse = res->data[i]->value;
         struct chassis_error why = {0};
@@ -212,12 +232,14 @@ static int await_all_fuses(const struct deploy_rollout *r, const struct stored_r
             fuse->running_state != SD_NAME(PROCESS_RUNNING_STATE__PROCESS_RUNNING)) {
             continue;
         }
+        host_words_add(d, &seen, fuse->ip_address);
         if (dctl_client_named(d, fuse->ip_address, registry_server_name(fuse), &why) != 0 ||
             await_fuse(d, own, began_ns, &why) != 0) {
             deploy_say(r->run, "pending     Fuse at %s: %s", fuse->ip_address,
                        chassis_error_text(&why));
         }
     }
+    report_absent_fuses(r, res, &seen);
     return 0;
 }
 
