@@ -31,11 +31,11 @@ static int take_lock(struct dctl *d, const char *path, struct chassis_error *err
     }
     uint64_t began_ns = chassis_os_monotonic_ns();
     while (flock(fd, LOCK_EX | LOCK_NB) != 0) {
-        deploy_progress(d, "waiting for another deployment on this machine");
+        deploy_progress(d, "waiting for a backup or another deployment on this machine");
         if (!machine_pause(began_ns, LOCK_MS)) {
             close(fd);
             return chassis_error_set(err, CHASSIS_BUSY,
-                                     "another deployment is running on this host");
+                                     "a backup or another deployment is running on this host");
         }
     }
     deploy_progress_end(d);

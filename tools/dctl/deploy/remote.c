@@ -128,10 +128,11 @@ int deploy_inspect(struct deploy_rollout *r, struct deploy_target *t, bool wait,
     while ((rc = ask(r, t, "inspect", &report, err)) == 0 && wait && report->busy) {
         if (deploy_interrupted() || !machine_pause(began_ns, BUSY_MS)) {
             return chassis_error_set(err, CHASSIS_BUSY,
-                                     "%s: an earlier step is still at work there", t->machine.name);
+                                     "%s: a backup or an earlier step is still at work there",
+                                     t->machine.name);
         }
-        deploy_progress_relay(d,
-                              DEPLOY_TEXT(d, "%s: waiting for an earlier step", t->machine.name));
+        deploy_progress_relay(
+            d, DEPLOY_TEXT(d, "%s: waiting for a backup or an earlier step", t->machine.name));
         poll(NULL, 0, BUSY_POLL_MS);
     }
     if (rc != 0) {
