@@ -176,6 +176,8 @@ def routes_follow_the_project(running):
     ordered = {"name": "https", "match": {"host": "www.example"}, "listeners": ["default"],
                "redirect": {"scheme": "https"}, "certificate": "auto"}  # past Fuse, which has no ACME here
     web.ok("kv", "set", "https", json.dumps(ordered), "--type=core.control_plane.networking.v1.Route")
+    check("match.host" in web.release("--dry-run", route="shop.example:443/", code=5), "a port is refused")
+    check("match.path_prefix" in web.release("--dry-run", route="/*"), "a wildcard gets a warning")
     said = web.release(script=SERVER, route="shop.example/blog", health="/")
     check("route web hides route api at shop.example" in said, "a hidden neighbour is named")
     check("dctl setup production --domain shop.example" in said, "and so is the missing certificate")

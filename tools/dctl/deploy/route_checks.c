@@ -43,12 +43,19 @@ static int connect_to_fuse(const struct deploy_rollout *r, struct chassis_error 
 static int parse_declared_route(const struct deploy_rollout *r, route_message **ret_route,
                                 struct chassis_error *err)
 {
-    const char *json = r->deployment->program->route_fields;
+    struct dctl *d = r->run->d;
+    const deploy_program *program = r->deployment->program;
+    bool is_map = program->route_fields[0] != '\0';
+    const char *json = is_map ? program->route_fields : "{\"match\":{}}";
     void *message;
-    CHASSIS_TRY(dctl_message_parse(r->run->d, ROUTE_TYPE,
-                                   chassis_view_str(json[0] != '\0' ? json : "{}"), &message, err));
-    *ret_route = message;
-    dctl_route_set_service(r->run->d, *ret_route, r->deployment->service);
+    CHASSIS_TRY(dctl_message_parse(d, ROUTE_TYPE, chassis_view_str(json), &message, err));
+    route_message *route = message;
+    if (!is_map) {
+        route->match->host = DEPLOY_TEXT(d, "%s", deploy_route_host(d, program));
+        route->match->path_prefix = program->route + strcspn(program->route, "/");
+    }
+    dctl_route_set_service(d, route, r->deployment->service);
+    *ret_route = route;
     return 0;
 }
 
@@ -59,7 +66,7 @@ int deploy_validate_route(const struct deploy_rollout *r, struct chassis_error *
     ROUTING(ValidateRequest) req = DRAFT__ROUTING__V1__VALIDATE_REQUEST__INIT;
     ROUTING(ValidateResponse) * res;
     struct chassis_error ignored = {0}; /* the instance validates it again before it starts */
-    if (program == NULL || program->route_fields[0] == '\0' || r->plan.n_actions == 0) {
+    if (program == NULL || program->route[0] == '\0' || r->plan.n_actions == 0) {
         return 0;
     }
     CHASSIS_TRY(parse_declared_route(r, &req.route, err));
@@ -68,6 +75,11 @@ int deploy_validate_route(const struct deploy_rollout *r, struct chassis_error *
     CHASSIS_TRY(dctl_client_at(d, r->run->blueprints, err));
     for (size_t i = 0; answered && i < res->n_problems; i++) {
         const route_problem *p = res->problems[i];
+        /* Of HOST/PREFIX only the two parts are judged: conflicts depend on the guards that it keeps. */
+        if (program->route_fields[0] == '\0' &&
+            strncmp(p->field, "match.", strlen("match.")) != 0) {
+            continue;
+        }
         if (p->severity == DRAFT__ROUTING__V1__PROBLEM__SEVERITY__ERROR) {
             return chassis_error_set(err, CHASSIS_CONFIG, "the route of %s: %s: %s; %s was changed",
                                      req.route->name, p->field, p->text, deploy_nothing(r));
