@@ -20,11 +20,16 @@ def settings_are_made_once(site):
     site.switch_on("n1")
     site.operator(f"{SETUP}; dctl deploy production")
     ask(site, "n1", "plain", 1)
+    says(site.refused("dctl machine backup --settings backup.env"), "give --env")
+    if ALL:
+        (site.home / "local.env").write_text("RESTIC_REPOSITORY=/mnt/usb\nRESTIC_PASSWORD=sesame\n")
+        says(site.operator(f"dctl machine backup {ENV} --settings local.env"), "machine's own disk")
     says(site.operator(f"dctl machine backup {ENV} --settings backup.env"), "n1  copies its archives")
     site.operator(f"dctl machine notify {ENV} --command \"cat >'/root/sent'\"")
     says(site.operator(f"dctl machine notify {ENV} --test; ssh n1 cat sent"), '(?s)accepted.*"machine"')
-    (site.home / "wrong.env").write_text(SETTINGS.replace("sesame", "barley"))
-    says(site.refused(f"dctl machine backup {ENV} --settings wrong.env"), "not stored.*wrong password")
+    (site.home / "wrong.env").write_text(SETTINGS.replace("sesame", "$(cat password)"))
+    says(site.refused(f"dctl machine backup {ENV} --settings wrong.env"),
+         "(?s)settings:2: .*not expanded.*not stored.*wrong password")
     has_settings(site, "n1")
     says(site.operator(f"dctl machine backup {ENV}"), "n1  /var/backups/.*plain.*copied by restic")
 

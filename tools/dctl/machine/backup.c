@@ -487,8 +487,8 @@ static int back_up(struct dctl *d, struct saving *s, struct chassis_error *err)
     struct chassis_error why = {0};
     if (geteuid() != 0 || access(MACHINE_ENV, F_OK) != 0) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                                 "run this command as root, on a machine of dctl machine init or "
-                                 "add; elsewhere use dctl cluster backup");
+                                 "give --env, or run this command as root on a machine of dctl "
+                                 "machine init or add; elsewhere use dctl cluster backup");
     }
     if (dctl_flag(d, "check")) {
         app_data_monitor(d);

@@ -254,6 +254,7 @@ static int check_settings(struct dctl *d, struct chassis_error *err)
 {
     static const char commented[] = "*([ \t])[A-Za-z]!(*=*)=*([ \t])@(\"*\"|'*'|[!\"' \t]*)[ \t]#*";
     static const char only_comment[] = "*([ \t])[A-Za-z]!(*=*)=+([ \t])#*";
+    static const char for_shell[] = "*([ \t])[A-Za-z]!(*=*)=*([ \t\"])[$`][({A-Za-z_]*";
     struct stat st;
     if (stat(settings, &st) == 0 && (st.st_mode & 0077) != 0) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
@@ -269,6 +270,12 @@ static int check_settings(struct dctl *d, struct chassis_error *err)
         if (fnmatch(only_comment, setting, FNM_EXTMATCH) == 0) {
             dctl_printf(d->err,
                         "dctl: warning: %s:%u: the text from # on is the value, and no comment\n",
+                        settings_name, line);
+        }
+        if (fnmatch(for_shell, setting, FNM_EXTMATCH) == 0) {
+            dctl_printf(d->err,
+                        "dctl: warning: %s:%u: variables and commands are not expanded; if this "
+                        "text is the value, put it into single quotes\n",
                         settings_name, line);
         }
         if (fnmatch(commented, setting, FNM_EXTMATCH) == 0) {
@@ -323,12 +330,31 @@ int restic_read_settings(struct dctl *d, struct chassis_error *err)
     return check_settings(d, err);
 }
 
+/* Warns of a folder on the root file system: the user may mean the workstation's, or an unmounted disk. */
+static void warn_of_local_repository(struct dctl *d)
+{
+    for (char **pair = machine_environment_of(d, settings); *pair != NULL; pair++) {
+        struct stat folder, root;
+        if (fnmatch("RESTIC_REPOSITORY=?(local:)/*", *pair, FNM_EXTMATCH) != 0) {
+            continue;
+        }
+        const char *path = *pair + strcspn(*pair, "/");
+        if (stat(path, &folder) == 0 && stat("/", &root) == 0 && folder.st_dev == root.st_dev) {
+            dctl_printf(d->err,
+                        "dctl: warning: %s is on this machine's own disk, and would be lost with "
+                        "it: use a repository such as s3: or sftp:\n",
+                        path);
+        }
+    }
+}
+
 int restic_store_settings(struct dctl *d, struct chassis_error *err)
 {
     const char *text = host_read(d, settings, err);
     if (text == NULL || open_repository(d, true, err) == NULL) {
         return chassis_error_wrap(err, "the settings are not stored");
     }
+    warn_of_local_repository(d);
     return host_write(RESTIC_SETTINGS, chassis_view_str(text), 0600, false, err);
 }
 
