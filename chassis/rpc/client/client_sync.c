@@ -14,7 +14,8 @@
 enum {
     ROUND_CALLS = 64,  /* of a fan-out, to one target */
     CONNECT_MS = 1000, /* at the start, in which a wait for a connection does not count as slow */
-    STALL_FACTOR = 10, /* after a quick round, a silence is more likely a stall of the machine */
+    STALL_FACTOR = 10, /* after quick answers, a silence is more likely a stall of the machine */
+    QUICK_ANSWERS = 8, /* within rpc_fanout_slow_ms */
 };
 
 uint64_t rpc_fanout_slow_ms = 25;
@@ -257,20 +258,23 @@ static bool is_connecting(const struct chassis_fanout *fanout)
     return connecting && age_ns < CONNECT_MS * CHASSIS_NS_PER_MS;
 }
 
-/* Waits for all calls that were sent. False if none has ended for `slow_ms`, or at `until_ns`. */
+/* Waits for all calls that were sent. False after a silence, or at `until_ns`. */
 static bool wait_for_round(const struct chassis_fanout *fanout, struct rpc_wait_group *group,
-                           uint64_t slow_ms, uint64_t until_ns)
+                           bool quick, uint64_t until_ns)
 {
     for (;;) {
         size_t before = atomic_load(&group->pending);
         bool connecting = is_connecting(fanout);
+        uint64_t slow_ms = rpc_fanout_slow_ms * (quick ? STALL_FACTOR : 1);
         uint64_t slow_ns = chassis_os_monotonic_ns() + slow_ms * CHASSIS_NS_PER_MS;
         if (os_park(&group->parker, MIN(slow_ns, until_ns))) {
             return true;
         }
-        if (until_ns <= slow_ns || (!connecting && atomic_load(&group->pending) == before)) {
+        size_t answers = before - atomic_load(&group->pending);
+        if (until_ns <= slow_ns || (!connecting && answers == 0)) {
             return false;
         }
+        quick = quick || answers >= QUICK_ANSWERS;
     }
 }
 
@@ -286,8 +290,7 @@ static void start_and_wait(const struct chassis_fanout *fanout)
     for (size_t sent = 0; sent < all;) {
         struct chassis_queue round;
         if (sent != 0) {
-            uint64_t slow_ms = rpc_fanout_slow_ms * (quick ? STALL_FACTOR : 1);
-            quick = wait_for_round(fanout, &group, slow_ms, urgent_ns);
+            quick = wait_for_round(fanout, &group, quick, urgent_ns);
             per_target = quick ? ROUND_CALLS : 2 * per_target;
         }
         take_round(fanout, per_target, &round);
