@@ -16,7 +16,8 @@ class Board:
         own = self.own = Path(processes.workdir("board"))
         for name in ("etc/draft", "real", "dpkg"):
             (own / name).mkdir(parents=True)
-        (own / "etc/passwd").write_text("root:x:0:0::/root:/bin/sh\ndraft-app:x:0:0::/:/bin/false\n")
+        (own / "etc/passwd").write_text("root:x:0:0::/root:/bin/sh\ndraft-app:x:0:0::/:/bin/false\n"
+                                        "draft-app-web:x:0:0::/:/bin/false\n")
         (own / "etc/nsswitch.conf").write_text("passwd: files\nhosts: files\n")
         for entry in Path("/etc").iterdir():
             if not (own / "etc" / entry.name).exists():
