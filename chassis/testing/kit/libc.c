@@ -144,7 +144,9 @@ static long wait_on_futex(const atomic_uint *futex, unsigned seen, const long *u
     return -1;
 }
 
-/* Like the C library, it passes six arguments on, however many there are. */
+/* Like the C library, it passes six arguments on, however many there are. ASan would report the
+ * reading of one that is not there. */
+__attribute__((no_sanitize_address)) long wrap_syscall(long number, ...);
 WRAP(long, syscall, (long number, ...))
 {
     va_list args;
