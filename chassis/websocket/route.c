@@ -1,4 +1,6 @@
 /* A WebSocket as an HTTP route, and the operations in which its call differs from a route's. */
+#include "websocket/route.h"
+
 #include "rpc/call_impl.h"
 #include "runtime/internal.h"
 #include "websocket/internal.h"
@@ -132,9 +134,10 @@ static struct chassis_transport_ops make_ops(void)
 
 /* ---- the route ---- */
 
-void chassis_with_websocket(struct chassis *c, const struct chassis_websocket_route *route)
+struct chassis_http_route ws_make_http_route(const struct chassis_websocket_route *route,
+                                             struct chassis_arena *arena)
 {
-    struct ws_route *r = chassis_arena_alloc(&c->route_memory, sizeof *r);
+    struct ws_route *r = chassis_arena_alloc(arena, sizeof *r);
     r->options = *route;
     if (route->ping_interval_ms == 0) {
         r->options.ping_interval_ms = PING_INTERVAL_MS;
@@ -146,18 +149,24 @@ void chassis_with_websocket(struct chassis *c, const struct chassis_websocket_ro
                                        .add_headers = ws_add_handshake_headers,
                                        .step = ws_step,
                                        .detach = ws_detach};
-    chassis_with_http_route(c, &(struct chassis_http_route){
-                                   .method = http_upgrade_method,
-                                   .path = route->path,
-                                   .access = route->access,
-                                   .scope = route->scope,
-                                   .lasting = true,
-                                   .body_bytes_max = route->message_bytes_max,
-                                   .data = &r->upgrade,
-                                   .runs_on = route->runs_on,
-                                   .state_bytes = route->state_bytes,
-                                   .open = ws_handle_open,
-                                   .piece = ws_handle_message,
-                                   .end = ws_handle_end,
-                               });
+    return (struct chassis_http_route){
+        .method = http_upgrade_method,
+        .path = route->path,
+        .access = route->access,
+        .scope = route->scope,
+        .lasting = true,
+        .body_bytes_max = route->message_bytes_max,
+        .data = &r->upgrade,
+        .runs_on = route->runs_on,
+        .state_bytes = route->state_bytes,
+        .open = ws_handle_open,
+        .piece = ws_handle_message,
+        .end = ws_handle_end,
+    };
+}
+
+void chassis_with_websocket(struct chassis *c, const struct chassis_websocket_route *route)
+{
+    struct chassis_http_route plain = ws_make_http_route(route, &c->route_memory);
+    chassis_with_http_route(c, &plain);
 }

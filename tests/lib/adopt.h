@@ -25,13 +25,17 @@ static inline int adopt_on_acceptor(void *data)
     return 0;
 }
 
-/* The client seems to be at `ipv4`. */
+/* The client seems to be at `ipv4`, or with NULL on a Unix socket. */
 static inline void adopt_socket_as(struct chassis_http *http, int fd, const char *ipv4,
                                    enum net_protocol protocol)
 {
     struct adoption a = {.http = http, .protocol = protocol};
     struct sockaddr_in from = {.sin_family = AF_INET, .sin_port = htons(1)};
-    inet_pton(AF_INET, ipv4, &from.sin_addr);
+    if (ipv4 != NULL) {
+        inet_pton(AF_INET, ipv4, &from.sin_addr);
+    } else {
+        from = (struct sockaddr_in){.sin_family = AF_UNIX};
+    }
     memcpy(&a.arrival.address, &from, sizeof from);
     net_connection_init(&a.arrival.connection, fd);
     chassis_loop_call(http->acceptor.loop, adopt_on_acceptor, &a);

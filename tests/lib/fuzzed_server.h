@@ -25,6 +25,12 @@ static void send_back(struct chassis_call *call, struct chassis_view piece)
     chassis_call_send_bytes(call, piece);
 }
 
+static const struct chassis_http_route upload_route = {.method = "PUT",
+                                                       .path = "/up",
+                                                       .open = open_upload,
+                                                       .piece = send_back,
+                                                       .end = chassis_call_finish};
+
 static void stop(void)
 {
     chassis_server_drain(server, 0);
@@ -34,13 +40,8 @@ static void stop(void)
 }
 
 /* Without the methods that pause as long as the request says. */
-static void start(void)
+static void start(const struct chassis_http_route *routes, size_t n_routes)
 {
-    static const struct chassis_http_route route = {.method = "PUT",
-                                                    .path = "/up",
-                                                    .open = open_upload,
-                                                    .piece = send_back,
-                                                    .end = chassis_call_finish};
     static struct chassis_method_binding methods[16];
     static const struct chassis_method_options on_the_loop[] = {
         {.method = "EmptyCall", .never_blocks = true}, {.method = NULL}};
@@ -65,7 +66,7 @@ static void start(void)
     rc = rc == 0 ? chassis_server_add(server, service, NULL) : rc;
     rc = rc == 0 ? chassis_server_start(server, NULL) : rc;
     const struct chassis_http_options options = {
-        .address = "127.0.0.1:0", .server = server, .routes = &route, .n_routes = 1};
+        .address = "127.0.0.1:0", .server = server, .routes = routes, .n_routes = n_routes};
     rc = rc == 0 ? chassis_http_start(&options, &http, NULL) : rc;
     CHASSIS_ASSERT(rc == 0);
     atexit(stop);

@@ -3,8 +3,40 @@
 #include <sys/param.h>
 
 #include "base/hash.h"
+#include "http/forms/form.h"
 #include "http/http1/request.h"
 #include "lib/fuzzed_server.h"
+#include "websocket/route.h"
+
+static void join_topic(struct chassis_call *call, const struct chassis_http_request *request)
+{
+    chassis_websocket_subscribe(call, "all");
+}
+
+static void publish_message(struct chassis_call *call, struct chassis_websocket_message message)
+{
+    CHASSIS_ASSERT(chassis_websocket_publish("all", message) >= 0);
+}
+
+static void answer_form(struct chassis_call *call, const struct chassis_form *form)
+{
+    chassis_http_answer(call, 200, NULL, chassis_view_str(chassis_form_value(form, "a")));
+}
+
+static void start_with_routes(void)
+{
+    static const char *const protocols[] = {"chat", NULL};
+    static struct chassis_arena arena;
+    static struct chassis_http_route routes[3];
+    const struct chassis_websocket_route live = {
+        .path = "/live", .open = join_topic, .message = publish_message, .protocols = protocols};
+    const struct chassis_form_route form = {.path = "/form", .handle = answer_form, .parts_max = 4};
+    chassis_arena_init(&arena, NULL, 0, 0);
+    routes[0] = upload_route;
+    routes[1] = ws_make_http_route(&live, &arena);
+    routes[2] = http_form_route(&form, &arena);
+    start(routes, 3);
+}
 
 /* Appends the path and the body of the first request. Returns its length; 0 = it is refused or cut. */
 static size_t read_request(uint8_t *bytes, size_t size, size_t step, struct chassis_buf *out)
@@ -60,7 +92,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     char answer[4096];
     int fds[2];
     if (server == NULL) {
-        start();
+        start_with_routes();
     }
     if (size == 0) {
         return 0;
