@@ -258,11 +258,20 @@ static enum http_result accept_upgrade(struct http_exchange *x)
     return http_rpc_open(x, UINT64_MAX);
 }
 
+/* A folder at "/" fits every path. A call of an unknown RPC must still get 404, not 405. */
+static bool is_post_past_root_folder(const struct http_exchange *x)
+{
+    size_t len;
+    const struct http_route *r = find(x, "GET", &len);
+    return strcmp(x->method, "POST") == 0 && x->path[1] != '\0' && len == 1 && r != NULL &&
+           r->route.method == http_unary_get;
+}
+
 bool http_route_accept(struct http_exchange *x, enum http_result *ret_result)
 {
     size_t len;
     const struct http_route *r = select_route(x, &len);
-    if (len == 0) {
+    if (len == 0 || (r == NULL && is_post_past_root_folder(x))) {
         return false;
     }
     if (r == NULL) {

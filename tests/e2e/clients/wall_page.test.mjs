@@ -20,6 +20,8 @@ test("a second browser sees an upload at once, also after a restart", async (t) 
   const start = () => service("picture_wall", [`--service.network.http_port=${port}`], {}, folder);
   let wall = await start();
   t.after(() => wall.stop().then(() => rmSync(folder, { recursive: true })));
+  const unknown = await fetch(`http://127.0.0.1:${port}/no.Such/Method`, { method: "POST" });
+  assert.equal(unknown.status, 404, "the folder at / takes no RPC");
   async function visit() {
     const browser = await launch();
     t.after(() => browser.close());
