@@ -4,9 +4,11 @@
 #include "base/assert.h"
 #include "os/blocked.h"
 #include "os/current.h"
+#include "os/os.h"
 #include "os/short_tasks.h"
 #include "rpc/deliver.h"
 #include "rpc/memory.h"
+#include "rpc/run_time.h"
 #include "rpc/server_impl.h"
 
 /* ---- steps ---- */
@@ -58,6 +60,21 @@ static void step_done(struct chassis_call *call, enum rpc_step step)
     }
 }
 
+static bool may_message_be_short(const struct chassis_call *call)
+{
+    return call->ops->short_messages && call->step == RPC_STEP_MESSAGE;
+}
+
+/* Runs the handler, and notes how long it took. For a unary call, shedding does that. */
+static void time_handler(struct chassis_call *call, chassis_invoke_fn fn)
+{
+    uint64_t begun_ns = chassis_os_monotonic_ns();
+    rpc_run_time_begin(begun_ns);
+    fn(call->method->service->handlers, call, call->request);
+    rpc_brevity_note(&call->method->metrics->brevity,
+                     rpc_run_time_end(begun_ns, chassis_os_monotonic_ns()));
+}
+
 static void step_run(struct chassis_call *call)
 {
     struct chassis_error late;
@@ -85,7 +102,11 @@ static void step_run(struct chassis_call *call)
     }
     /* A stream's handler may have ended the call while this step was on its way. */
     if (fn != NULL && !atomic_load_explicit(&call->ended, memory_order_acquire)) {
-        fn(call->method->service->handlers, call, call->request);
+        if (on_worker && may_message_be_short(call)) {
+            time_handler(call, fn);
+        } else {
+            fn(call->method->service->handlers, call, call->request);
+        }
     }
     chassis_current_swap(before);
     atomic_store_explicit(&call->thread, 0, memory_order_relaxed);
@@ -102,7 +123,8 @@ static void step_task(struct chassis_task *task)
 /* In overload all calls wait in one queue, so that its waits tell how long it is. */
 static bool is_short(const struct chassis_call *call)
 {
-    return !rpc_is_stream(call) && rpc_is_short(&call->method->metrics->brevity) &&
+    return (!rpc_is_stream(call) || may_message_be_short(call)) &&
+           rpc_is_short(&call->method->metrics->brevity) &&
            rpc_shed_workers_are_calm(call->server->shed);
 }
 

@@ -108,6 +108,7 @@ struct chassis_transport_ops {
     /* Client and bidi streams: deliver the next message or the end. */
     void (*read)(struct chassis_call *call);
     bool read_after_open; /* no reading ahead of the handler `open`, which may refuse the input */
+    bool short_messages;  /* the handler of a stream's message may count as short, as a unary one */
     /* One message of a stream; `message` (protobuf-c) or, if NULL, `encoded`. Results as those of
      * chassis_call_send. Response headers are in chassis_call_headers() at the first. */
     int (*send)(struct chassis_call *call, const void *message, struct chassis_view encoded);

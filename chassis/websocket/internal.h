@@ -88,6 +88,7 @@ struct websocket {
 
     /* Under the lock of the topics. */
     struct chassis_list subscriptions;
+    struct websocket *next_cut; /* set once, by the publisher that closes it */
 };
 
 /* queue.c. Any thread. */

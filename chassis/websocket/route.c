@@ -123,6 +123,7 @@ static struct chassis_transport_ops make_ops(void)
     ops.name = "websocket";
     ops.send_headers = op_send_headers;
     ops.read = op_read;
+    ops.short_messages = true;
     ops.send = op_send;
     ops.queued = op_queued;
     ops.encode = op_encode;

@@ -106,17 +106,32 @@ void ws_unsubscribe_all(struct websocket *ws)
     remove_subscriptions(ws, NULL);
 }
 
-/* The client gets what is queued, and then learns that it has missed the rest. */
-static void close_slow_subscriber(struct websocket *ws)
+/* Closes the socket, and adds it to the list `cut`. The client gets what is queued, and then learns
+ * that it has missed the rest. */
+static void close_slow_subscriber(struct websocket *ws, struct websocket **cut)
 {
     ws_queue_close(ws, WS_TRY_AGAIN_LATER, "the client reads too slowly, and has missed messages");
     pthread_mutex_lock(&ws->x->mutex);
     ws->overflowed = true;
     pthread_mutex_unlock(&ws->x->mutex);
-    rpc_report_cut(RPC_CUT_TOPIC, ws->x->rpc->method->path, ws->x->peer.address);
+    chassis_call_ref(ws->call);
+    ws->next_cut = *cut;
+    *cut = ws;
 }
 
-static int send_to_subscribers(struct topic *topic, struct chassis_websocket_message message)
+/* Not under the lock: the log may block, and its sink may publish. */
+static void report_cuts(struct websocket *cut)
+{
+    while (cut != NULL) {
+        struct websocket *ws = cut;
+        cut = ws->next_cut;
+        rpc_report_cut(RPC_CUT_TOPIC, ws->x->rpc->method->path, ws->x->peer.address);
+        chassis_call_unref(ws->call);
+    }
+}
+
+static int send_to_subscribers(struct topic *topic, struct chassis_websocket_message message,
+                               struct websocket **cut)
 {
     struct ws_frame *frame =
         ws_frame_new(message.binary ? WS_BINARY : WS_TEXT, message.data, topic->n_subscriptions);
@@ -125,7 +140,7 @@ static int send_to_subscribers(struct topic *topic, struct chassis_websocket_mes
         struct websocket *ws = chassis_list_entry(it, struct subscription, in_topic)->ws;
         int rc = ws_queue_message(ws, frame);
         if (rc == CHASSIS_RESOURCE_EXHAUSTED) {
-            close_slow_subscriber(ws);
+            close_slow_subscriber(ws, cut);
         }
         n_sent += rc == 0;
     }
@@ -136,9 +151,11 @@ static int send_to_subscribers(struct topic *topic, struct chassis_websocket_mes
 int chassis_websocket_publish(const char *topic, struct chassis_websocket_message message)
 {
     CHASSIS_TRY(ws_validate_message(message));
+    struct websocket *cut = NULL;
     pthread_mutex_lock(&mutex);
     struct topic *found = find_topic(topic);
-    int n_sent = found != NULL ? send_to_subscribers(found, message) : 0;
+    int n_sent = found != NULL ? send_to_subscribers(found, message, &cut) : 0;
     pthread_mutex_unlock(&mutex);
+    report_cuts(cut);
     return n_sent;
 }

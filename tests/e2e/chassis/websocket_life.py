@@ -81,7 +81,7 @@ def both_directions_have_back_pressure(running):
 def a_slow_subscriber_holds_up_nobody(running):
     service, port = start(running)
     slow, quick = (Socket(port, "/?do=subscribe+all") for _ in range(2))
-    taken = []
+    taken, log = [], Socket(port, "/?do=log")
     while publish(service, data := b"%08d" % len(taken) * 50000) == 2:
         assert quick.receive() == (BINARY, data) and len(taken) < 200
         taken.append((BINARY, data))
@@ -89,6 +89,21 @@ def a_slow_subscriber_holds_up_nobody(running):
     check([slow.receive() for _ in taken] == taken and slow.receive_close() == 1013,
           f"the slow one gets the first {len(taken)}, and then 1013")
     check(service.metric(CUTS % "reading") == 1, "that is counted")
+    wait_for("its record, from a sink that publishes", lambda: b"does not keep up" in log.receive()[1])
+
+
+def a_short_handler_needs_no_worker_and_may_block(running):
+    _, port = start(running, "--service.network.threads=1")
+    s = Socket(port, "/worker")
+
+    def runs_on_worker():
+        return s.say("!thread").receive()[1].startswith(b"worker")
+
+    check(runs_on_worker(), "the first message goes to a worker")
+    wait_for("one on the connection's thread", lambda: not all(runs_on_worker() for _ in range(100)))
+    s.say("!many 2000 /worker").receive()
+    check(Socket(port, "/queue").say("a").receive() == (TEXT, b"a"), "others are served while it waits")
+    check(all(s.receive() for _ in range(1999)) and runs_on_worker(), "then the route goes back to workers")
 
 
 def subscribers_share_a_message_and_need_no_thread(running):
@@ -139,4 +154,4 @@ def clients_leave_at_any_moment(running):
 
 main(a_stop_closes_with_1001, pings_find_a_silent_client, both_directions_have_back_pressure,
      a_slow_subscriber_holds_up_nobody, subscribers_share_a_message_and_need_no_thread,
-     half_sent_messages_give_way, clients_leave_at_any_moment)
+     half_sent_messages_give_way, clients_leave_at_any_moment, a_short_handler_needs_no_worker_and_may_block)

@@ -2,7 +2,9 @@
  * topic "closed". */
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/prctl.h>
 
+#include <chassis/plugin/log_sink.h>
 #include <chassis/websocket.h>
 
 #include "sockets.h"
@@ -38,6 +40,11 @@ static void release_held(bool aborts)
     chassis_call_unref(call);
 }
 
+static void publish_record(struct chassis_log_sink *sink, const struct chassis_log_record *record)
+{
+    chassis_websocket_publish("log", (struct chassis_websocket_message){record->json, false});
+}
+
 static void run_command(struct chassis_call *call, const char *command)
 {
     struct client *client = chassis_call_state(call);
@@ -65,6 +72,14 @@ static void run_command(struct chassis_call *call, const char *command)
         chassis_websocket_send(call, chassis_websocket_text(chassis_call_metadata(call, rest)));
     } else if (strcmp(command, "protocol") == 0) {
         chassis_websocket_send(call, chassis_websocket_text(chassis_websocket_protocol(call)));
+    } else if (strcmp(command, "thread") == 0) {
+        char name[16] = "";
+        prctl(PR_GET_NAME, name);
+        chassis_websocket_send(call, chassis_websocket_text(name));
+    } else if (strcmp(command, "log") == 0) {
+        static struct chassis_log_sink sink = {.write = publish_record};
+        chassis_log_set_sink(&sink);
+        chassis_websocket_subscribe(call, "log");
     } else if (strncmp(command, "many", 4) == 0) {
         client->n_wanted = number;
         chassis_call_on_writable(call, strcmp(rest, "/worker") != 0 ? send_many : NULL, NULL);
