@@ -31,6 +31,7 @@ struct ws_queue {
     size_t begin;
     size_t offset; /* in the first frame */
     size_t bytes, charged_bytes;
+    uint64_t full_ns; /* when a publisher first found it full since the last write; 0 = not */
 };
 
 /*   OPEN --> DRAINING --> CLOSE_SENT --the client's Close, or time--> FINISHED
@@ -99,7 +100,7 @@ int ws_validate_message(struct chassis_websocket_message message);
 /* Has the handshake answered with 101, unless that is decided. False if the socket is closing. */
 bool ws_accept(struct websocket *ws);
 /* 0, CHASSIS_CANCELLED or CHASSIS_RESOURCE_EXHAUSTED. */
-int ws_queue_message(struct websocket *ws, struct ws_frame *frame);
+int ws_queue_message(struct websocket *ws, struct ws_frame *frame, bool is_published);
 /* These two pass a full queue, and do nothing once the socket is closing. */
 void ws_queue_control(struct websocket *ws, enum ws_kind kind, struct chassis_view data);
 void ws_queue_close(struct websocket *ws, unsigned code, const char *reason);

@@ -4,6 +4,8 @@
 #include "rpc/call_impl.h"
 #include "websocket/internal.h"
 
+enum { BURST_FACTOR = 8, BURST_STALL_MS = 1000 };
+
 struct websocket *ws_of_call(const struct chassis_call *call)
 {
     const struct http_exchange *x = call->transport;
@@ -75,14 +77,30 @@ static void append_frame(struct websocket *ws, struct ws_frame *frame)
     chassis_call_unsent(ws->call, q->charged_bytes);
 }
 
-/* A queue below its limit takes a message of any size, so a ping never keeps a large one out. */
-int ws_queue_message(struct websocket *ws, struct ws_frame *frame)
+/* A queue below its limit takes a message of any size, so a ping never keeps a large one out.
+ * A publisher cannot wait, so it may go beyond the limit while the client reads. */
+static bool has_room_for_message(struct websocket *ws, bool is_published)
+{
+    struct ws_queue *q = &ws->queue;
+    size_t max = chassis_call_queue_max(ws->call);
+    if (q->bytes < max || !is_published) {
+        return q->bytes < max;
+    }
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    if (q->full_ns == 0) {
+        q->full_ns = now_ns;
+    }
+    return q->bytes / BURST_FACTOR < max &&
+           now_ns - q->full_ns < BURST_STALL_MS * CHASSIS_NS_PER_MS;
+}
+
+int ws_queue_message(struct websocket *ws, struct ws_frame *frame, bool is_published)
 {
     int rc = 0;
     pthread_mutex_lock(&ws->x->mutex);
     if (ws->close_code != 0 || http_is_cut(ws->x)) {
         rc = CHASSIS_CANCELLED;
-    } else if (ws->queue.bytes >= chassis_call_queue_max(ws->call)) {
+    } else if (!has_room_for_message(ws, is_published)) {
         ws->x->refused_send = true;
         rc = CHASSIS_RESOURCE_EXHAUSTED;
     } else {
@@ -156,6 +174,7 @@ bool ws_dequeue(struct websocket *ws, struct chassis_buf *out)
     struct http_exchange *x = ws->x;
     pthread_mutex_lock(&x->mutex);
     take_bytes(ws, WS_WRITE_BYTES, out);
+    ws->queue.full_ns = 0;
     if (ws->queue.bytes != 0) {
         chassis_call_progress(ws->call);
     }

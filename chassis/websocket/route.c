@@ -59,7 +59,7 @@ static int op_send(struct chassis_call *call, const void *message, struct chassi
     }
     ws_accept(ws);
     struct ws_frame *frame = ws_frame_new(sends_text ? WS_TEXT : WS_BINARY, encoded, 1);
-    int rc = ws_queue_message(ws, frame);
+    int rc = ws_queue_message(ws, frame, false);
     ws_frame_unref(frame);
     return rc;
 }

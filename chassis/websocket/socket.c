@@ -51,11 +51,27 @@ static void forget_message(struct websocket *ws)
     chassis_cancel(ws->x->home->executor, &ws->stall);
 }
 
+/* Warns, once a second, if messages have arrived that no handler will get. */
+static void report_unhandled_messages(struct websocket *ws)
+{
+    static _Atomic uint64_t warn_again_ns;
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    if ((ws->waiting.kind != WS_TEXT && ws->waiting.kind != WS_BINARY) || now_ns < warn_again_ns) {
+        return;
+    }
+    warn_again_ns = now_ns + CHASSIS_NS_PER_S;
+    chassis_log_warn(ws->x->http->log, "a WebSocket has ended before all its messages were handled",
+                     chassis_f_str("method", ws->x->rpc->method->path),
+                     chassis_f_str("peer", ws->x->peer.address),
+                     chassis_f_u64("code", take_snapshot(ws).close_code));
+}
+
 static void move_state(struct websocket *ws, enum ws_state to)
 {
     CHASSIS_ASSERT(to > ws->state);
     ws->state = to;
     if (to == WS_FINISHED) {
+        report_unhandled_messages(ws);
         ws_reader_fini(&ws->reader);
         forget_message(ws);
     } else {
@@ -143,6 +159,9 @@ static void on_timer(struct chassis_timer *timer)
     struct websocket *ws = chassis_container_of(timer, struct websocket, timer);
     if (ws->state == WS_DRAINING) {
         close_for_drain(ws);
+    } else if (ws->state == WS_CLOSE_SENT && ws->waiting.kind != WS_NONE) {
+        arm_timer(ws, timer,
+                  CLOSE_MS); /* it is we who are slow; a stop has its grace as the limit */
     } else if (ws->state == WS_CLOSE_SENT) {
         move_state(ws, WS_FINISHED);
         ws->x->wire->resume(ws->x);
@@ -202,6 +221,9 @@ static bool deliver_message(struct websocket *ws, struct snapshot now)
     if (now.close_code == 0 || (now.close_code == WS_GOING_AWAY && now.must_drain && !now.ended)) {
         if (!now.wants_message) {
             return false;
+        }
+        if (ws->state == WS_CLOSE_SENT) {
+            arm_timer(ws, &ws->timer, CLOSE_MS);
         }
         ws->is_binary = ws->waiting.kind == WS_BINARY;
         ws->keepalive.heard = true;

@@ -138,7 +138,7 @@ static int send_to_subscribers(struct topic *topic, struct chassis_websocket_mes
     int n_sent = 0;
     chassis_list_foreach (it, &topic->subscriptions) {
         struct websocket *ws = chassis_list_entry(it, struct subscription, in_topic)->ws;
-        int rc = ws_queue_message(ws, frame);
+        int rc = ws_queue_message(ws, frame, true);
         if (rc == CHASSIS_RESOURCE_EXHAUSTED) {
             close_slow_subscriber(ws, cut);
         }

@@ -4,6 +4,7 @@ import contextlib
 import os
 import select
 import socket
+import struct
 
 import lib  # noqa: F401
 from e2e import check, main, processes, wait_for
@@ -50,6 +51,18 @@ def a_stop_closes_with_1001(running):
     check([s.receive_close() for s in silent] == [1001] * 3, "they are told too")
 
 
+def waiting_messages_are_handled_or_reported(running):
+    service, port = start(running, "--service.drain_grace=10m")
+    lost = Socket(port, "/worker", early=frame(TEXT, b"!hold") + frame(TEXT, b"a"))
+    check(lost.receive() == (TEXT, b"held"), "a message waits for its handler")
+    lost.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    lost.close()
+    wait_for("a warning", lambda: "before all its messages were handled" in service.output())
+    s = Socket(port, "/worker?do=resume", early=frame(TEXT, b"a") + frame(TEXT, b"!work 500") * 8)
+    check(s.receive() == (TEXT, b"a") and service.stop() == 0, "the service stops")
+    check(service.output().count('"worked"') == 8, "after it has handled what had arrived")
+
+
 def pings_find_a_silent_client(running):
     service, port = start(running)
     reader = Socket(port, "/pinged?do=many+8")
@@ -80,6 +93,10 @@ def both_directions_have_back_pressure(running):
 
 def a_slow_subscriber_holds_up_nobody(running):
     service, port = start(running)
+    s = Socket(port, "/queue?do=subscribe+all").say("!burst 50")
+    check(all(s.receive()[0] == BINARY for _ in range(50)), "a burst may exceed the queue")
+    s.close()
+    await_calls(service, 0)
     slow, quick = (Socket(port, "/?do=subscribe+all") for _ in range(2))
     taken, log = [], Socket(port, "/?do=log")
     while publish(service, data := b"%08d" % len(taken) * 50000) == 2:
@@ -154,4 +171,5 @@ def clients_leave_at_any_moment(running):
 
 main(a_stop_closes_with_1001, pings_find_a_silent_client, both_directions_have_back_pressure,
      a_slow_subscriber_holds_up_nobody, subscribers_share_a_message_and_need_no_thread,
-     half_sent_messages_give_way, clients_leave_at_any_moment, a_short_handler_needs_no_worker_and_may_block)
+     half_sent_messages_give_way, clients_leave_at_any_moment, a_short_handler_needs_no_worker_and_may_block,
+     waiting_messages_are_handled_or_reported)

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
+#include <unistd.h>
 
 #include <chassis/plugin/log_sink.h>
 #include <chassis/websocket.h>
@@ -76,6 +77,15 @@ static void run_command(struct chassis_call *call, const char *command)
         char name[16] = "";
         prctl(PR_GET_NAME, name);
         chassis_websocket_send(call, chassis_websocket_text(name));
+    } else if (strncmp(command, "burst", 5) == 0) {
+        static const char block[100000];
+        for (unsigned i = 0; i < number; i++) {
+            chassis_websocket_publish(
+                "all", (struct chassis_websocket_message){chassis_view(block, sizeof block), true});
+        }
+    } else if (strncmp(command, "work", 4) == 0) {
+        usleep(number * 1000);
+        chassis_log_info(chassis_log_module("sockets"), "worked");
     } else if (strcmp(command, "log") == 0) {
         static struct chassis_log_sink sink = {.write = publish_record};
         chassis_log_set_sink(&sink);
