@@ -292,7 +292,8 @@ static const struct fuse_backend *backend_with(struct fuse_backends *backends,
     chassis_buf_append_str(&head, route->http2 ? FUSE_POOL_RULES : "");
     write_timeouts(route, &head);
     write_retry(route, &head);
-    chassis_buf_append_str(&params, route->http2 ? " proto h2" : "");
+    /* Few servers take WebSockets by HTTP/2 (RFC 8441). */
+    chassis_buf_append_str(&params, route->http2 ? " proto h2 ws h1" : "");
     if (route->breaker.set) {
         write_breaker(route, &head, &params);
     }

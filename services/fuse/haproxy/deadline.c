@@ -72,11 +72,10 @@ void fuse_deadline_backend(const char *directory, unsigned number,
     }
     write_server(directory, number, "second",
                  http2 ? " proto h2" FUSE_POOL_PLAIN(FUSE_POOL_OPTION_ANY) : "", out);
-    if (backend->retries && !backend->http2) {
+    if (http2) {
         write_server(directory, number, "upgrade", " weight 0", out);
         chassis_buf_append_str(out, "    use-server upgrade if { req.hdr(upgrade) -m found }\n");
-    }
-    if (!http2) {
+    } else {
         write_unchunked_server(directory, number, out);
     }
     chassis_buf_append_byte(out, '\n');

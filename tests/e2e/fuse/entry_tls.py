@@ -13,6 +13,7 @@ from certificates import Authority, Files, bundle
 from e2e import SPEAK, check, client, dctl, dctl_ok, main, run, wait_for
 from probed import FAST, register
 from processes import free_port, http
+from raw_websocket import TEXT, Socket
 from registered import Registered
 from routing import xds_bootstrap
 from traffic import by_grpc, by_http
@@ -68,6 +69,7 @@ def the_entry_port_reaches_instances_that_demand_certificates(running):
     echo.stop()
     site.start("echo", site.files("other").flags())  # comes by the runtime socket, not by a reload
     site.serves()
+    check("did not take commands" not in site.fuse.output(), "HAProxy accepts all options there")
 
     site.routes("add", "cluster", "--prefix", "/draft.cluster.", "--address",
                 f"https://localhost:{site.blueprint.ports['http']}")
@@ -78,6 +80,29 @@ def the_entry_port_reaches_instances_that_demand_certificates(running):
     status, body = wait_for("Blueprint's answer", lambda: (a := transfer())[0] not in (404, 503) and a)
     check(status in (401, 403) and "operator" in str(body),
           f"a stranger does not get the rights of the proxy's certificate: {status} {body}")
+
+
+def a_route_with_http2_carries_websockets(running):
+    site = Installation(running)
+    flags = ["--service.network.one_port=true"]
+    plain = running.add(processes.service("sockets_service", flags)).spawn().listening()
+    secure = site.start("sockets_service", [*site.files("sockets").flags(), *flags])
+    by_tls = {"targets": [{"host": "127.0.0.1", "port": secure.ports["rpc"], "tls_name": "sockets"}]}
+    ways = {"plain": {"targets": [{"host": "127.0.0.1", "port": plain.ports["rpc"]}]},
+            "tls": by_tls, "timed": {**by_tls, "timeout": "60s"}}
+    file = Path(site.directory, "routes.json")
+    file.write_text(json.dumps([{"name": name, "match": {"prefix": f"/{name}/"}, "prefix_rewrite": "/",
+                                 "enable_http2": True, **fields} for name, fields in ways.items()]))
+    site.routes("add", "-f", str(file))
+    for name in ways:
+        wait_for(name, lambda n=name: ask(site.port, f"/{n}/livez")[0] == 200)
+        refused = Socket(site.port, f"/{name}/worker", {"Origin": "http://other.test"})
+        s = Socket(site.port, f"/{name}/worker")
+        check((refused.status, s.status) == (403, 101) and s.say("hi").receive() == (TEXT, b"hi"),
+              f"{name}: {refused.status} {s.status} {s.body}")
+        check(ask(site.port, f"/{name}/livez")[0] == 200, "other requests pass beside it")
+        refused.close()
+        s.close()
 
 
 def a_certificate_of_another_name_or_authority_gets_no_request(running):
@@ -217,6 +242,7 @@ def a_grpc_probe_verifies_the_instance(running):
 if __name__ == "__main__":
     main(a_grpc_probe_verifies_the_instance,
          the_entry_port_reaches_instances_that_demand_certificates,
+         a_route_with_http2_carries_websockets,
          a_certificate_of_another_name_or_authority_gets_no_request,
          an_instance_of_another_authority_is_shown_until_fuse_trusts_it,
          a_route_to_one_process_has_tls_and_goes_with_it,
