@@ -1,7 +1,9 @@
 #include "core.h"
 
 #include <chassis/metrics.h>
+#include <strings.h>
 
+#include "auth/authority.h"
 #include "fuse/control_plane/convert/convert.h"
 #include "rpc/client/denials.h"
 
@@ -83,6 +85,47 @@ static const char *tls_listener(void *data)
         }
     }
     return NULL;
+}
+
+/* True also if its names are not all known. A wildcard stands for one label. */
+static bool may_name_host(struct chassis_view certificate, const char *host)
+{
+    struct authority_facts facts;
+    if (authority_describe(certificate, &facts, &(struct chassis_error){0}) != 0) {
+        return true;
+    }
+    for (size_t i = 0; i < facts.n_names; i++) {
+        const char *name = facts.names[i];
+        if (strcasecmp(name, host) == 0 ||
+            (name[0] == '*' && strcasecmp(name + 1, host + strcspn(host, ".")) == 0)) {
+            return true;
+        }
+    }
+    return facts.n_names == AUTHORITY_NAMES_MAX;
+}
+
+static bool lacks_certificate(void *data, const struct fuse_route *route)
+{
+    const struct fuse_statics *statics = ((struct fuse_core *)data)->options.statics;
+    bool has_tls = false;
+    if (statics->automatic != NULL || route->automatic_certificate || route->host[0] == '*') {
+        return false;
+    }
+    for (unsigned i = 0; i < statics->n_listeners; i++) {
+        const struct fuse_socket_listener *listener = &statics->listeners[i];
+        if (listener->n_secrets == 0 || !fuse_route_on_listener(route, listener->name)) {
+            continue;
+        }
+        has_tls = true;
+        for (unsigned k = 0; k < statics->n_secrets; k++) {
+            const struct fuse_secret_files *secret = &statics->secrets[k];
+            if (fuse_list_admits(listener->secrets, listener->n_secrets, secret->name) &&
+                may_name_host(secret->certificate, route->host)) {
+                return false;
+            }
+        }
+    }
+    return has_tls;
 }
 
 static void more_follow(void *data, bool more)
@@ -246,6 +289,7 @@ void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *opt
         .each_quarantine = each_quarantine,
         .arrival = arrival,
         .tls_listener = tls_listener,
+        .lacks_certificate = lacks_certificate,
         .more_follow = more_follow,
         .data = core,
     };

@@ -201,6 +201,7 @@ static void on_guard_versions(int code, const struct chassis_error *err,
         .versions = versions,
         .n_versions = n,
         .keeps_own_guards = ch->write.keeps_own_guards,
+        .keeps_match = ch->write.keeps_match,
         .actors = {ch->actor, ch->write.service, ch->write.certificate}};
     struct chassis_buf merged = {0};
     ch->problems = (struct fuse_problems){0};
@@ -217,7 +218,8 @@ static void on_guard_versions(int code, const struct chassis_error *err,
 static bool needs_merge(const struct change *ch, struct chassis_view content)
 {
     return ch->declared != NULL &&
-           (ch->route != ch->declared || fuse_guards_differ(content, ch->declared->encoded));
+           (ch->route != ch->declared || fuse_guards_differ(content, ch->declared->encoded) ||
+            (ch->write.keeps_match && fuse_guards_would_move(content, ch->declared->encoded)));
 }
 
 static void merge_guards(struct change *ch, uint64_t present, struct chassis_view content)

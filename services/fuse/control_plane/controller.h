@@ -81,7 +81,7 @@ struct fuse_write {
     /* Set if a service declares its own route: see guards.h. Its name, and that in its certificate.
      * Both are borrowed until `done`. */
     const char *service, *certificate;
-    bool keeps_own_guards;
+    bool keeps_own_guards, keeps_match;
 };
 void fuse_controller_write(struct fuse_controller *controller, const struct fuse_write *write);
 

@@ -5,7 +5,16 @@
 #include "contract.h"
 #include "record.h"
 
-enum { RESPOND = 120 };
+/* Fields of Route. */
+enum {
+    MATCH = 2,
+    PRIORITY = 101,
+    PREFIX_REWRITE = 102,
+    REWRITE = 110,
+    RESPOND = 120,
+    GATEWAY_API = 123,
+    CERTIFICATE = 125,
+};
 
 static const struct {
     uint32_t number;
@@ -48,6 +57,18 @@ bool fuse_guards_differ(struct chassis_view present, struct chassis_view declare
         }
     }
     return false;
+}
+
+static bool field_differs(struct chassis_view a, struct chassis_view b, uint32_t number)
+{
+    return guard_differs(a, b, number) || guard_differs(b, a, number);
+}
+
+bool fuse_guards_would_move(struct chassis_view present, struct chassis_view declared)
+{
+    return fuse_guards_differ(present, chassis_view_str("")) &&
+           (field_differs(present, declared, MATCH) || field_differs(present, declared, PRIORITY) ||
+            field_differs(present, declared, GATEWAY_API));
 }
 
 /* The actor who gave the guard its present value; empty if that is unknown. A rollback only repeats
@@ -101,6 +122,36 @@ static bool is_own_guard(const struct fuse_redeclaration *r, uint32_t number)
     return false;
 }
 
+static bool has_foreign_guard(const struct fuse_redeclaration *r)
+{
+    for (size_t i = 0; i < ARRAY_LEN(guards); i++) {
+        if (guard_differs(r->present, chassis_view_str(""), guards[i].number) &&
+            !is_own_guard(r, guards[i].number)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void keep_field(struct chassis_view present, uint32_t number, struct chassis_buf *merged)
+{
+    struct chassis_buf next = {0};
+    copy_fields(chassis_buf_view(merged), number, true, &next);
+    copy_fields(present, number, false, &next);
+    chassis_buf_fini(merged);
+    *merged = next;
+}
+
+/* Keeps the match and the rank. Rewrites and the certificate are valid only with their match. */
+static void keep_match(struct chassis_view present, struct chassis_buf *merged)
+{
+    static const uint32_t numbers[] = {MATCH,          PRIORITY, GATEWAY_API,
+                                       PREFIX_REWRITE, REWRITE,  CERTIFICATE};
+    for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {
+        keep_field(present, numbers[i], merged);
+    }
+}
+
 void fuse_guards_merge(const struct fuse_redeclaration *r, struct chassis_buf *out,
                        struct fuse_problems *problems)
 {
@@ -113,15 +164,17 @@ void fuse_guards_merge(const struct fuse_redeclaration *r, struct chassis_buf *o
             (!r->keeps_own_guards && is_own_guard(r, number))) {
             continue;
         }
-        struct chassis_buf next = {0};
-        copy_fields(chassis_buf_view(&merged), number, true, &next);
-        copy_fields(r->present, number, false, &next);
-        chassis_buf_fini(&merged);
-        merged = next;
+        keep_field(r->present, number, &merged);
         answered |= number == RESPOND;
         fuse_problem_warning(
             problems, guards[i].name, "",
             "is kept, because somebody else has set it: change it with dctl routes add");
+    }
+    if (r->keeps_match && fuse_guards_would_move(r->present, r->declared) && has_foreign_guard(r)) {
+        keep_match(r->present, &merged);
+        fuse_problem_warning(problems, "match", "",
+                             "is kept with its priority, because somebody else has guarded it: "
+                             "change it with dctl routes add");
     }
     chassis_buf_append_view(out, answered ? r->present : chassis_buf_view(&merged));
     chassis_buf_fini(&merged);

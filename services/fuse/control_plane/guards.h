@@ -15,10 +15,13 @@ struct fuse_redeclaration {
     unsigned n_versions;
     const char *actors[3]; /* the names under which the service writes; "" = none */
     bool keeps_own_guards; /* the declaration may be older than the stored route */
+    bool keeps_match;      /* the service may not move another's guard to other requests */
 };
 
 /* Whether `present` has a guard that `declared` would drop or change. */
 bool fuse_guards_differ(struct chassis_view present, struct chassis_view declared);
+/* Whether `present` has a guard, and `declared` another match or rank. */
+bool fuse_guards_would_move(struct chassis_view present, struct chassis_view declared);
 /* Appends the route to be stored, and warns of each guard that is kept. */
 void fuse_guards_merge(const struct fuse_redeclaration *redeclaration, struct chassis_buf *out,
                        struct fuse_problems *problems);

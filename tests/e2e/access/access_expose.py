@@ -47,4 +47,43 @@ def a_service_declares_only_its_own_routes(running):
           "respond" in stored("shop"), "the service can start during maintenance, which goes on")
 
 
-main(a_service_declares_only_its_own_routes)
+def a_service_cannot_get_around_a_guard(running):
+    p = Platform(running, "fuse")
+    p.enable()
+    shop = p.caller("shop", "EXPOSE_SERVICES shop", "EXPOSE_SERVICES shop:/*")
+    office = ["192.0.2.0/24"]
+
+    def add(name, match, **parts):
+        route = {"name": name, "match": match, "targets": [{"service": "shop"}], **parts}
+        return shop.call(p.fuse, f"{NETWORKING}/AddRoute", {"route": route})
+
+    def stored(name):
+        return p.dctl("routes", "get", name, "-o", "json").json()
+    admin, below = {"prefix": "/admin"}, {"prefix": "/admin/users"}
+    check(add("admin", admin)[0] == add("logo", {"path": "/admin/logo"})[0] == "OK", "two open routes")
+    for guard in (["--respond=503"], ["--service=shop", "--listener=inner"],
+                  ["--service=shop", f"--allow={office[0]}"]):
+        p.dctl("routes", "add", "admin", "--prefix=/admin", *guard)
+        for what, (code, text) in {
+                "a longer prefix": add("x", below),
+                "a priority": add("x", {"prefix": "/"}, priority=1),
+                "a host": add("x", {"host": "shop.example"}),
+                "a guard that it could drop": add("x", below, allow_addresses=office),
+                "a listener that it could drop": add("x", below, listeners=["other"]),
+                "a wider exception": add("logo", {"prefix": "/admin/"})}.items():
+            check(code == "PERMISSION_DENIED" and "guard of route 'admin'" in text, f"{what}: {code} {text}")
+        check(add("admin", admin)[0] == add("logo", {"path": "/admin/logo"})[0] == "OK", "it can restart")
+        if "--listener=inner" in guard:
+            check(add("x", admin, priority=-1)[0] == "PERMISSION_DENIED", "other listeners stay closed")
+    check(add("rest", {"prefix": "/"})[0] == "OK", "a route behind the guard takes nothing from it")
+    for match, parts in ((below, {}), (admin, {"priority": -1}), (below, {"allow_addresses": office})):
+        check(add("admin", match, **parts)[0] == "OK" and stored("admin")["match"]["prefix"] == "/admin" and
+              not stored("admin").get("priority"), f"the guard cannot be moved: {match} {parts}")
+    p.dctl("routes", "add", "x", "--prefix=/admin/users", "--service=shop")
+    check(add("x", below)[0] == "OK", "an operator can make an exception")
+    for path in "/a", "/b":
+        add("own", {"path": path}, allow_addresses=office)
+    check(stored("own")["match"]["path"] == "/b", "a guard of its own moves with its route")
+
+
+main(a_service_declares_only_its_own_routes, a_service_cannot_get_around_a_guard)

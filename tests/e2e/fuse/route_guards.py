@@ -127,7 +127,23 @@ def an_idle_connection_gets_the_new_routes(running):
           and all(line["path"] for line in lines), "it is logged once, with its client")
 
 
+def likely_slips_get_a_warning(running):
+    files = Authority(running.directory("door")).issue("a.test")
+    fuse = running.member("fuse", running.cluster(1), [
+        f"--fuse.secrets.a={','.join(files)}",
+        f"--fuse.listeners.tls=https://127.0.0.1:{free_port()}?secret=a"])
+
+    def warnings(*words):
+        return dctl_ok(fuse.address, "routes", "add", "web", "--address=127.0.0.1:9", *words).err
+    check("192.0.0.0/2" in warnings("--allow=192.0.2.10/2") and
+          "2001:db8::/64" in warnings("--allow=2001:db8::1/64"), "an address with a short prefix")
+    check("admits" not in warnings("--allow=192.0.2.10", "--allow=2001:DB8:0::/32"), "but no network")
+    check("no certificate names 'b.test'" in warnings("--host=b.test"), "a host without a certificate")
+    check("certificate" not in warnings("--host=a.test") + warnings("--host=b.test", "--listener=default"),
+          "unless it has one, or needs none")
+
+
 if __name__ == "__main__":
-    main(an_invalid_record_keeps_its_requests_out,
+    main(an_invalid_record_keeps_its_requests_out, likely_slips_get_a_warning,
          a_way_around_a_guard_is_named_and_a_long_query_is_none,
          an_idle_connection_gets_the_new_routes)

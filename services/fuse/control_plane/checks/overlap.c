@@ -4,7 +4,9 @@
 #include <string.h>
 
 #include "fuse/control_plane/checks/shadow.h"
+#include "fuse/control_plane/filters.h"
 #include "fuse/control_plane/order.h"
+#include "platform/local_route.h"
 
 /* ---- paths ---- */
 
@@ -208,4 +210,100 @@ enum fuse_overlap fuse_overlap_find(const struct fuse_model *model, const struct
         }
     }
     return s.most;
+}
+
+/* ---- guards ---- */
+
+struct guard_search {
+    struct fuse_entry entry;
+    const struct fuse_entry *present; /* NULL unless its match covers that of the new version */
+    const struct fuse_route *found;
+};
+
+static bool is_local(const struct fuse_route *route)
+{
+    return route->n_listeners == 1 && strcmp(route->listeners[0], LOCAL_LISTENER) == 0;
+}
+
+static bool is_confined(const struct fuse_route *route)
+{
+    return route->n_listeners != 0 || route->n_groups != 0;
+}
+
+static bool share_a_service(const struct fuse_route *a, const struct fuse_route *b)
+{
+    for (unsigned i = 0; i < a->n_targets; i++) {
+        for (unsigned k = 0; k < b->n_targets; k++) {
+            if (strcmp(a->targets[i].service, b->targets[k].service) == 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* Whether `other` keeps requests from the services of `route`. A 404 or an answer with a negative
+ * priority is meant for what no other route wants. */
+static bool guards_services_of(const struct fuse_route *other, const struct fuse_route *route)
+{
+    if (other->n_targets == 0) {
+        unsigned status = other->filters->respond.status;
+        return status >= 400 && status != 404 && other->priority >= 0;
+    }
+    return (fuse_route_keeps_out(other) || other->filters->body_bytes_max != 0 ||
+            is_confined(other)) &&
+           !is_local(other) && share_a_service(other, route);
+}
+
+/* A confined route is absent from some listener or group, so there its rank protects nothing. The
+ * listeners of `entry` do not count, because its service can widen them later. */
+static bool gets_past(const struct fuse_entry *entry, const struct fuse_entry *guarded)
+{
+    const struct fuse_route *route = entry->route, *other = guarded->route;
+    const struct shape ours = make_shape(route), theirs = make_shape(other);
+    if (is_local(route) || !shapes_meet(&ours, &theirs) ||
+        !fuse_lists_meet(route->methods, route->n_methods, other->methods, other->n_methods)) {
+        return false;
+    }
+    if (other->n_targets != 0 && is_confined(other)) {
+        return fuse_host_covers(other->host, route->host) ||
+               fuse_host_covers(route->host, other->host);
+    }
+    return fuse_host_covers(other->host, route->host) && comes_first(entry, guarded);
+}
+
+static bool is_past_already(const struct guard_search *s, const struct fuse_entry *guarded)
+{
+    return s->present != NULL && gets_past(s->present, guarded) &&
+           (comes_first(s->present, guarded) || !comes_first(&s->entry, guarded));
+}
+
+static bool search_guards(const struct fuse_vhost *vhost, void *data)
+{
+    struct guard_search *s = data;
+    for (unsigned i = 0; i < vhost->n_entries && s->found == NULL; i++) {
+        const struct fuse_entry *other = vhost->entries[i];
+        if (guards_services_of(other->route, s->entry.route) &&
+            strcmp(other->route->name, s->entry.route->name) != 0 && gets_past(&s->entry, other) &&
+            !is_past_already(s, other)) {
+            s->found = other->route;
+        }
+    }
+    return s->found == NULL;
+}
+
+const struct fuse_route *fuse_overlap_find_guarded(const struct fuse_model *model,
+                                                   const struct fuse_route *route)
+{
+    const struct fuse_entry *present = fuse_model_route(model, route->name);
+    struct guard_search s = {.entry = {route, .created_version = present != NULL
+                                                                     ? present->created_version
+                                                                     : UINT64_MAX}};
+    if (present != NULL && strcmp(present->route->host, route->host) == 0 &&
+        fuse_path_covers(present->route, route) &&
+        fuse_conditions_unmet(present->route, route) == 0) {
+        s.present = present;
+    }
+    fuse_model_each_vhost(model, search_guards, &s);
+    return s.found;
 }

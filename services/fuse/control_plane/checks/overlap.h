@@ -20,6 +20,10 @@ enum fuse_overlap {
 enum fuse_overlap fuse_overlap_find(const struct fuse_model *model, const struct fuse_route *route,
                                     bool (*is_foreign)(const struct fuse_route *other, void *data),
                                     void *data, const struct fuse_route **ret_from);
+/* A route whose guard (guards.h) `route` would let requests avoid, beyond what its present version
+ * does; NULL = none. Its own guards are no excuse, since its service can drop them. Scans all routes. */
+const struct fuse_route *fuse_overlap_find_guarded(const struct fuse_model *model,
+                                                   const struct fuse_route *route);
 /* Appends the route's host, unless that is "*", and the fixed beginning of its paths without a final
  * slash: "shop.example/api", "/v1/items", "shop.example". */
 void fuse_overlap_append_place(const struct fuse_route *route, struct chassis_buf *out);

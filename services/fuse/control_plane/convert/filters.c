@@ -187,6 +187,19 @@ static void convert_actions(struct fuse_converting *c, const NET(Route) * m,
 
 /* ---- the others ---- */
 
+/* "192.0.2.10/2" is likely a slip for "/32" or "/24", and admits a quarter of all addresses. */
+static void warn_of_host_bits(struct fuse_converting *c, size_t i, const char *text,
+                              const struct ip_network *network)
+{
+    struct ip_network host;
+    if (ip_network_parse(chassis_arena_strndup(c->arena, text, strcspn(text, "/")), &host) &&
+        strcmp(host.address, network->address) != 0) {
+        fuse_problem_warning(c->problems, fuse_convert_field(c, "allow_addresses", i, ""), NULL,
+                             "'%s' admits all of %s/%u: write that, or the address alone", text,
+                             network->address, network->bits);
+    }
+}
+
 static void convert_allowed(struct fuse_converting *c, const NET(Route) * m,
                             struct fuse_filters *to)
 {
@@ -202,6 +215,8 @@ static void convert_allowed(struct fuse_converting *c, const NET(Route) * m,
         if (!ip_network_parse(m->allow_addresses[i], &networks[i])) {
             fuse_convert_fine(c, fuse_convert_field(c, "allow_addresses", i, ""),
                               m->allow_addresses[i], "is no IP address or network (10.0.0.0/8)");
+        } else {
+            warn_of_host_bits(c, i, m->allow_addresses[i], &networks[i]);
         }
     }
     fuse_convert_fine(c, "allow_addresses", c->draft->path, fuse_check_guarded_path(c->draft));

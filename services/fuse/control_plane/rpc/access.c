@@ -233,6 +233,14 @@ bool fuse_may_declare(struct chassis_call *call, const struct fuse_model *model,
     if (fuse_route_is_for_challenges(route) || has_foreign_destination(call, route)) {
         return fuse_may_write(call, route->host);
     }
+    const struct fuse_route *guarded = fuse_overlap_find_guarded(model, route);
+    if (guarded != NULL) {
+        chassis_call_fail(call, CHASSIS_PERMISSION_DENIED,
+                          "it would let requests avoid the guard of route '%s': an operator must "
+                          "add route '%s' first, with dctl routes add",
+                          guarded->name, route->name);
+        return false;
+    }
     enum fuse_overlap overlap = fuse_overlap_find(model, route, is_foreign, call, &other);
     return overlap <= FUSE_TAKES_OWN_NAME || may_take(call, route, other, overlap);
 }

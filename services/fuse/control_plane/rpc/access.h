@@ -20,7 +20,8 @@ bool fuse_may_use_version(struct chassis_call *call, const struct fuse_stored_ve
 bool fuse_may_expose(struct chassis_call *call, const struct fuse_route *route);
 /* Whether the caller could add this version as a new route. */
 bool fuse_may_restore(struct chassis_call *call, const struct fuse_stored_version *version);
-/* For a route of which fuse_declares_only holds: whether it takes nothing from others. */
+/* For a route of which fuse_declares_only holds: whether it takes nothing from others or from
+ * a guard. */
 bool fuse_may_declare(struct chassis_call *call, const struct fuse_model *model,
                       const struct fuse_route *route);
 

@@ -52,6 +52,7 @@ static void submit(struct chassis_call *call, const char *name, fuse_result_cb d
         }
         write.service =
             write.route->targets[0].service; /* others' guards stay, whatever it sends */
+        write.keeps_match = true;
     } else if ((present != NULL && !fuse_may_write(call, present->route->host)) ||
                (write.route != NULL &&
                 !(fuse_may_write(call, write.route->host) && fuse_may_expose(call, write.route)))) {
@@ -152,6 +153,12 @@ static void review_route(const struct fuse_rpc *rpc, const struct fuse_route *ro
                          struct fuse_problems *problems)
 {
     rpc->certificates->ops->review(rpc->certificates, route, problems);
+    if (rpc->lacks_certificate(rpc->data, route)) {
+        fuse_problem_warning(problems, "match.host", "",
+                             "no certificate names '%.100s', so HTTPS fails: turn ACME on (dctl "
+                             "setup --domain), or add one to fuse.secrets",
+                             route->host);
+    }
     if (fuse_route_on_listener(route, LOCAL_LISTENER) &&
         rpc->arrival(rpc->data, LOCAL_LISTENER, "").entrance.port == 0) {
         fuse_problem_warning(problems, "listeners", "",

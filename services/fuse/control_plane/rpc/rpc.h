@@ -41,6 +41,8 @@ struct fuse_rpc {
     struct fuse_arrival (*arrival)(void *data, const char *listener, const char *client);
     /* The name of the first listener with TLS; NULL = none. */
     const char *(*tls_listener)(void *data);
+    /* Whether ACME is off, and the route has listeners with TLS but no certificate on any. */
+    bool (*lacks_certificate)(void *data, const struct fuse_route *route);
     /* Whether the caller of AddRoute has more routes to add. */
     void (*more_follow)(void *data, bool more);
     void *data;
