@@ -120,6 +120,33 @@ def the_table_comes_back(site):
     site.eventually("nft list table inet draft", "n1")
 
 
+def a_firewall_that_fails_midway_is_named(site):
+    def fail_nft(condition):
+        site.machines["n1"].write("/usr/sbin/nft", f"""#!/bin/sh
+            if {condition}; then echo out of order >&2; exit 1; fi; exec /root/nft "$@" """)
+        site.on("n1", "chmod +x /usr/sbin/nft")
+
+    def findings():
+        return json.dumps(site.answer("status --context ssh://n1 --timeout 60s"))
+
+    restart = "cd shop; dctl deploy restart production web"
+    site.on("n1", "mv /usr/sbin/nft /root")
+    fail_nft('[ "$1" = -f ]')  # the check of the preparation passes
+    says(site.refused(restart), "(?s)out of order.*all machines run deployment")
+    says(site.operator(f"{FETCH} https://web.example"), "200")
+    fail_nft("! ss -Hltn | grep -q :9000")  # once the old instance has stopped
+    says(site.refused(restart), "failed; n1 runs nothing of it.*out of order")
+    if ALL:
+        site.reboot("n1")
+        add_ipv6(site, "n1")
+        site.eventually("grep stopped /run/draft/firewall/reported", "n1")
+    wait_for("the finding", lambda: "firewall-failed/web/n1" in findings(), 120, 2)
+    says(dctl(site, "deploy list production web 2>&1"), "web is down on n1.*out of order")
+    site.on("n1", "mv /root/nft /usr/sbin; dctl machine resume; dctl machine firewall")
+    site.eventually("curl -sf https://web.example")
+    check("firewall-failed" not in findings(), "it ends when the program is back")
+
+
 def a_missing_firewall_is_reported(site):
     def has_finding():
         return "port-open/web/n1" in json.dumps(site.answer("status --context ssh://n1 --timeout 60s"))
@@ -173,5 +200,5 @@ def a_restored_machine_is_closed(site):
 
 if __name__ == "__main__":
     main(a_program_is_served_when_it_is_done, *[a_new_service_needs_its_key] * ALL, one_machine_is_closed,
-         the_table_comes_back, a_missing_firewall_is_reported, three_machines_are_closed,
-         *[a_restored_machine_is_closed] * ALL)
+         the_table_comes_back, a_firewall_that_fails_midway_is_named, a_missing_firewall_is_reported,
+         three_machines_are_closed, *[a_restored_machine_is_closed] * ALL)

@@ -72,6 +72,19 @@ static const char *find_exposure(struct survey_round *r, const KV(ListResponse) 
     return NULL;
 }
 
+static const char *find_refusal(struct survey_round *r, const KV(ListResponse) * firewalls,
+                                const char *service, const char *machine)
+{
+    const Draft__Deploy__V1__Firewall *firewall =
+        record_in(r, firewalls, &draft__deploy__v1__firewall__descriptor, machine);
+    for (size_t i = 0; firewall != NULL && i < firewall->n_stopped && i < firewall->n_causes; i++) {
+        if (strcmp(firewall->stopped[i], service) == 0) {
+            return firewall->causes[i];
+        }
+    }
+    return NULL;
+}
+
 static void ask_pending_secrets(struct survey_round *r)
 {
     const ProtobufCMessageDescriptor *type = &draft__deploy__v1__pending_secrets__descriptor;
@@ -113,7 +126,8 @@ static void take_current(struct survey_round *r, const Draft__Deploy__V1__Record
                                           m->outcome == DEPLOY(OUTCOME__OUTCOME_SKIPPED),
                                           damage_of(r, damages, from->service, m->machine),
                                           has_data(from, m->machine),
-                                          find_exposure(r, firewalls, from->service, m->machine)};
+                                          find_exposure(r, firewalls, from->service, m->machine),
+                                          find_refusal(r, firewalls, from->service, m->machine)};
         }
     }
     to->machines = machines;

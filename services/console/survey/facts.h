@@ -184,6 +184,7 @@ struct survey_placement {
     const char *damage; /* what the machine has reported; NULL = none */
     bool has_data;
     const char *exposure; /* why the firewall has not closed its port; NULL = it has */
+    const char *refusal;  /* why the firewall has kept it from starting; NULL = it has not */
 };
 
 /* What `dctl deploy` has recorded of one service. */

@@ -75,7 +75,8 @@ static const char *difference_on(struct judge *j, const struct survey_deployment
 {
     const struct survey_facts *f = j->facts;
     bool seen = false;
-    if (d->registered_name[0] == '\0' || judge_is_on_dead_machine(j, node->address)) {
+    if (d->registered_name[0] == '\0' || m->refusal != NULL ||
+        judge_is_on_dead_machine(j, node->address)) {
         return NULL;
     }
     for (const struct survey_process *p = f->processes; p != f->processes + f->n_processes; p++) {
@@ -162,6 +163,24 @@ static void judge_ports(struct judge *j, const struct survey_deployment *d,
     }
 }
 
+static void judge_refused_starts(struct judge *j, const struct survey_deployment *d,
+                                 const struct survey_cluster *machines)
+{
+    for (size_t i = 0; machines != NULL && i < d->n_machines; i++) {
+        const struct survey_placement *m = &d->machines[i];
+        if (m->refusal == NULL || find_node(machines, m->name) == NULL) {
+            continue;
+        }
+        struct survey_finding f = about(j, "firewall-failed", d);
+        f.id = JUDGE_TEXT(j, "%s/%s", f.id, m->name);
+        f.text = JUDGE_TEXT(j, "%s is down on %s, because its port could not be closed", d->service,
+                            m->name);
+        f.reason = m->refusal;
+        f.advice = "Repair nftables, and run dctl machine resume there.";
+        judge_add(j, f);
+    }
+}
+
 static void judge_secrets(struct judge *j, const struct survey_deployment *d)
 {
     if (d->pending_secrets == NULL) {
@@ -183,6 +202,7 @@ void judge_deployments(struct judge *j)
         const struct survey_deployment *d = &facts->deployments[i];
         judge_damage(j, d, machines);
         judge_ports(j, d, machines);
+        judge_refused_starts(j, d, machines);
         if (d->progress == SURVEY_DEPLOYING && facts->deployer_at_work) {
             continue;
         }

@@ -221,22 +221,32 @@ def the_project_guards_its_route(running):
     web.release(script=SERVER, route="/")
     check(not allowed(), "a deployment without it removes it")
     web.release(script=SERVER, route=guarded)
-    web.release(script="sleep 1; exit 1", route="/", code=1)
+    said = web.release(script="sleep 1; exit 1", route="/", code=1)
     check(allowed() == office, "but not one that fails")
+    check("drops the guard allow_addresses" in said and
+          "drops" not in web.release("--dry-run", route=guarded), "a dropped guard is named beforehand")
 
 
 def a_fuse_without_the_route_is_named(running):
     web = Web(running, registers=True)
-    running.member("fuse", web.cluster)
+    last = running.member("fuse", web.cluster)
     wait_for("Fuse", lambda: dctl(None, "routes", "list", env={"DRAFT_ENDPOINT": web.at}).code == 0)
     crashed = running.member("fuse", web.cluster)
     wait_for("the second Fuse", lambda: crashed.address in web.ok("services", "list").out)
     crashed.kill()
     wait_for("its expiry", lambda: "disconnected" in web.ok("services", "list").out, 120, 1)
+    guarded = {"match": {"path_prefix": "/"}, "allow_addresses": ["192.0.2.0/24"]}
+    said = web.release(script=SERVER, route=guarded, code=1)
+    check("guard of route web is not in force on" in said and "is done" not in said, "a guard must arrive")
+    again = web.dctl("deploy", "production")
+    check(again.code == 1 and "unchanged" in again.out and "not in force" in again.out, "also when repeated")
     web.ok("services", "register", "fuse", "--grpc=127.0.0.1:1")
     said = web.release(script=SERVER, route="/")
     check(re.search("pending +Fuse at 127.0.0.1:1: .*is done", said, re.S), "before it is done")
     check(re.findall(r"Fuse at (\S+): it is not running", said) == [crashed.address], "so is a crashed one")
+    last.kill()
+    check("is done" not in web.release(script=SERVER, route=guarded, ready_within="2s", code=1),
+          "without any Fuse the release fails")
 
 
 def ports_close_at_a_deployment(running):

@@ -42,6 +42,7 @@ static int print_result(struct dctl *d, deploy_state *state, struct chassis_erro
     const deploy_result *r = state->result;
     deploy_report *report = DEPLOY_NEW(d, report);
     report->state = state;
+    report->firewall_refusal = app_firewall_read_refusal(d, state->service);
     app_report_data(d, report);
     if (d->format == DCTL_TABLE) {
         app_result_print(
@@ -57,6 +58,7 @@ static int run_quiet_step(struct dctl *d, enum step step, const deploy_deploymen
                           struct chassis_error *err)
 {
     deploy_report *report = DEPLOY_NEW(d, report);
+    report->firewall_refusal = app_firewall_read_refusal(d, p->service);
     int rc = step == PREPARE ? app_prepare(d, p, true, err) : app_migrate(d, p, err);
     if (rc != 0) {
         if (chassis_status_to_grpc(rc) == chassis_status_to_grpc(CHASSIS_NO_SPACE)) {

@@ -47,6 +47,18 @@ static const char *port_file(struct dctl *d, const char *stem)
     return DEPLOY_TEXT(d, APP_RUN "/%s.port", stem);
 }
 
+/* It has the cause for which a service was not started. */
+static const char *refusal_file(struct dctl *d, const char *service)
+{
+    return DEPLOY_TEXT(d, FOLDER "/%s.refused", service);
+}
+
+char *app_firewall_read_refusal(struct dctl *d, const char *service)
+{
+    const char *cause = host_read(d, refusal_file(d, service), NULL);
+    return DEPLOY_TEXT(d, "%s", cause != NULL ? cause : "");
+}
+
 static struct closed_ports read_closed_ports(struct dctl *d)
 {
     struct closed_ports closed = {0};
@@ -209,12 +221,21 @@ static bool is_port_in_use(uint16_t port)
            is_bound((const struct sockaddr *)&v6, sizeof v6);
 }
 
-int app_firewall_close_port(struct dctl *d, const deploy_instance *instance, bool is_trial,
+int app_firewall_check(struct dctl *d, const deploy_instance *trial, struct chassis_error *err)
+{
+    if (trial->closed_ports && trial->deployment->isolate && load_table(d, err) != 0) {
+        return explain_refusal(trial->deployment, err);
+    }
+    return 0;
+}
+
+int app_firewall_close_port(struct dctl *d, deploy_instance *instance, bool is_trial,
                             struct chassis_error *err)
 {
     const deploy_deployment *p = instance->deployment;
     const char *file = port_file(d, app_unit_stem(d, p, APP_UNIT_SERVE));
     struct chassis_error why = {0};
+    unlink(refusal_file(d, p->service));
     if (!instance->closed_ports) {
         return 0;
     }
@@ -227,21 +248,30 @@ int app_firewall_close_port(struct dctl *d, const deploy_instance *instance, boo
     }
     CHASSIS_TRY(host_make_folder(d, APP_RUN, 0750, err));
     CHASSIS_TRY(write_text(file, DEPLOY_TEXT(d, "%u", instance->port), err));
-    int rc = load_table(d, &why);
-    if (rc != 0 && p->isolate) {
-        if (is_new) {
-            unlink(file);
-        }
-        *err = why;
-        return explain_refusal(p, err);
-    }
-    if (rc != 0) {
-        dctl_printf(d->err, "dctl: warning: the port of %s is open: %s\n", p->service, why.text);
-    }
-    if (start_upkeep(d, &why) != 0) {
+    int rc = load_table(d, err);
+    if (start_upkeep(d, &why) != 0) { /* also after a failure, which its timer reports */
         dctl_printf(d->err, "dctl: warning: the firewall is not refreshed: %s\n", why.text);
     }
-    return 0;
+    if (rc == 0) {
+        return 0;
+    }
+    if (!p->isolate || (!is_trial && app_unit_is_up(d, instance))) {
+        dctl_printf(d->err, "dctl: warning: the port of %s may be open: %s\n", p->service,
+                    err->text);
+        if (is_trial) {
+            deploy_add_line(d, &instance->firewall_problems, &instance->n_firewall_problems,
+                            err->text);
+        }
+        chassis_error_clear(err);
+        return 0;
+    }
+    if (is_new) {
+        unlink(file);
+    }
+    if (!is_trial) {
+        (void)write_text(refusal_file(d, p->service), err->text, &why);
+    }
+    return explain_refusal(p, err);
 }
 
 void app_firewall_release_port(struct dctl *d, const char *stem)
@@ -262,6 +292,13 @@ static int report_state(struct dctl *d, const struct closed_ports *closed, const
         deploy_add_line(d, &record->problems, &record->n_problems, problem);
         for (size_t i = 0; i < closed->services.n; i++) {
             deploy_add_line(d, &record->exposed, &record->n_exposed, closed->services.items[i]);
+        }
+    }
+    for (const char *const *service = app_services(d); *service != NULL; service++) {
+        const char *cause = app_firewall_read_refusal(d, *service);
+        if (cause[0] != '\0') {
+            deploy_add_line(d, &record->stopped, &record->n_stopped, *service);
+            deploy_add_line(d, &record->causes, &record->n_causes, cause);
         }
     }
     const char *json = deploy_json(d, record), *reported = host_read(d, REPORTED, NULL);

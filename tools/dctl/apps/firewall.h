@@ -15,9 +15,15 @@
  * deployment with `isolate` whose port cannot be closed. */
 int app_firewall_prepare(struct dctl *d, deploy_instance *instance, const deploy_instance *good,
                          bool by_deployer, struct chassis_error *err);
-/* Closes the instance's port before its start. After an error it must not start. */
-int app_firewall_close_port(struct dctl *d, const deploy_instance *instance, bool is_trial,
+/* Refuses a trial whose port can no longer be closed. Its predecessor must then not be stopped,
+ * because it could not start again. */
+int app_firewall_check(struct dctl *d, const deploy_instance *trial, struct chassis_error *err);
+/* Closes the instance's port before its start. After an error it must not start. A trial that
+ * starts with an open port gets `firewall_problems`. */
+int app_firewall_close_port(struct dctl *d, deploy_instance *instance, bool is_trial,
                             struct chassis_error *err);
+/* Why the last start of the service's good deployment was refused; "" = it was not. */
+char *app_firewall_read_refusal(struct dctl *d, const char *service);
 /* Opens the port of a unit that has stopped. Problems are printed. */
 void app_firewall_release_port(struct dctl *d, const char *stem);
 /* The command `machine firewall`. */

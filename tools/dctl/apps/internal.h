@@ -81,7 +81,7 @@ int app_unit_status(struct dctl *d, const char *unit, struct app_status *ret_sta
                     struct chassis_error *err);
 /* Writes the unit of the state's good instance or trial, and starts it without waiting. A good one
  * whose port must be closed and cannot stays down; that is printed. */
-int app_unit_start(struct dctl *d, const deploy_state *state, const deploy_instance *instance,
+int app_unit_start(struct dctl *d, const deploy_state *state, deploy_instance *instance,
                    struct chassis_error *err);
 /* Stops and removes the service's units but for those of the two instances, which may be NULL.
  * Sets `*killed` if one did not end in time. */

@@ -61,6 +61,7 @@ int app_inspect(struct dctl *d, const deploy_deployment *p, deploy_report **ret_
         }
         report->state->secrets_changed |= app_secrets_pending(d, p);
         report->running = status.running;
+        report->firewall_refusal = app_firewall_read_refusal(d, p->service);
         report->damaged =
             !report->busy && verify(d, good->deployment, &(struct chassis_error){0}) != 0;
         add_contents(d, good, true, report);

@@ -200,7 +200,7 @@ static int write_route_files(struct dctl *d, const deploy_state *state,
     return host_write(mark, chassis_view_str(""), 0644, false, err);
 }
 
-int app_unit_start(struct dctl *d, const deploy_state *state, const deploy_instance *instance,
+int app_unit_start(struct dctl *d, const deploy_state *state, deploy_instance *instance,
                    struct chassis_error *err)
 {
     const char *unit = app_unit_name(d, instance->deployment, APP_UNIT_SERVE);

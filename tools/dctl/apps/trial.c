@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "deployment/progress.h"
+#include "firewall.h"
 #include "internal.h"
 #include "restored.h"
 
@@ -204,7 +205,8 @@ static int run(struct dctl *d, const struct trial *t, struct chassis_error *err)
     }
     struct chassis_error why = {0};
     bool killed = false;
-    if ((!trial->overlap &&
+    if (app_firewall_check(d, trial, &why) != 0 ||
+        (!trial->overlap &&
          app_units_stop_others(d, state->service, trial, NULL, &killed, &why) != 0) ||
         app_unit_start(d, state, trial, &why) != 0) {
         w.summary = DEPLOY_TEXT(d, "%s", chassis_error_text(&why));

@@ -149,7 +149,7 @@ static int end(struct deploy_run *run, int rc)
     if (run->d->format != DCTL_TABLE && (rc >= 0 || run->records->first != NULL)) {
         dctl_print(run->d, run->records, NULL);
     }
-    return rc;
+    return rc == DCTL_OK && run->lacks_guard ? DCTL_FAILED : rc;
 }
 
 /* --- dctl deploy --- */

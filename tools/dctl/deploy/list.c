@@ -100,6 +100,12 @@ static void warn_of_release(struct dctl *d, const struct deploy_target *t)
         dctl_printf(d->err, "dctl: warning: the release of %s on %s is damaged: deploy it again\n",
                     report->state->service, t->machine.name);
     }
+    if (report->firewall_refusal[0] != '\0') {
+        dctl_printf(d->err,
+                    "dctl: warning: %s is down on %s, because its port could not be closed: "
+                    "%s; repair nftables, and run dctl machine resume there\n",
+                    report->state->service, t->machine.name, report->firewall_refusal);
+    }
     if (report->n_outdated != 0 && report->state->good != NULL) {
         const deploy_deployment *p = report->state->good->deployment;
         dctl_printf(

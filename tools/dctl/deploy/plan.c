@@ -273,9 +273,18 @@ int deploy_plan_restart(struct dctl *d, struct deploy_targets *targets,
     return 0;
 }
 
+static bool is_kept_down(const struct deploy_target *t)
+{
+    return good_of(t) != NULL && t->report->firewall_refusal[0] != '\0';
+}
+
 static const char *what_runs(struct dctl *d, const struct deploy_target *t)
 {
     uint64_t number = deploy_number_of(good_of(t));
+    if (is_kept_down(t)) {
+        return DEPLOY_TEXT(d, "nothing of it, because its port cannot be closed (%s)",
+                           t->report->firewall_refusal);
+    }
     return number != 0 ? DEPLOY_TEXT(d, "deployment %" PRIu64, number) : "nothing of it";
 }
 
@@ -285,9 +294,9 @@ const char *deploy_describe_machines(struct dctl *d, const struct deploy_targets
     bool alike = targets->n != 0, same = alike;
     for (size_t i = 0; i < targets->n; i++) {
         const struct deploy_target *t = &targets->items[i];
-        alike = alike && t->report != NULL &&
+        alike = alike && t->report != NULL && !is_kept_down(t) &&
                 deploy_number_of(good_of(t)) == deploy_number_of(good_of(targets->items));
-        same = same && good_of(t) != NULL &&
+        same = same && good_of(t) != NULL && !is_kept_down(t) &&
                deploy_same(d, good_of(t)->deployment, good_of(targets->items)->deployment);
         text = DEPLOY_TEXT(d, "%s%s%s %s%s", text, i != 0 ? ", " : "", t->machine.name,
                            t->report != NULL ? "runs " : "is unknown",

@@ -213,6 +213,7 @@ int deploy_step(struct deploy_rollout *r, struct deploy_target *t, const char *s
     int rc = ask(r, t, step, &report, err);
     if (rc == 0) {
         t->report->state = report->state;
+        t->report->firewall_refusal = report->firewall_refusal;
     }
     return rc;
 }

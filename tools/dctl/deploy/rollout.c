@@ -437,13 +437,14 @@ static int finish(struct deploy_rollout *r, struct chassis_error *err)
 {
     const struct deploy_target *canary = deploy_find_canary(&r->targets);
     const char *environment = r->run->environment.name;
+    bool is_guarded = true;
     deploy_note_data(r, canary == NULL);
     deploy_warn_of_two_writers(r);
     if (canary == NULL) {
         deploy_review_ports(r);
         deploy_review_routes(r);
         deploy_review_local_routes(r);
-        deploy_await_routes(r);
+        is_guarded = deploy_await_routes(r);
     }
     if (canary == NULL && deploy_forget_secrets(r, err) != 0) {
         return dctl_code_of(err);
@@ -459,7 +460,8 @@ static int finish(struct deploy_rollout *r, struct chassis_error *err)
                    "rollback %s ends it",
                    r->plan.number, canary->machine.name, environment, environment);
     } else if (r->plan.n_actions != 0) {
-        deploy_say(r->run, "deployment %" PRIu64 " is done", r->plan.number);
+        deploy_say(r->run, "deployment %" PRIu64 " %s", r->plan.number,
+                   is_guarded ? "is done" : "runs, but a guard is not in force: see dctl status");
     }
     return DCTL_OK;
 }
@@ -514,7 +516,9 @@ int deploy_roll_out(struct deploy_rollout *r, struct chassis_error *err)
         }
     }
     if (r->plan.settled) {
+        r->record = r->history.n != 0 ? r->history.records[0] : NULL;
         deploy_review_ports(r);
+        deploy_await_routes(r);
         deploy_review_rights(r->run->d, r->run->blueprints, r->deployment, &r->targets);
         return deploy_forget_secrets(r, err); /* they may have been stored on the machines since */
     }

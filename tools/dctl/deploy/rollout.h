@@ -20,6 +20,7 @@ struct deploy_run {
     struct deploy_lock *lock; /* NULL = nothing may be changed */
     FILE *out;                /* for people: standard error if the result is JSON or YAML */
     struct dctl_node *records;
+    bool lacks_guard; /* a proxy does, so the command fails once all services have had their turn */
 };
 
 /* One service of it. */
@@ -101,10 +102,12 @@ const char *deploy_registered_name(const struct deploy_rollout *r);
 
 /* --- route_checks.c --- */
 
-/* Refuses a `route` whose fields Fuse would refuse. */
+/* Refuses a `route` whose fields Fuse would refuse. Warns of guards that it drops. */
 int deploy_validate_route(const struct deploy_rollout *r, struct chassis_error *err);
-/* Waits until every Fuse and its proxies have the service's routes, and prints what stays pending. */
-void deploy_await_routes(const struct deploy_rollout *r);
+/* Waits until every Fuse and its proxies have the service's routes, and prints what stays pending.
+ * Returns false if a guard is among that, and sets the run's `lacks_guard`. A plan without actions
+ * waits only for the guarded routes that have changed since the last deployment began. */
+bool deploy_await_routes(const struct deploy_rollout *r);
 
 /* --- firewall.c --- */
 

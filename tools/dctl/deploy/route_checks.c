@@ -2,6 +2,7 @@
 #include <chassis/message.h>
 
 #include "base/array.h"
+#include "base/host_port.h"
 #include "blueprint/registration.h"
 #include "core/registry/key_value/v1/key_value.chassis.h"
 #include "deployment/progress.h"
@@ -9,6 +10,7 @@
 #include "host/words.h"
 #include "member/member.h"
 #include "os/os.h"
+#include "platform/local_route.h"
 #include "platform/server_name.h"
 #include "rollout.h"
 
@@ -31,6 +33,8 @@ struct stored_route {
 struct stored_routes {
     struct stored_route *items;
     size_t n, cap;
+    const char *guarded; /* one that has a guard, and is new or changed; NULL = none */
+    bool lacks_guard;    /* a Fuse has not confirmed it */
 };
 
 /* CHASSIS_NOT_FOUND if the platform has no Fuse. */
@@ -40,11 +44,10 @@ static int connect_to_fuse(const struct deploy_rollout *r, struct chassis_error 
     return dctl_client_switch(r->run->d, "fuse", err);
 }
 
-static int parse_declared_route(const struct deploy_rollout *r, route_message **ret_route,
-                                struct chassis_error *err)
+static int parse_declared_route(struct dctl *d, const deploy_deployment *p,
+                                route_message **ret_route, struct chassis_error *err)
 {
-    struct dctl *d = r->run->d;
-    const deploy_program *program = r->deployment->program;
+    const deploy_program *program = p->program;
     bool is_map = program->route_fields[0] != '\0';
     const char *json = is_map ? program->route_fields : "{\"match\":{}}";
     void *message;
@@ -54,9 +57,44 @@ static int parse_declared_route(const struct deploy_rollout *r, route_message **
         route->match->host = DEPLOY_TEXT(d, "%s", deploy_route_host(d, program));
         route->match->path_prefix = program->route + strcspn(program->route, "/");
     }
-    dctl_route_set_service(d, route, r->deployment->service);
+    dctl_route_set_service(d, route, p->service);
     *ret_route = route;
     return 0;
+}
+
+/* The field as JSON; "" if it is not set. */
+static const char *format_field(struct dctl *d, const route_message *route, const char *field)
+{
+    const struct dctl_node *node = dctl_find(dctl_message_input(&d->arena, route), field);
+    return node != NULL ? dctl_json_text(&d->arena, node) : "";
+}
+
+/* Whether a machine runs a deployment whose key `route` has this guard. */
+static bool runs_with_guard(const struct deploy_rollout *r, const char *guard)
+{
+    for (size_t i = 0; i < r->targets.n; i++) {
+        const deploy_report *report = r->targets.items[i].report;
+        const deploy_instance *good = report != NULL ? report->state->good : NULL;
+        route_message *route;
+        if (good != NULL && good->deployment->program != NULL &&
+            parse_declared_route(r->run->d, good->deployment, &route, &(struct chassis_error){0}) ==
+                0 &&
+            format_field(r->run->d, route, guard)[0] != '\0') {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void warn_of_dropped_guards(const struct deploy_rollout *r, const route_message *declared)
+{
+    for (size_t i = 0; i < ARRAY_LEN(guards); i++) {
+        if (format_field(r->run->d, declared, guards[i])[0] == '\0' &&
+            runs_with_guard(r, guards[i])) {
+            deploy_say(r->run, "warning     route %s: draft.yaml drops the guard %s",
+                       declared->name, guards[i]);
+        }
+    }
 }
 
 int deploy_validate_route(const struct deploy_rollout *r, struct chassis_error *err)
@@ -69,7 +107,8 @@ int deploy_validate_route(const struct deploy_rollout *r, struct chassis_error *
     if (program == NULL || program->route[0] == '\0' || r->plan.n_actions == 0) {
         return 0;
     }
-    CHASSIS_TRY(parse_declared_route(r, &req.route, err));
+    CHASSIS_TRY(parse_declared_route(d, r->deployment, &req.route, err));
+    warn_of_dropped_guards(r, req.route);
     bool answered = connect_to_fuse(r, &ignored) == 0 &&
                     DCTL_READ(d, routing_validate, &req, &res, &ignored) == 0;
     CHASSIS_TRY(dctl_client_at(d, r->run->blueprints, err));
@@ -147,7 +186,8 @@ static int read_stored_routes(const struct deploy_rollout *r, struct stored_rout
 }
 
 /* CHASSIS_ABORTED if waiting does not help. */
-static int check_route(struct dctl *d, const struct stored_route *stored, struct chassis_error *err)
+static int check_route(struct dctl *d, const struct stored_route *stored, bool needs_instance,
+                       struct chassis_error *err)
 {
     ROUTING(GetRouteRequest) req = DRAFT__ROUTING__V1__GET_ROUTE_REQUEST__INIT;
     route_state *state;
@@ -161,7 +201,7 @@ static int check_route(struct dctl *d, const struct stored_route *stored, struct
         return chassis_error_set(err, CHASSIS_ABORTED, "a proxy refuses route %s: %s", req.name,
                                  state->quarantines[0]->text);
     }
-    bool usable = state->n_targets == 0;
+    bool usable = !needs_instance || state->n_targets == 0;
     for (size_t i = 0; !usable && i < state->targets[0]->n_endpoints; i++) {
         usable = state->targets[0]->endpoints[i]->usable;
     }
@@ -186,11 +226,12 @@ static int check_proxies(struct dctl *d, struct chassis_error *err)
 }
 
 /* Waits until the Fuse of d->client has each route, and then for its proxies. */
-static int await_fuse(struct dctl *d, const struct stored_routes *own, uint64_t began_ns,
-                      struct chassis_error *err)
+static int await_fuse(struct dctl *d, const struct stored_routes *own, bool needs_instance,
+                      uint64_t began_ns, struct chassis_error *err)
 {
     for (size_t i = 0; i <= own->n;) {
-        int rc = i < own->n ? check_route(d, &own->items[i], err) : check_proxies(d, err);
+        int rc = i < own->n ? check_route(d, &own->items[i], needs_instance, err)
+                            : check_proxies(d, err);
         if (rc == 0) {
             i++;
             continue;
@@ -204,10 +245,31 @@ static int await_fuse(struct dctl *d, const struct stored_routes *own, uint64_t 
     return 0;
 }
 
+/* `address` is that of a Fuse; NULL = all. */
+static void report_missing_guard(const struct deploy_rollout *r, struct stored_routes *own,
+                                 const char *address)
+{
+    struct host_port fuse;
+    if (own->guarded == NULL) {
+        return;
+    }
+    const char *place = address != NULL ? address : "any machine";
+    for (size_t i = 0; address != NULL && i < r->run->n_machines; i++) {
+        if (host_port_parse(address, &fuse) && strcmp(fuse.host, r->run->machines[i].host) == 0) {
+            place = r->run->machines[i].name;
+        }
+    }
+    deploy_say(r->run,
+               "error       the guard of route %s is not in force on %s until Fuse applies it: "
+               "the route may be open to anybody there",
+               own->guarded, place);
+    own->lacks_guard = true;
+}
+
 /* HAProxy outlives a Fuse that has crashed, and serves the routes without their new guards. An
  * address in `seen` has a running Fuse, or has been reported. */
 static void report_absent_fuses(const struct deploy_rollout *r, const SD(QueryResponse) * fuses,
-                                struct host_words *seen)
+                                struct stored_routes *own, struct host_words *seen)
 {
     for (size_t i = 0; i < fuses->n_data; i++) {
         const SD(Process) *fuse = fuses->data[i]->value;
@@ -220,10 +282,11 @@ static void report_absent_fuses(const struct deploy_rollout *r, const SD(QueryRe
                    "pending     Fuse at %s: it is not running, and its proxy may still serve the "
                    "old routes",
                    fuse->ip_address);
+        report_missing_guard(r, own, fuse->ip_address);
     }
 }
 
-static int await_all_fuses(const struct deploy_rollout *r, const struct stored_routes *own,
+static int await_all_fuses(const struct deploy_rollout *r, struct stored_routes *own,
                            struct chassis_error *err)
 {
     struct dctl *d = r->run->d;
@@ -245,13 +308,18 @@ static int await_all_fuses(const struct deploy_rollout *r, const struct stored_r
             continue;
         }
         host_words_add(d, &seen, fuse->ip_address);
-        if (dctl_client_named(d, fuse->ip_address, registry_server_name(fuse), &why) != 0 ||
-            await_fuse(d, own, began_ns, &why) != 0) {
+        bool applied =
+            dctl_client_named(d, fuse->ip_address, registry_server_name(fuse), &why) == 0 &&
+            await_fuse(d, own, false, began_ns, &why) == 0;
+        if (!applied || await_fuse(d, own, true, began_ns, &why) != 0) {
             deploy_say(r->run, "pending     Fuse at %s: %s", fuse->ip_address,
                        chassis_error_text(&why));
         }
+        if (!applied) {
+            report_missing_guard(r, own, fuse->ip_address);
+        }
     }
-    report_absent_fuses(r, res, &seen);
+    report_absent_fuses(r, res, own, &seen);
     return 0;
 }
 
@@ -291,17 +359,40 @@ static void await_certificate(const struct deploy_rollout *r, const char *host)
                failure);
 }
 
-/* The field as JSON; "" if it is not set. */
-static const char *format_field(struct dctl *d, const route_message *route, const char *field)
+/* A route on the local listener is no way in from outside. */
+static bool has_guard(struct dctl *d, const route_message *route)
 {
-    const struct dctl_node *node = dctl_find(dctl_message_input(&d->arena, route), field);
-    return node != NULL ? dctl_json_text(&d->arena, node) : "";
+    bool is_local = route->n_listeners == 1 && strcmp(route->listeners[0], LOCAL_LISTENER) == 0;
+    for (size_t i = 0; !is_local && i < ARRAY_LEN(guards); i++) {
+        if (format_field(d, route, guards[i])[0] != '\0') {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The host and the path, without what Fuse fills in or trims. */
+static const char *format_place(struct dctl *d, const route_match *m)
+{
+    char *text = DEPLOY_TEXT(d, "%s %s%s%s%s", m->host[0] != '\0' ? m->host : "*", m->prefix,
+                             m->path_prefix, m->path, m->regex);
+    if (text[strlen(text) - 1] == '/') {
+        text[strlen(text) - 1] = '\0';
+    }
+    return text;
+}
+
+static bool is_same_place(struct dctl *d, const route_message *a, const route_message *b)
+{
+    return a->priority == b->priority &&
+           strcasecmp(format_place(d, a->match), format_place(d, b->match)) == 0;
 }
 
 static void report_kept_guards(const struct deploy_rollout *r, const route_message *stored)
 {
     route_message *declared;
-    if (parse_declared_route(r, &declared, &(struct chassis_error){0}) != 0) {
+    if (parse_declared_route(r->run->d, r->deployment, &declared, &(struct chassis_error){0}) !=
+        0) {
         return;
     }
     for (size_t i = 0; i < ARRAY_LEN(guards); i++) {
@@ -310,6 +401,13 @@ static void report_kept_guards(const struct deploy_rollout *r, const route_messa
             deploy_say(r->run, "route %s  keeps %s %.200s; dctl routes add changes that",
                        stored->name, guards[i], value);
         }
+    }
+    if (stored->match != NULL && has_guard(r->run->d, stored) &&
+        !is_same_place(r->run->d, stored, declared)) {
+        deploy_say(r->run,
+                   "warning     route %s keeps match %.200s and priority %d, because "
+                   "somebody has guarded it; dctl routes add changes that",
+                   stored->name, format_field(r->run->d, stored, "match"), (int)stored->priority);
     }
 }
 
@@ -338,20 +436,24 @@ static void warn_of_unguarded_routes(const struct deploy_rollout *r,
     }
 }
 
-void deploy_await_routes(const struct deploy_rollout *r)
+/* A guarded route that has changed since the last deployment began; NULL = none. */
+static const char *find_changed_guard(const struct deploy_rollout *r,
+                                      const struct stored_routes *own)
 {
-    struct stored_routes own = {0};
-    struct chassis_error err = {0};
-    if (r->plan.n_wanted == 0 || r->plan.n_actions == 0) {
-        return;
+    for (size_t i = 0; i < own->n; i++) {
+        if (own->items[i].meta->revision > r->record->revision &&
+            has_guard(r->run->d, own->items[i].route)) {
+            return own->items[i].route->name;
+        }
     }
-    if (read_stored_routes(r, &own, &err) != 0 || (own.n != 0 && connect_to_fuse(r, &err) != 0)) {
-        deploy_say(r->run, "pending     the routes: %s", chassis_error_text(&err));
-        return;
-    }
-    warn_of_unguarded_routes(r, &own);
-    for (size_t i = 0; i < own.n; i++) {
-        const route_message *route = own.items[i].route;
+    return NULL;
+}
+
+static void review_stored_routes(const struct deploy_rollout *r, const struct stored_routes *own)
+{
+    warn_of_unguarded_routes(r, own);
+    for (size_t i = 0; i < own->n; i++) {
+        const route_message *route = own->items[i].route;
         if (!is_program_route(r, route)) {
             continue;
         }
@@ -360,8 +462,32 @@ void deploy_await_routes(const struct deploy_rollout *r)
             await_certificate(r, route->match->host);
         }
     }
-    if (own.n != 0 && await_all_fuses(r, &own, &err) != 0) {
+}
+
+static int await_own_routes(const struct deploy_rollout *r, struct stored_routes *own,
+                            struct chassis_error *err)
+{
+    CHASSIS_TRY(read_stored_routes(r, own, err));
+    own->guarded = find_changed_guard(r, own);
+    if (own->n == 0 || (r->plan.n_actions == 0 && own->guarded == NULL)) {
+        return 0;
+    }
+    if (r->plan.n_actions != 0) {
+        CHASSIS_TRY(connect_to_fuse(r, err));
+        review_stored_routes(r, own);
+    }
+    return await_all_fuses(r, own, err);
+}
+
+bool deploy_await_routes(const struct deploy_rollout *r)
+{
+    struct stored_routes own = {0};
+    struct chassis_error err = {0};
+    if (r->plan.n_wanted != 0 && r->record != NULL && await_own_routes(r, &own, &err) != 0) {
         deploy_say(r->run, "pending     the routes: %s", chassis_error_text(&err));
+        report_missing_guard(r, &own, NULL);
     }
     deploy_progress_end(r->run->d);
+    r->run->lacks_guard |= own.lacks_guard;
+    return !own.lacks_guard;
 }
