@@ -61,6 +61,7 @@ def it_is_loaded_only_on_request(site):
 def a_failed_dump_fails_the_backup(site):
     for keys, cause in (({"dump": "(echo $PGPASSWORD >&2; exit 3) | gzip"}, "ended with the exit code 3"),
                         ({"dump": "pg_dump --file=/tmp/dump"}, "wrote nothing"),
+                        ({"dump": "echo half; (sleep 600; pg_dump) &"}, "left a process in the background"),
                         ({"dump": "echo half; sleep 600", "timeout": "1s"}, "did not end within")):
         describe(site, **keys)
         site.operator("dctl deploy production")
@@ -71,5 +72,15 @@ def a_failed_dump_fails_the_backup(site):
                       "--dumps load", "n1"), "lacks the dump of web: take another")
 
 
+def nothing_in_the_background_is_cut_short(site):
+    describe(site, dump="echo first; exec 3>&1 >&2; sleep 600 3>&- & (sleep 2; echo last >&3) &",
+             load="sh -c 'sleep 600 &'")
+    site.operator("dctl deploy production")
+    says(site.on("n1", "dctl machine backup --to late; tar -xOf late/*.tar draft-backup/dumps/web"),
+         "first\nlast")
+    says(site.refused(f"{RESTORE} --dumps load", "n1"), "`load` left a process in the background")
+
+
 if __name__ == "__main__":
-    main(a_backup_has_the_dump, it_is_loaded_only_on_request, a_failed_dump_fails_the_backup)
+    main(a_backup_has_the_dump, it_is_loaded_only_on_request, a_failed_dump_fails_the_backup,
+         nothing_in_the_background_is_cut_short)

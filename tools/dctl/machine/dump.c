@@ -15,8 +15,17 @@
 #include "os/os.h"
 
 #define EXTRACTED "dump"
+/* Runs the script $0, and exits with $1 if another process then has the same standard output. The
+ * end of the unit would kill that process, and a wait would not tell whether it has succeeded.
+ * `cat` waits for a writer that the search misses. Without pipefail, `pg_dump | gzip` would hide
+ * a failure. */
+#define RUNNER                                                                                     \
+    "exec > >(exec /bin/cat); /bin/bash -ceo pipefail \"$0\"; own=/proc/$BASHPID/fd/1; "           \
+    "for other in /proc/[0-9]*/fd/1; do "                                                          \
+    "if [[ $other != $own && $other -ef $own ]]; then exit $1; fi; "                               \
+    "done; exec >&-; wait $!"
 
-enum { TIMED_OUT = 124 }; /* the exit code of timeout(1) */
+enum { LEFT_WRITER = 117, TIMED_OUT = 124 }; /* exit codes of RUNNER and of timeout(1) */
 enum { GRACE_MS = 120000, POLL_MS = 200 };
 
 const char *const dump_choices[] = {"load", "skip", NULL};
@@ -26,17 +35,17 @@ static const char *path_in_archive(struct dctl *d, const char *service)
     return DCTL_TEXT(d, ARCHIVE_DUMPS "/%s", service);
 }
 
-/* Without pipefail, `pg_dump | gzip` would hide a failure. The time limit is within the unit, so it
- * also holds if dctl is killed. */
+/* The time limit is within the unit, so it also holds if dctl is killed. */
 static const char *const *make_exec_argv(struct dctl *d, const deploy_deployment *p, char *script)
 {
     char *words[] = {DCTL_TEXT(d, "/usr/bin/timeout"),
                      DCTL_TEXT(d, "--kill-after=10"),
                      DCTL_TEXT(d, "%" PRIu64, p->dump->timeout_ms / 1000),
                      DCTL_TEXT(d, "/bin/bash"),
-                     DCTL_TEXT(d, "-ceo"),
-                     DCTL_TEXT(d, "pipefail"),
-                     script};
+                     DCTL_TEXT(d, "-ce"),
+                     DCTL_TEXT(d, RUNNER),
+                     script,
+                     DCTL_TEXT(d, "%d", LEFT_WRITER)};
     deploy_command command = DRAFT__DEPLOY__V1__COMMAND__INIT;
     command.service = p->service;
     command.number = p->number;
@@ -54,6 +63,12 @@ static const char *const *make_exec_argv(struct dctl *d, const deploy_deployment
 
 static int explain_exit(const char *command, int exit_code, struct chassis_error *err)
 {
+    if (exit_code == LEFT_WRITER) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "`%s` left a process in the background: add `wait $!`, or "
+                                 "redirect the output of a helper",
+                                 command);
+    }
     if (exit_code == TIMED_OUT || exit_code == HOST_TIMED_OUT) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "`%s` did not end within backup.timeout", command);
