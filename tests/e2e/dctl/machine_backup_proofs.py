@@ -2,6 +2,8 @@
 """A backup proves each copy, or names it."""
 import contextlib
 import os
+import re
+import struct
 import subprocess
 import sys
 import tempfile
@@ -80,6 +82,10 @@ def a_busy_lmdb_of_node_is_saved_whole(running):
             check(on("n1", f"""cd /run/saved; dctl machine backup --verify *.tar >/dev/null; tar -xf *.tar
                                {node} {ACCOUNTS} sum draft-backup/data/shop/store""") == "1000 0\n",
                   "all accounts are of one instant")
+            printed = on("n1", f"""cp /run/saved/draft-backup/data/shop/store/data.mdb {store}/whole
+                head -c 64K {store}/whole >{store}/cut; dctl machine backup || true
+                rm {store}/{{whole,cut}}""")
+            check(re.findall(r"last pages of '\S*/(\w+)'", printed) == ["cut"], printed)
 
             hosts.path("n1", "/run/bin/systemd-run").write_text(
                 '#!/bin/sh\nXDG_RUNTIME_DIR=/run /usr/bin/systemd-run --user "$@"\n'
@@ -180,6 +186,27 @@ def silence_is_no_proof_and_a_fifo_no_journal(running):
         refused("n1", "dctl machine backup", "the database is damaged")
 
 
+def a_truncated_database_is_named(running):
+    page = os.sysconf("SC_PAGESIZE")
+    with machines("backup-truncated"):
+        first_machine("blueprint")
+        data = place("n1", "shop")
+        on("n1", f"""cd {data}; seq 4000 | mdb_load -nT whole; mkdir empty half; touch empty/data.mdb
+            head -c -1 whole >byte; head -c {4 * page} whole >half/data.mdb
+            seq 2 | mdb_load -nT page; truncate -s -{page} page
+            for n in 1 2 3 4 5; do seq 2 | mdb_load -nT value; done
+            printf 'k\\n%0300000d\\n' 0 | mdb_load -nT value; cp value free
+            for n in 1 2 3 4 5; do printf 'k\\nv\\n' | mdb_load -nT free; done
+            truncate -s -{2 * page} value free""")
+        for name, pages in ("bolt", 2), ("cutbolt", 3):
+            meta = struct.pack("=16x4I24xQ", 0xED0CDAED, 2, page, 0, pages)
+            hosts.path("n1", f"{data}/{name}").write_bytes(2 * meta.ljust(page, b"\0"))
+        printed = on("n1", "dctl machine backup || true")
+        named = set(re.findall(r"(\w+)(?:/data.mdb)?'[:,][ a-z]* truncated", printed))
+        check(named == {"empty", "half", "byte", "page", "value", "cutbolt"} and "incomplete" in printed,
+              f"only free pages may be missing: {printed}")
+
+
 def a_check_that_breaks_off_is_no_proof(running):
     with machines("backup-check"):
         first_machine("blueprint")
@@ -212,4 +239,5 @@ def only_a_stale_lock_of_restic_is_removed(running):
 main(a_busy_lmdb_of_node_is_saved_whole, files_that_keep_changing_are_named,
      unknown_syntax_is_no_damage_and_hides_none, silence_is_no_proof_and_a_fifo_no_journal,
      changes_during_a_copy_are_noticed, only_a_stale_lock_of_restic_is_removed,
-     sqlite_with_a_dot_file_lock_is_not_torn, a_check_that_breaks_off_is_no_proof)
+     sqlite_with_a_dot_file_lock_is_not_torn, a_check_that_breaks_off_is_no_proof,
+     a_truncated_database_is_named)

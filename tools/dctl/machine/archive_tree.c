@@ -73,6 +73,11 @@ static int add_file(const struct walk *w, int folder, const char *name, int fd,
         int rc = database_save(w->d, w->archive, w->writer, kind, fd, st, path, w->err);
         return rc == CHASSIS_CORRUPT ? add_damaged(w, folder, name, path) : rc;
     }
+    if (kind == DATABASE_OTHER && database_lacks_pages(fd)) {
+        archive_note(
+            w->d, w->archive, ARCHIVE_LACKS, w->service,
+            MACHINE_TEXT(w->d, "the last pages of '%s', which is saved but seems truncated", path));
+    }
     struct live_file file = {fd, st, path, kind == DATABASE_OTHER, w->writer};
     int rc = live_file_save(w->d, w->archive, &file, w->err);
     if (rc != -EIO) {

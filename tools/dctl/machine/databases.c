@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <sys/inotify.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "apps/apps.h"
@@ -43,6 +44,8 @@ enum {
     COPY_BYTES_PER_MS = 500,
 };
 
+static const uint32_t lmdb_magic = 0xBEEFC0DE, bbolt_magic = 0xED0CDAED;
+
 /* --- recognising --- */
 
 /* This tells a database of the chassis whose header is destroyed. A WAL would not do, because an
@@ -59,7 +62,6 @@ static bool has_name_and_lock(int folder, const char *name)
 static enum database_kind kind_by_content(int folder, const char *name)
 {
     static const char sqlite_magic[] = "SQLite format 3";
-    static const uint32_t lmdb_magic = 0xBEEFC0DE, bbolt_magic = 0xED0CDAED;
     uint8_t head[32] = {0};
     int fd = host_open_untrusted(folder, name, S_IFREG, NULL, NULL);
     if (fd < 0) {
@@ -77,6 +79,9 @@ static enum database_kind kind_by_content(int folder, const char *name)
     /* In format 2, which npm's package writes, that header also has the number of a transaction. */
     if (memcmp(meta + sizeof(size_t), &lmdb_magic, sizeof lmdb_magic) == 0 ||
         memcmp(head + 16, &bbolt_magic, sizeof bbolt_magic) == 0) {
+        return DATABASE_OTHER;
+    }
+    if (!whole && strcmp(name, "data.mdb") == 0) {
         return DATABASE_OTHER;
     }
     return whole && has_name_and_lock(folder, name) ? DATABASE_SQLITE : DATABASE_NONE;
@@ -105,6 +110,55 @@ bool database_is_dot_lock(int folder, const char *name)
     }
     snprintf(database, sizeof database, "%.*s", (int)(dot - name), name);
     return kind_by_content(folder, database) == DATABASE_SQLITE;
+}
+
+/* --- truncation --- */
+
+/* Each of the first two pages of a database has one of these behind its header. */
+struct lmdb_meta {
+    uint32_t magic, version;
+    size_t address, map_bytes;
+    struct {
+        uint32_t page_bytes, flags_and_depth;
+        size_t counts[4], root;
+    } trees[2];
+    size_t last_page;
+};
+
+struct bbolt_meta {
+    uint32_t magic, version, page_bytes, flags;
+    uint64_t root[2], free_list, n_pages;
+};
+
+struct extent {
+    uint64_t n_pages;
+    uint32_t page_bytes; /* 0 if the page does not say it */
+};
+
+static struct extent read_extent(int fd, off_t page_at)
+{
+    struct lmdb_meta lmdb;
+    struct bbolt_meta bbolt;
+    for (off_t format = 1; format <= 2; format++) {
+        off_t at = page_at + 8 + format * (off_t)sizeof(size_t);
+        if (pread(fd, &lmdb, sizeof lmdb, at) == sizeof lmdb && lmdb.magic == lmdb_magic) {
+            return (struct extent){(uint64_t)lmdb.last_page + 1, lmdb.trees[0].page_bytes};
+        }
+    }
+    if (pread(fd, &bbolt, sizeof bbolt, page_at + 16) == sizeof bbolt &&
+        bbolt.magic == bbolt_magic) {
+        return (struct extent){bbolt.n_pages, bbolt.page_bytes};
+    }
+    return (struct extent){0};
+}
+
+/* The size is read last, because a writer extends the file before it counts the new pages. */
+bool database_lacks_pages(int fd)
+{
+    struct extent first = read_extent(fd, 0), second = read_extent(fd, first.page_bytes);
+    struct stat st;
+    return first.page_bytes == 0 || fstat(fd, &st) != 0 ||
+           (uint64_t)st.st_size / first.page_bytes < MAX(first.n_pages, second.n_pages);
 }
 
 /* --- copying --- */
@@ -346,7 +400,7 @@ static int copy_sqlite(const struct copying *c, struct chassis_error *err)
 }
 
 /* As the file's owner, because LMDB creates and writes its lock file. */
-static int copy_lmdb(const struct copying *c, struct chassis_error *err)
+static int run_mdb_copy(const struct copying *c, bool compacts, struct chassis_error *err)
 {
     struct dctl *d = c->d;
     const char *name = strrchr(c->file, '/');
@@ -354,17 +408,31 @@ static int copy_lmdb(const struct copying *c, struct chassis_error *err)
     bool in_folder = strcmp(name, "/data.mdb") == 0;
     const char *lock =
         in_folder ? MACHINE_TEXT(d, "%s/lock.mdb", folder) : MACHINE_TEXT(d, "%s-lock", c->file);
-    const char *argv[] = {"sh",
-                          "-c",
-                          "exec \"$@\" >\"$0\"",
-                          c->part,
-                          AS_OWNER(d, c->st),
-                          "mdb_copy",
-                          in_folder ? folder : "-n",
-                          in_folder ? NULL : c->file,
-                          NULL};
+    const char *script =
+        MACHINE_TEXT(d, "ulimit -c 0; from=$1; shift; exec \"$@\" %s %s \"$from\" >\"$0\"",
+                     compacts ? "-c" : "", in_folder ? "" : "-n");
+    const char *argv[] = {
+        "sh",       "-c", script, c->part, in_folder ? folder : c->file, AS_OWNER(d, c->st),
+        "mdb_copy", NULL};
     CHASSIS_TRY(check_side_file(lock, err));
     return archive_run(d, &(struct host_run){.argv = argv, .limit_ms = c->limit_ms}, err);
+}
+
+/* A plain copy just ends where the file does. A sound file may lack free pages at its end, so a
+ * short one is compacted, which reads each page that is in use. */
+static int copy_lmdb(const struct copying *c, struct chassis_error *err)
+{
+    if (!database_lacks_pages(c->fd)) {
+        return run_mdb_copy(c, false, err);
+    }
+    uint32_t page_bytes = read_extent(c->fd, 0).page_bytes;
+    if (page_bytes == 0 || c->st->st_size % page_bytes != 0) {
+        return chassis_error_set(err, CHASSIS_CORRUPT, "it is truncated within a page");
+    }
+    if (run_mdb_copy(c, true, err) != 0) {
+        return chassis_error_wrap(err, "it is truncated, and its pages could not all be read");
+    }
+    return 0;
 }
 
 static int copy_and_check(const struct copying *c, enum database_kind kind,

@@ -20,6 +20,8 @@ enum database_kind database_kind_of(int folder, const char *name);
 /* Whether `name` is SQLite's dot-file lock, the folder FILE.lock. Builds for WebAssembly use it in
  * the place of the POSIX locks that sqlite3 respects. */
 bool database_is_dot_lock(int folder, const char *name);
+/* Whether a file of LMDB or bbolt ends before the last page that its header counts. */
+bool database_lacks_pages(int fd);
 /* Adds a copy of one instant. `fd` and `st` are of the database. CHASSIS_CORRUPT if its program
  * cannot make a sound one. A copy that the program cannot check gets a note. */
 int database_save(struct dctl *d, struct archive *a, struct live_writer *writer,
