@@ -137,6 +137,17 @@ def database_servers_are_named(running):
             ("MySQL", "shop"), ("Redis", "shop"), ("MySQL", "web"), ("MongoDB", "web"), ("external", "blog"),
             ("MySQL", "java")} and "hush" not in printed, printed)
 
+        shared = ("PGHOST=db", "PGUSER=wiki", "REDIS_HOST=db")
+        place("n1", "wiki", **program(*shared, "DEBUG=1"),
+              dump={"dump": "false", "load": "false", "timeoutMs": 1000})
+        place("n1", "wiki-worker", **program(*reversed(shared)))
+        place("n1", "wiki-more", **program(*shared[:2], "PGDATABASE=other"))
+        place("n1", "wiki-less", **program(shared[0]))
+        printed = on("n1", "dctl machine backup || true")
+        check(set(re.findall(r"the (\w+) database of wiki-(\w+)", printed)) == {
+            ("Redis", "worker"), ("PostgreSQL", "more"), ("PostgreSQL", "less")},
+            f"a neighbour's dump counts only for the same database: {printed}")
+
 
 def a_refusal_names_the_room_for_a_state(running):
     resize = "mount --options-mode ignore -o remount,size={}m /var/backups"

@@ -2,17 +2,16 @@
 #include <fnmatch.h>
 #include <glob.h>
 #include <inttypes.h>
-#include <regex.h>
 #include <unistd.h>
 
 #include "apps/data.h"
 #include "apps/restored.h"
 #include "backup.h"
-#include "base/array.h"
 #include "deployment/history.h"
 #include "dump.h"
 #include "host/stop.h"
 #include "needs.h"
+#include "outside.h"
 #include "release/release.h"
 
 /* --- what the history says --- */
@@ -154,74 +153,6 @@ static bool is_no_state(const char *name)
     return !matches("@(state|secrets.pending|secrets@[0-9]*)", name);
 }
 
-#define URL(schemes)   "\\b(" schemes ")(\\+\\w+)?://"
-#define HOST(prefixes) "(\\b|_)(" prefixes ")[-_]?(host|addr|server)\\w*=."
-
-/* `settings` are lines NAME=VALUE. They may hold passwords, so nothing of them is printed. */
-static void note_servers(struct dctl *d, struct archive *a, const char *service,
-                         const char *settings)
-{
-    static const struct {
-        const char *name, *pattern;
-    } servers[] = {
-        {"PostgreSQL", URL("postgres|postgresql|postgis") "|" HOST("pg|postgres|postgresql")},
-        {"MySQL", URL("mysql2?|mariadb") "|" HOST("mysql|mariadb") "|mysql:host=|@tcp\\("},
-        {"MongoDB", URL("mongodb") "|" HOST("mongo|mongodb")},
-        {"Redis", URL("rediss?|valkeys?") "|" HOST("redis|valkey")},
-        {"external",
-         URL("mssql|sqlserver|oracle|clickhouse|cockroachdb|cassandra|neo4j|libsql") "|" HOST(
-             "db|database") "|jdbc:oracle:|\\bdbname=|; *database="},
-    };
-    for (size_t i = 0; i < ARRAY_LEN(servers); i++) {
-        regex_t pattern;
-        if (regcomp(&pattern, servers[i].pattern,
-                    REG_EXTENDED | REG_ICASE | REG_NEWLINE | REG_NOSUB) != 0) {
-            continue;
-        }
-        if (regexec(&pattern, settings, 0, NULL, 0) == 0) {
-            archive_note(d, a, ARCHIVE_LACKS, service,
-                         MACHINE_TEXT(d,
-                                      "the %s database of %s: its server needs a backup of its own",
-                                      servers[i].name, service));
-        }
-        regfree(&pattern);
-    }
-}
-
-static void note_databases(struct dctl *d, struct archive *a, const deploy_instance *instance)
-{
-    const deploy_deployment *p = instance->deployment;
-    const char *inside = MACHINE_TEXT(d, "sqlite:*%s/*", app_path(d, p->service, "data"));
-    const struct deploy_key *key = &(struct deploy_key){0};
-    struct chassis_buf settings = {0};
-    bool named_file = false;
-    (void)deploy_keys_read(d, p->config, p->service, &key, &(struct chassis_error){0});
-    for (; key->variable != NULL; key++) {
-        chassis_buf_printf(&settings, "%s=%s\n", key->variable, key->value);
-        named_file = named_file || matches("sqlite:*", key->value);
-        if (matches("sqlite:@(/|../)*", key->value) && !matches(inside, key->value)) {
-            archive_note(d, a, ARCHIVE_LACKS, p->service,
-                         MACHINE_TEXT(d, "%s, which is outside the data directory of %s",
-                                      key->value, p->service));
-        }
-    }
-    for (size_t i = 0; p->program != NULL && i < p->program->n_environment; i++) {
-        chassis_buf_printf(&settings, "%s\n", p->program->environment[i]);
-    }
-    for (size_t i = 0; i < p->n_secrets; i++) {
-        const char *name = MACHINE_TEXT(d, "secrets/%s", p->secrets[i]);
-        const char *value = host_read(d, app_path(d, p->service, name), NULL);
-        chassis_buf_printf(&settings, "%s=%s\n", p->secrets[i], value != NULL ? value : "");
-    }
-    if (instance->database && !instance->sqlite && !named_file) {
-        chassis_buf_append_str(&settings, "postgres://"); /* the chassis's only other engine */
-    }
-    if (p->dump == NULL) {
-        note_servers(d, a, p->service, MACHINE_TEXT(d, "%.*s", CHASSIS_VIEW_ARG(settings)));
-    }
-    chassis_buf_fini(&settings);
-}
-
 /* Earlier releases serve only for a rollback, so they may be damaged. */
 static int save_release(struct dctl *d, struct archive *a, const deploy_deployment *p, bool needed,
                         struct chassis_error *err)
@@ -305,7 +236,7 @@ static int save_service(struct dctl *d, struct archive *a, const char *service, 
         return save_data(d, a, state->kept[0], false, err);
     }
     CHASSIS_TRY(app_data_check(d, service, err));
-    note_databases(d, a, state->good);
+    outside_note_databases(d, a, state->good);
     CHASSIS_TRY(needs_save_program(d, a, state->good->deployment, err));
     CHASSIS_TRY(save_release(d, a, state->good->deployment, true, err));
     for (size_t i = 0; i < state->n_kept; i++) {
