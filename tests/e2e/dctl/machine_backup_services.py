@@ -156,7 +156,7 @@ def nothing_is_missing_without_a_word(running):
         restore = f"dctl machine restore /mnt/home/of-n1/*.tar {at('n3')} --no-start"
         says(on("n3", restore), "lacks shop", "data that web has on n2")
         restore = restore.replace("of-n1", "of-n[12]")
-        refused("n3", restore, "with --force")
+        refused("n3", restore, "another restore is unfinished")
         says(on("n3", f"{restore} --force; cat {shop}/file"), "\ntea\n")
 
 
@@ -193,7 +193,7 @@ def old_archives_give_way(running):
         says(on("n1", "dctl machine backup --keep 7"), f"{before[0]}' to make room")
         check(before[1] in on("n1", f"ls {FOLDER}"), "the newest one has stayed")
         on("n1", f"mount -t tmpfs -o size=5m own {data}")
-        refused("n1", f"dctl machine restore {FOLDER}/{before[1]} --service shop", f"10 MB in {data}")
+        refused("n1", f"dctl machine restore {FOLDER}/{before[1]} --service shop", f"11 MB in {data}")
 
 
 def damage_leaves_the_rest_to_be_saved(running):
@@ -264,8 +264,13 @@ def a_restore_brings_back_nothing_outdated(running):
         power_off("n1")
         install("n2", "blueprint")
         restore = f"dctl machine restore /mnt/home/[12]/*.tar {at('n2')} --no-start"
-        refused("n2", restore, "several archives of n1")
-        says(on("n2", f"{restore} --force"), "warning: of several archives of n1")
+        printed = on("n2", f"! {restore}")
+        check("several archives of n1" in printed and "--force" not in printed, printed)
+        printed = on("n2", f"{restore} --force")
+        says(printed, "warning: of several archives of n1")
+        check("--supersede" not in printed, "a drill does not advise to end production")
+        printed = on("n2", f"! {restore.replace('[12]', '2')}")
+        check("another restore is unfinished" in printed and "--force" not in printed, printed)
         listed = on("n2", "dctl services list")
         check("outside" in listed and "former" not in listed, f"nothing is registered at n1: {listed}")
 

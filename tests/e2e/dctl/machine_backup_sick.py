@@ -126,7 +126,10 @@ def small_files_need_whole_blocks(running):
         first_machine("blueprint")
         data = place("n1", "shop")
         on("n1", f"mount -t tmpfs -o size={6 * files}k own {data}; cd {data}; seq {files} | split -l 1")
+        tiny = place("n1", "tiny")
+        on("n1", f"mount -t tmpfs -o size=4k own {tiny}; echo >{tiny}/file")
         restore = f"dctl machine restore {back_up('n1')} --service shop --no-start"
+        refused("n1", restore.replace("shop", "tiny"), "the data need at least 1 MB")
         refused("n1", restore, "the data need at least")
         on("n1", f"find {data} -type f -delete; {restore}")
         check(len(set(on("n1", f"cd {data}; cat x*").split())) == files, "with room all return")

@@ -154,6 +154,12 @@ static int check_data_unused(struct dctl *d, const struct restoring *r, enum mac
 
 static int check_empty(struct dctl *d, const struct restoring *r, struct chassis_error *err)
 {
+    if (access(MACHINE_RESTORING, F_OK) == 0) {
+        return chassis_error_set(
+            err, CHASSIS_FAILED_PRECONDITION,
+            "another restore is unfinished here: finish it with the same archives or --snapshot, "
+            "name and address, or take an empty machine");
+    }
     if (access(MACHINE_ENV, F_OK) == 0) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "this machine is part of a platform: with --force its data are "
@@ -519,7 +525,9 @@ static int print_result(struct dctl *d, const struct restoring *r, bool signs)
     dctl_printf(d->err,
                 "dctl: certificates and tokens that were revoked since the backup are valid "
                 "again: revoke them once more\n");
-    warn_of_former_members(d, r);
+    if (!dctl_flag(d, "no-start")) { /* in a drill they are production, and must not be ended */
+        warn_of_former_members(d, r);
+    }
     warn_of_sites(d, r);
     if (d->format == DCTL_TABLE) {
         dctl_printf(d->out, "restored %s as of %.19sZ\n", archive_contents(d, r->archive),

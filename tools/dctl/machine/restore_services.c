@@ -1,5 +1,6 @@
 /* Restores the deployed services of a set of archives onto this machine: see backup.h. */
 #include <fcntl.h>
+#include <inttypes.h>
 #include <sys/param.h>
 #include <sys/statvfs.h>
 #include <time.h>
@@ -91,8 +92,9 @@ static int check_room(struct dctl *d, const struct service *s, uint64_t *shared_
                       : 0;
     }
     if (*bytes > (uint64_t)fs.f_bavail * fs.f_frsize) {
-        return chassis_error_set(err, CHASSIS_NO_SPACE, "the data need at least %.0f MB in %s",
-                                 (double)*bytes / 1e6, folder);
+        return chassis_error_set(err, CHASSIS_NO_SPACE,
+                                 "the data need at least %" PRIu64 " MB in %s",
+                                 howmany(*bytes, 1000000), folder);
     }
     return 0;
 }
@@ -145,7 +147,7 @@ int restore_check_newest(struct dctl *d, const struct restore_set *set, struct c
                      "data: name only the last archive of each machine",
                      set->archives[i].machine);
     if (!dctl_flag(d, "force")) {
-        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "%s, or give --force", text);
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "%s", text);
     }
     dctl_printf(d->err, "dctl: warning: %s\n", text);
     return 0;
