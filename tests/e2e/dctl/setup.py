@@ -151,11 +151,24 @@ def wrong_wishes_change_nothing(running):
 def former_hosts_are_added_again(running):
     p = Project(running)
     p.environments_after("production vm1 vm2 vm3")
-    p.unchanged_by("--dry-run", 0, "starts without data; --restore")
     p.member(1, "ours")
     p.member(2, "ours", members="vm2 vm3")
     p.unchanged_by("", 1, "take it out of `hosts`, or add it again with dctl setup production vm1")
     p.unchanged_by("vm1 --dry-run", 0, "init vm2@", "add --force vm1@", "add --replace vm3 vm3@")
+
+
+def a_lost_platform_leads_to_its_restore(running):
+    p = Project(running)
+    advice = "dctl setup production HOST --restore FILE"
+    p.environments_after("production vm1")
+    said = p.dctl("setup", "production", "--dry-run").err
+    check("without data" not in said and advice in said, f"hosts alone prove no loss: {said}")
+    (p.folder / "production-ca.pem").touch()
+    p.unchanged_by("--dry-run", 0, "starts without data", advice)
+    (p.folder / "vm1").rename(p.folder / "lost")
+    p.unchanged_by("vm2", 1, "ssh to vm1 failed", advice)
+    p.member(2, "ours")
+    check("--restore" not in p.dctl("setup", "production", "vm2").err, "a platform that is there needs none")
 
 
 def a_restore_corrects_the_project(running):
@@ -221,4 +234,5 @@ def the_environment_is_written(running):
 
 
 main(an_unfit_machine_changes_nothing, wrong_wishes_change_nothing, the_environment_is_written,
-     the_lock_of_the_lists_is_waited_for, former_hosts_are_added_again, a_restore_corrects_the_project)
+     the_lock_of_the_lists_is_waited_for, former_hosts_are_added_again, a_restore_corrects_the_project,
+     a_lost_platform_leads_to_its_restore)

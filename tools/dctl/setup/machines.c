@@ -1,6 +1,7 @@
 /* The steps on a machine, and whether it is fit for them: see setup.h. */
 #include <stdlib.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "auth/authority.h"
 #include "member/gateway.h"
@@ -118,7 +119,9 @@ static int find_past(struct setup *s, struct setup_machine *m, struct chassis_er
     const char *members = s->first != NULL ? setup_fact(s, s->first, "members") : "";
     const char *restore = setup_fact(s, m, "restore");
     if (s->restores && m == s->first && is_member(s, m) && restore[0] == '\0') {
-        return UNFIT(m, err, "it is %s of a platform, and --restore needs an empty machine",
+        return UNFIT(m, err,
+                     "it is %s of a platform, and --restore needs an empty machine; if it is "
+                     "restored already, leave --restore out",
                      m->at.name);
     }
     if (!s->restores && strcmp(restore, "unfinished") == 0) {
@@ -227,10 +230,41 @@ static int for_all(struct setup *s,
     return rc;
 }
 
+/* A machine that has not answered has no facts. */
+static bool has_found_platform(struct setup *s)
+{
+    for (const struct setup_machine *m = s->machines; m != s->machines + s->n_machines; m++) {
+        if (m->facts != NULL && is_member(s, m)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* `hosts` may be written by hand, so only a saved authority proves that there was a platform. */
+static void advise_restore(struct setup *s, bool all_answer)
+{
+    const char *name = s->environment.name;
+    const char *authority = DEPLOY_TEXT(s->d, "%s/%s-ca.pem", s->project.context.root, name);
+    const char *advice = DEPLOY_TEXT(
+        s->d, "dctl setup %s HOST --restore FILE brings it back on an empty machine", name);
+    if (all_answer && access(authority, F_OK) == 0) {
+        dctl_printf(s->d->err,
+                    "dctl: warning: %s has had a platform, and a new one starts without data: %s\n",
+                    name, advice);
+    } else if (s->environment.n_hosts != 0) {
+        dctl_printf(s->d->err, "dctl: if %s has lost a platform, %s\n", name, advice);
+    }
+}
+
 int setup_check(struct setup *s, struct chassis_error *err)
 {
     setup_set(s, "version", DRAFT_VERSION);
-    CHASSIS_TRY(for_all(s, inspect, err));
+    int rc = for_all(s, inspect, err);
+    if (!s->restores && !has_found_platform(s)) {
+        advise_restore(s, rc == 0);
+    }
+    CHASSIS_TRY(rc);
     s->first = s->restores ? s->machines : find_member(s);
     CHASSIS_TRY(for_all(s, find_past, err));
     CHASSIS_TRY(for_all(s, identify, err));
@@ -239,12 +273,6 @@ int setup_check(struct setup *s, struct chassis_error *err)
                                  "%s has a context, and so a platform: put one of its machines "
                                  "into `hosts`, or use dctl machine add",
                                  s->environment.name);
-    }
-    if (s->first == NULL && s->environment.n_hosts != 0) {
-        dctl_printf(s->d->err,
-                    "dctl: warning: no host of %s has a platform, so this one starts without data; "
-                    "--restore brings a lost one back\n",
-                    s->environment.name);
     }
     s->first = s->first != NULL ? s->first : s->machines;
     return for_all(s, check_fitness, err);
