@@ -159,8 +159,13 @@ def journals_are_merged_and_followed(running):
     (folder / "draft.yaml").write_text("name: shop\nenvironments:\n  live:\n    hosts: {a: n2}\n"
                                        "    services: {orders: {machines: all, ports: [8090, 8092]}}\n")
     blueprint = running.add(processes.Cluster(1))
-    check("  a orders  warn   slow" in dctl_ok(blueprint.endpoint, "logs", "orders", "--env", "live",
-                                               "--file", f"{folder}/draft.yaml").out, "--env finds machines")
+    live = (blueprint.endpoint, "logs", "--env", "live", "--file", f"{folder}/draft.yaml")
+    check("  a orders  warn   slow" in dctl_ok(*live, "orders").out, "--env finds machines")
+    for words in (), ("--follow",):
+        done = dctl(*live, "odrers", *words)
+        check(done.code == 3 and "it has orders" in done.err, f"a misspelt service is not found: {done.err}")
+    for service in "orders", "billing", "fuse":
+        check(dctl_ok(*live, service, "--until", "1h").out == "", f"{service} exists, though no line matches")
 
     follower = follow(running, *both, "-n", "2")
     follower.shows("invalid pointer")

@@ -12,6 +12,7 @@
 #include "deploy/rollout.h"
 #include "host/ssh.h"
 #include "logs.h"
+#include "member/member.h"
 #include "os/os.h"
 
 enum { ENTRY_BYTES_MAX = 1 << 20, SILENCE_MS = 60000, RECONNECT_MS = 6000, CURSOR_SIZE = 256 };
@@ -262,49 +263,11 @@ static bool step(struct dctl *d, struct journals *all)
     return past;
 }
 
-/* All machines of the environment, because the service may have run on others than today. */
-static int find_machines(struct dctl *d, struct deploy_machine **ret_machines, size_t *ret_n,
-                         struct chassis_error *err)
-{
-    if (dctl_flag(d, "env")) {
-        struct deploy_run run = {.d = d};
-        CHASSIS_TRY(deploy_environment_load(d, dctl_string(d, "file"), dctl_string(d, "env"),
-                                            &run.environment, err));
-        if (deploy_find_machines(&run, err) != 0) {
-            return chassis_error_wrap(err, "find the machines (--ssh needs no Blueprint)");
-        }
-        *ret_machines = run.machines;
-        *ret_n = 0;
-        for (size_t i = 0; i < run.n_machines; i++) {
-            if (!deploy_is_skipped(d, run.machines[i].name)) {
-                run.machines[(*ret_n)++] = run.machines[i];
-            }
-        }
-        return 0;
-    }
-    char **destinations = dctl_fields(d, "ssh", ret_n);
-    *ret_machines = chassis_arena_zalloc(&d->arena, *ret_n * sizeof **ret_machines);
-    for (size_t i = 0; i < *ret_n; i++) {
-        if (!host_is_destination(destinations[i])) {
-            return dctl_usage(d, "--ssh: '%s' is not [USER@]HOST", destinations[i]);
-        }
-        const char *at = strrchr(destinations[i], '@');
-        (*ret_machines)[i] = (struct deploy_machine){.name = at != NULL ? at + 1 : destinations[i],
-                                                     .destination = destinations[i]};
-    }
-    return 0;
-}
-
-int logs_read_journals(struct logs_merge *m, struct chassis_error *err)
+static struct journals read_past(struct logs_merge *m, const struct deploy_machine *machines,
+                                 size_t n)
 {
     struct dctl *d = m->d;
-    const char *service = m->query.service;
-    struct deploy_machine *machines = NULL;
-    struct journals all = {0};
-    if (service[0] == '\0' || service[strspn(service, NAME_CHARACTERS)] != '\0') {
-        return dctl_usage(d, "'%s' is no name of a service", service);
-    }
-    CHASSIS_TRY(find_machines(d, &machines, &all.n, err));
+    struct journals all = {.n = n};
     all.items = chassis_arena_zalloc(&d->arena, all.n * sizeof *all.items);
     all.fds = chassis_arena_zalloc(&d->arena, all.n * sizeof *all.fds);
     for (size_t i = 0; i < all.n; i++) {
@@ -314,6 +277,14 @@ int logs_read_journals(struct logs_merge *m, struct chassis_error *err)
     }
     while (step(d, &all)) {
     }
+    return all;
+}
+
+/* Returns as a command. */
+static int read_machines(struct logs_merge *m, const struct deploy_machine *machines, size_t n)
+{
+    struct dctl *d = m->d;
+    struct journals all = read_past(m, machines, n);
     while (logs_print(m) && m->query.follow) {
         for (struct journal *j = all.items; j != all.items + all.n; j++) {
             if (j->state == JOURNAL_IDLE && chassis_os_monotonic_ns() >= j->due_ns) {
@@ -330,4 +301,76 @@ int logs_read_journals(struct logs_merge *m, struct chassis_error *err)
         }
     }
     return incomplete ? DCTL_UNAVAILABLE : DCTL_OK;
+}
+
+/* Whether all machines answer, and none has a line of the service, of any time or level. */
+static bool has_never_logged(struct dctl *d, const char *service,
+                             const struct deploy_machine *machines, size_t n)
+{
+    struct logs_merge any;
+    logs_merge_init(
+        &any, d,
+        &(struct logs_query){
+            .service = service, .until_ns = UINT64_MAX, .level = CHASSIS_LOG_TRACE, .trace = ""});
+    struct journals all = read_past(&any, machines, n);
+    logs_merge_fini(&any);
+    for (size_t i = 0; i < n; i++) {
+        if (all.items[i].entries != 0 || all.items[i].failing) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Reads all its machines, because the service may have run on others than today. A service that
+ * draft.yaml no longer names may still have lines. */
+static int read_environment(struct logs_merge *m, struct chassis_error *err)
+{
+    struct dctl *d = m->d;
+    const char *service = m->query.service;
+    struct deploy_run run = {.d = d};
+    struct chassis_error unknown = {0};
+    size_t n = 0;
+    CHASSIS_TRY(deploy_environment_load(d, dctl_string(d, "file"), dctl_string(d, "env"),
+                                        &run.environment, err));
+    if (deploy_find_machines(&run, err) != 0) {
+        return chassis_error_wrap(err, "find the machines (--ssh needs no Blueprint)");
+    }
+    for (size_t i = 0; i < run.n_machines; i++) {
+        if (!deploy_is_skipped(d, run.machines[i].name)) {
+            run.machines[n++] = run.machines[i];
+        }
+    }
+    if (!machine_is_packaged(service) &&
+        deploy_service_find(d, &run.environment, service, &unknown) == NULL &&
+        has_never_logged(d, service, run.machines, n)) {
+        return chassis_error_set(err, CHASSIS_NOT_FOUND, "%s", unknown.text);
+    }
+    return read_machines(m, run.machines, n);
+}
+
+static int read_destinations(struct logs_merge *m)
+{
+    struct dctl *d = m->d;
+    size_t n;
+    char **destinations = dctl_fields(d, "ssh", &n);
+    struct deploy_machine *machines = chassis_arena_zalloc(&d->arena, n * sizeof *machines);
+    for (size_t i = 0; i < n; i++) {
+        if (!host_is_destination(destinations[i])) {
+            return dctl_usage(d, "--ssh: '%s' is not [USER@]HOST", destinations[i]);
+        }
+        const char *at = strrchr(destinations[i], '@');
+        machines[i] = (struct deploy_machine){.name = at != NULL ? at + 1 : destinations[i],
+                                              .destination = destinations[i]};
+    }
+    return read_machines(m, machines, n);
+}
+
+int logs_read_journals(struct logs_merge *m, struct chassis_error *err)
+{
+    const char *service = m->query.service;
+    if (service[0] == '\0' || service[strspn(service, NAME_CHARACTERS)] != '\0') {
+        return dctl_usage(m->d, "'%s' is no name of a service", service);
+    }
+    return dctl_flag(m->d, "env") ? read_environment(m, err) : read_destinations(m);
 }
