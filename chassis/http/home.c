@@ -6,10 +6,13 @@
 
 #include "base/host_port.h"
 #include "http/date.h"
+#include "http/disk_jobs.h"
 #include "http/internal.h"
 #include "net/owner.h"
 
 enum { ASK_AGAIN_MS = 2 };
+
+atomic_uint http_disk_jobs;
 
 void http_home_init(struct http_home *home, struct chassis_loop *loop)
 {

@@ -1,5 +1,6 @@
 /* The transport's operations, on the handler's thread: encode, queue, wake the exchange's home. */
 #include <ctype.h>
+#include <errno.h>
 #include <strings.h>
 
 #include "base/assert.h"
@@ -331,6 +332,11 @@ static void end_route(struct http_exchange *x, const struct chassis_outcome *out
 static void op_end(struct chassis_call *call, const struct chassis_outcome *outcome)
 {
     struct http_exchange *x = of(call);
+    if (outcome->code == -ENOSPC) { /* its status, 429, looks like the client's fault */
+        chassis_log_warn(x->http->log, "a call has failed because a disk is full",
+                         chassis_f_str("method", x->rpc->method->path),
+                         chassis_f_str("text", outcome->text));
+    }
     pthread_mutex_lock(&x->mutex);
     if (!http_is_cut(x)) {
         http_snapshot_headers(x);
@@ -383,10 +389,15 @@ static struct chassis_executor *op_executor(const struct chassis_call *call)
     return x->wire->duplex ? x->home->executor : NULL;
 }
 
+/* A form comes in pieces, but it ends by itself. */
+static bool awaits_one_answer(const struct http_exchange *x)
+{
+    return x->route != NULL && (!http_client_streams(x->rpc) || x->form != NULL) && !http_begun(x);
+}
+
 static bool op_is_unary(const struct chassis_call *call)
 {
-    struct http_exchange *x = of(call);
-    return x->route != NULL && !http_client_streams(x->rpc) && !http_is_now(x, http_begun);
+    return http_is_now(of(call), awaits_one_answer);
 }
 
 static void op_describe(struct chassis_call *call, int code,

@@ -3,6 +3,7 @@
 #include "runtime/internal.h"
 #include "runtime/access.h"
 #include "runtime/crash/ends.h"
+#include "runtime/hung.h"
 
 /* Jobs may use everything else, so agents start last. The drain stops them first. */
 static int stage_agents(struct chassis *c, struct chassis_error *err)
@@ -137,6 +138,7 @@ static void close_from(struct chassis *c, unsigned n)
     while (n-- > 0) {
         if (stage_at(c, n)->stop != NULL) {
             chassis_log_debug(c->log, "closing", chassis_f_str("stage", stages[n].name));
+            hung_note_stage(stages[n].name);
             stage_at(c, n)->stop(c);
         }
     }

@@ -1,14 +1,17 @@
 /* Runs the chassis on a thread of a program that owns the process. */
 #include <chassis/embed.h>
 
+#include <errno.h>
+#include <sys/eventfd.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "base/threads.h"
 #include "os/blocked.h"
 #include "runtime/internal.h"
 #include "runtime/owner.h"
 
-enum { START_MS = 60000 };
+enum { START_MS = 60000, START_DESCRIPTORS = 32 };
 enum embed_state { EMBED_NONE, EMBED_STARTING, EMBED_RUNNING, EMBED_ENDED };
 
 /* The lock may be taken under the chassis' mutex, and not the other way round. */
@@ -109,6 +112,23 @@ static int collect_result(struct chassis *c, const char *late, struct chassis_er
                : chassis_error_set(err, result.code, "%s", chassis_error_text(&result));
 }
 
+/* libuv aborts, or leaks a descriptor, if they run out while it sets up a loop. */
+static int require_descriptors(struct chassis_error *err)
+{
+    int fds[START_DESCRIPTORS], n = 0, rc = 0;
+    while (n < START_DESCRIPTORS && (fds[n] = eventfd(0, EFD_CLOEXEC)) >= 0) {
+        n++;
+    }
+    if (n < START_DESCRIPTORS) {
+        rc = chassis_error_code(err, -errno, "the start needs %d free file descriptors, and has %d",
+                                START_DESCRIPTORS, n);
+    }
+    while (n > 0) {
+        close(fds[--n]);
+    }
+    return rc;
+}
+
 static int start_thread(struct chassis *c, struct chassis_error *err)
 {
     struct chassis_error mistakes = {0};
@@ -116,6 +136,7 @@ static int start_thread(struct chassis *c, struct chassis_error *err)
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "a service with consensus or streams needs chassis_run");
     }
+    CHASSIS_TRY(require_descriptors(err));
     int exit_code = runtime_load_reporting(c, &mistakes);
     if (mistakes.code != 0) {
         return chassis_error_set(err, CHASSIS_CONFIG, "%s", mistakes.text);

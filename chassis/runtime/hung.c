@@ -10,6 +10,13 @@
 static atomic_int came; /* the last signal */
 static atomic_bool noted[NSIG];
 static void (*_Atomic loop_handler)(int signal);
+static const char *_Atomic closing_stage = "";
+
+static const char *const complaints[] = {
+    [HUNG_BOOT] = "told to stop, but the start does not end: ending without it",
+    [HUNG_DRAIN] = "the loop hangs, as when the disk does: ending without it",
+    [HUNG_PORTS] = "a thread that serves connections hangs: ending without it",
+};
 
 static void on_signal(int signal)
 {
@@ -48,6 +55,16 @@ bool hung_signal_came(void)
     return any;
 }
 
+void hung_note_stage(const char *name)
+{
+    closing_stage = name;
+}
+
+const char *hung_stage(void)
+{
+    return closing_stage;
+}
+
 static void look_later(void *data)
 {
     struct hung_limit *limit = data;
@@ -66,6 +83,8 @@ static void look(struct chassis_timer *timer)
     struct chassis *c = limit->c;
     if (limit->phase == HUNG_BOOT) {
         limit->seconds = hung_signal_came() ? limit->seconds + 1 : 0;
+    } else if (limit->phase == HUNG_PORTS) {
+        limit->seconds++;
     } else {
         pthread_mutex_lock(&c->mutex);
         ready_watch_loop(c);
@@ -73,10 +92,7 @@ static void look(struct chassis_timer *timer)
         pthread_mutex_unlock(&c->mutex);
     }
     if ((uint64_t)limit->seconds * 1000 > limit->ms) {
-        chassis_log_fatal(c->log,
-                          limit->phase == HUNG_BOOT
-                              ? "told to stop, but the start does not end: ending without it"
-                              : "the loop hangs, as when the disk does: ending without it");
+        chassis_log_fatal(c->log, complaints[limit->phase]);
         runtime_give_up();
         return;
     }

@@ -13,9 +13,14 @@ void hung_note_signal(int signal);
 /* Whether such a signal came, even if the loop has not got to it. */
 bool hung_signal_came(void);
 
+/* The stage that is being closed, for the log of a stop that hangs. On any thread. */
+void hung_note_stage(const char *name);
+const char *hung_stage(void);
+
 enum hung_phase {
     HUNG_BOOT,  /* the time counts from a signal */
     HUNG_DRAIN, /* the time counts while the loop stands still */
+    HUNG_PORTS, /* the time always counts */
 };
 /* The caller sets the first three members. */
 struct hung_limit {

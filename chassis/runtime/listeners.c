@@ -373,7 +373,7 @@ static int open_ports(struct chassis *c, struct chassis_error *err)
         return rc;
     }
     set_own_addresses(c, chassis_http_grpc_port(c->http), chassis_http_port(c->http));
-    rc = socket_file_set_mode(c, err);
+    rc = socket_file_adopt(c, err);
     if (rc == 0) {
         rc = chassis_http_serve(c->http, err);
     }

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "http/disk_jobs.h"
 #include "os/disk_activity.h"
 #include "os/files.h"
 #include "os/future.h"
@@ -21,6 +22,8 @@ enum {
     BOOT_MS = 10000,  /* after a signal: for the stage of the boot that is under way */
     CLOSE_MS = 60000, /* for the last syncs, unless a check has found the process stuck */
     LOOK_MS = 100,    /* between two looks at the disk while closing */
+    /* After the grace time. The limits of calls and of work come first, as they can say more. */
+    LATE_MS = STOP_OVERDUE_MS + 2000,
 };
 
 static void move_to(struct chassis *c, enum life_state to)
@@ -124,15 +127,20 @@ static void drain(struct chassis *c)
     if (c->cluster != NULL) {
         c->cluster_ops->hand_over(c);
     }
+    struct hung_limit limit = {
+        .c = c, .phase = HUNG_PORTS, .ms = grace_ms + RUNTIME_WITHDRAW_MS + LATE_MS};
+    hung_limit_begin(&limit);
     chassis_http_quiesce(c->http, RUNTIME_WITHDRAW_MS + grace_ms);
     routes_withdraw(c, left);
     finish_calls(c);
+    hung_limit_end(&limit);
 }
 
 struct closing {
     struct chassis *c;
     struct chassis_timer look;
     uint64_t until_ns;
+    uint64_t late_ns; /* the limit for served files, and for a program that waits */
     struct chassis_stall disk;
 };
 
@@ -144,12 +152,15 @@ static void look_at_closing(struct chassis_timer *timer)
     uint64_t now = chassis_os_monotonic_ns();
     struct chassis_disk_activity disk = chassis_disk_activity();
     uint64_t stalled_ns = chassis_stall_look(&k->disk, now, disk.waiting != 0, disk.ended);
-    if (now >= k->until_ns ||
+    unsigned files = http_disk_jobs;
+    if (now >= k->until_ns || (now >= k->late_ns && (files != 0 || runtime_is_embedded())) ||
         stalled_ns / CHASSIS_NS_PER_MS >= c->settings.stall_ms + STOP_OVERDUE_MS) {
         chassis_log_fatal(c->log,
-                          disk.waiting != 0
+                          disk.waiting != 0 || files != 0
                               ? "closing does not end, as when the disk hangs: ending without it"
-                              : "closing does not end: ending without it");
+                              : "closing does not end: ending without it",
+                          chassis_f_str("stage", hung_stage()),
+                          chassis_f_u64("served_files", files));
         runtime_give_up();
         return;
     }
@@ -163,8 +174,10 @@ static void watch_closing(void *data)
     pthread_mutex_lock(&c->mutex);
     uint64_t ms = c->stuck ? STOP_OVERDUE_MS
                            : MAX(CLOSE_MS, 2 * c->settings.drain_grace_ms) + c->settings.stall_ms;
+    uint64_t grace_end_ns = c->background.latest_ns, now_ns = chassis_os_monotonic_ns();
     pthread_mutex_unlock(&c->mutex);
-    k->until_ns = chassis_os_monotonic_ns() + ms * CHASSIS_NS_PER_MS;
+    k->late_ns = MAX(grace_end_ns, now_ns) + LATE_MS * CHASSIS_NS_PER_MS;
+    k->until_ns = now_ns + ms * CHASSIS_NS_PER_MS;
     look_at_closing(&k->look);
 }
 

@@ -7,12 +7,21 @@
 #include "base/unix_address.h"
 #include "net/unix_socket.h"
 #include "runtime/internal.h"
+#include "runtime/paths.h"
 
 /* clang-format off */
 #define KEYS(KEY) \
     KEY(mode, STRING, "service.network.socket_mode", "0600", "Permissions of the socket file, in octal, if bind_address is unix:PATH. Whoever may write to it can call.")
 /* clang-format on */
 CONFIG_KEYS(config, KEYS);
+
+/* The file that this process has made. */
+static struct own_file {
+    const char *path;
+    struct stat st;
+    struct path_probe probe;
+    atomic_bool is_lost;
+} own;
 
 const char *socket_file_path(const struct chassis *c)
 {
@@ -61,18 +70,53 @@ int socket_file_check(const struct chassis *c, struct chassis_buf *problems)
     return problems->len == before ? 0 : CHASSIS_CONFIG;
 }
 
-int socket_file_set_mode(const struct chassis *c, struct chassis_error *err)
+/* Other errors prove nothing: a daemon may have given up its rights. */
+static void look_at_file(struct path_probe *probe)
+{
+    struct stat now;
+    if (stat(own.path, &now) == 0) {
+        own.is_lost = now.st_dev != own.st.st_dev || now.st_ino != own.st.st_ino;
+    } else {
+        own.is_lost = errno == ENOENT || errno == ENOTDIR;
+    }
+}
+
+static enum chassis_check_state check_file(void *data, struct chassis_buf *ret_why)
+{
+    struct chassis *c = data;
+    pthread_mutex_lock(&c->mutex);
+    bool stops = c->stop_asked;
+    pthread_mutex_unlock(&c->mutex);
+    if (!stops) { /* then a successor may take the path */
+        path_probe_poll(c, &own.probe);
+    }
+    if (!own.is_lost) {
+        return CHASSIS_CHECK_OK;
+    }
+    chassis_buf_append_str(ret_why, "the socket file was removed or replaced, so nobody can "
+                                    "connect: restart the service");
+    return CHASSIS_CHECK_FAILING;
+}
+
+int socket_file_adopt(struct chassis *c, struct chassis_error *err)
 {
     const char *path = socket_file_path(c);
-    if (path != NULL && fchmodat(AT_FDCWD, path, (mode_t)parse_mode(), AT_SYMLINK_NOFOLLOW) != 0) {
+    if (path == NULL) {
+        return 0;
+    }
+    own = (struct own_file){.path = path_pin(c, path), .probe.look = look_at_file};
+    if (fchmodat(AT_FDCWD, path, (mode_t)parse_mode(), AT_SYMLINK_NOFOLLOW) != 0 ||
+        stat(path, &own.st) != 0) {
         return chassis_error_code(err, -errno, "service.network.socket_mode: change '%s'", path);
     }
+    chassis_with_check(c, "socket_file", check_file, c);
     return 0;
 }
 
 void socket_file_remove(const struct chassis *c)
 {
-    if (socket_file_path(c) != NULL) {
-        net_unix_remove_stale(socket_file_path(c));
+    const char *path = socket_file_path(c);
+    if (path != NULL) {
+        net_unix_remove_stale(strlen(own.path) <= UNIX_PATH_BYTES_MAX ? own.path : path);
     }
 }

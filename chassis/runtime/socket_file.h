@@ -8,7 +8,8 @@
 const char *socket_file_path(const struct chassis *c);
 /* Appends a line for each mistake, and returns CHASSIS_CONFIG if there is any. */
 int socket_file_check(const struct chassis *c, struct chassis_buf *problems);
-int socket_file_set_mode(const struct chassis *c, struct chassis_error *err);
+/* After the socket was bound: sets the mode of its file, and adds the check `socket_file`. */
+int socket_file_adopt(struct chassis *c, struct chassis_error *err);
 /* After the socket was closed. The file of a successor stays. */
 void socket_file_remove(const struct chassis *c);
 

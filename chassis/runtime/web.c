@@ -7,12 +7,23 @@
 #include "http/files/files.h"
 #include "http/forms/form.h"
 #include "runtime/internal.h"
+#include "runtime/paths.h"
+
+enum { READ_ERROR_SHOWN_S = 30 };
+
+struct checked_folder {
+    struct http_folder http;
+    struct chassis *c;
+    struct path_probe probe;
+    int read_error; /* the latest */
+    uint64_t shown_until_ns;
+};
 
 /* Fails the start, as a wrong working directory would otherwise show only when a user comes. The test
  * kit runs in another directory, and most tests need no files. */
 static int require_directory(struct chassis *c, void *data, struct chassis_error *err)
 {
-    const struct chassis_folder *folder = data;
+    struct chassis_folder *folder = data;
     if (c->in_memory) {
         return 0;
     }
@@ -23,32 +34,50 @@ static int require_directory(struct chassis *c, void *data, struct chassis_error
                                  folder->path, chassis_status_text(-errno));
     }
     close(fd);
+    folder->directory = path_pin(c, folder->directory);
     return 0;
 }
 
+static void look_at_directory(struct path_probe *probe)
+{
+    struct checked_folder *f = chassis_container_of(probe, struct checked_folder, probe);
+    f->http.directory_error = http_probe_directory(f->http.options.directory);
+}
+
+/* Only a directory that has failed is probed, so that an idle disk may sleep. */
 static enum chassis_check_state check_folder(void *data, struct chassis_buf *ret_why)
 {
-    struct http_folder *folder = data;
-    if (!folder->is_missing) {
-        return CHASSIS_CHECK_OK;
+    struct checked_folder *f = data;
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    int directory_error = f->http.directory_error;
+    if (f->http.read_error != 0) {
+        f->read_error = atomic_exchange(&f->http.read_error, 0);
+        f->shown_until_ns = now_ns + READ_ERROR_SHOWN_S * CHASSIS_NS_PER_S;
     }
-    chassis_buf_append_str(ret_why, "the last request has not found the directory");
-    return CHASSIS_CHECK_DEGRADED;
+    if (directory_error != 0) {
+        path_probe_poll(f->c, &f->probe);
+        chassis_buf_printf(ret_why, "the directory cannot be read: %s",
+                           chassis_status_text(directory_error));
+    } else if (now_ns < f->shown_until_ns) {
+        chassis_buf_printf(ret_why, "a file could not be read: %s",
+                           chassis_status_text(f->read_error));
+    }
+    return ret_why->len != 0 ? CHASSIS_CHECK_DEGRADED : CHASSIS_CHECK_OK;
 }
 
 void chassis_with_folder(struct chassis *c, const struct chassis_folder *folder)
 {
     CHASSIS_ASSERT(folder->path != NULL && folder->directory != NULL);
-    struct http_folder *f = chassis_arena_zalloc(&c->route_memory, sizeof *f);
+    struct checked_folder *f = chassis_arena_zalloc(&c->route_memory, sizeof *f);
     size_t len = strlen(folder->path);
-    f->options = *folder;
+    *f = (struct checked_folder){.http.options = *folder, .c = c, .probe.look = look_at_directory};
     if (len > 1 && folder->path[len - 1] == '/') {
-        f->options.path = chassis_arena_strndup(&c->route_memory, folder->path, len - 1);
+        f->http.options.path = chassis_arena_strndup(&c->route_memory, folder->path, len - 1);
     }
-    struct chassis_http_route route = http_folder_route(f);
+    struct chassis_http_route route = http_folder_route(&f->http);
     chassis_with_http_route(c, &route);
     chassis_with_runner(
-        c, &(struct chassis_runner){.prepare = require_directory, .data = &f->options});
+        c, &(struct chassis_runner){.prepare = require_directory, .data = &f->http.options});
     chassis_with_check(c, chassis_arena_printf(&c->route_memory, "folder:%s", route.path),
                        check_folder, f);
 }

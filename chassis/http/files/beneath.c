@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -45,10 +46,17 @@ static bool is_public_target(const char *name)
     return http_name_is_public(strncmp(name, "..", 2) == 0 && slash != NULL ? slash + 1 : name);
 }
 
-static int open_through_links(const char *directory, const char *path)
+/* Resolves the directory only once, as it may be a link that is being switched. */
+static int open_through_links(const char *directory, const char *name)
 {
-    char root[PATH_MAX], target[PATH_MAX];
-    if (realpath(directory, root) == NULL || realpath(path, target) == NULL) {
+    char root[PATH_MAX], path[PATH_MAX], target[PATH_MAX];
+    if (realpath(directory, root) == NULL) {
+        return -errno;
+    }
+    if (snprintf(path, sizeof path, "%s/%s", root, name) >= (int)sizeof path) {
+        return -ENAMETOOLONG;
+    }
+    if (realpath(path, target) == NULL) {
         return errno == EACCES ? -ENOENT : -errno; /* it may be that of a folder outside */
     }
     size_t len = strcmp(root, "/") != 0 ? strlen(root) : 0;
@@ -70,6 +78,14 @@ static int check_kind(struct http_open_file *file)
     return S_ISREG(file->st.st_mode) ? 0 : -ENOENT;
 }
 
+int http_probe_directory(const char *directory)
+{
+    char path[PATH_MAX];
+    struct stat st;
+    snprintf(path, sizeof path, "%s/.", directory);
+    return stat(path, &st) == 0 ? 0 : -errno;
+}
+
 int http_open_beneath(const char *directory, const char *name, const char *suffix,
                       struct http_open_file *ret_file)
 {
@@ -82,7 +98,7 @@ int http_open_beneath(const char *directory, const char *name, const char *suffi
     stpcpy(stpcpy(stpcpy(stpcpy(path, directory), "/"), name), suffix);
     int fd = open_without_links(path, root_len);
     if (fd == -ELOOP || fd == -ENOTDIR) {
-        fd = open_through_links(directory, path);
+        fd = open_through_links(directory, path + root_len);
     }
     if (fd < 0) {
         bool absent = fd == -ELOOP || fd == -ENOTDIR || fd == -ENAMETOOLONG || fd == -ENXIO ||

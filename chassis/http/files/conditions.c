@@ -141,7 +141,8 @@ static bool range_is_current(const struct http_conditions *c)
     return read_date(c, c->if_range, &date_s) && date_s == c->of->modified_s && !c->of->is_recent;
 }
 
-/* The order is that of RFC 9110, 13.2.2. */
+/* The order is that of RFC 9110, 13.2.2. If-Modified-Since must be exact, because a rollback brings a
+ * file that is older than the client's copy. */
 struct http_selection http_conditions_evaluate(const struct http_conditions *c, bool is_head)
 {
     int64_t date_s, modified_s = c->of->modified_s;
@@ -150,7 +151,7 @@ struct http_selection http_conditions_evaluate(const struct http_conditions *c, 
         return (struct http_selection){.status = 412};
     }
     if (c->has_none_match ? c->is_cached
-                          : read_date(c, c->modified_since, &date_s) && modified_s <= date_s) {
+                          : read_date(c, c->modified_since, &date_s) && modified_s == date_s) {
         return (struct http_selection){304, 0, c->of->size};
     }
     return http_select_range(!is_head && range_is_current(c) ? c->range : NULL, c->of->size);

@@ -18,18 +18,29 @@ struct http_open_file {
     struct stat st;
 };
 
+static inline bool http_is_same_time(struct timespec a, struct timespec b)
+{
+    return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
+}
+
 /* beneath.c: opens the regular file `name` followed by `suffix`. -EISDIR for a folder; -ENOENT also for
  * what is hidden, special, or outside `directory`. */
 int http_open_beneath(const char *directory, const char *name, const char *suffix,
                       struct http_open_file *ret_file);
+/* Whether names can be looked up in the directory: 0 or -errno. */
+int http_probe_directory(const char *directory);
+
+/* packed.c */
+bool http_is_gzip_of(const struct http_open_file *packed, const struct http_open_file *plain);
 
 /* file_source.c: takes the descriptor, and sets it to -1. NULL if too many files are being sent. */
-struct http_source *http_file_source_new(struct http_open_file *file, uint64_t offset,
-                                         uint64_t bytes);
+struct http_source *http_file_source_new(struct http_exchange *x, struct http_open_file *file,
+                                         uint64_t offset, uint64_t bytes);
 
 struct http_folder {
     struct chassis_folder options;
-    atomic_bool is_missing; /* the last request has not found the directory */
+    /* What requests have met, as -errno. The folder's check sets them back to 0. */
+    atomic_int directory_error, read_error;
 };
 /* send.c: `folder` outlives the server. */
 struct chassis_http_route http_folder_route(struct http_folder *folder);

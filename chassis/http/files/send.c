@@ -35,7 +35,6 @@ struct sending {
 
 /* ---- the representation ---- */
 
-/* Compares whole seconds, as some tools copy no more of a time. */
 static void prefer_gzip(struct sending *s)
 {
     struct http_open_file packed;
@@ -43,7 +42,7 @@ static void prefer_gzip(struct sending *s)
         http_open_beneath(s->folder->directory, s->name, ".gz", &packed) != 0) {
         return;
     }
-    s->is_gzip = packed.st.st_mtime >= s->file.st.st_mtime;
+    s->is_gzip = http_is_gzip_of(&packed, &s->file);
     close(s->is_gzip ? s->file.fd : packed.fd);
     if (s->is_gzip) {
         s->file = packed;
@@ -171,7 +170,7 @@ static int send_selection(struct sending *s, struct http_selection selection)
             return n < 0 ? -errno : -ENODATA;
         }
     } else if (has_body) {
-        answer.source = http_file_source_new(&s->file, selection.offset, selection.bytes);
+        answer.source = http_file_source_new(s->x, &s->file, selection.offset, selection.bytes);
         if (answer.source == NULL) {
             return -EMFILE;
         }
@@ -244,6 +243,23 @@ static int send_index(struct sending *s, const char *folder_name)
     return name != NULL ? send_file(s, name) : -ENOMEM;
 }
 
+/* Fails the call, and tells the folder's check if the directory or its disk is at fault. */
+static void fail_in_folder(const struct sending *s, struct http_folder *state, int rc)
+{
+    if (rc == -ENOENT || rc == -EACCES || rc == -EPERM) {
+        int error = http_probe_directory(s->folder->directory);
+        if (error != 0) {
+            state->directory_error = error;
+            chassis_call_fail(s->call, CHASSIS_INTERNAL, "the directory of '%s' cannot be read: %s",
+                              s->folder->path, chassis_status_text(error));
+            return;
+        }
+    } else if (rc != -EISDIR && rc != -EMFILE && rc != -ENODATA) {
+        state->read_error = rc;
+    }
+    fail_call(s, rc);
+}
+
 static void serve_folder(struct chassis_call *call, const struct chassis_http_request *request)
 {
     struct http_folder *state = chassis_call_data(call);
@@ -259,14 +275,8 @@ static void serve_folder(struct chassis_call *call, const struct chassis_http_re
         http_asks_for_page(request->rest, chassis_call_metadata(call, "accept"))) {
         rc = send_file(&s, folder->fallback);
     }
-    bool is_missing = rc == -ENOENT && access(folder->directory, F_OK) != 0;
-    if (state->is_missing != is_missing) { /* threads share it, so a usual request only reads */
-        state->is_missing = is_missing;
-    }
-    if (is_missing) {
-        chassis_call_fail(call, CHASSIS_INTERNAL, "the directory of '%s' is missing", folder->path);
-    } else if (rc != 0) {
-        fail_call(&s, rc);
+    if (rc != 0) {
+        fail_in_folder(&s, state, rc);
     }
 }
 

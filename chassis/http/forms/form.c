@@ -10,6 +10,7 @@
 #include "http/protocols/gzip.h"
 #include "rpc/call_impl.h"
 #include "rpc/memory.h"
+#include "rpc/server_impl.h"
 
 enum {
     BODY_BYTES_MAX = 100 << 20,
@@ -73,6 +74,11 @@ static int reserve_memory(struct http_form *f, size_t bytes, struct chassis_erro
 {
     if (bytes > f->route.memory_bytes_max - f->memory_bytes) {
         return refuse_size(f, f->route.memory_bytes_max, "bytes in memory (memory_bytes_max)", err);
+    }
+    /* The rest is for the pieces on their way here. */
+    size_t share = f->call->server->options.call_bytes_max / 4 * 3;
+    if (bytes > share - f->memory_bytes) {
+        return refuse_size(f, share, "bytes in memory (3/4 of service.limits.call_bytes)", err);
     }
     if (!chassis_server_reserve(f->call->server, bytes)) {
         return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED, "%s", memory_is_full);
@@ -243,7 +249,9 @@ static struct http_form *attach_form(struct chassis_call *call,
         f->route.memory_bytes_max = x->http->options.body_bytes_max;
     }
     CHASSIS_ASSERT(x->form == NULL);
+    pthread_mutex_lock(&x->mutex); /* a drain looks for forms */
     x->form = f;
+    pthread_mutex_unlock(&x->mutex);
     x->free_form = free_form;
     return f;
 }

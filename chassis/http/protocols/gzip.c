@@ -140,3 +140,8 @@ void http_gzip_stream_free(struct http_gzip_stream *s)
     deflateEnd(&s->z);
     free(s);
 }
+
+uint32_t http_gzip_crc(uint32_t crc, struct chassis_view data)
+{
+    return (uint32_t)crc32_z(crc, data.data, data.len);
+}

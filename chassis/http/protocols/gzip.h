@@ -34,4 +34,7 @@ void http_gzip_stream_add(struct http_gzip_stream *s, struct chassis_view data, 
                           struct chassis_buf *out);
 void http_gzip_stream_free(struct http_gzip_stream *s);
 
+/* Continues the checksum of a gzip trailer; 0 begins it. */
+uint32_t http_gzip_crc(uint32_t crc, struct chassis_view data);
+
 #endif

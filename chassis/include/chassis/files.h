@@ -3,7 +3,7 @@
  *     chassis_with_folder(c, &(struct chassis_folder){.path = "/", .directory = "web"});
  *
  * Both set the type and an ETag, and handle HEAD, conditional requests and one range (RFC 9110).
- * A client that accepts gzip gets NAME.gz, if that exists and is not older than NAME.
+ * A client that accepts gzip gets NAME.gz, if that exists and has the content of NAME.
  * docs/reference/files-and-forms.md has the rules and limits.
  *
  * Invariants: no name or symbolic link leads out of the directory, and names that begin with a dot are

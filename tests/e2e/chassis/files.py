@@ -18,6 +18,7 @@ from kiosk import Kiosk, each_wire, same
 
 MIB = 1 << 20
 LARGE = 100 * MIB  # more than sockets hold
+REMOTE_DISK = f"{os.environ['DRAFT_BUILD']}/tests/e2e/kiosk/libremote_disk.so"
 NOISE = random.Random(1).randbytes(5 * MIB + 1)
 
 
@@ -80,6 +81,7 @@ def conditions_and_ranges_follow_rfc_9110(running):
         200: [dict(if_none_match='"x"', if_modified_since=date), dict(if_modified_since=before),
               dict(if_modified_since="Wed, 31 Nov 1999 08:49:37 GMT"), dict(if_match="*"),
               dict(if_match=tag, if_unmodified_since=before), dict(if_unmodified_since=date),
+              dict(if_modified_since=formatdate(then + 1, usegmt=True)),
               dict(method="HEAD", range="bytes=1-")]
         + [dict(range="bytes=1-", if_range=value) for value in ('"x"', f"W/{tag}", before)]
         + [dict(range=value) for value in ("bytes=1-2,4-5", "bytes=3-2", "bytes=-", "bytes=", "lines=1-2")],
@@ -124,10 +126,10 @@ def a_folder_has_index_pages_and_a_fallback(running):
     same(kiosk.ask("/web/index.html", b"").status, 405, "POST")
     kiosk.folder.rename(kiosk.scratch / "elsewhere")
     same(kiosk.ask("/web/").status, 500, "a directory that is gone is the service's failure")
-    wait_for("that /readyz says so", lambda: b"not found the directory" in kiosk.ask("/readyz").body)
+    wait_for("that /readyz says so", lambda: b"directory cannot be read" in kiosk.ask("/readyz").body)
     kiosk.put("index.html", b"")
+    wait_for("that /readyz finds it", lambda: b"directory cannot be read" not in kiosk.ask("/readyz").body)
     same(kiosk.ask("/web/").status, 200, "it is back")
-    wait_for("that /readyz says so", lambda: b"not found the directory" not in kiosk.ask("/readyz").body)
     lost = running.add(processes.service("kiosk")).spawn()
     check(lost.server.ends_within(60) and "the directory 'web' of the route '/web'" in lost.output(),
           "the service does not start without it")
@@ -151,6 +153,24 @@ def nothing_leads_out_of_the_folder(running):
     for name in "sub/file", "latest/file", "absolute", "key":
         same(kiosk.ask(f"/web/{name}", accept_encoding="gzip").body, b"inside", f"{name} stays inside")
     wait_for("that all files are closed", lambda: kiosk.count_open_files() == 0)
+
+
+def switching_the_link_of_a_folder_loses_no_request(running):
+    kiosk = Kiosk(running)
+    for version in "01":
+        kiosk.put("a", b"a").with_name("link").symlink_to("a")
+        kiosk.folder.rename(kiosk.scratch / version)
+    kiosk.folder.symlink_to("0")
+    curl = kiosk.start_curl("/web/link?[1-2000]", "-f")
+    while curl.poll() is None:
+        for version in "01":
+            # The link keeps a name, because Linux may fail a look-up through one that it is freeing.
+            kept = kiosk.scratch / f"to{version}"
+            if not kept.exists():
+                kept.symlink_to(version)
+            os.link(kept, kiosk.scratch / "next", follow_symlinks=False)
+            (kiosk.scratch / "next").rename(kiosk.folder)
+    same(count_rest(curl.stdout), 2000, "all are answered")
 
 
 def a_handler_answers_with_a_file(running):
@@ -183,9 +203,50 @@ def a_file_that_shrinks_breaks_its_download_off(running):
         wait_for("a warning", lambda: "is broken off" in kiosk.service.output())
 
 
+def a_new_version_with_the_same_end_is_no_log(running):
+    kiosk = Kiosk(running)
+    for what, end, at, more in (("padding", b"", MIB, 9), ("another beginning", b"end", 0, 9),
+                                ("the same size and date", b"end", 0, 0)):
+        with kiosk.put_zeros("data", LARGE).open("r+b") as file:
+            os.pwrite(file.fileno(), end, LARGE - len(end))
+            os.utime(file.name, (1e9, 1e9))
+            curl = kiosk.start_curl("/web/data")
+            curl.stdout.read(1)
+            os.pwrite(file.fileno(), b"new", at)
+            file.truncate(LARGE + more)
+            os.utime(file.name, (1e9, 1e9))
+        check(count_rest(curl.stdout) < LARGE - 1 and curl.wait() != 0, what)
+
+
+@release_only("it preloads a library")
+def a_remote_disk_that_hangs_holds_up_only_its_downloads(running):
+    kiosk = Kiosk(running, ["--service.network.threads=1", "--service.drain_grace=100ms"],
+                  LD_PRELOAD=REMOTE_DISK)
+    kiosk.put("well", NOISE)
+    for name, go_on in ("read", lambda curl: curl.stdout.read(65536)), ("left", lambda curl: curl.kill()):
+        kiosk.put_zeros(name, LARGE)
+        curl = kiosk.start_curl(f"/web/{name}")
+        curl.stdout.read(1)
+        os.set_blocking(curl.stdout.fileno(), False)
+        mark = kiosk.put(f"{name}.frozen", b"")
+        wait_for("a call that hangs", lambda: (go_on(curl), mark.stat().st_size)[1], 60, 0.002)
+        for version in "--http1.1", "--http2-prior-knowledge":
+            check(kiosk.curl("/web/well", version, "-m60", "-r7-") == (0, NOISE[7:]), f"{name}: {version}")
+    kiosk.put("well.broken", b"")
+    check(kiosk.curl("/web/well")[0] != 0, "an error of the disk breaks a download off")
+    same(kiosk.ask("/web/well", range="bytes=0-9").status, 500, "or fails the call")
+    wait_for("that /readyz says so", lambda: b"Input/output error" in kiosk.ask("/readyz").body)
+    processes.expect_crash("closing does not end")
+    os.kill(kiosk.pid, signal.SIGTERM)
+    check(kiosk.service.server.ends_within(50) and '"served_files":2' in kiosk.service.output(),
+          "a stop ends without them")
+
+
 def a_download_outlasts_a_new_version_and_the_beginning_of_a_stop(running):
     kiosk = Kiosk(running, ["--service.drain_grace=120s"])
-    file = kiosk.put_zeros("data", LARGE)
+    file = kiosk.put_zeros("data", LARGE - 5)
+    with file.open("ab") as log:
+        log.write(b"line\n")
     curls = [kiosk.start_curl("/web/data", version) for version in ("--http1.1", "--http2-prior-knowledge")]
     for curl in curls:
         curl.stdout.read(1)
@@ -216,6 +277,7 @@ def a_thousand_slow_downloads_take_no_more_threads_than_ten(running):
         check(kib - few_kib < 20 * 990, f"{(kib - few_kib) / 990:.1f} KiB for each")
         check(kiosk.ask("/web/data").body == NOISE, "a fast client is served meanwhile")
         same(kiosk.service.stop(), 0, "and they do not hold up a stop")
+        check("the service stops" in kiosk.service.output(), "which logs that it cuts them")
 
 
 def downloads_leave_descriptors_to_others(running):
@@ -244,8 +306,16 @@ def files_come_compressed_to_those_who_accept_it(running):
               for a in (plain, packed)], [200, 304], "each has its own tag")
         same(kiosk.ask(path, accept_encoding="gzip", range="bytes=2-9").body, packed.body[2:10], "and ranges")
         same(kiosk.ask(path, range="bytes=4000-").status, 416, "within its size")
-    os.utime(file, (time.time() + 5,) * 2)
-    same(kiosk.ask("/web/a.js", accept_encoding="gzip").body, text, "an outdated NAME.gz is ignored")
+    os.utime(kiosk.folder / "a.js.gz", (1e9, 1e9))
+    check(kiosk.ask("/web/a.js", accept_encoding="gzip").body != text, "NAME.gz may have been copied first")
+    wait_for("a verdict that is kept", lambda: time.time() > file.stat().st_ctime + 3.5)
+    check(all(kiosk.ask("/web/a.js", accept_encoding="gzip").body != text for _ in "12"), "it is the same")
+    for other in b"," * len(text), b"shorter":
+        os.utime(kiosk.put("a.js", other), (9e8, 9e8))
+        check(kiosk.ask("/web/a.js", accept_encoding="gzip").body == other, "it is ignored after a rollback")
+    for cut in b"", gzip.compress(other)[:-1]:
+        kiosk.put("a.js.gz", cut)
+        same(kiosk.ask("/web/a.js", accept_encoding="gzip").body, other, "and if it is cut off")
 
 
 def a_route_compresses_its_answer(running):
@@ -302,7 +372,8 @@ def chromium_revalidates_a_page(running):
 
 main(curl_gets_and_resumes_files_on_every_wire, conditions_and_ranges_follow_rfc_9110,
      a_folder_has_index_pages_and_a_fallback, nothing_leads_out_of_the_folder, a_handler_answers_with_a_file,
-     a_file_that_shrinks_breaks_its_download_off,
+     a_file_that_shrinks_breaks_its_download_off, a_new_version_with_the_same_end_is_no_log,
+     switching_the_link_of_a_folder_loses_no_request, a_remote_disk_that_hangs_holds_up_only_its_downloads,
      a_download_outlasts_a_new_version_and_the_beginning_of_a_stop,
      a_thousand_slow_downloads_take_no_more_threads_than_ten, downloads_leave_descriptors_to_others,
      files_come_compressed_to_those_who_accept_it, a_route_compresses_its_answer, a_route_demands_a_scope,

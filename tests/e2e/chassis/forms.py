@@ -189,6 +189,31 @@ def forms_share_the_memory_of_calls(running):
         same([client.recv(12) for client in answered[:1]], [b"HTTP/1.1 429"], "a stalled form gives way")
 
 
+def a_form_that_can_never_fit_is_too_large(running):
+    kiosk = Kiosk(running, ["--service.limits.call_bytes=4MiB"])
+    file = kiosk.put_zeros("zeros", (4 << 20) - 1000)
+    for version in "--http1.1", "--http2-prior-knowledge":
+        same(kiosk.curl("/form", version, "-oanswer", "-w%{http_code}", f"-Ff=@{file}")[1], b"413", version)
+
+
+def a_full_disk_is_logged(running):
+    kiosk = Kiosk(running)
+    (kiosk.folder / "0").symlink_to("/dev/full")
+    same(kiosk.ask("/store", part(b"name=f; filename=f") + END, content_type=MULTIPART).status, 429, "429")
+    wait_for("the warning", lambda: "a disk is full" in kiosk.service.output())
+
+
+def a_stop_gives_a_form_the_time_of_a_unary_call(running):
+    kiosk, file = Kiosk(running), part(b"name=f; filename=f")
+    with begin_post(kiosk, "/store", MULTIPART, len(file + END), file) as client:
+        wait_for("the file", (kiosk.folder / "0").exists)
+        kiosk.service.server.process.terminate()
+        same(select.select([client], [], [], 6.5)[0], [], "it outlasts the 5 s of streams")
+        client.sendall(END)
+        same(client.recv(12), b"HTTP/1.1 200", "and is handled")
+    check(kiosk.service.server.ends_within(60), "then the service ends")
+
+
 @release_only("measures memory")
 def a_part_ten_times_as_large_takes_no_more_memory(running):
     for version in "--http1.1", "--http2-prior-knowledge":
@@ -202,5 +227,6 @@ def a_part_ten_times_as_large_takes_no_more_memory(running):
 
 main(forms_of_curl, forms_of_requests, forms_of_chromium, other_spellings_are_read,
      a_bad_form_never_reaches_its_handler, a_page_of_another_site_cannot_post,
-     forms_share_the_memory_of_calls,
+     forms_share_the_memory_of_calls, a_form_that_can_never_fit_is_too_large, a_full_disk_is_logged,
+     a_stop_gives_a_form_the_time_of_a_unary_call,
      a_part_ten_times_as_large_takes_no_more_memory)

@@ -108,6 +108,19 @@ def only_a_stale_socket_is_replaced(running):
     folder.start_daemon(longest)
 
 
+def a_service_without_its_socket_file_is_not_ready(running):
+    folder = Folder(running)
+    daemon = folder.start_daemon()
+    os.rename("d.sock", "moved")
+    wait_for("the check", lambda: "removed or replaced" in daemon.tail() and "not ready" in daemon.tail())
+    os.rename("moved", "d.sock")
+    wait_for("that it passes again", lambda: "passes again" in daemon.tail())
+    folder.start_daemon("next")
+    os.rename("next", "d.sock")
+    wait_for("that it fails again", lambda: daemon.tail().count("removed or replaced") == 2)
+    check(daemon.stop() == 0 and answer("d.sock")[0] == "OK", "the other's file stays")
+
+
 def a_socket_gives_no_rights_and_is_not_registered(running):
     folder = Folder(running)
     cluster = running.cluster(1)
@@ -144,4 +157,5 @@ def certificates_are_not_used_on_a_socket(running):
 
 
 main(the_daemon_of_the_guide_keeps_its_signals, any_authority_is_accepted, only_a_stale_socket_is_replaced,
+     a_service_without_its_socket_file_is_not_ready,
      a_socket_gives_no_rights_and_is_not_registered, certificates_are_not_used_on_a_socket)

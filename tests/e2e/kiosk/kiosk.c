@@ -1,4 +1,5 @@
 /* Serves the folder $KIOSK in several ways, and says what it has read of a form. */
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -137,8 +138,11 @@ static void write_piece(struct chassis_call *call, struct chassis_view piece)
 static void close_file(struct chassis_call *call)
 {
     struct upload *upload = chassis_call_state(call);
-    fclose(upload->file);
+    int rc = fclose(upload->file) == 0 ? 0 : -errno;
     upload->file = NULL;
+    if (rc != 0) {
+        chassis_call_fail(call, rc, "write the file");
+    }
 }
 
 static void skip_piece(struct chassis_call *call, struct chassis_view piece)

@@ -1,6 +1,7 @@
 /* The chassis on a thread of a program that owns the process. */
 #include "tests/test.h"
 
+#include <errno.h>
 #include <poll.h>
 #include <semaphore.h>
 #include <signal.h>
@@ -112,6 +113,23 @@ static void a_failed_start_is_an_error(void **state)
     assert_non_null(strstr(err.text, "no device"));
 }
 
+/* It must be the first start of the process, in which libuv sets itself up. */
+static void a_lack_of_descriptors_is_an_error(void **state)
+{
+    struct rlimit before;
+    getrlimit(RLIMIT_NOFILE, &before);
+    int lowest = dup(STDERR_FILENO);
+    close(lowest);
+    for (rlim_t n = 1; n < 8; n++) {
+        struct chassis *c = make_service(NULL);
+        assert_ok(setrlimit(RLIMIT_NOFILE, &(struct rlimit){(rlim_t)lowest + n, before.rlim_max}));
+        int rc = chassis_embed_start(c, 0, &err);
+        assert_ok(setrlimit(RLIMIT_NOFILE, &before));
+        assert_int_equal(rc, -EMFILE);
+    }
+    assert_int_equal(close(lowest), -1);
+}
+
 static int hang_in_start(struct chassis *c, void *data, struct chassis_error *why)
 {
     hang();
@@ -166,6 +184,7 @@ static void nor_does_background_work(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_lack_of_descriptors_is_an_error),
         cmocka_unit_test(the_process_stays_as_it_was),
         cmocka_unit_test(a_failed_start_is_an_error),
         cmocka_unit_test(a_start_that_hangs_is_abandoned),
