@@ -10,7 +10,7 @@
 # PREFIX names the generated functions (echo → echo_speak_reply) of one file with one service; in a file
 # with several it is followed by the service's name. Without it: package and service in snake case. A
 # prefix can be used once. A list of protos that another target has compiled already is not compiled
-# again: t then stands for that target.
+# again if the files and their imports are equal: t then stands for that target.
 #
 # OPENAPI writes name.openapi.json, which describes the services of PROTOS, into the build folder.
 #
@@ -23,6 +23,7 @@
 #   CHASSIS_INCLUDE_DIR   the folder of chassis/service.h
 #   CHASSIS_PROTO_WKT     the target with google.protobuf's own types
 include_guard(GLOBAL)
+cmake_policy(SET CMP0057 NEW) # IN_LIST
 include(${CMAKE_CURRENT_LIST_DIR}/ProtoImports.cmake)
 
 find_program(PROTOC_EXECUTABLE protoc)
@@ -48,7 +49,7 @@ set(CHASSIS_PROTO_WKT draft_proto_wkt CACHE INTERNAL "")
 
 # Each prefix names one service of one target: two would define the same functions. Draft's own
 # prefixes and files are counted apart (DRAFT_TREE), as they are when it is installed.
-function(_chassis_proto_claim_prefix prefix target)
+function(_chassis_proto_claim_prefix prefix target protos)
     if(NOT prefix MATCHES "^[a-z][a-z0-9_]*$")
         message(FATAL_ERROR "chassis_proto(${target}): PREFIX '${prefix}' must be lower case letters, "
             "digits and underscores")
@@ -56,20 +57,36 @@ function(_chassis_proto_claim_prefix prefix target)
     if(prefix MATCHES "^(chassis|raft|grpc|uv|mdb|json|bp|cat|fuse|dctl)$")
         message(FATAL_ERROR "chassis_proto(${target}): PREFIX '${prefix}' belongs to a library")
     endif()
-    get_property(owner GLOBAL PROPERTY CHASSIS_PROTO_PREFIX${DRAFT_TREE}_${prefix})
-    if(owner)
-        message(FATAL_ERROR "chassis_proto(${target}): PREFIX '${prefix}' is taken by '${owner}'")
-    endif()
-    set_property(GLOBAL PROPERTY CHASSIS_PROTO_PREFIX${DRAFT_TREE}_${prefix} ${target})
+    get_property(owners GLOBAL PROPERTY CHASSIS_PROTO_PREFIX${DRAFT_TREE}_${prefix})
+    foreach(owner IN LISTS owners)
+        get_property(its_protos TARGET ${owner} PROPERTY CHASSIS_PROTOS)
+        if(NOT its_protos STREQUAL protos) # else it is another program's version of the contract
+            message(FATAL_ERROR "chassis_proto(${target}): PREFIX '${prefix}' is taken by '${owner}'")
+        endif()
+    endforeach()
+    set_property(GLOBAL APPEND PROPERTY CHASSIS_PROTO_PREFIX${DRAFT_TREE}_${prefix} ${target})
+endfunction()
+
+# The latest target that compiled this file, and not another of its name; or nothing.
+function(_chassis_proto_find_owner proto roots services ret_target)
+    set(${ret_target} "" PARENT_SCOPE)
+    get_property(owners GLOBAL PROPERTY "CHASSIS_PROTO_OWNER${DRAFT_TREE}_${services}_${proto}")
+    foreach(owner IN LISTS owners)
+        get_property(its_roots TARGET ${owner} PROPERTY CHASSIS_PROTO_IMPORTS)
+        _chassis_proto_compare("${proto}" "${roots}" "${its_roots}" same)
+        if(same)
+            set(${ret_target} ${owner} PARENT_SCOPE)
+        endif()
+    endforeach()
 endfunction()
 
 # The existing target that compiled exactly these files, or nothing.
-function(_chassis_proto_find_compiled protos services ret_target)
+function(_chassis_proto_find_compiled protos roots services ret_target)
     set(found "")
     foreach(proto IN LISTS protos)
-        get_property(owner GLOBAL PROPERTY "CHASSIS_PROTO_OWNER${DRAFT_TREE}_TRUE_${proto}")
+        _chassis_proto_find_owner("${proto}" "${roots}" TRUE owner)
         if(NOT services AND NOT owner)
-            get_property(owner GLOBAL PROPERTY "CHASSIS_PROTO_OWNER${DRAFT_TREE}_FALSE_${proto}")
+            _chassis_proto_find_owner("${proto}" "${roots}" FALSE owner)
         endif()
         if(NOT owner OR (found AND NOT owner STREQUAL found))
             set(${ret_target} "" PARENT_SCOPE)
@@ -88,7 +105,8 @@ function(_chassis_proto_check target prefix sources)
         if(NOT package)
             message(WARNING "chassis_proto(${target}): '${source}' has no package: its messages are "
                 "called GreetRequest instead of Shop__Greet__V1__GreetRequest, and may meet others of "
-                "that name. Write 'package shop.greet.v1;' into shop/greet/v1/greet.proto")
+                "that name. If it has no callers yet, write 'package shop.greet.v1;' into "
+                "shop/greet/v1/greet.proto")
         endif()
         _chassis_proto_scan("${source}" "^service" services)
         list(LENGTH services n)
@@ -175,7 +193,8 @@ function(_chassis_proto_compile roots options document)
         endif()
         list(APPEND sources ${made})
         list(APPEND checked "${source}")
-        set_property(GLOBAL PROPERTY "CHASSIS_PROTO_OWNER${DRAFT_TREE}_${ARG_SERVICES}_${proto}" ${ARG_TARGET})
+        set_property(GLOBAL APPEND PROPERTY "CHASSIS_PROTO_OWNER${DRAFT_TREE}_${ARG_SERVICES}_${proto}"
+            ${ARG_TARGET})
     endforeach()
     if(ARG_SERVICES)
         _chassis_proto_check(${ARG_TARGET} "${ARG_PREFIX}" "${checked}")
@@ -195,10 +214,18 @@ function(chassis_proto)
         message(FATAL_ERROR "chassis_proto(TARGET t PROTOS files… [SERVICES] [PREFIX p] "
             "[IMPORTS dirs…] [LIBS targets…] [OPENAPI name] [ALLOW_UNCHECKED_RULES]): got '${ARGN}'")
     endif()
-    set(roots ${ARG_IMPORTS} ${CMAKE_CURRENT_SOURCE_DIR} ${CHASSIS_PROTO_ROOT}
-        ${PROTOBUF_SYSTEM_ROOT})
+    set(roots "")
+    foreach(root ${ARG_IMPORTS} ${CMAKE_CURRENT_SOURCE_DIR} ${CHASSIS_PROTO_ROOT} ${PROTOBUF_SYSTEM_ROOT})
+        if(NOT root MATCHES "^[/$]" AND IS_DIRECTORY "${CMAKE_CURRENT_SOURCE_DIR}/${root}")
+            get_filename_component(root "${root}" ABSOLUTE)
+        endif()
+        list(APPEND roots "${root}")
+    endforeach()
     list(REMOVE_DUPLICATES roots)
-    _chassis_proto_prepare(${ARG_TARGET} "${ARG_PROTOS}" "${roots}" roots)
+    _chassis_proto_find_compiled("${ARG_PROTOS}" "${roots}" "${ARG_SERVICES}" compiled)
+    if(NOT compiled OR ARG_OPENAPI)
+        _chassis_proto_prepare(${ARG_TARGET} "${ARG_PROTOS}" "${roots}" roots)
+    endif()
     set(document "")
     if(ARG_OPENAPI)
         set(document "${CMAKE_CURRENT_BINARY_DIR}/${ARG_OPENAPI}.openapi.json")
@@ -211,11 +238,10 @@ function(chassis_proto)
             COMMAND ${protoc} "--chassis_out=${options}:${CMAKE_CURRENT_BINARY_DIR}" ${ARG_PROTOS}
             DEPENDS ${CHASSIS_PROTOC_GEN} COMMENT "OpenAPI ${ARG_OPENAPI}" VERBATIM)
     endif()
-    _chassis_proto_find_compiled("${ARG_PROTOS}" "${ARG_SERVICES}" compiled)
     if(compiled)
         if(ARG_PREFIX)
-            get_property(owner GLOBAL PROPERTY CHASSIS_PROTO_PREFIX${DRAFT_TREE}_${ARG_PREFIX})
-            if(NOT owner STREQUAL compiled)
+            get_property(owners GLOBAL PROPERTY CHASSIS_PROTO_PREFIX${DRAFT_TREE}_${ARG_PREFIX})
+            if(NOT compiled IN_LIST owners)
                 message(FATAL_ERROR "chassis_proto(${ARG_TARGET}): '${compiled}' has compiled "
                     "${ARG_PROTOS} already, with another PREFIX than '${ARG_PREFIX}'")
             endif()
@@ -235,7 +261,7 @@ function(chassis_proto)
         list(APPEND options services)
     endif()
     if(ARG_PREFIX)
-        _chassis_proto_claim_prefix(${ARG_PREFIX} ${ARG_TARGET})
+        _chassis_proto_claim_prefix(${ARG_PREFIX} ${ARG_TARGET} "${ARG_PROTOS}")
         list(APPEND options prefix=${ARG_PREFIX})
     endif()
     if(ARG_ALLOW_UNCHECKED_RULES)

@@ -51,6 +51,32 @@ function(_chassis_proto_list_imports source ret_imports)
     set(${ret_imports} "${imports}" PARENT_SCOPE)
 endfunction()
 
+# Tells whether a file and its imports have the same text in both lists of roots. A file that only
+# `their_roots` has counts as the same.
+function(_chassis_proto_compare due our_roots their_roots ret_same)
+    list(FILTER their_roots EXCLUDE REGEX "/chassis-imports/") # copies without debug_redact
+    set(${ret_same} FALSE PARENT_SCOPE)
+    set(seen "")
+    while(due)
+        list(POP_FRONT due proto)
+        _chassis_proto_locate("${proto}" "${our_roots}" ours)
+        if(NOT ours OR proto IN_LIST seen)
+            continue()
+        endif()
+        list(APPEND seen "${proto}")
+        set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${ours}")
+        _chassis_proto_locate("${proto}" "${their_roots}" theirs)
+        file(SHA256 "${ours}" our_hash)
+        file(SHA256 "${theirs}" their_hash)
+        if(NOT our_hash STREQUAL their_hash)
+            return()
+        endif()
+        _chassis_proto_list_imports("${ours}" imports)
+        list(APPEND due ${imports})
+    endwhile()
+    set(${ret_same} TRUE PARENT_SCOPE)
+endfunction()
+
 # Names the folder for what is made of the imports that are found in these roots.
 function(_chassis_proto_name_folder roots ret_folder)
     string(MD5 hash "${roots}")
@@ -83,6 +109,10 @@ function(_chassis_proto_prepare target protos roots ret_roots)
     set(${ret_roots} "${roots}" PARENT_SCOPE)
     while(protos)
         list(POP_FRONT protos proto)
+        if(proto MATCHES "^(/|\\.\\./)")
+            message(FATAL_ERROR "chassis_proto(${target}): protoc takes no path such as '${proto}': "
+                "name a folder in IMPORTS, and the file by its path within that folder")
+        endif()
         _chassis_proto_locate("${proto}" "${roots}" source)
         if(NOT source)
             message(FATAL_ERROR "chassis_proto(${target}): no '${proto}'${reason_${proto}} in ${roots}: "

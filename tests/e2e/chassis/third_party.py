@@ -143,6 +143,23 @@ def imports_are_followed(running):
     check(run([folder / "build/a"]).code == 32, "an import that is added later is followed")
 
 
+@heavy("it compiles")
+def namesakes_stay_apart(running):
+    folder = Path(running.directory("namesakes"))
+    numbers = {"a": 1, "b": 2, "copy": 1}
+    for name, number in numbers.items():
+        write(folder / name, {
+            "api.proto": PROTO3 + 'package p; import "m.proto"; service S { rpc Do(M) returns (M); }',
+            "m.proto": PROTO3 + f"package p; message M {{ int32 cents = {number}; }}"})
+    write(folder, {"main.c": "#include <api.chassis.h>\nint main() { return p__m__descriptor.fields->id; }"})
+    configure(folder, "".join(f"chassis_service(NAME {name} SOURCES main.c PROTOS api.proto PREFIX api "
+                              f"IMPORTS {name})\n" for name in numbers)
+              + "chassis_proto(TARGET by_name_alone PROTOS api.proto)")
+    build(folder)
+    check({name: run([folder / "build" / name]).code for name in numbers} == numbers, "each has its contract")
+    check(len(list(folder.rglob("api.pb-c.c.o"))) == 2, "an equal copy is not compiled again")
+
+
 AWKWARD = PROTO3 + """package odd;
 import "buf/validate/validate.proto"; import "google/api/annotations.proto";
 import "google/protobuf/descriptor.proto";
@@ -294,4 +311,4 @@ def dctl_calls_a_server_without_reflection(running):
 
 
 main(imports_are_followed, what_cannot_be_served_costs_only_that_part, a_sample_of_googles_starts,
-     dctl_calls_a_server_without_reflection, *[all_of_googles_pass_the_generator] * ALL)
+     dctl_calls_a_server_without_reflection, namesakes_stay_apart, *[all_of_googles_pass_the_generator] * ALL)
