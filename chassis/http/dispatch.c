@@ -88,6 +88,16 @@ unsigned http_refusal(struct http_listener *l, const struct http_peer *from, con
     return missing || from->certificate == NET_BAD_CERTIFICATE ? 403 : 0;
 }
 
+/* A service with a folder at "/" gets all paths from its proxy. Its visitors see only the bare probes. */
+static bool answer_own_page(struct http_exchange *x, enum http_result *ret_result)
+{
+    if (!http_is_page(x->path)) {
+        return false;
+    }
+    bool is_visitor = http_header(x, "X-Forwarded-For") != NULL && http_leads_to_root_folder(x);
+    return is_visitor ? http_probe_page(x, ret_result) : http_page(x, ret_result);
+}
+
 /* The head is here, a body may follow. */
 static enum http_result on_head(struct http_exchange *x)
 {
@@ -129,7 +139,7 @@ static enum http_result on_head(struct http_exchange *x)
     if (x->listener->grpc_only) {
         return http_probe_page(x, &result) ? result : wrong_port(x);
     }
-    bool known = http_page(x, &result) || http_rest_accept(x, &result) ||
+    bool known = answer_own_page(x, &result) || http_rest_accept(x, &result) ||
                  http_route_accept(x, &result) ||
                  (x->http->embedded != NULL && x->http->options.file_server->accept(x, &result)) ||
                  http_front_page(x, &result);

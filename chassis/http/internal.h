@@ -169,6 +169,7 @@ struct http_exchange {
     struct chassis_timer deadline;
     uint32_t bytes_per_s_min; /* of a body that a route gets in pieces; else 0 */
     bool lasts;               /* its route has no deadline */
+    bool in_root_folder; /* its route is a folder at "/", so a 404 is that of an unknown path */
     /* Gives the call the whole request of a route or of REST. */
     int (*deliver)(struct http_exchange *x, struct chassis_error *err);
     const struct chassis_server_method *rpc; /* NULL = a page or file */
@@ -395,6 +396,7 @@ struct http_source *http_gzip_source_new(void);
 /* As a route's `method`, it promises that the handler sends no pieces. Its calls are then unary, so short
  * ones run on the connection's thread (os/short_tasks.h). */
 extern const char http_unary_get[];
+bool http_leads_to_root_folder(const struct http_exchange *x); /* a GET of its path */
 int http_routes_init(struct chassis_http *http, struct chassis_error *err);
 void http_routes_fini(struct chassis_http *http);
 /* Handles a request's head. False if no route has its path. */

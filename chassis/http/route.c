@@ -109,6 +109,44 @@ static int by_length(const void *a, const void *b)
     return ((*x)->path_len < (*y)->path_len) - ((*x)->path_len > (*y)->path_len);
 }
 
+static bool is_root_folder(const struct http_route *r)
+{
+    return r->path_len == 1 && r->route.method == http_unary_get;
+}
+
+/* Says why the newest of `n` routes will not do what its author expects, or returns NULL. */
+static const char *find_mistake(const struct chassis_http *http, size_t n)
+{
+    const struct http_route *r = http->routes[n - 1];
+    for (size_t i = 0; i < n - 1; i++) {
+        if (strcmp(http->routes[i]->name, r->name) == 0) {
+            return "two routes have the same method and path, and only one of them is used";
+        }
+    }
+    if (strpbrk(r->route.path, "{*") != NULL) {
+        return "the path of a route is no pattern: give its beginning, and read the request's "
+               "`rest`";
+    }
+    if (is_root_folder(r) && http->options.n_files != 0) {
+        return "a folder at / hides the files of chassis_with_client_application";
+    }
+    return NULL;
+}
+
+static int check_newest_route(const struct chassis_http *http, size_t n, struct chassis_error *err)
+{
+    const struct http_route *r = http->routes[n - 1];
+    const char *mistake = find_mistake(http, n);
+    if (r->route.path[0] != '/') {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                 "the path of the route '%s' must begin with /", r->name);
+    }
+    if (mistake != NULL) {
+        chassis_log_warn(http->log, mistake, chassis_f_str("route", r->name));
+    }
+    return chassis_server_validate(http->options.server, &r->service, err);
+}
+
 int http_routes_init(struct chassis_http *http, struct chassis_error *err)
 {
     int rc = 0;
@@ -118,10 +156,10 @@ int http_routes_init(struct chassis_http *http, struct chassis_error *err)
     http->routes_mutex = (pthread_mutex_t)PTHREAD_RECURSIVE_MUTEX_INITIALIZER_NP;
     http->routes = chassis_base_alloc((n + 1) * sizeof(struct http_route *));
     for (size_t i = 0; i < n; i++) {
-        CHASSIS_ASSERT(http->options.routes[i].path[0] == '/');
         http->routes[i] = route_new(http, &http->options.routes[i]);
-        rc = rc == 0 ? chassis_server_validate(http->options.server, &http->routes[i]->service, err)
-                     : rc;
+        if (rc == 0) {
+            rc = check_newest_route(http, i + 1, err);
+        }
     }
     qsort(http->routes, n, sizeof(struct http_route *), by_length);
     return rc;
@@ -258,13 +296,17 @@ static enum http_result accept_upgrade(struct http_exchange *x)
     return http_rpc_open(x, UINT64_MAX);
 }
 
-/* A folder at "/" fits every path. A call of an unknown RPC must still get 404, not 405. */
-static bool is_post_past_root_folder(const struct http_exchange *x)
+bool http_leads_to_root_folder(const struct http_exchange *x)
 {
     size_t len;
     const struct http_route *r = find(x, "GET", &len);
-    return strcmp(x->method, "POST") == 0 && x->path[1] != '\0' && len == 1 && r != NULL &&
-           r->route.method == http_unary_get;
+    return r != NULL && is_root_folder(r);
+}
+
+/* A folder at "/" fits every path. A call of an unknown RPC must still get 404, not 405. */
+static bool is_post_past_root_folder(const struct http_exchange *x)
+{
+    return strcmp(x->method, "POST") == 0 && x->path[1] != '\0' && http_leads_to_root_folder(x);
 }
 
 bool http_route_accept(struct http_exchange *x, enum http_result *ret_result)
@@ -282,6 +324,7 @@ bool http_route_accept(struct http_exchange *x, enum http_result *ret_result)
         return true;
     }
     x->route = r;
+    x->in_root_folder = is_root_folder(r);
     x->lasts = r->route.lasting;
     x->deliver = deliver;
     x->rpc = r->registered;

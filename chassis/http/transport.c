@@ -1,6 +1,5 @@
 /* The transport's operations, on the handler's thread: encode, queue, wake the exchange's home. */
 #include <ctype.h>
-#include <errno.h>
 #include <strings.h>
 
 #include "base/assert.h"
@@ -321,8 +320,7 @@ static void end_route(struct http_exchange *x, const struct chassis_outcome *out
 {
     x->code = outcome->code;
     if (x->code != 0 && !http_begun(x)) {
-        x->status = x->error_status != 0 ? x->error_status : connect_http_status(x->code);
-        connect_error_json(x->code, outcome->text, outcome->details, outcome->n_details, &x->out);
+        x->status = http_error_body(x, outcome, x->error_status, &x->out);
     } else if (x->code == 0 && outcome->has_answer) {
         chassis_buf_append_view(&x->out, outcome->encoded);
     }
@@ -332,11 +330,6 @@ static void end_route(struct http_exchange *x, const struct chassis_outcome *out
 static void op_end(struct chassis_call *call, const struct chassis_outcome *outcome)
 {
     struct http_exchange *x = of(call);
-    if (outcome->code == -ENOSPC) { /* its status, 429, looks like the client's fault */
-        chassis_log_warn(x->http->log, "a call has failed because a disk is full",
-                         chassis_f_str("method", x->rpc->method->path),
-                         chassis_f_str("text", outcome->text));
-    }
     pthread_mutex_lock(&x->mutex);
     if (!http_is_cut(x)) {
         http_snapshot_headers(x);

@@ -1,5 +1,6 @@
 #include "rpc/interceptors.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -98,6 +99,13 @@ static void recent_end(struct chassis_call *call, uint64_t duration_ns)
 
 static void log_end(struct chassis_call *call, uint64_t duration_ns)
 {
+    static _Atomic uint64_t warn_again_ns;
+    /* Its status, RESOURCE_EXHAUSTED, looks like the client's fault. */
+    if (call->outcome.code == -ENOSPC && chassis_os_monotonic_ns() >= warn_again_ns) {
+        warn_again_ns = chassis_os_monotonic_ns() + CHASSIS_NS_PER_S;
+        chassis_log_warn(chassis_call_logger(call), "a call has failed because a disk is full",
+                         chassis_f_str("text", call->outcome.text));
+    }
     bool fatal = chassis_status_class(call->outcome.code) == CHASSIS_CLASS_FATAL;
     enum chassis_log_level level = fatal ? CHASSIS_LOG_WARN : CHASSIS_LOG_DEBUG;
     if (!chassis_log_on(call->server->log, level)) {

@@ -127,7 +127,8 @@ unsigned http_error_body(const struct http_exchange *x, const struct chassis_out
     const struct chassis_http_options *o = &x->http->options;
     bool unknown_path = x->rpc == NULL && !x->listener->admin;
     status = status != 0 ? status : connect_http_status(outcome->code);
-    if (o->rest_errors != NULL && (x->rest != NULL || unknown_path)) {
+    bool unknown_file = status == 404 && x->in_root_folder;
+    if (o->rest_errors != NULL && (x->rest != NULL || unknown_path || unknown_file)) {
         unsigned chosen = ask_writer(o, outcome, status, out);
         if (chosen != 0) {
             return chosen;
