@@ -5,9 +5,11 @@
 # n.openapi.json in the build folder describes the services of PROTOS.
 # TESTS files… are tests with <chassis/test.h>. They become the program n_test.
 # MIGRATIONS dir holds the migrations of its SQL databases.
+# FOLDERS dirs… are served by chassis_with_folder under these names, and `dctl release` packs them.
 # PLUGINS … are what it loads with dlopen, so that `dctl release` packs them (see Release.cmake).
 # -DCHASSIS_SANITIZE=address,undefined builds the services and their tests with these sanitizers.
 include_guard(GLOBAL)
+include(${CMAKE_CURRENT_LIST_DIR}/Folders.cmake)
 include(${CMAKE_CURRENT_LIST_DIR}/Migrations.cmake)
 include(${CMAKE_CURRENT_LIST_DIR}/Release.cmake)
 
@@ -21,7 +23,7 @@ endif()
 
 function(chassis_service)
     cmake_parse_arguments(ARG "ALLOW_UNCHECKED_RULES" "NAME;PREFIX;MIGRATIONS"
-        "SOURCES;PROTOS;IMPORTS;LIBS;TESTS;PLUGINS" ${ARGN})
+        "SOURCES;PROTOS;IMPORTS;LIBS;TESTS;PLUGINS;FOLDERS" ${ARGN})
     if(NOT ARG_NAME OR NOT ARG_SOURCES OR ARG_UNPARSED_ARGUMENTS)
         message(FATAL_ERROR
             "chassis_service(NAME n SOURCES files… [PROTOS files…] [PREFIX p] [LIBS …]): got '${ARGN}'")
@@ -61,7 +63,9 @@ const char chassis_service_version[] = \"${PROJECT_VERSION}\";
         target_link_options(${ARG_NAME} PRIVATE ${CHASSIS_SANITIZE_OPTIONS})
     endif()
     target_link_libraries(${ARG_NAME} PRIVATE ${ARG_LIBS} chassis::chassis)
-    chassis_release_describe(${ARG_NAME} MIGRATIONS "${ARG_MIGRATIONS}" PLUGINS ${ARG_PLUGINS})
+    _chassis_declare_folders(${ARG_NAME} "${ARG_FOLDERS}" folders)
+    chassis_release_describe(${ARG_NAME} MIGRATIONS "${ARG_MIGRATIONS}" PLUGINS ${ARG_PLUGINS}
+        FOLDERS ${folders})
     if(ARG_TESTS)
         chassis_service_tests(${ARG_NAME} ${ARG_TESTS})
     endif()

@@ -19,6 +19,22 @@ struct checked_folder {
     uint64_t shown_until_ns;
 };
 
+/* Only warns, as the build of a front end may still be writing it. */
+static void check_fallback(struct chassis *c, const struct chassis_folder *folder)
+{
+    struct http_open_file file;
+    if (folder->fallback == NULL) {
+        return;
+    }
+    if (http_open_beneath(folder->directory, folder->fallback, "", &file) == 0) {
+        close(file.fd);
+        return;
+    }
+    chassis_log_warn(
+        c->log, "the fallback is no file of its folder: give a name such as index.html",
+        chassis_f_str("route", folder->path), chassis_f_str("fallback", folder->fallback));
+}
+
 /* Fails the start, as a wrong working directory would otherwise show only when a user comes. The test
  * kit runs in another directory, and most tests need no files. */
 static int require_directory(struct chassis *c, void *data, struct chassis_error *err)
@@ -30,11 +46,13 @@ static int require_directory(struct chassis *c, void *data, struct chassis_error
     int fd = open(folder->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                                 "open the directory '%s' of the route '%s': %s", folder->directory,
-                                 folder->path, chassis_status_text(-errno));
+                                 "open the directory '%s' of the route '%s': %s (a release holds "
+                                 "only the FOLDERS of chassis_service)",
+                                 folder->directory, folder->path, chassis_status_text(-errno));
     }
     close(fd);
     folder->directory = path_pin(c, folder->directory);
+    check_fallback(c, folder);
     return 0;
 }
 
@@ -71,6 +89,7 @@ void chassis_with_folder(struct chassis *c, const struct chassis_folder *folder)
     struct checked_folder *f = chassis_arena_zalloc(&c->route_memory, sizeof *f);
     size_t len = strlen(folder->path);
     *f = (struct checked_folder){.http.options = *folder, .c = c, .probe.look = look_at_directory};
+    f->http.options.directory = http_locate_directory(folder->directory, &c->route_memory);
     if (len > 1 && folder->path[len - 1] == '/') {
         f->http.options.path = chassis_arena_strndup(&c->route_memory, folder->path, len - 1);
     }

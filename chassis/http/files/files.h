@@ -23,6 +23,9 @@ static inline bool http_is_same_time(struct timespec a, struct timespec b)
     return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
 }
 
+/* shipped.c: the place of a directory that the build lists in FOLDERS; any other is returned as it is. */
+const char *http_locate_directory(const char *directory, struct chassis_arena *arena);
+
 /* beneath.c: opens the regular file `name` followed by `suffix`. -EISDIR for a folder; -ENOENT also for
  * what is hidden, special, or outside `directory`. */
 int http_open_beneath(const char *directory, const char *name, const char *suffix,

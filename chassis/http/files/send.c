@@ -208,7 +208,8 @@ void chassis_http_send_file(struct chassis_call *call, const char *directory, co
         chassis_call_finish(call); /* reports the mistake */
         return;
     }
-    const struct chassis_folder folder = {.directory = directory};
+    const struct chassis_folder folder = {.directory =
+                                              http_locate_directory(directory, &call->arena)};
     struct sending s = {.call = call, .x = chassis_call_transport(call), .folder = &folder};
     int rc = name != NULL ? send_file(&s, name) : -ENOENT;
     if (rc != 0) {

@@ -1,6 +1,6 @@
 // docs/guide/live-page.md: examples/wall in two browsers.
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { launch, shows } from "./browser.mjs";
 import { freePort, service, source, until } from "./servers.mjs";
@@ -16,7 +16,6 @@ test("the guide prints the example's code", () => {
 
 test("a second browser sees an upload at once, also after a restart", async (t) => {
   const folder = mkdtempSync(`${process.env.DRAFT_TMP}/wall-`), port = await freePort();
-  symlinkSync(`${source}/examples/wall/web`, `${folder}/web`);
   const start = () => service("picture_wall", [`--service.network.http_port=${port}`], {}, folder);
   let wall = await start();
   t.after(() => wall.stop().then(() => rmSync(folder, { recursive: true })));

@@ -16,16 +16,18 @@ import tarfile
 import tempfile
 import time
 import urllib.request
+from pathlib import Path
 
 HERE = os.path.dirname(os.path.realpath(__file__))
 DEADLINE = 30
+LONG_NAME = "my pages/" + "ü" * 80
 
 
 def run(*command, **options):
     result = subprocess.run(command, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                             **options)
     if result.returncode != 0:
-        sys.exit(f"$ {' '.join(command)}\n{result.stdout}\nexit code {result.returncode}")
+        sys.exit(f"$ {' '.join(map(str, command))}\n{result.stdout}\nexit code {result.returncode}")
     return result.stdout.strip()
 
 
@@ -109,6 +111,71 @@ def websockets(prefix, work):
         "$(pkg-config --variable=websocket_libs chassis) && ./test --seeds 1", cwd=source, env=env)
 
 
+def get(port, path, **headers):
+    request = urllib.request.Request(f"http://127.0.0.1:{port}{path}", headers=headers)
+    try:
+        with urllib.request.urlopen(request, timeout=DEADLINE) as answer:
+            return answer.read().decode()
+    except urllib.error.HTTPError as error:
+        return f"{error.code} {error.read().decode()}"
+
+
+def visit_site(port):
+    for path in "/", "/file/index.html", f"/{urllib.parse.quote(LONG_NAME)}":
+        assert get(port, path) == "a page", path
+    proxied = {"X-Forwarded-For": "192.0.2.1"}
+    assert "draft_" in get(port, "/metrics") and "folder:/" in get(port, "/readyz")
+    assert get(port, "/%6detrics", **proxied).startswith('404 {"own"'), "visitors get the service's own 404"
+    assert "folder:/" not in get(port, "/readyz", **proxied)
+
+
+def folders(prefix, work):
+    """A service finds its FOLDERS from any directory, and in its release. Mistakes in routes are named."""
+    source, root = Path(shutil.copytree(f"{HERE}/site", f"{work}/site")), Path(work, "unpacked")
+    (source / "web" / LONG_NAME).parent.mkdir(parents=True)
+    (source / "web/index.html").write_text("a page")
+    (source / "web" / LONG_NAME).symlink_to("../index.html")
+    (source / "web/.env").write_text("secret")
+    run("cmake", "-G", "Ninja", "-B", "build", f"-DCMAKE_PREFIX_PATH={prefix}", cwd=source)
+    run("ninja", "-C", source / "build")
+    call(source / "build/site", work, visit_site)
+    log = Path(work, "log").read_text()
+    assert "is no pattern" in log and "the same method and path" in log and "fallback is no file" in log, log
+    ports = " ".join(f"--service.network.{port}_port=0" for port in ("bind", "http", "admin"))
+    assert "'GET x' must" in run("sh", "-c", f"! ROUTE=x timeout 30 build/site {ports} 2>&1", cwd=source)
+
+    release = f"{prefix}/bin/dctl release --from build"
+    (source / "web/out").symlink_to("../main.c")
+    assert "replace it by a copy" in run("sh", "-c", f"! {release} 2>&1", cwd=source)
+    (source / "web/out").unlink()
+    run("sh", "-c", release, cwd=source)
+    root.mkdir()
+    for layer in filter(tarfile.is_tarfile, source.glob("dist/blobs/sha256/*")):
+        run("tar", "-xf", layer, "-C", root, "./usr")
+    shutil.rmtree(source)
+    assert not list(root.rglob(".env")), "a hidden file is packed"
+    call(root / "usr/bin/site", work, visit_site)
+
+
+def add_own_opentelemetry(folder):
+    """Adds a program that imports its own version of a contract of the chassis. Returns its line of CMake."""
+    common = Path(folder, "opentelemetry/proto/common/v1/common.proto")
+    common.parent.mkdir(parents=True)
+    common.write_text('syntax = "proto3"; package opentelemetry.proto.common.v1;'
+                      "message KeyValue { int32 own = 1; }")
+    Path(folder, "own.proto").write_text(
+        f'syntax = "proto3"; package own; import "{common.relative_to(folder)}";'
+        "message M { opentelemetry.proto.common.v1.KeyValue pair = 1; }")
+    Path(folder, "own.c").write_text("""#include <chassis/chassis.h>
+#include <own.chassis.h>
+int main(int argc, char **argv) {
+    const ProtobufCMessageDescriptor *pair = own__m__descriptor.fields[0].descriptor;
+    return argc > 1 ? chassis_run(chassis_new("own", argc, argv))
+                    : pair->n_fields != 1 || sizeof ((Own__M *)0)->pair->own != 4;
+}""")
+    return "chassis_service(NAME own SOURCES own.c PROTOS own.proto)\n"
+
+
 def from_source(work):
     """FetchContent and plain cmake, from a repository that holds the files of this tree as they are."""
     source, origin = os.environ["DRAFT_SOURCE"], f"{work}/draft.git"
@@ -129,12 +196,13 @@ def from_source(work):
 FetchContent_Declare(draft GIT_REPOSITORY file://{origin} GIT_TAG main)
 FetchContent_MakeAvailable(draft)""")
         f.seek(0)
-        f.write(text)
+        f.write(text + add_own_opentelemetry(f"{work}/service"))
     jobs = f"-j{os.cpu_count()}"
     run("cmake", "-S", f"{work}/service", "-B", f"{work}/fetched", raft,
         "-DCMAKE_RULE_MESSAGES=OFF")  # make would start cmake to print each line
     run("cmake", "--build", f"{work}/fetched", jobs)
     call(f"{work}/fetched/hello", work, greet)
+    run(f"{work}/fetched/own")
     assert not glob.glob(f"{work}/fetched/_deps/draft-build/bin/blueprint"), "more was built than is used"
 
     if os.environ.get("DRAFT_ALL") == "1":
@@ -233,6 +301,7 @@ def main():
             call(build(prefix, work), work, talk)
         test_kit(prefix, work)
         websockets(prefix, work)
+        folders(prefix, work)
 
 
 main()

@@ -187,7 +187,8 @@ static int run_tar(const struct release_tree *t, const char *verb, const char *a
                    const char *root, const char *member, unsigned owner, struct chassis_error *err)
 {
     struct dctl *d = t->d;
-    const char *format = t->target->files != NULL ? "--format=gnu" : "--format=ustar";
+    bool has_folders = t->target->files != NULL || t->target->folders.n != 0;
+    const char *format = has_folders ? "--format=gnu" : "--format=ustar";
     return release_run(d,
                        RELEASE_WORDS("tar", verb, format, "--sort=name", "--mtime=@0",
                                      RELEASE_TEXT(d, "--owner=:%u", owner),
@@ -419,6 +420,7 @@ static int pack_layers(struct release_packer *p, const struct release_target *ta
     if (rc != 0) {
         return rc;
     }
+    CHASSIS_TRY(release_tree_add_served(&tree, err));
     rc = release_tree_add_parts(&tree, &p->packages, err);
     image->architecture = target->elf.architecture;
     *new_bytes = 0;

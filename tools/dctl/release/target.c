@@ -224,6 +224,7 @@ static int read_fields(struct dctl *d, const struct dctl_node *json, struct rele
     add_words(d, json, "programs", &t->programs);
     add_words(d, json, "plugins", &t->plugins);
     add_words(d, json, "libraries", &t->libraries);
+    add_words(d, json, "folders", &t->folders);
     add_words(d, json, "modules", &t->modules);
     if (!release_is_service(t->name)) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,

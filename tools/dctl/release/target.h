@@ -22,6 +22,7 @@ struct release_target {
     struct host_words plugins;   /* files for /usr/lib/draft */
     struct host_words libraries; /* names that are given to dlopen */
     struct host_words modules;   /* files of the system that libraries load by their path */
+    struct host_words folders;   /* that it serves */
     struct release_elf elf;      /* of the first program */
     struct release_contract contract;
     struct release_entry *files; /* of a folder, which has no `programs`; else NULL */

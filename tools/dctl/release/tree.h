@@ -58,6 +58,11 @@ void release_tree_add_text(struct release_tree *t, enum release_layer layer, con
  * stay within the sysroot. NULL if there is none. */
 const char *release_tree_resolve(const struct release_tree *t, const char *path);
 
+/* --- served.c --- */
+
+/* Adds the FOLDERS of chassis_service(). */
+int release_tree_add_served(struct release_tree *t, struct chassis_error *err);
+
 /* --- parts.c --- */
 
 /* What dpkg has said so far. Zero at first. */
