@@ -60,7 +60,7 @@ test_packages() {
     cmd_package
     [ -n "${DRAFT_PREVIOUS:-}" ] || previous_packages
     local name programs file passed=0
-    for name in install three_nodes setup disaster deploy programs upgrade follow; do
+    for name in install three_nodes setup disaster deploy programs upgrade upgrade_project follow; do
         programs=/usr/bin
         case $name in follow | programs) programs=$package_dir/draft/obj/bin ;; esac # for dctl release
         DRAFT_BIN=$programs DRAFT_SOURCE=$root DRAFT_TMP=$root/build/tmp \

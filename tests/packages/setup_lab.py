@@ -74,8 +74,9 @@ def point(site, domain, machine):
     site.operator(f"sed -i '/ {domain}$/d' /etc/hosts; echo '{ADDRESSES[machine]} {domain}' >>/etc/hosts")
 
 
-def main(*steps):
-    tar, folder = (Path(argument).resolve() for argument in sys.argv[1:])
+def main(*steps, packages=None):
+    """The workstation begins with the folder `packages`, or with that of the command line."""
+    tar, folder = Path(sys.argv[1]).resolve(), Path(packages or sys.argv[2]).resolve()
     print("making an empty machine and the workstation", flush=True)
     with image(tar, folder) as empty, contextlib.ExitStack() as stack:
         site = Site(stack, empty)
