@@ -30,8 +30,11 @@ cmd_package() {
     say "checking them with lintian"
     # Bytes of machine code can look like a misspelt word, and they differ from build to build.
     # Debian 12's lintian does not know Static-Built-Using, and a dbgsym package can have no override.
+    local tags=spelling-error-in-binary,unknown-field
+    # _FORTIFY_SOURCE needs the optimizer.
+    [[ ${DEB_BUILD_OPTIONS:-} != *noopt* ]] || tags+=,hardening-no-fortify-functions
     lintian --allow-root --display-info --fail-on error,warning,info \
-        --suppress-tags spelling-error-in-binary,unknown-field "$package_dir"/*.changes ||
+        --suppress-tags "$tags" "$package_dir"/*.changes ||
         die "fix what lintian found, or explain it in debian/PACKAGE.lintian-overrides"
     (cd "$root" && find build/package -maxdepth 1 -name '*.deb' ! -name '*-dbgsym_*' | sort)
 }
