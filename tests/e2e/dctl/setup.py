@@ -230,7 +230,11 @@ def the_environment_is_written(running):
     p.file.write_text(head + "        context: platform\n")
     p.unchanged_by("vm2", 5, "has a context")
     p.file.write_text("name: shop\n")
-    p.unchanged_by("vm2", 5, "no service to deploy")
+    (p.folder / "a.tar").touch()
+    p.unchanged_by("vm2 --restore a.tar", 5, "no environment 'production'")
+    check(p.environments_after("production vm2")["production"]["services"] == {}, "a bare platform is set up")
+    p.unchanged_by("vm3 --restore a.tar --dry-run", 0, "restore vm3@")
+    check("has no service: add one" in p.dctl("deploy", "production").err, "but nothing is deployed")
 
 
 main(an_unfit_machine_changes_nothing, wrong_wishes_change_nothing, the_environment_is_written,

@@ -93,6 +93,11 @@ static int begin(struct dctl *d, const char *environment, int n_names, char **na
     if (deploy_environment_load(d, dctl_string(d, "file"), environment, e, err) != 0) {
         return dctl_code_of(err);
     }
+    if (e->n_services == 0) {
+        return chassis_error_set(
+            err, CHASSIS_CONFIG,
+            "the environment %s has no service: add one to its `services` in %s", e->name, e->file);
+    }
     bool *named = chassis_arena_zalloc(&d->arena, e->n_services * sizeof *named);
     for (int i = 0; i < n_names; i++) {
         const struct deploy_service *service = deploy_service_find(d, e, names[i], err);

@@ -77,10 +77,9 @@ static int read_environment(const struct deploy_reading *r, node *map)
     if (e->user != NULL && (!host_is_destination(e->user) || strpbrk(e->user, "@:/") != NULL)) {
         return deploy_key_error(r, chassis_yaml_get(map, "ssh"), "ssh must be the name of a user");
     }
-    if (services == NULL || services->kind != CHASSIS_YAML_MAP || services->n == 0 ||
-        services->n > DEPLOY_NAMES_MAX) {
+    if (services == NULL || services->kind != CHASSIS_YAML_MAP || services->n > DEPLOY_NAMES_MAX) {
         return deploy_key_error(r, services != NULL ? services : map,
-                                "%s needs services: a map of 1 to %d names", e->name,
+                                "%s needs services: a map of at most %d names", e->name,
                                 DEPLOY_NAMES_MAX);
     }
     e->services = chassis_arena_zalloc(&r->d->arena, services->n * sizeof *e->services);
@@ -184,6 +183,6 @@ const struct deploy_service *deploy_service_find(struct dctl *d, const struct de
         names = DEPLOY_TEXT(d, "%.300s%s%s", names, i != 0 ? ", " : "", service);
     }
     chassis_error_set(err, CHASSIS_CONFIG, "the environment %s has no service '%.80s': it has %s",
-                      e->name, name, names);
+                      e->name, name, e->n_services != 0 ? names : "none");
     return NULL;
 }

@@ -193,7 +193,7 @@ static const char *prepend(struct dctl *d, const char *text, node *map, const ch
                               : insert(d, text, line_at(at, 2), 2, lines);
 }
 
-/* Sets `ret_lines` to what is added; NULL if the project has nothing to deploy. */
+/* Sets `ret_lines` to what is added. */
 static const char *edit(struct setup *s, const char *text, const struct chassis_yaml *yaml,
                         const char **ret_lines)
 {
@@ -209,11 +209,9 @@ static const char *edit(struct setup *s, const char *text, const struct chassis_
         return insert(d, text, line_at(last, 2), (int)strspn(last, " "), host_lines(s, 0));
     }
     const char *services = service_lines(s, chassis_yaml_get(root, "services"));
-    if (services[0] == '\0') {
-        return text;
-    }
-    *ret_lines = DEPLOY_TEXT(d, "%s:\n  hosts:\n%s  services:\n%s", quoted(d, s->environment.name),
-                             host_lines(s, 4), services);
+    *ret_lines =
+        DEPLOY_TEXT(d, "%s:\n  hosts:\n%s  services:%s\n%s", quoted(d, s->environment.name),
+                    host_lines(s, 4), services[0] == '\0' ? " {}" : "", services);
     if (all != NULL) {
         return prepend(d, text, all, *ret_lines);
     }
@@ -247,10 +245,6 @@ int setup_edit_project(struct setup *s, const char **ret_text, struct chassis_er
     CHASSIS_TRY(chassis_yaml_parse(chassis_view_str(text), s->file, &yaml, err));
     text = edit(s, text, yaml, &lines);
     chassis_yaml_free(yaml);
-    if (lines == NULL) {
-        return chassis_error_set(err, CHASSIS_CONFIG,
-                                 "%s has no service to deploy: see dctl new service", s->file);
-    }
     if (!has_all_hosts(s, text)) {
         dctl_printf(s->d->err, "%s", lines);
         return chassis_error_set(err, CHASSIS_CONFIG,

@@ -188,7 +188,7 @@ int setup_rehost_project(struct setup *s, const char **ret_text, struct chassis_
 {
     struct dctl_plan files = {.arena = &s->d->arena, .folder = s->file[0] == '/' ? "" : "."};
     struct rehosting r = {.setup = s, .changes = ""};
-    if (s->environment.n_services == 0) {
+    if (s->environment.file == NULL) {
         return chassis_error_set(err, CHASSIS_CONFIG, "%s has no environment '%s' to restore",
                                  s->file, s->environment.name);
     }

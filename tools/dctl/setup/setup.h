@@ -24,7 +24,7 @@ struct setup {
     struct dctl *d;
     const char *file; /* draft.yaml */
     struct dctl_project project;
-    struct deploy_environment environment; /* has no services if the file lacks it */
+    struct deploy_environment environment; /* its `file` is NULL if draft.yaml lacks it */
     struct setup_machine *machines;
     size_t n_machines;
     struct setup_machine *first;    /* a member of the platform, or else its founder */

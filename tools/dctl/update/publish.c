@@ -49,6 +49,11 @@ static int make_deployments(struct dctl *d, struct publishing *p,
                             const struct deploy_environment *e, struct chassis_error *err)
 {
     const char *release = dctl_string(d, "release");
+    if (e->n_services == 0) {
+        return chassis_error_set(
+            err, CHASSIS_CONFIG,
+            "the environment %s has no service: add one to its `services` in %s", e->name, e->file);
+    }
     if (e->n_services > UPDATE_SERVICES_MAX) {
         return chassis_error_set(err, CHASSIS_TOO_LARGE, "an update has at most %d services",
                                  UPDATE_SERVICES_MAX);
