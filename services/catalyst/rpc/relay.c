@@ -57,7 +57,8 @@ struct relay {
     struct chassis_buf answer;   /* the only one, or one that the client does not take yet */
     struct cat_tunnel_head head;
     bool output_blocked;
-    bool leaving; /* this node drains */
+    bool has_input; /* a message of the client's stream has come */
+    bool leaving;   /* this node drains */
     uint64_t until_ns;
     unsigned pauses;
     struct chassis_timer again, drain;
@@ -125,6 +126,10 @@ static void on_drained(struct chassis_timer *timer)
 static void on_drain(struct chassis_call *call, void *data)
 {
     struct relay *r = data;
+    if (client_streams(call) && !r->has_input) {
+        leave(r); /* the leader would blame the client for an empty stream */
+        return;
+    }
     if (client_streams(call) && r->input != INPUT_CLOSED) {
         r->leaving = true;
         r->input = INPUT_CLOSED;
@@ -385,6 +390,7 @@ static void on_input(const void *handlers, struct chassis_call *call, const void
 {
     struct relay *r = chassis_call_state(call);
     r->request = chassis_call_encoded(call);
+    r->has_input = true;
     send_input(r);
 }
 

@@ -4,6 +4,7 @@ The length of the pauses is the matter of `./dev bench events-cluster` and of th
 import http.server
 import json
 import os
+import queue
 import signal
 import subprocess
 import sys
@@ -58,6 +59,18 @@ def processes_die_stop_and_hang(running):
     wait_for("the old leader's end of term", lambda: node.metric("catalyst_leading") == 0, PATIENCE)
     survives(load, "and returns")
     nothing_is_lost(load)
+
+
+def a_follower_stops_before_the_first_message(running):
+    node, requests = Catalysts(running).followers()[0], queue.SimpleQueue()
+    before = node.metric("catalyst_relayed_calls_total")
+    with client(node.address) as c:
+        stream = c.bidi(f"{EVENTS}.EventService/Subscribe", iter(requests.get, None),
+                        events_pb.SubscribeResponse, PATIENCE)
+        wait_for("the call to be relayed", lambda: node.metric("catalyst_relayed_calls_total") > before)
+        node.stop()
+        requests.put(None)
+        check(stream.code().name == "UNAVAILABLE", f"its client may call another node: {stream.details()}")
 
 
 def a_majority_is_lost_and_returns(running):
@@ -328,4 +341,4 @@ def a_released_directory_grows_to_three_nodes(running):
 main(processes_die_stop_and_hang, a_majority_is_lost_and_returns, the_disk_of_the_leader_hangs,
      all_disks_are_nearly_full, groups_delays_and_webhooks_go_on, devices_call_any_node,
      a_conversion_needs_the_secret_of_the_devices, a_stream_in_nats_goes_on, the_chassis_follows_the_leader,
-     a_released_directory_grows_to_three_nodes)
+     a_released_directory_grows_to_three_nodes, a_follower_stops_before_the_first_message)
