@@ -97,8 +97,7 @@ include(Service) # chassis_service()
 # mold links the hundreds of test programs in a fraction of the time. What users install is linked as usual.
 set(DRAFT_TEST_LINK_OPTIONS "")
 if(DRAFT_TESTS AND NOT CMAKE_CROSSCOMPILING AND NOT DRAFT_FUZZ)
-    # With some sizes of code, mold 1.10 begins RELRO in an unmapped page, and the program does not load.
-    set(options -fuse-ld=mold -Wl,-z,nopack-relative-relocs,-z,norelro)
+    set(options -fuse-ld=mold -Wl,-z,nopack-relative-relocs)
     check_linker_flag(C "${options}" DRAFT_HAS_MOLD)
     if(DRAFT_HAS_MOLD)
         set(DRAFT_TEST_LINK_OPTIONS ${options})
