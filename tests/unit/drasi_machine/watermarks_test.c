@@ -393,14 +393,13 @@ static void alternatives_that_are_read_out_of_order_count_again(void **state)
                "elementId(a)");
     from_db("b:B {'up': true}");
     push("gap:A {'n': 0}; steady:A {'n': 1}");
-    pass(10000);
+    pass(12000);
+    push("gap {'n': 1}; steady {'n': 2}");
     struct drs_write late = write_of("b {'up': false}");
     struct chassis_reader in = chassis_reader(late.change);
     struct drs_change change = drs_change_decode(&in, &rig.arena);
-    late.logged_ms = change.time_ms = rig.now_ms;
+    late.logged_ms = change.time_ms = rig.now_ms - 2000;
     late.change = rig_write(&change, &rig.arena).change;
-    pass(2000);
-    push("gap {'n': 1}; steady {'n': 2}");
     send((struct drs_changes){.writes = {&late, 1}});
     assert_int_equal(progress_of("q").reordered_ms, rig.now_ms);
     pass(3000);
