@@ -142,7 +142,8 @@ void raw_free(struct raw_answer *answer)
 
 const char *raw_header(const struct raw_answer *answer, const char *name)
 {
-    static _Thread_local char value[4096];
+    /* If no thread-local variable is aligned, mold 1.10 may begin RELRO in an unmapped page. */
+    static _Thread_local _Alignas(16) char value[4096];
     size_t len = strlen(name);
     const char *line = answer->headers.data != NULL ? (const char *)answer->headers.data : "";
     while ((line = strstr(line, "\r\n")) != NULL) {
