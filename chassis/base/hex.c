@@ -1,5 +1,14 @@
 #include "base/hex.h"
 
+#include <string.h>
+
+/* clang-format off */
+#define ROW(h) h"0" h"1" h"2" h"3" h"4" h"5" h"6" h"7" h"8" h"9" h"a" h"b" h"c" h"d" h"e" h"f"
+/* The two digits of each byte. Every call's trace and span are printed with them. */
+static const char pairs[] = ROW("0") ROW("1") ROW("2") ROW("3") ROW("4") ROW("5") ROW("6") ROW("7")
+                            ROW("8") ROW("9") ROW("a") ROW("b") ROW("c") ROW("d") ROW("e") ROW("f");
+/* clang-format on */
+
 /* A table, because the digits of ids are random, and a branch on them is often mispredicted. */
 static inline int digit_of(uint8_t c, enum hex_case accepted)
 {
@@ -20,11 +29,9 @@ int hex_value(int c, enum hex_case accepted)
 
 char *hex_encode(const void *bytes, size_t n, char *out)
 {
-    static const char digits[] = "0123456789abcdef";
     const uint8_t *from = bytes;
-    for (size_t i = 0; i < n; i++) {
-        *out++ = digits[from[i] >> 4];
-        *out++ = digits[from[i] & 15];
+    for (size_t i = 0; i < n; i++, out += 2) {
+        memcpy(out, pairs + 2 * (size_t)from[i], 2);
     }
     *out = '\0';
     return out;

@@ -6,8 +6,8 @@
 
 void http_unescape(char *text)
 {
-    char *to = text;
-    for (const char *at = text; *at != '\0'; at++) {
+    char *to = strchrnul(text, '%');
+    for (const char *at = to; *at != '\0'; at++) {
         uint8_t byte = (uint8_t)*at;
         uint8_t decoded;
         if (byte == '%' && at[1] != '\0' && hex_decode(at + 1, 1, HEX_ANY_CASE, &decoded)) {

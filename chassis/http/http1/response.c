@@ -69,9 +69,20 @@ static inline char *put_number(char *to, uint64_t number, unsigned base)
     return mempcpy(to, digits + at, sizeof digits - at);
 }
 
-/* Up to the first control character, which must not be sent (RFC 9110, 5.5). CORS echoes values. */
-static char *put_value(char *to, const char *value)
+/* Whether eight bytes all lie between the space and the tilde. */
+static inline bool is_printable(const char *bytes)
 {
+    uint64_t word;
+    memcpy(&word, bytes, sizeof word);
+    return (((word - 0x2020202020202020) | (word + 0x0101010101010101)) & 0x8080808080808080) == 0;
+}
+
+/* Up to the first control character, which must not be sent (RFC 9110, 5.5). CORS echoes values. */
+static char *put_value(char *to, const char *value, const char *end)
+{
+    for (; end - value >= 8 && is_printable(value); value += 8, to += 8) {
+        memcpy(to, value, 8);
+    }
     while (((uint8_t)*value >= ' ' && *value != 0x7f) || *value == '\t') {
         *to++ = *value++;
     }
@@ -90,8 +101,9 @@ static char *put_headers(char *to, struct http_exchange *x)
             x->last = x->last || strcasestr(value, "close") != NULL;
         } else if (!chassis_view_is_nocase(key, "Content-Length") &&
                    !chassis_view_is_nocase(key, "Transfer-Encoding")) {
+            const char *end = (const char *)x->response.headers.data + at - 1;
             to = put_text(mempcpy(to, name, key.len), ": ");
-            to = put_text(put_value(to, value), "\r\n");
+            to = put_text(put_value(to, value, end), "\r\n");
         }
     }
     return dated ? to : put_text(put_text(put_text(to, "Date: "), http_date(x->home)), "\r\n");

@@ -214,6 +214,10 @@ def no_control_character_is_echoed(running):
              "Access-Control-Request-Headers: b,\tc\x7f\r\n")
     text = talk(echo, get(PATH, asked, "OPTIONS") + LAST)
     check("Allow-Origin: http://a\r\n" in text and "Allow-Headers: b,\tc\r\n" in text, "by a preflight")
+    for length, control in enumerate("\x01\x1f\x7f" * 8, 1):  # each at every place in a word of eight bytes
+        asked = f"Origin: {'~' * length}{control}{'b' * 16}\r\nAccess-Control-Request-Method: POST\r\n"
+        text = talk(echo, get(PATH, asked, "OPTIONS") + LAST)
+        check(f"Allow-Origin: {'~' * length}\r\n" in text, f"after {length} characters")
 
 
 def limits_are_as_stated(running):

@@ -21,6 +21,8 @@ static void hex_is_written_in_lower_case_and_read_as_asked(void **state)
     assert_false(hex_number("0x10", 4, HEX_ANY_CASE, &number));
     assert_int_equal(number, 0xfedcba9876543210);
     for (int c = -128; c < 256; c++) {
+        hex_encode(&(uint8_t){(uint8_t)c}, 1, text);
+        assert_true(hex_number(text, 2, HEX_LOWER_CASE, &number) && number == (uint8_t)c);
         assert_int_equal(hex_value(c, HEX_ANY_CASE) >= 0,
                          c > 0 && strchr("0123456789abcdefABCDEF", c) != NULL);
     }
