@@ -163,9 +163,10 @@ class Centre:
 
 
 class Shop:
-    def __init__(self, running, centre, name):
+    def __init__(self, running, centre, name, first_node=0):
         self.name, self.broker = name, Mosquitto(running)
-        self.cables = [running.add(Cable(port)) for port in centre.ports]
+        ports = centre.ports[first_node:] + centre.ports[:first_node]
+        self.cables = [running.add(Cable(port)) for port in ports]
         text = re.sub(r"(?m)^centre: .*", "centre: " + ", ".join(f"127.0.0.1:{c.port}" for c in self.cables),
                       ask(centre.catalyst.endpoint, "sites", "add", name, "--class", "shop").out)
         config = self.broker.folder / "catalyst.yaml"
@@ -321,4 +322,25 @@ def alarms_outlast_every_outage(running):
     judge(centre, shops)
 
 
-main(each_true_alarm_starts_one_job, *[alarms_outlast_every_outage] * ALL)
+def sites_leave_a_frozen_leader(running):
+    """Each site dials another node. To the leader's own site the line only seems slow, for minutes."""
+    centre = Centre(running)
+    shops = [Shop(running, centre, f"shop-{n}", first_node=n) for n in range(3)]
+    centre.await_heartbeats(shops)
+
+    def count_links():
+        return [Path(shop.catalyst.log).read_text("utf-8").count('"link up"') for shop in shops]
+    leader, before = wait_for("a leader", centre.catalyst.leader, PATIENCE), count_links()
+    leader.server.freeze()
+    began = time.monotonic()
+    for shop in shops:
+        shop.temperatures["freezer-1"] = -5
+    wait_for("new links", lambda: all(a > b for a, b in zip(count_links(), before)), 180 + PATIENCE, 1)
+    note(f"all sites have new links after {time.monotonic() - began:.0f} s")
+    for shop in shops:
+        centre.expect("warm", shop, "freezer-1")
+    os.kill(leader.server.pid, signal.SIGCONT)
+    judge(centre, shops)
+
+
+main(each_true_alarm_starts_one_job, *[alarms_outlast_every_outage, sites_leave_a_frozen_leader] * ALL)
