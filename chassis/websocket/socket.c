@@ -154,14 +154,22 @@ static void check_client(struct websocket *ws)
     arm_timer(ws, &ws->timer, k->misses != 0 ? CLOSE_MS : ws->route->ping_interval_ms);
 }
 
+/* Whether the client's Close frame is held up: by our handler, or at a stop by a message that still
+ * arrives. A stop has its grace as the limit. */
+static bool is_close_delayed(struct websocket *ws)
+{
+    return ws->waiting.kind != WS_NONE ||
+           (ws->reader.kind != WS_NONE && ws->keepalive.heard && take_snapshot(ws).must_drain);
+}
+
 static void on_timer(struct chassis_timer *timer)
 {
     struct websocket *ws = chassis_container_of(timer, struct websocket, timer);
     if (ws->state == WS_DRAINING) {
         close_for_drain(ws);
-    } else if (ws->state == WS_CLOSE_SENT && ws->waiting.kind != WS_NONE) {
-        arm_timer(ws, timer,
-                  CLOSE_MS); /* it is we who are slow; a stop has its grace as the limit */
+    } else if (ws->state == WS_CLOSE_SENT && is_close_delayed(ws)) {
+        ws->keepalive.heard = false;
+        arm_timer(ws, timer, CLOSE_MS);
     } else if (ws->state == WS_CLOSE_SENT) {
         move_state(ws, WS_FINISHED);
         ws->x->wire->resume(ws->x);
@@ -214,15 +222,17 @@ static void handle_event(struct websocket *ws, struct ws_event event)
     chassis_buf_fini(&event.data);
 }
 
-/* False if the call is busy. After our Close frame messages are dropped, except at a stop: the
- * client has sent those in good faith. */
+/* False if the call is busy. After our Close frame messages are dropped, except at a stop or when
+ * a topic has overflowed: the client has sent those in good faith. */
 static bool deliver_message(struct websocket *ws, struct snapshot now)
 {
-    if (now.close_code == 0 || (now.close_code == WS_GOING_AWAY && now.must_drain && !now.ended)) {
+    bool stops = now.close_code == WS_GOING_AWAY && now.must_drain;
+    bool is_cut = now.close_code == WS_TRY_AGAIN_LATER && now.overflowed;
+    if (now.close_code == 0 || ((stops || is_cut) && !now.ended)) {
         if (!now.wants_message) {
             return false;
         }
-        if (ws->state == WS_CLOSE_SENT) {
+        if (stops && ws->state == WS_CLOSE_SENT) {
             arm_timer(ws, &ws->timer, CLOSE_MS);
         }
         ws->is_binary = ws->waiting.kind == WS_BINARY;

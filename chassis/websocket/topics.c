@@ -110,10 +110,10 @@ void ws_unsubscribe_all(struct websocket *ws)
  * that it has missed the rest. */
 static void close_slow_subscriber(struct websocket *ws, struct websocket **cut)
 {
-    ws_queue_close(ws, WS_TRY_AGAIN_LATER, "the client reads too slowly, and has missed messages");
     pthread_mutex_lock(&ws->x->mutex);
     ws->overflowed = true;
     pthread_mutex_unlock(&ws->x->mutex);
+    ws_queue_close(ws, WS_TRY_AGAIN_LATER, "the client reads too slowly, and has missed messages");
     chassis_call_ref(ws->call);
     ws->next_cut = *cut;
     *cut = ws;

@@ -63,6 +63,32 @@ def waiting_messages_are_handled_or_reported(running):
     check(service.output().count('"worked"') == 8, "after it has handled what had arrived")
 
 
+def a_stop_waits_for_a_message_that_still_arrives(running):
+    service, port = start(running, "--service.drain_grace=10m")
+    message = frame(TEXT, b"!work 1".ljust(100))
+    s = Socket(port, "/worker", early=message[:20])
+    service.server.process.terminate()
+    check(s.receive_close() == 1001, "the service stops")
+    for byte in message[20:]:
+        s.send(bytes([byte]))
+        processes.pause(0.025)
+    check(service.server.ends_within(60) and '"worked"' in service.output(), "the message is handled")
+
+
+def messages_of_a_slow_subscriber_are_handled(running):
+    service, port = start(running)
+    log = Socket(port, "/?do=subscribe+closed")
+    s = Socket(port, "/worker?do=subscribe+all",
+               early=frame(TEXT, b"!hold") + frame(TEXT, b"!work 1") * 5 + close_frame(1000))
+    check(s.receive() == (TEXT, b"held"), "five wait for their handler")
+    wait_for("its cut", lambda: publish(service, bytes(400000)) == 0, 60)
+    while isinstance(s.receive_close(), tuple):
+        pass
+    Socket(port, "/?do=resume").close()
+    wait_for("its end", lambda: log.receive() == (TEXT, b"1013 after 6"))
+    check(service.output().count('"worked"') == 5, "none is lost")
+
+
 def pings_find_a_silent_client(running):
     service, port = start(running)
     reader = Socket(port, "/pinged?do=many+8")
@@ -172,4 +198,5 @@ def clients_leave_at_any_moment(running):
 main(a_stop_closes_with_1001, pings_find_a_silent_client, both_directions_have_back_pressure,
      a_slow_subscriber_holds_up_nobody, subscribers_share_a_message_and_need_no_thread,
      half_sent_messages_give_way, clients_leave_at_any_moment, a_short_handler_needs_no_worker_and_may_block,
-     waiting_messages_are_handled_or_reported)
+     waiting_messages_are_handled_or_reported, a_stop_waits_for_a_message_that_still_arrives,
+     messages_of_a_slow_subscriber_are_handled)
