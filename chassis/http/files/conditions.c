@@ -138,7 +138,8 @@ static bool range_is_current(const struct http_conditions *c)
     if (c->if_range[0] == '"') {
         return strcmp(c->if_range, c->of->etag) == 0;
     }
-    return read_date(c, c->if_range, &date_s) && date_s == c->of->modified_s && !c->of->is_recent;
+    return read_date(c, c->if_range, &date_s) && date_s == c->of->modified_s &&
+           !c->of->has_weak_date;
 }
 
 /* The order is that of RFC 9110, 13.2.2. If-Modified-Since must be exact, because a rollback brings a

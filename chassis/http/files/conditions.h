@@ -12,7 +12,7 @@ struct http_representation {
     uint64_t size;
     const char *etag;   /* with its quotes */
     int64_t modified_s; /* 0 = unknown */
-    bool is_recent;     /* it may change again within that second */
+    bool has_weak_date; /* it may change again within that second, or shares its date */
 };
 
 /* What the headers of a request say about one representation. Zero all but `of`. */

@@ -13,6 +13,9 @@
 
 #include "http/source.h"
 
+/* 1980-01-02: reproducible builds date their files before it. */
+enum { HTTP_FIXED_TIME_MAX_S = 315619200 };
+
 struct http_open_file {
     int fd;
     struct stat st;

@@ -46,7 +46,8 @@ static bool compare_files(const struct http_open_file *packed, const struct http
         return false;
     }
     if (plain->st.st_size > CHECKED_BYTES_MAX) {
-        return http_is_same_time(packed->st.st_mtim, plain->st.st_mtim);
+        return plain->st.st_mtime > HTTP_FIXED_TIME_MAX_S &&
+               http_is_same_time(packed->st.st_mtim, plain->st.st_mtim);
     }
     return has_checksum(plain, le32toh(trailer.crc));
 }

@@ -17,10 +17,7 @@
 #include "http/protocols/gzip.h"
 #include "rpc/call_impl.h"
 
-enum {
-    SMALL_BYTES = 16 << 10,
-    FIXED_TIME_MAX_S = 315619200, /* 1980-01-02: reproducible builds date their files before it */
-};
+enum { SMALL_BYTES = 16 << 10 };
 
 struct sending {
     struct chassis_call *call;
@@ -73,8 +70,8 @@ static void describe_file(struct sending *s)
     s->representation = (struct http_representation){
         .size = (uint64_t)s->file.st.st_size,
         .etag = own != NULL && own->value.len != 0 ? (const char *)own->value.data : s->etag,
-        .modified_s = modified_s > FIXED_TIME_MAX_S ? MIN(modified_s, now_s) : 0,
-        .is_recent = modified_s >= now_s};
+        .modified_s = modified_s > HTTP_FIXED_TIME_MAX_S ? MIN(modified_s, now_s) : 0,
+        .has_weak_date = s->is_gzip || modified_s >= now_s};
 }
 
 /* The conditions of other methods are about what the handler has changed, not about its answer. */

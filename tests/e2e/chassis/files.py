@@ -316,6 +316,18 @@ def files_come_compressed_to_those_who_accept_it(running):
     for cut in b"", gzip.compress(other)[:-1]:
         kiosk.put("a.js.gz", cut)
         same(kiosk.ask("/web/a.js", accept_encoding="gzip").body, other, "and if it is cut off")
+    kiosk.put("a.js.gz", gzip.compress(other))
+    date = kiosk.ask("/web/a.js").headers["last-modified"]
+    same(kiosk.ask("/web/a.js", accept_encoding="gzip", range="bytes=2-", if_range=date).status, 200,
+         "a date cannot tell which of the two a client has begun")
+    large = kiosk.put("large.js", b"")
+    os.truncate(large, 33 << 20)
+    stale = kiosk.put("large.js.gz", bytes(20) + (33 << 20).to_bytes(4, "little"))
+    for moment, encoding in (9e8, "gzip"), (0, None):
+        for each in large, stale:
+            os.utime(each, (moment, moment))
+        same(kiosk.ask("/web/large.js", method="HEAD", accept_encoding="gzip").headers["content-encoding"],
+             encoding, f"large files of the time {moment}")
 
 
 def a_route_compresses_its_answer(running):
