@@ -94,7 +94,7 @@ static bool answer_own_page(struct http_exchange *x, enum http_result *ret_resul
     if (!http_is_page(x->path)) {
         return false;
     }
-    bool is_visitor = http_header(x, "X-Forwarded-For") != NULL && http_leads_to_root_folder(x);
+    bool is_visitor = http_is_proxied(x) && http_leads_to_root_folder(x);
     return is_visitor ? http_probe_page(x, ret_result) : http_page(x, ret_result);
 }
 

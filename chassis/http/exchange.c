@@ -216,6 +216,11 @@ static bool has_header(const void *request, const char *name)
     return http_header(request, name) != NULL;
 }
 
+bool http_is_proxied(const struct http_exchange *x)
+{
+    return rpc_request_is_proxied(has_header, x);
+}
+
 bool http_is_local(const struct http_exchange *x)
 {
     return chassis_request_is_local(x->from->address, has_header, x);

@@ -305,6 +305,7 @@ bool http_expects_continue(const struct http_exchange *x);
 void http_body_unreserve(struct http_exchange *x);
 /* chassis_request_is_local of this request. */
 bool http_is_local(const struct http_exchange *x);
+bool http_is_proxied(const struct http_exchange *x);
 /* Reports an event to the exchange's call, which need not be a route's. */
 void http_route_tell(struct http_exchange *x, void (*event)(struct chassis_call *call));
 /* Around the code of a route. */

@@ -69,6 +69,9 @@ struct chassis_transport_peer {
 bool chassis_request_is_local(const char *address,
                               bool (*has_header)(const void *request, const char *name),
                               const void *request);
+/* Whether a request has one of the headers that proxies add. */
+bool rpc_request_is_proxied(bool (*has_header)(const void *request, const char *name),
+                            const void *request);
 
 struct chassis_status_detail {
     const char *type_url; /* "type.googleapis.com/…" */

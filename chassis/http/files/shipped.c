@@ -16,22 +16,41 @@ static struct chassis_view trim_name(const char *name)
     return v;
 }
 
+/* Where entry `i` of the table is, or NULL. */
+static const char *locate_entry(size_t i, struct chassis_arena *arena)
+{
+    char program[PATH_MAX];
+    ssize_t len = readlink("/proc/self/exe", program, sizeof program);
+    const char *source = chassis_service_folders[2 * i + 1];
+    const char *packed =
+        len > 0 ? chassis_arena_printf(arena, "%.*s.folders/%zu", (int)len, program, i) : NULL;
+    if (packed != NULL && (source[0] == '\0' || access(packed, F_OK) == 0)) {
+        return packed;
+    }
+    return source[0] != '\0' ? source : NULL;
+}
+
+/* The longest entry counts, because a release lacks the hidden folders of a shorter one. */
 const char *http_locate_directory(const char *directory, struct chassis_arena *arena)
 {
     const char *const *table = chassis_service_folders;
-    for (size_t i = 0; table != NULL && table[2 * i] != NULL; i++) {
-        if (!chassis_view_eq(trim_name(table[2 * i]), trim_name(directory))) {
-            continue;
-        }
-        char program[PATH_MAX];
-        ssize_t len = readlink("/proc/self/exe", program, sizeof program);
-        const char *source = table[2 * i + 1];
-        const char *packed =
-            len > 0 ? chassis_arena_printf(arena, "%.*s.folders/%zu", (int)len, program, i) : NULL;
-        if (packed != NULL && (source[0] == '\0' || access(packed, F_OK) == 0)) {
-            return packed;
-        }
-        return source[0] != '\0' ? source : directory;
+    if (table == NULL) {
+        return directory;
     }
-    return directory;
+    const char *found = NULL;
+    struct chassis_view wanted = trim_name(directory);
+    size_t len = 0;
+    for (size_t i = 0; table[2 * i] != NULL; i++) {
+        struct chassis_view name = trim_name(table[2 * i]);
+        if (name.len >= len && name.len <= wanted.len &&
+            memcmp(name.data, wanted.data, name.len) == 0 &&
+            (name.len == wanted.len || wanted.data[name.len] == '/')) {
+            found = locate_entry(i, arena);
+            len = name.len;
+        }
+    }
+    if (found != NULL && len < wanted.len) {
+        found = chassis_arena_printf(arena, "%s%s", found, (const char *)wanted.data + len);
+    }
+    return found != NULL ? found : directory;
 }

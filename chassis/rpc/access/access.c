@@ -214,18 +214,25 @@ static void resolve_actor(struct chassis_call *call)
     }
 }
 
-bool chassis_request_is_local(const char *address,
-                              bool (*has_header)(const void *request, const char *name),
-                              const void *request)
+bool rpc_request_is_proxied(bool (*has_header)(const void *request, const char *name),
+                            const void *request)
 {
     /* RFC 7239, RFC 9110 7.6.3, and what proxies send by custom. */
     static const char *const of_proxies[] = {"x-forwarded-for",  "forwarded",         "via",
                                              "x-forwarded-host", "x-forwarded-proto", "x-real-ip"};
-    bool local = rpc_peer_is_local(address);
-    for (size_t i = 0; local && i < sizeof of_proxies / sizeof of_proxies[0]; i++) {
-        local = !has_header(request, of_proxies[i]);
+    for (size_t i = 0; i < sizeof of_proxies / sizeof of_proxies[0]; i++) {
+        if (has_header(request, of_proxies[i])) {
+            return true;
+        }
     }
-    return local;
+    return false;
+}
+
+bool chassis_request_is_local(const char *address,
+                              bool (*has_header)(const void *request, const char *name),
+                              const void *request)
+{
+    return rpc_peer_is_local(address) && !rpc_request_is_proxied(has_header, request);
 }
 
 static bool call_has_header(const void *request, const char *name)

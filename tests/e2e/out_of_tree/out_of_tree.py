@@ -127,6 +127,8 @@ def visit_site(port):
     assert "draft_" in get(port, "/metrics") and "folder:/" in get(port, "/readyz")
     assert get(port, "/%6detrics", **proxied).startswith('404 {"own"'), "visitors get the service's own 404"
     assert "folder:/" not in get(port, "/readyz", **proxied)
+    assert get(port, "/metrics", Forwarded="for=192.0.2.1").startswith("404")
+    assert get(port, "/help/a.txt") == "a manual", "from a folder inside one of FOLDERS"
 
 
 def folders(prefix, work):
@@ -135,6 +137,8 @@ def folders(prefix, work):
     (source / "web" / LONG_NAME).parent.mkdir(parents=True)
     (source / "web/index.html").write_text("a page")
     (source / "web" / LONG_NAME).symlink_to("../index.html")
+    (source / "web/manuals").mkdir()
+    (source / "web/manuals/a.txt").write_text("a manual")
     (source / "web/.env").write_text("secret")
     run("cmake", "-G", "Ninja", "-B", "build", f"-DCMAKE_PREFIX_PATH={prefix}", cwd=source)
     run("ninja", "-C", source / "build")
@@ -148,6 +152,9 @@ def folders(prefix, work):
     (source / "web/out").symlink_to("../main.c")
     assert "replace it by a copy" in run("sh", "-c", f"! {release} 2>&1", cwd=source)
     (source / "web/out").unlink()
+    (latin := source / os.fsdecode(b"web/caf\xe9.txt")).touch()
+    run("sh", "-c", f"{release} 2>&1 | grep -aq 'txt. is not UTF-8'", cwd=source)
+    latin.unlink()
     run("sh", "-c", release, cwd=source)
     root.mkdir()
     for layer in filter(tarfile.is_tarfile, source.glob("dist/blobs/sha256/*")):

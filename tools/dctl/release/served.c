@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "base/utf8.h"
 #include "tree.h"
 
 /* Whether the path leads to a regular file that is below `top`, and not hidden. */
@@ -34,6 +35,10 @@ static int add_served_folder(struct release_tree *t, const char *folder, const c
                                       .source = RELEASE_TEXT(t->d, "%s/%s", top, name)};
         if (name[0] == '.' || strstr(name, "/.") != NULL) {
             continue;
+        }
+        if (!chassis_utf8_valid(chassis_view_str(name))) {
+            return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                     "FOLDERS: the name '%s' is not UTF-8", entry.source);
         }
         if (!is_public_file(top, entry.source)) {
             return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,

@@ -27,6 +27,7 @@ int main(int argc, char **argv)
         chassis_with_http_route(c, &(struct chassis_http_route){"GET", *path, .handle = send_file});
     }
     chassis_with_folder(c, &(struct chassis_folder){"/", "web", .fallback = "/index.html"});
+    chassis_with_folder(c, &(struct chassis_folder){.path = "/help", .directory = "web/manuals"});
     chassis_with_rest_errors(c, write_error, NULL);
     return chassis_run(c);
 }
