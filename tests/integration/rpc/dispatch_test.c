@@ -99,7 +99,7 @@ static void a_timer_that_is_set_elsewhere_wakes_the_queues_thread(void **state)
         result_init(&late.result);
         chassis_dispatch(probe_parked_on(), &late.task);
         here = late.ran && pthread_equal(late.on, pthread_self());
-        test_wait_until(late.result.done);
+        test_wait_until(late.ran && late.result.done);
         assert_int_equal(result_wait(&late.result), CHASSIS_DEADLINE_EXCEEDED);
     }
     probe_release();
