@@ -36,6 +36,9 @@ class Writer(threading.Thread):
             key, key, expected=0, metadata=[("draft-request-id", key)]))
         if code not in ("OK", "UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED"):
             raise Failed(f"{code}: {answer}")
+        if code != "OK":
+            # Between calls grpcio handles one event every 5 s, and channels to dead nodes can take them all.
+            self.clients.pop(address).close()
         return code == "OK"
 
     def run(self):
