@@ -2,9 +2,11 @@
 #include "run.h"
 
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "release/release.h"
+#include "release/tree.h"
 
 static struct dctl d;
 static struct chassis_error err;
@@ -182,6 +184,30 @@ static void a_layer_writes_only_into_its_release(void **state)
     assert_int_equal(stat_of("n/r").st_nlink + stat_of("n/r.part").st_nlink, 0);
 }
 
+/* The processor time for adding the folder "web" to a tree of `n` files. */
+static clock_t time_served_folder(size_t n)
+{
+    struct release_target target = {.name = "yes"};
+    struct release_tree tree = {.d = &d, .target = &target, .n = n, .cap = 2 * n};
+    tree.entries = chassis_arena_zalloc(&d.arena, tree.cap * sizeof *tree.entries);
+    for (size_t i = 0; i < n; i++) {
+        tree.entries[i].path = "/usr/bin/yes.folders/0/other";
+    }
+    host_words_add(&d, &target.folders, test_path("web"));
+    clock_t began = clock();
+    assert_ok(release_tree_add_served(&tree, &err));
+    return clock() - began;
+}
+
+static void a_served_file_costs_the_same_among_many(void **state)
+{
+    assert_int_equal(test_shell("mkdir '%s' && seq 1000 | split -l 1 - '%s/'", test_path("web"),
+                                test_path("web")),
+                     0);
+    clock_t among_few = time_served_folder(1);
+    assert_true(time_served_folder(200000) < 10 * among_few);
+}
+
 static void mistakes_are_named(void **state)
 {
     const char *build = test_path("build"), *to = test_path("dist");
@@ -215,6 +241,7 @@ int main(void)
         cmocka_unit_test(a_machine_needs_only_its_blobs),
         cmocka_unit_test(every_damaged_blob_is_noticed_and_written_again),
         cmocka_unit_test(a_layer_writes_only_into_its_release),
+        cmocka_unit_test(a_served_file_costs_the_same_among_many),
         cmocka_unit_test(mistakes_are_named),
     };
     chassis_arena_init(&d.arena, NULL, 0, 0);

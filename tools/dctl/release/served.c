@@ -32,6 +32,7 @@ static int add_served_folder(struct release_tree *t, const char *folder, const c
         const char *name = names.items[i];
         struct release_entry entry = {.layer = RELEASE_PROGRAM,
                                       .path = RELEASE_TEXT(t->d, "%s/%s", to, name),
+                                      .mode = 0644,
                                       .source = RELEASE_TEXT(t->d, "%s/%s", top, name)};
         if (name[0] == '.' || strstr(name, "/.") != NULL) {
             continue;
@@ -46,7 +47,8 @@ static int add_served_folder(struct release_tree *t, const char *folder, const c
                                      "its folder: replace it by a copy",
                                      entry.source);
         }
-        CHASSIS_TRY(release_tree_add_copy(t, entry, err));
+        CHASSIS_TRY(release_hash_file(t->d, entry.source, &entry.blob, err));
+        release_tree_append(t, entry);
     }
     if (t->n == n_before) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "FOLDERS: '%s' has no files",

@@ -40,14 +40,16 @@ static bool has_path(const struct release_tree *t, const char *path)
     return false;
 }
 
-struct release_entry *release_tree_add(struct release_tree *t, struct release_entry entry)
+struct release_entry *release_tree_append(struct release_tree *t, struct release_entry entry)
 {
-    if (has_path(t, entry.path)) {
-        return NULL;
-    }
     t->entries = host_grow(t->d, t->entries, &t->cap, t->n, sizeof entry);
     t->entries[t->n] = entry;
     return &t->entries[t->n++];
+}
+
+struct release_entry *release_tree_add(struct release_tree *t, struct release_entry entry)
+{
+    return has_path(t, entry.path) ? NULL : release_tree_append(t, entry);
 }
 
 int release_tree_add_copy(struct release_tree *t, struct release_entry entry,

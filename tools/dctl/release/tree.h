@@ -49,6 +49,8 @@ struct release_tree {
 int release_tree_collect(struct release_tree *t, struct chassis_error *err);
 /* NULL if the tree has that path already. The result is valid until the next one is added. */
 struct release_entry *release_tree_add(struct release_tree *t, struct release_entry entry);
+/* The same without a search of the whole tree, for a path that is known to be new. */
+struct release_entry *release_tree_append(struct release_tree *t, struct release_entry entry);
 /* Adds a copy of a file. `entry` has its source, and gets the hash. */
 int release_tree_add_copy(struct release_tree *t, struct release_entry entry,
                           struct chassis_error *err);
