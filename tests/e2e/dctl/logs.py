@@ -166,6 +166,9 @@ def journals_are_merged_and_followed(running):
         check(done.code == 3 and "it has orders" in done.err, f"a misspelt service is not found: {done.err}")
     for service in "orders", "billing", "fuse":
         check(dctl_ok(*live, service, "--until", "1h").out == "", f"{service} exists, though no line matches")
+        dctl_ok(None, "logs", service, *both[1:], "--until", "1h")
+    done = dctl(None, "logs", "odrers", *both[1:])
+    check(done.code == 3 and "'odrers'" in done.err, f"--ssh finds no misspelt service either: {done.err}")
 
     follower = follow(running, *both, "-n", "2")
     follower.shows("invalid pointer")
@@ -188,7 +191,7 @@ def journals_are_merged_and_followed(running):
         Background(running, "nsenter", "-t", (folder / "n1").read_text(), "-m", "sh", "-ec", STORM,
                    f"draft-app-{service}@8.service")
         wait_for("journald's notice", lambda: f"{service}@8  -      Suppressed" in
-                 dctl_ok(None, "logs", service, "--ssh", "n1").out, 120, 0.5)
+                 dctl(None, "logs", service, "--ssh", "n1").out, 120, 0.5)
     follower.shows("Suppressed")
     gaps = logs("--trace", "abcdef12", "--level", "error")
     check(gaps and all(gap.endswith("from draft-app-orders@8.service") for gap in gaps),

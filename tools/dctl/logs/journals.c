@@ -349,7 +349,8 @@ static int read_environment(struct logs_merge *m, struct chassis_error *err)
     return read_machines(m, run.machines, n);
 }
 
-static int read_destinations(struct logs_merge *m)
+/* Only the journals tell which services exist. --follow may be waiting for a first deployment. */
+static int read_destinations(struct logs_merge *m, struct chassis_error *err)
 {
     struct dctl *d = m->d;
     size_t n;
@@ -363,7 +364,14 @@ static int read_destinations(struct logs_merge *m)
         machines[i] = (struct deploy_machine){.name = at != NULL ? at + 1 : destinations[i],
                                               .destination = destinations[i]};
     }
-    return read_machines(m, machines, n);
+    const char *service = m->query.service;
+    int rc = read_machines(m, machines, n);
+    if (rc == DCTL_OK && m->printed == 0 && !machine_is_packaged(service) &&
+        has_never_logged(d, service, machines, n)) {
+        return chassis_error_set(err, CHASSIS_NOT_FOUND, "no journal has a line of a service '%s'",
+                                 service);
+    }
+    return rc;
 }
 
 int logs_read_journals(struct logs_merge *m, struct chassis_error *err)
@@ -372,5 +380,5 @@ int logs_read_journals(struct logs_merge *m, struct chassis_error *err)
     if (service[0] == '\0' || service[strspn(service, NAME_CHARACTERS)] != '\0') {
         return dctl_usage(m->d, "'%s' is no name of a service", service);
     }
-    return dctl_flag(m->d, "env") ? read_environment(m, err) : read_destinations(m);
+    return dctl_flag(m->d, "env") ? read_environment(m, err) : read_destinations(m, err);
 }
