@@ -91,7 +91,8 @@ def no_clock_decides_what_is_newest(running):
         for day, color in (20, "blue"), (0, "red"):
             host_clocks.set_day(day)
             on("n1", f"dctl kv set color {color}; dctl machine backup")
-        on("n1", f"{RESTORE} {at('n1')} --force")
+        refused("n1", f"dctl machine restore $(ls {FOLDER}/*.tar | tail -n 1) {at('n1')}", "in the future")
+        check("future" not in on("n1", f"{RESTORE} {at('n1')} --force"), "a right date gets no warning")
         check(on("n1", "dctl kv get color 2>/dev/null") == "red\n", "the last backup is the newest")
         install("n2", "blueprint")
         use_restic("n2", REPOSITORY)
@@ -133,6 +134,9 @@ def small_files_need_whole_blocks(running):
         refused("n1", restore, "the data need at least")
         on("n1", f"find {data} -type f -delete; {restore}")
         check(len(set(on("n1", f"cd {data}; cat x*").split())) == files, "with room all return")
+        for limit in f"size={3 * files}k", f"nr_inodes={files // 2}":  # the archive itself would fit
+            on("n1", f"mount -t tmpfs -o {limit} small {FOLDER}")
+            refused("n1", restore, "too full for its files")
 
 
 def a_restore_needs_haproxy(running):

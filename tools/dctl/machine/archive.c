@@ -381,6 +381,22 @@ int archive_pack(struct dctl *d, struct archive *a, const char *file, struct cha
 
 /* --- reading --- */
 
+/* Small files take more room than their archive, and each needs an inode. Btrfs counts no inodes. */
+static int explain_failed_unpacking(const struct archive *a, struct chassis_error *err)
+{
+    struct statvfs fs;
+    if (statvfs(a->work, &fs) == 0 && fs.f_files != 0 && fs.f_favail == 0) {
+        return chassis_error_set(
+            err, CHASSIS_RESOURCE_EXHAUSTED,
+            "the disk of '%s' is too full for its files: too few inodes are free", a->work);
+    }
+    if (archive_room(a) == 0) {
+        return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
+                                 "the disk of '%s' is too full for its files", a->work);
+    }
+    return chassis_error_wrap(err, "it is damaged, or not from dctl machine backup");
+}
+
 static int unpack(struct dctl *d, struct archive *a, const char *file, struct chassis_error *err)
 {
     struct stat st = {0};
@@ -407,7 +423,7 @@ static int unpack(struct dctl *d, struct archive *a, const char *file, struct ch
         return dctl_code_of(err);
     }
     if (archive_run(d, &(struct host_run){.argv = argv}, err) != 0) {
-        return chassis_error_wrap(err, "it is damaged, or not from dctl machine backup");
+        return explain_failed_unpacking(a, err);
     }
     const char *manifest = in_tree(d, a, "manifest");
     if (lstat(manifest, &st) != 0 || !S_ISREG(st.st_mode)) {

@@ -1,4 +1,5 @@
 /* dctl machine restore: opens and verifies all archives, and then restores the platform or one service. */
+#include <time.h>
 #include <unistd.h>
 
 #include "apps/apps.h"
@@ -10,7 +11,7 @@
 
 #define WORK MACHINE_BACKUPS "/" MACHINE_BACKUP_WORK
 
-enum { ARCHIVES_MAX = 64 };
+enum { ARCHIVES_MAX = 64, AHEAD_MAX_S = 3600 };
 
 /* Without a repository `name` is a file. */
 static int add_archive(struct dctl *d, struct restore_set *set, const char *repository,
@@ -26,6 +27,12 @@ static int add_archive(struct dctl *d, struct restore_set *set, const char *repo
                                 : archive_open(d, a, name, err);
     if (rc != 0 || (set->n == 1 && set->only == NULL && archive_try(d, a, err) != 0)) {
         return chassis_error_wrap(err, "'%s' is not restored", name);
+    }
+    if (a->time_s > time(NULL) + AHEAD_MAX_S) {
+        dctl_printf(d->err,
+                    "dctl: warning: '%s' is dated in the future: if this machine's clock is right, "
+                    "an archive with an earlier date may have newer data\n",
+                    name);
     }
     return 0;
 }
