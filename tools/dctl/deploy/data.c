@@ -1,11 +1,7 @@
 /* Keeps a service together with its local data. */
 #include "apps/apps.h"
+#include "host/words.h"
 #include "rollout.h"
-
-struct holders {
-    char **names;
-    size_t n;
-};
 
 static bool has_local_data(const deploy_instance *instance)
 {
@@ -26,27 +22,24 @@ size_t deploy_n_running(const struct deploy_rollout *r)
     return n;
 }
 
-static void add(struct dctl *d, struct holders *holders, const char *machine)
+static void add_holder(struct dctl *d, struct host_words *holders, const char *machine)
 {
-    for (size_t i = 0; i < holders->n; i++) {
-        if (strcmp(holders->names[i], machine) == 0) {
-            return;
-        }
+    if (!host_words_have(holders, machine)) {
+        host_words_add(d, holders, machine);
     }
-    deploy_add_line(d, &holders->names, &holders->n, machine);
 }
 
 /* The history knows of the machines that are skipped, or on which the service was stopped. */
-static struct holders find_holders(const struct deploy_rollout *r, bool ask_history)
+static struct host_words find_holders(const struct deploy_rollout *r, bool ask_history)
 {
-    struct holders holders = {0};
+    struct host_words holders = {0};
     const deploy_record *last = ask_history && r->history.n != 0 ? r->history.records[0] : NULL;
     for (size_t i = 0; last != NULL && i < last->n_data_machines; i++) {
-        add(r->run->d, &holders, last->data_machines[i]);
+        add_holder(r->run->d, &holders, last->data_machines[i]);
     }
     for (size_t i = 0; i < r->targets.n; i++) {
         if (has_local_data(good_of(&r->targets.items[i]))) {
-            add(r->run->d, &holders, r->targets.items[i].machine.name);
+            add_holder(r->run->d, &holders, r->targets.items[i].machine.name);
         }
     }
     return holders;
@@ -57,15 +50,18 @@ void deploy_note_data(struct deploy_rollout *r, bool done)
     if (done && r->plan.n_wanted == 0) { /* the data stay where they were */
         return;
     }
-    struct holders holders = find_holders(r, !done);
+    struct host_words holders = find_holders(r, !done);
     for (size_t i = 0; done && i < r->record->n_data_machines; i++) {
         const char *machine = r->record->data_machines[i];
         if (deploy_is_skipped(r->run->d, machine) && deploy_service_wants(r->service, machine)) {
-            add(r->run->d, &holders, machine);
+            add_holder(r->run->d, &holders, machine);
         }
     }
-    r->record->data_machines = holders.names;
-    r->record->n_data_machines = holders.n;
+    r->record->n_data_machines = 0;
+    for (size_t i = 0; i < holders.n; i++) {
+        deploy_add_line(r->run->d, &r->record->data_machines, &r->record->n_data_machines,
+                        holders.items[i]);
+    }
 }
 
 static bool stays_with_other_data(const struct deploy_rollout *r)
@@ -179,16 +175,16 @@ int deploy_check_data_stay(const struct deploy_rollout *r, struct chassis_error 
     if (emptied != NULL) {
         return refuse_empty_start(r, "the data", emptied->machine.name, err);
     }
-    struct holders holders = find_holders(r, true);
+    struct host_words holders = find_holders(r, true);
     for (size_t i = 0; i < holders.n; i++) {
-        bool has_left = !is_member(r, holders.names[i]) && !stays_with_other_data(r);
-        if (has_left || is_blank(find_report(r, holders.names[i]))) {
-            return refuse_empty_start(r, "the data", holders.names[i], err);
+        bool has_left = !is_member(r, holders.items[i]) && !stays_with_other_data(r);
+        if (has_left || is_blank(find_report(r, holders.items[i]))) {
+            return refuse_empty_start(r, "the data", holders.items[i], err);
         }
-        CHASSIS_TRY(check_holder(r, holders.names[i], err));
-        if (r->service->machines == NULL && find_report(r, holders.names[i]) == NULL &&
+        CHASSIS_TRY(check_holder(r, holders.items[i], err));
+        if (r->service->machines == NULL && find_report(r, holders.items[i]) == NULL &&
             r->plan.n_actions != 0 && deploy_n_running(r) == 0) { /* `all` no longer reaches it */
-            return refuse_empty_start(r, "the data", holders.names[i], err);
+            return refuse_empty_start(r, "the data", holders.items[i], err);
         }
     }
     for (size_t i = 0; i < r->targets.n; i++) {

@@ -2,8 +2,11 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "base/view.h"
 
 void *host_grow(struct dctl *d, void *items, size_t *cap, size_t n, size_t size)
 {
@@ -43,12 +46,27 @@ void host_words_sort(struct host_words *words)
     }
 }
 
+const char *host_words_join(struct dctl *d, const struct host_words *words, const char *separator)
+{
+    struct chassis_buf text = {0};
+    for (size_t i = 0; i < words->n; i++) {
+        chassis_buf_printf(&text, "%s%s", i != 0 ? separator : "", words->items[i]);
+    }
+    return (const char *)chassis_arena_take(&d->arena, &text).data;
+}
+
 int host_list_folder(struct dctl *d, const char *folder, struct host_words *ret_names,
                      struct chassis_error *err)
 {
+    return host_list_folder_at(d, AT_FDCWD, folder, ret_names, err);
+}
+
+int host_list_folder_at(struct dctl *d, int parent, const char *folder,
+                        struct host_words *ret_names, struct chassis_error *err)
+{
     struct host_words names = {0};
     struct dirent **entries;
-    int n = scandir(folder, &entries, NULL, NULL);
+    int n = scandirat(parent, folder, &entries, NULL, NULL);
     if (n < 0) {
         return chassis_error_code(err, -errno, "open '%s'", folder);
     }

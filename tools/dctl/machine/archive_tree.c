@@ -1,5 +1,4 @@
 /* Copies folders into an archive: see archive.h. */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
@@ -11,6 +10,7 @@
 #include "base/hash.h"
 #include "databases.h"
 #include "host/untrusted.h"
+#include "host/words.h"
 #include "live_file.h"
 
 enum { DEPTH_MAX = 64 };
@@ -159,11 +159,6 @@ static int add_child(const struct walk *w, int folder, const char *name, const c
     return rc;
 }
 
-static int is_child(const struct dirent *entry)
-{
-    return strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0;
-}
-
 /* Whether the file belongs to a database of several files that no tool here can copy, such as
  * LevelDB, RocksDB, Pebble, Badger, DuckDB, an encrypted SQLite, PGlite, InnoDB or Lucene. */
 static bool marks_multi_file_store(int folder, const char *name)
@@ -176,7 +171,7 @@ static bool marks_multi_file_store(int folder, const char *name)
 
 /* Hashes the time and size of a file, or of all within a folder. Comparing the times with the clock
  * would fail when that is set back. */
-static uint64_t hash_times(int folder, const char *name, unsigned depth)
+static uint64_t hash_times(struct dctl *d, int folder, const char *name, unsigned depth)
 {
     struct stat st = {0};
     (void)fstatat(folder, name, &st, AT_SYMLINK_NOFOLLOW);
@@ -189,27 +184,25 @@ static uint64_t hash_times(int folder, const char *name, unsigned depth)
     if (fd < 0) {
         return hash;
     }
-    struct dirent **entries = NULL;
-    int n = scandirat(fd, ".", &entries, is_child, NULL);
-    for (int i = 0; i < n; i++) {
-        hash += hash_times(fd, entries[i]->d_name, depth + 1);
-        free(entries[i]);
+    struct host_words names = {0};
+    (void)host_list_folder_at(d, fd, ".", &names, NULL);
+    for (size_t i = 0; i < names.n; i++) {
+        hash += hash_times(d, fd, names.items[i], depth + 1);
     }
-    free(entries);
     close(fd);
     return hash;
 }
 
 /* Returns a hash that changes when a database of several files is written. 0 for another folder. */
-static uint64_t hash_store(int folder, struct dirent **entries, int n)
+static uint64_t hash_store(struct dctl *d, int folder, const struct host_words *names)
 {
     bool is_store = false;
     uint64_t hash = 0;
-    for (int i = 0; i < n && !is_store; i++) {
-        is_store = marks_multi_file_store(folder, entries[i]->d_name);
+    for (size_t i = 0; i < names->n && !is_store; i++) {
+        is_store = marks_multi_file_store(folder, names->items[i]);
     }
-    for (int i = 0; is_store && i < n; i++) {
-        hash += hash_times(folder, entries[i]->d_name, 0);
+    for (size_t i = 0; is_store && i < names->n; i++) {
+        hash += hash_times(d, folder, names->items[i], 0);
     }
     return hash;
 }
@@ -229,29 +222,24 @@ static void note_changed_store(const struct walk *w, const char *path)
 static int add_contents(const struct walk *w, int fd, const char *path, unsigned depth)
 {
     struct stat st;
-    struct dirent **entries = NULL;
-    int n = fstat(fd, &st) == 0 ? scandirat(fd, ".", &entries, is_child, alphasort) : -1;
-    if (n < 0) {
-        int rc = errno == ENOENT ? 0 : chassis_error_code(w->err, -errno, "list '%s'", path);
+    struct host_words names = {0};
+    int rc = fstat(fd, &st) == 0 ? host_list_folder_at(w->d, fd, ".", &names, NULL) : -errno;
+    if (rc != 0) {
         close(fd);
-        return rc;
+        return rc == -ENOENT ? 0 : chassis_error_code(w->err, rc, "list '%s'", path);
     }
-    uint64_t store = w->service != NULL ? hash_store(fd, entries, n) : 0;
-    int rc = archive_add_folder_as(w->d, w->archive, path, &st, w->err);
-    for (int i = 0; i < n; i++) {
-        const char *name = entries[i]->d_name;
-        bool repeated = i + 1 < n && strcmp(name, entries[i + 1]->d_name) == 0;
+    uint64_t store = w->service != NULL ? hash_store(w->d, fd, &names) : 0;
+    rc = archive_add_folder_as(w->d, w->archive, path, &st, w->err);
+    for (size_t i = 0; i < names.n; i++) {
+        const char *name = names.items[i];
+        bool repeated = i + 1 < names.n && strcmp(name, names.items[i + 1]) == 0;
         if (rc == 0 && !repeated && !(depth == 0 && w->skips(name))) {
             rc = add_child(w, fd, name, MACHINE_TEXT(w->d, "%s/%s", path, name), depth);
         }
     }
-    if (rc == 0 && store != 0 && hash_store(fd, entries, n) != store) {
+    if (rc == 0 && store != 0 && hash_store(w->d, fd, &names) != store) {
         note_changed_store(w, path);
     }
-    for (int i = 0; i < n; i++) {
-        free(entries[i]);
-    }
-    free(entries);
     close(fd);
     return rc;
 }

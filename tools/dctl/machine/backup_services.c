@@ -36,7 +36,7 @@ static bool may_keep_files(struct dctl *d, const char *service)
         return false;
     }
     return state->good->deployment->program != NULL ||
-           !machine_data_empty(app_path(d, service, "data"));
+           !machine_data_empty(d, app_path(d, service, "data"));
 }
 
 static void note_data_on(struct dctl *d, struct archive *a, const char *service,

@@ -1,5 +1,4 @@
 /* The data directories of a machine that joins: see machine.h. */
-#include <dirent.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -11,6 +10,7 @@
 #include "draft/events/v1/events.chassis.h"
 #include "draft/extensions/v1/extensions.chassis.h"
 #include "draft/queries/v1/queries.chassis.h"
+#include "host/words.h"
 #include "machine.h"
 #include "os/os.h"
 
@@ -18,28 +18,22 @@
 #define SD(name)      Core__Registry__ServiceDiscovery__V1__##name
 #define SD_NAME(name) CORE__REGISTRY__SERVICE_DISCOVERY__V1__##name
 
-static int is_data(const struct dirent *entry)
+static bool is_data(const char *name)
 {
-    const char *name = entry->d_name;
-    return strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && strcmp(name, "lost+found") != 0 &&
-           strncmp(name, "aside-", 6) != 0 && strcmp(name, "unclean-ends") != 0;
+    return strcmp(name, "lost+found") != 0 && strncmp(name, "aside-", 6) != 0 &&
+           strcmp(name, "unclean-ends") != 0;
 }
 
-static void free_entries(struct dirent **entries, int n)
+bool machine_data_empty(struct dctl *d, const char *data)
 {
-    for (int i = 0; i < n; i++) {
-        free(entries[i]);
+    struct host_words names = {0};
+    int rc = host_list_folder(d, data, &names, NULL);
+    for (size_t i = 0; i < names.n; i++) {
+        if (is_data(names.items[i])) {
+            return false;
+        }
     }
-    free(entries);
-}
-
-bool machine_data_empty(const char *data)
-{
-    struct dirent **entries = NULL;
-    int n = scandir(data, &entries, is_data, NULL);
-    bool empty = n == 0 || (n < 0 && errno == ENOENT);
-    free_entries(entries, n);
-    return empty;
+    return rc == 0 || rc == -ENOENT;
 }
 
 int machine_data_move_aside(struct dctl *d, const char *data, struct chassis_error *err)
@@ -47,22 +41,20 @@ int machine_data_move_aside(struct dctl *d, const char *data, struct chassis_err
     char stamp[32];
     struct tm tm;
     time_t now = time(NULL);
-    if (machine_data_empty(data)) {
+    if (machine_data_empty(d, data)) {
         return 0;
     }
     strftime(stamp, sizeof stamp, "%Y%m%d-%H%M%S", gmtime_r(&now, &tm));
     char *aside = MACHINE_TEXT(d, "%s/aside-%s-XXXXXX", data, stamp);
-    struct dirent **entries = NULL;
-    int n = mkdtemp(aside) != NULL ? scandir(data, &entries, is_data, NULL) : -1;
-    int rc = n < 0 ? -errno : 0;
-    for (int i = 0; rc == 0 && i < n; i++) {
-        const char *name = entries[i]->d_name;
-        if (rename(MACHINE_TEXT(d, "%s/%s", data, name), MACHINE_TEXT(d, "%s/%s", aside, name)) !=
-            0) {
+    struct host_words names = {0};
+    int rc = mkdtemp(aside) != NULL ? host_list_folder(d, data, &names, NULL) : -errno;
+    for (size_t i = 0; rc == 0 && i < names.n; i++) {
+        const char *name = names.items[i];
+        if (is_data(name) && rename(MACHINE_TEXT(d, "%s/%s", data, name),
+                                    MACHINE_TEXT(d, "%s/%s", aside, name)) != 0) {
             rc = -errno;
         }
     }
-    free_entries(entries, n);
     if (rc != 0) {
         return chassis_error_code(err, rc, "move the files of '%s' aside", data);
     }

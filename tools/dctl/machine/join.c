@@ -195,7 +195,7 @@ static int look_at_data(struct dctl *d, struct joining *j, enum machine_service 
             return chassis_error_wrap(err, "the platform's %s.yaml", machine_services[s]);
         }
     }
-    if (j->parts[s] != PART_JOINS || dctl_flag(d, "force") || machine_data_empty(then->data) ||
+    if (j->parts[s] != PART_JOINS || dctl_flag(d, "force") || machine_data_empty(d, then->data) ||
         is_noted(d, stage_line(d, j, s, "clearing")) ||
         (strcmp(now.data, then->data) == 0 && now.tls_files.certificate == NULL &&
          machine_data_unused(d, s, now.port))) {

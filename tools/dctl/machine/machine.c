@@ -8,6 +8,7 @@
 #include "config/join_file.h"
 #include "deployment/history.h"
 #include "host/ssh.h"
+#include "host/words.h"
 #include "machine.h"
 #include "members.h"
 #include "options.h"
@@ -30,9 +31,9 @@ struct adding {
     uint64_t lifetime_s;
     struct machine_survey survey;
     struct join_file invitation;
-    const char *elsewhere; /* the services that run on other members or nowhere, with commas */
-    const char *placed;    /* ",SERVICE@MACHINE" for each machine of the other services */
-    bool invites;          /* a member has yet to start */
+    struct host_words elsewhere; /* the services that run on other members or nowhere */
+    struct host_words placed;    /* SERVICE@MACHINE for each machine of the other services */
+    bool invites;                /* a member has yet to start */
 };
 
 static int check_ssh(struct dctl *d)
@@ -164,18 +165,17 @@ static int find_services_elsewhere(struct dctl *d, struct adding *a, struct chas
     deploy_summary **summaries;
     CHASSIS_TRY(dctl_client_at(d, a->survey.targets[MACHINE_BLUEPRINT], err));
     CHASSIS_TRY(deploy_summaries_read(d, &summaries, err));
-    a->elsewhere = a->placed = "";
     for (; *summaries != NULL; summaries++) {
         const deploy_record *current = (*summaries)->current;
         if (belongs_elsewhere(a, current)) {
-            a->elsewhere = MACHINE_TEXT(d, "%s%s%s", a->elsewhere,
-                                        a->elsewhere[0] != '\0' ? "," : "", current->service);
+            host_words_add(d, &a->elsewhere, current->service);
             continue;
         }
         for (size_t i = 0; i < current->n_machines; i++) {
             if (current->machines[i]->outcome != DEPLOY_OUTCOME(REMOVED)) {
-                a->placed = MACHINE_TEXT(d, "%s,%s@%s", a->placed, current->service,
-                                         current->machines[i]->machine);
+                host_words_add(
+                    d, &a->placed,
+                    MACHINE_TEXT(d, "%s@%s", current->service, current->machines[i]->machine));
             }
         }
     }
@@ -283,8 +283,8 @@ static const char *invite(struct dctl *d, struct adding *a, struct chassis_error
     chassis_buf_printf(&text, "fuse: %s\n",
                        a->survey.targets[MACHINE_FUSE] != NULL ? "true" : "false");
     chassis_buf_printf(&text, "lasting: %s\n", dctl_flag(d, "machine-cert") ? "true" : "false");
-    chassis_buf_printf(&text, "elsewhere: \"%s\"\n", a->elsewhere);
-    chassis_buf_printf(&text, "placed: \"%s\"\n", a->placed);
+    chassis_buf_printf(&text, "elsewhere: \"%s\"\n", host_words_join(d, &a->elsewhere, ","));
+    chassis_buf_printf(&text, "placed: \",%s\"\n", host_words_join(d, &a->placed, ","));
     if (a->ssh != NULL || a->invites) {
         chassis_buf_append_str(
             &text, settings_fetch(d, a->survey.clusters[MACHINE_BLUEPRINT], &a->machine, a->ssh));

@@ -24,7 +24,7 @@ int machine_cmd_expiry(struct dctl *d, int argc, char **argv, struct chassis_err
 
 /* --- data.c: data directories --- */
 
-bool machine_data_empty(const char *data);
+bool machine_data_empty(struct dctl *d, const char *data);
 /* Asks the service that runs here without TLS. True if it holds nothing that a user has put in. */
 bool machine_data_unused(struct dctl *d, enum machine_service s, const char *port);
 /* Moves everything into a new folder "aside-TIME" within. */

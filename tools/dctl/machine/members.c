@@ -2,6 +2,7 @@
 #include "members.h"
 
 #include "deployment/history.h"
+#include "host/words.h"
 #include "os/os.h"
 #include "trust/trust.h"
 
@@ -181,18 +182,19 @@ int members_check_data(struct dctl *d, const struct machine_survey *s, const cha
 {
     const machine_member *member = machine_find(s->clusters[MACHINE_BLUEPRINT], name);
     deploy_summary **summaries;
-    const char *services = NULL;
+    struct host_words held = {0};
     CHASSIS_TRY(dctl_client_at(d, s->targets[MACHINE_BLUEPRINT], err));
     CHASSIS_TRY(deploy_summaries_read(d, &summaries, err));
     for (; *summaries != NULL; summaries++) {
         const char *service = (*summaries)->current->service;
         if (may_have_data_on(*summaries, name)) {
-            services = services != NULL ? MACHINE_TEXT(d, "%s, %s", services, service) : service;
+            host_words_add(d, &held, service);
         }
     }
-    if (services == NULL) {
+    if (held.n == 0) {
         return 0;
     }
+    const char *services = host_words_join(d, &held, ", ");
     if (member != NULL && member->connected) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "%s has local data or the only instance of %.200s: move that "

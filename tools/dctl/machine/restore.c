@@ -142,7 +142,7 @@ static int check_data_unused(struct dctl *d, const struct restoring *r, enum mac
 {
     const char *data = r->configs[s].data;
     struct machine_config now = {0};
-    if (machine_data_empty(data) ||
+    if (machine_data_empty(d, data) ||
         (machine_config_read(d, s, machine_yaml(d, s), &now, err) == 0 &&
          strcmp(now.data, data) == 0 && now.tls_files.certificate == NULL &&
          machine_data_unused(d, s, now.port))) {

@@ -1,6 +1,5 @@
 #include "retention.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fnmatch.h>
 #include <stdlib.h>
@@ -8,6 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "host/words.h"
 #include "machine.h"
 
 #define INCOMPLETE ".incomplete"
@@ -34,27 +34,26 @@ const char *retention_name(struct dctl *d, const char *folder, int64_t time_s, b
     return path_of(d, folder, free_s, complete);
 }
 
-static int is_archive(const struct dirent *entry)
+static bool is_archive(const char *name)
 {
-    return fnmatch(STEM_PATTERN ".tar", entry->d_name, 0) == 0 ||
-           fnmatch(STEM_PATTERN INCOMPLETE ".tar", entry->d_name, 0) == 0;
+    return fnmatch(STEM_PATTERN ".tar", name, 0) == 0 ||
+           fnmatch(STEM_PATTERN INCOMPLETE ".tar", name, 0) == 0;
 }
 
 /* Those that may be deleted, oldest first. The list ends with NULL. */
 static const char **list_surplus(struct dctl *d, const char *folder, uint64_t keep)
 {
-    struct dirent **entries = NULL;
-    int found = scandir(folder, &entries, is_archive, alphasort);
-    size_t n = found > 0 ? (size_t)found : 0;
+    struct host_words names = {0};
+    (void)host_list_folder(d, folder, &names, NULL);
+    size_t n = names.n;
     const char **files = chassis_arena_zalloc(&d->arena, (n + 1) * sizeof *files),
                **first = files + n;
     const char *latest = path_of(d, folder, time(NULL) + AHEAD_S, true);
     bool has_complete = false;
     for (uint64_t newer = 0; n-- != 0;) {
-        const char *file = MACHINE_TEXT(d, "%s/%s", folder, entries[n]->d_name);
-        bool complete = strstr(entries[n]->d_name, INCOMPLETE) == NULL;
-        free(entries[n]);
-        if (strcmp(file, latest) > 0) {
+        const char *file = MACHINE_TEXT(d, "%s/%s", folder, names.items[n]);
+        bool complete = strstr(names.items[n], INCOMPLETE) == NULL;
+        if (!is_archive(names.items[n]) || strcmp(file, latest) > 0) {
             continue;
         }
         if (newer++ >= keep && (has_complete || !complete)) {
@@ -62,7 +61,6 @@ static const char **list_surplus(struct dctl *d, const char *folder, uint64_t ke
         }
         has_complete = has_complete || complete;
     }
-    free(entries);
     return first;
 }
 

@@ -175,7 +175,7 @@ static int keep_secrets(struct dctl *d, const char *platform, struct chassis_err
                                         "devices",   "acme",     "draco-keys/0"};
     const char *keys = MACHINE_TEXT(d, "%s/draco-keys", platform);
     /* Draco's first key may have been replaced by a later one, and must not come back. */
-    bool has_keys = !machine_data_empty(keys);
+    bool has_keys = !machine_data_empty(d, keys);
     bool has_first = access(MACHINE_TEXT(d, "%s/0.pem", keys), F_OK) == 0;
     int rc = host_make_folder(d, keys, 0700, err);
     if (rc == 0 && !has_keys) {

@@ -2,7 +2,6 @@
  * have a layer of their own. */
 #include "folder.h"
 
-#include <dirent.h>
 #include <elf.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -153,22 +152,22 @@ static int add_entry(struct walk *w, const char *name, struct chassis_error *err
     return e.kind == ENTRY_FOLDER ? add_children(w, RELEASE_TEXT(w->d, "%s/", name), err) : 0;
 }
 
+static int compare_versions(const void *a, const void *b)
+{
+    return strverscmp(*(const char *const *)a, *(const char *const *)b);
+}
+
 static int add_children(struct walk *w, const char *prefix, struct chassis_error *err)
 {
-    const char *path = RELEASE_TEXT(w->d, "%s/%s", w->top, prefix);
-    struct dirent **list;
-    int rc = 0, n = scandir(path, &list, NULL, versionsort); /* the same in every locale */
-    if (n < 0) {
-        return chassis_error_code(err, -errno, "read '%s'", path);
+    struct host_words names = {0};
+    CHASSIS_TRY(host_list_folder(w->d, RELEASE_TEXT(w->d, "%s/%s", w->top, prefix), &names, err));
+    if (names.n != 0) { /* another order would give an unchanged folder a new release */
+        qsort(names.items, names.n, sizeof *names.items, compare_versions);
     }
-    for (int i = 0; i < n; i++) {
-        if (rc == 0 && !is_like(list[i]->d_name, ".?(.)")) {
-            rc = add_entry(w, RELEASE_TEXT(w->d, "%s%s", prefix, list[i]->d_name), err);
-        }
-        free(list[i]);
+    for (size_t i = 0; i < names.n; i++) {
+        CHASSIS_TRY(add_entry(w, RELEASE_TEXT(w->d, "%s%s", prefix, names.items[i]), err));
     }
-    free(list);
-    return rc;
+    return 0;
 }
 
 int release_folder_pack(struct release_packer *p, const struct release_folder *folder,
@@ -193,6 +192,7 @@ int release_folder_pack(struct release_packer *p, const struct release_folder *f
     targets[1] = targets[0];
     targets[0].elf.architecture = w.arm64 && !w.amd64 ? "arm64" : "amd64";
     targets[1].elf.architecture = "arm64";
-    return release_pack(p, targets, w.amd64 == w.arm64 ? 2 : 1, &result->release, result->new_bytes,
-                        err);
+    /* The folder has machine code for both processors, or for neither. */
+    bool runs_on_both = w.amd64 == w.arm64;
+    return release_pack(p, targets, runs_on_both ? 2 : 1, &result->release, result->new_bytes, err);
 }

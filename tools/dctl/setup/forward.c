@@ -2,6 +2,7 @@
 
 #include "cli/value.h"
 #include "deploy/rollout.h"
+#include "host/words.h"
 #include "member/member.h"
 #include "notify/notify.h"
 
@@ -139,7 +140,7 @@ static int run_on_machines(struct forwarding *f, struct chassis_error *err)
     struct dctl *d = f->run.d;
     struct dctl_node *results = dctl_map(&d->arena);
     size_t n_tried = 0;
-    const char *failed = NULL;
+    struct host_words failed = {0};
     for (const struct deploy_machine *m = f->run.machines; m != f->run.machines + f->run.n_machines;
          m++) {
         struct chassis_error why = {0};
@@ -148,7 +149,7 @@ static int run_on_machines(struct forwarding *f, struct chassis_error *err)
         }
         n_tried++;
         if (forward_run(d, m, &f->ssh, &why) != 0) {
-            failed = failed != NULL ? DCTL_TEXT(d, "%s, %s", failed, m->name) : m->name;
+            host_words_add(d, &failed, m->name);
         }
         if (why.code != 0 &&
             strstr(why.text, f->ssh.command) == NULL) { /* else dctl has said why */
@@ -163,9 +164,9 @@ static int run_on_machines(struct forwarding *f, struct chassis_error *err)
     if (d->format != DCTL_TABLE) {
         dctl_print(d, results, NULL);
     }
-    if (failed != NULL) {
+    if (failed.n != 0) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "%s has failed on %s",
-                                 d->command->name, failed);
+                                 d->command->name, host_words_join(d, &failed, ", "));
     }
     return DCTL_OK;
 }

@@ -1,6 +1,7 @@
 /* What a project needs, and its environment in draft.yaml: see setup.h. */
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/view.h"
 #include "config/yaml.h"
 #include "project/new.h"
@@ -68,10 +69,12 @@ static const char *quoted(struct dctl *d, const char *text)
 static bool is_free_port(struct setup *s, unsigned port)
 {
     const unsigned used[] = {port, port + DEPLOY_HTTP_OFFSET, port + DEPLOY_ADMIN_OFFSET};
-    for (size_t i = 0; i < 3 * s->n_machines; i++) {
-        if (machine_listed(setup_fact(s, &s->machines[i / 3], "listening"),
-                           DEPLOY_TEXT(s->d, "%u", used[i % 3]))) {
-            return false;
+    for (size_t machine = 0; machine < s->n_machines; machine++) {
+        const char *listening = setup_fact(s, &s->machines[machine], "listening");
+        for (size_t i = 0; i < ARRAY_LEN(used); i++) {
+            if (machine_listed(listening, DEPLOY_TEXT(s->d, "%u", used[i]))) {
+                return false;
+            }
         }
     }
     return (port - FIRST_PORT) % 200 < 100; /* every other hundred is for the admin pages */
