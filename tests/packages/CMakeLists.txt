@@ -3,7 +3,7 @@ if(DRAFT_SANITIZE OR CMAKE_CROSSCOMPILING OR CMAKE_C_FLAGS MATCHES "--coverage")
     return()
 endif()
 foreach(name
-        real_programs ports isolation mixed
+        real_programs ports isolation mixed stored_program
 )
     chassis_script_test(NAME ${name} KIND packages TIMEOUT 2400
         COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py)
