@@ -1,6 +1,7 @@
 /* Folders and forms as routes. Only a service that has one links their code. */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "base/assert.h"
@@ -83,6 +84,22 @@ static enum chassis_check_state check_folder(void *data, struct chassis_buf *ret
     return ret_why->len != 0 ? CHASSIS_CHECK_DEGRADED : CHASSIS_CHECK_OK;
 }
 
+/* Registers the number that dctl deploy has given. Fuse then keeps a browser with one release while two
+ * run, so that a page finds its scripts. */
+static void register_deployment(struct chassis *c)
+{
+    static const char key[] = "draft.deployment";
+    const char *number = getenv("CHASSIS_DEPLOYMENT");
+    for (size_t i = 0; i < c->n_metadata; i++) {
+        if (strcmp(c->metadata[i].key, key) == 0) {
+            return;
+        }
+    }
+    if (number != NULL) {
+        chassis_runtime_add_metadata(c, key, number);
+    }
+}
+
 void chassis_with_folder(struct chassis *c, const struct chassis_folder *folder)
 {
     CHASSIS_ASSERT(folder->path != NULL && folder->directory != NULL);
@@ -99,6 +116,7 @@ void chassis_with_folder(struct chassis *c, const struct chassis_folder *folder)
         c, &(struct chassis_runner){.prepare = require_directory, .data = &f->http.options});
     chassis_with_check(c, chassis_arena_printf(&c->route_memory, "folder:%s", route.path),
                        check_folder, f);
+    register_deployment(c);
 }
 
 void chassis_with_form_route(struct chassis *c, const struct chassis_form_route *route)

@@ -136,6 +136,8 @@ static void put_environment(struct dctl *d, struct chassis_buf *out, const struc
             chassis_buf_printf(out, "Environment=%s=%s\n", defaults[i][0], defaults[i][1]);
         }
     }
+    /* No key, because the chassis of an earlier release refuses those that it does not know. */
+    chassis_buf_printf(out, "Environment=CHASSIS_DEPLOYMENT=%" PRIu64 "\n", p->number);
     /* OpenSSL's own default is a link in the machine's /usr. */
     chassis_buf_printf(out,
                        "Environment=DRAFT_SERVICE_RELEASE=%s\n"
