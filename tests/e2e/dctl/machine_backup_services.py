@@ -260,14 +260,17 @@ def a_restore_brings_back_nothing_outdated(running):
         first_machine("blueprint")
         on("n1", """dctl services register former --http 192.0.2.1:3000
                     dctl services register outside --http 192.0.2.9:3000
-                    dctl machine backup --to /mnt/home/1; sleep 1; dctl machine backup --to /mnt/home/2""")
+                    dctl machine backup --to /mnt/home/1; sleep 1; dctl machine backup --to /mnt/home/3""")
+        on("n1", f"echo tea >{place('n1', 'shop')}/items; dctl machine backup --to /mnt/home/2")
         power_off("n1")
         install("n2", "blueprint")
         restore = f"dctl machine restore /mnt/home/[12]/*.tar {at('n2')} --no-start"
-        printed = on("n2", f"! {restore}")
-        check("several archives of n1" in printed and "--force" not in printed, printed)
+        for command in restore, f"{restore.replace('[12]', '[13]')} --force":
+            printed = on("n2", f"! {command}")
+            check("several archives of n1" in printed and "--force" not in printed, printed)
         printed = on("n2", f"{restore} --force")
         says(printed, "warning: of several archives of n1")
+        says(printed, "restored blueprint, shop, configuration")
         check("--supersede" not in printed, "a drill does not advise to end production")
         printed = on("n2", f"! {restore.replace('[12]', '2')}")
         check("another restore is unfinished" in printed and "--force" not in printed, printed)

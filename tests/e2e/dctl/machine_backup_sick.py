@@ -90,7 +90,8 @@ def no_clock_decides_what_is_newest(running):
         use_restic("n1", REPOSITORY)
         for day, color in (20, "blue"), (0, "red"):
             host_clocks.set_day(day)
-            on("n1", f"dctl kv set color {color}; dctl machine backup")
+            printed = on("n1", f"dctl kv set color {color}; dctl machine backup")
+            check(("in the future" in printed) == (day == 0), "a backup names an archive that hides it")
         refused("n1", f"dctl machine restore $(ls {FOLDER}/*.tar | tail -n 1) {at('n1')}", "in the future")
         check("future" not in on("n1", f"{RESTORE} {at('n1')} --force"), "a right date gets no warning")
         check(on("n1", "dctl kv get color 2>/dev/null") == "red\n", "the last backup is the newest")

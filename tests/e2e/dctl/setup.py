@@ -192,6 +192,10 @@ environments:
     p.unchanged_by("vm1 --dumps load", 2, "need --restore")
     p.member(2, "ours")
     p.unchanged_by("vm2 --restore a.tar", 1, "needs an empty machine")
+    p.file.write_text(text % (" {old: old}", "old", " [old]"))
+    p.program("ssh", f'case "$*" in *"machine restore"*) exit 255 ;; esac\n{SSH_THAT_SUCCEEDS}')
+    done = p.dctl("setup", "production", "vm1", "--restore", "a.tar")
+    check("ssh to vm1 failed" in done.err and "gets 'a.tar' as" in done.err, f"the cause: {done.err}")
     p.program("ssh", SSH_THAT_SUCCEEDS)
     for old, new, end in ((" {old: old,\n      x: x}", " {vm1: vm1, vm3: vm3}", "\n"),
                           (" # rented\n      old: old", " # rented\n      vm1: vm1\n      vm3: vm3", "\r\n")):

@@ -18,6 +18,7 @@
 #include "base/hex.h"
 #include "host/stop.h"
 #include "host/untrusted.h"
+#include "host/words.h"
 #include "machine.h"
 #include "os/disk.h"
 #include "os/files.h"
@@ -145,16 +146,25 @@ const char *const *archive_list(struct dctl *d, const struct archive *a, const c
     return names;
 }
 
-const char *archive_contents(struct dctl *d, const struct archive *a)
+const char *archive_contents(struct dctl *d, const struct archive *archives, size_t n)
 {
-    const char *text = "";
+    struct host_words parts = {0};
     for (size_t s = 0; s < MACHINE_CLUSTERS; s++) {
-        text = a->has[s] ? MACHINE_TEXT(d, "%s%s, ", text, machine_services[s]) : text;
+        if (archives[0].has[s]) {
+            host_words_add(d, &parts, machine_services[s]);
+        }
     }
-    for (const char *const *name = archive_list(d, a, ARCHIVE_DEPLOYED); *name != NULL; name++) {
-        text = MACHINE_TEXT(d, "%s%s, ", text, *name);
+    for (const struct archive *a = archives; a != archives + n; a++) {
+        for (const char *const *name = archive_list(d, a, ARCHIVE_DEPLOYED); *name != NULL;
+             name++) {
+            if (!host_words_have(&parts, *name)) {
+                host_words_add(d, &parts, *name);
+            }
+        }
     }
-    return MACHINE_TEXT(d, "%sconfiguration, secrets", text);
+    host_words_add(d, &parts, "configuration");
+    host_words_add(d, &parts, "secrets");
+    return host_words_join(d, &parts, ", ");
 }
 
 /* --- files and programs --- */

@@ -174,8 +174,8 @@ int archive_extract(struct dctl *d, const struct archive *a, const char *path, c
                     struct chassis_error *err);
 /* Syncs the whole file system of `target`, as archive_extract does. */
 int archive_sync_disk(const char *target, struct chassis_error *err);
-/* "blueprint, catalyst, …" */
-const char *archive_contents(struct dctl *d, const struct archive *a);
+/* Names the platform of the first archive and the services of all: "blueprint, catalyst, …" */
+const char *archive_contents(struct dctl *d, const struct archive *archives, size_t n);
 
 /* --- manifest.c --- */
 

@@ -390,7 +390,7 @@ static int save_all(struct dctl *d, struct saving *s, struct chassis_error *err)
 
 static void describe(struct dctl *d, struct saving *s)
 {
-    s->contents = archive_contents(d, &s->archive);
+    s->contents = archive_contents(d, &s->archive, 1);
     s->deployed = archive_list(d, &s->archive, ARCHIVE_DEPLOYED);
     archive_print_notes(d, &s->archive, NULL);
 }
@@ -444,6 +444,7 @@ static int make_and_prune(struct dctl *d, struct saving *s, struct chassis_error
     }
     CHASSIS_TRY(make_archive(d, s, err));
     (void)chassis_os_remove_tree(s->archive.tree);
+    retention_warn_of_future(d, s->folder);
     if (s->keep != 0) {
         retention_keep(d, s->folder, s->keep);
     }

@@ -35,7 +35,8 @@ struct restore_set {
 };
 
 /* Refuses a set in which an archive hides a newer one of its machine, as when a pattern matches the
- * backups of a week. With --force it only warns. */
+ * backups of a week. With --force it only warns, but only if a service comes from the newer one:
+ * going back needs --force anyway. */
 int restore_check_newest(struct dctl *d, const struct restore_set *set, struct chassis_error *err);
 /* Changes nothing. */
 int restore_services_check(struct dctl *d, const struct restore_set *set,

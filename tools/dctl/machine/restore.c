@@ -490,7 +490,7 @@ static void warn_of_sites(struct dctl *d, const struct restoring *r)
         dctl_printf(d->err,
                     "dctl: this is a centre: each site that connects goes back to the records of "
                     "the backup, so repeat the later changes below site/ and site-class/\n"
-                    "dctl: the keys of sites are those of the backup: add again the sites that "
+                    "dctl: the keys of sites are those of the backup: admit the sites that "
                     "were added or got a new key since, and remove again those that were "
                     "removed\n");
     } else if (c.site_file != NULL || access(MACHINE_SITE, F_OK) == 0) {
@@ -530,7 +530,8 @@ static int print_result(struct dctl *d, const struct restoring *r, bool signs)
     }
     warn_of_sites(d, r);
     if (d->format == DCTL_TABLE) {
-        dctl_printf(d->out, "restored %s as of %.19sZ\n", archive_contents(d, r->archive),
+        dctl_printf(d->out, "restored %s as of %.19sZ\n",
+                    archive_contents(d, r->set->archives, r->set->n),
                     (const char *)map->last->text.data);
     }
     return dctl_print_or(d, map,

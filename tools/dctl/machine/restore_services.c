@@ -121,35 +121,41 @@ static int check_programs(struct dctl *d, const struct restore_set *set, struct 
         missing);
 }
 
-static bool hides_newer_archive(const struct restore_set *set, size_t index)
+static bool follows_older_archive(const struct restore_set *set, const struct archive *b)
 {
-    const struct archive *a = &set->archives[index];
-    for (const struct archive *b = a + 1; a->machine != NULL && b < set->archives + set->n; b++) {
-        if (b->machine != NULL && strcmp(a->machine, b->machine) == 0 && b->time_s > a->time_s) {
+    for (const struct archive *a = set->archives; b->machine != NULL && a != b; a++) {
+        if (a->machine != NULL && strcmp(a->machine, b->machine) == 0 && b->time_s > a->time_s) {
             return true;
         }
     }
     return false;
 }
 
+static bool supplies_service(struct dctl *d, const struct restore_set *set, const struct archive *a)
+{
+    const struct service *s = services_of(d, set);
+    while (s->name != NULL && s->archive != a) {
+        s++;
+    }
+    return s->name != NULL;
+}
+
 int restore_check_newest(struct dctl *d, const struct restore_set *set, struct chassis_error *err)
 {
-    size_t i = 0;
-    while (i < set->n && !hides_newer_archive(set, i)) {
-        i++;
+    for (const struct archive *a = set->archives; a != set->archives + set->n; a++) {
+        if (set->is_newest || !follows_older_archive(set, a)) {
+            continue;
+        }
+        const char *text =
+            MACHINE_TEXT(d,
+                         "of several archives of %s, a restore takes the first and lacks the newer "
+                         "data: name only one archive of each machine",
+                         a->machine);
+        if (!dctl_flag(d, "force") || !supplies_service(d, set, a)) {
+            return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "%s", text);
+        }
+        dctl_printf(d->err, "dctl: warning: %s\n", text);
     }
-    if (i == set->n || set->is_newest) {
-        return 0;
-    }
-    const char *text =
-        MACHINE_TEXT(d,
-                     "of several archives of %s, a restore takes the first and lacks the newer "
-                     "data: name only the last archive of each machine",
-                     set->archives[i].machine);
-    if (!dctl_flag(d, "force")) {
-        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "%s", text);
-    }
-    dctl_printf(d->err, "dctl: warning: %s\n", text);
     return 0;
 }
 

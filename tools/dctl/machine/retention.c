@@ -73,6 +73,22 @@ static bool delete_file(struct dctl *d, const char *file)
     return true;
 }
 
+void retention_warn_of_future(struct dctl *d, const char *folder)
+{
+    struct host_words names = {0};
+    const char *latest = path_of(d, folder, time(NULL) + AHEAD_S, true);
+    (void)host_list_folder(d, folder, &names, NULL);
+    for (size_t i = 0; i < names.n; i++) {
+        const char *file = MACHINE_TEXT(d, "%s/%s", folder, names.items[i]);
+        if (is_archive(names.items[i]) && strcmp(file, latest) > 0) {
+            dctl_printf(d->err,
+                        "dctl: warning: '%s' is dated in the future, and so looks like the newest: "
+                        "delete it if this machine's clock is right\n",
+                        file);
+        }
+    }
+}
+
 void retention_keep(struct dctl *d, const char *folder, uint64_t keep)
 {
     for (const char **file = list_surplus(d, folder, keep); *file != NULL; file++) {

@@ -11,6 +11,8 @@
 
 /* The path for a new archive. */
 const char *retention_name(struct dctl *d, const char *folder, int64_t time_s, bool complete);
+/* Names the archives that are dated in the future. Whoever copies the last name would get only those. */
+void retention_warn_of_future(struct dctl *d, const char *folder);
 /* Deletes all but the newest `keep`. */
 void retention_keep(struct dctl *d, const char *folder, uint64_t keep);
 /* Deletes the oldest until they add up to `bytes`. If they never would, it deletes none and is false. */

@@ -29,16 +29,19 @@ static bool relay_line(void *arg, const char *line)
     return true;
 }
 
-int forward_run(struct dctl *d, const struct deploy_machine *machine, struct host_ssh *ssh,
-                struct chassis_error *err)
+int forward_run(struct dctl *d, const struct deploy_machine *machine, struct host_ssh *ssh)
 {
     struct host_ssh run = *ssh;
     run.destination = machine->destination;
     run.limit_ms = RUN_MS;
     run.take_line = relay_line;
     run.arg = &(struct relay){d->err, machine->name};
-    int rc = host_ssh(d, &run, err);
+    struct chassis_error why = {0};
+    int rc = host_ssh(d, &run, &why);
     ssh->printed = run.printed;
+    if (rc != 0 && strstr(why.text, ssh->command) == NULL) { /* else dctl has said why */
+        dctl_printf(d->err, "%s: %s\n", machine->name, why.text);
+    }
     return rc;
 }
 
@@ -143,17 +146,12 @@ static int run_on_machines(struct forwarding *f, struct chassis_error *err)
     struct host_words failed = {0};
     for (const struct deploy_machine *m = f->run.machines; m != f->run.machines + f->run.n_machines;
          m++) {
-        struct chassis_error why = {0};
         if (deploy_is_skipped(d, m->name) || (f->only != NULL && strcmp(f->only, m->name) != 0)) {
             continue;
         }
         n_tried++;
-        if (forward_run(d, m, &f->ssh, &why) != 0) {
+        if (forward_run(d, m, &f->ssh) != 0) {
             host_words_add(d, &failed, m->name);
-        }
-        if (why.code != 0 &&
-            strstr(why.text, f->ssh.command) == NULL) { /* else dctl has said why */
-            dctl_printf(d->err, "%s: %s\n", m->name, why.text);
         }
         add_result(d, m->name, f->ssh.printed, results);
     }

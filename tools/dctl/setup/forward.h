@@ -16,7 +16,6 @@ int forward_command(struct dctl *d, int argc, char **argv, struct chassis_error 
 /* Appends those of the options "a,b" to a command line that were given. Returns 0 or the exit code. */
 int forward_options(struct dctl *d, const char *names, const char **line);
 /* host_ssh for a command that may take hours. Its messages are shown at once, with the machine's name. */
-int forward_run(struct dctl *d, const struct deploy_machine *machine, struct host_ssh *ssh,
-                struct chassis_error *err);
+int forward_run(struct dctl *d, const struct deploy_machine *machine, struct host_ssh *ssh);
 
 #endif

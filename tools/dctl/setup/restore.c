@@ -56,6 +56,7 @@ static int send_sources(struct setup *s, struct host_ssh *restore, struct chassi
         struct host_ssh send = {.command = DCTL_TEXT(d, "sh -c 'umask 077; cat >%s'", copy),
                                 .input_file = file,
                                 .limit_ms = DEPLOY_EXEC_MS};
+        dctl_printf(d->err, "%s: gets '%s' as %s\n", s->first->at.name, file, copy);
         CHASSIS_TRY(deploy_ssh(d, &s->first->at, &send, err));
         restore->command = DCTL_TEXT(d, "%s %s", restore->command, copy);
     }
@@ -71,7 +72,7 @@ int setup_restore(struct setup *s, struct chassis_error *err)
     CHASSIS_TRY(forward_options(d, OPTIONS ",timeout", &ssh.command));
     CHASSIS_TRY(send_sources(s, &ssh, err));
     ssh.command = DCTL_TEXT(d, "%s '%s@%s'", ssh.command, at->name, at->host);
-    int rc = forward_run(d, at, &ssh, err);
+    int rc = forward_run(d, at, &ssh);
     if (ssh.printed[0] != '\0') { /* its further lines advise what setup does next */
         dctl_printf(d->err, "%s: %.*s\n", at->name, (int)strcspn(ssh.printed, "\n"), ssh.printed);
     }
