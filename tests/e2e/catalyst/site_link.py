@@ -140,7 +140,7 @@ def no_handshake_is_spent_on_a_site_that_has_given_up(running):
         client.do_handshake()
     hello = out.read()
     for kind in ("waits", "has closed", *["is about to close"] * ALL):
-        os.kill(centre.catalyst.server.pid, signal.SIGSTOP)
+        centre.catalyst.server.freeze()
         with socket.create_connection(("127.0.0.1", centre.port), PATIENCE) as site:
             site.sendall(hello)
             if kind == "has closed":

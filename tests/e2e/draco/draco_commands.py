@@ -121,7 +121,7 @@ def work_counts_after_a_stall(running):
     work = hub.publish("work", {"attempts": 1}, executionExpirationPeriod="4s")
     hub.create(work)
     job, = hub.take(work)
-    hub.node.server.process.send_signal(signal.SIGSTOP)
+    hub.node.server.freeze()
     deadline = time.monotonic() + 4
     wait_for("the deadline", lambda: time.monotonic() > deadline, every=0.2)
     hub.node.server.process.send_signal(signal.SIGCONT)

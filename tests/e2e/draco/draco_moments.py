@@ -86,7 +86,7 @@ def finished_work_waits_for_the_storage(running):
 def an_agent_leaves_a_frozen_instance_within_a_lease(running):
     it = Run(draco(running), ())
     agent, _ = start_agent(running, it, "echo progress 1 $$; sleep 40")
-    os.kill(it.node.server.pid, signal.SIGSTOP)
+    it.node.server.freeze()
     try:
         wait_for("the end of the connection", lambda: "UNAVAILABLE" in agent.tail(), 15, 0.1)
     finally:
@@ -99,7 +99,7 @@ def a_stalled_upload_does_not_hold_an_agent_that_stops(running):
     (at / "stall").touch()
     agent, _ = start_agent(running, it, f"echo progress 1 $$; {WRITE_LARGE}")
     wait_for("the upload", (at / "stalled").exists)
-    os.kill(it.node.server.pid, signal.SIGSTOP)
+    it.node.server.freeze()
     try:
         agent.process.terminate()
         wait_for("the agent's end", lambda: not agent.alive(), 20, 0.1)

@@ -161,7 +161,7 @@ def lost_database(shop):
 
 
 def frozen_billing(shop):
-    shop.billing.server.process.send_signal(signal.SIGSTOP)
+    shop.billing.server.freeze()
     try:
         yield
     finally:

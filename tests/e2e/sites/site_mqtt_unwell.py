@@ -48,7 +48,7 @@ def the_next_leader_goes_on_without_a_gap_or_a_repeat(running):
         others = [node for node in nodes.nodes if node is not leader]
         connected(leader)
         for node in others:  # the leader takes messages, and cannot learn that they are stored
-            os.kill(node.server.pid, signal.SIGSTOP)
+            node.server.freeze()
         send(broker, range(first, first + each))
         if fault == signal.SIGKILL:
             leader.kill()
@@ -275,7 +275,7 @@ def a_frozen_broker_is_reported(running):
     broker, flags = start_broker(running)
     node = running.service("catalyst", [*SMALL, *flags])
     connected(node)
-    os.kill(broker.server.pid, signal.SIGSTOP)
+    broker.server.freeze()
     says(node, "does not answer")
     os.kill(broker.server.pid, signal.SIGCONT)
     send(broker, ["late"])
