@@ -128,8 +128,9 @@ def stalled_consumers_hold_up_no_producer(running):
     request = events_pb.SubscribeRequest(start=events_pb.Start(sequence=1), credit=1000)
     with client(pair.address, options=[("grpc.http2.bdp_probe", 0)]) as deaf, client(pair.address) as c:
         subscribe = deaf.channel.unary_stream(f"/{EVENTS}.EventService/Subscribe")
-        streams = [subscribe(request.SerializeToString()) for _ in range(n)]
-        check(len(next(streams[0])) < 40000, "a relayed batch is small")
+        streams = [subscribe(request.SerializeToString())]
+        check(len(next(streams[0])) < 40000, "a relayed batch is small")  # later it may be cut off
+        streams += [subscribe(request.SerializeToString()) for _ in range(n - 1)]
         for i in range(200, 220):
             c.unary(f"{EVENTS}.EventService/Publish", batch("", [i], 100), events_pb.PublishResponse, 60)
             processes.pause(0.05)
