@@ -1,6 +1,7 @@
 /* What bytes a stranger may send. */
 #include "proto_test.h"
 
+#include "google/protobuf/descriptor.pb-c.h"
 #include "proto/check.h"
 
 static int decode(const void *bytes, size_t len, size_t memory, struct chassis_error *err)
@@ -156,7 +157,9 @@ static void memory_bounds_the_fields_of_other_contracts(void **state)
     const ProtobufCMessageDescriptor *list = &google__protobuf__list_value__descriptor;
     struct chassis_error err = {0};
     assert_ok(scan_copies(list, "\x0a", 200000, &err));
-    assert_error(scan_copies(list, "\x0a", 3000000, &err), &err, CHASSIS_TOO_LARGE,
+    /* With pointers of 32 bits, any number of Values fits its budget. */
+    const ProtobufCMessageDescriptor *files = &google__protobuf__file_descriptor_set__descriptor;
+    assert_error(scan_copies(files, "\x0a", 3000000, &err), &err, CHASSIS_TOO_LARGE,
                  "more than 96000000 bytes");
     assert_error(scan_copies(&google__protobuf__value__descriptor, "\x32", 200000, &err), &err,
                  CHASSIS_TOO_LARGE, "more than 100000 fields"); /* one field again and again */
