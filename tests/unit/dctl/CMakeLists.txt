@@ -11,6 +11,14 @@ endif()
 chassis_test(NAME dctl_contract KIND unit SOURCES contract_test.c LIBS dctl_core)
 chassis_test(NAME dctl_routes KIND unit SOURCES routes_test.c LIBS dctl_core)
 chassis_test(NAME dctl_untrusted KIND unit SOURCES untrusted_test.c LIBS dctl_core)
+if(DRAFT_SYSROOT) # It opens "/", for which QEMU would open the folder of its option -L.
+    set(folders ${DRAFT_SYSROOT}/lib/${DRAFT_TRIPLET} ${DRAFT_SYSROOT}/usr/lib/${DRAFT_TRIPLET})
+    list(JOIN folders : library_path)
+    file(GLOB loaders ${DRAFT_SYSROOT}/lib/ld*.so.? ${DRAFT_SYSROOT}/usr/lib/ld*.so.?)
+    list(POP_FRONT loaders loader)
+    set_property(TARGET test_unit_dctl_untrusted PROPERTY CROSSCOMPILING_EMULATOR
+        qemu-${CMAKE_SYSTEM_PROCESSOR} ${loader} --library-path ${library_path})
+endif()
 chassis_script_test(NAME dctl_completion KIND unit TIMEOUT 60
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/completion_test.sh $<TARGET_FILE:dctl>)
 chassis_test(NAME dctl-trace KIND unit SOURCES trace_test.c LIBS dctl_core)
