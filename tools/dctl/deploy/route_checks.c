@@ -102,7 +102,7 @@ int deploy_validate_route(const struct deploy_rollout *r, struct chassis_error *
     struct dctl *d = r->run->d;
     const deploy_program *program = r->deployment->program;
     ROUTING(ValidateRequest) req = DRAFT__ROUTING__V1__VALIDATE_REQUEST__INIT;
-    ROUTING(ValidateResponse) * res = NULL;
+    ROUTING(ValidateResponse) *res = NULL;
     struct chassis_error ignored = {0}; /* the instance validates it again before it starts */
     if (program == NULL || program->route[0] == '\0' || r->plan.n_actions == 0) {
         return 0;
