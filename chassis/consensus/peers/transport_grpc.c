@@ -39,7 +39,7 @@ static void stop_if_done(struct grpc_transport *t)
             return;
         }
     }
-    if (t->stopping && t->stopped != NULL && t->probes == 0) {
+    if (t->stopping && t->stopped != NULL && t->probes == 0 && !t->stop_task_queued) {
         void (*stopped)(void *) = t->stopped;
         t->stopped = NULL;
         stopped(t->stopped_data);
@@ -343,13 +343,16 @@ static int transport_start(struct chassis_transport *base,
 
 static void on_stop(struct chassis_task *task)
 {
-    stop_if_done(chassis_container_of(task, struct grpc_transport, stop_task));
+    struct grpc_transport *t = chassis_container_of(task, struct grpc_transport, stop_task);
+    t->stop_task_queued = false;
+    stop_if_done(t);
 }
 
 static void transport_stop(struct chassis_transport *base, void (*stopped)(void *data), void *data)
 {
     struct grpc_transport *t = (struct grpc_transport *)base;
     t->stopping = true;
+    t->stop_task_queued = true;
     t->stopped = stopped;
     t->stopped_data = data;
     pthread_mutex_lock(&t->lock);

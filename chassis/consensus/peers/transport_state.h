@@ -60,6 +60,7 @@ struct grpc_transport {
     void (*stopped)(void *data);
     void *stopped_data;
     struct chassis_task stop_task;
+    bool stop_task_queued; /* the transport must outlive that task */
     /* Under lock. */
     pthread_mutex_t lock;
     bool serving;
