@@ -10,13 +10,6 @@
 
 enum { STATUS_MS = 5000 };
 
-static void add_once(struct dctl *d, struct host_words *words, const char *word)
-{
-    if (word[0] != '\0' && !host_words_have(words, word)) {
-        host_words_add(d, words, word);
-    }
-}
-
 static bool is_address(const char *text)
 {
     struct in6_addr bytes;
@@ -32,7 +25,7 @@ static struct host_words read_addresses(struct dctl *d, const char *host)
         char *name = strsep(&rest, "\r\n");
         const char *address = strsep(&name, " ");
         if (name != NULL && is_address(address) && (host == NULL || strcmp(name, host) == 0)) {
-            add_once(d, &addresses, address);
+            host_words_add_once(d, &addresses, address);
         }
     }
     return addresses;
@@ -57,7 +50,8 @@ static struct host_words resolve_host(struct dctl *d, const char *host)
         char text[NI_MAXHOST];
         if (getnameinfo(a->ai_addr, a->ai_addrlen, text, sizeof text, NULL, 0, NI_NUMERICHOST) ==
             0) {
-            add_once(d, &addresses, chassis_arena_strndup(&d->arena, text, strcspn(text, "%")));
+            host_words_add_once(d, &addresses,
+                                chassis_arena_strndup(&d->arena, text, strcspn(text, "%")));
         }
     }
     freeaddrinfo(found);
@@ -75,8 +69,8 @@ static int fetch_hosts(struct dctl *d, struct host_words *hosts, struct chassis_
         return dctl_code_of(err);
     }
     for (size_t i = 0; i < cluster->n_nodes; i++) {
-        add_once(d, hosts, machine_host_of(d, cluster->nodes[i]->address));
-        add_once(d, hosts, machine_host_of(d, cluster->nodes[i]->peer_address));
+        host_words_add_once(d, hosts, machine_host_of(d, cluster->nodes[i]->address));
+        host_words_add_once(d, hosts, machine_host_of(d, cluster->nodes[i]->peer_address));
     }
     if (hosts->n == 0) {
         return chassis_error_set(err, CHASSIS_UNAVAILABLE, "Blueprint knows none yet");

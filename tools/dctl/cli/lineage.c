@@ -9,6 +9,7 @@
 #include "connect.h"
 #include "draft/cluster/v1/cluster.chassis.h"
 #include "host/files.h"
+#include "host/words.h"
 #include "os/os.h"
 #include "output.h"
 
@@ -55,13 +56,13 @@ static enum relation relation_of(const struct node *node)
 /* NULL if there is none. */
 static const char *addresses_of(struct dctl *d, const struct lineage *l, enum relation relation)
 {
-    const char *all = "";
+    struct host_words all = {0};
     for (const struct node *node = l->nodes; node != l->nodes + l->n; node++) {
         if (relation_of(node) == relation) {
-            all = chassis_arena_printf(&d->arena, "%s,%s", all, node->address);
+            host_words_add(d, &all, node->address);
         }
     }
-    return all[0] != '\0' ? all + 1 : NULL;
+    return all.n != 0 ? host_words_join(d, &all, ",") : NULL;
 }
 
 static void load(struct dctl *d, const char *root, const char *endpoints, struct lineage *l)

@@ -22,24 +22,17 @@ size_t deploy_n_running(const struct deploy_rollout *r)
     return n;
 }
 
-static void add_holder(struct dctl *d, struct host_words *holders, const char *machine)
-{
-    if (!host_words_have(holders, machine)) {
-        host_words_add(d, holders, machine);
-    }
-}
-
 /* The history knows of the machines that are skipped, or on which the service was stopped. */
 static struct host_words find_holders(const struct deploy_rollout *r, bool ask_history)
 {
     struct host_words holders = {0};
     const deploy_record *last = ask_history && r->history.n != 0 ? r->history.records[0] : NULL;
     for (size_t i = 0; last != NULL && i < last->n_data_machines; i++) {
-        add_holder(r->run->d, &holders, last->data_machines[i]);
+        host_words_add_once(r->run->d, &holders, last->data_machines[i]);
     }
     for (size_t i = 0; i < r->targets.n; i++) {
         if (has_local_data(good_of(&r->targets.items[i]))) {
-            add_holder(r->run->d, &holders, r->targets.items[i].machine.name);
+            host_words_add_once(r->run->d, &holders, r->targets.items[i].machine.name);
         }
     }
     return holders;
@@ -54,7 +47,7 @@ void deploy_note_data(struct deploy_rollout *r, bool done)
     for (size_t i = 0; done && i < r->record->n_data_machines; i++) {
         const char *machine = r->record->data_machines[i];
         if (deploy_is_skipped(r->run->d, machine) && deploy_service_wants(r->service, machine)) {
-            add_holder(r->run->d, &holders, machine);
+            host_words_add_once(r->run->d, &holders, machine);
         }
     }
     r->record->n_data_machines = 0;

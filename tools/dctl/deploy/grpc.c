@@ -46,13 +46,6 @@ void deploy_mark_plain_targets(struct dctl *d, struct deploy_environment *e)
 
 /* --- local routes --- */
 
-static void add_once(struct dctl *d, struct host_words *words, const char *word)
-{
-    if (word[0] != '\0' && !host_words_have(words, word)) {
-        host_words_add(d, words, word);
-    }
-}
-
 /* Adds the gRPC services for which the deployment has a local route. */
 static void list_local_routes(struct dctl *d, const deploy_deployment *p,
                               struct host_words *services)
@@ -60,12 +53,12 @@ static void list_local_routes(struct dctl *d, const deploy_deployment *p,
     const struct deploy_key *keys;
     if (p->program != NULL) {
         for (size_t i = 0; i < p->program->n_local_routes; i++) {
-            add_once(d, services, p->program->local_routes[i]);
+            host_words_add_once(d, services, p->program->local_routes[i]);
         }
     } else if (deploy_keys_read(d, p->config, p->service, &keys, &(struct chassis_error){0}) == 0) {
         const char *list = deploy_key_value(keys, "DRAFT_SERVICE_LOCAL_ROUTES");
         for (char *rest = list != NULL ? DEPLOY_TEXT(d, "%s", list) : NULL; rest != NULL;) {
-            add_once(d, services, strsep(&rest, ", "));
+            host_words_add_once(d, services, strsep(&rest, ", "));
         }
     }
 }

@@ -24,6 +24,13 @@ void host_words_add(struct dctl *d, struct host_words *words, const char *word)
     words->items[words->n++] = word;
 }
 
+void host_words_add_once(struct dctl *d, struct host_words *words, const char *word)
+{
+    if (word[0] != '\0' && !host_words_have(words, word)) {
+        host_words_add(d, words, word);
+    }
+}
+
 bool host_words_have(const struct host_words *words, const char *word)
 {
     for (size_t i = 0; i < words->n; i++) {

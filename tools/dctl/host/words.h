@@ -13,6 +13,8 @@ struct host_words {
     size_t n, cap;
 };
 void host_words_add(struct dctl *d, struct host_words *words, const char *word);
+/* Adds the word unless it is empty, or the list has it. */
+void host_words_add_once(struct dctl *d, struct host_words *words, const char *word);
 bool host_words_have(const struct host_words *words, const char *word);
 void host_words_sort(struct host_words *words); /* by their bytes */
 const char *host_words_join(struct dctl *d, const struct host_words *words, const char *separator);

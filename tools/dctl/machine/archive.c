@@ -157,9 +157,7 @@ const char *archive_contents(struct dctl *d, const struct archive *archives, siz
     for (const struct archive *a = archives; a != archives + n; a++) {
         for (const char *const *name = archive_list(d, a, ARCHIVE_DEPLOYED); *name != NULL;
              name++) {
-            if (!host_words_have(&parts, *name)) {
-                host_words_add(d, &parts, *name);
-            }
+            host_words_add_once(d, &parts, *name);
         }
     }
     host_words_add(d, &parts, "configuration");

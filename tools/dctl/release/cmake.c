@@ -38,16 +38,10 @@ int release_select(struct dctl *d, const struct release_request *request, const 
     }
     for (const char *const *name = request->services; name != NULL && *name != NULL; name++) {
         if (!host_words_have(&all, *name)) {
-            const char *names = all.items[0];
-            for (size_t i = 1; i < all.n; i++) {
-                names = RELEASE_TEXT(d, "%s, %s", names, all.items[i]);
-            }
             return chassis_error_set(err, CHASSIS_NOT_FOUND, "'%s' has no service '%s', only %s",
-                                     build, *name, names);
+                                     build, *name, host_words_join(d, &all, ", "));
         }
-        if (!host_words_have(&chosen, *name)) {
-            host_words_add(d, &chosen, *name);
-        }
+        host_words_add_once(d, &chosen, *name);
     }
     *ret_names = chosen.n != 0 ? chosen : all;
     return 0;
