@@ -281,6 +281,7 @@ int cat_broker_open(const struct cat_broker_options *o, struct cat_broker **ret_
 static void on_engine_closed(void *data)
 {
     struct cat_broker *b = data;
+    CHASSIS_ASSERT(!b->draining.queued);
     b->journal_engine = NULL;
     void (*closed)(void *) = b->closed;
     void *closed_data = b->closed_data;
@@ -291,9 +292,9 @@ static void on_engine_closed(void *data)
 static void on_close_task(struct chassis_task *task)
 {
     struct cat_broker *b = chassis_container_of(task, struct cat_broker, close_task);
-    if (b->engines_closing || b->n_publishes != 0 || !chassis_list_empty(&b->changes) ||
-        b->n_reading != 0 || b->n_opening != 0 || !chassis_list_empty(&b->floor_commits) ||
-        cat_catalog_under_way(b->catalog) != 0) {
+    if (b->engines_closing || b->draining.queued || b->n_publishes != 0 ||
+        !chassis_list_empty(&b->changes) || b->n_reading != 0 || b->n_opening != 0 ||
+        !chassis_list_empty(&b->floor_commits) || cat_catalog_under_way(b->catalog) != 0) {
         return;
     }
     b->engines_closing = true;
@@ -310,6 +311,7 @@ static void on_drain(struct chassis_task *task)
 {
     struct cat_broker *b = chassis_container_of(task, struct cat_broker, draining);
     chassis_streams_drain(b->streams);
+    cat_broker_close_if_idle(b);
 }
 
 void cat_broker_close_if_idle(struct cat_broker *b)
@@ -354,7 +356,6 @@ void cat_broker_close(struct cat_broker *b, void (*closed)(void *data), void *da
     stop_timers(b);
     b->draining.run = on_drain;
     chassis_defer(b->loop, &b->draining);
-    cat_broker_close_if_idle(b);
 }
 
 void cat_broker_abandon(struct cat_broker *b)

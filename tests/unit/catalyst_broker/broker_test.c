@@ -410,6 +410,32 @@ static void fetch(struct fetched *g, const uint64_t *sequences, uint32_t n, uint
     assert_true(rig_wait(&f.rig, &g->done, 10));
 }
 
+static void leave_read_unanswered(struct cat_log *log, struct cat_read *read)
+{
+}
+
+static struct cat_log_state report_one_event(struct cat_log *log)
+{
+    return (struct cat_log_state){.first = 1, .last = 1, .readable = 1};
+}
+
+static void closing_ends_a_fetch_from_a_silent_server(void **state)
+{
+    struct fetched g = {
+        .fetch = {.stream = V("far"), .from = 1, .events_max = 1, .done = on_fetched}};
+    fixture_begin(1, 1 << 20);
+    fixture_add_far_engine(
+        (struct cat_log_ops){.read = leave_read_unanswered, .state = report_one_event});
+    make_stream(.name = V("far"), .backend = V("far"));
+    rig_enter(&f.rig);
+    cat_fetch(f.broker, &g.fetch);
+    rig_leave(&f.rig);
+    assert_false(g.done);
+    fixture_reopen(false);
+    assert_int_equal(g.status, CHASSIS_SHUTTING_DOWN);
+    fixture_end();
+}
+
 /* In a cluster the journal may have committed events before their append completes. */
 static void no_read_passes_the_end_that_the_broker_knows(void **state)
 {
@@ -583,6 +609,7 @@ int main(void)
         cmocka_unit_test(a_full_stream_that_refuses_new_events_says_so),
         cmocka_unit_test(old_events_go),
         cmocka_unit_test(events_are_fetched_by_sequence),
+        cmocka_unit_test(closing_ends_a_fetch_from_a_silent_server),
         cmocka_unit_test(closing_finishes_what_is_under_way_and_ends_readers),
         cmocka_unit_test(what_fails_says_so_and_can_be_repeated),
         cmocka_unit_test(a_full_disk_refuses_events_and_recovers_by_itself),
