@@ -24,7 +24,7 @@ static const struct dctl_option restore_options[] = {
     {"settings", 0, DCTL_FILE, "FILE", "The environment of restic (/etc/draft/backup.env).", NULL, false},
     {"no-start", 0, DCTL_FLAG, NULL, "For a drill: start only Blueprint, and none of your services.", NULL, false},
     {"snapshot", 0, DCTL_STRING, "ID", "Take these snapshots of restic, oldest first, not the newest complete set.", NULL, true},
-    {"force", 0, DCTL_FLAG, NULL, "Also if a former member answers or still has the service, a program is missing, or an archive hides a newer one; move data that are in use aside.", NULL, false},
+    {"force", 0, DCTL_FLAG, NULL, "Also if a former member answers or still has the service, a program is missing, or a newer archive of the same machine adds a service; move data that are in use aside.", NULL, false},
     {"supersede", 0, DCTL_FLAG, NULL, "End the former members that find this machine at a member's address.", NULL, false},
     {"centre", 0, DCTL_FLAG, NULL,
      "Also if the archive is of a centre, whose sites go back to its records and keys.", NULL, false},
