@@ -278,10 +278,16 @@ int cat_broker_open(const struct cat_broker_options *o, struct cat_broker **ret_
 
 /* ---- closing ---- */
 
+/* A queued task cannot be cancelled. Each of these ends with cat_broker_close_if_idle. */
+static bool has_queued_task(const struct cat_broker *b)
+{
+    return b->draining.queued || b->flush.queued || b->pump.queued;
+}
+
 static void on_engine_closed(void *data)
 {
     struct cat_broker *b = data;
-    CHASSIS_ASSERT(!b->draining.queued);
+    CHASSIS_ASSERT(!has_queued_task(b) && !b->close_task.queued);
     b->journal_engine = NULL;
     void (*closed)(void *) = b->closed;
     void *closed_data = b->closed_data;
@@ -292,7 +298,7 @@ static void on_engine_closed(void *data)
 static void on_close_task(struct chassis_task *task)
 {
     struct cat_broker *b = chassis_container_of(task, struct cat_broker, close_task);
-    if (b->engines_closing || b->draining.queued || b->n_publishes != 0 ||
+    if (b->engines_closing || has_queued_task(b) || b->n_publishes != 0 ||
         !chassis_list_empty(&b->changes) || b->n_reading != 0 || b->n_opening != 0 ||
         !chassis_list_empty(&b->floor_commits) || cat_catalog_under_way(b->catalog) != 0) {
         return;

@@ -436,6 +436,28 @@ static void closing_ends_a_fetch_from_a_silent_server(void **state)
     fixture_end();
 }
 
+static void count_success(void *data, int status, const struct chassis_error *err)
+{
+    assert_int_equal(status, 0);
+    ++*(unsigned *)data;
+}
+
+static void closing_finishes_a_deletion_behind_another_change(void **state)
+{
+    unsigned succeeded = 0;
+    fixture_begin(1, 1 << 20);
+    struct cat_stream_config kept = make_stream(.name = V("kept"));
+    make_stream(.name = V("deleted"));
+    kept.events_max = 3;
+    rig_enter(&f.rig);
+    cat_stream_update(f.broker, &kept, count_success, &succeeded);
+    cat_stream_delete(f.broker, V("deleted"), count_success, &succeeded);
+    rig_leave(&f.rig);
+    fixture_reopen(false);
+    assert_int_equal(succeeded, 2);
+    fixture_end();
+}
+
 /* In a cluster the journal may have committed events before their append completes. */
 static void no_read_passes_the_end_that_the_broker_knows(void **state)
 {
@@ -610,6 +632,7 @@ int main(void)
         cmocka_unit_test(old_events_go),
         cmocka_unit_test(events_are_fetched_by_sequence),
         cmocka_unit_test(closing_ends_a_fetch_from_a_silent_server),
+        cmocka_unit_test(closing_finishes_a_deletion_behind_another_change),
         cmocka_unit_test(closing_finishes_what_is_under_way_and_ends_readers),
         cmocka_unit_test(what_fails_says_so_and_can_be_repeated),
         cmocka_unit_test(a_full_disk_refuses_events_and_recovers_by_itself),
