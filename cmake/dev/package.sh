@@ -71,10 +71,11 @@ test_packages() {
             die "tests/packages/$name.py failed"
         passed=$((passed + 1))
     done
-    deps_install chroot
+    deps_install build test chroot
+    build release # these tests also use programs that the build of the packages leaves out
     for file in "$root"/tests/packages/*.py; do
         grep -q '^from lab import .*\bmain\b' "$file" || continue
-        DRAFT_ALL=1 DRAFT_PACKAGES=$package_dir DRAFT_BIN=$package_dir/draft/obj/bin DRAFT_SOURCE=$root \
+        DRAFT_ALL=1 DRAFT_PACKAGES=$package_dir DRAFT_BIN=$root/build/release/bin DRAFT_SOURCE=$root \
             DRAFT_TMP=$root/build/tmp /usr/bin/python3 "$file" || die "${file#"$root"/} failed"
         passed=$((passed + 1))
     done
