@@ -103,7 +103,6 @@ static void open_host(struct acme_cache *cache, struct acme_host *host)
     }
     chassis_secret_wipe(&host->pem);
     host->pem = pem;
-    host->ask_window_ns = 0;
     cache->served_changed = true;
 }
 
@@ -121,6 +120,11 @@ static void put_host(struct acme_cache *cache, struct acme_host *host, struct ch
     if (!is_time(r->begins_s) || !is_time(r->ends_s) || !is_time(r->suggested_s) ||
         !is_time(r->attempt_s)) {
         *r = (struct acme_certificate){0};
+    }
+    /* Only an operator's request ends the pause between questions. If each new certificate did, a
+     * window that is always past would cause one order after another. */
+    if (r->requested) {
+        host->ask_window_ns = 0;
     }
     open_host(cache, host);
     drop_if_unused(cache, host);

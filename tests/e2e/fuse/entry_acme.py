@@ -235,12 +235,17 @@ def failures_are_told_and_pauses_grow(running):
     found = site.finds("a warning", lambda found: "acme-failed/a.test" in found)
     check(found["acme-failed/a.test"].endswith("rateLimited: too many [0m"), "a renewal that fails has one")
 
-    front.early, issued = 1, pebble.issued()
+    front.early, issued = True, pebble.issued()
     site.routes("renew", "a.test")
-    wait_for("a renewal that the authority suggests", lambda: pebble.issued() == issued + 2, 60)
+    wait_for("a renewal that the authority suggests", lambda: pebble.issued() >= issued + 2, 60)
     payload = json.loads(front.orders[-1][1])["payload"]
     check("replaces" in json.loads(base64.urlsafe_b64decode(payload + "==")), "which names the certificate")
     check(dctl(site.fuses[0].address, "routes", "renew", "b.test").code != 0, "only for hosts that ask")
+    site.add("c.test")
+    site.served("c.test")
+    ordered = [base64.urlsafe_b64decode(json.loads(body)["payload"] + "==")
+               for _, body in front.orders[before + 2:]]
+    check(sum(b"a.test" in order for order in ordered) == 2, "a window that is always past makes no loop")
 
 
 def the_error_of_a_pending_challenge_is_reported(running):

@@ -75,7 +75,7 @@ class Front:
     def __init__(self, pebble):
         self.orders = []  # (time, body)
         self.limits = []  # Retry-After of the next refusals
-        self.early = 0  # so many certificates are to be renewed at once
+        self.early = False  # all certificates are to be renewed at once
         self.keeps_pending = False  # a failed challenge and its authorization, as step-ca does
         front = self
 
@@ -112,7 +112,7 @@ class Front:
 
     def answer(self, path):
         if path.startswith("/window/"):
-            year, self.early = 2001 if self.early else 2999, max(self.early - 1, 0)
+            year = 2001 if self.early else 2999
             return 200, {}, json.dumps({"suggestedWindow": {
                 "start": f"{year}-01-01T00:00:00Z", "end": f"{year}-01-02T00:00:00Z"}}).encode()
         if path == "/order-plz" and self.limits:
