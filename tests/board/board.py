@@ -103,7 +103,12 @@ class Board:
 
     def wait_for_more(self, n):
         goals = [(keys, len(keys) + n) for keys in self.acked.values()]
-        wait_for("writes", lambda: all(len(keys) >= goal for keys, goal in goals), 300)
+        try:
+            wait_for("writes", lambda: all(len(keys) >= goal for keys, goal in goals), 300)
+        except Failed:
+            note(str({kind: len(keys) for kind, keys in self.acked.items()}))
+            note(self.sh("kill $(jobs -p); df; du -a /var/lib/draft/; journalctl -o cat -n 40 | cat"))
+            raise
 
     def check_all(self, when):
         events = self.sh(f"dctl {EVENTS} 2>/dev/null")  # on a terminal, its progress would share their lines
