@@ -81,6 +81,7 @@ def the_platform_returns_on_another_machine(running):
         shell("dctl kv set later lost")
         restore = f"dctl machine restore {archive} n7@{ADDRESSES['n2']}"
         refused("n2", restore, "the former member 'n1' answers")
+        refused("n2", f"{restore} --no-start", "for a drill, leave it on")
         refused("n1", f"dctl machine restore {archive} {at('n1')}", "part of a platform")
         power_off("n1")
         on("n2", "dctl kv set mine precious")

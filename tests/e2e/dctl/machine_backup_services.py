@@ -63,6 +63,8 @@ def databases_are_saved_while_in_use(running):
              "photo\npassword\nshop1\nlate\nok\n", " key\n value\n")
         refused("n2", "dctl machine resume", "restore of shop is unfinished")
         refused("n2", "dctl machine backup", "is unfinished")
+        printed = on("n2", "dctl machine resume shop || dctl status || true")
+        check("damaged" not in printed, f"a drill is no damage: {printed}")
 
         one = "dctl machine restore /mnt/home/a.tar --no-start --service"
         refused("n2", f"{one} cache", "no data of 'cache'")
@@ -154,7 +156,7 @@ def nothing_is_missing_without_a_word(running):
             power_off(host)
         install("n3", "blueprint")
         restore = f"dctl machine restore /mnt/home/of-n1/*.tar {at('n3')} --no-start"
-        says(on("n3", restore), "lacks shop", "data that web has on n2")
+        says(on("n3", restore), "lacks shop", "data that web has on n2", "shop is not restored")
         restore = restore.replace("of-n1", "of-n[12]")
         refused("n3", restore, "another restore is unfinished")
         says(on("n3", f"{restore} --force; cat {shop}/file"), "\ntea\n")

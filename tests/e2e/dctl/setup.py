@@ -190,6 +190,7 @@ environments:
     p.unchanged_by("vm1 --restore a.tar", 5, "hosts: {vm1: vm1}", "set them yourself")
     p.unchanged_by("vm1 --restore s3:host/bucket", 2, "RESTIC_REPOSITORY=")
     p.unchanged_by("vm1 --dumps load", 2, "need --restore")
+    p.unchanged_by("vm1 --restore a.tar b.tar", 2, "give --restore before each")
     p.member(2, "ours")
     p.unchanged_by("vm2 --restore a.tar", 1, "needs an empty machine")
     p.file.write_text(text % (" {old: old}", "old", " [old]"))

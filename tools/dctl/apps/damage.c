@@ -7,6 +7,7 @@
 #include "deployment/history.h"
 #include "internal.h"
 #include "os/os.h"
+#include "restored.h"
 
 /* NULL if there is none. */
 static const char *damage_of(struct dctl *d, const char *service)
@@ -16,7 +17,8 @@ static const char *damage_of(struct dctl *d, const char *service)
     if (app_state_read(d, service, &state, &why) != 0) {
         return DEPLOY_TEXT(d, "%s", chassis_error_text(&why));
     }
-    if (state->good == NULL) {
+    /* A restore unpacks the release only when it starts the service. */
+    if (state->good == NULL || app_check_restored(d, service, &why) != 0) {
         return NULL;
     }
     if (app_data_check(d, service, &why) != 0) {

@@ -29,10 +29,10 @@ int app_check_restored(struct dctl *d, const char *service, struct chassis_error
     if (access(app_path(d, service, APP_RESTORING), F_OK) != 0) {
         return 0;
     }
-    return chassis_error_set(
-        err, CHASSIS_FAILED_PRECONDITION,
-        "the restore of %s is unfinished: run dctl machine restore again, without --no-start",
-        service);
+    return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                             "the restore of %s is unfinished: unless this is a drill, run dctl "
+                             "machine restore again, without --no-start",
+                             service);
 }
 
 /* The folder `consensus` appears only when it is whole. */

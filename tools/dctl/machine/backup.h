@@ -52,6 +52,8 @@ int restore_services_start(struct dctl *d, const struct restore_set *set,
                            struct chassis_error *err);
 /* What was restored, and what the set lacks. */
 void restore_services_print(struct dctl *d, const struct restore_set *set);
+/* Names the services whose archive the set lacks, with the command that brings each back. */
+void restore_warn_of_missing(struct dctl *d, const struct restore_set *set);
 
 /* --- restore.c --- */
 

@@ -131,10 +131,13 @@ static int check_former_members(struct dctl *d, const struct restoring *r,
     if (m == NULL) {
         return 0;
     }
+    const char *advice = dctl_flag(d, "no-start")
+                             ? "for a drill, leave it on and give --force"
+                             : "switch it off, or give --force to have two platforms that run the "
+                               "same jobs and reactions";
     return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                             "the former member '%s' answers at %s: switch it off, or give --force "
-                             "to have two platforms that run the same jobs and reactions",
-                             m->name, m->address);
+                             "the former member '%s' answers at %s: %s", m->name, m->address,
+                             advice);
 }
 
 static int check_data_unused(struct dctl *d, const struct restoring *r, enum machine_service s,
@@ -573,6 +576,7 @@ int restore_platform(struct dctl *d, const struct restore_set *set, const struct
     if (start(d, &r, &signs, err) != 0) {
         return chassis_error_wrap(err, "run this command again once the cause is gone");
     }
+    restore_warn_of_missing(d, set);
     if (dctl_flag(d, "no-start")) {
         dctl_printf(
             d->err,

@@ -13,6 +13,7 @@
 #include "backup.h"
 #include "databases.h"
 #include "dump.h"
+#include "host/words.h"
 #include "needs.h"
 #include "release/release.h"
 #include "takeover.h"
@@ -376,6 +377,23 @@ int restore_services_start(struct dctl *d, const struct restore_set *set, struct
                : chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                    "the data are restored, but these services are not ready: %s",
                                    failed + 1);
+}
+
+void restore_warn_of_missing(struct dctl *d, const struct restore_set *set)
+{
+    struct host_words missing = {0};
+    for (const struct archive_note *n = set->archives->notes; n != NULL; n = n->next) {
+        if (n->kind == ARCHIVE_ELSEWHERE && archive_with(d, set, n->service) == NULL) {
+            host_words_add_once(d, &missing, n->service);
+        }
+    }
+    for (size_t i = 0; i < missing.n; i++) {
+        dctl_printf(d->err,
+                    "dctl: warning: %s is not restored: copy its machine's archive to this one, "
+                    "and run 'dctl machine restore ARCHIVE --service %s --force%s' here\n",
+                    missing.items[i], missing.items[i],
+                    dctl_flag(d, "no-start") ? " --no-start" : "");
+    }
 }
 
 void restore_services_print(struct dctl *d, const struct restore_set *set)

@@ -392,7 +392,7 @@ static int cmd_setup(struct dctl *d, int argc, char **argv, struct chassis_error
 {
     struct setup *s = chassis_arena_alloc(&d->arena, sizeof *s);
     CHASSIS_TRY(check_usage(d, argc, argv));
-    CHASSIS_TRY(setup_check_restore(d, err));
+    CHASSIS_TRY(setup_check_restore(d, argc - 1, argv + 1, err));
     if (dctl_flag(d, "restore")) {
         *s = (struct setup){.d = d, .restores = true};
         CHASSIS_TRY(make_plan(s, argc, argv, err));

@@ -16,7 +16,7 @@ static bool is_archive(const char *file)
     return fnmatch("*.tar?(.*)", file, FNM_EXTMATCH) == 0;
 }
 
-int setup_check_restore(struct dctl *d, struct chassis_error *err)
+int setup_check_restore(struct dctl *d, int n_hosts, char **hosts, struct chassis_error *err)
 {
     const char *file, *options = "";
     CHASSIS_TRY(forward_options(d, OPTIONS, &options));
@@ -25,6 +25,12 @@ int setup_check_restore(struct dctl *d, struct chassis_error *err)
     }
     if (dctl_flag(d, "restore") && dctl_flag(d, "domain")) {
         return dctl_usage(d, "the backup has its domains and certificates: leave --domain out");
+    }
+    for (int i = 0; dctl_flag(d, "restore") && i < n_hosts; i++) {
+        if (fnmatch("*.tar", hosts[i], 0) == 0) {
+            return dctl_usage(d, "'%s' is no machine: give --restore before each archive",
+                              hosts[i]);
+        }
     }
     for (unsigned i = 0; (file = dctl_repeated(d, "restore", i)) != NULL; i++) {
         if (strchr(file, ':') != NULL && access(file, F_OK) != 0) {

@@ -65,7 +65,7 @@ int setup_rehost_project(struct setup *s, const char **ret_text, struct chassis_
 /* --- restore.c --- */
 
 /* Checks the options of a restore, and its files. Returns as a command. */
-int setup_check_restore(struct dctl *d, struct chassis_error *err);
+int setup_check_restore(struct dctl *d, int n_hosts, char **hosts, struct chassis_error *err);
 /* Runs dctl machine restore on `first`, which has its packages. */
 int setup_restore(struct setup *s, struct chassis_error *err);
 
