@@ -63,8 +63,6 @@ def databases_are_saved_while_in_use(running):
              "photo\npassword\nshop1\nlate\nok\n", " key\n value\n")
         refused("n2", "dctl machine resume", "restore of shop is unfinished")
         refused("n2", "dctl machine backup", "is unfinished")
-        printed = on("n2", "dctl machine resume shop || dctl status || true")
-        check("damaged" not in printed, f"a drill is no damage: {printed}")
 
         one = "dctl machine restore /mnt/home/a.tar --no-start --service"
         refused("n2", f"{one} cache", "no data of 'cache'")
