@@ -193,10 +193,12 @@ static bool is_complete(const struct chassis_journal *j)
     return j->free_to < j->damage.written.segment && !journal_fills_in(j, j->free_to);
 }
 
+/* A short log is left to grow, unless the disk is too full for that. */
 static bool is_worth_it(const struct chassis_journal *j)
 {
     uint64_t needed = j->live_bytes + (uint64_t)j->streams.n * STREAM_STATE;
-    return j->tail_segment - j->free_to >= COPY_SEGMENTS_MIN &&
+    uint32_t segments_min = j->no_space ? 1 : COPY_SEGMENTS_MIN;
+    return j->tail_segment - j->free_to >= segments_min &&
            needed < j->full_bytes / 100 * j->live_percent;
 }
 

@@ -241,7 +241,7 @@ static void prepare_done(struct chassis_task *task)
     }
     job->failed = j->closing && job->to != 0 && rc == CHASSIS_NO_SPACE;
     note_space(j, rc == CHASSIS_NO_SPACE || job->free_bytes < j->reserve_bytes, job->free_bytes);
-    if (j->pending != NULL || j->closing) {
+    if (j->pending != NULL || j->closing || j->no_space) { /* a flush also starts the cleaning */
         journal_flush_soon(j);
     }
     if (rc == 0) {

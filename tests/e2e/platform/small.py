@@ -4,6 +4,7 @@ import glob
 import os
 import re
 from concurrent.futures import ThreadPoolExecutor
+from uuid import uuid4
 
 import lib  # noqa: F401
 from e2e import check, client, dctl, main, processes, run, status_of, wait_for
@@ -26,9 +27,9 @@ def the_profile_changes_only_defaults(running):
     check(rows and not missing, f"every key of the profile exists and is applied; missing: {missing}")
 
 
-def publish(catalyst, n):
+def publish(catalyst, n, kind="t"):
     return processes.http(catalyst.url("/events"), VALUE.encode(), {
-        "ce-specversion": "1.0", "ce-id": str(n), "ce-source": "/small", "ce-type": "t",
+        "ce-specversion": "1.0", "ce-id": str(n), "ce-source": "/small", "ce-type": kind,
         "content-type": "text/plain"}, seconds=30)[0] == 200
 
 
@@ -180,6 +181,25 @@ def a_limit_makes_room_on_a_full_disk(running):
     wait_for("room", lambda: publish(catalyst, "again"), 30, every=0.2)
 
 
+def one_old_event_does_not_keep_the_disk_full(running):
+    for restarts in False, True:
+        disk = running.add(Partition(running.directory("small") + "/disk", 64 * MIB))
+        node = running.add(processes.service("catalyst", SMALL))
+        node.data = f"{disk.path}/catalyst"
+        node.spawn().listening().wait_ready()
+        dctl(node.address, "streams", "create", "large", "--take", "type=large")
+        check(publish(node, "old") and all(publish(node, n, "large") for n in range(270)), "three full files")
+        check(dctl(node.address, "streams", "purge", "large").code == 0, "all but one event are purged")
+        leave_free(node, 15 * MIB)
+        if restarts:
+            node.kill()
+            node.spawn().listening()
+        wait_for("room", lambda: publish(node, uuid4(), "large") and
+                 len(glob.glob(f"{node.data}/journal/*.seg")) < 3, 30, every=0.5)
+        stored = dctl(node.address, *"events consume default --from earliest --until-end -o json".split())
+        check('"old"' in stored.out, "the old event is kept")
+
+
 private_mounts()
 main(the_profile_changes_only_defaults, the_defaults_work_on_a_small_partition,
      events_that_fill_the_partition_leave_room_for_blueprint,
@@ -190,4 +210,5 @@ main(the_profile_changes_only_defaults, the_defaults_work_on_a_small_partition,
      the_store_in_memory_is_small,
      a_burst_leaves_room_for_deletions,
      a_small_member_takes_the_commands_of_large_ones,
-     keys_are_revoked_on_a_full_disk, a_limit_makes_room_on_a_full_disk)
+     keys_are_revoked_on_a_full_disk, a_limit_makes_room_on_a_full_disk,
+     one_old_event_does_not_keep_the_disk_full)
