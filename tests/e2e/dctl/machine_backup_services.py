@@ -62,6 +62,8 @@ def databases_are_saved_while_in_use(running):
             mdb_dump -p store; cat {UNITS}/draft-{{app-shop@,blueprint}}.service.d/own.conf"""),
              "photo\npassword\nshop1\nlate\nok\n", " key\n value\n")
         refused("n2", "dctl machine resume", "restore of shop is unfinished")
+        printed = on("n2", "dctl machine resume shop 2>&1 || true")
+        check("/var/lib/draft/releases" not in printed, f"the release is not missed yet: {printed}")
         refused("n2", "dctl machine backup", "is unfinished")
 
         one = "dctl machine restore /mnt/home/a.tar --no-start --service"

@@ -17,8 +17,7 @@ static const char *damage_of(struct dctl *d, const char *service)
     if (app_state_read(d, service, &state, &why) != 0) {
         return DEPLOY_TEXT(d, "%s", chassis_error_text(&why));
     }
-    /* A restore unpacks the release only when it starts the service. */
-    if (state->good == NULL || app_check_restored(d, service, &why) != 0) {
+    if (state->good == NULL) {
         return NULL;
     }
     if (app_data_check(d, service, &why) != 0) {
@@ -84,6 +83,10 @@ void app_report_damage(struct dctl *d, const char *machine)
             if (!machine_pause(began_ns, MACHINE_PATIENCE_MS)) {
                 return;
             }
+        }
+        /* A restore unpacks the release only when it starts the service. */
+        if (app_check_restored(d, *service, &err) != 0) {
+            continue;
         }
         const char *reason = damage_of(d, *service);
         if (app_is_locked()) {

@@ -247,6 +247,13 @@ static int check_haproxy(struct dctl *d, const struct restoring *r, struct chass
 static int check(struct dctl *d, struct restoring *r, struct chassis_error *err)
 {
     bool careful = r->stage == STAGE_NONE && !dctl_flag(d, "force");
+    /* First, because other refusals advise --force, which would replace this machine's data. */
+    if (careful && dctl_flag(d, "no-start") && access(MACHINE_ENV, F_OK) == 0 &&
+        access(MACHINE_RESTORING, F_OK) != 0) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "this machine is part of a platform, and a drill needs an empty "
+                                 "machine: with --force its data are moved aside");
+    }
     if (read_configs(d, r, err) != 0 || check_centre(d, r, err) != 0 ||
         check_haproxy(d, r, err) != 0 || choose_tls(d, r, err) != 0 ||
         (careful && check_former_members(d, r, err) != 0) || /* before others advise --force */

@@ -388,11 +388,13 @@ void restore_warn_of_missing(struct dctl *d, const struct restore_set *set)
         }
     }
     for (size_t i = 0; i < missing.n; i++) {
-        dctl_printf(d->err,
-                    "dctl: warning: %s is not restored: copy its machine's archive to this one, "
-                    "and run 'dctl machine restore ARCHIVE --service %s --force%s' here\n",
-                    missing.items[i], missing.items[i],
-                    dctl_flag(d, "no-start") ? " --no-start" : "");
+        const char *advice = MACHINE_TEXT(
+            d, "run 'dctl machine restore ARCHIVE --service %s --force' here", missing.items[i]);
+        dctl_printf(
+            d->err,
+            "dctl: warning: %s is not restored: copy its machine's archive to this one, and %s\n",
+            missing.items[i],
+            dctl_flag(d, "no-start") ? "restore all archives again with --force" : advice);
     }
 }
 
