@@ -69,6 +69,9 @@ struct stream {
     uint64_t rewrite_sequence; /* last record that replaced others; 0 = none in flight */
     uint64_t rewrite_index;    /* lowest index replaced since */
     uint64_t bytes;            /* its records on disk, an estimate after trims */
+    uint64_t uncounted_bytes;  /* that cleaning has found beyond that estimate */
+    uint64_t moved_bytes;      /* by cleaning, counting no record twice */
+    uint32_t moved_to;         /* the segment of the first of those copies */
     struct segment *home;      /* that holds its state, while it has no records */
     struct chassis_list link;  /* of home->empty */
 

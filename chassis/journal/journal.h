@@ -43,8 +43,9 @@ struct chassis_journal_options {
     size_t pending_bytes_max;      /* accepted but not yet written; 0 = 64 MiB */
     size_t cache_bytes_per_stream; /* newest payloads kept in memory for read; 0 = 8 MiB */
     /* Segment cleaning starts when less than this percentage of the log is live and the log has
-     * more than four segments, or the disk is full. It copies the oldest segment's live records to the end, so that a
-     * slow stream does not retain the segments of fast ones. 50 is a good value; 0 = never. */
+     * more than four segments, or the disk is full. It copies the oldest segment's live records to
+     * the end, so that a slow stream does not retain the segments of fast ones.
+     * 50 is a good value; 0 = never. */
     unsigned live_percent;
     bool keeps_holes; /* other nodes have copies, so records may be missing (holes.h) */
     const struct chassis_journal_raft_log *raft_log; /* NULL = none; copied (raft_log.h) */

@@ -344,9 +344,11 @@ void journal_prepare(struct chassis_journal *j)
     job->number = seg != NULL ? seg->number : 0;
     job->file = NULL;
     /* The reserve may be used for accepted records while closing, for urgent appends, and for
-     * stream states that move so that segments can be freed. */
-    job->reserve_bytes =
-        j->draining || j->urgent || j->free_to > j->durable_first ? 0 : j->reserve_bytes;
+     * records and stream states that move so that segments can be freed. */
+    bool cleaning = j->no_space && j->copy.segment != NULL && !j->copy.stopped;
+    job->reserve_bytes = j->draining || j->urgent || cleaning || j->free_to > j->durable_first
+                             ? 0
+                             : j->reserve_bytes;
     j->urgent = false;
     job->busy = true;
     chassis_post(j->preparer, &job->task);

@@ -46,9 +46,12 @@ static void rehome(struct chassis_journal *j, struct stream *s)
 /* Scales the stream's size estimate when `kept` of `n` records remain. */
 static void keep_bytes(struct chassis_journal *j, struct stream *s, uint64_t kept, uint64_t n)
 {
-    uint64_t bytes = kept == 0 ? 0 : (uint64_t)((double)s->bytes * ((double)kept / (double)n));
-    j->live_bytes -= s->bytes - bytes;
-    s->bytes = bytes;
+    double share = kept == 0 ? 0 : (double)kept / (double)n;
+    j->live_bytes -= s->bytes + s->uncounted_bytes;
+    s->bytes = (uint64_t)((double)s->bytes * share);
+    s->uncounted_bytes = (uint64_t)((double)s->uncounted_bytes * share);
+    s->moved_bytes = (uint64_t)((double)s->moved_bytes * share);
+    j->live_bytes += s->bytes + s->uncounted_bytes;
 }
 
 /* ---- terms: a run per change ---- */

@@ -181,23 +181,23 @@ def a_limit_makes_room_on_a_full_disk(running):
     wait_for("room", lambda: publish(catalyst, "again"), 30, every=0.2)
 
 
-def one_old_event_does_not_keep_the_disk_full(running):
-    for restarts in False, True:
+def old_events_do_not_keep_the_disk_full(running):
+    for n_old, restarts in (1, False), (1, True), (82, False):  # 82 do not fit into the newest file
         disk = running.add(Partition(running.directory("small") + "/disk", 64 * MIB))
         node = running.add(processes.service("catalyst", SMALL))
         node.data = f"{disk.path}/catalyst"
         node.spawn().listening().wait_ready()
         dctl(node.address, "streams", "create", "large", "--take", "type=large")
-        check(publish(node, "old") and all(publish(node, n, "large") for n in range(270)), "three full files")
-        check(dctl(node.address, "streams", "purge", "large").code == 0, "all but one event are purged")
+        check(all(publish(node, n, "old" if n < n_old else "large") for n in range(270)), "three full files")
+        check(dctl(node.address, "streams", "purge", "large").code == 0, "all but the old events are purged")
         leave_free(node, 15 * MIB)
         if restarts:
             node.kill()
             node.spawn().listening()
         wait_for("room", lambda: publish(node, uuid4(), "large") and
-                 len(glob.glob(f"{node.data}/journal/*.seg")) < 3, 30, every=0.5)
+                 not glob.glob(f"{node.data}/journal/*01.seg"), 30, every=0.5)
         stored = dctl(node.address, *"events consume default --from earliest --until-end -o json".split())
-        check('"old"' in stored.out, "the old event is kept")
+        check(stored.out.count('"old"') == n_old, "the old events are kept")
 
 
 private_mounts()
@@ -211,4 +211,4 @@ main(the_profile_changes_only_defaults, the_defaults_work_on_a_small_partition,
      a_burst_leaves_room_for_deletions,
      a_small_member_takes_the_commands_of_large_ones,
      keys_are_revoked_on_a_full_disk, a_limit_makes_room_on_a_full_disk,
-     one_old_event_does_not_keep_the_disk_full)
+     old_events_do_not_keep_the_disk_full)

@@ -105,6 +105,27 @@ static void a_slow_stream_does_not_keep_the_segments_of_a_fast_one(void **state)
     rig_fini(&r);
 }
 
+static void cleaning_ends_though_a_trim_has_left_only_large_records(void **state)
+{
+    enum { N_SMALL = 1000, N_LARGE = 50 };
+    struct rig r;
+    rig_start(&r, .segment_bytes = 4096, .live_percent = 50);
+    put_text(&r, SLOW, 1, 0);
+    for (uint64_t i = 1; i <= N_SMALL + N_LARGE; i++) {
+        size_t len = i <= N_SMALL ? 1 : sizeof big;
+        assert_int_equal(rig_put(&r, FAST, i, 1, 0, chassis_view(big, len)), 0);
+    }
+    uint64_t before = copied();
+    rig_trim(&r, FAST, N_SMALL);
+    rig_run(&r, 2 * CHASSIS_NS_PER_S);
+    assert_in_range(copied() - before, 1, N_LARGE * record_size(sizeof big));
+    assert_int_equal(rig_read(&r, FAST, N_SMALL + 1, SIZE_MAX).n, N_LARGE);
+    rig_trim(&r, FAST, N_SMALL + N_LARGE);
+    run_fast(&r, N_SMALL + N_LARGE + 1, 200);
+    assert_in_range(rig_segments(&r), 2, 6); /* the correction went with its records */
+    rig_fini(&r);
+}
+
 static void a_segment_is_not_cleaned_before_it_is_written(void **state)
 {
     struct rig r;
@@ -369,6 +390,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_slow_stream_does_not_keep_the_segments_of_a_fast_one),
+        cmocka_unit_test(cleaning_ends_though_a_trim_has_left_only_large_records),
         cmocka_unit_test(a_segment_is_not_cleaned_before_it_is_written),
         cmocka_unit_test(a_fill_of_many_segments_is_not_cleaned_away),
         cmocka_unit_test(copies_keep_their_terms),
