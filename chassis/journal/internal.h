@@ -138,6 +138,7 @@ struct prepare_job {
     struct chassis_file *file; /* result, once it is whole */
     uint32_t unlink_from, unlink_to;
     uint64_t reserve_bytes;
+    bool for_cleaning;   /* on a full disk, which stays full although this job succeeds */
     uint64_t free_bytes; /* result */
     int rc;              /* result of preparing */
     bool failed;         /* no room even for a journal that closes */

@@ -240,7 +240,8 @@ static void prepare_done(struct chassis_task *task)
         job->file = NULL;
     }
     job->failed = j->closing && job->to != 0 && rc == CHASSIS_NO_SPACE;
-    note_space(j, rc == CHASSIS_NO_SPACE || job->free_bytes < j->reserve_bytes, job->free_bytes);
+    note_space(j, rc == CHASSIS_NO_SPACE || job->for_cleaning || job->free_bytes < j->reserve_bytes,
+               job->free_bytes);
     if (j->pending != NULL || j->closing || j->no_space) { /* a flush also starts the cleaning */
         journal_flush_soon(j);
     }
@@ -319,6 +320,12 @@ static uint32_t making_next(struct chassis_journal *j, const struct segment *seg
     return goal > m->filled ? goal : 0;
 }
 
+/* A file that a reader has open keeps its space. The list and the cleaning hold two references. */
+static bool cleaning_frees_space(const struct chassis_journal *j)
+{
+    return j->copy.segment != NULL && !j->copy.stopped && j->copy.segment->refs == 2;
+}
+
 void journal_prepare(struct chassis_journal *j)
 {
     struct prepare_job *job = &j->prepare;
@@ -345,10 +352,11 @@ void journal_prepare(struct chassis_journal *j)
     job->file = NULL;
     /* The reserve may be used for accepted records while closing, for urgent appends, and for
      * records and stream states that move so that segments can be freed. */
-    bool cleaning = j->no_space && j->copy.segment != NULL && !j->copy.stopped;
-    job->reserve_bytes = j->draining || j->urgent || cleaning || j->free_to > j->durable_first
-                             ? 0
-                             : j->reserve_bytes;
+    job->for_cleaning = to != 0 && j->no_space && cleaning_frees_space(j);
+    job->reserve_bytes =
+        j->draining || j->urgent || job->for_cleaning || j->free_to > j->durable_first
+            ? 0
+            : j->reserve_bytes;
     j->urgent = false;
     job->busy = true;
     chassis_post(j->preparer, &job->task);

@@ -47,11 +47,12 @@ static void rehome(struct chassis_journal *j, struct stream *s)
 static void keep_bytes(struct chassis_journal *j, struct stream *s, uint64_t kept, uint64_t n)
 {
     double share = kept == 0 ? 0 : (double)kept / (double)n;
-    j->live_bytes -= s->bytes + s->uncounted_bytes;
+    uint64_t before = s->bytes + s->uncounted_bytes;
     s->bytes = (uint64_t)((double)s->bytes * share);
     s->uncounted_bytes = (uint64_t)((double)s->uncounted_bytes * share);
-    s->moved_bytes = (uint64_t)((double)s->moved_bytes * share);
-    j->live_bytes += s->bytes + s->uncounted_bytes;
+    uint64_t removed = before - s->bytes - s->uncounted_bytes;
+    j->live_bytes -= removed;
+    s->moved_bytes -= removed < s->moved_bytes ? removed : s->moved_bytes; /* the oldest go first */
 }
 
 /* ---- terms: a run per change ---- */

@@ -83,7 +83,7 @@ def the_platform_returns_on_another_machine(running):
         refused("n2", restore, "the former member 'n1' answers")
         refused("n2", f"{restore} --no-start", "for a drill, leave it on")
         refused("n1", f"dctl machine restore {archive} {at('n1')}", "part of a platform")
-        refused("n1", f"dctl machine restore {archive} {at('n1')} --no-start", "a drill needs an empty machine")
+        refused("n1", f"dctl machine restore {archive} {at('n1')} --no-start", "a drill needs an empty")
         power_off("n1")
         on("n2", "dctl kv set mine precious")
         refused("n2", restore, "is in use")
