@@ -72,7 +72,7 @@ enum settings_store {
     KEY(admin_port, INT, "service.network.admin_port", "-1", "Port of the admin pages; 0 = any free one, -1 = HTTP port + 100.", .min = -1, .max = 65535) \
     KEY(internal_host, STRING, "service.network.internal.host", NULL, "Host at which other services reach this one; default: bind_address, or if that is all addresses, the one towards the entrypoint.") \
     KEY(internal_port, INT, "service.network.internal.port", "0", "Port at which other services reach this one; 0 = the gRPC port.", .min = 0, .max = 65535) \
-    KEY(port_file, STRING, "service.network.port_file", NULL, "File to write the bound ports to, as JSON, once ready.") \
+    KEY(port_file, STRING, "service.network.port_file", NULL, "File to write the bound ports to, as JSON, once they listen. /readyz tells when the service is ready.") \
     KEY(plaintext, BOOL, "service.network.plaintext", "false", "Allow listening without TLS beyond this machine.") \
     KEY(origins, LIST, "service.network.origins", NULL, "Web origins whose pages may call (CORS), and whose hosts are names of this machine; * = any.") \
     KEY(operator_loopback, ENUM, "service.network.operator_loopback", "auto", "Callers from this machine are operators; auto: if service.env is local; owner: only root and the user of this process.", .choices = CONFIG_CHOICES("auto", "always", "never", "owner")) /* enum settings_when */ \

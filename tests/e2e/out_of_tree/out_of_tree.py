@@ -257,6 +257,17 @@ def count(port):
         assert added["value"] == expected, added
 
 
+def wait_until_ready(process, ports):
+    """Returns the HTTP port. The file of ports appears before the first check has run."""
+    end = time.monotonic() + DEADLINE
+    while True:
+        port = ports.exists() and json.loads(ports.read_text())["http"]
+        if port and not get(port, "/readyz").startswith("503"):
+            return port
+        assert process.poll() is None and time.monotonic() < end, "it is not ready"
+        time.sleep(0.01)
+
+
 def call(program, work, talk):
     """Start it on free ports, talk to it as JSON, stop it."""
     ports = os.path.join(work, "ports.json")
@@ -269,11 +280,7 @@ def call(program, work, talk):
                                     f"--service.network.port_file={ports}"],
                                    cwd=work, stdout=log, stderr=log)
     try:
-        end = time.monotonic() + DEADLINE
-        while not os.path.exists(ports):
-            assert process.poll() is None and time.monotonic() < end, "it is not ready"
-        with open(ports, encoding="utf-8") as f:
-            talk(json.load(f)["http"])
+        talk(wait_until_ready(process, Path(ports)))
         process.send_signal(signal.SIGTERM)
         assert process.wait(DEADLINE) == 0, "it does not stop cleanly"
     except BaseException:
