@@ -136,22 +136,6 @@ static void copy_done(struct chassis_task *task)
     journal_flush_soon(j);
 }
 
-/* Raises the estimate of a stream's size to what has been moved of it. After a trim of many small
- * records it is far too low, and cleaning would copy the large ones round and round. */
-static void correct_estimate(struct chassis_journal *j, struct stream *s, const struct move *m)
-{
-    if (m->from.segment >= s->moved_to) { /* the next round */
-        s->moved_to = m->to.segment;
-        s->moved_bytes = 0;
-    }
-    s->moved_bytes += record_size(m->header.length);
-    uint64_t estimate = s->bytes + s->uncounted_bytes;
-    if (s->moved_bytes > estimate) {
-        s->uncounted_bytes += s->moved_bytes - estimate;
-        j->live_bytes += s->moved_bytes - estimate;
-    }
-}
-
 /* The copies are written: points the indexes to them. */
 static void apply_moves(struct chassis_journal *j)
 {
@@ -159,9 +143,7 @@ static void apply_moves(struct chassis_journal *j)
     for (uint32_t i = 0; i < job->n_moves; i++) {
         struct move *m = &job->moves[i];
         if (is_live(j, &m->header, m->from)) {
-            struct stream *s = journal_stream_find(j, m->header.stream);
-            journal_stream_copied(j, s, &m->header, m->to);
-            correct_estimate(j, s, m);
+            journal_stream_copied(j, journal_stream_find(j, m->header.stream), &m->header, m->to);
         }
     }
     job->n_moves = 0;

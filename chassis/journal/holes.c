@@ -26,17 +26,6 @@ void journal_holes_changed(struct chassis_journal *j)
 
 /* ---- what is missing ---- */
 
-uint64_t journal_missing_in(const struct stream *s, uint64_t from, uint64_t to)
-{
-    uint64_t n = 0;
-    struct chassis_journal_range hole;
-    while (journal_hole_find(s, from, to, &hole)) {
-        n += hole.to + 1 - hole.from;
-        from = hole.to + 1;
-    }
-    return n;
-}
-
 int journal_missing_error(const struct stream *s, uint64_t index, struct chassis_error *err)
 {
     struct chassis_journal_range hole;

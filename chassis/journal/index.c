@@ -8,6 +8,9 @@
  * log, or fewer if all streams together have too many. A segment is retained while an entry points
  * into it. When cleaning moves a record, its run is split around it.
  *
+ * Each run knows its size, and a stream's size is their sum. A run that loses records by a trim or a
+ * cut is scaled by their count, so only that run can be wrong. Moving its records makes it exact.
+ *
  * At open, copies can appear out of index order. A missing range is an entry without a position: a
  * hole. Records before a hole that remains at the end had been trimmed, so they are dropped. With
  * the option keeps_holes the holes stay. The entry behind a hole is forced, because the copies that
@@ -22,22 +25,47 @@ static uint64_t spacing(const struct stream *s)
     return (uint64_t)s->spacing_kib << 10;
 }
 
-static void hold(struct chassis_journal *j, const struct entry *e)
+static void hold(struct chassis_journal *j, struct stream *s, const struct entry *e)
 {
+    s->bytes += e->bytes;
+    j->live_bytes += e->bytes;
     if (e->segment != 0) {
         journal_segment(j, e->segment)->n_live++;
         j->n_entries++;
     }
 }
 
-static void let_go(struct chassis_journal *j, const struct entry *e)
+static void let_go(struct chassis_journal *j, struct stream *s, const struct entry *e)
 {
+    CHASSIS_ASSERT(s->bytes >= e->bytes);
+    s->bytes -= e->bytes;
+    j->live_bytes -= e->bytes;
     if (e->segment != 0) {
         struct segment *seg = journal_segment(j, e->segment);
         CHASSIS_ASSERT(seg->n_live != 0);
         seg->n_live--;
         j->n_entries--;
     }
+}
+
+static void set_run_bytes(struct chassis_journal *j, struct stream *s, struct entry *run,
+                          uint64_t bytes)
+{
+    s->bytes = s->bytes - run->bytes + bytes;
+    j->live_bytes = j->live_bytes - run->bytes + bytes;
+    run->bytes = bytes;
+}
+
+/* Estimates the size of `some` of `n` records that have `bytes` together. */
+static uint64_t estimate_bytes(uint64_t bytes, uint64_t some, uint64_t n)
+{
+    return some == n ? bytes : (uint64_t)((double)bytes * (double)some / (double)n);
+}
+
+/* Returns the index behind the last record of the i-th run. */
+static uint64_t run_end(const struct stream *s, uint32_t i)
+{
+    return i + 1 < s->n_entries ? s->entries[i + 1].index : s->last + 1;
 }
 
 static void resize(struct stream *s, uint32_t cap)
@@ -54,7 +82,7 @@ static void insert(struct chassis_journal *j, struct stream *s, uint32_t i, stru
     memmove(s->entries + i + 1, s->entries + i, (s->n_entries - i) * sizeof *s->entries);
     s->entries[i] = e;
     s->n_entries++;
-    hold(j, &e);
+    hold(j, s, &e);
 }
 
 /* Remove n entries from the i-th on. */
@@ -64,7 +92,7 @@ static void remove_some(struct chassis_journal *j, struct stream *s, uint32_t i,
         return;
     }
     for (uint32_t k = i; k < i + n; k++) {
-        let_go(j, &s->entries[k]);
+        let_go(j, s, &s->entries[k]);
     }
     s->n_entries -= n;
     memmove(s->entries + i, s->entries + i + n, (s->n_entries - i) * sizeof *s->entries);
@@ -122,7 +150,8 @@ static void thin(struct chassis_journal *j, struct stream *s)
         if (!joins(j, s, &s->entries[n - 1], e)) {
             s->entries[n++] = *e;
         } else {
-            let_go(j, e);
+            let_go(j, s, e);
+            set_run_bytes(j, s, &s->entries[n - 1], s->entries[n - 1].bytes + e->bytes);
         }
     }
     s->n_entries = n;
@@ -143,19 +172,25 @@ static void make_room(struct chassis_journal *j, struct stream *s)
 static struct entry entry_at(const struct chassis_journal *j, const struct record_header *h,
                              struct position at, bool forced)
 {
-    bool copies = j->holes.kept && h->kind == RECORD_COPY;
-    return (struct entry){h->index, h->time_ns, at.segment, at.offset & 0x3fffffffU,
-                          forced,   copies};
+    return (struct entry){.index = h->index,
+                          .time_ns = h->time_ns,
+                          .bytes = record_size(h->length),
+                          .segment = at.segment,
+                          .offset = at.offset & 0x3fffffffU,
+                          .forced = forced,
+                          .copies = j->holes.kept && h->kind == RECORD_COPY};
 }
 
 void journal_entries_add(struct chassis_journal *j, struct stream *s, const struct record_header *h,
                          struct position at, bool forced)
 {
-    const struct entry *last = s->n_entries != 0 ? &s->entries[s->n_entries - 1] : NULL;
+    struct entry *last = s->n_entries != 0 ? &s->entries[s->n_entries - 1] : NULL;
     struct entry e = entry_at(j, h, at, forced || (last != NULL && last->segment == 0));
     if (last == NULL || !joins(j, s, last, &e)) {
         make_room(j, s);
         insert(j, s, s->n_entries, e);
+    } else {
+        set_run_bytes(j, s, last, last->bytes + e.bytes);
     }
 }
 
@@ -175,8 +210,14 @@ const struct entry *journal_entry(const struct stream *s, uint64_t index)
 
 void journal_entries_cut(struct chassis_journal *j, struct stream *s, uint64_t index)
 {
+    uint64_t end = s->last + 1;
     while (s->n_entries != 0 && s->entries[s->n_entries - 1].index >= index) {
-        let_go(j, &s->entries[--s->n_entries]);
+        end = s->entries[--s->n_entries].index;
+        let_go(j, s, &s->entries[s->n_entries]);
+    }
+    if (s->n_entries != 0 && index < end) {
+        struct entry *run = &s->entries[s->n_entries - 1];
+        set_run_bytes(j, s, run, estimate_bytes(run->bytes, index - run->index, end - run->index));
     }
 }
 
@@ -185,8 +226,23 @@ void journal_entries_trim(struct chassis_journal *j, struct stream *s, uint64_t 
     const struct entry *e = journal_entry(s, first);
     if (e != NULL) {
         remove_some(j, s, 0, (uint32_t)(e - s->entries));
-        s->entries[0].index = first; /* reading forward from this entry reaches `first` */
+        struct entry *run = &s->entries[0];
+        uint64_t end = run_end(s, 0);
+        set_run_bytes(j, s, run, estimate_bytes(run->bytes, end - first, end - run->index));
+        run->index = first; /* reading forward from this entry reaches `first` */
     }
+}
+
+/* Takes the record's size from the i-th run, and returns the share of the records behind it. */
+static uint64_t take_out_bytes(struct chassis_journal *j, struct stream *s, uint32_t i,
+                               const struct record_header *h)
+{
+    struct entry *run = &s->entries[i];
+    uint64_t size = record_size(h->length), others = run->bytes > size ? run->bytes - size : 0;
+    uint64_t last = run_end(s, i) - 1;
+    uint64_t behind = estimate_bytes(others, last - h->index, last - run->index);
+    set_run_bytes(j, s, run, others - behind);
+    return behind;
 }
 
 /* Splits the runs so that none covers h->index. Returns where to insert its entry. */
@@ -203,6 +259,7 @@ static uint32_t take_out(struct chassis_journal *j, struct stream *s, const stru
         rest.offset = found->offset;
         rest.copies = found->copies;
         rest.time_ns = h->time_ns;
+        rest.bytes = take_out_bytes(j, s, i, h);
     }
     uint64_t end = next < s->n_entries ? s->entries[next].index : s->last + 1;
     if (end == index + 1) { /* it was the last of its run */
@@ -214,6 +271,7 @@ static uint32_t take_out(struct chassis_journal *j, struct stream *s, const stru
             return i;
         }
     } else if (found != NULL && found->index == index) {
+        set_run_bytes(j, s, &s->entries[i], rest.bytes);
         s->entries[i] = rest;
         return i;
     } else {
@@ -229,11 +287,13 @@ void journal_entries_move(struct chassis_journal *j, struct stream *s,
                           const struct record_header *h, struct position at)
 {
     uint32_t i = take_out(j, s, h);
-    const struct entry *before = i != 0 ? &s->entries[i - 1] : NULL;
+    struct entry *before = i != 0 ? &s->entries[i - 1] : NULL;
     bool follows = before != NULL && before->segment == at.segment && before->offset < at.offset &&
                    before->copies == j->holes.kept;
     if (!follows || at.offset - before->offset >= spacing(s)) {
         insert(j, s, i, entry_at(j, h, at, !follows));
+    } else {
+        set_run_bytes(j, s, before, before->bytes + record_size(h->length));
     }
 }
 
@@ -259,6 +319,8 @@ void journal_entries_fill(struct chassis_journal *j, struct stream *s,
     if (i == 0 || !joins(j, s, &s->entries[i - 1], &e)) {
         insert(j, s, i, e);
         make_room(j, s);
+    } else {
+        set_run_bytes(j, s, &s->entries[i - 1], s->entries[i - 1].bytes + e.bytes);
     }
 }
 
@@ -267,7 +329,10 @@ void journal_entries_punch(struct chassis_journal *j, struct stream *s, uint64_t
 {
     uint32_t i = (uint32_t)(journal_entry(s, from) - s->entries);
     struct entry rest = s->entries[i];
-    if (to < (i + 1 < s->n_entries ? s->entries[i + 1].index - 1 : s->last)) {
+    uint64_t end = run_end(s, i), n = end - rest.index;
+    set_run_bytes(j, s, &s->entries[i], estimate_bytes(rest.bytes, from - rest.index, n));
+    if (to + 1 < end) {
+        rest.bytes = estimate_bytes(rest.bytes, end - to - 1, n);
         rest.index = to + 1;
         rest.time_ns = time_ns != 0 ? time_ns : rest.time_ns; /* searches need rising times */
         insert(j, s, i + 1, rest);
@@ -327,10 +392,10 @@ void journal_entries_leave(struct chassis_journal *j, struct segment *seg)
         for (uint32_t k = 0; k < s->n_entries; k++) {
             struct entry *e = &s->entries[k];
             if (e->segment == seg->number) {
-                let_go(j, e);
+                let_go(j, s, e);
                 e->segment++;
                 e->offset = SEGMENT_HEADER_SIZE;
-                hold(j, e);
+                hold(j, s, e);
             }
         }
     }

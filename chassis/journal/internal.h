@@ -28,7 +28,7 @@ enum {
     INDEX_SPACING = 256 << 10,  /* bytes of log between two entries of a stream's index */
     INDEX_SPACING_FIRST = 1024, /* the spacing after the first thinning */
     INDEX_FEW = 16,             /* up to so many records have an entry each */
-    INDEX_TOTAL = 4 << 20,      /* entries of all streams; beyond it each gets an equal share */
+    INDEX_TOTAL = 3 << 20,      /* entries of all streams; beyond it each gets an equal share */
     INDEX_MIN = 32,             /* the smallest such share */
     INDEX_MAX = 8192,
 };
@@ -68,10 +68,7 @@ struct stream {
     uint64_t last_term;
     uint64_t rewrite_sequence; /* last record that replaced others; 0 = none in flight */
     uint64_t rewrite_index;    /* lowest index replaced since */
-    uint64_t bytes;            /* its records on disk, an estimate after trims */
-    uint64_t uncounted_bytes;  /* that cleaning has found beyond that estimate */
-    uint64_t moved_bytes;      /* by cleaning, counting no record twice */
-    uint32_t moved_to;         /* the segment of the first of those copies */
+    uint64_t bytes;            /* the sum over its entries */
     struct segment *home;      /* that holds its state, while it has no records */
     struct chassis_list link;  /* of home->empty */
 
@@ -428,7 +425,6 @@ void journal_job_start(struct chassis_journal *j, struct journal_job *job,
 void journal_jobs_drop(struct chassis_journal *j);
 
 /* holes.c */
-uint64_t journal_missing_in(const struct stream *s, uint64_t from, uint64_t to);
 /* CHASSIS_UNAVAILABLE if the record is missing, else 0. */
 int journal_missing_error(const struct stream *s, uint64_t index, struct chassis_error *err);
 void journal_holes_changed(struct chassis_journal *j);

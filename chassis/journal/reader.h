@@ -31,6 +31,7 @@ struct position {
 struct entry {
     uint64_t index;
     int64_t time_ns;
+    uint64_t bytes; /* of the run's records; an estimate if it has lost some */
     uint32_t segment;
     uint32_t offset : 30;
     uint32_t forced : 1;

@@ -296,6 +296,12 @@ static void drop_free(struct chassis_journal *j, struct prepare_job *job)
     memmove(j->segments, j->segments + n, j->n_segments * sizeof(struct segment *));
 }
 
+/* A file that a reader has open keeps its space. The list and the cleaning hold two references. */
+static bool cleaning_frees_space(const struct chassis_journal *j)
+{
+    return j->copy.segment != NULL && !j->copy.stopped && j->copy.segment->refs == 2;
+}
+
 /* How much of the next segment should be prepared. It grows 1.5 times as fast as the current one.
  * This spreads the zeroing over time, and an idle node writes nothing. */
 static uint32_t making_goal(const struct chassis_journal *j, const struct segment *seg)
@@ -304,6 +310,9 @@ static uint32_t making_goal(const struct chassis_journal *j, const struct segmen
         return seg->size; /* records wait for it */
     }
     uint64_t tail = journal_segment_size(j, j->tail_segment);
+    if (j->no_space && cleaning_frees_space(j) && tail - j->tail_offset < j->copy.want) {
+        return seg->size; /* copies wait for it */
+    }
     uint64_t goal = (uint64_t)seg->size * j->tail_offset * 3 / (tail * 2);
     return goal < seg->size ? (uint32_t)(goal / SEGMENT_STEP * SEGMENT_STEP) : seg->size;
 }
@@ -318,12 +327,6 @@ static uint32_t making_next(struct chassis_journal *j, const struct segment *seg
         *m = (struct segment_making){.number = seg->number, .size = seg->size, .steps = &j->steps};
     }
     return goal > m->filled ? goal : 0;
-}
-
-/* A file that a reader has open keeps its space. The list and the cleaning hold two references. */
-static bool cleaning_frees_space(const struct chassis_journal *j)
-{
-    return j->copy.segment != NULL && !j->copy.stopped && j->copy.segment->refs == 2;
 }
 
 void journal_prepare(struct chassis_journal *j)

@@ -43,18 +43,6 @@ static void rehome(struct chassis_journal *j, struct stream *s)
     }
 }
 
-/* Scales the stream's size estimate when `kept` of `n` records remain. */
-static void keep_bytes(struct chassis_journal *j, struct stream *s, uint64_t kept, uint64_t n)
-{
-    double share = kept == 0 ? 0 : (double)kept / (double)n;
-    uint64_t before = s->bytes + s->uncounted_bytes;
-    s->bytes = (uint64_t)((double)s->bytes * share);
-    s->uncounted_bytes = (uint64_t)((double)s->uncounted_bytes * share);
-    uint64_t removed = before - s->bytes - s->uncounted_bytes;
-    j->live_bytes -= removed;
-    s->moved_bytes -= removed < s->moved_bytes ? removed : s->moved_bytes; /* the oldest go first */
-}
-
 /* ---- terms: a run per change ---- */
 
 static void terms_add(struct stream *s, uint64_t index, uint64_t term)
@@ -243,12 +231,11 @@ void journal_cache_evict(struct chassis_journal *j)
 /* Forget the records from `index` on. */
 static void cut_end(struct chassis_journal *j, struct stream *s, uint64_t index, uint64_t sequence)
 {
+    journal_entries_cut(j, s, index);
     while (s->cache_n != 0 && s->last >= index) {
         cache_pop_back(j, s);
         s->last--;
     }
-    keep_bytes(j, s, index > s->first ? index - s->first : 0, s->last + 1 - s->first);
-    journal_entries_cut(j, s, index);
     while (s->n_terms != 0 && s->terms[s->n_terms - 1].first_index >= index) {
         s->n_terms--;
     }
@@ -296,8 +283,6 @@ void journal_stream_add(struct chassis_journal *j, struct stream *s, const struc
     journal_entries_add(j, s, h, at, replaces || s->was_cut);
     s->was_cut = false;
     s->known = true;
-    s->bytes += record_size(h->length);
-    j->live_bytes += record_size(h->length);
     if (term_of(s, h->index) != h->term) {
         terms_add(s, h->index, h->term);
     }
@@ -316,7 +301,6 @@ void journal_stream_reset(struct chassis_journal *j, struct stream *s,
     while (s->cache_n != 0) {
         cache_pop_back(j, s);
     }
-    keep_bytes(j, s, 0, 1);
     journal_entries_cut(j, s, 0);
     s->n_terms = 0;
     s->known = true;
@@ -363,8 +347,6 @@ void journal_stream_filled(struct chassis_journal *j, struct stream *s,
 {
     journal_entries_fill(j, s, h, at);
     terms_set(s, h->index, h->term);
-    s->bytes += record_size(h->length);
-    j->live_bytes += record_size(h->length);
     s->next_read = 0;
     if (h->index == s->last) {
         s->last_term = h->term;
@@ -390,11 +372,6 @@ bool journal_stream_copied(struct chassis_journal *j, struct stream *s,
         }
         return first;
     }
-    const struct entry *e = journal_entry(s, h->index);
-    if (e == NULL || e->segment == 0) { /* at open: this record is new */
-        s->bytes += record_size(h->length);
-        j->live_bytes += record_size(h->length);
-    }
     journal_entries_move(j, s, h, at);
     terms_set(s, h->index, h->term);
     s->next_read = 0;
@@ -418,8 +395,6 @@ void journal_stream_settle(struct chassis_journal *j, struct stream *s)
 
 void journal_stream_trim(struct chassis_journal *j, struct stream *s, uint64_t through)
 {
-    keep_bytes(j, s, s->last - through - journal_missing_in(s, through + 1, s->last),
-               s->last + 1 - s->first - journal_missing_in(s, s->first, s->last));
     if (s->has_holes) {
         journal_holes_changed(j); /* a wait may be over */
     }
@@ -507,7 +482,6 @@ void journal_stream_forget(struct chassis_journal *j, struct stream *s)
     if (s->is_unsynced) {
         *link = s->next_unsynced;
     }
-    keep_bytes(j, s, 0, 1);
     journal_entries_cut(j, s, 0);
     chassis_list_remove(&s->link);
     chassis_table_remove(&j->streams, &s->by_id);

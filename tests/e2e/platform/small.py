@@ -27,8 +27,8 @@ def the_profile_changes_only_defaults(running):
     check(rows and not missing, f"every key of the profile exists and is applied; missing: {missing}")
 
 
-def publish(catalyst, n, kind="t"):
-    return processes.http(catalyst.url("/events"), VALUE.encode(), {
+def publish(catalyst, n, kind="t", value=VALUE):
+    return processes.http(catalyst.url("/events"), value.encode(), {
         "ce-specversion": "1.0", "ce-id": str(n), "ce-source": "/small", "ce-type": kind,
         "content-type": "text/plain"}, seconds=30)[0] == 200
 
@@ -200,6 +200,20 @@ def old_events_do_not_keep_the_disk_full(running):
         check(stored.out.count('"old"') == n_old, "the old events are kept")
 
 
+def a_limit_that_leaves_small_events_makes_room(running):
+    disk = running.add(Partition(running.directory("small") + "/disk", 64 * MIB))
+    node = running.add(processes.service("catalyst", SMALL))
+    node.data = f"{disk.path}/catalyst"
+    node.spawn().listening().wait_ready()
+    dctl(node.address, "streams", "create", "large", "--take", "type=large")
+    check(publish(node, "old") and all(publish(node, n, "large") for n in range(270)), "three full files")
+    check(all(publish(node, uuid4(), "large", "v") for _ in range(500)), "small events follow")
+    leave_free(node, 15 * MIB)
+    wait_for("a full disk", lambda: not publish(node, uuid4(), "large", "v"), 30, every=0.2)
+    check(dctl(node.address, "streams", "update", "large", "--max-bytes", "1MiB").code == 0, "it is limited")
+    wait_for("room", lambda: publish(node, uuid4(), "large", "v"), 30, every=0.2)
+
+
 private_mounts()
 main(the_profile_changes_only_defaults, the_defaults_work_on_a_small_partition,
      events_that_fill_the_partition_leave_room_for_blueprint,
@@ -211,4 +225,4 @@ main(the_profile_changes_only_defaults, the_defaults_work_on_a_small_partition,
      a_burst_leaves_room_for_deletions,
      a_small_member_takes_the_commands_of_large_ones,
      keys_are_revoked_on_a_full_disk, a_limit_makes_room_on_a_full_disk,
-     old_events_do_not_keep_the_disk_full)
+     old_events_do_not_keep_the_disk_full, a_limit_that_leaves_small_events_makes_room)

@@ -120,9 +120,73 @@ static void cleaning_ends_though_a_trim_has_left_only_large_records(void **state
     rig_run(&r, 2 * CHASSIS_NS_PER_S);
     assert_in_range(copied() - before, 1, N_LARGE * record_size(sizeof big));
     assert_int_equal(rig_read(&r, FAST, N_SMALL + 1, SIZE_MAX).n, N_LARGE);
-    rig_trim(&r, FAST, N_SMALL + N_LARGE);
-    run_fast(&r, N_SMALL + N_LARGE + 1, 200);
-    assert_in_range(rig_segments(&r), 2, 6); /* the correction went with its records */
+    rig_fini(&r);
+}
+
+static uint64_t size_of(struct rig *r, uint32_t stream)
+{
+    rig_enter(r);
+    uint64_t bytes = chassis_journal_stream(r->journal, stream).bytes;
+    rig_leave(r);
+    return bytes;
+}
+
+static void a_streams_size_follows_records_of_unequal_size(void **state)
+{
+    enum { SEGMENT = 4096, N = 200 };
+    for (unsigned large_first = 0; large_first <= 1; large_first++) {
+        size_t old_len = large_first ? sizeof big : 1, new_len = large_first ? 1 : sizeof big;
+        struct rig r;
+        rig_start(&r, .segment_bytes = SEGMENT);
+        for (uint64_t i = 1; i <= 3 * N; i++) {
+            size_t len = i > N && i <= 2 * N ? new_len : old_len;
+            assert_ok(rig_put(&r, FAST, i, 1, 0, chassis_view(big, len)));
+        }
+        assert_int_equal(size_of(&r, FAST), N * (2 * record_size(old_len) + record_size(new_len)));
+        rig_trim(&r, FAST, N);
+        assert_ok(rig_put(&r, FAST, 2 * N, 1, 1, chassis_view(big, new_len))); /* cuts the rest */
+        uint64_t kept = N * record_size(new_len);
+        assert_in_range(size_of(&r, FAST), kept - SEGMENT, kept + SEGMENT);
+        rig_trim(&r, FAST, 2 * N);
+        assert_int_equal(size_of(&r, FAST), 0);
+        rig_fini(&r);
+    }
+}
+
+static void cleaning_corrects_a_streams_size(void **state)
+{
+    enum { N_SMALL = 40 };
+    struct rig r;
+    rig_start(&r, .segment_bytes = 4096, .live_percent = 50);
+    assert_ok(rig_put(&r, SLOW, 1, N_SMALL, 0, chassis_view(big, 1)));
+    assert_ok(rig_put(&r, SLOW, N_SMALL + 1, 1, 0, chassis_view(big, sizeof big)));
+    rig_trim(&r, SLOW, N_SMALL - 2);
+    uint64_t kept = 2 * record_size(1) + record_size(sizeof big);
+    run_fast(&r, 1, 100);
+    assert_int_equal(size_of(&r, SLOW), kept);
+    assert_ok(rig_crash(&r, true));
+    assert_int_equal(size_of(&r, SLOW), kept);
+    rig_fini(&r);
+}
+
+/* The newest segment is too empty for the next to be prepared, and too full for the old record. */
+static void a_large_record_is_copied_on_a_full_disk(void **state)
+{
+    enum { SEGMENT = 4096, N_FAST = 9 };
+    static const char large[SEGMENT * 3 / 4];
+    struct rig r;
+    rig_start(&r, .segment_bytes = SEGMENT, .live_percent = 50);
+    assert_ok(rig_put(&r, SLOW, 1, 1, 0, chassis_view(large, sizeof large)));
+    for (uint64_t i = 1; i <= N_FAST; i++) {
+        assert_ok(rig_put(&r, FAST, i, 1, 0, chassis_view(big, sizeof big)));
+    }
+    chassis_sim_disk_limit(r.host, chassis_sim_disk_used(r.host) + SEGMENT * 3 / 2);
+    assert_ok(rig_crash(&r, false)); /* an idle journal does not look at its disk */
+    assert_int_equal(rig_put(&r, SLOW, 2, 1, 0, chassis_view(big, 1)), CHASSIS_NO_SPACE);
+    rig_trim(&r, FAST, N_FAST);
+    rig_run(&r, 5 * CHASSIS_NS_PER_S);
+    assert_ok(rig_put(&r, SLOW, 2, 1, 0, chassis_view(big, 1)));
+    assert_int_equal(rig_read(&r, SLOW, 1, SIZE_MAX).n, 2);
     rig_fini(&r);
 }
 
@@ -391,6 +455,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_slow_stream_does_not_keep_the_segments_of_a_fast_one),
         cmocka_unit_test(cleaning_ends_though_a_trim_has_left_only_large_records),
+        cmocka_unit_test(a_streams_size_follows_records_of_unequal_size),
+        cmocka_unit_test(cleaning_corrects_a_streams_size),
+        cmocka_unit_test(a_large_record_is_copied_on_a_full_disk),
         cmocka_unit_test(a_segment_is_not_cleaned_before_it_is_written),
         cmocka_unit_test(a_fill_of_many_segments_is_not_cleaned_away),
         cmocka_unit_test(copies_keep_their_terms),
