@@ -304,12 +304,12 @@ static bool cleaning_frees_space(const struct chassis_journal *j)
 
 /* How much of the next segment should be prepared. It grows 1.5 times as fast as the current one.
  * This spreads the zeroing over time, and an idle node writes nothing. */
-static uint32_t making_goal(const struct chassis_journal *j, const struct segment *seg)
+static uint32_t making_goal(struct chassis_journal *j, const struct segment *seg)
 {
     if (seg->number <= j->tail_segment) {
         return seg->size; /* records wait for it */
     }
-    uint64_t tail = journal_segment_size(j, j->tail_segment);
+    uint64_t tail = journal_segment(j, j->tail_segment)->size;
     if (j->no_space && cleaning_frees_space(j) && tail - j->tail_offset < j->copy.want) {
         return seg->size; /* copies wait for it */
     }

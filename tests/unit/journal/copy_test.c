@@ -190,6 +190,28 @@ static void a_large_record_is_copied_on_a_full_disk(void **state)
     rig_fini(&r);
 }
 
+static void a_full_disk_is_cleaned_after_the_segment_size_was_raised(void **state)
+{
+    enum { MIB = 1 << 20, N_FAST = 32 };
+    static const char large[100 << 10];
+    struct rig r;
+    rig_start(&r, .segment_bytes = MIB, .live_percent = 50);
+    put_text(&r, SLOW, 1, 0);
+    for (uint64_t i = 1; i <= N_FAST; i++) {
+        assert_ok(rig_put(&r, FAST, i, 1, 0, chassis_view(large, sizeof large)));
+    }
+    chassis_sim_disk_limit(r.host, chassis_sim_disk_used(r.host) + 6 * MIB);
+    r.options.segment_bytes = 4 * MIB;
+    assert_ok(rig_crash(&r, false));
+    rig_run(&r, CHASSIS_NS_PER_S);
+    assert_int_equal(rig_put(&r, SLOW, 2, 1, 0, chassis_view(big, 1)), CHASSIS_NO_SPACE);
+    rig_trim(&r, FAST, N_FAST);
+    rig_run(&r, 5 * CHASSIS_NS_PER_S);
+    assert_in_range(rig_segments(&r), 1, 2);
+    assert_int_equal(read_texts(&r, SLOW, 1), 1);
+    rig_fini(&r);
+}
+
 static void a_segment_is_not_cleaned_before_it_is_written(void **state)
 {
     struct rig r;
@@ -458,6 +480,7 @@ int main(void)
         cmocka_unit_test(a_streams_size_follows_records_of_unequal_size),
         cmocka_unit_test(cleaning_corrects_a_streams_size),
         cmocka_unit_test(a_large_record_is_copied_on_a_full_disk),
+        cmocka_unit_test(a_full_disk_is_cleaned_after_the_segment_size_was_raised),
         cmocka_unit_test(a_segment_is_not_cleaned_before_it_is_written),
         cmocka_unit_test(a_fill_of_many_segments_is_not_cleaned_away),
         cmocka_unit_test(copies_keep_their_terms),
