@@ -14,11 +14,13 @@ import subprocess
 import sys
 import tarfile
 import tempfile
-import time
 import urllib.request
 from pathlib import Path
 
 HERE = os.path.dirname(os.path.realpath(__file__))
+sys.path.insert(0, f"{HERE}/../../lib")
+from processes import wait_for  # noqa: E402
+
 DEADLINE = 30
 LONG_NAME = "my pages/" + "ü" * 80
 
@@ -259,13 +261,11 @@ def count(port):
 
 def wait_until_ready(process, ports):
     """Returns the HTTP port. The file of ports appears before the first check has run."""
-    end = time.monotonic() + DEADLINE
-    while True:
+    def ready_port():
+        assert process.poll() is None, "it has ended"
         port = ports.exists() and json.loads(ports.read_text())["http"]
-        if port and not get(port, "/readyz").startswith("503"):
-            return port
-        assert process.poll() is None and time.monotonic() < end, "it is not ready"
-        time.sleep(0.01)
+        return port and not get(port, "/readyz").startswith("503") and port
+    return wait_for("readiness", ready_port, DEADLINE)
 
 
 def call(program, work, talk):
