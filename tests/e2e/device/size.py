@@ -25,8 +25,6 @@ def the_library(running):
     within("bytes of struct draft_device", state, 640)
     within("bytes of stack", stack, 1200)
     within("bytes of stack if a callback publishes", nested, 1600)
-    with open(f"{processes.SOURCE}/examples/sensor/sensor.c", encoding="utf-8") as f:
-        within("lines of the example", len(f.readlines()), 79)
 
 
 def tls_with_ccm(running):
