@@ -113,6 +113,23 @@ static int check_doubt(const struct chassis_journal *j, const struct journal_wal
                                       walk->durable, err);
 }
 
+/* Removes the segments after the tail. They are made again when they are needed. */
+static int remove_later_segments(struct chassis_journal *j, struct journal_walk *walk)
+{
+    while (walk->n_segments > walk->tail + 1) {
+        char path[JOURNAL_PATH_MAX];
+        struct walk_segment *last = &walk->segments[walk->n_segments - 1];
+        journal_segment_path(path, j->directory, last->number);
+        int rc = j->disk->ops->unlink(j->disk, path);
+        if (rc != 0) {
+            return rc;
+        }
+        j->disk->ops->close(last->file);
+        walk->n_segments--;
+    }
+    return j->disk->ops->dir_sync(j->disk, j->directory);
+}
+
 /* Zeroes the bytes after the tail. Otherwise a stale record there would join the log if new records
  * ended just before it. The high-water mark records the cut first: after a failed sync, reads would
  * return zeros while the disk still has the stale record. */
@@ -129,18 +146,20 @@ static int cut_tail(struct chassis_journal *j, struct journal_walk *walk, struct
         at += len;
     }
     free(zeros);
-    /* Later segments: empty ones are as good as new, others are made again. */
-    while (rc == 0 && walk->n_segments > walk->tail + 1) {
-        char path[JOURNAL_PATH_MAX];
-        struct walk_segment *last = &walk->segments[walk->n_segments - 1];
-        journal_segment_path(path, j->directory, last->number);
-        rc = j->disk->ops->unlink(j->disk, path);
-        if (rc == 0) {
-            j->disk->ops->close(last->file);
-            walk->n_segments--;
+    return rc == 0 ? remove_later_segments(j, walk) : rc;
+}
+
+/* Whether a segment after the tail cannot hold the largest record, because it was prepared before
+ * the segment size was raised. */
+static bool has_small_later_segment(const struct chassis_journal *j,
+                                    const struct journal_walk *walk)
+{
+    for (unsigned i = walk->tail + 1; i < walk->n_segments; i++) {
+        if (walk->segments[i].size < j->segment_bytes && walk->segments[i].size < RECORD_MAX) {
+            return true;
         }
     }
-    return rc == 0 ? j->disk->ops->dir_sync(j->disk, j->directory) : rc;
+    return false;
 }
 
 static int write_high_water(struct chassis_journal *j, struct journal_walk *walk,
@@ -264,6 +283,8 @@ static int recover(struct chassis_journal *j, struct journal_walk *walk, bool co
                          chassis_f_str("directory", j->directory), chassis_f_u64("segment", tail),
                          chassis_f_u64("offset", walk->tail_offset));
         rc = cut_tail(j, walk, err);
+    } else if (has_small_later_segment(j, walk)) {
+        rc = remove_later_segments(j, walk);
     }
     /* Sync the recovered records: from now on they are reported as durable. */
     for (unsigned i = 0; rc == 0 && i < walk->n_segments; i++) {

@@ -36,6 +36,28 @@ static void a_record_replaces_what_follows_it(void **state)
     rig_fini(&r);
 }
 
+static void a_larger_record_fits_once_the_segment_size_was_raised(void **state)
+{
+    enum { MIB = 1 << 20 };
+    static const char large[3 * MIB / 2];
+    for (int clean = 0; clean < 2; clean++) {
+        struct rig r;
+        rig_start(&r, .segment_bytes = MIB);
+        assert_ok(rig_put(&r, 1, 1, 1, 1, chassis_view(large, sizeof large / 2)));
+        rig_run(&r, CHASSIS_NS_PER_S);
+        assert_int_equal(rig_segments(&r), 2); /* the next one has the old size */
+        r.options.segment_bytes = 4 * MIB;
+        if (clean) {
+            rig_close(&r);
+        }
+        assert_ok(clean ? rig_open(&r) : rig_crash(&r, true));
+        assert_ok(rig_put(&r, 1, 2, 1, 1, chassis_view(large, sizeof large)));
+        assert_ok(rig_crash(&r, true));
+        assert_int_equal(rig_read(&r, 1, 1, 1).info.last_index, 2);
+        rig_fini(&r);
+    }
+}
+
 static void an_index_that_does_not_follow_is_refused(void **state)
 {
     struct rig r;
@@ -548,6 +570,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_record_replaces_what_follows_it),
+        cmocka_unit_test(a_larger_record_fits_once_the_segment_size_was_raised),
         cmocka_unit_test(an_index_that_does_not_follow_is_refused),
         cmocka_unit_test(trimmed_segments_go_and_an_empty_stream_keeps_its_place),
         cmocka_unit_test(a_full_disk_refuses_appends_serves_reads_and_recovers),
