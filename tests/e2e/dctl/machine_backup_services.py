@@ -280,7 +280,24 @@ def a_restore_brings_back_nothing_outdated(running):
         check("outside" in listed and "former" not in listed, f"nothing is registered at n1: {listed}")
 
 
-main(a_restore_brings_back_nothing_outdated,
+def a_replaced_machines_archive_hides_no_newer_one(running):
+    with machines("backup-replaced"):
+        first_machine("blueprint")
+        on("n1", "dctl kv set color blue; dctl machine backup --to /mnt/home/1")
+        power_off("n1")
+        install("n2", "blueprint")
+        on("n2", f"""dctl machine restore /mnt/home/1/*.tar {at('n2')}
+                     dctl kv set color red; dctl machine backup --to /mnt/home/2""")
+        power_off("n2")
+        install("n3", "blueprint")
+        for force in "", "--force":
+            refused("n3", f"dctl machine restore /mnt/home/[12]/*.tar {at('n3')} {force}",
+                    "n1 had left the platform when n2 saved it")
+        on("n3", f"dctl machine restore /mnt/home/{{2,1}}/*.tar {at('n3')} --no-start")
+        check(on("n3", "dctl kv get color") == "red\n", "the newer archive has the platform")
+
+
+main(a_restore_brings_back_nothing_outdated, a_replaced_machines_archive_hides_no_newer_one,
      databases_are_saved_while_in_use, restic_gives_the_newest_complete_set, old_archives_give_way,
      damage_leaves_the_rest_to_be_saved, a_damaged_file_of_draco_is_not_called_sound,
      restic_gets_the_settings_that_were_meant, a_schema_runs_no_program, nothing_is_missing_without_a_word,

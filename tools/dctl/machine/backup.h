@@ -34,9 +34,9 @@ struct restore_set {
     bool is_newest;   /* dctl has chosen the archives from a repository */
 };
 
-/* Refuses a set in which an archive hides a newer one of its machine, as when a pattern matches the
- * backups of a week. With --force it only warns, but only if a service comes from the newer one:
- * going back needs --force anyway. */
+/* Refuses a set in which an archive hides a newer one of its machine or of that machine's successor,
+ * as when a pattern matches the backups of a week. With --force it only warns, but only if a service
+ * comes from the newer one: going back needs --force anyway. */
 int restore_check_newest(struct dctl *d, const struct restore_set *set, struct chassis_error *err);
 /* Changes nothing. */
 int restore_services_check(struct dctl *d, const struct restore_set *set,

@@ -132,6 +132,38 @@ static bool follows_older_archive(const struct restore_set *set, const struct ar
     return false;
 }
 
+static bool has_member(const struct archive *a, const char *machine)
+{
+    for (size_t i = 0; machine != NULL && i < archive_n_members(a); i++) {
+        if (strcmp(archive_member(a, i)->name, machine) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Says how an earlier archive of the set hides the newer data of `a`; NULL if none does. */
+static const char *describe_hiding(struct dctl *d, const struct restore_set *set,
+                                   const struct archive *a)
+{
+    const struct archive *first = set->archives;
+    if (follows_older_archive(set, a)) {
+        return MACHINE_TEXT(d,
+                            "of several archives of %s, a restore takes the first and lacks the "
+                            "newer data: name only one archive of each machine",
+                            a->machine);
+    }
+    if (a->machine != NULL && a->has[MACHINE_BLUEPRINT] && a->time_s > first->time_s &&
+        has_member(first, first->machine) && !has_member(a, first->machine)) {
+        return MACHINE_TEXT(d,
+                            "a restore takes the first archive, that of %s, and lacks the newer "
+                            "data of another: %s had left the platform when %s saved it; name the "
+                            "archive of %s last, or leave it out",
+                            first->machine, first->machine, a->machine, first->machine);
+    }
+    return NULL;
+}
+
 static bool supplies_service(struct dctl *d, const struct restore_set *set, const struct archive *a)
 {
     const struct service *s = services_of(d, set);
@@ -144,14 +176,10 @@ static bool supplies_service(struct dctl *d, const struct restore_set *set, cons
 int restore_check_newest(struct dctl *d, const struct restore_set *set, struct chassis_error *err)
 {
     for (const struct archive *a = set->archives; a != set->archives + set->n; a++) {
-        if (set->is_newest || !follows_older_archive(set, a)) {
+        const char *text = set->is_newest ? NULL : describe_hiding(d, set, a);
+        if (text == NULL) {
             continue;
         }
-        const char *text =
-            MACHINE_TEXT(d,
-                         "of several archives of %s, a restore takes the first and lacks the newer "
-                         "data: name only one archive of each machine",
-                         a->machine);
         if (!dctl_flag(d, "force") || !supplies_service(d, set, a)) {
             return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "%s", text);
         }
