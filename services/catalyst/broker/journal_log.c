@@ -317,6 +317,7 @@ void cat_journal_engine_end_if_idle(struct journal_engine *engine)
     }
     void (*closed)(void *) = engine->closed;
     void *data = engine->closed_data;
+    chassis_cancel(engine->loop, &engine->idle_scans);
     engine_free(engine);
     closed(data);
 }

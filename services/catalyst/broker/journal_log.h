@@ -72,6 +72,7 @@ struct journal_engine {
     struct chassis_list halfway;  /* reads that hold a span, oldest first */
     struct chassis_list searches; /* that wait for a missing event */
     struct chassis_list jobs;     /* all reads */
+    struct chassis_timer idle_scans;
     uint32_t n_running, n_halfway, n_jobs;
     struct chassis_journal_scratch *scratches[CAT_READS_MAX]; /* from n_running on: free */
     void (*closed)(void *data);

@@ -3,8 +3,8 @@
  * Events in memory are copied into a span and delivered at once. Other reads wait for one of
  * CAT_READS_MAX slots. A worker then scans into a span, and the loop delivers it.
  *
- * An idle read keeps its scan, so that it continues without a search. It also keeps a partly
- * consumed span.
+ * An idle read keeps its scan for a second or two, so that it continues without a search. It also
+ * keeps a partly consumed span.
  *
  * In a cluster a read of a missing or damaged event waits until it is fetched, and then begins again. */
 #include <stdlib.h>
@@ -28,6 +28,7 @@ struct job {
     struct journal_engine *engine;
     struct cat_read *read; /* NULL once cancelled */
     struct chassis_journal_scan *scan;
+    bool scanned; /* since the last tick of `idle_scans` */
     struct chassis_journal_scratch *scratch;
     struct span *span;
     enum job_state state;
@@ -296,11 +297,35 @@ static void read_memory(struct job *job, uint64_t from)
     }
 }
 
+/* Closes the scans that were not used since the last tick. A scan keeps its files open, so a stalled
+ * reader would keep the space of removed events. */
+static void close_idle_scans(struct chassis_timer *timer)
+{
+    struct journal_engine *engine = chassis_container_of(timer, struct journal_engine, idle_scans);
+    bool any_open = false;
+    chassis_list_foreach (link, &engine->jobs) {
+        struct job *job = chassis_list_entry(link, struct job, all);
+        if (job->state == JOB_IDLE && !job->scanned) {
+            chassis_journal_scan_close(job->scan);
+            job->scan = NULL;
+        }
+        job->scanned = false;
+        any_open |= job->scan != NULL;
+    }
+    if (any_open) {
+        chassis_post_after(engine->loop, timer, CHASSIS_NS_PER_S);
+    }
+}
+
 /* Prepares a scan positioned at `from`. */
 static int ready_scan(struct job *job, uint64_t from)
 {
     struct journal_engine *engine = job->engine;
     int rc = 0;
+    job->scanned = true;
+    if (engine->idle_scans.due_ns == 0) {
+        chassis_post_after(engine->loop, &engine->idle_scans, CHASSIS_NS_PER_S);
+    }
     if (job->scan != NULL && chassis_journal_scan_next(job->scan) == from) {
         if (chassis_journal_scan_end(job->scan) != from) {
             return 0;
@@ -402,6 +427,7 @@ void cat_journal_read_init(struct journal_engine *engine)
     chassis_list_init(&engine->waiting);
     chassis_list_init(&engine->halfway);
     chassis_list_init(&engine->jobs);
+    engine->idle_scans.run = close_idle_scans;
     for (unsigned i = 0; i < CAT_READS_MAX; i++) {
         engine->scratches[i] = chassis_base_zalloc(sizeof *engine->scratches[i]);
     }

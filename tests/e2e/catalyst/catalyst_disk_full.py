@@ -2,7 +2,11 @@
 """A full disk under Catalyst: events are refused before they harm anything, consumers and groups go
 on, and when there is room again it recovers by itself. On a small tmpfs, so it needs the right to
 mount."""
+import contextlib
 import json
+import os
+import subprocess
+from pathlib import Path
 
 import lib  # noqa: F401
 from e2e import Failed, check, dctl, main, note, processes, wait_for
@@ -94,4 +98,28 @@ def retention_makes_room(running):
           f"keeps the newest {len(kept)}")
 
 
-main(events_are_refused_and_taken_again, retention_makes_room)
+def removed_files_open(catalyst):
+    links = []
+    for descriptor in Path(f"/proc/{catalyst.server.pid}/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            links.append(os.readlink(descriptor))
+    return [link for link in links if link.endswith(".seg (deleted)")]
+
+
+def a_stalled_reader_keeps_no_purged_file(running):
+    catalyst = running.add(processes.service("catalyst", FLAGS)).start()
+    check(all(publish(catalyst, n)[0] == 200 for n in range(800)), "40 MB wait for a reader")
+    files = len(list(Path(catalyst.directory).rglob("*.seg")))
+    with subprocess.Popen([f"{processes.BIN}/dctl", "events", "consume", "--from", "earliest", "-o", "json",
+                           "--endpoint", catalyst.address], stdout=subprocess.PIPE) as reader:
+        try:
+            check(json.loads(reader.stdout.readline())["event"]["id"] == "0", "it begins, and stalls")
+            check(dctl(catalyst.address, "streams", "purge", "default").code == 0, "the stream is purged")
+            wait_for("files to go", lambda: len(list(Path(catalyst.directory).rglob("*.seg"))) < files / 2)
+            wait_for("their space to be free", lambda: not removed_files_open(catalyst))
+            check(reader.poll() is None, "while the reader is still there")
+        finally:
+            reader.kill()
+
+
+main(events_are_refused_and_taken_again, retention_makes_room, a_stalled_reader_keeps_no_purged_file)
