@@ -10,7 +10,8 @@
  * reset during the copy needs no action: the copy precedes the record that replaces it.
  *
  * Cleaning starts only when less than half of the log (live_percent) is live. So in total it copies
- * no more than it frees, even if some segments free nothing.
+ * no more than it frees, even if some segments free nothing. When the disk is nearly full it also
+ * starts if that holds for the oldest segments, or if a quarter of the log is dead.
  */
 #include <stdlib.h>
 
@@ -21,6 +22,7 @@
 enum {
     COPY_CHUNK = 1 << 20,
     COPY_SEGMENTS_MIN = 4, /* full segments */
+    SCARCE_LIVE_PERCENT = 75,
     STREAM_STATE = RECORD_HEADER_SIZE,
 };
 
@@ -193,13 +195,31 @@ static bool is_complete(const struct chassis_journal *j)
     return j->free_to < j->damage.written.segment && !journal_fills_in(j, j->free_to);
 }
 
+/* Whether cleaning makes room on a disk whose live records take more than live_percent of it. Until
+ * appends are refused, the oldest segment alone does not count: trims usually empty it. */
+static bool frees_scarce_space(struct chassis_journal *j)
+{
+    uint64_t needed = (uint64_t)j->streams.n * STREAM_STATE, written = 0;
+    for (uint32_t number = j->free_to; number < j->tail_segment; number++) {
+        const struct segment *seg = journal_segment(j, number);
+        needed += seg->live_bytes;
+        written += seg->end > SEGMENT_HEADER_SIZE ? seg->end - SEGMENT_HEADER_SIZE : 0;
+        if ((j->no_space || number != j->free_to) && needed < written / 100 * j->live_percent) {
+            return true;
+        }
+    }
+    return needed < written / 100 * SCARCE_LIVE_PERCENT;
+}
+
 /* A short log is left to grow, unless the disk is too full for that. */
-static bool is_worth_it(const struct chassis_journal *j)
+static bool is_worth_it(struct chassis_journal *j)
 {
     uint64_t needed = j->live_bytes + (uint64_t)j->streams.n * STREAM_STATE;
-    uint32_t segments_min = j->no_space ? 1 : COPY_SEGMENTS_MIN;
-    return j->tail_segment - j->free_to >= segments_min &&
-           needed < j->full_bytes / 100 * j->live_percent;
+    bool scarce = j->no_space || j->free_bytes < j->reserve_bytes + 2 * j->segment_bytes;
+    if (j->tail_segment - j->free_to < (j->no_space ? 1 : COPY_SEGMENTS_MIN)) {
+        return false;
+    }
+    return needed < j->full_bytes / 100 * j->live_percent || (scarce && frees_scarce_space(j));
 }
 
 /* False if the copies would need a new segment and the disk has no room for it. */

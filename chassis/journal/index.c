@@ -30,7 +30,9 @@ static void hold(struct chassis_journal *j, struct stream *s, const struct entry
     s->bytes += e->bytes;
     j->live_bytes += e->bytes;
     if (e->segment != 0) {
-        journal_segment(j, e->segment)->n_live++;
+        struct segment *seg = journal_segment(j, e->segment);
+        seg->n_live++;
+        seg->live_bytes += e->bytes;
         j->n_entries++;
     }
 }
@@ -42,8 +44,9 @@ static void let_go(struct chassis_journal *j, struct stream *s, const struct ent
     j->live_bytes -= e->bytes;
     if (e->segment != 0) {
         struct segment *seg = journal_segment(j, e->segment);
-        CHASSIS_ASSERT(seg->n_live != 0);
+        CHASSIS_ASSERT(seg->n_live != 0 && seg->live_bytes >= e->bytes);
         seg->n_live--;
+        seg->live_bytes -= e->bytes;
         j->n_entries--;
     }
 }
@@ -51,9 +54,9 @@ static void let_go(struct chassis_journal *j, struct stream *s, const struct ent
 static void set_run_bytes(struct chassis_journal *j, struct stream *s, struct entry *run,
                           uint64_t bytes)
 {
-    s->bytes = s->bytes - run->bytes + bytes;
-    j->live_bytes = j->live_bytes - run->bytes + bytes;
+    let_go(j, s, run);
     run->bytes = bytes;
+    hold(j, s, run);
 }
 
 /* Estimates the size of `some` of `n` records that have `bytes` together. */

@@ -43,6 +43,7 @@ struct segment {
     struct chassis_file *file; /* NULL until prepared */
     unsigned refs;             /* of the journal and of scans */
     unsigned n_live;           /* entries of streams that point here */
+    uint64_t live_bytes;       /* of their runs, which may go on in later segments */
     struct chassis_list empty; /* streams without records whose state is stored here */
     struct journal_span *damage;
     bool suspect; /* it is to be inspected */

@@ -212,6 +212,47 @@ static void a_full_disk_is_cleaned_after_the_segment_size_was_raised(void **stat
     rig_fini(&r);
 }
 
+/* A disk has room for about 200 large records. SLOW keeps `n_slow` for good, and FAST its last `n_fast`.
+ * Returns the bytes that were copied while FAST took 1,000. */
+static uint64_t turn_over_on_a_small_disk(uint64_t n_slow, uint64_t n_fast)
+{
+    enum { SEGMENT = 8192, N = 1000 };
+    struct rig r;
+    rig_start(&r, .segment_bytes = SEGMENT, .live_percent = 50);
+    chassis_sim_disk_limit(r.host, 25 * SEGMENT);
+    uint64_t before = copied();
+    for (uint64_t i = 1; i <= n_slow; i++) {
+        assert_ok(rig_put(&r, SLOW, i, 1, 0, chassis_view(big, sizeof big)));
+    }
+    for (uint64_t i = 1; i <= N; i++) {
+        if (rig_put(&r, FAST, i, 1, 0, chassis_view(big, sizeof big)) == CHASSIS_NO_SPACE) {
+            rig_run(&r, 5 * CHASSIS_NS_PER_S);
+            assert_ok(rig_put(&r, FAST, i, 1, 0, chassis_view(big, sizeof big)));
+        }
+        if (i > n_fast) {
+            rig_trim(&r, FAST, i - n_fast);
+        }
+    }
+    rig_run(&r, 5 * CHASSIS_NS_PER_S);
+    uint64_t at_rest = copied();
+    rig_run(&r, 5 * CHASSIS_NS_PER_S);
+    assert_int_equal(copied(), at_rest);
+    assert_int_equal(rig_read(&r, SLOW, 1, SIZE_MAX).n, n_slow);
+    assert_int_equal(rig_read(&r, FAST, N - n_fast + 1, SIZE_MAX).n, n_fast);
+    rig_fini(&r);
+    return at_rest - before;
+}
+
+static void a_stream_may_keep_most_of_the_disk(void **state)
+{
+    assert_in_range(turn_over_on_a_small_disk(1, 180), 1, 50 * record_size(sizeof big));
+}
+
+static void a_slow_stream_may_keep_more_than_half_of_the_disk(void **state)
+{
+    assert_in_range(turn_over_on_a_small_disk(120, 10), 1, 3 * 1000 * record_size(sizeof big));
+}
+
 static void a_segment_is_not_cleaned_before_it_is_written(void **state)
 {
     struct rig r;
@@ -481,6 +522,8 @@ int main(void)
         cmocka_unit_test(cleaning_corrects_a_streams_size),
         cmocka_unit_test(a_large_record_is_copied_on_a_full_disk),
         cmocka_unit_test(a_full_disk_is_cleaned_after_the_segment_size_was_raised),
+        cmocka_unit_test(a_stream_may_keep_most_of_the_disk),
+        cmocka_unit_test(a_slow_stream_may_keep_more_than_half_of_the_disk),
         cmocka_unit_test(a_segment_is_not_cleaned_before_it_is_written),
         cmocka_unit_test(a_fill_of_many_segments_is_not_cleaned_away),
         cmocka_unit_test(copies_keep_their_terms),
