@@ -79,6 +79,7 @@ void records_journal_options(struct chassis_consensus *n, struct chassis_journal
     o->cache_bytes_per_stream = r->journal.cache_bytes_per_stream;
     o->live_percent = r->journal.live_percent;
     o->scrub_interval_ms = r->journal.scrub_interval_ms;
+    o->refusal_bytes = n->o.reserve_bytes;
     /* The journal wants its reserve and a segment. The node must refuse well before that. */
     o->reserve_bytes = n->o.reserve_bytes > n->o.segment_bytes
                            ? (n->o.reserve_bytes - n->o.segment_bytes + 1) / 2

@@ -180,12 +180,13 @@ static void end_segment(struct chassis_journal *j)
     journal_collect(j);
 }
 
-/* A body must stay behind its header, and only committed records may be copied. */
-static bool has_kept_headers(struct chassis_journal *j)
+/* Whether the Raft log has entries in that segment or before. A body must stay behind its header,
+ * and only committed records may be copied. */
+static bool has_kept_headers(struct chassis_journal *j, uint32_t number)
 {
     const struct stream *s =
         j->raft.o.stream != 0 ? journal_stream_find(j, j->raft.o.stream) : NULL;
-    return s != NULL && s->n_entries != 0 && s->entries[0].segment <= j->free_to;
+    return s != NULL && s->n_entries != 0 && s->entries[0].segment <= number;
 }
 
 /* Whether the oldest segment is written to its end, and the indexes know all of its records. A
@@ -195,12 +196,18 @@ static bool is_complete(const struct chassis_journal *j)
     return j->free_to < j->damage.written.segment && !journal_fills_in(j, j->free_to);
 }
 
+bool journal_space_is_scarce(const struct chassis_journal *j)
+{
+    return j->no_space || j->free_bytes < j->refusal_bytes + j->segment_bytes;
+}
+
 /* Whether cleaning makes room on a disk whose live records take more than live_percent of it. Until
  * appends are refused, the oldest segment alone does not count: trims usually empty it. */
 static bool frees_scarce_space(struct chassis_journal *j)
 {
     uint64_t needed = (uint64_t)j->streams.n * STREAM_STATE, written = 0;
-    for (uint32_t number = j->free_to; number < j->tail_segment; number++) {
+    for (uint32_t number = j->free_to; number < j->tail_segment && !has_kept_headers(j, number);
+         number++) {
         const struct segment *seg = journal_segment(j, number);
         needed += seg->live_bytes;
         written += seg->end > SEGMENT_HEADER_SIZE ? seg->end - SEGMENT_HEADER_SIZE : 0;
@@ -215,11 +222,11 @@ static bool frees_scarce_space(struct chassis_journal *j)
 static bool is_worth_it(struct chassis_journal *j)
 {
     uint64_t needed = j->live_bytes + (uint64_t)j->streams.n * STREAM_STATE;
-    bool scarce = j->no_space || j->free_bytes < j->reserve_bytes + 2 * j->segment_bytes;
     if (j->tail_segment - j->free_to < (j->no_space ? 1 : COPY_SEGMENTS_MIN)) {
         return false;
     }
-    return needed < j->full_bytes / 100 * j->live_percent || (scarce && frees_scarce_space(j));
+    return needed < j->full_bytes / 100 * j->live_percent ||
+           (journal_space_is_scarce(j) && frees_scarce_space(j));
 }
 
 /* False if the copies would need a new segment and the disk has no room for it. */
@@ -248,7 +255,8 @@ void journal_copy(struct chassis_journal *j)
     if (job->segment != NULL && (job->offset >= job->segment->end || job->segment->n_live == 0)) {
         end_segment(j);
     }
-    if (job->segment == NULL && is_worth_it(j) && is_complete(j) && !has_kept_headers(j)) {
+    if (job->segment == NULL && is_worth_it(j) && is_complete(j) &&
+        !has_kept_headers(j, j->free_to)) {
         job->segment = journal_segment(j, j->free_to);
         job->segment->refs++;
         job->offset = SEGMENT_HEADER_SIZE;

@@ -290,6 +290,7 @@ struct chassis_journal {
     struct raft_log raft;
     uint64_t bytes_put;
     struct copy_job copy;
+    uint64_t refusal_bytes;
     unsigned live_percent; /* clean when less of the log is live; 0 = never */
     uint64_t live_bytes;   /* of all streams, an estimate */
     uint64_t full_bytes;   /* of the segments from free_to to the one that is written */
@@ -440,6 +441,8 @@ void journal_holes_fini(struct chassis_journal *j);
 /* Points the indexes to the cleaner's copies, if they lie before this written record. */
 void journal_copy_apply_before(struct chassis_journal *j, uint64_t sequence);
 /* Continues segment cleaning, or starts it if it is worthwhile. */
+/* Whether appends are refused, or will be within one more segment. */
+bool journal_space_is_scarce(const struct chassis_journal *j);
 void journal_copy(struct chassis_journal *j);
 void journal_copy_init(struct chassis_journal *j);
 void journal_copy_fini(struct chassis_journal *j);

@@ -47,6 +47,9 @@ struct chassis_journal_options {
      * the end, so that a slow stream does not retain the segments of fast ones.
      * 50 is a good value; 0 = never. */
     unsigned live_percent;
+    /* The free space below which the owner refuses appends. Close to it, cleaning copies more.
+     * 0 = the reserve and a segment. */
+    uint64_t refusal_bytes;
     bool keeps_holes; /* other nodes have copies, so records may be missing (holes.h) */
     const struct chassis_journal_raft_log *raft_log; /* NULL = none; copied (raft_log.h) */
     uint64_t scrub_interval_ms; /* the scrubber reads everything once in this time; 0 = never */

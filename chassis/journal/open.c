@@ -341,6 +341,8 @@ static struct chassis_journal *journal_new(const struct chassis_journal_options 
                                         "Time fdatasync takes for a batch.", NULL, 0, NULL, 0);
     j->segment_bytes = o->segment_bytes != 0 ? o->segment_bytes : 64 << 20;
     j->reserve_bytes = o->reserve_bytes != 0 ? o->reserve_bytes : 2 * j->segment_bytes;
+    j->refusal_bytes =
+        o->refusal_bytes != 0 ? o->refusal_bytes : j->reserve_bytes + j->segment_bytes;
     j->live_percent = o->live_percent;
     j->sync_interval_ns =
         (o->sync_interval_ms != 0 ? o->sync_interval_ms : 1000) * CHASSIS_NS_PER_MS;

@@ -242,7 +242,8 @@ static void prepare_done(struct chassis_task *task)
     job->failed = j->closing && job->to != 0 && rc == CHASSIS_NO_SPACE;
     note_space(j, rc == CHASSIS_NO_SPACE || job->for_cleaning || job->free_bytes < j->reserve_bytes,
                job->free_bytes);
-    if (j->pending != NULL || j->closing || j->no_space) { /* a flush also starts the cleaning */
+    if (j->pending != NULL || j->closing ||
+        journal_space_is_scarce(j)) { /* a flush also starts the cleaning */
         journal_flush_soon(j);
     }
     if (rc == 0) {
@@ -394,6 +395,8 @@ void journal_collect(struct chassis_journal *j)
     if (number != j->free_to) {
         j->free_to = number;
         j->free_after = j->last_sequence; /* the records that freed them may not be synced */
+        journal_flush_soon(j);
+    } else if (journal_space_is_scarce(j)) { /* cleaning may be worth it now */
         journal_flush_soon(j);
     }
 }

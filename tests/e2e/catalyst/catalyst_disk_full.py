@@ -9,6 +9,7 @@ import subprocess
 from pathlib import Path
 
 import lib  # noqa: F401
+from catalysts import Catalysts, ask
 from e2e import Failed, check, dctl, main, note, processes, wait_for
 from small_disk import MIB, Small
 from streams import ids
@@ -98,6 +99,18 @@ def retention_makes_room(running):
           f"keeps the newest {len(kept)}")
 
 
+def a_clusters_stream_may_keep_more_than_half_of_the_disk(running):
+    cluster = Catalysts(running, FLAGS, start=False)
+    for node in cluster.nodes:
+        small = running.add(Small(f"{processes.workdir('catalyst-full')}/small", 81 * MIB, MIB))
+        node.flags += [f"--service.data_directory={small.path}/data"]
+    cluster.start()
+    ask(cluster.led().address, "streams", "create", "short", "--take", "type=full.test", "--max-bytes", "36MiB")
+    for n in range(1500):
+        wait_for("room", lambda number=n: any(publish(node, number)[0] == 200 for node in cluster.nodes))
+    check(ids(cluster.led(), "short")[-700:] == list(range(800, 1500)), "the newest events are kept")
+
+
 def removed_files_open(catalyst):
     links = []
     for descriptor in Path(f"/proc/{catalyst.server.pid}/fd").iterdir():
@@ -122,4 +135,5 @@ def a_stalled_reader_keeps_no_purged_file(running):
             reader.kill()
 
 
-main(events_are_refused_and_taken_again, retention_makes_room, a_stalled_reader_keeps_no_purged_file)
+main(events_are_refused_and_taken_again, retention_makes_room, a_stalled_reader_keeps_no_purged_file,
+     a_clusters_stream_may_keep_more_than_half_of_the_disk)

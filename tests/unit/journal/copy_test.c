@@ -253,6 +253,26 @@ static void a_slow_stream_may_keep_more_than_half_of_the_disk(void **state)
     assert_in_range(turn_over_on_a_small_disk(120, 10), 1, 3 * 1000 * record_size(sizeof big));
 }
 
+/* As in a cluster: the node refuses before its journal does, so nothing is written any more. */
+static void a_trim_starts_the_cleaning_once_the_owner_refuses_appends(void **state)
+{
+    enum { SEGMENT = 8192, N = 90 };
+    struct rig r;
+    rig_start(&r, .segment_bytes = SEGMENT, .live_percent = 50, .refusal_bytes = 20 * SEGMENT);
+    chassis_sim_disk_limit(r.host, 30 * SEGMENT);
+    put_text(&r, SLOW, 1, 0);
+    for (uint64_t i = 1; i <= N; i++) {
+        assert_ok(rig_put(&r, FAST, i, 1, 0, chassis_view(big, sizeof big)));
+    }
+    rig_run(&r, 5 * CHASSIS_NS_PER_S);
+    unsigned before = rig_segments(&r);
+    rig_trim(&r, FAST, N / 3);
+    rig_run(&r, 5 * CHASSIS_NS_PER_S);
+    assert_in_range(rig_segments(&r), 1, before - 2);
+    assert_int_equal(read_texts(&r, SLOW, 1), 1);
+    rig_fini(&r);
+}
+
 static void a_segment_is_not_cleaned_before_it_is_written(void **state)
 {
     struct rig r;
@@ -524,6 +544,7 @@ int main(void)
         cmocka_unit_test(a_full_disk_is_cleaned_after_the_segment_size_was_raised),
         cmocka_unit_test(a_stream_may_keep_most_of_the_disk),
         cmocka_unit_test(a_slow_stream_may_keep_more_than_half_of_the_disk),
+        cmocka_unit_test(a_trim_starts_the_cleaning_once_the_owner_refuses_appends),
         cmocka_unit_test(a_segment_is_not_cleaned_before_it_is_written),
         cmocka_unit_test(a_fill_of_many_segments_is_not_cleaned_away),
         cmocka_unit_test(copies_keep_their_terms),
