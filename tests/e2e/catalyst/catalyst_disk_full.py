@@ -105,7 +105,8 @@ def a_clusters_stream_may_keep_more_than_half_of_the_disk(running):
         small = running.add(Small(f"{processes.workdir('catalyst-full')}/small", 81 * MIB, MIB))
         node.flags += [f"--service.data_directory={small.path}/data"]
     cluster.start()
-    ask(cluster.led().address, "streams", "create", "short", "--take", "type=full.test", "--max-bytes", "36MiB")
+    ask(cluster.led().address, "streams", "create", "short", "--take", "type=full.test",
+        "--max-bytes", "36MiB")
     for n in range(1500):
         wait_for("room", lambda number=n: any(publish(node, number)[0] == 200 for node in cluster.nodes))
     check(ids(cluster.led(), "short")[-700:] == list(range(800, 1500)), "the newest events are kept")
