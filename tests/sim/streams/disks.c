@@ -34,10 +34,14 @@ static bool holds(struct machine *m, const struct acknowledgement *a)
     int rc = chassis_journal_read(journal, a->stream, a->to, 1, take_value, &l, NULL);
     bool synced = chassis_journal_stream(journal, LOG_STREAM).durable_index >= a->entry &&
                   chassis_journal_term(journal, LOG_STREAM, a->entry) == a->term;
-    chassis_sim_leave(m->loop);
     for (uint64_t index = a->from; rc == 0 && synced && !w.base.copies && index <= a->to; index++) {
-        t->facts[index].holders |= (uint16_t)(1U << m->node);
+        /* An append may take several entries, and a checkpoint may have brought the first ones. */
+        struct chassis_journal_range one = {a->stream, index, index}, missing;
+        if (!chassis_journal_first_missing(journal, one, &missing)) {
+            t->facts[index].holders |= (uint16_t)(1U << m->node);
+        }
     }
+    chassis_sim_leave(m->loop);
     /* An old copy may have replaced the disk since it answered. */
     return (w.base.copies && t->facts[a->to].value < m->first_value) || rc == CHASSIS_CORRUPT ||
            rc == CHASSIS_UNAVAILABLE || l.value == t->facts[a->to].value;
