@@ -100,9 +100,10 @@ def retention_makes_room(running):
 
 
 def a_clusters_stream_may_keep_more_than_half_of_the_disk(running):
+    directory = processes.workdir("catalyst-full")
+    disks = [running.add(Small(f"{directory}/{name}", 81 * MIB, MIB)) for name in "abc"]  # they go last
     cluster = Catalysts(running, FLAGS, start=False)
-    for node in cluster.nodes:
-        small = running.add(Small(f"{processes.workdir('catalyst-full')}/small", 81 * MIB, MIB))
+    for node, small in zip(cluster.nodes, disks):
         node.flags += [f"--service.data_directory={small.path}/data"]
     cluster.start()
     ask(cluster.led().address, "streams", "create", "short", "--take", "type=full.test",
