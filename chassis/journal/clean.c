@@ -9,9 +9,9 @@
  * copy is written. At open the later one in the log wins, which is the copy. A truncation, trim or
  * reset during the copy needs no action: the copy precedes the record that replaces it.
  *
- * Cleaning starts only when less than half of the log (live_percent) is live. So in total it copies
- * no more than it frees, even if some segments free nothing. When the disk is nearly full it also
- * starts if that holds for the oldest segments, or if a quarter of the log is dead.
+ * Cleaning starts when less than half of the log (live_percent) is live. So in total it copies no
+ * more than it frees, even if some segments free nothing. On a nearly full disk it also starts if
+ * less than half of the oldest segments is live, or if a quarter of the log is dead.
  */
 #include <stdlib.h>
 

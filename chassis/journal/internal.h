@@ -440,9 +440,9 @@ void journal_holes_fini(struct chassis_journal *j);
 /* clean.c */
 /* Points the indexes to the cleaner's copies, if they lie before this written record. */
 void journal_copy_apply_before(struct chassis_journal *j, uint64_t sequence);
-/* Continues segment cleaning, or starts it if it is worthwhile. */
 /* Whether appends are refused, or will be within one more segment. */
 bool journal_space_is_scarce(const struct chassis_journal *j);
+/* Continues segment cleaning, or starts it if it is worthwhile. */
 void journal_copy(struct chassis_journal *j);
 void journal_copy_init(struct chassis_journal *j);
 void journal_copy_fini(struct chassis_journal *j);
