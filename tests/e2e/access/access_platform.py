@@ -265,7 +265,10 @@ def clusters_with_tls_keep_the_rules(running):
     publish = (f"{EVENTS}/Publish", batch("orders", "2"))
     wait_for("the damaged file", lambda:
              b"only operators are served" in admin(damaged.listening(), "/readyz")[2])
-    check(ann.call(damaged, *publish)[0] == "UNAVAILABLE", "a node with a damaged file serves only operators")
+    # A new channel, because an older one may answer UNAVAILABLE itself while it waits to reconnect.
+    answer = caller("door", issuer.token(sub="ann", groups=["shop staff"])).call(damaged, *publish)
+    check(answer == ("UNAVAILABLE", "this process has not read the access rules yet: try again"),
+          f"a node with a damaged file serves only operators: {answer}")
     damaged.kill()
     wait_for("a restarted node", lambda: ann.call(restarted.listening(), *publish)[0] == "OK", 60)
     wait_for("/readyz", lambda: b"the last rules stay in use" in admin(restarted, "/readyz")[2])

@@ -277,6 +277,36 @@ static void full_rules_can_still_be_switched(void **state)
     assert_int_equal(rules->mode, ACCESS_ON);
 }
 
+/* The line that would give the caller this right on records, or "" if none is suggested. */
+static const char *suggest_line(const char *caller, enum access_right right, const char *pattern)
+{
+    struct access_need need = access_need_of_pattern(right, V(pattern), V(""));
+    struct chassis_buf out = {0};
+    bool suggested = access_suggest_line(V(caller), &need, &out);
+    assert_int_equal(suggested, out.len != 0);
+    const char *line = out.len != 0 ? test_printf("%.*s", (int)out.len, out.data) : "";
+    chassis_buf_fini(&out);
+    return line;
+}
+
+static void a_line_is_suggested_only_if_it_can_be_pasted(void **state)
+{
+    const enum access_right read = ACCESS_READ_RECORDS;
+    assert_string_equal(suggest_line("cert:app-orders", read, "billing/limit"),
+                        "in draft.yaml, give orders rights: [\"read records billing/limit\"]");
+    assert_string_equal(suggest_line("cert:app-orders", ACCESS_WRITE_RECORDS, "billing/*"),
+                        "in draft.yaml, give orders rights: [\"write records billing/*\"]");
+    assert_string_equal(suggest_line("cert:orders", read, "k"), "");
+    assert_string_equal(suggest_line("token:app-orders", read, "k"), "");
+    assert_string_equal(suggest_line("cert:app-orders", ACCESS_NO_RIGHT, "k"), "");
+    assert_string_not_equal(suggest_line("cert:app-orders", read, test_repeat("k", 128)), "");
+    const char *odd[] = {"a\"b", "a\\b", "a b", "a\nb", "a\x7f", "ä", test_repeat("k", 129)};
+    for (size_t i = 0; i < sizeof odd / sizeof *odd; i++) {
+        assert_string_equal(suggest_line("cert:app-orders", read, odd[i]), "");
+        assert_string_equal(suggest_line(test_printf("cert:app-%s", odd[i]), read, "k"), "");
+    }
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -294,6 +324,7 @@ int main(void)
         CASE(bad_changes_are_refused),
         CASE(a_deleted_role_takes_its_bindings_along),
         CASE(full_rules_can_still_be_switched),
+        CASE(a_line_is_suggested_only_if_it_can_be_pasted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
