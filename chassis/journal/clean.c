@@ -9,22 +9,25 @@
  * copy is written. At open the later one in the log wins, which is the copy. A truncation, trim or
  * reset during the copy needs no action: the copy precedes the record that replaces it.
  *
- * Cleaning starts when less than half of the log (live_percent) is live. So in total it copies no
- * more than it frees, even if some segments free nothing. On a nearly full disk it also starts if
- * less than half of the oldest segments is live, or if a quarter of the log is dead.
+ * One rule starts it (journal_should_clean): dead records may take as much as the live ones
+ * (live_percent), but at most three quarters of the room that the live ones leave on the disk. The
+ * last quarter takes the appends that arrive while old live records are copied, which frees nothing.
  */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/array.h"
 #include "base/fault.h"
 #include "journal/internal.h"
+#include "journal/space.h"
 
 enum {
     COPY_CHUNK = 1 << 20,
-    COPY_SEGMENTS_MIN = 4, /* full segments */
-    SCARCE_LIVE_PERCENT = 75,
-    STREAM_STATE = RECORD_HEADER_SIZE,
+    SHORT_LOG_SEGMENTS = 4, /* so many may be dead while the disk has room */
+    DEAD_PER_FREE = 3,      /* dead bytes that may exist for each free one */
+    SMALL_GAIN_DIVISOR = 16,
 };
+#define FREED_VISIBLE_NS (2 * SPACE_RETRY_NS) /* until a measurement shows a removed file */
 
 /* ---- on the preparer ---- */
 
@@ -196,37 +199,67 @@ static bool is_complete(const struct chassis_journal *j)
     return j->free_to < j->damage.written.segment && !journal_fills_in(j, j->free_to);
 }
 
-bool journal_space_is_scarce(const struct chassis_journal *j)
+struct chassis_journal_usage chassis_journal_usage(const struct chassis_journal *j)
 {
-    return j->no_space || j->free_bytes < j->refusal_bytes + j->segment_bytes;
+    uint64_t headers = (uint64_t)(j->tail_segment - j->free_to + 1) * SEGMENT_HEADER_SIZE;
+    uint64_t written = j->full_bytes + j->tail_offset;
+    uint64_t live = j->live_bytes + (uint64_t)j->streams.n * RECORD_HEADER_SIZE; /* their states */
+    return (struct chassis_journal_usage){live,
+                                          written > headers + live ? written - headers - live : 0};
 }
 
-/* Whether cleaning makes room on a disk whose live records take more than live_percent of it. Until
- * appends are refused, the oldest segment alone does not count: trims usually empty it. */
-static bool frees_scarce_space(struct chassis_journal *j)
+/* Returns the size of the segments that are no longer needed, and whose files still exist. */
+static uint64_t freeing_bytes(const struct chassis_journal *j)
 {
-    uint64_t needed = (uint64_t)j->streams.n * STREAM_STATE, written = 0;
-    for (uint32_t number = j->free_to; number < j->tail_segment && !has_kept_headers(j, number);
-         number++) {
-        const struct segment *seg = journal_segment(j, number);
-        needed += seg->live_bytes;
-        written += seg->end > SEGMENT_HEADER_SIZE ? seg->end - SEGMENT_HEADER_SIZE : 0;
-        if ((j->no_space || number != j->free_to) && needed < written / 100 * j->live_percent) {
-            return true;
-        }
-    }
-    return needed < written / 100 * SCARCE_LIVE_PERCENT;
+    const struct prepare_job *job = &j->prepare;
+    uint32_t unlinking = job->busy ? job->unlink_to - job->unlink_from : 0;
+    return (j->free_to - j->segments[0]->number + unlinking) * j->segment_bytes;
 }
 
-/* A short log is left to grow, unless the disk is too full for that. */
-static bool is_worth_it(struct chassis_journal *j)
+/* Whether cleaning can free at least one segment. It writes markers of its own, which must not keep
+ * it going, so they are allowed for. */
+static bool frees_a_segment(struct chassis_journal *j, struct chassis_journal_usage is)
 {
-    uint64_t needed = j->live_bytes + (uint64_t)j->streams.n * STREAM_STATE;
-    if (j->tail_segment - j->free_to < (j->no_space ? 1 : COPY_SEGMENTS_MIN)) {
+    return j->live_percent != 0 && !j->copy.stopped && j->free_to < j->tail_segment &&
+           is.dead_bytes >=
+               journal_segment(j, j->free_to)->size - SEGMENT_HEADER_SIZE + is.live_bytes / 4096;
+}
+
+bool journal_should_clean(struct chassis_journal *j)
+{
+    struct chassis_journal_usage is = chassis_journal_usage(j);
+    if (!frees_a_segment(j, is)) {
         return false;
     }
-    return needed < j->full_bytes / 100 * j->live_percent ||
-           (journal_space_is_scarce(j) && frees_scarce_space(j));
+    /* A quota refuses although the file system has room. */
+    uint64_t free_bytes = j->no_space ? MIN(j->free_bytes, j->refusal_bytes) : j->free_bytes;
+    free_bytes = MIN(free_bytes, UINT64_MAX / 8) + freeing_bytes(j);
+    uint64_t room = free_bytes > j->refusal_bytes ? free_bytes - j->refusal_bytes : 0;
+    uint64_t by_live = MAX(is.live_bytes / j->live_percent * (100 - j->live_percent),
+                           SHORT_LOG_SEGMENTS * j->segment_bytes);
+    return is.dead_bytes > MIN(by_live, DEAD_PER_FREE * room);
+}
+
+bool chassis_journal_reclaims_room(struct chassis_journal *j)
+{
+    CHASSIS_ASSERT(chassis_is_current(j->owner));
+    struct chassis_journal_usage is = chassis_journal_usage(j);
+    bool cleans = (j->copy.segment != NULL && !j->copy.stopped) || frees_a_segment(j, is);
+    bool frees = freeing_bytes(j) != 0 ||
+                 (j->freed_ns != 0 && chassis_now_ns(j->owner) - j->freed_ns < FREED_VISIBLE_NS);
+    /* The tail may be nearly empty, so one more segment counts. */
+    uint64_t gain = freeing_bytes(j) + (cleans ? is.dead_bytes : 0) + j->segment_bytes;
+    return (cleans || frees) && j->free_bytes >= j->refusal_bytes - MIN(gain, j->refusal_bytes);
+}
+
+uint64_t chassis_journal_span_bytes(struct chassis_journal *j, uint32_t stream)
+{
+    const struct stream *s = journal_stream_find(j, stream);
+    if (s == NULL || s->n_entries == 0 || s->entries[0].segment == 0) {
+        return 0;
+    }
+    uint32_t first = s->entries[0].segment, last = s->entries[s->n_entries - 1].segment;
+    return last > first ? (last - first) * j->segment_bytes : 0;
 }
 
 /* False if the copies would need a new segment and the disk has no room for it. */
@@ -236,6 +269,27 @@ static bool has_room(struct chassis_journal *j)
     uint32_t next = j->tail_segment + 1 - j->segments[0]->number;
     return !j->no_space || tail->size - j->tail_offset >= j->copy.want ||
            (next < j->n_segments && j->segments[next]->file != NULL);
+}
+
+static void on_rested(struct chassis_timer *timer)
+{
+    journal_flush_soon(chassis_container_of(timer, struct chassis_journal, copy.rest));
+}
+
+/* Rests as long as the last piece took, if the gain is small. Cleaning then goes on for long, and
+ * must leave the disk to others half of the time. True while it rests. */
+static bool rest_after_piece(struct chassis_journal *j)
+{
+    struct copy_job *job = &j->copy;
+    if (job->piece_ns != 0) {
+        struct chassis_journal_usage is = chassis_journal_usage(j);
+        uint64_t took = chassis_now_ns(j->owner) - job->piece_ns;
+        job->piece_ns = 0;
+        if (is.dead_bytes < is.live_bytes / SMALL_GAIN_DIVISOR) {
+            chassis_post_after(j->owner, &job->rest, MIN(took, CHASSIS_NS_PER_S));
+        }
+    }
+    return job->rest.due_ns != 0;
 }
 
 void journal_copy(struct chassis_journal *j)
@@ -255,17 +309,18 @@ void journal_copy(struct chassis_journal *j)
     if (job->segment != NULL && (job->offset >= job->segment->end || job->segment->n_live == 0)) {
         end_segment(j);
     }
-    if (job->segment == NULL && is_worth_it(j) && is_complete(j) &&
+    if (job->segment == NULL && journal_should_clean(j) && is_complete(j) &&
         !has_kept_headers(j, j->free_to)) {
         job->segment = journal_segment(j, j->free_to);
         job->segment->refs++;
         job->offset = SEGMENT_HEADER_SIZE;
         job->want = COPY_CHUNK;
     }
-    if (job->segment != NULL && has_room(j)) {
+    if (!rest_after_piece(j) && job->segment != NULL && has_room(j)) {
         uint32_t left = job->segment->end - job->offset;
         job->want = job->want < left ? job->want : left;
         job->busy = true;
+        job->piece_ns = chassis_now_ns(j->owner);
         chassis_post(j->preparer, &job->task);
     }
 }
@@ -274,4 +329,5 @@ void journal_copy_init(struct chassis_journal *j)
 {
     j->copy.task.run = copy_read;
     j->copy.done.run = copy_done;
+    j->copy.rest.run = on_rested;
 }

@@ -1,5 +1,6 @@
 /* Whether the disk answers and has room. */
 #include "journal/internal.h"
+#include "journal/space.h"
 
 struct chassis_journal_health chassis_journal_health(struct chassis_journal *j)
 {
@@ -18,6 +19,20 @@ void chassis_journal_measure_space(struct chassis_journal *j)
     CHASSIS_ASSERT(chassis_is_current(j->owner));
     journal_scrub_start(j); /* also if nothing is ever written */
     journal_prepare(j);
+}
+
+void chassis_journal_describe_usage(struct chassis_buf *out, struct chassis_journal_usage usage,
+                                    bool reclaims)
+{
+    chassis_buf_printf(out, "; %llu bytes are live and %llu dead; %s",
+                       (unsigned long long)usage.live_bytes, (unsigned long long)usage.dead_bytes,
+                       reclaims ? "writes wait while room is being made"
+                                : "writes are refused until you delete data or free some space");
+}
+
+uint64_t chassis_journal_reserve_bytes(const struct chassis_journal *j)
+{
+    return j->reserve_bytes;
 }
 
 uint64_t chassis_journal_spare_bytes(struct chassis_journal *j)

@@ -30,9 +30,7 @@ static void hold(struct chassis_journal *j, struct stream *s, const struct entry
     s->bytes += e->bytes;
     j->live_bytes += e->bytes;
     if (e->segment != 0) {
-        struct segment *seg = journal_segment(j, e->segment);
-        seg->n_live++;
-        seg->live_bytes += e->bytes;
+        journal_segment(j, e->segment)->n_live++;
         j->n_entries++;
     }
 }
@@ -44,9 +42,8 @@ static void let_go(struct chassis_journal *j, struct stream *s, const struct ent
     j->live_bytes -= e->bytes;
     if (e->segment != 0) {
         struct segment *seg = journal_segment(j, e->segment);
-        CHASSIS_ASSERT(seg->n_live != 0 && seg->live_bytes >= e->bytes);
+        CHASSIS_ASSERT(seg->n_live != 0);
         seg->n_live--;
-        seg->live_bytes -= e->bytes;
         j->n_entries--;
     }
 }

@@ -43,7 +43,6 @@ struct segment {
     struct chassis_file *file; /* NULL until prepared */
     unsigned refs;             /* of the journal and of scans */
     unsigned n_live;           /* entries of streams that point here */
-    uint64_t live_bytes;       /* of their runs, which may go on in later segments */
     struct chassis_list empty; /* streams without records whose state is stored here */
     struct journal_span *damage;
     bool suspect; /* it is to be inspected */
@@ -136,10 +135,12 @@ struct prepare_job {
     struct chassis_file *file; /* result, once it is whole */
     uint32_t unlink_from, unlink_to;
     uint64_t reserve_bytes;
-    bool for_cleaning;   /* on a full disk, which stays full although this job succeeds */
-    uint64_t free_bytes; /* result */
-    int rc;              /* result of preparing */
-    bool failed;         /* no room even for a journal that closes */
+    uint32_t missing_bytes; /* of the segment, before this job */
+    uint32_t adds_bytes;    /* of these */
+    bool for_cleaning;      /* on a full disk, which may stay full although this job succeeds */
+    uint64_t free_bytes;    /* result */
+    int rc;                 /* result of preparing */
+    bool failed;            /* no room even for a journal that closes */
 };
 
 /* A record that segment cleaning has copied. */
@@ -160,6 +161,8 @@ struct copy_job {
     int rc;
     struct move *moves; /* appended, not yet written */
     size_t n_moves, cap_moves;
+    uint64_t piece_ns;         /* when the piece in flight began; 0 = there is none */
+    struct chassis_timer rest; /* armed between two pieces, if the gain is small */
 };
 
 /* A read on another thread (jobs.c). */
@@ -272,6 +275,7 @@ struct chassis_journal {
         sync_within_ns; /* the shortest interval of the appends since the last sync; 0 = none */
     uint64_t space_checked_ns;
     uint64_t free_bytes; /* at that time */
+    uint64_t freed_ns;   /* when a file was last removed; 0 = never */
     atomic_uint steps;   /* any thread: counts the writes and syncs that the disk completed */
     struct chassis_stall stall;
     bool no_space;
@@ -440,8 +444,8 @@ void journal_holes_fini(struct chassis_journal *j);
 /* clean.c */
 /* Points the indexes to the cleaner's copies, if they lie before this written record. */
 void journal_copy_apply_before(struct chassis_journal *j, uint64_t sequence);
-/* Whether appends are refused, or will be within one more segment. */
-bool journal_space_is_scarce(const struct chassis_journal *j);
+/* Whether the dead records take more room than they may. */
+bool journal_should_clean(struct chassis_journal *j);
 /* Continues segment cleaning, or starts it if it is worthwhile. */
 void journal_copy(struct chassis_journal *j);
 void journal_copy_init(struct chassis_journal *j);

@@ -223,6 +223,7 @@ static bool close_if_idle(struct chassis_journal *j)
     }
     chassis_cancel(j->owner, &j->idle);
     chassis_cancel(j->owner, &j->space);
+    chassis_cancel(j->owner, &j->copy.rest);
     chassis_cancel(j->owner, &j->damage.scrub);
     chassis_cancel(j->owner, &j->sync);
     void (*closed)(void *) = j->closed;

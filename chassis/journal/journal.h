@@ -42,9 +42,9 @@ struct chassis_journal_options {
     unsigned idle_mark_ms;         /* pause after which a marker says that all is synced; 0 = 5 */
     size_t pending_bytes_max;      /* accepted but not yet written; 0 = 64 MiB */
     size_t cache_bytes_per_stream; /* newest payloads kept in memory for read; 0 = 8 MiB */
-    /* Segment cleaning starts when less than this percentage of the log is live and the log has
-     * more than four segments, or the disk is full. It copies the oldest segment's live records to
-     * the end, so that a slow stream does not retain the segments of fast ones.
+    /* Segment cleaning starts when less than this percentage of the log is live, and earlier as the
+     * disk fills (clean.c). It copies the oldest segment's live records to the end, so that a slow
+     * stream does not retain the segments of fast ones.
      * 50 is a good value; 0 = never. */
     unsigned live_percent;
     /* The free space below which the owner refuses appends. Close to it, cleaning copies more.

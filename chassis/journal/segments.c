@@ -183,7 +183,7 @@ static void prepare_run(struct chassis_task *task)
     job->rc = j->disk->ops->space(j->disk, j->directory, &job->free_bytes);
     struct segment_making *m = &job->making;
     if (job->rc == 0 && job->to != 0) {
-        job->rc = job->free_bytes < m->size - m->filled + job->reserve_bytes
+        job->rc = job->free_bytes < job->missing_bytes + job->reserve_bytes
                       ? CHASSIS_NO_SPACE
                       : making_step(j->disk, j->directory, m, job->to, job->awaited, &job->file);
     }
@@ -240,10 +240,14 @@ static void prepare_done(struct chassis_task *task)
         job->file = NULL;
     }
     job->failed = j->closing && job->to != 0 && rc == CHASSIS_NO_SPACE;
-    note_space(j, rc == CHASSIS_NO_SPACE || job->for_cleaning || job->free_bytes < j->reserve_bytes,
-               job->free_bytes);
-    if (j->pending != NULL || j->closing ||
-        journal_space_is_scarce(j)) { /* a flush also starts the cleaning */
+    if (job->unlink_from != job->unlink_to) {
+        j->freed_ns = j->space_checked_ns;
+    }
+    uint64_t wanted = j->reserve_bytes + (job->for_cleaning ? job->missing_bytes : 0);
+    uint64_t taken = rc == 0 ? job->adds_bytes : 0; /* after the measurement */
+    note_space(j, rc == CHASSIS_NO_SPACE || job->free_bytes < wanted, job->free_bytes - taken);
+    if (j->pending != NULL || j->closing || j->copy.segment != NULL ||
+        journal_should_clean(j)) { /* a flush also continues the cleaning */
         journal_flush_soon(j);
     }
     if (rc == 0) {
@@ -339,7 +343,8 @@ void journal_prepare(struct chassis_journal *j)
     bool check_space = !j->closing && chassis_now_ns(j->owner) - j->space_checked_ns >
                                           (j->no_space ? SPACE_RETRY_NS : SPACE_CHECK_NS);
     bool unlink = j->segments[0]->number < j->durable_first;
-    bool wait = j->closing ? job->failed : j->no_space && !check_space && !j->urgent;
+    bool may_use_reserve = j->urgent || (cleaning_frees_space(j) && job->rc == 0);
+    bool wait = j->closing ? job->failed : j->no_space && !check_space && !may_use_reserve;
     struct segment *seg = wait ? NULL : unprepared(j);
     uint32_t to = seg != NULL ? making_next(j, seg) : 0;
     if (!check_space && !unlink && to == 0) {
@@ -350,6 +355,8 @@ void journal_prepare(struct chassis_journal *j)
         drop_free(j, job);
     }
     job->to = to;
+    job->missing_bytes = job->making.size - job->making.filled;
+    job->adds_bytes = to != 0 ? to - job->making.filled : 0;
     job->making.allocates = chassis_now_ns(j->owner) < j->holes.filling_ns;
     job->awaited = seg != NULL && seg->number <= j->tail_segment;
     job->number = seg != NULL ? seg->number : 0;
@@ -396,7 +403,7 @@ void journal_collect(struct chassis_journal *j)
         j->free_to = number;
         j->free_after = j->last_sequence; /* the records that freed them may not be synced */
         journal_flush_soon(j);
-    } else if (journal_space_is_scarce(j)) { /* cleaning may be worth it now */
+    } else if (journal_should_clean(j)) {
         journal_flush_soon(j);
     }
 }

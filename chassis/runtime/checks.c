@@ -9,7 +9,7 @@
 
 #include "auth/identity.h"
 #include "auth/revocations.h"
-#include "journal/journal.h"
+#include "journal/space.h"
 #include "log/file.h"
 #include "log/output.h"
 #include "os/backlog.h"
@@ -228,10 +228,12 @@ static enum chassis_check_state check_space(void *data, struct chassis_buf *ret_
         return CHASSIS_CHECK_OK;
     }
     chassis_buf_printf(ret_why,
-                       "the disk is nearly full, so writes are refused: %llu bytes are free, and "
+                       "the disk is nearly full: %llu bytes are free, and "
                        "the journal needs its reserve of %llu and room for its next file",
                        (unsigned long long)health.free_bytes,
                        (unsigned long long)health.reserve_bytes);
+    chassis_journal_describe_usage(ret_why, chassis_journal_usage(c->journal),
+                                   chassis_journal_reclaims_room(c->journal));
     return CHASSIS_CHECK_DEGRADED;
 }
 

@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "journal/format.h"
 #include "journal/holes.h"
+#include "journal/space.h"
 
 enum { SLOW = 1, FAST = 2, SLOW_RECORDS = 12 };
 static char big[700];
@@ -251,6 +252,61 @@ static void a_stream_may_keep_most_of_the_disk(void **state)
 static void a_slow_stream_may_keep_more_than_half_of_the_disk(void **state)
 {
     assert_in_range(turn_over_on_a_small_disk(120, 10), 1, 3 * 1000 * record_size(sizeof big));
+}
+
+/* Old records take 60 % of the room, and copying them frees nothing. */
+static void cleaning_ends_before_the_disk_is_full(void **state)
+{
+    enum { SEGMENT = 8192, N_SLOW = 600, N_FAST = 1500 };
+    struct rig r;
+    rig_start(&r, .segment_bytes = SEGMENT, .live_percent = 50);
+    chassis_sim_disk_limit(r.host, 104 * SEGMENT);
+    for (uint64_t i = 1; i <= N_SLOW; i++) {
+        assert_ok(rig_put(&r, SLOW, i, 1, 0, chassis_view(big, sizeof big)));
+    }
+    uint64_t before = copied();
+    for (uint64_t i = 1; i <= N_FAST; i++) {
+        assert_ok(rig_put(&r, FAST, i, 1, 0, chassis_view(big, sizeof big)));
+        rig_trim(&r, FAST, i - 1);
+        rig_run(&r, 2 * CHASSIS_NS_PER_MS);
+    }
+    assert_in_range(copied() - before, 1, 3 * N_FAST * record_size(sizeof big));
+    rig_fini(&r);
+}
+
+static bool reclaims(struct rig *r)
+{
+    rig_enter(r);
+    bool result = chassis_journal_reclaims_room(r->journal);
+    rig_leave(r);
+    return result;
+}
+
+static void a_full_disk_is_cleaned_for_a_small_gain(void **state)
+{
+    enum { SEGMENT = 8192, N_SLOW = 900, N_TRIMMED = 30 };
+    struct rig r;
+    uint64_t n = 0;
+    rig_start(&r, .segment_bytes = SEGMENT, .live_percent = 50);
+    chassis_sim_disk_limit(r.host, 100 * SEGMENT);
+    for (uint64_t i = 1; i <= N_SLOW; i++) {
+        assert_ok(rig_put(&r, SLOW, i, 1, 0, chassis_view(big, sizeof big)));
+    }
+    while (rig_put(&r, FAST, n + 1, 1, 0, chassis_view(big, sizeof big)) == 0) {
+        n++;
+    }
+    rig_run(&r, 20 * CHASSIS_NS_PER_S);
+    while (rig_put(&r, FAST, n + 1, 1, 0, chassis_view(big, sizeof big)) == 0) {
+        n++;
+    }
+    assert_true(n >= N_TRIMMED && !reclaims(&r));
+    rig_trim(&r, FAST, N_TRIMMED);
+    assert_true(reclaims(&r));
+    rig_run(&r, 20 * CHASSIS_NS_PER_S);
+    assert_false(reclaims(&r));
+    assert_ok(rig_put(&r, FAST, n + 1, 1, 0, chassis_view(big, sizeof big)));
+    assert_int_equal(rig_read(&r, SLOW, 1, SIZE_MAX).n, N_SLOW);
+    rig_fini(&r);
 }
 
 /* As in a cluster: the node refuses before its journal does, so nothing is written any more. */
@@ -544,6 +600,8 @@ int main(void)
         cmocka_unit_test(a_full_disk_is_cleaned_after_the_segment_size_was_raised),
         cmocka_unit_test(a_stream_may_keep_most_of_the_disk),
         cmocka_unit_test(a_slow_stream_may_keep_more_than_half_of_the_disk),
+        cmocka_unit_test(cleaning_ends_before_the_disk_is_full),
+        cmocka_unit_test(a_full_disk_is_cleaned_for_a_small_gain),
         cmocka_unit_test(a_trim_starts_the_cleaning_once_the_owner_refuses_appends),
         cmocka_unit_test(a_segment_is_not_cleaned_before_it_is_written),
         cmocka_unit_test(a_fill_of_many_segments_is_not_cleaned_away),
