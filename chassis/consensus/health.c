@@ -8,10 +8,11 @@
 enum {
     REPORT_MS = 200,
     REPORT_LIFE_MS = 2000,
-    GRACE_MS = 500,   /* for the reports of peers that have the same trouble */
-    REMEMBER = 5,     /* a stall is reported for so many stall timeouts after its end */
-    COMPUTING = 30,   /* one command may compute for so many stall timeouts */
-    CPU_STEP_MS = 10, /* less processor time than this is no progress */
+    GRACE_MS = 500,          /* for the reports of peers that have the same trouble */
+    RECLAIM_GRACE_MS = 3000, /* for a node that is making room */
+    REMEMBER = 5,            /* a stall is reported for so many stall timeouts after its end */
+    COMPUTING = 30,          /* one command may compute for so many stall timeouts */
+    CPU_STEP_MS = 10,        /* less processor time than this is no progress */
 };
 
 /* --- this node --------------------------------------------------------------------------------- */
@@ -41,16 +42,18 @@ static void measure(struct chassis_consensus *n, uint64_t now)
 
 static void report(struct chassis_consensus *n, uint64_t now)
 {
-    struct health_report is = {.stalled = now < n->health.remember_ns, .disk = n->space.disk};
+    struct health_report is = {
+        .stalled = now < n->health.remember_ns, .disk = n->space.disk, .reclaim = n->space.reclaim};
     struct health_report *sent = &n->health.sent;
-    bool changed = is.stalled != sent->stalled || is.disk != sent->disk;
+    bool changed =
+        is.stalled != sent->stalled || is.disk != sent->disk || is.reclaim != sent->reclaim;
     bool unhealthy = is.stalled || is.disk != CHASSIS_ROOM_ENOUGH;
     if (!changed && (!unhealthy || now - sent->at_ns < REPORT_MS * CHASSIS_NS_PER_MS)) {
         return;
     }
     *sent = is;
     sent->at_ns = now;
-    const uint8_t body[] = {0, ABOUT_HEALTH, is.stalled, (uint8_t)is.disk};
+    const uint8_t body[] = {0, ABOUT_HEALTH, is.stalled, (uint8_t)is.disk, (uint8_t)is.reclaim};
     struct frame_message m = {.type = FRAME_ABOUT, .body = chassis_view(body, sizeof body)};
     peer_foreach (p, n) {
         if (p->up) {
@@ -87,10 +90,16 @@ void health_receive_report(struct chassis_consensus *n, uint64_t peer, struct ch
     if (r->bad) {
         return;
     }
-    peer_find(n, peer)->health = (struct health_report){
+    uint8_t reclaim = chassis_read_byte(r); /* nodes before 0.9.0 send none */
+    struct health_report *health = &peer_find(n, peer)->health;
+    uint64_t low_ns = health->disk != CHASSIS_ROOM_ENOUGH ? health->low_ns : node_now(n);
+    *health = (struct health_report){
         .stalled = stalled != 0,
         .disk = disk < CHASSIS_ROOM_FULL ? (enum chassis_room)disk : CHASSIS_ROOM_FULL,
-        .at_ns = node_now(n)};
+        .reclaim =
+            !r->bad && reclaim <= RECLAIM_NEEDS_COMPACTION ? (enum reclaim)reclaim : RECLAIM_NONE,
+        .at_ns = node_now(n),
+        .low_ns = low_ns};
 }
 
 bool health_drops(const struct chassis_consensus *n, const struct frame_message *m)
@@ -146,7 +155,8 @@ void health_tick(struct chassis_consensus *n, uint64_t now)
     measure(n, now);
     report(n, now);
     uint64_t for_ns = chassis_stall_look(&n->health.worse_off, now, majority_better_off(n, now), 0);
-    n->health.aside = for_ns >= GRACE_MS * CHASSIS_NS_PER_MS;
+    bool reclaims = !node_stalled(n) && now < n->space.expected_ns;
+    n->health.aside = for_ns >= (reclaims ? RECLAIM_GRACE_MS : GRACE_MS) * CHASSIS_NS_PER_MS;
     if (!n->health.aside) {
         return;
     }

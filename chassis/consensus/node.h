@@ -26,6 +26,7 @@
 #include "consensus/integrity.h"
 #include "consensus/observer.h"
 #include "consensus/options.h"
+#include "consensus/space.h"
 #include "consensus/version.h"
 #include "journal/raft_log.h"
 #include "journal/slots.h"
@@ -79,7 +80,9 @@ struct incarnation {
 struct health_report {
     bool stalled; /* now or of late */
     enum chassis_room disk;
+    enum reclaim reclaim;
     uint64_t at_ns;
+    uint64_t low_ns; /* since when its disk is low */
 };
 
 /* The leader tests whether a learner is in step: it must reach `index` within an election timeout. */
@@ -254,15 +257,21 @@ struct chassis_consensus {
 
     struct {
         uint64_t checked_ns;
-        uint64_t free_bytes;     /* of the disk at checked_ns */
-        uint64_t log_bytes;      /* appended since then */
-        enum chassis_room disk;  /* low: only what frees space; full: nothing */
-        enum chassis_room store; /* as measured last */
-        uint64_t used_bytes;     /* of the store, as measured last */
-        uint64_t mark;           /* last log index at that measurement */
-        uint64_t coming_bytes;   /* unmeasured size of the entries up to `mark` */
-        uint64_t later_bytes;    /* the same for later entries */
-        uint64_t start;          /* end of the log when the node started */
+        uint64_t free_bytes;             /* of the disk at checked_ns */
+        uint64_t log_bytes;              /* appended since then */
+        enum chassis_room disk;          /* low: only what frees space; full: nothing */
+        enum chassis_room store;         /* as measured last */
+        uint64_t used_bytes;             /* of the store, as measured last */
+        uint64_t mark;                   /* last log index at that measurement */
+        uint64_t coming_bytes;           /* unmeasured size of the entries up to `mark` */
+        uint64_t later_bytes;            /* the same for later entries */
+        uint64_t start;                  /* end of the log when the node started */
+        uint64_t live_bytes, dead_bytes; /* on the disk at checked_ns */
+        enum reclaim reclaim;
+        uint64_t expected_ns; /* until then, garbage is expected to give room back */
+        uint64_t waiting_ns;  /* since when commands wait for that room; 0 = none does */
+        bool (*compact)(void *data);
+        void *compact_data;
     } space;
 
     struct {
@@ -395,15 +404,17 @@ struct chassis_consensus {
     /* checkpoints */
     uint64_t checkpoint_index, checkpoint_term, checkpoint_conf_index;
     struct chassis_buf checkpoint_conf;
-    uint64_t checkpoint_low_ns;      /* earliest time for the next low-disk checkpoint */
-    uint64_t checkpoint_due_ns;      /* of replicated streams, by time; 0 = not set */
-    uint64_t checkpoint_store_bytes; /* size of the store at the last one */
-    uint64_t checkpoint_retry;       /* applied index when one failed */
-    atomic_bool checkpoint_wanted;   /* any thread: the store or the last one is in doubt */
-    uint64_t checkpoint_wanted_ns;   /* earliest time for the next such one */
-    atomic_bool checkpoint_damaged;  /* any thread: the last one is known to be */
-    uint64_t damaged_through;        /* the log up to here is to be dropped; 0 = none */
-    struct snapshot_job *job;        /* one at a time: writing or installing */
+    uint64_t checkpoint_low_ns;          /* earliest time for the next low-disk checkpoint */
+    uint64_t checkpoint_entry_ns;        /* earliest time for the next entry that allows one */
+    _Atomic uint64_t checkpoint_written; /* worker -> loop: bytes of the one in flight */
+    uint64_t checkpoint_due_ns;          /* of replicated streams, by time; 0 = not set */
+    uint64_t checkpoint_store_bytes;     /* size of the store at the last one */
+    uint64_t checkpoint_retry;           /* applied index when one failed */
+    atomic_bool checkpoint_wanted;       /* any thread: the store or the last one is in doubt */
+    uint64_t checkpoint_wanted_ns;       /* earliest time for the next such one */
+    atomic_bool checkpoint_damaged;      /* any thread: the last one is known to be */
+    uint64_t damaged_through;            /* the log up to here is to be dropped; 0 = none */
+    struct snapshot_job *job;            /* one at a time: writing or installing */
     struct chassis_list checkpoint_requests;
     struct raft_snapshot_metadata installing; /* index != 0 while the core waits for it */
     struct fetch fetch;

@@ -252,7 +252,7 @@ static void defaults(struct chassis_consensus_options *o)
     DEFAULT(chunk_bytes, 256U << 10);
     DEFAULT(segment_bytes, 64ULL << 20);
     /* Deletions need room above what the journal keeps for itself. */
-    bool tight = space_small_disk(o->disk_tenth_bytes) && o->segment_bytes < 2 << 20;
+    bool tight = o->disk_tenth_bytes != UINT64_MAX && o->segment_bytes < 2 << 20;
     DEFAULT(reserve_bytes, lesser(tight ? 6 << 20 : 3 * o->segment_bytes, o->disk_tenth_bytes));
 #undef DEFAULT
 }

@@ -230,13 +230,22 @@ struct round {
     unsigned forwarded, own;
     size_t bytes;
     uint64_t takes; /* bytes needed in the stores */
-    bool waits;     /* the next command waits for store space, or its refusal for queue space */
+    bool waits;     /* the next command waits for space, or its refusal for queue space */
+    bool for_room;  /* … for room that compaction may have to make */
 };
 
 static bool round_full(const struct round *r)
 {
     return r->waits || r->forwarded + r->own == NODE_SUBMIT_ENTRIES ||
            r->bytes >= NODE_SUBMIT_BYTES;
+}
+
+/* 0 unless the command is refused. */
+static int refusal_of(enum space_result result)
+{
+    return result == SPACE_REFUSED     ? CHASSIS_NO_SPACE
+           : result == SPACE_TIMED_OUT ? CHASSIS_UNAVAILABLE
+                                       : 0;
 }
 
 static void choose_forwarded(struct chassis_consensus *n, struct round *r)
@@ -250,11 +259,12 @@ static void choose_forwarded(struct chassis_consensus *n, struct round *r)
         }
         CHASSIS_ASSERT(envelope_decode(chassis_buf_view(&f->envelope), &e) == 0);
         enum space_result result = space_admit(n, e.command, &r->takes, &why);
-        if (result == SPACE_REFUSED && refuse_forwarded(n, f->peer, &e, CHASSIS_NO_SPACE, why)) {
+        if (refusal_of(result) != 0 && refuse_forwarded(n, f->peer, &e, refusal_of(result), why)) {
             forwarded_free(n, f);
             continue;
         }
         r->waits = result != SPACE_ADMITTED;
+        r->for_room = result == SPACE_WAITS_FOR_ROOM;
         r->forwarded += !r->waits;
         r->bytes += f->envelope.len;
     }
@@ -273,13 +283,31 @@ static void choose_own(struct chassis_consensus *n, struct round *r)
             proposal_state(p)->attempts != 0
                 ? SPACE_ADMITTED
                 : space_admit(n, chassis_buf_view(&p->command), &r->takes, &why);
-        if (result == SPACE_REFUSED) {
-            proposal_fail(n, p, CHASSIS_NO_SPACE, why);
+        if (refusal_of(result) != 0) {
+            proposal_fail(n, p, refusal_of(result), why);
             continue;
         }
-        r->waits = result == SPACE_WAITS;
+        r->waits = result != SPACE_ADMITTED;
+        r->for_room = result == SPACE_WAITS_FOR_ROOM;
         r->own += !r->waits;
         r->bytes += p->command.len + ENVELOPE_OVERHEAD_MAX;
+    }
+}
+
+/* Moves a compaction before the commands that wait for the room that it makes. */
+static void choose_compaction(struct chassis_consensus *n, struct round *r)
+{
+    const char *why;
+    chassis_list_foreach (link, &n->queue) {
+        struct chassis_proposal *p = proposal_of(link);
+        struct chassis_view command = chassis_buf_view(&p->command);
+        if (space_is_compaction(n, command) &&
+            space_admit(n, command, &r->takes, &why) == SPACE_ADMITTED) {
+            chassis_list_remove(link);
+            chassis_list_prepend(&n->queue, link);
+            r->own = 1;
+            return;
+        }
     }
 }
 
@@ -294,6 +322,9 @@ static bool submit(struct chassis_consensus *n)
     struct round r = {0};
     choose_forwarded(n, &r);
     choose_own(n, &r);
+    if (r.for_room && r.forwarded + r.own == 0) {
+        choose_compaction(n, &r);
+    }
     if (r.waits) {
         node_want_applied(n, n->last_index);
     }
@@ -471,7 +502,7 @@ static void receive_forwarded(struct chassis_consensus *n, uint64_t peer,
     }
     if (n->role != RAFT_LEADER || n->closing || space_defers(n, e.command)) {
         refuse_forwarded(n, peer, &e, CHASSIS_NOT_LEADER, "");
-    } else if (space_refuses_disk(n, e.command) != NULL) {
+    } else if (space_refuses_disk(n, e.command) != NULL && !space_expects_room(n)) {
         refuse_forwarded(n, peer, &e, CHASSIS_NO_SPACE, "the disk of the leader is nearly full");
     } else if (n->n_forwarded >= ROUND_FORWARDED_MAX) {
         refuse_forwarded(n, peer, &e, CHASSIS_RESOURCE_EXHAUSTED,

@@ -177,8 +177,9 @@ bool records_released(struct chassis_consensus *n)
 
 /* --- appending --------------------------------------------------------------------------------- */
 
-/* An entry that most disks cannot take would block the trims behind it. */
-static bool majority_has_room(struct chassis_consensus *n, enum chassis_room least)
+/* An entry that most disks cannot take would block the trims behind it. With `soon`, a node that is
+ * making room counts as one that has it. */
+static bool majority_has_room(struct chassis_consensus *n, enum chassis_room least, bool soon)
 {
     const struct raft_configuration *c = &n->raft.configuration;
     unsigned voters = 0, low = 0;
@@ -186,7 +187,8 @@ static bool majority_has_room(struct chassis_consensus *n, enum chassis_room lea
         const struct peer *p = peer_find(n, c->servers[i].id);
         bool votes = c->servers[i].role == RAFT_VOTER;
         voters += votes;
-        low += votes && p != NULL && p->up && p->health.disk > least;
+        low += votes && p != NULL && p->up && p->health.disk > least &&
+               !(soon && p->health.reclaim != RECLAIM_NONE);
     }
     return voters - low > voters / 2;
 }
@@ -197,13 +199,13 @@ int chassis_consensus_admit(struct chassis_consensus *n, bool urgent, struct cha
         return 0;
     }
     if (n->space.disk == CHASSIS_ROOM_ENOUGH) {
-        return majority_has_room(n, CHASSIS_ROOM_ENOUGH)
+        return majority_has_room(n, CHASSIS_ROOM_ENOUGH, false)
                    ? 0
                    : chassis_error_set(err, CHASSIS_NO_SPACE,
                                        "the disks of the other nodes are nearly "
                                        "full: free some space there");
     }
-    if (n->health.worse_off.waiting) {
+    if (n->health.worse_off.waiting && !space_expects_room(n)) {
         return chassis_error_set(err, CHASSIS_UNAVAILABLE,
                                  "the disk of this node is nearly full: another node takes over");
     }
@@ -214,9 +216,15 @@ int chassis_consensus_admit(struct chassis_consensus *n, bool urgent, struct cha
                              (unsigned long long)n->o.reserve_bytes);
 }
 
+bool chassis_consensus_reclaims_room(struct chassis_consensus *n)
+{
+    return n->space.disk == CHASSIS_ROOM_ENOUGH ? majority_has_room(n, CHASSIS_ROOM_ENOUGH, true)
+                                                : space_expects_room(n);
+}
+
 bool chassis_consensus_has_reserve(struct chassis_consensus *n)
 {
-    return n->space.disk != CHASSIS_ROOM_FULL && majority_has_room(n, CHASSIS_ROOM_LOW);
+    return n->space.disk != CHASSIS_ROOM_FULL && majority_has_room(n, CHASSIS_ROOM_LOW, false);
 }
 
 bool chassis_consensus_may_append(struct chassis_consensus *n)

@@ -1,22 +1,23 @@
 #include "consensus/space.h"
 
+#include <sys/param.h>
+
 #include "consensus/node.h"
 #include "consensus/records_options.h"
+#include "journal/space.h"
 
 enum {
     CHECK_MS = 200,
-    LOW_PERCENT = 90,     /* from here on only commands that free space are accepted */
-    FULL_PERCENT = 97,    /* from here on the store is reported as full */
-    DELETE_PERCENT = 200, /* deletions may overshoot so far: they are the only way out */
-    ENOUGH_PERCENT = 85,  /* below this all commands are accepted again */
+    RECLAIM_CHECK_MS = 20,   /* while room is being made */
+    VISIBLE_MS = 300,        /* until a measurement shows the room that was made */
+    FOLLOWER_WAIT_MS = 2000, /* the longest wait for a follower that makes room */
+    LOW_PERCENT = 90,        /* from here on only commands that free space are accepted */
+    FULL_PERCENT = 97,       /* from here on the store is reported as full */
+    DELETE_PERCENT = 200,    /* deletions may overshoot so far: they are the only way out */
+    ENOUGH_PERCENT = 85,     /* below this all commands are accepted again */
     PAGE_BYTES = 4096,
     DISK_MARGIN_BYTES = 32 << 20, /* for the pages that deletions and compaction copy */
 };
-
-bool space_small_disk(uint64_t tenth_bytes)
-{
-    return tenth_bytes < 192 << 20;
-}
 
 /* The largest command must fit between the low and full limits, so deletions still work after
  * it. */
@@ -78,6 +79,65 @@ static void measure_store(struct chassis_consensus *n)
                          : CHASSIS_ROOM_ENOUGH;
 }
 
+/* --- the disk and its garbage --- */
+
+/* The checkpoint of replicated streams is too small to count. */
+uint64_t space_reserve(const struct chassis_consensus *n)
+{
+    uint64_t written = MIN(atomic_load(&n->checkpoint_written), n->space.used_bytes);
+    return n->o.reserve_bytes + (n->o.records == NULL ? n->space.used_bytes - written : 0);
+}
+
+static uint64_t log_span_bytes(const struct chassis_consensus *n)
+{
+    return chassis_journal_span_bytes(n->journal, n->log_stream);
+}
+
+bool space_gains_by_checkpoint(const struct chassis_consensus *n)
+{
+    return log_span_bytes(n) != 0 ||
+           (n->o.records == NULL && n->space.used_bytes < n->checkpoint_store_bytes / 8 * 7);
+}
+
+/* It leaves room for deletions, and for what the admitted commands will take in journal and store.
+ * One that frees more than it takes may borrow a part of that. Replicated streams free their space
+ * only after a checkpoint, and theirs is small. */
+uint64_t space_kept_free(const struct chassis_consensus *n)
+{
+    if (n->o.records != NULL) {
+        return 0;
+    }
+    return n->o.reserve_bytes / 3 * (space_gains_by_checkpoint(n) ? 1 : 2) +
+           2 * (n->space.coming_bytes + n->space.later_bytes);
+}
+
+bool space_fits_checkpoint(const struct chassis_consensus *n)
+{
+    return n->space.free_bytes >= n->space.used_bytes + space_kept_free(n);
+}
+
+static enum reclaim find_reclaim(struct chassis_consensus *n)
+{
+    if (n->space.disk == CHASSIS_ROOM_ENOUGH) {
+        return RECLAIM_NONE;
+    }
+    chassis_journal_measure_space(n->journal); /* an idle journal has not noticed it */
+    bool journal_frees = chassis_journal_reclaims_room(n->journal);
+    uint64_t most = log_span_bytes(n) + MAX(n->space.used_bytes, n->checkpoint_store_bytes);
+    if (!journal_frees &&
+        n->space.free_bytes < n->o.reserve_bytes - MIN(most, n->o.reserve_bytes)) {
+        return RECLAIM_NONE; /* other files have taken the room */
+    }
+    bool failed = n->checkpoint_retry > n->checkpoint_index && node_now(n) < n->checkpoint_low_ns;
+    if (n->job == NULL && !failed && space_fits_checkpoint(n) && space_gains_by_checkpoint(n)) {
+        return n->applied > n->checkpoint_index ? RECLAIM_RUNNING : RECLAIM_NEEDS_ENTRY;
+    }
+    if (n->job != NULL || journal_frees) {
+        return RECLAIM_RUNNING;
+    }
+    return n->o.records == NULL ? RECLAIM_NEEDS_COMPACTION : RECLAIM_NONE;
+}
+
 static void check_disk(struct chassis_consensus *n)
 {
     const char *directory = n->o.records != NULL ? n->o.records->journal.directory : n->directory;
@@ -87,40 +147,95 @@ static void check_disk(struct chassis_consensus *n)
         free_bytes = UINT64_MAX;
     }
     n->space.free_bytes = free_bytes;
-    bool low = free_bytes < n->o.reserve_bytes;
-    /* The journal keeps two segments for itself. A small reserve has room for deletions too. */
-    unsigned sixths = space_small_disk(n->o.disk_tenth_bytes) ? 3 : 5;
-    bool full = free_bytes < n->o.reserve_bytes / 6 * sixths &&
-                free_bytes < 2 * n->o.segment_bytes + DISK_MARGIN_BYTES;
-    n->space.disk = full || n->stalled != NULL ? CHASSIS_ROOM_FULL
-                    : low                      ? CHASSIS_ROOM_LOW
-                                               : CHASSIS_ROOM_ENOUGH;
+    /* Deletions end a little above what the journal keeps for itself. */
+    uint64_t journal = MIN(chassis_journal_reserve_bytes(n->journal), n->o.reserve_bytes);
+    bool full = free_bytes < journal + MIN((n->o.reserve_bytes - journal) / 4, DISK_MARGIN_BYTES);
+    n->space.disk = full || n->stalled != NULL      ? CHASSIS_ROOM_FULL
+                    : free_bytes < space_reserve(n) ? CHASSIS_ROOM_LOW
+                                                    : CHASSIS_ROOM_ENOUGH;
+    struct chassis_journal_usage is = chassis_journal_usage(n->journal);
+    n->space.live_bytes = n->o.records != NULL ? is.live_bytes : n->space.used_bytes;
+    n->space.dead_bytes = is.dead_bytes + (n->o.records != NULL ? 0 : is.live_bytes);
+    n->space.reclaim = find_reclaim(n);
+}
+
+bool space_any_voter_is(const struct chassis_consensus *n, enum reclaim reclaim)
+{
+    peer_foreach (p, n) {
+        if (p->up && p->health.reclaim == reclaim && node_votes(n, p->member->id)) {
+            return true;
+        }
+    }
+    return n->space.reclaim == reclaim;
+}
+
+void chassis_consensus_set_compactor(struct chassis_consensus *n, bool (*compact)(void *data),
+                                     void *data)
+{
+    n->space.compact = compact;
+    n->space.compact_data = data;
+}
+
+bool chassis_consensus_needs_compaction(struct chassis_consensus *n)
+{
+    return space_everywhere(n) != CHASSIS_ROOM_ENOUGH ||
+           space_any_voter_is(n, RECLAIM_NEEDS_COMPACTION);
+}
+
+/* Has the service compact its store, if that is needed. True if it has something to drop. */
+static bool compact_store(struct chassis_consensus *n)
+{
+    return n->space.compact != NULL && n->role == RAFT_LEADER &&
+           n->space.disk != CHASSIS_ROOM_FULL && chassis_consensus_needs_compaction(n) &&
+           n->space.compact(n->space.compact_data);
+}
+
+bool space_expects_room(struct chassis_consensus *n)
+{
+    if (compact_store(n) || n->space.reclaim == RECLAIM_RUNNING ||
+        n->space.reclaim == RECLAIM_NEEDS_ENTRY) {
+        n->space.expected_ns = node_now(n) + VISIBLE_MS * CHASSIS_NS_PER_MS;
+    }
+    return node_now(n) < n->space.expected_ns;
+}
+
+void chassis_consensus_describe_disk(struct chassis_consensus *n, struct chassis_buf *out)
+{
+    struct chassis_journal_usage usage = {n->space.live_bytes, n->space.dead_bytes};
+    chassis_journal_describe_usage(out, usage, node_now(n) < n->space.expected_ns);
 }
 
 /* Appended bytes are written again in the store. So measure after each eighth of the reserve. */
 void space_tick(struct chassis_consensus *n, uint64_t now)
 {
+    uint64_t period_ms = now < n->space.expected_ns ? RECLAIM_CHECK_MS : CHECK_MS;
     bool due = n->space.checked_ns == 0 ||
-               now - n->space.checked_ns >= CHECK_MS * CHASSIS_NS_PER_MS ||
+               now - n->space.checked_ns >= period_ms * CHASSIS_NS_PER_MS ||
                n->space.log_bytes >= n->o.reserve_bytes / 8 ||
                (n->space.disk != CHASSIS_ROOM_ENOUGH && n->space.log_bytes != 0);
     enum chassis_room disk = n->space.disk;
     bool store = n->space.store != CHASSIS_ROOM_ENOUGH;
+    if (due || expected(n) >= percent(n, LOW_PERCENT)) {
+        measure_store(n);
+    }
     if (due) {
         n->space.checked_ns = now;
         check_disk(n);
     }
-    if (due || expected(n) >= percent(n, LOW_PERCENT)) {
-        measure_store(n);
+    bool low = n->space.disk != CHASSIS_ROOM_ENOUGH || space_everywhere(n) != CHASSIS_ROOM_ENOUGH;
+    if (due && (!space_expects_room(n) || !low)) {
+        n->space.waiting_ns = 0;
     }
     if (disk != n->space.disk || store != (n->space.store != CHASSIS_ROOM_ENOUGH)) {
-        bool low = n->space.disk != CHASSIS_ROOM_ENOUGH || n->space.store != CHASSIS_ROOM_ENOUGH;
+        low = n->space.disk != CHASSIS_ROOM_ENOUGH || n->space.store != CHASSIS_ROOM_ENOUGH;
         chassis_log_warn(n->log, low ? "nearly out of space" : "there is space again",
                          chassis_f_bool("disk", n->space.disk != CHASSIS_ROOM_ENOUGH),
                          chassis_f_bool("store", n->space.store != CHASSIS_ROOM_ENOUGH),
                          chassis_f_u64("store_used_bytes", n->space.used_bytes));
     }
 }
+
+/* --- admission --- */
 
 enum chassis_room space_reported(const struct chassis_consensus *n)
 {
@@ -144,11 +259,17 @@ static enum chassis_frees frees_of(const struct chassis_consensus *n, struct cha
     return m->ops->frees != NULL ? m->ops->frees(m->data, command) : CHASSIS_FREES_NOTHING;
 }
 
+bool space_is_compaction(const struct chassis_consensus *n, struct chassis_view command)
+{
+    return frees_of(n, command) == CHASSIS_FREES_NOW;
+}
+
 const char *space_refuses_disk(const struct chassis_consensus *n, struct chassis_view command)
 {
     return n->space.disk == CHASSIS_ROOM_FULL || (n->space.disk == CHASSIS_ROOM_LOW &&
                                                   frees_of(n, command) == CHASSIS_FREES_NOTHING)
-               ? "the disk of this node is nearly full: less than raft.reserve is free"
+               ? "the disk of this node is nearly full: it needs raft.reserve and room for a "
+                 "checkpoint; delete records, free some space, or lower raft.reserve"
                : NULL;
 }
 
@@ -157,8 +278,7 @@ bool space_defers(const struct chassis_consensus *n, struct chassis_view command
     return n->health.worse_off.waiting && space_refuses_disk(n, command) != NULL;
 }
 
-int space_accept(const struct chassis_consensus *n, struct chassis_view command,
-                 const char **ret_why)
+int space_accept(struct chassis_consensus *n, struct chassis_view command, const char **ret_why)
 {
     if (node_left_behind(n) && node_stalled(n)) {
         *ret_why = "the disk or the apply thread of this node makes no progress: ask another node";
@@ -168,19 +288,21 @@ int space_accept(const struct chassis_consensus *n, struct chassis_view command,
     if (*ret_why == NULL) {
         return 0;
     }
+    /* The leader decides. A follower must store the entry whoever proposes it, so its refusal would
+     * save nothing. */
     if (!n->health.aside) {
-        return CHASSIS_NO_SPACE;
+        return n->space.disk == CHASSIS_ROOM_LOW || space_expects_room(n) ? 0 : CHASSIS_NO_SPACE;
     }
-    /* A follower must store the entry whoever proposes it, so a refusal would save nothing. */
     return n->space.disk == CHASSIS_ROOM_LOW && n->role != RAFT_LEADER ? 0 : CHASSIS_UNAVAILABLE;
 }
 
-/* A burst may exceed a small reserve. So it is admitted in parts, with a measurement for each. */
-static enum space_result admit_to_small_disk(struct chassis_consensus *n,
-                                             struct chassis_view command, uint64_t batch_takes,
-                                             const char **ret_why)
+/* A burst may exceed the room that is left. So it is admitted in parts, with a measurement for each.
+ * A command takes its size in the log, in the store and in the next checkpoint. */
+static enum space_result admit_to_disk(struct chassis_consensus *n, struct chassis_view command,
+                                       uint64_t batch_takes, const char **ret_why)
 {
-    uint64_t part = n->o.reserve_bytes / 8;
+    uint64_t room = n->space.free_bytes - MIN(n->space.free_bytes, space_reserve(n));
+    uint64_t part = MAX(n->o.reserve_bytes / 8, room / 4);
     if (n->space.coming_bytes + n->space.later_bytes + batch_takes > part ||
         n->space.log_bytes > part) {
         if (batch_takes != 0 || n->applied < n->last_index) {
@@ -193,23 +315,16 @@ static enum space_result admit_to_small_disk(struct chassis_consensus *n,
     return *ret_why != NULL ? SPACE_REFUSED : SPACE_ADMITTED;
 }
 
-enum space_result space_admit(struct chassis_consensus *n, struct chassis_view command,
-                              uint64_t *batch_takes, const char **ret_why)
+static enum space_result admit_to_store(struct chassis_consensus *n, struct chassis_view command,
+                                        uint64_t batch_takes, const char **ret_why)
 {
-    if (space_small_disk(n->o.disk_tenth_bytes)) {
-        enum space_result result = admit_to_small_disk(n, command, *batch_takes, ret_why);
-        if (result != SPACE_ADMITTED) {
-            return result;
-        }
-    }
     /* Entries that were in the log at the start have not been counted. */
     bool counted = n->applied >= (n->space.start < n->last_index ? n->space.start : n->last_index);
     if (n->applied == n->last_index && expected(n) >= percent(n, LOW_PERCENT)) {
         measure_store(n);
     }
     enum chassis_room room = space_everywhere(n);
-    uint64_t fill = expected(n) + *batch_takes;
-    *batch_takes += entry_takes(command.len);
+    uint64_t fill = expected(n) + batch_takes;
     if (counted && room == CHASSIS_ROOM_ENOUGH && fill < percent(n, LOW_PERCENT)) {
         return SPACE_ADMITTED;
     }
@@ -232,4 +347,46 @@ enum space_result space_admit(struct chassis_consensus *n, struct chassis_view c
     }
     unsigned most = frees == CHASSIS_FREES_NOTHING ? LOW_PERCENT : DELETE_PERCENT;
     return counted && fill < percent(n, most) ? SPACE_ADMITTED : SPACE_WAITS;
+}
+
+/* Whether a follower has just begun to make room. More entries could take the room that its
+ * checkpoint needs. A slow one must not hold up the cluster, so the time is limited. */
+static bool follower_makes_room(struct chassis_consensus *n)
+{
+    peer_foreach (p, n) {
+        if (p->up && p->health.reclaim == RECLAIM_RUNNING && !p->health.stalled &&
+            node_now(n) - p->health.low_ns < FOLLOWER_WAIT_MS * CHASSIS_NS_PER_MS) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static enum space_result wait_for_room(struct chassis_consensus *n, const char **ret_why)
+{
+    n->space.waiting_ns = n->space.waiting_ns != 0 ? n->space.waiting_ns : node_now(n);
+    *ret_why = "room is still being made on the leader's disk or in the store: try again";
+    return node_now(n) - n->space.waiting_ns < SPACE_WAIT_MS * CHASSIS_NS_PER_MS
+               ? SPACE_WAITS_FOR_ROOM
+               : SPACE_TIMED_OUT;
+}
+
+enum space_result space_admit(struct chassis_consensus *n, struct chassis_view command,
+                              uint64_t *batch_takes, const char **ret_why)
+{
+    enum space_result result = admit_to_disk(n, command, *batch_takes, ret_why);
+    if (result == SPACE_ADMITTED) {
+        result = admit_to_store(n, command, *batch_takes, ret_why);
+    }
+    if (result == SPACE_REFUSED && space_expects_room(n)) {
+        return wait_for_room(n, ret_why);
+    }
+    if (result != SPACE_ADMITTED) {
+        return result;
+    }
+    if (follower_makes_room(n) && frees_of(n, command) == CHASSIS_FREES_NOTHING) {
+        return SPACE_WAITS_FOR_ROOM;
+    }
+    *batch_takes += entry_takes(command.len);
+    return SPACE_ADMITTED;
 }

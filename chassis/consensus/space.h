@@ -4,27 +4,72 @@
  * The store is measured periodically. An estimate for each later entry is added until a measurement
  * includes it. A command that might not fit waits for that measurement. It is refused only when the
  * store is known to be full.
+ *
+ * A disk of any size is low when it lacks the reserve and room for the next checkpoint. So the
+ * checkpoint that frees the log still fits then. Garbage refuses no command: commands wait while a
+ * checkpoint, the journal or the service's compaction makes room.
+ *
+ * Threads: the loop.
  */
 #ifndef CHASSIS_CONSENSUS_SPACE_H
 #define CHASSIS_CONSENSUS_SPACE_H
 
 #include <chassis/consensus.h>
 
-enum space_result { SPACE_ADMITTED, SPACE_WAITS, SPACE_REFUSED };
-/* Whether the file system is too small for the standard reserve. */
-bool space_small_disk(uint64_t tenth_bytes);
+enum { SPACE_WAIT_MS = 5000 }; /* the longest wait of a write for the room that garbage takes */
+
+/* While room is short, the leader calls `compact` several times a second. The service then drops
+ * what it keeps without need, with commands that are CHASSIS_FREES_NOW. It returns whether any of
+ * that is left, so that other commands wait. NULL ends the calls. */
+void chassis_consensus_set_compactor(struct chassis_consensus *node, bool (*compact)(void *data),
+                                     void *data);
+/* Whether a voter's store is nearly full, or only a smaller store can make room on its disk. */
+bool chassis_consensus_needs_compaction(struct chassis_consensus *node);
+
+/* Appends the live and the dead bytes on the disk to the text of a health check. Live are the store,
+ * or the records of replicated streams. Dead are the log, or the removed records. */
+void chassis_consensus_describe_disk(struct chassis_consensus *node, struct chassis_buf *out);
+
+/* ---- for the other parts ---- */
+
+/* How a node whose disk is low gets room back. Peers exchange these numbers. */
+enum reclaim {
+    RECLAIM_NONE,             /* it has room, or no garbage that would give it enough */
+    RECLAIM_RUNNING,          /* it writes a checkpoint, or its journal frees segments */
+    RECLAIM_NEEDS_ENTRY,      /* libraft shortens the log only for a checkpoint of a new index */
+    RECLAIM_NEEDS_COMPACTION, /* only a smaller store helps */
+};
+
+enum space_result {
+    SPACE_ADMITTED,
+    SPACE_WAITS,          /* for a measurement */
+    SPACE_WAITS_FOR_ROOM, /* which garbage is giving back; compaction may pass it */
+    SPACE_TIMED_OUT,      /* that wait has reached its limit */
+    SPACE_REFUSED,
+};
+/* The free space below which the disk is low. */
+uint64_t space_reserve(const struct chassis_consensus *n);
+/* The free space that a checkpoint must leave. */
+uint64_t space_kept_free(const struct chassis_consensus *n);
+bool space_fits_checkpoint(const struct chassis_consensus *n);
+/* Whether a checkpoint would free a segment of the log, or replace a much larger one. */
+bool space_gains_by_checkpoint(const struct chassis_consensus *n);
+/* Whether this node or a connected voter is in that state. */
+bool space_any_voter_is(const struct chassis_consensus *n, enum reclaim reclaim);
+/* Whether garbage is about to give room back to this node, or on the leader to the stores. */
+bool space_expects_room(struct chassis_consensus *n);
+bool space_is_compaction(const struct chassis_consensus *n, struct chassis_view command);
 void space_tick(struct chassis_consensus *n, uint64_t now);
 void space_appended(struct chassis_consensus *n, size_t len);
 /* On the leader: whether a command may enter the log. Adds its size to `batch_takes`. After
- * SPACE_WAITS, ask again when more entries are applied. */
+ * a wait, ask again in the next iteration. */
 enum space_result space_admit(struct chassis_consensus *n, struct chassis_view command,
                               uint64_t *batch_takes, const char **ret_why);
 /* NULL, or why this node does not take this command. */
 const char *space_refuses_disk(const struct chassis_consensus *n, struct chassis_view command);
 /* Whether this node takes a command of its own callers, as far as its disk decides that. With
  * CHASSIS_UNAVAILABLE they should ask another node. */
-int space_accept(const struct chassis_consensus *n, struct chassis_view command,
-                 const char **ret_why);
+int space_accept(struct chassis_consensus *n, struct chassis_view command, const char **ret_why);
 /* On the leader: it has no room for this command, but is about to hand over to a node that has. */
 bool space_defers(const struct chassis_consensus *n, struct chassis_view command);
 /* The room that this node reports to its peers; the worst room of all members. */

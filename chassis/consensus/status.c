@@ -84,7 +84,7 @@ void status_iterate(struct chassis_consensus *n)
     s->level = version_level(atomic_load(&n->version.cluster));
     s->disk_room = n->space.disk;
     s->disk_free_bytes = n->space.free_bytes;
-    s->disk_reserve_bytes = n->o.reserve_bytes;
+    s->disk_reserve_bytes = space_reserve(n);
     s->journal_stalled = n->health.journal_stalled;
     s->apply_stalled = n->health.apply_stalled;
     s->aside = n->health.aside;
@@ -250,13 +250,11 @@ static void transfer_start(struct transfer *t)
                                        : "leadership is already being handed over");
 }
 
-/* Ends the log with an entry of this term, and returns its index. 0 if it wrote none.
- * A former leader may hold entries that were never committed. Only such an entry removes them, and
- * until then libraft there ignores the request to take over. */
-static uint64_t submit_barrier(struct chassis_consensus *n)
+uint64_t status_submit_barrier(struct chassis_consensus *n)
 {
-    if (log_term(n, n->last_index) == n->term || raft_transferee(&n->raft) != 0 ||
-        node_stalled(n) || n->stalled != NULL || n->space.disk == CHASSIS_ROOM_FULL) {
+    /* Replicated streams may use the journal's reserve for it. */
+    if (raft_transferee(&n->raft) != 0 || node_stalled(n) || n->stalled != NULL ||
+        (n->space.disk == CHASSIS_ROOM_FULL && n->o.records == NULL)) {
         return 0;
     }
     uint8_t payload[8] = {0};
@@ -264,6 +262,14 @@ static uint64_t submit_barrier(struct chassis_consensus *n)
         .term = n->term, .type = RAFT_BARRIER, .buf = {payload, sizeof payload}, .batch = payload};
     struct raft_event event = {.type = RAFT_SUBMIT, .submit = {.entries = n->entries, .n = 1}};
     return core_step(n, &event) == 0 ? n->last_index : 0;
+}
+
+/* Ends the log with an entry of this term, and returns its index. 0 if it wrote none.
+ * A former leader may hold entries that were never committed. Only such an entry removes them, and
+ * until then libraft there ignores the request to take over. */
+static uint64_t submit_barrier(struct chassis_consensus *n)
+{
+    return log_term(n, n->last_index) == n->term ? 0 : status_submit_barrier(n);
 }
 
 /* The service has ended its term, and the successor has the barrier. libraft asks the successor only

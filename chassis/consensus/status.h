@@ -13,5 +13,7 @@ void status_receive_address(struct chassis_consensus *n, uint64_t peer,
 void transfer_iterate(struct chassis_consensus *n);
 void transfer_fini(struct chassis_consensus *n);
 void transfer_fail_all(struct chassis_consensus *n, int status, const char *text);
+/* On the leader: appends an entry without a command, and returns its index. 0 if it cannot. */
+uint64_t status_submit_barrier(struct chassis_consensus *n);
 
 #endif

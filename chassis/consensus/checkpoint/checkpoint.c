@@ -20,19 +20,14 @@ enum {
 };
 #define TRAILER_MARK 0xffffffffU
 
-void checkpoint_header_fini(struct checkpoint_header *header)
-{
-    chassis_buf_fini(&header->configuration);
-}
-
 /* --- writing ---------------------------------------------------------------------------------- */
 
 struct writer {
     struct chassis_disk *disk;
     struct chassis_file *file;
     char path[520]; /* the temporary name */
-    uint64_t offset;
-    uint64_t n_records, n_blocks;
+    uint64_t offset, n_records, n_blocks;
+    _Atomic uint64_t *written_bytes;
     struct chassis_buf block; /* header of the block, then its records */
 };
 
@@ -46,6 +41,9 @@ static int writer_put(struct writer *w, struct chassis_view data, struct chassis
                                   (unsigned long long)w->offset);
     }
     w->offset += data.len;
+    if (w->written_bytes != NULL) {
+        *w->written_bytes = w->offset;
+    }
     return 0;
 }
 
@@ -227,6 +225,7 @@ static int write_file(struct chassis_disk *disk, const char *directory,
     struct writer w;
     checkpoint_path(directory, header->index, path);
     int opened = writer_open(&w, disk, path, err);
+    w.written_bytes = header->written_bytes;
     int rc = opened != 0 ? opened : write_all(&w, header, txn, table_versions, err);
     if (ends_txn) {
         chassis_txn_abort(txn);

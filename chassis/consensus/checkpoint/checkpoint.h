@@ -37,8 +37,12 @@ struct checkpoint_header {
     struct chassis_buf configuration; /* as raft encodes it */
     uint64_t store_bytes;             /* size of its records in a store; not in the file */
     uint32_t version;                 /* the cluster version, from its row among the records */
+    _Atomic uint64_t *written_bytes;  /* a writer shows its progress here; may be NULL */
 };
-void checkpoint_header_fini(struct checkpoint_header *header);
+static inline void checkpoint_header_fini(struct checkpoint_header *header)
+{
+    chassis_buf_fini(&header->configuration);
+}
 
 /* Write what `txn` sees to directory/checkpoint-<header->index>.ckpt, durable when it returns.
  * `table_versions` is the state machine's. */

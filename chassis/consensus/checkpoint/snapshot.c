@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/assert.h"
 #include "consensus/apply_run.h"
@@ -19,7 +20,8 @@
 enum { DEFAULT_ENTRIES = 100000 };
 enum { STREAMS_PERIOD_S = 60 };
 enum { DOUBT_PAUSE_S = 30 };
-enum { LOW_PAUSE_S = 5 }; /* between checkpoints that a low disk causes */
+enum { LOW_PAUSE_S = 5 };      /* after a checkpoint on a low disk, unless the next is a gain */
+enum { ENTRY_PAUSE_MS = 500 }; /* between entries that only allow a checkpoint */
 
 struct snapshot_job {
     struct chassis_task task;
@@ -27,7 +29,9 @@ struct snapshot_job {
     int status;
     struct chassis_error err;
     struct checkpoint_header header;
-    uint64_t kept_bytes; /* of the disk, which a checkpoint must leave free */
+    uint64_t kept_bytes;  /* of the disk, which a checkpoint must leave free */
+    uint64_t store_bytes; /* when it began */
+    bool for_room;        /* the disk was low then */
     char path[512];
     char part[512]; /* the fetched file */
     snapshot_cb fetched;
@@ -79,14 +83,31 @@ void snapshot_fini(struct chassis_consensus *n)
 
 /* --- writing ----------------------------------------------------------------------------------- */
 
-static uint64_t trailing(const struct chassis_consensus *n)
+/* The entries up to `index` that a healthy follower still lacks. A checkpoint in their place would
+ * need much room on its disk. */
+static uint64_t count_unsent(struct chassis_consensus *n, uint64_t index)
 {
-    if (space_small_disk(n->o.disk_tenth_bytes) &&
-        (node_alone(n) || n->space.disk != CHASSIS_ROOM_ENOUGH)) {
-        return 1;
+    uint64_t least = index;
+    peer_foreach (p, n) {
+        raft_index match;
+        if (n->role == RAFT_LEADER && p->up && !p->refused && !p->health.stalled &&
+            p->health.disk != CHASSIS_ROOM_FULL &&
+            raft_match_index(&n->raft, p->member->id, &match) == 0 && match < least) {
+            least = match;
+        }
     }
+    return index - least;
+}
+
+static uint64_t trailing(struct chassis_consensus *n, const struct snapshot_job *job)
+{
     uint64_t by_bytes = n->o.trailing_bytes / (n->average_bytes != 0 ? n->average_bytes : 64);
-    return by_bytes < n->o.trailing_entries ? by_bytes : n->o.trailing_entries;
+    uint64_t keep = MIN(by_bytes, n->o.trailing_entries);
+    if (!job->for_room && n->space.disk == CHASSIS_ROOM_ENOUGH) {
+        return keep;
+    }
+    uint64_t unsent = count_unsent(n, job->header.index);
+    return unsent < keep ? unsent + 1 : 1;
 }
 
 static void take_over(struct chassis_consensus *n, struct checkpoint_header *h)
@@ -104,7 +125,8 @@ static void take_over(struct chassis_consensus *n, struct checkpoint_header *h)
 static void written(struct chassis_consensus *n, struct snapshot_job *job)
 {
     struct raft_event event = {.type = RAFT_SNAPSHOT};
-    uint64_t keep = n->o.records != NULL ? records_trailing(n, job->header.index) : trailing(n);
+    uint64_t keep =
+        n->o.records != NULL ? records_trailing(n, job->header.index) : trailing(n, job);
     if (n->damaged_through != 0 && n->damaged_through <= job->header.index) {
         uint64_t sound = job->header.index - n->damaged_through;
         keep = sound < keep ? sound : keep;
@@ -117,6 +139,7 @@ static void written(struct chassis_consensus *n, struct snapshot_job *job)
     CHASSIS_ASSERT(raft_configuration_decode(&conf, &event.snapshot.metadata.configuration) == 0);
     event.snapshot.trailing = (unsigned)keep;
     take_over(n, &job->header);
+    n->checkpoint_store_bytes = job->store_bytes;
     chassis_counter_add(n->metrics.checkpoints, 1);
     chassis_log_info(n->log, "checkpoint written", chassis_f_u64("index", n->checkpoint_index));
     (void)core_step(n, &event); /* takes the configuration */
@@ -140,6 +163,8 @@ static void on_written(struct chassis_task *task)
 {
     struct snapshot_job *job = chassis_container_of(task, struct snapshot_job, task);
     struct chassis_consensus *n = job->n;
+    atomic_store(&n->checkpoint_written, 0);
+    n->space.checked_ns = 0; /* the next tick measures */
     if (job->status == 0 && job->header.index == n->checkpoint_index) {
         rewritten(n);
     } else if (job->status == 0) {
@@ -150,6 +175,7 @@ static void on_written(struct chassis_task *task)
         }
         n->log_bytes = 0; /* do not retry at once */
         n->checkpoint_retry = n->applied;
+        n->checkpoint_low_ns = node_now(n) + LOW_PAUSE_S * CHASSIS_NS_PER_S;
         chassis_log_error(n->log, "no checkpoint was written", chassis_f_err(&job->err));
     }
     if (job->done != NULL) {
@@ -157,19 +183,6 @@ static void on_written(struct chassis_task *task)
         job->done(job->status, n->checkpoint_index, job->data);
     }
     job_end(n);
-}
-
-/* Replicated streams free their space only after a checkpoint, and theirs is small. A small disk
- * refuses deletions below half its reserve, so a checkpoint stays above that: by a sixth for the
- * journal's next segment, and by what the admitted commands will take in journal and store. */
-static uint64_t kept_free(const struct chassis_consensus *n)
-{
-    if (n->o.records != NULL) {
-        return 0;
-    }
-    return space_small_disk(n->o.disk_tenth_bytes)
-               ? n->o.reserve_bytes / 3 * 2 + 2 * (n->space.coming_bytes + n->space.later_bytes)
-               : n->o.reserve_bytes / 2;
 }
 
 /* A checkpoint is about as large as the store's data. It must not use up the reserve that accepted
@@ -284,7 +297,10 @@ static int snapshot_begin(struct chassis_consensus *n, void (*done)(int, uint64_
     memcpy(job->header.cluster_id, n->identity.cluster_id, sizeof n->identity.cluster_id);
     job->done = done;
     job->data = data;
-    job->kept_bytes = kept_free(n);
+    job->kept_bytes = space_kept_free(n);
+    job->store_bytes = n->space.used_bytes;
+    job->for_room = n->space.disk != CHASSIS_ROOM_ENOUGH;
+    job->header.written_bytes = &n->checkpoint_written;
     job->task.run = write_run;
     chassis_post(n->o.worker, &job->task);
     return 0;
@@ -292,15 +308,29 @@ static int snapshot_begin(struct chassis_consensus *n, void (*done)(int, uint64_
 
 static void requests_iterate(struct chassis_consensus *n);
 
-/* Only a checkpoint frees log space. While writes are refused, no log limit would trigger one. */
+/* Writes a checkpoint on a low disk as soon as one fits. Only a checkpoint frees log space, and while
+ * writes wait, no log limit would trigger one. */
 static void make_room(struct chassis_consensus *n)
 {
-    if (n->space.disk != CHASSIS_ROOM_ENOUGH &&
-        (space_small_disk(n->o.disk_tenth_bytes) || n->o.records != NULL) && !n->closing &&
-        n->space.free_bytes >= n->space.used_bytes + kept_free(n) &&
-        node_now(n) >= n->checkpoint_low_ns && snapshot_begin(n, NULL, NULL) == 0) {
+    if (n->space.disk == CHASSIS_ROOM_ENOUGH || n->closing || !space_fits_checkpoint(n)) {
+        return;
+    }
+    bool failed = n->checkpoint_retry > n->checkpoint_index;
+    bool due = node_now(n) >= n->checkpoint_low_ns || (!failed && space_gains_by_checkpoint(n));
+    if (due && snapshot_begin(n, NULL, NULL) == 0) {
         n->checkpoint_low_ns = node_now(n) + LOW_PAUSE_S * CHASSIS_NS_PER_S;
     }
+}
+
+/* On the leader: appends an empty entry for a node that needs a new index for its checkpoint. */
+static void allow_checkpoint(struct chassis_consensus *n)
+{
+    if (n->role != RAFT_LEADER || n->closing || n->applied < n->last_index ||
+        !space_any_voter_is(n, RECLAIM_NEEDS_ENTRY) || node_now(n) < n->checkpoint_entry_ns) {
+        return;
+    }
+    n->checkpoint_entry_ns = node_now(n) + ENTRY_PAUSE_MS * CHASSIS_NS_PER_MS;
+    (void)status_submit_barrier(n);
 }
 
 /* Damage that a start finds is repaired from the peers only if the checkpoint covers it. That of
@@ -331,6 +361,7 @@ static void resolve_doubt(struct chassis_consensus *n)
  * checkpoint of a new index. Replicated streams have their own way (records.h). */
 void snapshot_tick(struct chassis_consensus *n)
 {
+    allow_checkpoint(n);
     if (n->o.records != NULL || n->closing || n->installing.index != 0) {
         return;
     }
@@ -364,8 +395,8 @@ int chassis_consensus_verify_checkpoint(struct chassis_consensus *n, const char 
  * The wait ends while the disk still has ample room for a checkpoint. */
 static bool can_wait(const struct chassis_consensus *n)
 {
-    return n->o.checkpoint_entries == 0 && !space_small_disk(n->o.disk_tenth_bytes) &&
-           n->log_bytes < n->space.used_bytes && n->log_bytes < n->checkpoint_store_bytes &&
+    return n->o.checkpoint_entries == 0 && n->log_bytes < n->space.used_bytes &&
+           n->log_bytes < n->checkpoint_store_bytes &&
            n->space.free_bytes >= 2 * n->space.used_bytes + n->o.reserve_bytes;
 }
 
@@ -504,11 +535,9 @@ static void install_run(struct chassis_task *task)
     job->named = job->named || rc == 0;
     if (rc != 0) {
         job->status = chassis_error_code(&job->err, rc, "rename '%s'", part);
-    } else {
-        job->status = apply_install_run(n, job->path, &job->header, &job->err);
-    }
-    if (job->status == 0) {
+    } else { /* the new store needs the room of the old checkpoint, which no start would use */
         (void)checkpoint_newest(n->disk, n->directory, true, &newest, NULL);
+        job->status = apply_install_run(n, job->path, &job->header, &job->err);
     }
     task->run = on_installed;
     chassis_post(n->o.loop, task);

@@ -1,10 +1,12 @@
 /* The checks of /readyz of a replicated node. */
 #include "consensus/clocks.h"
+#include "consensus/space.h"
 #include "metrics/series.h"
 #include "runtime/clock_check.h"
 #include "runtime/internal.h"
 
-static const char disk_text[] = "the disk is nearly full: less than raft.reserve is free";
+static const char disk_text[] =
+    "the disk is nearly full: less than raft.reserve and room for a checkpoint is free";
 
 static const char *store_text(const struct chassis_consensus_status *s)
 {
@@ -60,6 +62,7 @@ static enum chassis_check_state check_disk(void *data, struct chassis_buf *ret_w
     chassis_buf_printf(ret_why, "%s (%llu of %llu bytes)", disk_text,
                        (unsigned long long)s.disk_free_bytes,
                        (unsigned long long)s.disk_reserve_bytes);
+    chassis_consensus_describe_disk(data, ret_why);
     return s.disk_room == CHASSIS_ROOM_FULL && s.aside ? CHASSIS_CHECK_FAILING
                                                        : CHASSIS_CHECK_DEGRADED;
 }

@@ -9,7 +9,8 @@ enum {
     STORE_32_BITS = 192 << 20, /* gives the largest possible map, 1 GiB */
 };
 
-/* A small disk must hold the store, two checkpoints of it, the log and the reserve. */
+/* The services of a small machine share their disk, and a store's file never shrinks. So with that
+ * profile the store gets an eighth. Otherwise the free space limits it (consensus/space.h). */
 uint64_t cluster_store_size(struct chassis *c, const char *directory)
 {
     static const char key[] = "raft.store_size";
@@ -20,7 +21,7 @@ uint64_t cluster_store_size(struct chassis *c, const char *directory)
     if (profile && c->settings.raft_store == SETTINGS_STORE_MEMORY) {
         most = STORE_SMALL_MEMORY;
     }
-    if ((profile || origin == NULL) && space_small_disk(tenth)) {
+    if (profile && tenth != UINT64_MAX) {
         uint64_t eighth = ((tenth * 10 / 8 >> 20) + 1) << 20;
         most = eighth < most ? eighth : most;
     }

@@ -11,16 +11,16 @@
 #include "base/utf8.h"
 #include "access/rules.h"
 #include "consensus/clocks.h"
+#include "consensus/space.h"
 
 enum {
-    COMPACT_STEP = 1000,     /* revisions; bounds the time of a compaction command */
-    STEPS_MAX = 16,          /* that one command takes, if its revisions are small */
-    STEPS_BYTES = 8 << 20,   /* of history in such a command */
-    FITTED_STORE = 29 << 20, /* only a small machine has a store below this */
+    COMPACT_STEP = 1000,   /* revisions; bounds the time of a compaction command */
+    STEPS_MAX = 16,        /* that one command takes, if its revisions are small */
+    STEPS_BYTES = 8 << 20, /* of history in such a command */
     LEADER_TICK_MS = 1000,
     RETAIN_MAX = 1000000, /* revisions that compaction waits for the publisher */
-    KEEP_LOW = 1000,      /* revisions kept while the store is nearly full */
-    LOOK_MS = 250,        /* wait to see how much a compaction freed */
+    KEEP_LOW = 1000,      /* revisions kept at first while room is short */
+    LOOK_MS = 100,        /* wait to see how much a compaction freed */
 };
 
 CONFIG_TABLE(bp_kv_config, bp_kv_options, BP_KV_KEYS);
@@ -225,7 +225,7 @@ struct compaction {
     bool in_doubt; /* then nothing counts as old */
     uint64_t retain;
     uint64_t used_bytes, limit_bytes; /* of the store */
-    bool low;                         /* the store is nearly full */
+    bool low;                         /* a store or a disk is nearly full */
     uint64_t target;
     uint64_t pause_ms; /* before the next compaction */
 };
@@ -242,7 +242,7 @@ static int time_of(struct chassis_txn *txn, uint64_t revision, int64_t *ret_time
     return replica_scan_end(&s, r, err);
 }
 
-/* Plans a compaction of a nearly full store, ignoring settings and readers. It first removes all
+/* Plans a compaction that makes room, ignoring settings and readers. It first removes all
  * but the last KEEP_LOW revisions, then half of the rest each time. */
 static void plan_for_space(struct compaction *c, uint64_t revision, uint64_t floor)
 {
@@ -367,15 +367,6 @@ static void record_leader(struct bp_kv *kv)
     chassis_buf_fini(&url);
 }
 
-static bool nearly_full(struct bp_kv *kv)
-{
-    struct chassis_consensus_status status;
-    chassis_consensus_status(kv->options.consensus, &status);
-    /* On a small disk, history may be why no checkpoint fits. */
-    return status.room_everywhere != CHASSIS_ROOM_ENOUGH ||
-           (status.disk_room == CHASSIS_ROOM_LOW && status.store_limit_bytes < FITTED_STORE);
-}
-
 static void compact(struct bp_kv *kv, bool low)
 {
     struct chassis_time time = chassis_consensus_time(kv->options.consensus);
@@ -411,12 +402,37 @@ static void tick(struct chassis_timer *timer)
     if (!kv->leader || kv->stopping || kv->proposing) {
         return;
     }
-    bool low = nearly_full(kv); /* the leader record would be refused */
+    bool low = chassis_consensus_needs_compaction(
+        kv->options.consensus); /* the leader record would be refused */
     if (kv->leader_recorded || low) {
         compact(kv, low);
     } else {
         record_leader(kv);
     }
+}
+
+static int find_history(struct chassis_txn *txn, void *data, struct chassis_error *err)
+{
+    uint64_t revision, floor;
+    int r = bp_kv_revisions(txn, &revision, &floor, err);
+    *(bool *)data = r == 0 && revision > floor;
+    return r;
+}
+
+/* Brings the next compaction forward, because writes wait for it. False if no history is left. */
+static bool hurry_compaction(void *data)
+{
+    struct bp_kv *kv = data;
+    bool has_history = false;
+    if (kv->stopping ||
+        replica_store_read(kv->options.consensus, find_history, &has_history, NULL) != 0) {
+        return false;
+    }
+    if (has_history &&
+        kv->timer.due_ns > chassis_now_ns(kv->options.loop) + LOOK_MS * CHASSIS_NS_PER_MS) {
+        arm(kv, kv->proposal.status == 0 ? 0 : LOOK_MS);
+    }
+    return has_history;
 }
 
 void bp_kv_start(struct bp_kv *kv, struct replica *replica, const struct bp_kv_options *options)
@@ -440,6 +456,7 @@ void bp_kv_leadership(struct bp_kv *kv, bool leader)
 {
     kv->leader = leader;
     kv->leader_recorded = false;
+    chassis_consensus_set_compactor(kv->options.consensus, leader ? hurry_compaction : NULL, kv);
     if (!leader) {
         chassis_cancel(kv->options.loop, &kv->timer);
     } else if (!kv->proposing) {

@@ -316,7 +316,7 @@ static void a_nearly_full_store_keeps_no_history_until_it_has_room(void **state)
     w.node.leader = true;
     w.node.room = CHASSIS_ROOM_LOW;
     tell_leadership(true);
-    run_ms(200);
+    run_ms(80);
     assert_int_equal(counter(BP_COUNTER_FLOOR), 2501); /* 1,000 are kept, then half of them */
     run_ms(5000);
     assert_int_equal(counter(BP_COUNTER_FLOOR), counter(REPLICA_COUNTER_REVISION));

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "consensus/clocks.h"
+#include "consensus/space.h"
 #include "consensus/digest.h"
 
 struct work {
@@ -41,6 +42,16 @@ struct chassis_time chassis_consensus_time(struct chassis_consensus *node)
 {
     int64_t now_ns = chassis_consensus_time_ns(node);
     return (struct chassis_time){.now_ns = now_ns, .settled_ns = now_ns, .confirmed = true};
+}
+
+void chassis_consensus_set_compactor(struct chassis_consensus *node, bool (*compact)(void *data),
+                                     void *data)
+{
+}
+
+bool chassis_consensus_needs_compaction(struct chassis_consensus *node)
+{
+    return node->room != CHASSIS_ROOM_ENOUGH;
 }
 
 static void run_proposal(struct chassis_task *task)
