@@ -30,7 +30,9 @@ struct pending {
     struct chassis_table streams;  /* struct ahead */
     struct chassis_list by_number; /* the same, by their last entry */
     struct chassis_journal_append *first, **last;
-    size_t bytes; /* of the closed entries */
+    size_t bytes;            /* of the closed entries */
+    uint64_t removal_number; /* of the last entry with a trim or a forget; 0 = it is committed */
+    uint64_t removed_ns;     /* when it was */
 };
 
 /* Asking the leader for its note (notes.c). */

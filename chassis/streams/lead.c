@@ -225,6 +225,7 @@ void lead_trim(struct chassis_streams *s, uint32_t stream, uint64_t through)
     operations_add(&s->pending.open,
                    &(struct operation){.kind = OPERATION_TRIM, .stream = stream, .index = through});
     ahead_touch(s, stream)->trimmed = through;
+    s->pending.removal_number = s->pending.open_number;
     if (s->options.injected & CHASSIS_INJECTED_EARLY_TRIM) {
         chassis_journal_trim(s->journal, stream, through);
     }
@@ -239,6 +240,7 @@ void lead_forget(struct chassis_streams *s, uint32_t stream)
     operations_add(&s->pending.open,
                    &(struct operation){.kind = OPERATION_FORGET, .stream = stream});
     ahead_touch(s, stream)->forgotten = true;
+    s->pending.removal_number = s->pending.open_number;
 }
 
 /* ---- submitting and completing ---- */
@@ -304,6 +306,10 @@ void lead_complete(struct chassis_streams *s, uint64_t index)
         number = e->number;
         entry_free(p, e);
     }
+    if (p->removal_number != 0 && p->removal_number <= number) {
+        p->removal_number = 0;
+        p->removed_ns = chassis_now_ns(s->loop);
+    }
     ahead_drop(p, number);
     complete_appends(p, number, 0);
 }
@@ -315,6 +321,7 @@ void lead_drop(struct chassis_streams *s, int status)
         entry_free(p, entry_of(link));
     }
     operations_writer_fini(&p->open);
+    p->removal_number = 0;
     ahead_drop(p, UINT64_MAX);
     chassis_table_fini(&p->streams, NULL);
     if (status != 0) {

@@ -2,7 +2,11 @@
 
 #include <stdlib.h>
 
+#include "journal/space.h"
 #include "streams/internal.h"
+#include "streams/space.h"
+
+#define REPORTED_NS (500 * CHASSIS_NS_PER_MS) /* until the nodes have measured after a removal */
 
 struct chassis_streams *chassis_streams_lone(struct chassis_journal *journal)
 {
@@ -52,6 +56,16 @@ uint64_t chassis_streams_spare_bytes(struct chassis_streams *s)
     return s->node == NULL || chassis_consensus_has_reserve(s->node)
                ? chassis_journal_spare_bytes(s->journal)
                : 0;
+}
+
+bool chassis_streams_reclaims_room(struct chassis_streams *s)
+{
+    if (s->node == NULL) {
+        return chassis_journal_reclaims_room(s->journal);
+    }
+    return s->pending.removal_number != 0 || chassis_consensus_reclaims_room(s->node) ||
+           (s->pending.removed_ns != 0 &&
+            chassis_now_ns(s->loop) - s->pending.removed_ns < REPORTED_NS);
 }
 
 void chassis_streams_trim(struct chassis_streams *s, uint32_t stream, uint64_t through)

@@ -1,8 +1,16 @@
 /* Appends batches to their engines: one append per stream at the end of a loop iteration. Passes
- * the results on to producers, readers and dedupe. */
+ * the results on to producers, readers and dedupe.
+ *
+ * A batch that finds the disk full waits while removed events are giving room back. Later events of
+ * its stream join it, so they keep their order. */
 #include <math.h>
 
 #include "catalyst/broker/internal.h"
+#include "catalyst/broker/journal_log.h"
+#include "consensus/space.h"
+#include "streams/space.h"
+
+enum { RETRY_MS = 10 };
 
 static void on_appended(struct cat_append *append, int status, const struct chassis_error *err);
 
@@ -43,6 +51,55 @@ static struct fingerprint identify(const struct cat_append *append, uint32_t i)
     return cat_dedupe_fingerprint(key, event->source, event->id);
 }
 
+/* Whether waiting helps a batch that the journal has refused for space. An append in flight counts,
+ * because a stream at its limit removes as much when it is stored. */
+static bool expects_room(struct stream *s)
+{
+    struct cat_broker *b = s->broker;
+    return cat_log_is_journal(s->log) && (s->n_batches != 0 || cat_retention_is_removing(b) ||
+                                          chassis_streams_reclaims_room(b->streams));
+}
+
+/* Lets a batch wait for room, and returns 0. Otherwise returns why its events are refused. */
+static int wait_for_room(struct batch *batch, struct chassis_error *err)
+{
+    struct cat_broker *b = batch->stream->broker;
+    uint64_t now_ns = chassis_now_ns(b->loop);
+    cat_retention_flush(b);
+    if (!expects_room(batch->stream)) {
+        return CHASSIS_NO_SPACE;
+    }
+    if (b->closing) {
+        return chassis_error_set(err, b->replicated ? CHASSIS_NOT_LEADER : CHASSIS_SHUTTING_DOWN,
+                                 "the broker is closing");
+    }
+    batch->waiting_ns = batch->waiting_ns != 0 ? batch->waiting_ns : now_ns;
+    if (now_ns - batch->waiting_ns >= SPACE_WAIT_MS * CHASSIS_NS_PER_MS) {
+        return chassis_error_set(err, CHASSIS_UNAVAILABLE,
+                                 "the disk is nearly full, and the room of removed events is still "
+                                 "being freed: send the event again");
+    }
+    if (b->waiting == NULL) {
+        chassis_post_after(b->loop, &b->retry, RETRY_MS * CHASSIS_NS_PER_MS);
+    }
+    batch->stream->gathering = batch;
+    batch->next = NULL;
+    *b->waiting_tail = batch;
+    b->waiting_tail = &batch->next;
+    return 0;
+}
+
+void cat_append_waiting(struct chassis_timer *timer)
+{
+    struct cat_broker *b = chassis_container_of(timer, struct cat_broker, retry);
+    *b->waiting_tail = b->gathering;
+    b->gathering_tail = b->gathering != NULL ? b->gathering_tail : b->waiting_tail;
+    b->gathering = b->waiting;
+    b->waiting = NULL;
+    b->waiting_tail = &b->waiting;
+    chassis_defer(b->loop, &b->flush);
+}
+
 static void batch_append(struct batch *batch, int64_t now_ns, int64_t wall_ns)
 {
     struct stream *s = batch->stream;
@@ -68,14 +125,14 @@ static void batch_append(struct batch *batch, int64_t now_ns, int64_t wall_ns)
                                         .identify = identify,
                                         .appended = on_appended};
     rc = rc == 0 ? s->log->ops->append(s->log, &batch->append, &err) : rc;
+    if (rc == CHASSIS_NO_SPACE && (rc = wait_for_room(batch, &err)) == 0) {
+        return;
+    }
     if (rc < 0) {
         batch_failed(batch, rc, &err);
         cat_batch_give_back(b, batch);
         if (s->n_batches == 0 && s->rebuild != NULL) {
             cat_rebuild_go_on(s);
-        }
-        if (rc == CHASSIS_NO_SPACE) {
-            cat_retention_flush(b);
         }
         cat_stream_free_if_unused(s);
         return;
@@ -234,7 +291,7 @@ static void on_appended(struct cat_append *append, int status, const struct chas
     }
     s->n_batches--;
     cat_batch_give_back(b, batch);
-    if (s->n_batches == 0 && s->rebuild != NULL) {
+    if (s->n_batches == 0 && s->gathering == NULL && s->rebuild != NULL) {
         cat_rebuild_go_on(s);
     }
     cat_stream_free_if_unused(s);

@@ -16,6 +16,7 @@
 #include "base/list.h"
 #include "catalyst/broker/codec.h"
 #include "base/table.h"
+#include "streams/space.h"
 
 enum {
     CATALOG_VERSION = 1,
@@ -24,7 +25,8 @@ enum {
     SLACK_BYTES = 256 << 10, /* overwritten bytes allowed beyond the live size */
     READ_BYTES = 1 << 20,
     KEY_MAX = 4096,
-    ROW_OVERHEAD = 16, /* of a row in a record, for the accounting */
+    ROW_OVERHEAD = 16,     /* of a row in a record, for the accounting */
+    COMMIT_OVERHEAD = 256, /* in the journal: its header, a marker, a log entry */
     KIND_MAX = 255,
 };
 
@@ -56,6 +58,7 @@ struct cat_catalog {
         void *data;
     } savers[CAT_SAVERS];
     bool urgent, deposed;
+    uint64_t borrowed_bytes; /* of the reserve, since the disk last had room */
 };
 
 /* ---- rows ---- */
@@ -329,6 +332,30 @@ static void save_before_removal(struct cat_catalog *c, const struct cat_change *
     }
 }
 
+/* Rows are small, and groups cannot wait for them. So they take a part of the reserve while removed
+ * events are giving room back. */
+static int append_commit(struct cat_catalog *c, struct cat_commit *commit,
+                         struct chassis_error *err)
+{
+    struct chassis_error why = {0};
+    int rc = chassis_streams_append(c->streams, &commit->append, &why);
+    if (rc == 0 && !commit->append.journal.urgent) {
+        c->borrowed_bytes = 0;
+    }
+    if (rc != CHASSIS_NO_SPACE || !chassis_streams_reclaims_room(c->streams)) {
+        return rc == 0 ? 0 : chassis_error_set(err, rc, "%s", why.text);
+    }
+    uint64_t borrowed = c->borrowed_bytes + commit->payload.len + COMMIT_OVERHEAD;
+    if (borrowed > chassis_streams_spare_bytes(c->streams) / 2) {
+        return chassis_error_set(err, CHASSIS_UNAVAILABLE,
+                                 "the disk is nearly full, and the room of removed events is still "
+                                 "being freed: try again");
+    }
+    c->borrowed_bytes = borrowed;
+    commit->append.journal.urgent = true;
+    return chassis_streams_append(c->streams, &commit->append, err);
+}
+
 int cat_catalog_commit(struct cat_catalog *c, const struct cat_change *changes, size_t n,
                        struct cat_commit *commit, struct chassis_error *err)
 {
@@ -359,7 +386,7 @@ int cat_catalog_commit(struct cat_catalog *c, const struct cat_change *changes, 
                                                     .records = &record,
                                                     .n_records = 1,
                                                     .done = on_durable}};
-    int rc = chassis_streams_append(c->streams, &commit->append, err);
+    int rc = append_commit(c, commit, err);
     commit->append.journal.records = NULL;
     if (rc < 0) {
         chassis_buf_fini(&commit->payload);

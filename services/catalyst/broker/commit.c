@@ -16,6 +16,7 @@ static void on_durable(struct cat_commit *commit)
     struct cat_sequel sequel = c->sequel;
     bool follows = sequel.run != NULL && commit->status == 0;
     struct stream *s = follows ? cat_model_by_number(c->broker, sequel.stream) : NULL;
+    c->broker->n_sequels -= sequel.run != NULL;
     chassis_list_remove(&c->link);
     free(c);
     if (s != NULL) {
@@ -34,6 +35,7 @@ int cat_broker_commit(struct cat_broker *b, const struct cat_change *changes, si
         return rc;
     }
     chassis_list_append(&b->own_commits, &c->link);
+    b->n_sequels += sequel.run != NULL;
     return 0;
 }
 

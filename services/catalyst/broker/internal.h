@@ -55,6 +55,7 @@ struct batch {
     struct pending_duplicate *duplicates;
     uint32_t n, cap, n_duplicates;
     size_t bytes, cap_duplicates;
+    uint64_t waiting_ns; /* since when it waits for room on the disk; 0 = it has not */
 };
 
 struct stream {
@@ -126,6 +127,8 @@ struct cat_broker {
     struct cat_publish_order common;
     struct cat_publish *ready, **ready_tail;
     struct batch *gathering, **gathering_tail, *free_batches;
+    struct batch *waiting, **waiting_tail; /* for room on the disk; they still gather */
+    struct chassis_timer retry;            /* armed while there are any */
     uint32_t n_free_batches, n_publishes;
     struct chassis_list in_flight; /* batches */
     int64_t iteration_ns;          /* time of this loop iteration; 0 = not read yet */
@@ -149,6 +152,7 @@ struct cat_broker {
     struct chassis_list floor_commits;
 
     struct chassis_list own_commits; /* commit.c */
+    uint32_t n_sequels;              /* those of them that have one */
     struct chassis_timer sweep;      /* fingerprints.c, as the next two */
     uint64_t reserve_taken;          /* by rows, since the disk had room for one */
     bool unsaved;                    /* events were freed without their row */
@@ -249,6 +253,8 @@ int cat_stream_not_found(struct chassis_view name, struct chassis_error *err);
 
 /* appending.c: the broker's task `flush`. */
 void cat_append_batches(struct chassis_task *task);
+/* Its timer `retry`: appends the batches that wait for room. */
+void cat_append_waiting(struct chassis_timer *timer);
 
 /* publishing.c */
 void cat_batch_give_back(struct cat_broker *b, struct batch *batch);
@@ -351,6 +357,8 @@ void cat_retention_raise(struct stream *s, uint64_t first);
 /* Commits the stream's floor within seconds, and then gives the space back. */
 void cat_retention_save_soon(struct stream *s);
 void cat_retention_flush(struct cat_broker *b);
+/* Whether events of the journal are removed, but not yet trimmed there. */
+bool cat_retention_is_removing(const struct cat_broker *b);
 
 /* sizes.c */
 /* Follows the stream's configuration and bounds, and removes what exceeds its limit on bytes. */

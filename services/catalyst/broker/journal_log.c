@@ -281,6 +281,11 @@ static const struct cat_log_ops log_ops = {
     .destroy = journal_log_destroy,
 };
 
+bool cat_log_is_journal(const struct cat_log *log)
+{
+    return log != NULL && log->ops == &log_ops;
+}
+
 static void engine_open(struct cat_log_engine *base, const struct cat_log_options *options,
                         void (*opened)(void *data, struct cat_log *log,
                                        const struct chassis_error *err),

@@ -96,6 +96,8 @@ struct journal_log {
 /* The newest sequence that is as durable as the stream promises, and so readable. */
 uint64_t cat_journal_readable(const struct journal_log *log,
                               const struct chassis_journal_stream *s);
+/* False for NULL. */
+bool cat_log_is_journal(const struct cat_log *log);
 void cat_journal_log_free_if_closed(struct journal_log *log);
 void cat_journal_read_init(struct journal_engine *engine);
 void cat_journal_read_fini(struct journal_engine *engine);

@@ -107,6 +107,7 @@ void cat_batch_give_back(struct cat_broker *b, struct batch *batch)
 {
     batch->n = batch->n_duplicates = 0;
     batch->bytes = 0;
+    batch->waiting_ns = 0;
     batch->stream = NULL;
     if (b->n_free_batches >= BATCHES_KEPT_MAX || batch->cap > BATCH_KEPT_EVENTS) {
         batch_free(batch);
@@ -419,6 +420,8 @@ void cat_publish_init(struct cat_broker *b)
     b->flush.run = cat_append_batches;
     b->ready_tail = &b->ready;
     b->gathering_tail = &b->gathering;
+    b->waiting_tail = &b->waiting;
+    b->retry.run = cat_append_waiting;
     chassis_list_init(&b->in_flight);
 }
 
@@ -428,6 +431,7 @@ void cat_publish_fini(struct cat_broker *b)
         next = batch->next;
         batch_free(batch);
     }
+    *b->gathering_tail = b->waiting;
     for (struct batch *batch = b->gathering, *next; batch != NULL; batch = next) {
         next = batch->next;
         batch_free(batch);

@@ -6,6 +6,7 @@
 
 #include "catalyst/broker/codec.h"
 #include "catalyst/broker/internal.h"
+#include "catalyst/broker/journal_log.h"
 
 enum { FLOORS_PER_COMMIT = 256, AGE_CHECK_MS_MIN = 100 };
 #define FLOORS_DELAY_NS (2 * CHASSIS_NS_PER_S)
@@ -15,6 +16,7 @@ struct floors { /* a commit of floors */
     struct cat_commit commit;
     struct chassis_list link;
     struct cat_broker *broker;
+    bool in_journal; /* one of its streams is */
     uint32_t n;
     struct {
         uint32_t number;
@@ -59,6 +61,7 @@ static int commit_some(struct cat_broker *b)
         changes[f->n] =
             (struct cat_change){CAT_ROW_FLOOR, chassis_view(keys[f->n].bytes, sizeof keys[0].bytes),
                                 chassis_view(rows[f->n].bytes, sizeof rows[0].bytes)};
+        f->in_journal |= cat_log_is_journal(s->log);
         f->of[f->n].number = s->number;
         f->of[f->n++].floor = s->first;
     }
@@ -86,6 +89,16 @@ void cat_retention_flush(struct cat_broker *b)
             return;
         }
     }
+}
+
+bool cat_retention_is_removing(const struct cat_broker *b)
+{
+    chassis_list_foreach (link, &b->floor_commits) {
+        if (chassis_list_entry(link, struct floors, link)->in_journal) {
+            return true;
+        }
+    }
+    return b->n_sequels != 0; /* rows of fingerprints, which precede the trims */
 }
 
 static void on_floors_timer(struct chassis_timer *timer)

@@ -161,6 +161,7 @@ static void take_answers(struct producer *p)
         if (b->publish.status != 0) {
             if (b->publish.status != CHASSIS_NO_SPACE && b->publish.status != CHASSIS_BUSY &&
                 b->publish.status != CHASSIS_NOT_FOUND &&
+                b->publish.status != CHASSIS_UNAVAILABLE &&
                 b->publish.status != CHASSIS_SHUTTING_DOWN && !is_passing(b->publish.status)) {
                 wrong("producer %u: %s", p->number, b->publish.err.text);
             }

@@ -612,6 +612,35 @@ static void a_full_disk_refuses_events_and_recovers_by_itself(void **state)
     fixture_end();
 }
 
+/* The preparer stands still, so the purged events keep their room. */
+static void events_wait_for_the_room_of_removed_ones(void **state)
+{
+    unsigned n = 0;
+    fixture_begin(19, 16384);
+    make_stream(.name = V("s"));
+    chassis_sim_disk_limit(f.rig.host, 12 * 16384);
+    while (post_one("s", id_of(n)).status == 0) {
+        n++;
+    }
+    uint64_t began_ns = chassis_now_ns(f.rig.options.owner);
+    assert_int_equal(post_one("s", "no room").status, CHASSIS_NO_SPACE);
+    assert_in_range(chassis_now_ns(f.rig.options.owner) - began_ns, 0, CHASSIS_NS_PER_MS);
+    uint64_t last = info_of("s").log.last;
+    chassis_sim_executor_freeze(f.rig.options.preparer, 8 * CHASSIS_NS_PER_S);
+    assert_ok(stream_purge("s", 0, 0, NULL));
+    make_stream(.name = V("rows-do-not-wait"));
+    assert_int_equal(post_one("s", "too late").status, CHASSIS_UNAVAILABLE);
+    struct post *first = post_new("s");
+    post_add(first, "first", NULL, NULL, 0);
+    post_send(first);
+    fixture_run_ms(1000);
+    assert_false(first->done);
+    assert_int_equal(sequence_of("s", "second"), last + 2);
+    assert_true(first->done && first->publish.status == 0);
+    post_free(first);
+    fixture_end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -636,6 +665,7 @@ int main(void)
         cmocka_unit_test(closing_finishes_what_is_under_way_and_ends_readers),
         cmocka_unit_test(what_fails_says_so_and_can_be_repeated),
         cmocka_unit_test(a_full_disk_refuses_events_and_recovers_by_itself),
+        cmocka_unit_test(events_wait_for_the_room_of_removed_ones),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

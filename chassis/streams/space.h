@@ -1,0 +1,10 @@
+/* Whether waiting helps after CHASSIS_NO_SPACE. Threads: the loop. */
+#ifndef CHASSIS_STREAMS_SPACE_H
+#define CHASSIS_STREAMS_SPACE_H
+
+#include "streams/streams.h"
+
+/* True while removed records are about to give room back, on the nodes that lack it. */
+bool chassis_streams_reclaims_room(struct chassis_streams *streams);
+
+#endif
