@@ -16,6 +16,9 @@ int broker_encode(const struct chassis_event *event, const char *source, struct 
 /* The reverse. `ret_event` starts zeroed, and points into the arena. */
 int broker_decode_bytes(struct chassis_view encoded, struct chassis_arena *arena,
                         struct chassis_event *ret_event, struct chassis_error *err);
+/* The options of a caller that keeps its events and sends them again itself. It gets every refusal
+ * at once, also that of an unavailable stream. */
+extern const struct chassis_publish_options broker_caller_resends;
 /* Subscriptions that are made between the two connect together. So a group is made or widened for
  * all of them before it passes over an event. Not on the loop. Other brokers are left alone. */
 void broker_gather_begin(struct chassis_broker *broker);

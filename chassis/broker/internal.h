@@ -27,7 +27,10 @@ enum {
 struct broker_outgoing {
     struct chassis_list link;
     struct chassis_buf encoded; /* CloudEvent */
-    char *stream;               /* NULL = chosen by subject rules */
+    /* The encoded fields `stream` and `only_streams` of its request. Empty = wherever rules say. */
+    struct chassis_buf destination;
+    bool resend; /* if its stream is unavailable */
+    bool kept;   /* its stream has been unavailable */
     chassis_published_cb done;
     void *data;
 };
@@ -50,6 +53,16 @@ struct broker_publisher {
     char problem[300]; /* why the last attempt failed; empty after an answer */
     /* Under the broker's mutex: when the outbox last got its first event or lost one. */
     uint64_t moved_ns;
+
+    /* Events whose stream is unavailable wait for the next round. */
+    struct chassis_list kept; /* broker_outgoing, in order */
+    unsigned n_kept;          /* also those that are on their way again */
+    uint64_t kept_since_ns;
+    char kept_why[300];
+    uint64_t round;
+    bool round_is_over; /* the next one begins when all batches are answered */
+    struct chassis_timer round_timer;
+    struct backoff round_backoff;
 };
 
 struct catalyst_broker {

@@ -1,21 +1,40 @@
 /* Publishing: an outbox, batches under way on one stream, sent again after a broken connection.
  *
- *   outbox ──taken──▶ batches ──sent──▶ acknowledged ──▶ done
- *                        ▲── not sent ◀── stream closed
+ *   outbox ──taken──▶ batches ──answered──▶ done
+ *     ▲◀── call ended ───┤
+ *     ▲◀── next round ── kept ◀── the event's stream is unavailable
+ *
+ * Catalyst refuses the rest of a round for a stream that was unavailable once, so no event overtakes
+ * a kept one. Events of other streams go on.
  */
 #include <stdio.h>
 
 #include "base/bytes.h"
+#include "base/wire.h"
 #include "broker/broker.h"
 #include "broker/internal.h"
 #include "os/os.h"
 
 typedef Draft__Events__V1__PublishResponse publish_response;
+typedef Draft__Events__V1__Refusal publish_refusal;
+
+/* The numbers of the fields of PublishRequest. */
+enum {
+    FIELD_STREAM = 1,
+    FIELD_BATCH = 2,
+    FIELD_REQUEST = 3,
+    FIELD_ROUND = 5,
+    FIELD_ONLY_STREAMS = 6
+};
+
+const struct chassis_publish_options broker_caller_resends = {0};
+
+static void pump(void *broker);
 
 static void outgoing_free(struct broker_outgoing *o)
 {
     chassis_buf_fini(&o->encoded);
-    free(o->stream);
+    chassis_buf_fini(&o->destination);
     free(o);
 }
 
@@ -30,6 +49,9 @@ static void finish(struct catalyst_broker *b, struct broker_outgoing *o, int sta
         pthread_cond_broadcast(&b->changed);
     }
     pthread_mutex_unlock(&b->mutex);
+    if (o->kept && --b->publisher.n_kept == 0) {
+        backoff_reset(&b->publisher.round_backoff);
+    }
     chassis_gauge_add(b->waiting, -1);
     chassis_counter_add(status == 0 ? b->published : b->refused, 1);
     if (o->done != NULL) {
@@ -53,35 +75,117 @@ static void batch_fail(struct catalyst_broker *b, struct broker_batch *batch, in
     free(batch);
 }
 
+/* --- rounds --- */
+
+/* Moves the events to the front of the outbox, in their order. */
+static void put_back(struct catalyst_broker *b, struct chassis_list *events)
+{
+    pthread_mutex_lock(&b->mutex);
+    while (!chassis_list_empty(events)) {
+        struct chassis_list *last = events->prev;
+        chassis_list_remove(last);
+        chassis_list_prepend(&b->outbox, last);
+    }
+    pthread_mutex_unlock(&b->mutex);
+}
+
+/* Returns all unacknowledged events to the outbox. No answer to a batch may come any more. */
+static void begin_round(struct catalyst_broker *b)
+{
+    struct broker_publisher *p = &b->publisher;
+    for (; p->n_batches != 0; p->n_batches--) {
+        struct broker_batch *batch = chassis_list_entry(p->batches.prev, struct broker_batch, link);
+        chassis_list_remove(&batch->link);
+        put_back(b, &batch->events);
+        free(batch);
+    }
+    CHASSIS_ASSERT(chassis_list_empty(&p->batches));
+    put_back(b, &p->kept);
+    chassis_cancel(b->loop, &p->round_timer);
+    p->round_is_over = false;
+    p->round++;
+}
+
+static void end_round(struct chassis_timer *timer)
+{
+    struct catalyst_broker *b =
+        chassis_container_of(timer, struct catalyst_broker, publisher.round_timer);
+    b->publisher.round_is_over = true;
+    pump(b);
+}
+
+/* Sets the end of a round in which a stream was unavailable. */
+static void limit_round(struct catalyst_broker *b, const char *why)
+{
+    struct broker_publisher *p = &b->publisher;
+    struct backoff *pause = &p->round_backoff;
+    if (p->round_timer.due_ns != 0 || p->round_is_over) {
+        return;
+    }
+    snprintf(p->kept_why, sizeof p->kept_why, "%s", why); /* the later refusals only follow it */
+    uint64_t ms = backoff_ceiling(pause->min_ms, pause->max_ms, pause->attempts);
+    pause->attempts += p->n_kept != 0;
+    chassis_post_after(b->loop, &p->round_timer, ms * CHASSIS_NS_PER_MS);
+}
+
+/* Keeps a refused event for the next round, for the streams that lack it. */
+static void keep_event(struct catalyst_broker *b, struct broker_outgoing *o,
+                       const publish_refusal *why)
+{
+    struct broker_publisher *p = &b->publisher;
+    if (p->n_kept == 0) {
+        p->kept_since_ns = chassis_os_monotonic_ns();
+        chassis_log_warn(b->log, "a stream is unavailable: its events wait in the outbox",
+                         chassis_f_str("text", why->text));
+    }
+    p->n_kept += !o->kept;
+    o->kept = true;
+    if (why->n_streams != 0) {
+        chassis_buf_clear(&o->destination);
+    }
+    for (size_t i = 0; i < why->n_streams; i++) {
+        wire_append_bytes(&o->destination, FIELD_ONLY_STREAMS, chassis_view_str(why->streams[i]));
+    }
+    chassis_list_append(&p->kept, &o->link);
+}
+
+static void handle_refusal(struct catalyst_broker *b, struct broker_outgoing *o,
+                           const publish_refusal *why)
+{
+    int code = chassis_status_from_grpc((int)why->code);
+    bool passes = code == CHASSIS_UNAVAILABLE || code == CHASSIS_DEADLINE_EXCEEDED;
+    if (passes) {
+        limit_round(b, why->text);
+    }
+    if (passes && o->resend) {
+        keep_event(b, o, why);
+    } else {
+        finish(b, o, code != 0 ? code : CHASSIS_UNKNOWN, why->text);
+    }
+}
+
 /* --- sending --- */
 
 /* A PublishRequest around events that are encoded already. */
-static void encode_batch(const struct broker_batch *batch, struct chassis_buf *out)
+static void encode_batch(const struct broker_batch *batch, uint64_t round, struct chassis_buf *out)
 {
-    enum { STREAM = 0x0a, BATCH = 0x12, REQUEST = 0x18, EVENTS = 0x0a }; /* number << 3 | type */
-    const char *stream =
-        chassis_list_entry(batch->events.next, struct broker_outgoing, link)->stream;
+    const struct broker_outgoing *first =
+        chassis_list_entry(batch->events.next, struct broker_outgoing, link);
     struct chassis_buf events = {0};
     chassis_list_foreach (it, &batch->events) {
         const struct broker_outgoing *o = chassis_list_entry(it, struct broker_outgoing, link);
-        chassis_buf_append_byte(&events, EVENTS);
-        chassis_buf_append_block(&events, chassis_buf_view(&o->encoded));
+        wire_append_bytes(&events, 1, chassis_buf_view(&o->encoded));
     }
-    if (stream != NULL) {
-        chassis_buf_append_byte(out, STREAM);
-        chassis_buf_append_block(out, chassis_view_str(stream));
-    }
-    chassis_buf_append_byte(out, BATCH);
-    chassis_buf_append_block(out, chassis_buf_view(&events));
-    chassis_buf_append_byte(out, REQUEST);
-    chassis_buf_append_varint(out, batch->request);
+    chassis_buf_append(out, first->destination.data, first->destination.len);
+    wire_append_bytes(out, FIELD_BATCH, chassis_buf_view(&events));
+    wire_append_nonzero(out, FIELD_REQUEST, batch->request);
+    wire_append_nonzero(out, FIELD_ROUND, round);
     chassis_buf_fini(&events);
 }
 
-static bool same_stream(const struct broker_outgoing *a, const struct broker_outgoing *b)
+static bool same_destination(const struct broker_outgoing *a, const struct broker_outgoing *b)
 {
-    return a->stream == NULL || b->stream == NULL ? a->stream == b->stream
-                                                  : strcmp(a->stream, b->stream) == 0;
+    return chassis_view_eq(chassis_buf_view(&a->destination), chassis_buf_view(&b->destination));
 }
 
 /* The next events of one stream, in order; NULL when there are none. */
@@ -96,7 +200,7 @@ static struct broker_batch *take_batch(struct catalyst_broker *b)
             chassis_list_entry(b->outbox.next, struct broker_outgoing, link);
         if (batch != NULL &&
             (batch->n_events == BROKER_BATCH_EVENTS ||
-             bytes + o->encoded.len > BROKER_BATCH_BYTES || !same_stream(first, o))) {
+             bytes + o->encoded.len > BROKER_BATCH_BYTES || !same_destination(first, o))) {
             break;
         }
         if (batch == NULL) {
@@ -117,7 +221,7 @@ static struct broker_batch *take_batch(struct catalyst_broker *b)
 static bool send_batch(struct catalyst_broker *b, struct broker_batch *batch)
 {
     struct chassis_buf bytes = {0};
-    encode_batch(batch, &bytes);
+    encode_batch(batch, b->publisher.round, &bytes);
     int rc = chassis_stream_send_bytes(b->publisher.session.stream, chassis_buf_view(&bytes));
     chassis_buf_fini(&bytes);
     batch->sent = rc == 0;
@@ -150,7 +254,10 @@ static void pump(void *broker)
             return;
         }
     }
-    while (p->n_batches < BROKER_BATCHES_MAX) {
+    if (p->round_is_over && p->n_batches == 0) {
+        begin_round(b);
+    }
+    while (!p->round_is_over && p->n_batches < BROKER_BATCHES_MAX) {
         struct broker_batch *batch = take_batch(b);
         if (batch == NULL) {
             return;
@@ -199,12 +306,13 @@ static void on_response(void *data, const void *message)
     size_t refusal = 0;
     unsigned index = 0;
     chassis_list_foreach_safe (it, &batch->events) {
-        bool refused = refusal < res->n_refusals && res->refusals[refusal]->index == index;
-        const Draft__Events__V1__Refusal *why = refused ? res->refusals[refusal++] : NULL;
+        struct broker_outgoing *o = chassis_list_entry(it, struct broker_outgoing, link);
         chassis_list_remove(it);
-        int code = refused ? chassis_status_from_grpc((int)why->code) : 0;
-        finish(b, chassis_list_entry(it, struct broker_outgoing, link),
-               refused && code == 0 ? CHASSIS_UNKNOWN : code, refused ? why->text : "");
+        if (refusal < res->n_refusals && res->refusals[refusal]->index == index) {
+            handle_refusal(b, o, res->refusals[refusal++]);
+        } else {
+            finish(b, o, 0, "");
+        }
         index++;
     }
     free(batch);
@@ -225,24 +333,25 @@ static void on_lost(void *data, int code, const char *text)
     struct catalyst_broker *b = data;
     struct broker_publisher *p = &b->publisher;
     snprintf(p->problem, sizeof p->problem, "%s", text);
-    chassis_list_foreach (it, &p->batches) {
-        chassis_list_entry(it, struct broker_batch, link)->sent = false;
-    }
     if (batch_is_to_blame(p, code) && !chassis_list_empty(&p->batches)) {
         batch_fail(b, chassis_list_entry(p->batches.next, struct broker_batch, link), code, text);
     }
+    begin_round(b);
 }
 
 void publisher_problems(struct chassis_broker *broker, struct chassis_buf *ret_why)
 {
-    enum { PATIENCE_S = 3 };
+    const uint64_t limit_ns = 3 * CHASSIS_NS_PER_S;
     struct catalyst_broker *b = chassis_container_of(broker, struct catalyst_broker, broker);
     const struct broker_publisher *p = &b->publisher;
     pthread_mutex_lock(&b->mutex);
-    bool stuck =
-        b->events != 0 && chassis_os_monotonic_ns() - p->moved_ns > PATIENCE_S * CHASSIS_NS_PER_S;
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    bool stuck = b->events != 0 && now_ns - p->moved_ns > limit_ns;
     pthread_mutex_unlock(&b->mutex);
-    if (stuck) {
+    if (p->n_kept != 0 && p->problem[0] == '\0' && now_ns - p->kept_since_ns > limit_ns) {
+        chassis_buf_printf(ret_why, "%u published events wait for their stream: %s", p->n_kept,
+                           p->kept_why);
+    } else if (stuck) {
         chassis_buf_printf(ret_why, "published events wait for Catalyst: %s",
                            p->problem[0] != '\0' ? p->problem : "it does not acknowledge them");
     }
@@ -286,9 +395,10 @@ int publisher_publish(struct chassis_broker *broker, const struct chassis_event 
     chassis_list_init(&o->link);
     int rc = broker_encode(event, b->source, &o->encoded, err);
     if (rc == 0) {
-        o->stream = options != NULL && options->stream != NULL
-                        ? chassis_base_strdup(options->stream)
-                        : NULL;
+        if (options != NULL && options->stream != NULL) {
+            wire_append_bytes(&o->destination, FIELD_STREAM, chassis_view_str(options->stream));
+        }
+        o->resend = options != &broker_caller_resends;
         o->done = done;
         o->data = data;
         chassis_gauge_add(b->waiting, 1); /* before the event can complete */
@@ -314,6 +424,10 @@ void publisher_init(struct catalyst_broker *b)
     struct broker_publisher *p = &b->publisher;
     chassis_list_init(&b->outbox);
     chassis_list_init(&p->batches);
+    chassis_list_init(&p->kept);
+    p->round = 1;
+    p->round_timer.run = end_round;
+    p->round_backoff = b->backoff;
     snprintf(p->what, sizeof p->what, "publishing to %s", b->url);
     p->session = broker_session(b, p->what, &ops, b);
     b->pump.run = run_pump;
@@ -325,6 +439,12 @@ void publisher_fini(struct catalyst_broker *b)
     struct broker_publisher *p = &b->publisher;
     int status = CHASSIS_SHUTTING_DOWN;
     session_stop(&p->session);
+    chassis_cancel(b->loop, &p->round_timer);
+    chassis_list_foreach_safe (it, &p->kept) {
+        chassis_list_remove(it);
+        finish(b, chassis_list_entry(it, struct broker_outgoing, link), status,
+               "its stream was unavailable until the broker was closed");
+    }
     while (!chassis_list_empty(&p->batches)) {
         batch_fail(b, chassis_list_entry(p->batches.next, struct broker_batch, link), status,
                    "not acknowledged before the broker was closed");
@@ -333,6 +453,6 @@ void publisher_fini(struct catalyst_broker *b)
     while ((rest = take_batch(b)) != NULL) {
         chassis_list_append(&p->batches, &rest->link);
         p->n_batches++;
-        batch_fail(b, rest, status, "not sent before the broker was closed");
+        batch_fail(b, rest, status, "not acknowledged before the broker was closed");
     }
 }

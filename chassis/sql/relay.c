@@ -127,7 +127,8 @@ static bool publish(struct sql_relay *r, const struct chassis_sql_value *row,
     *sent = (struct sent){r, row[COLUMN_N].i64, row[COLUMN_STORED_MS].i64, 0};
     r->unanswered++;
     int rc = broker_decode_bytes(encoded, arena, &event, &err);
-    rc = rc == 0 ? chassis_publish(r->broker, &event, NULL, on_answer, sent, &err) : rc;
+    rc = rc == 0 ? chassis_publish(r->broker, &event, &broker_caller_resends, on_answer, sent, &err)
+                 : rc;
     if (rc == CHASSIS_RESOURCE_EXHAUSTED) {
         r->unanswered--;
         return false;

@@ -24,11 +24,11 @@ static void batch_failed(struct batch *batch, int status, const struct chassis_e
         }
     }
     for (uint32_t i = 0; i < batch->n; i++) {
-        cat_fail_event(s->broker, batch->items[i], status, err);
+        cat_fail_event(s, batch->items[i], status, err);
         cat_publish_unref(s->broker, batch->items[i].publish);
     }
     for (uint32_t i = 0; i < batch->n_duplicates; i++) {
-        cat_fail_event(s->broker, batch->duplicates[i].item, status, err);
+        cat_fail_event(s, batch->duplicates[i].item, status, err);
         cat_publish_unref(s->broker, batch->duplicates[i].item.publish);
     }
 }
@@ -193,12 +193,12 @@ static void stored_in_a_row(struct batch *batch)
 }
 
 /* Only CHASSIS_TOO_LARGE is the event's fault. Any other error is a failure of the stream. */
-static void refuse(struct cat_broker *b, struct item item, const struct chassis_error *err)
+static void refuse(struct stream *s, struct item item, const struct chassis_error *err)
 {
     if (err->code == CHASSIS_TOO_LARGE) {
-        cat_refuse_event(b, item, err->code, err->text);
+        cat_refuse_event(s->broker, item, err->code, err->text);
     } else {
-        cat_fail_event(b, item, err->code, err);
+        cat_fail_event(s, item, err->code, err);
     }
 }
 
@@ -215,7 +215,7 @@ static void stored_one_by_one(struct batch *batch)
         bool noted = batch->entries[i] != 0 && s->dedupe != NULL;
         if (result->err != NULL) {
             s->n_failures++;
-            refuse(s->broker, item, result->err);
+            refuse(s, item, result->err);
         } else if (result->duplicate) {
             cat_publish_duplicate(s, item, result->sequence);
         } else if (item.first) {
@@ -262,7 +262,7 @@ static void stored(struct batch *batch)
             struct chassis_error err = {0};
             chassis_error_set(&err, CHASSIS_UNAVAILABLE,
                               "it repeats an event that may not have been stored: send it again");
-            refuse(s->broker, r->item, &err);
+            refuse(s, r->item, &err);
         } else {
             cat_publish_duplicate(s, r->item,
                                   s->dedupe != NULL ? cat_dedupe_sequence(s->dedupe, r->entry) : 0);

@@ -202,13 +202,24 @@ struct cat_publish_event {
     /* Results: */
     int status; /* 0 stored or duplicate; CHASSIS_TOO_LARGE, CHASSIS_RESOURCE_EXHAUSTED … */
     bool duplicate;
+    bool copied;       /* the rules have chosen several streams */
     uint64_t sequence; /* in the first stream that took it; 0 for a duplicate not kept any more */
     struct fingerprint fingerprint; /* private to the broker */
+};
+enum { CAT_UNAVAILABLE_MAX = 16 };
+struct cat_stream_names {
+    struct chassis_view names[CAT_UNAVAILABLE_MAX];
+    unsigned n;
 };
 /* Publishes that share this queue complete in order. Starts zeroed and must outlive them. */
 struct cat_publish_order {
     struct cat_publish *first, *last;
     bool stopped; /* by a refusal in a publish with `stop_at_refusal` */
+    /* The numbers of the streams that were unavailable in this round. If more were than the array
+     * holds, all streams count as such. */
+    uint64_t round;
+    uint32_t blocked[CAT_UNAVAILABLE_MAX];
+    unsigned n_blocked;
 };
 /* The caller's memory until `done`. Unused fields must be zero. */
 struct cat_publish {
@@ -219,6 +230,12 @@ struct cat_publish {
     bool stop_at_refusal;            /* after a refusal, `order` stores no later event */
     bool copy;                       /* hidden from all-streams readers: dead letters */
     bool forwarded; /* by a site or a centre: its events are neither duplicates nor too large */
+    /* Unless it is 0: a stream that was unavailable takes no event of `order` until this rises. */
+    uint64_t round;
+    const struct cat_stream_names
+        *only; /* narrows the streams that the rules choose; may be NULL */
+    /* With a `round`: runs for each stream that is unavailable for an event. May be NULL. */
+    void (*unavailable)(struct cat_publish *publish, uint32_t event, struct chassis_view stream);
     /* Runs before `done` for an event that was not stored in all of its streams. May be NULL. */
     void (*refused)(struct cat_publish *publish, uint32_t event, const char *text);
     /* 0 if the publish may go into this stream. May be NULL. */

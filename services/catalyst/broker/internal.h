@@ -318,8 +318,13 @@ void cat_refuse_too_large(struct stream *s, struct item item);
 /* `limit` leaves no room for the event. */
 void cat_refuse_full(struct stream *s, struct item item, const char *limit);
 /* A stream failed to store the event. Events of the publish that other streams stored remain. */
-void cat_fail_event(struct cat_broker *b, struct item item, int status,
+void cat_fail_event(struct stream *s, struct item item, int status,
                     const struct chassis_error *err);
+/* The stream cannot take the event now, but will later. */
+void cat_refuse_unavailable(struct stream *s, struct item item, int status, const char *text);
+/* Blocks the stream for the rest of the publish's round, if `status` says that it is unavailable. */
+bool cat_block_stream(struct cat_publish *p, const struct stream *s, int status);
+bool cat_stream_is_blocked(const struct cat_publish *p, const struct stream *s);
 /* Refuses all events of `p`. The reason is in `p->err`. */
 void cat_refuse_whole(struct cat_publish *p, int status);
 

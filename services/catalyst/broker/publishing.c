@@ -207,8 +207,8 @@ static void hold(struct stream *s, struct item item, uint16_t marks)
 {
     struct held_events *held = cat_rebuild_held(s);
     if (held->n == HELD_MAX) {
-        cat_refuse_event(s->broker, item, CHASSIS_BUSY,
-                         "the stream is still being read after a start");
+        cat_refuse_unavailable(s, item, CHASSIS_UNAVAILABLE,
+                               "the stream is still being read after a start");
         return;
     }
     held->events = array_grow(held->events, &held->cap, held->n + 1, sizeof *held->events);
@@ -228,6 +228,11 @@ static void put(struct stream *s, struct item item, uint16_t marks, int64_t now_
     }
     if (len > config->event_bytes_max && !item.publish->forwarded) {
         cat_refuse_too_large(s, item);
+        return;
+    }
+    if (cat_stream_is_blocked(item.publish, s)) {
+        cat_refuse_unavailable(s, item, CHASSIS_UNAVAILABLE,
+                               "the stream was unavailable for an earlier event of this call");
         return;
     }
     if (s->log->lost) { /* dedupe would report a lost event as stored */
@@ -270,7 +275,7 @@ void cat_publish_release(struct stream *s, struct held_events held, int status,
         if (status == 0) {
             put(s, event->item, event->marks, now_ns);
         } else {
-            cat_fail_event(s->broker, event->item, status, err);
+            cat_fail_event(s, event->item, status, err);
         }
         cat_publish_unref(s->broker, event->item.publish);
     }
@@ -285,7 +290,9 @@ struct spread { /* distributes an event to the streams whose rules match */
     struct item item;
     uint16_t marks;
     int64_t now_ns;
-    const struct stream *admitted; /* the last one that `admits` has allowed */
+    const struct stream *admitted;       /* the last one that `admits` has allowed */
+    const struct cat_stream_names *only; /* of the publish; NULL = all that match */
+    bool reached;                        /* one of those streams has matched */
 };
 
 /* False: the event has been refused. */
@@ -304,19 +311,39 @@ static bool may_go_to(struct spread *to, const struct stream *s)
     return true;
 }
 
+static bool is_named(const struct cat_stream_names *names, const struct stream *s)
+{
+    for (unsigned i = 0; i < names->n; i++) {
+        if (chassis_view_eq(names->names[i], stream_name(s))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void spread_to(void *data, uint32_t number)
 {
     struct spread *to = data;
     struct stream *s = cat_model_by_number(to->broker, number);
-    if (s != NULL && s->phase == STREAM_UNAVAILABLE) {
+    if (s == NULL) {
+        return;
+    }
+    bool wanted = to->only == NULL || is_named(to->only, s);
+    to->reached |= wanted;
+    to->item.publish->events[to->item.event].copied = !to->item.first;
+    if (!wanted) { /* it has the event already */
+        to->marks |= CAT_MARK_COPY;
+    } else if (s->phase == STREAM_UNAVAILABLE) {
         struct chassis_error err = {0};
         cat_stream_refuses(to->broker, stream_name(s), &err);
-        cat_refuse_event(to->broker, to->item, err.code, err.text);
-    } else if (s != NULL && may_go_to(to, s)) {
+        cat_refuse_unavailable(s, to->item, err.code, err.text);
+        /* A client with rounds will send the original to this stream. */
+        to->marks |= to->item.publish->round != 0 ? CAT_MARK_COPY : 0;
+    } else if (may_go_to(to, s)) {
         put(s, to->item, to->marks, to->now_ns);
         to->marks |= CAT_MARK_COPY;
     }
-    to->item.first = to->item.first && s == NULL;
+    to->item.first = false;
 }
 
 static uint16_t marks_of(const struct cat_publish *p, const struct cat_event *event)
@@ -324,6 +351,27 @@ static uint16_t marks_of(const struct cat_publish *p, const struct cat_event *ev
     bool delayed = event->has_notbefore || event->delay_ms > 0;
     return (uint16_t)((p->copy ? CAT_MARK_COPY : 0) | (delayed ? CAT_MARK_DELAYED : 0) |
                       (event->has_expirytime ? CAT_MARK_EXPIRES : 0));
+}
+
+static void begin_event(struct spread *to, struct cat_publish *p, uint32_t i,
+                        const struct cat_stream_names *only)
+{
+    to->item = (struct item){p, i, true};
+    to->marks = marks_of(p, &p->events[i].event);
+    to->only = only;
+    to->reached = false;
+}
+
+/* Offers the event to each stream whose rules match. If `only` has excluded them all, the rules
+ * have changed since the refusal. The event then counts as new, or it would be stored nowhere. */
+static void spread_by_rules(struct spread *to, const struct cat_event *event)
+{
+    struct cat_subject_index *rules = to->broker->rules;
+    cat_subject_index_match(rules, event->source, event->type, event->subject, spread_to, to);
+    if (to->only != NULL && !to->reached) {
+        begin_event(to, to->item.publish, to->item.event, NULL);
+        cat_subject_index_match(rules, event->source, event->type, event->subject, spread_to, to);
+    }
 }
 
 /* The clock is read once per iteration. */
@@ -343,8 +391,7 @@ static void put_all(struct cat_broker *b, struct cat_publish *p, struct stream *
     for (uint32_t i = 0; i < p->n_events; i++) {
         look_ahead(b, p, i + AHEAD);
         const struct cat_event *event = &p->events[i].event;
-        to.item = (struct item){p, i, true};
-        to.marks = marks_of(p, event);
+        begin_event(&to, p, i, p->only);
         if (b->forwarder.data != NULL && !p->forwarded && !p->copy &&
             cat_event_is_forwarded(event)) {
             cat_refuse_event(b, to.item, CHASSIS_INVALID_ARGUMENT,
@@ -352,8 +399,7 @@ static void put_all(struct cat_broker *b, struct cat_publish *p, struct stream *
             continue;
         }
         if (by_rules) {
-            cat_subject_index_match(b->rules, event->source, event->type, event->subject, spread_to,
-                                    &to);
+            spread_by_rules(&to, event);
         }
         if (stream != NULL || (to.item.first && may_go_to(&to, b->catch_all))) {
             put(stream != NULL ? stream : b->catch_all, to.item, to.marks, to.now_ns);
@@ -378,7 +424,12 @@ static int admit(struct cat_broker *b, struct cat_publish *p, struct stream **re
     }
     *ret_stream = p->stream.len != 0 ? cat_model_open_stream(b, p->stream) : NULL;
     if (p->stream.len != 0 && *ret_stream == NULL) {
-        return cat_stream_refuses(b, p->stream, err);
+        const struct stream *closed = cat_model_find(b, p->stream);
+        int rc = cat_stream_refuses(b, p->stream, err);
+        if (closed != NULL) {
+            cat_block_stream(p, closed, rc);
+        }
+        return rc;
     }
     return 0;
 }
@@ -396,10 +447,15 @@ void cat_publish(struct cat_broker *b, struct cat_publish *p)
     for (uint32_t i = 0; i < p->n_events; i++) {
         struct cat_publish_event *e = &p->events[i];
         e->status = 0;
-        e->duplicate = false;
+        e->duplicate = e->copied = false;
         e->sequence = 0;
         e->fingerprint = (struct fingerprint){0};
         p->bytes += e->event.bytes.len + EVENT_OVERHEAD;
+    }
+    CHASSIS_ASSERT(p->round == 0 || p->order != NULL);
+    if (p->round > order->round) {
+        order->round = p->round;
+        order->n_blocked = 0;
     }
     *(order->last != NULL ? &order->last->next : &order->first) = p;
     order->last = p;

@@ -24,15 +24,44 @@ void cat_refuse_event(struct cat_broker *b, struct item item, int status, const 
     }
 }
 
-void cat_fail_event(struct cat_broker *b, struct item item, int status,
-                    const struct chassis_error *err)
+bool cat_stream_is_blocked(const struct cat_publish *p, const struct stream *s)
+{
+    for (unsigned i = 0; p->round != 0 && i < p->order->n_blocked; i++) {
+        if (i == CAT_UNAVAILABLE_MAX || p->order->blocked[i] == s->number) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool cat_block_stream(struct cat_publish *p, const struct stream *s, int status)
+{
+    if (p->round == 0 || (status != CHASSIS_UNAVAILABLE && status != CHASSIS_DEADLINE_EXCEEDED)) {
+        return false;
+    }
+    if (!cat_stream_is_blocked(p, s) && p->order->n_blocked++ < CAT_UNAVAILABLE_MAX) {
+        p->order->blocked[p->order->n_blocked - 1] = s->number;
+    }
+    return true;
+}
+
+void cat_refuse_unavailable(struct stream *s, struct item item, int status, const char *text)
+{
+    struct cat_publish *p = item.publish;
+    if (cat_block_stream(p, s, status) && p->unavailable != NULL) {
+        p->unavailable(p, item.event, stream_name(s));
+    }
+    cat_refuse_event(s->broker, item, status, text);
+}
+
+void cat_fail_event(struct stream *s, struct item item, int status, const struct chassis_error *err)
 {
     struct cat_publish *p = item.publish;
     if (p->status == 0) {
         p->status = status;
         p->err = *err;
     }
-    cat_refuse_event(b, item, status, chassis_error_text(err));
+    cat_refuse_unavailable(s, item, status, chassis_error_text(err));
 }
 
 void cat_refuse_whole(struct cat_publish *p, int status)

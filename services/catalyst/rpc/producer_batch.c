@@ -42,6 +42,7 @@ void cat_producer_batch_reset(struct cat_producer_batch *batch)
     batch->n_items = 0;
     batch->bytes = 0;
     batch->texts = NULL;
+    batch->unavailable = NULL;
     batch->finished = false;
     batch->fate = CAT_BATCH_ANSWERED;
     chassis_arena_fini(&batch->arena);
@@ -170,6 +171,25 @@ static void event_refused(struct cat_publish *publish, uint32_t event, const cha
     batch->texts[event] = chassis_arena_copy(&batch->arena, chassis_view_str(text));
 }
 
+/* Adds a stream to those that the client must send the event to again. */
+static void note_unavailable(struct cat_publish *publish, uint32_t event,
+                             struct chassis_view stream)
+{
+    struct cat_producer_batch *batch =
+        chassis_container_of(publish, struct cat_producer_batch, publish);
+    if (batch->unavailable == NULL) {
+        batch->unavailable =
+            chassis_arena_zalloc(&batch->arena, publish->n_events * sizeof(void *));
+    }
+    struct cat_stream_names **streams = &batch->unavailable[event];
+    if (*streams == NULL) {
+        *streams = chassis_arena_zalloc(&batch->arena, sizeof **streams);
+    }
+    if ((*streams)->n++ < CAT_UNAVAILABLE_MAX) {
+        (*streams)->names[(*streams)->n - 1] = chassis_arena_copy(&batch->arena, stream);
+    }
+}
+
 static int admits(struct cat_publish *publish, struct chassis_view stream,
                   struct chassis_error *err)
 {
@@ -268,11 +288,15 @@ static void publish_again(struct cat_producer_batch *batch)
         return;
     }
     batch->texts = NULL;
+    batch->unavailable = NULL;
     *publish = (struct cat_publish){.stream = publish->stream,
                                     .events = publish->events,
                                     .n_events = publish->n_events,
                                     .stop_at_refusal = batch->publish.stop_at_refusal,
                                     .order = queue != NULL ? &queue->order : &batch->order,
+                                    .round = publish->round,
+                                    .only = publish->only,
+                                    .unavailable = note_unavailable,
                                     .refused = event_refused,
                                     .admits = batch->checked ? admits : NULL,
                                     .done = publish_done};
@@ -376,5 +400,10 @@ void cat_producer_batch_result(const struct cat_producer_batch *batch, uint32_t 
     if (e->status != 0) { /* its own text, or else that of the publish */
         ret_result->text =
             own ? batch->texts[it->event] : chassis_view_str(chassis_error_text(&publish->err));
+    }
+    const struct cat_stream_names *streams =
+        e->copied && batch->unavailable != NULL ? batch->unavailable[it->event] : NULL;
+    if (streams != NULL && streams->n <= CAT_UNAVAILABLE_MAX) {
+        ret_result->streams = streams;
     }
 }

@@ -61,9 +61,10 @@ struct cat_producer_batch {
     struct cat_producer_batch_options options;
     struct cat_publish publish; /* its `stream` may be set before submit; borrowed until done */
     struct cat_producer_batch_item *items;
-    uint32_t n_items, room;         /* items it can hold, at least 1; grows */
-    struct chassis_view *texts;     /* why events were refused, in the arena; NULL = none was */
-    struct cat_publish_order order; /* without a queue */
+    uint32_t n_items, room;     /* items it can hold, at least 1; grows */
+    struct chassis_view *texts; /* why events were refused, in the arena; NULL = none was */
+    struct cat_stream_names **unavailable; /* for each event, in the arena; either may be NULL */
+    struct cat_publish_order order;        /* without a queue */
     struct chassis_arena arena;
     size_t counted; /* in *memory */
     enum {
@@ -109,6 +110,8 @@ struct cat_producer_batch_result {
     struct chassis_view id, text;
     bool duplicate;
     uint64_t sequence;
+    const struct cat_stream_names
+        *streams; /* that still lack the event; NULL = all of its streams */
 };
 void cat_producer_batch_result(const struct cat_producer_batch *batch, uint32_t item,
                                struct cat_producer_batch_result *ret_result);

@@ -6,8 +6,9 @@
 
 struct fields {
     struct chassis_view stream, batch;
-    uint64_t request;
+    uint64_t request, round;
     bool stop_at_refusal;
+    struct cat_stream_names only;
 };
 
 static int fields_of(struct chassis_view encoded, struct fields *ret_fields,
@@ -31,6 +32,15 @@ static int fields_of(struct chassis_view encoded, struct fields *ret_fields,
             ret_fields->request = field.value;
         } else if (field.number == 4 && field.type == WIRE_VARINT) {
             ret_fields->stop_at_refusal = field.value != 0;
+        } else if (field.number == 5 && field.type == WIRE_VARINT) {
+            ret_fields->round = field.value;
+        } else if (field.number == 6 && field.type == WIRE_BYTES) {
+            if (ret_fields->only.n == CAT_UNAVAILABLE_MAX) {
+                return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                         "field 'only_streams' has more than %d names",
+                                         CAT_UNAVAILABLE_MAX);
+            }
+            ret_fields->only.names[ret_fields->only.n++] = field.bytes;
         }
     }
     if (batches > 1) { /* protobuf allows a split message, but no client sends one */
@@ -39,6 +49,16 @@ static int fields_of(struct chassis_view encoded, struct fields *ret_fields,
                                  batches);
     }
     return 0;
+}
+
+static const struct cat_stream_names *copy_names(struct chassis_arena *arena,
+                                                 const struct cat_stream_names *names)
+{
+    struct cat_stream_names *copy = chassis_arena_zalloc(arena, sizeof *copy);
+    for (; copy->n < names->n; copy->n++) {
+        copy->names[copy->n] = chassis_arena_copy(arena, names->names[copy->n]);
+    }
+    return copy;
 }
 
 int cat_publish_request_of(const struct cat_producer_batch_options *options,
@@ -61,6 +81,8 @@ int cat_publish_request_of(const struct cat_producer_batch_options *options,
     batch->request = fields.request;
     batch->publish.stream = chassis_arena_copy(&batch->arena, fields.stream);
     batch->publish.stop_at_refusal = fields.stop_at_refusal;
+    batch->publish.round = fields.round;
+    batch->publish.only = fields.only.n != 0 ? copy_names(&batch->arena, &fields.only) : NULL;
     *ret_batch = batch;
     return 0;
 }
@@ -73,6 +95,9 @@ static void put_refusal(struct chassis_buf *out, uint32_t index,
     wire_append_bytes(&refusal, 2, result->id);
     wire_append_nonzero(&refusal, 3, (uint64_t)chassis_status_to_grpc(result->code));
     wire_append_bytes(&refusal, 4, result->text);
+    for (unsigned i = 0; result->streams != NULL && i < result->streams->n; i++) {
+        wire_append_bytes(&refusal, 5, result->streams->names[i]);
+    }
     wire_append_bytes(out, 4, chassis_buf_view(&refusal));
     chassis_buf_fini(&refusal);
 }

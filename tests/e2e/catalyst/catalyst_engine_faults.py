@@ -6,7 +6,7 @@ import lib  # noqa: F401
 import kafka_broker as kafka
 from e2e import actors_pb, check, client, dctl_ok, events_pb, grpc, main, processes, status_of, wait_for
 from nats_server import Nats
-from streams import ids, wait_for_stream
+from streams import consumed, ids, wait_for_stream
 
 EVENTS = "draft.events.v1.EventService"
 
@@ -146,6 +146,40 @@ def what_nats_stored_after_the_timeout_stands_once(running):
     check(far.numbers()[5:] == [5, 5, 6, 6], "outside of the stream's window nothing is a duplicate")
 
 
+def a_service_keeps_its_events_while_nats_is_away(running):
+    """Each event belongs in two streams. The one in the journal would not notice a repetition."""
+    nats = running.add(Nats()).start()
+    far = started(running, "nats", nats.url, "--take", "type=echo.spoken")
+    catalyst = far.catalyst
+    Stream(catalyst, "journal", "--take", "type=echo.spoken", "--dedupe", "0", name="near")
+    echo = running.service("echo", [f"--brokers.catalyst.url=http://{catalyst.address}"])
+    said = []
+
+    def speak(count):
+        with client(echo.address) as c:
+            for _ in range(count):
+                said.append(str(len(said)))
+                c.speak(said[-1])
+
+    def heard(stream):
+        return consumed(catalyst, stream, keep=lambda event: event["data"])
+
+    catalyst.stop()
+    nats.server.stop()
+    speak(100)
+    catalyst.spawn().listening()
+    wait_for("the reason", lambda: b"100 published events wait for their stream: stream 'far' is away"
+             in processes.http(echo.url("/readyz"))[1])
+    speak(10)
+    wait_for("that the other stream goes on", lambda: heard("near") == said)
+    nats.start()
+    wait_for("an empty outbox", lambda: speak(1) or echo.metric("chassis_broker_outbox_events") <= 1)
+    wait_for("the last event", lambda: echo.metric("chassis_broker_outbox_events") == 0)
+    check(heard("far") == said, "the stream in NATS has every event, in order")
+    check(heard("near") == said, "the other stream has each event once")
+    check(echo.metric("chassis_broker_refused_total") == 0, "the service has dropped none")
+
+
 def an_event_too_large_for_nats_is_refused_alone(running):
     far = started(running, "nats", running.add(Nats()).start("max_payload: 5000").url)
     answer = far.publish(range(3), lambda n: 6000 if n == 1 else 10)
@@ -283,6 +317,7 @@ main(a_limit_on_bytes_holds, a_limit_on_bytes_keeps_small_events_behind_large_on
      readers_go_on_behind_what_the_server_dropped,
      one_of_several_nats_servers_is_enough, nats_is_used_again_after_it_refused_the_login,
      what_nats_stored_after_the_timeout_stands_once, an_event_too_large_for_nats_is_refused_alone,
+     a_service_keeps_its_events_while_nats_is_away,
      kafka_keeps_events_for_as_long_as_catalyst_says, names_do_not_collide_in_kafka, kafka_answers_strangely,
      a_window_that_could_not_be_set_is_set_later, deleted_and_delayed_events_are_passed_over,
      groups_miss_nothing_after_a_server_lost_events, a_silent_server_does_not_hold_up_the_end,

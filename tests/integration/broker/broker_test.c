@@ -7,6 +7,7 @@
 
 #include <chassis/plugin/broker.h>
 
+#include "broker/broker.h"
 #include "integration/rpc/tunnel.h"
 #include "loop/loop.h"
 #include "os/os.h"
@@ -183,6 +184,34 @@ static void a_refused_event_is_told_alone(void **state)
     assert_string_equal(err.text, "not this one");
     event.type = chassis_view_str("good");
     assert_int_equal(chassis_publish_wait(broker, &event, NULL, 0, &err), 0);
+}
+
+static void events_of_an_unavailable_stream_wait_while_others_go_on(void **state)
+{
+    struct chassis_event other = {.type = chassis_view_str("other")};
+    struct chassis_event own = {.type = chassis_view_str("number")};
+    FAKE_LOCKED(events->refuse_type = "number"; events->refuse_code = CHASSIS_UNAVAILABLE);
+    publish_numbers(1000);
+    assert_int_equal(chassis_publish_wait(broker, &other, NULL, 0, &err), 0);
+    assert_int_equal(chassis_publish_wait(broker, &own, &broker_caller_resends, 0, &err),
+                     CHASSIS_UNAVAILABLE);
+    assert_int_equal(atomic_load(&published) + atomic_load(&refused), 0);
+    FAKE_LOCKED(events->refuse_type = NULL);
+    test_wait_until(atomic_load(&published) == 1000);
+    assert_int_equal(atomic_load(&refused), 0);
+    assert_int_equal(fake_catalyst_stored(catalyst), 1001);
+}
+
+static void a_close_reports_the_events_of_an_unavailable_stream(void **state)
+{
+    struct chassis_event other = {.type = chassis_view_str("other")};
+    FAKE_LOCKED(events->refuse_type = "number"; events->refuse_code = CHASSIS_DEADLINE_EXCEEDED);
+    publish_numbers(3);
+    assert_int_equal(chassis_publish_wait(broker, &other, NULL, 0, &err), 0);
+    assert_int_equal(atomic_load(&refused), 0);
+    broker->ops->close(broker, 1);
+    broker = NULL;
+    assert_int_equal(atomic_load(&refused), 3);
 }
 
 static void a_batch_the_broker_never_takes_does_not_block_the_rest(void **state)
@@ -471,6 +500,8 @@ int main(void)
         TEST(publishing_outlives_a_restart_of_the_broker),
         TEST(a_full_outbox_refuses_and_takes_again),
         TEST(a_refused_event_is_told_alone),
+        TEST(events_of_an_unavailable_stream_wait_while_others_go_on),
+        TEST(a_close_reports_the_events_of_an_unavailable_stream),
         TEST(a_batch_the_broker_never_takes_does_not_block_the_rest),
         TEST(wrong_events_are_refused_before_they_are_sent),
         TEST(closing_flushes_and_says_what_was_not_acknowledged),

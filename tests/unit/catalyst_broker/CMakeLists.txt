@@ -8,3 +8,4 @@ chassis_test(NAME catalyst-streams KIND unit SOURCES streams_test.c fixture.c LI
 chassis_test(NAME catalyst-sizes KIND unit SOURCES sizes_test.c fixture.c LIBS catalyst_broker)
 chassis_test(NAME catalyst-history KIND unit SOURCES history_test.c fixture.c LIBS catalyst_broker)
 chassis_test(NAME catalyst-standby KIND unit SOURCES standby_test.c fixture.c LIBS catalyst_broker)
+chassis_test(NAME catalyst-rounds KIND unit SOURCES rounds_test.c fixture.c LIBS catalyst_broker)
