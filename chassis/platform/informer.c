@@ -123,6 +123,26 @@ static void on_page(const struct chassis_reply *reply, void *data)
 
 /* --- processes: every Watch begins with the list --- */
 
+static void note_delay(struct informer *in, const SD(ProcessEvent) * event)
+{
+    if (in->state != INFORMER_WATCHING || event->time == NULL) { /* a list has old times */
+        in->delay.known = false;
+        return;
+    }
+    int64_t ms = (int64_t)(chassis_now_ns(in->options.executor) / CHASSIS_NS_PER_MS) -
+                 event->time->seconds * 1000 - event->time->nanos / 1000000;
+    in->delay.least_ms = in->delay.known && in->delay.least_ms < ms ? in->delay.least_ms : ms;
+    in->delay.last_ms = ms;
+    in->delay.known = in->delay.fresh = true;
+}
+
+uint64_t informer_take_lag_ms(struct informer *in)
+{
+    in->delay.known = in->delay.known && in->delay.fresh;
+    in->delay.fresh = false;
+    return in->delay.known ? (uint64_t)(in->delay.last_ms - in->delay.least_ms) : 0;
+}
+
 static void on_process_event(void *data, const void *message)
 {
     struct informer *in = data;
@@ -131,6 +151,7 @@ static void on_process_event(void *data, const void *message)
     if (in->state == INFORMER_NEEDS_LIST || event->type == EVENT(RESYNC)) {
         begin_list(in);
     }
+    note_delay(in, event);
     if (event->type == EVENT(SYNCED) && in->state == INFORMER_LISTING) {
         session_succeeded(&in->session);
         end_list(in, event->revision);

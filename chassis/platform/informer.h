@@ -55,10 +55,19 @@ struct informer {
     struct session session;
     uint64_t revision; /* everything up to here has been delivered */
     bool synced;       /* a list has been complete at least once */
+    /* Of processes. The least and the last difference between our clock and the time of a change,
+     * since informer_take_lag_ms found no change. */
+    struct {
+        int64_t least_ms, last_ms;
+        bool known, fresh;
+    } delay;
     enum { INFORMER_NEEDS_LIST, INFORMER_LISTING, INFORMER_WATCHING } state;
 };
 
 void informer_start(struct informer *informer, const struct informer_options *options);
+/* How far the changes of processes have fallen behind. To be called at intervals: it gives 0 after
+ * an interval without a change. The two machines' clocks need not agree. */
+uint64_t informer_take_lag_ms(struct informer *informer);
 /* No callback follows. The memory may be freed at once. */
 void informer_stop(struct informer *informer);
 

@@ -7,7 +7,7 @@
 #include "fuse/control_plane/convert/convert.h"
 #include "rpc/client/denials.h"
 
-enum { MEASURE_MS = 1000, CUT_OFF_MEASURES = 3 /* an election takes less */ };
+enum { MEASURE_MS = 1000, LAG_MAX_S = 10, CUT_OFF_MEASURES = 3 /* an election takes less */ };
 
 /* ---- events from Blueprint ---- */
 
@@ -161,6 +161,8 @@ static void on_measure(struct chassis_timer *timer)
     chassis_gauge_set(core->usable, sum.usable);
     chassis_gauge_set(core->revision, (int64_t)newest);
     chassis_gauge_set(core->lag, (int64_t)(newest - link->routes.revision));
+    chassis_gauge_set(core->instances_lag,
+                      (int64_t)(informer_take_lag_ms(&core->link.processes) / 1000));
     chassis_gauge_set(core->streams, (link->routes.session.stream != NULL) +
                                          (link->quarantines.session.stream != NULL) +
                                          (link->processes.session.stream != NULL));
@@ -174,6 +176,13 @@ static void on_measure(struct chassis_timer *timer)
 /* Only degraded: proxies serve on, and a load balancer in front of them should not give them up. */
 enum chassis_check_state fuse_core_check(const struct fuse_core *core, struct chassis_buf *ret_why)
 {
+    int64_t lag_s = chassis_gauge_value(core->instances_lag);
+    if (lag_s >= LAG_MAX_S) {
+        chassis_buf_printf(ret_why,
+                           "Fuse is %lld s behind the registry: proxies have outdated instances",
+                           (long long)lag_s);
+        return CHASSIS_CHECK_DEGRADED;
+    }
     if (!core->rpc.ready || core->measures_cut_off < CUT_OFF_MEASURES) {
         return CHASSIS_CHECK_OK;
     }
@@ -209,6 +218,9 @@ static void open_metrics(struct fuse_core *core)
                               "How far what is known of routes is behind what was heard otherwise; "
                               "told every 5 s when no route changes.",
                               NULL, 0);
+    core->instances_lag =
+        chassis_gauge("fuse_instances_lag_seconds",
+                      "How far what is known of instances is behind the registry.", NULL, 0);
     core->streams = chassis_gauge("fuse_blueprint_streams",
                                   "Streams from Blueprint that are open, of 3.", NULL, 0);
     core->measure.run = on_measure;

@@ -50,7 +50,7 @@ struct fuse_core {
     struct fuse_xds *xds;
     struct fuse_lookups *lookups;
     /* Private to core.c. */
-    struct chassis_gauge *instances, *usable, *revision, *lag, *streams;
+    struct chassis_gauge *instances, *usable, *revision, *lag, *instances_lag, *streams;
     struct chassis_timer measure;
     struct fuse_invalid_routes invalid;
     unsigned measures_cut_off; /* in a row, at which Blueprint was not followed */

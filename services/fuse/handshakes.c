@@ -125,14 +125,18 @@ static void use(struct fuse_handshakes *h, struct fuse_reach reach)
     }
 }
 
+static void use_instance(struct fuse_handshakes *h, const struct fuse_instance *instance)
+{
+    if (instance->state == FUSE_INSTANCE_USABLE && instance->tls_name[0] != '\0') {
+        use(h, fuse_reach_instance(h->options.model, instance, true));
+        use(h, fuse_reach_instance(h->options.model, instance, false));
+    }
+}
+
 static bool use_service(const struct fuse_service *service, void *data)
 {
-    struct fuse_handshakes *h = data;
-    for (unsigned i = 0; i < 2 * service->n_instances && service->n_targets != 0; i++) {
-        const struct fuse_instance *instance = service->instances[i / 2];
-        if (instance->state == FUSE_INSTANCE_USABLE && instance->tls_name[0] != '\0') {
-            use(h, fuse_reach_instance(h->options.model, instance, i % 2 == 0));
-        }
+    for (unsigned i = 0; i < service->n_instances && service->n_targets != 0; i++) {
+        use_instance(data, service->instances[i]);
     }
     return true;
 }
@@ -153,8 +157,8 @@ static void on_model_changed(void *data, const struct fuse_change *change)
 {
     struct fuse_handshakes *h = data;
     h->again = change->tls_changed || change->after != NULL;
-    if (change->service != NULL && !change->service_vanished) {
-        use_service(change->service, h);
+    if (change->instance != NULL && change->service->n_targets != 0) {
+        use_instance(h, change->instance);
     } else if (change->after != NULL) {
         use_route(change->after, h);
     }

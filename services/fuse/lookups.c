@@ -169,13 +169,20 @@ static void use_host(struct fuse_lookups *l, const char *host)
     }
 }
 
+static void use_instance(struct fuse_lookups *l, const struct fuse_instance *instance)
+{
+    for (int http2 = 0; http2 < 2; http2++) {
+        struct host_port at;
+        if (host_port_parse(fuse_instance_address(instance, http2), &at)) {
+            use_host(l, at.host);
+        }
+    }
+}
+
 static bool use_service(const struct fuse_service *service, void *data)
 {
-    for (unsigned i = 0; i < 2 * service->n_instances; i++) {
-        struct host_port at;
-        if (host_port_parse(fuse_instance_address(service->instances[i / 2], i % 2 == 0), &at)) {
-            use_host(data, at.host);
-        }
+    for (unsigned i = 0; i < service->n_instances; i++) {
+        use_instance(data, service->instances[i]);
     }
     return true;
 }
@@ -199,8 +206,8 @@ static bool use_route(const struct fuse_entry *entry, void *data)
 
 static void on_model_changed(void *data, const struct fuse_change *change)
 {
-    if (change->service != NULL && !change->service_vanished) {
-        use_service(change->service, data);
+    if (change->instance != NULL) {
+        use_instance(data, change->instance);
     } else if (change->after != NULL) {
         use_route(change->after, data);
     }

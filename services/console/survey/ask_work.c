@@ -213,6 +213,7 @@ static bool ask_states(struct survey_round *r,
     for (size_t i = 0; i < n; i++) {
         draft__routing__v1__get_route_request__init(&requests[i]);
         requests[i].name = page->routes[i]->name;
+        requests[i].without_problems = true;
         q[i] = (struct survey_question){
             .peer = peer, .method = &routing_get_route_method, .request = &requests[i]};
     }

@@ -2,7 +2,6 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/host_port.h"
 #include "fuse/control_plane/hosts.h"
 #include "fuse/control_plane/model.h"
 #include "fuse/control_plane/services.h"
@@ -90,9 +89,11 @@ static void notify(struct fuse_model *model, const struct fuse_change *change)
     model->notifying = false;
 }
 
-static void notify_service(struct fuse_model *model, struct fuse_service_node *s)
+static void notify_service(struct fuse_model *model, struct fuse_service_node *s,
+                           const struct fuse_instance *instance)
 {
     struct fuse_change change = {.service = &s->service,
+                                 .instance = instance,
                                  .service_appeared = s->fresh,
                                  .service_vanished = !s->listed,
                                  .tls_changed = s->tls_changed};
@@ -145,7 +146,7 @@ static void notify_targets(struct fuse_model *model, const struct fuse_route *ro
     for (unsigned i = 0; (to = fuse_route_destination(route, i)) != NULL; i++) {
         struct fuse_service_node *s = fuse_services_find(&model->services, to->service);
         if (s != NULL && s->fresh) {
-            notify_service(model, s);
+            notify_service(model, s, NULL);
         }
     }
 }
@@ -192,7 +193,7 @@ static void route_change(struct fuse_model *model, struct route *before, struct 
     notify(model, &(struct fuse_change){.before = before != NULL ? &before->entry : NULL,
                                         .after = after != NULL ? &after->entry : NULL});
     for (unsigned i = 0; i < n_gone; i++) {
-        notify_service(model, gone[i]);
+        notify_service(model, gone[i], NULL);
         fuse_service_node_free(gone[i]);
     }
     route_free(before);
@@ -254,11 +255,11 @@ void fuse_model_routes_end(struct fuse_model *model, uint64_t revision)
     free(nodes);
 }
 
-/* Notifies listeners of a service's new state, and frees the service if it is unused. */
+/* Notifies listeners that an instance has left the service, and frees the service if it is unused. */
 static void service_settle(struct fuse_model *model, struct fuse_service_node *s)
 {
     bool gone = fuse_services_drop(&model->services, s);
-    notify_service(model, s);
+    notify_service(model, s, NULL);
     if (gone) {
         fuse_service_node_free(s);
     }
@@ -284,7 +285,7 @@ void fuse_model_put_instance(struct fuse_model *model, const struct fuse_instanc
     if (from != NULL && from != to) {
         service_settle(model, from);
     }
-    service_settle(model, to);
+    notify_service(model, to, &i->instance);
 }
 
 bool fuse_model_note_unmarked_streams(struct fuse_model *model, const char *pid)
@@ -422,27 +423,9 @@ uint64_t fuse_model_revision(const struct fuse_model *model)
 
 /* ---- host names and credentials ---- */
 
-static bool is_on_host(const char *address, const char *host)
+static void notify_moved(struct fuse_instance_node *instance, void *model)
 {
-    struct host_port at;
-    return host_port_parse(address, &at) && strcmp(at.host, host) == 0;
-}
-
-static void notify_host(struct fuse_model *model, const char *host)
-{
-    struct fuse_tree_walk walk;
-    fuse_tree_walk_begin(&walk, &model->services.tree);
-    for (struct fuse_tree_node *node; (node = fuse_tree_walk_next(&walk)) != NULL;) {
-        struct fuse_service_node *s = fuse_tree_entry(node, struct fuse_service_node, node);
-        bool there = false;
-        for (unsigned i = 0; i < s->service.n_instances && !there; i++) {
-            there = is_on_host(s->instances[i]->rpc_address, host) ||
-                    is_on_host(s->instances[i]->http_address, host);
-        }
-        if (there) {
-            notify_service(model, s);
-        }
-    }
+    notify_service(model, instance->service, &instance->instance);
 }
 
 bool fuse_model_put_address(struct fuse_model *model, const char *host,
@@ -464,7 +447,7 @@ bool fuse_model_put_address(struct fuse_model *model, const char *host,
     }
     free(old);
     if (moved) {
-        notify_host(model, host);
+        fuse_services_each_on_host(&model->services, host, notify_moved, model);
     }
     return moved;
 }

@@ -85,6 +85,7 @@ struct fuse_credentials {
 struct fuse_change {
     const struct fuse_entry *before, *after; /* route: NULL = did not, does not exist */
     const struct fuse_service *service;
+    const struct fuse_instance *instance;    /* of `service`: it came or changed; NULL = none did */
     bool service_appeared, service_vanished; /* vanished: only its name is left */
     bool tls_changed;                        /* an instance with TLS came, went or changed */
 };
@@ -115,8 +116,8 @@ void fuse_model_routes_end(struct fuse_model *model, uint64_t revision);
 void fuse_model_instances_begin(struct fuse_model *model);
 void fuse_model_instances_end(struct fuse_model *model, uint64_t revision);
 
-/* Copies the address; NULL forgets the name. If the IP address changes, the services that have an
- * instance on this host are reported as changed, and the result is true. */
+/* Copies the address; NULL forgets the name. If the IP address changes, the instances on this host
+ * are reported as changed, and the result is true. */
 bool fuse_model_put_address(struct fuse_model *model, const char *host,
                             const struct fuse_host_address *address);
 /* Why a TLS handshake with this place failed (see fuse_reach_key): a constant text, or NULL if it

@@ -2,7 +2,22 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/host_port.h"
+#include "fuse/control_plane/reach.h"
 #include "fuse/control_plane/services.h"
+
+struct resident {
+    struct fuse_tree_node node;
+    struct fuse_instance_node *instance;
+    struct chassis_buf key;
+};
+
+static void resident_free(struct fuse_tree_node *node)
+{
+    struct resident *r = fuse_tree_entry(node, struct resident, node);
+    chassis_buf_fini(&r->key);
+    free(r);
+}
 
 void fuse_service_node_free(struct fuse_service_node *service)
 {
@@ -12,6 +27,9 @@ void fuse_service_node_free(struct fuse_service_node *service)
 
 void fuse_services_fini(struct fuse_services *services)
 {
+    for (struct fuse_tree_node *node; (node = fuse_tree_pop(&services->residents)) != NULL;) {
+        resident_free(node);
+    }
     for (struct fuse_tree_node *node; (node = fuse_tree_pop(&services->tree)) != NULL;) {
         fuse_service_node_free(fuse_tree_entry(node, struct fuse_service_node, node));
     }
@@ -129,6 +147,49 @@ static unsigned place_of(const struct fuse_service_node *s, const char *pid)
     return low;
 }
 
+/* Adds the instance to the index of host names, or removes it. */
+static void index_hosts(struct fuse_services *services, struct fuse_instance_node *instance,
+                        bool add)
+{
+    for (int http2 = 0; http2 < 2; http2++) {
+        struct host_port at;
+        if (!host_port_parse(fuse_instance_address(&instance->instance, http2), &at) ||
+            !fuse_reach_needs_lookup(at.host)) {
+            continue;
+        }
+        struct chassis_buf key = {0};
+        chassis_buf_printf(&key, "%s %s", at.host, instance->instance.pid);
+        struct fuse_tree_node *known = fuse_tree_find(&services->residents, (const char *)key.data);
+        if (add && known == NULL) {
+            struct resident *r = chassis_base_alloc(sizeof *r);
+            *r = (struct resident){
+                .node.key = (const char *)key.data, .instance = instance, .key = key};
+            fuse_tree_put(&services->residents, &r->node);
+            continue;
+        }
+        if (!add && known != NULL) {
+            fuse_tree_remove(&services->residents, known);
+            resident_free(known);
+        }
+        chassis_buf_fini(&key);
+    }
+}
+
+void fuse_services_each_on_host(const struct fuse_services *services, const char *host,
+                                void (*each)(struct fuse_instance_node *instance, void *data),
+                                void *data)
+{
+    struct fuse_tree_walk walk;
+    size_t len = strlen(host);
+    fuse_tree_walk_after(&walk, &services->residents,
+                         host); /* a space sorts before all of a name */
+    for (struct fuse_tree_node *node; (node = fuse_tree_walk_next(&walk)) != NULL &&
+                                      strncmp(node->key, host, len) == 0 &&
+                                      node->key[len] == ' ';) {
+        each(fuse_tree_entry(node, struct resident, node)->instance, data);
+    }
+}
+
 void fuse_services_enter(struct fuse_services *services, struct fuse_service_node *s,
                          struct fuse_instance_node *instance)
 {
@@ -150,6 +211,7 @@ void fuse_services_enter(struct fuse_services *services, struct fuse_service_nod
         s->service.revision = instance->revision;
     }
     instance->service = s;
+    index_hosts(services, instance, true);
 }
 
 static uint64_t newest(const struct fuse_service_node *s)
@@ -176,6 +238,7 @@ void fuse_services_leave(struct fuse_services *services, struct fuse_instance_no
     if (instance->revision == s->service.revision) {
         s->service.revision = newest(s);
     }
+    index_hosts(services, instance, false);
     fuse_tree_remove(&services->instances, &instance->node);
     free(instance);
 }

@@ -31,6 +31,7 @@ struct fuse_instance_node {
 struct fuse_services {
     struct fuse_tree tree;      /* of services by name */
     struct fuse_tree instances; /* by pid */
+    struct fuse_tree residents; /* instances by "HOST PID", for hosts that are no IP addresses */
 };
 
 void fuse_services_fini(struct fuse_services *services);
@@ -55,6 +56,10 @@ void fuse_services_enter(struct fuse_services *services, struct fuse_service_nod
                          struct fuse_instance_node *instance);
 /* Frees the node. */
 void fuse_services_leave(struct fuse_services *services, struct fuse_instance_node *instance);
+/* Calls `each` for the instances that have an address with this host name. */
+void fuse_services_each_on_host(const struct fuse_services *services, const char *host,
+                                void (*each)(struct fuse_instance_node *instance, void *data),
+                                void *data);
 
 #define FUSE_UNMARKED_STREAMS                                                                      \
     "behind HAProxy, an unread stream can stop others of its method and channel, "                 \

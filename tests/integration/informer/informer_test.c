@@ -231,6 +231,32 @@ static void processes_come_as_a_list_and_then_as_changes(void **state)
     hear("begin a b end(9) ");
 }
 
+#define CHANGED_AT(time) "{'type':'CHANGED','process':{'pid':'a'},'time':'2001-01-01T" time "Z'}\n"
+
+static void take_lag(void *ret_ms)
+{
+    *(uint64_t *)ret_ms = informer_take_lag_ms(&rig.informer);
+}
+
+static void the_lag_of_processes_needs_no_common_clock(void **state)
+{
+    uint64_t ms;
+    rig.processes = true;
+    fake_script(blueprint, PROCESSES, .reply = SYNCED);
+    chassis_post(rig.loop, &rig.start);
+    hear("begin end(9) ");
+    fake_send(blueprint, PROCESSES, CHANGED_AT("12:00:00"));
+    hear("a ");
+    chassis_os_call(rig.loop, take_lag, &ms);
+    assert_int_equal(ms, 0);
+    fake_send(blueprint, PROCESSES, CHANGED_AT("11:00:00")); /* it has taken an hour longer */
+    hear("a ");
+    chassis_os_call(rig.loop, take_lag, &ms);
+    assert_in_range(ms, 3600000, 3700000);
+    chassis_os_call(rig.loop, take_lag, &ms);
+    assert_int_equal(ms, 0);
+}
+
 static void a_list_of_processes_that_breaks_off_has_no_end(void **state)
 {
     rig.processes = true;
@@ -252,6 +278,7 @@ int main(void)
         CASE(who_was_away_for_too_long_lists_again),
         CASE(a_blueprint_with_other_data_is_believed),
         CASE(processes_come_as_a_list_and_then_as_changes),
+        CASE(the_lag_of_processes_needs_no_common_clock),
         CASE(a_list_of_processes_that_breaks_off_has_no_end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -113,6 +113,30 @@ static void a_route_is_told_with_its_services(void **state)
     assert_string_equal(told(), "");
 }
 
+static void tell_instance(void *data, const struct fuse_change *change)
+{
+    chassis_buf_printf(changes, "(%s) ", change->instance != NULL ? change->instance->pid : "");
+}
+
+static void a_change_names_its_instance_and_a_host_only_its_own(void **state)
+{
+    const struct fuse_host_address address = {.ip = "10.0.0.1"};
+    fuse_model_listen(m, &(struct fuse_model_listener){tell_instance, NULL});
+    fixture_instance(m, 1, .pid = "1", .service = "a", .rpc_address = "n1:1",
+                     .http_address = "n1:2");
+    fixture_instance(m, 2, .pid = "2", .service = "a", .rpc_address = "n10:1");
+    fixture_instance(m, 3, .pid = "3", .service = "b", .rpc_address = "n2:1",
+                     .http_address = "n1:2");
+    assert_string_equal(told(), "+a (1) a (2) +b (3) ");
+    fuse_model_put_address(m, "n1", &address);
+    assert_string_equal(told(), "a (1) b (3) ");
+    fuse_model_delete_instance(m, "1", 4);
+    fixture_instance(m, 5, .pid = "3", .service = "b", .rpc_address = "n10:2");
+    fuse_model_put_address(m, "n1", NULL);
+    fuse_model_put_address(m, "n10", &address);
+    assert_string_equal(told(), "a () b (3) a (2) b (3) ");
+}
+
 static void instances_change_and_move(void **state)
 {
     fixture_instance(m, 1, .pid = "2", .service = "a", .rpc_address = "1.1.1.1:1");
@@ -281,6 +305,7 @@ int main(void)
         TEST(revisions_come_from_what_is_there),
         TEST(a_route_is_told_with_its_services),
         TEST(instances_change_and_move),
+        TEST(a_change_names_its_instance_and_a_host_only_its_own),
         TEST(what_a_list_lacks_is_deleted),
         TEST(a_list_of_a_restored_blueprint_is_the_truth),
         TEST(a_group_sees_its_own_routes),

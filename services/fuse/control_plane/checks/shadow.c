@@ -215,6 +215,19 @@ static void check_before(const struct fuse_entry *first, const struct fuse_entry
     chassis_buf_fini(&why);
 }
 
+/* True if the paths differ in a byte that both have. Neither route then covers the other. This is
+ * the usual case, and it must be cheap: a route is compared with all others of its host. */
+static bool paths_diverge(const struct fuse_route *a, const struct fuse_route *b)
+{
+    const char *x = a->path, *y = b->path;
+    if (a->path_kind == FUSE_PATH_REGEX || b->path_kind == FUSE_PATH_REGEX) {
+        return false;
+    }
+    for (; *x == *y && *x != '\0'; x++, y++) {
+    }
+    return *x != '\0' && *y != '\0';
+}
+
 static void check_other(const struct fuse_entry *other, const struct fuse_entry *entry,
                         bool *shadowed, struct fuse_problems *problems)
 {
@@ -409,7 +422,7 @@ void fuse_shadow_check(const struct fuse_model *model, const struct fuse_route *
     }
     fuse_bypass_check(model, route->name, route, problems);
     for (unsigned i = 0; vhost != NULL && i < vhost->n_entries; i++) {
-        if (vhost->entries[i] != old) {
+        if (vhost->entries[i] != old && !paths_diverge(vhost->entries[i]->route, route)) {
             check_other(vhost->entries[i], &entry, &shadowed, problems);
         }
     }
