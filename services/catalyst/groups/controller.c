@@ -496,6 +496,7 @@ void cat_groups_close(struct cat_groups *all, void (*closed)(void *data), void *
     for (size_t i = 0; i < all->n; i++) {
         cat_group_end_members(all->sorted[i], CHASSIS_SHUTTING_DOWN, &err);
         cat_group_detach(all->sorted[i]);
+        cat_group_save_passed(all->sorted[i]);
     }
     cat_groups_save_now(all);
     chassis_defer(all->options.loop, &all->iteration);

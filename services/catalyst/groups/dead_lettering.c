@@ -229,7 +229,7 @@ static void make_stream(struct cat_dead_lettering *b)
         .name = chassis_buf_view(&b->stream),
         .durability = CAT_FSYNC,
         .dedupe_ms = LETTERS_DEDUPE_MS,
-        .description = chassis_view_str("dead letters"),
+        .description = chassis_view_str(CAT_DEAD_LETTERS_DESCRIPTION),
     };
     b->made = true;
     cat_stream_create(b->work.group->all->options.broker, &config, stream_made, b);

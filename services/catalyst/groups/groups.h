@@ -132,6 +132,8 @@ void cat_group_seek(struct cat_groups *groups, struct chassis_view stream, struc
                     struct cat_start start, cat_done_cb done, void *data);
 int cat_group_get(struct cat_groups *groups, struct chassis_view stream, struct chassis_view name,
                   struct cat_group_info *ret_info, struct chassis_error *err);
+/* The description of the streams that Catalyst makes for dead letters. */
+#define CAT_DEAD_LETTERS_DESCRIPTION "dead letters"
 /* In order of (stream, name), after the given ones; empty stream = all streams. */
 void cat_group_list(struct cat_groups *groups, struct chassis_view stream,
                     struct chassis_view after_stream, struct chassis_view after_name,

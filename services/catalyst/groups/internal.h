@@ -33,7 +33,6 @@ enum {
 struct cat_group;
 struct cat_fetching;       /* work.c */
 struct cat_dead_lettering; /* dead_lettering.c */
-struct cat_measures;       /* measure.c */
 struct cat_saving;         /* save.c */
 
 /* A pending asynchronous operation. It holds a reference to its group. */
@@ -54,6 +53,16 @@ enum cat_group_state {
     CAT_GROUP_MAKING, /* its rows are not durable yet */
     CAT_GROUP_LIVE,
     CAT_GROUP_GONE, /* deleted; freed when no work is pending */
+};
+
+enum cat_measure {
+    CAT_MEASURE_DELIVERED,
+    CAT_MEASURE_REDELIVERED,
+    CAT_MEASURE_ACKS,
+    CAT_MEASURE_NACKS,
+    CAT_MEASURE_DEAD,
+    CAT_MEASURE_LOST,
+    CAT_MEASURES,
 };
 
 struct cat_group {
@@ -105,7 +114,9 @@ struct cat_group {
     uint64_t version, saved_version; /* of the state */
     struct cat_group_wait *savers;   /* in order of versions */
 
-    struct cat_measures *measures;
+    bool passed;     /* it has skipped events since it was last saved */
+    bool has_series; /* metrics of its own, which show `counts` */
+    uint64_t counts[CAT_MEASURES];
     struct cat_push_info *push; /* NULL = no push state was reported */
 };
 
@@ -156,8 +167,9 @@ struct cat_groups {
     bool save_armed, save_failed, save_urgent;
 
     struct chassis_timer measure_timer;
-    size_t n_measured; /* groups with metrics of their own */
-    bool measuring;
+    size_t n_measured;                    /* groups with metrics of their own */
+    uint64_t others_counts[CAT_MEASURES]; /* of the groups without them */
+    bool measuring, others_exist;
 
     struct cat_origin **origins; /* by dead-letter stream, then origin */
     size_t n_origins, origins_cap;
@@ -290,6 +302,9 @@ void cat_groups_free_left(struct cat_groups *all);
 
 /* The state has changed. */
 void cat_group_dirty(struct cat_group *group);
+/* Saves a position that has moved only over events that the group does not want. That is done at
+ * each measurement, or one event would cost a write for every group that skips it. */
+void cat_group_save_passed(struct cat_group *group);
 /* `done` runs when the current state is durable. */
 void cat_group_save(struct cat_group *group, cat_done_cb done, void *data);
 void cat_groups_save_due(struct chassis_timer *timer);
@@ -323,15 +338,6 @@ void cat_origins_free(struct cat_groups *all);
 
 /* ---- measure.c ---- */
 
-enum cat_measure {
-    CAT_MEASURE_DELIVERED,
-    CAT_MEASURE_REDELIVERED,
-    CAT_MEASURE_ACKS,
-    CAT_MEASURE_NACKS,
-    CAT_MEASURE_DEAD,
-    CAT_MEASURE_LOST,
-    CAT_MEASURES,
-};
 void cat_group_measure(struct cat_group *group, enum cat_measure measure, uint64_t n);
 void cat_group_measured(struct cat_group *group); /* a new group */
 void cat_group_unmeasured(struct cat_group *group);

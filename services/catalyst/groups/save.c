@@ -45,9 +45,16 @@ void cat_group_dirty(struct cat_group *g)
     }
 }
 
+void cat_group_save_passed(struct cat_group *g)
+{
+    if (g->passed) {
+        cat_group_dirty(g);
+    }
+}
+
 static void clean(struct cat_group *g)
 {
-    g->dirty = false;
+    g->dirty = g->passed = false;
     chassis_list_remove(&g->dirty_link);
     cat_groups_unref(g->all);
 }

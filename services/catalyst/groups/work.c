@@ -160,7 +160,7 @@ static void reader_pause(void *data, uint64_t next)
     struct cat_group *g = data;
     if (next > g->consumer.next) {
         cat_state_pass(&g->consumer, next);
-        cat_group_dirty(g);
+        g->passed = true;
     }
     cat_group_flush(g);
 }

@@ -1,4 +1,7 @@
 /* DeadLetterService. */
+#include <stdlib.h>
+
+#include "base/view.h"
 #include "catalyst/rpc/convert.h"
 #include "catalyst/rpc/access.h"
 
@@ -38,6 +41,62 @@ static int list_one(void *data, const struct cat_group_info *info)
     return page->out.len > ANSWER_BYTES;
 }
 
+/* The streams that groups use for dead letters. */
+struct used {
+    struct page *page;
+    struct chassis_buf names; /* of struct chassis_buf; sorted before they are searched */
+};
+
+static int note_used(void *data, const struct cat_group_info *info)
+{
+    struct chassis_buf name = {0};
+    cat_dead_letter_stream(&info->config, &name);
+    chassis_buf_append(&((struct used *)data)->names, &name, sizeof name);
+    return 0;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return chassis_view_cmp(chassis_buf_view(a), chassis_buf_view(b));
+}
+
+static int list_if_orphaned(void *data, const struct cat_stream_info *info)
+{
+    struct used *used = data;
+    struct chassis_view name = info->config.name;
+    const struct chassis_buf key = {.data = (uint8_t *)(uintptr_t)name.data, .len = name.len};
+    size_t n = used->names.len / sizeof key;
+    if (info->events != 0 &&
+        chassis_view_eq(info->config.description, chassis_view_str(CAT_DEAD_LETTERS_DESCRIPTION)) &&
+        (n == 0 || bsearch(&key, used->names.data, n, sizeof key, compare_names) == NULL) &&
+        cat_shows(used->page->call, name)) {
+        wire_append_bytes(&used->page->out, 2, name);
+    }
+    return used->page->out.len > ANSWER_BYTES;
+}
+
+/* Adds the streams of dead letters that have outlived their groups. They have no limit. */
+static void list_orphans(struct page *page, const char *origin)
+{
+    const struct cat_service *service = cat_service_of(page->call);
+    const struct chassis_view none = {0};
+    struct used used = {.page = page};
+    struct chassis_buf prefix = {0};
+    cat_group_list(service->groups, none, none, none, note_used, &used);
+    struct chassis_buf *names = (void *)used.names.data;
+    size_t n = used.names.len / sizeof *names;
+    if (n != 0) {
+        qsort(names, n, sizeof *names, compare_names);
+    }
+    chassis_buf_printf(&prefix, "%s%s", origin, origin[0] != '\0' ? "." : "");
+    cat_stream_list(service->broker, chassis_buf_view(&prefix), none, list_if_orphaned, &used);
+    for (size_t i = 0; i < n; i++) {
+        chassis_buf_fini(&names[i]);
+    }
+    chassis_buf_fini(&used.names);
+    chassis_buf_fini(&prefix);
+}
+
 static void list(struct chassis_call *call, const EV(ListDeadLettersRequest) * req)
 {
     struct page page = {.call = call};
@@ -46,6 +105,7 @@ static void list(struct chassis_call *call, const EV(ListDeadLettersRequest) * r
     }
     cat_group_list(cat_service_of(call)->groups, chassis_view_str(req->stream),
                    chassis_view(NULL, 0), chassis_view(NULL, 0), list_one, &page);
+    list_orphans(&page, req->stream);
     chassis_call_reply_bytes(call, chassis_buf_view(&page.out));
     chassis_buf_fini(&page.out);
 }

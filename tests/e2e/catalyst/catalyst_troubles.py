@@ -110,8 +110,9 @@ def lag_of_many_groups(running):
         c.unary(f"{GROUPS}/Delete", events_pb.DeleteGroupRequest(stream="default", name="g0"),
                 events_pb.DeleteGroupResponse)
         create("late", sequence=7)
-        wait_for("a group beyond the last series to be counted with the rest",
-                 lambda: catalyst.metric(f"catalyst_group_lag{rest}") == 10)
+        wait_for("a new group to take the place of a deleted one",
+                 lambda: catalyst.metric('catalyst_group_lag{stream="default",group="late"}') == 1)
+        check(b'group="g0"' not in processes.http(catalyst.url("/metrics"))[1], "whose series have ended")
 
 
 def unknown_parameters(running):

@@ -249,6 +249,17 @@ def forms_that_the_guides_use(running):
     check("order.paid" in dctl(catalyst.address, *consume, "order.paid").out, "a member may ask for less")
 
 
+def dead_letters_that_outlive_their_group_are_named(running):
+    tool = Broker(running)
+    tool.fill()
+    note = "stream 'orders.g.dead' keeps the dead letters of a deleted group"
+    check(tool.ask("dlq", "list").err == "", "dead letters with a group get no note")
+    for words in (("groups", "delete", "orders/g"), ("dlq", "list"), ("streams", "delete", "orders")):
+        check(note in tool.ask(*words).err, f"{' '.join(words)} names them")
+    tool.ask("streams", "delete", "orders.g.dead")
+    check(tool.ask("dlq", "list").err == "", "until they are deleted")
+
+
 def values_beyond_32_bits_are_refused(running):
     broker = Broker(running)
     for words in ("streams create s --max-event 4098MiB", "groups create g --ack-wait 50d",
@@ -256,7 +267,7 @@ def values_beyond_32_bits_are_refused(running):
         broker.wrong(2, "is too large", *words.split())
 
 
-main(values_beyond_32_bits_are_refused,
+main(values_beyond_32_bits_are_refused, dead_letters_that_outlive_their_group_are_named,
      forms_that_the_guides_use,
      every_verb_speaks_every_format, what_is_printed_can_be_read_back, places_and_filters_select,
      a_terminal_shows_the_rate)

@@ -302,11 +302,11 @@ static void metrics_tell_what_the_broker_does(void **state)
         }
     }
 #define OF "{stream=\"s\",group=\"metered\"}"
-    assert_true(test_metric("catalyst_group_delivered_total" OF) == 21);
+    test_wait_until(test_metric("catalyst_group_delivered_total" OF) == 21);
     assert_true(test_metric("catalyst_group_redelivered_total" OF) == 1);
     assert_true(test_metric("catalyst_group_nacks_total" OF) == 2);
-    assert_true(test_metric("catalyst_group_acks_total" OF) == 14);
-    assert_true(test_metric("catalyst_group_dead_letters_total" OF) == 1);
+    test_wait_until(test_metric("catalyst_group_acks_total" OF) == 14);
+    test_wait_until(test_metric("catalyst_group_dead_letters_total" OF) == 1);
     test_wait_until(test_metric("catalyst_group_lag" OF) == 5);
     tap_cancel(&m);
     chassis_buf_fini(&request);

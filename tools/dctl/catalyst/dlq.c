@@ -1,10 +1,29 @@
 /* dctl dlq list, peek, replay, purge: events a group could not handle. */
 #include "cli/connect.h"
+#include "dlq.h"
 #include "event.h"
 
 static struct dctl_node *row_of(struct dctl *d, const void *item)
 {
     return dctl_message_node(&d->arena, item);
+}
+
+void dctl_note_orphaned_dead_letters(struct dctl *d, char *stream)
+{
+    Draft__Events__V1__ListDeadLettersRequest req =
+        DRAFT__EVENTS__V1__LIST_DEAD_LETTERS_REQUEST__INIT;
+    Draft__Events__V1__ListDeadLettersResponse *res;
+    struct chassis_error err = {0};
+    req.stream = stream;
+    if (DCTL_READ(d, events_dead_letter_service_list, &req, &res, &err) != 0) {
+        return;
+    }
+    for (size_t i = 0; i < res->n_orphaned_streams; i++) {
+        dctl_printf(d->err,
+                    "dctl: stream '%s' keeps the dead letters of a deleted group; dctl streams "
+                    "delete removes it\n",
+                    res->orphaned_streams[i]);
+    }
 }
 
 static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
@@ -14,8 +33,10 @@ static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error 
     Draft__Events__V1__ListDeadLettersRequest req =
         DRAFT__EVENTS__V1__LIST_DEAD_LETTERS_REQUEST__INIT;
     req.stream = argc != 0 ? argv[0] : req.stream;
-    return dctl_print_all(d, &events_dead_letter_service_list_method, &req, "dead_letters", row_of,
-                          columns, err);
+    CHASSIS_TRY(dctl_print_all(d, &events_dead_letter_service_list_method, &req, "dead_letters",
+                               row_of, columns, err));
+    dctl_note_orphaned_dead_letters(d, req.stream);
+    return 0;
 }
 
 /* A dead letter as a node. A table row also gets the reason. */

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "broker/consumer.h"
+#include "catalyst/dlq.h"
 #include "cli/connect.h"
 #include "event.h"
 
@@ -230,6 +231,7 @@ static int cmd_delete(struct dctl *d, int argc, char **argv, struct chassis_erro
     if (DCTL_WRITE(d, events_group_service_delete, &req, &res, err) != 0) {
         return err->code;
     }
+    dctl_note_orphaned_dead_letters(d, req.stream);
     struct dctl_node *map = dctl_map(&d->arena);
     dctl_add_text(&d->arena, map, "deleted", req.name);
     dctl_add_text(&d->arena, map, "stream", req.stream);

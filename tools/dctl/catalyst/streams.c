@@ -1,6 +1,7 @@
 /* dctl streams create, list, get, update, purge, delete: what the broker keeps. */
 #include <string.h>
 
+#include "catalyst/dlq.h"
 #include "cli/connect.h"
 #include "streams.h"
 
@@ -193,8 +194,9 @@ static int cmd_delete(struct dctl *d, int argc, char **argv, struct chassis_erro
     Draft__Events__V1__DeleteStreamRequest req = DRAFT__EVENTS__V1__DELETE_STREAM_REQUEST__INIT;
     Draft__Events__V1__DeleteStreamResponse *res;
     req.name = argv[0];
-    int rc = DCTL_WRITE(d, events_stream_service_delete, &req, &res, err);
-    return rc != 0 ? rc : dctl_print_deleted(d, argv[0]);
+    CHASSIS_TRY(DCTL_WRITE(d, events_stream_service_delete, &req, &res, err));
+    dctl_note_orphaned_dead_letters(d, argv[0]);
+    return dctl_print_deleted(d, argv[0]);
 }
 
 /* clang-format off */
