@@ -3,7 +3,9 @@
 #include <string.h>
 
 #include "cli/connect.h"
+#include "draft/registry/v1/history.chassis.h"
 #include "kv.h"
+#include "os/os.h"
 
 typedef Core__Registry__KeyValue__V1__SetRequest set_request;
 typedef Core__Registry__KeyValue__V1__SetResponse set_response;
@@ -14,7 +16,7 @@ typedef Core__Registry__KeyValue__V1__DeleteResponse delete_response;
 typedef Core__Registry__KeyValue__V1__ListRequest list_request;
 typedef Core__Registry__KeyValue__V1__ListResponse list_response;
 
-enum { LIST_PAGE = 500 };
+enum { LIST_PAGE = 500, OTHER_TYPES_MS = 1000 };
 
 void dctl_kv_add_meta(struct dctl *d, struct dctl_node *record, const kv_meta *meta)
 {
@@ -38,6 +40,40 @@ static int written(struct dctl *d, const char *key, const kv_meta *meta)
                          meta != NULL ? (unsigned long long)meta->revision : 0ULL);
 }
 
+/* Names the other types that have a record with this key. A service that watches one of them does
+ * not see this record. It is only a hint, so it gives up at an error, or after OTHER_TYPES_MS. */
+static void note_other_types(struct dctl *d, char *key, const char *type_url)
+{
+    const struct chassis_call_options briefly = {.timeout_ms = OTHER_TYPES_MS, .idempotent = true};
+    uint64_t until_ns = chassis_os_monotonic_ns() + OTHER_TYPES_MS * CHASSIS_NS_PER_MS;
+    Draft__Registry__V1__KindsRequest ask = DRAFT__REGISTRY__V1__KINDS_REQUEST__INIT;
+    Draft__Registry__V1__KindsResponse *all;
+    struct chassis_error err = {0};
+    ask.stale = true;
+    if (DCTL_CALL(d, history_kinds, &briefly, &ask, &all, &err) != 0) {
+        return;
+    }
+    for (size_t i = 0; i < all->n_kinds && chassis_os_monotonic_ns() < until_ns; i++) {
+        Google__Protobuf__Any kind = GOOGLE__PROTOBUF__ANY__INIT;
+        get_request req = CORE__REGISTRY__KEY_VALUE__V1__GET_REQUEST__INIT;
+        get_response *res;
+        kind.type_url = all->kinds[i]->type_url;
+        req.key = key;
+        req.value = &kind;
+        req.stale = true;
+        if (all->kinds[i]->records != 0 && strcmp(kind.type_url, type_url) != 0 &&
+            DCTL_CALL(d, key_value_get, &briefly, &req, &res, &err) == 0) {
+            dctl_printf(d->err, "dctl: '%s' is also the key of a separate record with --type %s\n",
+                        key, dctl_type_name(kind.type_url));
+        }
+    }
+}
+
+static bool is_type_given(struct dctl *d)
+{
+    return dctl_flag(d, "type") || dctl_flag(d, "bytes");
+}
+
 static int set(struct dctl *d, char *key, const char *argument, bool raw, const uint64_t *expected,
                struct chassis_error *err)
 {
@@ -59,6 +95,9 @@ static int set(struct dctl *d, char *key, const char *argument, bool raw, const 
     int rc = DCTL_CALL(d, key_value_set, dctl_request_id(d), &req, &res, err);
     if (rc != 0) {
         return rc;
+    }
+    if (!is_type_given(d) || (res->meta != NULL && res->meta->version == 1)) {
+        note_other_types(d, key, req.value->type_url);
     }
     dctl_kv_check_site_record(d, key, req.value->type_url);
     return written(d, res->key, res->meta);
@@ -103,8 +142,13 @@ static int cmd_get(struct dctl *d, int argc, char **argv, struct chassis_error *
     req.key = argv[0];
     req.stale = dctl_flag(d, "stale");
     req.at_revision = dctl_number(d, "at", 0);
-    if (dctl_kind(d, &req.value, err) != 0 || DCTL_READ(d, key_value_get, &req, &res, err) != 0) {
-        return err->code;
+    CHASSIS_TRY(dctl_kind(d, &req.value, err));
+    int rc = DCTL_READ(d, key_value_get, &req, &res, err);
+    if (rc == CHASSIS_NOT_FOUND || (rc == 0 && !is_type_given(d))) {
+        note_other_types(d, argv[0], req.value->type_url);
+    }
+    if (rc != 0) {
+        return rc;
     }
     if (dctl_flag(d, "raw")) {
         struct chassis_view content =
