@@ -383,9 +383,10 @@ static int take(struct sql_pool *pool, struct sql_wait *wait, struct sql_slot **
     struct sql_slot *slot = NULL;
     uint64_t waited_ns = 0;
     int rc = sql_wait_status(wait);
-    if (rc == 0) {
-        rc = acquire(pool, wait, &slot, &waited_ns);
+    if (rc != 0) {
+        return chassis_error_set(why, rc, "%s before the statement began", chassis_status_text(rc));
     }
+    rc = acquire(pool, wait, &slot, &waited_ns);
     if (slot == NULL && rc == 0) {
         return 0;
     }
