@@ -50,17 +50,44 @@ test_in() {
     say "$1: building"
     build "$1"
     say "$1: testing${options[*]:+ what ctest selects by ${options[*]}}"
-    run_tests "$1" "${options[@]}"
+    timed "$1: the tests" run_tests "$1" "${options[@]}"
 }
 
-# Runs the tests with the label "quick", and installs and builds only what they need.
+# The files that differ from the upstream branch, or from DRAFT_BASE. Without either, from the last commit.
+changed_files() {
+    local base
+    base=$(git merge-base HEAD "${DRAFT_BASE:-@{upstream\}}" 2>/dev/null) || {
+        [ -z "${DRAFT_BASE:-}" ] || die "DRAFT_BASE: '$DRAFT_BASE' is no commit of this history"
+        base=HEAD
+    }
+    git diff --name-only --no-renames "$base" 2>/dev/null || true
+    git ls-files --others --exclude-standard 2>/dev/null || true
+}
+
+# Runs the tests with the label "quick", and those of what has changed (tests/lib/changed.py).
+# It installs and builds only what they need.
 quick_test() {
+    local files changed=() chosen='' commas
+    files=$(changed_files)
+    [ -z "$files" ] || mapfile -t changed <<<"$files"
     deps_install build quick
     say "release: building"
     build release quick_tests
+    [ ${#changed[@]} = 0 ] || chosen=$(tests/lib/changed.py build/release "${changed[@]}")
+    if [ -n "$chosen" ]; then
+        deps_install build test
+        build release
+        chosen=$(tests/lib/changed.py build/release "${changed[@]}") # new packages bring new tests
+    fi
     say "release: the quick tests"
     run_tests release -L '^quick$'
     tests_left=$(ctest --test-dir build/release -N -LE '^quick$' 2>/dev/null | sed -n 's/^Total Tests: //p')
+    if [ -n "$chosen" ]; then
+        commas=${chosen//[^,]/}
+        say "release: $((${#commas} + 1)) tests of the ${#changed[@]} changed files"
+        run_tests release -I "0,0,0,$chosen"
+        tests_left=$((tests_left - ${#commas} - 1))
+    fi
     test_report
 }
 

@@ -138,6 +138,11 @@ def the_quick_run_installs_and_builds_less(running):
     asked = system.asked()
     check("python3-grpcio" in asked and "samba" not in asked and "nanopb" not in asked, "few packages")
     check("--target quick_tests" in asked and "-L ^quick$" in asked, "the quick tests and their programs")
+    system.program("git", '[ "$1" != diff ] || echo chassis/sql/pool.c')
+    system.program("../tests/lib/changed.py", '[ "$2" != chassis/sql/pool.c ] || echo 3,5')
+    done = system.dev("test")
+    check("-I 0,0,0,3,5" in system.asked() and "5 more tests are left" in done.out, "a change adds its tests")
+    asked = system.asked()
     system.dev("test", "--full")
     check(all(name in system.asked()[len(asked):] for name in ("python3-grpcio", "samba")), "--full has all")
 
