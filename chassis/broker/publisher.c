@@ -348,7 +348,8 @@ void publisher_problems(struct chassis_broker *broker, struct chassis_buf *ret_w
     uint64_t now_ns = chassis_os_monotonic_ns();
     bool stuck = b->events != 0 && now_ns - p->moved_ns > limit_ns;
     pthread_mutex_unlock(&b->mutex);
-    if (p->n_kept != 0 && p->problem[0] == '\0' && now_ns - p->kept_since_ns > limit_ns) {
+    if (p->n_kept != 0 && p->problem[0] == '\0' &&
+        (stuck || now_ns - p->kept_since_ns > limit_ns)) {
         chassis_buf_printf(ret_why, "%u published events wait for their stream: %s", p->n_kept,
                            p->kept_why);
     } else if (stuck) {

@@ -55,7 +55,7 @@ class System:
     def dev(self, *words, path=os.environ["PATH"], **env):
         return run([self.root / "dev", *words], env={
             "PATH": f"{self.bin}:{path}", "SYSTEM": str(self.root), "DRAFT_DEPS": str(self.deps),
-            "DRAFT_LIBRAFT": "", "ORIGIN": self.origin,
+            "DRAFT_LIBRAFT": "", "ORIGIN": self.origin, "GIT_CEILING_DIRECTORIES": str(self.root.parent),
             "DRAFT_OS_RELEASE": f"{self.root}/os-release", **env})
 
     def asked(self):
@@ -138,6 +138,7 @@ def the_quick_run_installs_and_builds_less(running):
     asked = system.asked()
     check("python3-grpcio" in asked and "samba" not in asked and "nanopb" not in asked, "few packages")
     check("--target quick_tests" in asked and "-L ^quick$" in asked, "the quick tests and their programs")
+    (system.root / "cmake/dev/sources.sh").write_text("sources_install() { :; }\n")
     system.program("git", '[ "$1" != diff ] || echo chassis/sql/pool.c')
     system.program("../tests/lib/changed.py", '[ "$2" != chassis/sql/pool.c ] || echo 3,5')
     done = system.dev("test")

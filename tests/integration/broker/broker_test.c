@@ -190,7 +190,8 @@ static void events_of_an_unavailable_stream_wait_while_others_go_on(void **state
 {
     struct chassis_event other = {.type = chassis_view_str("other")};
     struct chassis_event own = {.type = chassis_view_str("number")};
-    FAKE_LOCKED(events->refuse_type = "number"; events->refuse_code = CHASSIS_UNAVAILABLE);
+    FAKE_LOCKED(events->refuse_type = "number");
+    FAKE_LOCKED(events->refuse_code = CHASSIS_UNAVAILABLE);
     publish_numbers(1000);
     assert_int_equal(chassis_publish_wait(broker, &other, NULL, 0, &err), 0);
     assert_int_equal(chassis_publish_wait(broker, &own, &broker_caller_resends, 0, &err),
@@ -205,7 +206,8 @@ static void events_of_an_unavailable_stream_wait_while_others_go_on(void **state
 static void a_close_reports_the_events_of_an_unavailable_stream(void **state)
 {
     struct chassis_event other = {.type = chassis_view_str("other")};
-    FAKE_LOCKED(events->refuse_type = "number"; events->refuse_code = CHASSIS_DEADLINE_EXCEEDED);
+    FAKE_LOCKED(events->refuse_type = "number");
+    FAKE_LOCKED(events->refuse_code = CHASSIS_DEADLINE_EXCEEDED);
     publish_numbers(3);
     assert_int_equal(chassis_publish_wait(broker, &other, NULL, 0, &err), 0);
     assert_int_equal(atomic_load(&refused), 0);

@@ -2,6 +2,7 @@
  * back as another one. */
 #include "platform/informer.h"
 
+#include "os/future.h"
 #include "os/os.h"
 #include "lib/fake.h"
 #include "platform/blueprint.h"

@@ -68,14 +68,14 @@ static void a_resent_event_goes_only_where_it_is_missing(void **state)
     const struct cat_stream_names far = {{V("far")}, 1};
     assert_string_equal(publish("both", 1, NULL), "the far server says no");
     assert_string_equal(publish("both", 2, &far), "the far server says no");
-    assert_int_equal(info_of("near").last, 1);
+    assert_int_equal(info_of("near").events, 1);
 }
 
 static void a_resent_event_follows_rules_that_have_changed(void **state)
 {
     const struct cat_stream_names gone = {{V("gone")}, 1};
     assert_string_equal(publish("near", 1, &gone), "");
-    assert_int_equal(info_of("near").last, 1);
+    assert_int_equal(info_of("near").events, 1);
 }
 
 int main(void)

@@ -140,6 +140,23 @@ static void a_waiting_event_that_is_removed_is_a_gap(void **state)
     assert_true(b.n == 0 && b.gaps == 1 && b.gap_from == 1 && b.gap_to == 3);
 }
 
+static void a_position_that_only_skips_is_saved_later(void **state)
+{
+    begin(OF_A);
+    for (unsigned step = 0; step < 3; step++) {
+        join_as(&a, ANSWER_ACK);
+        world_run(100);
+        publish_as("b", 5);
+        world_run(step == 1 ? 3000 : 500);
+        if (step == 2) {
+            world_restart();
+        } else {
+            world_crash(false);
+        }
+        assert_int_equal(group_info("orders", "billing").lag, step == 0 ? 5 : 0);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -152,6 +169,7 @@ int main(void)
                                   world_teardown),
         cmocka_unit_test_teardown(a_group_without_a_filter_skips_only_what_no_client_expects,
                                   world_teardown),
+        cmocka_unit_test_teardown(a_position_that_only_skips_is_saved_later, world_teardown),
         cmocka_unit_test_teardown(a_waiting_event_that_is_removed_is_a_gap, world_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -7,6 +7,7 @@
 #include <chassis/test.h>
 
 #include "bank.h"
+#include "rpc/call_impl.h"
 
 #define CHECK(condition) chassis_test_check(test, condition)
 #define EQUAL(a, b)      chassis_test_equal(test, a, b)
@@ -463,7 +464,24 @@ static void the_state_of_a_connection_needs_a_transaction(struct chassis_test *t
     CHECK(was_logged("\"function\":\"changes\""));
 }
 
-CHASSIS_TEST_MAIN(setup_arguments, a_fanout_copies_headers, names_of_headers_have_any_case,
+/* As after a breakpoint: the deadline has passed, and the loop has not ended the call yet. */
+static void query_too_late(struct chassis_call *call)
+{
+    struct chassis_error err = {0};
+    call->deadline_ns = 1;
+    EQUAL(chassis_sql_exec(db, CHASSIS_SQL("SELECT 1"), &err), CHASSIS_DEADLINE_EXCEEDED);
+    CHECK(was_logged("deadline exceeded before the statement began"));
+}
+
+static void a_late_statement_does_not_blame_the_pool(struct chassis_test *t)
+{
+    start(t);
+    in_handler = query_too_late;
+    chassis_test_wait(t, chassis_test_start(t, "Get", "{}"));
+}
+
+CHASSIS_TEST_MAIN(setup_arguments, a_late_statement_does_not_blame_the_pool,
+                  a_fanout_copies_headers, names_of_headers_have_any_case,
                   dropped_headers_are_logged, a_null_arena_is_that_of_the_call,
                   any_response_may_be_ignored, a_stream_needs_neither_request_nor_reader,
                   any_log_level_may_be_passed_on, a_page_token_without_a_secret_fails_the_call,
