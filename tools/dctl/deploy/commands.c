@@ -5,6 +5,7 @@
 
 #include "apps/apps.h"
 #include "cli/lineage.h"
+#include "fuse/route_await.h"
 #include "rollout.h"
 
 /* The context alone says where the platform is. Neither DRAFT_ENDPOINT nor the project's own endpoint
@@ -493,6 +494,7 @@ static const struct dctl_option deploy_options[] = {
     WAIT,
     TAKE_OVER,
     LEAVE_DATA,
+    DCTL_WITHOUT_FUSE,
     FILE_OPTION,
     {0},
 };
@@ -502,10 +504,11 @@ static const struct dctl_option rollback_options[] = {
     WAIT,
     TAKE_OVER,
     LEAVE_DATA,
+    DCTL_WITHOUT_FUSE,
     FILE_OPTION,
     {0},
 };
-static const struct dctl_option restart_options[] = {ALLOW_WORSE, SKIP, WAIT, TAKE_OVER, FILE_OPTION, {0}};
+static const struct dctl_option restart_options[] = {ALLOW_WORSE, SKIP, WAIT, TAKE_OVER, DCTL_WITHOUT_FUSE, FILE_OPTION, {0}};
 static const struct dctl_option secret_options[] = {
     {"show", 0, DCTL_FLAG, NULL, "Print the value in use instead.", NULL, false},
     SKIP, TAKE_OVER, FILE_OPTION, {0},

@@ -1,29 +1,21 @@
 /* Asks Fuse about a service's routes: whether it would accept them, and whether it has applied them. */
 #include <chassis/message.h>
 
-#include "base/array.h"
-#include "base/host_port.h"
-#include "blueprint/registration.h"
 #include "core/registry/key_value/v1/key_value.chassis.h"
 #include "deployment/progress.h"
-#include "fuse/routes.h"
+#include "fuse/route_await.h"
 #include "host/words.h"
 #include "member/member.h"
 #include "os/os.h"
-#include "platform/local_route.h"
-#include "platform/server_name.h"
 #include "rollout.h"
 
 #define KV(name)      Core__Registry__KeyValue__V1__##name
 #define ROUTING(name) Draft__Routing__V1__##name
 #define ROUTE_TYPE    (&core__control_plane__networking__v1__route__descriptor)
 
-enum { APPLY_MS = 20000, CERTIFICATE_MS = 30000, CALL_MS = 5000, PAGE_SIZE = 200 };
+enum { CERTIFICATE_MS = 30000, CALL_MS = 5000, PAGE_SIZE = 200 };
 
 static const struct chassis_call_options briefly = {.timeout_ms = CALL_MS, .idempotent = true};
-static const char *const guards[] = {"allow_addresses", "external_auth", "rate_limit",
-                                     "max_body_bytes",  "listeners",     "groups",
-                                     "respond"};
 
 struct stored_route {
     route_message *route;
@@ -62,13 +54,6 @@ static int parse_declared_route(struct dctl *d, const deploy_deployment *p,
     return 0;
 }
 
-/* The field as JSON; "" if it is not set. */
-static const char *format_field(struct dctl *d, const route_message *route, const char *field)
-{
-    const struct dctl_node *node = dctl_find(dctl_message_input(&d->arena, route), field);
-    return node != NULL ? dctl_json_text(&d->arena, node) : "";
-}
-
 /* Whether a machine runs a deployment whose key `route` has this guard. */
 static bool runs_with_guard(const struct deploy_rollout *r, const char *guard)
 {
@@ -79,7 +64,7 @@ static bool runs_with_guard(const struct deploy_rollout *r, const char *guard)
         if (good != NULL && good->deployment->program != NULL &&
             parse_declared_route(r->run->d, good->deployment, &route, &(struct chassis_error){0}) ==
                 0 &&
-            format_field(r->run->d, route, guard)[0] != '\0') {
+            dctl_route_format_field(r->run->d, route, guard)[0] != '\0') {
             return true;
         }
     }
@@ -88,11 +73,11 @@ static bool runs_with_guard(const struct deploy_rollout *r, const char *guard)
 
 static void warn_of_dropped_guards(const struct deploy_rollout *r, const route_message *declared)
 {
-    for (size_t i = 0; i < ARRAY_LEN(guards); i++) {
-        if (format_field(r->run->d, declared, guards[i])[0] == '\0' &&
-            runs_with_guard(r, guards[i])) {
+    for (const char *const *guard = dctl_route_guards; *guard != NULL; guard++) {
+        if (dctl_route_format_field(r->run->d, declared, *guard)[0] == '\0' &&
+            runs_with_guard(r, *guard)) {
             deploy_say(r->run, "warning     route %s: draft.yaml drops the guard %s",
-                       declared->name, guards[i]);
+                       declared->name, *guard);
         }
     }
 }
@@ -185,141 +170,41 @@ static int read_stored_routes(const struct deploy_rollout *r, struct stored_rout
     return 0;
 }
 
-/* CHASSIS_ABORTED if waiting does not help. */
-static int check_route(struct dctl *d, const struct stored_route *stored, bool needs_instance,
-                       struct chassis_error *err)
-{
-    ROUTING(GetRouteRequest) req = DRAFT__ROUTING__V1__GET_ROUTE_REQUEST__INIT;
-    route_state *state;
-    req.name = stored->route->name;
-    CHASSIS_TRY(DCTL_CALL(d, routing_get_route, &briefly, &req, &state, err));
-    if (state->version < stored->meta->revision) {
-        return chassis_error_set(err, CHASSIS_UNAVAILABLE, "it has an old version of route %s",
-                                 req.name);
-    }
-    if (state->n_quarantines != 0) {
-        return chassis_error_set(err, CHASSIS_ABORTED, "a proxy refuses route %s: %s", req.name,
-                                 state->quarantines[0]->text);
-    }
-    bool usable = !needs_instance || state->n_targets == 0;
-    for (size_t i = 0; !usable && i < state->targets[0]->n_endpoints; i++) {
-        usable = state->targets[0]->endpoints[i]->usable;
-    }
-    return usable ? 0
-                  : chassis_error_set(err, CHASSIS_UNAVAILABLE, "route %s has no usable instance",
-                                      req.name);
-}
-
-static int check_proxies(struct dctl *d, struct chassis_error *err)
-{
-    ROUTING(ListProxiesRequest) req = DRAFT__ROUTING__V1__LIST_PROXIES_REQUEST__INIT;
-    ROUTING(ListProxiesResponse) * res;
-    CHASSIS_TRY(DCTL_CALL(d, routing_list_proxies, &briefly, &req, &res, err));
-    for (size_t i = 0; i < res->n_proxies; i++) {
-        if (!res->proxies[i]->in_sync) {
-            return chassis_error_set(err, CHASSIS_UNAVAILABLE,
-                                     "the proxy %s is not in sync: see dctl proxies list",
-                                     res->proxies[i]->id);
-        }
-    }
-    return 0;
-}
-
-/* Waits until the Fuse of d->client has each route, and then for its proxies. */
-static int await_fuse(struct dctl *d, const struct stored_routes *own, bool needs_instance,
-                      uint64_t began_ns, struct chassis_error *err)
-{
-    for (size_t i = 0; i <= own->n;) {
-        int rc = i < own->n ? check_route(d, &own->items[i], needs_instance, err)
-                            : check_proxies(d, err);
-        if (rc == 0) {
-            i++;
-            continue;
-        }
-        if (rc == CHASSIS_ABORTED || rc == CHASSIS_PERMISSION_DENIED || deploy_interrupted() ||
-            !machine_pause(began_ns, APPLY_MS)) {
-            return rc;
-        }
-        deploy_progress(d, "waiting for Fuse at %s", d->target);
-    }
-    return 0;
-}
-
-/* `address` is that of a Fuse; NULL = all. */
 static void report_missing_guard(const struct deploy_rollout *r, struct stored_routes *own,
-                                 const char *address)
+                                 const char *place)
 {
-    struct host_port fuse;
-    if (own->guarded == NULL) {
-        return;
+    if (own->guarded != NULL) {
+        deploy_say(r->run, "error       %s",
+                   dctl_describe_missing_guard(r->run->d, own->guarded, place));
+        own->lacks_guard = true;
     }
-    const char *place = address != NULL ? address : "any machine";
-    for (size_t i = 0; address != NULL && i < r->run->n_machines; i++) {
-        if (host_port_parse(address, &fuse) && strcmp(fuse.host, r->run->machines[i].host) == 0) {
-            place = r->run->machines[i].name;
-        }
-    }
-    deploy_say(r->run,
-               "error       the guard of route %s is not in force on %s until Fuse applies it: "
-               "the route may be open to anybody there",
-               own->guarded, place);
-    own->lacks_guard = true;
 }
 
-/* HAProxy outlives a Fuse that has crashed, and serves the routes without their new guards. An
- * address in `seen` has a running Fuse, or has been reported. */
-static void report_absent_fuses(const struct deploy_rollout *r, const SD(QueryResponse) * fuses,
-                                struct stored_routes *own, struct host_words *seen)
+static bool show_wait(struct dctl *d)
 {
-    for (size_t i = 0; i < fuses->n_data; i++) {
-        const SD(Process) *fuse = fuses->data[i]->value;
-        if (fuse == NULL || fuse->ip_address[0] == '\0' ||
-            host_words_have(seen, fuse->ip_address)) {
-            continue;
-        }
-        host_words_add(r->run->d, seen, fuse->ip_address);
-        deploy_say(r->run,
-                   "pending     Fuse at %s: it is not running, and its proxy may still serve the "
-                   "old routes",
-                   fuse->ip_address);
-        report_missing_guard(r, own, fuse->ip_address);
-    }
+    deploy_progress(d, "waiting for Fuse at %s", d->target);
+    return !deploy_interrupted();
 }
 
 static int await_all_fuses(const struct deploy_rollout *r, struct stored_routes *own,
                            struct chassis_error *err)
 {
     struct dctl *d = r->run->d;
-    SD(Filter) filter = SD_NAME(FILTER__INIT);
-    SD(QueryRequest) req = SD_NAME(QUERY_REQUEST__INIT);
-    SD(QueryResponse) * res;
-    filter.attribute_case = SD_NAME(FILTER__ATTRIBUTE_NAME);
-    filter.name = "fuse";
-    req.filter = &filter;
+    struct dctl_awaited_route *routes = chassis_arena_alloc(&d->arena, own->n * sizeof *routes);
+    struct dctl_fuse_wait wait = {
+        .routes = routes, .n_routes = own->n, .needs_instances = true, .on_wait = show_wait};
+    for (size_t i = 0; i < own->n; i++) {
+        routes[i] =
+            (struct dctl_awaited_route){own->items[i].route->name, own->items[i].meta->revision};
+    }
     CHASSIS_TRY(dctl_client_at(d, r->run->blueprints, err));
-    CHASSIS_TRY(DCTL_READ(d, service_discovery_query, &req, &res, err));
-    uint64_t began_ns = chassis_os_monotonic_ns();
-    struct host_words seen = {0};
-    for (size_t i = 0; i < res->n_data; i++) {
-        const SD(Process) *fuse = res->data[i]->value;
-        struct chassis_error why = {0};
-        if (fuse == NULL ||
-            fuse->running_state != SD_NAME(PROCESS_RUNNING_STATE__PROCESS_RUNNING)) {
-            continue;
-        }
-        host_words_add(d, &seen, fuse->ip_address);
-        bool applied =
-            dctl_client_named(d, fuse->ip_address, registry_server_name(fuse), &why) == 0 &&
-            await_fuse(d, own, false, began_ns, &why) == 0;
-        if (!applied || await_fuse(d, own, true, began_ns, &why) != 0) {
-            deploy_say(r->run, "pending     Fuse at %s: %s", fuse->ip_address,
-                       chassis_error_text(&why));
-        }
-        if (!applied) {
-            report_missing_guard(r, own, fuse->ip_address);
+    CHASSIS_TRY(dctl_await_fuses(d, &wait, err));
+    for (size_t i = 0; i < wait.n_gaps; i++) {
+        deploy_say(r->run, "pending     %s", wait.gaps[i].problem);
+        if (!wait.gaps[i].applied) {
+            report_missing_guard(r, own, wait.gaps[i].place);
         }
     }
-    report_absent_fuses(r, res, own, &seen);
     return 0;
 }
 
@@ -359,18 +244,6 @@ static void await_certificate(const struct deploy_rollout *r, const char *host)
                failure);
 }
 
-/* A route on the local listener is no way in from outside. */
-static bool has_guard(struct dctl *d, const route_message *route)
-{
-    bool is_local = route->n_listeners == 1 && strcmp(route->listeners[0], LOCAL_LISTENER) == 0;
-    for (size_t i = 0; !is_local && i < ARRAY_LEN(guards); i++) {
-        if (format_field(d, route, guards[i])[0] != '\0') {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* The host and the path, without what Fuse fills in or trims. */
 static const char *format_place(struct dctl *d, const route_match *m)
 {
@@ -395,19 +268,21 @@ static void report_kept_guards(const struct deploy_rollout *r, const route_messa
         0) {
         return;
     }
-    for (size_t i = 0; i < ARRAY_LEN(guards); i++) {
-        const char *value = format_field(r->run->d, stored, guards[i]);
-        if (value[0] != '\0' && strcmp(value, format_field(r->run->d, declared, guards[i])) != 0) {
+    for (const char *const *guard = dctl_route_guards; *guard != NULL; guard++) {
+        const char *value = dctl_route_format_field(r->run->d, stored, *guard);
+        if (value[0] != '\0' &&
+            strcmp(value, dctl_route_format_field(r->run->d, declared, *guard)) != 0) {
             deploy_say(r->run, "route %s  keeps %s %.200s; dctl routes add changes that",
-                       stored->name, guards[i], value);
+                       stored->name, *guard, value);
         }
     }
-    if (stored->match != NULL && has_guard(r->run->d, stored) &&
+    if (stored->match != NULL && dctl_route_has_guard(r->run->d, stored) &&
         !is_same_place(r->run->d, stored, declared)) {
         deploy_say(r->run,
                    "warning     route %s keeps match %.200s and priority %d, because "
                    "somebody has guarded it; dctl routes add changes that",
-                   stored->name, format_field(r->run->d, stored, "match"), (int)stored->priority);
+                   stored->name, dctl_route_format_field(r->run->d, stored, "match"),
+                   (int)stored->priority);
     }
 }
 
@@ -442,7 +317,7 @@ static const char *find_changed_guard(const struct deploy_rollout *r,
 {
     for (size_t i = 0; i < own->n; i++) {
         if (own->items[i].meta->revision > r->record->revision &&
-            has_guard(r->run->d, own->items[i].route)) {
+            dctl_route_has_guard(r->run->d, own->items[i].route)) {
             return own->items[i].route->name;
         }
     }
@@ -472,8 +347,8 @@ static int await_own_routes(const struct deploy_rollout *r, struct stored_routes
     if (own->n == 0 || (r->plan.n_actions == 0 && own->guarded == NULL)) {
         return 0;
     }
+    CHASSIS_TRY(connect_to_fuse(r, err));
     if (r->plan.n_actions != 0) {
-        CHASSIS_TRY(connect_to_fuse(r, err));
         review_stored_routes(r, own);
     }
     return await_all_fuses(r, own, err);
@@ -485,7 +360,7 @@ bool deploy_await_routes(const struct deploy_rollout *r)
     struct chassis_error err = {0};
     if (r->plan.n_wanted != 0 && r->record != NULL && await_own_routes(r, &own, &err) != 0) {
         deploy_say(r->run, "pending     the routes: %s", chassis_error_text(&err));
-        report_missing_guard(r, &own, NULL);
+        report_missing_guard(r, &own, "any machine");
     }
     deploy_progress_end(r->run->d);
     r->run->lacks_guard |= own.lacks_guard;

@@ -1,5 +1,6 @@
 /* What a deployment does about routes. A process adds its own when it starts, and never takes one back. */
 #include <fnmatch.h>
+#include <strings.h>
 
 #include "apps/apps.h"
 #include "fuse/routes.h"
@@ -221,7 +222,26 @@ static bool hides(const struct route *exact, const struct route *other)
            fnmatch(other->host, exact->host, 0) == 0;
 }
 
-/* Returns whether it has warned. */
+/* Whether routes without a host are known to serve this one. It is then a machine's name, or a domain
+ * of dctl setup, whose own route is on one listener only. */
+static bool is_platform_host(const struct deploy_rollout *r, const struct routes *all,
+                             const char *host)
+{
+    for (size_t i = 0; i < r->run->n_machines; i++) {
+        if (strcasecmp(r->run->machines[i].host, host) == 0) {
+            return true;
+        }
+    }
+    for (size_t i = 0; i < all->n; i++) {
+        if (!all->items[i].general && strcasecmp(all->items[i].host, host) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Warns only at a host that the hidden route is meant for, because a program with a host of its own
+ * is to hide the others. Returns whether it has warned. */
 static bool warn_of_hiding(const struct deploy_rollout *r, const struct routes *all,
                            const struct route *own)
 {
@@ -230,7 +250,11 @@ static bool warn_of_hiding(const struct deploy_rollout *r, const struct routes *
         const struct route *other = &all->items[i];
         const struct route *exact = hides(own, other) ? own : other;
         const struct route *hidden = exact == own ? other : own;
-        if (hides(exact, hidden) && n++ < NAMES_MAX) {
+        if (!hides(exact, hidden) ||
+            (strcmp(hidden->host, "*") == 0 && !is_platform_host(r, all, exact->host))) {
+            continue;
+        }
+        if (n++ < NAMES_MAX) {
             deploy_say(r->run,
                        "warning     route %s hides route %s at %s: to serve both there, give both "
                        "that host, or neither",

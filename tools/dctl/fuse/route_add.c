@@ -1,6 +1,6 @@
 /* dctl routes add, validate: from files and options to Fuse. */
 #include "cli/connect.h"
-#include "routes.h"
+#include "route_await.h"
 
 typedef Core__ControlPlane__Networking__V1__AddRouteRequest add_request;
 typedef Core__ControlPlane__Networking__V1__AddRouteResponse add_response;
@@ -57,7 +57,8 @@ static int refuse_old_fuse(struct dctl *d, const struct dctl_routes *routes,
         name_of(route));
 }
 
-static int add_one(struct dctl *d, route_message *route, bool more, struct dctl_node *list)
+static int add_one(struct dctl *d, route_message *route, bool more, struct dctl_node *list,
+                   struct dctl_guarded_routes *guarded)
 {
     struct chassis_error err = {0};
     add_request req = CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST__INIT;
@@ -76,9 +77,13 @@ static int add_one(struct dctl *d, route_message *route, bool more, struct dctl_
     }
     res->name = res->name[0] != '\0' ? res->name : (char *)(uintptr_t)name_of(route);
     show_added(d, list, res);
-    return res->code == CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_RESPONSE_CODE__OK
-               ? DCTL_OK
-               : DCTL_FAILED;
+    if (res->code != CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_RESPONSE_CODE__OK) {
+        return DCTL_FAILED;
+    }
+    if (dctl_route_has_guard(d, route)) {
+        guarded->items[guarded->n++] = (struct dctl_awaited_route){res->name, res->version};
+    }
+    return DCTL_OK;
 }
 
 /* Validates a route at Fuse. With `diff`, also shows what would change. */
@@ -146,9 +151,11 @@ static int for_each(struct dctl *d, const char *name, bool validate, struct chas
         return err->code;
     }
     struct dctl_node *list = dctl_list(&d->arena);
+    struct dctl_guarded_routes guarded = {
+        .items = chassis_arena_alloc(&d->arena, (routes.n + 1) * sizeof *guarded.items)};
     for (size_t i = 0; i < routes.n; i++) {
         int one = validate || diff ? try_one(d, routes.items[i], diff, list)
-                                   : add_one(d, routes.items[i], i + 1 < routes.n, list);
+                                   : add_one(d, routes.items[i], i + 1 < routes.n, list, &guarded);
         code = one > code ? one : code;
         if (one == DCTL_UNAVAILABLE) {
             break; /* the remaining routes would fail too */
@@ -157,7 +164,8 @@ static int for_each(struct dctl *d, const char *name, bool validate, struct chas
     if (d->format != DCTL_TABLE && list->first != NULL) {
         dctl_print(d, list, NULL);
     }
-    return code;
+    int confirmed = dctl_confirm_guards(d, &guarded);
+    return confirmed > code ? confirmed : code;
 }
 
 static int cmd_add(struct dctl *d, int argc, char **argv, struct chassis_error *err)
@@ -278,6 +286,7 @@ static const struct dctl_option routes_add_options[] = {
      NULL, false},
     {"dry-run", 0, DCTL_FLAG, NULL,
      "Change nothing: say what Fuse would, and what would differ.", NULL, false},
+    DCTL_WITHOUT_FUSE,
     {0},
 };
 static const struct dctl_option routes_validate_options[] = {ROUTE, {0}};
@@ -287,7 +296,8 @@ const struct dctl_command dctl_route_add_commands[] = {
      "dctl routes add api --prefix /api/ --service shop=90 --service shop-next=10\n"
      "dctl routes get api -o yaml > api.yaml; dctl routes add -f api.yaml\n"
      "Warnings and what is wrong are told with the name of the field. Each route stands alone:\n"
-     "of a file, those that are accepted are in force.", 0, 1, routes_add_options, cmd_add},
+     "of a file, those that are accepted are in force. A route with a guard is awaited at every\n"
+     "Fuse for up to 20 s, and the exit code is 1 if one lacks it.", 0, 1, routes_add_options, cmd_add},
     {0},
 };
 

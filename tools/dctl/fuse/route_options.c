@@ -156,7 +156,7 @@ static int route_of_options(struct dctl *d, const char *name, route_message *rou
 /* The name of a given option that describes a route, or NULL. */
 static const char *option_given(const struct dctl *d)
 {
-    static const char *const others[] = {"file", "expect", "dry-run"};
+    static const char *const others[] = {"file", "expect", "dry-run", "without-fuse"};
     for (const struct dctl_option *o = d->command->options; o->name != NULL; o++) {
         bool describes = dctl_flag(d, o->name);
         for (size_t i = 0; i < ARRAY_LEN(others); i++) {

@@ -5,6 +5,7 @@
 
 #include "base/array.h"
 #include "cli/connect.h"
+#include "route_await.h"
 
 enum { ATTEMPTS = 3 };
 
@@ -268,6 +269,21 @@ static int cmd_diff(struct dctl *d, int argc, char **argv, struct chassis_error 
     return DCTL_OK;
 }
 
+/* Confirms the guards of a version that a rollback has written. Returns an exit code. */
+static int confirm_restored_guards(struct dctl *d, struct dctl_awaited_route route)
+{
+    Draft__Routing__V1__GetRouteRequest req = DRAFT__ROUTING__V1__GET_ROUTE_REQUEST__INIT;
+    route_state *state;
+    req.name = route.name;
+    if (DCTL_READ(d, routing_get_route, &req, &state, &(struct chassis_error){0}) == 0 &&
+        state->version >= route.version && state->route != NULL &&
+        !dctl_route_has_guard(d, state->route)) {
+        return DCTL_OK;
+    }
+    /* A route that cannot be read may have a guard too. */
+    return dctl_confirm_guards(d, &(struct dctl_guarded_routes){&route, 1});
+}
+
 static int cmd_rollback(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     Draft__Routing__V1__RollbackRequest req = DRAFT__ROUTING__V1__ROLLBACK_REQUEST__INIT;
@@ -289,7 +305,8 @@ static int cmd_rollback(struct dctl *d, int argc, char **argv, struct chassis_er
     } else if (!refused) {
         dctl_printf(d->out, "%s  version %llu\n", argv[0], (unsigned long long)res->version);
     }
-    return refused ? DCTL_FAILED : DCTL_OK;
+    return refused ? DCTL_FAILED
+                   : confirm_restored_guards(d, (struct dctl_awaited_route){argv[0], res->version});
 }
 
 /* clang-format off */
@@ -304,6 +321,7 @@ static const struct dctl_option delete_options[] = {
 static const struct dctl_option rollback_options[] = {
     {"expect", 0, DCTL_NUMBER, "VERSION", "Only if the route is at this version; 0 = is deleted.",
      NULL, false},
+    DCTL_WITHOUT_FUSE,
     {0},
 };
 

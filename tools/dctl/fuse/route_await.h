@@ -1,0 +1,61 @@
+/* The guards of routes, and the wait until every Fuse of a platform has applied routes.
+ *
+ * Threads: the main thread. Ownership: results live in dctl->arena.
+ */
+#ifndef DCTL_ROUTE_AWAIT_H
+#define DCTL_ROUTE_AWAIT_H
+
+#include "routes.h"
+
+/* For the table of each command that calls dctl_await_fuses. */
+#define DCTL_WITHOUT_FUSE                                                                          \
+    {                                                                                              \
+        "without-fuse", 0, DCTL_STRING, "MACHINE",                                                 \
+            "This machine has no entry port, so it need not confirm a guard.", NULL, true          \
+    }
+
+/* The names of the fields that are guards. The list ends with NULL. */
+extern const char *const dctl_route_guards[];
+/* The field as JSON; "" if it is not set. */
+const char *dctl_route_format_field(struct dctl *d, const route_message *route, const char *field);
+/* Whether it is a way in from outside, and has a guard. */
+bool dctl_route_has_guard(struct dctl *d, const route_message *route);
+
+/* A Fuse that has not confirmed the routes. */
+struct dctl_fuse_gap {
+    const char *place;   /* its machine's name, or else its address */
+    const char *problem; /* "Fuse at ADDRESS: …" */
+    int code;
+    bool applied; /* only an instance is missing, so the guards are in force */
+};
+
+struct dctl_awaited_route {
+    char *name;
+    uint64_t version;
+};
+
+struct dctl_fuse_wait {
+    const struct dctl_awaited_route *routes;
+    size_t n_routes;
+    bool needs_instances;            /* each route must also have a usable one */
+    bool (*on_wait)(struct dctl *d); /* after each pause; false ends the wait. May be NULL. */
+    /* Results. */
+    struct dctl_fuse_gap *gaps;
+    size_t n_gaps, gaps_cap;
+};
+
+/* Waits up to 20 s until each Fuse and its proxies have the routes. d->client must be Blueprint's,
+ * and is another afterwards. Fails only if Blueprint cannot be read. */
+int dctl_await_fuses(struct dctl *d, struct dctl_fuse_wait *wait, struct chassis_error *err);
+/* The sentence for a guard that may be missing at `place`. */
+const char *dctl_describe_missing_guard(struct dctl *d, const char *route, const char *place);
+
+struct dctl_guarded_routes {
+    struct dctl_awaited_route *items;
+    size_t n;
+};
+/* For a command that has written these routes: waits until their guards are in force at every entry
+ * port, and prints where they are not. Returns an exit code. */
+int dctl_confirm_guards(struct dctl *d, const struct dctl_guarded_routes *guarded);
+
+#endif
