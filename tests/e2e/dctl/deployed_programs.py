@@ -10,7 +10,7 @@ from pathlib import Path
 import lib  # noqa: F401
 import hosts
 from deployer import Deployer
-from e2e import check, dctl, dctl_ok, main, wait_for
+from e2e import ALL, check, dctl, dctl_ok, main, processes, wait_for
 
 hosts.enter()
 DATA = Path("/var/lib/draft/apps/web/data")
@@ -30,8 +30,8 @@ socketserver.TCPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_fo
 
 
 class Web(Deployer):
-    def __init__(self, running, registers=False):
-        super().__init__(running)
+    def __init__(self, running, registers=False, cluster=None):
+        super().__init__(running, cluster=cluster)
         self.releases = 0
         (self.folder / "web").mkdir()
         if registers:
@@ -128,15 +128,95 @@ def an_emptied_directory_stops_a_boot(running):
 
 def the_new_release_migrates_first(running):
     web = Web(running)
+    journal = web.folder / "systemd-cat"
+    journal.write_text('#!/bin/sh\n{ echo "$*"; cat; } >>/run/journal')
+    journal.chmod(0o755)
     web.release()
     take_order(1)
-    said = web.release(migrate="echo no such column >&2; false; true", code=1)
-    check("no such column" in said and list(web.board.running()) == ["web@1"], "a failure changes nothing")
-    for version in "34":
-        web.release(migrate="echo $(cat version) >>/run/order", overlap=False)
-        check(take_order(3) == [version, "stop", "start"], "once, with the new files")
+    said = web.release(migrate="seq -f %0200g 9000; echo no such revision; seq -f %0200g 9 >&2\n"
+                               "echo no such column >&2; false; true", code=1)
+    check("no such column" in said and "no such revision" in said, "both streams end in the result")
+    check("journalctl -t draft-app-web@migrate" in said and
+          re.search(r"-t draft-app-web@migrate\n0+1\n(.*\n)*no such rev", Path("/run/journal").read_text()),
+          "the journal has all of it")
+    check(list(web.board.running()) == ["web@1"] and not Path("/run/order").exists(), "nothing has stopped")
+    web.release(migrate="echo $(cat version) >>/run/order")
+    check(take_order(3) == ["3", "start", "stop"], "once, with the new files, beside the old instance")
+
+
+def a_single_writer_stops_before_the_migration(running):
+    web = Web(running)
+    keys = {"overlap": "auto", "migrate": "echo migrate >>/run/order"}
+    web.release(**keys)
+    take_order(2)
+    (DATA / "notes").write_text("tea")
+    said = web.release(**keys)
+    check(take_order(3) == ["stop", "migrate", "start"], "in a deployment")
+    check(re.search(r"no instance served on this machine for \d", said), "which says how long that took")
+    web.ok("deploy", "restart", "production", "web")
+    check(take_order(3) == ["stop", "migrate", "start"], "in a restart")
     web.ok("rollback", "production")
     check(take_order(2) == ["stop", "start"], "a rollback does not migrate")
+    check("no migration" in web.ok("deploy", "restart", "production", "web").out and
+          take_order(2) == ["stop", "start"], "nor does a restart after it")
+
+    web.release(overlap="auto", migrate="echo migrate >>/run/order; false", code=1)
+    check(take_order(3) == ["stop", "migrate", "start"] and list(web.board.running()) == ["web@5"],
+          "the old instance returns if the migration fails")
+    Path("/run/interrupt").write_text("draft-app-web@migrate.service")
+    web.release(**keys, code=4)
+    Path("/run/interrupt").unlink()
+    web.board.ok("resume")  # systemd runs that after a step that was killed
+    check(take_order(2) == ["stop", "start"] and list(web.board.running()) == ["web@5"], "or is interrupted")
+
+    web.release("--dry-run", **keys)
+    project = web.board.project
+    web.board.ok("follow", f"{web.board.server.url}/production", "--public-key", project.public_key)
+    done = project.dctl("deploy", "publish", "production", "--to=www", "--signing-key=release.key")
+    check(done.returncode == 0, done.stderr)
+    web.board.ok("pull")
+    check(take_order(3) == ["stop", "migrate", "start"], "a board's update has the same order")
+
+
+def data_in_home_are_named(running):
+    def release(before):  # the stand-in for systemd has no PrivateTmp
+        script = f"mount -n -t tmpfs tmp /tmp || exit; cd; {before}\n" + WORKER.format(before=":")
+        return web.release(script=script, command="unshare --mount sh main.sh", watch="2s")
+
+    web = Web(running)
+    said = release("mkdir -p .cache/pip; echo 1 | tee .cache/pip/index upload app.pid")
+    check("warning" not in said, "temporary files are fine")
+    said = release("mkdir -p .local/share; echo tea >.local/share/notes")
+    check(re.search("/tmp/.local/share/notes will be deleted.*DATA_DIRECTORY", said), "a dot folder is not")
+    said = release(r"printf 'SQLite format 3\0' >store")
+    check("/tmp/store will be deleted" in said, "nor is a database")
+    check("/tmp/.local/share/notes was deleted" in said, "a stop names what it has deleted")
+
+
+def a_stop_without_overlap_is_short(running):
+    def outage(**keys):
+        """Of the running release, while a connection to it is open."""
+        with socket.create_connection(("127.0.0.1", 8090)):
+            said = web.release(script=SERVER, health="tcp", overlap=False, **keys)
+        return float(re.search(r"served on this machine for (\S+) s", said)[1])
+
+    web = Web(running, registers=True)
+    web.release(script=SERVER, health="tcp", overlap=False)
+    check(5 <= outage(drain="30s") < 30, "a connection that lasts gets a few seconds")
+    if ALL:
+        check(outage() >= 30, "or all of the key drain")
+
+
+def only_the_members_are_trusted_proxies(running):
+    def trusted(**keys):
+        web.release(script=WORKER.replace("start", "$FORWARDED_ALLOW_IPS").format(before=":"), **keys)
+        return next(word for word in take_order(1) if word != "stop")
+
+    web = Web(running)
+    Path("/var/lib/draft").mkdir()
+    Path("/var/lib/draft/member-addresses").write_text("192.0.2.1 n1\n2001:db8::2 n2\n")
+    check(trusted() == "192.0.2.1,2001:db8::2,127.0.0.1,::1", "by default")
+    check(trusted(environment={"FORWARDED_ALLOW_IPS": "192.0.2.9"}) == "192.0.2.9", "a program's own stays")
 
 
 def a_file_that_returns_is_newer(running):
@@ -179,11 +259,13 @@ def routes_follow_the_project(running):
     check("match.host" in web.release("--dry-run", route="shop.example:443/", code=5), "a port is refused")
     check("match.path_prefix" in web.release("--dry-run", route="/*"), "a wildcard gets a warning")
     said = web.release(script=SERVER, route="shop.example/blog", health="/")
-    check("route web hides route api at shop.example" in said, "a hidden neighbour is named")
-    check("dctl setup production --domain shop.example" in said, "and so is the missing certificate")
+    check("hides" not in said, "a host of its own is to hide the others")
+    check("dctl setup production --domain shop.example" in said, "the missing certificate is named")
     Path("/run/hosts").write_text("")
     check(wait_for("Blueprint's probe", lambda: Path("/run/hosts").read_text().split(), 60)[0] ==
           "shop.example", "every check has the route's host")
+    check("route web hides route api at www.example" in web.release(script=SERVER, route="www.example/blog"),
+          "a neighbour that has served the host is named")
     check("route web  deleted" in web.release() and dctl(fuse, "routes", "get", "web").code == 3,
           "the route goes with its key")
 
@@ -249,6 +331,31 @@ def a_fuse_without_the_route_is_named(running):
           "without any Fuse the release fails")
 
 
+def a_forgotten_fuse_is_missed(running):
+    def add(*words):
+        return dctl(None, "routes", "add", "api", "--path=/v1", "--service=api", *words,
+                    env={"DRAFT_ENDPOINT": web.at})
+
+    hosts.shell("ip link set lo up")
+    cluster = running.add(processes.Cluster(2, start=False))
+    for node in cluster.nodes:  # b is on another host than the only Fuse
+        node.flags = [flag.replace("b@127.0.0.1", "b@localhost") for flag in node.flags]
+    cluster.nodes[1].flags.append("--service.network.internal.host=localhost")
+    cluster.start()
+    web = Web(running, registers=True, cluster=cluster)
+    running.member("fuse", web.cluster)
+    wait_for("Fuse", lambda: add().code == 0)
+    done = add("--allow=192.0.2.0/24")
+    check(done.code == 1 and "guard of route api is not in force on b" in done.err, done.err)
+    check(add("--allow=192.0.2.0/25", "--without-fuse=b").code == 0, "unless it is to have none")
+    done = dctl(None, "routes", "rollback", "api", env={"DRAFT_ENDPOINT": web.at})
+    check(done.code == 1 and "not in force on b" in done.err, "an earlier guard is checked too")
+    guarded = {"match": {"path_prefix": "/"}, "allow_addresses": ["192.0.2.0/24"]}
+    said = web.release(script=SERVER, route=guarded, machines=["a"], code=1)
+    check("guard of route web is not in force on b" in said and "--without-fuse b" in said, "deploy too")
+    web.ok("deploy", "production", "--without-fuse=b")
+
+
 def ports_close_at_a_deployment(running):
     def closed():
         return re.findall(r"dport (\d+) jump", hosts.shell("/usr/sbin/nft list ruleset"))
@@ -299,4 +406,6 @@ main(an_emptied_directory_stops_a_boot,
      files_have_one_writer, a_first_file_ends_the_overlap, a_reinstalled_machine_starts_nothing_empty,
      the_new_release_migrates_first, a_file_that_returns_is_newer, a_worker_gets_its_drain,
      routes_follow_the_project, the_project_guards_its_route, ports_close_at_a_deployment,
-     a_secret_is_generated_once, a_fuse_without_the_route_is_named, a_pull_closes_only_with_isolate)
+     a_secret_is_generated_once, a_fuse_without_the_route_is_named, a_pull_closes_only_with_isolate,
+     a_single_writer_stops_before_the_migration, data_in_home_are_named, a_stop_without_overlap_is_short,
+     only_the_members_are_trusted_proxies, a_forgotten_fuse_is_missed)

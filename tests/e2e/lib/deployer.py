@@ -16,9 +16,9 @@ exec sh -c "$line"
 class Deployer:
     """The platform is only Blueprint. Its members `a`, `b`, … are all that one machine."""
 
-    def __init__(self, running, machines=1):
+    def __init__(self, running, machines=1, cluster=None):
         self.board = Board(running, follows=False)
-        self.cluster = running.cluster(machines)
+        self.cluster = cluster or running.cluster(machines)
         self.at, self.folder = self.cluster.endpoint, self.board.project.folder
         (self.folder / "ssh").write_text(SSH)
         (self.folder / "ssh").chmod(0o755)

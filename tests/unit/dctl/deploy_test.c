@@ -7,7 +7,7 @@
 static struct deploy_environment environment;
 static struct deploy_target machines[3];
 static struct deploy_targets targets = {machines, 3};
-static deploy_record *records[1];
+static deploy_record *records[8];
 static struct deploy_history history;
 
 static int load(const char *text)
@@ -275,6 +275,42 @@ static void many_restarts_displace_no_earlier_deployment(void **state)
     assert_int_equal(rollback(0, 0)->restores, 7);
 }
 
+/* `past` has a letter for each record, oldest first. The machines run the release "a". A small letter
+ * is a deployment of that release, F one of "b" that has failed, and R a rollback to "a". */
+static bool is_behind_after(const char *past)
+{
+    history = (struct deploy_history){records, strlen(past)};
+    for (size_t i = 0; i < history.n; i++) {
+        const deploy_deployment *p = deployment(i + 1, strchr("aR", past[i]) != NULL ? 'a' : 'b');
+        deploy_record *r = records[history.n - 1 - i] = DEPLOY_NEW(d, record);
+        r->digest = deploy_digest(d, p);
+        r->release = p->release;
+        r->restores = past[i] == 'R';
+        r->status = past[i] == 'F' ? DEPLOY_STATUS(FAILED) : DEPLOY_STATUS(DONE);
+    }
+    return deploy_is_behind_its_data(d, deployment(0, 'a'), machines, &history);
+}
+
+static void a_restart_behind_a_later_release_does_not_migrate(void **state)
+{
+    begin();
+    assert_true(is_behind_after("abR") && is_behind_after("abRaa"));
+    assert_true(is_behind_after("aF") && is_behind_after("aFaa"));
+    assert_false(is_behind_after("aa") || is_behind_after("bFa") || is_behind_after("abRba"));
+    machines[0].wanted = false; /* the service leaves its data behind */
+    assert_false(is_behind_after("abR"));
+    machines[0].wanted = true;
+    machines[0].report->data_missing = true; /* an empty database needs it */
+    assert_false(is_behind_after("abR"));
+}
+
+static void a_drain_that_is_set_differs_from_the_default(void **state)
+{
+    assert_ok(load_services("a: {command: x}\n      b: {command: x, drain: 30s}"));
+    assert_int_equal(environment.services[0].settings->program->drain_ms, DEPLOY_DRAIN_DEFAULT_MS);
+    assert_true(environment.services[1].settings->program->drain_ms > DEPLOY_DRAIN_DEFAULT_MS);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -290,6 +326,8 @@ int main(void)
         TEST(rollbacks_go_further_back_and_never_to_what_was_left),
         TEST(a_rollback_passes_restarts_and_repairs),
         TEST(many_restarts_displace_no_earlier_deployment),
+        TEST(a_restart_behind_a_later_release_does_not_migrate),
+        TEST(a_drain_that_is_set_differs_from_the_default),
     };
     return cmocka_run_group_tests_name("dctl_deploy", tests, NULL, NULL);
 }

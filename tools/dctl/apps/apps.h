@@ -52,8 +52,10 @@ const char *const *app_services(struct dctl *d);
  * ports begin to be closed only `by_deployer`, because somebody then reads of it. */
 int app_prepare(struct dctl *d, const deploy_deployment *deployment, bool by_deployer,
                 struct chassis_error *err);
-/* Runs the migrations of the prepared deployment, if it has a database. */
-int app_migrate(struct dctl *d, const deploy_deployment *deployment, struct chassis_error *err);
+/* Makes the migration of the prepared deployment, if it has one, a part of its trial. Only the trial
+ * knows whether the old instance must stop before it. */
+int app_request_migration(struct dctl *d, const deploy_deployment *deployment,
+                          struct chassis_error *err);
 
 /* --- trial.c --- */
 
@@ -67,7 +69,7 @@ enum app_mode {
  * the state's `result` say which. The same number may be tried again. */
 int app_try(struct dctl *d, const deploy_deployment *deployment, enum app_mode mode,
             deploy_state **ret_state, struct chassis_error *err);
-/* app_prepare, app_migrate and app_try. */
+/* app_prepare, app_request_migration and app_try. */
 int app_apply(struct dctl *d, const deploy_deployment *deployment, deploy_state **ret_state,
               struct chassis_error *err);
 /* Ends the trial of this number, or returns to what it has replaced. */

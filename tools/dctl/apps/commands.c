@@ -59,7 +59,7 @@ static int run_quiet_step(struct dctl *d, enum step step, const deploy_deploymen
 {
     deploy_report *report = DEPLOY_NEW(d, report);
     report->firewall_refusal = app_firewall_read_refusal(d, p->service);
-    int rc = step == PREPARE ? app_prepare(d, p, true, err) : app_migrate(d, p, err);
+    int rc = step == PREPARE ? app_prepare(d, p, true, err) : app_request_migration(d, p, err);
     if (rc != 0) {
         if (chassis_status_to_grpc(rc) == chassis_status_to_grpc(CHASSIS_NO_SPACE)) {
             app_collect_garbage(d);
@@ -68,7 +68,7 @@ static int run_quiet_step(struct dctl *d, enum step step, const deploy_deploymen
     }
     if (d->format == DCTL_TABLE) {
         dctl_printf(d->out, "%s  deployment %" PRIu64 ": %s\n", p->service, p->number,
-                    step == PREPARE ? "prepared" : "migrated");
+                    step == PREPARE ? "prepared" : "its trial will migrate");
         return DCTL_OK;
     }
     rc = app_state_read(d, p->service, &report->state, err);

@@ -1,7 +1,8 @@
-/* The files of a deployed service: what its data directory holds, and the times in its release. */
+/* The files of a deployed service: what its data directory and its /tmp hold, and the times in its release. */
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <fts.h>
+#include <inttypes.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -11,28 +12,38 @@
 
 #define NO_DATA "aside-[0-9]*|lost+found|unclean-ends"
 
-enum { NAMES_MAX = 256 };
+#define CACHES ".cache|.npm|.node-gyp|node-compile-cache"
+
+enum { NAMES_MAX = 256, TMP_ENTRIES_MAX = 10000 };
 
 static char *data_folder(struct dctl *d, const char *service)
 {
     return DEPLOY_TEXT(d, APP_FOLDERS "/%s/data", service);
 }
 
-/* Whether it has content that SQLite's locks do not protect. A new database is empty at first. */
-static bool is_plain_file(const FTSENT *file)
+enum content { CONTENT_NONE, CONTENT_SQLITE, CONTENT_OTHER };
+
+static enum content read_content_kind(const FTSENT *file)
 {
     static const char magic[] = "SQLite format 3";
     char head[sizeof magic] = "";
-    if (fnmatch("*-@(wal|shm|journal)", file->fts_name, FNM_EXTMATCH) == 0) {
-        return false;
-    }
     int fd = open(file->fts_path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0) {
-        return false;
+        return CONTENT_NONE;
     }
-    bool plain = read(fd, head, sizeof head) > 0 && memcmp(head, magic, sizeof magic) != 0;
+    ssize_t len = read(fd, head, sizeof head);
     close(fd);
-    return plain;
+    if (len <= 0) {
+        return CONTENT_NONE;
+    }
+    return memcmp(head, magic, sizeof magic) == 0 ? CONTENT_SQLITE : CONTENT_OTHER;
+}
+
+/* Whether it has content that SQLite's locks do not protect. A new database is empty at first. */
+static bool is_plain_file(const FTSENT *file)
+{
+    return fnmatch("*-@(wal|shm|journal)", file->fts_name, FNM_EXTMATCH) != 0 &&
+           read_content_kind(file) == CONTENT_OTHER;
 }
 
 /* Searches the data directory, without what a restore has set aside. `matches` NULL = any file. */
@@ -99,6 +110,50 @@ void app_report_data(struct dctl *d, deploy_report *report)
     for (size_t i = 0; i < NAMES_MAX && names[i] != NULL; i++) {
         deploy_add_line(d, &report->data_names, &report->n_data_names, names[i]);
     }
+}
+
+/* `path` is the one below the temporary folder. */
+static bool seems_meant_to_last(const FTSENT *file, const char *path)
+{
+    if (!holds_data(file) || fnmatch("*.log", file->fts_name, 0) == 0) {
+        return false;
+    }
+    return fnmatch("*/.*/*", path, 0) == 0 ||
+           fnmatch("*.@(db|sqlite|sqlite3|mdb|rdb)", file->fts_name, FNM_EXTMATCH) == 0 ||
+           read_content_kind(file) == CONTENT_SQLITE;
+}
+
+static const char *find_lasting_file(struct dctl *d, uint64_t pid, const char *folder)
+{
+    char *roots[] = {DEPLOY_TEXT(d, "/proc/%" PRIu64 "/root%s", pid, folder), NULL};
+    struct stat its, ours;
+    if (stat(roots[0], &its) != 0 ||
+        (stat(folder, &ours) == 0 && its.st_dev == ours.st_dev && its.st_ino == ours.st_ino)) {
+        return NULL; /* it has ended, or a drop-in has turned PrivateTmp off */
+    }
+    FTS *tree = fts_open(roots, FTS_PHYSICAL | FTS_XDEV | FTS_NOCHDIR, NULL);
+    if (tree == NULL) {
+        return NULL;
+    }
+    const char *found = NULL;
+    FTSENT *entry;
+    for (unsigned n = 0; found == NULL && n < TMP_ENTRIES_MAX && (entry = fts_read(tree)) != NULL;
+         n++) {
+        const char *path = entry->fts_path + strlen(roots[0]);
+        if (fnmatch("@(" CACHES ")", entry->fts_name, FNM_EXTMATCH) == 0) {
+            fts_set(tree, entry, FTS_SKIP);
+        } else if (entry->fts_info == FTS_F && seems_meant_to_last(entry, path)) {
+            found = DEPLOY_TEXT(d, "%s%s", folder, path);
+        }
+    }
+    fts_close(tree);
+    return found;
+}
+
+const char *app_find_lasting_file_in_tmp(struct dctl *d, uint64_t pid)
+{
+    const char *found = find_lasting_file(d, pid, "/tmp");
+    return found != NULL ? found : find_lasting_file(d, pid, "/var/tmp");
 }
 
 /* Equal files of two releases are hard links, so the inodes show which differ. */

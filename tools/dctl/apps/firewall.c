@@ -181,12 +181,16 @@ int app_firewall_prepare(struct dctl *d, deploy_instance *instance, const deploy
     struct chassis_error why = {0};
     struct host_words ports = {0};
     instance->closed_ports = should_close(d, p, good, by_deployer);
+    /* Later the timer does this. A rollback must work without Blueprint and on a full disk. */
+    bool must_update = instance->closed_ports && by_deployer;
+    if (p->program != NULL && p->restores == 0) { /* also for FORWARDED_ALLOW_IPS */
+        struct chassis_error ignored = {0};
+        if (app_members_update(d, must_update ? err : &ignored) != 0 && must_update) {
+            return dctl_code_of(err);
+        }
+    }
     if (!instance->closed_ports) {
         return 0;
-    }
-    /* Later the timer does this. A rollback must work without Blueprint and on a full disk. */
-    if (by_deployer && p->restores == 0) {
-        CHASSIS_TRY(app_members_update(d, err));
     }
     host_words_add(d, &ports, DEPLOY_TEXT(d, "%u", p->ports[0]));
     CHASSIS_TRY(host_make_folder(d, FOLDER, 0700, err));

@@ -1,4 +1,4 @@
-/* The addresses that the firewall admits: see firewall.h. */
+/* The addresses that the firewall admits, and that programs trust as proxies: see firewall.h. */
 #include <arpa/inet.h>
 #include <netdb.h>
 

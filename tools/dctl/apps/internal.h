@@ -4,6 +4,7 @@
 
 #include "apps.h"
 #include "counts.h"
+#include "host/words.h"
 #include "member/member.h"
 #include "release/release.h"
 #include "state.h"
@@ -34,6 +35,9 @@ enum app_files {
 };
 /* Whether the service's data directory has any of these. */
 bool app_has_files(struct dctl *d, const char *service, enum app_files kind);
+/* The path, as the process sees it, of a file in its private /tmp or /var/tmp that seems meant to
+ * last: a database, or a file in a dot folder. NULL if there is none. */
+const char *app_find_lasting_file_in_tmp(struct dctl *d, uint64_t pid);
 /* Gives the present time to the files of a folder that differ from those of `from`. With an older
  * time, a file server would tell browsers to keep their copies. Either may be NULL. */
 void app_touch_changed_files(struct dctl *d, const deploy_instance *from,
@@ -84,13 +88,23 @@ int app_unit_status(struct dctl *d, const char *unit, struct app_status *ret_sta
 int app_unit_start(struct dctl *d, const deploy_state *state, deploy_instance *instance,
                    struct chassis_error *err);
 /* Stops and removes the service's units but for those of the two instances, which may be NULL.
- * Sets `*killed` if one did not end in time. */
+ * `notes` gets a line for one that did not end in time, or whose /tmp held data. */
 int app_units_stop_others(struct dctl *d, const char *service, const deploy_instance *a,
-                          const deploy_instance *b, bool *killed, struct chassis_error *err);
+                          const deploy_instance *b, struct host_words *notes,
+                          struct chassis_error *err);
+/* Before a stop during which no other instance serves: shortens a program's default drain. */
+void app_unit_shorten_drain(struct dctl *d, const deploy_instance *instance);
+/* Adds a warning to `notes` if the running instance keeps data in its /tmp. */
+void app_unit_check_tmp(struct dctl *d, const deploy_instance *instance, struct host_words *notes);
 /* Runs a unit that ends by itself. The error has its complaint. */
 int app_unit_run(struct dctl *d, const deploy_instance *instance, enum app_unit_kind kind,
                  const char **ret_printed, struct chassis_error *err);
-
+/* Runs the instance's migration. If it fails, `notes` gets its last lines, which would not fit into
+ * the error. */
+int app_unit_migrate(struct dctl *d, const deploy_instance *instance, struct host_words *notes,
+                     struct chassis_error *err);
+/* Waits for the end of a migration whose step was killed, if there is one. */
+void app_unit_await_migration(struct dctl *d, const deploy_instance *instance);
 /* Runs the command with our standard files, and returns its exit code. */
 int app_unit_exec(struct dctl *d, const deploy_instance *instance, const deploy_command *command,
                   struct chassis_error *err);
@@ -122,6 +136,11 @@ void app_proxy_read(struct dctl *d, struct app_proxy *proxy, const deploy_instan
 void app_log_add(struct dctl *d, const char *unit, deploy_result *result);
 /* The same lines of a log in JSON or plain text. */
 void app_log_select(struct dctl *d, const char *log, char ***lines, size_t *n);
+
+/* Adds the same lines of the end of a file. */
+void app_log_select_file(struct dctl *d, const char *path, char ***lines, size_t *n);
+/* Copies a file to the journal. False if it is empty, or the journal has not taken it. */
+bool app_log_copy_to_journal(struct dctl *d, const char *path, const char *identifier);
 
 /* --- packages.c --- */
 
@@ -182,7 +201,8 @@ struct app_watch {
     const char *migrations; /* that only the new one has; in a return, that it lacks. NULL = none */
     /* Results. */
     const char *summary;
-    char **details; /* the problems of /readyz after a failure, and the gate's remarks */
+    uint64_t ready_ns; /* when it became ready, on the monotonic clock; 0 = never */
+    char **details;    /* the problems of /readyz after a failure, and the gate's remarks */
     size_t n_details;
     bool two_writers; /* it has failed because app_needs_single_writer has become true */
     bool has_errors;  /* it has passed although its log should be shown */

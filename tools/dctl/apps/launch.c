@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "cli/project.h"
+#include "firewall.h"
 #include "internal.h"
 #include "release/files.h"
 
@@ -34,6 +35,16 @@ static int export_secret(struct dctl *d, const char *name, struct chassis_error 
     return 0;
 }
 
+/* Lists the addresses from which a proxy calls. gunicorn and uvicorn ignore the headers X-Forwarded-*
+ * of all others. */
+static const char *list_proxy_addresses(struct dctl *d)
+{
+    struct host_words addresses = app_members_read(d);
+    host_words_add_once(d, &addresses, "127.0.0.1");
+    host_words_add_once(d, &addresses, "::1");
+    return host_words_join(d, &addresses, ",");
+}
+
 static int set_environment(struct dctl *d, const deploy_deployment *p, const char *files,
                            struct chassis_error *err)
 {
@@ -44,6 +55,7 @@ static int set_environment(struct dctl *d, const deploy_deployment *p, const cha
                        files, files),
            1);
     setenv("HOST", bound != NULL ? bound : "127.0.0.1", 0);
+    setenv("FORWARDED_ALLOW_IPS", list_proxy_addresses(d), 0);
     setenv("LANG", "C.UTF-8", 0);
     setenv("PYTHONUNBUFFERED", "1", 0);
     setenv("NODE_ENV", "production", 0);

@@ -1,9 +1,13 @@
 /* The lines of a service's log that explain a failure. */
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include "base/view.h"
 #include "host/stack.h"
 #include "internal.h"
 
-enum { LINES_SHOWN = 6, LINES_READ = 200, FRAMES_SHOWN = 12 };
+enum { LINES_SHOWN = 6, LINES_READ = 200, FRAMES_SHOWN = 12, TAIL_BYTES = 64 << 10 };
 
 struct line {
     const char *text;
@@ -89,6 +93,33 @@ void app_log_select(struct dctl *d, const char *log, char ***lines, size_t *n)
     if (stack != NULL) {
         deploy_add_line(d, lines, n, stack);
     }
+}
+
+void app_log_select_file(struct dctl *d, const char *path, char ***lines, size_t *n)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return;
+    }
+    char *tail = chassis_arena_zalloc(&d->arena, TAIL_BYTES + 1);
+    off_t size = lseek(fd, 0, SEEK_END);
+    ssize_t len = pread(fd, tail, TAIL_BYTES, size > TAIL_BYTES ? size - TAIL_BYTES : 0);
+    close(fd);
+    for (ssize_t i = 0; i < len; i++) {
+        if (tail[i] == '\0' || tail[i] == '\r') { /* a progress bar would displace the cause */
+            tail[i] = '\n';
+        }
+    }
+    app_log_select(d, tail, lines, n);
+}
+
+bool app_log_copy_to_journal(struct dctl *d, const char *path, const char *identifier)
+{
+    struct stat st;
+    struct host_run copy = {.argv = (const char *[]){"systemd-cat", "-t", identifier, NULL},
+                            .input_file = path,
+                            .limit_ms = 10000};
+    return stat(path, &st) == 0 && st.st_size != 0 && host_run(d, &copy, NULL) == 0;
 }
 
 /* By the unit's own field, because `journalctl -u` adds what systemd says about the unit. */

@@ -1,4 +1,4 @@
-/* The steps before a trial: inspecting, unpacking, checking and migrating. */
+/* The steps before a trial: inspecting, unpacking and checking. */
 #include <inttypes.h>
 #include <sys/param.h>
 #include <sys/stat.h>
@@ -263,10 +263,9 @@ const char *app_migrations_beyond(struct dctl *d, const deploy_instance *one,
     return names;
 }
 
-int app_migrate(struct dctl *d, const deploy_deployment *p, struct chassis_error *err)
+int app_request_migration(struct dctl *d, const deploy_deployment *p, struct chassis_error *err)
 {
     deploy_state *state;
-    const char *printed;
     if (app_state_read(d, p->service, &state, err) != 0 || app_state_admit(d, state, p, err) != 0) {
         return dctl_code_of(err);
     }
@@ -275,10 +274,9 @@ int app_migrate(struct dctl *d, const deploy_deployment *p, struct chassis_error
                                  "deployment %" PRIu64 " of %s is not prepared here", p->number,
                                  p->service);
     }
-    if (state->good != NULL && app_migrations_beyond(d, state->prepared, state->good) != NULL) {
-        app_watch_before_migration(d, state->good, state->prepared);
+    if (!deploy_has_migration_step(state->prepared)) {
+        return 0;
     }
-    return deploy_has_migration_step(state->prepared)
-               ? app_unit_run(d, state->prepared, APP_UNIT_MIGRATE, &printed, err)
-               : 0;
+    state->prepared->migration_due = true;
+    return app_state_write(d, state, err);
 }

@@ -129,7 +129,7 @@ static int write_verify_unit(struct dctl *d, const deploy_deployment *p, struct 
                    app_verify_unit_text(d, p), err);
 }
 
-/* Returns the deployment whose user a unit gets. A check or a migration runs beside the service, and
+/* Returns the deployment whose user a unit gets. A check runs beside the service, and
  * must not take the data directory from it. */
 static const deploy_deployment *find_data_owner(struct dctl *d, const deploy_deployment *p,
                                                 enum app_unit_kind kind)
@@ -235,8 +235,48 @@ static bool is_unit_of(struct dctl *d, const char *unit, const deploy_instance *
            strcmp(unit, app_unit_name(d, instance->deployment, APP_UNIT_SERVE)) == 0;
 }
 
+/* 0 if the unit has no process. */
+static uint64_t find_main_process(struct dctl *d, const char *unit)
+{
+    struct app_status status;
+    return app_unit_status(d, unit, &status, &(struct chassis_error){0}) == 0 ? status.pid : 0;
+}
+
+/* The signal is for dctl services register. That of an earlier release ignores it. */
+void app_unit_shorten_drain(struct dctl *d, const deploy_instance *instance)
+{
+    const deploy_deployment *p = instance->deployment;
+    if (p->program == NULL || p->program->check[0] == '\0' ||
+        instance->drain_ms != DEPLOY_DRAIN_DEFAULT_MS) {
+        return;
+    }
+    uint64_t pid = find_main_process(d, app_unit_name(d, p, APP_UNIT_SERVE));
+    if (pid != 0) {
+        (void)kill((pid_t)pid, SIGURG);
+    }
+}
+
+static void check_tmp(struct dctl *d, const char *unit, const char *fate, struct host_words *notes)
+{
+    const char *file = app_find_lasting_file_in_tmp(d, find_main_process(d, unit));
+    if (file != NULL) {
+        host_words_add(d, notes,
+                       DEPLOY_TEXT(d,
+                                   "warning: %.200s %s: keep data in "
+                                   "$DRAFT_SERVICE_DATA_DIRECTORY, not in $HOME or /tmp",
+                                   file, fate));
+    }
+}
+
+void app_unit_check_tmp(struct dctl *d, const deploy_instance *instance, struct host_words *notes)
+{
+    check_tmp(d, app_unit_name(d, instance->deployment, APP_UNIT_SERVE),
+              "will be deleted when this instance stops", notes);
+}
+
 int app_units_stop_others(struct dctl *d, const char *service, const deploy_instance *a,
-                          const deploy_instance *b, bool *killed, struct chassis_error *err)
+                          const deploy_instance *b, struct host_words *notes,
+                          struct chassis_error *err)
 {
     const char *prefix = DEPLOY_TEXT(d, APP_UNIT_PREFIX "%s@", service);
     for (const char *const *unit = app_list_folder(d, UNITS); *unit != NULL; unit++) {
@@ -249,6 +289,7 @@ int app_units_stop_others(struct dctl *d, const char *service, const deploy_inst
             is_unit_of(d, *unit, b)) {
             continue;
         }
+        check_tmp(d, *unit, "was deleted with the stopped instance", notes);
         deploy_progress(d, "stopping %s", *unit);
         if (host_unit_stop(d, *unit, err) != 0) {
             return dctl_code_of(err);
@@ -256,7 +297,8 @@ int app_units_stop_others(struct dctl *d, const char *service, const deploy_inst
         struct app_status status;
         if (app_unit_status(d, *unit, &status, &(struct chassis_error){0}) == 0 &&
             (strcmp(status.ending, "timeout") == 0 || strcmp(status.ending, KILLED) == 0)) {
-            *killed = true;
+            host_words_add_once(d, notes,
+                                "the stopped instance did not end in time, and was killed");
         }
         const char *stem = DEPLOY_TEXT(d, "%s@%.*s", service, (int)digits, number);
         /* It fails for a unit that has ended well. */
@@ -268,14 +310,11 @@ int app_units_stop_others(struct dctl *d, const char *service, const deploy_inst
     return 0;
 }
 
-/* Starts the unit, and shows progress until it has ended. */
+/* Shows progress until the unit has ended. */
 static int await_job(struct dctl *d, const char *unit, const char *what, struct chassis_error *err)
 {
     struct app_status status = {.starting = true};
     uint64_t began_ns = chassis_os_monotonic_ns();
-    if (host_unit_start(d, unit, err) != 0) {
-        return dctl_code_of(err);
-    }
     do {
         if (app_unit_status(d, unit, &status, err) != 0) {
             return dctl_code_of(err);
@@ -300,43 +339,99 @@ static void forget(struct dctl *d, const char *unit)
     }
 }
 
+static const char *const doings[] = {[APP_UNIT_CHECK] = "checking the configuration",
+                                     [APP_UNIT_MIGRATE] = "migrating",
+                                     [APP_UNIT_RESTORE] = "restoring"};
+
+struct job_output {
+    const char *printed;
+    char **lines; /* the last ones, and where the others are */
+    size_t n_lines;
+};
+
+/* Reads the output of a unit that has ended, copies it to the journal, and removes the unit. What a
+ * check prints is a configuration, and is neither shown nor logged. */
+static struct job_output collect_job(struct dctl *d, const deploy_instance *instance,
+                                     enum app_unit_kind kind)
+{
+    const char *stem = app_unit_stem(d, instance->deployment, kind);
+    const char *files[] = {DEPLOY_TEXT(d, APP_RUN "/%s.err", stem),
+                           DEPLOY_TEXT(d, APP_RUN "/%s.out", stem)};
+    const char *identifier = DEPLOY_TEXT(d, APP_UNIT_PREFIX "%s", stem);
+    const char *printed = kind == APP_UNIT_CHECK ? host_read(d, files[1], NULL) : NULL;
+    struct job_output output = {.printed = printed != NULL ? printed : ""};
+    bool logged = false;
+    for (size_t i = 0; i < (kind == APP_UNIT_CHECK ? 1 : ARRAY_LEN(files)); i++) {
+        app_log_select_file(d, files[i], &output.lines, &output.n_lines);
+        logged |= kind != APP_UNIT_CHECK && app_log_copy_to_journal(d, files[i], identifier);
+    }
+    for (size_t i = 0; i < output.n_lines; i++) {
+        const char *config = DEPLOY_TEXT(d, APP_RUN "/%s.yaml", stem);
+        output.lines[i] =
+            DEPLOY_TEXT(d, "%s", deploy_replace(d, output.lines[i], config, DEPLOY_CONFIG_NAME));
+    }
+    if (logged || output.n_lines == 0) {
+        deploy_add_line(d, &output.lines, &output.n_lines,
+                        DEPLOY_TEXT(d, "see journalctl -%c %s", logged ? 't' : 'u', identifier));
+    }
+    forget(d, app_unit_name(d, instance->deployment, kind));
+    remove_files(d, stem);
+    return output;
+}
+
+/* Waits for the unit of a step that was killed, and removes it. */
+static void await_leftover_job(struct dctl *d, const deploy_instance *instance,
+                               enum app_unit_kind kind)
+{
+    if (access(unit_path(d, instance, kind), F_OK) == 0) {
+        (void)await_job(d, app_unit_name(d, instance->deployment, kind), doings[kind],
+                        &(struct chassis_error){0});
+        (void)collect_job(d, instance, kind);
+    }
+}
+
+static int run_job(struct dctl *d, const deploy_instance *instance, enum app_unit_kind kind,
+                   struct job_output *output, struct chassis_error *err)
+{
+    const char *unit = app_unit_name(d, instance->deployment, kind);
+    await_leftover_job(d, instance, kind);
+    CHASSIS_TRY(write_unit(d, instance, kind, NULL, err));
+    bool ended_well =
+        host_unit_start(d, unit, err) == 0 && await_job(d, unit, doings[kind], err) == 0;
+    *output = collect_job(d, instance, kind);
+    return ended_well ? 0 : chassis_error_wrap(err, "%s failed", doings[kind]);
+}
+
 int app_unit_run(struct dctl *d, const deploy_instance *instance, enum app_unit_kind kind,
                  const char **ret_printed, struct chassis_error *err)
 {
-    const char *stem = app_unit_stem(d, instance->deployment, kind);
-    const char *unit = app_unit_name(d, instance->deployment, kind);
-    static const char *const doings[] = {[APP_UNIT_CHECK] = "checking the configuration",
-                                         [APP_UNIT_MIGRATE] = "migrating",
-                                         [APP_UNIT_RESTORE] = "restoring"};
-    const char *what = doings[kind];
-    if (access(unit_path(d, instance, kind), F_OK) == 0) { /* of a step that was killed */
-        (void)await_job(d, unit, what, &(struct chassis_error){0});
-        forget(d, unit);
-        remove_files(d, stem);
-    }
-    if (write_unit(d, instance, kind, NULL, err) != 0) {
-        return dctl_code_of(err);
-    }
-    int rc = await_job(d, unit, what, err);
-    const char *complaint = host_read(d, DEPLOY_TEXT(d, APP_RUN "/%s.err", stem), NULL);
-    const char *printed = host_read(d, DEPLOY_TEXT(d, APP_RUN "/%s.out", stem), NULL);
-    *ret_printed = printed != NULL ? printed : "";
-    forget(d, unit);
-    remove_files(d, stem);
+    struct job_output output = {0};
+    int rc = run_job(d, instance, kind, &output, err);
     if (rc == 0) {
+        *ret_printed = output.printed;
         return 0;
     }
-    char **lines = NULL;
-    size_t n = 0;
     const char *text = DEPLOY_TEXT(d, "%s", chassis_error_text(err));
-    complaint = deploy_replace(d, complaint != NULL ? complaint : "",
-                               DEPLOY_TEXT(d, APP_RUN "/%s.yaml", stem), DEPLOY_CONFIG_NAME);
-    app_log_select(d, complaint, &lines, &n);
-    for (size_t i = 0; i < n; i++) {
-        text = DEPLOY_TEXT(d, "%s\n    %s", text, lines[i]);
+    for (size_t i = 0; i < output.n_lines; i++) {
+        text = DEPLOY_TEXT(d, "%s\n    %s", text, output.lines[i]);
     }
-    return chassis_error_set(err, rc, "%s failed: %s%s", what, text,
-                             n == 0 ? DEPLOY_TEXT(d, "; see journalctl -u %s", unit) : "");
+    return chassis_error_set(err, rc, "%s", text);
+}
+
+int app_unit_migrate(struct dctl *d, const deploy_instance *instance, struct host_words *notes,
+                     struct chassis_error *err)
+{
+    struct job_output output = {0};
+    int rc = run_job(d, instance, APP_UNIT_MIGRATE, &output, err);
+    for (size_t i = 0; rc != 0 && i < output.n_lines; i++) {
+        host_words_add(d, notes, output.lines[i]);
+    }
+    return rc;
+}
+
+void app_unit_await_migration(struct dctl *d, const deploy_instance *instance)
+{
+    await_leftover_job(d, instance, APP_UNIT_MIGRATE);
 }
 
 /* Without a terminal, sshd sends no signal when its client has gone. It only closes the pipes. */

@@ -7,6 +7,7 @@
 #include "deployment/progress.h"
 #include "firewall.h"
 #include "internal.h"
+#include "os/os.h"
 #include "restored.h"
 
 struct trial {
@@ -15,13 +16,27 @@ struct trial {
     enum app_mode mode;
     bool returns; /* to a deployment that was good, so there is no gate */
     bool allow_worse;
-    bool offline; /* Blueprint may be down */
+    bool migrated;
+    bool offline;        /* Blueprint may be down */
+    uint64_t stopped_ns; /* when the old instance began to stop for it; 0 = it has not */
 };
 
-static void note_kill(struct dctl *d, deploy_result *result)
+static void add_details(struct dctl *d, deploy_result *result, const struct host_words *notes)
 {
-    deploy_add_line(d, &result->details, &result->n_details,
-                    "the stopped instance did not end in time, and was killed");
+    for (size_t i = 0; result != NULL && i < notes->n; i++) {
+        deploy_add_line(d, &result->details, &result->n_details, notes->items[i]);
+    }
+}
+
+/* The gate counts only calls that reach an instance, so it does not see those of this time. */
+static void note_outage(struct dctl *d, const struct trial *t, uint64_t ready_ns)
+{
+    deploy_result *result = t->state->result;
+    if (t->stopped_ns != 0 && ready_ns != 0) {
+        deploy_add_line(d, &result->details, &result->n_details,
+                        DEPLOY_TEXT(d, "no instance served on this machine for %.1f s",
+                                    (double)(ready_ns - t->stopped_ns) / 1e9));
+    }
 }
 
 /* The good deployment may have lain on the disk for long, so it is verified before it starts. One
@@ -29,12 +44,10 @@ static void note_kill(struct dctl *d, deploy_result *result)
 static int match_units(struct dctl *d, const deploy_state *state, struct chassis_error *err)
 {
     struct app_status status;
-    bool killed = false;
-    int rc = app_units_stop_others(d, state->service, state->good, state->trial, &killed, err);
+    struct host_words notes = {0};
+    int rc = app_units_stop_others(d, state->service, state->good, state->trial, &notes, err);
     deploy_progress_end(d);
-    if (killed && state->result != NULL) {
-        note_kill(d, state->result);
-    }
+    add_details(d, state->result, &notes);
     if (rc != 0 || state->good == NULL) {
         return rc;
     }
@@ -44,9 +57,12 @@ static int match_units(struct dctl *d, const deploy_state *state, struct chassis
         return dctl_code_of(err);
     }
     struct chassis_error why = {0};
-    if (!status.running && !status.starting && app_repair(d, p, &why) != 0) {
-        dctl_fail(d, &why);
-        return 0;
+    if (!status.running && !status.starting) {
+        app_unit_await_migration(d, state->good); /* it may be the only writer of the data */
+        if (app_repair(d, p, &why) != 0) {
+            dctl_fail(d, &why);
+            return 0;
+        }
     }
     return app_unit_start(d, state, state->good, err);
 }
@@ -99,6 +115,9 @@ static int fail(struct dctl *d, const struct trial *t, const struct app_watch *w
     deploy_result *result = conclude(d, state, t->number, DEPLOY_OUTCOME(FAILED), w);
     app_log_add(d, app_unit_name(d, trial->deployment, APP_UNIT_SERVE), result);
     state->prepared = NULL;
+    if (!trial->overlap) {
+        app_unit_shorten_drain(d, trial);
+    }
     if (abandon(d, state, err) != 0) {
         return dctl_code_of(err);
     }
@@ -109,6 +128,7 @@ static int fail(struct dctl *d, const struct trial *t, const struct app_watch *w
             deploy_add_line(d, &result->details, &result->n_details,
                             DEPLOY_TEXT(d, "the old instance is not back: %s", back.summary));
         }
+        note_outage(d, t, back.ready_ns);
     }
     app_collect_garbage(d);
     return 0;
@@ -167,14 +187,14 @@ static void report_return(struct dctl *d, const struct app_watch *trial, deploy_
     }
 }
 
-static int run(struct dctl *d, const struct trial *t, struct chassis_error *err);
+static int run(struct dctl *d, struct trial *t, struct chassis_error *err);
 
 /* Stops the trial and runs it again, so that it reads what the old instance has written. */
-static int rerun_without_overlap(struct dctl *d, const struct trial *t, struct chassis_error *err)
+static int rerun_without_overlap(struct dctl *d, struct trial *t, struct chassis_error *err)
 {
     deploy_state *state = t->state;
-    bool killed = false;
-    CHASSIS_TRY(app_units_stop_others(d, state->service, state->good, NULL, &killed, err));
+    CHASSIS_TRY(
+        app_units_stop_others(d, state->service, state->good, NULL, &(struct host_words){0}, err));
     state->trial->overlap = false;
     CHASSIS_TRY(run(d, t, err));
     deploy_add_line(d, &state->result->details, &state->result->n_details,
@@ -183,50 +203,113 @@ static int rerun_without_overlap(struct dctl *d, const struct trial *t, struct c
     return 0;
 }
 
+/* Stops the old instance, unless the trial may run beside it. */
+static int stop_old_unless_shared(struct dctl *d, struct trial *t, struct host_words *notes,
+                                  struct chassis_error *err)
+{
+    const deploy_state *state = t->state;
+    if (state->trial->overlap) {
+        return 0;
+    }
+    if (state->good != NULL && app_unit_is_up(d, state->good)) {
+        t->stopped_ns = chassis_os_monotonic_ns();
+        app_unit_shorten_drain(d, state->good);
+    }
+    return app_units_stop_others(d, state->service, state->trial, NULL, notes, err);
+}
+
+static bool must_run_alone(struct dctl *d, const struct trial *t)
+{
+    return t->mode == APP_SWITCH && app_needs_single_writer(d, t->state->trial->deployment);
+}
+
+/* Stops the old instance if it must stop first, migrates if that is due, and starts the trial. After
+ * an error the caller starts the old instance again. */
+static int start_trial(struct dctl *d, struct trial *t, struct host_words *notes,
+                       struct chassis_error *err)
+{
+    deploy_instance *trial = t->state->trial;
+    CHASSIS_TRY(app_firewall_check(d, trial, err));
+    CHASSIS_TRY(stop_old_unless_shared(d, t, notes, err));
+    if (trial->migration_due) {
+        CHASSIS_TRY(app_unit_migrate(d, trial, notes, err));
+        trial->migration_due = false;
+        t->migrated = true;
+        if (trial->overlap && must_run_alone(d, t)) {
+            trial->overlap = false;
+            host_words_add(d, notes,
+                           "warning: its first file appeared during the migration, while the old "
+                           "instance still ran");
+            CHASSIS_TRY(stop_old_unless_shared(d, t, notes, err));
+        }
+    }
+    return app_unit_start(d, t->state, trial, err);
+}
+
+/* Watches the started trial, and commits, holds or abandons it. */
+static int decide_trial(struct dctl *d, struct trial *t, struct app_watch *w,
+                        struct host_words *notes, struct chassis_error *err)
+{
+    deploy_state *state = t->state;
+    if (t->mode == APP_START) {
+        return hold(d, t, &(struct app_watch){.summary = "started"}, err);
+    }
+    w->old = state->trial->overlap ? state->good : NULL;
+    if (!app_watch(d, w)) {
+        if (w->two_writers && t->mode == APP_SWITCH) {
+            return rerun_without_overlap(d, t, err);
+        }
+        if (t->migrated && w->new->deployment->program != NULL) { /* the gate names SQL's */
+            host_words_add(d, notes, "warning: its migration has run, and is not undone");
+        }
+        return fail(d, t, w, err);
+    }
+    app_unit_check_tmp(d, state->trial, notes);
+    CHASSIS_TRY(t->mode == APP_CANARY ? hold(d, t, w, err) : commit(d, t, w, err));
+    if (state->result->outcome == DEPLOY_OUTCOME(FAILED)) {
+        return 0;
+    }
+    if (t->returns) {
+        report_return(d, w, state->result);
+    }
+    note_outage(d, t, w->ready_ns);
+    return 0;
+}
+
 /* Runs the state's trial, which may be a held one. */
-static int run(struct dctl *d, const struct trial *t, struct chassis_error *err)
+static int run(struct dctl *d, struct trial *t, struct chassis_error *err)
 {
     deploy_state *state = t->state;
     deploy_instance *trial = state->trial;
-    if (t->mode == APP_SWITCH && !trial->held && app_needs_single_writer(d, trial->deployment)) {
+    if (trial->migration_due && state->good != NULL &&
+        app_migrations_beyond(d, trial, state->good) != NULL) {
+        app_watch_before_migration(d, state->good, trial);
+    }
+    if (!trial->held && must_run_alone(d, t)) {
         trial->overlap = false;
     }
     app_touch_changed_files(d, state->good, trial);
-    struct app_watch w = {.old = trial->overlap ? state->good : NULL,
-                          .new = trial,
+    struct app_watch w = {.new = trial,
                           .allow_worse = t->allow_worse,
                           .offline = t->offline,
                           .continued = trial->held,
                           .ready_is_enough = t->returns};
     app_watch_prepare(d, &w, state->good);
     trial->held = false;
-    if (app_state_write(d, state, err) != 0) {
-        return dctl_code_of(err);
-    }
+    CHASSIS_TRY(app_state_write(d, state, err));
     struct chassis_error why = {0};
-    bool killed = false;
-    if (app_firewall_check(d, trial, &why) != 0 ||
-        (!trial->overlap &&
-         app_units_stop_others(d, state->service, trial, NULL, &killed, &why) != 0) ||
-        app_unit_start(d, state, trial, &why) != 0) {
+    struct host_words notes = {0};
+    if (start_trial(d, t, &notes, &why) != 0) {
         w.summary = DEPLOY_TEXT(d, "%s", chassis_error_text(&why));
+        for (size_t i = 0; i < notes.n;
+             i++) { /* they explain it, so they come first and are stored */
+            deploy_add_line(d, &w.details, &w.n_details, notes.items[i]);
+        }
         return fail(d, t, &w, err);
     }
-    if (t->mode == APP_START) {
-        return hold(d, t, &(struct app_watch){.summary = "started"}, err);
-    }
-    if (!app_watch(d, &w)) {
-        return w.two_writers && t->mode == APP_SWITCH ? rerun_without_overlap(d, t, err)
-                                                      : fail(d, t, &w, err);
-    }
-    int rc = t->mode == APP_CANARY ? hold(d, t, &w, err) : commit(d, t, &w, err);
-    if (rc == 0 && killed) {
-        note_kill(d, state->result);
-    }
-    if (rc == 0 && t->returns && state->result->outcome != DEPLOY_OUTCOME(FAILED)) {
-        report_return(d, &w, state->result);
-    }
-    return rc;
+    CHASSIS_TRY(decide_trial(d, t, &w, &notes, err));
+    add_details(d, state->result, &notes);
+    return 0;
 }
 
 static int withdraw(struct dctl *d, deploy_state *state, struct chassis_error *err)
@@ -294,7 +377,8 @@ int app_try(struct dctl *d, const deploy_deployment *p, enum app_mode mode,
 int app_apply(struct dctl *d, const deploy_deployment *p, deploy_state **ret_state,
               struct chassis_error *err)
 {
-    if (app_prepare(d, p, false, err) != 0 || (p->restores == 0 && app_migrate(d, p, err) != 0)) {
+    if (app_prepare(d, p, false, err) != 0 ||
+        (p->restores == 0 && app_request_migration(d, p, err) != 0)) {
         return dctl_code_of(err);
     }
     return app_try(d, p, APP_SWITCH, ret_state, err);

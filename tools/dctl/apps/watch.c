@@ -92,9 +92,8 @@ static void reset_all(struct counts *counts)
 
 /* ---- the old instance before the deployment ---- */
 
-/* Migration and trial are steps in two processes. This file has two pages of metrics, and between
- * them a line that names the change. It is kept for a second attempt, which finds the old instance
- * already broken by the migration. */
+/* This file has two pages of metrics, and between them a line that names the change. It is kept for
+ * a second attempt, which finds the old instance already broken by the migration. */
 static const char *baseline_path(struct dctl *d, const deploy_instance *next)
 {
     return DEPLOY_TEXT(d, APP_RUN "/%s.before-migration", next->deployment->service);
@@ -291,6 +290,7 @@ static bool await_ready(struct dctl *d, struct app_watch *w, struct subject *s)
         const char *lack = lack_of(d, w, s, status.pid);
         uint64_t spent_ms = ms_since(began_ns);
         if (lack == NULL) {
+            w->ready_ns = chassis_os_monotonic_ns();
             return true;
         }
         if (spent_ms >= limit_ms) {

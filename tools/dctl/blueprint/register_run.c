@@ -7,6 +7,7 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <poll.h>
@@ -24,7 +25,7 @@ enum { START_POLL_MS = 100, PROBE_MS = 2000, AGAIN_MS = 1000, SLOW_START_MS = 10
 /* A signal waits for the call under way, and then for the call that leaves. Both must fit into the
  * 10 s that container runtimes allow for a stop. */
 enum { CALL_MS = 3000 };
-enum { SETTLE_MS = 1000, KILL_MS = 10000 }; /* with --drain */
+enum { SETTLE_MS = 1000, SHORT_DRAIN_MS = 5000, KILL_MS = 10000 }; /* with --drain */
 enum stage { STARTING, RUNNING, LEAVING };
 enum probing { PROBE_NONE, PROBE_UNDER_WAY, PROBE_DONE };
 
@@ -43,14 +44,21 @@ struct run {
     _Atomic enum probing probing;
 };
 
-static const int caught[] = {SIGTERM, SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGCHLD};
+static const int caught[] = {SIGTERM, SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGCHLD, SIGURG};
 static int signal_pipe[2];
+/* A deployment sends SIGURG before a stop during which no other instance serves. It bypasses the
+ * pipe, because it may be handled after the SIGTERM that follows it. */
+static atomic_bool drains_briefly;
 
 static void on_signal(int number)
 {
     int saved = errno;
     uint8_t byte = (uint8_t)number;
-    (void)!write(signal_pipe[1], &byte, 1);
+    if (number == SIGURG) {
+        drains_briefly = true;
+    } else {
+        (void)!write(signal_pipe[1], &byte, 1);
+    }
     errno = saved;
 }
 
@@ -215,12 +223,12 @@ static bool has_connection(const char *table, unsigned port)
 static void drain(const struct run *run)
 {
     const struct dctl_registration *r = run->registration;
-    uint64_t settled_ms = now_ms() + SETTLE_MS;
-    uint64_t end_ms = now_ms() + dctl_duration_ms(run->d, "drain", 0);
+    uint64_t began_ms = now_ms(), drain_ms = dctl_duration_ms(run->d, "drain", 0);
     struct host_port at;
     bool listens = host_port_parse(r->http[0] != '\0' ? r->http : r->grpc, &at);
-    while (listens && now_ms() < end_ms &&
-           (now_ms() < settled_ms || has_connection("/proc/net/tcp", at.port) ||
+    while (listens &&
+           now_ms() - began_ms < (drains_briefly ? MIN(drain_ms, SHORT_DRAIN_MS) : drain_ms) &&
+           (now_ms() - began_ms < SETTLE_MS || has_connection("/proc/net/tcp", at.port) ||
             has_connection("/proc/net/tcp6", at.port))) {
         poll(NULL, 0, START_POLL_MS);
     }

@@ -273,6 +273,32 @@ int deploy_plan_restart(struct dctl *d, struct deploy_targets *targets,
     return 0;
 }
 
+bool deploy_is_behind_its_data(struct dctl *d, const deploy_deployment *p,
+                               const struct deploy_target *t, const struct deploy_history *history)
+{
+    const deploy_instance *good = good_of(t);
+    if (good == NULL || !t->wanted || t->report->data_missing ||
+        !deploy_same(d, good->deployment, p)) {
+        return false;
+    }
+    const char *digest = deploy_digest(d, p);
+    bool other_was_tried = false;
+    for (size_t i = 0; i < history->n; i++) {
+        const deploy_record *record = history->records[i];
+        bool is_done = record->status == DEPLOY_STATUS(DONE);
+        if (strcmp(record->digest, digest) == 0) {
+            if (record->restores != 0 || (is_done && other_was_tried)) {
+                return true;
+            }
+        } else if (is_done) {
+            break; /* the deployment came after this one, and has migrated then */
+        } else {
+            other_was_tried |= strcmp(record->release, p->release) != 0;
+        }
+    }
+    return good->deployment->restores != 0; /* the history lacks dctl machine rollback */
+}
+
 static bool is_kept_down(const struct deploy_target *t)
 {
     return good_of(t) != NULL && t->report->firewall_refusal[0] != '\0';

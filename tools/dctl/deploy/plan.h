@@ -54,6 +54,11 @@ int deploy_plan_rollback(struct dctl *d, const struct deploy_targets *targets,
  * CHASSIS_FAILED_PRECONDITION if a rollout of it would do more than that. */
 int deploy_plan_restart(struct dctl *d, struct deploy_targets *targets,
                         deploy_deployment **ret_deployment, struct chassis_error *err);
+/* Whether the machine keeps running the deployment, and another release may have migrated its data since: one
+ * that was rolled back, or that has failed. The deployment's own migration would refuse those data. */
+bool deploy_is_behind_its_data(struct dctl *d, const deploy_deployment *deployment,
+                               const struct deploy_target *target,
+                               const struct deploy_history *history);
 /* "all machines run deployment 7", "n1 runs deployment 8, n2 runs deployment 7". */
 const char *deploy_describe_machines(struct dctl *d, const struct deploy_targets *targets);
 

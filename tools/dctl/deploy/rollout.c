@@ -223,20 +223,51 @@ static int prepare(struct deploy_rollout *r, uint64_t *sent, struct chassis_erro
     return 0;
 }
 
-static int migrate(struct deploy_rollout *r, struct deploy_target *t, struct chassis_error *err)
+/* With a shared database, what holds for one machine holds for all. */
+static bool is_behind_its_data(const struct deploy_rollout *r, const struct deploy_target *migrator)
+{
+    EACH_TARGET(t, r)
+    {
+        if ((t == migrator || !r->deployment->local_data) &&
+            deploy_is_behind_its_data(r->run->d, r->deployment, t, &r->history)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Has the machine migrate in its turn. One with a dctl before 0.9.0 migrates at once instead. */
+static int request_migration(struct deploy_rollout *r, struct deploy_target *t,
+                             struct chassis_error *err)
 {
     if (r->deployment->restores != 0 || !deploy_has_migration_step(t->report->state->prepared)) {
         return 0;
     }
-    return may_go_on(r, err) != 0 ? dctl_code_of(err) : deploy_step(r, t, "migrate", err);
+    if (is_behind_its_data(r, t)) {
+        deploy_say(r->run, "%s  runs no migration, because a later release may have run its own",
+                   t->machine.name);
+        return 0;
+    }
+    CHASSIS_TRY(may_go_on(r, err));
+    CHASSIS_TRY(deploy_step(r, t, "migrate", err));
+    const deploy_state *state = t->report->state;
+    if (r->deployment->program != NULL && state->good != NULL && state->prepared != NULL &&
+        !state->prepared->overlap && !state->prepared->migration_due) {
+        deploy_say(r->run,
+                   "warning     %s has a dctl before 0.9.0, so the migration ran beside the old "
+                   "instance, which may overwrite its changes: check the data, and upgrade its "
+                   "packages",
+                   t->machine.name);
+    }
+    return 0;
 }
 
-static int migrate_once(struct deploy_rollout *r, struct chassis_error *err)
+static int request_shared_migration(struct deploy_rollout *r, struct chassis_error *err)
 {
     EACH_TARGET(t, r)
     {
         if (t->action == DEPLOY_SWITCH && !r->deployment->local_data) {
-            return migrate(r, t, err);
+            return request_migration(r, t, err);
         }
     }
     return 0;
@@ -302,6 +333,20 @@ static int take_turn(struct deploy_rollout *r, struct deploy_target *t, const ch
     return deploy_conclude(r, is_repair(r) ? DEPLOY_STATUS(DONE) : DEPLOY_STATUS(RUNNING), err);
 }
 
+/* A turn that starts the release. With local data, each machine migrates its own. */
+static int take_starting_turn(struct deploy_rollout *r, struct deploy_target *t, const char *step,
+                              uint64_t sent, struct chassis_error *err)
+{
+    if (!r->deployment->local_data || request_migration(r, t, err) == 0) {
+        return take_turn(r, t, step, sent, err);
+    }
+    if (err->code != CHASSIS_FAILED_PRECONDITION) {
+        return dctl_code_of(err);
+    }
+    deploy_say(r->run, "%s", chassis_error_text(err));
+    return RELEASE_FAILED;
+}
+
 /* The first nodes of a cluster are ready only together. */
 static bool founds_a_cluster(const struct deploy_rollout *r)
 {
@@ -322,7 +367,7 @@ static int take_turns(struct deploy_rollout *r, uint64_t *sent, struct chassis_e
     int rc = 0;
     for (size_t i = 0; founds && rc == 0 && i < r->targets.n; i++) {
         if (r->targets.items[i].action == DEPLOY_SWITCH) {
-            rc = take_turn(r, &r->targets.items[i], "start", sent[i], err);
+            rc = take_starting_turn(r, &r->targets.items[i], "start", sent[i], err);
             sent[i] = 0;
         }
     }
@@ -331,14 +376,7 @@ static int take_turns(struct deploy_rollout *r, uint64_t *sent, struct chassis_e
         if (t->action != DEPLOY_SWITCH || (r->canary && held != NULL && t != held)) {
             continue;
         }
-        if (r->deployment->local_data && migrate(r, t, err) != 0) {
-            if (err->code != CHASSIS_FAILED_PRECONDITION) {
-                return dctl_code_of(err);
-            }
-            deploy_say(r->run, "%s", chassis_error_text(err));
-            return RELEASE_FAILED;
-        }
-        rc = take_turn(r, t, r->canary ? "canary" : "switch", sent[i], err);
+        rc = take_starting_turn(r, t, r->canary ? "canary" : "switch", sent[i], err);
         if (r->canary) {
             return rc;
         }
@@ -486,7 +524,7 @@ static int roll_out(struct deploy_rollout *r, struct chassis_error *err)
     if (!is_repair(r) && deploy_conclude(r, DEPLOY_STATUS(RUNNING), err) != 0) {
         return dctl_code_of(err);
     }
-    if (prepare(r, sent, &why) != 0 || migrate_once(r, &why) != 0) {
+    if (prepare(r, sent, &why) != 0 || request_shared_migration(r, &why) != 0) {
         return stop(r, &why);
     }
     int rc = take_turns(r, sent, &why);

@@ -7,7 +7,7 @@
 #include "grpc.h"
 #include "keys.h"
 
-enum { READY_WITHIN_MS = 60000, WATCH_MS = 30000, DRAIN_MS = 30000 };
+enum { READY_WITHIN_MS = 60000, WATCH_MS = 30000 };
 
 typedef const struct chassis_yaml_node node;
 
@@ -66,6 +66,19 @@ static int read_check(const struct deploy_reading *r, node *service, deploy_prog
     return 0;
 }
 
+/* A key that equals the default gets a millisecond more, so that the machine knows that it is set.
+ * Machines of 0.8.0 would refuse a new field for that. */
+static int read_drain(const struct deploy_reading *r, node *service, deploy_program *program)
+{
+    program->drain_ms = DEPLOY_DRAIN_DEFAULT_MS;
+    CHASSIS_TRY(deploy_read_duration(r, service, "drain", &program->drain_ms));
+    if (program->drain_ms == DEPLOY_DRAIN_DEFAULT_MS &&
+        chassis_yaml_get_key(service, "drain") != NULL) {
+        program->drain_ms++;
+    }
+    return 0;
+}
+
 static int read_program(const struct deploy_reading *r, node *service, deploy_deployment *p)
 {
     /* clang-format off */
@@ -96,14 +109,13 @@ static int read_program(const struct deploy_reading *r, node *service, deploy_de
     struct dctl_service s = {.name = p->service};
     const char *migrate = "", *for_release;
     deploy_program *program = p->program = DEPLOY_NEW(r->d, program);
-    program->drain_ms = DRAIN_MS;
     CHASSIS_TRY(dctl_service_read_command(&r->d->arena, r->file, service, &s, r->err));
     CHASSIS_TRY(deploy_read_text(r, service, "directory", &for_release));
     CHASSIS_TRY(deploy_read_text(r, service, "build", &for_release));
     CHASSIS_TRY(deploy_read_route(r, service, program));
     CHASSIS_TRY(deploy_read_bool(r, service, "open_ports", &program->open_ports));
     CHASSIS_TRY(deploy_read_text(r, service, "migrate", &migrate));
-    CHASSIS_TRY(deploy_read_duration(r, service, "drain", &program->drain_ms));
+    CHASSIS_TRY(read_drain(r, service, program));
     for (const char *const *word = s.argv; *word != NULL && !dctl_runs_a_script(s.argv); word++) {
         if (fnmatch("@(*$?({)PORT*|&&)", *word, FNM_EXTMATCH) == 0) {
             return deploy_key_error(r, command,

@@ -41,6 +41,7 @@ enum {
     DEPLOY_HTTP_OFFSET = 1,       /* of the HTTP port from the gRPC port */
     DEPLOY_ADMIN_OFFSET = 101,
     DEPLOY_WAIT_MAX_MS = 3600 * 1000, /* of `ready_within` and `watch` */
+    DEPLOY_DRAIN_DEFAULT_MS = 30000,  /* this very value means that `drain` is not set */
     DEPLOY_DRAIN_MAX_MS = 600 * 1000,
     DEPLOY_EXEC_MS = 24 * 3600 * 1000,
     DEPLOY_MIN_CALLS_MS = 600 * 1000, /* the wait for `min_calls` */

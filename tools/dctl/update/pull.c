@@ -323,7 +323,7 @@ static int try_service(struct pull *p, const deploy_deployment *deployment,
                        struct chassis_error *err)
 {
     struct dctl_node *stopped = dctl_list(&p->d->arena);
-    if (app_migrate(p->d, deployment, err) != 0) {
+    if (app_request_migration(p->d, deployment, err) != 0) {
         give_up(p, deployment, chassis_error_text(err));
         chassis_error_clear(err);
         return 0;
