@@ -3,8 +3,13 @@
 #include "base/base64.h"
 #include "base/json_text.h"
 #include "base/view.h"
+#include "log/mistake.h"
 
 #define SECONDS_MAX 1e15
+#define NEVER_MAX   2e19 /* above the largest integer, which some write for "never" */
+/* The years 2001 to 2103. The usual numbers for "never" lie outside them in every unit. */
+#define PLAUSIBLE_MIN_S 1.0000001e9
+#define PLAUSIBLE_MAX_S 4.2e9
 
 /* ---- JSON ---- */
 
@@ -92,15 +97,34 @@ bool chassis_jwt_text(const struct chassis_jwt *jwt, const char *claim,
     return lex_string(&l, ret_text) == 0;
 }
 
+/* Converts a time that is a plausible date only in a smaller unit. As seconds it would never come. */
+static double convert_to_seconds(double time, const char *claim)
+{
+    static const char *const warnings[] = {
+        "a claim has its time in milliseconds, and is read so: give it in seconds",
+        "a claim has its time in microseconds, and is read so: give it in seconds",
+        "a claim has its time in nanoseconds, and is read so: give it in seconds"};
+    double seconds = time;
+    for (size_t i = 0; i < sizeof warnings / sizeof *warnings; i++) {
+        seconds /= 1000;
+        if (seconds >= PLAUSIBLE_MIN_S && seconds <= PLAUSIBLE_MAX_S) {
+            log_mistake(warnings[i], "claim", claim);
+            return seconds;
+        }
+    }
+    return time < SECONDS_MAX ? time : SECONDS_MAX;
+}
+
 bool chassis_jwt_seconds(const struct chassis_jwt *jwt, const char *claim, int64_t *ret_s)
 {
     struct lexer l = claim_lexer(jwt, claim);
     struct chassis_view text;
-    double seconds;
-    bool good = lex_number(&l, &text) == 0 && text_parse_double(text, false, &seconds) &&
-                seconds >= 0 && seconds <= SECONDS_MAX;
+    double time;
+    bool limits_life = strcmp(claim, "exp") == 0 || strcmp(claim, "nbf") == 0;
+    bool good = lex_number(&l, &text) == 0 && text_parse_double(text, false, &time) && time >= 0 &&
+                time <= (limits_life ? NEVER_MAX : SECONDS_MAX);
     if (good) {
-        *ret_s = (int64_t)seconds;
+        *ret_s = (int64_t)(limits_life ? convert_to_seconds(time, claim) : time);
     }
     return good;
 }
