@@ -38,6 +38,20 @@ void chassis_os_files_raise(void)
     pthread_atfork(NULL, NULL, restore_in_child);
 }
 
+void chassis_os_files_fill_standard(void)
+{
+    for (int standard = STDIN_FILENO; standard <= STDERR_FILENO; standard++) {
+        if (fcntl(standard, F_GETFD) >= 0) {
+            continue;
+        }
+        int fd = open("/dev/null", O_RDWR);
+        fd = fd >= 0 ? fd : open("/", O_PATH); /* a chroot may have no /dev */
+        if (fd > STDERR_FILENO) {              /* another thread has taken the number */
+            close(fd);
+        }
+    }
+}
+
 void chassis_os_files_storage_begin(void)
 {
     pthread_mutex_lock(&lock);

@@ -7,6 +7,9 @@
 /* Raises the soft limit to the hard limit (at most about a million), less the reserve. A forked
  * child gets the limit that this process started with. */
 void chassis_os_files_raise(void);
+/* Opens /dev/null on each of the descriptors 0 to 2 that is closed. Otherwise a socket or a file would get
+ * its number, and with it the log; and libuv aborts when it closes such a number. */
+void chassis_os_files_fill_standard(void);
 /* Until `end`, the calling thread may use the reserved descriptors. */
 void chassis_os_files_storage_begin(void);
 void chassis_os_files_storage_end(void);

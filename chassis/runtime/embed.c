@@ -8,6 +8,7 @@
 
 #include "base/threads.h"
 #include "os/blocked.h"
+#include "os/files.h"
 #include "runtime/internal.h"
 #include "runtime/owner.h"
 
@@ -136,6 +137,7 @@ static int start_thread(struct chassis *c, struct chassis_error *err)
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "a service with consensus or streams needs chassis_run");
     }
+    chassis_os_files_fill_standard();
     CHASSIS_TRY(require_descriptors(err));
     int exit_code = runtime_load_reporting(c, &mistakes);
     if (mistakes.code != 0) {

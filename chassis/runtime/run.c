@@ -297,6 +297,7 @@ static int run_survivor(struct chassis *c)
 int chassis_run(struct chassis *c)
 {
     mallopt(M_ARENA_MAX, 2); /* before the first thread: each arena costs memory */
+    chassis_os_files_fill_standard();
     int result = runtime_load(c);
     if (result < 0) {
         block_signals(c);

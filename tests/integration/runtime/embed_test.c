@@ -2,10 +2,12 @@
 #include "tests/test.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <semaphore.h>
 #include <signal.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -130,6 +132,27 @@ static void a_lack_of_descriptors_is_an_error(void **state)
     assert_int_equal(close(lowest), -1);
 }
 
+static void closed_standard_descriptors_are_filled(void **state)
+{
+    int kept[3];
+    for (int fd = 0; fd < 3; fd++) {
+        kept[fd] = fcntl(fd, F_DUPFD_CLOEXEC, 3);
+        close(fd);
+    }
+    struct chassis *c = make_service(NULL);
+    int started = chassis_embed_start(c, 0, &err), n_devices = 0;
+    int stopped = started == 0 ? chassis_embed_stop(c, &err) : 0;
+    for (int fd = 0; fd < 3; fd++) {
+        struct stat st;
+        n_devices += fstat(fd, &st) == 0 && S_ISCHR(st.st_mode);
+        dup2(kept[fd], fd);
+        close(kept[fd]);
+    }
+    assert_ok(started);
+    assert_ok(stopped);
+    assert_int_equal(n_devices, 3);
+}
+
 static int hang_in_start(struct chassis *c, void *data, struct chassis_error *why)
 {
     hang();
@@ -186,6 +209,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_lack_of_descriptors_is_an_error),
         cmocka_unit_test(the_process_stays_as_it_was),
+        cmocka_unit_test(closed_standard_descriptors_are_filled),
         cmocka_unit_test(a_failed_start_is_an_error),
         cmocka_unit_test(a_start_that_hangs_is_abandoned),
         cmocka_unit_test(a_handler_that_hangs_does_not_end_the_process),
