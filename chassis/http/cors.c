@@ -93,19 +93,6 @@ bool http_foreign_host(const struct http_exchange *x)
            !host_of_allowed_origin(x, authority);
 }
 
-bool http_origin_is_foreign(const struct chassis_http_options *o, const char *origin,
-                            const char *host)
-{
-    const char *scheme_end = origin != NULL ? strstr(origin, "://") : NULL;
-    bool own = scheme_end != NULL && host != NULL && strcasecmp(scheme_end + 3, host) == 0;
-    return origin != NULL && !own && !http_origin_allowed(o, origin);
-}
-
-bool http_foreign_origin(const struct http_exchange *x)
-{
-    return http_origin_is_foreign(&x->http->options, http_header(x, "Origin"), http_host(x));
-}
-
 void http_cors_headers(struct http_exchange *x)
 {
     const struct chassis_http_options *o = &x->http->options;

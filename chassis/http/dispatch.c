@@ -1,6 +1,9 @@
 /* A request in either version of HTTP: who may ask, and what is asked for. */
 #include <stdio.h>
 
+#include <chassis/route.h>
+
+#include "http/files/names.h"
 #include "http/internal.h"
 
 static enum http_result preflight(struct http_exchange *x)
@@ -61,17 +64,22 @@ static enum http_result wrong_port(struct http_exchange *x)
     return http_answer_error(x, CHASSIS_UNIMPLEMENTED, 404, text);
 }
 
+static void report_full_port(struct chassis_http *http, const char *message, unsigned limit)
+{
+    rpc_note_refused_connection(http->options.server);
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    if (now_ns >= atomic_load(&http->warn_again_ns)) {
+        atomic_store(&http->warn_again_ns, now_ns + 60000 * CHASSIS_NS_PER_MS);
+        chassis_log_warn(http->log, message, chassis_f_u64("limit", limit));
+    }
+}
+
 unsigned http_refusal(struct http_listener *l, const struct http_peer *from, const char **ret_why)
 {
     struct chassis_http *http = l->http;
     if (!from->admitted) {
-        rpc_note_refused_connection(http->options.server);
-        uint64_t now_ns = chassis_os_monotonic_ns();
-        if (now_ns >= atomic_load(&http->warn_again_ns)) {
-            atomic_store(&http->warn_again_ns, now_ns + 60000 * CHASSIS_NS_PER_MS);
-            chassis_log_warn(http->log, "too many connections: new ones are refused",
-                             chassis_f_u64("limit", http->options.connections_max));
-        }
+        report_full_port(http, "too many connections: new ones are refused",
+                         http->options.connections_max);
         *ret_why = "too many connections (service.limits.connections): close some, or try again";
         return 503;
     }
@@ -88,14 +96,124 @@ unsigned http_refusal(struct http_listener *l, const struct http_peer *from, con
     return missing || from->certificate == NET_BAD_CERTIFICATE ? 403 : 0;
 }
 
-/* A service with a folder at "/" gets all paths from its proxy. Its visitors see only the bare probes. */
+static bool is_root(const char *path)
+{
+    return path != NULL && strcmp(path, "/") == 0;
+}
+
+/* Whether a route at Fuse passes on paths such as /metrics without naming them. */
+static bool passes_all_paths(const struct chassis_route *r)
+{
+    if (r->prefix != NULL) {
+        return is_root(r->prefix_rewrite != NULL ? r->prefix_rewrite : r->prefix);
+    }
+    return r->path == NULL && r->regex == NULL && r->grpc_service == NULL && r->encoded.len == 0;
+}
+
+/* Whether a proxy has passed this page on only because it passes on all paths. A request does not say
+ * which route it took, so the service's own routes decide. */
+static bool is_passed_on_unnamed(const struct http_exchange *x)
+{
+    const struct chassis_http_options *o = &x->http->options;
+    bool gets_all_paths = o->n_files != 0 || http_has_root_route(x->http);
+    for (size_t i = 0; i < o->n_edge_routes; i++) {
+        const struct chassis_route *r = &o->edge_routes[i];
+        const char *path = r->path != NULL ? r->path : r->prefix;
+        bool leads_here = r->service == NULL && r->address == NULL;
+        if (leads_here && path != NULL && strcmp(path, x->path) == 0) {
+            return false;
+        }
+        gets_all_paths = gets_all_paths || (leads_here && passes_all_paths(r));
+    }
+    return gets_all_paths;
+}
+
+/* Answers the chassis' pages. The visitors of a site see only the bare probes. */
 static bool answer_own_page(struct http_exchange *x, enum http_result *ret_result)
 {
     if (!http_is_page(x->path)) {
         return false;
     }
-    bool is_visitor = http_is_proxied(x) && http_leads_to_root_folder(x);
+    bool is_visitor = http_is_proxied(x) && is_passed_on_unnamed(x);
     return is_visitor ? http_probe_page(x, ret_result) : http_page(x, ret_result);
+}
+
+/* Whether the request may keep a connection of HTTP/1.1 for as long as a page is open. */
+static bool occupies_connection(const struct http_exchange *x)
+{
+    return x->connection != NULL &&
+           (x->route != NULL ? x->lasts : x->rpc->method->kind != CHASSIS_UNARY);
+}
+
+/* Admits the request for the method or route that was selected. Every call of a browser comes by here. */
+static enum http_result accept_call(struct http_exchange *x)
+{
+    enum http_result result;
+    if (http_refuse_foreign_page(x, &result)) {
+        return result;
+    }
+    if (occupies_connection(x) && !http_count_as_lasting(x)) {
+        static const char why[] =
+            "too many sockets and streams (service.limits.connections): new ones are refused";
+        report_full_port(x->http, why, x->listener->lasting_max);
+        x->last = true;
+        return http_answer_text(x, 503, "%s", why);
+    }
+    if (x->route != NULL) {
+        return http_route_accept(x);
+    }
+    return x->rest != NULL ? http_rest_accept(x) : http_rpc_accept(x);
+}
+
+/* Answers a request whose path is served, but not in the way that it asks for. */
+static enum http_result refuse_method(struct http_exchange *x)
+{
+    enum http_result result;
+    struct chassis_buf methods = {0};
+    if (http_route_refuse_handshake(x, &result)) {
+        return result;
+    }
+    http_route_methods(x, &methods);
+    http_rest_methods(x, &methods);
+    result = http_wrong_method(x, (const char *)methods.data);
+    chassis_buf_fini(&methods);
+    return result;
+}
+
+static bool send_embedded_file(struct http_exchange *x, enum http_result *ret_result)
+{
+    return x->http->embedded != NULL && x->http->options.file_server->accept(x, ret_result);
+}
+
+/* Gives a browser the page that shares its path with a form or a socket, if there is such a page. */
+static enum http_result send_page_or_refuse(struct http_exchange *x)
+{
+    enum http_result result;
+    if (!http_is_get(x) || !http_names_html(http_header(x, "Accept"))) {
+        return refuse_method(x);
+    }
+    if (http_route_select_folder(x)) {
+        x->refuse = refuse_method;
+        return accept_call(x);
+    }
+    return send_embedded_file(x, &result) ? result : refuse_method(x);
+}
+
+/* Finds what serves a path that is no method's. */
+static enum http_result dispatch_path(struct http_exchange *x)
+{
+    enum http_result result;
+    if (answer_own_page(x, &result)) {
+        return result;
+    }
+    enum http_match match = http_rest_match(x);
+    if (match == HTTP_MATCH_NONE) {
+        match = http_route_match(x);
+    }
+    if (match != HTTP_MATCH_NONE) {
+        return match == HTTP_MATCH_WHOLE ? accept_call(x) : send_page_or_refuse(x);
+    }
+    return send_embedded_file(x, &result) || http_front_page(x, &result) ? result : no_page(x);
 }
 
 /* The head is here, a body may follow. */
@@ -130,20 +248,17 @@ static enum http_result on_head(struct http_exchange *x)
         return preflight(x);
     }
     if (x->listener->admin) {
-        return http_admin_page(x, &result) ? result : no_page(x);
+        return http_refuse_foreign_page(x, &result) || http_admin_page(x, &result) ? result
+                                                                                   : no_page(x);
     }
     x->rpc = server != NULL ? chassis_server_find(server, chassis_view_str(x->path)) : NULL;
     if (x->rpc != NULL) {
-        return http_rpc_accept(x);
+        return accept_call(x);
     }
     if (x->listener->grpc_only) {
         return http_probe_page(x, &result) ? result : wrong_port(x);
     }
-    bool known = answer_own_page(x, &result) || http_rest_accept(x, &result) ||
-                 http_route_accept(x, &result) ||
-                 (x->http->embedded != NULL && x->http->options.file_server->accept(x, &result)) ||
-                 http_front_page(x, &result);
-    return known ? result : no_page(x);
+    return dispatch_path(x);
 }
 
 enum http_result http_exchange_head(struct http_exchange *x, const char *fault, unsigned status)

@@ -149,6 +149,7 @@ void http_exchange_unref(struct http_exchange *x)
     chassis_buf_fini(&x->out);
     chassis_buf_fini(&x->out_headers);
     chassis_buf_fini(&x->body_headers);
+    chassis_buf_fini(&x->out_trailers);
     if (x->source != NULL) {
         x->source->free(x->source);
     }
@@ -160,8 +161,25 @@ void http_exchange_unref(struct http_exchange *x)
     free(x);
 }
 
+bool http_count_as_lasting(struct http_exchange *x)
+{
+    struct http_listener *l = x->listener;
+    CHASSIS_ASSERT(x->from->admitted && !x->is_counted_as_lasting);
+    if (atomic_fetch_add(&l->n_lasting, 1) >= l->lasting_max) {
+        atomic_fetch_sub(&l->n_lasting, 1);
+        return false;
+    }
+    atomic_fetch_sub(&l->net.n_admitted, 1);
+    x->is_counted_as_lasting = true;
+    return true;
+}
+
 void http_exchange_detach(struct http_exchange *x)
 {
+    if (x->is_counted_as_lasting) {
+        atomic_fetch_add(&x->listener->net.n_admitted, 1);
+        atomic_fetch_sub(&x->listener->n_lasting, 1);
+    }
     chassis_buf_fini(&x->response.headers);
     chassis_buf_fini(&x->response.owned);
     x->connection = NULL;

@@ -37,6 +37,7 @@
 
 struct chassis_http;
 struct chassis_loop;
+struct chassis_route;
 struct chassis_server;
 struct chassis_server_method;
 struct chassis_type_registry;
@@ -70,6 +71,9 @@ struct chassis_http_options {
     const struct chassis_type_registry *types; /* for Any in JSON; NULL = those the methods use */
     const struct chassis_http_route *routes;   /* copied; need a server */
     size_t n_routes;
+    const struct chassis_route
+        *edge_routes; /* at Fuse; they decide whether visitors see /metrics */
+    size_t n_edge_routes;
     const struct chassis_http_file *files; /* the web application */
     size_t n_files;
     const struct chassis_http_file_server *file_server; /* needed with files */
@@ -108,7 +112,9 @@ struct chassis_http_options {
      * 0 = half the processors, from 1 to 8. */
     unsigned n_threads;
 
-    uint32_t connections_max;   /* per HTTP listener and version; 0 = 1,024. Further ones get 503 */
+    /* Per HTTP listener and version, and as many again for the sockets and streams of HTTP/1.1.
+     * 0 = 1,024. Further ones get 503. */
+    uint32_t connections_max;
     size_t header_bytes_max;    /* of a request, with its URL; 0 = 32 KiB */
     size_t body_bytes_max;      /* 0 = 4 MiB; a method's own limit may be lower */
     uint32_t idle_timeout_ms;   /* for the next request's headers, all of them; 0 = 30,000 */

@@ -63,6 +63,9 @@ struct http_listener {
     uint16_t port;
     size_t http2_max; /* connections of HTTP/2 */
     atomic_size_t n_http2, n_http2_refused;
+    /* Connections of HTTP/1.1 with a socket or a stream. They do not count as admitted by `net`. */
+    atomic_uint n_lasting;
+    unsigned lasting_max;
 };
 
 /* The client of a connection. */
@@ -111,6 +114,14 @@ enum http_frames {
     HTTP_FRAMES_NONE, /* it is no such answer */
     HTTP_FRAMES_LINES,
     HTTP_FRAMES_EVENTS,
+};
+
+/* Which requests of a page of another site are refused. Only a socket is guarded for a safe method. */
+enum http_guard {
+    HTTP_GUARD_BY_SCOPE, /* those with a cookie or password, if the method or route has a scope */
+    HTTP_GUARD_ALWAYS,
+    HTTP_GUARD_SOCKET,
+    HTTP_GUARD_NEVER,
 };
 
 struct http_parameter {
@@ -170,6 +181,11 @@ struct http_exchange {
     uint32_t bytes_per_s_min; /* of a body that a route gets in pieces; else 0 */
     bool lasts;               /* its route has no deadline */
     bool in_root_folder; /* its route is a folder at "/", so a 404 is that of an unknown path */
+    bool is_counted_as_lasting;      /* in its listener's `n_lasting` */
+    bool input_ended, output_failed; /* of an upgraded connection */
+    enum http_guard guard;
+    /* Answers instead of the 404 of a folder that stands in for another route; or NULL. */
+    enum http_result (*refuse)(struct http_exchange *x);
     /* Gives the call the whole request of a route or of REST. */
     int (*deliver)(struct http_exchange *x, struct chassis_error *err);
     const struct chassis_server_method *rpc; /* NULL = a page or file */
@@ -208,11 +224,13 @@ struct http_exchange {
     size_t out_begin;                /* bytes of `out` already written */
     struct chassis_buf out_headers;  /* key NUL value NUL … */
     struct chassis_buf body_headers; /* the same, of a route's body that an error may replace */
-    unsigned status;                 /* of the answer; 0 = none yet */
-    bool wants_piece;                /* ops->read was called */
-    uint64_t answer_bytes;           /* of a route's answer in pieces, or HTTP_SIZE_UNKNOWN */
-    bool refused_send;               /* notify the call when there is room */
-    int code;                        /* the call's final status */
+    struct chassis_buf
+        out_trailers;      /* the same, after a body in pieces; constant once it has ended */
+    unsigned status;       /* of the answer; 0 = none yet */
+    bool wants_piece;      /* ops->read was called */
+    uint64_t answer_bytes; /* of a route's answer in pieces, or HTTP_SIZE_UNKNOWN */
+    bool refused_send;     /* notify the call when there is room */
+    int code;              /* the call's final status */
 };
 
 /* Under the lock, or through http_is_now. */
@@ -306,6 +324,8 @@ void http_body_unreserve(struct http_exchange *x);
 /* chassis_request_is_local of this request. */
 bool http_is_local(const struct http_exchange *x);
 bool http_is_proxied(const struct http_exchange *x);
+/* Moves the connection to its listener's `n_lasting` until the detach. False if that is at its limit. */
+bool http_count_as_lasting(struct http_exchange *x);
 /* Reports an event to the exchange's call, which need not be a route's. */
 void http_route_tell(struct http_exchange *x, void (*event)(struct chassis_call *call));
 /* Around the code of a route. */
@@ -397,11 +417,23 @@ struct http_source *http_gzip_source_new(void);
 /* As a route's `method`, it promises that the handler sends no pieces. Its calls are then unary, so short
  * ones run on the connection's thread (os/short_tasks.h). */
 extern const char http_unary_get[];
-bool http_leads_to_root_folder(const struct http_exchange *x); /* a GET of its path */
+/* As the `handle` of a route with `piece`, it marks a form route. It is never called. */
+void http_form_mark(struct chassis_call *call, const struct chassis_http_request *request);
 int http_routes_init(struct chassis_http *http, struct chassis_error *err);
 void http_routes_fini(struct chassis_http *http);
-/* Handles a request's head. False if no route has its path. */
-bool http_route_accept(struct http_exchange *x, enum http_result *ret_result);
+bool http_has_root_route(const struct chassis_http *http);
+enum http_match {
+    HTTP_MATCH_NONE,
+    HTTP_MATCH_PATH, /* the method is wrong, or the request for a socket is no handshake */
+    HTTP_MATCH_WHOLE,
+};
+/* Gives the exchange its route, if one matches as a whole. */
+enum http_match http_route_match(struct http_exchange *x);
+/* Gives the exchange the folder with the longest matching path. False if there is none. */
+bool http_route_select_folder(struct http_exchange *x);
+enum http_result http_route_accept(struct http_exchange *x); /* the head, after a selection */
+/* Says what a GET of a socket's path lacks. False for any other request. */
+bool http_route_refuse_handshake(struct http_exchange *x, enum http_result *ret_result);
 /* Whether this OPTIONS request is no preflight and has a route. */
 bool http_route_takes_options(const struct http_exchange *x);
 /* Appends the methods of the routes with this path ("GET, POST"), if any. */
@@ -423,18 +455,20 @@ void http_route_set_answer(struct chassis_call *call, struct http_route_answer *
 
 /* rest.c; as those of routes */
 int http_rest_init(struct chassis_http *http, struct chassis_error *err);
-bool http_rest_accept(struct http_exchange *x, enum http_result *ret_result);
+enum http_match http_rest_match(struct http_exchange *x);
+enum http_result http_rest_accept(struct http_exchange *x);
 bool http_rest_takes_options(const struct http_exchange *x);
 void http_rest_methods(const struct http_exchange *x, struct chassis_buf *out);
 
 /* openapi.c */
 enum http_result http_openapi_page(struct http_exchange *x);
 
+/* origin.c */
+/* Answers 403 if `guard` refuses the request's page. False if the request may go on. */
+bool http_refuse_foreign_page(struct http_exchange *x, enum http_result *ret_result);
+void http_warn_of_null_origin(const struct chassis_http *http);
+
 /* cors.c */
-/* Whether the request comes from a page of another site that is not allowed. */
-bool http_foreign_origin(const struct http_exchange *x);
-bool http_origin_is_foreign(const struct chassis_http_options *o, const char *origin,
-                            const char *host);
 /* Whether a request from this machine names a host that is not this machine (DNS rebinding). */
 bool http_foreign_host(const struct http_exchange *x);
 bool http_origin_allowed(const struct chassis_http_options *o, const char *origin);

@@ -30,6 +30,11 @@ static struct http_exchange *of(const struct chassis_call *call)
 
 /* ---- the code of routes ---- */
 
+void http_form_mark(struct chassis_call *call, const struct chassis_http_request *request)
+{
+    CHASSIS_PANIC("a form route gets its body in pieces");
+}
+
 static void invoke(const void *handlers, struct chassis_call *call, const void *request)
 {
     pthread_mutex_t *entered = http_route_enter(of(call));
@@ -296,50 +301,100 @@ static enum http_result accept_upgrade(struct http_exchange *x)
     return http_rpc_open(x, UINT64_MAX);
 }
 
-bool http_leads_to_root_folder(const struct http_exchange *x)
+bool http_has_root_route(const struct chassis_http *http)
 {
-    size_t len;
-    const struct http_route *r = find(x, "GET", &len);
-    return r != NULL && is_root_folder(r);
+    size_t n = http->options.n_routes;
+    return n != 0 && http->routes[n - 1]->path_len == 1;
 }
 
 /* A folder at "/" fits every path. A call of an unknown RPC must still get 404, not 405. */
 static bool is_post_past_root_folder(const struct http_exchange *x)
 {
-    return strcmp(x->method, "POST") == 0 && x->path[1] != '\0' && http_leads_to_root_folder(x);
+    size_t len;
+    if (strcmp(x->method, "POST") != 0 || x->path[1] == '\0') {
+        return false;
+    }
+    const struct http_route *r = find(x, "GET", &len);
+    return r != NULL && is_root_folder(r);
 }
 
-bool http_route_accept(struct http_exchange *x, enum http_result *ret_result)
+static enum http_guard select_guard(const struct chassis_http_route *route)
+{
+    if (route->any_origin) {
+        return HTTP_GUARD_NEVER;
+    }
+    if (route->method == http_upgrade_method) {
+        return HTTP_GUARD_SOCKET;
+    }
+    return route->handle == http_form_mark ? HTTP_GUARD_ALWAYS : HTTP_GUARD_BY_SCOPE;
+}
+
+static void assign_route(struct http_exchange *x, const struct http_route *r)
+{
+    x->route = r;
+    x->in_root_folder = is_root_folder(r);
+    x->lasts = r->route.lasting;
+    x->guard = select_guard(&r->route);
+    x->deliver = deliver;
+    x->rpc = r->registered;
+}
+
+static bool lacks_handshake(const struct http_exchange *x, const struct http_route *r)
+{
+    return r != NULL && r->route.method == http_upgrade_method && http_header(x, "Upgrade") == NULL;
+}
+
+enum http_match http_route_match(struct http_exchange *x)
 {
     size_t len;
     const struct http_route *r = select_route(x, &len);
     if (len == 0 || (r == NULL && is_post_past_root_folder(x))) {
+        return HTTP_MATCH_NONE;
+    }
+    if (r == NULL || lacks_handshake(x, r)) {
+        return HTTP_MATCH_PATH;
+    }
+    assign_route(x, r);
+    return HTTP_MATCH_WHOLE;
+}
+
+bool http_route_select_folder(struct http_exchange *x)
+{
+    for (size_t i = 0; i < x->http->options.n_routes; i++) {
+        const struct http_route *r = x->http->routes[i];
+        if (r->route.method == http_unary_get && path_fits(r, x->path)) {
+            assign_route(x, r);
+            return true;
+        }
+    }
+    return false;
+}
+
+bool http_route_refuse_handshake(struct http_exchange *x, enum http_result *ret_result)
+{
+    size_t len;
+    const struct http_route *r = select_route(x, &len);
+    if (!lacks_handshake(x, r)) {
         return false;
     }
-    if (r == NULL) {
-        struct chassis_buf methods = {0};
-        http_route_methods(x, &methods);
-        *ret_result = http_wrong_method(x, (const char *)methods.data);
-        chassis_buf_fini(&methods);
-        return true;
-    }
-    x->route = r;
-    x->in_root_folder = is_root_folder(r);
-    x->lasts = r->route.lasting;
-    x->deliver = deliver;
-    x->rpc = r->registered;
+    const struct http_upgrade *upgrade = r->route.data;
+    x->rpc = x->rpc != NULL ? x->rpc : r->registered;
+    *ret_result = upgrade->check(x);
+    return true;
+}
+
+enum http_result http_route_accept(struct http_exchange *x)
+{
+    const struct http_route *r = x->route;
     if (r->route.method == http_upgrade_method) {
-        *ret_result = accept_upgrade(x);
-        return true;
+        return accept_upgrade(x);
     }
     if (r->route.piece != NULL) {
-        *ret_result = accept_upload(x);
-        return true;
+        return accept_upload(x);
     }
     size_t limit = x->http->options.body_bytes_max;
     x->body_max = x->rpc->request_bytes_max < limit ? x->rpc->request_bytes_max : limit;
-    *ret_result = http_check_length(x, x->body_max);
-    return true;
+    return http_check_length(x, x->body_max);
 }
 
 /* ---- functions for handlers ---- */
@@ -410,8 +465,8 @@ void http_route_set_answer(struct chassis_call *call, struct http_route_answer *
     }
     pthread_mutex_lock(&x->mutex);
     CHASSIS_ASSERT(x->status == 0 || !http_begun(x));
-    if (!http_is_cut(
-            x)) { /* else the client is gone, or an error such as the deadline is its answer */
+    /* Otherwise the client is gone, or its answer is an error. */
+    if (!http_is_cut(x) && !call->has_lost_header) {
         x->status = status;
         x->body_headers = chassis_buf_move(&answer->headers);
         if (answer->in_pieces) {

@@ -112,6 +112,15 @@ static size_t most_of_http2(const struct http_listener *l)
                : INT32_MAX;
 }
 
+/* Sockets and streams leave a quarter of the descriptors to other requests. */
+static unsigned limit_lasting_connections(const struct chassis_http_options *o)
+{
+    struct rlimit files;
+    return getrlimit(RLIMIT_NOFILE, &files) == 0
+               ? (unsigned)MIN(o->connections_max, files.rlim_cur / 4 * 3)
+               : o->connections_max;
+}
+
 static enum http_port port_of_peers(const struct chassis_http_options *o)
 {
     return o->peer_address != NULL   ? HTTP_PEER_PORT
@@ -159,6 +168,7 @@ static int listener_open(struct chassis_http *http, enum http_port kind, const c
     l->grpc_only = kind == HTTP_GRPC_PORT || kind == HTTP_PEER_PORT;
     l->tls = !l->admin && (o->identity != NULL || o->psk != NULL);
     l->http2_max = most_of_http2(l);
+    l->lasting_max = limit_lasting_connections(o);
     int rc = l->tls && o->identity != NULL ? check_identity(http, address, err) : 0;
     if (rc != 0) {
         return rc;
@@ -281,6 +291,7 @@ int chassis_http_new(const struct chassis_http_options *options, struct chassis_
     fill_defaults(http);
     make_metrics(http);
     collect_types(http);
+    http_warn_of_null_origin(http);
     int rc = http_routes_init(http, err);
     if (rc != 0 || (rc = http_rest_init(http, err)) != 0) {
         chassis_http_free(http);

@@ -412,6 +412,10 @@ static enum http_result answer_whole(struct http_exchange *x)
         pthread_mutex_unlock(&x->mutex);
         return HTTP_ABORT;
     }
+    if (x->refuse != NULL && x->code == CHASSIS_NOT_FOUND) {
+        pthread_mutex_unlock(&x->mutex);
+        return x->refuse(x);
+    }
     struct chassis_buf body = chassis_buf_move(&x->out);
     int code = x->code;
     unsigned status = x->status != 0 ? x->status : http_call_status(x, code);

@@ -81,6 +81,24 @@ static void op_read(struct chassis_call *call)
     http_wake_unless_here(x);
 }
 
+/* Whether anything can follow the body: an envelope, or HTTP's trailers after a body of unknown size. */
+static bool can_send_trailers_last(const struct http_exchange *x)
+{
+    bool is_unsized =
+        x->route != NULL ? x->answer_bytes == HTTP_SIZE_UNKNOWN : x->frames != HTTP_FRAMES_NONE;
+    return x->connect.stream || (is_unsized && !x->old);
+}
+
+/* Adds the call's trailers to `pairs`, unless they are sent. Under the lock. */
+static void take_trailers(struct http_exchange *x, struct chassis_buf *pairs)
+{
+    struct rpc_pairs *trailers = &x->call->trailers;
+    if (!atomic_load_explicit(&trailers->sent, memory_order_relaxed)) {
+        atomic_store_explicit(&trailers->sent, true, memory_order_relaxed);
+        http_pairs_add_metadata(pairs, "trailer-", trailers->items, trailers->n);
+    }
+}
+
 void http_snapshot_headers(struct http_exchange *x)
 {
     if (x->headers_state == HTTP_HEADERS_OPEN) {
@@ -89,6 +107,9 @@ void http_snapshot_headers(struct http_exchange *x)
         const struct chassis_trace *trace = rpc_span_trace(x->call);
         char text[33];
         http_pairs_add_metadata(&x->out_headers, "", pairs, n);
+        if (!can_send_trailers_last(x)) {
+            take_trailers(x, &x->out_headers);
+        }
         if (trace != NULL) {
             chassis_trace_id_text(trace, text);
             http_pairs_add(&x->out_headers, CHASSIS_TRACE_ID_HEADER, text);
@@ -301,7 +322,7 @@ static void end_unary(struct http_exchange *x, const struct chassis_outcome *out
 {
     static const struct chassis_outcome silent = {.code = CHASSIS_INTERNAL,
                                                   .text = "the method gave no answer"};
-    http_pairs_add_metadata(&x->out_headers, "trailer-", outcome->trailers, outcome->n_trailers);
+    take_trailers(x, &x->out_headers);
     outcome = outcome->code != 0 || outcome->has_answer ? outcome : &silent;
     x->code = outcome->code;
     x->status = http_call_status(x, x->code);
@@ -319,6 +340,7 @@ static void end_unary(struct http_exchange *x, const struct chassis_outcome *out
 static void end_route(struct http_exchange *x, const struct chassis_outcome *outcome)
 {
     x->code = outcome->code;
+    take_trailers(x, &x->out_trailers);
     if (x->code != 0 && !http_begun(x)) {
         x->status = http_error_body(x, outcome, x->error_status, &x->out);
     } else if (x->code == 0 && outcome->has_answer) {
@@ -344,6 +366,7 @@ static void op_end(struct chassis_call *call, const struct chassis_outcome *outc
         } else if (x->frames != HTTP_FRAMES_NONE && (outcome->code == 0 || http_in_pieces(x))) {
             http_move_headers(x, HTTP_HEADERS_DUE);
             http_rest_end_stream(x, outcome, &x->out);
+            take_trailers(x, &x->out_trailers);
         } else {
             end_unary(x, outcome);
         }

@@ -27,7 +27,8 @@ struct http_upgrade {
     /* Sets `upgrade_state`. The call exists, and has not started. */
     void (*attach)(struct http_exchange *x);
     void (*add_headers)(struct http_exchange *x); /* to the answer 101 */
-    /* After the head of the answer: takes bytes from the front of `in`, and appends to `out`. */
+    /* After the head of the answer: takes bytes from the front of `in`, and appends to `out`.
+     * Steps go on after the exchange's `output_failed`, and must limit their time from then on. */
     enum http_upgrade_wait (*step)(struct http_exchange *x, struct chassis_view *in,
                                    struct chassis_buf *out);
     void (*detach)(struct http_exchange *x); /* the connection is gone; the call is still there */

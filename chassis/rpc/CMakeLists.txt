@@ -1,6 +1,6 @@
 chassis_module(NAME rpc LAYER 3
     SOURCES
-        actions.c answer.c blocking.c run_time.c call.c cancel.c child.c context.c decide.c deliver.c deliver_direct.c
+        actions.c answer.c answer_headers.c blocking.c run_time.c call.c cancel.c child.c context.c decide.c deliver.c deliver_direct.c
         deliver_loop.c exceptions.c functions.c interceptors.c load.c memory.c method_options.c open_calls.c peer.c pool.c
         quota.c recent.c relay.c request.c resource.c rules.c server.c slow_clients.c span.c stack_log.c
         access/access.c access/actor.c access/authenticator.c access/guard.c access/guard_caller.c access/guard_needs.c

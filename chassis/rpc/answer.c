@@ -57,6 +57,15 @@ static bool call_begin_end(struct chassis_call *call, bool must)
     return first;
 }
 
+/* Replaces the outcome of a call whose answer cannot be sent. A lost header spares the handler's error. */
+static void fail_if_refused(const struct chassis_call *call, struct chassis_outcome *out)
+{
+    const struct chassis_error *bad = atomic_load(&call->bad_answer);
+    if (bad != NULL && (out->code == 0 || !call->has_lost_header)) {
+        *out = (struct chassis_outcome){.code = bad->code, .text = bad->text};
+    }
+}
+
 static void encode_answer(struct chassis_call *call, struct chassis_outcome *out)
 {
     struct chassis_error err;
@@ -71,17 +80,14 @@ static void encode_answer(struct chassis_call *call, struct chassis_outcome *out
         call->ops->encode(call, out, &err) != 0) {
         rpc_call_refuse_answer(call, &err);
     }
-    const struct chassis_error *bad = atomic_load(&call->bad_answer);
-    if (bad != NULL) {
-        *out = (struct chassis_outcome){.code = bad->code, .text = bad->text};
-    }
+    fail_if_refused(call, out);
 }
 
 /* Fails a call whose handler gave up after a failed send, and then ended it as if all was sent. */
 static void fail_if_incomplete(const struct chassis_call *call, struct chassis_outcome *out)
 {
     int code = atomic_load_explicit(&call->send_error, memory_order_relaxed);
-    if (code == 0 || out->code != 0) {
+    if (code == 0 || out->code != 0 || call->has_lost_header) {
         return;
     }
     if (chassis_os_monotonic_ns() >= call->deadline_ns) {
@@ -90,14 +96,23 @@ static void fail_if_incomplete(const struct chassis_call *call, struct chassis_o
     *out = (struct chassis_outcome){.code = code, .text = "the answer was not sent to its end"};
 }
 
+/* Gives the transport the outcome, with what interceptors and on_end have set meanwhile. */
+static void send_end(struct chassis_call *call, struct chassis_outcome *out)
+{
+    if (out->code == 0) {
+        fail_if_refused(call, out);
+    }
+    out->trailers = call->trailers.items;
+    out->n_trailers = call->trailers.n;
+    call->ops->end(call, out);
+}
+
 /* Afterwards only holders of a reference may use the call. */
 static void call_end(struct chassis_call *call)
 {
     struct chassis_outcome *out = &call->outcome;
     fail_if_incomplete(call, out);
     encode_answer(call, out);
-    out->trailers = call->trailers.items;
-    out->n_trailers = call->trailers.n;
     out->details = call->details;
     out->n_details = call->n_details;
     if (out->code != 0 && call->n_details != 0) {
@@ -112,15 +127,16 @@ static void call_end(struct chassis_call *call)
         call->answer_arena = (struct chassis_arena){0};
     }
     if (call->on_end == NULL) {
-        call->ops->end(call, out);
+        send_end(call, out);
     } else if (rpc_on_loop(call)) { /* on_end may free what the answer points to */
         chassis_call_ref(call);
-        call->ops->end(call, out);
+        send_end(call, out);
+        call->trailers.sent = true;
         call->on_end(call, call->on_end_data);
         chassis_call_unref(call);
     } else {
         call->on_end(call, call->on_end_data);
-        call->ops->end(call, out);
+        send_end(call, out);
     }
     chassis_arena_fini(&answer);
 }

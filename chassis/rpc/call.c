@@ -1,4 +1,4 @@
-/* The state of a call, and its properties, headers, trailers and details. */
+/* The state of a call, and its properties, and the lists of its headers, trailers and details. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -220,7 +220,8 @@ const struct chassis_pair *chassis_call_all_metadata(struct chassis_call *call, 
 
 void chassis_call_send_headers(struct chassis_call *call)
 {
-    if (call->ops->send_headers != NULL && call->method->method->kind != CHASSIS_UNARY) {
+    if (call->ops->send_headers != NULL && call->method->method->kind != CHASSIS_UNARY &&
+        !call->has_lost_header) {
         call->ops->send_headers(call);
     }
 }
@@ -293,6 +294,8 @@ const struct chassis_peer *chassis_call_peer(const struct chassis_call *call)
 
 const struct chassis_pair *chassis_call_headers(const struct chassis_call *call, size_t *ret_n)
 {
+    struct chassis_call *own = (struct chassis_call *)(uintptr_t)call;
+    atomic_store_explicit(&own->headers.sent, true, memory_order_relaxed);
     *ret_n = call->headers.n;
     return call->headers.items;
 }
@@ -313,83 +316,22 @@ static void *with_room(struct chassis_call *call, void *items, size_t n, size_t 
     return n != 0 ? memcpy(copy, items, n * size) : copy;
 }
 
-void rpc_pairs_set(struct chassis_call *call, struct rpc_pairs *pairs, const char *key,
+bool rpc_pairs_set(struct chassis_call *call, struct rpc_pairs *pairs, const char *key,
                    struct chassis_view value)
 {
     struct chassis_pair *items =
         with_room(call, pairs->items, pairs->n, &pairs->cap, sizeof *items);
     if (items == NULL) {
-        return;
+        return false;
     }
     pairs->items = items;
     char *name = chassis_arena_strdup(&call->arena, key);
     struct chassis_view kept = chassis_arena_copy(&call->arena, value);
-    if (name != NULL && kept.len == value.len) {
-        pairs->items[pairs->n++] = (struct chassis_pair){name, kept};
+    if (name == NULL || kept.len != value.len) {
+        return false;
     }
-}
-
-/* HTTP/2 would refuse the whole batch for one key or value it cannot carry. */
-static bool pair_legal(const char *key, struct chassis_view value)
-{
-    size_t n = strlen(key);
-    bool binary = n > 4 && strcmp(key + n - 4, "-bin") == 0;
-    bool legal =
-        n != 0 && (strncmp(key, "grpc-", 5) != 0 || strcmp(key, "grpc-retry-pushback-ms") == 0);
-    for (size_t i = 0; i < n && legal; i++) {
-        char c = key[i];
-        legal =
-            (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.';
-    }
-    for (size_t i = 0; i < value.len && legal && !binary; i++) {
-        legal = value.data[i] >= 0x20 && value.data[i] <= 0x7e;
-    }
-    return legal;
-}
-
-/* An answer has one type, and that of gRPC is not the handler's to choose. */
-static void set_content_type(struct chassis_call *call, struct chassis_view value)
-{
-    for (size_t i = 0; i < call->headers.n; i++) {
-        if (strcmp(call->headers.items[i].key, "content-type") == 0) {
-            call->headers.items[i].value = chassis_arena_copy(&call->arena, value);
-            return;
-        }
-    }
-    if (strcmp(call->ops->name, "grpc") != 0) {
-        rpc_pairs_set(call, &call->headers, "content-type", value);
-    }
-}
-
-static void set_pair(struct chassis_call *call, struct rpc_pairs *pairs, const char *key,
-                     struct chassis_view value)
-{
-    key = rpc_lower_key(&call->arena, key);
-    if (!pair_legal(key, value)) {
-        chassis_log_warn(chassis_call_logger(call),
-                         "response metadata dropped: not legal in a header",
-                         chassis_f_str("key", key));
-        return;
-    }
-    if (pairs == &call->headers && strcmp(key, "content-type") == 0) {
-        set_content_type(call, value);
-        return;
-    }
-    if (pairs->n == CHASSIS_RPC_PAIRS_MAX) {
-        log_mistake("an answer has at most 64 headers and 64 trailers: further ones are dropped",
-                    "method", call->method->method->path);
-    }
-    rpc_pairs_set(call, pairs, key, value);
-}
-
-void chassis_call_set_header(struct chassis_call *call, const char *key, struct chassis_view value)
-{
-    set_pair(call, &call->headers, key, value);
-}
-
-void chassis_call_set_trailer(struct chassis_call *call, const char *key, struct chassis_view value)
-{
-    set_pair(call, &call->trailers, key, value);
+    pairs->items[pairs->n++] = (struct chassis_pair){name, kept};
+    return true;
 }
 
 /* Both arguments must be in the call's arena. */

@@ -33,6 +33,7 @@ enum rpc_step { RPC_STEP_OPEN, RPC_STEP_MESSAGE, RPC_STEP_END };
 struct rpc_pairs {
     struct chassis_pair *items; /* in the call's arena */
     size_t n, cap;
+    atomic_bool sent; /* the transport has taken them, so a further one is lost */
 };
 
 /* Of a call whose method runs on the loop (deliver_loop.c). Guarded by the call's lock. */
@@ -117,6 +118,7 @@ struct chassis_call {
     atomic_int send_error;     /* of the last send, unless on_writable was to repeat it */
     atomic_bool takes_work;    /* see slow_clients.h */
     struct chassis_error *_Atomic bad_answer; /* the first one, which decides the status */
+    atomic_bool has_lost_header; /* `bad_answer` is about that, and replaces only a success */
 
     struct chassis_task task;       /* runs steps on a worker or the loop */
     struct chassis_task drain_task; /* runs on_drain of a method that is not on the loop */
@@ -214,7 +216,8 @@ void rpc_call_refuse_answer(struct chassis_call *call, const struct chassis_erro
 bool rpc_call_check_answer(struct chassis_call *call, const void *message);
 /* The name of a header in lower case: `key` itself, or a copy. `key` also if the arena is full. */
 const char *rpc_lower_key(struct chassis_arena *arena, const char *key);
-void rpc_pairs_set(struct chassis_call *call, struct rpc_pairs *pairs, const char *key,
+/* Adds a pair unchecked. False if there is no room for it. */
+bool rpc_pairs_set(struct chassis_call *call, struct rpc_pairs *pairs, const char *key,
                    struct chassis_view value);
 /* google.rpc.Status {1 code, 2 message, 3 repeated Any}. */
 struct chassis_view rpc_status_encode(struct chassis_call *call, int grpc_code, const char *text);

@@ -333,6 +333,8 @@ static int open_ports(struct chassis *c, struct chassis_error *err)
         .types = c->types,
         .routes = c->routes,
         .n_routes = c->n_routes,
+        .edge_routes = c->edge_routes,
+        .n_edge_routes = c->n_edge_routes,
         .files = c->files,
         .n_files = c->n_files,
         .file_server = c->file_server,

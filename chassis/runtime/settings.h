@@ -90,7 +90,7 @@ enum settings_store {
     KEY(wait_ms, DURATION, "service.limits.wait", "20ms", "Time that calls may wait in overload before they are refused; more where handlers are slow. 0 = none is refused because of waiting.", .min = 0, .max = 600000) \
     KEY(send_timeout_ms, DURATION, "service.limits.send_timeout", "15m", "Time in which a client must take some of its answer, or be cut off. It is shorter while memory, threads or connections run out.", .min = 1000, .max = 86400000) \
     KEY(caller_rate, INT, "service.limits.caller_rate", "0", "Calls a second of one caller (certificate, process or address); 0 = no limit.", .min = 0, .max = 10000000) \
-    KEY(connections_max, INT, "service.limits.connections", "1024", "Connections of each HTTP listener, for HTTP/1.1 and HTTP/2 each; those beyond get 503. With one_port, only those of HTTP/1.1.", .min = 1, .max = 1000000) \
+    KEY(connections_max, INT, "service.limits.connections", "1024", "Connections of each HTTP listener, for HTTP/1.1 and HTTP/2 each; those beyond get 503. With one_port, only those of HTTP/1.1. WebSockets and streams by HTTP/1.1 may have as many again.", .min = 1, .max = 1000000) \
     \
     KEY(node_id, STRING, "raft.node-id", NULL, "Name of this node in its cluster.", .flags = CONFIG_COMMON_IN_CLUSTER) \
     KEY(raft_host, STRING, "raft.host", "localhost", "Host that the other nodes dial.") \

@@ -58,8 +58,12 @@ static bool enter_handler(struct websocket *ws)
     return may_run;
 }
 
+/* Ends a call that has lost a header, because no handler needs to end a socket. */
 static void leave_handler(struct websocket *ws)
 {
+    if (ws->call->has_lost_header) {
+        rpc_call_fail_once(ws->call, atomic_load(&ws->call->bad_answer));
+    }
     pthread_mutex_lock(&ws->x->mutex);
     CHASSIS_ASSERT(ws->handlers == WS_RUNNING);
     ws->handlers = WS_IDLE;

@@ -62,38 +62,6 @@ static bool has_valid_key(const struct http_exchange *x)
            base64_decode_to(text, BASE64_LENIENT, key, &len) && len == KEY_BYTES;
 }
 
-/* A browser adds the user's credentials to the handshake of any page. As in CORS, "*" does not let
- * other sites use them. */
-static bool is_origin_allowed(const struct http_exchange *x)
-{
-    static const struct chassis_http_options only_own;
-    const struct chassis_http_options *o = &x->http->options;
-    const char *origin = http_header(x, "Origin");
-    if (!http_origin_is_foreign(&only_own, origin, http_host(x))) {
-        return true;
-    }
-    bool anonymous = http_header(x, "Cookie") == NULL && http_header(x, "Authorization") == NULL;
-    for (size_t i = 0; i < o->n_origins; i++) {
-        if (strcmp(o->origins[i], "*") == 0 ? anonymous : strcasecmp(o->origins[i], origin) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Also logs the refusal, once a minute: a browser shows its page nothing of the answer. */
-static enum http_result refuse_origin(struct http_exchange *x)
-{
-    static const char why[] = "a page of another site may not open this WebSocket: if it is yours, "
-                              "add its origin to service.network.origins";
-    static _Atomic uint64_t warn_again_ns;
-    if (x->began_ns >= warn_again_ns) {
-        warn_again_ns = x->began_ns + 60 * CHASSIS_NS_PER_S;
-        chassis_log_warn(x->http->log, why, chassis_f_str("origin", http_header(x, "Origin")));
-    }
-    return http_answer_error(x, CHASSIS_PERMISSION_DENIED, 403, why);
-}
-
 enum http_result ws_check_handshake(struct http_exchange *x)
 {
     if (strcmp(x->method, "GET") != 0) {
@@ -117,7 +85,7 @@ enum http_result ws_check_handshake(struct http_exchange *x)
                                  "a handshake has no body, and one " KEY_HEADER
                                  " with 16 bytes in base64");
     }
-    return is_origin_allowed(x) ? HTTP_CONTINUE : refuse_origin(x);
+    return HTTP_CONTINUE;
 }
 
 static void add_authorization(struct http_exchange *x, struct chassis_view token)

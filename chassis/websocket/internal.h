@@ -73,6 +73,8 @@ struct websocket {
     uint64_t written;
     struct ws_keepalive keepalive;
     struct chassis_timer timer, stall;
+    struct chassis_timer give_up; /* after a failed write */
+    bool awaits_last_handler;     /* the input has ended without a Close frame */
 
     /* The home writes these before a delivery, and its handler reads them. */
     bool is_binary;
@@ -82,6 +84,7 @@ struct websocket {
     struct ws_queue queue;
     unsigned close_code; /* 0 until a Close frame is queued or the connection is gone */
     bool overflowed;     /* it was too slow for a topic */
+    bool is_lost;        /* a write has failed; only the home sets it */
     bool must_drain;
     bool ended; /* the call */
     enum ws_handlers handlers;

@@ -53,7 +53,7 @@ bool ws_accept(struct websocket *ws)
 {
     struct http_exchange *x = ws->x;
     pthread_mutex_lock(&x->mutex);
-    bool open = ws->close_code == 0;
+    bool open = ws->close_code == 0 && !ws->call->has_lost_header;
     if (open && !http_begun(x) && !http_is_over(x)) {
         x->status = 101;
         http_snapshot_headers(x);
@@ -98,7 +98,7 @@ int ws_queue_message(struct websocket *ws, struct ws_frame *frame, bool is_publi
 {
     int rc = 0;
     pthread_mutex_lock(&ws->x->mutex);
-    if (ws->close_code != 0 || http_is_cut(ws->x)) {
+    if (ws->close_code != 0 || ws->is_lost || http_is_cut(ws->x)) {
         rc = CHASSIS_CANCELLED;
     } else if (!has_room_for_message(ws, is_published)) {
         ws->x->refused_send = true;

@@ -4,7 +4,7 @@
 
 enum {
     CLOSE_MS = 1000,        /* for the handler at a stop, and for the client's Close frame */
-    LAST_HANDLER_MS = 3000, /* from the client's Close frame until a busy call is cancelled */
+    LAST_HANDLER_MS = 3000, /* from the end of the client's input until a busy call is cancelled */
     STALL_MS = 1000,        /* a message that stalls this long may lose its memory to others */
     UNCOUNTED_BYTES = 4096  /* of an unfinished message */
 };
@@ -120,7 +120,7 @@ static void close_for_drain(struct websocket *ws)
 static bool is_pong_overdue(const struct websocket *ws)
 {
     const struct ws_keepalive *k = &ws->keepalive;
-    if (k->ping_end == 0 || k->heard || ws->waiting.kind != WS_NONE) {
+    if (k->ping_end == 0 || k->heard || ws->is_lost || ws->waiting.kind != WS_NONE) {
         return false;
     }
     return k->ping_end - k->known_read <= WS_WRITE_BYTES ||
@@ -191,6 +191,8 @@ static void on_stall(struct chassis_timer *timer)
     if (is_end_waiting(ws)) {
         answer_end(ws);
         ws->x->wire->resume(ws->x);
+    } else if (ws->awaits_last_handler) {
+        ws->x->wire->abort(ws->x);
     } else if (ws->waiting.kind == WS_NONE && chassis_server_is_full(ws->x->http->options.server) &&
                rpc_sender_is_too_slow(ws->reserved_bytes - ws->reserved_before, STALL_MS, 0)) {
         fail_for_memory(ws);
@@ -198,6 +200,22 @@ static void on_stall(struct chassis_timer *timer)
     } else {
         watch_for_stall(ws);
     }
+}
+
+static void on_give_up(struct chassis_timer *timer)
+{
+    struct websocket *ws = chassis_container_of(timer, struct websocket, give_up);
+    ws->x->wire->abort(ws->x);
+}
+
+/* Stops sending. The messages that have arrived are handled for one more ping interval. */
+static void note_failed_write(struct websocket *ws)
+{
+    pthread_mutex_lock(&ws->x->mutex);
+    ws->is_lost = true;
+    pthread_mutex_unlock(&ws->x->mutex);
+    ws->give_up.run = on_give_up;
+    arm_timer(ws, &ws->give_up, ws->route->ping_interval_ms);
 }
 
 /* ---- input ---- */
@@ -245,6 +263,20 @@ static bool deliver_message(struct websocket *ws, struct snapshot now)
     return true;
 }
 
+/* Says what to wait for when all input is used. The end of the input cancels the call, so it waits for
+ * the handler of the last message, as a Close frame does. */
+static enum http_upgrade_wait await_input(struct websocket *ws, struct snapshot now)
+{
+    if (!ws->x->input_ended || now.wants_message || now.ended) {
+        return HTTP_UPGRADE_FOR_INPUT;
+    }
+    if (!ws->awaits_last_handler) {
+        ws->awaits_last_handler = true;
+        arm_timer(ws, &ws->stall, LAST_HANDLER_MS);
+    }
+    return HTTP_UPGRADE_FOR_CALL;
+}
+
 /* Reads one message ahead of the call, so that a busy handler does not hold up pings.
  * Behind a backlog it handles one event for each write: a client must read to be read. */
 static enum http_upgrade_wait read_input(struct websocket *ws, struct chassis_view *in)
@@ -257,7 +289,7 @@ static enum http_upgrade_wait read_input(struct websocket *ws, struct chassis_vi
         if (ws->waiting.kind == WS_NONE) {
             struct ws_event event = ws_read(&ws->reader, in);
             if (event.kind == WS_NONE) {
-                return HTTP_UPGRADE_FOR_INPUT;
+                return await_input(ws, now);
             }
             handle_event(ws, event);
         }
@@ -318,6 +350,9 @@ enum http_upgrade_wait ws_step(struct http_exchange *x, struct chassis_view *in,
         ws->timer.run = on_timer;
         arm_timer(ws, &ws->timer, ws->route->ping_interval_ms);
     }
+    if (x->output_failed && !ws->is_lost) {
+        note_failed_write(ws);
+    }
     ws->keepalive.heard = ws->keepalive.heard || in->len != 0;
     x->in_begin = true; /* handlers that run here need not wake us */
     enum http_upgrade_wait wait = read_input(ws, in);
@@ -351,6 +386,7 @@ void ws_detach(struct http_exchange *x)
     ws_queue_fini(ws);
     ws_unsubscribe_all(ws);
     chassis_cancel(x->home->executor, &ws->timer);
+    chassis_cancel(x->home->executor, &ws->give_up);
     if (ws->state != WS_FINISHED) {
         move_state(ws, WS_FINISHED);
     } else if (http_is_now(x, http_wants_piece)) {

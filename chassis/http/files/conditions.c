@@ -96,6 +96,13 @@ static bool lists_tag(const char *list, const char *etag, bool strongly)
     }
 }
 
+bool http_may_select_gzip(const char *range, const char *if_range, const char *if_match,
+                          const char *gzip_etag)
+{
+    const char *tag = if_range != NULL ? if_range : if_match;
+    return range == NULL || (tag != NULL && strcmp(tag, gzip_etag) == 0);
+}
+
 /* A header that is no list is invalid if it is repeated. */
 static void set_once(const char **header, const char *value)
 {

@@ -31,6 +31,10 @@ struct http_selection {
 /* Call it for each header of the request. `data` is the struct http_conditions. */
 void http_conditions_add(void *data, const char *name, const char *value);
 struct http_selection http_conditions_evaluate(const struct http_conditions *c, bool is_head);
+/* Whether the request may get the gzip form, whose tag is `gzip_etag`. A client that asks for a range
+ * counts bytes of the plain file, unless a condition names that tag. Each header may be NULL. */
+bool http_may_select_gzip(const char *range, const char *if_range, const char *if_match,
+                          const char *gzip_etag);
 /* Evaluates only the header Range, which may be NULL. Anything but one valid range selects all. */
 struct http_selection http_select_range(const char *range, uint64_t size);
 

@@ -1,5 +1,5 @@
-/* Serves the embedded single-page application. An unknown path gets the index if it has no
- * extension and the client wants HTML. The application routes such paths itself. */
+/* Serves the embedded single-page application. An unknown path gets the index if the client
+ * asks for a page. The application routes such paths itself. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -82,7 +82,9 @@ static const struct chassis_http_file *find(const struct chassis_http_options *o
 static enum http_result send_file(struct http_exchange *x, const struct chassis_http_file *file)
 {
     const struct http_embedded_file *e = &x->http->embedded[file - x->http->options.files];
-    bool is_gzip = e->compressed != NULL && http_accepts_gzip(http_header(x, "Accept-Encoding"));
+    bool is_gzip = e->compressed != NULL && http_accepts_gzip(http_header(x, "Accept-Encoding")) &&
+                   http_may_select_gzip(http_header(x, "Range"), http_header(x, "If-Range"),
+                                        http_header(x, "If-Match"), e->gzip.etag);
     const struct variant *v = is_gzip ? &e->gzip : &e->plain;
     const struct http_representation representation = {.size = v->bytes.len, .etag = v->etag};
     struct http_conditions conditions = {.of = &representation};
@@ -118,6 +120,9 @@ static bool accept_request(struct http_exchange *x, enum http_result *ret_result
     const struct chassis_http_file *file = find(o, x->path);
     if (file == NULL && http_is_get(x) && http_asks_for_page(x->path, http_header(x, "Accept"))) {
         file = find(o, "/index.html");
+        if (file != NULL) {
+            http_add_header(x, "Vary", "Accept");
+        }
     }
     if (file == NULL) {
         return false;

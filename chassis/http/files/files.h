@@ -28,6 +28,8 @@ static inline bool http_is_same_time(struct timespec a, struct timespec b)
 
 /* shipped.c: the place of a directory that the build lists in FOLDERS; any other is returned as it is. */
 const char *http_locate_directory(const char *directory, struct chassis_arena *arena);
+/* Whether that place is in a release, where files do not change. */
+bool http_is_in_release(const char *directory);
 
 /* beneath.c: opens the regular file `name` followed by `suffix`. -EISDIR for a folder; -ENOENT also for
  * what is hidden, special, or outside `directory`. */
@@ -35,6 +37,14 @@ int http_open_beneath(const char *directory, const char *name, const char *suffi
                       struct http_open_file *ret_file);
 /* Whether names can be looked up in the directory: 0 or -errno. */
 int http_probe_directory(const char *directory);
+
+/* content_tag.c */
+/* Hashes what changes when the file is written or replaced. */
+uint64_t http_hash_version(const struct stat *st, uint64_t seed);
+/* Whether another change would give the file another ctime. */
+bool http_has_settled(const struct stat *st);
+/* Hashes the file's bytes, once for each version. False if they cannot be read. */
+bool http_hash_content(const struct http_open_file *file, uint64_t *ret_hash);
 
 /* packed.c */
 bool http_is_gzip_of(const struct http_open_file *packed, const struct http_open_file *plain);

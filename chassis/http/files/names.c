@@ -88,6 +88,6 @@ const char *http_media_type(const char *name)
 
 bool http_asks_for_page(const char *name, const char *accept)
 {
-    return find_extension(name) == NULL &&
-           (accept == NULL || strstr(accept, "text/html") != NULL || strstr(accept, "*/*") != NULL);
+    return http_names_html(accept) ||
+           (find_extension(name) == NULL && (accept == NULL || strstr(accept, "*/*") != NULL));
 }

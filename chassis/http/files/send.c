@@ -17,7 +17,7 @@
 #include "http/protocols/gzip.h"
 #include "rpc/call_impl.h"
 
-enum { SMALL_BYTES = 16 << 10 };
+enum { SMALL_BYTES = 16 << 10, ETAG_SIZE = sizeof "\"0123456789abcdef\"" };
 
 struct sending {
     struct chassis_call *call;
@@ -25,38 +25,56 @@ struct sending {
     const struct chassis_folder *folder;
     const char *name;
     struct http_open_file file;
-    bool is_gzip;
+    bool is_gzip, has_gzip; /* whether it is NAME.gz; whether the client may have begun with that */
+    bool is_fallback;
     struct http_representation representation;
-    char etag[sizeof "\"0123456789abcdef\""];
+    char etag[ETAG_SIZE];
 };
 
 /* ---- the representation ---- */
 
+/* A time in whole seconds comes from an archive, where two versions may have the same one. The time of
+ * unpacking tells them apart. Other copies keep their tag from machine to machine. */
+static uint64_t hash_times(const struct stat *st, bool is_gzip)
+{
+    struct timespec changed = st->st_mtim.tv_nsec != 0 ? st->st_mtim : st->st_ctim;
+    const int64_t identity[] = {st->st_size, st->st_mtime, changed.tv_sec, changed.tv_nsec,
+                                is_gzip};
+    return chassis_fnv1a(identity, sizeof identity);
+}
+
+/* The files of a release get their tag from their content, so that all instances agree. */
+static void make_etag(const struct sending *s, const struct http_open_file *file, bool is_gzip,
+                      char etag[ETAG_SIZE])
+{
+    uint64_t hash;
+    if (!http_is_in_release(s->folder->directory) || !http_hash_content(file, &hash)) {
+        hash = hash_times(&file->st, is_gzip);
+    }
+    etag[0] = '"';
+    stpcpy(hex_encode(&hash, sizeof hash, etag + 1), "\"");
+}
+
+/* Replaces the file and its tag by those of NAME.gz, if the request may get that. */
 static void prefer_gzip(struct sending *s)
 {
     struct http_open_file packed;
-    if (!http_accepts_gzip(chassis_call_metadata(s->call, "accept-encoding")) ||
+    if (s->folder->untrusted ||
+        !http_accepts_gzip(chassis_call_metadata(s->call, "accept-encoding")) ||
         http_open_beneath(s->folder->directory, s->name, ".gz", &packed) != 0) {
         return;
     }
-    s->is_gzip = http_is_gzip_of(&packed, &s->file);
+    s->has_gzip = http_is_gzip_of(&packed, &s->file);
+    if (s->has_gzip) {
+        make_etag(s, &packed, true, s->etag);
+        s->is_gzip = http_may_select_gzip(chassis_call_metadata(s->call, "range"),
+                                          chassis_call_metadata(s->call, "if-range"),
+                                          chassis_call_metadata(s->call, "if-match"), s->etag);
+    }
     close(s->is_gzip ? s->file.fd : packed.fd);
     if (s->is_gzip) {
         s->file = packed;
     }
-}
-
-/* A time in whole seconds comes from an archive, where two versions may have the same one. The time of
- * unpacking tells them apart. Other copies keep their tag from machine to machine. */
-static void make_etag(struct sending *s)
-{
-    const struct stat *st = &s->file.st;
-    struct timespec changed = st->st_mtim.tv_nsec != 0 ? st->st_mtim : st->st_ctim;
-    const int64_t identity[] = {st->st_size, st->st_mtime, changed.tv_sec, changed.tv_nsec,
-                                s->is_gzip};
-    uint64_t hash = chassis_fnv1a(identity, sizeof identity);
-    s->etag[0] = '"';
-    stpcpy(hex_encode(&hash, sizeof hash, s->etag + 1), "\"");
 }
 
 static void describe_file(struct sending *s)
@@ -65,13 +83,15 @@ static void describe_file(struct sending *s)
     int64_t now_s = time(NULL), modified_s = s->file.st.st_mtime;
     if (own == NULL) { /* the handler's tag cannot stand for NAME.gz too */
         prefer_gzip(s);
-        make_etag(s);
+    }
+    if (own == NULL && !s->is_gzip) {
+        make_etag(s, &s->file, false, s->etag);
     }
     s->representation = (struct http_representation){
         .size = (uint64_t)s->file.st.st_size,
         .etag = own != NULL && own->value.len != 0 ? (const char *)own->value.data : s->etag,
         .modified_s = modified_s > HTTP_FIXED_TIME_MAX_S ? MIN(modified_s, now_s) : 0,
-        .has_weak_date = s->is_gzip || modified_s >= now_s};
+        .has_weak_date = s->has_gzip || modified_s >= now_s};
 }
 
 /* The conditions of other methods are about what the handler has changed, not about its answer. */
@@ -103,9 +123,10 @@ static void list_headers(const struct sending *s, struct http_selection selectio
     char date[HTTP_DATE_SIZE], range[HTTP_CONTENT_RANGE_SIZE];
     add_default(s, headers, "etag", s->etag);
     add_default(s, headers, "cache-control", cache_control != NULL ? cache_control : "no-cache");
-    http_pairs_add(headers, "vary", "Accept-Encoding");
+    http_pairs_add(headers, "vary", s->is_fallback ? "Accept, Accept-Encoding" : "Accept-Encoding");
     if (s->folder->untrusted) {
-        http_pairs_add(headers, "content-security-policy", "sandbox allow-same-origin");
+        http_pairs_add(headers, "content-security-policy",
+                       "sandbox allow-same-origin; connect-src 'none'");
     }
     if (selection.status == 304) {
         return;
@@ -271,6 +292,7 @@ static void serve_folder(struct chassis_call *call, const struct chassis_http_re
     }
     if (rc == -ENOENT && folder->fallback != NULL && http_name_is_public(request->rest) &&
         http_asks_for_page(request->rest, chassis_call_metadata(call, "accept"))) {
+        s.is_fallback = true;
         rc = send_file(&s, folder->fallback);
     }
     if (rc != 0) {

@@ -30,6 +30,11 @@ static const char *locate_entry(size_t i, struct chassis_arena *arena)
     return source[0] != '\0' ? source : NULL;
 }
 
+bool http_is_in_release(const char *directory)
+{
+    return chassis_service_folders != NULL && strstr(directory, ".folders/") != NULL;
+}
+
 /* The longest entry counts, because a release lacks the hidden folders of a shorter one. */
 const char *http_locate_directory(const char *directory, struct chassis_arena *arena)
 {

@@ -7,6 +7,7 @@
 #include "base/view.h"
 #include "http/forms/parser.h"
 #include "http/internal.h"
+#include "http/origin.h"
 #include "http/protocols/gzip.h"
 #include "rpc/call_impl.h"
 #include "rpc/memory.h"
@@ -256,49 +257,10 @@ static struct http_form *attach_form(struct chassis_call *call,
     return f;
 }
 
-/* Whether the request has credentials that a browser adds by itself. A bearer token is the page's. */
-static bool has_ambient_credentials(struct chassis_call *call)
-{
-    const char *authorization = chassis_call_metadata(call, "authorization");
-    return chassis_call_metadata(call, "cookie") != NULL ||
-           (authorization != NULL && strncasecmp(authorization, "Bearer ", strlen("Bearer ")) != 0);
-}
-
-/* As in CORS, "*" does not let other sites use the user's credentials. */
-static bool is_origin_allowed(const struct http_form *f, const char *origin)
-{
-    static const struct chassis_http_options only_own;
-    const struct chassis_http_options *o = &f->x->http->options;
-    for (size_t i = 0; origin != NULL && i < o->n_origins; i++) {
-        if (strcasecmp(o->origins[i], origin) == 0) {
-            return true;
-        }
-    }
-    return !http_origin_is_foreign(has_ambient_credentials(f->call) ? &only_own : o, origin,
-                                   chassis_call_metadata(f->call, "host"));
-}
-
-/* Any site can make a browser post a form, without a preflight, and with the user's cookies and address.
- * Sec-Fetch-Site also holds where a proxy changes Host, or a referrer policy hides the origin. */
-static int check_origin(const struct http_form *f, struct chassis_error *err)
-{
-    const char *origin = chassis_call_metadata(f->call, "origin");
-    const char *site = chassis_call_metadata(f->call, "sec-fetch-site");
-    if (f->route.any_origin || (site != NULL && strcmp(site, "same-origin") == 0) ||
-        is_origin_allowed(f, origin)) {
-        return 0;
-    }
-    return chassis_error_set(err, CHASSIS_PERMISSION_DENIED,
-                             "the form comes from a page of '%.100s': list that in "
-                             "service.network.origins, or give the route any_origin",
-                             origin);
-}
-
 static int begin_form(struct http_form *f, struct chassis_error *err)
 {
     static const struct form_events events = {on_part_begin, on_part_piece, on_part_end};
     const char *length = chassis_call_metadata(f->call, "content-length");
-    CHASSIS_TRY(check_origin(f, err));
     CHASSIS_TRY(check_body_bytes(f, length != NULL ? strtoull(length, NULL, 10) : 0, err));
     int rc =
         form_parser_init(&f->parser, chassis_call_metadata(f->call, "content-type"), &events, err);
@@ -336,6 +298,14 @@ const struct chassis_form_part *chassis_form_file(const struct chassis_form *for
     return find_part(form, name, true);
 }
 
+/* Guards a plain route as a form route is guarded. At its head nobody knew that it reads a form. */
+static int guard_plain_route(const struct http_form *f, struct chassis_error *err)
+{
+    const struct chassis_http_options *o = &f->x->http->options;
+    const struct http_origins allowed = {o->origins, o->n_origins, .guards_login = true};
+    return f->x->guard == HTTP_GUARD_NEVER ? 0 : http_check_call_origin(f->call, allowed, err);
+}
+
 const struct chassis_form *chassis_form_read(struct chassis_call *call)
 {
     struct chassis_error err = {0};
@@ -352,7 +322,8 @@ const struct chassis_form *chassis_form_read(struct chassis_call *call)
         return &x->form->form;
     }
     struct http_form *f = attach_form(call, &(struct chassis_form_route){0});
-    if (begin_form(f, &err) != 0 || form_parser_feed(&f->parser, x->request.body, &err) != 0 ||
+    if (guard_plain_route(f, &err) != 0 || begin_form(f, &err) != 0 ||
+        form_parser_feed(&f->parser, x->request.body, &err) != 0 ||
         form_parser_finish(&f->parser, &err) != 0) {
         rpc_call_fail_once(call, &err);
         return NULL;
@@ -418,6 +389,8 @@ struct chassis_http_route http_form_route(const struct chassis_form_route *route
                                        .data = route->data,
                                        .state_bytes = route->state_bytes,
                                        .bytes_per_s_min = route->bytes_per_s_min,
+                                       .any_origin = route->any_origin,
+                                       .handle = http_form_mark,
                                        .open = on_open,
                                        .piece = on_piece,
                                        .end = on_end};

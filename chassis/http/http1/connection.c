@@ -2,6 +2,7 @@
  *
  * A limit counts from the beginning of a wait, so a client that sends one byte a second is cut off like
  * one that sends none. */
+#include <errno.h>
 #include <sys/param.h>
 
 #include "http/http1/internal.h"
@@ -138,6 +139,8 @@ static void on_ready(struct chassis_socket *socket, unsigned events)
     }
     if ((events & CHASSIS_SOCKET_READ) != 0) {
         receive(c);
+    } else if ((events & CHASSIS_SOCKET_FAILED) != 0 && c->state == HTTP1_UPGRADED) {
+        c->net.error = -ECONNRESET;
     } else if ((events & CHASSIS_SOCKET_FAILED) != 0) {
         http1_move(c, HTTP1_OVER);
     } else if ((events & CHASSIS_SOCKET_ENDED) != 0) {
@@ -165,11 +168,11 @@ static bool may_still_read(struct http1_connection *c)
 
 static bool should_close(struct http1_connection *c, enum http1_wait wait)
 {
+    if (c->state == HTTP1_UPGRADED) {
+        return false; /* its step handles the end of the input, and a failure */
+    }
     if (c->state == HTTP1_OVER || c->net.error != 0) {
         return true;
-    }
-    if (c->state == HTTP1_UPGRADED) {
-        return false; /* its step handles the end of the input */
     }
     if (wait == HTTP1_FOR_CALL) {
         return c->input != HTTP1_INPUT_OPEN && !may_still_read(c);
@@ -195,14 +198,31 @@ static enum http1_wait run_steps(struct http1_connection *c)
     if (net_connection_unsent(&c->net) != 0) {
         net_connection_flush(&c->net);
     }
-    for (unsigned i = 0;
-         i < STEPS_IN_A_ROW && net_connection_unsent(&c->net) == 0 && c->net.error == 0; i++) {
+    for (unsigned i = 0; i < STEPS_IN_A_ROW && net_connection_unsent(&c->net) == 0 &&
+                         (c->net.error == 0 || c->state == HTTP1_UPGRADED);
+         i++) {
         enum http1_wait wait = http1_step(c);
         if (wait != HTTP1_FOR_NOTHING) {
             return wait;
         }
     }
     return HTTP1_FOR_ROOM;
+}
+
+/* Reads on after an upgraded connection has failed, because the kernel keeps what had arrived. Such a
+ * socket would be reported all the time, so it is not watched. */
+static void read_remains(struct http1_connection *c, enum http1_wait wait)
+{
+    uint64_t before = c->net.received;
+    bool needs_input = http1_unread(c) == 0 && c->input != HTTP1_INPUT_ENDED;
+    net_connection_detach(&c->net);
+    if (needs_input) {
+        receive(c);
+        c->input = c->net.received == before ? HTTP1_INPUT_ENDED : c->input;
+    }
+    if (needs_input || wait == HTTP1_FOR_ROOM || !c->turn.exchange->output_failed) {
+        http1_schedule(c);
+    }
 }
 
 void http1_connection_run(struct http1_connection *c)
@@ -212,6 +232,9 @@ void http1_connection_run(struct http1_connection *c)
     if (should_close(c, wait)) {
         http1_connection_free(c);
         return;
+    }
+    if (c->net.error != 0) {
+        read_remains(c, wait);
     }
     if (http1_unread(c) == 0) {
         chassis_buf_fini(&c->in);

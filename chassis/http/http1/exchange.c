@@ -214,6 +214,8 @@ static enum http1_wait run_upgraded(struct http1_connection *c)
     if (!c->turn.head_sent) {
         switch_protocols(&c->turn, out);
     }
+    x->input_ended = c->input == HTTP1_INPUT_ENDED;
+    x->output_failed = c->net.error != 0;
     enum http_upgrade_wait wait = x->upgrade->step(x, &in, out);
     c->in_begin = c->in.len - in.len;
     if (out->len != 0) {

@@ -118,7 +118,7 @@ static inline bool http1_is_delivering(const struct http1_connection *c)
 static inline void http1_admit(struct http1_connection *c)
 {
     struct http_listener *l = c->listener;
-    unsigned max = l->http->options.connections_max;
+    unsigned max = l->http->options.connections_max + l->n_lasting;
     if (!l->grpc_only || c->h1->server->n_connections[l->kind] <= max) {
         net_listener_admit(&l->net, &c->peer.admitted);
     }

@@ -162,6 +162,16 @@ static void add_slice(struct http1_turn *t, struct chassis_buf *out)
     }
 }
 
+static void add_last_chunk(const struct http_exchange *x, struct chassis_buf *out)
+{
+    const char *name, *value;
+    chassis_buf_append_str(out, "0\r\n");
+    for (size_t at = 0; http_pairs_next(&x->out_trailers, &at, &name, &value);) {
+        chassis_buf_printf(out, "%s: %s\r\n", name, value);
+    }
+    chassis_buf_append_str(out, "\r\n");
+}
+
 /* An answer that fails ends with its connection, so that it does not look complete. */
 static enum http1_wait add_piece(struct http1_connection *c, struct chassis_buf *out)
 {
@@ -172,7 +182,9 @@ static enum http1_wait add_piece(struct http1_connection *c, struct chassis_buf 
     char *end = (char *)out->data + out->len, *room = end + (t->chunked ? CHUNK_HEAD_MAX : 0);
     ssize_t n = http_rpc_read(t->exchange, room, max);
     if (n == HTTP_READ_END) {
-        chassis_buf_append_str(out, t->chunked ? "0\r\n\r\n" : "");
+        if (t->chunked) {
+            add_last_chunk(t->exchange, out);
+        }
         t->left_bytes = 0;
         return HTTP1_FOR_NOTHING;
     }

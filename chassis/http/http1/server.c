@@ -118,7 +118,8 @@ bool http1_adopt(struct net_listener *listener, const struct net_arrival *arriva
 {
     struct http_listener *l = chassis_container_of(listener, struct http_listener, net);
     struct http1_server *server = l->http->http1;
-    if (server->n_connections[l->kind] >= l->http->options.connections_max + HTTP_REFUSED_MAX) {
+    if (server->n_connections[l->kind] >=
+        l->http->options.connections_max + l->n_lasting + HTTP_REFUSED_MAX) {
         return false;
     }
     bool stays = arrival->surplus || l->admin || l->http->options.only != NULL;

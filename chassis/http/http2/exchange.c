@@ -66,13 +66,26 @@ static void translate_headers(struct http2_stream *s)
 
 /* ---- the answer ---- */
 
+/* Queues the trailers, if there are any. Returns the flags of the last DATA frame. */
+static uint32_t end_body(struct http2_stream *s)
+{
+    struct http2_head head;
+    head.n = 0;
+    http2_head_add_pairs(&head, &s->exchange->out_trailers, false);
+    if (head.n == 0) {
+        return NGHTTP2_DATA_FLAG_EOF;
+    }
+    nghttp2_submit_trailer(s->connection->session, s->id, head.fields, head.n);
+    return NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
+}
+
 static ssize_t read_piece(struct http2_stream *s, uint8_t *room, size_t max, uint32_t *flags)
 {
     struct http_exchange *x = s->exchange;
     uint64_t bytes = x->response.bytes;
     ssize_t n = http_rpc_read(x, (char *)room, (size_t)MIN(max, bytes - s->sent));
     if (n == HTTP_READ_END) {
-        *flags |= NGHTTP2_DATA_FLAG_EOF;
+        *flags |= end_body(s);
         return 0;
     }
     if (n < 0) { /* the stream is reset, so that the answer does not look complete */

@@ -306,12 +306,6 @@ static void parameter(struct http_exchange *x, const char *key, char ret_value[6
 
 static enum http_result page_loglevel(struct http_exchange *x)
 {
-    /* Another site's page can make a browser post a form here. The Origin header reveals that. */
-    const char *origin = http_header(x, "Origin"), *host = http_header(x, "Host");
-    if (origin != NULL &&
-        (host == NULL || strncmp(origin, "http://", 7) != 0 || strcmp(origin + 7, host) != 0)) {
-        return http_answer_text(x, 403, "not from another site");
-    }
     char module[64], text[64];
     parameter(x, "module", module);
     parameter(x, "level", text);

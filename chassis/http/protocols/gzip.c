@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <strings.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #define ZLIB_CONST
 #include <zlib.h>
@@ -141,7 +142,29 @@ void http_gzip_stream_free(struct http_gzip_stream *s)
     free(s);
 }
 
-uint32_t http_gzip_crc(uint32_t crc, struct chassis_view data)
+/* Clients differ in whether they read a second member, so one counts as a difference. */
+bool http_gzip_file_holds(int packed_fd, int plain_fd)
 {
-    return (uint32_t)crc32_z(crc, data.data, data.len);
+    uint8_t packed[STEP_BYTES / 2], unpacked[STEP_BYTES], plain[STEP_BYTES];
+    z_stream z = {0};
+    int rc = inflateInit2(&z, GZIP + MAX_WBITS);
+    while (rc == Z_OK) {
+        if (z.avail_in == 0) {
+            ssize_t n = pread(packed_fd, packed, sizeof packed, (off_t)z.total_in);
+            z.next_in = packed;
+            z.avail_in = n > 0 ? (uInt)n : 0; /* without input, inflate fails */
+        }
+        off_t at = (off_t)z.total_out;
+        z.next_out = unpacked;
+        z.avail_out = sizeof unpacked;
+        rc = inflate(&z, Z_NO_FLUSH);
+        size_t len = sizeof unpacked - z.avail_out;
+        if (pread(plain_fd, plain, len, at) != (ssize_t)len || memcmp(plain, unpacked, len) != 0) {
+            rc = Z_DATA_ERROR;
+        }
+    }
+    bool holds = rc == Z_STREAM_END && pread(packed_fd, packed, 1, (off_t)z.total_in) == 0 &&
+                 pread(plain_fd, plain, 1, (off_t)z.total_out) == 0;
+    inflateEnd(&z);
+    return holds;
 }

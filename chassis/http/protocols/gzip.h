@@ -34,7 +34,7 @@ void http_gzip_stream_add(struct http_gzip_stream *s, struct chassis_view data, 
                           struct chassis_buf *out);
 void http_gzip_stream_free(struct http_gzip_stream *s);
 
-/* Continues the checksum of a gzip trailer; 0 begins it. */
-uint32_t http_gzip_crc(uint32_t crc, struct chassis_view data);
+/* Whether the first file is one gzip member with exactly the bytes of the second. It reads both. */
+bool http_gzip_file_holds(int packed_fd, int plain_fd);
 
 #endif

@@ -168,15 +168,10 @@ static bool sends_json(const struct http_exchange *x)
                                   "application/merge-patch+json");
 }
 
-/* Any page can make a browser send a POST that is not JSON, and no preflight asks us before. */
 static enum http_result check_type(struct http_exchange *x)
 {
     if (x->has_body && !sends_json(x) && !http_is_get(x) && !x->rest->raw_request) {
         return http_unsupported_type(x, "application/json", "application/json");
-    }
-    if (strcmp(x->method, "POST") == 0 && !sends_json(x) && http_foreign_origin(x)) {
-        return http_answer_error(x, CHASSIS_PERMISSION_DENIED, 0,
-                                 "this page's origin is not in service.network.origins");
     }
     if (http_client_streams(x->rpc)) {
         return http_answer_error(x, CHASSIS_UNIMPLEMENTED, 0,
@@ -219,21 +214,16 @@ static int deliver(struct http_exchange *x, struct chassis_error *err)
     return rc;
 }
 
-bool http_rest_accept(struct http_exchange *x, enum http_result *ret_result)
+enum http_match http_rest_match(struct http_exchange *x)
 {
     const struct http_rest *r = find(x, x->method);
     r = r == NULL && strcmp(x->method, "HEAD") == 0 ? find(x, "GET") : r;
     size_t own = http_route_reach(x);
     if (r == NULL && own == 0 && next_match(x, NULL) != NULL) {
-        struct chassis_buf methods = {0};
-        http_route_methods(x, &methods);
-        http_rest_methods(x, &methods);
-        *ret_result = http_wrong_method(x, (const char *)methods.data);
-        chassis_buf_fini(&methods);
-        return true;
+        return HTTP_MATCH_PATH;
     }
     if (r == NULL || (own != 0 && own >= r->prefix_len)) {
-        return false;
+        return HTTP_MATCH_NONE;
     }
     const char *accept = http_header(x, "Accept");
     x->rest = r;
@@ -244,9 +234,15 @@ bool http_rest_accept(struct http_exchange *x, enum http_result *ret_result)
         bool events = accept != NULL && strcasestr(accept, "text/event-stream") != NULL;
         x->frames = events ? HTTP_FRAMES_EVENTS : HTTP_FRAMES_LINES;
     }
-    *ret_result = check_type(x);
-    if (x->phase == HTTP_HEAD) {
-        *ret_result = http_rpc_check_limits(x);
+    /* Any page can make a browser send a POST that is not JSON, and no preflight asks us before. */
+    if (strcmp(x->method, "POST") == 0 && !sends_json(x)) {
+        x->guard = HTTP_GUARD_ALWAYS;
     }
-    return true;
+    return HTTP_MATCH_WHOLE;
+}
+
+enum http_result http_rest_accept(struct http_exchange *x)
+{
+    enum http_result result = check_type(x);
+    return x->phase == HTTP_HEAD ? http_rpc_check_limits(x) : result;
 }

@@ -127,7 +127,7 @@ unsigned http_error_body(const struct http_exchange *x, const struct chassis_out
     const struct chassis_http_options *o = &x->http->options;
     bool unknown_path = x->rpc == NULL && !x->listener->admin;
     status = status != 0 ? status : connect_http_status(outcome->code);
-    bool unknown_file = status == 404 && x->in_root_folder;
+    bool unknown_file = (status == 404 && x->in_root_folder) || x->refuse != NULL;
     if (o->rest_errors != NULL && (x->rest != NULL || unknown_path || unknown_file)) {
         unsigned chosen = ask_writer(o, outcome, status, out);
         if (chosen != 0) {
@@ -154,11 +154,10 @@ bool http_rest_encode_raw(struct chassis_call *call, const void *message,
     }
     struct rest_raw_body body = rest_raw_body(chassis_message_descriptor(x->rpc->method->response),
                                               x->rest->binding->response_body, encoded);
-    /* This one also stays if the body's own is not legal in a header. */
-    chassis_call_set_header(call, "content-type", chassis_view_str("application/octet-stream"));
-    if (body.content_type.len != 0) {
-        chassis_call_set_header(call, "content-type", body.content_type);
-    }
+    chassis_call_set_header(call, "content-type",
+                            body.content_type.len != 0
+                                ? body.content_type
+                                : chassis_view_str("application/octet-stream"));
     chassis_buf_append_view(out, body.data);
     chassis_buf_fini(&bytes);
     return true;

@@ -3,7 +3,8 @@
  *     chassis_with_folder(c, &(struct chassis_folder){.path = "/", .directory = "web"});
  *
  * Both set the type and an ETag, and handle HEAD, conditional requests and one range (RFC 9110).
- * A client that accepts gzip gets NAME.gz, if that exists and has the content of NAME.
+ * A client that accepts gzip gets NAME.gz, if that exists and has the content of NAME, and unless
+ * the folder is `untrusted`.
  * docs/reference/files-and-forms.md has the rules and limits.
  *
  * Invariants: no name or symbolic link leads out of the directory, and names that begin with a dot are
@@ -39,6 +40,11 @@ void chassis_with_folder(struct chassis *c, const struct chassis_folder *folder)
  * `name` may come from the client, and may have slashes. If the handler has set content-type,
  * cache-control or etag, that header is used. */
 void chassis_http_send_file(struct chassis_call *call, const char *directory, const char *name);
+
+/* Makes a browser save the answer as `name` instead of showing it (Content-Disposition, RFC 6266).
+ * Call it once, before the answer of a route or a REST method. `name` may be any text of a user: what
+ * is unsafe in a file name becomes '_'. NULL leaves the name to the browser. */
+void chassis_http_set_download_name(struct chassis_call *call, const char *name);
 
 #ifdef __cplusplus
 }

@@ -77,6 +77,9 @@ struct chassis_http_route {
     uint32_t bytes_per_s_min;
     /* As in struct chassis_method_options. The row "*" of a service does not guard routes. */
     const char *scope;
+    /* With a `scope`, a request other than GET, HEAD and OPTIONS that has a cookie or password is
+     * refused if a page of another site has sent it. This accepts all sites, also for a form. */
+    bool any_origin;
 };
 
 /* A parameter of the query, percent-decoded; NULL if absent, the first if there are several. */

@@ -55,7 +55,7 @@ int rpc_user_verify(struct chassis_call *call, struct chassis_error *err)
     return rc;
 }
 
-/* The challenges are those of RFC 6750, 3. */
+/* The challenges are those of RFC 6750, 3. In a stream they come too late, which is no mistake. */
 int chassis_call_check_scope(struct chassis_call *call, const char *scope,
                              struct chassis_error *err)
 {
@@ -64,7 +64,7 @@ int chassis_call_check_scope(struct chassis_call *call, const char *scope,
         return chassis_error_set(err, rc, "this call needs valid credentials");
     }
     if (rc == CHASSIS_UNAUTHENTICATED) {
-        chassis_call_set_header(call, "www-authenticate", chassis_view_str("Bearer"));
+        rpc_pairs_set(call, &call->headers, "www-authenticate", chassis_view_str("Bearer"));
     }
     if (rc == 0 && scope == NULL) {
         return chassis_error_set(err, CHASSIS_PERMISSION_DENIED, "the scope to check is NULL");
@@ -77,8 +77,8 @@ int chassis_call_check_scope(struct chassis_call *call, const char *scope,
             return 0;
         }
     }
-    chassis_call_set_header(call, "www-authenticate",
-                            chassis_view_str("Bearer error=\"insufficient_scope\""));
+    rpc_pairs_set(call, &call->headers, "www-authenticate",
+                  chassis_view_str("Bearer error=\"insufficient_scope\""));
     return chassis_error_set(err, CHASSIS_PERMISSION_DENIED,
                              "this call needs a token with the scope '%s'", scope);
 }

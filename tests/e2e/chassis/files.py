@@ -5,11 +5,14 @@ import gzip
 import os
 import random
 import resource
+import shutil
 import signal
 import socket
 import time
 import zlib
 from email.utils import formatdate
+from http.client import HTTPConnection
+from pathlib import Path
 from urllib.parse import quote
 
 import lib  # noqa: F401
@@ -19,6 +22,7 @@ from kiosk import Kiosk, each_wire, same
 MIB = 1 << 20
 LARGE = 100 * MIB  # more than sockets hold
 REMOTE_DISK = f"{os.environ['DRAFT_BUILD']}/tests/e2e/kiosk/libremote_disk.so"
+PAGE = "text/html,*/*;q=0.8"
 NOISE = random.Random(1).randbytes(5 * MIB + 1)
 
 
@@ -123,6 +127,12 @@ def a_folder_has_index_pages_and_a_fallback(running):
     for path in "/web/plain/", "/web/orders", "/web/index.html/", "/app/lost.js", "/app/.git/config":
         same(kiosk.ask(path).status, 404, path)
     same(kiosk.ask("/app/orders", accept="application/json").status, 404, "no page for a client of an API")
+    for path in "/app/users/john.doe", "/app/@52.52,13.40", "/app/login":
+        a = kiosk.ask(path, accept=PAGE)
+        same((a.body, a.headers["vary"]), (b"index.html", "Accept, Accept-Encoding"), f"the page {path}")
+    for path, accept in ("/app/login", "*/*"), ("/web/login", PAGE):
+        a = kiosk.ask(path, accept=accept)
+        same((a.status, a.headers["allow"]), (405, "POST"), f"{path} has no page for {accept}")
     same(kiosk.ask("/web/index.html", b"").status, 405, "POST")
     kiosk.folder.rename(kiosk.scratch / "elsewhere")
     same(kiosk.ask("/web/").status, 500, "a directory that is gone is the service's failure")
@@ -188,6 +198,61 @@ def a_handler_answers_with_a_file(running):
         client.sendall(b"GET /web/report HTTP/1.1\r\nHost: localhost\r\n\r\n" * 2
                        + b"GET /web/report HTTP/1.0\r\n\r\n")
         same(client.makefile("rb").read().count(b"\r\n\r\n" + a.body), 3, "pipelined requests")
+
+
+def a_header_arrives_or_the_call_fails(running):
+    kiosk = Kiosk(running)
+    kiosk.put("small", b"page")
+    kiosk.put("large", NOISE[:99999])
+    for version in "--http1.1", "--http2-prior-knowledge":
+        def get(path, version=version):
+            code, output = kiosk.curl(path, version, "-D-", "-obody")
+            return code, output.decode()
+        for name in "small", "large":
+            path = f"/report?name={name}&content-disposition="
+            check("content-disposition: Ü\t.html\r" in get(path + "%C3%9C%09.html")[1], f"{version}: accent")
+            head = get(path + "a%0D%0Aset-cookie:b")[1]
+            check(" 500" in head and "set-cookie" not in head, "a line break fails the call")
+        for how in "whole", "sized", "pieces":
+            code, head = get(f"/marked/{how}?early=a")
+            check(code == 0 and "early: a\r" in head and "trailer-first: 1\r" in head, f"{how}: both arrive")
+            check(" 500" in get(f"/marked/{how}?early=%0A")[1], "or the call fails")
+        check("trailer-last: 2\r" in get("/marked/pieces?last")[1], "a trailer follows the pieces")
+        for path in "pieces?late=a", "sized?late=a", "sized?last":
+            check(get(f"/marked/{path}")[0] != 0, f"{path}: one that is too late breaks the answer off")
+    same(kiosk.ask("/report?name=lost&content-disposition=%0A").status, 404, "an error stays")
+    for name, parameters in (
+            (b"", ""), (b"a b.txt", '; filename="a b.txt"'), (b"../a\\b\r\n\xff", '; filename="_._a_b___"'),
+            ('Ü";%41.txt'.encode(), "; filename=\"____41.txt\"; filename*=UTF-8''%C3%9C%22%3B%2541.txt"),
+            ("a\u202etxt.exe".encode(), '; filename="a_txt.exe"'),
+            (b"a" * 300 + b".txt", f'; filename="{"a" * 251}.txt"')):
+        same(kiosk.ask(f"/report?name=small&save={quote(name)}").headers["content-disposition"],
+             "attachment" + parameters, f"the download {name[:20]!r}")
+
+
+def a_release_tags_and_serves_its_pages(running):
+    tags = []
+    for content in b"one", b"one", b"two":
+        program = Path(running.directory("release"), "picture_wall")
+        shutil.copy(f"{processes.BIN}/picture_wall", program)
+        page = Path(f"{program}.folders/0/index.html")
+        page.parent.mkdir(parents=True)
+        page.write_bytes(content)
+        os.utime(page, (0, 0))
+        wall = running.add(processes.service(str(program)))
+        with contextlib.chdir(program.parent):
+            wall.spawn().listening()
+        with contextlib.closing(HTTPConnection("127.0.0.1", wall.ports["http"], timeout=60)) as connection:
+            connection.request("GET", "/")
+            tags.append(connection.getresponse().headers["etag"])
+    check(tags[0] == tags[1] != tags[2], f"the content decides: {tags}")
+
+    def load_page(accept):
+        return processes.http(wall.url("/live/"), headers={"accept": accept})[0]
+    same(load_page(PAGE), 426, "a socket's path without a page")
+    (page.parent / "live").mkdir()
+    page.rename(page.parent / "live/index.html")
+    same([load_page(PAGE), load_page("*/*")], [200, 426], "with one, for a browser")
 
 
 def a_file_that_shrinks_breaks_its_download_off(running):
@@ -304,8 +369,20 @@ def files_come_compressed_to_those_who_accept_it(running):
                   for a in (plain, packed)), "the same type, and Vary")
         same([kiosk.ask(path, accept_encoding="gzip", if_none_match=a.headers["etag"]).status
               for a in (plain, packed)], [200, 304], "each has its own tag")
-        same(kiosk.ask(path, accept_encoding="gzip", range="bytes=2-9").body, packed.body[2:10], "and ranges")
+        same([kiosk.ask(path, accept_encoding="gzip", range="bytes=2-9", **condition).body
+              for condition in ({}, {"if_range": plain.headers["etag"]},
+                                {"if_range": packed.headers["etag"]})],
+             [text[2:10], text[2:10], packed.body[2:10]], "a range is of the plain file, unless it says so")
         same(kiosk.ask(path, range="bytes=4000-").status, 416, "within its size")
+    a = kiosk.ask("/users/a.js", accept_encoding="gzip")
+    same((a.body, a.headers["content-security-policy"]),
+         (text, "sandbox allow-same-origin; connect-src 'none'"), "an untrusted folder sends NAME")
+    kiosk.put("invoice", b"pay 1111")
+    true, other = gzip.compress(b"pay 1111"), gzip.compress(b"pay 9999")
+    for upload in other + true, other[:-8] + true[-8:], true + other + true:
+        kiosk.put("invoice.gz", upload)
+        same(kiosk.ask("/report?name=invoice", accept_encoding="gzip").body, b"pay 1111",
+             "a NAME.gz that only ends as a true copy does is ignored")
     os.utime(kiosk.folder / "a.js.gz", (1e9, 1e9))
     check(kiosk.ask("/web/a.js", accept_encoding="gzip").body != text, "NAME.gz may have been copied first")
     wait_for("a verdict that is kept", lambda: time.time() > file.stat().st_ctime + 3.5)
@@ -389,4 +466,4 @@ main(curl_gets_and_resumes_files_on_every_wire, conditions_and_ranges_follow_rfc
      a_download_outlasts_a_new_version_and_the_beginning_of_a_stop,
      a_thousand_slow_downloads_take_no_more_threads_than_ten, downloads_leave_descriptors_to_others,
      files_come_compressed_to_those_who_accept_it, a_route_compresses_its_answer, a_route_demands_a_scope,
-     chromium_revalidates_a_page)
+     a_header_arrives_or_the_call_fails, a_release_tags_and_serves_its_pages, chromium_revalidates_a_page)

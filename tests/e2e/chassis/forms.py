@@ -5,12 +5,15 @@ import json
 import random
 import select
 import socket
+from pathlib import Path
 from urllib.parse import parse_qsl, unquote, unquote_to_bytes
 
 import lib  # noqa: F401
 import requests
-from e2e import ALL, check, main, release_only, wait_for
+from e2e import ALL, check, main, processes, release_only, wait_for
 from kiosk import Kiosk, each_wire, same
+from pacing import Nginx
+from raw_websocket import Socket
 
 ENCODED, MULTIPART = "application/x-www-form-urlencoded", "multipart/form-data; boundary=b"
 FIELDS = [("名前", "Zoë & 猫 = 100% +"), ("tag", "1"), ("tag", "a\r\n--b"), ("empty", ""), ('a"b\\', "😀")]
@@ -161,19 +164,52 @@ def a_bad_form_never_reaches_its_handler(running):
 
 
 def a_page_of_another_site_cannot_post(running):
-    kiosk = Kiosk(running, ["--service.network.origins=https://friend.test"])
-    for status, headers in ((403, dict(origin="https://other.test")), (403, dict(origin="null")),
-                            (200, dict(origin="https://friend.test")), (200, dict(origin=kiosk.url)),
-                            (200, dict(origin="null", sec_fetch_site="same-origin"))):
-        same(kiosk.ask("/form", b"a=1", content_type=ENCODED, **headers).status, status, str(headers))
-    same(kiosk.ask("/loose", b"a=1", "PUT", content_type=ENCODED, origin="null").status, 200, "any_origin")
-    kiosk = Kiosk(running, ["--service.network.origins=https://friend.test,*"])
+    kiosk = Kiosk(running, ["--service.network.origins=https://friend.test"], KIOSK_AUTHENTICATES="1")
+    other, friend, guarded = "https://other.test", "https://friend.test", "/staff/report?name=a"
+
+    def post(path, method="POST", **headers):
+        return kiosk.ask(path, b"a=1", method, content_type=ENCODED, x_scope="staff", **headers)
+    kiosk.put("a", b"")
+    for status, headers in ((403, dict(origin=other)), (403, dict(origin="null")), (200, {}),
+                            (200, dict(origin=friend)), (200, dict(origin=kiosk.url)),
+                            (200, dict(origin="null", sec_fetch_site="same-origin")),
+                            (403, dict(origin=kiosk.url, sec_fetch_site="cross-site")),
+                            (403, dict(origin=kiosk.url, x_forwarded_proto="https"))):
+        same([post("/form", **headers).status, post("/named/a", **headers).status,
+              post(guarded, cookie="a=1", **headers).status], [status] * 3, str(headers))
+    check(b"referrer policy" in post("/form", origin="null").body, "a hidden origin is explained")
+    same([post("/loose", "PUT", origin="null").status, post(guarded, "PUT", origin=other, cookie="a").status],
+         [200, 200], "any_origin")
+    same([post(guarded, origin=other).status, post(guarded, "GET", origin=other, cookie="a=1").status,
+          post("/report?name=a", origin=other, cookie="a=1").status], [200] * 3,
+         "a route is not guarded without a login, for GET, or without a scope")
+    kiosk = Kiosk(running, ["--service.network.origins=https://friend.test,*,null"], KIOSK_AUTHENTICATES="1")
+    kiosk.put("a", b"")
     for status, headers in ((200, {}), (403, dict(cookie="a=1")), (403, dict(authorization="Basic YTpi")),
-                            (200, dict(authorization="Bearer a")),
-                            (200, dict(cookie="a=1", origin="https://friend.test")),
+                            (200, dict(authorization="Bearer a")), (200, dict(authorization="Token a")),
+                            (200, dict(cookie="a=1", origin=friend)),
                             (200, dict(cookie="a=1", origin=kiosk.url))):
-        headers.setdefault("origin", "https://other.test")
-        same(kiosk.ask("/form", b"a=1", content_type=ENCODED, **headers).status, status, f"*: {headers}")
+        headers.setdefault("origin", other)
+        same([post(path, **headers).status for path in ("/form", guarded)], [status] * 2, f"*: {headers}")
+    wait_for("a warning", lambda: "lists 'null'" in kiosk.service.output())
+
+
+def the_manuals_lines_for_nginx_pass_forms_and_sockets(running):
+    manual = (Path(__file__).resolve().parents[3] / "docs/guide/ports.md").read_text()
+    lines = manual[manual.index("    listen 80 "):].split("\n\n")[0]
+    kiosk, sockets = Kiosk(running), running.service("sockets_service")
+    ports, servers = processes.free_ports(2), ""
+    for port, target in zip(ports, (kiosk.port, sockets.ports["http"])):
+        server = lines.replace(":8091", f":{target}").replace("listen 80", f"listen 127.0.0.1:{port}")
+        servers += f"server {{\n{server}\n}}"
+    Nginx(running, [sockets], servers)
+    kiosk.port, site = ports[0], dict(host="shop.test", origin="http://shop.test", cookie="a=1")
+    upload = b'--b\r\nContent-Disposition: form-data; name=f; filename=f\r\n\r\n%s\r\n' % bytes(2 << 20) + END
+    same(kiosk.ask("/count", upload, content_type=MULTIPART, connection="keep-alive", accept_language="en",
+                   **site).status, 200, "a browser's upload from the site's own page")
+    s = Socket(ports[1], "/worker", {name.title(): value for name, value in site.items()})
+    same((s.status, s.say("a").receive()[1]), (101, b"a"), "its socket")
+    s.close()
 
 
 def forms_share_the_memory_of_calls(running):
@@ -228,5 +264,5 @@ def a_part_ten_times_as_large_takes_no_more_memory(running):
 main(forms_of_curl, forms_of_requests, forms_of_chromium, other_spellings_are_read,
      a_bad_form_never_reaches_its_handler, a_page_of_another_site_cannot_post,
      forms_share_the_memory_of_calls, a_form_that_can_never_fit_is_too_large, a_full_disk_is_logged,
-     a_stop_gives_a_form_the_time_of_a_unary_call,
+     a_stop_gives_a_form_the_time_of_a_unary_call, the_manuals_lines_for_nginx_pass_forms_and_sockets,
      a_part_ten_times_as_large_takes_no_more_memory)

@@ -3,6 +3,8 @@
 import http.client
 import json
 import ssl
+import subprocess
+from pathlib import Path
 
 import lib  # noqa: F401
 import processes
@@ -28,7 +30,7 @@ class Caller:
         text = body if body is None or isinstance(body, bytes) else json.dumps(body)
         self.connection.request(*line.split(" "), text, {**(JSON if text else {}), **(headers or {})})
         answer = self.connection.getresponse()
-        self.headers, text = answer.headers, answer.read().decode()
+        self.headers, text = answer.headers, answer.read().decode(errors="replace")
         is_json = text and answer.headers["content-type"] == "application/json"
         return answer.status, json.loads(text) if is_json else text
 
@@ -123,6 +125,34 @@ def a_stream_comes_as_lines_or_events(running):
     check(b"result" in answer.readline() and b"deadline_exceeded" in answer.read(), "a deadline ends it")
 
 
+def headers_and_trailers_arrive_by_every_protocol(running):
+    service, create = running.service("library"), "/library.v1.Books/Create"
+
+    def curl(path, *options):
+        return subprocess.run(["curl", "-sm60", "--noproxy", "*", "-D-", "-Hx-marked: 1", *options,
+                               service.url(path)], capture_output=True).stdout.decode(errors="replace")
+
+    def post(path, kind, body, version):
+        file = Path(service.directory, "body")
+        file.write_bytes(body)
+        return curl(path, version, f"-Hcontent-type: application/{kind}", "--data-binary", f"@{file}")
+    accent, broken = ('{"title":"%s"}' % title for title in ("é", "a\\n"))
+    for version in "--http1.1", "--http2-prior-knowledge":
+        for path, kind, value, failure in (("/v1/books", "json", "é", " 500"),
+                                           (create, "json", "%C3%A9", " 500"),
+                                           (create, "grpc-web+json", "%C3%A9", "grpc-status: 13")):
+            good, bad = (post(path, kind, len(body).to_bytes(5, "big") * ("web" in kind) + body, version)
+                         for body in (accent.encode(), broken.encode()))
+            check(f"x-title: {value}\r" in good and f"x-last: {value}\r" in good, f"{version} {path} {kind}")
+            check(failure in bad, "a line break fails the call")
+        for count in 0, 1:
+            check("trailer-x-last: end\r" in curl(f"/v1/books:watch?count={count}", version), "a stream's")
+    with client(service.address) as grpc:
+        call = grpc.channel.unary_unary(create).with_call(b"\x12\x02\xc3\xa9", 30, [("x-marked", "1")])[1]
+        check(("x-title", "%C3%A9") in call.initial_metadata()
+              and ("x-last", "%C3%A9") in call.trailing_metadata(), "gRPC")
+
+
 def access_scopes_origins_and_tls_hold_as_for_json_calls(running):
     directory = running.directory("tls")
     authority, shop = Authority(directory), "https://shop.test"
@@ -142,6 +172,12 @@ def access_scopes_origins_and_tls_hold_as_for_json_calls(running):
         ask.gives("POST /v1/books/a:lend", {"name": "a"}, headers={"origin": origin})
         check(ask.headers["access-control-allow-origin"] == (shop if origin == shop else None), origin)
     ask.refuses("POST /v1/books/a:lend", 403, "origin", headers={"origin": "https://other.test"})
+    for line, kind in (("PUT /v1/books/1", "json"), ("POST /library.v1.Books/Borrow", "json"),
+                       ("POST /library.v1.Books/Borrow", "proto"),
+                       ("POST /library.v1.Books/Borrow", "grpc-web")):
+        headers = {"content-type": f"application/{kind}", "cookie": "a=1"}
+        ask.refuses(line, 403, "origins", {}, headers={**headers, "origin": "https://other.test"})
+        check("origins" not in str(ask(line, {}, {**headers, "origin": shop})), "a listed page gets further")
     paths = Caller(node.ports["admin"])("GET /openapi.json")[1]["paths"]
     check("/v1/books/{id}:burn" not in paths, "/openapi.json leaves out what is not public")
     check(paths["/v1/books/{id}:borrow"]["get"]["security"] == [{"token": ["borrow"]}], "and names scopes")
@@ -195,7 +231,7 @@ def a_query_with_very_many_parameters_is_answered(running):
 
 
 if __name__ == "__main__":
-    main(a_query_with_very_many_parameters_is_answered,
+    main(headers_and_trailers_arrive_by_every_protocol, a_query_with_very_many_parameters_is_answered,
          paths_queries_and_bodies_fill_the_request, a_wrong_request_is_told_why,
          a_stream_comes_as_lines_or_events,
          access_scopes_origins_and_tls_hold_as_for_json_calls, two_equal_patterns_refuse_the_start,

@@ -255,6 +255,14 @@ def probes_pass_at_the_limit_of_connections(running):
         held.extend([wire] * (b" 200 " in wire.recv(20)))
         return len(held) == 2
     wait_for("two streams", hold)
+    wait_for("that streams leave room for others", lambda: gets("/version", b" 200 "))
+    wait_for("that a third is refused", lambda: gets("/events", b" 503 "))
+
+    def hold_idle():
+        wire = send_request(port, "/version")
+        held.extend([wire] * (b" 200 " in wire.recv(20)))
+        return len(held) == 4
+    wait_for("two idle connections", hold_idle)
     wait_for("probes", lambda: gets("/livez", b" 200 ") and gets("/readyz", b" 200 "))
     wait_for("a refusal that /readyz reports", lambda: gets("/version", b" 503 ") and
              "service.limits.connections" in str(admin_page(service, "/readyz").get("problems")))

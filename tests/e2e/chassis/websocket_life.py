@@ -1,10 +1,12 @@
 #!/usr/bin/python3
 """WebSockets whose clients are slow, silent or gone, and a service that stops."""
 import contextlib
+import fcntl
 import os
 import select
 import socket
 import struct
+from termios import TIOCOUTQ
 
 import lib  # noqa: F401
 from e2e import check, main, processes, wait_for
@@ -35,6 +37,11 @@ def is_slowed_down(s, data):
     return sent < 64e6
 
 
+def reset(s):
+    s.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    s.close()
+
+
 def a_stop_closes_with_1001(running):
     service, port = start(running, "--service.drain_grace=10m")
     polite, silent = ([Socket(port, path) for path in PATHS] for _ in range(2))
@@ -53,14 +60,30 @@ def a_stop_closes_with_1001(running):
 
 def waiting_messages_are_handled_or_reported(running):
     service, port = start(running, "--service.drain_grace=10m")
-    lost = Socket(port, "/worker", early=frame(TEXT, b"!hold") + frame(TEXT, b"a"))
+    lost = Socket(port, "/pinged", early=frame(TEXT, b"!hold") + frame(TEXT, b"a"))
     check(lost.receive() == (TEXT, b"held"), "a message waits for its handler")
-    lost.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-    lost.close()
+    reset(lost)
     wait_for("a warning", lambda: "before all its messages were handled" in service.output())
     s = Socket(port, "/worker?do=resume", early=frame(TEXT, b"a") + frame(TEXT, b"!work 500") * 8)
     check(s.receive() == (TEXT, b"a") and service.stop() == 0, "the service stops")
     check(service.output().count('"worked"') == 8, "after it has handled what had arrived")
+
+
+def messages_outlast_their_connection(running):
+    service, port = start(running)
+    log = Socket(port, "/?do=subscribe+closed")
+    for path in PATHS:
+        for end, code in (close_frame(1000), 1000), (b"", 1006):
+            s = Socket(port, path).say("!hold")
+            check(s.receive() == (TEXT, b"held"), "its handler is busy")
+            s.send(frame(BINARY, bytes(200)) * 200 + end)  # more than the service reads ahead
+            wait_for("that all has arrived", lambda: fcntl.ioctl(s.socket, TIOCOUTQ, bytes(4)) == bytes(4))
+            reset(s)
+            resumer = Socket(port, "/?do=resume")
+            check(log.receive() == (TEXT, b"%d after 201" % code), f"{path}: all are handled, then {code}")
+            resumer.close()
+            log.receive()
+    await_calls(service, 1)
 
 
 def a_stop_waits_for_a_message_that_still_arrives(running):
@@ -158,6 +181,9 @@ def subscribers_share_a_message_and_need_no_thread(running):
           "six times the memory limit is delivered")
     sockets += [Socket(port, "/queue") for _ in range(2)]
     check(sockets[-1].status == 503, "the limit of connections holds")
+    check(processes.http(service.url("/"))[2] == b"a page", "but sockets do not lock out the page")
+    sockets[0].close()
+    wait_for("a place for another", lambda: Socket(port, "/queue").status == 101)
 
 
 def half_sent_messages_give_way(running):
@@ -199,4 +225,4 @@ main(a_stop_closes_with_1001, pings_find_a_silent_client, both_directions_have_b
      a_slow_subscriber_holds_up_nobody, subscribers_share_a_message_and_need_no_thread,
      half_sent_messages_give_way, clients_leave_at_any_moment, a_short_handler_needs_no_worker_and_may_block,
      waiting_messages_are_handled_or_reported, a_stop_waits_for_a_message_that_still_arrives,
-     messages_of_a_slow_subscriber_are_handled)
+     messages_of_a_slow_subscriber_are_handled, messages_outlast_their_connection)

@@ -86,6 +86,9 @@ def handshakes_are_validated(running):
                                      "Sec-WebSocket-Extensions": "permessage-deflate"})
     check(s.headers["Sec-WebSocket-Accept"] == "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=" and s.headers["x-rest"] == "a/b"
           and "Sec-WebSocket-Extensions" not in s.headers, "1.3: the example")
+    check(Socket(port, "/worker/%C3%A4").headers["x-rest"] == "ä".encode().decode("latin-1"), "an accent")
+    for query in "", "?do=subscribe+all", "?do=finish", "?do=close+1000":
+        check(Socket(port, "/worker/a%0Ab" + query).status == 500, f"a header that cannot be sent: {query}")
     for headers, status in [({"Host": None}, 400), ({"Upgrade": None}, 426), ({"Upgrade": "websockets"}, 426),
                             ({"Connection": "keep-alive"}, 426), ({VERSION: None}, 426), ({KEY: None}, 400),
                             ({KEY: "YQ=="}, 400), ({KEY: "A" * 24}, 400), ({KEY: "?" * 22 + "=="}, 400),
@@ -116,6 +119,15 @@ def foreign_origins_are_refused(running):
             s = Socket(service.ports["http"], "/worker", {"Origin": origin, "Cookie": cookie})
             check(s.status == (101 if origin in allowed else 403), f"{flags} {cookie} {origin}: {s.status}")
             s.close()
+    s = Socket(service.ports["http"], "/worker", {"Origin": own, "Cookie": "a", "X-Forwarded-Proto": "https"})
+    check(s.status == 403, "a plain page is foreign to the site with HTTPS")
+
+
+def visitors_see_no_metrics(running):
+    service = running.service("sockets_service")
+    for path in "/metrics", "/version":
+        check(processes.http(service.url(path))[2] != b"a page"
+              == processes.http(service.url(path), headers={"x-forwarded-for": "192.0.2.1"})[2], path)
 
 
 def only_a_service_with_websockets_links_them(running):
@@ -125,4 +137,4 @@ def only_a_service_with_websockets_links_them(running):
 
 
 main(each_fault_fails_the_connection, valid_frames_pass_in_any_shape, handshakes_are_validated,
-     foreign_origins_are_refused, only_a_service_with_websockets_links_them)
+     foreign_origins_are_refused, visitors_see_no_metrics, only_a_service_with_websockets_links_them)

@@ -26,7 +26,35 @@ static void send_report(struct chassis_call *call, const struct chassis_http_req
 {
     copy_to_header(call, "content-type");
     copy_to_header(call, "etag");
+    copy_to_header(call, "content-disposition");
+    if (chassis_http_query(call, "save") != NULL) {
+        chassis_http_set_download_name(call, chassis_http_query(call, "save"));
+    }
     chassis_http_send_file(call, directory, chassis_http_query(call, "name"));
+}
+
+/* /marked/whole, /marked/sized and /marked/pieces set the parameters as headers and trailers. */
+static void send_marked(struct chassis_call *call, const struct chassis_http_request *request)
+{
+    const struct chassis_view body = chassis_view_str("ab");
+    copy_to_header(call, "early");
+    chassis_call_set_trailer(call, "first", chassis_view_str("1"));
+    if (strcmp(request->rest, "whole") == 0) {
+        chassis_http_answer(call, 200, NULL, body);
+        return;
+    }
+    if (strcmp(request->rest, "sized") == 0) {
+        chassis_http_begin_sized(call, 200, NULL, body.len);
+    } else {
+        chassis_http_begin(call, 200, NULL);
+    }
+    copy_to_header(call, "early");
+    copy_to_header(call, "late");
+    if (chassis_http_query(call, "last") != NULL) {
+        chassis_call_set_trailer(call, "last", chassis_view_str("2"));
+    }
+    (void)chassis_call_send_bytes(call, body);
+    chassis_call_finish(call);
 }
 
 static void end_on_cancel(struct chassis_call *call, void *data)
@@ -176,6 +204,11 @@ void kiosk_setup(struct chassis *c, const char *folder)
         {"GET", "/report", .handle = send_report},
         {"POST", "/report", .handle = send_report, .runs_on = CHASSIS_ON_LOOP},
         {"GET", "/staff/report", .handle = send_report, .scope = "staff"},
+        {"POST", "/staff/report", .handle = send_report, .scope = "staff"},
+        {"PUT", "/staff/report", .handle = send_report, .scope = "staff", .any_origin = true},
+        {"GET", "/marked", .handle = send_marked},
+        {"POST", "/app/login", .handle = send_report},
+        {"POST", "/web/login", .handle = send_report},
         {"POST", "/gzip", .handle = echo_compressed},
         {"POST", "/named", .handle = read_by_name},
     };

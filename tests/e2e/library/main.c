@@ -12,6 +12,10 @@ static void query(struct chassis_call *call, const Library__V1__Query *req)
 
 static void book(struct chassis_call *call, const Library__V1__Book *req)
 {
+    if (chassis_call_metadata(call, "x-marked") != NULL) {
+        chassis_call_set_header(call, "x-title", chassis_view_str(req->title));
+        chassis_call_set_trailer(call, "x-last", chassis_view_str(req->title));
+    }
     chassis_call_reply(call, req);
 }
 
@@ -43,6 +47,9 @@ static void watch(struct chassis_call *call, const Library__V1__Watching *req)
 {
     for (int i = 0; i < req->count; i++) {
         library_books_watch_send(call, req);
+    }
+    if (chassis_call_metadata(call, "x-marked") != NULL) {
+        chassis_call_set_trailer(call, "x-last", chassis_view_str("end"));
     }
     if (req->fail) {
         chassis_call_fail(call, CHASSIS_NOT_FOUND, "gone\nfor good");
@@ -102,6 +109,7 @@ int main(int argc, char **argv)
     const struct chassis_method_options options[] = {
         {.method = "Burn", .access = CHASSIS_ACCESS_OPERATOR},
         {.method = "Borrow", .scope = getenv("LIBRARY_SCOPE")},
+        {.method = "Update", .scope = getenv("LIBRARY_SCOPE")},
         {.method = "CheckBytes", .encoded = true},
         {.method = "CheckOnLoop", .runs_on = CHASSIS_ON_LOOP, .read_ahead = 4},
         {0},

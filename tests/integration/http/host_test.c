@@ -1,4 +1,6 @@
 /* Who may use a listener on this machine: names in Host, pages of other sites, proxies. */
+#include <chassis/route.h>
+
 #include "rig.h"
 
 /* Address and rights of the caller. */
@@ -66,6 +68,19 @@ static void pages_behind_a_proxy_are_served_without_the_rights_of_this_machine(v
     check(port, "Host: shop.example\r\nForwarded: for=1.2.3.4\r\n", 200, NULL);
 }
 
+static void a_route_for_all_paths_shows_only_the_pages_that_are_named(void **state)
+{
+    static const struct chassis_route edge[] = {{.prefix = "/api/", .prefix_rewrite = "/"},
+                                                {.path = "/version"}};
+    static const char visitor[] = "X-Forwarded-For: 192.0.2.1\r\n";
+    assert_ok(chassis_server_new(&(struct chassis_server_options){0}, &rig.server, NULL));
+    rig_start((struct chassis_http_options){.edge_routes = edge, .n_edge_routes = 2});
+    expect("GET", "/metrics", visitor, NULL, 404, NULL);
+    expect("GET", "/readyz", visitor, NULL, 200, "{\"status\":\"ready\"}\n");
+    expect("GET", "/version", visitor, NULL, 200, NULL);
+    expect("GET", "/metrics", "", NULL, 200, NULL);
+}
+
 static void every_origin_means_every_name(void **state)
 {
     start("127.0.0.1:0", "*");
@@ -87,6 +102,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_name_that_is_not_ours_is_refused_and_the_key_is_named),
         TEST(pages_behind_a_proxy_are_served_without_the_rights_of_this_machine),
+        TEST(a_route_for_all_paths_shows_only_the_pages_that_are_named),
         TEST(every_origin_means_every_name),
         TEST(a_caller_of_this_machine_is_one_on_a_listener_for_both_protocols),
     };

@@ -49,7 +49,9 @@ static void the_web_application_gets_its_files_and_its_index(void **state)
 {
     expect("GET", "/main.js", "", NULL, 200, "1");
     expect("GET", "/users/42", "Accept: text/html\r\n", NULL, 200, "<h1>app</h1>");
-    expect("GET", "/missing.png", "Accept: text/html\r\n", NULL, 404, NULL);
+    expect("GET", "/users/john.doe", "Accept: text/html\r\n", NULL, 200, "<h1>app</h1>");
+    expect("GET", "/missing.png", "Accept: */*\r\n", NULL, 404, NULL);
+    expect("GET", "/metrics", "X-Forwarded-For: 192.0.2.1\r\n", NULL, 200, "<h1>app</h1>");
     expect("GET", "/users/42", "Accept: image/png\r\n", NULL, 404, NULL);
     expect("GET", "/", "", NULL, 200, NULL);
     assert_header("Content-Type", "text/html");

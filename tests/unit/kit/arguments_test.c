@@ -184,9 +184,24 @@ static void set_many_headers(struct chassis_call *call)
     CHECK(was_logged("at most 64 headers"));
 }
 
-static void dropped_headers_are_logged(struct chassis_test *t)
+static void set_spaced_name(struct chassis_call *call)
 {
-    run_in_handler(t, set_many_headers);
+    chassis_call_set_trailer(call, "a b", chassis_view_str("c"));
+}
+
+static void set_reserved_headers(struct chassis_call *call)
+{
+    chassis_call_set_header(call, "content-type", chassis_view_str("text/plain"));
+    chassis_call_set_trailer(call, "grpc-status", chassis_view_str("5"));
+}
+
+static void a_lost_header_fails_the_call(struct chassis_test *t)
+{
+    run_in_handler(t, set_reserved_headers);
+    in_handler = set_many_headers;
+    chassis_test_call(t, "Get", "{}", CHASSIS_INTERNAL, NULL);
+    in_handler = set_spaced_name;
+    chassis_test_call(t, "Get", "{}", CHASSIS_INTERNAL, NULL);
 }
 
 /* ---- NULL ---- */
@@ -443,6 +458,33 @@ static void empty_claims_name_nobody(struct chassis_test *t)
     CHECK(was_logged("only by false"));
 }
 
+static int64_t expiry;
+
+static void add_expiry(struct chassis_json *claims)
+{
+    chassis_json_add_text(claims, "sub", "ann");
+    chassis_json_add_int(claims, "exp", expiry);
+}
+
+static void an_expiry_in_milliseconds_ends(struct chassis_test *t)
+{
+    static const int64_t never[] = {INT64_MAX, (1LL << 53) - 1, 9999999999999, 253402300799};
+    start(t);
+    add_claims = add_expiry;
+    for (size_t i = 0; i < sizeof never / sizeof *never; i++) {
+        expiry = never[i];
+        chassis_test_call(t, "Whoami", "{}", 0, NULL);
+    }
+    CHECK(!was_logged("in seconds"));
+    for (int64_t unit = 1000; unit <= 1000000000; unit *= 1000) {
+        expiry = 1600000000 * unit;
+        chassis_test_call(t, "Whoami", "{}", CHASSIS_UNAUTHENTICATED, NULL);
+        expiry = 4000000000 * unit;
+        chassis_test_call(t, "Whoami", "{}", 0, NULL);
+    }
+    CHECK(was_logged("in milliseconds"));
+}
+
 /* ---- SQL ---- */
 
 static int read_last_id(struct chassis_sql *txn, void *data, struct chassis_error *err)
@@ -482,10 +524,10 @@ static void a_late_statement_does_not_blame_the_pool(struct chassis_test *t)
 
 CHASSIS_TEST_MAIN(setup_arguments, a_late_statement_does_not_blame_the_pool,
                   a_fanout_copies_headers, names_of_headers_have_any_case,
-                  dropped_headers_are_logged, a_null_arena_is_that_of_the_call,
-                  any_response_may_be_ignored, a_stream_needs_neither_request_nor_reader,
-                  any_log_level_may_be_passed_on, a_page_token_without_a_secret_fails_the_call,
-                  an_absent_text_is_no_crash, an_absent_message_is_no_crash,
-                  a_relayed_status_fails_only_its_call, prepare_needs_no_text_for_its_status,
-                  an_event_is_checked_before_it_is_sent, empty_claims_name_nobody,
-                  the_state_of_a_connection_needs_a_transaction)
+                  a_lost_header_fails_the_call, an_expiry_in_milliseconds_ends,
+                  a_null_arena_is_that_of_the_call, any_response_may_be_ignored,
+                  a_stream_needs_neither_request_nor_reader, any_log_level_may_be_passed_on,
+                  a_page_token_without_a_secret_fails_the_call, an_absent_text_is_no_crash,
+                  an_absent_message_is_no_crash, a_relayed_status_fails_only_its_call,
+                  prepare_needs_no_text_for_its_status, an_event_is_checked_before_it_is_sent,
+                  empty_claims_name_nobody, the_state_of_a_connection_needs_a_transaction)
