@@ -12,6 +12,7 @@
 #include "base/hash.h"
 #include "base/wire.h"
 #include "log/output.h"
+#include "os/frames.h"
 #include "runtime/crash/handler.h"
 #include "runtime/internal.h"
 #include "runtime/owner.h"
@@ -33,7 +34,7 @@ struct runtime_ends {
     struct chassis_arena arena;
     const char *folder, *path, *version;
     char prefix[16]; /* of this service's files; services may share a data directory */
-    char boot_id[37];
+    char boot_id[37], build_id[2 * OS_BUILD_ID_MAX + 1];
     uint64_t now_ns;
     int fd; /* of `path`; -1 = none */
     struct chassis_buf encoded;
@@ -105,8 +106,8 @@ int stage_running(struct chassis *c, struct chassis_error *err)
     }
     open_own_file(e);
     bool written = e->fd >= 0 && flock(e->fd, LOCK_EX | LOCK_NB) == 0 &&
-                   dprintf(e->fd, "version=%s\nboot_id=%s\noom_kills=%" PRIu64 "\n", e->version,
-                           e->boot_id, count_oom_kills()) > 0;
+                   dprintf(e->fd, "version=%s\nbuild_id=%s\nboot_id=%s\noom_kills=%" PRIu64 "\n",
+                           e->version, e->build_id, e->boot_id, count_oom_kills()) > 0;
     if (!written && (errno == ENOSPC || errno == EDQUOT)) {
         chassis_log_warn(chassis_log_module("crash"),
                          "the disk is full: a crash will be in this log, but not in dctl status",
@@ -249,6 +250,15 @@ static void set_metrics(const int64_t counts[CAUSES], uint64_t last_ns)
                       (int64_t)(last_ns / CHASSIS_NS_PER_S));
 }
 
+/* Whether the program was rebuilt since the end, and has kept its version, as under dctl run --watch.
+ * Readers tell releases apart by the version, so they would blame this build. */
+static bool is_of_replaced_build(struct runtime_ends *e, const struct end *end)
+{
+    const char *build_id = value_of(e, end, "build_id");
+    return build_id[0] != '\0' && strcmp(build_id, e->build_id) != 0 &&
+           strcmp(value_of(e, end, "version"), e->version) == 0;
+}
+
 static void report_ends(struct runtime_ends *e)
 {
     struct chassis_buf found = {0};
@@ -262,7 +272,8 @@ static void report_ends(struct runtime_ends *e)
     }
     for (size_t i = 0; i < n; i++) {
         const struct end *end = &ends[i];
-        if (end->cause == CAUSE_NONE || kept == ENDS_MAX || !is_within(e, end, KEPT_S)) {
+        if (end->cause == CAUSE_NONE || kept == ENDS_MAX || !is_within(e, end, KEPT_S) ||
+            is_of_replaced_build(e, end)) {
             unlink(end->path);
             continue;
         }
@@ -291,6 +302,7 @@ int stage_crashes(struct chassis *c, struct chassis_error *err)
     e->fd = -1;
     e->now_ns = (uint64_t)chassis_wall_ns(chassis_clock_posix());
     (void)chassis_os_boot_id(e->boot_id);
+    os_read_build_id(e->build_id);
     snprintf(e->prefix, sizeof e->prefix, "%08" PRIx32 "-", chassis_crc32c(0, name, strlen(name)));
     e->version = release != NULL
                      ? chassis_arena_printf(&e->arena, "%s+%s", runtime_version(), release)

@@ -83,7 +83,9 @@ static void judge_crash(struct judge *j, const struct tally *t)
     f.command = JUDGE_TEXT(j, "dctl stack %s", judge_operand(j, t->process->name));
     f.advice = t->process->platform
                    ? "Read its log. The watchdog ends a process with SIGABRT if its disk hangs."
-                   : "Deploy a corrected release, or go back with dctl rollback.";
+               : judge_find_deployment(j, t->process->name) != NULL
+                   ? "Deploy a corrected release, or go back with dctl rollback."
+                   : "Correct the program, and start the new build.";
     judge_add(j, f);
 }
 

@@ -144,7 +144,8 @@ def old_and_damaged_files_are_removed(running):
     for name, content in {"reboot": b"boot_id=other\noom_kills=0\n", "empty": b"",
                           "noise": b"\xff\0=\n" * 9999, "old": b"time_ns=5\nsignal=SIGSEGV\n"}.items():
         Path(f"{first}{name}").write_bytes(content)
-    check(len(ends_of(node.start())) == 1, "only the crash is reported")
+    Path(f"{first}rebuilt").write_bytes(text + b"build_id=0123456789abcdef\n")
+    check(len(ends_of(node.start())) == 1, "only the crash of this build is reported")
     node.stop()
     first.write_bytes(text.replace(b"time_ns=1", b"time_ns=3"))
     [end] = ends_of(node.start())
