@@ -56,6 +56,17 @@ static const struct record *list_records(struct survey_round *r, const char *sub
     return survey_round_keep(r, &list, sizeof(struct record), ret_n);
 }
 
+static const struct survey_backup_warning *copy_warnings(struct survey_round *r,
+                                                         const Draft__Machines__V1__Backup *b)
+{
+    struct survey_backup_warning *all =
+        chassis_arena_alloc(&r->arena, (b->n_warnings + 1) * sizeof *all);
+    for (size_t i = 0; i < b->n_warnings; i++) {
+        all[i] = (struct survey_backup_warning){b->warnings[i]->key, b->warnings[i]->value};
+    }
+    return all;
+}
+
 static void ask_backups(struct survey_round *r)
 {
     struct survey_facts *f = &r->facts;
@@ -72,6 +83,8 @@ static void ask_backups(struct survey_round *r)
                                                                 .copied_ns = ns_of(b->copied_s),
                                                                 .services = b->services,
                                                                 .n_services = b->n_services,
+                                                                .warnings = copy_warnings(r, b),
+                                                                .n_warnings = b->n_warnings,
                                                                 .made_ns = ns_of(b->made_s),
                                                                 .since_ns = ns_of(b->since_s),
                                                                 .failed_ns = ns_of(b->failed_s),

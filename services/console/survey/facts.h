@@ -211,6 +211,11 @@ struct survey_removal {
     bool under_way, revoked;
 };
 
+/* Data of a deployed service that an archive lacks, or has only as a torn copy. */
+struct survey_backup_warning {
+    const char *service, *text; /* the text completes "the archive lacks …" */
+};
+
 /* The backups that one machine makes. */
 struct survey_backup {
     const char *machine, *failure;
@@ -219,6 +224,8 @@ struct survey_backup {
     uint64_t copied_ns;    /* of the last one that restic has copied */
     char *const *services; /* the deployed ones in the last archive */
     size_t n_services;
+    const struct survey_backup_warning *warnings;
+    size_t n_warnings;
 };
 
 struct survey_site {

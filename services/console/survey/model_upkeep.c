@@ -62,6 +62,39 @@ static bool is_saved_on(const struct judge *j, const struct survey_deployment *d
     return false;
 }
 
+/* Finds the warning about a service in a machine's last archive. NULL if there is none. */
+static const char *find_warning(const struct judge *j, const char *service, const char *machine)
+{
+    for (size_t i = 0; i < j->facts->n_backups; i++) {
+        const struct survey_backup *b = &j->facts->backups[i];
+        for (size_t k = 0; strcmp(b->machine, machine) == 0 && k < b->n_warnings; k++) {
+            if (strcmp(b->warnings[k].service, service) == 0) {
+                return b->warnings[k].text;
+            }
+        }
+    }
+    return NULL;
+}
+
+static void judge_warnings(struct judge *j, const struct survey_deployment *d)
+{
+    for (const struct survey_placement *m = d->machines; m != d->machines + d->n_machines; m++) {
+        const char *warning = m->switched ? find_warning(j, d->service, m->name) : NULL;
+        if (warning == NULL) {
+            continue;
+        }
+        judge_add(j, (struct survey_finding){
+                         .id = JUDGE_TEXT(j, "backup-lacks/%s", d->service),
+                         .text = JUDGE_TEXT(j, "The last backup on %s may not restore %s", m->name,
+                                            d->service),
+                         .reason = JUDGE_TEXT(j, "it lacks %s", warning),
+                         .address = "#/cluster",
+                         .advice = "Correct the cause, or deploy the service with a backup.dump. "
+                                   "Then run systemctl start draft-backup there."});
+        return;
+    }
+}
+
 /* Any machine can save a service's release and secrets, but only its own data. */
 static void judge_saved(struct judge *j, const struct survey_deployment *d)
 {
@@ -85,6 +118,8 @@ static void judge_saved(struct judge *j, const struct survey_deployment *d)
                       .address = "#/cluster",
                       .advice = "Check draft-backup.timer and /etc/draft/backup.env there, and run "
                                 "systemctl start draft-backup."});
+    } else {
+        judge_warnings(j, d);
     }
 }
 

@@ -16,12 +16,17 @@ if "DRAFT_HOSTS" not in os.environ and "lmdb" in sys.argv[-1]:  # the machines c
     subprocess.run([Path(__file__).parents[1] / "clients/run.sh", "lmdb/--version"], check=True)
 hosts.enter_for_each_case()
 from e2e import check, main, run, wait_for  # noqa: E402
-from machines import first_machine, machines, on, refused, until  # noqa: E402
+from machines import first_machine, found, machines, on, refused, until  # noqa: E402
 from placed import place, use_restic  # noqa: E402
 from sqlite_backups import check_backups  # noqa: E402
 
 UNIT = "draft-app-shop@1.service"
 ACCOUNTS = "/mnt/source/build/deps/foreign-clients-lmdb/accounts.mjs"
+# At any instant the index names a table that exists, and the log is at most one step ahead.
+STORE_WRITER = """for ((n = 1; ; n++)); do
+    echo $n >>0.wal; echo $n >tables/$n; echo $n >next; mv next MANIFEST; rm -f tables/$((n - 1))
+    read -t 0.02 <>/run/never
+done"""
 # The real systemd, as a user's manager. It gets the commands that name a unit of these tests.
 SYSTEMD = """mkdir -p /run/systemd/system /run/units /run/bin; cd /run
     for target in default basic; do echo '[Unit]' >units/$target.target; done
@@ -104,13 +109,56 @@ def files_that_keep_changing_are_named(running):
         on("n1", f"""cd {data}; mkdir busy idle; touch {{busy,idle}}/CURRENT; mkfifo /run/never
             for ((n = 0; ; n++)); do
                 echo $n 1<>counter; echo $n >>busy/log; read -t 0.01 <>/run/never || true
-            done & until test -s busy/log; do sleep 0.1; done""")
+            done & echo $! >/run/writer; until test -s busy/log; do sleep 0.1; done""")
 
         def names_both():
             printed = on("n1", slow_backup(f"{data}/counter", f"{data}/busy/log", delay="200ms"))
             return "counter': it kept changing" in printed and "in 'data/shop/busy'" in printed and printed
         printed = until("a rewritten file and a database of several files are named", names_both)
         check("log'" not in printed and "idle" not in printed, f"but no log, and no idle database: {printed}")
+        check("a consistent copy" in found("n1")["backup-lacks/shop"]["reason"], "it is a finding")
+        on("n1", f"kill $(cat /run/writer); rm -r {data}/{{busy,counter}}; dctl machine backup")
+        check("backup-lacks/shop" not in found("n1"), "until a backup has all")
+
+
+def a_busy_database_of_several_files_is_of_one_instant(running):
+    with machines("backup-store"):
+        first_machine("blueprint")
+        store = place("n1", "shop") + "/store"
+        on("n1", f"""mkdir -p {store}/tables
+                     sqlite3 {store}/meta 'PRAGMA journal_mode = WAL; CREATE TABLE t (x)'""")
+        with systemd():
+            hosts.path("n1", "/run/store.sh").write_text(STORE_WRITER)
+            hosts.path("n1", f"/run/units/{UNIT}").write_text(
+                f"[Service]\nWorkingDirectory={store}\nExecStart=bash /run/store.sh\n")
+            on("n1", f"mkfifo /run/never; /run/bin/systemctl start {UNIT}")
+            until("it writes", lambda: "MANIFEST" in on("n1", f"ls {store}"))
+
+            def is_saved_in_a_pause():
+                """On a busy machine the writer may rest by itself, or the pause may be too short."""
+                printed = on("n1", f"rm -f /run/saved/*; {slow_backup(f'{store}/0.wal', delay='50ms')} "
+                                   "--to /run/saved")
+                return printed.count("paused shop") == 1 and "lacks" not in printed
+            until("one pause is enough", is_saved_in_a_pause)
+        on("n1", "dctl machine backup --verify /run/saved/*.tar")
+        log, index, *tables = map(int, on("n1", """cd /run/saved
+            tar -xf *.tar; cd draft-backup/data/shop/store; tail -qn 1 0.wal MANIFEST; ls tables""").split())
+        check(log - index in (0, 1) and index in tables and len(tables) <= 2,
+              f"the log ends at {log}, the index at {index}, and the tables are {tables}")
+
+
+def a_sparse_database_needs_room_only_for_its_pages(running):
+    page = os.sysconf("SC_PAGESIZE")
+    with machines("backup-sparse"):
+        first_machine("blueprint")
+        data = place("n1", "shop")
+        meta = struct.pack("=16x4I24xQ", 0xED0CDAED, 2, page, 0, 3)
+        hosts.path("n1", f"{data}/bolt").write_bytes(2 * meta.ljust(page, b"\0") + b"coffee")
+        printed = on("n1", f"""cd {data}; printf 'k\\ntea\\n' | mdb_load -nT lmdb; truncate -s 1T lmdb bolt
+            dctl machine backup --to /run/saved; cd /run/saved; tar -xf *.tar; cd draft-backup/data/shop
+            mdb_dump -np lmdb; grep -ao coffee bolt; stat -c %s bolt""")
+        check("lacks" not in printed and " tea\n" in printed, printed)
+        check(printed.endswith(f"coffee\n{3 * page}\n"), "also of a database that is copied as a file")
 
 
 def changes_during_a_copy_are_noticed(running):
@@ -240,4 +288,5 @@ main(a_busy_lmdb_of_node_is_saved_whole, files_that_keep_changing_are_named,
      unknown_syntax_is_no_damage_and_hides_none, silence_is_no_proof_and_a_fifo_no_journal,
      changes_during_a_copy_are_noticed, only_a_stale_lock_of_restic_is_removed,
      sqlite_with_a_dot_file_lock_is_not_torn, a_check_that_breaks_off_is_no_proof,
-     a_truncated_database_is_named)
+     a_truncated_database_is_named, a_busy_database_of_several_files_is_of_one_instant,
+     a_sparse_database_needs_room_only_for_its_pages)

@@ -90,7 +90,7 @@ def restic_gives_the_newest_complete_set(running):
         restore = f"RESTIC_PASSWORD='open sesame' {restore}"
         refused("n3", restore, "shop is missing")
         says(on("n1", f"echo second >{shop}/file; dctl kv set color red; dctl machine backup"),
-             "lacks web with its secrets and data: the archive of n2", "copied by restic")
+             "the other machines save what they have of web", "copied by restic")
         until("the finding is gone", lambda: not [name for name in found() if "backup" in name])
         for host in "n1", "n2":
             power_off(host)
@@ -147,7 +147,7 @@ def nothing_is_missing_without_a_word(running):
         on("n2", f"echo postgresql://db/shop >{shop}/../secrets/database; ln -s /mnt/disk {shop}/photos")
         refused("n2", "dctl machine backup", "photos': the link leads nowhere")
         on("n2", f"rm {shop}/photos; echo tea >{shop}/file")
-        for host, lacks in ("n1", "data that web has on n2"), ("n2", "PostgreSQL database of shop"):
+        for host, lacks in ("n1", "they have of shop, web"), ("n2", "PostgreSQL database of shop"):
             use_restic(host, "/mnt/home/repository")
             says(on(host, f"echo of {host} >{web}/file; dctl machine backup --to /mnt/home/of-{host}"), lacks)
         on("n1", "dctl machine restore restic:/mnt/home/repository --service web --no-start")
@@ -174,7 +174,8 @@ def data_left_behind_are_saved_until_the_service_runs_elsewhere(running):
                       "machines": [{"machine": name, "outcome": "OUTCOME_SWITCHED"} for name in runs_on]}
             summary = json.dumps({"newest": record, "current": record})
             on("n1", f"dctl kv set {service} --type draft.deploy.v1.Summary '{summary}'")
-        says(on("n1", "dctl machine backup"), "the archive of n2 has them", "data that gone has on n2")
+        printed = on("n1", "dctl machine backup")
+        check("they have of gone, moved\n" in printed and "lacks" not in printed, f"one line: {printed}")
         files = on("n1", f"tar -tf {FOLDER}/*.tar")
         check(sorted(re.findall(r"data/\w+/of-(\w+)", files)) == ["held", "stopped"],
               f"only current data are saved:\n{files}")

@@ -208,6 +208,11 @@ static void a_service_is_in_no_recent_backup(void **state)
     assert_found("backup-lacks/notes");
     b[1].n_services = 1;
     assert_found("");
+    b[1].warnings = &(struct survey_backup_warning){"notes", "a consistent copy"};
+    b[1].n_warnings = 1;
+    assert_found("backup-lacks/notes");
+    assert_string_equal(report.findings[0].reason, "it lacks a consistent copy");
+    b[1].n_warnings = 0;
     m[0].has_data = true;
     assert_found("backup-lacks/notes");
     m[0].has_data = false;

@@ -290,16 +290,26 @@ int archive_add_open_file(struct dctl *d, struct archive *a, int from, const str
     return 0;
 }
 
-int archive_rehash_last(struct dctl *d, struct archive *a, int fd, struct chassis_error *err)
+void archive_add_unhashed(struct dctl *d, struct archive *a, const struct stat *st,
+                          const char *path)
+{
+    add_entry(d, a, (struct archive_entry){.path = path}, st);
+}
+
+int archive_hash_entry(struct dctl *d, struct archive *a, size_t index, struct chassis_error *err)
 {
     char hash[HASH_SIZE];
-    struct archive_entry *e =
-        (struct archive_entry *)(void *)(a->entries.data + a->entries.len) - 1;
+    struct archive_entry *e = (struct archive_entry *)(void *)a->entries.data + index;
+    int fd = open(in_tree(d, a, e->path), O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return chassis_error_code(err, -errno, "open the copy of '%s'", e->path);
+    }
     int rc = copy(fd, -1, UINT64_MAX, &e->bytes, hash);
+    (void)futimens(fd, fixed_times);
+    close(fd);
     if (rc != 0) {
         return chassis_error_code(err, rc, "read the copy of '%s'", e->path);
     }
-    (void)futimens(fd, fixed_times);
     e->hash = MACHINE_TEXT(d, "%s", hash);
     return 0;
 }

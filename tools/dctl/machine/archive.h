@@ -55,10 +55,13 @@ struct archive_member {
 };
 
 enum archive_note_kind {
-    ARCHIVE_LACKS,     /* it is left out by design, or saved without a proof */
+    ARCHIVE_LACKS,     /* it is left out by design, or saved without a full check */
     ARCHIVE_ELSEWHERE, /* a deployed service that only other machines can save */
     ARCHIVE_GAP,       /* it should have been saved, so the archive is incomplete */
     ARCHIVE_FAILED,    /* the same for a whole deployed service */
+    /* The manifest has these two as "lacks". */
+    ARCHIVE_WARNING,        /* a restore may lose data, so it becomes a finding */
+    ARCHIVE_DATA_ELSEWHERE, /* data that another member saves */
     ARCHIVE_NOTE_KINDS,
 };
 
@@ -134,8 +137,11 @@ int archive_add_file(struct dctl *d, struct archive *a, const char *source, cons
  * size is copied. Without `copies` it is the file in `tree`. */
 int archive_add_open_file(struct dctl *d, struct archive *a, int from, const struct stat *st,
                           const char *path, bool copies, struct chassis_error *err);
-/* Updates the last entry after its file in `tree` has changed. `fd` is at the start of that file. */
-int archive_rehash_last(struct dctl *d, struct archive *a, int fd, struct chassis_error *err);
+/* Adds an entry without size and hash, for a file that the caller writes into `tree`. */
+void archive_add_unhashed(struct dctl *d, struct archive *a, const struct stat *st,
+                          const char *path);
+/* Takes the size and the hash of an entry from its file in `tree`. */
+int archive_hash_entry(struct dctl *d, struct archive *a, size_t index, struct chassis_error *err);
 /* A file with this text, or a link to it if `st` is that of a link. */
 int archive_add_text(struct dctl *d, struct archive *a, const char *text, const struct stat *st,
                      const char *path, struct chassis_error *err);
@@ -182,8 +188,10 @@ const char *archive_contents(struct dctl *d, const struct archive *archives, siz
 /* A note that is there already is not repeated. */
 void archive_note(struct dctl *d, struct archive *a, enum archive_note_kind kind,
                   const char *service, const char *text);
-/* Prints the notes about one service, or with NULL all. */
+/* Prints the notes about one service. */
 void archive_print_notes(struct dctl *d, const struct archive *a, const char *service);
+/* Prints all notes, with one line for all that the archives of other machines have. */
+void archive_print_summary(struct dctl *d, const struct archive *a);
 /* CHASSIS_DATA_LOSS, with the first gap. */
 int archive_check_complete(const struct archive *a, struct chassis_error *err);
 /* Whether the service has a gap other than one whose text begins with ARCHIVE_RELEASE_GAP. */

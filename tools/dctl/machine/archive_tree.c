@@ -12,8 +12,11 @@
 #include "host/untrusted.h"
 #include "host/words.h"
 #include "live_file.h"
+#include "os/files.h"
 
-enum { DEPTH_MAX = 64 };
+#define EARLIER "store.earlier" /* in the working folder */
+
+enum { DEPTH_MAX = 64, STORE_PASSES = 2 };
 
 struct walk {
     struct dctl *d;
@@ -24,10 +27,18 @@ struct walk {
     unsigned top; /* the depth of the last folder that a link has led to */
     bool raw;     /* databases are copied like other files */
     struct live_writer *writer;
+    struct live_store *store; /* the database of several files that is being copied; may be NULL */
     struct chassis_error *err;
 };
 
-static int add_contents(const struct walk *w, int fd, const char *path, unsigned depth);
+struct folder {
+    int parent;
+    const char *name; /* in `parent` */
+    const char *path; /* in the archive */
+    unsigned depth;
+};
+
+static int add_folder(const struct walk *w, int fd, const struct folder *f);
 static int add_child(const struct walk *w, int folder, const char *name, const char *path,
                      unsigned depth);
 
@@ -75,10 +86,10 @@ static int add_file(const struct walk *w, int folder, const char *name, int fd,
     }
     if (kind == DATABASE_OTHER && database_lacks_pages(fd)) {
         archive_note(
-            w->d, w->archive, ARCHIVE_LACKS, w->service,
+            w->d, w->archive, ARCHIVE_WARNING, w->service,
             MACHINE_TEXT(w->d, "the last pages of '%s', which is saved but seems truncated", path));
     }
-    struct live_file file = {fd, st, path, kind == DATABASE_OTHER, w->writer};
+    struct live_file file = {fd, st, path, kind == DATABASE_OTHER, w->writer, w->store};
     int rc = live_file_save(w->d, w->archive, &file, w->err);
     if (rc != -EIO) {
         return rc;
@@ -152,12 +163,14 @@ static int add_child(const struct walk *w, int folder, const char *name, const c
     if (S_ISDIR(st.st_mode)) {
         struct walk below = *w;
         below.top = follows ? depth + 1 : w->top;
-        return add_contents(&below, fd, path, depth + 1);
+        return add_folder(&below, fd, &(struct folder){folder, name, path, depth + 1});
     }
     int rc = add_file(w, folder, name, fd, &st, path);
     close(fd);
     return rc;
 }
+
+/* --- databases of several files --- */
 
 /* Whether the file belongs to a database of several files that no tool here can copy, such as
  * LevelDB, RocksDB, Pebble, Badger, DuckDB, an encrypted SQLite, PGlite, InnoDB or Lucene. */
@@ -169,76 +182,162 @@ static bool marks_multi_file_store(int folder, const char *name)
            database_kind_of(folder, name) != DATABASE_SIDE_FILE;
 }
 
-/* Hashes the time and size of a file, or of all within a folder. Comparing the times with the clock
- * would fail when that is set back. */
-static uint64_t hash_times(struct dctl *d, int folder, const char *name, unsigned depth)
+static bool is_store(int folder, const struct host_words *names)
 {
-    struct stat st = {0};
-    (void)fstatat(folder, name, &st, AT_SYMLINK_NOFOLLOW);
-    const int64_t facts[] = {(int64_t)st.st_ino, st.st_size, st.st_ctime, st.st_ctim.tv_nsec};
-    uint64_t hash = chassis_fnv1a(facts, sizeof facts);
-    if (!S_ISDIR(st.st_mode) || depth == DEPTH_MAX) {
-        return hash;
+    for (size_t i = 0; i < names->n; i++) {
+        if (marks_multi_file_store(folder, names->items[i])) {
+            return true;
+        }
     }
-    int fd = host_open_untrusted(folder, name, S_IFDIR, NULL, NULL);
-    if (fd < 0) {
-        return hash;
-    }
+    return false;
+}
+
+/* Whether a reader of SQLite or LMDB, such as this backup, may have made or touched the file. */
+static bool is_written_by_readers(const char *name, const struct stat *st)
+{
+    return fnmatch("@(*-shm|*-lock|lock.mdb)", name, FNM_EXTMATCH) == 0 ||
+           (fnmatch("*-wal", name, 0) == 0 && st->st_size == 0);
+}
+
+/* Hashes the identity, size and time of all files below a folder. Comparing the times with the clock
+ * would fail when that is set back. */
+static uint64_t hash_times(struct dctl *d, int parent, const char *folder, unsigned depth)
+{
     struct host_words names = {0};
+    uint64_t hash = 0;
+    int fd = host_open_untrusted(parent, folder, S_IFDIR, NULL, NULL);
+    if (fd < 0) {
+        return 0;
+    }
     (void)host_list_folder_at(d, fd, ".", &names, NULL);
     for (size_t i = 0; i < names.n; i++) {
-        hash += hash_times(d, fd, names.items[i], depth + 1);
+        struct stat st = {0};
+        (void)fstatat(fd, names.items[i], &st, AT_SYMLINK_NOFOLLOW);
+        const int64_t facts[] = {(int64_t)st.st_ino, st.st_size, st.st_ctime, st.st_ctim.tv_nsec};
+        if (S_ISDIR(st.st_mode) && depth < DEPTH_MAX) {
+            hash += chassis_fnv1a(facts, sizeof facts[0]) +
+                    hash_times(d, fd, names.items[i], depth + 1);
+        } else if (!is_written_by_readers(names.items[i], &st)) {
+            hash += chassis_fnv1a(facts, sizeof facts);
+        }
     }
     close(fd);
     return hash;
 }
 
-/* Returns a hash that changes when a database of several files is written. 0 for another folder. */
-static uint64_t hash_store(struct dctl *d, int folder, const struct host_words *names)
+/* What the archive had before the first pass over a store. */
+struct store_start {
+    size_t n_entries;
+    struct archive_note **end_of_notes;
+};
+
+/* Takes back the previous pass, and copies the store again. Only what differs is written. The folder
+ * is opened anew, because the service may have replaced it. */
+static int pass_over_store(const struct walk *w, const struct folder *f,
+                           const struct store_start *start)
 {
-    bool is_store = false;
-    uint64_t hash = 0;
-    for (size_t i = 0; i < names->n && !is_store; i++) {
-        is_store = marks_multi_file_store(folder, names->items[i]);
+    const char *copy = MACHINE_TEXT(w->d, "%s/%s", w->archive->tree, f->path);
+    (void)chassis_os_remove_tree(w->store->earlier);
+    if (rename(copy, w->store->earlier) != 0 && errno != ENOENT) {
+        return chassis_error_code(w->err, -errno, "move '%s'", copy);
     }
-    for (size_t i = 0; is_store && i < names->n; i++) {
-        hash += hash_times(d, folder, names->items[i], 0);
+    archive_truncate(w->d, w->archive, start->n_entries);
+    *start->end_of_notes = NULL;
+    w->store->changed = false;
+    uint64_t before = hash_times(w->d, f->parent, f->name, f->depth);
+    int fd = host_open_untrusted(f->parent, f->name, S_IFDIR, NULL, NULL);
+    if (fd < 0 && fd != -ENOENT) {
+        return chassis_error_code(w->err, fd, "open '%s'", f->path);
     }
-    return hash;
+    CHASSIS_TRY(fd >= 0 ? add_folder(w, fd, f) : 0);
+    w->store->changed |= hash_times(w->d, f->parent, f->name, f->depth) != before;
+    return 0;
 }
 
-/* Each of its files is of one instant, but not all of the same. */
-static void note_changed_store(const struct walk *w, const char *path)
+/* Repeats passes until nothing changes during one, which proves that its copy is of one instant. */
+static int converge_store(const struct walk *w, const struct folder *f,
+                          const struct store_start *start)
 {
-    archive_note(w->d, w->archive, ARCHIVE_LACKS, w->service,
+    for (unsigned pass = 0; pass < STORE_PASSES && w->store->changed; pass++) {
+        CHASSIS_TRY(pass_over_store(w, f, start));
+    }
+    return 0;
+}
+
+static void note_torn_store(const struct walk *w, const char *why)
+{
+    archive_note(w->d, w->archive, ARCHIVE_WARNING, w->service,
                  MACHINE_TEXT(w->d,
-                              "a consistent copy of the database in '%s': its files changed "
-                              "meanwhile, so let the service write a dump",
-                              path));
+                              "a consistent copy of the database in '%s': it kept changing, and %s",
+                              w->store->path, why));
 }
 
-/* Closes `fd`, which is a folder. On some file systems a listing misses or repeats a file that is replaced
- * meanwhile. So it is read at once, before anything is copied. */
-static int add_contents(const struct walk *w, int fd, const char *path, unsigned depth)
+static int prove_store_or_note(const struct walk *w, const struct folder *f,
+                               const struct store_start *start)
+{
+    struct chassis_error why = {0};
+    CHASSIS_TRY(converge_store(w, f, start));
+    if (!w->store->changed) {
+        return 0;
+    }
+    if (live_writer_freeze(w->d, w->writer, &why) != 0) {
+        note_torn_store(w, MACHINE_TEXT(w->d, "%s cannot be paused: %s", w->service, why.text));
+        return 0;
+    }
+    int rc = converge_store(w, f, start);
+    live_writer_thaw(w->d, w->writer);
+    if (rc == 0 && w->store->changed) {
+        note_torn_store(w, "a pause was not enough");
+    }
+    return rc;
+}
+
+/* Copies a database of several files. Its hashes are taken last, so that they do not prolong a pause. */
+static int add_store(const struct walk *outer, const struct folder *f)
+{
+    struct archive *a = outer->archive;
+    struct live_store store = {f->path, MACHINE_TEXT(outer->d, "%s/" EARLIER, a->work), true};
+    struct store_start start = {archive_n_entries(a), &a->notes};
+    struct walk w = *outer;
+    w.store = &store;
+    while (*start.end_of_notes != NULL) {
+        start.end_of_notes = &(*start.end_of_notes)->next;
+    }
+    int rc = prove_store_or_note(&w, f, &start);
+    (void)chassis_os_remove_tree(store.earlier);
+    CHASSIS_TRY(rc);
+    for (size_t i = start.n_entries; i < archive_n_entries(a); i++) {
+        if (!archive_entry(a, i)->folder && archive_entry(a, i)->hash == NULL) {
+            CHASSIS_TRY(archive_hash_entry(w.d, a, i, w.err));
+        }
+    }
+    return 0;
+}
+
+/* --- folders --- */
+
+/* Copies the folder `fd`, and closes it. On some file systems a listing misses or repeats a file that
+ * is replaced meanwhile. So it is read at once, before anything is copied. */
+static int add_folder(const struct walk *w, int fd, const struct folder *f)
 {
     struct stat st;
     struct host_words names = {0};
     int rc = fstat(fd, &st) == 0 ? host_list_folder_at(w->d, fd, ".", &names, NULL) : -errno;
     if (rc != 0) {
         close(fd);
-        return rc == -ENOENT ? 0 : chassis_error_code(w->err, rc, "list '%s'", path);
+        return rc == -ENOENT ? 0 : chassis_error_code(w->err, rc, "list '%s'", f->path);
     }
-    uint64_t store = w->service != NULL ? hash_store(w->d, fd, &names) : 0;
-    rc = archive_add_folder_as(w->d, w->archive, path, &st, w->err);
+    if (w->service != NULL && w->store == NULL && is_store(fd, &names)) {
+        close(fd);
+        return add_store(w, f);
+    }
+    rc = archive_add_folder_as(w->d, w->archive, f->path, &st, w->err);
     for (size_t i = 0; i < names.n; i++) {
         const char *name = names.items[i];
         bool repeated = i + 1 < names.n && strcmp(name, names.items[i + 1]) == 0;
-        if (rc == 0 && !repeated && !(depth == 0 && w->skips(name))) {
-            rc = add_child(w, fd, name, MACHINE_TEXT(w->d, "%s/%s", path, name), depth);
+        if (rc == 0 && !repeated && !(f->depth == 0 && w->skips(name))) {
+            rc = add_child(w, fd, name, MACHINE_TEXT(w->d, "%s/%s", f->path, name), f->depth);
         }
-    }
-    if (rc == 0 && store != 0 && hash_store(w->d, fd, &names) != store) {
-        note_changed_store(w, path);
     }
     close(fd);
     return rc;
@@ -247,7 +346,7 @@ static int add_contents(const struct walk *w, int fd, const char *path, unsigned
 static int add_top(const struct walk *w, const char *path)
 {
     int fd = host_open_untrusted(AT_FDCWD, w->source, S_IFDIR, NULL, w->err);
-    return fd < 0 ? fd : add_contents(w, fd, path, 0);
+    return fd < 0 ? fd : add_folder(w, fd, &(struct folder){AT_FDCWD, w->source, path, 0});
 }
 
 int archive_add_tree(struct dctl *d, struct archive *a, const char *source, const char *path,

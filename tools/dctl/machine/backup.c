@@ -91,6 +91,7 @@ static int note_result(struct dctl *d, const struct saving *s, const struct chas
         for (const char *const *service = s->deployed; *service != NULL; service++) {
             deploy_add_line(d, &record->services, &record->n_services, *service);
         }
+        backup_record_set_warnings(d, record, &s->archive);
     }
     return machine_record_set(d, name, &record->base, err);
 }
@@ -392,7 +393,7 @@ static void describe(struct dctl *d, struct saving *s)
 {
     s->contents = archive_contents(d, &s->archive, 1);
     s->deployed = archive_list(d, &s->archive, ARCHIVE_DEPLOYED);
-    archive_print_notes(d, &s->archive, NULL);
+    archive_print_summary(d, &s->archive);
 }
 
 /* The folder may be new, and so may its parents. Some, as those of an automounter, cannot be synced. */

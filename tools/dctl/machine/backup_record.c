@@ -7,7 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "apps/apps.h"
+#include "apps/restored.h"
 #include "backup.h"
 #include "core/registry/key_value/v1/key_value.chassis.h"
 #include "deployment/history.h"
@@ -40,6 +40,38 @@ backup_record *backup_record_read(struct dctl *d, const char *name, bool *ret_fo
         record->since_s = (uint64_t)time(NULL);
     }
     return record;
+}
+
+/* A dump is the remedy for a warning, and `backup: false` gives the data up. */
+static bool depends_on_files(struct dctl *d, const char *service)
+{
+    const deploy_instance *good = app_good_instance(d, service);
+    return good != NULL && good->deployment->dump == NULL && !good->deployment->no_backup;
+}
+
+void backup_record_set_warnings(struct dctl *d, backup_record *record, const struct archive *a)
+{
+    typedef Draft__Machines__V1__Backup__WarningsEntry warning;
+    struct host_words services = {0};
+    size_t n_max = 1;
+    for (const struct archive_note *n = a->notes; n != NULL; n = n->next) {
+        n_max++;
+    }
+    record->warnings = (warning **)chassis_arena_alloc(&d->arena, n_max * sizeof(warning *));
+    for (const struct archive_note *n = a->notes; n != NULL; n = n->next) {
+        size_t n_before = services.n;
+        if (n->kind == ARCHIVE_WARNING && depends_on_files(d, n->service)) {
+            host_words_add_once(d, &services, n->service);
+        }
+        if (services.n != n_before) {
+            warning *w = chassis_arena_alloc(&d->arena, sizeof *w);
+            draft__machines__v1__backup__warnings_entry__init(w);
+            w->key = MACHINE_TEXT(d, "%s", n->service);
+            w->value = MACHINE_TEXT(d, "%s", n->text);
+            record->warnings[n_before] = w;
+        }
+    }
+    record->n_warnings = services.n;
 }
 
 bool backup_never_copied(struct dctl *d)

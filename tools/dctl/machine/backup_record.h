@@ -5,10 +5,13 @@
 #ifndef DCTL_MACHINE_BACKUP_RECORD_H
 #define DCTL_MACHINE_BACKUP_RECORD_H
 
+#include "archive.h"
 #include "draft/machines/v1/machines.chassis.h"
-#include "machine.h"
 
 typedef Draft__Machines__V1__Backup backup_record;
+
+/* Replaces the record's warnings by those of the archive. */
+void backup_record_set_warnings(struct dctl *d, backup_record *record, const struct archive *a);
 
 /* False also if Blueprint does not say. */
 bool backup_never_copied(struct dctl *d);

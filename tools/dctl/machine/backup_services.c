@@ -39,10 +39,20 @@ static bool may_keep_files(struct dctl *d, const char *service)
            !machine_data_empty(d, app_path(d, service, "data"));
 }
 
+static bool is_member(const struct archive *a, const char *machine)
+{
+    for (size_t i = 0; i < archive_n_members(a); i++) {
+        if (strcmp(archive_member(a, i)->name, machine) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void note_data_on(struct dctl *d, struct archive *a, const char *service,
                          const char *machine)
 {
-    archive_note(d, a, ARCHIVE_LACKS, service,
+    archive_note(d, a, is_member(a, machine) ? ARCHIVE_DATA_ELSEWHERE : ARCHIVE_LACKS, service,
                  MACHINE_TEXT(d, "any data that %s has on %s", service, machine));
 }
 
@@ -53,16 +63,6 @@ static bool is_lost_here(struct dctl *d, const deploy_record *record, const char
     return is_placed(record, machine) &&
            app_state_read(d, record->service, &state, &(struct chassis_error){0}) == 0 &&
            state->good == NULL && state->n_kept == 0;
-}
-
-static bool is_member(const struct archive *a, const char *machine)
-{
-    for (size_t i = 0; i < archive_n_members(a); i++) {
-        if (strcmp(archive_member(a, i)->name, machine) == 0) {
-            return true;
-        }
-    }
-    return false;
 }
 
 static void note_placement(struct dctl *d, struct archive *a, const deploy_record *record)
@@ -242,7 +242,7 @@ static int save_service(struct dctl *d, struct archive *a, const char *service, 
     for (size_t i = 0; i < state->n_kept; i++) {
         CHASSIS_TRY(save_release(d, a, state->kept[i]->deployment, false, err));
     }
-    dump_save(d, a, state->good->deployment); /* first, because its rows may name files */
+    dump_save(d, a, state->good); /* first, because its rows may name files */
     return save_data(d, a, state->good, true, err);
 }
 

@@ -112,7 +112,7 @@ bool database_is_dot_lock(int folder, const char *name)
     return kind_by_content(folder, database) == DATABASE_SQLITE;
 }
 
-/* --- truncation --- */
+/* --- the pages in use --- */
 
 /* Each of the first two pages of a database has one of these behind its header. */
 struct lmdb_meta {
@@ -159,6 +159,18 @@ bool database_lacks_pages(int fd)
     struct stat st;
     return first.page_bytes == 0 || fstat(fd, &st) != 0 ||
            (uint64_t)st.st_size / first.page_bytes < MAX(first.n_pages, second.n_pages);
+}
+
+off_t database_size_in_use(int fd, const struct stat *st)
+{
+    struct extent first = read_extent(fd, 0), second = read_extent(fd, first.page_bytes);
+    uint64_t n_pages = MAX(first.n_pages, second.n_pages);
+    bool is_sparse = st->st_blocks < st->st_size / S_BLKSIZE;
+    if (!is_sparse || first.page_bytes == 0 || second.page_bytes != first.page_bytes ||
+        n_pages > (uint64_t)st->st_size / first.page_bytes) {
+        return st->st_size;
+    }
+    return (off_t)(n_pages * first.page_bytes);
 }
 
 /* --- copying --- */
@@ -459,7 +471,7 @@ int database_save(struct dctl *d, struct archive *a, struct live_writer *writer,
         return errno == ENOENT ? 0 : chassis_error_code(err, -errno, "find '%s'", path);
     }
     (void)lstat(MACHINE_TEXT(d, "%s-wal", file), &wal);
-    uint64_t bytes = (uint64_t)st->st_size + (uint64_t)wal.st_size;
+    uint64_t bytes = (uint64_t)database_size_in_use(fd, st) + (uint64_t)wal.st_size;
     CHASSIS_TRY(archive_need_room(d, a, bytes, err));
     struct copying c = {d, a, writer, file, part, fd, st, COPY_MS + bytes / COPY_BYTES_PER_MS};
     int rc = copy_and_check(&c, kind, err);

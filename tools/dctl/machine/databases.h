@@ -22,6 +22,9 @@ enum database_kind database_kind_of(int folder, const char *name);
 bool database_is_dot_lock(int folder, const char *name);
 /* Whether a file of LMDB or bbolt ends before the last page that its header counts. */
 bool database_lacks_pages(int fd);
+/* The size of a file, without the unused end of a sparse one of LMDB or bbolt. With MDB_WRITEMAP such
+ * a file is as long as its map. */
+off_t database_size_in_use(int fd, const struct stat *st);
 /* Adds a copy of one instant. `fd` and `st` are of the database. CHASSIS_CORRUPT if its program
  * cannot make a sound one. A copy that the program cannot check gets a note. */
 int database_save(struct dctl *d, struct archive *a, struct live_writer *writer,

@@ -35,10 +35,15 @@ static const char *path_in_archive(struct dctl *d, const char *service)
     return DCTL_TEXT(d, ARCHIVE_DUMPS "/%s", service);
 }
 
-/* The time limit is within the unit, so it also holds if dctl is killed. */
-static const char *const *make_exec_argv(struct dctl *d, const deploy_deployment *p, char *script)
+/* Makes the command that runs the script in the service's sandbox. With PORT, a dump can ask the
+ * running service. The time limit is within the unit, so it also holds if dctl is killed. */
+static const char *const *make_exec_argv(struct dctl *d, const deploy_instance *instance,
+                                         char *script)
 {
-    char *words[] = {DCTL_TEXT(d, "/usr/bin/timeout"),
+    const deploy_deployment *p = instance->deployment;
+    char *words[] = {DCTL_TEXT(d, "/usr/bin/env"),
+                     DCTL_TEXT(d, "PORT=%" PRIu32, instance->port),
+                     DCTL_TEXT(d, "/usr/bin/timeout"),
                      DCTL_TEXT(d, "--kill-after=10"),
                      DCTL_TEXT(d, "%" PRIu64, p->dump->timeout_ms / 1000),
                      DCTL_TEXT(d, "/bin/bash"),
@@ -103,12 +108,13 @@ static int copy_output(struct dctl *d, const struct archive *a, int from, FILE *
 
 /* The command's complaint may quote a password, so it stays out of the error, which becomes a
  * finding. Closing the pipe stops the command. */
-static int run_dump(struct dctl *d, const struct archive *a, const deploy_deployment *p, FILE *to,
-                    struct chassis_error *err)
+static int run_dump(struct dctl *d, const struct archive *a, const deploy_instance *instance,
+                    FILE *to, struct chassis_error *err)
 {
+    const deploy_deployment *p = instance->deployment;
     struct host_pipe pipe;
     const char *complaint;
-    CHASSIS_TRY(host_pipe_open(d, make_exec_argv(d, p, p->dump->dump), false, &pipe, err));
+    CHASSIS_TRY(host_pipe_open(d, make_exec_argv(d, instance, p->dump->dump), false, &pipe, err));
     int rc = copy_output(d, a, pipe.output, to, p->dump->timeout_ms + GRACE_MS, err);
     int exit_code = host_pipe_close(d, &pipe, &complaint);
     if (complaint[0] != '\0') {
@@ -125,8 +131,8 @@ static int run_dump(struct dctl *d, const struct archive *a, const deploy_deploy
     return 0;
 }
 
-static int add_dump(struct dctl *d, struct archive *a, const deploy_deployment *p, const char *file,
-                    struct chassis_error *err)
+static int add_dump(struct dctl *d, struct archive *a, const deploy_instance *instance,
+                    const char *file, struct chassis_error *err)
 {
     if (archive_find(a, ARCHIVE_DUMPS) == NULL) {
         CHASSIS_TRY(archive_add_folder(d, a, ARCHIVE_DUMPS, err));
@@ -136,19 +142,20 @@ static int add_dump(struct dctl *d, struct archive *a, const deploy_deployment *
     if (to == NULL) {
         return chassis_error_code(err, -errno, "open '%s'", file);
     }
-    int rc = run_dump(d, a, p, to, err);
+    int rc = run_dump(d, a, instance, to, err);
     if (fclose(to) != 0 && rc == 0) {
         return chassis_error_code(err, -errno, "write it");
     }
     CHASSIS_TRY(rc);
-    return archive_add_file(d, a, NULL, path_in_archive(d, p->service), err);
+    return archive_add_file(d, a, NULL, path_in_archive(d, instance->deployment->service), err);
 }
 
-void dump_save(struct dctl *d, struct archive *a, const deploy_deployment *p)
+void dump_save(struct dctl *d, struct archive *a, const deploy_instance *instance)
 {
+    const deploy_deployment *p = instance->deployment;
     const char *file = DCTL_TEXT(d, "%s/%s", a->tree, path_in_archive(d, p->service));
     struct chassis_error why = {0};
-    if (p->dump != NULL && add_dump(d, a, p, file, &why) != 0) {
+    if (p->dump != NULL && add_dump(d, a, instance, file, &why) != 0) {
         unlink(file);
         archive_note(d, a, ARCHIVE_GAP, p->service,
                      DCTL_TEXT(d, "the dump of %s: %s", p->service, chassis_error_text(&why)));
@@ -198,10 +205,11 @@ int dump_extract(struct dctl *d, const struct archive *a, const char *service,
     return archive_extract(d, a, path_in_archive(d, service), file, err);
 }
 
-static int run_load(struct dctl *d, const deploy_deployment *p, const char *file,
+static int run_load(struct dctl *d, const deploy_instance *instance, const char *file,
                     struct chassis_error *err)
 {
-    struct host_run run = {.argv = make_exec_argv(d, p, p->dump->load),
+    const deploy_deployment *p = instance->deployment;
+    struct host_run run = {.argv = make_exec_argv(d, instance, p->dump->load),
                            .input_file = file,
                            .limit_ms = p->dump->timeout_ms + GRACE_MS};
     CHASSIS_TRY(app_prepare_restored(d, p, err));
@@ -229,7 +237,7 @@ int dump_load(struct dctl *d, const struct archive *a, const char *service,
         return 0;
     }
     if (is_chosen(d, "load")) {
-        CHASSIS_TRY(run_load(d, good->deployment, file, err));
+        CHASSIS_TRY(run_load(d, good, file, err));
     }
     if (unlink(file) != 0) {
         return chassis_error_code(err, -errno, "remove '%s'", file);

@@ -17,7 +17,7 @@ extern const char *const dump_choices[];
 /* clang-format on */
 
 /* Adds the output of the deployment's command `dump`. A failure becomes a gap of the archive. */
-void dump_save(struct dctl *d, struct archive *a, const deploy_deployment *p);
+void dump_save(struct dctl *d, struct archive *a, const deploy_instance *instance);
 
 /* --- These read the options --dumps and --no-start. --- */
 

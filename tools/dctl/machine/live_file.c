@@ -9,6 +9,7 @@
 #include "apps/restored.h"
 #include "apps/unit.h"
 #include "base/assert.h"
+#include "databases.h"
 #include "host/stop.h"
 #include "host/systemd.h"
 #include "os/os.h"
@@ -36,6 +37,11 @@ struct copy {
     struct chassis_error *err;
 };
 
+static off_t size_to_copy(const struct live_file *file, const struct stat *st)
+{
+    return file->database ? database_size_in_use(file->fd, st) : st->st_size;
+}
+
 /* Makes one block of the copy equal to the file's. Returns an enum change, or -errno. */
 static int update_block(const struct copy *c, off_t at, size_t len)
 {
@@ -59,8 +65,11 @@ static int update_block(const struct copy *c, off_t at, size_t len)
 static int update_copy(struct copy *c)
 {
     struct stat st;
-    if (fstat(c->file->fd, &st) != 0 ||
-        (st.st_size < c->size && ftruncate(c->fd, st.st_size) != 0)) {
+    if (fstat(c->file->fd, &st) != 0) {
+        return chassis_error_code(c->err, -errno, "look at '%s'", c->file->path);
+    }
+    st.st_size = size_to_copy(c->file, &st);
+    if (st.st_size < c->size && ftruncate(c->fd, st.st_size) != 0) {
         return chassis_error_code(c->err, -errno, "copy '%s'", c->file->path);
     }
     if (st.st_size > c->size) {
@@ -102,7 +111,9 @@ static int converge_copy(struct copy *c)
 
 int live_writer_freeze(struct dctl *d, struct live_writer *writer, struct chassis_error *err)
 {
-    CHASSIS_ASSERT(writer->freezer == NULL);
+    if (writer->freezer != NULL) { /* for the store around this file */
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "it is paused already");
+    }
     const deploy_instance *good = app_good_instance(d, writer->service);
     if (good == NULL || good->replicated) { /* a pause would cost its cluster an election */
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "it is stopped or replicated");
@@ -125,15 +136,15 @@ void live_writer_thaw(struct dctl *d, struct live_writer *writer)
     uint64_t ms = (chassis_os_monotonic_ns() - writer->frozen_at_ns) / CHASSIS_NS_PER_MS;
     ms = MIN(ms, FREEZE_S * UINT64_C(1000));
     writer->frozen_ms += ms;
-    dctl_printf(d->err, "paused %s for %.1f s to copy a file that it was writing\n",
-                writer->service, (double)ms / 1000);
+    dctl_printf(d->err, "paused %s for %.1f s to copy what it was writing\n", writer->service,
+                (double)ms / 1000);
 }
 
 static void note_torn_copy(const struct copy *c, const char *why)
 {
     const struct live_file *f = c->file;
     archive_note(
-        c->d, c->archive, f->database ? ARCHIVE_GAP : ARCHIVE_LACKS, f->writer->service,
+        c->d, c->archive, f->database ? ARCHIVE_GAP : ARCHIVE_WARNING, f->writer->service,
         MACHINE_TEXT(c->d, "a consistent copy of '%s': it kept changing, and %s", f->path, why));
 }
 
@@ -166,27 +177,82 @@ static bool is_settled(const struct live_file *file, time_t began_s)
            now.st_ctime + SETTLED_S < began_s;
 }
 
+/* Brings the copy of the previous pass up to date. Its time of modification is the file's time of
+ * change in that pass. */
+static int update_in_store(struct copy *c, time_t began_s)
+{
+    const struct live_file *f = c->file;
+    const struct timespec changed_at = f->st->st_ctim;
+    struct stat saved;
+    if (fstat(c->fd, &saved) != 0) {
+        return chassis_error_code(c->err, -errno, "look at the copy of '%s'", f->path);
+    }
+    c->size = saved.st_size;
+    bool same_time =
+        saved.st_mtime == changed_at.tv_sec && saved.st_mtim.tv_nsec == changed_at.tv_nsec;
+    if (same_time && c->size == f->st->st_size && is_settled(f, began_s)) {
+        return 0;
+    }
+    int change = update_copy(c);
+    if (change < 0) {
+        return change;
+    }
+    if (change != UNCHANGED && !is_settled(f, began_s)) {
+        CHASSIS_TRY(converge_copy(c));
+        f->store->changed |= c->updated || same_time; /* the latter shows a write through mmap */
+        if (!c->proved && f->database) {
+            note_torn_copy(c, "so did the files beside it");
+        }
+    }
+    (void)futimens(c->fd, (struct timespec[]){changed_at, changed_at});
+    return 0;
+}
+
+/* Makes the entry and the first copy, or takes over the copy of the store's previous pass. */
+static int begin_copy(struct dctl *d, struct archive *a, const struct live_file *file,
+                      const char *copy, struct chassis_error *err)
+{
+    struct stat st = *file->st;
+    if (file->store == NULL) {
+        st.st_size = size_to_copy(file, &st);
+        return archive_add_open_file(d, a, file->fd, &st, file->path, true, err);
+    }
+    const char *earlier =
+        MACHINE_TEXT(d, "%s%s", file->store->earlier, file->path + strlen(file->store->path));
+    if (lstat(earlier, &st) == 0 && S_ISREG(st.st_mode)) {
+        (void)rename(earlier, copy);
+    }
+    archive_add_unhashed(d, a, file->st, file->path);
+    return 0;
+}
+
+static int finish_copy(struct copy *c, size_t index, const char *copy, time_t began_s)
+{
+    bool in_store = c->file->store != NULL;
+    if (!in_store && is_settled(c->file, began_s)) {
+        return 0;
+    }
+    c->size = (off_t)archive_entry(c->archive, index)->bytes;
+    c->fd = open(copy, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (c->fd < 0) {
+        return chassis_error_code(c->err, -errno, "open the copy of '%s'", c->file->path);
+    }
+    int rc = in_store ? update_in_store(c, began_s) : prove_or_note(c);
+    if (close(c->fd) != 0 && rc == 0) {
+        return chassis_error_code(c->err, -errno, "copy '%s'", c->file->path);
+    }
+    CHASSIS_TRY(rc);
+    return c->updated && !in_store ? archive_hash_entry(c->d, c->archive, index, c->err) : 0;
+}
+
 int live_file_save(struct dctl *d, struct archive *a, const struct live_file *file,
                    struct chassis_error *err)
 {
     size_t index = archive_n_entries(a);
     time_t began_s = time(NULL);
-    CHASSIS_TRY(archive_add_open_file(d, a, file->fd, file->st, file->path, true, err));
-    if (is_settled(file, began_s)) {
-        return 0;
-    }
-    struct copy c = {d, a, file, .size = (off_t)archive_entry(a, index)->bytes, .err = err};
-    c.fd = open(MACHINE_TEXT(d, "%s/%s", a->tree, file->path), O_RDWR | O_CLOEXEC);
-    if (c.fd < 0) {
-        return chassis_error_code(err, -errno, "open the copy of '%s'", file->path);
-    }
-    int rc = prove_or_note(&c);
-    if (rc == 0 && c.updated) {
-        rc = archive_rehash_last(d, a, c.fd, err);
-    }
-    if (close(c.fd) != 0 && rc == 0) {
-        rc = chassis_error_code(err, -errno, "copy '%s'", file->path);
-    }
+    const char *copy = MACHINE_TEXT(d, "%s/%s", a->tree, file->path);
+    CHASSIS_TRY(begin_copy(d, a, file, copy, err));
+    int rc = finish_copy(&(struct copy){d, a, file, .err = err}, index, copy, began_s);
     if (rc != 0) {
         archive_truncate(d, a, index);
     }

@@ -6,6 +6,7 @@
 #include "auth/auth.h"
 #include "base/hex.h"
 #include "deployment/deployment.h"
+#include "host/words.h"
 
 #define FIRST_LINE   "draft backup 2\n"
 #define FIRST_LINE_1 "draft backup 1\n"
@@ -15,7 +16,8 @@ enum {
     LAST_LINE_LEN = sizeof "end \n" - 1 + HASH_DIGITS,
 };
 
-static const char *const note_words[ARCHIVE_NOTE_KINDS] = {"lacks", "elsewhere", "gap", "failed"};
+static const char *const note_words[ARCHIVE_NOTE_KINDS] = {"lacks",  "elsewhere", "gap",
+                                                           "failed", "lacks",     "lacks"};
 
 void archive_note(struct dctl *d, struct archive *a, enum archive_note_kind kind,
                   const char *service, const char *text)
@@ -35,9 +37,25 @@ void archive_note(struct dctl *d, struct archive *a, enum archive_note_kind kind
 void archive_print_notes(struct dctl *d, const struct archive *a, const char *service)
 {
     for (const struct archive_note *n = a->notes; n != NULL; n = n->next) {
-        if (service == NULL || strcmp(n->service, service) == 0) {
+        if (strcmp(n->service, service) == 0) {
             dctl_printf(d->err, "dctl: the archive lacks %s\n", n->text);
         }
+    }
+}
+
+void archive_print_summary(struct dctl *d, const struct archive *a)
+{
+    struct host_words elsewhere = {0};
+    for (const struct archive_note *n = a->notes; n != NULL; n = n->next) {
+        if (n->kind == ARCHIVE_ELSEWHERE || n->kind == ARCHIVE_DATA_ELSEWHERE) {
+            host_words_add_once(d, &elsewhere, n->service);
+        } else {
+            dctl_printf(d->err, "dctl: the archive lacks %s\n", n->text);
+        }
+    }
+    if (elsewhere.n != 0) {
+        dctl_printf(d->err, "dctl: the other machines save what they have of %s\n",
+                    host_words_join(d, &elsewhere, ", "));
     }
 }
 

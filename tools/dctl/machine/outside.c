@@ -121,7 +121,7 @@ void outside_note_databases(struct dctl *d, struct archive *a, const deploy_inst
     for (const struct deploy_key *key = read_keys(d, p); key->variable != NULL; key++) {
         if (fnmatch("sqlite:@(/|../)*", key->value, FNM_EXTMATCH) == 0 &&
             fnmatch(inside, key->value, 0) != 0) {
-            archive_note(d, a, ARCHIVE_LACKS, p->service,
+            archive_note(d, a, ARCHIVE_WARNING, p->service,
                          MACHINE_TEXT(d, "%s, which is outside the data directory of %s",
                                       key->value, p->service));
         }
