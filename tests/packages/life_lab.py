@@ -34,7 +34,7 @@ while True:
 
 
 def make_project(site, services=tuple(PORTS), isolate=True):
-    site.operator("rm -rf app dist repository; mkdir app")
+    site.operator("rm -rf app dist repository production-ca.pem; mkdir app")
     (site.home / "app/main.py").write_text(PROGRAM)
     (site.home / "backup.env").write_text(SETTINGS, "utf-8-sig", newline="\r\n")  # as Windows saves it
     environment = {"isolate": isolate, "hosts": {"n1": "root@n1"}, "services": {

@@ -35,7 +35,7 @@ def the_guide(site):
     first = site.operator(blocks[0])
     printed = site.operator("cd shop\n" + "echo; echo '=== block'\n".join(blocks[1:])).split("=== block")
     print(first, *printed)
-    says(first, r"(?s)Firewall: .*2221.*8093.*no calls were seen; switched\ndeployment 1 is done")
+    says(first, r"(?s)Firewall: .*all ports.*no calls were seen; switched\ndeployment 1 is done")
     says(printed[0], r'(?s)"name":"tea".*shop +running +healthy')
     says(printed[1], r"(?s)ready; 0 of [1-9]\d* calls failed \(old: 0 of [1-9]\d*\); switched.*we have that"
                      r".*deployment 3 is done.*another item has this name")

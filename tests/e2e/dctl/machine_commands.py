@@ -254,8 +254,8 @@ def an_authority_of_ones_own(running):
         until("unless its certificate says so", lambda: "not_found" in on("n1", local.format("operator")))
         on("n1", "dctl probe --wait 120s http://127.0.0.1:2421/readyz")
         refused(None, "dctl machine add n2@n2 --ssh root@n2", "--machine-ca")
-        check("no draco is registered" in on(None, f"dctl machine add n2@n2 --ssh root@n2 {files('n2')}"),
-              "add names the services that it leaves out")
+        printed = on(None, f"dctl machine add n2@n2 --ssh root@n2 {files('n2')}")
+        check("draco or drasi is registered" in printed, "add names the services that it leaves out")
         until("and so does add", lambda: states() == {"n1": {"votes"}, "n2": {"votes"}})
         refused("n2", "dctl machine renew --force", "does not keep its authority")
         check("revoke SERIAL" in shell("dctl machine remove n2"), "remove says which names it has revoked")

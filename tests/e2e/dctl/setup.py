@@ -163,8 +163,13 @@ def a_lost_platform_leads_to_its_restore(running):
     p.environments_after("production vm1")
     said = p.dctl("setup", "production", "--dry-run").err
     check("without data" not in said and advice in said, f"hosts alone prove no loss: {said}")
-    (p.folder / "production-ca.pem").touch()
-    p.unchanged_by("--dry-run", 0, "starts without data", advice)
+    p.program("ssh", SSH_THAT_SUCCEEDS)
+    done = p.dctl("setup", "production", "--domain", "shop.example", "--accept-terms", "ann@shop.example")
+    check(done.code == 0 and "for IPv4 only" in done.out, done.out + done.err)
+    (p.folder / "changed").unlink()
+    p.program("ssh", SSH)
+    p.unchanged_by("", 1, "has had a platform", advice, "--new-platform starts without data")
+    p.unchanged_by("--new-platform --dry-run", 0, "init vm1@")
     (p.folder / "vm1").rename(p.folder / "lost")
     p.unchanged_by("vm2", 1, "ssh to vm1 failed", advice)
     p.member(2, "ours")
@@ -222,7 +227,8 @@ def the_environment_is_written(running):
     check(after.startswith(before) and after.count(b"\n") == after.count(b"\r\n"), "the file keeps its form")
     p.program("ssh", SSH_THAT_SUCCEEDS)
     done = p.dctl("setup", "production")
-    check(done.out.rstrip().endswith(",8094,8095"), f"web's ports need no advice: {done.out}{done.err}")
+    check("must reach all ports of each other" in done.out, f"also those of web: {done.out}{done.err}")
+    (p.folder / "production-ca.pem").unlink()
     p.program("ssh", SSH)
 
     head = "name: shop\nenvironments:\n    production:\n        services: {orders: {ports: [9000, 9002]}}\n"

@@ -13,6 +13,7 @@
 #include "firewall.h"
 #include "data.h"
 #include "internal.h"
+#include "restored.h"
 
 enum step { ALL, INSPECT, PREPARE, MIGRATE, START, CANARY, SWITCH, UNDO, REMOVE, VERIFY };
 static const char *const steps[] = {"all",    "inspect", "prepare", "migrate", "start", "canary",
@@ -193,6 +194,9 @@ static int resume_one(struct dctl *d, const char *service, deploy_state **ret_st
     if (dctl_flag(d, "leave-data")) {
         CHASSIS_TRY(app_data_accept(d, service, err));
     }
+    if (dctl_flag(d, "wait")) {
+        app_forget_crashes(d, service);
+    }
     CHASSIS_TRY(app_resume(d, service, ret_state, err));
     return (*ret_state)->good != NULL ? app_data_check(d, service, err) : 0;
 }
@@ -217,6 +221,20 @@ static int resume_all(struct dctl *d, const char *const *services, struct chassi
     return exit_code;
 }
 
+/* Waits until each service is ready, and names those that are not. */
+static int await_all(struct dctl *d, const char *const *services)
+{
+    int exit_code = DCTL_OK;
+    for (; *services != NULL; services++) {
+        struct chassis_error why = {0};
+        if (app_await_restored(d, *services, &why) != 0) {
+            chassis_error_wrap(&why, "%s is not ready", *services);
+            exit_code = dctl_fail(d, &why);
+        }
+    }
+    return exit_code;
+}
+
 static int cmd_resume(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     const char *step = dctl_string(d, "after-step");
@@ -230,7 +248,7 @@ static int cmd_resume(struct dctl *d, int argc, char **argv, struct chassis_erro
     } else if (argc != 0 && access(MACHINE_ENV, F_OK) == 0) {
         app_report_damage(d, machine_own_name(d));
     }
-    return rc;
+    return rc == DCTL_OK && dctl_flag(d, "wait") ? await_all(d, services) : rc;
 }
 
 static int add_rows(struct dctl *d, const deploy_state *state, struct dctl_node *list,
@@ -397,6 +415,7 @@ static const struct dctl_option launch_options[] = {
 };
 static const struct dctl_option resume_options[] = {
     {"leave-data", 0, DCTL_FLAG, NULL, "Let the service start without the data that it had.", NULL, false},
+    {"wait", 0, DCTL_FLAG, NULL, "Wait until the services are ready, and fail if one is not.", NULL, false},
     {"after-step", 0, DCTL_FILE, "DIRECTORY", "For the unit of a step: report its end there.", NULL, false},
     {0},
 };

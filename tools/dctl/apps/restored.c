@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "deployment/progress.h"
+#include "host/systemd.h"
 #include "internal.h"
 #include "os/files.h"
 #include "roles.h"
@@ -82,6 +83,20 @@ int app_start_restored(struct dctl *d, const char *service, struct chassis_error
     state->prepared = NULL;
     CHASSIS_TRY(app_state_write(d, state, err));
     return app_resume(d, service, &state, err);
+}
+
+/* A unit that waits for its next restart is stopped, because that restart would count. */
+void app_forget_crashes(struct dctl *d, const char *service)
+{
+    const deploy_instance *good = app_good_instance(d, service);
+    if (good == NULL) {
+        return;
+    }
+    const char *unit = app_unit_name(d, good->deployment, APP_UNIT_SERVE);
+    if (!app_unit_is_up(d, good)) {
+        (void)host_unit_stop(d, unit, NULL);
+    }
+    (void)host_systemctl(d, "reset-failed", unit, NULL);
 }
 
 int app_await_restored(struct dctl *d, const char *service, struct chassis_error *err)

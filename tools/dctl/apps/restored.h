@@ -26,6 +26,8 @@ int app_check_restored(struct dctl *d, const char *service, struct chassis_error
 int app_prepare_restored(struct dctl *d, const deploy_deployment *p, struct chassis_error *err);
 /* Unpacks the release, gets a new certificate, and starts the service. It needs app_lock, and can be repeated. */
 int app_start_restored(struct dctl *d, const char *service, struct chassis_error *err);
+/* Forgets earlier crashes, which app_await_restored would count. Call it before app_resume. */
+void app_forget_crashes(struct dctl *d, const char *service);
 /* Waits until it is ready. */
 int app_await_restored(struct dctl *d, const char *service, struct chassis_error *err);
 

@@ -27,6 +27,7 @@ struct adding {
     const char *ssh; /* its destination; NULL = the invitation is printed */
     const char *old; /* of --replace; NULL = none */
     bool force;
+    bool all_started; /* the caller has started every service of the platform */
     struct machine_tls tls;
     uint64_t lifetime_s;
     struct machine_survey survey;
@@ -406,8 +407,9 @@ static int remove_silent(struct dctl *d, struct adding *a, struct chassis_error 
  * machine's certificates from the new one's. */
 static int add(struct dctl *d, struct adding *a, struct chassis_error *err)
 {
-    if (members_survey(d, &a->survey, err) != 0) {
-        return dctl_code_of(err);
+    CHASSIS_TRY(members_survey(d, &a->survey, err));
+    if (!a->all_started) {
+        members_warn_of_absent(d, &a->survey);
     }
     if (a->old == NULL && !members_have(&a->survey, a->machine.name) &&
         trust_removal_is_open(d, &a->survey, a->machine.name)) {
@@ -450,6 +452,7 @@ int machine_add(struct dctl *d, const struct machine *m, const char *ssh, enum m
 {
     struct adding a = {.old = past == MACHINE_REINSTALLED ? m->name : NULL,
                        .force = past == MACHINE_REMOVED,
+                       .all_started = true,
                        .machine = *m,
                        .ssh = ssh,
                        .survey.invites = true,

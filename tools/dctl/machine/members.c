@@ -8,20 +8,25 @@
 
 enum { LEADER_MS = 15000 }; /* an election that is under way is no reason to refuse */
 
-/* The registry forgets a service that has been down for long, as if it had never been installed. */
 int members_survey(struct dctl *d, struct machine_survey *s, struct chassis_error *err)
 {
-    int rc = machine_survey_led(d, s, dctl_duration_ms(d, "timeout", LEADER_MS), err);
-    bool started = strcmp(d->command->name, "setup") == 0; /* it has started all that there are */
-    for (size_t i = 0; rc == 0 && !started && i < MACHINE_CLUSTERS; i++) {
+    return machine_survey_led(d, s, dctl_duration_ms(d, "timeout", LEADER_MS), err);
+}
+
+void members_warn_of_absent(struct dctl *d, const struct machine_survey *s)
+{
+    struct host_words absent = {0};
+    for (size_t i = 0; i < MACHINE_CLUSTERS; i++) {
         if (s->targets[i] == NULL && !s->elsewhere[i]) {
-            dctl_printf(d->err,
-                        "dctl: no %s is registered; if the platform has one, start it and run this "
-                        "command again\n",
-                        machine_services[i]);
+            host_words_add(d, &absent, machine_services[i]);
         }
     }
-    return rc;
+    if (absent.n != 0) {
+        dctl_printf(d->err,
+                    "dctl: no %s is registered; if the platform has one, start it and run this "
+                    "command again\n",
+                    host_words_join(d, &absent, " or "));
+    }
 }
 
 static bool has_member(const machine_cluster *cluster, uint64_t id)
@@ -215,6 +220,7 @@ int machine_cmd_remove(struct dctl *d, int argc, char **argv, struct chassis_err
     if (rc != 0) {
         return rc;
     }
+    members_warn_of_absent(d, &s);
     if (!members_have(&s, argv[0]) && !trust_removal_is_open(d, &s, argv[0])) {
         return chassis_error_set(err, CHASSIS_NOT_FOUND,
                                  "no service has a member '%s': see dctl machine list", argv[0]);

@@ -8,6 +8,9 @@
 
 /* Waits for leaders, and names the services that are not registered. */
 int members_survey(struct dctl *d, struct machine_survey *s, struct chassis_error *err);
+/* Names the services that the survey has not found. The registry forgets one that has been down for
+ * long, as if it had never been installed. */
+void members_warn_of_absent(struct dctl *d, const struct machine_survey *s);
 /* Whether any cluster has a member of this name. */
 bool members_have(const struct machine_survey *s, const char *name);
 /* The host of that machine; NULL if it is no member. */

@@ -403,7 +403,8 @@ int restore_services_start(struct dctl *d, const struct restore_set *set, struct
     return failed[0] == '\0'
                ? 0
                : chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                                   "the data are restored, but these services are not ready: %s",
+                                   "the data are restored, but these services are not ready: %s; "
+                                   "dctl machine resume --wait starts them again",
                                    failed + 1);
 }
 

@@ -246,20 +246,19 @@ static int enrol(struct setup *s, const struct setup_machine *m, struct chassis_
         announce(d, m->at.name, "keep the entry port of your fuse.yaml");
         return 0;
     }
-    return announce(d, m->at.name, "open the ports 80 and 443")
+    return announce(d, m->at.name, "open the ports 80 and 443, for IPv4 only")
                ? setup_step(s, m, "open_entry", NULL, err)
                : 0;
 }
 
 static int save_authority(struct setup *s, struct chassis_error *err)
 {
-    const char *name = DEPLOY_TEXT(s->d, "%s-ca.pem", s->environment.name), *pem;
-    if (!announce(s->d, name, "save the authority that callers must trust")) {
+    const char *file = setup_authority_file(s), *pem;
+    if (!announce(s->d, basename(file), "save the platform's authority; commit this file")) {
         return 0;
     }
     CHASSIS_TRY(setup_step(s, s->first, "authority", &pem, err));
-    return host_replace(DEPLOY_TEXT(s->d, "%s/%s", s->project.context.root, name),
-                        chassis_view_str(DEPLOY_TEXT(s->d, "%s\n", pem)), err);
+    return host_replace(file, chassis_view_str(DEPLOY_TEXT(s->d, "%s\n", pem)), err);
 }
 
 /* It comes last, because the authority may call any of the machines. */
@@ -267,17 +266,15 @@ static int certify(struct setup *s, struct chassis_error *err)
 {
     struct dctl *d = s->d;
     const char *domain;
-    if (!dctl_flag(d, "domain") && setup_fact(s, s->first, "acme-email")[0] == '\0') {
-        return save_authority(s, err);
-    }
     for (unsigned i = 0; (domain = dctl_repeated(d, "domain", i)) != NULL; i++) {
         setup_set(s, "domain", dctl_lower(&d->arena, domain));
         if (announce(d, domain, "obtain its certificate") &&
             setup_step(s, s->first, "certify", NULL, err) != 0) {
             dctl_printf(d->err, "dctl: %s\n", chassis_error_text(err));
             return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                                     "the platform runs, but %s has no certificate yet; check its "
-                                     "DNS records and port 80, and run this command again",
+                                     "the platform runs, but %s has no certificate yet; check "
+                                     "port 80, and that its DNS records are A and not AAAA; then "
+                                     "run this command again",
                                      domain);
         }
     }
@@ -296,6 +293,7 @@ static int take_steps(struct setup *s, struct chassis_error *err)
         CHASSIS_TRY(install(s, &s->machines[i], err));
     }
     CHASSIS_TRY(enrol(s, s->first, err));
+    CHASSIS_TRY(save_authority(s, err));
     for (const struct setup_machine *m = s->machines; m != s->machines + s->n_machines; m++) {
         if (m != s->first) {
             CHASSIS_TRY(enrol(s, m, err));
@@ -304,15 +302,11 @@ static int take_steps(struct setup *s, struct chassis_error *err)
     return certify(s, err);
 }
 
-/* `with_closed` includes the ports of programs, which their deployments close. */
-static const char *list_internal_ports(struct setup *s, bool with_closed)
+static const char *list_internal_ports(struct setup *s)
 {
     const char *ports = setup_fact(s, s->first, "ports");
     for (size_t i = 0; i < s->environment.n_services; i++) {
         const deploy_deployment *p = s->environment.services[i].settings;
-        if (!with_closed && p->program != NULL && !p->program->open_ports) {
-            continue;
-        }
         for (size_t k = 0; k < p->n_ports; k++) {
             ports =
                 DEPLOY_TEXT(s->d, "%s,%u,%u", ports, p->ports[k], p->ports[k] + DEPLOY_HTTP_OFFSET);
@@ -337,11 +331,10 @@ static int report(struct setup *s, struct chassis_error *err)
         return dctl_print_or(d, map, "dry run: nothing was changed");
     }
     CHASSIS_TRY(deploy_environment_load(d, s->file, e->name, e, err));
-    dctl_add_text(&d->arena, map, "internal_ports", list_internal_ports(s, true));
+    dctl_add_text(&d->arena, map, "internal_ports", list_internal_ports(s));
     return dctl_print_or(d, map,
-                         "Firewall: only SSH, 80 and 443 need to be open. You can close these to "
-                         "all but the machines: %s",
-                         list_internal_ports(s, false));
+                         "Firewall: only SSH, 80 and 443 need to be open to others. The machines "
+                         "must reach all ports of each other.");
 }
 
 /* Reads the project and checks the machines. Returns as a command. */
@@ -363,6 +356,11 @@ static int make_plan(struct setup *s, int argc, char **argv, struct chassis_erro
     return choose_authority(s, err);
 }
 
+static bool was_restored_before(struct setup *s)
+{
+    return strcmp(setup_fact(s, s->first, "restore"), "done") == 0;
+}
+
 /* draft.yaml comes last, because the restore is refused while the old machines still run. */
 static int restore_first_machine(struct setup *s, struct chassis_error *err)
 {
@@ -370,7 +368,7 @@ static int restore_first_machine(struct setup *s, struct chassis_error *err)
     const char *text = NULL, *name = s->first->at.name;
     CHASSIS_TRY(setup_rehost_project(s, &text, err));
     CHASSIS_TRY(install(s, s->first, err));
-    if (strcmp(setup_fact(s, s->first, "restore"), "done") == 0) {
+    if (was_restored_before(s)) {
         announce(d, name, "keep what the last run has restored");
     } else if (announce(d, name,
                         DEPLOY_TEXT(d, "dctl machine restore %s@%s", name, s->first->at.host))) {
@@ -387,15 +385,29 @@ static int restore_first_machine(struct setup *s, struct chassis_error *err)
     return host_replace(s->file, chassis_view_str(text), err);
 }
 
+/* Ends a restore once its services are ready. `are_ready`: this run has already waited for them. */
+static int end_restore(struct setup *s, bool are_ready, struct chassis_error *err)
+{
+    const char *name = s->first->at.name;
+    if (!are_ready && announce(s->d, name, "start the restored services")) {
+        CHASSIS_TRY(setup_resume_restored(s, err));
+    }
+    return announce(s->d, name, "is restored: point DNS and outside programs at the new machines")
+               ? setup_step(s, s->first, "end_restore", NULL, err)
+               : 0;
+}
+
 /* A restored machine is a member, so the usual steps follow. */
 static int cmd_setup(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     struct setup *s = chassis_arena_alloc(&d->arena, sizeof *s);
+    bool has_restored = false;
     CHASSIS_TRY(check_usage(d, argc, argv));
     CHASSIS_TRY(setup_check_restore(d, argc - 1, argv + 1, err));
     if (dctl_flag(d, "restore")) {
         *s = (struct setup){.d = d, .restores = true};
         CHASSIS_TRY(make_plan(s, argc, argv, err));
+        has_restored = !was_restored_before(s);
         CHASSIS_TRY(restore_first_machine(s, err));
         if (dctl_flag(d, "dry-run")) {
             return report(s, err);
@@ -404,10 +416,8 @@ static int cmd_setup(struct dctl *d, int argc, char **argv, struct chassis_error
     *s = (struct setup){.d = d};
     CHASSIS_TRY(make_plan(s, argc, argv, err));
     CHASSIS_TRY(take_steps(s, err));
-    if (setup_fact(s, s->first, "restore")[0] != '\0' &&
-        announce(d, s->first->at.name,
-                 "is restored: point DNS and outside programs at the new machines")) {
-        CHASSIS_TRY(setup_step(s, s->first, "end_restore", NULL, err));
+    if (was_restored_before(s)) {
+        CHASSIS_TRY(end_restore(s, has_restored, err));
     }
     return report(s, err);
 }
@@ -425,6 +435,7 @@ static const struct dctl_option options[] = {
     {"snapshot", 0, DCTL_STRING, "ID", "Restore these snapshots of restic, not the newest complete set.", NULL, true},
     {"centre", 0, DCTL_FLAG, NULL, "Also restore a centre, whose sites go back to its records and keys.", NULL, false},
     {"force", 0, DCTL_FLAG, NULL, "Also restore if a former machine answers, or a program is missing.", NULL, false},
+    {"new-platform", 0, DCTL_FLAG, NULL, "Make an empty platform although the environment has had one.", NULL, false},
     {"file", 'f', DCTL_FILE, "FILE", "The project (the nearest draft.yaml upward).", NULL, false},
     {"dry-run", 0, DCTL_FLAG, NULL, "Check the machines and print the steps.", NULL, false},
     {0},

@@ -241,39 +241,54 @@ static bool has_found_platform(struct setup *s)
     return false;
 }
 
-/* `hosts` may be written by hand, so only a saved authority proves that there was a platform. */
-static void advise_restore(struct setup *s, bool all_answer)
+#define RESTORE_ADVICE "dctl setup %s HOST --restore FILE brings it back on an empty machine"
+
+static void suggest_restore(struct setup *s)
 {
     const char *name = s->environment.name;
-    const char *authority = DEPLOY_TEXT(s->d, "%s/%s-ca.pem", s->project.context.root, name);
-    const char *advice = DEPLOY_TEXT(
-        s->d, "dctl setup %s HOST --restore FILE brings it back on an empty machine", name);
-    if (all_answer && access(authority, F_OK) == 0) {
-        dctl_printf(s->d->err,
-                    "dctl: warning: %s has had a platform, and a new one starts without data: %s\n",
-                    name, advice);
-    } else if (s->environment.n_hosts != 0) {
-        dctl_printf(s->d->err, "dctl: if %s has lost a platform, %s\n", name, advice);
+    if (s->environment.n_hosts != 0) {
+        dctl_printf(s->d->err, "dctl: if %s has lost a platform, " RESTORE_ADVICE "\n", name, name);
     }
+}
+
+/* Refuses to replace a lost platform by an empty one. `hosts` may be written by hand, so only the saved
+ * authority proves that there was a platform. */
+static int check_new_platform(struct setup *s, struct chassis_error *err)
+{
+    const char *name = s->environment.name, *authority = setup_authority_file(s);
+    if (s->environment.context != NULL) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "%s has a context, and so a platform: put one of its machines "
+                                 "into `hosts`, or use dctl machine add",
+                                 name);
+    }
+    if (dctl_flag(s->d, "new-platform")) {
+        return 0;
+    }
+    if (access(authority, F_OK) == 0) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "%s has had a platform, as %s shows, and none of these machines "
+                                 "has it: " RESTORE_ADVICE "; --new-platform starts without data",
+                                 name, basename(authority), name);
+    }
+    suggest_restore(s);
+    return 0;
 }
 
 int setup_check(struct setup *s, struct chassis_error *err)
 {
     setup_set(s, "version", DRAFT_VERSION);
     int rc = for_all(s, inspect, err);
-    if (!s->restores && !has_found_platform(s)) {
-        advise_restore(s, rc == 0);
+    if (rc != 0 && !s->restores && !has_found_platform(s)) {
+        suggest_restore(s);
     }
     CHASSIS_TRY(rc);
     s->first = s->restores ? s->machines : find_member(s);
     CHASSIS_TRY(for_all(s, find_past, err));
     CHASSIS_TRY(for_all(s, identify, err));
-    if (s->first == NULL && s->environment.context != NULL) {
-        return chassis_error_set(err, CHASSIS_CONFIG,
-                                 "%s has a context, and so a platform: put one of its machines "
-                                 "into `hosts`, or use dctl machine add",
-                                 s->environment.name);
+    if (s->first == NULL) {
+        CHASSIS_TRY(check_new_platform(s, err));
+        s->first = s->machines;
     }
-    s->first = s->first != NULL ? s->first : s->machines;
     return for_all(s, check_fitness, err);
 }

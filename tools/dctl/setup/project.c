@@ -57,6 +57,11 @@ int setup_read_project(struct setup *s, const char *environment, struct chassis_
     return exists ? deploy_environment_load(d, s->file, environment, &s->environment, err) : 0;
 }
 
+const char *setup_authority_file(struct setup *s)
+{
+    return DEPLOY_TEXT(s->d, "%s/%s-ca.pem", s->project.context.root, s->environment.name);
+}
+
 /* --- the new lines --- */
 
 static const char *quoted(struct dctl *d, const char *text)

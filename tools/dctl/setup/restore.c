@@ -23,6 +23,9 @@ int setup_check_restore(struct dctl *d, int n_hosts, char **hosts, struct chassi
     if (!dctl_flag(d, "restore") && options[0] != '\0') {
         return dctl_usage(d, "--dumps, --snapshot, --centre and --force need --restore");
     }
+    if (dctl_flag(d, "restore") && dctl_flag(d, "new-platform")) {
+        return dctl_usage(d, "give only one of --restore and --new-platform");
+    }
     if (dctl_flag(d, "restore") && dctl_flag(d, "domain")) {
         return dctl_usage(d, "the backup has its domains and certificates: leave --domain out");
     }
@@ -87,6 +90,20 @@ int setup_restore(struct setup *s, struct chassis_error *err)
                                  "the restore on %s has not finished: run this command again once "
                                  "the cause above is gone",
                                  at->name);
+    }
+    return 0;
+}
+
+int setup_resume_restored(struct setup *s, struct chassis_error *err)
+{
+    struct host_ssh ssh = {.command = "dctl machine resume --wait"};
+    int rc = forward_run(s->d, &s->first->at, &ssh);
+    if (rc != 0) {
+        return chassis_error_set(err, rc,
+                                 "the data are restored, but not all services on %s are ready: "
+                                 "correct the cause above or deploy them, and run this command "
+                                 "again",
+                                 s->first->at.name);
     }
     return 0;
 }

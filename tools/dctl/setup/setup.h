@@ -1,7 +1,7 @@
 /* dctl setup: from empty machines to an environment. docs/reference/machines.md has the steps.
  *
- * Invariants: nothing changes before every machine has passed its check. The machines and draft.yaml
- * are the only state, so an interrupted command is run again.
+ * Invariants: nothing changes before every machine has passed its check. The machines, draft.yaml and
+ * the authority's file are the only state, so an interrupted command is run again.
  * Threads: the main thread. Ownership: everything lives in dctl->arena.
  */
 #ifndef DCTL_SETUP_H
@@ -54,6 +54,8 @@ int setup_check(struct setup *s, struct chassis_error *err);
 
 /* Reads draft.yaml, and sets the variables that say which packages it needs. */
 int setup_read_project(struct setup *s, const char *environment, struct chassis_error *err);
+/* The path of ENVIRONMENT-ca.pem. That file also shows that the environment has had a platform. */
+const char *setup_authority_file(struct setup *s);
 /* The text of draft.yaml with the environment and all its hosts. NULL if it has them already. */
 int setup_edit_project(struct setup *s, const char **ret_text, struct chassis_error *err);
 
@@ -68,5 +70,7 @@ int setup_rehost_project(struct setup *s, const char **ret_text, struct chassis_
 int setup_check_restore(struct dctl *d, int n_hosts, char **hosts, struct chassis_error *err);
 /* Runs dctl machine restore on `first`, which has its packages. */
 int setup_restore(struct setup *s, struct chassis_error *err);
+/* Starts the services that an earlier run has restored, and waits until they are ready. */
+int setup_resume_restored(struct setup *s, struct chassis_error *err);
 
 #endif
