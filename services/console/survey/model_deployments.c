@@ -194,6 +194,21 @@ static void judge_secrets(struct judge *j, const struct survey_deployment *d)
     judge_add(j, f);
 }
 
+/* Advises how to end a difference. dctl deploy refuses to spread a service that has data on its only
+ * machine. The history does not know of files that a program has written since its deployment. */
+static const char *advise_on_difference(struct judge *j, const struct survey_deployment *d,
+                                        const struct survey_cluster *machines)
+{
+    if (!d->all_machines || d->n_machines != 1 || machines->n_nodes == 1 ||
+        find_node(machines, d->machines->name) == NULL) {
+        return "Run dctl deploy again.";
+    }
+    return JUDGE_TEXT(j, "%s machines: [%s] for it in draft.yaml. Then run dctl deploy again.",
+                      d->machines->has_data ? "It has local data, so set"
+                                            : "If it keeps files, set",
+                      d->machines->name);
+}
+
 void judge_deployments(struct judge *j)
 {
     const struct survey_facts *facts = j->facts;
@@ -219,7 +234,7 @@ void judge_deployments(struct judge *j)
             f.text = JUDGE_TEXT(j, "Not all machines run deployment %" PRIu64 " of %s", d->number,
                                 d->service);
             f.reason = reason;
-            f.advice = "Run dctl deploy again.";
+            f.advice = advise_on_difference(j, d, machines);
             f.origin = (struct survey_origin){SURVEY_INCOMPLETE, .service = d->registered_name};
             judge_add(j, f);
         }

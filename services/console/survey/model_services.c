@@ -1,8 +1,10 @@
 /* Findings about services whose instances are missing or unwell, and the figures of each service. */
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/param.h>
 
+#include "base/host_port.h"
 #include "judge.h"
 
 #define STARTING_MAX_NS (300 * SURVEY_SECOND_NS)
@@ -130,6 +132,45 @@ static void advise_on_crash(struct judge *j, const char *name, struct survey_fin
                            f->advice, judge_word(j, JUDGE_TEXT(j, "*%s*", name)));
 }
 
+static bool are_on_one_host(const char *address, const char *other)
+{
+    struct host_port a, b;
+    return host_port_split(chassis_view_str(address), &a) &&
+           host_port_split(chassis_view_str(other), &b) && strcasecmp(a.host, b.host) == 0;
+}
+
+/* Whether a probe's problem is what a firewall causes: a timeout, or a rejection by ICMP. */
+static bool may_be_blocked(const char *problem)
+{
+    static const char *const signs[] = {"deadline", "timed out", "timeout", "no route", NULL};
+    const char *const *sign = signs;
+    while (*sign != NULL && strcasestr(problem, *sign) == NULL) {
+        sign++;
+    }
+    return *sign != NULL;
+}
+
+/* Names the firewall if a probe from another machine got no answer. Blueprint's reason is then
+ * "probe CHECK by NODE: PROBLEM". */
+static void advise_on_firewall(struct judge *j, const struct survey_process *p,
+                               struct survey_finding *f)
+{
+    const struct survey_cluster *c = judge_find_cluster(j->facts, "blueprint");
+    if (c == NULL || strncmp(p->reason, "probe ", strlen("probe ")) != 0) {
+        return;
+    }
+    for (const struct survey_node *node = c->nodes; node != c->nodes + c->n_nodes; node++) {
+        const char *by = JUDGE_TEXT(j, " by %s: ", node->name), *found = strstr(p->reason, by);
+        if (found != NULL && may_be_blocked(found + strlen(by)) &&
+            !are_on_one_host(node->address, p->address)) {
+            f->advice = JUDGE_TEXT(j,
+                                   "Check that the firewall lets %s and the other machines reach "
+                                   "%s. If it does, read the instance's log.",
+                                   node->name, p->address);
+        }
+    }
+}
+
 static void judge_instance(struct judge *j, const struct survey_process *p, enum state state)
 {
     static const char *const verbs[] = {[DEGRADED] = "is degraded",
@@ -166,6 +207,8 @@ static void judge_instance(struct judge *j, const struct survey_process *p, enum
         f.command = judge_logs_command(j, p->name);
     } else if (state == SILENT || state == EXPIRED) {
         advise_on_crash(j, p->name, &f);
+    } else if (state == UNHEALTHY) {
+        advise_on_firewall(j, p, &f);
     }
     judge_explain_denial(j, p->name, p, &f);
     judge_add(j, f);
@@ -199,6 +242,8 @@ static void judge_down(struct judge *j, const struct survey_process *p, enum sta
                                    : "Read its log."};
     if (silent || state == STARTING) {
         advise_on_crash(j, p->name, &f);
+    } else {
+        advise_on_firewall(j, p, &f);
     }
     judge_explain_denial(j, p->name, p, &f);
     judge_add(j, f);

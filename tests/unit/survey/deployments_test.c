@@ -66,6 +66,36 @@ static void a_machine_that_differs_is_named(void **state)
     assert_found("");
 }
 
+static void a_service_with_files_is_told_to_name_its_machine(void **state)
+{
+    shop.n_machines = 1;
+    assert_found("deployment-differs/shop");
+    assert_contains(report.findings[0].advice, "If it keeps files, set machines: [n1]");
+    placements[0].has_data = true;
+    found();
+    assert_contains(report.findings[0].advice, "It has local data, so set machines: [n1]");
+}
+
+static void a_probe_that_times_out_elsewhere_names_the_firewall(void **state)
+{
+    w.p[SHOP1].registration = SURVEY_UNHEALTHY;
+    w.p[SHOP1].reason = "probe http:/ by n2: Connection timed out after 2001 milliseconds";
+    assert_found("instance-down/shop/p1");
+    assert_contains(report.findings[0].advice,
+                    "firewall lets n2 and the other machines reach h1:80");
+    w.p[SHOP1].reason = "probe http:/ by n2: status 500";
+    found();
+    assert_string_equal(report.findings[0].advice, "Read its log.");
+    w.p[SHOP1].reason = "probe tcp by n1: deadline exceeded";
+    found();
+    assert_string_equal(report.findings[0].advice, "Read its log.");
+    w.facts.n_processes = SHOP2;
+    w.facts.n_deployments = 0;
+    w.p[SHOP1].reason = "probe tcp by n3: deadline exceeded";
+    assert_found("!service-down/shop");
+    assert_contains(report.findings[0].advice, "firewall lets n3");
+}
+
 static void damage_counts_while_its_machine_is_a_member(void **state)
 {
     placements[2].damage = "its checksum is wrong";
@@ -80,6 +110,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(a_deployment_is_unfinished_once_its_deployer_is_gone, deployed),
         cmocka_unit_test_setup(a_machine_that_differs_is_named, deployed),
+        cmocka_unit_test_setup(a_service_with_files_is_told_to_name_its_machine, deployed),
+        cmocka_unit_test_setup(a_probe_that_times_out_elsewhere_names_the_firewall, deployed),
         cmocka_unit_test_setup(damage_counts_while_its_machine_is_a_member, deployed),
     };
     return cmocka_run_group_tests_name("survey_deployments", tests, NULL, NULL);

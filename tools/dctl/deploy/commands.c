@@ -264,6 +264,18 @@ static void warn_of_unknown_data(const struct deploy_rollout *r)
                p->service, r->plan.n_wanted);
 }
 
+/* Whether `machines` has changed between `all` and a list. That needs a record even if no machine
+ * changes, because dctl status compares new members with it. */
+static bool changes_placement(const struct deploy_rollout *r)
+{
+    for (size_t i = 0; i < r->history.n; i++) {
+        if (!deploy_has_ended_badly(r->history.records[i])) {
+            return r->history.records[i]->all_machines != (r->service->machines == NULL);
+        }
+    }
+    return false;
+}
+
 static int plan_service(struct deploy_rollout *r, const struct release_layout *layout,
                         struct chassis_error *err)
 {
@@ -272,6 +284,7 @@ static int plan_service(struct deploy_rollout *r, const struct release_layout *l
         deploy_plan(r->run->d, r->deployment, &r->targets, &r->history, &r->plan, err) != 0) {
         return dctl_code_of(err);
     }
+    r->plan.settled = r->plan.settled && !changes_placement(r);
     deploy_say_heading(r);
     deploy_say_commits(r);
     CHASSIS_TRY(deploy_validate_route(r, err));
