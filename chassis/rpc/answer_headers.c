@@ -31,11 +31,24 @@ static bool is_valid_name(const struct chassis_call *call, const char *key)
     return key[0] != '\0';
 }
 
+/* Removes the blanks at both ends. They would make an answer of HTTP/2 malformed (RFC 9113, 8.2.1). */
+static struct chassis_view trim_value(struct chassis_view text)
+{
+    while (text.len != 0 && (text.data[text.len - 1] == ' ' || text.data[text.len - 1] == '\t')) {
+        text.len--;
+    }
+    while (text.len != 0 && (text.data[0] == ' ' || text.data[0] == '\t')) {
+        text = chassis_view(text.data + 1, text.len - 1);
+    }
+    return text;
+}
+
 /* Percent-encodes what the protocol cannot carry, in `room`. False if the text has a control character. */
 static bool encode_text(const struct chassis_call *call, struct chassis_view *text,
                         struct chassis_buf *room)
 {
     bool is_printable = true;
+    *text = trim_value(*text);
     for (size_t i = 0; i < text->len; i++) {
         uint8_t c = text->data[i];
         if ((c < ' ' && c != '\t') || c == 0x7f) {
@@ -67,6 +80,19 @@ static struct chassis_pair *find_pair(const struct rpc_pairs *pairs, const char 
     return NULL;
 }
 
+/* Says why a late pair fails the call, or returns NULL. An interceptor's `end` and on_end run for all
+ * calls alike and cannot know whether the answer has begun, so theirs gets only a warning. */
+static const char *explain_lateness(struct chassis_call *call)
+{
+    if (!chassis_call_ended(call)) {
+        return "the answer has begun: set it before the first message or piece";
+    }
+    log_mistake("a header or trailer is set at the end of a call whose answer has begun, and is "
+                "left out",
+                "method", call->method->method->path);
+    return NULL;
+}
+
 /* Adds the pair, or returns why it cannot be sent. An answer has one type, and that of gRPC is fixed. */
 static const char *add_pair(struct chassis_call *call, struct rpc_pairs *pairs, const char *key,
                             struct chassis_view value)
@@ -76,9 +102,7 @@ static const char *add_pair(struct chassis_call *call, struct rpc_pairs *pairs, 
         return NULL;
     }
     if (atomic_load_explicit(&pairs->sent, memory_order_relaxed)) {
-        return find_pair(pairs, key, &value) != NULL
-                   ? NULL
-                   : "the answer has begun: set it before the first message or piece";
+        return find_pair(pairs, key, &value) != NULL ? NULL : explain_lateness(call);
     }
     struct chassis_pair *type = is_type ? find_pair(pairs, key, NULL) : NULL;
     if (type == NULL) {

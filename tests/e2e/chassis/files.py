@@ -217,6 +217,10 @@ def a_header_arrives_or_the_call_fails(running):
             code, head = get(f"/marked/{how}?early=a")
             check(code == 0 and "early: a\r" in head and "trailer-first: 1\r" in head, f"{how}: both arrive")
             check(" 500" in get(f"/marked/{how}?early=%0A")[1], "or the call fails")
+            check("early: a b\r" in get(f"/marked/{how}?early=%09a%20b%20")[1], "without space at its ends")
+            code, head = get(f"/marked/{how}?at-end=a")
+            check(code == 0 and " 200" in head and ("at-end: a\r" in head) == (how == "whole"),
+                  f"{how}: an interceptor's end spoils no answer that has begun")
         check("trailer-last: 2\r" in get("/marked/pieces?last")[1], "a trailer follows the pieces")
         for path in "pieces?late=a", "sized?late=a", "sized?last":
             check(get(f"/marked/{path}")[0] != 0, f"{path}: one that is too late breaks the answer off")

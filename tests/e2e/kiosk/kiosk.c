@@ -8,6 +8,7 @@
 #include <chassis/chassis.h>
 #include <chassis/files.h>
 #include <chassis/forms.h>
+#include <chassis/interceptor.h>
 
 static const char *directory;
 static char script[4000];
@@ -55,6 +56,15 @@ static void send_marked(struct chassis_call *call, const struct chassis_http_req
     }
     (void)chassis_call_send_bytes(call, body);
     chassis_call_finish(call);
+}
+
+/* Tries to mark every answer that asks for it, whether it has begun or not. */
+static void mark_at_end(struct chassis_call *call, int code, uint64_t duration_ns, void *data)
+{
+    if (chassis_http_query(call, "at-end") != NULL) {
+        copy_to_header(call, "at-end");
+        chassis_call_set_trailer(call, "at-end", chassis_view_str("1"));
+    }
 }
 
 static void end_on_cancel(struct chassis_call *call, void *data)
@@ -227,6 +237,7 @@ void kiosk_setup(struct chassis *c, const char *folder)
     directory = folder;
     memset(script, ';', sizeof script);
     chassis_with_client_application(c, &embedded, 1);
+    chassis_with_interceptor(c, &(struct chassis_interceptor){.name = "mark", .end = mark_at_end});
     for (size_t i = 0; i < sizeof folders / sizeof *folders; i++) {
         chassis_with_folder(c, &folders[i]);
     }
