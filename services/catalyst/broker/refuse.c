@@ -34,9 +34,15 @@ bool cat_stream_is_blocked(const struct cat_publish *p, const struct stream *s)
     return false;
 }
 
+/* Whether the client sends an event with this refusal again in its next round. */
+static bool is_resent(const struct cat_publish *p, int status)
+{
+    return p->round != 0 && (status == CHASSIS_UNAVAILABLE || status == CHASSIS_DEADLINE_EXCEEDED);
+}
+
 bool cat_block_stream(struct cat_publish *p, const struct stream *s, int status)
 {
-    if (p->round == 0 || (status != CHASSIS_UNAVAILABLE && status != CHASSIS_DEADLINE_EXCEEDED)) {
+    if (!is_resent(p, status)) {
         return false;
     }
     if (!cat_stream_is_blocked(p, s) && p->order->n_blocked++ < CAT_UNAVAILABLE_MAX) {
@@ -48,8 +54,14 @@ bool cat_block_stream(struct cat_publish *p, const struct stream *s, int status)
 void cat_refuse_unavailable(struct stream *s, struct item item, int status, const char *text)
 {
     struct cat_publish *p = item.publish;
-    if (cat_block_stream(p, s, status) && p->unavailable != NULL) {
-        p->unavailable(p, item.event, stream_name(s));
+    int earlier = p->events[item.event].status;
+    if (cat_block_stream(p, s, status)) {
+        if (earlier != 0 && !is_resent(p, earlier)) {
+            return; /* another stream's refusal stays, or the resent event would count as stored */
+        }
+        if (p->unavailable != NULL) {
+            p->unavailable(p, item.event, stream_name(s));
+        }
     }
     cat_refuse_event(s->broker, item, status, text);
 }
@@ -57,7 +69,8 @@ void cat_refuse_unavailable(struct stream *s, struct item item, int status, cons
 void cat_fail_event(struct stream *s, struct item item, int status, const struct chassis_error *err)
 {
     struct cat_publish *p = item.publish;
-    if (p->status == 0) {
+    /* A busy publish is tried again. A client would take BUSY for a refusal for good. */
+    if (p->status == 0 || (status == CHASSIS_BUSY && is_resent(p, p->status))) {
         p->status = status;
         p->err = *err;
     }

@@ -401,8 +401,12 @@ void cat_producer_batch_result(const struct cat_producer_batch *batch, uint32_t 
         ret_result->text =
             own ? batch->texts[it->event] : chassis_view_str(chassis_error_text(&publish->err));
     }
+    /* After any other refusal, such as that of a stop, more streams than these lack the event. */
+    bool is_unavailable =
+        e->status == CHASSIS_UNAVAILABLE || e->status == CHASSIS_DEADLINE_EXCEEDED;
     const struct cat_stream_names *streams =
-        e->copied && batch->unavailable != NULL ? batch->unavailable[it->event] : NULL;
+        e->copied && is_unavailable && batch->unavailable != NULL ? batch->unavailable[it->event]
+                                                                  : NULL;
     if (streams != NULL && streams->n <= CAT_UNAVAILABLE_MAX) {
         ret_result->streams = streams;
     }

@@ -437,7 +437,7 @@ static int fake_engine(void *data, struct chassis_view name, struct cat_log_engi
 void fixture_add_far_engine(struct cat_log_ops ops)
 {
     far_ops = ops;
-    far_ops.append = fake_append;
+    far_ops.append = ops.append != NULL ? ops.append : fake_append;
     far_ops.cancel = fake_cancel;
     far_ops.close = far_ops.destroy = fake_close;
     f.options.engine = fake_engine;

@@ -3,6 +3,14 @@
 
 static struct cat_publish_order order;
 static unsigned n_unavailable;
+static bool second_is_busy; /* of the next two appends */
+static unsigned n_appends;
+
+static int refuse_append(struct cat_log *log, struct cat_append *append, struct chassis_error *err)
+{
+    int code = second_is_busy && ++n_appends == 2 ? CHASSIS_BUSY : CHASSIS_UNAVAILABLE;
+    return chassis_error_set(err, code, "the far server says no");
+}
 
 static struct cat_log_state report_empty(struct cat_log *log)
 {
@@ -39,9 +47,10 @@ static int setup(void **state)
     const struct cat_selection far[] = {{.type = V("far")}, {.type = V("both")}};
     const struct cat_selection near[] = {{.type = V("near")}, {.type = V("both")}};
     order = (struct cat_publish_order){0};
-    n_unavailable = 0;
+    n_unavailable = n_appends = 0;
+    second_is_busy = false;
     fixture_begin(1, 1 << 20);
-    fixture_add_far_engine((struct cat_log_ops){.state = report_empty});
+    fixture_add_far_engine((struct cat_log_ops){.state = report_empty, .append = refuse_append});
     make_stream(.name = V("far"), .takes = {far, 2}, .backend = V("far"));
     make_stream(.name = V("near"), .takes = {near, 2});
     return 0;
@@ -78,6 +87,35 @@ static void a_resent_event_follows_rules_that_have_changed(void **state)
     assert_int_equal(info_of("near").events, 1);
 }
 
+/* Or the client would resend it to "far" alone, and report it as stored. */
+static void a_refusal_for_good_is_not_hidden_by_an_unavailable_stream(void **state)
+{
+    const struct cat_selection both = {.type = V("both")};
+    make_stream(.name = V("full"), .takes = {&both, 1}, .events_max = 1,
+                .when_full = CAT_REFUSE_NEW);
+    assert_string_equal(publish("both", 1, NULL), "the far server says no");
+    assert_non_null(strstr(publish("both", 1, NULL), "is full"));
+    assert_non_null(strstr(publish("both", 2, NULL), "is full"));
+}
+
+/* A busy publish is tried again. As a refusal, the client would take that for a full stream. */
+static void a_busy_stream_is_not_hidden_by_an_unavailable_one(void **state)
+{
+    const struct cat_selection busy = {.type = V("busy")};
+    make_stream(.name = V("busy"), .takes = {&busy, 1}, .backend = V("far"));
+    struct post *post = post_new("");
+    post_add(post, "1", "far", NULL, 0);
+    post_add(post, "2", "busy", NULL, 0);
+    post->publish.order = &order;
+    post->publish.round = 1;
+    second_is_busy = true;
+    post_send(post);
+    post_wait(post);
+    assert_int_equal(post->events[0].status, CHASSIS_UNAVAILABLE);
+    assert_int_equal(post->publish.status, CHASSIS_BUSY);
+    post_free(post);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -85,6 +123,8 @@ int main(void)
         TEST(an_unavailable_stream_is_not_tried_until_the_next_round),
         TEST(a_resent_event_goes_only_where_it_is_missing),
         TEST(a_resent_event_follows_rules_that_have_changed),
+        TEST(a_refusal_for_good_is_not_hidden_by_an_unavailable_stream),
+        TEST(a_busy_stream_is_not_hidden_by_an_unavailable_one),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
