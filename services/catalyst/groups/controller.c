@@ -452,7 +452,7 @@ void cat_groups_closed(struct cat_groups *all)
     void *data = all->closed_data;
     chassis_cancel(all->options.loop, &all->due_timer);
     chassis_cancel(all->options.loop, &all->save_timer);
-    chassis_cancel(all->options.loop, &all->measure_timer);
+    cat_groups_end_series(all);
     for (size_t i = 0; i < all->n; i++) {
         chassis_heap_remove(&all->due, &cat_groups_by_due, all->sorted[i]);
     }

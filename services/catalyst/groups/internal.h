@@ -341,6 +341,8 @@ void cat_origins_free(struct cat_groups *all);
 void cat_group_measure(struct cat_group *group, enum cat_measure measure, uint64_t n);
 void cat_group_measured(struct cat_group *group); /* a new group */
 void cat_group_unmeasured(struct cat_group *group);
+/* Stops measuring and removes all series, so that a node that no longer leads shows no old lag. */
+void cat_groups_end_series(struct cat_groups *all);
 void cat_groups_measure(struct chassis_timer *timer);
 uint64_t cat_group_lag_in(const struct cat_group *group, const struct cat_stream_info *stream);
 

@@ -45,6 +45,15 @@ void cat_group_unmeasured(struct cat_group *g)
     g->has_series = false;
 }
 
+void cat_groups_end_series(struct cat_groups *all)
+{
+    chassis_cancel(all->options.loop, &all->measure_timer);
+    for (unsigned i = 0; i < FAMILIES; i++) {
+        struct chassis_series empty = families[i];
+        chassis_series_publish(&empty);
+    }
+}
+
 void cat_group_measure(struct cat_group *g, enum cat_measure measure, uint64_t n)
 {
     (g->has_series ? g->counts : g->all->others_counts)[measure] += n;

@@ -462,6 +462,8 @@ static void metrics_tell_of_each_group(void **state)
     world_run(3000);
     assert_true(test_metric("catalyst_group_acks_total{stream='orders',group='billing'}") >= 5);
     assert_true(test_metric("catalyst_group_lag{stream='orders',group='billing'}") == 0);
+    world_restart(); /* they end with the lead, or a follower would show its last lag for ever */
+    assert_true(test_metric("catalyst_group_lag{stream='orders',group='billing'}") == -1);
 }
 
 int main(void)
