@@ -146,10 +146,9 @@ def the_new_release_migrates_first(running):
 
 def a_single_writer_stops_before_the_migration(running):
     web = Web(running)
-    keys = {"overlap": "auto", "migrate": "echo migrate >>/run/order"}
-    web.release(**keys)
+    keys = {"overlap": "auto", "migrate": f"echo migrate >>/run/order; echo tea >{DATA}/notes"}
+    check("old instance" not in web.release(**keys), "the first migration meets no other writer")
     take_order(2)
-    (DATA / "notes").write_text("tea")
     said = web.release(**keys)
     check(take_order(3) == ["stop", "migrate", "start"], "in a deployment")
     check(re.search(r"no instance served on this machine for \d", said), "which says how long that took")
@@ -168,6 +167,7 @@ def a_single_writer_stops_before_the_migration(running):
     Path("/run/interrupt").unlink()
     web.board.ok("resume")  # systemd runs that after a step that was killed
     check(take_order(2) == ["stop", "start"] and list(web.board.running()) == ["web@5"], "or is interrupted")
+    check("migration may have run" in (DATA.parent / "state").read_text(), "which its result says")
 
     web.release("--dry-run", **keys)
     project = web.board.project

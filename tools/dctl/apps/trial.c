@@ -92,8 +92,13 @@ int app_resume(struct dctl *d, const char *service, deploy_state **ret_state,
     if (state->trial == NULL || (state->trial->held && app_unit_exists(d, state->trial))) {
         return match_units(d, state, err);
     }
-    app_state_conclude(d, state, deploy_number_of(state->trial), DEPLOY_OUTCOME(INTERRUPTED),
-                       "the trial was interrupted");
+    deploy_result *result =
+        app_state_conclude(d, state, deploy_number_of(state->trial), DEPLOY_OUTCOME(INTERRUPTED),
+                           "the trial was interrupted");
+    if (state->trial->migration_due) { /* the file has that until the trial is decided */
+        deploy_add_line(d, &result->details, &result->n_details,
+                        "warning: its migration may have run, and is not undone");
+    }
     return abandon(d, state, err);
 }
 
@@ -235,7 +240,7 @@ static int start_trial(struct dctl *d, struct trial *t, struct host_words *notes
         CHASSIS_TRY(app_unit_migrate(d, trial, notes, err));
         trial->migration_due = false;
         t->migrated = true;
-        if (trial->overlap && must_run_alone(d, t)) {
+        if (trial->overlap && t->state->good != NULL && must_run_alone(d, t)) {
             trial->overlap = false;
             host_words_add(d, notes,
                            "warning: its first file appeared during the migration, while the old "
@@ -301,8 +306,8 @@ static int run(struct dctl *d, struct trial *t, struct chassis_error *err)
     struct host_words notes = {0};
     if (start_trial(d, t, &notes, &why) != 0) {
         w.summary = DEPLOY_TEXT(d, "%s", chassis_error_text(&why));
-        for (size_t i = 0; i < notes.n;
-             i++) { /* they explain it, so they come first and are stored */
+        /* The notes explain the failure, so they come first and are stored. */
+        for (size_t i = 0; i < notes.n; i++) {
             deploy_add_line(d, &w.details, &w.n_details, notes.items[i]);
         }
         return fail(d, t, &w, err);
