@@ -23,11 +23,28 @@ static char *data_folder(struct dctl *d, const char *service)
 
 enum content { CONTENT_NONE, CONTENT_SQLITE, CONTENT_OTHER };
 
+/* The service may have replaced a folder on the way by a link. So the file is opened only once it is
+ * known to be regular, and not a device. Negative if it cannot be read. */
+static int open_regular_file(const FTSENT *file)
+{
+    char reached[32];
+    struct stat st;
+    int found = open(file->fts_path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (found < 0) {
+        return -1;
+    }
+    snprintf(reached, sizeof reached, "/proc/self/fd/%d", found);
+    bool is_regular = fstat(found, &st) == 0 && S_ISREG(st.st_mode);
+    int fd = is_regular ? open(reached, O_RDONLY | O_NONBLOCK | O_CLOEXEC) : -1;
+    close(found);
+    return fd;
+}
+
 static enum content read_content_kind(const FTSENT *file)
 {
     static const char magic[] = "SQLite format 3";
     char head[sizeof magic] = "";
-    int fd = open(file->fts_path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    int fd = open_regular_file(file);
     if (fd < 0) {
         return CONTENT_NONE;
     }
