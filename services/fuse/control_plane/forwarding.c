@@ -4,6 +4,7 @@
 
 const char *const fuse_forwarding_headers[FUSE_FORWARDING_HEADERS] = {
     "forwarded",
+    "script_name", /* gunicorn cuts it off the path, which would lead past a route's guards */
     "x-forwarded-client-cert",
     "x-forwarded-host",
     "x-forwarded-port",

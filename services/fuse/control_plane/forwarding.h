@@ -12,7 +12,7 @@
 #include "base/network.h"
 #include "decide.h"
 
-enum { FUSE_FORWARDING_HEADERS = 11 };
+enum { FUSE_FORWARDING_HEADERS = 12 };
 /* The dropped headers, in lower case. */
 extern const char *const fuse_forwarding_headers[FUSE_FORWARDING_HEADERS];
 bool fuse_is_forwarding_header(const char *name);

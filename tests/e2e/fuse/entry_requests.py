@@ -79,7 +79,7 @@ def each_name_gets_its_certificate_and_only_trusted_proxies_speak_for_others(run
             check(True, f"{name} gets its certificate")
     context.check_hostname = False
     claims = {"x-forwarded-proto": "wss", "x-forwarded-host": "other", "forwarded": "for=a",
-              "x-real-ip": "10.0.0.1"}
+              "x-real-ip": "10.0.0.1", "script_name": "/public"}
     for listener, source, sent, expected in (
             ("default", "127.0.0.1", claims, {"x-forwarded-proto": "http", "x-forwarded-host": "a.test"}),
             ("tls", "127.0.1.9", claims, {"x-forwarded-proto": "https", "x-forwarded-host": "a.test"}),

@@ -41,7 +41,8 @@
     "'typedConfig':{'@type':'type.googleapis.com/envoy.extensions.http.early_header_mutation."     \
     "header_mutation.v3.HeaderMutation','mutations':["
 #define DROPPED                                                                                    \
-    "{'remove':'forwarded'},{'remove':'x-forwarded-client-cert'},{'remove':'x-forwarded-host'},"   \
+    "{'remove':'forwarded'},{'remove':'script_name'},"                                             \
+    "{'remove':'x-forwarded-client-cert'},{'remove':'x-forwarded-host'},"                          \
     "{'remove':'x-forwarded-port'},{'remove':'x-forwarded-prefix'},{'remove':'x-forwarded-proto'}" \
     ","                                                                                            \
     "{'remove':'x-forwarded-protocol'},{'remove':'x-forwarded-scheme'},"                           \
