@@ -322,6 +322,7 @@ def a_fuse_without_the_route_is_named(running):
     check("guard of route web is not in force on" in said and "is done" not in said, "a guard must arrive")
     again = web.dctl("deploy", "production")
     check(again.code == 1 and "unchanged" in again.out and "not in force" in again.out, "also when repeated")
+    web.ok("deploy", "production", "=".join(re.search(r"give (--without-fuse) (\S+)", said).groups()))
     web.ok("services", "register", "fuse", "--grpc=127.0.0.1:1")
     said = web.release(script=SERVER, route="/")
     check(re.search("pending +Fuse at 127.0.0.1:1: .*is done", said, re.S), "before it is done")
@@ -350,6 +351,8 @@ def a_forgotten_fuse_is_missed(running):
     check(add("--allow=192.0.2.0/25", "--without-fuse=b").code == 0, "unless it is to have none")
     done = dctl(None, "routes", "rollback", "api", env={"DRAFT_ENDPOINT": web.at})
     check(done.code == 1 and "not in force on b" in done.err, "an earlier guard is checked too")
+    done = dctl(None, "routes", "delete", "api", env={"DRAFT_ENDPOINT": web.at})
+    check(done.code == 0 and "Fuse on b: it is not running" in done.err, "a deletion gets a warning")
     guarded = {"match": {"path_prefix": "/"}, "allow_addresses": ["192.0.2.0/24"]}
     said = web.release(script=SERVER, route=guarded, machines=["a"], code=1)
     check("guard of route web is not in force on b" in said and "--without-fuse b" in said, "deploy too")

@@ -360,7 +360,7 @@ bool deploy_await_routes(const struct deploy_rollout *r)
     struct chassis_error err = {0};
     if (r->plan.n_wanted != 0 && r->record != NULL && await_own_routes(r, &own, &err) != 0) {
         deploy_say(r->run, "pending     the routes: %s", chassis_error_text(&err));
-        report_missing_guard(r, &own, "any machine");
+        report_missing_guard(r, &own, NULL);
     }
     deploy_progress_end(r->run->d);
     r->run->lacks_guard |= own.lacks_guard;

@@ -50,8 +50,10 @@ const char *dctl_describe_missing_guard(struct dctl *d, const char *route, const
 {
     return DCTL_TEXT(d,
                      "the guard of route %s is not in force on %s until Fuse applies it: the "
-                     "route may be open to anybody there",
-                     route, place);
+                     "route may be open to anybody there%s",
+                     route, place != NULL ? place : "any machine",
+                     place != NULL ? DCTL_TEXT(d, "; to accept that, give --without-fuse %s", place)
+                                   : "");
 }
 
 /* CHASSIS_ABORTED if waiting does not help. */
@@ -118,8 +120,21 @@ static bool is_on_member(struct dctl *d, const char *address, const machine_memb
            strcasecmp(host, machine_host_of(d, member->peer_address)) == 0;
 }
 
+static bool is_exempt(const struct dctl *d, const char *place)
+{
+    const char *name;
+    unsigned i = 0;
+    while ((name = dctl_repeated(d, "without-fuse", i)) != NULL && strcmp(name, place) != 0) {
+        i++;
+    }
+    return name != NULL;
+}
+
 static void add_gap(struct dctl *d, struct dctl_fuse_wait *w, struct dctl_fuse_gap gap)
 {
+    if (is_exempt(d, gap.place)) {
+        return;
+    }
     w->gaps = host_grow(d, w->gaps, &w->gaps_cap, w->n_gaps, sizeof *w->gaps);
     w->gaps[w->n_gaps++] = gap;
 }
@@ -142,6 +157,9 @@ static void await_running_fuse(struct dctl *d, struct dctl_fuse_wait *w,
                                uint64_t began_ns)
 {
     struct chassis_error why = {0};
+    if (w->n_routes == 0) {
+        return;
+    }
     bool applied = dctl_client_named(d, fuse->ip_address, registry_server_name(fuse), &why) == 0 &&
                    await_fuse(d, w, false, began_ns, &why) == 0;
     if (applied && (!w->needs_instances || await_fuse(d, w, true, began_ns, &why) == 0)) {
@@ -163,17 +181,6 @@ static bool has_fuse(struct dctl *d, const struct host_words *fuses, const machi
     return false;
 }
 
-static bool is_exempt(const struct dctl *d, const machine_member *member)
-{
-    const char *name;
-    for (unsigned i = 0; (name = dctl_repeated(d, "without-fuse", i)) != NULL; i++) {
-        if (strcmp(name, member->name) == 0) {
-            return true;
-        }
-    }
-    return member->learner || member->removing || member->unstarted;
-}
-
 /* Adds the members whose Fuse the registry has forgotten. As in dctl status, Fuse is expected on all
  * of Blueprint's machines if it is on one of them. */
 static void add_members_without_fuse(struct dctl *d, struct dctl_fuse_wait *w,
@@ -185,13 +192,10 @@ static void add_members_without_fuse(struct dctl *d, struct dctl_fuse_wait *w,
     }
     for (size_t i = 0; is_expected && i < members->n_nodes; i++) {
         const machine_member *m = members->nodes[i];
-        if (has_fuse(d, fuses, m) || is_exempt(d, m)) {
+        if (has_fuse(d, fuses, m) || m->learner || m->removing || m->unstarted) {
             continue;
         }
-        const char *problem = DCTL_TEXT(
-            d,
-            "Fuse on %s: " STALE_PROXY "; if the machine has no entry port, give --without-fuse %s",
-            m->name, m->name);
+        const char *problem = DCTL_TEXT(d, "Fuse on %s: " STALE_PROXY, m->name);
         add_gap(d, w, (struct dctl_fuse_gap){m->name, problem, CHASSIS_UNAVAILABLE, false});
     }
 }
@@ -232,7 +236,7 @@ int dctl_await_fuses(struct dctl *d, struct dctl_fuse_wait *w, struct chassis_er
     return 0;
 }
 
-/* --- after dctl routes add and rollback --- */
+/* --- after dctl routes add, rollback and delete --- */
 
 static bool is_variable_set(const char *name)
 {
@@ -271,19 +275,34 @@ static bool report_unconfirmed(struct dctl *d, const struct dctl_guarded_routes 
     return true;
 }
 
+/* dctl_await_fuses for a command that has written to a Fuse. */
+static int await_after_write(struct dctl *d, struct dctl_fuse_wait *w, struct chassis_error *err)
+{
+    if (!has_found_fuse_by_registry(d)) {
+        return 0;
+    }
+    fflush(d->out);
+    chassis_client_free(d->client); /* the next call connects to Blueprint */
+    d->client = NULL;
+    return dctl_await_fuses(d, w, err);
+}
+
+void dctl_warn_of_absent_fuses(struct dctl *d)
+{
+    struct dctl_fuse_wait wait = {0};
+    (void)await_after_write(d, &wait, &(struct chassis_error){0});
+    for (size_t i = 0; i < wait.n_gaps; i++) {
+        dctl_printf(d->err, "dctl: warning: %s\n", wait.gaps[i].problem);
+    }
+}
+
 int dctl_confirm_guards(struct dctl *d, const struct dctl_guarded_routes *guarded)
 {
     struct dctl_fuse_wait wait = {.routes = guarded->items, .n_routes = guarded->n};
     struct chassis_error err = {0};
     bool failed = false;
-    if (guarded->n == 0 || !has_found_fuse_by_registry(d)) {
-        return DCTL_OK;
-    }
-    fflush(d->out);
-    chassis_client_free(d->client); /* the next call connects to Blueprint */
-    d->client = NULL;
-    if (dctl_await_fuses(d, &wait, &err) != 0) {
-        const struct dctl_fuse_gap all = {"any machine", chassis_error_text(&err), err.code, false};
+    if (guarded->n != 0 && await_after_write(d, &wait, &err) != 0) {
+        const struct dctl_fuse_gap all = {NULL, chassis_error_text(&err), err.code, false};
         failed = report_unconfirmed(d, guarded, &all);
     }
     for (size_t i = 0; i < wait.n_gaps; i++) {

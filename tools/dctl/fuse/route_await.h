@@ -11,7 +11,7 @@
 #define DCTL_WITHOUT_FUSE                                                                          \
     {                                                                                              \
         "without-fuse", 0, DCTL_STRING, "MACHINE",                                                 \
-            "This machine has no entry port, so it need not confirm a guard.", NULL, true          \
+            "The Fuse of this machine or address need not confirm a change.", NULL, true           \
     }
 
 /* The names of the fields that are guards. The list ends with NULL. */
@@ -36,7 +36,7 @@ struct dctl_awaited_route {
 
 struct dctl_fuse_wait {
     const struct dctl_awaited_route *routes;
-    size_t n_routes;
+    size_t n_routes;                 /* 0 = only look for Fuses that do not run */
     bool needs_instances;            /* each route must also have a usable one */
     bool (*on_wait)(struct dctl *d); /* after each pause; false ends the wait. May be NULL. */
     /* Results. */
@@ -47,7 +47,7 @@ struct dctl_fuse_wait {
 /* Waits up to 20 s until each Fuse and its proxies have the routes. d->client must be Blueprint's,
  * and is another afterwards. Fails only if Blueprint cannot be read. */
 int dctl_await_fuses(struct dctl *d, struct dctl_fuse_wait *wait, struct chassis_error *err);
-/* The sentence for a guard that may be missing at `place`. */
+/* The sentence for a guard that may be missing at `place`; NULL = anywhere. */
 const char *dctl_describe_missing_guard(struct dctl *d, const char *route, const char *place);
 
 struct dctl_guarded_routes {
@@ -57,5 +57,7 @@ struct dctl_guarded_routes {
 /* For a command that has written these routes: waits until their guards are in force at every entry
  * port, and prints where they are not. Returns an exit code. */
 int dctl_confirm_guards(struct dctl *d, const struct dctl_guarded_routes *guarded);
+/* For a command that has deleted a route: names the Fuses whose proxies may still serve it. */
+void dctl_warn_of_absent_fuses(struct dctl *d);
 
 #endif

@@ -199,6 +199,7 @@ static int cmd_delete(struct dctl *d, int argc, char **argv, struct chassis_erro
     for (size_t i = 0; i < res->n_problems; i++) {
         dctl_printf(d->err, "dctl: route '%s': warning: %s\n", argv[0], res->problems[i]);
     }
+    dctl_warn_of_absent_fuses(d);
     return dctl_print_deleted(d, argv[0]);
 }
 
@@ -316,6 +317,7 @@ static const struct dctl_option routes_history_options[] = {
 };
 static const struct dctl_option delete_options[] = {
     {"expect", 0, DCTL_NUMBER, "VERSION", "Only if the route is at this version.", NULL, false},
+    DCTL_WITHOUT_FUSE,
     {0},
 };
 static const struct dctl_option rollback_options[] = {
