@@ -47,8 +47,8 @@ static void report(struct chassis_consensus *n, uint64_t now)
     struct health_report *sent = &n->health.sent;
     bool changed =
         is.stalled != sent->stalled || is.disk != sent->disk || is.reclaim != sent->reclaim;
-    bool unhealthy = is.stalled || is.disk != CHASSIS_ROOM_ENOUGH;
-    if (!changed && (!unhealthy || now - sent->at_ns < REPORT_MS * CHASSIS_NS_PER_MS)) {
+    bool repeats = is.stalled || is.disk != CHASSIS_ROOM_ENOUGH || is.reclaim != RECLAIM_NONE;
+    if (!changed && (!repeats || now - sent->at_ns < REPORT_MS * CHASSIS_NS_PER_MS)) {
         return;
     }
     *sent = is;
@@ -96,8 +96,7 @@ void health_receive_report(struct chassis_consensus *n, uint64_t peer, struct ch
     *health = (struct health_report){
         .stalled = stalled != 0,
         .disk = disk < CHASSIS_ROOM_FULL ? (enum chassis_room)disk : CHASSIS_ROOM_FULL,
-        .reclaim =
-            !r->bad && reclaim <= RECLAIM_NEEDS_COMPACTION ? (enum reclaim)reclaim : RECLAIM_NONE,
+        .reclaim = !r->bad && reclaim <= RECLAIM_TIGHT ? (enum reclaim)reclaim : RECLAIM_NONE,
         .at_ns = node_now(n),
         .low_ns = low_ns};
 }

@@ -59,7 +59,8 @@ static int try_append(struct chassis_consensus *n, struct log_append *a,
     a->append.n_records = count;
     a->append.urgent = n->o.records != NULL && chassis_journal_urgent(n->journal, records, count);
     a->append.done = on_appended;
-    int rc = chassis_journal_append(n->journal, &a->append, &err);
+    int rc = space_holds_entries(n) ? CHASSIS_NO_SPACE
+                                    : chassis_journal_append(n->journal, &a->append, &err);
     if (rc == 0) {
         n->appends_out++;
     } else if (rc != CHASSIS_NO_SPACE && rc != CHASSIS_BUSY) {

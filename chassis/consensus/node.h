@@ -404,7 +404,7 @@ struct chassis_consensus {
     /* checkpoints */
     uint64_t checkpoint_index, checkpoint_term, checkpoint_conf_index;
     struct chassis_buf checkpoint_conf;
-    uint64_t checkpoint_low_ns;          /* earliest time for the next low-disk checkpoint */
+    uint64_t checkpoint_low_ns;          /* for a retry on a low disk; 0 = none was tried there */
     uint64_t checkpoint_entry_ns;        /* earliest time for the next entry that allows one */
     _Atomic uint64_t checkpoint_written; /* worker -> loop: bytes of the one in flight */
     uint64_t checkpoint_due_ns;          /* of replicated streams, by time; 0 = not set */

@@ -15,6 +15,7 @@ enum {
     FULL_PERCENT = 97,       /* from here on the store is reported as full */
     DELETE_PERCENT = 200,    /* deletions may overshoot so far: they are the only way out */
     ENOUGH_PERCENT = 85,     /* below this all commands are accepted again */
+    TIGHT_DIVISOR = 4, /* writes go on in this share of the store while a checkpoint is written */
     PAGE_BYTES = 4096,
     DISK_MARGIN_BYTES = 32 << 20, /* for the pages that deletions and compaction copy */
 };
@@ -93,10 +94,19 @@ static uint64_t log_span_bytes(const struct chassis_consensus *n)
     return chassis_journal_span_bytes(n->journal, n->log_stream);
 }
 
+/* The log of a store that grows would only move into the checkpoint. */
 bool space_gains_by_checkpoint(const struct chassis_consensus *n)
 {
-    return log_span_bytes(n) != 0 ||
-           (n->o.records == NULL && n->space.used_bytes < n->checkpoint_store_bytes / 8 * 7);
+    if (n->o.records != NULL) {
+        return log_span_bytes(n) != 0;
+    }
+    uint64_t takes = n->space.used_bytes;
+    return log_span_bytes(n) + n->checkpoint_store_bytes > takes + takes / 16;
+}
+
+uint64_t space_room(const struct chassis_consensus *n)
+{
+    return n->space.free_bytes - MIN(n->space.free_bytes, space_reserve(n));
 }
 
 /* It leaves room for deletions, and for what the admitted commands will take in journal and store.
@@ -107,8 +117,15 @@ uint64_t space_kept_free(const struct chassis_consensus *n)
     if (n->o.records != NULL) {
         return 0;
     }
-    return n->o.reserve_bytes / 3 * (space_gains_by_checkpoint(n) ? 1 : 2) +
-           2 * (n->space.coming_bytes + n->space.later_bytes);
+    bool rests = n->stalled != NULL && n->applied >= MIN(n->commit, n->durable);
+    uint64_t admitted = rests ? 0 : n->space.coming_bytes + n->space.later_bytes;
+    return n->o.reserve_bytes / 3 * (space_gains_by_checkpoint(n) ? 1 : 2) + 2 * admitted;
+}
+
+bool space_holds_entries(const struct chassis_consensus *n)
+{
+    return n->role != RAFT_LEADER && n->o.records == NULL && n->space.reclaim == RECLAIM_RUNNING &&
+           n->space.free_bytes < space_reserve(n) - n->o.reserve_bytes / 3 + n->space.log_bytes;
 }
 
 bool space_fits_checkpoint(const struct chassis_consensus *n)
@@ -119,7 +136,10 @@ bool space_fits_checkpoint(const struct chassis_consensus *n)
 static enum reclaim find_reclaim(struct chassis_consensus *n)
 {
     if (n->space.disk == CHASSIS_ROOM_ENOUGH) {
-        return RECLAIM_NONE;
+        /* The store cannot shrink while a checkpoint reads it. */
+        bool tight = n->o.records == NULL && n->job == NULL &&
+                     space_room(n) < n->space.used_bytes / TIGHT_DIVISOR;
+        return tight ? RECLAIM_TIGHT : RECLAIM_NONE;
     }
     chassis_journal_measure_space(n->journal); /* an idle journal has not noticed it */
     bool journal_frees = chassis_journal_reclaims_room(n->journal);
@@ -176,17 +196,22 @@ void chassis_consensus_set_compactor(struct chassis_consensus *n, bool (*compact
     n->space.compact_data = data;
 }
 
-bool chassis_consensus_needs_compaction(struct chassis_consensus *n)
+enum chassis_compaction chassis_consensus_compaction(struct chassis_consensus *n)
 {
-    return space_everywhere(n) != CHASSIS_ROOM_ENOUGH ||
-           space_any_voter_is(n, RECLAIM_NEEDS_COMPACTION);
+    if (space_everywhere(n) != CHASSIS_ROOM_ENOUGH ||
+        space_any_voter_is(n, RECLAIM_NEEDS_COMPACTION)) {
+        return CHASSIS_COMPACTION_URGENT;
+    }
+    return space_any_voter_is(n, RECLAIM_TIGHT) ? CHASSIS_COMPACTION_EARLY
+                                                : CHASSIS_COMPACTION_USUAL;
 }
 
 /* Has the service compact its store, if that is needed. True if it has something to drop. */
 static bool compact_store(struct chassis_consensus *n)
 {
     return n->space.compact != NULL && n->role == RAFT_LEADER &&
-           n->space.disk != CHASSIS_ROOM_FULL && chassis_consensus_needs_compaction(n) &&
+           n->space.disk != CHASSIS_ROOM_FULL &&
+           chassis_consensus_compaction(n) == CHASSIS_COMPACTION_URGENT &&
            n->space.compact(n->space.compact_data);
 }
 
@@ -301,8 +326,7 @@ int space_accept(struct chassis_consensus *n, struct chassis_view command, const
 static enum space_result admit_to_disk(struct chassis_consensus *n, struct chassis_view command,
                                        uint64_t batch_takes, const char **ret_why)
 {
-    uint64_t room = n->space.free_bytes - MIN(n->space.free_bytes, space_reserve(n));
-    uint64_t part = MAX(n->o.reserve_bytes / 8, room / 4);
+    uint64_t part = MAX(n->o.reserve_bytes / 8, space_room(n) / 4);
     if (n->space.coming_bytes + n->space.later_bytes + batch_takes > part ||
         n->space.log_bytes > part) {
         if (batch_takes != 0 || n->applied < n->last_index) {
@@ -354,7 +378,8 @@ static enum space_result admit_to_store(struct chassis_consensus *n, struct chas
 static bool follower_makes_room(struct chassis_consensus *n)
 {
     peer_foreach (p, n) {
-        if (p->up && p->health.reclaim == RECLAIM_RUNNING && !p->health.stalled &&
+        if (p->up && p->health.disk != CHASSIS_ROOM_ENOUGH && p->health.reclaim != RECLAIM_NONE &&
+            !p->health.stalled &&
             node_now(n) - p->health.low_ns < FOLLOWER_WAIT_MS * CHASSIS_NS_PER_MS) {
             return true;
         }

@@ -18,13 +18,18 @@
 
 enum { SPACE_WAIT_MS = 5000 }; /* the longest wait of a write for the room that garbage takes */
 
-/* While room is short, the leader calls `compact` several times a second. The service then drops
- * what it keeps without need, with commands that are CHASSIS_FREES_NOW. It returns whether any of
- * that is left, so that other commands wait. NULL ends the calls. */
+/* How much of what it keeps without need the leader's service should drop. */
+enum chassis_compaction {
+    CHASSIS_COMPACTION_USUAL,  /* as its settings say */
+    CHASSIS_COMPACTION_EARLY,  /* all but the newest part: a voter's disk will soon be low */
+    CHASSIS_COMPACTION_URGENT, /* all, step by step: a voter's store or disk is nearly full */
+};
+enum chassis_compaction chassis_consensus_compaction(struct chassis_consensus *node);
+/* While compaction is urgent, the leader calls `compact` several times a second. The service then
+ * compacts with commands that are CHASSIS_FREES_NOW. It returns whether anything is left to drop, so
+ * that other commands wait. NULL ends the calls. */
 void chassis_consensus_set_compactor(struct chassis_consensus *node, bool (*compact)(void *data),
                                      void *data);
-/* Whether a voter's store is nearly full, or only a smaller store can make room on its disk. */
-bool chassis_consensus_needs_compaction(struct chassis_consensus *node);
 
 /* Appends the live and the dead bytes on the disk to the text of a health check. Live are the store,
  * or the records of replicated streams. Dead are the log, or the removed records. */
@@ -32,12 +37,13 @@ void chassis_consensus_describe_disk(struct chassis_consensus *node, struct chas
 
 /* ---- for the other parts ---- */
 
-/* How a node whose disk is low gets room back. Peers exchange these numbers. */
+/* How a node gets room back on its disk. Peers exchange these numbers. */
 enum reclaim {
     RECLAIM_NONE,             /* it has room, or no garbage that would give it enough */
     RECLAIM_RUNNING,          /* it writes a checkpoint, or its journal frees segments */
     RECLAIM_NEEDS_ENTRY,      /* libraft shortens the log only for a checkpoint of a new index */
     RECLAIM_NEEDS_COMPACTION, /* only a smaller store helps */
+    RECLAIM_TIGHT,            /* its disk is not low yet, and a smaller store would prevent that */
 };
 
 enum space_result {
@@ -49,11 +55,16 @@ enum space_result {
 };
 /* The free space below which the disk is low. */
 uint64_t space_reserve(const struct chassis_consensus *n);
+/* The free space above that. */
+uint64_t space_room(const struct chassis_consensus *n);
 /* The free space that a checkpoint must leave. */
 uint64_t space_kept_free(const struct chassis_consensus *n);
 bool space_fits_checkpoint(const struct chassis_consensus *n);
-/* Whether a checkpoint would free a segment of the log, or replace a much larger one. */
+/* Whether a checkpoint would take less than the log and the checkpoint that it replaces. */
 bool space_gains_by_checkpoint(const struct chassis_consensus *n);
+/* Whether a follower must keep new entries from its disk, because its checkpoint needs the room.
+ * Without that checkpoint it could never free its log. */
+bool space_holds_entries(const struct chassis_consensus *n);
 /* Whether this node or a connected voter is in that state. */
 bool space_any_voter_is(const struct chassis_consensus *n, enum reclaim reclaim);
 /* Whether garbage is about to give room back to this node, or on the leader to the stores. */

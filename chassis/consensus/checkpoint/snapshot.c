@@ -20,7 +20,7 @@
 enum { DEFAULT_ENTRIES = 100000 };
 enum { STREAMS_PERIOD_S = 60 };
 enum { DOUBT_PAUSE_S = 30 };
-enum { LOW_PAUSE_S = 5 };      /* after a checkpoint on a low disk, unless the next is a gain */
+enum { ROOM_PAUSE_MS = 100, RETRY_PAUSE_MS = 5000 }; /* after a failure: for room, or another */
 enum { ENTRY_PAUSE_MS = 500 }; /* between entries that only allow a checkpoint */
 
 struct snapshot_job {
@@ -91,7 +91,7 @@ static uint64_t count_unsent(struct chassis_consensus *n, uint64_t index)
     peer_foreach (p, n) {
         raft_index match;
         if (n->role == RAFT_LEADER && p->up && !p->refused && !p->health.stalled &&
-            p->health.disk != CHASSIS_ROOM_FULL &&
+            (p->health.disk != CHASSIS_ROOM_FULL || p->health.reclaim == RECLAIM_RUNNING) &&
             raft_match_index(&n->raft, p->member->id, &match) == 0 && match < least) {
             least = match;
         }
@@ -175,7 +175,8 @@ static void on_written(struct chassis_task *task)
         }
         n->log_bytes = 0; /* do not retry at once */
         n->checkpoint_retry = n->applied;
-        n->checkpoint_low_ns = node_now(n) + LOW_PAUSE_S * CHASSIS_NS_PER_S;
+        uint64_t pause_ms = job->status == CHASSIS_NO_SPACE ? ROOM_PAUSE_MS : RETRY_PAUSE_MS;
+        n->checkpoint_low_ns = node_now(n) + pause_ms * CHASSIS_NS_PER_MS;
         chassis_log_error(n->log, "no checkpoint was written", chassis_f_err(&job->err));
     }
     if (job->done != NULL) {
@@ -315,10 +316,10 @@ static void make_room(struct chassis_consensus *n)
     if (n->space.disk == CHASSIS_ROOM_ENOUGH || n->closing || !space_fits_checkpoint(n)) {
         return;
     }
-    bool failed = n->checkpoint_retry > n->checkpoint_index;
-    bool due = node_now(n) >= n->checkpoint_low_ns || (!failed && space_gains_by_checkpoint(n));
-    if (due && snapshot_begin(n, NULL, NULL) == 0) {
-        n->checkpoint_low_ns = node_now(n) + LOW_PAUSE_S * CHASSIS_NS_PER_S;
+    bool first = n->checkpoint_low_ns == 0; /* the last run's checkpoint may be of any size */
+    bool pauses = n->checkpoint_retry > n->checkpoint_index && node_now(n) < n->checkpoint_low_ns;
+    if ((first || space_gains_by_checkpoint(n)) && !pauses && snapshot_begin(n, NULL, NULL) == 0) {
+        n->checkpoint_low_ns = node_now(n);
     }
 }
 
@@ -392,12 +393,11 @@ int chassis_consensus_verify_checkpoint(struct chassis_consensus *n, const char 
 
 /* A checkpoint writes the whole store. Unless an interval is given, it waits for a log as large as
  * the store was at the last one (Raft dissertation, 5.1.2). So writes grow as the log does.
- * The wait ends while the disk still has ample room for a checkpoint. */
+ * The wait ends when the log has taken half of the room on the disk. */
 static bool can_wait(const struct chassis_consensus *n)
 {
     return n->o.checkpoint_entries == 0 && n->log_bytes < n->space.used_bytes &&
-           n->log_bytes < n->checkpoint_store_bytes &&
-           n->space.free_bytes >= 2 * n->space.used_bytes + n->o.reserve_bytes;
+           n->log_bytes < n->checkpoint_store_bytes && n->log_bytes < space_room(n);
 }
 
 void snapshot_iterate(struct chassis_consensus *n)

@@ -225,7 +225,7 @@ struct compaction {
     bool in_doubt; /* then nothing counts as old */
     uint64_t retain;
     uint64_t used_bytes, limit_bytes; /* of the store */
-    bool low;                         /* a store or a disk is nearly full */
+    enum chassis_compaction need;
     uint64_t target;
     uint64_t pause_ms; /* before the next compaction */
 };
@@ -243,14 +243,14 @@ static int time_of(struct chassis_txn *txn, uint64_t revision, int64_t *ret_time
 }
 
 /* Plans a compaction that makes room, ignoring settings and readers. It first removes all
- * but the last KEEP_LOW revisions, then half of the rest each time. */
+ * but the last KEEP_LOW revisions, then, if that is urgent, half of the rest each time. */
 static void plan_for_space(struct compaction *c, uint64_t revision, uint64_t floor)
 {
     uint64_t history = revision - floor, step = c->options->compact_step;
     if (history > KEEP_LOW) {
         uint64_t more = history - KEEP_LOW;
         c->target = floor + (more < step ? more : step);
-    } else if (history != 0) {
+    } else if (history != 0 && c->need == CHASSIS_COMPACTION_URGENT) {
         c->target = revision - history / 2;
         c->pause_ms = LOOK_MS;
     }
@@ -293,11 +293,10 @@ static int plan_compaction(struct chassis_txn *txn, void *data, struct chassis_e
     struct compaction *c = data;
     uint64_t revision, floor;
     int r = bp_kv_revisions(txn, &revision, &floor, err);
-    if (r == 0 && c->low) {
+    if (r == 0 && c->need != CHASSIS_COMPACTION_USUAL) {
         plan_for_space(c, revision, floor);
-        return 0;
     }
-    if (r != 0 || c->in_doubt) {
+    if (r != 0 || c->target != 0 || c->in_doubt) {
         return r;
     }
     /* Step by step, so that it ends where single steps would. */
@@ -367,7 +366,7 @@ static void record_leader(struct bp_kv *kv)
     chassis_buf_fini(&url);
 }
 
-static void compact(struct bp_kv *kv, bool low)
+static void compact(struct bp_kv *kv, enum chassis_compaction need)
 {
     struct chassis_time time = chassis_consensus_time(kv->options.consensus);
     struct chassis_consensus_status status;
@@ -378,7 +377,7 @@ static void compact(struct bp_kv *kv, bool low)
                            .now_ns = chassis_consensus_time_ns(kv->options.consensus),
                            .in_doubt = chassis_time_in_doubt(&time),
                            .retain = kv->replica->retain,
-                           .low = low,
+                           .need = need,
                            .pause_ms = 1};
     struct chassis_error err = {0};
     if (replica_store_read(kv->options.consensus, plan_compaction, &c, &err) != 0) {
@@ -402,10 +401,9 @@ static void tick(struct chassis_timer *timer)
     if (!kv->leader || kv->stopping || kv->proposing) {
         return;
     }
-    bool low = chassis_consensus_needs_compaction(
-        kv->options.consensus); /* the leader record would be refused */
-    if (kv->leader_recorded || low) {
-        compact(kv, low);
+    enum chassis_compaction need = chassis_consensus_compaction(kv->options.consensus);
+    if (kv->leader_recorded || need == CHASSIS_COMPACTION_URGENT) { /* the record would wait */
+        compact(kv, need);
     } else {
         record_leader(kv);
     }

@@ -328,6 +328,18 @@ static void a_nearly_full_store_keeps_no_history_until_it_has_room(void **state)
     assert_in_range(counter(BP_COUNTER_FLOOR), 1, 3002); /* the settings count again */
 }
 
+static void a_disk_that_will_soon_be_low_keeps_the_newest_history(void **state)
+{
+    start(1, NULL, NULL);
+    for (unsigned i = 0; i < 3000; i++) {
+        set("a", "1");
+    }
+    w.node.leader = w.node.tight = true;
+    tell_leadership(true);
+    run_ms(5000);
+    assert_int_equal(counter(REPLICA_COUNTER_REVISION) - counter(BP_COUNTER_FLOOR), 1000);
+}
+
 static void only_what_deletes_or_leaves_frees_space(void **state)
 {
     struct bp_kv_op put = {SET("k", "v")};
@@ -467,6 +479,7 @@ int main(void)
         TEST(a_store_with_little_room_is_compacted_step_by_step),
         TEST(history_from_the_far_future_is_old),
         TEST(a_nearly_full_store_keeps_no_history_until_it_has_room),
+        TEST(a_disk_that_will_soon_be_low_keeps_the_newest_history),
         cmocka_unit_test(only_what_deletes_or_leaves_frees_space),
         TEST(tokens_are_checked_against_published_keys_and_expire),
         TEST(names_and_nonces_have_limits),

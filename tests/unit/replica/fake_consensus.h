@@ -19,6 +19,7 @@ struct chassis_consensus {
     uint32_t version;                             /* of the cluster; 0 = 1 */
     unsigned proposals;                           /* seen */
     enum chassis_room room;                       /* as its status says */
+    bool tight;                                   /* its disk will soon be low */
     uint64_t store_used_bytes, store_limit_bytes; /* the same */
 };
 
