@@ -26,7 +26,6 @@
 #include "consensus/integrity.h"
 #include "consensus/observer.h"
 #include "consensus/options.h"
-#include "consensus/space.h"
 #include "consensus/version.h"
 #include "journal/raft_log.h"
 #include "journal/slots.h"
@@ -74,6 +73,15 @@ struct incarnation {
     uint64_t boot;    /* 0 = never seen */
     uint64_t start;   /* its last start number; 0 = it sent none */
     struct held held; /* as it reported and acknowledged */
+};
+
+/* How a node gets room back on its disk (space.c). Peers exchange these numbers. */
+enum reclaim {
+    RECLAIM_NONE,             /* it has room, or no garbage that would give it enough */
+    RECLAIM_RUNNING,          /* it writes a checkpoint, or its journal frees segments */
+    RECLAIM_NEEDS_ENTRY,      /* libraft shortens the log only for a checkpoint of a new index */
+    RECLAIM_NEEDS_COMPACTION, /* only a smaller store helps */
+    RECLAIM_TIGHT,            /* its disk is not low yet, and a smaller store would prevent that */
 };
 
 /* What a node says of itself (health.c). Zeros: it is well. */
@@ -499,6 +507,16 @@ static inline unsigned node_voters(const struct chassis_consensus *n)
         voters += c->servers[i].role == RAFT_VOTER;
     }
     return voters;
+}
+/* Whether this node or a connected voter is in that state. */
+static inline bool node_any_voter_is(const struct chassis_consensus *n, enum reclaim reclaim)
+{
+    peer_foreach (p, n) {
+        if (p->up && p->health.reclaim == reclaim && node_votes(n, p->member->id)) {
+            return true;
+        }
+    }
+    return n->space.reclaim == reclaim;
 }
 static inline bool node_only_voter(const struct chassis_consensus *n)
 {

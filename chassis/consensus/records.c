@@ -6,6 +6,7 @@
 #include "consensus/clocks.h"
 #include "consensus/core.h"
 #include "consensus/peers/peer.h"
+#include "consensus/space.h"
 #include "journal/damage.h"
 
 enum { SHORT_LOG_DIVISOR = 16 };

@@ -179,16 +179,6 @@ static void check_disk(struct chassis_consensus *n)
     n->space.reclaim = find_reclaim(n);
 }
 
-bool space_any_voter_is(const struct chassis_consensus *n, enum reclaim reclaim)
-{
-    peer_foreach (p, n) {
-        if (p->up && p->health.reclaim == reclaim && node_votes(n, p->member->id)) {
-            return true;
-        }
-    }
-    return n->space.reclaim == reclaim;
-}
-
 void chassis_consensus_set_compactor(struct chassis_consensus *n, bool (*compact)(void *data),
                                      void *data)
 {
@@ -199,11 +189,11 @@ void chassis_consensus_set_compactor(struct chassis_consensus *n, bool (*compact
 enum chassis_compaction chassis_consensus_compaction(struct chassis_consensus *n)
 {
     if (space_everywhere(n) != CHASSIS_ROOM_ENOUGH ||
-        space_any_voter_is(n, RECLAIM_NEEDS_COMPACTION)) {
+        node_any_voter_is(n, RECLAIM_NEEDS_COMPACTION)) {
         return CHASSIS_COMPACTION_URGENT;
     }
-    return space_any_voter_is(n, RECLAIM_TIGHT) ? CHASSIS_COMPACTION_EARLY
-                                                : CHASSIS_COMPACTION_USUAL;
+    return node_any_voter_is(n, RECLAIM_TIGHT) ? CHASSIS_COMPACTION_EARLY
+                                               : CHASSIS_COMPACTION_USUAL;
 }
 
 /* Has the service compact its store, if that is needed. True if it has something to drop. */

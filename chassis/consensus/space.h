@@ -37,15 +37,6 @@ void chassis_consensus_describe_disk(struct chassis_consensus *node, struct chas
 
 /* ---- for the other parts ---- */
 
-/* How a node gets room back on its disk. Peers exchange these numbers. */
-enum reclaim {
-    RECLAIM_NONE,             /* it has room, or no garbage that would give it enough */
-    RECLAIM_RUNNING,          /* it writes a checkpoint, or its journal frees segments */
-    RECLAIM_NEEDS_ENTRY,      /* libraft shortens the log only for a checkpoint of a new index */
-    RECLAIM_NEEDS_COMPACTION, /* only a smaller store helps */
-    RECLAIM_TIGHT,            /* its disk is not low yet, and a smaller store would prevent that */
-};
-
 enum space_result {
     SPACE_ADMITTED,
     SPACE_WAITS,          /* for a measurement */
@@ -65,8 +56,6 @@ bool space_gains_by_checkpoint(const struct chassis_consensus *n);
 /* Whether a follower must keep new entries from its disk, because its checkpoint needs the room.
  * Without that checkpoint it could never free its log. */
 bool space_holds_entries(const struct chassis_consensus *n);
-/* Whether this node or a connected voter is in that state. */
-bool space_any_voter_is(const struct chassis_consensus *n, enum reclaim reclaim);
 /* Whether garbage is about to give room back to this node, or on the leader to the stores. */
 bool space_expects_room(struct chassis_consensus *n);
 bool space_is_compaction(const struct chassis_consensus *n, struct chassis_view command);

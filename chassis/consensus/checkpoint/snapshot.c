@@ -327,7 +327,7 @@ static void make_room(struct chassis_consensus *n)
 static void allow_checkpoint(struct chassis_consensus *n)
 {
     if (n->role != RAFT_LEADER || n->closing || n->applied < n->last_index ||
-        !space_any_voter_is(n, RECLAIM_NEEDS_ENTRY) || node_now(n) < n->checkpoint_entry_ns) {
+        !node_any_voter_is(n, RECLAIM_NEEDS_ENTRY) || node_now(n) < n->checkpoint_entry_ns) {
         return;
     }
     n->checkpoint_entry_ns = node_now(n) + ENTRY_PAUSE_MS * CHASSIS_NS_PER_MS;
