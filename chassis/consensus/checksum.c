@@ -27,7 +27,7 @@ static void check(struct chassis_consensus *n, const struct sum_at *leader)
         chassis_error_set(
             &err, CHASSIS_CORRUPT,
             "up to log index %llu this node applied other entries than the leader; see "
-            "\"nodes that differ\" in docs/guide/backup-restore.md",
+            "\"nodes that differ\" in docs/guide/recovery.md",
             (unsigned long long)leader->index);
         store_state_fatal_history(n, &err);
     }

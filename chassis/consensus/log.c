@@ -115,7 +115,7 @@ _Noreturn void log_diverged(struct chassis_consensus *n, uint64_t index)
     chassis_error_set(
         &err, CHASSIS_CORRUPT,
         "entry %llu was applied here, and the leader has another one: see \"nodes that "
-        "differ\" in docs/guide/backup-restore.md",
+        "differ\" in docs/guide/recovery.md",
         (unsigned long long)index);
     store_state_fatal_history(n, &err);
 }

@@ -182,7 +182,7 @@ static void report_undecided(struct chassis_consensus *n)
         atomic_store(&n->checkpoint_wanted, true);
         chassis_log_error(n->log,
                           "nodes have different results of the same commands, and no majority "
-                          "decides: see \"nodes that differ\" in docs/guide/backup-restore.md",
+                          "decides: see \"nodes that differ\" in docs/guide/recovery.md",
                           chassis_f_u64("from", r->question.from + 1),
                           chassis_f_u64("to", r->question.to));
     }

@@ -483,7 +483,7 @@ static int open_reader(struct chassis_disk *disk, const char *path, struct reade
     memset(r, 0, sizeof *r);
     r->disk = disk;
     r->path = path;
-    r->advice = "see \"a node that refuses to start\" in docs/guide/backup-restore.md";
+    r->advice = "see \"a node that refuses to start\" in docs/guide/recovery.md";
     int rc = disk->ops->open(disk, path, CHASSIS_DISK_READ, &r->file);
     return rc != 0 ? chassis_error_code(err, rc, "open '%s'", path) : 0;
 }

@@ -250,14 +250,14 @@ static void describe(struct chassis_consensus *n, const char *name, enum result 
             err, CHASSIS_PERMISSION_DENIED,
             "node '%s' " SAYS_OLD " than node '%s' knows of: "
             "what it promised since is lost; put its newest data back, or see \"a node "
-            "that lost its data\" in docs/guide/backup-restore.md ('%s')",
+            "that lost its data\" in docs/guide/recovery.md ('%s')",
             name, self, path);
     } else {
         chassis_error_set(err, CHASSIS_PERMISSION_DENIED,
                           "node '%s' " SAYS_LOST
                           ": it is not the one that node '%s' knows; put its "
                           "data directory back, or see \"a node that lost its data\" in "
-                          "docs/guide/backup-restore.md ('%s')",
+                          "docs/guide/recovery.md ('%s')",
                           name, self, path);
     }
 }
