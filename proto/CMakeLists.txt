@@ -107,6 +107,7 @@ chassis_proto(TARGET draft_proto_envoy_messages SERVICES LIBS draft_proto_rpc_st
     envoy/config/route/v3/route.proto
     envoy/config/route/v3/route_components.proto
     envoy/extensions/access_loggers/file/v3/file.proto
+    envoy/extensions/access_loggers/stream/v3/stream.proto
     envoy/extensions/common/ratelimit/v3/ratelimit.proto
     envoy/extensions/compression/gzip/compressor/v3/gzip.proto
     envoy/extensions/filters/http/buffer/v3/buffer.proto
@@ -121,6 +122,7 @@ chassis_proto(TARGET draft_proto_envoy_messages SERVICES LIBS draft_proto_rpc_st
     envoy/extensions/filters/network/http_connection_manager/v3/http_connection_manager.proto
     envoy/extensions/http/early_header_mutation/header_mutation/v3/header_mutation.proto
     envoy/extensions/http/stateful_session/cookie/v3/cookie.proto
+    envoy/extensions/retry/host/previous_hosts/v3/previous_hosts.proto
     envoy/extensions/transport_sockets/tls/v3/common.proto
     envoy/extensions/transport_sockets/tls/v3/secret.proto
     envoy/extensions/transport_sockets/tls/v3/tls.proto

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
+#include "fuse/xds/resources/names.h"
 #include "fuse/xds/state.h"
 
 /* ---- groups ---- */
@@ -260,6 +261,7 @@ static void touch_name(enum fuse_type type, const char *name, void *data)
 static bool same_targets(const struct fuse_route *a, const struct fuse_route *b)
 {
     bool same = a->n_targets == b->n_targets && a->http2 == b->http2 &&
+                fuse_route_has_websocket_clusters(a) == fuse_route_has_websocket_clusters(b) &&
                 a->hash_kind == b->hash_kind && a->breaker.set == b->breaker.set &&
                 a->outlier.set == b->outlier.set && a->n_groups == 0 && b->n_groups == 0 &&
                 a->n_listeners == 0 && b->n_listeners == 0 && a->filters->n_mirrors == 0 &&

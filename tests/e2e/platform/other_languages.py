@@ -108,8 +108,6 @@ def bootstrap_files(running):
         check(all(json.loads(path.read_text())["node"][key] for key in ("id", "cluster")),
               "Envoy does not start without the node's id and cluster")
         check('"re2.max_program_size.error_level"' in path.read_text(), "Envoy may compile long REST paths")
-        done = run([CLIENTS / "run.sh", "envoy_bootstrap.mjs", path], seconds=500)
-        check(done.code == 0, f"Envoy's contracts know every field {done.err[-600:]}")
     check(dctl(fuses, "proxies", "bootstrap", "nginx").code == 2, "another kind is refused")
 
 

@@ -106,13 +106,15 @@ static void instances_touch_endpoints_and_the_first_and_last_the_service(void **
 {
     watch();
     world_instance(5, "echo", "p1", "127.0.0.1:9000", "");
-    assert_string_equal(take_names(), "C:echo C:echo/http E:echo E:echo/http L:echo R:echo");
+    assert_string_equal(take_names(),
+                        "C:echo C:echo/http C:echo/websocket E:echo E:echo/http L:echo R:echo");
     world_instance(6, "echo", "p2", "127.0.0.1:9001", "");
     assert_string_equal(take_names(), "E:echo E:echo/http");
     fuse_model_delete_instance(world.model, "p1", 7);
     assert_string_equal(take_names(), "E:echo E:echo/http");
     fuse_model_delete_instance(world.model, "p2", 8);
-    assert_string_equal(take_names(), "C:echo C:echo/http E:echo E:echo/http L:echo R:echo");
+    assert_string_equal(take_names(),
+                        "C:echo C:echo/http C:echo/websocket E:echo E:echo/http L:echo R:echo");
 }
 
 static void routes_touch_their_host_their_listeners_and_their_clusters(void **state)
@@ -122,12 +124,14 @@ static void routes_touch_their_host_their_listeners_and_their_clusters(void **st
     world_instance(5, "next", "p2", "127.0.0.1:9001", "");
     names.n = 0;
     world_route(6, .name = "r", .host = "shop");
-    assert_string_equal(take_names(), "C:echo L:shop R:listener/default R:listener/tls R:shop");
+    assert_string_equal(take_names(),
+                        "C:echo C:echo/websocket L:shop R:listener/default R:listener/tls R:shop");
     /* Both the version before and the one after count. */
     world_route(7, .name = "r", TARGETS({.service = "next", .weight = 1}), LISTENERS("tls"),
                 .breaker.set = true);
-    assert_string_equal(take_names(),
-                        "C:echo C:route/r/0 L:shop R:listener/default R:listener/tls R:shop");
+    assert_string_equal(
+        take_names(),
+        "C:echo C:echo/websocket C:route/r/0 L:shop R:listener/default R:listener/tls R:shop");
     fuse_model_delete_route(world.model, "r", 8);
     assert_string_equal(take_names(), "C:route/r/0 R:listener/tls");
 }
@@ -148,12 +152,20 @@ static void everything_that_changed_was_touched(void **state)
         enum fuse_type type;
         const char *name;
     } all[] = {
-        {FUSE_CLUSTER, "echo"},        {FUSE_CLUSTER, "echo/http"},
-        {FUSE_CLUSTER, "route/r/0"},   {FUSE_ENDPOINTS, "echo"},
-        {FUSE_ENDPOINTS, "echo/http"}, {FUSE_LISTENER, "echo"},
-        {FUSE_LISTENER, "shop"},       {FUSE_ROUTES, "echo"},
-        {FUSE_ROUTES, "shop"},         {FUSE_ROUTES, "listener/default"},
-        {FUSE_ROUTES, "listener/tls"}, {FUSE_LISTENER, "listener/default"},
+        {FUSE_CLUSTER, "echo"},
+        {FUSE_CLUSTER, "echo/http"},
+        {FUSE_CLUSTER, "route/r/0"},
+        {FUSE_ENDPOINTS, "echo"},
+        {FUSE_ENDPOINTS, "echo/http"},
+        {FUSE_LISTENER, "echo"},
+        {FUSE_LISTENER, "shop"},
+        {FUSE_ROUTES, "echo"},
+        {FUSE_ROUTES, "shop"},
+        {FUSE_ROUTES, "listener/default"},
+        {FUSE_ROUTES, "listener/tls"},
+        {FUSE_LISTENER, "listener/default"},
+        {FUSE_CLUSTER, "echo/websocket"},
+        {FUSE_CLUSTER, "route/r/0/websocket"},
     };
     struct chassis_buf before[TEST_COUNT(all)] = {0};
     uint64_t random = 42;
@@ -230,13 +242,15 @@ static void a_wildcard_is_the_sockets_of_the_group_and_the_clusters_of_its_route
     for (enum fuse_type type = 0; type < FUSE_N_TYPES; type++) {
         fuse_resource_each(&world.source, type, name_add, &type);
     }
-    assert_string_equal(take_names(), "C:db:80/http C:echo C:next/http C:route/e/0 "
-                                      "L:listener/default L:listener/tls");
+    assert_string_equal(
+        take_names(),
+        "C:db:80/http C:echo C:echo/websocket C:next/http C:route/e/0 C:route/e/0/websocket "
+        "L:listener/default L:listener/tls");
     /* A quarantined route takes its clusters away, unless another route has them too. */
     fuse_snapshot_override(world.snapshot, "a", NULL);
     fuse_snapshot_override(world.snapshot, "c", NULL);
     fuse_resource_each(&world.source, FUSE_CLUSTER, name_add, &(enum fuse_type){FUSE_CLUSTER});
-    assert_string_equal(take_names(), "C:echo C:route/e/0");
+    assert_string_equal(take_names(), "C:echo C:echo/websocket C:route/e/0 C:route/e/0/websocket");
 }
 
 int main(void)

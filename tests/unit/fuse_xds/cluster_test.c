@@ -6,29 +6,44 @@
 #define HTTP2                                                                                      \
     "'typedExtensionProtocolOptions':{'envoy.extensions.upstreams.http.v3.HttpProtocolOptions':"   \
     "{'@type':'type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions',"       \
-    "'explicitHttpConfig':{'http2ProtocolOptions':{'allowConnect':true}}}}"
+    "'explicitHttpConfig':{'http2ProtocolOptions':{}}}}"
+#define MANY "2147483647"
+#define LIMITS(requests, retries)                                                                  \
+    "'circuitBreakers':{'thresholds':[{'maxConnections':" MANY ",'maxPendingRequests':" MANY       \
+    ",'maxRequests':" requests ",'maxRetries':" retries "}]}"
+#define NO_LIMITS LIMITS(MANY, MANY)
+#define PROBES                                                                                     \
+    "'upstreamConnectionOptions':{'tcpKeepalive':{'keepaliveProbes':3,'keepaliveTime':30,'"        \
+    "keepaliveInterval':10}}"
+#define USUAL NO_LIMITS "," PROBES
 
 static void a_service_is_a_cluster_by_grpc_and_by_http(void **state)
 {
     assert_false(world_exists(FUSE_CLUSTER, "echo"));
     world_instance(30, "echo", "p1", "127.0.0.1:9000", "127.0.0.1:9001");
-    assert_resource(FUSE_CLUSTER, "echo", "{'name':'echo','type':'EDS'," EDS "}," HTTP2 "}");
+    assert_resource(FUSE_CLUSTER, "echo",
+                    "{'name':'echo','type':'EDS'," EDS "}," USUAL "," HTTP2 "}");
     assert_int_equal(world.revision, 0);
-    assert_resource(FUSE_CLUSTER, "echo/http", "{'name':'echo/http','type':'EDS'," EDS "}}");
+    assert_resource(FUSE_CLUSTER, "echo/http",
+                    "{'name':'echo/http','type':'EDS'," EDS "}," USUAL "}");
+    assert_resource(FUSE_CLUSTER, "echo/websocket",
+                    "{'name':'echo/websocket','type':'EDS'," EDS ",'serviceName':'echo'}," USUAL
+                    "}");
+    assert_false(world_exists(FUSE_ENDPOINTS, "echo/websocket"));
 }
 
 static void a_fixed_ip_address_has_endpoints_a_name_is_for_dns(void **state)
 {
     assert_resource(FUSE_CLUSTER, "10.0.0.7:80",
-                    "{'name':'10.0.0.7:80','type':'EDS'," EDS "}," HTTP2 "}");
+                    "{'name':'10.0.0.7:80','type':'EDS'," EDS "}," USUAL "," HTTP2 "}");
     assert_resource(FUSE_ENDPOINTS, "[fd00::1]:80/http",
                     "{'clusterName':'[fd00::1]:80/http','endpoints':[{'locality':{},'lbEndpoints':["
                     "{'endpoint':{'address':{'socketAddress':{'address':'fd00::1','portValue':80}}}"
                     ",'healthStatus':'HEALTHY'}],'loadBalancingWeight':1}]}");
     assert_int_equal(world.revision, 0);
     assert_resource(FUSE_CLUSTER, "db.example.com:80/http",
-                    "{'name':'db.example.com:80/http','type':'LOGICAL_DNS',"
-                    "'dnsLookupFamily':'V4_PREFERRED','loadAssignment':{'clusterName':"
+                    "{'name':'db.example.com:80/http','type':'LOGICAL_DNS'," NO_LIMITS ","
+                    "'dnsLookupFamily':'V4_PREFERRED'," PROBES ",'loadAssignment':{'clusterName':"
                     "'db.example.com:80/http','endpoints':[{'lbEndpoints':[{'endpoint':{'address':"
                     "{'socketAddress':{'address':'db.example.com','portValue':80}}}}]}]}}");
     assert_false(world_exists(FUSE_ENDPOINTS, "db.example.com:80/http"));
@@ -41,6 +56,8 @@ static void names_of_nothing_give_nothing(void **state)
         "/http",
         "nobody",
         "nobody/http",
+        "nobody/websocket",
+        "host:80/http/websocket",
         "10.0.0.7",
         "10.0.0.7:",
         ":80",
@@ -82,7 +99,7 @@ static void a_route_with_policies_has_clusters_of_its_own(void **state)
     world_put(41, &route);
     assert_resource(FUSE_CLUSTER, "route/r/0",
                     "{'name':'route/r/0','type':'EDS'," EDS ",'serviceName':'echo'},"
-                    "'lbPolicy':'RING_HASH'," HTTP2 "}");
+                    "'lbPolicy':'RING_HASH'," USUAL "," HTTP2 "}");
     assert_int_equal(world.revision, 41);
     assert_contains(world_json(FUSE_CLUSTER, "route/r/1"), "LOGICAL_DNS");
     assert_false(world_exists(FUSE_CLUSTER, "route/r/2")); /* gets nothing */
@@ -114,7 +131,8 @@ static void clients_that_cannot_survive_ring_hash_get_round_robin(void **state)
     fuse_workaround_trim(world_bytes(FUSE_CLUSTER, "route/r/0"), true, false, same);
     assert_view_equal(chassis_buf_view(same), world_bytes(FUSE_CLUSTER, "route/r/0"));
     assert_json(world_cluster_json(chassis_buf_view(without)),
-                "{'name':'route/r/0','type':'EDS'," EDS ",'serviceName':'echo'}," HTTP2 "}");
+                "{'name':'route/r/0','type':'EDS'," EDS ",'serviceName':'echo'}," USUAL "," HTTP2
+                "}");
 }
 
 static void limits_and_outliers_are_said_as_given(void **state)
@@ -125,12 +143,13 @@ static void limits_and_outliers_are_said_as_given(void **state)
                             .max_ejection_percent = 10,
                             .interval_ms = 1500,
                             .base_ejection_ms = 30000});
-    assert_resource(
-        FUSE_CLUSTER, "route/r/0",
-        "{'name':'route/r/0','type':'EDS'," EDS ",'serviceName':'echo'},"
-        "'circuitBreakers':{'thresholds':[{'maxRequests':100,'maxRetries':2}]},"
-        "'outlierDetection':{'consecutive5xx':5,'interval':'1.500s','baseEjectionTime':'30s',"
-        "'maxEjectionPercent':10,'enforcingSuccessRate':0,'alwaysEjectOneHost':true}," HTTP2 "}");
+    assert_resource(FUSE_CLUSTER, "route/r/0",
+                    "{'name':'route/r/0','type':'EDS'," EDS ",'serviceName':'echo'}," LIMITS(
+                        "100", "2") ","
+                                    "'outlierDetection':{'consecutive5xx':5,'interval':'1.500s','"
+                                    "baseEjectionTime':'30s',"
+                                    "'maxEjectionPercent':10,'enforcingSuccessRate':0,'"
+                                    "alwaysEjectOneHost':true}," PROBES "," HTTP2 "}");
 }
 
 static void the_group_sees_the_policies_of_the_version_it_has(void **state)

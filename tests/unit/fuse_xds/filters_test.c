@@ -82,7 +82,8 @@ static void http_filters_are_configured_by_the_route(void **state)
         "'filterEnforced':{'defaultValue':{'numerator':1000000,'denominator':'MILLION'}}",
         "'responseHeadersToAdd':[{'header':{'key':'vary','value':'Origin'}}]",
         "{'key':'retry-after','value':'2'}",
-        "{'name':'at','ttl':'60s','path':'/'}",
+        "{'name':'at','ttl':'60s','path':'/"
+        "','attributes':[{'name':'SameSite','value':'Lax'},{'name':'Secure'}]}",
         "'overrides':{'responseDirectionConfig':{}}"};
     for (size_t i = 0; i < TEST_COUNT(parts); i++) {
         assert_has(json, parts[i]);
@@ -124,10 +125,11 @@ static void mirrors_have_clusters(void **state)
                "{'cluster':'next/http','runtimeFraction':{'defaultValue':{'numerator':5000,");
     fuse_resource_each(&world.source, FUSE_CLUSTER, note_cluster, names);
     assert_string_equal(names->data, "[::1]:1/http next/http web/http ");
-    assert_has(put("default", TO_WEB
-                   ",'attemptTimeout':'1s','retry':{'codes':[503],'retries':1,'allMethods':true}"),
-               "'connect-failure,retriable-status-codes','numRetries':1,'perTryTimeout':'1s','"
-               "retriableStatusCodes':[503]");
+    assert_has(
+        put("default",
+            TO_WEB ",'attemptTimeout':'1s','retry':{'codes':[503],'retries':1,'allMethods':true}"),
+        "'connect-failure,retriable-status-codes','numRetries':1,'perTryTimeout':'1s'," ELSEWHERE
+        ",'retriableStatusCodes':[503]");
     assert_false(world_exists(FUSE_CLUSTER, "next/http"));
 }
 
@@ -145,7 +147,7 @@ static void a_listener_logs_and_redirects(void **state)
     assert_has(json, "'redirect':{'responseCode':'PERMANENT_REDIRECT','schemeRedirect':'https'}");
     assert_lacks(json, "web/http");
     assert_contains(put("l", TO_WEB ",'listeners':['l']"), "web/http");
-    assert_has(world_json(FUSE_LISTENER, "listener/l"), "'path':'/dev/stdout'");
+    assert_has(world_json(FUSE_LISTENER, "listener/l"), "StdoutAccessLog");
     assert_has(world_json(FUSE_LISTENER, "listener/l"), "'maxRequestHeadersKb':8");
 }
 
@@ -231,7 +233,7 @@ static void a_route_names_its_authorization_server(void **state)
     assert_has(json, "'checkSettings':{'withRequestBody':{'maxRequestBytes':9},'httpService':{"
                      "'serverUri':{'uri':'guard/http','cluster':'guard/http','timeout':'5s'},"
                      "'pathPrefix':'/c','authorizationResponse':{'allowedUpstreamHeaders':{"
-                     "'patterns':[{'exact':'x-user'}]}}}}");
+                     "'patterns':[{'exact':'x-user'}]}},'retryPolicy':{'numRetries':3,");
     assert_has(world_json(FUSE_LISTENER, "listener/default"), "'clusterName':'route/closed'");
     fuse_resource_each(&world.source, FUSE_CLUSTER, note_cluster, names);
     assert_string_equal(names->data, "guard/http web/http ");

@@ -1,6 +1,5 @@
-/* The bytes of resources are kept: another Fuse must make the same, and foreign decoders read these
- * files (tests/e2e/clients/xds_protos.test.mjs). A change that is meant: remove the file, run with
- * GOLDEN_WRITE=1, and say so in the commit. */
+/* The bytes of resources are kept: another Fuse must make the same. A change that is meant: remove
+ * the file, run with GOLDEN_WRITE=1, and say so in the commit. */
 #include "showcase.h"
 
 #include <dirent.h>

@@ -10,68 +10,20 @@
 #define LAST_FILTER                                                                                \
     "{'name':'envoy.filters.http.router','typedConfig':{'@type':"                                  \
     "'type.googleapis.com/envoy.extensions.filters.http.router.v3.Router'}}]"
-#define FILTER(name, type)                                                                         \
-    "{'name':'envoy.filters.http." name                                                            \
-    "','typedConfig':{'@type':'type.googleapis.com/envoy.extensions.filters.http." name            \
-    ".v3." type "'"
-#define IDLE_COMPRESSOR                                                                            \
-    ",'compressorLibrary':{'name':'gzip','typedConfig':{'@type':'type.googleapis.com/"             \
-    "envoy.extensions.compression.gzip.compressor.v3.Gzip'}},'responseDirectionConfig':{'"         \
-    "commonConfig':{'enabled':{'defaultValue':false,'runtimeKey':'fuse.compress_all_routes'},'"    \
-    "contentType':['text/html','text/plain','text/css','text/csv','text/xml','text/"               \
-    "javascript','text/markdown','application/javascript','application/json','application/"        \
-    "problem+json','application/xml','application/xhtml+xml','application/wasm','image/"           \
-    "svg+xml']}}"
-#define IDLE_RBAC   FILTER("rbac", "RBAC") "},'disabled':true},"
-#define IDLE_BUFFER FILTER("buffer", "Buffer") ",'maxRequestBytes':1048576},'disabled':true},"
-#define IDLE_AUTH                                                                                  \
-    FILTER("header_mutation", "HeaderMutation")                                                    \
-    "},'isOptional':true,'disabled':true}," FILTER(                                                \
-        "ext_authz", "ExtAuthz") ",'grpcService':{'envoyGrpc':{'clusterName':'route/"              \
-                                 "closed','authority':'closed'}},"                                 \
-                                 "'statusOnError':{'code':'ServiceUnavailable'},'"                 \
-                                 "transportApiVersion':'V3'},'disabled':true},"
-#define IDLE_FILTERS                                                                               \
-    IDLE_RBAC FILTER("cors", "Cors") "}}," FILTER(                                                 \
-        "local_ratelimit", "LocalRateLimit") ",'statPrefix':'routes'}}," IDLE_BUFFER IDLE_AUTH     \
-        FILTER("stateful_session", "StatefulSession") "}}," FILTER("compressor", "Compressor")     \
-            IDLE_COMPRESSOR "}},"
-#define FORWARD                                                                                    \
-    "'earlyHeaderMutationExtensions':[{'name':'envoy.http.early_header_mutation.header_mutation'," \
-    "'typedConfig':{'@type':'type.googleapis.com/envoy.extensions.http.early_header_mutation."     \
-    "header_mutation.v3.HeaderMutation','mutations':["
-#define DROPPED                                                                                    \
-    "{'remove':'forwarded'},{'remove':'script_name'},"                                             \
-    "{'remove':'x-forwarded-client-cert'},{'remove':'x-forwarded-host'},"                          \
-    "{'remove':'x-forwarded-port'},{'remove':'x-forwarded-prefix'},{'remove':'x-forwarded-proto'}" \
-    ","                                                                                            \
-    "{'remove':'x-forwarded-protocol'},{'remove':'x-forwarded-scheme'},"                           \
-    "{'remove':'x-forwarded-server'},{'remove':'x-forwarded-ssl'},{'remove':'x-real-ip'},"
-#define ADDED                                                                                      \
-    "{'append':{'header':{'key':'x-forwarded-host','value':'%REQ(:authority)%'},"                  \
-    "'appendAction':'ADD_IF_ABSENT'}}]}}]"
 #define KEEPALIVE                                                                                  \
     "'socketOptions':[{'level':'1','name':'9','intValue':'1'},{'level':'6','name':'4','intValue':" \
     "'30'},{'level':'6','name':'5','intValue':'10'},{'level':'6','name':'6','intValue':'3'}]"
-#define SOCKET(name, address, port, tls)                                                           \
-    "{'name':'listener/" name "','address':{'socketAddress':{'address':'" address                  \
-    "','portValue':" port "}},'filterChains':[{'filters':[{'name':"                                \
-    "'envoy.filters.network.http_connection_manager','typedConfig':{" HTTP_TYPE                    \
-    ",'statPrefix':'" name "'," ROUTES(                                                            \
-        "listener/" name) ",'httpFilters':[" IDLE_FILTERS LAST_FILTER                              \
-                          ",'http2ProtocolOptions':{'maxConcurrentStreams':"                       \
-                          "1024,'allowConnect':true,"                                              \
-                          "'connectionKeepalive':{'interval':'30s','timeout':'5s'}},'"             \
-                          "useRemoteAddress':true,"                                                \
-                          "'upgradeConfigs':[{'upgradeType':'websocket'}],'"                       \
-                          "streamIdleTimeout':'0s',"                                               \
-                          "'serverHeaderTransformation':'PASS_THROUGH','"                          \
-                          "requestHeadersTimeout':'10s','stripTrailingHostDot':true," FORWARD      \
-                              DROPPED ADDED "}}]" tls "}]," KEEPALIVE "}"
 
+/* A real Envoy judges the rest (tests/e2e/fuse), and golden_test.c keeps the bytes. */
 static void a_socket_serves_http_with_the_routes_of_its_name(void **state)
 {
-    assert_resource(FUSE_LISTENER, "listener/default", SOCKET("default", "0.0.0.0", "10000", ""));
+    const char *json = world_json(FUSE_LISTENER, "listener/default");
+    assert_has(json, "'socketAddress':{'address':'0.0.0.0','portValue':10000}");
+    assert_has(json, ROUTES("listener/default"));
+    assert_has(json, "'streamIdleTimeout':'0s'");
+    assert_has(json, "'removeOnMatch':{'keyMatcher':{'safeRegex':{'regex':'x[-_]real[-_]ip'");
+    assert_has(json, KEEPALIVE);
+    assert_lacks(json, "transportSocket");
     assert_false(world_exists(FUSE_LISTENER, "listener/elsewhere")); /* another group's */
     assert_false(world_exists(FUSE_LISTENER, "listener/nobody"));
     assert_false(world_exists(FUSE_LISTENER, "listener/"));
@@ -81,22 +33,23 @@ static void a_socket_serves_http_with_the_routes_of_its_name(void **state)
 static void
 a_socket_with_a_secret_speaks_tls_and_asks_for_certificates_if_it_trusts_any(void **state)
 {
-    assert_resource(
-        FUSE_LISTENER, "listener/tls",
-        SOCKET("tls", "::", "10443,'ipv4Compat':true",
+    assert_has(world_json(FUSE_LISTENER, "listener/tls"), "'portValue':10443,'ipv4Compat':true");
+    assert_has(world_json(FUSE_LISTENER, "listener/tls"),
                ",'transportSocket':{'name':'envoy.transport_sockets.tls','typedConfig':{'@type':"
                "'type.googleapis.com/envoy.extensions.transport_sockets.tls.v3."
                "DownstreamTlsContext','commonTlsContext':{'tlsParams':{"
                "'tlsMinimumProtocolVersion':'TLSv1_2'},'alpnProtocols':['h2','http/1.1'],"
                "'tlsCertificateSdsSecretConfigs':[{'name':'front','sdsConfig':" SOURCE
                "}],'validationContextSdsSecretConfig':{'name':'front/ca','sdsConfig':" SOURCE
-               "}},'requireClientCertificate':true}}"));
+               "}},'requireClientCertificate':true}}");
     struct fuse_socket_listener plain = world.statics.listeners[1];
-    plain.secrets = (const char *const[]){"plain"};
+    plain.secrets = (const char *const[]){"missing", "plain"};
+    plain.n_secrets = 2;
     world.statics.listeners = &plain;
     world.statics.n_listeners = 1;
     const char *json = world_json(FUSE_LISTENER, "listener/tls");
     assert_contains(json, "\"name\":\"plain\"");
+    assert_lacks(json, "missing");
     assert_lacks(json, "validationContext");
     assert_lacks(json, "requireClientCertificate");
 }
@@ -113,8 +66,8 @@ static void trusted_proxies_have_a_chain_that_keeps_their_headers(void **state)
     const char *chain = strstr(world_json(FUSE_LISTENER, "listener/tls"), "filterChainMatch");
     assert_non_null(chain);
     assert_has(chain, "'sourcePrefixRanges':[{'addressPrefix':'10.0.0.0','prefixLen':8}]");
-    assert_has(chain, "'xffNumTrustedHops':1");
-    assert_has(chain, FORWARD ADDED);
+    assert_has(chain, "'xffNumTrustedHops':2");
+    assert_has(chain, "'mutations':[{'append':{'header':{'key':'x-forwarded-host'");
     assert_has(chain, "[{'name':'plain','sdsConfig':" SOURCE "},{'name':'front',");
     assert_has(chain, "'requireClientCertificate':true");
 }

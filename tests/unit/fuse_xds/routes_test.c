@@ -31,13 +31,17 @@ static void hosts_come_with_their_routes_in_order_of_precedence(void **state)
     /* dots_test.c looks at the first route of each host. */
     const char *dots = test_printf("%.*s", (int)(strstr(regex, "400}}") + 5 - regex), regex);
 #define TO_ECHO(prefix, name)                                                                      \
+    "{'match':{'prefix':'" prefix                                                                  \
+    "','headers':[{'name':'upgrade','stringMatch':{'safeRegex':{'regex':'(?i)websocket'}}}]},'"    \
+    "route':{'cluster':'echo/websocket','timeout':'0s'},'name':'" name "'},"                       \
     "{'match':{'prefix':'" prefix "'},'route':{'cluster':'echo','timeout':'0s'},'name':'" name "'" \
     "}"
 #define NO_AUTH                                                                                    \
     ",'typedPerFilterConfig':{'envoy.filters.http.buffer':{'@type':'type.googleapis.com/"          \
     "envoy.extensions.filters.http.buffer.v3.BufferPerRoute','disabled':true},"                    \
     "'envoy.filters.http.ext_authz':{'@type':'type.googleapis.com/"                                \
-    "envoy.extensions.filters.http.ext_authz.v3.ExtAuthzPerRoute','disabled':true}}}"
+    "envoy.extensions.filters.http.ext_authz.v3.ExtAuthzPerRoute','disabled':true}},"              \
+    "'retryPolicy':{'retryOn':'connect-failure','numRetries':3," ELSEWHERE "}}"
     assert_resource(
         FUSE_ROUTES, "listener/default",
         test_printf(
@@ -187,21 +191,21 @@ static void rewrite_timeout_and_retries(void **state)
     assert_action(&route,
                   "{'cluster':'echo','prefixRewrite':'/v1','timeout':'2.500s','retryPolicy':{"
                   "'retryOn':'connect-failure,reset,gateway-error,5xx,cancelled,deadline-exceeded,"
-                  "internal,resource-exhausted,unavailable','numRetries':3}}");
+                  "internal,resource-exhausted,unavailable','numRetries':3," ELSEWHERE "}}");
     route.retry = (struct fuse_retry){.on = 1 << 1, .retries = 1, .per_try_timeout_ms = 1000};
     route.retry.backoff_max_ms = 10;
     assert_action(&route,
                   "{'cluster':'echo','prefixRewrite':'/v1','timeout':'2.500s','retryPolicy':{"
-                  "'retryOn':'connect-failure','numRetries':1,'perTryTimeout':'1s',"
+                  "'retryOn':'connect-failure','numRetries':1,'perTryTimeout':'1s'," ELSEWHERE ","
                   "'retryBackOff':{'baseInterval':'0.010s','maxInterval':'0.010s'}}}");
     route.retry.backoff_base_ms = 50;
     route.retry.backoff_max_ms = 0;
     route.retry.all_methods = true;
     route.retry.on = 1 << 4; /* and where no connection was made */
-    assert_action(&route,
-                  "{'cluster':'echo','prefixRewrite':'/v1','timeout':'2.500s','retryPolicy':{"
-                  "'retryOn':'connect-failure,5xx','numRetries':1,'perTryTimeout':'1s',"
-                  "'retryBackOff':{'baseInterval':'0.050s','maxInterval':'0.500s'}}}");
+    assert_action(
+        &route, "{'cluster':'echo','prefixRewrite':'/v1','timeout':'2.500s','retryPolicy':{"
+                "'retryOn':'connect-failure,5xx','numRetries':1,'perTryTimeout':'1s'," ELSEWHERE ","
+                "'retryBackOff':{'baseInterval':'0.050s','maxInterval':'0.500s'}}}");
 }
 
 static void requests_with_side_effects_are_not_repeated_once_sent(void **state)

@@ -3,6 +3,8 @@
 #include "envoy/config/cluster/v3/cluster.pb-c.h"
 #include "envoy/config/listener/v3/listener.pb-c.h"
 #include "envoy/extensions/access_loggers/file/v3/file.pb-c.h"
+#include "envoy/extensions/access_loggers/stream/v3/stream.pb-c.h"
+#include "envoy/extensions/retry/host/previous_hosts/v3/previous_hosts.pb-c.h"
 #include "envoy/extensions/compression/gzip/compressor/v3/gzip.pb-c.h"
 #include "envoy/extensions/filters/http/buffer/v3/buffer.pb-c.h"
 #include "envoy/extensions/filters/http/rbac/v3/rbac.pb-c.h"
@@ -32,6 +34,8 @@ static const ProtobufCMessageDescriptor *const descriptors[FUSE_N_TYPES] = {
 };
 static const ProtobufCMessageDescriptor *const inside_any[] = {
     &envoy__extensions__access_loggers__file__v3__file_access_log__descriptor,
+    &envoy__extensions__access_loggers__stream__v3__stdout_access_log__descriptor,
+    &envoy__extensions__retry__host__previous_hosts__v3__previous_hosts_predicate__descriptor,
     &envoy__extensions__compression__gzip__compressor__v3__gzip__descriptor,
     &envoy__extensions__filters__http__compressor__v3__compressor__descriptor,
     &envoy__extensions__filters__http__compressor__v3__compressor_per_route__descriptor,
@@ -183,8 +187,15 @@ Envoy__Config__Route__V3__Route *world_route_of(const char *configuration, size_
     Envoy__Config__Route__V3__RouteConfiguration *decoded = message;
     assert_true(h < decoded->n_virtual_hosts);
     i += strncmp(configuration, "listener/", 9) == 0;
-    assert_true(i < decoded->virtual_hosts[h]->n_routes);
-    return decoded->virtual_hosts[h]->routes[i];
+    for (size_t k = 0; k < decoded->virtual_hosts[h]->n_routes; k++) {
+        Envoy__Config__Route__V3__Route *route = decoded->virtual_hosts[h]->routes[k];
+        size_t n = route->match->n_headers;
+        if ((n == 0 || strcmp(route->match->headers[n - 1]->name, "upgrade") != 0) && i-- == 0) {
+            return route;
+        }
+    }
+    fail_msg("'%s' has too few routes", configuration);
+    return NULL;
 }
 
 static const char *message_json(const ProtobufCMessage *message)

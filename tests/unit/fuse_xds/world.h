@@ -39,7 +39,7 @@ bool world_exists(enum fuse_type type, const char *name);
 const char *world_json(enum fuse_type type, const char *name);
 const char *world_cluster_json(struct chassis_view bytes);
 /* Route number i of virtual host number h: which requests, what becomes of them. The first
- * route of a socket listener, which refuses dot segments, has the number -1. */
+ * route of a socket listener, which refuses dot segments, has the number -1. Routes for WebSockets do not count. */
 Envoy__Config__Route__V3__Route *world_route_of(const char *configuration, size_t h, size_t i);
 const char *world_match(const char *configuration, size_t h, size_t i);
 const char *world_action(const char *configuration, size_t h, size_t i);
@@ -47,6 +47,13 @@ const char *world_action(const char *configuration, size_t h, size_t i);
 #define assert_json(json, expected)           assert_string_equal(json, test_json("%s", expected))
 #define assert_has(json, part)                assert_contains(json, test_json("%s", part))
 #define assert_resource(type, name, expected) assert_json(world_json(type, name), expected)
+
+/* The part of a retry policy that makes it choose another instance. */
+#define ELSEWHERE                                                                                  \
+    "'retryHostPredicate':[{'name':'envoy.retry_host_predicates.previous_hosts','typedConfig':{'@" \
+    "type':'type.googleapis.com/"                                                                  \
+    "envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate'}}],'"                   \
+    "hostSelectionRetryMaxAttempts':'10'"
 
 /* Fields of a struct fuse_route that come in pairs. */
 #define EXACT(text)  .path_kind = FUSE_PATH_EXACT, .path = (text)

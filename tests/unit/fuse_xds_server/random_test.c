@@ -140,7 +140,13 @@ static void expect_endpoints(struct naive *naive, const struct answer *answer)
         const struct thing *thing = thing_of(side, answer->items[i].name);
         if (side->resumed || side->changed != 0 || thing->may_repeat != 0 ||
             !is_same(thing, &answer->items[i])) {
-            thing_of(&naive->sides[FUSE_ENDPOINTS], answer->items[i].name)->may_repeat++;
+            char name[sizeof thing->name]; /* without "/websocket" */
+            snprintf(name, sizeof name, "%s", answer->items[i].name);
+            char *suffix = strstr(name, "/websocket");
+            if (suffix != NULL) {
+                *suffix = '\0';
+            }
+            thing_of(&naive->sides[FUSE_ENDPOINTS], name)->may_repeat++;
         }
     }
 }

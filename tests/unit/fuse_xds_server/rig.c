@@ -172,7 +172,8 @@ void rig_route(struct rig *rig, const char *name, const char *host, const char *
     char path[128];
     snprintf(path, sizeof path, "/%s%s", mark, name);
     fixture_put(rig->model, ++rig->revision,
-                route(.name = name, .host = host, .path = path, .service = service, .http2 = true));
+                route(.name = name, .host = host, .path = path, .service = service, .http2 = true,
+                      .method = "POST"));
 }
 
 void rig_unroute(struct rig *rig, const char *name)

@@ -112,19 +112,27 @@ static void add_envoy_tls(struct bootstrap *b)
     add(b, "]}}}}");
 }
 
+/* With Envoy's own headers, its call would look as if a proxy had passed it on. Fuse would then give
+ * it neither secrets nor the rights of a client on loopback. */
 static void add_envoy(struct bootstrap *b)
 {
     const char *rest = b->target, *address;
     add(b,
         "{'node':{'id':$,'cluster':$},'dynamic_resources':{'ads_config':{'api_type':'GRPC',"
-        "'transport_api_version':'V3','grpc_services':[{'envoy_grpc':{'cluster_name':'fuse-xds'}}]}"
-        ","
+        "'transport_api_version':'V3','grpc_services':[{'envoy_grpc':{'cluster_name':'fuse-xds',"
+        "'skip_envoy_headers':true}}]},"
         "'cds_config':{'ads':{},'resource_api_version':'V3'},"
         "'lds_config':{'ads':{},'resource_api_version':'V3'}},",
         b->id, b->group);
     /* Envoy's own limit of 100 instructions is below an ordinary REST path. This is Fuse's. */
     add(b, "'layered_runtime':{'layers':[{'name':'fuse','static_layer':{"
            "'re2.max_program_size.error_level':20000}},{'name':'admin','admin_layer':{}}]},");
+    /* As many clients as Fuse's HAProxy takes by default. */
+    add(b,
+        "'overload_manager':{'resource_monitors':[{"
+        "'name':'envoy.resource_monitors.global_downstream_max_connections','typed_config':{" TYPE
+        "resource_monitors.downstream_connections.v3.DownstreamConnectionsConfig',"
+        "'max_active_downstream_connections':50000}}]},");
     add(b, "'static_resources':{'clusters':[{'name':'fuse-xds','type':'STRICT_DNS',"
            "'connect_timeout':'1s','dns_lookup_family':'V4_PREFERRED',"
            "'typed_extension_protocol_options':{"

@@ -1,4 +1,5 @@
 #include "base/assert.h"
+#include "envoy/extensions/retry/host/previous_hosts/v3/previous_hosts.pb-c.h"
 #include "fuse/xds/resources/filters.h"
 #include "fuse/xds/resources/names.h"
 
@@ -18,6 +19,26 @@ static const char *const retry_words[] = {
     "unavailable",
     "retriable-status-codes",
 };
+
+Google__Protobuf__Any *fuse_action_avoid_tried(struct chassis_arena *arena)
+{
+    return fuse_message_any(
+        arena,
+        ENVOY_NEW(arena, extensions__retry__host__previous_hosts__v3__previous_hosts_predicate));
+}
+
+static void retry_elsewhere(ROUTE(RetryPolicy) * policy, struct chassis_arena *arena)
+{
+    ROUTE(RetryPolicy__RetryHostPredicate) *other =
+        ROUTE_NEW(arena, retry_policy__retry_host_predicate);
+    other->name = fuse_message_text(FUSE_OTHER_HOST);
+    other->config_type_case =
+        ENVOY__CONFIG__ROUTE__V3__RETRY_POLICY__RETRY_HOST_PREDICATE__CONFIG_TYPE_TYPED_CONFIG;
+    other->typed_config = fuse_action_avoid_tried(arena);
+    policy->n_retry_host_predicate = 1;
+    policy->retry_host_predicate = fuse_message_list(arena, other);
+    policy->host_selection_retry_max_attempts = FUSE_HOST_DRAWS;
+}
 
 /* A proxy can always retry after a connection failure. */
 static ROUTE(RetryPolicy) * retry_of(const struct fuse_retry *retry, enum fuse_audience audience,
@@ -56,7 +77,16 @@ static ROUTE(RetryPolicy) * retry_of(const struct fuse_retry *retry, enum fuse_a
         policy->retry_back_off->base_interval = fuse_message_ms(arena, base < most ? base : most);
         policy->retry_back_off->max_interval = fuse_message_ms(arena, most);
     }
+    if (audience == FUSE_FOR_ENVOY) {
+        retry_elsewhere(policy, arena);
+    }
     return policy;
+}
+
+ROUTE(RetryPolicy) * fuse_action_retry_connections(struct chassis_arena *arena)
+{
+    return retry_of(&(struct fuse_retry){.retries = FUSE_CONNECT_RETRIES}, FUSE_FOR_ENVOY, false,
+                    arena);
 }
 
 /* A proxyless client is the only source on its channel, so the channel is the key. */
@@ -180,4 +210,28 @@ ROUTE(RouteAction) * fuse_action_build(const struct fuse_route *route, enum fuse
     }
     add_hash(action, route, audience, arena);
     return action;
+}
+
+ROUTE(RouteAction) *
+    fuse_action_copy_for_websocket(const ROUTE(RouteAction) * action, struct chassis_arena *arena)
+{
+    ROUTE(RouteAction) *copy = ROUTE_NEW(arena, route_action);
+    *copy = *action;
+    copy->n_request_mirror_policies = 0;
+    if (action->cluster_specifier_case ==
+        ENVOY__CONFIG__ROUTE__V3__ROUTE_ACTION__CLUSTER_SPECIFIER_CLUSTER) {
+        copy->cluster = fuse_message_text(fuse_websocket_cluster_name(action->cluster, arena));
+        return copy;
+    }
+    ROUTE(WeightedCluster) *split = copy->weighted_clusters = ROUTE_NEW(arena, weighted_cluster);
+    split->n_clusters = action->weighted_clusters->n_clusters;
+    split->clusters = chassis_arena_alloc(arena, split->n_clusters * sizeof(void *));
+    for (size_t i = 0; i < split->n_clusters; i++) {
+        ROUTE(WeightedCluster__ClusterWeight) *cluster =
+            ROUTE_NEW(arena, weighted_cluster__cluster_weight);
+        *cluster = *action->weighted_clusters->clusters[i];
+        cluster->name = fuse_message_text(fuse_websocket_cluster_name(cluster->name, arena));
+        split->clusters[i] = cluster;
+    }
+    return copy;
 }

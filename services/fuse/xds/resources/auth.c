@@ -26,6 +26,23 @@ static CORE(GrpcService) * grpc_of(const char *cluster, struct chassis_arena *ar
     return service;
 }
 
+static CORE(RetryPolicy) * retry_connections(struct chassis_arena *arena)
+{
+    CORE(RetryPolicy__RetryHostPredicate) *other =
+        CORE_NEW(arena, retry_policy__retry_host_predicate);
+    other->name = fuse_message_text(FUSE_OTHER_HOST);
+    other->config_type_case =
+        ENVOY__CONFIG__CORE__V3__RETRY_POLICY__RETRY_HOST_PREDICATE__CONFIG_TYPE_TYPED_CONFIG;
+    other->typed_config = fuse_action_avoid_tried(arena);
+    CORE(RetryPolicy) *policy = CORE_NEW(arena, retry_policy);
+    policy->retry_on = fuse_message_text("connect-failure");
+    policy->num_retries = fuse_message_u32(arena, FUSE_CONNECT_RETRIES);
+    policy->n_retry_host_predicate = 1;
+    policy->retry_host_predicate = fuse_message_list(arena, other);
+    policy->host_selection_retry_max_attempts = FUSE_HOST_DRAWS;
+    return policy;
+}
+
 const ProtobufCMessage *fuse_auth_of_listener(struct chassis_arena *arena)
 {
     AUTHZ(ExtAuthz) *filter = AUTHZ_NEW(arena, ext_authz);
@@ -76,37 +93,6 @@ static MATCHER(ListStringMatcher) * cookies_of(struct chassis_arena *arena)
     return list;
 }
 
-#define MUTATION(NAME) ENVOY__CONFIG__COMMON__MUTATION_RULES__V3__HEADER_MUTATION__ACTION_##NAME
-typedef Envoy__Config__Common__MutationRules__V3__HeaderMutation Mutation;
-
-/* CGI and its heirs read "x_user" as "x-user". Envoy limits the size of an expression. */
-static Mutation *removal_of(const char *name, struct chassis_arena *arena)
-{
-    enum { IN_EXPRESSION_MAX = 48 };
-    Mutation *removal = ENVOY_NEW(arena, config__common__mutation_rules__v3__header_mutation);
-    if (strpbrk(name, "-_") == NULL || strlen(name) > IN_EXPRESSION_MAX) {
-        removal->action_case = MUTATION(REMOVE);
-        removal->remove = fuse_message_text(name);
-        return removal;
-    }
-    const char *regex = "";
-    for (char one[2] = ""; *name != '\0'; name++) {
-        one[0] = *name;
-        regex = chassis_arena_printf(arena, "%s%s", regex,
-                                     *name == '-' || *name == '_' ? "[-_]"
-                                                                  : fuse_match_quote(one, arena));
-    }
-    MATCHER(StringMatcher) *key = MATCHER_NEW(arena, string_matcher);
-    key->match_pattern_case = PATTERN(SAFE_REGEX);
-    key->safe_regex = MATCHER_NEW(arena, regex_matcher);
-    key->safe_regex->regex = fuse_message_text(regex);
-    removal->action_case = MUTATION(REMOVE_ON_MATCH);
-    removal->remove_on_match =
-        ENVOY_NEW(arena, config__common__mutation_rules__v3__header_mutation__remove_on_match);
-    removal->remove_on_match->key_matcher = key;
-    return removal;
-}
-
 static bool server_needs(const struct fuse_auth *auth, const char *name)
 {
     static const char *const always[] = {"authorization", "x-forwarded-host", "x-forwarded-proto"};
@@ -120,12 +106,12 @@ const ProtobufCMessage *fuse_auth_removals(const struct fuse_auth *auth,
 {
     Envoy__Extensions__Filters__Http__HeaderMutation__V3__HeaderMutationPerRoute *to =
         ENVOY_NEW(arena, extensions__filters__http__header_mutation__v3__header_mutation_per_route);
-    Mutation **removals =
+    MUTATION **removals =
         chassis_arena_alloc(arena, (auth->n_response_headers + 1) * sizeof(void *));
     size_t n = 0;
     for (unsigned i = 0; i < auth->n_response_headers && !auth->copies_all; i++) {
         if (!server_needs(auth, auth->response_headers[i])) {
-            removals[n++] = removal_of(auth->response_headers[i], arena);
+            removals[n++] = fuse_filters_remove_spellings(auth->response_headers[i], arena);
         }
     }
     to->mutations = ENVOY_NEW(arena, extensions__filters__http__header_mutation__v3__mutations);
@@ -144,6 +130,7 @@ static AUTHZ(HttpService) *
         ENVOY__CONFIG__CORE__V3__HTTP_URI__HTTP_UPSTREAM_TYPE_CLUSTER;
     service->server_uri->cluster = fuse_message_text(cluster);
     service->server_uri->timeout = fuse_message_ms(arena, auth->timeout_ms);
+    service->retry_policy = retry_connections(arena);
     service->path_prefix = fuse_message_text(auth->path_prefix);
     if (auth->n_response_headers != 0 || auth->forwards_cookies) {
         AUTHZ(AuthorizationResponse) *response = AUTHZ_NEW(arena, authorization_response);
@@ -166,6 +153,7 @@ const ProtobufCMessage *fuse_auth_of_route(const struct fuse_route *route,
         check->service_override_case = AUTHZ_CASE(CHECK_SETTINGS__SERVICE_OVERRIDE_GRPC_SERVICE);
         check->grpc_service = grpc_of(cluster, arena);
         check->grpc_service->envoy_grpc->authority = fuse_message_text(auth->server.tls_name);
+        check->grpc_service->retry_policy = retry_connections(arena);
         check->grpc_service->timeout = fuse_message_ms(arena, auth->timeout_ms);
     } else {
         check->service_override_case = AUTHZ_CASE(CHECK_SETTINGS__SERVICE_OVERRIDE_HTTP_SERVICE);

@@ -66,11 +66,10 @@ static void discover_by_dns(CLUSTER(Cluster) * cluster, const char *host, uint16
         ENVOY__CONFIG__CLUSTER__V3__CLUSTER__DNS_LOOKUP_FAMILY__V4_PREFERRED;
 }
 
-/* Proxies default to HTTP/1.1. Over HTTP/2, upgrades (WebSocket) use extended CONNECT. */
+/* Proxies default to HTTP/1.1. */
 static void speak_http2(CLUSTER(Cluster) * cluster, struct chassis_arena *arena)
 {
     CORE(Http2ProtocolOptions) *http2 = CORE_NEW(arena, http2_protocol_options);
-    http2->allow_connect = true;
     UPSTREAM(HttpProtocolOptions__ExplicitHttpConfig) *config =
         UPSTREAM_NEW(arena, http_protocol_options__explicit_http_config);
     config->protocol_config_case =
@@ -88,9 +87,21 @@ static void speak_http2(CLUSTER(Cluster) * cluster, struct chassis_arena *arena)
     cluster->typed_extension_protocol_options = fuse_message_list(arena, entry);
 }
 
+/* Finds an instance whose machine has vanished, as fast as HAProxy does. */
+static void keep_alive(CLUSTER(Cluster) * cluster, struct chassis_arena *arena)
+{
+    CORE(TcpKeepalive) *keepalive = CORE_NEW(arena, tcp_keepalive);
+    keepalive->keepalive_time = fuse_message_u32(arena, FUSE_KEEPALIVE_IDLE_S);
+    keepalive->keepalive_interval = fuse_message_u32(arena, FUSE_KEEPALIVE_INTERVAL_S);
+    keepalive->keepalive_probes = fuse_message_u32(arena, FUSE_KEEPALIVE_PROBES);
+    cluster->upstream_connection_options = CLUSTER_NEW(arena, upstream_connection_options);
+    cluster->upstream_connection_options->tcp_keepalive = keepalive;
+}
+
+/* HAProxy limits only what the route limits. Envoy's defaults are 1,024, and 3 for retries. */
 static Google__Protobuf__UInt32Value *limit(struct chassis_arena *arena, uint32_t value)
 {
-    return value != 0 ? fuse_message_u32(arena, value) : NULL;
+    return fuse_message_u32(arena, value != 0 ? value : INT32_MAX);
 }
 
 static void break_circuit(CLUSTER(Cluster) * cluster, const struct fuse_breaker *breaker,
@@ -128,9 +139,6 @@ static void apply_policies(CLUSTER(Cluster) * cluster, const struct fuse_route *
     if (route->hash_kind != FUSE_HASH_NONE) {
         cluster->lb_policy = ENVOY__CONFIG__CLUSTER__V3__CLUSTER__LB_POLICY__RING_HASH;
     }
-    if (route->breaker.set) {
-        break_circuit(cluster, &route->breaker, arena);
-    }
     if (route->outlier.set) {
         detect_outliers(cluster, &route->outlier, arena);
     }
@@ -141,6 +149,10 @@ static const struct fuse_entry *owner(const struct fuse_resource_source *source,
                                       const struct fuse_cluster_name *name)
 {
     const struct fuse_entry *entry = fuse_snapshot_route(source->snapshot, name->route);
+    if (entry != NULL && name->websocket &&
+        (name->target == FUSE_AUTH_TARGET || !fuse_route_has_websocket_clusters(entry->route))) {
+        return NULL;
+    }
     if (entry != NULL && name->target == FUSE_AUTH_TARGET) {
         const struct fuse_auth *auth = entry->route->filters->auth;
         return auth != NULL && auth->server.tls_name[0] != '\0' ? entry : NULL;
@@ -167,7 +179,10 @@ bool fuse_cluster_build(const struct fuse_resource_source *source, const char *n
     uint64_t revision = 0; /* a shared cluster changes only with its instances' TLS names */
     const struct fuse_target *target = &(struct fuse_target){
         .service = parsed.service != NULL ? parsed.service : "", .host = "", .tls_name = ""};
-    const char *endpoints = name;
+    const struct fuse_breaker *breaker = &(struct fuse_breaker){0};
+    const char *endpoints =
+        parsed.websocket ? chassis_arena_strndup(arena, name, (size_t)(strrchr(name, '/') - name))
+                         : name;
     if (parsed.kind == FUSE_CLUSTER_OF_ROUTE) {
         const struct fuse_entry *entry = owner(source, &parsed);
         if (entry == NULL) {
@@ -184,6 +199,7 @@ bool fuse_cluster_build(const struct fuse_resource_source *source, const char *n
         endpoints = fuse_endpoints_name(target, parsed.http2, arena);
         if (auth == NULL) {
             apply_policies(cluster, entry->route, arena);
+            breaker = &entry->route->breaker;
         }
     }
     if (parsed.kind == FUSE_CLUSTER_CLOSED || parsed.service != NULL || fuse_is_ip(parsed.host)) {
@@ -191,10 +207,12 @@ bool fuse_cluster_build(const struct fuse_resource_source *source, const char *n
     } else {
         discover_by_dns(cluster, parsed.host, parsed.port, arena);
     }
-    if (parsed.http2) {
+    if (parsed.http2 && !parsed.websocket) {
         speak_http2(cluster, arena);
     }
-    fuse_tls_of_cluster(source, target, parsed.http2, cluster, arena);
+    break_circuit(cluster, breaker, arena);
+    keep_alive(cluster, arena);
+    fuse_tls_of_cluster(source, target, &parsed, cluster, arena);
     chassis_encode(cluster, out);
     *ret_revision = revision;
     return true;

@@ -135,7 +135,7 @@ bool fuse_endpoints_build(const struct fuse_resource_source *source, const char 
 {
     const struct fuse_model *model = fuse_snapshot_model(source->snapshot);
     struct fuse_cluster_name parsed;
-    if (!fuse_cluster_parse(model, name, arena, &parsed)) {
+    if (!fuse_cluster_parse(model, name, arena, &parsed) || parsed.websocket) {
         return false;
     }
     switch (parsed.kind) {

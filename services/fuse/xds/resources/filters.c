@@ -216,6 +216,22 @@ void fuse_filters_allow_origin(ROUTE(Route) * to, const struct fuse_cors *cors,
     }
 }
 
+/* The route alone says which origins are allowed. Envoy's filter would leave what the target says. */
+static void remove_allowances(ROUTE(Route) * to, struct chassis_arena *arena)
+{
+    static const char *const names[] = {
+        "access-control-allow-origin", "access-control-allow-credentials",
+        "access-control-allow-methods", "access-control-allow-headers",
+        "access-control-allow-private-network"};
+    size_t n = to->n_response_headers_to_remove;
+    char **all = chassis_arena_alloc(arena, (n + ARRAY_LEN(names)) * sizeof *all);
+    for (size_t i = 0; i < n + ARRAY_LEN(names); i++) {
+        all[i] = i < n ? to->response_headers_to_remove[i] : fuse_message_text(names[i - n]);
+    }
+    to->response_headers_to_remove = all;
+    to->n_response_headers_to_remove = n + ARRAY_LEN(names);
+}
+
 void fuse_filters_headers(ROUTE(Route) * to, const struct fuse_filters *filters,
                           const struct fuse_headers *of_target, struct chassis_arena *arena)
 {
@@ -236,6 +252,9 @@ void fuse_filters_headers(ROUTE(Route) * to, const struct fuse_filters *filters,
     append_changes(OPTIONS(to, request_headers_to_add), &h->request, arena);
     to->request_headers_to_remove = removals_of(&h->request, &to->n_request_headers_to_remove);
     to->response_headers_to_remove = removals_of(&h->response, &to->n_response_headers_to_remove);
+    if (filters->cors.n_origins != 0) {
+        remove_allowances(to, arena);
+    }
 }
 
 void fuse_filters_target_headers(ROUTE(WeightedCluster__ClusterWeight) * to,
@@ -245,4 +264,38 @@ void fuse_filters_target_headers(ROUTE(WeightedCluster__ClusterWeight) * to,
     append_changes(OPTIONS(to, response_headers_to_add), &h->response, arena);
     to->request_headers_to_remove = removals_of(&h->request, &to->n_request_headers_to_remove);
     to->response_headers_to_remove = removals_of(&h->response, &to->n_response_headers_to_remove);
+}
+
+MUTATION *fuse_filters_remove_matching(const char *regex, struct chassis_arena *arena)
+{
+    MATCHER(StringMatcher) *key = MATCHER_NEW(arena, string_matcher);
+    key->match_pattern_case = ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_SAFE_REGEX;
+    key->safe_regex = MATCHER_NEW(arena, regex_matcher);
+    key->safe_regex->regex = fuse_message_text(regex);
+    MUTATION *removal = MUTATION_NEW(arena);
+    removal->action_case = MUTATION_ACTION(REMOVE_ON_MATCH);
+    removal->remove_on_match =
+        ENVOY_NEW(arena, config__common__mutation_rules__v3__header_mutation__remove_on_match);
+    removal->remove_on_match->key_matcher = key;
+    return removal;
+}
+
+/* Envoy limits the size of an expression. */
+MUTATION *fuse_filters_remove_spellings(const char *name, struct chassis_arena *arena)
+{
+    enum { IN_EXPRESSION_MAX = 48 };
+    if (strpbrk(name, "-_") == NULL || strlen(name) > IN_EXPRESSION_MAX) {
+        MUTATION *removal = MUTATION_NEW(arena);
+        removal->action_case = MUTATION_ACTION(REMOVE);
+        removal->remove = fuse_message_text(name);
+        return removal;
+    }
+    const char *regex = "";
+    for (char one[2] = ""; *name != '\0'; name++) {
+        one[0] = *name;
+        regex = chassis_arena_printf(arena, "%s%s", regex,
+                                     *name == '-' || *name == '_' ? "[-_]"
+                                                                  : fuse_match_quote(one, arena));
+    }
+    return fuse_filters_remove_matching(regex, arena);
 }

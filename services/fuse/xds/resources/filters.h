@@ -6,11 +6,21 @@
 #ifndef FUSE_XDS_FILTERS_H
 #define FUSE_XDS_FILTERS_H
 
+#include "envoy/config/common/mutation_rules/v3/mutation_rules.pb-c.h"
 #include "envoy/extensions/filters/network/http_connection_manager/v3/http_connection_manager.pb-c.h"
 #include "fuse/control_plane/filters.h"
 #include "fuse/xds/resources/route_message.h"
 
+#define MUTATION            Envoy__Config__Common__MutationRules__V3__HeaderMutation
+#define MUTATION_NEW(arena) ENVOY_NEW(arena, config__common__mutation_rules__v3__header_mutation)
+#define MUTATION_ACTION(NAME)                                                                      \
+    ENVOY__CONFIG__COMMON__MUTATION_RULES__V3__HEADER_MUTATION__ACTION_##NAME
+
 /* filters.c */
+/* Removes the headers whose whole name matches. */
+MUTATION *fuse_filters_remove_matching(const char *regex, struct chassis_arena *arena);
+/* Removes a header, also with "_" for "-": CGI and its heirs read both alike. */
+MUTATION *fuse_filters_remove_spellings(const char *name, struct chassis_arena *arena);
 /* Sets the action of a route that redirects or responds. */
 void fuse_filters_redirect(ROUTE(Route) * to, const struct fuse_redirect *redirect,
                            const struct fuse_route *route, const struct fuse_entrance *entrance,
@@ -30,10 +40,11 @@ void fuse_filters_target_headers(ROUTE(WeightedCluster__ClusterWeight) * to,
                                  const struct fuse_headers *headers, struct chassis_arena *arena);
 
 /* http_filters.c */
-/* Puts the HTTP filters before the router, which is the only one so far. */
+/* Puts the HTTP filters before the router, which is the only one so far. Upgrades get the same
+ * ones, except the limit of bodies. */
 void fuse_http_filters_add(HTTP(HttpConnectionManager) * http, struct chassis_arena *arena);
 void fuse_http_filters_of_host(ROUTE(VirtualHost) * to, struct chassis_arena *arena);
-void fuse_http_filters_configure(ROUTE(Route) * to, const struct fuse_route *route,
+void fuse_http_filters_configure(ROUTE(Route) * to, const struct fuse_route *route, bool tls,
                                  struct chassis_arena *arena);
 /* A regular expression for the values of Origin that this entry of `cors` allows. */
 const char *fuse_http_filters_origin(const char *origin, struct chassis_arena *arena);

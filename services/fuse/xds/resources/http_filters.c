@@ -36,22 +36,30 @@ static CORE(TypedExtensionConfig) *
 
 /* ---- of a listener ---- */
 
-static const ProtobufCMessage *idle_compressor(struct chassis_arena *arena)
+static const ProtobufCMessage *compressor_of_listener(struct chassis_arena *arena)
 {
+    static const uint32_t partial_content = 206; /* its range counts the bytes as they are */
     FILTER(Compressor__V3__Compressor__CommonDirectionConfig) *common =
         FILTER_NEW(arena, compressor__v3__compressor__common_direction_config);
-    common->enabled = CORE_NEW(arena, runtime_feature_flag);
-    common->enabled->default_value = fuse_message_true(arena);
-    common->enabled->default_value->value = false;
-    common->enabled->runtime_key = fuse_message_text("fuse.compress_all_routes");
-    common->n_content_type = FUSE_COMPRESSED_TYPES;
-    common->content_type = (char **)(uintptr_t)fuse_compressed_types;
+    common->n_content_type_matcher = FUSE_COMPRESSED_TYPES;
+    common->content_type_matcher =
+        chassis_arena_alloc(arena, FUSE_COMPRESSED_TYPES * sizeof(void *));
+    for (unsigned i = 0; i < FUSE_COMPRESSED_TYPES; i++) {
+        MATCHER(StringMatcher) *type = MATCHER_NEW(arena, string_matcher);
+        type->match_pattern_case = ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_EXACT;
+        type->exact = fuse_message_text(fuse_compressed_types[i]);
+        type->ignore_case = true;
+        common->content_type_matcher[i] = type;
+    }
     FILTER(Compressor__V3__Compressor) *compressor = FILTER_NEW(arena, compressor__v3__compressor);
     compressor->compressor_library = extension_of(
         "gzip", ENVOY_NEW(arena, extensions__compression__gzip__compressor__v3__gzip), arena);
     compressor->response_direction_config =
         FILTER_NEW(arena, compressor__v3__compressor__response_direction_config);
     compressor->response_direction_config->common_config = common;
+    compressor->response_direction_config->n_uncompressible_response_codes = 1;
+    compressor->response_direction_config->uncompressible_response_codes =
+        (uint32_t *)(uintptr_t)&partial_content;
     return &compressor->base;
 }
 
@@ -73,7 +81,7 @@ void fuse_http_filters_add(HTTP(HttpConnectionManager) * http, struct chassis_ar
         FILTER_NEW(arena, header_mutation__v3__header_mutation),
         fuse_auth_of_listener(arena),
         FILTER_NEW(arena, stateful_session__v3__stateful_session),
-        idle_compressor(arena)};
+        compressor_of_listener(arena)};
     HTTP(HttpFilter) **filters = chassis_arena_alloc(arena, (N_FILTERS + 1) * sizeof(void *));
     for (unsigned i = 0; i < N_FILTERS; i++) {
         filters[i] = HTTP_NEW(arena, http_filter);
@@ -82,11 +90,20 @@ void fuse_http_filters_add(HTTP(HttpConnectionManager) * http, struct chassis_ar
         filters[i]->typed_config = fuse_message_any(arena, configs[i]);
     }
     filters[REMOVALS]->is_optional = true; /* an Envoy without it cannot ask a server either */
-    filters[REMOVALS]->disabled = filters[AUTH]->disabled = true;
+    filters[REMOVALS]->disabled = filters[AUTH]->disabled = filters[COMPRESS]->disabled = true;
     filters[ALLOWED]->disabled = filters[BODY_LIMIT]->disabled = true;
     filters[N_FILTERS] = http->http_filters[0];
     http->http_filters = filters;
     http->n_http_filters = N_FILTERS + 1;
+    for (size_t i = 0; i < http->n_upgrade_configs; i++) {
+        HTTP(HttpConnectionManager__UpgradeConfig) *upgrade = http->upgrade_configs[i];
+        upgrade->filters = chassis_arena_alloc(arena, N_FILTERS * sizeof(void *));
+        for (unsigned k = 0; k <= N_FILTERS; k++) {
+            if (k != BODY_LIMIT) { /* it would wait for the end of the connection */
+                upgrade->filters[upgrade->n_filters++] = filters[k];
+            }
+        }
+    }
 }
 
 /* An Envoy that does not know `disabled` of a filter would hold every request, and ask about it. */
@@ -211,14 +228,29 @@ static const ProtobufCMessage *rate_limit_of(const struct fuse_rate_limit *limit
     return &to->base;
 }
 
+static Envoy__Type__Http__V3__CookieAttribute *attribute_of(const char *name, const char *value,
+                                                            struct chassis_arena *arena)
+{
+    Envoy__Type__Http__V3__CookieAttribute *attribute =
+        ENVOY_NEW(arena, type__http__v3__cookie_attribute);
+    attribute->name = fuse_message_text(name);
+    attribute->value = fuse_message_text(value);
+    return attribute;
+}
+
 /* Envoy adds HttpOnly itself. */
-static const ProtobufCMessage *sticky_of(const struct fuse_sticky *sticky,
+static const ProtobufCMessage *sticky_of(const struct fuse_sticky *sticky, bool tls,
                                          struct chassis_arena *arena)
 {
     Envoy__Type__Http__V3__Cookie *cookie = ENVOY_NEW(arena, type__http__v3__cookie);
     cookie->name = fuse_message_text(sticky->cookie);
     cookie->ttl = fuse_message_ms(arena, sticky->max_age_s * 1000);
     cookie->path = fuse_message_text("/");
+    cookie->attributes = chassis_arena_alloc(arena, 2 * sizeof(void *));
+    cookie->attributes[cookie->n_attributes++] = attribute_of("SameSite", "Lax", arena);
+    if (tls) {
+        cookie->attributes[cookie->n_attributes++] = attribute_of("Secure", "", arena);
+    }
     Envoy__Extensions__Http__StatefulSession__Cookie__V3__CookieBasedSessionState *state =
         ENVOY_NEW(arena,
                   extensions__http__stateful_session__cookie__v3__cookie_based_session_state);
@@ -246,7 +278,7 @@ static const ProtobufCMessage *compression_on(struct chassis_arena *arena)
     return &to->base;
 }
 
-void fuse_http_filters_configure(ROUTE(Route) * to, const struct fuse_route *route,
+void fuse_http_filters_configure(ROUTE(Route) * to, const struct fuse_route *route, bool tls,
                                  struct chassis_arena *arena)
 {
     const struct fuse_filters *f = route->filters;
@@ -257,7 +289,7 @@ void fuse_http_filters_configure(ROUTE(Route) * to, const struct fuse_route *rou
         f->body_bytes_max != 0 ? fuse_body_limit_of(f->body_bytes_max, arena) : NULL,
         f->auth != NULL ? fuse_auth_removals(f->auth, arena) : NULL,
         f->auth != NULL ? fuse_auth_of_route(route, arena) : NULL,
-        f->sticky.cookie[0] != '\0' ? sticky_of(&f->sticky, arena) : NULL,
+        f->sticky.cookie[0] != '\0' ? sticky_of(&f->sticky, tls, arena) : NULL,
         f->compress ? compression_on(arena) : NULL};
     to->typed_per_filter_config = chassis_arena_alloc(arena, N_FILTERS * sizeof(void *));
     for (unsigned i = 0; i < N_FILTERS; i++) {

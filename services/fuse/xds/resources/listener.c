@@ -2,6 +2,7 @@
 #include "envoy/config/listener/v3/listener.pb-c.h"
 #include "base/array.h"
 #include "envoy/extensions/access_loggers/file/v3/file.pb-c.h"
+#include "envoy/extensions/access_loggers/stream/v3/stream.pb-c.h"
 #include "envoy/extensions/filters/http/router/v3/router.pb-c.h"
 #include "envoy/extensions/filters/network/http_connection_manager/v3/http_connection_manager.pb-c.h"
 #include "envoy/extensions/transport_sockets/tls/v3/tls.pb-c.h"
@@ -18,10 +19,8 @@
 static const char listener_prefix[] = "listener/";
 enum {
     PREFIX_LEN = sizeof listener_prefix - 1,
-    HEADERS_TIMEOUT_MS = 10000, /* for clients that never finish their headers */
+    HEADERS_TIMEOUT_MS = 30000, /* for clients that never finish their headers */
     STREAMS_MAX = 1024,         /* of one HTTP/2 connection */
-    KEEPALIVE_MS = 30000,       /* as the chassis' own clients and servers */
-    KEEPALIVE_TIMEOUT_MS = 5000,
 };
 
 const struct fuse_socket_listener *fuse_listener_find(const struct fuse_resource_source *source,
@@ -64,14 +63,26 @@ static HTTP(HttpConnectionManager) * http_of(const char *routes, struct chassis_
 
 static CORE(Http2ProtocolOptions) * http2_of_socket(struct chassis_arena *arena)
 {
-    CORE(KeepaliveSettings) *keepalive = CORE_NEW(arena, keepalive_settings);
-    keepalive->interval = fuse_message_ms(arena, KEEPALIVE_MS);
-    keepalive->timeout = fuse_message_ms(arena, KEEPALIVE_TIMEOUT_MS);
     CORE(Http2ProtocolOptions) *http2 = CORE_NEW(arena, http2_protocol_options);
     http2->allow_connect = true;
     http2->max_concurrent_streams = fuse_message_u32(arena, STREAMS_MAX);
-    http2->connection_keepalive = keepalive;
     return http2;
+}
+
+/* By default Envoy refuses HTTP/1.0, and every offer of an upgrade that it would not make, such as
+ * TLS/1.2. RE2 has no negation, so "websocket" is left out by its shape. */
+static CORE(Http1ProtocolOptions) * http1_of_socket(struct chassis_arena *arena)
+{
+    MATCHER(StringMatcher) *offers = MATCHER_NEW(arena, string_matcher);
+    offers->match_pattern_case = ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_SAFE_REGEX;
+    offers->safe_regex = MATCHER_NEW(arena, regex_matcher);
+    offers->safe_regex->regex = fuse_message_text("[^wW]\\C*|\\C{0,8}|\\C{10,}");
+    CORE(Http1ProtocolOptions) *http1 = CORE_NEW(arena, http1_protocol_options);
+    http1->accept_http_10 = true;
+    http1->default_host_for_http_10 = fuse_message_text("unnamed.invalid");
+    http1->n_ignore_http_11_upgrade = 1;
+    http1->ignore_http_11_upgrade = fuse_message_list(arena, offers);
+    return http1;
 }
 
 /* Timeouts are left to the routes: streams may idle for hours, and keepalive detects dead
@@ -85,7 +96,10 @@ static void serve_strangers(HTTP(HttpConnectionManager) * http, const char *name
     http->n_upgrade_configs = 1;
     http->upgrade_configs = fuse_message_list(arena, websocket);
     http->stat_prefix = fuse_message_text(name);
+    http->http_protocol_options = http1_of_socket(arena);
     http->http2_protocol_options = http2_of_socket(arena);
+    http->generate_request_id = fuse_message_true(arena); /* it would replace the client's */
+    http->generate_request_id->value = false;
     http->stream_idle_timeout = fuse_message_ms(arena, 0);
     http->request_headers_timeout = fuse_message_ms(arena, HEADERS_TIMEOUT_MS);
     http->strip_trailing_host_dot = true;
@@ -94,33 +108,57 @@ static void serve_strangers(HTTP(HttpConnectionManager) * http, const char *name
         ENVOY__EXTENSIONS__FILTERS__NETWORK__HTTP_CONNECTION_MANAGER__V3__HTTP_CONNECTION_MANAGER__SERVER_HEADER_TRANSFORMATION__PASS_THROUGH;
 }
 
-#define MUTATION(name) ENVOY__CONFIG__COMMON__MUTATION_RULES__V3__HEADER_MUTATION__##name
-
-/* See forwarding.h. Envoy sets X-Forwarded-Proto itself; with a trusted hop, only if it is missing. */
-static void forward(HTTP(HttpConnectionManager) * http, bool trusted, struct chassis_arena *arena)
+static MUTATION *addition_of(CORE(HeaderValueOption) * header, struct chassis_arena *arena)
 {
+    MUTATION *addition = MUTATION_NEW(arena);
+    addition->action_case = MUTATION_ACTION(APPEND);
+    addition->append = header;
+    return addition;
+}
+
+static size_t remove_claims(MUTATION **list, struct chassis_arena *arena)
+{
+    size_t n = 0;
+    for (unsigned i = 0; i < FUSE_FORWARDING_HEADERS; i++) {
+        list[n++] = fuse_filters_remove_spellings(fuse_forwarding_headers[i], arena);
+    }
+    list[n++] = fuse_filters_remove_matching("x_forwarded[-_]for|x-forwarded_for", arena);
+    return n;
+}
+
+/* See forwarding.h. Envoy sets X-Forwarded-Proto itself; with a trusted hop, only if it is missing.
+ * In X-Forwarded-For it would name a client on loopback by the machine's address, so we append the
+ * client ourselves. That comes before Envoy counts the hops. */
+static void forward(HTTP(HttpConnectionManager) * http, const struct fuse_statics *statics,
+                    bool trusted, struct chassis_arena *arena)
+{
+    MUTATION **list = chassis_arena_alloc(arena, (FUSE_FORWARDING_HEADERS + 4) * sizeof(void *));
+    size_t n = 0;
+    if (!trusted) {
+        n = remove_claims(list, arena);
+    }
+    list[n++] = addition_of(
+        fuse_message_header(arena, "x-forwarded-host", "%REQ(:authority)%", false), arena);
+    CORE(HeaderValueOption) *client = fuse_message_header(
+        arena, "x-forwarded-for", "%DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT%", false);
+    client->append_action =
+        ENVOY__CONFIG__CORE__V3__HEADER_VALUE_OPTION__HEADER_APPEND_ACTION__APPEND_IF_EXISTS_OR_ADD;
+    list[n++] = addition_of(client, arena);
+    if (statics->upstream.secret != NULL) { /* before an authorization server is asked */
+        list[n++] = addition_of(fuse_message_header(arena, FUSE_PROXY_HEADER, "1", true), arena);
+    }
     Envoy__Extensions__Http__EarlyHeaderMutation__HeaderMutation__V3__HeaderMutation *all =
         ENVOY_NEW(arena,
                   extensions__http__early_header_mutation__header_mutation__v3__header_mutation);
-    all->n_mutations = (trusted ? 0 : FUSE_FORWARDING_HEADERS) + 1;
-    all->mutations = chassis_arena_alloc(arena, all->n_mutations * sizeof(void *));
-    for (size_t i = 0; i < all->n_mutations; i++) {
-        all->mutations[i] = ENVOY_NEW(arena, config__common__mutation_rules__v3__header_mutation);
-        if (i + 1 < all->n_mutations) {
-            all->mutations[i]->action_case = MUTATION(ACTION_REMOVE);
-            all->mutations[i]->remove = fuse_message_text(fuse_forwarding_headers[i]);
-        } else {
-            all->mutations[i]->action_case = MUTATION(ACTION_APPEND);
-            all->mutations[i]->append =
-                fuse_message_header(arena, "x-forwarded-host", "%REQ(:authority)%", false);
-        }
-    }
+    all->n_mutations = n;
+    all->mutations = list;
     CORE(TypedExtensionConfig) *extension = CORE_NEW(arena, typed_extension_config);
     extension->name = fuse_message_text("envoy.http.early_header_mutation.header_mutation");
     extension->typed_config = fuse_message_any(arena, &all->base);
     http->n_early_header_mutation_extensions = 1;
     http->early_header_mutation_extensions = fuse_message_list(arena, extension);
-    http->xff_num_trusted_hops = trusted;
+    http->skip_xff_append = true;
+    http->xff_num_trusted_hops = trusted ? 2 : 0;
 }
 
 /* The members of HAProxy's access log that Envoy has too. The query string may hold a secret. */
@@ -140,6 +178,30 @@ static const struct fuse_header log_fields[] = {
     {"traceparent", "%REQ(TRACEPARENT):55%"},
 };
 
+/* Under systemd, standard output is a socket, which cannot be opened as /dev/stdout. */
+static const ProtobufCMessage *log_to_stdout(CORE(SubstitutionFormatString) * format,
+                                             struct chassis_arena *arena)
+{
+    Envoy__Extensions__AccessLoggers__Stream__V3__StdoutAccessLog *log =
+        ENVOY_NEW(arena, extensions__access_loggers__stream__v3__stdout_access_log);
+    log->access_log_format_case =
+        ENVOY__EXTENSIONS__ACCESS_LOGGERS__STREAM__V3__STDOUT_ACCESS_LOG__ACCESS_LOG_FORMAT_LOG_FORMAT;
+    log->log_format = format;
+    return &log->base;
+}
+
+static const ProtobufCMessage *
+log_to_file(const char *path, CORE(SubstitutionFormatString) * format, struct chassis_arena *arena)
+{
+    Envoy__Extensions__AccessLoggers__File__V3__FileAccessLog *log =
+        ENVOY_NEW(arena, extensions__access_loggers__file__v3__file_access_log);
+    log->path = fuse_message_text(path);
+    log->access_log_format_case =
+        ENVOY__EXTENSIONS__ACCESS_LOGGERS__FILE__V3__FILE_ACCESS_LOG__ACCESS_LOG_FORMAT_LOG_FORMAT;
+    log->log_format = format;
+    return &log->base;
+}
+
 static void log_requests(HTTP(HttpConnectionManager) * http, const char *path,
                          struct chassis_arena *arena)
 {
@@ -155,20 +217,17 @@ static void log_requests(HTTP(HttpConnectionManager) * http, const char *path,
         entry->value->string_value = fuse_message_text(log_fields[json->n_fields].value);
         json->fields[json->n_fields] = entry;
     }
-    Envoy__Extensions__AccessLoggers__File__V3__FileAccessLog *file =
-        ENVOY_NEW(arena, extensions__access_loggers__file__v3__file_access_log);
-    file->path = fuse_message_text(strcmp(path, "-") == 0 ? "/dev/stdout" : path);
-    file->access_log_format_case =
-        ENVOY__EXTENSIONS__ACCESS_LOGGERS__FILE__V3__FILE_ACCESS_LOG__ACCESS_LOG_FORMAT_LOG_FORMAT;
-    file->log_format = CORE_NEW(arena, substitution_format_string);
-    file->log_format->format_case =
-        ENVOY__CONFIG__CORE__V3__SUBSTITUTION_FORMAT_STRING__FORMAT_JSON_FORMAT;
-    file->log_format->json_format = json;
+    CORE(SubstitutionFormatString) *format = CORE_NEW(arena, substitution_format_string);
+    format->format_case = ENVOY__CONFIG__CORE__V3__SUBSTITUTION_FORMAT_STRING__FORMAT_JSON_FORMAT;
+    format->json_format = json;
+    bool to_stdout = strcmp(path, "-") == 0;
     Envoy__Config__Accesslog__V3__AccessLog *log =
         ENVOY_NEW(arena, config__accesslog__v3__access_log);
-    log->name = fuse_message_text("envoy.access_loggers.file");
+    log->name =
+        fuse_message_text(to_stdout ? "envoy.access_loggers.stdout" : "envoy.access_loggers.file");
     log->config_type_case = ENVOY__CONFIG__ACCESSLOG__V3__ACCESS_LOG__CONFIG_TYPE_TYPED_CONFIG;
-    log->typed_config = fuse_message_any(arena, &file->base);
+    log->typed_config = fuse_message_any(arena, to_stdout ? log_to_stdout(format, arena)
+                                                          : log_to_file(path, format, arena));
     http->n_access_log = 1;
     http->access_log = fuse_message_list(arena, log);
 }
@@ -194,7 +253,7 @@ static LISTENER(FilterChain) * chain_of(const char *routes, const struct fuse_st
 {
     HTTP(HttpConnectionManager) *http = http_of(routes, arena);
     serve_strangers(http, listener->name, arena);
-    forward(http, trusted, arena);
+    forward(http, statics, trusted, arena);
     fuse_http_filters_add(http, arena);
     if (listener->access_log != NULL) {
         log_requests(http, listener->access_log, arena);
@@ -216,16 +275,17 @@ static LISTENER(FilterChain) * chain_of(const char *routes, const struct fuse_st
     return chain;
 }
 
-/* Turns TCP keep-alive on, because HTTP/1.1 has no pings. Accepted sockets inherit the options. */
+/* Turns TCP keep-alive on; accepted sockets inherit the options. HTTP/1.1 has no pings, and those of
+ * HTTP/2 would wait behind the download of a slow client. */
 static void add_keepalive(LISTENER(Listener) * message, struct chassis_arena *arena)
 {
     static const struct {
         int level, name, value;
     } options[] = {
         {SOL_SOCKET, SO_KEEPALIVE, 1},
-        {IPPROTO_TCP, TCP_KEEPIDLE, 30},
-        {IPPROTO_TCP, TCP_KEEPINTVL, 10},
-        {IPPROTO_TCP, TCP_KEEPCNT, 3},
+        {IPPROTO_TCP, TCP_KEEPIDLE, FUSE_KEEPALIVE_IDLE_S},
+        {IPPROTO_TCP, TCP_KEEPINTVL, FUSE_KEEPALIVE_INTERVAL_S},
+        {IPPROTO_TCP, TCP_KEEPCNT, FUSE_KEEPALIVE_PROBES},
     };
     message->n_socket_options = ARRAY_LEN(options);
     message->socket_options = chassis_arena_alloc(arena, ARRAY_LEN(options) * sizeof(void *));

@@ -8,6 +8,7 @@
 
 static const char route_prefix[] = "route/";
 static const char http_suffix[] = "/http";
+static const char websocket_suffix[] = "/websocket";
 
 /* Digits without a leading zero, at most `max`. */
 static bool number_parse(const char *text, unsigned max, unsigned *ret_number)
@@ -57,6 +58,17 @@ const char *fuse_cluster_name(const struct fuse_route *route, unsigned i,
     return fuse_endpoints_name(&route->targets[i], route->http2, arena);
 }
 
+bool fuse_route_has_websocket_clusters(const struct fuse_route *route)
+{
+    return route->http2 && !route->grpc &&
+           fuse_list_admits(route->methods, route->n_methods, "GET");
+}
+
+const char *fuse_websocket_cluster_name(const char *cluster, struct chassis_arena *arena)
+{
+    return chassis_arena_printf(arena, "%s%s", cluster, websocket_suffix);
+}
+
 const char *fuse_auth_cluster_name(const struct fuse_route *route, struct chassis_arena *arena)
 {
     const struct fuse_auth *auth = route->filters->auth;
@@ -66,15 +78,25 @@ const char *fuse_auth_cluster_name(const struct fuse_route *route, struct chassi
     return fuse_endpoints_name(&auth->server, auth->grpc, arena);
 }
 
+static bool cut_suffix(const char **name, const char *suffix, struct chassis_arena *arena)
+{
+    size_t len = strlen(*name), n = strlen(suffix);
+    if (len <= n || strcmp(*name + len - n, suffix) != 0) {
+        return false;
+    }
+    *name = chassis_arena_strndup(arena, *name, len - n);
+    return true;
+}
+
 bool fuse_cluster_parse(const struct fuse_model *model, const char *name,
                         struct chassis_arena *arena, struct fuse_cluster_name *ret_name)
 {
     struct fuse_cluster_name parsed = {.http2 = true};
-    size_t len = strlen(name);
     if (strcmp(name, FUSE_CLOSED_CLUSTER) == 0) {
         *ret_name = (struct fuse_cluster_name){.kind = FUSE_CLUSTER_CLOSED, .http2 = true};
         return true;
     }
+    parsed.websocket = cut_suffix(&name, websocket_suffix, arena);
     if (strncmp(name, route_prefix, sizeof route_prefix - 1) == 0) {
         const char *begin = name + sizeof route_prefix - 1, *slash = strrchr(begin, '/');
         if (slash == NULL || slash == begin ||
@@ -86,11 +108,7 @@ bool fuse_cluster_parse(const struct fuse_model *model, const char *name,
         *ret_name = parsed;
         return true;
     }
-    size_t suffix = sizeof http_suffix - 1;
-    if (len > suffix && strcmp(name + len - suffix, http_suffix) == 0) {
-        parsed.http2 = false;
-        name = chassis_arena_strndup(arena, name, len - suffix);
-    }
+    parsed.http2 = parsed.websocket || !cut_suffix(&name, http_suffix, arena);
     if (fuse_model_service(model, name) != NULL) {
         parsed.kind = FUSE_CLUSTER_OF_SERVICE;
         parsed.service = name;

@@ -21,7 +21,8 @@ enum { FUSE_AUTH_TARGET = FUSE_LIST_MAX };
 
 struct fuse_cluster_name {
     enum fuse_cluster_kind kind;
-    bool http2;
+    bool http2;     /* the endpoints are those for HTTP/2 */
+    bool websocket; /* they are spoken to by HTTP/1.1 all the same */
     const char *service;
     const char *host; /* without brackets */
     uint16_t port;
@@ -31,6 +32,10 @@ struct fuse_cluster_name {
 
 const char *fuse_cluster_name(const struct fuse_route *route, unsigned i,
                               struct chassis_arena *arena);
+/* Few servers take WebSockets by HTTP/2 (RFC 8441). So each cluster of such a route has a twin, which
+ * speaks HTTP/1.1 to the same endpoints. */
+bool fuse_route_has_websocket_clusters(const struct fuse_route *route);
+const char *fuse_websocket_cluster_name(const char *cluster, struct chassis_arena *arena);
 /* Of a route that has an authorization server. */
 const char *fuse_auth_cluster_name(const struct fuse_route *route, struct chassis_arena *arena);
 /* Endpoints have the name of the cluster without policies. */

@@ -8,6 +8,9 @@
 
 #include "fuse/xds/resources/resources.h"
 
+/* TCP keep-alive, towards clients and targets. */
+enum { FUSE_KEEPALIVE_IDLE_S = 30, FUSE_KEEPALIVE_INTERVAL_S = 10, FUSE_KEEPALIVE_PROBES = 3 };
+
 /* Builds the named resource in `arena` and appends it. `ret_revision` is the newest revision of its
  * inputs. False if there is no such resource. */
 typedef bool fuse_part_build_fn(const struct fuse_resource_source *source, const char *name,

@@ -72,6 +72,12 @@ struct cluster_names {
     size_t n, cap;
 };
 
+static void add_name(struct cluster_names *names, const char *name)
+{
+    names->items = array_grow(names->items, &names->cap, names->n + 1, sizeof *names->items);
+    names->items[names->n++] = name;
+}
+
 static bool collect_clusters(const struct fuse_entry *newest, void *data)
 {
     struct cluster_names *names = data;
@@ -80,17 +86,18 @@ static bool collect_clusters(const struct fuse_entry *newest, void *data)
         if (!fuse_target_is_used(entry->route, i)) {
             continue;
         }
-        names->items = array_grow(names->items, &names->cap, names->n + 1, sizeof *names->items);
-        names->items[names->n++] = fuse_cluster_name(entry->route, i, &names->arena);
+        const char *name = fuse_cluster_name(entry->route, i, &names->arena);
+        add_name(names, name);
+        if (fuse_route_has_websocket_clusters(entry->route)) {
+            add_name(names, fuse_websocket_cluster_name(name, &names->arena));
+        }
     }
     for (unsigned i = 0; entry != NULL && i < entry->route->filters->n_mirrors; i++) {
-        names->items = array_grow(names->items, &names->cap, names->n + 1, sizeof *names->items);
-        names->items[names->n++] = fuse_endpoints_name(&entry->route->filters->mirrors[i].target,
-                                                       entry->route->http2, &names->arena);
+        add_name(names, fuse_endpoints_name(&entry->route->filters->mirrors[i].target,
+                                            entry->route->http2, &names->arena));
     }
     if (entry != NULL && entry->route->filters->auth != NULL) {
-        names->items = array_grow(names->items, &names->cap, names->n + 1, sizeof *names->items);
-        names->items[names->n++] = fuse_auth_cluster_name(entry->route, &names->arena);
+        add_name(names, fuse_auth_cluster_name(entry->route, &names->arena));
     }
     return true;
 }
@@ -164,12 +171,27 @@ static void touch_proxyless(struct touching *t, const char *name)
     touch(t, FUSE_ROUTES, name);
 }
 
+static void touch_service_clusters(struct touching *t, const char *service)
+{
+    touch(t, FUSE_CLUSTER, service);
+    touch(t, FUSE_CLUSTER, chassis_arena_printf(&t->arena, "%s/http", service));
+    touch(t, FUSE_CLUSTER, fuse_websocket_cluster_name(service, &t->arena));
+}
+
+static void touch_target(struct touching *t, const struct fuse_route *route, unsigned i)
+{
+    const char *name = fuse_cluster_name(route, i, &t->arena);
+    touch(t, FUSE_CLUSTER, name);
+    if (fuse_route_has_websocket_clusters(route)) {
+        touch(t, FUSE_CLUSTER, fuse_websocket_cluster_name(name, &t->arena));
+    }
+}
+
 static void touch_service(struct touching *t, const char *name, bool existence)
 {
     const char *http = chassis_arena_printf(&t->arena, "%s/http", name);
     if (existence) {
-        touch(t, FUSE_CLUSTER, name);
-        touch(t, FUSE_CLUSTER, http);
+        touch_service_clusters(t, name);
         touch_proxyless(t, name);
     }
     touch(t, FUSE_ENDPOINTS, name);
@@ -185,7 +207,7 @@ static bool touch_own_clusters(const struct fuse_entry *newest, void *data)
     }
     for (unsigned i = 0; i < entry->route->n_targets; i++) {
         if (strcmp(entry->route->targets[i].service, t->service) == 0) {
-            touch(t, FUSE_CLUSTER, fuse_cluster_name(entry->route, i, &t->arena));
+            touch_target(t, entry->route, i);
         }
     }
     return true;
@@ -195,8 +217,7 @@ static bool touch_own_clusters(const struct fuse_entry *newest, void *data)
 static void touch_tls(struct touching *t, const char *service)
 {
     t->service = service;
-    touch(t, FUSE_CLUSTER, service);
-    touch(t, FUSE_CLUSTER, chassis_arena_printf(&t->arena, "%s/http", service));
+    touch_service_clusters(t, service);
     fuse_model_each_route(fuse_snapshot_model(t->source->snapshot), touch_own_clusters, t);
 }
 
@@ -209,7 +230,7 @@ static void touch_route(struct touching *t, const struct fuse_entry *entry)
     const struct fuse_route *route = entry->route;
     for (unsigned i = 0; i < route->n_targets; i++) {
         /* Services that appear or vanish with the route are reported separately. */
-        touch(t, FUSE_CLUSTER, fuse_cluster_name(route, i, &t->arena));
+        touch_target(t, route, i);
     }
     for (unsigned i = 0; i < route->filters->n_mirrors; i++) {
         touch(t, FUSE_CLUSTER,

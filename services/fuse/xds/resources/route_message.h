@@ -29,6 +29,15 @@ void fuse_match_narrow(ROUTE(RouteMatch) * match, const char *header, const char
 /* The same, but it must not match. */
 void fuse_match_exclude(ROUTE(RouteMatch) * match, const char *header, const char *regex,
                         struct chassis_arena *arena);
+/* Of a route without a policy, as in HAProxy. */
+enum { FUSE_CONNECT_RETRIES = 3, FUSE_HOST_DRAWS = 10 };
+#define FUSE_OTHER_HOST "envoy.retry_host_predicates.previous_hosts"
+/* The configuration of that extension, which makes a retry draw again if it meets the same instance. */
+Google__Protobuf__Any *fuse_action_avoid_tried(struct chassis_arena *arena);
+ROUTE(RetryPolicy) * fuse_action_retry_connections(struct chassis_arena *arena);
+/* The same action, but with the clusters for WebSockets (names.h) and without mirrors. */
+ROUTE(RouteAction) *
+    fuse_action_copy_for_websocket(const ROUTE(RouteAction) * action, struct chassis_arena *arena);
 /* `side_effects`: of requests that must not be repeated once they were sent. */
 ROUTE(RouteAction) * fuse_action_build(const struct fuse_route *route, enum fuse_audience audience,
                                        bool side_effects, struct chassis_arena *arena);

@@ -98,6 +98,16 @@ struct variant {
     enum { AS_IT_IS, ALLOWED_ORIGIN, CLOSED } kind;
 };
 
+static void append_for_websockets(struct building *b, ROUTE(Route) route,
+                                  struct chassis_arena *arena)
+{
+    ROUTE(RouteMatch) match = *route.match;
+    fuse_match_narrow(&match, "upgrade", "(?i)websocket", arena);
+    route.match = &match;
+    route.route = fuse_action_copy_for_websocket(route.route, arena);
+    append_route(b, &route);
+}
+
 static void append_variant(struct building *b, struct variant v, struct chassis_arena *arena)
 {
     const struct fuse_filters *f = v.route->filters;
@@ -122,7 +132,12 @@ static void append_variant(struct building *b, struct variant v, struct chassis_
     }
     if (b->audience == FUSE_FOR_ENVOY && f != &fuse_no_filters) {
         fuse_filters_headers(route, f, v.of_target, arena);
-        fuse_http_filters_configure(route, v.route, arena);
+        fuse_http_filters_configure(route, v.route, b->entrance.tls, arena);
+    }
+    bool forwards = v.kind != CLOSED && f->redirect.status == 0 && f->respond.status == 0;
+    if (b->audience == FUSE_FOR_ENVOY && forwards && !v.side_effects &&
+        fuse_route_has_websocket_clusters(v.route)) {
+        append_for_websockets(b, *route, arena);
     }
     append_route(b, route);
 }
@@ -258,6 +273,7 @@ static void begin_host(struct building *b, const char *host, const char *domain)
     chassis_arena_init(&arena, NULL, 0, 0);
     if (b->audience == FUSE_FOR_ENVOY) {
         fuse_http_filters_of_host(&vhost, &arena);
+        vhost.retry_policy = fuse_action_retry_connections(&arena);
     }
     chassis_buf_clear(&b->vhost);
     chassis_encode(&vhost, &b->vhost);
@@ -417,7 +433,7 @@ bool fuse_routes_build(const struct fuse_resource_source *source, const char *na
             append_host("*", &b);
         }
         tail.ignore_port_in_host_matching = true;
-        if (source->statics->upstream.secret != NULL) {
+        if (source->statics->upstream.secret != NULL) { /* again, after an authorization server */
             tail.n_request_headers_to_add = 1;
             tail.request_headers_to_add =
                 fuse_message_list(arena, fuse_message_header(arena, FUSE_PROXY_HEADER, "1", true));

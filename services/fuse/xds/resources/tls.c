@@ -9,11 +9,17 @@
 static const char *const protocols[] = {"h2", "http/1.1"};
 static const char provider[] = "draft"; /* in the bootstrap file of a gRPC client */
 
-static TLS(SdsSecretConfig) * secret_by_name(const char *name, struct chassis_arena *arena)
+/* While a cluster waits for a secret, Envoy takes no other change, by default for 15 s. The secret may
+ * be missing for good, and one that comes later is used all the same. */
+static TLS(SdsSecretConfig) *
+    secret_by_name(const char *name, bool of_cluster, struct chassis_arena *arena)
 {
+    enum { CLUSTER_WAIT_MS = 500 };
     TLS(SdsSecretConfig) *config = TLS_NEW(arena, sds_secret_config);
     config->name = fuse_message_text(name);
     config->sds_config = fuse_message_ads(arena);
+    config->sds_config->initial_fetch_timeout =
+        of_cluster ? fuse_message_ms(arena, CLUSTER_WAIT_MS) : NULL;
     return config;
 }
 
@@ -27,7 +33,7 @@ static CORE(TransportSocket) * socket_of(const ProtobufCMessage *tls, struct cha
 }
 
 static TLS(CommonTlsContext) *
-    context_of(const char *const *secrets, unsigned n, struct chassis_arena *arena)
+    context_of(const char *const *secrets, unsigned n, bool of_cluster, struct chassis_arena *arena)
 {
     TLS(CommonTlsContext) *common = TLS_NEW(arena, common_tls_context);
     common->tls_params = TLS_NEW(arena, tls_parameters);
@@ -37,7 +43,8 @@ static TLS(CommonTlsContext) *
     common->tls_certificate_sds_secret_configs =
         chassis_arena_alloc(arena, (n + 1) * sizeof(void *));
     for (unsigned i = 0; i < n; i++) {
-        common->tls_certificate_sds_secret_configs[i] = secret_by_name(secrets[i], arena);
+        common->tls_certificate_sds_secret_configs[i] =
+            secret_by_name(secrets[i], of_cluster, arena);
     }
     return common;
 }
@@ -48,7 +55,18 @@ CORE(TransportSocket) * fuse_tls_of_listener(const struct fuse_statics *statics,
                                              const struct fuse_socket_listener *listener,
                                              struct chassis_arena *arena)
 {
-    TLS(CommonTlsContext) *common = context_of(listener->secrets, listener->n_secrets, arena);
+    /* Envoy would serve none of the certificates until it has all. */
+    const char **usable = chassis_arena_alloc(arena, listener->n_secrets * sizeof *usable);
+    unsigned n = 0;
+    for (unsigned i = 0; i < listener->n_secrets; i++) {
+        const struct fuse_secret_files *secret = fuse_secret_find(statics, listener->secrets[i]);
+        if (secret != NULL && secret->certificate.len != 0) {
+            usable[n++] = secret->name;
+        }
+    }
+    TLS(CommonTlsContext) *common =
+        n != 0 ? context_of(usable, n, false, arena)
+               : context_of(listener->secrets, listener->n_secrets, false, arena);
     common->n_alpn_protocols = 2;
     common->alpn_protocols = (char **)(uintptr_t)protocols;
     TLS(DownstreamTlsContext) *tls = TLS_NEW(arena, downstream_tls_context);
@@ -58,7 +76,7 @@ CORE(TransportSocket) * fuse_tls_of_listener(const struct fuse_statics *statics,
         common->validation_context_type_case =
             ENVOY__EXTENSIONS__TRANSPORT_SOCKETS__TLS__V3__COMMON_TLS_CONTEXT__VALIDATION_CONTEXT_TYPE_VALIDATION_CONTEXT_SDS_SECRET_CONFIG;
         common->validation_context_sds_secret_config =
-            secret_by_name(chassis_arena_printf(arena, "%s/ca", files->name), arena);
+            secret_by_name(chassis_arena_printf(arena, "%s/ca", files->name), false, arena);
         tls->require_client_certificate = fuse_message_true(arena);
     }
     return socket_of(&tls->base, arena);
@@ -140,7 +158,8 @@ static CORE(TransportSocket) * for_envoy(const struct fuse_upstream *upstream,
         name->matcher = exactly(names->items[i], arena);
         check->match_typed_subject_alt_names[i] = name;
     }
-    TLS(CommonTlsContext) *common = context_of(&upstream->secret, upstream->secret != NULL, arena);
+    TLS(CommonTlsContext) *common =
+        context_of(&upstream->secret, upstream->secret != NULL, true, arena);
     common->tls_params->tls_maximum_protocol_version = /* as a client, Envoy stops at 1.2 */
         ENVOY__EXTENSIONS__TRANSPORT_SOCKETS__TLS__V3__TLS_PARAMETERS__TLS_PROTOCOL__TLSv1_3;
     common->n_alpn_protocols = 1;
@@ -151,7 +170,7 @@ static CORE(TransportSocket) * for_envoy(const struct fuse_upstream *upstream,
         TLS_NEW(arena, common_tls_context__combined_certificate_validation_context);
     common->combined_validation_context->default_validation_context = check;
     common->combined_validation_context->validation_context_sds_secret_config =
-        secret_by_name(FUSE_UPSTREAM_CA, arena);
+        secret_by_name(FUSE_UPSTREAM_CA, true, arena);
     TLS(UpstreamTlsContext) *tls = TLS_NEW(arena, upstream_tls_context);
     tls->common_tls_context = common;
     tls->sni = fuse_message_text(fuse_is_ip(sni) ? "" : sni);
@@ -197,10 +216,12 @@ static Google__Protobuf__Struct *mark(struct chassis_arena *arena)
 }
 
 void fuse_tls_of_cluster(const struct fuse_resource_source *source,
-                         const struct fuse_target *target, bool http2, CLUSTER(Cluster) * cluster,
-                         struct chassis_arena *arena)
+                         const struct fuse_target *target, const struct fuse_cluster_name *name,
+                         CLUSTER(Cluster) * cluster, struct chassis_arena *arena)
 {
-    struct names names = names_of(fuse_snapshot_model(source->snapshot), target, http2, arena);
+    struct names names =
+        names_of(fuse_snapshot_model(source->snapshot), target, name->http2, arena);
+    bool http2 = name->http2 && !name->websocket;
     if (names.n == 0) {
         return;
     }

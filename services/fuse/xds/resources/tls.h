@@ -11,6 +11,7 @@
 
 #include "envoy/config/cluster/v3/cluster.pb-c.h"
 #include "fuse/xds/resources/message.h"
+#include "fuse/xds/resources/names.h"
 #include "fuse/xds/resources/resources.h"
 
 /* The Secret with the authorities that verify targets. */
@@ -21,8 +22,8 @@ CORE(TransportSocket) * fuse_tls_of_listener(const struct fuse_statics *statics,
                                              struct chassis_arena *arena);
 /* Adds TLS to the cluster if its target, or an instance of it, has TLS. */
 void fuse_tls_of_cluster(const struct fuse_resource_source *source,
-                         const struct fuse_target *target, bool http2, CLUSTER(Cluster) * cluster,
-                         struct chassis_arena *arena);
+                         const struct fuse_target *target, const struct fuse_cluster_name *name,
+                         CLUSTER(Cluster) * cluster, struct chassis_arena *arena);
 /* The metadata of an instance's endpoint that has TLS. */
 CORE(Metadata) * fuse_tls_of_endpoint(struct chassis_arena *arena);
 
