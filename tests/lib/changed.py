@@ -47,7 +47,7 @@ TESTS_OF = {
     r"services/catalyst/(sites|mqtt)/": r"site|alarms_guide",
     r"services/catalyst/engines/": r"catalyst.(engine|kafka)",
     r"services/catalyst/devices/": r"device|sensor",
-    r"services/fuse/": r"^fuse/|fuse-haproxy-agree|xds_protos|slow_readers|access_expose",
+    r"services/fuse/": r"^fuse/|cluster/rolling|fuse-haproxy-agree|xds_protos|slow_readers|access_expose",
     r"services/draco/": r"^draco/|draco_page|sim/draco$",
     r"services/drasi/": r"^drasi/|alarms_guide|drasi_page|sim/drasi(-alarms|-random|-timers)?$",
     r"services/console/|monitoring/|tools/dctl/status/": r"^console/|console_(page|screens)|sicknesses"
@@ -59,7 +59,7 @@ TESTS_OF = {
     r"tools/dctl/blueprint/": r"^blueprint/|deployed_programs|other_languages",
     r"tools/dctl/catalyst/": r"dctl_events|sites_guide|site_mistakes",
     r"tools/dctl/cluster/": r"^cluster/|catalyst_(cluster|recover|repair)",
-    r"tools/dctl/fuse/": r"fuse/(routes|front_door)",
+    r"tools/dctl/fuse/": r"fuse/(routes|front_door|foreign_envoy)",
     r"tools/dctl/draco/": r"draco_(commands|guide|stores)",
     r"tools/dctl/drasi/": r"drasi_(connectors|jobs)",
     r"examples/": r"example_shop|shop_guide|realworld|wall_page|unit/(bank|depot)_test",

@@ -4,7 +4,8 @@
 register.py PREFIX FOLDER ENVIRONMENT   prints commands for ctest; the tests are named PREFIXfile/case
 
 The cases of a file are the arguments of its call of main(). The file is read, not run. One whose
-arguments are not names is a single test.
+arguments are not names is a single test. A case with a mark of tests/e2e/lib/proxy.py runs once more with
+Envoy, as PREFIXfile/case/envoy.
 """
 from __future__ import annotations
 
@@ -13,7 +14,7 @@ import os
 import re
 import sys
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 ALL = os.environ.get("DRAFT_ALL") == "1"
@@ -69,6 +70,7 @@ class Case:
     name: str | None = None  # None: the whole file
     marks: set[str] = field(default_factory=set)  # its decorators from e2e.py
     long: bool = False
+    envoy: bool = False
 
 
 def called(node: ast.AST) -> str:
@@ -77,7 +79,7 @@ def called(node: ast.AST) -> str:
 
 
 def cases_of(tree: ast.Module) -> Iterator[Case]:
-    marks = {node.name: {called(mark) for mark in node.decorator_list}
+    marks = {node.name: {called(mark) or ast.unparse(mark) for mark in node.decorator_list}
              for node in tree.body if isinstance(node, ast.FunctionDef)}
     calls = [node for node in ast.walk(tree) if isinstance(node, ast.Call) and called(node) == "main"]
     found = []
@@ -88,6 +90,8 @@ def cases_of(tree: ast.Module) -> Iterator[Case]:
                   for name in names]
     if found and all(str(case.name).isidentifier() for case in found):
         yield from found
+        yield from (replace(case, envoy=True, long=case.long or "both_proxies_with_all" in case.marks)
+                    for case in found if case.marks & {"both_proxies", "both_proxies_with_all"})
     else:
         yield Case(None, set().union(*marks.values()))
 
@@ -101,18 +105,19 @@ def is_quick(file: Path, case: Case) -> bool:
 
 
 def commands(prefix: str, file: Path, case: Case, environment: str) -> str:
-    name = f"{prefix}{file.stem}" + (f"/{case.name}" if case.name else "")
+    name = f"{prefix}{file.stem}" + (f"/{case.name}" if case.name else "") + "/envoy" * case.envoy
+    environment += ";DRAFT_TEST_PROXY=envoy" * case.envoy
     argv = [sys.executable, str(file), *([case.name] if case.name else [])]
     if case.long and not ALL:
         argv = ["sh", "-c", "echo skipped: needs --all && exit 77"]
-    elif file.stem.startswith("foreign_") and not FOREIGN:
+    elif (file.stem.startswith("foreign_") or case.envoy) and not FOREIGN:
         argv = ["sh", "-c", "echo skipped: needs --foreign && exit 77"]
     elif "two_ports" in case.marks and ALL_ON_ONE_PORT:
         argv = ["sh", "-c", "echo skipped: needs two ports && exit 77"]
     labels = "e2e;background" if "background" in case.marks else "e2e"
-    if SANITIZED.fullmatch(file.stem) and "release_only" not in case.marks:
+    if SANITIZED.fullmatch(file.stem) and "release_only" not in case.marks and not case.envoy:
         labels += ";sanitized" + (";sanitized-in-ci" if SANITIZED_IN_CI.fullmatch(file.stem) else "")
-    if is_quick(file, case):
+    if is_quick(file, case) and not case.envoy:
         labels += ";quick"
     properties = {"LABELS": labels, "ENVIRONMENT": environment,
                   "TIMEOUT": TIMEOUT_S, "SKIP_RETURN_CODE": 77, "RUN_SERIAL": "alone" in case.marks,

@@ -9,7 +9,7 @@ from pathlib import Path
 import lib  # noqa: F401
 import processes
 from certificates import Authority, Files
-from door import listens_alone
+from proxy import listens_alone
 from e2e import check, client, dctl_ok, main, wait_for
 from google.protobuf.empty_pb2 import Empty
 from routing import list_proxies

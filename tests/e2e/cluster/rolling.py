@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Requests from outside through a real HAProxy that Fuse keeps in step, while what serves them is
+"""Requests from outside through a real proxy that Fuse keeps in step, while what serves them is
 replaced: instances restarted one by one without a failed request, one killed, weights, a Fuse gone.
 
 Rounds of restarts: 2, with DRAFT_ALL=1 10, or DRAFT_E2E_ROUNDS."""
@@ -11,8 +11,8 @@ import tempfile
 from pathlib import Path
 
 import lib  # noqa: F401
-from door import listens_alone
 from e2e import ALL, SPEAK, check, main, note, processes, run, wait_for
+from proxy import FUSE_FLAGS, Proxy, both_proxies, listens_alone
 from routing import list_proxies, xds_bootstrap
 from traffic import Traffic, by_grpc, by_http, served
 
@@ -40,7 +40,7 @@ class Home:
 
 
 class Edge:
-    """Blueprint, Fuse and its HAProxy, with instances of echo behind them."""
+    """Blueprint, Fuse and its proxy, with instances of echo behind them."""
 
     def __init__(self, running, instances=3, nodes=1):
         self.running = running
@@ -49,9 +49,9 @@ class Edge:
         self.home = running.add(Home())
         self.address = f"127.0.0.1:{self.port}"
         self.fuse = running.member("fuse", self.cluster, [
-            f"--fuse.listener.port={self.port}",
-            "--fuse.haproxy.enabled", "--fuse.haproxy.stop",
+            f"--fuse.listener.port={self.port}", *FUSE_FLAGS,
             f"--fuse.haproxy.directory={self.home.path}", "--service.report_interval=500ms"])
+        Proxy(running, self.fuse)
         self.echoes = [self.echo(f"echo-{i}") for i in range(instances)]
         wait_for("all instances behind the entry port", self.served)
 
@@ -92,11 +92,13 @@ def restart_all(loads, echoes):
     loads.none_failed("all were restarted")
 
 
+@both_proxies
 def instances_restart_one_by_one_and_no_request_fails(running):
     edge = Edge(running)
     restart_all(edge.load(3), edge.echoes)
 
 
+@both_proxies
 def an_instance_that_is_killed_is_left_out(running):
     edge = Edge(running)
     loads = edge.load(3)

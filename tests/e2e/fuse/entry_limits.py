@@ -10,6 +10,9 @@ from application import Application
 from door import Door
 from e2e import check, dctl, dctl_ok, main
 from http2 import DATA, END_STREAM, Http2
+from proxy import both_proxies, differs
+
+UPGRADE = differs(haproxy="echo", envoy="websocket")
 
 
 class Sink:
@@ -23,7 +26,8 @@ class Sink:
 
             def do_GET(self):
                 self.close_connection = True
-                self.connection.sendall(b"HTTP/1.1 101 OK\r\nconnection: upgrade\r\nupgrade: echo\r\n\r\n")
+                self.connection.sendall(b"HTTP/1.1 101 OK\r\nconnection: upgrade\r\nupgrade: %s\r\n\r\n"
+                                        % UPGRADE.encode())
                 while data := self.rfile.read1(1000):
                     self.connection.sendall(data)
 
@@ -69,7 +73,8 @@ def post(port, path, size, chunked):
 def announce(port, path, length):
     """The status of a request that sends only the beginning of its body; 0 if there is none."""
     with socket.create_connection(("127.0.0.1", port), 30) as wire:
-        wire.sendall(f"POST {path} HTTP/1.1\r\nhost: a.test\r\ncontent-length: {length}\r\n\r\nx".encode())
+        wire.sendall(f"POST {path} HTTP/1.1\r\nhost: a.test\r\ncontent-length: {length}\r\n\r\n".encode()
+                     + b"x" * differs(haproxy=1, envoy=11))
         try:
             return int(wire.recv(100)[9:12] or 0)
         except OSError:
@@ -80,7 +85,7 @@ def tunnels(port, path, size):
     """Whether so many bytes come back after an upgrade."""
     with socket.create_connection(("127.0.0.1", port), 60) as wire, wire.makefile("rb") as back:
         wire.sendall(f"GET {path} HTTP/1.1\r\nhost: a.test\r\n"
-                     "connection: upgrade\r\nupgrade: echo\r\n\r\n".encode())
+                     f"connection: upgrade\r\nupgrade: {UPGRADE}\r\n\r\n".encode())
         head = b"".join(iter(lambda: back.readline().strip(), b""))
         wire.sendall(b"x" * size)
         return b" 101 " in head and back.read(size) == b"x" * size
@@ -96,6 +101,7 @@ def post_by_http2(running, port, path, size):
     return (stream, DATA, b"taken") in second.until_the_end_of(stream)
 
 
+@both_proxies
 def a_larger_body_never_arrives_whole(running):
     door, sink = Door(running), running.add(Sink())
     guard = {**running.add(Application()).targets[0], "timeout": "60s"}
@@ -115,11 +121,14 @@ def a_larger_body_never_arrives_whole(running):
         got = [announce(door.port, f"/{name}10", 2**bits + 5) for bits in (31, 32, 62)]
         check(got == [413] * 3, f"{name}: lengths beyond 32 bits: {got}")
     check(tunnels(door.port, "/plain10", 100), "what follows an upgrade is no body")
+    check(door.ask("/plain10", "POST", {"upgrade": "websocket"}, body=b"x" * 11).status == 413,
+          "but the header alone makes none")
     check(post(door.port, "/plain50000", 20 << 20, True) in (0, 413) and max(sink.sizes) == 50000,
-          "nor does a very large one")
+          "a very large body does not arrive either")
     check(post(door.port, "/", 2 << 20, True) == 200, "another route takes any")
 
 
+@both_proxies
 def only_allowed_addresses_pass(running):
     door = Door(running, "--fuse.listener.trusted_proxies=127.0.0.7")
     dctl_ok(door.fuse.address, "routes", "add", "admin", "--path-prefix", "/admin", "--max-body", "1KiB",
@@ -133,7 +142,8 @@ def only_allowed_addresses_pass(running):
               ("/admin", "127.0.0.7", "127.0.0.2, 192.0.2.1"): 403, ("/%61dmin", "127.0.0.3", None): 400,
               ("/timed", "127.0.0.2", None): 200, ("/timed", "127.0.0.1", None): 403,
               ("/timed", "127.0.0.7", "127.0.0.2"): 200, ("/timed", "127.0.0.1", "127.0.0.2"): 403,
-              ("/admin", "127.0.0.7", "2002:7f00:2::1"): 200, ("/", "127.0.0.3", None): 200}
+              ("/admin", "127.0.0.7", "2002:7f00:2::1"): differs(haproxy=200, envoy=403),
+              ("/", "127.0.0.3", None): 200}
     for (path, source, said), status in wanted.items():
         before = len(door.web.paths)
         got = door.ask(path, source=source, headers={"x-forwarded-for": said} if said else {}).status

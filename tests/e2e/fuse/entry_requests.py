@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What a real HAProxy does to requests, and that `dctl routes explain` says the same: paths, hosts,
+"""What a real proxy does to requests, and that `dctl routes explain` says the same: paths, hosts,
 forwarding headers, certificates, timeouts, retries, and connections while routes change."""
 import json
 import os
@@ -15,9 +15,9 @@ import lib  # noqa: F401
 import processes
 from application import Application, ask
 from certificates import Authority
-from door import listens_alone
 from e2e import check, dctl, dctl_ok, main, wait_for
 from processes import free_port, http
+from proxy import FUSE_FLAGS, Proxy, both_proxies, differs, listens_alone
 from routing import add_route
 from traffic import Traffic, by_grpc, by_http
 
@@ -26,8 +26,8 @@ class Door:
     def __init__(self, running, flags=(), behave=None):
         self.cluster, self.port = running.cluster(1), free_port()
         self.fuse = running.member("fuse", self.cluster, [
-            "--fuse.haproxy.enabled=true", "--fuse.haproxy.stop=true",
-            f"--fuse.listener.port={self.port}", *flags])
+            *FUSE_FLAGS, f"--fuse.listener.port={self.port}", *flags])
+        Proxy(running, self.fuse)
         self.app = running.add(Application(behave))
         self.marks = 0
 
@@ -35,10 +35,10 @@ class Door:
         add_route(self.fuse, name, match, self.app.targets, **fields)
 
     def settle(self):
-        """HAProxy has a new configuration, with all routes so far."""
+        """The proxy has a new configuration, with all routes so far."""
         self.marks += 1
         self.add("mark", {"host": "mark.test", "path": f"/{self.marks}"})
-        wait_for("the routes in HAProxy",
+        wait_for("the routes in the proxy",
                  lambda: ask(self.port, f"/{self.marks}", headers={"host": "mark.test"})[0] == 200)
         wait_for("the new worker to listen alone", lambda: listens_alone(self.port))
 
@@ -46,6 +46,7 @@ class Door:
         return dctl(self.fuse.address, "routes", "explain", *words, url, "-o", "json").json()
 
 
+@both_proxies
 def dot_segments_are_refused_and_a_final_dot_of_the_host_is_ignored(running):
     door = Door(running)
     door.add("public", {"host": "shop.test", "prefix": "/public/"})
@@ -65,6 +66,7 @@ def dot_segments_are_refused_and_a_final_dot_of_the_host_is_ignored(running):
               bool(door.explain(f"http://{host}/public/")["winner"]) == (status == 200), f"{host}: {status}")
 
 
+@both_proxies
 def each_name_gets_its_certificate_and_only_trusted_proxies_speak_for_others(running):
     authority, secure = Authority(running.directory("door")), free_port()
     door = Door(running, [*(f"--fuse.secrets.{n}={','.join(authority.issue(n + '.test'))}" for n in "ab"),
@@ -90,13 +92,14 @@ def each_name_gets_its_certificate_and_only_trusted_proxies_speak_for_others(run
             got = ask(port, path, headers={"host": "a.test", "x-forwarded-for": "10.0.0.2", **sent},
                       tls=tls, source=source)[1]["headers"]
             check({name: got[name] for name in claims if name in got} == expected and
-                  got["x-forwarded-for"] == f"10.0.0.2, {source}",
+                  got["x-forwarded-for"].replace(" ", "") == f"10.0.0.2,{source}",
                   f"{path} from {source} at {listener}: {got}")
         said = door.explain("http://a.test/", "--listener", listener, "--client", source,
                             *(f"--header={name}: {value}" for name, value in sent.items()))
         check({h["name"]: h["value"] for h in said["forwarding_headers"]} == expected, "explain agrees")
 
 
+@both_proxies
 def a_timeout_ends_all_attempts_and_side_effects_are_not_repeated(running):
     def behave(request):
         if request.path.endswith("/slow"):
@@ -119,7 +122,8 @@ def a_timeout_ends_all_attempts_and_side_effects_are_not_repeated(running):
         check({status for status, _ in pool.map(lambda path: ask(door.port, path), slow)} == {504},
               "the timeout ends the request, not the last retry")
     upgrade = ask(door.port, "/all/x", headers={"connection": "upgrade", "upgrade": "other/1"})
-    check((upgrade[0], upgrade[1]["headers"]["upgrade"]) == (426, "other/1"), "an upgrade passes both times")
+    check((upgrade[0], upgrade[1]["headers"].get("upgrade"))
+          == differs(haproxy=(426, "other/1"), envoy=(200, None)), "an upgrade passes both times")
     for method, path, runs in (("GET", "/careful/fail", 3), ("POST", "/careful/fail", 1),
                                ("POST", "/all/fail", 3)):
         status = ask(door.port, path, method, body="{}" if method == "POST" else None)[0]

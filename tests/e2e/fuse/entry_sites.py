@@ -14,6 +14,7 @@ from door import Answer, Door
 from e2e import check, dctl, main, run, wait_for
 from http2 import RESET, Http2
 from processes import free_port, http
+from proxy import ENVOY, both_proxies, differs
 
 GOAWAY = 7
 
@@ -27,6 +28,7 @@ def ask_with_lines(door, path, lines):
     return Answer(connection.getresponse())
 
 
+@both_proxies
 def the_client_is_the_last_entry_of_one_line(running):
     door = Door(running)
     door.add({"name": "plain"}, {"name": "timed", "match": {"path": "/timed"}, "timeout": "60s"},
@@ -37,10 +39,13 @@ def the_client_is_the_last_entry_of_one_line(running):
                  for line in (("X-Forwarded-For", value), ("not-x-forwarded-for", "x-forwarded-for: no"))]
         for path, added in (("/", []), ("/timed", []), ("/added", ["192.0.2.9"])):
             got = ask_with_lines(door, path, lines).json["headers"]["x-forwarded-for"]
-            check(got == [", ".join([*sent, *added, "127.0.0.1"])], f"{path} after {len(sent)} lines: {got}")
+            check(got == [differs(haproxy=", ".join([*sent, *added, "127.0.0.1"]),
+                                  envoy=",".join([*sent, "127.0.0.1", *added]))],
+                  f"{path} after {len(sent)} lines: {got}")
     second = running.add(Http2(door.port))
     got = json.loads(second.ask("GET", "/", {"x-forwarded-for": "192.0.2.1"}))["headers"]
-    check(got["x-forwarded-for"] == ["192.0.2.1, 127.0.0.1"], "also from HTTP/2")
+    check(got["x-forwarded-for"] == [differs(haproxy=", ", envoy=",").join(["192.0.2.1", "127.0.0.1"])],
+          "also from HTTP/2")
     got = door.ask("/", headers={"X_Forwarded_For": "192.0.2.1", "x_real-ip": "192.0.2.1"}).json["headers"]
     check(not {"x_forwarded_for", "x_real-ip"} & set(got), "CGI would read '_' as '-', so those are dropped")
 
@@ -58,6 +63,7 @@ def answer_as_asked(handler):
     return status
 
 
+@both_proxies
 def a_route_may_pass_any_2xx_with_its_cookies(running):
     door = Door(running)
     server = {**running.add(Application(answer_as_asked)).targets[0], "timeout": "60s"}
@@ -76,6 +82,9 @@ def a_route_may_pass_any_2xx_with_its_cookies(running):
               ("/both", "204 8 5"): (200, 1, 8), ("/timed", "202 1 5"): (200, 1, 1),
               ("/both?size=99999", "202 2 3900"): (200, 1, 2), ("/both", "302 1 5"): (302, 0, 1),
               ("/both", "200 9 5"): (503, 0, 0), ("/both", "200 1 12500"): (503, 0, 0)}
+    if ENVOY:  # only 200 passes, with any number of cookies
+        wanted = {request: expected for request, expected in wanted.items() if request[0] == "/strict"} | {
+            ("/both", "200 9 5"): (200, 1, 9), ("/both", "202 2 5"): (202, 0, 2)}
     for request, expected in wanted.items():
         got = ask(*request)
         check(got == expected, f"{request}: status, requests at the target and cookies are {got}")
@@ -87,6 +96,7 @@ def a_route_may_pass_any_2xx_with_its_cookies(running):
     check("that is --request-timeout" in done.err, "and says whose timeout --timeout is")
 
 
+@both_proxies
 def only_a_path_that_could_reach_a_guard_is_refused(running):
     door = Door(running)
     guard = {**running.add(Application(lambda _: 401)).targets[0], "timeout": "60s"}
@@ -107,6 +117,7 @@ def only_a_path_that_could_reach_a_guard_is_refused(running):
     check(door.web.paths[-1] == served[-1], "none of the refused ones has reached the target")
 
 
+@both_proxies
 def the_other_sites_are_served_beside_a_broken_certificate(running):
     folder = running.directory("tls")
     authority, sites, clients = Authority(folder), free_port(), free_port()
@@ -147,6 +158,7 @@ def the_other_sites_are_served_beside_a_broken_certificate(running):
     check(serves(clients, "good.test"), "and serves those that have a certificate")
 
 
+@both_proxies
 def targets_with_tls_wait_for_the_upstream_secret(running):
     folder = running.directory("tls")
     authority, paths = Authority(folder), (f"{folder}/proxy.pem", f"{folder}/proxy.key")
@@ -180,6 +192,7 @@ def a_change_of_routes_refuses_no_request_of_http2(running):
     check(len(door.web.paths) == 25, "all requests have reached the target")
 
 
+@both_proxies
 def large_cookies_and_ranges(running):
     door = Door(running, "--fuse.listener.max_header_size=32KiB")
     door.add({"name": "pages", "compress": True},
@@ -190,10 +203,12 @@ def large_cookies_and_ranges(running):
                     "-H", "authorization: 200 1 17000", "-H", f"cookie: a={'x' * size}",
                     f"http://127.0.0.1:{door.port}/set"]).out
                for size in (17000, 34000)]
-        check(got == ["200", "431"], f"{version}: max_header_size makes room in both directions: {got}")
+        check(got == ["200", "000" if ENVOY and "http2" in version else "431"],
+              f"{version}: max_header_size makes room in both directions: {got}")
     for query, coding in (("", "gzip"), ("", "identity"), ("status=206", "gzip"), ("type=image/png", "gzip")):
         vary = door.ask(f"/?size=2000&{query}", headers={"accept-encoding": coding}).headers.get_all("vary")
-        check(vary == (None if "png" in query else ["Accept-Encoding"]), f"'{query}', {coding}: {vary}")
+        fixed = "png" in query or ENVOY and "206" in query
+        check(vary == (None if fixed else ["Accept-Encoding"]), f"'{query}', {coding}: {vary}")
 
 
 if __name__ == "__main__":

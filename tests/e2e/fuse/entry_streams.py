@@ -1,10 +1,11 @@
 #!/usr/bin/python3
-"""Streams from the client through HAProxy to a service on the chassis."""
+"""Streams from the client through a proxy to a service on the chassis."""
 import queue
 import re
 
 import lib  # noqa: F401
 from e2e import check, client, main, processes, status_of, wait_for
+from proxy import FUSE_FLAGS, Proxy, both_proxies
 from routing import add_route
 
 REFLECT = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"
@@ -14,8 +15,8 @@ LIST = b"\x3a\0"
 def start(running):
     """The service, and the address of the proxy before it."""
     cluster, echo, port = running.cluster(1), running.service("echo"), processes.free_port()
-    fuse = running.member("fuse", cluster, ["--fuse.haproxy.enabled=true", "--fuse.haproxy.stop=true",
-                                            f"--fuse.listener.port={port}"])
+    fuse = running.member("fuse", cluster, [*FUSE_FLAGS, f"--fuse.listener.port={port}"])
+    Proxy(running, fuse)
     add_route(fuse, "all", {"prefix": "/"}, [{"host": "127.0.0.1", "port": echo.ports["rpc"]}],
               enable_http2=True)
     with client(f"127.0.0.1:{port}") as c:
@@ -29,6 +30,7 @@ def ends(echo):
     return {code.lower(): int(n) for code, n in found if n != "0"}
 
 
+@both_proxies
 def the_service_learns_how_a_stream_ended_and_the_client_why(running):
     echo, address = start(running)
     for n, end in enumerate(("cancel", "close", "finish") * 3, 1):

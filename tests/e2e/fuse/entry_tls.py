@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Proxies speak TLS to the instances that have it: a real HAProxy and a real proxyless client, in an
+"""Proxies speak TLS to the instances that have it: real proxies and a real proxyless client, in an
 installation where every service demands a client certificate."""
 import json
 import re
@@ -13,6 +13,7 @@ from certificates import Authority, Files, bundle
 from e2e import SPEAK, check, client, dctl, dctl_ok, main, run, wait_for
 from probed import FAST, register
 from processes import free_port, http
+from proxy import ENVOY, FUSE_FLAGS, Proxy, both_proxies
 from raw_websocket import TEXT, Socket
 from registered import Registered
 from routing import xds_bootstrap
@@ -32,9 +33,13 @@ class Installation:
         self.entrypoint = [f"--service.entrypoint=https://{self.blueprint.address}"]
         self.port = free_port()
         self.entry = f"127.0.0.1:{self.port}"
-        self.fuse = self.start("fuse", [
-            *self.files("fuse").flags(), "--fuse.haproxy.enabled=true", "--fuse.haproxy.stop=true",
-            f"--fuse.listener.port={self.port}", *fuse_flags])
+        own = self.files("fuse").flags()
+        certificate, key = self.authority.issue("envoy")
+        if ENVOY:  # it never gets Fuse's own key
+            own += [f"--fuse.secrets.own={','.join(self.authority.issue('fuse'))},{self.authority.ca}",
+                    "--fuse.upstream.secret=own"]
+        self.fuse = self.start("fuse", [*own, *FUSE_FLAGS, f"--fuse.listener.port={self.port}", *fuse_flags])
+        Proxy(running, self.fuse, self.ops, ["--proxy-cert", certificate, "--proxy-key", key])
 
     def files(self, name):
         return Files(self.directory, name, self.authority, name)
@@ -59,6 +64,7 @@ class Installation:
             wait_for(f"an answer {way.__name__}", lambda w=way: w(self.entry)("hi") is None)
 
 
+@both_proxies
 def the_entry_port_reaches_instances_that_demand_certificates(running):
     site = Installation(running)
     site.routes("add", "early", "--prefix", "/early", "--service", "echo")
@@ -82,6 +88,7 @@ def the_entry_port_reaches_instances_that_demand_certificates(running):
           f"a stranger does not get the rights of the proxy's certificate: {status} {body}")
 
 
+@both_proxies
 def a_route_with_http2_carries_websockets(running):
     site = Installation(running)
     flags = ["--service.network.one_port=true"]
@@ -105,6 +112,7 @@ def a_route_with_http2_carries_websockets(running):
         s.close()
 
 
+@both_proxies
 def a_certificate_of_another_name_or_authority_gets_no_request(running):
     site = Installation(running)
     stranger = Authority(site.directory, "stranger")

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What routes do beyond choosing a target, in a real HAProxy; its access log and its metrics."""
+"""What routes do beyond choosing a target, in real proxies; the access log, and HAProxy's metrics."""
 import fcntl
 import gzip
 import json
@@ -15,10 +15,12 @@ from e2e import ALL, check, client, dctl, main, processes, run, status_of, wait_
 from findings import findings
 from probed import register
 from processes import free_port, http
+from proxy import ENVOY, both_proxies, differs
 
 NASTY = "a  'b' \"c\" %[src] %% %s ${HOME} $x #y \\n \\ } if"
 
 
+@both_proxies
 def paths_and_precedence(running):
     door = Door(running)
     door.add({"name": "root", "match": {"path_prefix": "/"}},
@@ -45,6 +47,7 @@ def paths_and_precedence(running):
               == door.explain(path, method, headers)["winner"], f"{method} {path} takes {route}")
 
 
+@both_proxies
 def rewrites_and_redirects(running):
     door = Door(running)
     changes = {"strip": {"prefix": "/"}, "swap": {"prefix": "/x%20'$/"}, "whole": {"path": "/one"}}
@@ -70,13 +73,15 @@ def rewrites_and_redirects(running):
                               ("/port", 301, "http://b.test/port"),
                               ("/all?q", 303, "https://b.test:8443/p?q")):
         got, said = door.ask(path, headers={"host": "a.test:1234"}), door.explain(path)
-        check((got.status, got.headers["location"]) == (status, url) == (said["status"], said["location"]),
-              url)
+        sent = differs(haproxy=url, envoy=url.replace("a.test/", "a.test:443/"))
+        check((got.status, got.headers["location"], said["status"], said["location"])
+              == (status, sent, status, url), url)
     seen = door.ask("/a", headers={"host": "shop"}).json
     check((seen["path"], seen["headers"]["host"], seen["headers"]["x-forwarded-host"])
           == ("/v2/a", ["inner:81"], ["shop"]), "another host")
 
 
+@both_proxies
 def values_stay_text(running):
     door = Door(running)
     body = f"{NASTY}\r\n\n    http-request deny\n\tä€"
@@ -102,9 +107,11 @@ def values_stay_text(running):
           "and one without a body")
     with client(f"127.0.0.1:{door.port}") as c:
         check(status_of(lambda: c.speak("x", seconds=60, wait_for_ready=True))
-              == (grpc.StatusCode.UNIMPLEMENTED.name, "no route"), "a gRPC call without a route")
+              == (grpc.StatusCode.UNIMPLEMENTED.name, differs(haproxy="no route", envoy="")),
+              "a gRPC call without a route")
 
 
+@both_proxies
 def headers_are_changed_once_and_always(running):
     door = Door(running)
     large = {"set": {f"x-{i}": "v" * 1000 for i in range(4)}}
@@ -126,6 +133,7 @@ def headers_are_changed_once_and_always(running):
               == [["1"], ["Origin"], ["http://b.test"]], f"{path}: {got.status} has each header once")
 
 
+@both_proxies
 def cors_and_compression(running):
     door = Door(running)
     door.add({"name": "app", "match": {"path_prefix": "/app"}, "compress": True, "cors": {
@@ -144,9 +152,13 @@ def cors_and_compression(running):
                     if k.lower().startswith("access-control-")}
             said = {e["text"] for e in door.explain("/app", method, headers)["effects"]
                     if e["text"].startswith("set")}
+            if ENVOY and method == "OPTIONS":
+                check(got.status == 200 and "x-web" not in got.headers and
+                      (sent == said if allowed else "access-control-allow-origin" not in got.headers), origin)
+                continue
             check(got.status == 200 and sent == said and len(sent) == allowed * (3 if method == "GET" else 6)
                   and ("x-web" in got.headers) == (method == "GET")
-                  and "Origin" in got.headers.get_all("vary"),
+                  and "Origin" in ", ".join(got.headers.get_all("vary")).split(", "),
                   f"{method} from {origin}")
     check("x-web" in door.ask("/app", "OPTIONS").headers, "another OPTIONS request goes to the target")
     got = door.ask("/app", headers={"accept-encoding": "gzip"})
@@ -158,6 +170,7 @@ def cors_and_compression(running):
           "and not for an event stream")
 
 
+@both_proxies
 def rate_limits(running):
     door = Door(running, "--fuse.listener.trusted_proxies=127.0.0.2")
     door.add(*({"name": n, "match": {"path": f"/{n}"}, "rate_limit": {"requests": 3, "per": "86400s", **by}}
@@ -193,6 +206,7 @@ def old_workers_end_beside_many_rate_limits(running):
     check(True, "no old worker is left")
 
 
+@both_proxies
 def sticky_cookies_and_targets(running):
     door = Door(running)
     other, late = running.add(Web()), running.add(Web())
@@ -217,7 +231,8 @@ def sticky_cookies_and_targets(running):
     wait_for("a visit at each instance, also at one that came later", visit, 90, 0.01)
     for address, cookie in cookies.items():
         mine = {"cookie": cookie.partition(";")[0]}
-        check("HttpOnly" in cookie and {door.ask("/s", headers=mine).headers["x-web"] for _ in range(10)}
+        check("HttpOnly" in cookie and "SameSite=Lax" in cookie
+              and {door.ask("/s", headers=mine).headers["x-web"] for _ in range(10)}
               == {address},
               f"{cookie} stays")
     dctl(door.registry, "services", "remove", pids[address])
@@ -334,6 +349,7 @@ def an_access_log_that_is_not_read(running):
         check(door.fuse.server.stop(seconds=120) == 0, "Fuse stops although nobody reads")
 
 
+@both_proxies
 def a_listener_redirects_to_https(running):
     folder, port = running.directory("tls"), free_port()
     run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj",

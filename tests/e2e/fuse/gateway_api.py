@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What the Gateway API asks of routes beyond their defaults, in a real HAProxy."""
+"""What the Gateway API asks of routes beyond their defaults, in real proxies."""
 import json
 import os
 import socket
@@ -15,6 +15,7 @@ import lib  # noqa: F401
 from door import Door, use_one_processor
 from e2e import check, dctl, dctl_ok, main, run, wait_for
 from probed import register
+from proxy import ENVOY, both_proxies, differs
 from routing import xds_bootstrap
 
 PROXYLESS = """
@@ -102,6 +103,7 @@ def present(*names):
     return [{"name": name, "value": {"present": True}} for name in names]
 
 
+@both_proxies
 def precedence_and_fallback(running):
     door = Door(running, "--fuse.listener.trusted_proxies=127.0.0.2", "--fuse.listener.redirect_to_https=443")
     ruled = {"gateway_api": True}
@@ -133,6 +135,7 @@ def precedence_and_fallback(running):
           == [308, 308, "acme"], "only a trusted proxy can say that a request was HTTPS")
 
 
+@both_proxies
 def filters_of_targets(running):
     door, streams = Door(running), running.add(Server(Streams))
     web, text = door.web.target, "%[src] 'a' \"b\" #"
@@ -155,7 +158,8 @@ def filters_of_targets(running):
     check({("targets[1].rewrite", "path /%20'/x?q"), ("targets[2].rewrite", "host one"),
            ("targets[3].redirect", "302 http://b.test/r/x?q"), ("targets[4].respond", f"500 {text}")} <= said,
           "explained")
-    check([door.ask(path).status for path in ("/ruled", "/usual", "/bad?status=502")] == [503, 502, 502]
+    check([door.ask(path).status for path in ("/ruled", "/usual", "/bad?status=502")]
+          == [503, differs(haproxy=502, envoy=503), 502]
           and streams.seen.count("/ruled") == 3, "503 after the last reset, but a target's own 502 stays")
     at, to = door.fuse.address, {"targets": [web]}
     saved = dctl(at, "routes", "get", "split", "-o", "yaml").out
@@ -197,6 +201,7 @@ def door_with_tls(running):
                 "--fuse.upstream.secret=inner"), context
 
 
+@both_proxies
 def an_authorization_server_decides(running):
     door, context = door_with_tls(running)
     guard, with_tls = running.add(Server(Guard)), running.add(Server(Guard, context))
@@ -219,7 +224,8 @@ def an_authorization_server_decides(running):
     forged = {"x-user": "root", "X_User": "root", "x-fuse-backend": "none", "cookie": "c=1"}
     seen = ask("/app/x?q", "ann", "POST", b"secret", **forged).json
     check((seen["path"], seen["headers"]["x-user"], seen["headers"]["x-role"], "x-other" in seen["headers"])
-          == ("/in/x?q", ["ann"], ["a", "b"], False), f"the named headers are copied: {seen}")
+          == ("/in/x?q", ["ann"], differs(haproxy=["a", "b"], envoy=["b"]), False),
+          f"the named headers are copied: {seen}")
     method, path, headers, body = guard.seen[-1]
     check((method, path, body, headers["host"], headers["cookie"], headers["x-forwarded-for"],
            "x-user" in headers) == ("POST", "/c%20'$/app/x?q", b"", "a.test", "c=1", "127.0.0.1", False),
@@ -230,7 +236,7 @@ def an_authorization_server_decides(running):
           "a client cannot forge one, in either spelling")
     check(len(ask("/app", "large", "POST", b"x" * 99999).json["headers"]["x-user"][0]) == 6000, "a large one")
     seen = ask("/all", "ann", x_other="2").json["headers"]
-    check(seen["x-other"] == ["1"] and not {"content-type", "x_other"} & set(seen)
+    check(seen["x-other"] == ["1"] and "content-type" not in seen and ("x_other" in seen) == ENVOY
           and len(with_tls.seen) == 1, "all of them, from a server with TLS, which is asked once")
     check(ask("/all", "marker").json["headers"].get("x-draft-proxy") == ["1"], "the proxy's mark stays")
     for body in (b"b" * 30000, iter([b"b" * 10000] * 3)):
@@ -247,7 +253,7 @@ def an_authorization_server_decides(running):
     check((got.status, got.body, got.headers["location"], got.headers.get_all("set-cookie"))
           == (302, b"go in", "/login", ["a=1", "b=2"]), "or a way to the login")
     check([(a.status, a.body) for a in (ask("/app", who) for who in ("page", "closing", "empty"))]
-          == [(403, b""), (403, b"bye"), (204, b"")], "only 200 allows")
+          == [(403, differs(haproxy=b"", envoy=b"x" * 99999)), (403, b"bye"), (204, b"")], "only 200 allows")
     check([ask(*a).status for a in (("/app", "broken"), ("/app", "cut"), ("/slow", "hang"),
                                     ("/nobody", "ann"), ("/grpc", "ann"))] == [503] * 5,
           "every failure closes the route")
@@ -269,6 +275,7 @@ def an_authorization_server_decides(running):
     check(done.code == 0 and "external_auth.grpc: HAProxy cannot" in done.err, "a warning of gRPC")
 
 
+@both_proxies
 def no_spelling_or_length_passes_an_authorization_server(running):
     door, guard = Door(running), running.add(Server(Guard))
     repeated = {"name": "x-a", "value": {"regex": "(a|b)*c"}}
@@ -294,7 +301,8 @@ def no_spelling_or_length_passes_an_authorization_server(running):
     short = {f"x-{c}": "abc" for c in "abcdefg"}
     check([door.ask(*a).status for a in (
         ("/a" * 5000 + "/admin",), ("/h?q=c", "GET", {**short, "x-g": "a" * 9000 + "c"}),
-        (f"/h?q={'a' * 9000}c", "GET", short), ("/h?q=c", "GET", short))] == [400, 400, 400, 401],
+        (f"/h?q={'a' * 9000}c", "GET", short), ("/h?q=c", "GET", short))]
+        == [differs(haproxy=400, envoy=401)] * 3 + [401],
         "a text that is too long for HAProxy's regular expressions")
     check([door.ask(*a).status for a in (("/h?q=c",), ("/h", "GET", short), ("/h?x", "GET", short),
                                          ("/h?q=d", "GET", short))] == [200] * 4, "which still can fail")
@@ -398,6 +406,7 @@ def a_proxyless_client_cannot_pass_an_authorization_server(running):
     check(done.out.split() == ["OK", "UNAVAILABLE"], f"its calls fail: {done.out.split()}")
 
 
+@both_proxies
 def streams_stay_open_while_routes_change(running):
     door, context = door_with_tls(running)
     streams = running.add(Server(Streams, context))

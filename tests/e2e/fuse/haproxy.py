@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A real HAProxy kept in step by Fuse: a thousand route changes under traffic, Fuse killed and taken
+"""A real proxy kept in step by Fuse: a thousand route changes under traffic, Fuse killed and taken
 over from, Blueprint's leader killed."""
 import os
 import socket
@@ -8,14 +8,15 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 import lib  # noqa: F401
-from e2e import SPEAK, alone, check, client, dctl, heavy, main, note, routing_pb, wait_for
+from e2e import SPEAK, alone, check, client, dctl, heavy, main, note, wait_for
 from processes import free_port, http
+from proxy import FUSE_FLAGS, Proxy, both_proxies
 from routing import add_route, list_proxies
 from traffic import Traffic, by_grpc, by_http, served
 
 
 class Entry:
-    """Blueprint, Fuse with its HAProxy, and the address requests enter at."""
+    """Blueprint, Fuse with its proxy, and the address requests enter at."""
 
     def __init__(self, running, nodes=1, flags=()):
         self.running = running
@@ -23,25 +24,17 @@ class Entry:
         self.address = f"127.0.0.1:{free_port()}"
         self.fuse = running.service("fuse", [
             "--service.entrypoint=" + ",".join(self.cluster.addresses),
-            "--fuse.haproxy.enabled=true", "--fuse.haproxy.stop=true",
-            f"--fuse.listener.port={self.address.rpartition(':')[2]}", *flags])
-        running.add(self)
-
-    def remove(self):
-        """HAProxy outlives a killed Fuse: one that may end it normally is started for that."""
-        if not self.fuse.alive():
-            self.fuse.start()
-        self.fuse.stop()
+            *FUSE_FLAGS, f"--fuse.listener.port={self.address.rpartition(':')[2]}", *flags])
+        Proxy(running, self.fuse)
 
     def add(self, name, path, **match):
         add_route(self.fuse, name, {"path": path, **match}, prefix_rewrite=f"/{SPEAK}")
 
     def proxy(self):
-        proxies = list_proxies(self.fuse).proxies
-        return next((p for p in proxies if p.kind == routing_pb.Proxy.HAPROXY), None)
+        return next(iter(list_proxies(self.fuse).proxies), None)
 
     def in_sync(self):
-        wait_for("HAProxy in sync", lambda: self.proxy() is not None and self.proxy().in_sync)
+        wait_for("the proxy in sync", lambda: self.proxy() is not None and self.proxy().in_sync)
 
     def answers(self, way):
         return way(self.address)("probe") is None
@@ -58,6 +51,7 @@ def status(address, path, headers=()):
                 headers={"content-type": "application/json", **dict(headers)})[0]
 
 
+@both_proxies
 def a_page_is_served_through_the_proxy_and_cannot_pose_as_one(running):
     entry = Entry(running)
     echo = running.echo(entry.cluster)
@@ -71,6 +65,7 @@ def a_page_is_served_through_the_proxy_and_cannot_pose_as_one(running):
 
 
 @heavy("steady traffic")
+@both_proxies
 def a_thousand_route_changes_while_traffic_flows(running):
     entry = Entry(running)
     running.echo(entry.cluster)
@@ -89,6 +84,7 @@ def a_thousand_route_changes_while_traffic_flows(running):
     traffic.none_failed("1,000 route changes")
 
 
+@both_proxies
 def traffic_goes_on_without_fuse_and_the_next_one_takes_over(running):
     entry = Entry(running, nodes=3)
     first = running.echo(entry.cluster, name="echo")

@@ -14,6 +14,7 @@ from e2e import check, client, dctl, dctl_ok, main, net_pb, wait_for
 from findings import findings
 from http2 import Http2
 from processes import free_port
+from proxy import both_proxies, differs
 
 ROUTE = "type.googleapis.com/core.control_plane.networking.v1.Route"
 
@@ -23,6 +24,7 @@ def guard_of(running):
     return {**running.add(Application(lambda _: 401)).targets[0], "timeout": "60s"}
 
 
+@both_proxies
 def an_invalid_record_keeps_its_requests_out(running):
     door, guard = Door(running), guard_of(running)
     door.add({"name": "open"}, *({"name": name, "match": {"path_prefix": f"/{name}"}, "external_auth": guard}
@@ -57,6 +59,7 @@ def an_invalid_record_keeps_its_requests_out(running):
     wait_for("no finding", lambda: door.fuse.metric('chassis_check_state{check="route_records"}') == 0)
 
 
+@both_proxies
 def a_way_around_a_guard_is_named_and_a_long_query_is_none(running):
     door, guard = Door(running), guard_of(running)
     limit = {"requests": 1000}
@@ -83,12 +86,13 @@ def a_way_around_a_guard_is_named_and_a_long_query_is_none(running):
              {"name": "else", "match": {"path": "/unless"}, "external_auth": guard})
     many, long = "&" * 12000, "a" * 12000 + "c"
     wanted = {f"/exact?{many}do=drop": 401, f"/exact?{many}undo=drop&do&do=drop": 200,
-              "/anchors?do=drop": 401, f"/limited?do={long}": 400,
-              f"/unless?do={long}": 400, "/unless?do=c": 401, "/unless": 200}
+              "/anchors?do=drop": 401, f"/limited?do={long}": differs(haproxy=400, envoy=200),
+              f"/unless?do={long}": differs(haproxy=400, envoy=401), "/unless?do=c": 401, "/unless": 200}
     wrong = {path[:20]: got for path, status in wanted.items() if (got := door.ask(path).status) != status}
     check(not wrong, f"no query string passes by its length {wrong}")
 
 
+@both_proxies
 def an_idle_connection_gets_the_new_routes(running):
     use_one_processor()
     log = Path(running.directory("log"), "access.log")

@@ -1,24 +1,19 @@
 """An entry port with a web server behind it."""
 import json
 import os
-import re
 import threading
 from http.client import HTTPConnection, HTTPSConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qs, urlsplit
 
-from e2e import Failed, dctl, run, wait_for
+from e2e import Failed, dctl, wait_for
 from processes import free_port, http
+from proxy import FUSE_FLAGS, Proxy, listens_alone
 
 
 def use_one_processor():
     """HAProxy then has one thread. With several, it may drop a report on a busy machine."""
     os.sched_setaffinity(0, [max(os.sched_getaffinity(0))])
-
-
-def listens_alone(port):
-    """After a reload, HAProxy's old worker accepts for a moment beside the new one."""
-    return len(set(re.findall(r"pid=\d+", run(["ss", "-Hltnp", "sport", f":{port}"]).out))) == 1
 
 
 class Web:
@@ -79,23 +74,16 @@ class Answer:
 
 
 class Door:
-    def __init__(self, running, *flags):
+    def __init__(self, running, *flags, **of_proxy):
         self.web, self.port, self.changes = running.add(Web()), free_port(), 0
         self.registry = running.service("blueprint").address
         self.fuse = running.service("fuse", [
-            f"--service.entrypoint={self.registry}", "--fuse.haproxy.enabled=true",
-            "--fuse.haproxy.stop=true",
+            f"--service.entrypoint={self.registry}", *FUSE_FLAGS,
             f"--fuse.listener.port={self.port}", *flags])
-        running.add(self)
-
-    def remove(self):
-        """HAProxy outlives a killed Fuse."""
-        if not self.fuse.alive():
-            self.fuse.start()
-        self.fuse.stop()
+        self.proxy = Proxy(running, self.fuse, **of_proxy)
 
     def add(self, *routes, each=lambda route: {}):
-        """Routes without another destination go to the web server. Returns when HAProxy has them."""
+        """Routes without another destination go to the web server. Returns when the proxy has them."""
         self.changes += 1
         ready = {"name": "ready", "match": {"host": "ready", "path": f"/ready{self.changes}"},
                  "listeners": ["default"], "respond": {"status": 200}}
@@ -105,7 +93,7 @@ class Door:
         done = dctl(self.fuse.address, "routes", "add", "--timeout", "60s", "-f", "-", stdin=text)
         if done.code != 0:
             raise Failed(done.err)
-        wait_for("the routes in HAProxy", self.has_all, 90)
+        wait_for("the routes in the proxy", self.has_all, 90)
 
     def has_all(self):
         try:

@@ -114,6 +114,8 @@ class Running:
                 print(thing.tails())
             elif isinstance(thing, processes.Service):
                 print(f"--- {thing.name} ({'alive' if thing.alive() else 'ended'})\n{thing.tail()}")
+            elif hasattr(thing, "show_log"):
+                thing.show_log()
 
     def end(self):
         with contextlib.ExitStack() as stack:  # the last first, and all even if one fails

@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 
 import lib  # noqa: F401
-from door import listens_alone
+from proxy import listens_alone
 from e2e import ALL, check, dctl_ok, heavy, main, processes, release_only, run, wait_for
 from project import Project
 

@@ -1,0 +1,130 @@
+#!/usr/bin/python3
+"""What only Envoy does. The cases with the mark `both_proxies` run against it too."""
+import concurrent.futures
+import json
+import os
+import re
+import socket
+import sys
+from pathlib import Path
+
+os.environ["DRAFT_TEST_PROXY"] = "envoy"
+import lib  # noqa: E402,F401
+from door import Door, Web  # noqa: E402
+from e2e import check, client, dctl_ok, grpc, main, processes, run, wait_for  # noqa: E402
+from proxy import ENVOY_PROGRAM  # noqa: E402
+from routing import add_route  # noqa: E402
+from traffic import Traffic, by_grpc, by_http  # noqa: E402
+
+
+def the_guide(running):
+    """Its commands run as they are printed, but for the ports."""
+    text = Path(processes.SOURCE, "docs/guide/envoy.md").read_text(encoding="utf-8")
+    commands = {program: line for line, program in re.findall(r"^    \$ ((\w+) .*)", text, re.M)}
+    version = re.search(r"/(\d+\.\d+)\.\d+/", run([ENVOY_PROGRAM, "--version"]).out)[1]
+    check(f"Envoy {version}" in text, f"it names the tested version, {version}")
+    folder, port, cluster = running.directory("guide"), processes.free_port(), running.cluster(1)
+    running.member("fuse", cluster, [f"--fuse.listener.port={port}"])
+    running.echo(cluster)
+    env = {**os.environ, "DRAFT_ENDPOINT": cluster.endpoint,
+           "PATH": f"{processes.BIN}:{os.path.dirname(ENVOY_PROGRAM)}:{os.environ['PATH']}"}
+    wait_for("the bootstrap file", lambda: run(["sh", "-c", commands["dctl"]], env=env, cwd=folder).code == 0)
+    running.add(processes.Server(["sh", "-c", f"exec {commands['envoy']}"], folder, env, f"{folder}/log"))
+    curl = commands["curl"].replace("18080", str(port))
+    answer = re.search(r"\$ curl .*\n    (.*)", text)[1]
+    wait_for(f"the answer {answer}", lambda: run(["sh", "-c", curl]).out.strip() == answer, 90)
+
+
+def a_refused_route_is_quarantined(running):
+    door = Door(running, edit=lambda text: text.replace("20000", "200"))  # of RE2's instructions
+    door.proxy.may_refuse = True
+    door.old_worker_accepts = lambda: False  # a proxy is not in sync while it lacks a route
+
+    def quarantines():
+        route = dctl_ok(door.fuse.address, "routes", "get", "guilty", "-o", "json").json()
+        return route["status"]["quarantines"]
+    door.add({"name": "guilty", "match": {"regex": "/a{300}"}},
+             {"name": "innocent", "match": {"path": "/fine"}})
+    [found] = wait_for("the quarantine", quarantines, 90)
+    check("RE2 program size" in found["text"], f"dctl shows Envoy's words: {found['text'][-150:]}")
+    check([door.ask(path).status for path in ("/fine", "/" + "a" * 300)] == [200, 404], "the rest is served")
+    door.add({"name": "guilty", "match": {"regex": "/a+"}})
+    check(door.ask("/aa").status == 200, "its next version is released")
+    wait_for("no quarantine", lambda: not quarantines(), 60)
+
+
+def clusters_come_and_go_under_traffic(running):
+    """A route must not name a cluster before it is warm, or after it has gone."""
+    door = Door(running)
+    running.service("echo", [f"--service.entrypoint={door.registry}", "--service.limits.wait=0"])
+    address = f"127.0.0.1:{door.port}"
+    for way in (by_http, by_grpc):
+        wait_for("an answer", lambda w=way: w(address)("hi") is None, 60)
+    traffic = running.add(Traffic(address, threads=1, pause=0.005))
+    with client(door.fuse.address) as fuse:
+        for i in range(120):
+            own = {"circuit_breaker": {"max_requests": 100 + i}} if i % 3 else {}
+            add_route(fuse, "calls", {"grpc_match_options": {}}, priority=2, enable_http2=True, **own)
+            add_route(fuse, "json", {"prefix": "/examples."}, priority=1, **own)
+            traffic.wait_more(i % 2)
+    door.proxy.await_sync()
+    traffic.none_failed("240 changes of the routes in use")
+
+
+class Judge:
+    """An authorization server of gRPC, which lets those pass who say a word."""
+
+    def __init__(self):
+        def decide(request, _):  # CheckResponse: status.code, and denied_response.status.code 401
+            return b"\x0a\x00" if b"sesame" in request else b"\x0a\x02\x08\x07\x12\x05\x0a\x03\x08\x91\x03"
+        handler = grpc.method_handlers_generic_handler(
+            "envoy.service.auth.v3.Authorization", {"Check": grpc.unary_unary_rpc_method_handler(decide)})
+        self.server = grpc.server(concurrent.futures.ThreadPoolExecutor(2), [handler])
+        self.target = {"host": "127.0.0.1", "port": self.server.add_insecure_port("127.0.0.1:0")}
+        self.server.start()
+
+    def remove(self):
+        self.server.stop(None)
+
+
+def mirrors_and_a_server_of_grpc_come_by_delta_xds(running):
+    door = Door(running, edit=lambda text: text.replace('"GRPC"', '"DELTA_GRPC"'))
+    mirror, judge = running.add(Web()), running.add(Judge())
+    door.add({"name": "copied", "mirror": mirror.target},
+             {"name": "guarded", "match": {"path": "/in"},
+              "external_auth": {**judge.target, "grpc": True, "timeout": "60s"}})
+    check(door.proxy.describe()["protocol"] == "Delta", "Envoy speaks Delta xDS")
+    check(door.ask("/a?b").headers["x-web"] == door.web.address, "the target answers")
+    wait_for("the copy", lambda: "/a?b" in mirror.paths, 60)
+    check([door.ask("/in", headers={"authorization": word}).status for word in ("sesame", "barley")]
+          == [200, 401], "the server decides")
+    door.add({"name": "copied", "targets": [mirror.target]}, {"name": "guarded", "match": {"path": "/in"}})
+    check((door.ask("/").headers["x-web"], door.ask("/in").status) == (mirror.address, 200), "both change")
+
+
+CONNECT = """import os, socket, sys
+wire = socket.create_connection(("127.0.0.1", int(sys.argv[1])))
+os.dup2(wire.fileno(), 1)
+os.execv(sys.argv[2], sys.argv[2:])"""
+
+
+def the_access_log_goes_to_a_file_or_a_socket(running):
+    """Standard output is a socket under systemd."""
+    file, second = Path(running.directory("log"), "access.log"), processes.free_port()
+    with socket.create_server(("127.0.0.1", 0)) as journal:
+        door = Door(running, "--fuse.listener.access_log=-",
+                    f"--fuse.listeners.second=http://127.0.0.1:{second}?access_log={file}",
+                    launcher=[sys.executable, "-c", CONNECT, str(journal.getsockname()[1])])
+        door.add({"name": "plain", "rewrite": {"path": "/x"}})
+        door.ask('/a"b?secret=1')
+        with journal.accept()[0] as wire:
+            wire.settimeout(60)
+            line = next(json.loads(text) for text in wire.makefile() if '"plain"' in text)
+    check({"route": "plain", "path": '/a"b', "host": "a.test", "method": "GET", "status": 200,
+           "client": "127.0.0.1", "instance": door.web.address}.items() <= line.items(), str(line))
+    processes.http(f"http://127.0.0.1:{second}/b", seconds=60)
+    wait_for("the line in the file", lambda: '"/b"' in file.read_text(), 60)
+
+
+main(the_guide, a_refused_route_is_quarantined, clusters_come_and_go_under_traffic,
+     mirrors_and_a_server_of_grpc_come_by_delta_xds, the_access_log_goes_to_a_file_or_a_socket)
