@@ -445,6 +445,16 @@ void cat_stream_purge(struct cat_broker *b, struct chassis_view name, uint64_t k
 
 /* ---- get and list ---- */
 
+/* JetStream and Kafka answer when an event is written, and sync it later. */
+static enum cat_durability durability_in_force(const struct cat_broker *b,
+                                               const struct cat_stream_config *config)
+{
+    if (!chassis_view_is(config->backend, "journal")) {
+        return CAT_INTERVAL;
+    }
+    return b->replicated ? CAT_FSYNC : (enum cat_durability)config->durability;
+}
+
 static void fill_info(const struct cat_broker *b, const struct stream *s,
                       struct cat_stream_info *info)
 {
@@ -460,9 +470,7 @@ static void fill_info(const struct cat_broker *b, const struct stream *s,
         .events = shown,
         .rate = age_s < 0 || s->rate == 0 ? s->rate : s->rate * exp(-age_s / 10),
         .readers = s->n_readers,
-        .durability = b->replicated && chassis_view_is(s->config->is.backend, "journal")
-                          ? CAT_FSYNC
-                          : (enum cat_durability)s->config->is.durability,
+        .durability = durability_in_force(b, &s->config->is),
     };
     info->log.first = s->first;
     info->log.last = info->log.readable = s->readable;

@@ -19,5 +19,5 @@ function(catalyst_engine name pkg)
     target_link_libraries(catalyst-engine-${name} PRIVATE draft_options
         PkgConfig::ENGINE_${name})
 endfunction()
-catalyst_engine(nats libnats nats.c nats_claim.c nats_store.c)
+catalyst_engine(nats libnats nats.c nats_api.c nats_claim.c nats_store.c)
 catalyst_engine(kafka rdkafka kafka.c kafka_client.c kafka_topic.c)

@@ -244,8 +244,9 @@ static struct sample sample_at(struct cat_backend_stream *stream, uint64_t seque
     return sample;
 }
 
-/* Times and size of a topic that has events, from its first and its last one. */
-static void measure(struct cat_backend_stream *stream, struct cat_log_state *state)
+/* Times and size of a topic that has events, from its first and its last one. Returns the position
+ * of the next event. */
+static uint64_t measure(struct cat_backend_stream *stream, struct cat_log_state *state)
 {
     struct sample first = sample_at(stream, state->first), last = sample_at(stream, state->last);
     state->first_time_ns = first.time_ms * 1000000;
@@ -256,7 +257,21 @@ static void measure(struct cat_backend_stream *stream, struct cat_log_state *sta
         state->bytes = (first.bytes < last.bytes ? first.bytes : last.bytes) *
                        (state->last + 1 - state->first);
     }
-    stream->position = first.position + state->bytes;
+    return first.position + state->bytes;
+}
+
+static int backend_measure(struct cat_backend_stream *stream, struct cat_log_state *ret_state,
+                           struct chassis_error *err)
+{
+    int rc = backend_bounds(stream, ret_state, err);
+    if (rc != 0 || ret_state->first > ret_state->last) {
+        return rc;
+    }
+    measure(stream, ret_state);
+    if (ret_state->first_time_ns == 0 || ret_state->last_time_ns == 0) {
+        return failed(stream, RD_KAFKA_RESP_ERR__NOENT, err, "read the ends of topic");
+    }
+    return 0;
 }
 
 static void backend_close(struct cat_backend_stream *stream)
@@ -283,7 +298,7 @@ static int backend_open(struct cat_backend *backend, const char *name,
     }
     stream->reading = rd_kafka_topic_new(backend->consumer, stream->name, NULL);
     if (ret_state->first <= ret_state->last) {
-        measure(stream, ret_state);
+        stream->position = measure(stream, ret_state);
     }
     *ret_stream = stream;
     return 0;
@@ -426,8 +441,7 @@ static int read_events(struct cat_backend_stream *stream, uint64_t through,
         int stop = each(data, &event);
         stream->next = event.sequence + 1;
         rd_kafka_message_destroy(message);
-        if (stop != 0) { /* the event was refused and must be read again */
-            stop_reading(stream);
+        if (stop != 0) {
             return 0;
         }
     }
@@ -491,6 +505,7 @@ static const struct cat_backend_ops ops = {
     .close = backend_close,
     .destroy = backend_destroy,
     .bounds = backend_bounds,
+    .measure = backend_measure,
     .read = backend_read,
     .at_time = backend_at_time,
     .trim = backend_trim,

@@ -51,7 +51,12 @@ static rd_kafka_resp_err_t request_end(struct request *r, rd_kafka_resp_err_t er
     return error;
 }
 
-static rd_kafka_resp_err_t find_leader(rd_kafka_t *rk, const char *name, int32_t *ret_leader)
+struct placement {
+    int32_t leader;
+    int n_replicas, n_brokers; /* only brokers that are up count */
+};
+
+static rd_kafka_resp_err_t find_leader(rd_kafka_t *rk, const char *name, struct placement *ret_at)
 {
     const rd_kafka_metadata_t *metadata = NULL;
     rd_kafka_topic_t *topic = rd_kafka_topic_new(rk, name, NULL);
@@ -61,29 +66,34 @@ static rd_kafka_resp_err_t find_leader(rd_kafka_t *rk, const char *name, int32_t
         return error;
     }
     error = metadata->topic_cnt > 0 ? metadata->topics[0].err : RD_KAFKA_RESP_ERR__BAD_MSG;
-    bool has_partition = error == 0 && metadata->topics[0].partition_cnt > 0;
-    *ret_leader = has_partition ? metadata->topics[0].partitions[0].leader : -1;
-    rd_kafka_metadata_destroy(metadata);
-    return error == 0 && *ret_leader < 0 ? RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE : error;
-}
-
-/* -1 leaves it to the brokers, whose own default is one. */
-static int default_replicas(rd_kafka_t *rk)
-{
-    const rd_kafka_metadata_t *metadata = NULL;
-    if (rd_kafka_metadata(rk, 0, NULL, &metadata, KAFKA_ANSWER_MS) != 0) {
-        return -1;
+    *ret_at = (struct placement){.leader = -1, .n_brokers = metadata->broker_cnt};
+    if (error == 0 && metadata->topics[0].partition_cnt > 0) {
+        ret_at->leader = metadata->topics[0].partitions[0].leader;
+        ret_at->n_replicas = metadata->topics[0].partitions[0].replica_cnt;
     }
-    int replicas = metadata->broker_cnt >= CLUSTER_REPLICAS ? CLUSTER_REPLICAS : -1;
     rd_kafka_metadata_destroy(metadata);
-    return replicas;
+    return error == 0 && ret_at->leader < 0 ? RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE : error;
 }
 
-static rd_kafka_resp_err_t create(rd_kafka_t *rk, const char *name, int replicas)
+/* Brokers learn of a new topic one after the other, and its leader may be the last. */
+static bool is_still_coming(rd_kafka_t *rk, const char *name, struct placement *ret_at)
+{
+    int64_t end;
+    rd_kafka_resp_err_t error = find_leader(rk, name, ret_at);
+    if (error == 0) {
+        error = cat_kafka_topic_offset(rk, name, RD_KAFKA_OFFSET_END, KAFKA_ANSWER_MS, &end);
+    }
+    return error == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART ||
+           error == RD_KAFKA_RESP_ERR__UNKNOWN_PARTITION ||
+           error == RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE ||
+           error == RD_KAFKA_RESP_ERR_NOT_LEADER_FOR_PARTITION;
+}
+
+static rd_kafka_resp_err_t create(rd_kafka_t *rk, const char *name, int replicas,
+                                  struct placement *ret_at)
 {
     char text[256];
     size_t n = 0;
-    int32_t leader;
     struct request r = request_begin(rk, -1);
     rd_kafka_NewTopic_t *topic = rd_kafka_NewTopic_new(name, 1, replicas, text, sizeof text);
     for (size_t i = 0; i < N_SETTINGS; i++) {
@@ -96,16 +106,36 @@ static rd_kafka_resp_err_t create(rd_kafka_t *rk, const char *name, int replicas
         const rd_kafka_topic_result_t **results = rd_kafka_CreateTopics_result_topics(r.answer, &n);
         error = n > 0 ? rd_kafka_topic_result_error(results[0]) : error;
     }
-    /* Brokers learn of a new topic one after the other. */
-    for (int ms = 0; error == 0 && ms < KAFKA_ANSWER_MS; ms += ELECTION_PAUSE_MS) {
-        rd_kafka_resp_err_t found = find_leader(rk, name, &leader);
-        if (found != RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART &&
-            found != RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE) {
-            break;
-        }
+    for (int ms = 0; error == 0 && ms < KAFKA_ANSWER_MS && is_still_coming(rk, name, ret_at);
+         ms += ELECTION_PAUSE_MS) {
         rd_kafka_event_destroy(rd_kafka_queue_poll(r.queue, ELECTION_PAUSE_MS));
     }
     return request_end(&r, error);
+}
+
+/* Only the controller knows how many brokers there are: the metadata lacks those that are down.
+ * -1 leaves the number to the brokers, whose own default is one. */
+static rd_kafka_resp_err_t create_replicated(rd_kafka_t *rk, const char *name, unsigned wanted,
+                                             struct placement *ret_at)
+{
+    rd_kafka_resp_err_t error =
+        create(rk, name, wanted != 0 ? (int)wanted : CLUSTER_REPLICAS, ret_at);
+    bool too_many = error == RD_KAFKA_RESP_ERR_INVALID_REPLICATION_FACTOR ||
+                    error == RD_KAFKA_RESP_ERR_POLICY_VIOLATION;
+    return wanted == 0 && too_many ? create(rk, name, -1, ret_at) : error;
+}
+
+static void check_replicas(const struct cat_engine_plugin_options *options, const char *topic,
+                           const struct placement *at)
+{
+    int wanted = options->replicas != 0 ? (int)options->replicas : at->n_brokers > 1 ? 2 : 1;
+    if (at->n_replicas != 0 && at->n_replicas < wanted) {
+        chassis_log_warn(options->log,
+                         "a topic has too few replicas: add some with kafka-reassign-partitions, "
+                         "or set catalyst.engines.kafka.replicas to their number",
+                         chassis_f_str("topic", topic),
+                         chassis_f_u64("replicas", (uint64_t)at->n_replicas));
+    }
 }
 
 /* AlterConfigs resets what it does not name, so the topic's other settings go into `wanted`, too.
@@ -183,23 +213,24 @@ rd_kafka_resp_err_t cat_kafka_topic_open(rd_kafka_t *rk, const char *stream,
                                          const struct cat_engine_plugin_options *options,
                                          char ret_topic[CAT_REMOTE_NAME_MAX])
 {
-    int32_t leader = -1;
+    struct placement at = {.leader = -1};
     rd_kafka_resp_err_t error = RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART;
     int n_names = strpbrk(stream, "._") != NULL ? 2 : 1;
     for (int i = 0; i < n_names && error == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART; i++) {
         name_topic(stream, i == 1, ret_topic);
-        error = find_leader(rk, ret_topic, &leader);
+        error = find_leader(rk, ret_topic, &at);
     }
     if (error == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART) {
-        int replicas = options->replicas != 0 ? (int)options->replicas : default_replicas(rk);
         error = RD_KAFKA_RESP_ERR_TOPIC_EXCEPTION;
         for (int i = 0; i < n_names && error == RD_KAFKA_RESP_ERR_TOPIC_EXCEPTION; i++) {
             name_topic(stream, i == 1, ret_topic);
-            error = create(rk, ret_topic, replicas);
+            error = create_replicated(rk, ret_topic, options->replicas, &at);
         }
+        check_replicas(options, ret_topic, &at);
         return error;
     }
-    rd_kafka_resp_err_t unset = error == 0 ? configure(rk, leader, ret_topic) : 0;
+    check_replicas(options, ret_topic, &at);
+    rd_kafka_resp_err_t unset = error == 0 ? configure(rk, at.leader, ret_topic) : 0;
     if (unset != 0) {
         chassis_log_warn(options->log,
                          "Kafka may remove events by itself: set retention.ms and retention.bytes "

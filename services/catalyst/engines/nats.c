@@ -123,14 +123,12 @@ static natsStatus stream_create(struct cat_backend_stream *stream, jsStreamInfo 
 static void check_replicas(struct cat_backend_stream *stream, const jsStreamInfo *info)
 {
     const struct cat_engine_plugin_options *o = stream->backend->options;
-    jsStreamConfig config = *info->Config;
-    config.Replicas = o->replicas;
-    if (o->replicas != 0 && info->Config->Replicas < config.Replicas) {
-        natsStatus status =
-            js_UpdateStream(NULL, stream->backend->managing.js, &config, NULL, NULL);
+    if (info->Config->Replicas < (int64_t)o->replicas) {
+        char number[16];
         struct chassis_error err = {0};
-        if (status != NATS_OK) {
-            cat_nats_failed(status, &err, "update stream", stream->name);
+        snprintf(number, sizeof number, "%u", o->replicas);
+        if (cat_nats_configure(&stream->backend->managing, stream->name, "num_replicas", number,
+                               &err) != 0) {
             chassis_log_warn(o->log, "a stream has fewer replicas than configured",
                              chassis_f_err(&err));
         }
@@ -160,6 +158,10 @@ static int stream_state(struct cat_backend_stream *stream, bool opening,
     if (status != NATS_OK) {
         return cat_nats_failed(status, err, opening ? "open stream" : "ask for stream",
                                stream->name);
+    }
+    if (cat_nats_check_leader(info, err) != 0) {
+        jsStreamInfo_Destroy(info);
+        return err->code;
     }
     if (opening) {
         check_replicas(stream, info);
@@ -211,7 +213,7 @@ static int backend_open(struct cat_backend *backend, const char *name,
 static void cursor_close(struct cat_backend *backend, struct cursor *cursor)
 {
     subscription_end(backend, cursor->subscription);
-    cursor->subscription = NULL;
+    *cursor = (struct cursor){0};
 }
 
 static void backend_close(struct cat_backend_stream *stream)
@@ -281,7 +283,7 @@ static natsStatus cursor_at(struct cat_backend_stream *stream, uint64_t from,
             *ret_cursor = cursor;
             return NATS_OK;
         }
-        if (cursor->subscription == NULL || cursor->used < oldest->used) {
+        if (cursor->used < oldest->used) {
             oldest = cursor;
         }
     }
@@ -315,14 +317,16 @@ static natsStatus next_event(natsSubscription *subscription, natsMsg **ret_messa
     return NATS_OK;
 }
 
-/* A subscription waits in vain for the last events if somebody deleted them. */
-static bool has_nothing(natsSubscription *subscription)
+/* A subscription waits in vain for the events from `from` on if somebody deleted them. It also
+ * does if it was placed on a replica that is behind, so the leader must agree. */
+static bool has_nothing(struct cat_backend_stream *stream, natsSubscription *subscription,
+                        uint64_t from)
 {
     jsConsumerInfo *info = NULL;
     natsSubscription_GetConsumerInfo(&info, subscription, NULL, NULL);
     bool nothing = info != NULL && info->NumPending == 0 && info->Delivered.Consumer == 0;
     jsConsumerInfo_Destroy(info);
-    return nothing;
+    return nothing && cat_nats_ends_before(stream, from);
 }
 
 static int backend_read(struct cat_backend_stream *stream, uint64_t from, uint64_t through,
@@ -342,10 +346,10 @@ static int backend_read(struct cat_backend_stream *stream, uint64_t from, uint64
             natsMsg_Destroy(message);
         }
     }
-    if (status == NATS_TIMEOUT && has_nothing(cursor->subscription)) {
+    if (status == NATS_TIMEOUT && has_nothing(stream, cursor->subscription, cursor->next)) {
         status = NATS_OK;
     }
-    if (!more || status != NATS_OK) { /* the cursor is past an event that the reader did not get */
+    if (status != NATS_OK) {
         cursor_close(stream->backend, cursor);
     }
     return status == NATS_OK ? 0 : cat_nats_failed(status, err, "read stream", stream->name);
@@ -373,7 +377,7 @@ static int backend_at_time(struct cat_backend_stream *stream, int64_t time_ns,
     if (status == NATS_OK) {
         *ret_sequence = event.sequence;
         natsMsg_Destroy(message);
-    } else if (status == NATS_TIMEOUT && has_nothing(subscription)) {
+    } else if (status == NATS_TIMEOUT && has_nothing(stream, subscription, state.last)) {
         *ret_sequence = state.last + 1;
         status = NATS_OK;
     }
@@ -390,6 +394,7 @@ static const struct cat_backend_ops ops = {
     .close = backend_close,
     .destroy = backend_destroy,
     .bounds = backend_bounds,
+    .measure = backend_bounds,
     .read = backend_read,
     .at_time = backend_at_time,
     .trim = backend_trim,

@@ -28,16 +28,24 @@ static const char *description_of(const jsStreamInfo *info)
     return info->Config->Description != NULL ? info->Config->Description : "";
 }
 
+int cat_nats_check_leader(const jsStreamInfo *info, struct chassis_error *err)
+{
+    if (info->Config->Replicas > 1 && info->Cluster != NULL &&
+        (info->Cluster->Leader == NULL || info->Cluster->Leader[0] == '\0')) {
+        return chassis_error_set(err, CHASSIS_UNAVAILABLE, "stream '%s' has no leader",
+                                 info->Config->Name);
+    }
+    return 0;
+}
+
 int cat_nats_ping(struct cat_backend_stream *stream, struct chassis_error *err)
 {
     jsStreamInfo *info = NULL;
     pthread_mutex_lock(&stream->backend->checking_lock);
     int rc = get_info(stream, &info, err);
     pthread_mutex_unlock(&stream->backend->checking_lock);
-    /* A replica answers too when the stream has no leader. */
-    if (info != NULL && info->Config->Replicas > 1 && info->Cluster != NULL &&
-        (info->Cluster->Leader == NULL || info->Cluster->Leader[0] == '\0')) {
-        rc = chassis_error_set(err, CHASSIS_UNAVAILABLE, "stream '%s' has no leader", stream->name);
+    if (info != NULL) {
+        rc = cat_nats_check_leader(info, err);
     }
     jsStreamInfo_Destroy(info);
     return rc;
@@ -58,7 +66,8 @@ int cat_nats_get_claim(struct cat_backend_stream *stream, char ret_claim[CAT_REM
 }
 
 /* What the operator wrote before the claim stays. */
-static natsStatus describe(jsCtx *js, const jsStreamInfo *info, const char *claim)
+static int describe(struct connection *c, const jsStreamInfo *info, const char *claim,
+                    struct chassis_error *err)
 {
     const char *old = description_of(info), *at = strstr(old, mark);
     size_t kept = at != NULL ? (size_t)(at - old) : strlen(old);
@@ -66,11 +75,14 @@ static natsStatus describe(jsCtx *js, const jsStreamInfo *info, const char *clai
     char *text = chassis_base_alloc(size);
     snprintf(text, size, "%.*s%s%s%s", (int)kept, old, at == NULL && kept != 0 ? " " : "", mark,
              claim);
-    jsStreamConfig config = *info->Config;
-    config.Description = text;
-    natsStatus status = js_UpdateStream(NULL, js, &config, NULL, NULL);
+    struct chassis_buf escaped = {0}, value = {0};
+    chassis_buf_printf(&value, "\"%s\"", cat_nats_escape(text, &escaped));
+    int rc =
+        cat_nats_configure(c, info->Config->Name, "description", (const char *)value.data, err);
+    chassis_buf_fini(&value);
+    chassis_buf_fini(&escaped);
     free(text);
-    return status;
+    return rc;
 }
 
 int cat_nats_set_claim(struct cat_backend_stream *stream, const char *claim,
@@ -79,9 +91,10 @@ int cat_nats_set_claim(struct cat_backend_stream *stream, const char *claim,
     jsStreamInfo *info = NULL;
     pthread_mutex_lock(&stream->backend->checking_lock);
     int rc = get_info(stream, &info, err);
-    natsStatus status =
-        info != NULL ? describe(stream->backend->checking.js, info, claim) : NATS_OK;
+    if (info != NULL) {
+        rc = describe(&stream->backend->checking, info, claim, err);
+    }
     pthread_mutex_unlock(&stream->backend->checking_lock);
     jsStreamInfo_Destroy(info);
-    return status == NATS_OK ? rc : cat_nats_failed(status, err, "update stream", stream->name);
+    return rc;
 }

@@ -9,8 +9,9 @@
 #include "base/assert.h"
 
 enum {
-    UNANSWERED_MAX = 1 << 20, /* messages; remote_append.c bounds the bytes */
-    ANSWER_MS = 5000,
+    /* Messages. Since 2.11 a server refuses those beyond its max_buffered_msgs, 10,000 at first. */
+    UNANSWERED_MAX = 8192,
+    STALL_MS = ANSWER_MS - 1000, /* for room among them */
     RECONNECT_MS = 250,
     PING_MS = 10000, /* two without an answer end the connection */
 };
@@ -150,8 +151,7 @@ static natsStatus set_tls(natsOptions *options, const char *urls,
     return status;
 }
 
-/* libnats puts a login into its JSON as it is. `text` may be NULL, and then the result is. */
-static const char *escaped(const char *text, struct chassis_buf *out)
+const char *cat_nats_escape(const char *text, struct chassis_buf *out)
 {
     for (const char *at = text; at != NULL && *at != '\0'; at++) {
         char code[8];
@@ -163,7 +163,7 @@ static const char *escaped(const char *text, struct chassis_buf *out)
     return text != NULL ? (const char *)out->data : NULL;
 }
 
-/* `secret` is the password of a user, else a token. */
+/* `secret` is the password of a user, else a token. libnats puts both into its JSON as they are. */
 static natsStatus set_login(natsOptions *options, const struct cat_engine_login *login,
                             const char *secret)
 {
@@ -173,10 +173,10 @@ static natsStatus set_login(natsOptions *options, const struct cat_engine_login 
     struct chassis_buf user = {0}, room = {0};
     natsStatus status = NATS_OK;
     if (login->user != NULL) {
-        status =
-            natsOptions_SetUserInfo(options, escaped(login->user, &user), escaped(secret, &room));
+        status = natsOptions_SetUserInfo(options, cat_nats_escape(login->user, &user),
+                                         cat_nats_escape(secret, &room));
     } else if (secret != NULL) {
-        status = natsOptions_SetToken(options, escaped(secret, &room));
+        status = natsOptions_SetToken(options, cat_nats_escape(secret, &room));
     }
     chassis_buf_fini(&user);
     cat_remote_wipe(&room);
@@ -208,6 +208,7 @@ static natsStatus connect_anew(struct connection *c, const char *secret)
         js.Wait = CAT_REMOTE_CHECK_MS;
     }
     js.PublishAsync.MaxPending = UNANSWERED_MAX;
+    js.PublishAsync.StallWait = STALL_MS;
     js.PublishAsync.AckHandler = on_answer;
     js.PublishAsync.AckHandlerClosure = c->backend;
     return status == NATS_OK ? natsConnection_JetStream(&c->js, c->nats, &js) : status;
@@ -276,9 +277,11 @@ static int set_window(struct cat_backend_stream *stream, uint64_t ms, struct cha
         natsStatus status = js_GetStreamInfo(&info, c->js, stream->name, NULL, NULL);
         if (status == NATS_OK) {
             uint64_t theirs_ms = (uint64_t)info->Config->Duplicates / 1000000;
-            info->Config->Duplicates = (int64_t)ms * 1000000;
-            status = js_UpdateStream(NULL, c->js, info->Config, NULL, NULL);
-            stream->window_ms = status == NATS_OK ? ms : theirs_ms;
+            char ns[24];
+            struct chassis_error ignored = {0};
+            snprintf(ns, sizeof ns, "%" PRIu64, ms * 1000000);
+            int rc = cat_nats_configure(c, stream->name, "duplicate_window", ns, &ignored);
+            stream->window_ms = rc == 0 ? ms : theirs_ms;
             stream->asked_ms = ms;
             jsStreamInfo_Destroy(info);
             return 0;
@@ -308,6 +311,11 @@ void cat_nats_store(struct cat_backend_stream *stream, const struct cat_append *
     struct chassis_view event = append->events[i];
     char id[33], limit[96];
     natsMsg *message = NULL;
+    int64_t began_ms = now_ms();
+    if (began_ms < backend->stalled_until_ms) { /* else each event would wait in its turn */
+        cat_remote_failed(stored, CHASSIS_UNAVAILABLE, "earlier events have no answer");
+        return;
+    }
     jsPubOptions options;
     jsPubOptions_Init(&options);
     options.MaxWait = ANSWER_MS;
@@ -324,6 +332,10 @@ void cat_nats_store(struct cat_backend_stream *stream, const struct cat_append *
         status = js_PublishMsgAsync(backend->storing.js, &message, &options);
         stored = status != NATS_OK ? answered(backend, message) : NULL;
         natsMsg_Destroy(message); /* NULL if the library took it */
+    }
+    if (stored != NULL && now_ms() - began_ms >= STALL_MS / 2) {
+        backend->stalled_until_ms = now_ms() + ANSWER_MS - STALL_MS;
+        status = NATS_TIMEOUT;
     }
     if (stored != NULL) {
         snprintf(limit, sizeof limit, "the event is larger than max_payload, %" PRId64 " bytes",

@@ -14,6 +14,7 @@
 enum {
     CURSORS = 4,    /* readers at different positions of one stream */
     WAITING = 4096, /* buckets */
+    ANSWER_MS = 5000,
 };
 
 struct connection {
@@ -29,9 +30,10 @@ struct cat_backend {
     const struct cat_engine_plugin_options *options; /* `url`: one, or several with commas */
     struct connection managing, storing, checking;
     pthread_mutex_t checking_lock;
-    struct ended *ended;  /* the manager's */
-    uint64_t next_end_ns; /* no attempt to end them begins earlier */
-    pthread_mutex_t lock; /* of `waiting` */
+    struct ended *ended;      /* the manager's */
+    uint64_t next_end_ns;     /* no attempt to end them begins earlier */
+    int64_t stalled_until_ms; /* the storer's: events are refused at once until then */
+    pthread_mutex_t lock;     /* of `waiting` */
     struct waiting *waiting[WAITING];
 };
 
@@ -55,6 +57,16 @@ int cat_nats_ready(struct connection *connection, struct chassis_error *err);
 void cat_nats_close(struct connection *connection);
 int cat_nats_failed(natsStatus status, struct chassis_error *err, const char *what,
                     const char *name);
+/* `text` as it stands between the quotes of JSON. If it is NULL, the result is. */
+const char *cat_nats_escape(const char *text, struct chassis_buf *out);
+/* Fails if a replica has answered for a stream without a leader: it may lack the newest events. */
+int cat_nats_check_leader(const jsStreamInfo *info, struct chassis_error *err);
+
+/* nats_api.c. Sets one member of a stream's configuration to a JSON value, and keeps all others. */
+int cat_nats_configure(struct connection *connection, const char *stream, const char *name,
+                       const char *value, struct chassis_error *err);
+/* The manager's thread. True if the stream's leader says that it has no event from `sequence` on. */
+bool cat_nats_ends_before(struct cat_backend_stream *stream, uint64_t sequence);
 
 /* nats_claim.c: `ping`, `get_claim` and `set_claim` of struct cat_backend_ops. */
 int cat_nats_ping(struct cat_backend_stream *stream, struct chassis_error *err);

@@ -10,9 +10,11 @@
 #include "catalyst/engines/remote_log.h"
 #include "os/os.h"
 
-enum job_kind { JOB_OPEN, JOB_READ, JOB_AT_TIME, JOB_TRIM, JOB_CLOSE };
+enum job_kind { JOB_OPEN, JOB_READ, JOB_AT_TIME, JOB_TRIM, JOB_MEASURE, JOB_CLOSE };
+enum { MEASURE_SHARE = 20 }; /* measuring takes a twentieth of the manager's time at most */
 
-/* A request to the manager thread, and its result. */
+/* A request to the manager thread, and its result. A read that its reader has stopped stays with
+ * that reader, without a `log`: the next read takes its remaining events. */
 struct job {
     struct chassis_task task, back;
     enum job_kind kind;
@@ -27,9 +29,11 @@ struct job {
     void *data;
     struct cat_read *read;        /* read; NULL when cancelled */
     uint64_t from, through, next; /* read; `next` is not in `events` yet */
-    struct cat_log_state bounds;  /* read: from the servers; `first` 0 = unknown */
+    struct cat_log_state bounds;  /* read, measure: from the servers; `first` 0 = unknown */
     size_t bytes_max;
     struct chassis_buf events; /* read: a struct cat_log_event, then its bytes, per event */
+    size_t given;              /* read: the bytes of `events` that the reader has taken */
+    uint64_t took_ns;          /* measure */
     int64_t time_ns;
     uint64_t sequence; /* at_time: result; trim: through */
 };
@@ -58,6 +62,12 @@ static void job_start(struct job *job)
     chassis_post(job->engine->manager, &job->task);
 }
 
+static void job_free(struct job *job)
+{
+    chassis_buf_fini(&job->events);
+    free(job);
+}
+
 /* Events before `end` that did not come were deleted at the server. */
 static void fill_holes(struct job *job, uint64_t end)
 {
@@ -67,12 +77,12 @@ static void fill_holes(struct job *job, uint64_t end)
     }
 }
 
+/* The event that fills the page is taken too, because the servers have sent it already. */
 static int gather(void *data, const struct cat_log_event *event)
 {
     struct job *job = data;
     fill_holes(job, event->sequence);
-    if (event->sequence > job->through ||
-        (job->events.len > 0 && job->events.len + event->bytes.len > job->bytes_max)) {
+    if (event->sequence > job->through) {
         return 1;
     }
     struct cat_log_event head = *event;
@@ -81,7 +91,7 @@ static int gather(void *data, const struct cat_log_event *event)
     job->next = event->sequence + 1;
     chassis_buf_append(&job->events, &head, sizeof head);
     chassis_buf_append_view(&job->events, event->bytes);
-    return 0;
+    return job->events.len >= job->bytes_max;
 }
 
 /* A read fails when the servers were restarted or drop its events meanwhile. So it is tried twice. */
@@ -146,6 +156,14 @@ static int manage_trim(struct job *job)
     return rc != 0 ? rc : job->engine->ops->trim(log->stream, job->sequence, &job->err);
 }
 
+static int manage_measure(struct job *job)
+{
+    uint64_t began_ns = chassis_os_monotonic_ns();
+    int rc = job->engine->ops->measure(job->log->stream, &job->bounds, &job->err);
+    job->took_ns = chassis_os_monotonic_ns() - began_ns;
+    return rc;
+}
+
 static void job_run(struct chassis_task *task)
 {
     struct job *job = (struct job *)task;
@@ -175,6 +193,9 @@ static void job_run(struct chassis_task *task)
     case JOB_TRIM:
         job->status = manage_trim(job);
         break;
+    case JOB_MEASURE:
+        job->status = manage_measure(job);
+        break;
     case JOB_CLOSE:
         job->status = manage_close(job);
         break;
@@ -188,7 +209,7 @@ static void job_run(struct chassis_task *task)
     chassis_post(job->engine->loop, &job->back);
 }
 
-/* ---- reading ---- */
+/* ---- sizes ---- */
 
 static void drop_before(struct remote_log *log, uint64_t first)
 {
@@ -200,7 +221,35 @@ static void drop_before(struct remote_log *log, uint64_t first)
     double kept = (double)(state->last + 1 - first) / (double)(state->last + 1 - state->first);
     state->bytes = (uint64_t)((double)state->bytes * kept);
     state->first = first;
+    log->estimated = true;
 }
+
+void cat_remote_measure(struct remote_log *log)
+{
+    struct engine *engine = log->engine;
+    if (log->estimated && !log->closing && chassis_os_monotonic_ns() >= engine->next_measure_ns) {
+        log->estimated = false;
+        engine->next_measure_ns = UINT64_MAX;
+        job_start(job_new(JOB_MEASURE, engine, log));
+    }
+}
+
+/* Events that were stored or trimmed meanwhile count at the average size. */
+static void take_measure(const struct job *job)
+{
+    const struct cat_log_state *found = &job->bounds;
+    struct cat_log_state *state = &job->log->state;
+    job->engine->next_measure_ns = chassis_os_monotonic_ns() + MEASURE_SHARE * job->took_ns;
+    if (job->status != 0) {
+        job->log->estimated = true;
+    } else if (found->first <= found->last) {
+        state->bytes = (uint64_t)((double)found->bytes * (double)(state->last + 1 - state->first) /
+                                  (double)(found->last + 1 - found->first));
+        state->first_time_ns = found->first_time_ns;
+    }
+}
+
+/* ---- reading ---- */
 
 /* Returns the status of a read without events, and sets where to continue. */
 static int explain_nothing(struct job *job, uint64_t *next)
@@ -221,17 +270,23 @@ static int explain_nothing(struct job *job, uint64_t *next)
                              (unsigned long long)job->from, (unsigned long long)*next);
 }
 
+static void move_events(struct job *from, struct job *to)
+{
+    to->events = from->events;
+    to->given = from->given;
+    chassis_buf_init(&from->events);
+}
+
 static void give_events(struct job *job)
 {
     struct cat_read *read = job->read;
-    const uint8_t *at = job->events.data, *end = at + job->events.len;
     uint64_t next = job->from;
     int status = job->events.len == 0 ? explain_nothing(job, &next) : 0;
-    while (at < end) {
+    while (job->given < job->events.len && next <= job->through) {
+        const uint8_t *at = job->events.data + job->given;
         struct cat_log_event event;
         memcpy(&event, at, sizeof event);
         event.bytes.data = at + sizeof event;
-        at += sizeof event + event.bytes.len;
         int stop = read->event(read, &event);
         if (job->read == NULL) { /* cancelled by the reader itself */
             return;
@@ -239,31 +294,49 @@ static void give_events(struct job *job)
         if (stop != 0) {
             break;
         }
+        job->given += sizeof event + event.bytes.len;
         next = event.sequence + 1;
     }
     read->engine = NULL;
+    if (job->given < job->events.len) {
+        struct job *rest = read->engine = chassis_base_zalloc(sizeof *rest);
+        rest->from = next;
+        move_events(job, rest);
+    }
     read->done(read, status, next, status != 0 ? &job->err : NULL);
 }
 
 static void log_read(struct cat_log *base, struct cat_read *read)
 {
     struct remote_log *log = (struct remote_log *)base;
-    struct job *job = job_new(JOB_READ, log->engine, log);
+    struct job *rest = read->engine, *job = job_new(JOB_READ, log->engine, log);
+    CHASSIS_ASSERT(rest == NULL || rest->log == NULL);
     job->read = read;
     job->from = job->next = read->from;
     job->through = read->from + read->events_max - 1;
     job->through = job->through < log->state.readable ? job->through : log->state.readable;
     job->bytes_max = read->bytes_max;
     read->engine = job;
-    job_start(job);
+    if (rest != NULL && rest->from == job->from && job->from >= log->state.first &&
+        job->from <= job->through && !log->taken) {
+        move_events(rest, job);
+        chassis_post(log->engine->loop, &job->back);
+    } else {
+        job_start(job);
+    }
+    if (rest != NULL) {
+        job_free(rest);
+    }
 }
 
 static void log_cancel(struct cat_log *base, struct cat_read *read)
 {
     struct job *job = read->engine;
-    if (job != NULL) {
+    read->engine = NULL;
+    if (job != NULL && job->log == NULL) {
+        job_free(job);
+    } else if (job != NULL) {
         job->read = NULL;
-        read->engine = NULL;
     }
 }
 
@@ -393,14 +466,17 @@ static void job_back(struct chassis_task *task)
         break;
     case JOB_TRIM:
         warn(job, "events could not be removed");
+        cat_remote_measure(log);
+        break;
+    case JOB_MEASURE:
+        take_measure(job);
         break;
     case JOB_CLOSE:
         warn(job, "stream could not be removed at its server: create and delete it once more");
         break;
     }
     bool gone = job->kind == JOB_CLOSE;
-    chassis_buf_fini(&job->events);
-    free(job);
+    job_free(job);
     if (gone) {
         log_gone(log);
     } else {

@@ -40,7 +40,11 @@ struct cat_backend_ops {
     /* `first` and `last`, as the servers say now. */
     int (*bounds)(struct cat_backend_stream *stream, struct cat_log_state *ret_state,
                   struct chassis_error *err);
-    /* The events `from` … `through`, which are within the bounds, until `each` returns non-zero. */
+    /* The same with `bytes` and the times. It may cost more, and fails if they are unknown. */
+    int (*measure)(struct cat_backend_stream *stream, struct cat_log_state *ret_state,
+                   struct chassis_error *err);
+    /* The events `from` … `through`, which are within the bounds, until `each` returns non-zero.
+     * A read that begins behind the last event given to `each` is cheap. */
     int (*read)(struct cat_backend_stream *stream, uint64_t from, uint64_t through,
                 int (*each)(void *data, const struct cat_log_event *event), void *data,
                 struct chassis_error *err);

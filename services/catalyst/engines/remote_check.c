@@ -185,6 +185,7 @@ static void check_back(struct chassis_task *task)
     }
     if (check->err.code == 0) { /* after `taken`, so that no trim slips in between */
         log->claim_unread = check->claim_err.code != 0;
+        cat_remote_measure(log);
     }
     free(check);
     arm(log->engine);

@@ -16,6 +16,7 @@ struct engine {
     struct cat_backend *backend;      /* made by the manager when the first stream is opened */
     _Atomic uint64_t n_started;       /* jobs */
     uint64_t timed_out;               /* the manager's: `n_started` at the last timeout */
+    uint64_t next_measure_ns;         /* no stream is measured earlier */
     unsigned n_logs;
     struct chassis_list to_check; /* the open logs, next one first */
     unsigned n_to_check;
@@ -33,6 +34,7 @@ struct remote_log {
     struct chassis_list appends; /* in their order */
     unsigned n_jobs;             /* with the storer or the manager */
     bool unsure;                 /* an append failed: the server may have more than `state` says */
+    bool estimated;              /* `state.bytes` is a guess since a trim */
     bool closing, destroy;
     char name[CAT_REMOTE_NAME_MAX];
     struct chassis_list check_link;
@@ -48,6 +50,8 @@ struct remote_log {
 int cat_remote_append(struct cat_log *base, struct cat_append *append, struct chassis_error *err);
 /* Closes the stream if a close was requested and no work is pending. */
 void cat_remote_release(struct remote_log *log);
+/* Asks the servers for the size of a trimmed stream, unless they were asked too recently. */
+void cat_remote_measure(struct remote_log *log);
 
 /* remote_check.c */
 void cat_remote_checks_init(struct engine *engine);

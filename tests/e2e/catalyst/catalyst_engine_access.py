@@ -6,6 +6,7 @@ import ssl
 
 import lib  # noqa: F401
 import kafka_broker as kafka
+import nats_server
 from certificates import Authority
 from e2e import actors_pb, check, client, dctl, events_pb, main, processes, wait_for
 from nats_server import Nats
@@ -32,7 +33,7 @@ def readyz(catalyst):
     return status, body.decode()
 
 
-def servers(running):
+def both(running):
     return (("nats", running.add(Nats()).start().url), ("kafka", running.add(kafka.Broker()).url))
 
 
@@ -41,7 +42,7 @@ def owner_of(catalyst):
         return f.read().strip()
 
 
-def a_stream_has_one_catalyst(running):
+def a_stream_has_one_catalyst(running, servers=both):
     for backend, url in servers(running):
         first, second = (catalyst_on(running, backend, url) for _ in range(2))
         check(create(first, backend).code == 0 and produce(first, 1).code == 0,
@@ -131,28 +132,29 @@ def a_stream_that_is_away_is_named_in_readyz(running):
 
 
 def streams_on_a_cluster_have_three_replicas(running):
-    nodes, ports = [running.add(Nats()) for _ in range(3)], processes.free_ports(3)
-    routes = ",".join(f'"nats://127.0.0.1:{port}"' for port in ports)
-    for node, port in zip(nodes, ports):
-        cluster = f'cluster {{name: c, listen: "127.0.0.1:{port}", routes: [{routes}]}}'
-        node.start(f"server_name: n{port}\n{cluster}", "varz")
-    wait_for("the cluster", lambda: all(node.answers("healthz") for node in nodes), 60)
-    # Its leader places no replica on a server that has not reported its room yet.
-    wait_for("room for three replicas",
-             lambda: "error" not in nodes[0].api("STREAM.CREATE.probe", name="probe", num_replicas=3), 60)
+    nodes = nats_server.cluster(running)
     url = ",".join(node.url for node in nodes)
     for name, keys, replicas in (("far", (), 3), ("one", ["replicas=1"], 1)):
         catalyst = catalyst_on(running, "nats", url, *keys)
         check(create(catalyst, "nats", name).code == 0, f"'{name}' is made")
         check(nodes[0].api(f"STREAM.INFO.draft-{name}")["config"]["num_replicas"] == replicas,
               f"with {replicas}")
-    for others, keys, replicas in ((0, (), -1), (2, (), 3), (2, ["replicas=2"], 2)):
+
+
+def a_topic_has_three_replicas_or_a_warning(running):
+    for others, down, keys, replicas in ((0, 0, (), -1), (1, 0, (), -1), (1, 1, (), 3),
+                                         (2, 0, ["replicas=2"], 2)):
         broker = running.add(kafka.Broker())
+        broker.down = down
         for _ in range(others):
             running.add(kafka.Broker(beside=broker))
-        create(catalyst_on(running, "kafka", broker.url, *keys), "kafka")
+        catalyst = catalyst_on(running, "kafka", broker.url, *keys)
+        create(catalyst, "kafka")
         check(broker.topics["draft-far"].replicas == replicas,
-              f"Kafka of {others + 1} is asked for {replicas}")
+              f"Kafka of {others + 1} brokers, and {down} that are down, is asked for {replicas}")
+        catalyst.stop()
+        check(("too few replicas" in catalyst.output()) == (others == 1 and not down),
+              "only one replica on a cluster causes a warning")
 
 
 def secured(running, backend, url, *keys, password="hunter2"):
@@ -228,9 +230,10 @@ def an_idle_reader_of_kafka_fetches_little_ahead(running):
     check(ids(catalyst, "far") == list(range(41)), "a reader of all gets all")
 
 
-main(a_stream_has_one_catalyst, a_copy_of_a_catalyst_is_noticed,
-     nothing_is_removed_while_the_claim_cannot_be_read,
-     an_old_stream_is_claimed_and_keeps_its_description,
-     a_stream_that_is_away_is_named_in_readyz, streams_on_a_cluster_have_three_replicas,
-     nats_takes_tls_and_a_login, a_password_of_nats_may_have_any_character,
-     kafka_takes_tls_and_a_login_and_logs_as_catalyst_does, an_idle_reader_of_kafka_fetches_little_ahead)
+if __name__ == "__main__":
+    main(a_stream_has_one_catalyst, a_copy_of_a_catalyst_is_noticed,
+         nothing_is_removed_while_the_claim_cannot_be_read,
+         an_old_stream_is_claimed_and_keeps_its_description, a_stream_that_is_away_is_named_in_readyz,
+         streams_on_a_cluster_have_three_replicas, a_topic_has_three_replicas_or_a_warning,
+         nats_takes_tls_and_a_login, a_password_of_nats_may_have_any_character,
+         kafka_takes_tls_and_a_login_and_logs_as_catalyst_does, an_idle_reader_of_kafka_fetches_little_ahead)

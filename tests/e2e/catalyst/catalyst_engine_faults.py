@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Streams in JetStream and Kafka when those servers drop, refuse, forget or fail to answer."""
+import queue
 import signal
 
 import lib  # noqa: F401
@@ -56,8 +57,51 @@ def both(running):
            lambda first: setattr(broker.topics["draft-far"], "low", first - 1))
 
 
-def a_limit_on_bytes_holds(running):
-    for backend, url, first_there, _ in both(running):
+def read_slowly(far, n):
+    """With little credit, so Catalyst has to stop within its pages."""
+    requests, got = queue.SimpleQueue(), []
+    requests.put(events_pb.SubscribeRequest(stream=far.name, credit=7, start={"sequence": 1}))
+    with client(far.catalyst.address) as c:
+        answers = c.bidi(f"{EVENTS}/Subscribe", iter(requests.get, None), events_pb.SubscribeResponse, 120)
+        for answer in answers:
+            got += [int(d.event.id) for d in answer.deliveries]
+            if len(got) == n:
+                break
+            if answer.deliveries and len(got) % 7 == 0:
+                requests.put(events_pb.SubscribeRequest(credit=7))
+        requests.put(None)
+    return got
+
+
+def a_backlog_is_read_once(running):
+    nats, broker = running.add(Nats()).start(), running.add(kafka.Broker())
+    for backend, url, sent in (("nats", nats.url, nats.sent),
+                               ("kafka", broker.url, lambda: broker.topics["draft-far"].fetched)):
+        far = started(running, backend, url)
+        for n in range(0, 500, 100):
+            far.store(range(n, n + 100), size=lambda n: 4000)
+        for who, read in (("dctl", far.numbers), ("a slow reader", lambda: read_slowly(far, 500))):
+            before = sent()
+            check(read() == list(range(500)), f"{backend}: {who} gets all events")
+            times = (sent() - before) / 2e6
+            check(times < 3, f"the server has sent them {times:.1f} times")
+
+
+def the_facts_are_the_servers(running, servers=both):
+    for backend, url, *_ in servers(running):
+        far = started(running, backend, url)
+        far.store(range(200), size=lambda n: 10)
+        far.store(range(200, 205), size=lambda n: 100000)
+        far.dctl("streams", "purge", "far", "--keep", "5")
+
+        def facts():
+            return far.dctl("streams", "get", "far", "-o", "json").json()
+        wait_for("the size of what is left", lambda: 500000 <= int(facts()["bytes"]) < 501000, 120)
+        check("interval" in facts()["durability_in_force"].lower(), f"{backend}: it answers before it syncs")
+
+
+def a_limit_on_bytes_holds(running, servers=both):
+    for backend, url, first_there, _ in servers(running):
         far = started(running, backend, url, "--max-bytes", "20KiB")
         for n in range(0, 50, 5):
             far.store(range(n, n + 5))
@@ -89,8 +133,8 @@ def a_limit_on_bytes_keeps_small_events_behind_large_ones(running):
         check(abs(small - 60000 // each) <= 2, f"{small} small events fit beside a large one")
 
 
-def readers_go_on_behind_what_the_server_dropped(running):
-    for backend, url, _, drop_before in both(running):
+def readers_go_on_behind_what_the_server_dropped(running, servers=both):
+    for backend, url, _, drop_before in servers(running):
         far = started(running, backend, url)
         far.store(range(30))
         drop_before(11)
@@ -313,12 +357,13 @@ def groups_miss_nothing_after_a_server_lost_events(running):
         check(far.numbers("--group", "g", "--count", "8") == list(range(10, 18)), "and the group gets all")
 
 
-main(a_limit_on_bytes_holds, a_limit_on_bytes_keeps_small_events_behind_large_ones,
-     readers_go_on_behind_what_the_server_dropped,
-     one_of_several_nats_servers_is_enough, nats_is_used_again_after_it_refused_the_login,
-     what_nats_stored_after_the_timeout_stands_once, an_event_too_large_for_nats_is_refused_alone,
-     a_service_keeps_its_events_while_nats_is_away,
-     kafka_keeps_events_for_as_long_as_catalyst_says, names_do_not_collide_in_kafka, kafka_answers_strangely,
-     a_window_that_could_not_be_set_is_set_later, deleted_and_delayed_events_are_passed_over,
-     groups_miss_nothing_after_a_server_lost_events, a_silent_server_does_not_hold_up_the_end,
-     readers_of_many_streams_do_not_hold_up_the_end, streams_that_cannot_be_opened_do_not_hold_up_the_end)
+if __name__ == "__main__":
+    main(a_backlog_is_read_once, the_facts_are_the_servers, a_limit_on_bytes_holds,
+         a_limit_on_bytes_keeps_small_events_behind_large_ones, readers_go_on_behind_what_the_server_dropped,
+         one_of_several_nats_servers_is_enough, nats_is_used_again_after_it_refused_the_login,
+         what_nats_stored_after_the_timeout_stands_once, an_event_too_large_for_nats_is_refused_alone,
+         a_service_keeps_its_events_while_nats_is_away, kafka_keeps_events_for_as_long_as_catalyst_says,
+         names_do_not_collide_in_kafka, kafka_answers_strangely, a_window_that_could_not_be_set_is_set_later,
+         deleted_and_delayed_events_are_passed_over, groups_miss_nothing_after_a_server_lost_events,
+         a_silent_server_does_not_hold_up_the_end, readers_of_many_streams_do_not_hold_up_the_end,
+         streams_that_cannot_be_opened_do_not_hold_up_the_end)

@@ -3,8 +3,9 @@
 import json
 
 import lib  # noqa: F401
-from e2e import check, dctl, main, processes
+from e2e import check, dctl, dctl_ok, main, processes
 from nats_server import Nats
+from sites import Centre
 from streams import consumed, post_batch, wait_for_stream
 
 
@@ -40,6 +41,11 @@ def a_stream_in_jetstream(running):
           "and the group has done all of them")
     produce(catalyst, 105, 1)
     check(numbers(catalyst) == list(range(106)), "and the stream goes on")
+    dctl_ok(catalyst.address, "streams", "create", "moved", "--backend", "nats")
+    events = dctl_ok(catalyst.address, "events", "consume", "far", "-o", "json", "--until-end").out
+    dctl_ok(catalyst.address, "events", "produce", "--stream", "moved", "--batch", "100", "--quiet",
+            stdin=events)
+    check(consumed(catalyst, "moved") == consumed(catalyst, "far"), "the guide's copy has the same events")
 
 
 def a_stream_whose_server_is_not_there_yet(running):
@@ -73,6 +79,16 @@ def a_stream_whose_server_is_not_there_yet(running):
           f"its group goes on behind what it had {found.err}{found.out}")
 
 
+def sites_are_known_to_need_the_journal(running):
+    centre = Centre(running, [f"--catalyst.engines.nats.url={running.add(Nats()).start().url}"])
+    check(centre.ask("streams", "create", "far", "--backend", "nats").err == "", "a stream of no class")
+    said = centre.ask("sites", "class", "set", "shop", "--up", "near", "--down", "far").err
+    check("cannot copy 'far'" in said and "near" not in said, f"a class with it gets a warning: {said}")
+    centre.ask("streams", "delete", "far")
+    said = centre.ask("streams", "create", "far", "--backend", "nats").err
+    check("class 'shop' cannot copy 'far'" in said, "so does a stream that a class has")
+
+
 def what_is_not_configured_is_refused_by_its_key(running):
     catalyst = running.service("catalyst")
     for engine in ("nats", "kafka"):
@@ -83,5 +99,6 @@ def what_is_not_configured_is_refused_by_its_key(running):
     check(done.code != 0 and "journal, nats or kafka" in done.err, done.err.strip())
 
 
-main(a_stream_in_jetstream, a_stream_whose_server_is_not_there_yet,
-     what_is_not_configured_is_refused_by_its_key)
+if __name__ == "__main__":
+    main(a_stream_in_jetstream, a_stream_whose_server_is_not_there_yet, sites_are_known_to_need_the_journal,
+         what_is_not_configured_is_refused_by_its_key)

@@ -7,6 +7,7 @@ import threading
 
 UNKNOWN_TOPIC, LEADER_NOT_AVAILABLE, INVALID_TOPIC, TOO_LARGE = 3, 5, 17, 10
 OUT_OF_RANGE, OUT_OF_ORDER, DUPLICATE, UNKNOWN_ERROR, BAD_LOGIN = 1, 45, 46, -1, 58
+TOO_MANY_REPLICAS = 38
 DEFAULTS = {"retention.ms": "604800000", "retention.bytes": "-1", "cleanup.policy": "delete",
             "max.message.bytes": "1048588", "min.insync.replicas": "1"}
 # API key: (method, the newest version, which is the one that is understood)
@@ -59,6 +60,7 @@ class Request:
 class Topic:
     def __init__(self, config, electing=0):
         self.config, self.electing = config, electing  # so many times it has no leader yet
+        self.unknown = electing  # and so many times its leader has not heard of it
         self.batches, self.low, self.high = [], 0, 0  # a batch: (first offset, end, newest time, bytes)
         self.withheld = 0  # offsets behind `high`, from the start of an open transaction
         self.commits = {}  # the metadata of each group's offset
@@ -78,6 +80,7 @@ class Broker(socketserver.ThreadingTCPServer):
         self.url = "127.0.0.1:%d" % self.server_address[1]
         self.topics, self.changed = (beside.topics, beside.changed) if beside else ({}, threading.Condition())
         self.script = []  # for the next Produce requests: (is it stored?, error code)
+        self.down = 0  # brokers of the cluster that the metadata lacks
         self.group_error = 0  # the answer to questions about a group's offsets
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
@@ -140,12 +143,16 @@ class Broker(socketserver.ThreadingTCPServer):
             error = UNKNOWN_TOPIC if not topic else LEADER_NOT_AVAILABLE if topic.electing else 0
             if error == LEADER_NOT_AVAILABLE:
                 topic.electing -= 1
-            topics.append(pack("hSbA", error, name, 0, [] if error else [pack("hiiAA", 0, 0, 1, here, here)]))
+            holders = [pack("i", 1 + n) for n in range(max(topic.replicas, 1) if topic else 0)]
+            partitions = [] if error else [pack("hiiAA", 0, 0, 1, holders, here)]
+            topics.append(pack("hSbA", error, name, 0, partitions))
         brokers = [pack("iSiS", 1 + n, *one.server_address, "") for n, one in enumerate(self.cluster)]
         return pack("iASiA", 0, brokers, "test", 1, topics)
 
     def create(self, r):
         _, name, _, replicas, _ = r.take("iSihi")
+        if replicas > len(self.cluster) + self.down:
+            return pack("iA", 0, [pack("ShS", name, TOO_MANY_REPLICAS, "")])
         collides = name.replace(".", "_") in [n.replace(".", "_") for n in self.topics]
         if not collides:
             self.topics[name] = Topic(dict(r.array("SS")), electing=2)
@@ -187,9 +194,10 @@ class Broker(socketserver.ThreadingTCPServer):
 
     def offsets(self, r):
         name, _, _, time = r.take("iiSiiq")[2:]
-        if name not in self.topics:
+        topic = self.topics.get(name, Topic({}, electing=1))
+        if topic.unknown:
+            topic.unknown -= 1
             return pack("A", [pack("SA", name, [pack("ihqq", 0, UNKNOWN_TOPIC, -1, -1)])])
-        topic = self.topics[name]
         found = next((max(b[0], topic.low) for b in topic.batches if b[2] >= time and b[1] > topic.low), -1)
         offset = {-2: topic.low, -1: topic.high}.get(time, found)
         return pack("A", [pack("SA", name, [pack("ihqq", 0, 0, -1, offset)])])

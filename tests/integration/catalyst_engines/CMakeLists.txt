@@ -6,6 +6,7 @@ if(TARGET catalyst-engine-nats AND TARGET catalyst-engine-kafka)
     chassis_test(NAME catalyst-engines KIND integration SOURCES ${sources} DEPS os log
         LIBS catalyst_engines PkgConfig::ENGINE_kafka)
     set_target_properties(test_integration_catalyst_engines PROPERTIES ENABLE_EXPORTS TRUE)
+    target_link_options(test_integration_catalyst_engines PRIVATE LINKER:-u,lex_init) # for the plugin
     target_compile_definitions(test_integration_catalyst_engines PRIVATE
         ENGINES_DIRECTORY="${PROJECT_BINARY_DIR}/lib/draft")
     add_dependencies(test_integration_catalyst_engines catalyst-engine-nats catalyst-engine-kafka)

@@ -210,6 +210,7 @@ static void read_done(struct cat_read *read, int status, uint64_t next,
     struct reading *r = (struct reading *)read;
     r->status = status;
     r->next = next;
+    stream->ops->cancel(stream, read);
     if (err != NULL) {
         last_error = *err;
     }

@@ -234,6 +234,7 @@ static int set_class(struct dctl *d, char *name, bool merges, struct chassis_err
         return dctl_code_of(err);
     }
     const SITE(SiteClass) *set = res->class_ != NULL ? res->class_ : &class;
+    sites_warn_of_class(d, set);
     return dctl_print_or(
         d, class_row(d, set), "class %s: up %s, down %s, records %s, silence %s\n", name,
         joined(d, set->up, set->n_up, false), joined(d, set->down, set->n_down, false),

@@ -18,5 +18,9 @@ bool sites_has_stream_options(const struct dctl *d);
 /* Without such options it only prints the settings. */
 int sites_set_stream(struct dctl *d, const SITE(SiteClass) * class, char *stream,
                      struct chassis_error *err);
+/* Sites copy only streams of the journal. These warn of a stream in a class that has another backend.
+ * They say nothing if the caller may not ask. */
+void sites_warn_of_class(struct dctl *d, const SITE(SiteClass) * class);
+void sites_warn_of_stream(struct dctl *d, const char *stream, const char *backend);
 
 #endif

@@ -1,5 +1,6 @@
-/* dctl sites class stream. */
+/* The streams of a class: dctl sites class stream, and warnings about their backends. */
 #include <stdio.h>
+#include <string.h>
 
 #include "catalyst/sites.h"
 #include "catalyst/streams.h"
@@ -73,4 +74,59 @@ int sites_set_stream(struct dctl *d, const SITE(SiteClass) * class, char *stream
                 stream);
     }
     return dctl_print_message(d, &settings);
+}
+
+/* ---- backends ---- */
+
+static bool is_journal(const char *backend)
+{
+    return backend[0] == '\0' || strcmp(backend, "journal") == 0;
+}
+
+/* The streams that go up, then those that go down. */
+static char *stream_at(const SITE(SiteClass) * class, size_t i)
+{
+    return i < class->n_up ? class->up[i] : class->down[i - class->n_up];
+}
+
+static void warn_of_backend(struct dctl *d, const char *class, const char *stream,
+                            const char *backend)
+{
+    dctl_printf(d->err,
+                "dctl: warning: the sites of class '%s' cannot copy '%s', because its backend is "
+                "'%s': give the class a stream with the backend 'journal'\n",
+                class, stream, backend);
+}
+
+void sites_warn_of_class(struct dctl *d, const SITE(SiteClass) * class)
+{
+    for (size_t i = 0; i < class->n_up + class->n_down; i++) {
+        Draft__Events__V1__GetStreamRequest req = DRAFT__EVENTS__V1__GET_STREAM_REQUEST__INIT;
+        Draft__Events__V1__GetStreamResponse *res;
+        struct chassis_error ignored = {0};
+        req.name = stream_at(class, i);
+        if (DCTL_READ(d, events_stream_service_get, &req, &res, &ignored) == 0 &&
+            res->stream != NULL && res->stream->config != NULL &&
+            !is_journal(res->stream->config->backend)) {
+            warn_of_backend(d, class->name, req.name, res->stream->config->backend);
+        }
+    }
+}
+
+void sites_warn_of_stream(struct dctl *d, const char *stream, const char *backend)
+{
+    SITE(ListClassesRequest) req = SITE_INIT(LIST_CLASSES_REQUEST);
+    SITE(ListClassesResponse) * res;
+    struct chassis_error ignored = {0};
+    if (is_journal(backend) || DCTL_WRITE(d, sites_list_classes, &req, &res, &ignored) != 0) {
+        return;
+    }
+    for (size_t k = 0; k < res->n_classes; k++) {
+        const SITE(SiteClass) *class = res->classes[k];
+        for (size_t i = 0; i < class->n_up + class->n_down; i++) {
+            if (strcmp(stream_at(class, i), stream) == 0) {
+                warn_of_backend(d, class->name, stream, backend);
+            }
+        }
+    }
 }

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "catalyst/dlq.h"
+#include "catalyst/sites.h"
 #include "cli/connect.h"
 #include "streams.h"
 
@@ -112,6 +113,9 @@ static int cmd_create(struct dctl *d, int argc, char **argv, struct chassis_erro
     req.config->backend = dctl_field_or(d, "backend", req.config->backend);
     rc = rc != 0 ? rc : apply_options(d, argv[0], config);
     rc = rc != 0 ? rc : DCTL_WRITE(d, events_stream_service_create, &req, &res, err);
+    if (rc == 0) {
+        sites_warn_of_stream(d, argv[0], req.config->backend);
+    }
     return rc != 0 ? rc : print_configured(d, res->stream, res->bypassed);
 }
 
