@@ -10,6 +10,7 @@ foreign_install() {
     export DRAFT_FOREIGN=$deps_dir/foreign
     conda_install foreign "$DRAFT_FOREIGN"
     envoy_install "$DRAFT_FOREIGN" # after conda_install, which empties the folder
+    brokers_install
 }
 
 # envoy_install FOLDER: where Envoy cannot be had, its cases are skipped.

@@ -45,7 +45,7 @@ TESTS_OF = {
     r"services/catalyst/(?!sites|mqtt|engines|devices)": rf"^catalyst/|{DISKS}|e2e/(catalyst|cloudevents)$"
                                                          r"|sim/catalyst(-groups|-cluster)?$",
     r"services/catalyst/(sites|mqtt)/": r"site|alarms_guide",
-    r"services/catalyst/engines/": r"catalyst.(engine|kafka)",
+    r"services/catalyst/engines/": r"catalyst.engine",
     r"services/catalyst/devices/": r"device|sensor",
     r"services/fuse/": r"^fuse/|cluster/rolling|fuse-haproxy-agree|xds_protos|slow_readers|access_expose",
     r"services/draco/": r"^draco/|draco_page|sim/draco$",

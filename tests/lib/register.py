@@ -58,7 +58,7 @@ SLOW_MARKS = {"alone", "heavy", "background"}
 # Long cases, as file/case without PREFIX. They start early, so that none runs alone at the end.
 LONG = re.compile(r"(production|year|machine_commands|dev_up|draco_kill|catalyst_disk_full)/.*"
                   r"|registry/the_living_stay_.*|routes/routes_outlive_.*|small/events_that_fill_.*"
-                  r"|xds_clients/a_service_that_comes_later_.*|catalyst_kafka/what_kafka_does_not_.*"
+                  r"|xds_clients/a_service_that_comes_later_.*|foreign_kafka/.*"
                   r"|entry_requests/connections_outlive_.*|half_sent/under_tls"
                   r"|sensor/killed_on_a_.*|harness_scheduler/a_reader_that_stalls_.*")
 # Of a program that writes to the test's own output.

@@ -7,7 +7,7 @@ import time
 import lib  # noqa: F401
 from catalysts import EVENTS, PATIENCE, SMALL, ask, batch, join, leads
 from e2e import VALUE, check, client, dctl, dctl_ok, events_pb, main, processes, refused, wait_for
-from mock_cluster import Kafka
+from kafka_broker import Broker
 from nats_server import Nats
 from registered import stop_in_order
 
@@ -104,9 +104,9 @@ def tail_of(catalyst, stream):
 
 
 def a_tail_of_each_kind_of_stream(running):
-    nats, kafka = running.add(Nats()).start(), running.add(Kafka())
+    nats, kafka = running.add(Nats()).start(), running.add(Broker())
     node = running.service("catalyst", [*SMALL, f"--catalyst.engines.nats.url={nats.url}",
-                                        f"--catalyst.engines.kafka.url={kafka.servers}"])
+                                        f"--catalyst.engines.kafka.url={kafka.url}"])
     with client(node.address) as catalyst:
         for stream, backend in (("near", "journal"), ("jet", "nats"), ("far", "kafka")):
             dctl_ok(node.address, "streams", "create", stream, "--backend", backend, "--timeout", "60s")

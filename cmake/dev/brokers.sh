@@ -1,0 +1,60 @@
+# shellcheck shell=bash disable=SC2154
+# The servers that Catalyst's engines are tested against, in build/deps/brokers. Without the tools
+# for one of them it is left out, and its tests are skipped.
+
+nats_version=v2.15.3
+nats_sum=h1:IgHIKL4DYN9mEfwtPcdM39muvXG8v9FBADQn0f4Whs0= # of the module, whose go.sum pins the others
+kafka_version=4.4.0
+kafka_sum=536107642bd48a4031128e09fbf5019ae9b60bee1f3e5ef398aa51c87e4c29b3 # of the list of the jars' sums
+
+brokers_install() {
+    if [[ $(go env GOVERSION 2>/dev/null) =~ ^go1\.([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 21 ]; then
+        broker_install nats "$nats_version" "$nats_sum" # since 1.21, go fetches the compiler it needs
+    else
+        say "the tests against NATS $nats_version are skipped: they need go 1.21 or later"
+    fi
+    if command -v mvn >/dev/null && command -v java >/dev/null; then
+        broker_install kafka "$kafka_version" "$kafka_sum"
+    else
+        say "the tests against Kafka $kafka_version are skipped: they need mvn and Java 17"
+    fi
+}
+
+# broker_install NAME VERSION SUM
+broker_install() {
+    local folder=$deps_dir/brokers/$1 log=$deps_dir/brokers/$1.log found
+    [ "$(cat "$folder/installed" 2>/dev/null)" != "$2 $3" ] || return 0
+    [ "$no_install" = 0 ] || die "$1 $2 is not in build/deps/brokers; run this without --no-install"
+    say "installing $1 $2"
+    rm -rf "$folder"
+    mkdir -p "$folder"
+    "$1_fetch" "$folder" >"$log" 2>&1 </dev/null || {
+        tail -n 15 "$log" >&2
+        die "could not install $1 $2 (whole log: $log)"
+    }
+    found=$("$1_print_sum" "$folder")
+    [ "$found" = "$3" ] || die "$1 $2 has the checksum '$found', and cmake/dev/brokers.sh expects $3"
+    echo "$2 $3" >"$folder/installed"
+}
+
+# Without optimization the server compiles much faster, and is fast enough for the tests.
+nats_fetch() {
+    CGO_ENABLED=0 GOBIN=$1 limited go install -trimpath -ldflags='-s -w' -gcflags='all=-dwarf=false' \
+        -gcflags='github.com/nats-io/...=-N -l -dwarf=false' "github.com/nats-io/nats-server/v2@$nats_version"
+}
+
+nats_print_sum() {
+    go version -m "$1/nats-server" | awk '$1 == "mod" { print $4 }'
+}
+
+kafka_fetch() {
+    MAVEN_OPTS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC ${MAVEN_OPTS:-}" limited mvn --batch-mode \
+        --strict-checksums --file cmake/dev/kafka.pom.xml "-Dkafka.version=$kafka_version" \
+        org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies \
+        -DincludeScope=runtime "-DoutputDirectory=$1/libs"
+}
+
+kafka_print_sum() (
+    export LC_ALL=C
+    cd "$1/libs" && sha256sum -- *.jar | sha256sum | cut -d ' ' -f 1
+)
