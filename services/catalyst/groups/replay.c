@@ -12,8 +12,11 @@
 enum { SLICE = 256, SLICE_BYTES = 4 << 20 };
 enum walk_kind { PEEK, REPLAY, PURGE };
 
-struct again {         /* an event to be published again */
+struct again {         /* an event to be reopened, or else published again */
     uint64_t sequence; /* of its dead letter */
+    uint64_t origin;   /* its sequence in the group's stream */
+    uint32_t key;
+    bool kept; /* the stream has this very event there */
     struct chassis_buf bytes;
 };
 struct walk {
@@ -27,6 +30,7 @@ struct walk {
     struct cat_fetch fetch;
     struct again again[SLICE];
     uint32_t n_again;
+    uint64_t origins[SLICE]; /* of `again`, rising */
     struct cat_publish publish;
     struct cat_publish_order order;
     struct cat_publish_event *events;
@@ -171,34 +175,33 @@ static void removed(struct walk *w, uint64_t sequence)
     }
 }
 
-static void replay_one(struct walk *w, uint64_t sequence, const struct cat_event *event,
-                       const struct cat_dead_letter *letter)
+/* Reopens the letter's event in the group if the stream still has it. True if it has not. */
+static bool needs_publishing(struct walk *w, const struct again *letter)
 {
     struct cat_group *g = w->work.group;
-    struct cat_entry *e = cat_state_find(&g->consumer, letter->sequence);
+    struct cat_entry *e = cat_state_find(&g->consumer, letter->origin);
     bool storing = e != NULL && (e->state == CAT_ENTRY_DEAD || e->state == CAT_ENTRY_STORING);
     bool full = false;
     if (w->err.code != 0 || storing) { /* a dead letter that is still being stored stays */
-        return;
+        return false;
     }
     if (g->replayed.n >= CAT_RANGES_MAX) {
-        removed(w, sequence);
-    } else if (!still_kept(g, letter->sequence)) {
-        struct again *again = &w->again[w->n_again++];
-        *again = (struct again){.sequence = sequence};
-        cat_dead_letter_restore(event, g->config.name, &again->bytes);
-    } else if (!cat_state_reopen(&g->consumer, letter->sequence, cat_group_event_key(g, event),
-                                 sequence, &full) &&
+        removed(w, letter->sequence);
+    } else if (!letter->kept || !still_kept(g, letter->origin)) {
+        return true;
+    } else if (!cat_state_reopen(&g->consumer, letter->origin, letter->key, letter->sequence,
+                                 &full) &&
                full) {
         chassis_error_set(&w->err, CHASSIS_RESOURCE_EXHAUSTED,
                           "group '%.*s' has no room for more now: go on when some are done",
                           CHASSIS_VIEW_ARG(g->config.name));
     } else {
         if (e != NULL) { /* a crash brought it back; its next dead letter needs a new id too */
-            e->letter = sequence;
+            e->letter = letter->sequence;
         }
-        removed(w, sequence);
+        removed(w, letter->sequence);
     }
+    return false;
 }
 
 static void letter(struct cat_fetch *fetch, const struct cat_log_event *stored)
@@ -224,7 +227,11 @@ static void letter(struct cat_fetch *fetch, const struct cat_log_event *stored)
         w->count++;
         break;
     case REPLAY:
-        replay_one(w, stored->sequence, &event, &read);
+        CHASSIS_ASSERT(w->n_again < SLICE);
+        w->again[w->n_again] = (struct again){.sequence = stored->sequence,
+                                              .origin = read.sequence,
+                                              .key = cat_group_event_key(g, &event)};
+        cat_dead_letter_restore(&event, g->config.name, &w->again[w->n_again++].bytes);
         break;
     }
 }
@@ -288,6 +295,65 @@ static void publish_again(struct walk *w)
     cat_publish(w->work.group->all->options.broker, &w->publish);
 }
 
+/* Notes the letters whose event this is. A sequence alone does not say that: a stream that was made
+ * again, or whose engine has lost events, has given it to another event. */
+static void compare_origin(struct cat_fetch *fetch, const struct cat_log_event *stored)
+{
+    struct walk *w = chassis_container_of(fetch, struct walk, fetch);
+    struct cat_event there, own;
+    if (cat_event_parse(stored->bytes, &there, NULL) != 0) {
+        return;
+    }
+    for (struct again *a = w->again; a < w->again + w->n_again; a++) {
+        if (a->origin == stored->sequence &&
+            cat_event_parse(chassis_buf_view(&a->bytes), &own, NULL) == 0) {
+            a->kept =
+                chassis_view_eq(own.id, there.id) && chassis_view_eq(own.source, there.source);
+        }
+    }
+}
+
+static void origins_fetched(struct cat_fetch *fetch, int status, uint64_t next,
+                            const struct chassis_error *err)
+{
+    struct walk *w = chassis_container_of(fetch, struct walk, fetch);
+    uint32_t n = 0;
+    if (status != 0 && status != CHASSIS_DATA_LOSS) { /* a damaged event is published again */
+        fail(w, status, err);
+    }
+    for (uint32_t i = 0; i < w->n_again; i++) {
+        if (w->work.group->state == CAT_GROUP_LIVE && needs_publishing(w, &w->again[i])) {
+            w->again[n++] = w->again[i];
+        } else {
+            chassis_buf_fini(&w->again[i].bytes);
+        }
+    }
+    w->n_again = n;
+    publish_again(w);
+}
+
+/* Reads what the group's stream has at the sequences of the slice's letters. */
+static void fetch_origins(struct walk *w)
+{
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < w->n_again; i++) {
+        uint32_t at = n;
+        while (at != 0 && w->origins[at - 1] > w->again[i].origin) {
+            at--;
+        }
+        if (at == 0 || w->origins[at - 1] != w->again[i].origin) {
+            memmove(&w->origins[at + 1], &w->origins[at], (n++ - at) * sizeof *w->origins);
+            w->origins[at] = w->again[i].origin;
+        }
+    }
+    w->fetch = (struct cat_fetch){.stream = w->work.group->config.stream,
+                                  .sequences = w->origins,
+                                  .n_sequences = n,
+                                  .event = compare_origin,
+                                  .done = origins_fetched};
+    cat_fetch(w->work.group->all->options.broker, &w->fetch);
+}
+
 static void slice_done(struct cat_fetch *fetch, int status, uint64_t next,
                        const struct chassis_error *err)
 {
@@ -310,7 +376,7 @@ static void slice_done(struct cat_fetch *fetch, int status, uint64_t next,
         w->last = 0; /* ends the walk */
     }
     if (w->n_again != 0 && w->work.group->state == CAT_GROUP_LIVE) {
-        publish_again(w);
+        fetch_origins(w);
     } else {
         slice(w);
     }

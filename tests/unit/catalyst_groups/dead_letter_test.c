@@ -257,6 +257,22 @@ static void a_letter_whose_event_is_gone_comes_back_to_its_group_alone(void **st
     assert_int_equal(group_info("orders", "shipping").lag, 0);
 }
 
+static void a_letter_is_not_mistaken_for_the_event_that_has_its_sequence_now(void **state)
+{
+    bury(1);
+    leave(&a);
+    assert_int_equal(delete_stream("orders"), 0);
+    assert_int_equal(make_stream(&(struct cat_stream_config){.name = V("orders")}), 0);
+    with(billing);
+    join_as(&b, ANSWER_ACK);
+    publish("new", 1);
+    world_run(100);
+    assert_int_equal(replay("orders", "billing", NULL, 0), 0);
+    world_run(100);
+    assert_int_equal(b.n, 2);
+    assert_string_equal(b.seen[1].id, "e1");
+}
+
 static void a_letter_too_large_with_its_reasons_is_stored_bare(void **state)
 {
     struct cat_stream_config morgue = {.name = V("morgue"), .event_bytes_max = 400};
@@ -346,6 +362,7 @@ int main(void)
         T(replayed_letters_are_delivered_again_and_gone),
         T(a_letter_that_dies_again_is_stored_again),
         T(a_letter_whose_event_is_gone_comes_back_to_its_group_alone),
+        T(a_letter_is_not_mistaken_for_the_event_that_has_its_sequence_now),
         T(a_letter_too_large_with_its_reasons_is_stored_bare),
         T(a_power_cut_at_any_moment_loses_no_dead_letter_and_doubles_none),
         T(a_letter_that_dies_again_in_a_power_cut_stands_once),

@@ -20,8 +20,8 @@ void dctl_note_orphaned_dead_letters(struct dctl *d, char *stream)
     }
     for (size_t i = 0; i < res->n_orphaned_streams; i++) {
         dctl_printf(d->err,
-                    "dctl: stream '%s' keeps the dead letters of a deleted group; dctl streams "
-                    "delete removes it\n",
+                    "dctl: stream '%s' keeps the dead letters of a deleted group; make the group "
+                    "again to replay them, or remove them with dctl streams delete\n",
                     res->orphaned_streams[i]);
     }
 }
