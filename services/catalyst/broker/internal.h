@@ -313,6 +313,8 @@ void cat_fingerprints_restore(struct stream *s, int64_t since_ns);
 
 /* refuse.c */
 void cat_refuse_event(struct cat_broker *b, struct item item, int status, const char *text);
+/* The stream's engine is known to be unreachable. */
+void cat_refuse_away(struct stream *s, struct item item);
 /* The event exceeds the stream's size limit. */
 void cat_refuse_too_large(struct stream *s, struct item item);
 /* `limit` leaves no room for the event. */

@@ -235,6 +235,11 @@ static void put(struct stream *s, struct item item, uint16_t marks, int64_t now_
                                "the stream was unavailable for an earlier event of this call");
         return;
     }
+    if (s->log->unreachable &&
+        item.publish->round != 0) { /* later answers of the call would wait */
+        cat_refuse_away(s, item);
+        return;
+    }
     if (s->log->lost) { /* dedupe would report a lost event as stored */
         cat_refuse_event(s->broker, item, CHASSIS_DATA_LOSS, CAT_LOG_LOST);
         return;

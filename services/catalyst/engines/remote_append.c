@@ -248,6 +248,8 @@ static void finish(struct remote_append *ra)
         err = err != NULL ? err : result->err;
         grow(log, result->sequence, append->events[i].len, append->time_ns);
     }
+    log->log.unreachable =
+        cat_remote_is_outage(ra->err.code) && log->engine->options.check_interval_ms != 0;
     log->unsure |= ra->err.code != 0 && !ra->repeatable;
     log->log.pending_events -= append->n_events;
     log->log.pending_bytes -= ra->bytes;

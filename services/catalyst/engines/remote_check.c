@@ -183,6 +183,7 @@ static void check_back(struct chassis_task *task)
     } else if (!log->closing) {
         report(log, check->err.code != 0 ? unwell : NULL, &check->err);
     }
+    log->log.unreachable = cat_remote_is_outage(check->err.code);
     if (check->err.code == 0) { /* after `taken`, so that no trim slips in between */
         log->claim_unread = check->claim_err.code != 0;
         cat_remote_measure(log);

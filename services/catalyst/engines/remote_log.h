@@ -47,6 +47,11 @@ struct remote_log {
     _Atomic bool taken;
 };
 
+static inline bool cat_remote_is_outage(int status)
+{
+    return status == CHASSIS_UNAVAILABLE || status == CHASSIS_DEADLINE_EXCEEDED;
+}
+
 int cat_remote_append(struct cat_log *base, struct cat_append *append, struct chassis_error *err);
 /* Closes the stream if a close was requested and no work is pending. */
 void cat_remote_release(struct remote_log *log);

@@ -221,6 +221,13 @@ def a_service_keeps_its_events_while_nats_is_away(running):
     wait_for("the last event", lambda: echo.metric("chassis_broker_outbox_events") == 0)
     check(heard("far") == said, "the stream in NATS has every event, in order")
     check(heard("near") == said, "the other stream has each event once")
+    nats.server.stop()
+    wait_for("that Catalyst notices", lambda: catalyst.output().count("a stream is unavailable") > 1)
+    speak(1)
+    wait_for("a refusal without a wait for NATS", lambda: "backend 'nats' does not answer" in echo.output())
+    nats.start()
+    wait_for("the kept event", lambda: echo.metric("chassis_broker_outbox_events") == 0, 60)
+    check(heard("far") == said, "an outage while Catalyst runs loses none either")
     check(echo.metric("chassis_broker_refused_total") == 0, "the service has dropped none")
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import lib  # noqa: F401
 import console
-from e2e import check, dctl_ok, main, processes
+from e2e import check, dctl_ok, main, processes, wait_for
 
 
 def the_guide(running):
@@ -17,6 +17,8 @@ def the_guide(running):
 def the_metrics(running):
     catalyst = running.service("catalyst")
     dctl_ok(catalyst.address, "groups", "create", "g")
+    wait_for("its first measurement",
+             lambda: b"catalyst_group_lag{" in processes.http(catalyst.url("/metrics"))[2])
     metrics = processes.http(catalyst.url("/metrics"))[2].decode()
     served = set(re.findall(r"^# TYPE (catalyst_\w+)", metrics, re.M))
     served.add("catalyst_group_lag_max")  # appears with the 1,000th group
