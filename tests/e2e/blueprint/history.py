@@ -57,7 +57,7 @@ def who_changed_what(running):
     counts = {row["type"]: row["records"] for row in rows("kv", "kinds")}
     check(counts["Large"] == 1 and counts[VALUE.split("/")[1]] == len(rows("kv", "list")), f"kinds: {counts}")
     other = "'large' is also the key of a separate record with --type Large"
-    for words in (("get", "large"), ("set", "large", "small"), ("get", "large")):
+    for words in (("get", "large"), ("del", "large"), ("set", "large", "small"), ("get", "large")):
         check(other in dctl(node.address, "kv", *words).err, f"kv {words[0]} names the other type")
     check(dctl_ok(node.address, "kv", "set", "only", "1").err == "", "and is silent without one")
     for request, word in (({"limit": 1001}, "1000"), ({"pageToken": "7.x"}, "page_token"),

@@ -181,11 +181,12 @@ static int cmd_del(struct dctl *d, int argc, char **argv, struct chassis_error *
             CORE__REGISTRY__KEY_VALUE__V1__DELETE_REQUEST___EXPECTED_REVISION_EXPECTED_REVISION;
         req.expected_revision = dctl_number(d, "expect", 0);
     }
-    if (dctl_kind(d, &req.value, err) != 0 ||
-        DCTL_CALL(d, key_value_delete, dctl_request_id(d), &req, &res, err) != 0) {
-        return err->code;
+    CHASSIS_TRY(dctl_kind(d, &req.value, err));
+    int rc = DCTL_CALL(d, key_value_delete, dctl_request_id(d), &req, &res, err);
+    if (rc == CHASSIS_NOT_FOUND) {
+        note_other_types(d, argv[0], req.value->type_url);
     }
-    return written(d, res->key, res->meta);
+    return rc != 0 ? rc : written(d, res->key, res->meta);
 }
 
 static const kv_meta *meta_of(const list_response *res, const char *key)
