@@ -5,7 +5,7 @@
 #include "base/percent.h"
 #include "base/utf8.h"
 
-enum { NAME_BYTES_MAX = 255 };
+enum { NAME_BYTES_MAX = 230 }; /* of a file system's 255, a browser needs some while it saves */
 
 static unsigned decode_character(const uint8_t *at, size_t len)
 {
@@ -38,7 +38,7 @@ static void clean_name(struct chassis_view name, struct chassis_buf *utf8,
         if (name.len - at <= NAME_BYTES_MAX) {
             chassis_utf8_append(code, utf8);
             chassis_buf_append_byte(
-                ascii, code > '~' || strchr("\"%;", (int)code) != NULL ? '_' : (uint8_t)code);
+                ascii, code > '~' || strchr("\"%;?", (int)code) != NULL ? '_' : (uint8_t)code);
         }
         at += len != 0 ? len : 1;
     }

@@ -145,7 +145,7 @@ void http_gzip_stream_free(struct http_gzip_stream *s)
 /* Clients differ in whether they read a second member, so one counts as a difference. */
 bool http_gzip_file_holds(int packed_fd, int plain_fd)
 {
-    uint8_t packed[STEP_BYTES / 2], unpacked[STEP_BYTES], plain[STEP_BYTES];
+    uint8_t packed[STEP_BYTES / 2], unpacked[STEP_BYTES] = {0}, plain[STEP_BYTES];
     z_stream z = {0};
     int rc = inflateInit2(&z, GZIP + MAX_WBITS);
     while (rc == Z_OK) {

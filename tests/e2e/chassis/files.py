@@ -229,7 +229,7 @@ def a_header_arrives_or_the_call_fails(running):
             (b"", ""), (b"a b.txt", '; filename="a b.txt"'), (b"../a\\b\r\n\xff", '; filename="_._a_b___"'),
             ('Ü";%41.txt'.encode(), "; filename=\"____41.txt\"; filename*=UTF-8''%C3%9C%22%3B%2541.txt"),
             ("a\u202etxt.exe".encode(), '; filename="a_txt.exe"'),
-            (b"a" * 300 + b".txt", f'; filename="{"a" * 251}.txt"')):
+            (b"a" * 300 + b".txt", f'; filename="{"a" * 226}.txt"')):
         same(kiosk.ask(f"/report?name=small&save={quote(name)}").headers["content-disposition"],
              "attachment" + parameters, f"the download {name[:20]!r}")
 
