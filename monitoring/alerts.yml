@@ -191,9 +191,10 @@ groups:
           description: "Free space before the reserve is reached."
       - alert: DraftDiskFull
         expr: chassis_disk_free_bytes <= chassis_disk_reserve_bytes
+        for: 2m # writes also wait there for a moment, while garbage gives room back
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.service }} at {{ $labels.instance }} is full, and writes are refused."
+          summary: "The disk of {{ $labels.service }} at {{ $labels.instance }} is full, and writes wait or are refused."
           description: "Free space, or delete records or events."
       - alert: DraftCertificateExpiring
         expr: chassis_certificate_not_after_seconds - time() < 14 * 86400

@@ -117,6 +117,7 @@ ROWS = [
     Row("DiskLow", NODE, {FREE: (199, 200), RESERVE: 100}),
     Row("DiskLow", NODE, {FREE: (101, 100), RESERVE: 100}),
     Row("DiskFull", NODE, {FREE: (100, 101), RESERVE: 100}),
+    Row("DiskFull", NODE, {FREE: (100, "101+0x19 100"), RESERVE: 100}),
     Row("CertificateExpiring", {**NODE, "file": "f"},
         {"chassis_certificate_not_after_seconds file=f": (13 * DAY, 15 * DAY)}),
     Row("CertificateRefused", {**NODE, "file": "f"}, {"chassis_certificate_refused file=f": (1, BLIP)}),
