@@ -310,22 +310,29 @@ static int plan_compaction(struct chassis_txn *txn, void *data, struct chassis_e
     return r;
 }
 
-static void own_done(struct chassis_proposal *proposal)
+/* After a failure, either another node leads or the next tick retries. */
+static void on_compacted(struct chassis_proposal *proposal)
 {
-    struct bp_kv *kv = chassis_container_of(proposal, struct bp_kv, proposal);
-    kv->proposing = false;
-    bool compacted = kv->compacting_to != 0;
+    struct bp_kv *kv = chassis_container_of(proposal, struct bp_kv, compaction);
+    kv->compacting = false;
     if (proposal->status != 0) {
-        /* Either another node leads, or the next tick retries. */
-        chassis_log_info(kv->log, compacted ? "compaction not done" : "leader record not written",
-                         chassis_f_code(proposal->status));
-    } else if (compacted) {
-        chassis_log_debug(kv->log, "compacted", chassis_f_u64("revision", kv->compacting_to));
+        chassis_log_info(kv->log, "compaction not done", chassis_f_code(proposal->status));
     } else {
-        kv->leader_recorded = true;
+        chassis_log_debug(kv->log, "compacted", chassis_f_u64("revision", kv->compacting_to));
     }
     chassis_buf_fini(&proposal->result);
-    arm(kv, proposal->status == 0 && compacted ? kv->pause_ms : LEADER_TICK_MS);
+    arm(kv, proposal->status == 0 ? kv->pause_ms : LEADER_TICK_MS);
+}
+
+static void on_recorded(struct chassis_proposal *proposal)
+{
+    struct bp_kv *kv = chassis_container_of(proposal, struct bp_kv, record);
+    kv->recording = false;
+    kv->leader_recorded = proposal->status == 0;
+    if (proposal->status != 0) {
+        chassis_log_info(kv->log, "leader record not written", chassis_f_code(proposal->status));
+    }
+    chassis_buf_fini(&proposal->result);
 }
 
 void bp_kv_propose_text(struct replica *replica, struct chassis_proposal *proposal,
@@ -353,16 +360,15 @@ static void record_leader(struct bp_kv *kv)
     struct chassis_consensus_status status;
     chassis_consensus_status(kv->options.consensus, &status);
     const struct chassis_consensus_member *self = replica_member(&status, status.id);
+    arm(kv, LEADER_TICK_MS);
     if (self == NULL) {
-        arm(kv, LEADER_TICK_MS);
         return;
     }
     struct chassis_buf url = {0};
     chassis_buf_printf(&url, "%s://%s", kv->options.scheme, self->service);
-    kv->compacting_to = 0;
-    kv->proposing = true;
-    bp_kv_propose_text(kv->replica, &kv->proposal, self->name, "leader", chassis_buf_view(&url),
-                       true, own_done);
+    kv->recording = true;
+    bp_kv_propose_text(kv->replica, &kv->record, self->name, "leader", chassis_buf_view(&url), true,
+                       on_recorded);
     chassis_buf_fini(&url);
 }
 
@@ -388,21 +394,21 @@ static void compact(struct bp_kv *kv, enum chassis_compaction need)
         return;
     }
     struct bp_kv_compact command = {c.target};
-    kv->proposing = true;
+    kv->compacting = true;
     kv->compacting_to = c.target;
     kv->pause_ms = c.pause_ms;
-    replica_propose(kv->options.consensus, &kv->proposal, &bp_kv_compact_layout, &command,
-                    kv->options.loop, own_done);
+    replica_propose(kv->options.consensus, &kv->compaction, &bp_kv_compact_layout, &command,
+                    kv->options.loop, on_compacted);
 }
 
 static void tick(struct chassis_timer *timer)
 {
     struct bp_kv *kv = chassis_container_of(timer, struct bp_kv, timer);
-    if (!kv->leader || kv->stopping || kv->proposing) {
+    if (!kv->leader || kv->stopping || kv->compacting) {
         return;
     }
     enum chassis_compaction need = chassis_consensus_compaction(kv->options.consensus);
-    if (kv->leader_recorded || need == CHASSIS_COMPACTION_URGENT) { /* the record would wait */
+    if (kv->leader_recorded || kv->recording || need == CHASSIS_COMPACTION_URGENT) {
         compact(kv, need);
     } else {
         record_leader(kv);
@@ -428,7 +434,7 @@ static bool hurry_compaction(void *data)
     }
     if (has_history &&
         kv->timer.due_ns > chassis_now_ns(kv->options.loop) + LOOK_MS * CHASSIS_NS_PER_MS) {
-        arm(kv, kv->proposal.status == 0 ? 0 : LOOK_MS);
+        arm(kv, kv->compaction.status == 0 ? 0 : LOOK_MS);
     }
     return has_history;
 }
@@ -457,7 +463,7 @@ void bp_kv_leadership(struct bp_kv *kv, bool leader)
     chassis_consensus_set_compactor(kv->options.consensus, leader ? hurry_compaction : NULL, kv);
     if (!leader) {
         chassis_cancel(kv->options.loop, &kv->timer);
-    } else if (!kv->proposing) {
+    } else if (!kv->compacting) {
         arm(kv, 0);
     }
 }

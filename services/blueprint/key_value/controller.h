@@ -31,9 +31,9 @@ struct bp_kv {
     struct chassis_logger *log;
     bool leader, stopping;
     struct chassis_timer timer; /* compaction and leader record, while leading */
-    bool proposing;             /* one of our own proposals is under way */
-    bool leader_recorded;
-    struct chassis_proposal proposal;
+    /* The leader record may wait for the room that a compaction makes, so each has a proposal. */
+    struct chassis_proposal compaction, record;
+    bool compacting, recording, leader_recorded;
     uint64_t compacting_to, pause_ms; /* the pause follows the compaction */
     struct replica *replica;
 };

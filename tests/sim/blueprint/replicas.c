@@ -79,7 +79,8 @@ void load_machine_free(struct sim_workload *w, struct chassis_state_machine *mac
     load_stopped(w, machine);
     r->load->replicas[r->node] = NULL;
     /* Answers of the node's own proposals that it did not live to take. */
-    chassis_buf_fini(&r->blueprint.kv.proposal.result);
+    chassis_buf_fini(&r->blueprint.kv.compaction.result);
+    chassis_buf_fini(&r->blueprint.kv.record.result);
     chassis_buf_fini(&r->blueprint.sd.key_proposal.result);
     chassis_buf_fini(&r->blueprint.sd.silent.ask.answer);
     for (unsigned i = 0; i < LOAD_CLIENTS; i++) {

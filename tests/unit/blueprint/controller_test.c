@@ -328,6 +328,25 @@ static void a_nearly_full_store_keeps_no_history_until_it_has_room(void **state)
     assert_in_range(counter(BP_COUNTER_FLOOR), 1, 3002); /* the settings count again */
 }
 
+static void compaction_passes_a_leader_record_that_waits_for_room(void **state)
+{
+    start(1, NULL, NULL);
+    set("a", "1");
+    set("a", "2");
+    w.node.leader = true;
+    tell_leadership(true);
+    run_ms(1500);
+    w.node.holds_next = true;
+    tell_leadership(true);
+    run_ms(10);
+    assert_non_null(w.node.held);
+    w.node.room = CHASSIS_ROOM_LOW;
+    run_ms(2000);
+    assert_int_equal(counter(BP_COUNTER_FLOOR), counter(REPLICA_COUNTER_REVISION));
+    chassis_consensus_propose(&w.node, w.node.held);
+    run_ms(10);
+}
+
 static void a_disk_that_will_soon_be_low_keeps_the_newest_history(void **state)
 {
     start(1, NULL, NULL);
@@ -479,6 +498,7 @@ int main(void)
         TEST(a_store_with_little_room_is_compacted_step_by_step),
         TEST(history_from_the_far_future_is_old),
         TEST(a_nearly_full_store_keeps_no_history_until_it_has_room),
+        TEST(compaction_passes_a_leader_record_that_waits_for_room),
         TEST(a_disk_that_will_soon_be_low_keeps_the_newest_history),
         cmocka_unit_test(only_what_deletes_or_leaves_frees_space),
         TEST(tokens_are_checked_against_published_keys_and_expire),

@@ -86,6 +86,11 @@ static void run_proposal(struct chassis_task *task)
 void chassis_consensus_propose(struct chassis_consensus *node, struct chassis_proposal *proposal)
 {
     node->proposals++;
+    if (node->holds_next) {
+        node->holds_next = false;
+        node->held = proposal;
+        return;
+    }
     post(node, run_proposal, proposal);
 }
 

@@ -16,7 +16,9 @@ struct chassis_consensus {
     int64_t wall_ns;             /* of entries */
     struct chassis_clock *clock; /* has the time between entries; NULL = `wall_ns` */
     uint64_t applied;
-    uint32_t version;                             /* of the cluster; 0 = 1 */
+    uint32_t version; /* of the cluster; 0 = 1 */
+    bool holds_next;  /* the next proposal waits in `held` */
+    struct chassis_proposal *held;
     unsigned proposals;                           /* seen */
     enum chassis_room room;                       /* as its status says */
     bool tight;                                   /* its disk will soon be low */
