@@ -612,6 +612,21 @@ static void a_full_disk_refuses_events_and_recovers_by_itself(void **state)
     fixture_end();
 }
 
+/* Publishes an event to "s", always in the same call. Returns its status. */
+static int post_in_first_round(const char *id)
+{
+    static struct cat_publish_order order;
+    struct post *post = post_new("s");
+    post_add(post, id, NULL, NULL, 0);
+    post->publish.order = &order;
+    post->publish.round = 1;
+    post_send(post);
+    post_wait(post);
+    int status = post->events[0].status;
+    post_free(post);
+    return status;
+}
+
 /* The preparer stands still, so the purged events keep their room. */
 static void events_wait_for_the_room_of_removed_ones(void **state)
 {
@@ -629,7 +644,7 @@ static void events_wait_for_the_room_of_removed_ones(void **state)
     chassis_sim_executor_freeze(f.rig.options.preparer, 8 * CHASSIS_NS_PER_S);
     assert_ok(stream_purge("s", 0, 0, NULL));
     make_stream(.name = V("rows-do-not-wait"));
-    assert_int_equal(post_one("s", "too late").status, CHASSIS_UNAVAILABLE);
+    assert_int_equal(post_in_first_round("too late"), CHASSIS_UNAVAILABLE);
     struct post *first = post_new("s");
     post_add(first, "first", NULL, NULL, 0);
     post_send(first);
@@ -638,6 +653,7 @@ static void events_wait_for_the_room_of_removed_ones(void **state)
     assert_int_equal(sequence_of("s", "second"), last + 2);
     assert_true(first->done && first->publish.status == 0);
     post_free(first);
+    assert_int_equal(post_in_first_round("would overtake"), CHASSIS_UNAVAILABLE);
     fixture_end();
 }
 
