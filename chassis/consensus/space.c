@@ -281,11 +281,15 @@ bool space_is_compaction(const struct chassis_consensus *n, struct chassis_view 
 
 const char *space_refuses_disk(const struct chassis_consensus *n, struct chassis_view command)
 {
-    return n->space.disk == CHASSIS_ROOM_FULL || (n->space.disk == CHASSIS_ROOM_LOW &&
-                                                  frees_of(n, command) == CHASSIS_FREES_NOTHING)
-               ? "the disk of this node is nearly full: it needs raft.reserve and room for a "
-                 "checkpoint; delete records, free some space, or lower raft.reserve"
-               : NULL;
+    if (n->space.disk == CHASSIS_ROOM_ENOUGH ||
+        (n->space.disk == CHASSIS_ROOM_LOW && frees_of(n, command) != CHASSIS_FREES_NOTHING)) {
+        return NULL;
+    }
+    return n->space.free_bytes < space_reserve(n) - n->o.reserve_bytes
+               ? "the disk of this node is nearly full: even without raft.reserve it has no room "
+                 "for a checkpoint of the store; delete records, or free some space"
+               : "the disk of this node is nearly full: it needs raft.reserve and room for a "
+                 "checkpoint; delete records, free some space, or lower raft.reserve";
 }
 
 bool space_defers(const struct chassis_consensus *n, struct chassis_view command)
