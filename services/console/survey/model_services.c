@@ -349,6 +349,19 @@ static struct survey_finding gone(struct judge *j, const char *name)
                                    .advice = "Start it again, unless it is no longer wanted."};
 }
 
+/* Without overlap, the old instance stays stopped for as long as the migration takes. */
+static void advise_on_migration(struct judge *j, const char *name, struct survey_finding *f)
+{
+    const struct survey_deployment *d = judge_find_deployment(j, name);
+    if (d != NULL && d->progress == SURVEY_DEPLOYING) {
+        f->advice =
+            JUDGE_TEXT(j,
+                       "Its deployment has not ended. If the migration hangs, end it on its "
+                       "machine with: systemctl stop draft-app-%s@migrate",
+                       judge_word(j, d->service));
+    }
+}
+
 /* Nothing says which services should run, so the finding fades: one that was stopped may be meant to. */
 static void judge_departure(struct judge *j, const struct survey_departure *d)
 {
@@ -369,6 +382,7 @@ static void judge_departure(struct judge *j, const struct survey_departure *d)
     if (d->expired) {
         advise_on_crash(j, d->name, &f);
     }
+    advise_on_migration(j, d->name, &f);
     judge_explain_denial(j, d->name, NULL, &f);
     judge_add(j, f);
 }
@@ -388,6 +402,7 @@ static void judge_absent(struct judge *j, const struct survey_report *r)
             f.reason = "it is expected, and no instance is registered";
             f.advice = "Start it. If it runs, its log says why it cannot register.";
             advise_on_crash(j, *name, &f);
+            advise_on_migration(j, *name, &f);
             judge_explain_denial(j, *name, NULL, &f);
             judge_add(j, f);
         }

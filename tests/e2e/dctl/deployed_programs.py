@@ -4,7 +4,9 @@ import json
 import os
 import re
 import shutil
+import signal
 import socket
+import subprocess
 from pathlib import Path
 
 import lib  # noqa: F401
@@ -178,10 +180,42 @@ def a_single_writer_stops_before_the_migration(running):
     check(take_order(3) == ["stop", "migrate", "start"], "a board's update has the same order")
 
 
+def a_hanging_migration_names_its_end(running):
+    def start(name, *words):
+        with open(f"/run/{name}", "w") as said:
+            return subprocess.Popen([f"{processes.BIN}/dctl", *words], cwd=web.folder, env=env,
+                                    stdin=subprocess.DEVNULL, stdout=said, stderr=said)
+
+    def says(name, pattern):
+        return wait_for(f"{pattern} of {name}", lambda: re.search(pattern, Path("/run", name).read_text()))
+
+    web = Web(running)
+    env = {"PATH": f"{web.folder}:{web.board.env['PATH']}"}
+    end = "systemctl stop draft-app-web@migrate"
+    web.release(overlap=False)
+    web.release("--dry-run", overlap=False, migrate="exec sleep 600")
+    Path("/run/slow").touch()
+    deployment = start("deployment", "deploy", "production", "--endpoint", web.at)
+    says("deployment", f"no instance serves here.*{end}")
+    says("deployment", r"migrating, \d+ s, and no instance serves")
+    deployment.send_signal(signal.SIGINT)
+    says("deployment", f"interrupt again.*\n.*{end}")
+    check(end in web.dctl("deploy", "list", "production").err, "a command that inspects the machine names it")
+    rollback = start("rollback", "machine", "rollback", "web", "--foreground")
+    says("rollback", end)
+    check(deployment.poll() is None, "nothing has ended the migration unasked")
+    subprocess.run(f"{end}.service".split(), env=env, check=True)
+    check(deployment.wait(120) == 1 and rollback.wait(120) is not None and
+          list(web.board.running()) == ["web@1"], "that command brings the old instance back")
+
+
 def data_in_home_are_named(running):
     def release(before):  # the stand-in for systemd has no PrivateTmp
         script = f"mount -n -t tmpfs tmp /tmp || exit; cd; {before}\n" + WORKER.format(before=":")
         return web.release(script=script, command="unshare --mount sh main.sh", watch="2s")
+
+    def find_copy(said, name):
+        return Path(re.search(r"a copy is in (\S+)", said)[1], "tmp", name)
 
     web = Web(running)
     said = release("mkdir -p .cache/pip; echo 1 | tee .cache/pip/index upload app.pid")
@@ -190,7 +224,16 @@ def data_in_home_are_named(running):
     check(re.search("/tmp/.local/share/notes will be deleted.*DATA_DIRECTORY", said), "a dot folder is not")
     said = release(r"printf 'SQLite format 3\0' >store")
     check("/tmp/store will be deleted" in said, "nor is a database")
-    check("/tmp/.local/share/notes was deleted" in said, "a stop names what it has deleted")
+    check(find_copy(said, ".local/share/notes").read_text() == "tea\n", "a stop keeps a copy")
+
+    release("trap 'echo last >>/tmp/prefs.db; exit' TERM; echo first >prefs.db; ln -s /etc/passwd link.db\n"
+            "truncate -s 2G huge.db; while :; do sleep 1 & wait; done")
+    said = release(":")
+    copy = find_copy(said, "prefs.db")
+    check(copy.read_text() == "first\nlast\n", "with what the program wrote as it ended")
+    check(os.listdir(copy.parent) == ["prefs.db"] and "huge.db, and it has no whole copy" in said,
+          "but of no link, and within a limit")
+    check((DATA.parent / "rescued").stat().st_mode & 0o77 == 0, "only root can read it")
 
 
 def a_stop_without_overlap_is_short(running):
@@ -217,6 +260,22 @@ def only_the_members_are_trusted_proxies(running):
     Path("/var/lib/draft/member-addresses").write_text("192.0.2.1 n1\n2001:db8::2 n2\n")
     check(trusted() == "192.0.2.1,2001:db8::2,127.0.0.1,::1", "by default")
     check(trusted(environment={"FORWARDED_ALLOW_IPS": "192.0.2.9"}) == "192.0.2.9", "a program's own stays")
+    Path("/var/lib/draft/member-addresses").unlink()
+    hosts.shell("ip address add 192.0.2.7/32 dev lo")
+    check(trusted() == "127.0.0.1,::1,192.0.2.7", "after a restore it has the machine's own addresses")
+
+
+def a_program_that_lacks_a_member_is_named(running):
+    web = Web(running, registers=True)
+    web.release(script=SERVER, health="tcp", overlap=False)
+    members = Path("/var/lib/draft/member-addresses")
+    members.write_text("127.0.0.1 n1\n")
+    check(not web.board.machine("apps").err, "it has all members")
+    members.write_text("127.0.0.1 n1\n192.0.2.2 n2\n")
+    check(re.search("192.0.2.2 in FORWARDED_ALLOW_IPS.*dctl deploy restart production web",
+                    web.board.machine("apps").err), "until one joins")
+    web.ok("deploy", "restart", "production", "web")
+    check(not web.board.machine("apps").err, "the advice helps")
 
 
 def a_file_that_returns_is_newer(running):
@@ -411,4 +470,5 @@ main(an_emptied_directory_stops_a_boot,
      routes_follow_the_project, the_project_guards_its_route, ports_close_at_a_deployment,
      a_secret_is_generated_once, a_fuse_without_the_route_is_named, a_pull_closes_only_with_isolate,
      a_single_writer_stops_before_the_migration, data_in_home_are_named, a_stop_without_overlap_is_short,
-     only_the_members_are_trusted_proxies, a_forgotten_fuse_is_missed)
+     only_the_members_are_trusted_proxies, a_forgotten_fuse_is_missed, a_hanging_migration_names_its_end,
+     a_program_that_lacks_a_member_is_named)

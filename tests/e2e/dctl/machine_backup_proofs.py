@@ -120,6 +120,16 @@ def files_that_keep_changing_are_named(running):
         on("n1", f"kill $(cat /run/writer); rm -r {data}/{{busy,counter}}; dctl machine backup")
         check("backup-lacks/shop" not in found("n1"), "until a backup has all")
 
+        on("n1", """mkdir -p /run/bin
+            unshare --mount sh -ec 'mount -n -t tmpfs tmp /tmp; echo tea >/tmp/prefs.db; touch /run/wrote
+                exec sleep 600' &
+            until test -e /run/wrote; do sleep 0.1; done
+            printf '%s\\n' '#!/bin/sh' "case \\"\\$*\\" in show*draft-app-*) exec echo MainPID=$! ;; esac" \\
+                'exec /mnt/source/tests/e2e/hosts/systemctl "$@"' >/run/bin/systemctl
+            chmod +x /run/bin/systemctl; PATH=/run/bin:$PATH dctl machine backup
+            kill $!; rm /run/bin/systemctl""")
+        check("/tmp/prefs.db" in found("n1")["backup-lacks/shop"]["reason"], "so is a database in its /tmp")
+
 
 def a_busy_database_of_several_files_is_of_one_instant(running):
     with machines("backup-store"):

@@ -128,6 +128,7 @@ def the_lock_of_the_lists_is_waited_for(running):
 def wrong_wishes_change_nothing(running):
     p = Project(running)
     p.unchanged_by("", 2, "name a machine")
+    p.unchanged_by("vm1 --restore vm1", 2, "is a folder")
     p.unchanged_by("vm1 --domain https://shop.example", 2, "must be a DNS name")
     p.unchanged_by("vm1 vm2 --address 127.0.0.1", 2, "once for each machine")
     p.unchanged_by("vm1 --domain shop.example", 2, "needs --accept-terms")
@@ -162,11 +163,19 @@ def a_lost_platform_leads_to_its_restore(running):
     advice = "dctl setup production HOST --restore FILE"
     p.environments_after("production vm1")
     said = p.dctl("setup", "production", "--dry-run").err
-    check("without data" not in said and advice in said, f"hosts alone prove no loss: {said}")
-    p.program("ssh", SSH_THAT_SUCCEEDS)
+    check("without data" not in said and "lost" not in said.replace(str(p.folder), "") and advice in said,
+          f"hosts alone prove no loss: {said}")
+    p.program("ssh", SSH_THAT_SUCCEEDS.replace("begins done;", """begins
+        ! tail -n 1 "$root/script" | grep -q ^name_outdated || echo web runs without the member
+        echo --dctl-done--;"""))
     done = p.dctl("setup", "production", "--domain", "shop.example", "--accept-terms", "ann@shop.example")
     check(done.code == 0 and "for IPv4 only" in done.out, done.out + done.err)
+    check("warning: vm1: web runs without the member" in done.err, "setup names an outdated program")
     (p.folder / "changed").unlink()
+    p.program("ssh", "#!/bin/sh\necho cat: draft.yaml: No such file or directory >&2\n"
+                     "printf -- '--dctl-%s--\\n' begins done; exit 1")
+    said = p.dctl("status", "--env", "production").err
+    check("has no context" in said and advice in said, f"other commands name the restore: {said}")
     p.program("ssh", SSH)
     p.unchanged_by("", 1, "has had a platform", advice, "--new-platform starts without data")
     p.unchanged_by("--new-platform --dry-run", 0, "init vm1@")

@@ -83,6 +83,11 @@ static void the_routes_of_a_service_that_is_down_are_its_effects(void **state)
     assert_int_equal(report.n_errors, 7);
     report.n_findings--; /* as with --ignore service-gone */
     assert_int_equal(survey_fold(&report, test_arena()).n_errors, 7);
+    w.facts.deployments = &(struct survey_deployment){"web", "production", SURVEY_DEPLOYING,
+                                                      .actor = "ann", .registered_name = "shop"};
+    w.facts.deployer_at_work = true;
+    assert_string_equal(causes(), "!service-gone/shop");
+    assert_contains(folded.findings[0].advice, "systemctl stop draft-app-web@migrate");
 }
 
 static void unclean_ends_count_until_another_release_runs(void **state)

@@ -282,6 +282,7 @@ static int add_rows(struct dctl *d, const deploy_state *state, struct dctl_node 
                                             : "stopped");
             dctl_add_u64(a, row, "port", (*i)->port);
             dctl_add_text(a, row, "unit", unit);
+            app_warn_of_untrusted_members(d, p);
         }
     }
     return 0;

@@ -22,5 +22,9 @@ void app_data_monitor(struct dctl *d);
 
 /* Adds what the data directory holds to a report that has its state. */
 void app_report_data(struct dctl *d, deploy_report *report);
+/* The path, as the running instance sees it, of a file in its private /tmp or /var/tmp that seems meant
+ * to last; a database if there is one. NULL = none. */
+const char *app_find_data_in_tmp(struct dctl *d, const deploy_instance *instance,
+                                 bool *ret_is_database);
 
 #endif

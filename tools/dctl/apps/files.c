@@ -1,9 +1,15 @@
 /* The files of a deployed service: what its data directory and its /tmp hold, and the times in its release. */
+#include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <fts.h>
 #include <inttypes.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <sys/sendfile.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "data.h"
@@ -14,7 +20,7 @@
 
 #define CACHES ".cache|.npm|.node-gyp|node-compile-cache"
 
-enum { NAMES_MAX = 256, TMP_ENTRIES_MAX = 10000 };
+enum { NAMES_MAX = 256, TMP_ENTRIES_MAX = 10000, RESCUED_BYTES_MAX = 1 << 30 };
 
 static char *data_folder(struct dctl *d, const char *service)
 {
@@ -23,13 +29,13 @@ static char *data_folder(struct dctl *d, const char *service)
 
 enum content { CONTENT_NONE, CONTENT_SQLITE, CONTENT_OTHER };
 
-/* The service may have replaced a folder on the way by a link. So the file is opened only once it is
- * known to be regular, and not a device. Negative if it cannot be read. */
-static int open_regular_file(const FTSENT *file)
+/* Opens what the descriptor of O_PATH has found, and closes that. The service may have replaced a folder
+ * on the way by a link. So the file is opened only once it is known to be regular, and not a device.
+ * Negative if it cannot be read. */
+static int open_regular_file(int found)
 {
     char reached[32];
     struct stat st;
-    int found = open(file->fts_path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     if (found < 0) {
         return -1;
     }
@@ -40,11 +46,26 @@ static int open_regular_file(const FTSENT *file)
     return fd;
 }
 
+int app_open_below(const char *folder, const char *path)
+{
+    char names[PATH_MAX];
+    if (snprintf(names, sizeof names, "%s", path + strspn(path, "/")) >= (int)sizeof names) {
+        return -1;
+    }
+    int found = open(folder, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    for (char *rest = names; found >= 0 && rest != NULL;) {
+        int parent = found;
+        found = openat(parent, strsep(&rest, "/"), O_PATH | O_NOFOLLOW | O_CLOEXEC);
+        close(parent);
+    }
+    return open_regular_file(found);
+}
+
 static enum content read_content_kind(const FTSENT *file)
 {
     static const char magic[] = "SQLite format 3";
     char head[sizeof magic] = "";
-    int fd = open_regular_file(file);
+    int fd = open_regular_file(open(file->fts_path, O_PATH | O_NOFOLLOW | O_CLOEXEC));
     if (fd < 0) {
         return CONTENT_NONE;
     }
@@ -129,48 +150,189 @@ void app_report_data(struct dctl *d, deploy_report *report)
     }
 }
 
+enum tmp_kind { TMP_OTHER, TMP_DATABASE, TMP_IN_DOT_FOLDER };
+
 /* `path` is the one below the temporary folder. */
-static bool seems_meant_to_last(const FTSENT *file, const char *path)
+static enum tmp_kind classify_tmp_file(const FTSENT *file, const char *path)
 {
-    if (!holds_data(file) || fnmatch("*.log", file->fts_name, 0) == 0) {
-        return false;
+    if (!holds_data(file) ||
+        fnmatch("*@(.log|-wal|-shm|-journal)", file->fts_name, FNM_EXTMATCH) == 0) {
+        return TMP_OTHER;
     }
-    return fnmatch("*/.*/*", path, 0) == 0 ||
-           fnmatch("*.@(db|sqlite|sqlite3|mdb|rdb)", file->fts_name, FNM_EXTMATCH) == 0 ||
-           read_content_kind(file) == CONTENT_SQLITE;
+    if (fnmatch("*.@(db|sqlite|sqlite3|mdb|rdb)", file->fts_name, FNM_EXTMATCH) == 0 ||
+        read_content_kind(file) == CONTENT_SQLITE) {
+        return TMP_DATABASE;
+    }
+    return fnmatch("*/.*/*", path, 0) == 0 ? TMP_IN_DOT_FOLDER : TMP_OTHER;
 }
 
-static const char *find_lasting_file(struct dctl *d, uint64_t pid, const char *folder)
+static void open_tmp_files(struct dctl *d, uint64_t pid, const char *folder, enum tmp_kind kind,
+                           struct app_tmp_files *files)
 {
     char *roots[] = {DEPLOY_TEXT(d, "/proc/%" PRIu64 "/root%s", pid, folder), NULL};
     struct stat its, ours;
     if (stat(roots[0], &its) != 0 ||
         (stat(folder, &ours) == 0 && its.st_dev == ours.st_dev && its.st_ino == ours.st_ino)) {
-        return NULL; /* it has ended, or a drop-in has turned PrivateTmp off */
+        return; /* it has ended, or a drop-in has turned PrivateTmp off */
     }
     FTS *tree = fts_open(roots, FTS_PHYSICAL | FTS_XDEV | FTS_NOCHDIR, NULL);
     if (tree == NULL) {
-        return NULL;
+        return;
     }
-    const char *found = NULL;
     FTSENT *entry;
-    for (unsigned n = 0; found == NULL && n < TMP_ENTRIES_MAX && (entry = fts_read(tree)) != NULL;
-         n++) {
+    for (unsigned n = 0;
+         !files->has_more && n < TMP_ENTRIES_MAX && (entry = fts_read(tree)) != NULL; n++) {
         const char *path = entry->fts_path + strlen(roots[0]);
         if (fnmatch("@(" CACHES ")", entry->fts_name, FNM_EXTMATCH) == 0) {
             fts_set(tree, entry, FTS_SKIP);
-        } else if (entry->fts_info == FTS_F && seems_meant_to_last(entry, path)) {
-            found = DEPLOY_TEXT(d, "%s%s", folder, path);
+        }
+        if (entry->fts_info != FTS_F || classify_tmp_file(entry, path) != kind) {
+            continue;
+        }
+        files->has_more = files->n == APP_TMP_FILES_MAX;
+        int fd = files->has_more ? -1 : app_open_below(roots[0], path);
+        if (fd >= 0) {
+            files->items[files->n++] =
+                (struct app_tmp_file){DEPLOY_TEXT(d, "%s%s", folder, path), fd,
+                                      app_open_below(roots[0], DEPLOY_TEXT(d, "%s-wal", path))};
         }
     }
     fts_close(tree);
-    return found;
 }
 
-const char *app_find_lasting_file_in_tmp(struct dctl *d, uint64_t pid)
+struct app_tmp_files *app_tmp_open(struct dctl *d, uint64_t pid)
 {
-    const char *found = find_lasting_file(d, pid, "/tmp");
-    return found != NULL ? found : find_lasting_file(d, pid, "/var/tmp");
+    struct app_tmp_files *files = chassis_arena_zalloc(&d->arena, sizeof *files);
+    open_tmp_files(d, pid, "/tmp", TMP_DATABASE, files);
+    open_tmp_files(d, pid, "/var/tmp", TMP_DATABASE, files);
+    files->n_databases = files->n;
+    open_tmp_files(d, pid, "/tmp", TMP_IN_DOT_FOLDER, files);
+    open_tmp_files(d, pid, "/var/tmp", TMP_IN_DOT_FOLDER, files);
+    return files;
+}
+
+void app_tmp_close(struct app_tmp_files *files)
+{
+    for (size_t i = 0; i < files->n; i++) {
+        close(files->items[i].fd);
+        if (files->items[i].log_fd >= 0) {
+            close(files->items[i].log_fd);
+        }
+    }
+    files->n = 0;
+}
+
+/* How much more the folder of rescued files may take. Earlier copies are never deleted to make room,
+ * because the first one usually has the data, and the later ones only what came since. */
+static off_t measure_rescue_room(char *folder)
+{
+    struct statvfs disk;
+    off_t room = RESCUED_BYTES_MAX;
+    FTS *tree = fts_open((char *[]){folder, NULL}, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
+    if (tree == NULL) {
+        return 0;
+    }
+    for (const FTSENT *entry; (entry = fts_read(tree)) != NULL;) {
+        if (entry->fts_info == FTS_F || entry->fts_info == FTS_D) {
+            room -= entry->fts_statp->st_blocks * S_BLKSIZE;
+        }
+    }
+    fts_close(tree);
+    uint64_t spare = statvfs(folder, &disk) == 0 ? (uint64_t)disk.f_bavail * disk.f_frsize / 2 : 0;
+    return room > 0 && spare < (uint64_t)room ? (off_t)spare : room;
+}
+
+static int copy_open_file(int from, const char *path, off_t *room, struct chassis_error *err)
+{
+    struct stat st;
+    if (fstat(from, &st) != 0 || st.st_size > *room) {
+        return chassis_error_set(err, CHASSIS_NO_SPACE,
+                                 "the copies may take only 1 GiB, and half of the free disk");
+    }
+    CHASSIS_TRY(host_make_parents(path, 0700, err));
+    int to = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (to < 0) {
+        return chassis_error_code(err, -errno, "create its copy");
+    }
+    ssize_t sent = 1;
+    for (off_t done = 0; sent > 0 && done < st.st_size;) {
+        sent = sendfile(to, from, &done, (size_t)(st.st_size - done));
+    }
+    int rc = sent < 0 || fsync(to) != 0 ? -errno : 0;
+    close(to);
+    if (rc != 0) {
+        unlink(path);
+        return chassis_error_code(err, rc, "write its copy");
+    }
+    *room -= st.st_size;
+    return 0;
+}
+
+/* SQLite may have merged and deleted the log since it was opened. It would then undo later changes. */
+static bool has_current_log(const struct app_tmp_file *file)
+{
+    struct stat database, log;
+    if (file->log_fd < 0 || fstat(file->fd, &database) != 0 || fstat(file->log_fd, &log) != 0) {
+        return false;
+    }
+    return log.st_mtim.tv_sec != database.st_mtim.tv_sec
+               ? log.st_mtim.tv_sec > database.st_mtim.tv_sec
+               : log.st_mtim.tv_nsec >= database.st_mtim.tv_nsec;
+}
+
+static int rescue_file(struct dctl *d, const struct app_tmp_file *file, const char *folder,
+                       off_t *room, struct chassis_error *err)
+{
+    const char *copy = DEPLOY_TEXT(d, "%s%s", folder, file->path);
+    CHASSIS_TRY(copy_open_file(file->fd, copy, room, err));
+    return has_current_log(file)
+               ? copy_open_file(file->log_fd, DEPLOY_TEXT(d, "%s-wal", copy), room, err)
+               : 0;
+}
+
+void app_tmp_rescue(struct dctl *d, const char *service, const struct app_tmp_files *files,
+                    struct host_words *notes)
+{
+    if (files->n == 0) {
+        return;
+    }
+    char *all = DEPLOY_TEXT(d, APP_FOLDERS "/%s/rescued", service), date[32];
+    strftime(date, sizeof date, "%Y%m%dT%H%M%SZ", gmtime_r(&(time_t){time(NULL)}, &(struct tm){0}));
+    char *folder = DEPLOY_TEXT(d, "%s/%s-XXXXXX", all, date);
+    struct chassis_error why = {0};
+    const char *saved = NULL, *lost = NULL;
+    if ((mkdir(all, 0700) != 0 && errno != EEXIST) || mkdtemp(folder) == NULL) {
+        chassis_error_code(&why, -errno, "create '%s'", folder);
+        lost = files->items[0].path;
+    }
+    size_t n = lost == NULL ? files->n : 0;
+    off_t room = measure_rescue_room(all);
+    for (const struct app_tmp_file *file = files->items; file != files->items + n; file++) {
+        if (rescue_file(d, file, folder, &room, lost == NULL ? &why : &(struct chassis_error){0}) ==
+            0) {
+            saved = saved != NULL ? saved : file->path;
+        } else if (lost == NULL) {
+            lost = file->path;
+        }
+    }
+    if (saved != NULL) {
+        host_words_add(
+            d, notes,
+            DEPLOY_TEXT(d, "warning: the stop has deleted %.200s: " APP_TMP_ADVICE, saved));
+        host_words_add(
+            d, notes,
+            DEPLOY_TEXT(d, "%s in %s",
+                        files->has_more ? "only the first of such files have a copy" : "a copy is",
+                        folder));
+    } else {
+        (void)rmdir(folder);
+    }
+    if (lost != NULL) {
+        host_words_add(
+            d, notes,
+            DEPLOY_TEXT(d, "warning: the stop has deleted %.200s, and it has no whole copy: %s",
+                        lost, why.text));
+    }
 }
 
 /* Equal files of two releases are hard links, so the inodes show which differ. */

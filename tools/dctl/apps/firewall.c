@@ -321,7 +321,8 @@ int app_firewall_refresh(struct dctl *d, int argc, char **argv, struct chassis_e
         return chassis_error_set(err, CHASSIS_PERMISSION_DENIED, "run this command as root");
     }
     const struct closed_ports closed = read_closed_ports(d);
-    if (closed.ports.n != 0 && app_members_update(d, &why) != 0) {
+    /* A program with open ports needs the members too, for FORWARDED_ALLOW_IPS. */
+    if (app_services(d)[0] != NULL && app_members_update(d, &why) != 0) {
         dctl_printf(d->err, "dctl: warning: %s\n", why.text);
     }
     int rc = closed.ports.n != 0 ? load_table(d, err) : 0;

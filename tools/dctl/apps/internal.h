@@ -26,6 +26,9 @@ const char *const *app_list_folder(struct dctl *d, const char *folder);
 
 /* --- files.c --- */
 
+/* Opens a regular file below a folder that a service can change, and follows no link below it.
+ * Negative if it cannot be read. */
+int app_open_below(const char *folder, const char *path);
 /* Whether it has `overlap: auto`, and keeps files that two instances would overwrite. */
 bool app_needs_single_writer(struct dctl *d, const deploy_deployment *deployment);
 enum app_files {
@@ -35,9 +38,25 @@ enum app_files {
 };
 /* Whether the service's data directory has any of these. */
 bool app_has_files(struct dctl *d, const char *service, enum app_files kind);
-/* The path, as the process sees it, of a file in its private /tmp or /var/tmp that seems meant to
- * last: a database, or a file in a dot folder. NULL if there is none. */
-const char *app_find_lasting_file_in_tmp(struct dctl *d, uint64_t pid);
+#define APP_TMP_ADVICE "keep data in $DRAFT_SERVICE_DATA_DIRECTORY, not in $HOME or /tmp"
+enum { APP_TMP_FILES_MAX = 256 };
+/* The files in a private /tmp and /var/tmp that seem meant to last: databases, which come first, and
+ * files in dot folders. */
+struct app_tmp_files {
+    struct app_tmp_file {
+        const char *path; /* as the process sees it */
+        int fd;
+        int log_fd; /* SQLite's PATH-wal; negative = none */
+    } items[APP_TMP_FILES_MAX];
+    size_t n, n_databases;
+    bool has_more;
+};
+/* Opens those of a process, so that they can be read after their deletion. Close the result. */
+struct app_tmp_files *app_tmp_open(struct dctl *d, uint64_t pid);
+void app_tmp_close(struct app_tmp_files *files);
+/* Copies them into a new folder below the service's `rescued`. `notes` gets what became of them. */
+void app_tmp_rescue(struct dctl *d, const char *service, const struct app_tmp_files *files,
+                    struct host_words *notes);
 /* Gives the present time to the files of a folder that differ from those of `from`. With an older
  * time, a file server would tell browsers to keep their copies. Either may be NULL. */
 void app_touch_changed_files(struct dctl *d, const deploy_instance *from,
@@ -103,6 +122,8 @@ int app_unit_run(struct dctl *d, const deploy_instance *instance, enum app_unit_
  * the error. */
 int app_unit_migrate(struct dctl *d, const deploy_instance *instance, struct host_words *notes,
                      struct chassis_error *err);
+/* Names the command that ends a running migration of any service, as advice among the progress. */
+void app_advise_on_migration(struct dctl *d);
 /* Waits for the end of a migration whose step was killed, if there is one. */
 void app_unit_await_migration(struct dctl *d, const deploy_instance *instance);
 /* Runs the command with our standard files, and returns its exit code. */
@@ -113,6 +134,8 @@ int app_unit_exec(struct dctl *d, const deploy_instance *instance, const deploy_
 
 /* The command `machine launch`. */
 int app_launch(struct dctl *d, int argc, char **argv, struct chassis_error *err);
+/* Prints a warning if the running program was started without a member among its trusted proxies. */
+void app_warn_of_untrusted_members(struct dctl *d, const deploy_deployment *deployment);
 
 /* --- observe.c: an instance of a folder, which has no admin pages --- */
 

@@ -2,7 +2,9 @@
  * variables nor its secrets appear in the unit. */
 #include <ctype.h>
 #include <errno.h>
+#include <ifaddrs.h>
 #include <limits.h>
+#include <netdb.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -11,6 +13,9 @@
 #include "firewall.h"
 #include "internal.h"
 #include "release/files.h"
+
+/* In the runtime folder of a program: its FORWARDED_ALLOW_IPS, unless it has a list of its own. */
+#define PROXIES "proxies"
 
 enum { NOT_FOUND = 127 }; /* as in a shell */
 
@@ -35,6 +40,29 @@ static int export_secret(struct dctl *d, const char *name, struct chassis_error 
     return 0;
 }
 
+/* The stored members are missing after a restore, and on a board. */
+static void add_own_addresses(struct dctl *d, struct host_words *addresses)
+{
+    struct ifaddrs *all;
+    if (getifaddrs(&all) != 0) {
+        dctl_printf(d->err, "dctl: warning: cannot list this machine's addresses: %s\n",
+                    strerror(errno));
+        return;
+    }
+    for (const struct ifaddrs *i = all; i != NULL; i = i->ifa_next) {
+        char text[NI_MAXHOST];
+        int family = i->ifa_addr != NULL ? i->ifa_addr->sa_family : AF_UNSPEC;
+        socklen_t len =
+            family == AF_INET ? sizeof(struct sockaddr_in) : sizeof(struct sockaddr_in6);
+        if ((family == AF_INET || family == AF_INET6) &&
+            getnameinfo(i->ifa_addr, len, text, sizeof text, NULL, 0, NI_NUMERICHOST) == 0 &&
+            strchr(text, '%') == NULL) { /* a neighbour on another link may have the same address */
+            host_words_add_once(d, addresses, DEPLOY_TEXT(d, "%s", text));
+        }
+    }
+    freeifaddrs(all);
+}
+
 /* Lists the addresses from which a proxy calls. gunicorn and uvicorn ignore the headers X-Forwarded-*
  * of all others. */
 static const char *list_proxy_addresses(struct dctl *d)
@@ -42,7 +70,35 @@ static const char *list_proxy_addresses(struct dctl *d)
     struct host_words addresses = app_members_read(d);
     host_words_add_once(d, &addresses, "127.0.0.1");
     host_words_add_once(d, &addresses, "::1");
+    add_own_addresses(d, &addresses);
     return host_words_join(d, &addresses, ",");
+}
+
+static const char *runtime_folder(struct dctl *d, const deploy_deployment *p)
+{
+    return DEPLOY_TEXT(d, "/run/" APP_UNIT_PREFIX "%s", app_unit_stem(d, p, APP_UNIT_SERVE));
+}
+
+void app_warn_of_untrusted_members(struct dctl *d, const deploy_deployment *p)
+{
+    char trusted[8192] = "";
+    int fd = app_open_below(runtime_folder(d, p), PROXIES);
+    if (fd < 0) {
+        return;
+    }
+    (void)!read(fd, trusted, sizeof trusted - 1);
+    close(fd);
+    const struct host_words members = app_members_read(d);
+    for (size_t i = 0; i < members.n; i++) {
+        if (!machine_listed(trusted, members.items[i])) {
+            dctl_printf(
+                d->err,
+                "dctl: warning: %s runs without the member %s in FORWARDED_ALLOW_IPS: if it "
+                "uses that variable, run dctl deploy restart %s %s\n",
+                p->service, members.items[i], p->environment, p->service);
+            return;
+        }
+    }
 }
 
 static int set_environment(struct dctl *d, const deploy_deployment *p, const char *files,
@@ -55,7 +111,6 @@ static int set_environment(struct dctl *d, const deploy_deployment *p, const cha
                        files, files),
            1);
     setenv("HOST", bound != NULL ? bound : "127.0.0.1", 0);
-    setenv("FORWARDED_ALLOW_IPS", list_proxy_addresses(d), 0);
     setenv("LANG", "C.UTF-8", 0);
     setenv("PYTHONUNBUFFERED", "1", 0);
     setenv("NODE_ENV", "production", 0);
@@ -75,6 +130,20 @@ static int set_environment(struct dctl *d, const deploy_deployment *p, const cha
         CHASSIS_TRY(export_secret(d, p->secrets[i], err));
     }
     return 0;
+}
+
+/* Without a platform there is neither a runtime folder nor a member, so a failed write is no error. */
+static void trust_proxies(struct dctl *d, const deploy_deployment *p, bool serves)
+{
+    if (getenv("FORWARDED_ALLOW_IPS") != NULL) {
+        return;
+    }
+    const char *addresses = list_proxy_addresses(d);
+    setenv("FORWARDED_ALLOW_IPS", addresses, 1);
+    if (serves && p->program->check[0] != '\0') {
+        (void)host_write(DEPLOY_TEXT(d, "%s/" PROXIES, runtime_folder(d, p)),
+                         chassis_view_str(addresses), 0600, false, &(struct chassis_error){0});
+    }
 }
 
 /* As execvp does, but a link to nothing ends the search: a virtual environment whose Python is missing
@@ -151,6 +220,7 @@ int app_launch(struct dctl *d, int argc, char **argv, struct chassis_error *err)
         }
         return check_program(d, words[0], err);
     }
+    trust_proxies(d, p, argc == 1 && !dctl_flag(d, "migrate"));
     signal(SIGPIPE, SIG_DFL);
     if (dctl_flag(d, "migrate") && p->program != NULL) {
         execl("/bin/sh", "sh", "-ec", p->program->migrate, (char *)NULL);

@@ -45,6 +45,9 @@ int app_inspect(struct dctl *d, const deploy_deployment *p, deploy_report **ret_
     deploy_report *report = DEPLOY_NEW(d, report);
     const char *name = machine_env_get(d, "DRAFT_RAFT_NODE_ID");
     report->busy = app_is_locked(); /* first, so that a state that is not busy is final */
+    if (report->busy) {
+        app_advise_on_migration(d);
+    }
     report->machine = DEPLOY_TEXT(d, "%s", name != NULL && deploy_is_name(name) ? name : "");
     report->architecture = DEPLOY_TEXT(d, "%s", release_architecture());
     report->contracts = chassis_arena_alloc(&d->arena, 2 * sizeof *report->contracts);

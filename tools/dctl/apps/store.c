@@ -19,6 +19,7 @@
 
 enum {
     LOCK_MS = 30 * 60 * 1000,
+    ADVICE_EVERY_S = 15, /* seldom enough for the progress to be shown in between */
     RESERVE_MAX = 128 << 20,
     SPARE_BYTES = 1 << 20, /* for the state, and for folders */
 };
@@ -30,8 +31,13 @@ static int take_lock(struct dctl *d, const char *path, struct chassis_error *err
         return chassis_error_code(err, -errno, "open '%s'", path);
     }
     uint64_t began_ns = chassis_os_monotonic_ns();
+    uint64_t advice_due_ns = began_ns;
     while (flock(fd, LOCK_EX | LOCK_NB) != 0) {
         deploy_progress(d, "waiting for a backup or another deployment on this machine");
+        if (chassis_os_monotonic_ns() >= advice_due_ns) {
+            app_advise_on_migration(d);
+            advice_due_ns += ADVICE_EVERY_S * CHASSIS_NS_PER_S;
+        }
         if (!machine_pause(began_ns, LOCK_MS)) {
             close(fd);
             return chassis_error_set(err, CHASSIS_BUSY,

@@ -1,4 +1,5 @@
 /* Writing, starting and stopping the units of deployed services. */
+#include <fnmatch.h>
 #include <poll.h>
 #include <pwd.h>
 #include <signal.h>
@@ -7,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/array.h"
+#include "data.h"
 #include "deployment/progress.h"
 #include "firewall.h"
 #include "host/stop.h"
@@ -19,7 +21,7 @@
 
 #define KILLED "exit code 137" /* of dctl services register, if it has killed its program */
 
-enum { RUN_MS = 3 * 3600 * 1000 };
+enum { RUN_MS = 3 * 3600 * 1000, ADVICE_AFTER_S = 3 };
 
 static const char *const *variables_of_machine(struct dctl *d)
 {
@@ -256,22 +258,39 @@ void app_unit_shorten_drain(struct dctl *d, const deploy_instance *instance)
     }
 }
 
-static void check_tmp(struct dctl *d, const char *unit, const char *fate, struct host_words *notes)
+const char *app_find_data_in_tmp(struct dctl *d, const deploy_instance *instance,
+                                 bool *ret_is_database)
 {
-    const char *file = app_find_lasting_file_in_tmp(d, find_main_process(d, unit));
-    if (file != NULL) {
-        host_words_add(d, notes,
-                       DEPLOY_TEXT(d,
-                                   "warning: %.200s %s: keep data in "
-                                   "$DRAFT_SERVICE_DATA_DIRECTORY, not in $HOME or /tmp",
-                                   file, fate));
-    }
+    const char *unit = app_unit_name(d, instance->deployment, APP_UNIT_SERVE);
+    struct app_tmp_files *files = app_tmp_open(d, find_main_process(d, unit));
+    const char *path = files->n != 0 ? files->items[0].path : NULL;
+    *ret_is_database = files->n_databases != 0;
+    app_tmp_close(files);
+    return path;
 }
 
 void app_unit_check_tmp(struct dctl *d, const deploy_instance *instance, struct host_words *notes)
 {
-    check_tmp(d, app_unit_name(d, instance->deployment, APP_UNIT_SERVE),
-              "will be deleted when this instance stops", notes);
+    const char *file = app_find_data_in_tmp(d, instance, &(bool){false});
+    if (file != NULL) {
+        host_words_add(
+            d, notes,
+            DEPLOY_TEXT(d,
+                        "warning: %.200s will be deleted when this instance stops: " APP_TMP_ADVICE,
+                        file));
+    }
+}
+
+/* The files are opened before the stop deletes them, and copied after it, when nothing writes them. */
+static int stop_and_rescue(struct dctl *d, const char *service, const char *unit,
+                           struct host_words *notes, struct chassis_error *err)
+{
+    struct app_tmp_files *files = app_tmp_open(d, find_main_process(d, unit));
+    deploy_progress(d, "stopping %s", unit);
+    int rc = host_unit_stop(d, unit, err);
+    app_tmp_rescue(d, service, files, notes);
+    app_tmp_close(files);
+    return rc;
 }
 
 int app_units_stop_others(struct dctl *d, const char *service, const deploy_instance *a,
@@ -289,11 +308,7 @@ int app_units_stop_others(struct dctl *d, const char *service, const deploy_inst
             is_unit_of(d, *unit, b)) {
             continue;
         }
-        check_tmp(d, *unit, "was deleted with the stopped instance", notes);
-        deploy_progress(d, "stopping %s", *unit);
-        if (host_unit_stop(d, *unit, err) != 0) {
-            return dctl_code_of(err);
-        }
+        CHASSIS_TRY(stop_and_rescue(d, service, *unit, notes, err));
         struct app_status status;
         if (app_unit_status(d, *unit, &status, &(struct chassis_error){0}) == 0 &&
             (strcmp(status.ending, "timeout") == 0 || strcmp(status.ending, KILLED) == 0)) {
@@ -310,17 +325,57 @@ int app_units_stop_others(struct dctl *d, const char *service, const deploy_inst
     return 0;
 }
 
-/* Shows progress until the unit has ended. */
-static int await_job(struct dctl *d, const char *unit, const char *what, struct chassis_error *err)
+static const char *const doings[] = {[APP_UNIT_CHECK] = "checking the configuration",
+                                     [APP_UNIT_MIGRATE] = "migrating",
+                                     [APP_UNIT_RESTORE] = "restoring"};
+
+/* The end of a line about the service's migration. */
+static const char *describe_outage(struct dctl *d, const char *service)
 {
+    const deploy_instance *good = app_good_instance(d, service);
+    return good != NULL && !app_unit_is_up(d, good) ? ", and no instance serves here" : "";
+}
+
+void app_advise_on_migration(struct dctl *d)
+{
+    for (const char *const *unit = app_list_folder(d, UNITS); *unit != NULL; unit++) {
+        struct app_status status;
+        if (fnmatch(APP_UNIT_PREFIX "*@migrate.service", *unit, 0) != 0 ||
+            app_unit_status(d, *unit, &status, &(struct chassis_error){0}) != 0 ||
+            !status.starting) {
+            continue;
+        }
+        const char *stem = *unit + strlen(APP_UNIT_PREFIX);
+        const char *service = chassis_arena_strndup(&d->arena, stem, strcspn(stem, "@"));
+        deploy_progress_relay(
+            d, DEPLOY_TEXT(d,
+                           DEPLOY_PROGRESS_ADVICE
+                           "%s is migrating%s; if that hangs, end it on this machine with: "
+                           "systemctl stop " APP_UNIT_PREFIX "%s@migrate",
+                           service, describe_outage(d, service), service));
+    }
+}
+
+/* Shows progress until the unit has ended. */
+static int await_job(struct dctl *d, const deploy_instance *instance, enum app_unit_kind kind,
+                     struct chassis_error *err)
+{
+    const deploy_deployment *p = instance->deployment;
+    const char *unit = app_unit_name(d, p, kind);
+    const char *outage = kind == APP_UNIT_MIGRATE ? describe_outage(d, p->service) : "";
+    bool owes_advice = kind == APP_UNIT_MIGRATE;
     struct app_status status = {.starting = true};
     uint64_t began_ns = chassis_os_monotonic_ns();
     do {
         if (app_unit_status(d, unit, &status, err) != 0) {
             return dctl_code_of(err);
         }
-        deploy_progress(d, "%s, %.0f s", what,
-                        (double)(chassis_os_monotonic_ns() - began_ns) / 1e9);
+        double taken_s = (double)(chassis_os_monotonic_ns() - began_ns) / 1e9;
+        deploy_progress(d, "%s, %.0f s%s", doings[kind], taken_s, outage);
+        if (owes_advice && taken_s >= ADVICE_AFTER_S) {
+            app_advise_on_migration(d);
+            owes_advice = false;
+        }
     } while (status.starting && machine_pause(began_ns, RUN_MS));
     deploy_progress_end(d);
     /* RemainAfterExit keeps a unit that has ended well, and so its exit code. */
@@ -338,10 +393,6 @@ static void forget(struct dctl *d, const char *unit)
         (void)host_systemctl(d, "stop", unit, &ignored);
     }
 }
-
-static const char *const doings[] = {[APP_UNIT_CHECK] = "checking the configuration",
-                                     [APP_UNIT_MIGRATE] = "migrating",
-                                     [APP_UNIT_RESTORE] = "restoring"};
 
 struct job_output {
     const char *printed;
@@ -384,8 +435,7 @@ static void await_leftover_job(struct dctl *d, const deploy_instance *instance,
                                enum app_unit_kind kind)
 {
     if (access(unit_path(d, instance, kind), F_OK) == 0) {
-        (void)await_job(d, app_unit_name(d, instance->deployment, kind), doings[kind],
-                        &(struct chassis_error){0});
+        (void)await_job(d, instance, kind, &(struct chassis_error){0});
         (void)collect_job(d, instance, kind);
     }
 }
@@ -396,8 +446,7 @@ static int run_job(struct dctl *d, const deploy_instance *instance, enum app_uni
     const char *unit = app_unit_name(d, instance->deployment, kind);
     await_leftover_job(d, instance, kind);
     CHASSIS_TRY(write_unit(d, instance, kind, NULL, err));
-    bool ended_well =
-        host_unit_start(d, unit, err) == 0 && await_job(d, unit, doings[kind], err) == 0;
+    bool ended_well = host_unit_start(d, unit, err) == 0 && await_job(d, instance, kind, err) == 0;
     *output = collect_job(d, instance, kind);
     return ended_well ? 0 : chassis_error_wrap(err, "%s failed", doings[kind]);
 }

@@ -11,9 +11,11 @@ static volatile sig_atomic_t interrupted;
 
 static void on_signal(int number)
 {
-    static const char note[] = "\ndctl: finishing the present step; interrupt again to leave now\n";
+    static const char note[] =
+        "\ndctl: finishing the present step; interrupt again to leave now, which does not end it\n";
     interrupted = 1;
     (void)!write(STDERR_FILENO, note, sizeof note - 1);
+    deploy_progress_repeat_advice();
 }
 
 void deploy_catch_interrupt(void)
@@ -80,7 +82,7 @@ static bool take_progress(void *arg, const char *line)
     if (strncmp(line, indent, strlen(indent)) != 0) {
         return false;
     }
-    char shown[256];
+    char shown[512];
     snprintf(shown, sizeof shown, "%s: %s", step->machine, line + strlen(indent));
     deploy_progress_relay(step->d, shown);
     return true;
@@ -103,6 +105,7 @@ int deploy_ssh(struct dctl *d, const struct deploy_machine *machine, struct host
     ssh.take_line = take_progress;
     ssh.on_sent = show_sending;
     ssh.arg = &step;
+    deploy_progress_expire_advice();
     int rc = host_ssh(d, &ssh, err);
     deploy_progress_end(d);
     run->printed = ssh.printed;

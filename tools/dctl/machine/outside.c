@@ -3,6 +3,7 @@
 #include <fnmatch.h>
 #include <regex.h>
 
+#include "apps/data.h"
 #include "apps/restored.h"
 #include "base/view.h"
 
@@ -114,6 +115,21 @@ static bool is_dumped_by_neighbour(struct dctl *d, const char *settings, enum se
     return false;
 }
 
+/* Many programs put only settings into a dot folder, so that is no finding. */
+static void note_data_in_tmp(struct dctl *d, struct archive *a, const deploy_instance *instance)
+{
+    const char *service = instance->deployment->service;
+    bool is_database;
+    const char *file = app_find_data_in_tmp(d, instance, &is_database);
+    if (file != NULL) {
+        archive_note(d, a, is_database ? ARCHIVE_WARNING : ARCHIVE_LACKS, service,
+                     MACHINE_TEXT(d,
+                                  "%.200s, which is outside the data directory of %s, and is "
+                                  "deleted at its next stop",
+                                  file, service));
+    }
+}
+
 void outside_note_databases(struct dctl *d, struct archive *a, const deploy_instance *instance)
 {
     const deploy_deployment *p = instance->deployment;
@@ -126,6 +142,7 @@ void outside_note_databases(struct dctl *d, struct archive *a, const deploy_inst
                                       key->value, p->service));
         }
     }
+    note_data_in_tmp(d, a, instance);
     const char *settings = read_settings(d, instance);
     for (enum server s = 0; p->dump == NULL && s < SERVERS; s++) {
         if (contains(settings, servers[s].pattern) && !is_dumped_by_neighbour(d, settings, s)) {

@@ -281,6 +281,21 @@ static int certify(struct setup *s, struct chassis_error *err)
     return 0;
 }
 
+/* Names the programs that were started before a member joined, and so do not trust its proxy. */
+static int warn_of_outdated_programs(struct setup *s, const struct setup_machine *m,
+                                     struct chassis_error *err)
+{
+    const char *printed;
+    CHASSIS_TRY(setup_step(s, m, "name_outdated_programs", &printed, err));
+    for (char *rest = DEPLOY_TEXT(s->d, "%s", printed); rest != NULL;) {
+        const char *line = strsep(&rest, "\n");
+        if (line[0] != '\0') {
+            dctl_printf(s->d->err, "dctl: warning: %s: %s\n", m->at.name, line);
+        }
+    }
+    return 0;
+}
+
 /* draft.yaml comes first: by its hosts, a second run knows that the platform is its own. */
 static int take_steps(struct setup *s, struct chassis_error *err)
 {
@@ -298,6 +313,9 @@ static int take_steps(struct setup *s, struct chassis_error *err)
         if (m != s->first) {
             CHASSIS_TRY(enrol(s, m, err));
         }
+    }
+    for (size_t i = 0; !dctl_flag(s->d, "dry-run") && i < s->n_machines; i++) {
+        CHASSIS_TRY(warn_of_outdated_programs(s, &s->machines[i], err));
     }
     return certify(s, err);
 }

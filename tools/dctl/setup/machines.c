@@ -243,11 +243,17 @@ static bool has_found_platform(struct setup *s)
 
 #define RESTORE_ADVICE "dctl setup %s HOST --restore FILE brings it back on an empty machine"
 
+/* A setup before 0.9.0 may have saved no authority, so `hosts` alone get a hint too. */
 static void suggest_restore(struct setup *s)
 {
     const char *name = s->environment.name;
-    if (s->environment.n_hosts != 0) {
+    if (access(setup_authority_file(s), F_OK) == 0) {
         dctl_printf(s->d->err, "dctl: if %s has lost a platform, " RESTORE_ADVICE "\n", name, name);
+    } else if (s->environment.n_hosts != 0) {
+        dctl_printf(s->d->err,
+                    "dctl: a new platform starts empty; dctl setup %s HOST --restore FILE starts "
+                    "from a backup instead\n",
+                    name);
     }
 }
 

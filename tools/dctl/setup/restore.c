@@ -1,6 +1,7 @@
 /* dctl setup --restore: sends the backup or its settings to the first machine, and restores it there. */
 #include <errno.h>
 #include <fnmatch.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/value.h"
@@ -43,6 +44,13 @@ int setup_check_restore(struct dctl *d, int n_hosts, char **hosts, struct chassi
         }
         if (strcmp(file, "-") != 0 && access(file, R_OK) != 0) {
             return chassis_error_code(err, -errno, "read '%s'", file);
+        }
+        struct stat st;
+        if (stat(file, &st) == 0 && S_ISDIR(st.st_mode)) {
+            return dctl_usage(d,
+                              "'%s' is a folder: --restore takes an archive in it (*.tar), or a "
+                              "file with the settings of restic",
+                              file);
         }
         if (!is_archive(file) && dctl_repeated(d, "restore", 1) != NULL) {
             return dctl_usage(d, "--restore takes one file of settings, or archives (*.tar)");

@@ -332,6 +332,12 @@ admit_members() {
     [ ! -e /run/systemd/system/draft-firewall.service ] || dctl machine firewall >/dev/null || true
 }
 
+name_outdated_programs() {
+    [ -d /var/lib/draft/apps ] || return 0
+    dctl machine firewall >/dev/null 2>&1 || true
+    dctl machine apps 2>&1 >/dev/null | sed -n 's/^dctl: warning: \(.*FORWARDED_ALLOW_IPS\)/\1/p'
+}
+
 authority() {
     cat /etc/draft/machine/ca.pem
 }
