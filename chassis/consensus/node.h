@@ -60,6 +60,7 @@ enum {
 struct checkpoint_sender {
     struct chassis_file *file;
     uint64_t index, term, size;
+    uint64_t asked_ns; /* for the last piece */
 };
 
 /* A node's term, and its last durable index if that entry is of this term, else 0. The pair never

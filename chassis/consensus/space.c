@@ -133,6 +133,17 @@ bool space_fits_checkpoint(const struct chassis_consensus *n)
     return n->space.free_bytes >= n->space.used_bytes + space_kept_free(n);
 }
 
+/* Whether a checkpoint that was replaced keeps its room until a follower has fetched it. */
+static bool sends_old_checkpoint(const struct chassis_consensus *n)
+{
+    peer_foreach (p, n) {
+        if (p->sender.file != NULL && p->sender.index != n->checkpoint_index) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static enum reclaim find_reclaim(struct chassis_consensus *n)
 {
     if (n->space.disk == CHASSIS_ROOM_ENOUGH) {
@@ -142,17 +153,16 @@ static enum reclaim find_reclaim(struct chassis_consensus *n)
         return tight ? RECLAIM_TIGHT : RECLAIM_NONE;
     }
     chassis_journal_measure_space(n->journal); /* an idle journal has not noticed it */
-    bool journal_frees = chassis_journal_reclaims_room(n->journal);
+    bool frees = chassis_journal_reclaims_room(n->journal) || sends_old_checkpoint(n);
     uint64_t most = log_span_bytes(n) + MAX(n->space.used_bytes, n->checkpoint_store_bytes);
-    if (!journal_frees &&
-        n->space.free_bytes < n->o.reserve_bytes - MIN(most, n->o.reserve_bytes)) {
+    if (!frees && n->space.free_bytes < n->o.reserve_bytes - MIN(most, n->o.reserve_bytes)) {
         return RECLAIM_NONE; /* other files have taken the room */
     }
     bool failed = n->checkpoint_retry > n->checkpoint_index && node_now(n) < n->checkpoint_low_ns;
     if (n->job == NULL && !failed && space_fits_checkpoint(n) && space_gains_by_checkpoint(n)) {
         return n->applied > n->checkpoint_index ? RECLAIM_RUNNING : RECLAIM_NEEDS_ENTRY;
     }
-    if (n->job != NULL || journal_frees) {
+    if (n->job != NULL || frees) {
         return RECLAIM_RUNNING;
     }
     return n->o.records == NULL ? RECLAIM_NEEDS_COMPACTION : RECLAIM_NONE;

@@ -10,6 +10,7 @@
 #include "consensus/checkpoint/snapshot.h"
 
 enum { ASK_AGAIN_MS = 1000, RETRY_MS = 1000, COMPLAIN_MS = 60000 };
+enum { GIVEN_UP_MS = 10000 }; /* without a request, after which a transfer counts as over */
 enum { COMPLAINT_LEN = 2 + 8 };
 
 static void catchup_path(struct chassis_consensus *n, char out[512])
@@ -27,7 +28,8 @@ static void sender_close(struct chassis_consensus *n, struct checkpoint_sender *
     memset(s, 0, sizeof *s);
 }
 
-/* The file stays open while it is being sent, so a newer checkpoint does not take it away. */
+/* The file stays open while it is being sent, so a newer checkpoint does not take it away.
+ * It keeps its room on the disk meanwhile, so it must not stay open for longer. */
 static int sender_open(struct chassis_consensus *n, struct checkpoint_sender *s, uint64_t index)
 {
     char path[512];
@@ -65,6 +67,10 @@ static void send_chunk(struct chassis_consensus *n, uint64_t peer, const struct 
         out.size = s->size;
         out.body = chassis_view(data.data, out.status == 0 ? got : 0);
     }
+    s->asked_ns = node_now(n);
+    if (m->offset + got >= s->size) {
+        sender_close(n, s);
+    }
     peer_send(n, peer, &out);
     chassis_buf_fini(&data);
 }
@@ -80,11 +86,15 @@ void catchup_receive_complaint(struct chassis_consensus *n, uint64_t peer, struc
 
 /* --- the follower's side ----------------------------------------------------------------------- */
 
+/* Also frees the room of a file that was not installed. */
 static void fetch_drop(struct chassis_consensus *n)
 {
+    char path[512];
     if (n->fetch.file != NULL) {
         n->disk->ops->close(n->fetch.file);
     }
+    catchup_path(n, path);
+    (void)n->disk->ops->unlink(n->disk, path);
     chassis_buf_fini(&n->fetch.conf);
     memset(&n->fetch, 0, sizeof n->fetch);
     n->apply_held = false;
@@ -298,6 +308,11 @@ void catchup_receive(struct chassis_consensus *n, uint64_t peer, const struct fr
 
 void catchup_tick(struct chassis_consensus *n, uint64_t now)
 {
+    peer_foreach (p, n) {
+        if (p->sender.file != NULL && now > p->sender.asked_ns + GIVEN_UP_MS * CHASSIS_NS_PER_MS) {
+            sender_close(n, &p->sender);
+        }
+    }
     if (n->fetch.state == FETCH_RUNNING &&
         now - n->fetch.asked_ns > ASK_AGAIN_MS * CHASSIS_NS_PER_MS) {
         n->fetch.state = FETCH_PAUSED; /* until the next offer */

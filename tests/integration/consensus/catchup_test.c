@@ -1,5 +1,6 @@
 /* A fetched checkpoint that fails its verification: whose fault it is. */
 #include <errno.h>
+#include <glob.h>
 
 #include "rig.h"
 
@@ -18,6 +19,21 @@ static int open_badly(struct chassis_disk *disk, const char *path, unsigned flag
         CHASSIS_ASSERT(!atomic_exchange(&cuts_once, false) || truncate(path, 30) == 0);
     }
     return chassis_disk_posix()->ops->open(disk, path, flags, ret_file);
+}
+
+/* An open checkpoint keeps its room on the disk after a newer one has replaced it. */
+static bool is_checkpoint_open(void)
+{
+    glob_t fds;
+    bool found = false;
+    assert_int_equal(glob("/proc/self/fd/*", 0, NULL, &fds), 0);
+    for (size_t i = 0; i < fds.gl_pathc && !found; i++) {
+        char path[512] = "";
+        found =
+            readlink(fds.gl_pathv[i], path, sizeof path - 1) > 0 && strstr(path, ".ckpt") != NULL;
+    }
+    globfree(&fds);
+    return found;
 }
 
 /* True if another node doubted its own checkpoint while one that was away caught up. */
@@ -41,6 +57,7 @@ static bool sender_is_blamed_for(atomic_bool *fault)
     start_one(away);
     test_wait_until(strcmp(get(away, "key"), "29") == 0);
     assert_false(*fault);
+    test_wait_until(!is_checkpoint_open());
     const struct chassis_consensus *a = rig.nodes[lead].node, *b = rig.nodes[third].node;
     return a->checkpoint_wanted || a->checkpoint_wanted_ns != 0 || b->checkpoint_wanted ||
            b->checkpoint_wanted_ns != 0;
