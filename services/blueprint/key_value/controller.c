@@ -401,6 +401,13 @@ static void compact(struct bp_kv *kv, enum chassis_compaction need)
                     kv->options.loop, on_compacted);
 }
 
+static bool admits_writes(struct bp_kv *kv)
+{
+    struct chassis_consensus_status status;
+    chassis_consensus_status(kv->options.consensus, &status);
+    return status.disk_room == CHASSIS_ROOM_ENOUGH && status.room_everywhere == CHASSIS_ROOM_ENOUGH;
+}
+
 static void tick(struct chassis_timer *timer)
 {
     struct bp_kv *kv = chassis_container_of(timer, struct bp_kv, timer);
@@ -408,7 +415,8 @@ static void tick(struct chassis_timer *timer)
         return;
     }
     enum chassis_compaction need = chassis_consensus_compaction(kv->options.consensus);
-    if (kv->leader_recorded || kv->recording || need == CHASSIS_COMPACTION_URGENT) {
+    if (kv->leader_recorded || kv->recording ||
+        (need == CHASSIS_COMPACTION_URGENT && !admits_writes(kv))) {
         compact(kv, need);
     } else {
         record_leader(kv);

@@ -51,9 +51,9 @@ void chassis_consensus_set_compactor(struct chassis_consensus *node, bool (*comp
 
 enum chassis_compaction chassis_consensus_compaction(struct chassis_consensus *node)
 {
-    return node->room != CHASSIS_ROOM_ENOUGH ? CHASSIS_COMPACTION_URGENT
-           : node->tight                     ? CHASSIS_COMPACTION_EARLY
-                                             : CHASSIS_COMPACTION_USUAL;
+    return node->room != CHASSIS_ROOM_ENOUGH || node->followers_low ? CHASSIS_COMPACTION_URGENT
+           : node->tight                                            ? CHASSIS_COMPACTION_EARLY
+                                                                    : CHASSIS_COMPACTION_USUAL;
 }
 
 static void run_proposal(struct chassis_task *task)

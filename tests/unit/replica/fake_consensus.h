@@ -19,10 +19,11 @@ struct chassis_consensus {
     uint32_t version; /* of the cluster; 0 = 1 */
     bool holds_next;  /* the next proposal waits in `held` */
     struct chassis_proposal *held;
-    unsigned proposals;                           /* seen */
-    enum chassis_room room;                       /* as its status says */
-    bool tight;                                   /* its disk will soon be low */
-    uint64_t store_used_bytes, store_limit_bytes; /* the same */
+    unsigned proposals;     /* seen */
+    enum chassis_room room; /* as its status says */
+    bool tight;             /* its disk will soon be low */
+    bool followers_low;     /* compaction is urgent, although this node has room */
+    uint64_t store_used_bytes, store_limit_bytes; /* as its status says */
 };
 
 #endif
