@@ -35,6 +35,13 @@ uint64_t chassis_journal_reserve_bytes(const struct chassis_journal *j)
     return j->reserve_bytes;
 }
 
+/* One segment fits whenever appends are accepted. Half is left for the error of the estimate. */
+uint64_t chassis_journal_burst_bytes(const struct chassis_journal *j)
+{
+    uint64_t room = j->free_bytes > j->reserve_bytes ? j->free_bytes - j->reserve_bytes : 0;
+    return (room > j->segment_bytes ? room : j->segment_bytes) / 2;
+}
+
 uint64_t chassis_journal_spare_bytes(struct chassis_journal *j)
 {
     CHASSIS_ASSERT(chassis_is_current(j->owner));

@@ -19,6 +19,10 @@ void chassis_journal_describe_usage(struct chassis_buf *out, struct chassis_jour
 /* The free space below which the journal refuses appends. */
 uint64_t chassis_journal_reserve_bytes(const struct chassis_journal *journal);
 
+/* How many bytes of appends may be under way at once. An accepted record that finds no room would
+ * hold up the copies that make room. */
+uint64_t chassis_journal_burst_bytes(const struct chassis_journal *journal);
+
 /* For an owner whose appends are refused for space: whether the journal is freeing segments, or is
  * about to clean enough of them. If so, waiting helps. Otherwise the live records do not fit. */
 bool chassis_journal_reclaims_room(struct chassis_journal *journal);

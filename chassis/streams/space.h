@@ -6,5 +6,7 @@
 
 /* True while removed records are about to give room back, on the nodes that lack it. */
 bool chassis_streams_reclaims_room(struct chassis_streams *streams);
+/* chassis_journal_burst_bytes of this node. */
+uint64_t chassis_streams_burst_bytes(struct chassis_streams *streams);
 
 #endif

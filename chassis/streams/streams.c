@@ -58,6 +58,11 @@ uint64_t chassis_streams_spare_bytes(struct chassis_streams *s)
                : 0;
 }
 
+uint64_t chassis_streams_burst_bytes(struct chassis_streams *s)
+{
+    return chassis_journal_burst_bytes(s->journal);
+}
+
 bool chassis_streams_reclaims_room(struct chassis_streams *s)
 {
     if (s->node == NULL) {

@@ -230,6 +230,8 @@ struct cat_publish {
     bool stop_at_refusal;            /* after a refusal, `order` stores no later event */
     bool copy;                       /* hidden from all-streams readers: dead letters */
     bool forwarded; /* by a site or a centre: its events are neither duplicates nor too large */
+    bool
+        tried_once; /* so too much for a nearly full disk is CHASSIS_UNAVAILABLE, not CHASSIS_BUSY */
     /* Unless it is 0: a stream that was unavailable takes no event of `order` until this rises. */
     uint64_t round;
     const struct cat_stream_names

@@ -11,6 +11,7 @@
 
 #include "base/array.h"
 #include "catalyst/broker/internal.h"
+#include "streams/space.h"
 
 enum {
     BATCHES_KEPT_MAX = 16,
@@ -423,6 +424,13 @@ static int admit(struct cat_broker *b, struct cat_publish *p, struct stream **re
         return chassis_error_set(err, CHASSIS_BUSY,
                                  "%zu bytes of events wait to be stored, at most %zu may",
                                  b->publish_bytes - p->bytes, b->publish_bytes_max);
+    }
+    if (b->publish_bytes != p->bytes &&
+        b->publish_bytes > chassis_streams_burst_bytes(b->streams)) {
+        return chassis_error_set(err, p->tried_once ? CHASSIS_UNAVAILABLE : CHASSIS_BUSY,
+                                 "the disk is nearly full, and %zu bytes of events wait to be "
+                                 "stored: send the event again",
+                                 b->publish_bytes - p->bytes);
     }
     if (p->stream.len != 0 && p->admits != NULL && p->admits(p, p->stream, err) != 0) {
         return err->code;

@@ -294,6 +294,7 @@ static void publish_again(struct cat_producer_batch *batch)
                                     .n_events = publish->n_events,
                                     .stop_at_refusal = batch->publish.stop_at_refusal,
                                     .order = queue != NULL ? &queue->order : &batch->order,
+                                    .tried_once = queue == NULL,
                                     .round = publish->round,
                                     .only = publish->only,
                                     .unavailable = note_unavailable,

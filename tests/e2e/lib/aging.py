@@ -133,6 +133,27 @@ class AgingCatalyst(Aging):
         self.ledger[stream] += events
         return sum(size + self.OVERHEAD for _, size in events)
 
+    def flood(self, producers=12):
+        """Producers send the size of a disk to the limited stream, and do not wait for answers."""
+        size, per_request = 50000, 4
+
+        def requests(number):
+            for i in range(self.disk_bytes // producers // size // per_request):
+                request = events_pb.PublishRequest(stream="limited")
+                for n in range(per_request):
+                    request.batch.events.add(id=f"{number}-{i}-{n}", source="/flood", spec_version="1.0",
+                                             type="t", binary_data=content(n, size))
+                yield request
+
+        def produce(number):
+            answers = self.clients[0].bidi("draft.events.v1.EventService/PublishStream", requests(number),
+                                           events_pb.PublishResponse, PATIENCE)
+            return {refusal.code for answer in answers for refusal in answer.refusals}
+        with ThreadPoolExecutor(producers) as pool:
+            codes = set().union(*pool.map(produce, range(producers)))
+        self.refusals += codes - {grpc.StatusCode.UNAVAILABLE.value[0]}
+        self.purge("limited")
+
     def purge(self, stream):
         request = events_pb.PurgeStreamRequest(name=stream)
         self.send(lambda client: client.unary("draft.events.v1.StreamService/Purge", request,

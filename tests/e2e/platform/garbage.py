@@ -36,6 +36,8 @@ def age(running, kind, nodes, percent, mib=64, turns=1.5):
     disks = [running.add(Small(f"{directory}/{n}", (mib + 1) * MIB, MIB)) for n in range(nodes)]
     aged = kind(running, disks, percent, SEED)
     aged.age(turns)
+    if kind is AgingCatalyst:
+        aged.flood()
     note(f"{kind.PROGRAM}, {nodes} of {mib} MiB, {percent} %: the longest wait is {aged.longest_wait:.1f} s")
     check(not aged.refusals, f"no write is refused: {aged.refusals[:5]}")
     overfill(aged)
