@@ -57,7 +57,9 @@ static int try_append(struct chassis_consensus *n, struct log_append *a,
     a->append.stream = n->log_stream;
     a->append.records = records;
     a->append.n_records = count;
-    a->append.urgent = n->o.records != NULL && chassis_journal_urgent(n->journal, records, count);
+    /* An empty entry may use the reserve, because it allows the checkpoint that frees the log. */
+    a->append.urgent = n->o.records != NULL ? chassis_journal_urgent(n->journal, records, count)
+                                            : count == 1 && records[0].type == RAFT_BARRIER;
     a->append.done = on_appended;
     int rc = space_holds_entries(n) ? CHASSIS_NO_SPACE
                                     : chassis_journal_append(n->journal, &a->append, &err);

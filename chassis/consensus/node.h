@@ -279,6 +279,7 @@ struct chassis_consensus {
         enum reclaim reclaim;
         uint64_t expected_ns; /* until then, garbage is expected to give room back */
         uint64_t waiting_ns;  /* since when commands wait for that room; 0 = none does */
+        uint64_t held_ns;     /* until then, commands count as waiting for a follower's room */
         bool (*compact)(void *data);
         void *compact_data;
     } space;

@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "base/prng.h"
+#include "consensus/checkpoint/catchup.h"
 #include "consensus/apply.h"
 #include "consensus/apply_run.h"
 #include "consensus/clocks.h"
@@ -78,6 +79,7 @@ static int open_checkpoint(struct chassis_consensus *n, struct chassis_error *er
     char path[512];
     struct checkpoint_header h;
     uint64_t index;
+    catchup_remove_part(n);
     int rc = checkpoint_newest(n->disk, n->directory, true, &index, err);
     if (rc != 0 || index == 0) {
         return rc;

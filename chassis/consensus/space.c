@@ -33,6 +33,12 @@ uint64_t space_command_most(uint64_t store_bytes)
     return store_bytes / 100 * (FULL_PERCENT - LOW_PERCENT);
 }
 
+uint64_t chassis_consensus_store_most(struct chassis_consensus *n)
+{
+    uint64_t tenth = n->o.disk_tenth_bytes;
+    return tenth < n->o.store_bytes_max / 5 ? 5 * tenth : n->o.store_bytes_max;
+}
+
 static uint64_t percent(const struct chassis_consensus *n, unsigned of_100)
 {
     return n->o.store_bytes_max / 100 * of_100;
@@ -159,13 +165,17 @@ static enum reclaim find_reclaim(struct chassis_consensus *n)
         return RECLAIM_NONE; /* other files have taken the room */
     }
     bool failed = n->checkpoint_retry > n->checkpoint_index && node_now(n) < n->checkpoint_low_ns;
-    if (n->job == NULL && !failed && space_fits_checkpoint(n) && space_gains_by_checkpoint(n)) {
-        return n->applied > n->checkpoint_index ? RECLAIM_RUNNING : RECLAIM_NEEDS_ENTRY;
+    bool has_index = n->applied > n->checkpoint_index;
+    bool stuck = !has_index && n->stalled != NULL; /* no new entry passes those that wait */
+    if (n->job == NULL && !failed && !stuck && space_fits_checkpoint(n) &&
+        space_gains_by_checkpoint(n)) {
+        return has_index ? RECLAIM_RUNNING : RECLAIM_NEEDS_ENTRY;
     }
     if (n->job != NULL || frees) {
         return RECLAIM_RUNNING;
     }
-    return n->o.records == NULL ? RECLAIM_NEEDS_COMPACTION : RECLAIM_NONE;
+    /* A disk also counts as full while the journal is only busy. */
+    return n->o.records == NULL && space_room(n) == 0 ? RECLAIM_NEEDS_COMPACTION : RECLAIM_NONE;
 }
 
 static void check_disk(struct chassis_consensus *n)
@@ -196,14 +206,26 @@ void chassis_consensus_set_compactor(struct chassis_consensus *n, bool (*compact
     n->space.compact_data = data;
 }
 
+/* Whether commands wait for followers with a low disk, or no majority is left without them. */
+static bool depends_on_low_followers(struct chassis_consensus *n)
+{
+    unsigned well = 1;
+    peer_foreach (p, n) {
+        well += p->up && p->health.disk == CHASSIS_ROOM_ENOUGH && node_votes(n, p->member->id);
+    }
+    return node_now(n) < n->space.held_ns || well <= node_voters(n) / 2;
+}
+
+/* A follower may stay low whatever is dropped. So it alone makes no compaction urgent. */
 enum chassis_compaction chassis_consensus_compaction(struct chassis_consensus *n)
 {
+    bool needed = node_any_voter_is(n, RECLAIM_NEEDS_COMPACTION);
     if (space_everywhere(n) != CHASSIS_ROOM_ENOUGH ||
-        node_any_voter_is(n, RECLAIM_NEEDS_COMPACTION)) {
+        n->space.reclaim == RECLAIM_NEEDS_COMPACTION || (needed && depends_on_low_followers(n))) {
         return CHASSIS_COMPACTION_URGENT;
     }
-    return node_any_voter_is(n, RECLAIM_TIGHT) ? CHASSIS_COMPACTION_EARLY
-                                               : CHASSIS_COMPACTION_USUAL;
+    return needed || node_any_voter_is(n, RECLAIM_TIGHT) ? CHASSIS_COMPACTION_EARLY
+                                                         : CHASSIS_COMPACTION_USUAL;
 }
 
 /* Has the service compact its store, if that is needed. True if it has something to drop. */
@@ -377,13 +399,16 @@ static enum space_result admit_to_store(struct chassis_consensus *n, struct chas
     return counted && fill < percent(n, most) ? SPACE_ADMITTED : SPACE_WAITS;
 }
 
-/* Whether a follower has just begun to make room. More entries could take the room that its
+/* Whether a voter has just begun to make room. More entries could take the room that its
  * checkpoint needs. A slow one must not hold up the cluster, so the time is limited. */
 static bool follower_makes_room(struct chassis_consensus *n)
 {
     peer_foreach (p, n) {
-        if (p->up && p->health.disk != CHASSIS_ROOM_ENOUGH && p->health.reclaim != RECLAIM_NONE &&
-            !p->health.stalled &&
+        bool reclaims = p->health.reclaim == RECLAIM_NEEDS_COMPACTION
+                            ? n->space.compact != NULL
+                            : p->health.reclaim != RECLAIM_NONE;
+        if (p->up && p->health.disk != CHASSIS_ROOM_ENOUGH && reclaims && !p->health.stalled &&
+            node_votes(n, p->member->id) &&
             node_now(n) - p->health.low_ns < FOLLOWER_WAIT_MS * CHASSIS_NS_PER_MS) {
             return true;
         }
@@ -414,6 +439,7 @@ enum space_result space_admit(struct chassis_consensus *n, struct chassis_view c
         return result;
     }
     if (follower_makes_room(n) && frees_of(n, command) == CHASSIS_FREES_NOTHING) {
+        n->space.held_ns = node_now(n) + VISIBLE_MS * CHASSIS_NS_PER_MS;
         return SPACE_WAITS_FOR_ROOM;
     }
     *batch_takes += entry_takes(command.len);

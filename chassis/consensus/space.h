@@ -21,8 +21,8 @@ enum { SPACE_WAIT_MS = 5000 }; /* the longest wait of a write for the room that 
 /* How much of what it keeps without need the leader's service should drop. */
 enum chassis_compaction {
     CHASSIS_COMPACTION_USUAL,  /* as its settings say */
-    CHASSIS_COMPACTION_EARLY,  /* all but the newest part: a voter's disk will soon be low */
-    CHASSIS_COMPACTION_URGENT, /* all, step by step: a voter's store or disk is nearly full */
+    CHASSIS_COMPACTION_EARLY,  /* all but the newest part: a voter's disk is low, or soon */
+    CHASSIS_COMPACTION_URGENT, /* all, step by step: writes wait for it, or soon will */
 };
 enum chassis_compaction chassis_consensus_compaction(struct chassis_consensus *node);
 /* While compaction is urgent, the leader calls `compact` several times a second. The service then
@@ -30,6 +30,10 @@ enum chassis_compaction chassis_consensus_compaction(struct chassis_consensus *n
  * that other commands wait. NULL ends the calls. */
 void chassis_consensus_set_compactor(struct chassis_consensus *node, bool (*compact)(void *data),
                                      void *data);
+
+/* The size that the store cannot pass: raft.store_size, or half of the file system, which also
+ * holds its checkpoint. It does not change while the node runs. */
+uint64_t chassis_consensus_store_most(struct chassis_consensus *node);
 
 /* Appends the live and the dead bytes on the disk to the text of a health check. Live are the store,
  * or the records of replicated streams. Dead are the log, or the removed records. */

@@ -252,9 +252,8 @@ static void transfer_start(struct transfer *t)
 
 uint64_t status_submit_barrier(struct chassis_consensus *n)
 {
-    /* Replicated streams may use the journal's reserve for it. */
-    if (raft_transferee(&n->raft) != 0 || node_stalled(n) || n->stalled != NULL ||
-        (n->space.disk == CHASSIS_ROOM_FULL && n->o.records == NULL)) {
+    /* A full disk does not matter: the entry may use the journal's reserve. */
+    if (raft_transferee(&n->raft) != 0 || node_stalled(n) || n->stalled != NULL) {
         return 0;
     }
     uint8_t payload[8] = {0};

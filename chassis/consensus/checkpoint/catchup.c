@@ -18,6 +18,13 @@ static void catchup_path(struct chassis_consensus *n, char out[512])
     snprintf(out, 512, "%s/incoming.part", n->directory);
 }
 
+void catchup_remove_part(struct chassis_consensus *n)
+{
+    char path[512];
+    catchup_path(n, path);
+    (void)n->disk->ops->unlink(n->disk, path); /* after a failure, the next fetch truncates it */
+}
+
 /* --- the leader's side ------------------------------------------------------------------------- */
 
 static void sender_close(struct chassis_consensus *n, struct checkpoint_sender *s)
@@ -89,12 +96,10 @@ void catchup_receive_complaint(struct chassis_consensus *n, uint64_t peer, struc
 /* Also frees the room of a file that was not installed. */
 static void fetch_drop(struct chassis_consensus *n)
 {
-    char path[512];
     if (n->fetch.file != NULL) {
         n->disk->ops->close(n->fetch.file);
     }
-    catchup_path(n, path);
-    (void)n->disk->ops->unlink(n->disk, path);
+    catchup_remove_part(n);
     chassis_buf_fini(&n->fetch.conf);
     memset(&n->fetch, 0, sizeof n->fetch);
     n->apply_held = false;
@@ -316,6 +321,9 @@ void catchup_tick(struct chassis_consensus *n, uint64_t now)
     if (n->fetch.state == FETCH_RUNNING &&
         now - n->fetch.asked_ns > ASK_AGAIN_MS * CHASSIS_NS_PER_MS) {
         n->fetch.state = FETCH_PAUSED; /* until the next offer */
+    }
+    if (n->fetch.state == FETCH_PAUSED && n->fetch.index <= n->commit) {
+        fetch_drop(n); /* the log came instead, so no offer will follow */
     }
     if (n->fetch.state == FETCH_DONE) {
         verify(n);

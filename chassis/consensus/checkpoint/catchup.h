@@ -14,6 +14,8 @@ void catchup_receive(struct chassis_consensus *n, uint64_t peer, const struct fr
  * checkpoint writes a new one. */
 void catchup_receive_complaint(struct chassis_consensus *n, uint64_t peer,
                                struct chassis_reader *r);
+/* Removes the file of an unfinished fetch. No fetch resumes after a start. */
+void catchup_remove_part(struct chassis_consensus *n);
 void catchup_tick(struct chassis_consensus *n, uint64_t now);
 void catchup_try_install(struct chassis_consensus *n);
 void catchup_peer_reset(struct chassis_consensus *n, uint64_t peer);

@@ -84,15 +84,16 @@ void snapshot_fini(struct chassis_consensus *n)
 /* --- writing ----------------------------------------------------------------------------------- */
 
 /* The entries up to `index` that a healthy follower still lacks. A checkpoint in their place would
- * need much room on its disk. */
-static uint64_t count_unsent(struct chassis_consensus *n, uint64_t index)
+ * need much room on its disk. One that lacks `keep` or more needs the checkpoint anyway. */
+static uint64_t count_unsent(struct chassis_consensus *n, uint64_t index, uint64_t keep)
 {
     uint64_t least = index;
     peer_foreach (p, n) {
         raft_index match;
         if (n->role == RAFT_LEADER && p->up && !p->refused && !p->health.stalled &&
             (p->health.disk != CHASSIS_ROOM_FULL || p->health.reclaim == RECLAIM_RUNNING) &&
-            raft_match_index(&n->raft, p->member->id, &match) == 0 && match < least) {
+            raft_match_index(&n->raft, p->member->id, &match) == 0 && match < least &&
+            index - match < keep) {
             least = match;
         }
     }
@@ -106,8 +107,7 @@ static uint64_t trailing(struct chassis_consensus *n, const struct snapshot_job 
     if (!job->for_room && n->space.disk == CHASSIS_ROOM_ENOUGH) {
         return keep;
     }
-    uint64_t unsent = count_unsent(n, job->header.index);
-    return unsent < keep ? unsent + 1 : 1;
+    return count_unsent(n, job->header.index, keep) + 1;
 }
 
 static void take_over(struct chassis_consensus *n, struct checkpoint_header *h)

@@ -1,4 +1,4 @@
-/* A fetched checkpoint that fails its verification: whose fault it is. */
+/* Fetched checkpoints: whose fault a failed verification is, and what a fetch leaves behind. */
 #include <errno.h>
 #include <glob.h>
 
@@ -73,11 +73,28 @@ static void the_sender_hears_of_a_damaged_checkpoint(void **state)
     assert_true(sender_is_blamed_for(&cuts_once));
 }
 
+static bool has_part(unsigned i)
+{
+    return access(test_printf("%s/incoming.part", rig.nodes[i].directory), F_OK) == 0;
+}
+
+static void a_start_removes_an_unfinished_fetch(void **state)
+{
+    start_cluster(1);
+    rig_stop(0);
+    assert_ok(chassis_disk_replace_file(chassis_disk_posix(),
+                                        test_printf("%s/incoming.part", rig.nodes[0].directory),
+                                        V("half"), NULL));
+    start_all();
+    assert_false(has_part(0));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_failing_disk_of_the_follower_is_no_damage_of_the_sender),
         TEST(the_sender_hears_of_a_damaged_checkpoint),
+        TEST(a_start_removes_an_unfinished_fetch),
     };
     chassis_log_set_level("", getenv("VERBOSE") != NULL ? CHASSIS_LOG_DEBUG : CHASSIS_LOG_ERROR);
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,7 @@
-/* Stores that are nearly full. */
+/* Stores and disks that are nearly full. */
 #include "rig.h"
+
+#include "consensus/space.h"
 
 enum { ELECTION_MS = 1500 }; /* longer than a busy disk needs to sync these large writes */
 
@@ -101,6 +103,82 @@ static void a_member_with_a_small_store_is_not_filled_up(void **state)
     assert_int_equal(propose(small, "a=1"), CHASSIS_NO_SPACE);
 }
 
+static _Atomic uint64_t free_bytes[3];
+
+static int tell_space(struct chassis_disk *disk, const char *path, uint64_t *ret_free_bytes)
+{
+    unsigned i = 0;
+    while (strncmp(path, rig.nodes[i].directory, strlen(rig.nodes[i].directory)) != 0) {
+        i++;
+    }
+    *ret_free_bytes = free_bytes[i];
+    return 0;
+}
+
+static void start_with_told_space(unsigned n)
+{
+    static struct chassis_disk_ops ops;
+    static struct chassis_disk disk = {&ops};
+    ops = *chassis_disk_posix()->ops;
+    ops.space = tell_space;
+    rig_init(n);
+    rig.election_ms = ELECTION_MS;
+    for (unsigned i = 0; i < n; i++) {
+        free_bytes[i] = 1 << 30;
+        rig.nodes[i].disk = &disk;
+    }
+    start_all();
+}
+
+/* The last checkpoint has the newest index, and has kept a log of several segments. */
+static void a_full_disk_gets_the_entry_that_its_checkpoint_needs(void **state)
+{
+    start_with_told_space(1);
+    for (unsigned i = 0; i < 4; i++) {
+        assert_ok(set_large(0, "key", 900 << 10));
+    }
+    assert_ok(propose(0, "-key"));
+    test_wait_until(status_of(0).store_used_bytes < 100 << 10);
+    checkpoint(0);
+    uint64_t index = status_of(0).checkpoint_index;
+    free_bytes[0] = 450 << 10;
+    test_wait_until(status_of(0).disk_room == CHASSIS_ROOM_FULL);
+    test_wait_until(status_of(0).checkpoint_index > index);
+}
+
+struct question {
+    struct chassis_task task;
+    struct chassis_consensus *node;
+    atomic_int answer;
+};
+
+static void answer_compaction(struct chassis_task *task)
+{
+    struct question *q = chassis_container_of(task, struct question, task);
+    q->answer = (int)chassis_consensus_compaction(q->node);
+}
+
+static int ask_compaction(unsigned i)
+{
+    struct question q = {.task.run = answer_compaction, .node = rig.nodes[i].node, .answer = -1};
+    chassis_post(rig.nodes[i].loop, &q.task);
+    test_wait_until(q.answer != -1);
+    return q.answer;
+}
+
+static void one_low_follower_makes_no_compaction_urgent(void **state)
+{
+    start_with_told_space(3);
+    unsigned lead = leader();
+    assert_ok(set_large(lead, "key", 500 << 10));
+    free_bytes[(lead + 1) % 3] = 1100 << 10;
+    test_wait_until(ask_compaction(lead) != CHASSIS_COMPACTION_USUAL);
+    assert_ok(propose(lead, "a=1"));
+    assert_int_not_equal(ask_compaction(lead), CHASSIS_COMPACTION_URGENT);
+    free_bytes[(lead + 2) % 3] = 1100 << 10;
+    test_wait_until(ask_compaction(lead) == CHASSIS_COMPACTION_URGENT);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -108,6 +186,8 @@ int main(void)
         TEST(deletions_get_through_followers_to_a_full_cluster),
         TEST(a_store_smaller_than_the_limits_need_is_refused),
         TEST(a_member_with_a_small_store_is_not_filled_up),
+        TEST(a_full_disk_gets_the_entry_that_its_checkpoint_needs),
+        TEST(one_low_follower_makes_no_compaction_urgent),
     };
     chassis_log_set_level("", getenv("VERBOSE") != NULL ? CHASSIS_LOG_DEBUG : CHASSIS_LOG_ERROR);
     return cmocka_run_group_tests(tests, NULL, NULL);

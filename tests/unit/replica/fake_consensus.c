@@ -49,6 +49,11 @@ void chassis_consensus_set_compactor(struct chassis_consensus *node, bool (*comp
 {
 }
 
+uint64_t chassis_consensus_store_most(struct chassis_consensus *node)
+{
+    return node->store_limit_bytes;
+}
+
 enum chassis_compaction chassis_consensus_compaction(struct chassis_consensus *node)
 {
     return node->room != CHASSIS_ROOM_ENOUGH || node->followers_low ? CHASSIS_COMPACTION_URGENT
