@@ -67,7 +67,9 @@ static int plan_compaction(struct chassis_txn *txn, struct plan *p, uint64_t tim
     struct replica *replica = p->leader->replica;
     struct chassis_consensus_status status;
     chassis_consensus_status(replica->consensus, &status);
-    uint64_t keep_ms = status.room_everywhere == CHASSIS_ROOM_ENOUGH ? WATCH_MS : PERIOD_MS;
+    bool has_room =
+        status.room_everywhere == CHASSIS_ROOM_ENOUGH && status.disk_room == CHASSIS_ROOM_ENOUGH;
+    uint64_t keep_ms = has_room ? WATCH_MS : PERIOD_MS;
     struct replica_scan s = replica_scan_begin(txn, &draco_log, chassis_view(NULL, 0));
     struct draco_event event;
     int r = 0;

@@ -11,7 +11,9 @@
 #include "os/files.h"
 #include "runtime/validate.h"
 
-enum { INLINE_SHARE = 16 }; /* outputs are inline while the store is filled to less than 1/16 */
+enum {
+    INLINE_SHARE = 16
+}; /* outputs are inline while the store takes less than 1/16 of its room */
 
 struct objects draco_objects;
 CONFIG_TABLE(draco_objects_config, objects, OBJECTS_KEYS);
@@ -133,7 +135,8 @@ bool draco_objects_inline_has_room(void)
     chassis_consensus_status(consensus, &status);
     return chassis_consensus_version(consensus) >= DRACO_VERSION_6 &&
            status.room_everywhere == CHASSIS_ROOM_ENOUGH &&
-           status.store_used_bytes < status.store_limit_bytes / INLINE_SHARE;
+           status.store_used_bytes < status.store_limit_bytes / INLINE_SHARE &&
+           status.store_used_bytes < status.disk_free_bytes / INLINE_SHARE;
 }
 
 bool draco_objects_is_member(struct chassis_view node)

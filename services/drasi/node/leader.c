@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "consensus/clocks.h"
+#include "consensus/space.h"
 #include "consensus/version.h"
 #include "drasi/node/node.h"
 #include "os/os.h"
@@ -82,18 +83,13 @@ void drs_leader_step(struct drs_node *node)
     bool in_doubt = chassis_time_in_doubt(&time);
     int64_t time_ms = drs_node_time_ms(node);
     int64_t now_ms = drs_clock_at(agenda->clock_ms, time_ms, in_doubt);
-    if (node->store_size == 0) { /* consensus does not tell it at the start */
-        struct chassis_consensus_status status;
-        chassis_consensus_status(node->replica.consensus, &status);
-        node->store_size = status.store_limit_bytes;
-    }
+    uint64_t store_size = chassis_consensus_store_most(node->replica.consensus);
     bool upgraded = agenda->engine < chassis_consensus_version(node->replica.consensus);
     bool resumed = has_resumed(node);
     if (!node->tick.busy &&
         (resumed || upgraded || agenda->tick_ms <= now_ms ||
-         must_correct(node, time_ms, in_doubt) || agenda->tick.store_size != node->store_size)) {
-        struct drs_tick tick = {agenda->tick.events, agenda->tick.checksum, node->store_size,
-                                resumed};
+         must_correct(node, time_ms, in_doubt) || agenda->tick.store_size != store_size)) {
+        struct drs_tick tick = {agenda->tick.events, agenda->tick.checksum, store_size, resumed};
         node->outage = resumed ? DRS_OUTAGE_PROPOSED : node->outage;
         propose(&node->tick, &drs_tick_layout, &tick);
     } else if (!node->tick.busy && time_ms == now_ms && agenda->tick_ms - now_ms < SLEEP_MAX_MS) {

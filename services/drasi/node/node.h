@@ -81,7 +81,6 @@ struct drs_node {
     struct chassis_timer second;
 
     struct drs_agenda agenda; /* as of the newest commit */
-    uint64_t store_size;
     struct drs_failing failing_sources, failing_reactions;
     struct drs_duty walk, tick;
     uint64_t led_ns; /* monotonic, at the leader's last step; 0: it has had none */
