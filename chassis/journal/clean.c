@@ -262,13 +262,18 @@ uint64_t chassis_journal_span_bytes(struct chassis_journal *j, uint32_t stream)
     return last > first ? (last - first) * j->segment_bytes : 0;
 }
 
+bool journal_has_next_segment(const struct chassis_journal *j)
+{
+    uint32_t next = j->tail_segment + 1 - j->segments[0]->number;
+    return next < j->n_segments && j->segments[next]->file != NULL;
+}
+
 /* False if the copies would need a new segment and the disk has no room for it. */
 static bool has_room(struct chassis_journal *j)
 {
     const struct segment *tail = journal_segment(j, j->tail_segment);
-    uint32_t next = j->tail_segment + 1 - j->segments[0]->number;
     return !j->no_space || tail->size - j->tail_offset >= j->copy.want ||
-           (next < j->n_segments && j->segments[next]->file != NULL);
+           journal_has_next_segment(j);
 }
 
 static void on_rested(struct chassis_timer *timer)

@@ -45,6 +45,7 @@ uint64_t chassis_journal_burst_bytes(const struct chassis_journal *j)
 uint64_t chassis_journal_spare_bytes(struct chassis_journal *j)
 {
     CHASSIS_ASSERT(chassis_is_current(j->owner));
-    uint64_t left = j->free_bytes > j->segment_bytes ? j->free_bytes - j->segment_bytes : 0;
+    uint64_t needed = journal_has_next_segment(j) ? 0 : j->segment_bytes; /* by the cleaning */
+    uint64_t left = j->free_bytes > needed ? j->free_bytes - needed : 0;
     return (left < j->reserve_bytes ? left : j->reserve_bytes) / 2;
 }

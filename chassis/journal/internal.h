@@ -446,6 +446,8 @@ void journal_holes_fini(struct chassis_journal *j);
 void journal_copy_apply_before(struct chassis_journal *j, uint64_t sequence);
 /* Whether the dead records take more room than they may. */
 bool journal_should_clean(struct chassis_journal *j);
+/* Whether the file of the segment after the tail is prepared. */
+bool journal_has_next_segment(const struct chassis_journal *j);
 /* Continues segment cleaning, or starts it if it is worthwhile. */
 void journal_copy(struct chassis_journal *j);
 void journal_copy_init(struct chassis_journal *j);
