@@ -51,8 +51,13 @@ def start_draco(running, directory):
 
 
 def start(running, directory):
+    """After a rest of 7 days, Drasi would doubt the time and hold its clock for 10 minutes.
+    So it is started at most a day after its data were made."""
+    expected = Path(directory, "expected.json")
+    excess = int(time.time() - expected.stat().st_mtime) - 86400 if expected.exists() else 0
+    clock = {"LD_PRELOAD": f"{processes.BIN}/libclock_ahead.so", "CLOCK_AHEAD_S": str(-excess)}
     return (start_draco(running, directory),
-            Rest(running.service("drasi", directory=directory)))
+            Rest(running.service("drasi", directory=directory, env=clock if excess > 0 else None)))
 
 
 def store_of_version_2(hub):
