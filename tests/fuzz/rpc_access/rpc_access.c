@@ -173,7 +173,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         chassis_call_deliver(call, rest);
         bool may = i == 0 || (i == 1 && token); /* nobody can make a proof by chance */
         CHASSIS_ASSERT(ends == 1);
-        CHASSIS_ASSERT((code == 0) == (handled == 1));
+        /* A header that cannot be sent fails the call after its handler. */
+        CHASSIS_ASSERT(code == 0 ? handled == 1 : handled == 0 || code == CHASSIS_INTERNAL);
         CHASSIS_ASSERT(handled == 0 || may);
         chassis_call_release(call);
     }
