@@ -4,7 +4,6 @@ import fcntl
 import json
 import os
 import re
-import select
 import subprocess
 import sys
 from pathlib import Path
@@ -123,18 +122,20 @@ def invitations_work_once_and_in_their_time(running):
 
 
 def a_machine_joins_while_add_runs_again(running):
-    """After its look at the members, add names three absent services. A pipe for one line holds it there."""
+    """After its look at the members, add names the absent services. A full pipe holds it there."""
     with machines("machine-meanwhile"):
         first_machine("blueprint")
         install("n2", "blueprint")
         shell(f"dctl machine add {at('n2')} >invitation")
         notes, writer = os.pipe2(os.O_DIRECT)
         fcntl.fcntl(writer, fcntl.F_SETPIPE_SZ, 1)
+        os.write(writer, b"\n")
         with open("again.log", "w") as log:
             again = subprocess.Popen(["/mnt/bin/dctl", "machine", "add", at("n2"), "--ssh=root@n2",
                                       "--timeout=120s"], stdout=log, stderr=writer)
         os.close(writer)
-        check(select.select([notes], [], [], PATIENCE_S)[0], "add has seen an invited member")
+        until("add has seen an invited member, and waits in a call on its standard error",
+              lambda: Path(f"/proc/{again.pid}/syscall").read_text().split()[1:2] == ["0x2"])
         on("n2", "dctl machine join /mnt/home/invitation")
         until("the member votes", lambda: votes("n2") == 1)
         with open(notes) as pipe:
