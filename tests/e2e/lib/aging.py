@@ -1,5 +1,6 @@
 """Ages Catalyst or Blueprint on small disks: seeded writers replace data many times, and a ledger notes
 what was acknowledged. For the test platform/garbage.py and the benchmark `aging`."""
+import itertools
 import os
 import random
 import time
@@ -146,9 +147,23 @@ class AgingCatalyst(Aging):
                 yield request
 
         def produce(number):
-            answers = self.clients[0].bidi("draft.events.v1.EventService/PublishStream", requests(number),
-                                           events_pb.PublishResponse, PATIENCE)
-            return {refusal.code for answer in answers for refusal in answer.refusals}
+            """A leader whose disk stays low hands over, which ends the call. Then it sends the rest again."""
+            codes, answered = set(), 0
+
+            def send_rest(client):
+                nonlocal answered
+                for answer in client.bidi("draft.events.v1.EventService/PublishStream",
+                                          itertools.islice(requests(number), answered, None),
+                                          events_pb.PublishResponse, PATIENCE):
+                    codes.update(refusal.code for refusal in answer.refusals)
+                    answered += 1
+                return "OK"
+            began = time.monotonic()
+            while (code := self.try_once(send_rest, self.clients[0])) != "OK":
+                if code != "UNAVAILABLE" or time.monotonic() - began > PATIENCE:
+                    raise Failed(f"a producer's call has ended with {code}")
+                processes.pause(0.02)
+            return codes
         with ThreadPoolExecutor(producers) as pool:
             codes = set().union(*pool.map(produce, range(producers)))
         self.refusals += codes - {grpc.StatusCode.UNAVAILABLE.value[0]}
