@@ -113,7 +113,7 @@ void cat_producer_batch_add(struct cat_producer_batch *batch, struct chassis_vie
         return;
     }
     e->status = 0;
-    e->duplicate = false;
+    e->duplicate = e->copied = false;
     e->sequence = 0;
     batch->items[batch->n_items++] =
         (struct cat_producer_batch_item){.event = (int32_t)batch->publish.n_events++};
