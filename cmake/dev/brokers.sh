@@ -1,11 +1,13 @@
 # shellcheck shell=bash disable=SC2154
-# The servers that Catalyst's engines are tested against, in build/deps/brokers. Without the tools
-# for one of them it is left out, and its tests are skipped.
+# NATS, Kafka and Debezium for the tests, in build/deps/brokers. Without the tools for one of them
+# it is left out, and its tests are skipped.
 
 nats_version=v2.15.3
 nats_sum=h1:IgHIKL4DYN9mEfwtPcdM39muvXG8v9FBADQn0f4Whs0= # of the module, whose go.sum pins the others
 kafka_version=4.4.0
 kafka_sum=536107642bd48a4031128e09fbf5019ae9b60bee1f3e5ef398aa51c87e4c29b3 # of the list of the jars' sums
+debezium_version=3.7.1.Final
+debezium_sum=94fda574faf564e22c8d999c50fea2ae00bb724ce2785189335d6c59bfc48be3 # likewise
 
 brokers_install() {
     if [[ $(go env GOVERSION 2>/dev/null) =~ ^go1\.([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 21 ]; then
@@ -15,8 +17,9 @@ brokers_install() {
     fi
     if command -v mvn >/dev/null && command -v java >/dev/null; then
         broker_install kafka "$kafka_version" "$kafka_sum"
+        broker_install debezium "$debezium_version" "$debezium_sum"
     else
-        say "the tests against Kafka $kafka_version are skipped: they need mvn and Java 17"
+        say "the tests against Kafka $kafka_version and Debezium are skipped: they need mvn and Java 17"
     fi
 }
 
@@ -47,14 +50,25 @@ nats_print_sum() {
     go version -m "$1/nats-server" | awk '$1 == "mod" { print $4 }'
 }
 
-kafka_fetch() {
+kafka_fetch() { jars_fetch kafka "$kafka_version" "$1"; }
+kafka_print_sum() { jars_print_sum "$1"; }
+
+# Connect brings its own libraries. Second copies in the plugin would clash with them.
+debezium_fetch() {
+    jars_fetch debezium "$debezium_version" "$1" \
+        -DincludeGroupIds=io.debezium,org.postgresql,com.mysql,org.antlr,com.datadoghq,com.google.protobuf
+}
+debezium_print_sum() { jars_print_sum "$1"; }
+
+# jars_fetch NAME VERSION FOLDER [OPTION…]: what cmake/dev/NAME.pom.xml needs, into FOLDER/libs.
+jars_fetch() {
     MAVEN_OPTS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC ${MAVEN_OPTS:-}" limited mvn --batch-mode \
-        --strict-checksums --file cmake/dev/kafka.pom.xml "-Dkafka.version=$kafka_version" \
+        --strict-checksums --file "cmake/dev/$1.pom.xml" "-D$1.version=$2" \
         org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies \
-        -DincludeScope=runtime "-DoutputDirectory=$1/libs"
+        -DincludeScope=runtime "-DoutputDirectory=$3/libs" "${@:4}"
 }
 
-kafka_print_sum() (
+jars_print_sum() (
     export LC_ALL=C
     cd "$1/libs" && sha256sum -- *.jar | sha256sum | cut -d ' ' -f 1
 )

@@ -28,7 +28,8 @@ SANITIZED = re.compile(r"(dra(co|si)|entry)_.*|catalyst_(engines|engine_access|r
                        r"|route_guards|http1|peers|resources|websocket_(protocol|life)|files|forms"
                        r"|contracts?_.*|example_shop|history|project_watch"
                        r"|console_(calls|access)|sql(_.*)?|status|tracing|typed_records|members"
-                       r"|catalyst_(cluster|recover|repair)|recover|site_(link|mqtt|streams)")
+                       r"|catalyst_(cluster|recover|repair)|recover|site_(link|mqtt|streams)"
+                       r"|foreign_debezium")
 # Those of them that do so in CI: some of each service, the console and dctl.
 SANITIZED_IN_CI = re.compile(r"access|backup|blueprint_dns|history|members|catalyst_(engines|troubles|gaps)"
                              r"|entry_tls|gateway_api|draco_(executions|cluster|rest|catalog|moments)"

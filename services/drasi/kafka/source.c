@@ -20,7 +20,7 @@ enum field {
     NAME,   /* a hash of topic and partition */
     NEXT,   /* the offset to read */
     NEWEST, /* a hash of the message just below it, or 0 */
-    LOST,   /* messages that were dropped unread since the load */
+    LOST,   /* messages that were dropped unread, also before the load; 0 after a snapshot */
     FIELDS,
 };
 
@@ -96,7 +96,8 @@ static int check_topics(struct source *s, struct chassis_error *err)
     return rc;
 }
 
-/* Gives each partition its slot. False if a stored one is gone, or is beyond its end. */
+/* Gives each partition its slot. False if a stored one is gone, or is beyond its end. A new slot
+ * wants offset 0, so what has expired before a load counts as lost. */
 static bool lay_out(struct source *s, const struct chassis_buf *stored)
 {
     const struct kafka_client *k = &s->client;
@@ -106,7 +107,7 @@ static bool lay_out(struct source *s, const struct chassis_buf *stored)
     for (const struct kafka_topic *t = k->topics; t < k->topics + k->n_topics; t++) {
         for (size_t p = 0, i = t->first; p < t->n_partitions; p++, i++) {
             size_t old = find_slot(stored, name_of(t, p));
-            uint64_t begin = (uint64_t)s->begins[i], fresh[FIELDS] = {name_of(t, p), begin};
+            uint64_t begin = (uint64_t)s->begins[i], fresh[FIELDS] = {name_of(t, p)};
             for (enum field f = NAME; f < FIELDS; f++) {
                 chassis_buf_append_le64(slots,
                                         old < count_slots(stored) ? get(stored, old, f) : fresh[f]);
@@ -133,11 +134,13 @@ static void warn_of_gaps(struct source *s)
         if (lost != 0) {
             drs_connector_warn(s->connector,
                                "topic '%s' dropped up to %" PRIu64
-                               " messages unread, so rows may be stale",
+                               " messages unread" DRS_DEBEZIUM_GAP_ADVICE
+                               ". If this warning stays, delete the topic before that",
                                t->name, lost);
             return;
         }
     }
+    drs_debezium_end_gap_warning(&s->debezium);
 }
 
 /* The last message is read again, to see whether the topic is still the same. */
@@ -167,7 +170,8 @@ static uint64_t hash_of(const struct kafka_message *m)
 }
 
 /* False if the message changes nothing. That includes the tombstone behind a deletion: it names no
- * table, so it could hit the row of another one that has the same key. */
+ * table, so it could hit the row of another one that has the same key. In a load, compaction has
+ * removed the row of a tombstone without a deletion, so its key need not be readable. */
 static bool read_record(struct source *s, const struct kafka_message *m,
                         struct chassis_arena *arena, struct drs_feed_change *ret_change)
 {
@@ -175,11 +179,12 @@ static bool read_record(struct source *s, const struct kafka_message *m,
     struct drs_envelope envelope = {m->topic->name, m->key, m->value,
                                     .time_ns = has_time ? m->time_ms * 1000000 : 0};
     bool wanted = drs_debezium_read(&s->debezium, &envelope, arena, ret_change);
-    bool deletes = wanted && ret_change->op == DRS_DELETE && ret_change->problem == NULL;
+    bool tombstone = s->debezium.last.tombstone, dead = ret_change->problem != NULL;
+    bool deletes = wanted && ret_change->op == DRS_DELETE && (tombstone || !dead);
     uint64_t key = deletes ? chassis_fnv1a(m->key.data, m->key.len) | 1 : 0;
-    bool repeats = deletes && s->debezium.last.tombstone && s->deleted[m->partition] == key;
+    bool repeats = deletes && tombstone && s->deleted[m->partition] == key;
     s->deleted[m->partition] = key;
-    return wanted && !repeats;
+    return wanted && !repeats && !(tombstone && dead && s->feed.loading);
 }
 
 static int take_record(struct source *s, const struct kafka_message *m, struct chassis_error *err)
@@ -204,6 +209,10 @@ static int take_record(struct source *s, const struct kafka_message *m, struct c
                  ? drs_debezium_add(&s->debezium, change, m->topic->n_partitions == 1, &arena, err)
                  : 0;
     s->had_snapshot = s->had_snapshot || s->debezium.last.snapshot != DRS_SNAPSHOT_NONE;
+    if (m->topic->n_partitions == 1 && drs_debezium_begins_snapshot(&s->debezium)) {
+        set(slots, m->partition, LOST, 0);
+        warn_of_gaps(s); /* of another topic */
+    }
     if (change.truncate && m->topic->n_partitions > 1) {
         drs_connector_warn(s->connector,
                            "'%s' was truncated, but topic '%s' has several partitions, which keep "
@@ -267,6 +276,7 @@ static int check(struct source *s, struct chassis_error *err)
         drs_debezium_end_snapshots(&s->debezium);
         drs_feed_end_set(&s->feed);
     }
+    warn_of_gaps(s); /* another warning may have replaced it */
     s->heard = s->had_snapshot = false;
     s->n_behind = 0;
     for (size_t i = 0; i < s->client.n_partitions; i++) {
@@ -327,6 +337,7 @@ static int follow(struct source *s, struct chassis_error *err)
         rc = rc == 0 && !idle ? take(s, &m, err) : rc;
         uint64_t now_ms = drs_connector_now_ms();
         if (rc == 0 && s->feed.loading && s->n_behind == 0) {
+            warn_of_gaps(s);
             rc = drs_feed_end_load(&s->feed, err);
         }
         if (rc == 0 && !s->feed.loading && (idle || now_ms >= committed_ms + BATCH_MS)) {

@@ -1,12 +1,10 @@
 #!/usr/bin/python3
 """The source Debezium, on a stream of Catalyst and on topics of Kafka. The events are written here as
-Debezium's manual has them. Kafka is librdkafka's mock cluster, or the scripted broker."""
+Debezium's manual has them. Kafka is the scripted broker; foreign_debezium.py has the real programs."""
 import base64
 import json
 import os
-import signal
 import ssl
-import subprocess
 import time
 import uuid
 
@@ -16,11 +14,10 @@ import drasi
 import kafka_broker
 from certificates import Authority
 from consumers import becomes, catalyst, published, says
+from debezium import ORDERS, event, record_batch, shows, snapshot
 from e2e import ALL, Failed, check, dctl_ok, main, processes, wait_for
-from kafka_broker import pack
 
 UNAVAILABLE = "__debezium_unavailable_value"
-ORDERS = "MATCH (o:orders) RETURN o.id AS id, o.v AS v"
 CONNECT, TIME, DATA = "org.apache.kafka.connect.data.", "io.debezium.time.", "io.debezium.data."
 DAY = {"year": 2026, "month": 1, "day": 31, "specialValue": None}
 CLOCK = {"hour": 1, "minute": 2, "second": 3, "nanos": 4, "precision": 9}
@@ -56,13 +53,16 @@ TYPES = [
     ({"name": DATA + "EnumSet"}, "a,b", ["a", "b"]), ({"type": "double"}, "NaN", "NaN"),
     ({"type": "array", "items": {"name": TIME + "Date"}}, [0, None], ["1970-01-01", None]),
     ({"type": "struct", "fields": [{"field": "d", "name": TIME + "Date"}]}, {"d": 1}, {"d": "1970-01-02"}),
-    ({"name": TIME + "Date"}, -2147472692, "infinity"),
+    ({"name": TIME + "Date"}, -2147472692, "infinity"), ({"name": TIME + "Date"}, 2146033979, "infinity"),
+    ({"name": TIME + "MicroTimestamp"}, 2**63 - 1, "infinity"),
     ({"name": CONNECT + "Date"}, -2147472691, "-infinity"),
     ({"name": TIME + "IsoDate"}, "-5877611-06-21Z", "infinity"),
     ({"name": TIME + "Timestamp"}, -9223372036832400, "-infinity"),
     ({"name": TIME + "NanoTimestamp"}, 2**63 - 1, "infinity"),
     ({"name": TIME + "NanoTimestamp"}, -2**63, "-infinity"),
     ({"name": TIME + "IsoTimestamp"}, "+294247-01-10T04:00:25.2Z", "infinity"),
+    ({"name": TIME + "IsoTimestamp"}, "+292278994-08-16T23:00:00Z", "infinity"),
+    ({"name": TIME + "IsoTimestamp"}, "-292275055-05-16T23:00:00Z", "-infinity"),
     ({"name": TIME + "ZonedTimestamp"}, "-infinity", "-infinity"),
     ({"name": TIME + "IsoTime"}, "10:15:30.5Z", "10:15:30.5"),
     ({"name": TIME + "Interval"}, "P0Y0M-1DT-2H-3M-4.56S", "P-1DT-2H-3M-4.56S"),
@@ -86,21 +86,10 @@ TYPES = [
     ({"type": "int64"}, 2**63 - 1, 2**63 - 1), ({"name": TIME + "Date"}, None, None)]
 
 
-def event(op, after=None, before=None, table="orders", **source):
-    return {"op": op, "before": before, "after": after, "ts_ms": 1767225600123,
-            "source": {"connector": "sqlserver", "db": "shop", "schema": "dbo", "table": table,
-                       "ts_ms": 1767225600000, **source}}
-
-
 def with_schema(payload, **fields):
     row = {"type": "struct", "fields": [{"field": name, **schema} for name, schema in fields.items()]}
     return {"schema": {"type": "struct", "fields": [{"field": "before", **row}, {"field": "after", **row}]},
             "payload": payload}
-
-
-def shows(rest, text, query="q", **rows):
-    """Each keyword is an id with its v."""
-    becomes(lambda: rest.rows(query), drasi.ordered({"id": k, "v": v} for k, v in rows.items()), text)
 
 
 def on_a_stream(running):
@@ -188,10 +177,6 @@ def envelopes_on_a_stream(running):
     says(rest, "sources", "shop", "set 'fullNames'")
 
 
-def snapshot(*marks, **rows):
-    return [event("r", {"id": key, "v": v}, snapshot=mark) for mark, (key, v) in zip(marks, rows.items())]
-
-
 def a_snapshot_replaces_its_table(running):
     _, rest, publish = on_a_stream(running)
     rest.source("shop", "Debezium", stream="changes", keys={"*": ["id"]}, snapshots="whole")
@@ -242,118 +227,15 @@ def a_snapshot_may_be_partial(running):
     becomes(lambda: rest.status("sources", "shop").get("warnings") or [], [], "or is warned of")
 
 
-class Mock:
-    def __init__(self):
-        self.process = subprocess.Popen([f"{processes.BIN}/kafka_mock", "3", "shop.empty"],
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        self.brokers = self.process.stdout.readline().strip().split(",")
-
-    def say(self, *commands):
-        for command in commands:
-            print(command, file=self.process.stdin, flush=True)
-            if self.process.stdout.readline() != "ok\n":
-                raise Failed(f"kafka_mock does not obey '{command}'")
-
-    def send(self, *messages, topic="shop.orders"):
-        """A message is (partition, key, value)."""
-        self.say(*(f"send {topic} {partition}\t{json.dumps(key) if key else ''}\t"
-                   f"{json.dumps(value) if value else ''}" for partition, key, value in messages), "flush")
-
-    def remove(self):
-        self.process.send_signal(signal.SIGCONT)
-        self.process.stdin.close()
-        self.process.wait(60)
-
-
-def put(partition, key, v, op="u"):
-    return partition, {"id": key}, event(op, {"id": key, "v": v})
-
-
-def partitions_of_kafka(running):
-    kafka = running.add(Mock())
-    kafka.say("topic shop.orders 3")
-    cluster = drasi.cluster(running, flags=["--drasi.sources.timeout=2s"])
-    rest = drasi.Rest(cluster.followers()[0])
-    kafka.send(put(0, "a", 1, "r"), put(1, "b", 2, "r"), put(2, "c", 3, "r"), put(0, "a", 4))
-    rest.source("shop", "Debezium", brokers=kafka.brokers, topics=["shop.orders", "shop.empty"])
-    rest.query("q", ORDERS, ["shop"])
-    check([r["v"] for r in rest.rows("q")] == [4, 2, 3], "a query waits for the load of all partitions")
-    kafka.send((1, {"id": "b"}, event("d", before={"id": "b"})), (1, {"id": "b"}, None), put(2, "d", 2, "c"),
-               (2, {"schema": {"type": "struct"}, "payload": {"id": "c"}}, None))
-    shows(rest, "a changed key, and a tombstone whose deletion was compacted", a=4, d=2)
-
-    changes = rest.status("sources", "shop")["changes"]
-    kafka.send(*(put(i % 3, f"k{i % 3}", i) for i in range(300)))
-    wait_for("a leader", cluster.leader, 60).kill()
-    kafka.send(*(put(i % 3, f"k{i % 3}", i) for i in range(300, 600)))
-    rest = drasi.Rest(wait_for("a leader", cluster.leader, 60))
-    shows(rest, "another leader goes on", a=4, d=2, k0=597, k1=598, k2=599)
-    kafka.process.send_signal(signal.SIGSTOP)
-    says(rest, "sources", "shop", "Kafka does not answer within 2 s")
-    check(any(drasi.Rest(n).metric('drasi_source_failing{source="shop"}') for n in cluster.living()) and
-          any("Kafka does not answer" in n.output() for n in cluster.living()), "so do metric and log")
-    kafka.process.send_signal(signal.SIGCONT)
-    kafka.send(put(0, "a", 5))
-    shows(rest, "it goes on when Kafka is back", a=5, d=2, k0=597, k1=598, k2=599)
-    check(rest.status("sources", "shop")["changes"] == changes + 601, "each message has counted once")
-    kafka.send((0, None, event("t")))
-    shows(rest, "a truncation")
-    says(rest, "sources", "shop", "has several partitions")
-
-
-def tables_in_topics_of_kafka(running):
-    kafka, rest = running.add(Mock()), drasi.single(running, ["--drasi.sources.timeout=2s"])
-    kafka.say("topic all 1", "topic shop.orders 1")
-
-    def send(table, op, key, v=None):
-        row = {"id": key, "v": v}
-        body = event(op, before=row, table=table) if op == "d" else event(op, row, table=table)
-        kafka.send((0, {"id": key}, body), *[(0, {"id": key}, None)] * (op == "d"), topic="all")
-    send("lines", "c", "a", 1)
-    send("items", "c", "a", 2)
-    kafka.send(put(0, "a", 1), put(0, "b", 1))
-    rest.source("shop", "Debezium", brokers=kafka.brokers, topics=["all", "shop.orders"])
-    for table in ("lines", "items", "orders"):
-        rest.query(table, f"MATCH (o:{table}) RETURN o.id AS id, o.v AS v", ["shop"])
-    rest.node.stop()
-    rest.node.start()
-    send("items", "u", "a", 3)
-    shows(rest, "two tables have the same key in one topic", "items", a=3)
-    shows(rest, "and are kept apart", "lines", a=1)
-    send("items", "d", "a")
-    send("lines", "c", "b", 4)
-    shows(rest, "a deletion and its tombstone spare the other table", "lines", a=1, b=4)
-    send("items", "c", "b", 5)
-    send("lines", "d", "b")
-    send("items", "u", "b", 6)
-    shows(rest, "a row keeps its id when the other one goes", "items", b=6)
-
-    kafka.send(*((0, {"id": "b"}, e) for e in snapshot("first", b=2)))
-    shows(rest, "a snapshot whose last mark does not come ends after the timeout", "orders", b=2)
-
-
-def crc32c(data):
-    crc = 0xffffffff
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (0x82f63b78 if crc & 1 else 0)
-    return crc ^ 0xffffffff
-
-
-def sized(data):
-    n = 2 * len(data)
-    return (bytes([n]) if n < 128 else bytes([n & 127 | 128, n >> 7])) + data
-
-
 def append(broker, key, v=None, value=None):
     """A batch of one record."""
-    value = value or json.dumps(event("c", {"id": key, "v": v})).encode()
-    record = sized(bytes(3) + sized(json.dumps({"id": key}).encode()) + sized(value) + bytes(1))
-    body = pack("hiqqqhii", 0, 0, 1767225600000, 1767225600000, -1, -1, -1, 1) + record
+    add(broker, {"id": key}, value or event("c", {"id": key, "v": v}))
+
+
+def add(broker, key, value, name="orders"):
     with broker.changed:
-        topic = broker.topics.setdefault("orders", kafka_broker.Topic({}))
-        batch = pack("qB", topic.high, pack("ibI", 0, 2, crc32c(body)) + body)
+        topic = broker.topics.setdefault(name, kafka_broker.Topic({}))
+        batch = record_batch([(key, value)], topic.high, 1767225600000)
         topic.batches.append((topic.high, topic.high + 1, 0, batch))
         topic.high += 1
         broker.changed.notify_all()
@@ -435,18 +317,59 @@ def compaction_during_a_stop(running):
     says(rest, "sources", "shop", "dropped up to 2 messages unread")
 
 
-def timers_wait_for_all_partitions(running):
-    kafka, rest = running.add(Mock()), drasi.single(running)
-    kafka.say("topic shop.orders 2")
-    kafka.send(put(0, "a", 0), put(1, "b", 0))
-    rest.source("shop", "Debezium", brokers=kafka.brokers, topics=["shop.orders"])
-    rest.query("q", f"MATCH (o:orders) WHERE drasi.trueLater(o.v = 0, {int(time.time() + 120) * 1000}) "
-               "RETURN o.id AS id, o.v AS v", ["shop"])
-    rest.node.kill()
-    kafka.send(put(1, "b", 1))
-    draco.restart_later(rest.node, 130)
-    shows(rest, "a timer runs", a=0)
-    check(drasi.ever_added(rest, "q") == ["a"], "after the changes before it")
+def warnings_of(rest):
+    return " ".join(rest.status("sources", "shop")["warnings"])
+
+
+def a_load_after_expiry_warns(running):
+    broker, rest = running.add(kafka_broker.Broker()), drasi.single(running)
+
+    def send(*events, topic="erp.dbo.orders"):
+        for one in events:
+            add(broker, f"Struct{{id={(one['after'] or one['before'])['id']}}}".encode(), one, topic)
+
+    def follow(topic):
+        rest.source("shop", "Debezium", brokers=[broker.url], topics=[topic], keys={"*": ["id"]},
+                    snapshots="whole")
+    send(*snapshot("first", "true", "last", a=1, b=1, c=1))
+    send(*[event("c", {"id": "l"}, table="lines")] * 2, topic="all")
+    add(broker, b"Struct{id=gone}", None, "erp.dbo.orders")
+    for topic in broker.topics.values():
+        topic.low = 1
+    follow("erp.dbo.orders")
+    rest.query("q", ORDERS, ["shop"])
+    shows(rest, "the load reads what is kept", b=1, c=1)
+    says(rest, "sources", "shop", "topic 'erp.dbo.orders' dropped up to 1 messages unread")
+    rest.node.stop()
+    rest.node.start()
+    send(event("c", {"id": "d", "v": 1}))
+    shows(rest, "after a restart", b=1, c=1, d=1)
+    says(rest, "sources", "shop", "let Debezium take a whole snapshot")
+    send(*snapshot("first", "last", a=2, b=2), event("d", before={"id": "b"}))
+    add(broker, b"Struct{id=b}", None, "erp.dbo.orders")
+    send(event("c", {"id": "e", "v": 2}))
+    shows(rest, "a snapshot, and a deletion with a tombstone whose key is no JSON", a=2, e=2)
+    becomes(lambda: warnings_of(rest), "", "the warning ends")
+    check(not rest.metric('drasi_dead_total{source="shop"}'), "no tombstone was a dead change")
+
+    send(*snapshot("first", "last", a=3, b=3), topic="all")
+    follow("all")
+    shows(rest, "a shared topic, with the snapshot of one of its tables", a=3, b=3)
+    says(rest, "sources", "shop", "topic 'all' dropped")
+
+
+def a_load_of_an_expired_stream_warns(running):
+    broker, rest, publish = on_a_stream(running)
+    publish(*snapshot("first", "true", "last", a=1, b=1, c=1))
+    dctl_ok(broker.address, "streams", "purge", "changes")
+    publish(event("c", {"id": "d", "v": 1}))
+    rest.source("shop", "Debezium", stream="changes", keys={"*": ["id"]}, snapshots="whole")
+    rest.query("q", ORDERS, ["shop"])
+    shows(rest, "the load reads what is kept", d=1)
+    says(rest, "sources", "shop", "dropped the events 1 to 3 unread")
+    publish(*snapshot("first", "last", a=2, d=2))
+    shows(rest, "a snapshot brings the others", a=2, d=2)
+    becomes(lambda: warnings_of(rest), "", "and ends the warning")
 
 
 def timers_wait_behind_an_open_transaction(running):
@@ -485,14 +408,6 @@ def a_clock_that_is_behind_is_reported(running):
     wait_for("a warning before any timer is due", lambda: "may run early" in warnings_after(0), 60, 0.5)
 
 
-def ten_times_the_messages(running):
-    kafka, rest = running.add(Mock()), drasi.single(running)
-    kafka.say("topic shop.orders 3")
-    rest.source("shop", "Debezium", brokers=kafka.brokers, topics=["shop.orders"])
-    drasi.grows_linearly(rest, "shop", "MATCH (o:orders) RETURN count(o) AS n",
-                         lambda ids: kafka.send(*(put(i % 3, i, 0) for i in ids)), "messages")
-
-
 def ten_times_the_events(running):
     _, rest, publish = on_a_stream(running)
 
@@ -515,7 +430,7 @@ def ten_times_the_events(running):
     drasi.grows_linearly(rest, "shop", "MATCH (o:orders) RETURN count(o) AS n", write, "events")
 
 
-main(envelopes_on_a_stream, a_snapshot_replaces_its_table, partitions_of_kafka, tables_in_topics_of_kafka,
-     a_snapshot_may_be_partial, troubles_of_kafka, compaction_during_a_stop, timers_wait_for_all_partitions,
+main(envelopes_on_a_stream, a_snapshot_replaces_its_table, a_snapshot_may_be_partial, troubles_of_kafka,
+     compaction_during_a_stop, a_load_after_expiry_warns, a_load_of_an_expired_stream_warns,
      timers_wait_behind_an_open_transaction, a_clock_that_is_behind_is_reported,
-     *[ten_times_the_messages, ten_times_the_events] * ALL)
+     *[ten_times_the_events] * ALL)

@@ -1,4 +1,4 @@
-"""Where cmake/dev/brokers.sh has installed NATS and Kafka."""
+"""Where cmake/dev/brokers.sh has installed NATS, Kafka and Debezium."""
 import os
 import sys
 

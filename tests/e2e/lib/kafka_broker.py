@@ -1,4 +1,4 @@
-"""One Kafka broker for librdkafka to talk to, with what the library's own mock cluster lacks: topics are
+"""One Kafka broker for librdkafka to talk to, which needs no Java: topics are
 made, configured, trimmed and removed, names collide, and answers can be scripted."""
 import ctypes
 import socketserver

@@ -177,6 +177,12 @@ static uint64_t state_at(const struct source *s, size_t i)
     return chassis_get_le64(s->feed.state.data + 8 * i);
 }
 
+static void set_gap(struct source *s, uint64_t first, uint64_t last)
+{
+    chassis_put_le64(s->feed.state.data + sizeof(uint64_t) * GAP_FIRST, first);
+    chassis_put_le64(s->feed.state.data + sizeof(uint64_t) * GAP_LAST, last);
+}
+
 /* Forgets the holes from `first` to `last`. */
 static void close_holes(struct source *s, uint64_t first, uint64_t last)
 {
@@ -255,6 +261,10 @@ static int add_envelope(struct source *s, struct drs_feed_change change,
     if (mark == DRS_SNAPSHOT_NONE && change.problem == NULL) {
         drs_debezium_end_snapshots(&s->debezium);
     }
+    if (!s->feed.loading && drs_debezium_begins_snapshot(&s->debezium)) {
+        set_gap(s, 0, 0); /* an older snapshot, in a load, may be that of one table only */
+        drs_debezium_end_gap_warning(&s->debezium);
+    }
     int rc = drs_debezium_add(&s->debezium, change, true, arena, err);
     if (mark == DRS_SNAPSHOT_LAST) {
         drs_debezium_end_snapshots(&s->debezium);
@@ -318,8 +328,9 @@ static void warn_of_gap(struct source *s)
 {
     if (state_at(s, GAP_LAST) != 0) {
         drs_connector_warn(s->feed.connector,
-                           "stream '%s' dropped the events %" PRIu64 " to %" PRIu64 " unread",
-                           s->stream, state_at(s, GAP_FIRST), state_at(s, GAP_LAST));
+                           "stream '%s' dropped the events %" PRIu64 " to %" PRIu64 " unread%s",
+                           s->stream, state_at(s, GAP_FIRST), state_at(s, GAP_LAST),
+                           s->has_envelopes ? DRS_DEBEZIUM_GAP_ADVICE " of all tables" : "");
     }
 }
 
@@ -327,8 +338,7 @@ static void warn_of_gap(struct source *s)
 static void note_gap(struct source *s, const EVENTS(Gap) * gap, uint64_t offset)
 {
     uint64_t first = gap->from_sequence, last = gap->to_sequence - 1;
-    chassis_put_le64(s->feed.state.data, last < offset ? first : MAX(first, offset));
-    chassis_put_le64(s->feed.state.data + 8, last < offset ? first : last);
+    set_gap(s, last < offset ? first : MAX(first, offset), last < offset ? first : last);
     close_holes(s, first, last);
     s->feed.read.offset = MAX(s->feed.read.offset, last + 1);
     drs_feed_end_set(&s->feed);
@@ -543,6 +553,7 @@ static int run(struct source *s, const EVENTS(Stream) * stream, struct chassis_e
     if (rc == 1 || (rc == 0 && !s->feed.loaded)) {
         chassis_buf_clear(&s->feed.state);
         chassis_buf_append(&s->feed.state, (uint64_t[HOLES]){0}, sizeof(uint64_t[HOLES]));
+        set_gap(s, 1, s->has_envelopes ? MAX(stream->first_sequence, 1) - 1 : 0);
         rc = drs_feed_begin_load(&s->feed, err);
         s->feed.read.offset = stream->first_sequence;
         rc = rc == 0 ? follow(s, err) : rc;

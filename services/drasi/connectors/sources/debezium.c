@@ -163,6 +163,24 @@ static int choose_id(struct drs_debezium *d, struct drs_feed_change *change,
 
 /* --- snapshots --- */
 
+static bool has_whole_snapshots(const struct drs_debezium *d)
+{
+    return strcmp(drs_property(d->connector, "snapshots"), "partial") != 0;
+}
+
+bool drs_debezium_begins_snapshot(const struct drs_debezium *d)
+{
+    return d->last.snapshot == DRS_SNAPSHOT_FIRST && !d->last.routed && has_whole_snapshots(d);
+}
+
+/* Only the connector's thread writes the warning, so it is read without the lock. */
+void drs_debezium_end_gap_warning(struct drs_debezium *d)
+{
+    if (strstr(d->connector->report.warning, DRS_DEBEZIUM_GAP_ADVICE) != NULL) {
+        drs_connector_warn(d->connector, "%s", "");
+    }
+}
+
 /* Returns the length of the list if the label is not in it. */
 static size_t find_replacing(const struct drs_debezium *d, const char *label)
 {
@@ -270,7 +288,8 @@ static int before_row(struct drs_debezium *d, const struct drs_feed_change *row,
         set_replacing(d, row->label, false);
         return 0;
     }
-    if (mark == DRS_SNAPSHOT_FIRST && ordered && !d->last.routed && !d->shares_labels) {
+    bool shares_ids = d->last.routed && d->last.by_message_key;
+    if (mark == DRS_SNAPSHOT_FIRST && ordered && !shares_ids && !d->shares_labels) {
         return begin_snapshot(d, row, err);
     }
     if (!d->feed->loading && drs_feed_resumes_hold(d->feed)) {
@@ -284,7 +303,7 @@ int drs_debezium_add(struct drs_debezium *d, struct drs_feed_change change, bool
 {
     const struct drs_envelope_facts *facts = &d->last;
     bool is_row = change.label[0] != '\0' && change.id.len != 0;
-    bool may_replace = is_row && strcmp(drs_property(d->connector, "snapshots"), "partial") != 0;
+    bool may_replace = is_row && has_whole_snapshots(d);
     int rc = may_replace ? before_row(d, &change, ordered, err) : 0;
     if (rc == 0 && facts->by_message_key) {
         rc = prepare_pending(d, err);

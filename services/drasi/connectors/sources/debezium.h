@@ -7,6 +7,10 @@
 
 #include "drasi/connectors/sources/envelope.h"
 
+/* Follows a warning of events that were dropped unread. */
+#define DRS_DEBEZIUM_GAP_ADVICE                                                                    \
+    ", so rows may be missing or stale: let Debezium take a whole snapshot"
+
 /* Zeroed, it can be finished. */
 struct drs_debezium {
     struct drs_connector *connector;
@@ -32,6 +36,11 @@ bool drs_debezium_read(struct drs_debezium *d, const struct drs_envelope *envelo
  * events of its table come in their order. */
 int drs_debezium_add(struct drs_debezium *d, struct drs_feed_change change, bool ordered,
                      struct chassis_arena *arena, struct chassis_error *err);
+/* Whether the event that was read last begins a snapshot that makes up for dropped events. In a topic
+ * that may have other tables too, none does. */
+bool drs_debezium_begins_snapshot(const struct drs_debezium *d);
+/* Removes the source's warning if it has DRS_DEBEZIUM_GAP_ADVICE. */
+void drs_debezium_end_gap_warning(struct drs_debezium *d);
 /* No more rows of a snapshot are expected. The next commit shows queries the result. */
 void drs_debezium_end_snapshots(struct drs_debezium *d);
 

@@ -253,7 +253,7 @@ static const char *read_change(struct reading *r, struct chassis_view op,
     problem = identify(r);
     r->facts.snapshot = mark_of(r);
     r->facts.routed =
-        r->facts.snapshot != DRS_SNAPSHOT_NONE && r->facts.by_message_key && is_routed(r);
+        r->facts.snapshot != DRS_SNAPSHOT_NONE && r->envelope->topic != NULL && is_routed(r);
     return problem != NULL || r->change.op == DRS_DELETE ? problem : read_row(r);
 }
 

@@ -33,7 +33,7 @@ struct drs_envelope_facts {
     enum drs_snapshot_mark snapshot;
     bool tombstone;
     bool by_message_key;             /* the id is made of the topic and the message's key */
-    bool routed;                     /* of a snapshot's row: that topic may have other tables too */
+    bool routed;                     /* of a snapshot's row: its topic may have other tables too */
     struct chassis_view *unreadable; /* the columns that are null for that reason */
     size_t n_unreadable;
 };

@@ -130,7 +130,7 @@ static const struct time_type {
     {DEBEZIUM "time.Interval", DRS_DURATION, 0},
 };
 
-/* What the connector for PostgreSQL sends for -infinity and infinity. */
+/* What the connector for PostgreSQL sends for -infinity and infinity. Its versions differ. */
 static const struct {
     enum drs_type type;
     int64_t unit_ns;
@@ -138,12 +138,16 @@ static const struct {
 } infinities[] = {
     {DRS_DATE, (int64_t)DRS_DAY_S *DRS_SECOND_NS, "-2147472691", "-2147472692"},
     {DRS_DATE, 0, "-5877611-06-22Z", "-5877611-06-21Z"},
+    {DRS_DATE, (int64_t)DRS_DAY_S *DRS_SECOND_NS, "-2147472691", "2146033979"},
+    {DRS_DATE, 0, "-5877611-06-22Z", "+5877611-06-21Z"},
     {DRS_LOCALDATETIME, 1000000, "-9223372036832400", "9223372036825200"},
     {DRS_LOCALDATETIME, 1000000, "-9223372036832400000", "9223372036825200000"},
     {DRS_LOCALDATETIME, 1000, "-9223372036832400000", "9223372036825200000"},
+    {DRS_LOCALDATETIME, 1000, "-9223372036854775808", "9223372036854775807"},
     {DRS_LOCALDATETIME, 1, "-9223372036832400000", "9223372036825200000"},
     {DRS_LOCALDATETIME, 1, "-9223372036854775808", "9223372036854775807"},
     {DRS_LOCALDATETIME, 0, "-290308-12-21T19:59:27.6Z", "+294247-01-10T04:00:25.2Z"},
+    {DRS_LOCALDATETIME, 0, "-292275055-05-16T23:00:00Z", "+292278994-08-16T23:00:00Z"},
 };
 
 static bool is_spelled(struct drs_value value, const char *text)

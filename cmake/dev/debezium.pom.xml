@@ -1,0 +1,20 @@
+<!-- Debezium's connectors, as one plugin of Kafka Connect, for the tests. brokers.sh has their checksum. -->
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>draft</groupId>
+  <artifactId>debezium-for-tests</artifactId>
+  <version>1</version>
+  <packaging>pom</packaging>
+  <dependencies>
+    <dependency>
+      <groupId>io.debezium</groupId>
+      <artifactId>debezium-connector-postgres</artifactId>
+      <version>${debezium.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>io.debezium</groupId>
+      <artifactId>debezium-connector-mysql</artifactId>
+      <version>${debezium.version}</version>
+    </dependency>
+  </dependencies>
+</project>

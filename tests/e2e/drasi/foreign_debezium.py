@@ -1,0 +1,212 @@
+#!/usr/bin/python3
+"""Drasi follows a real Debezium, with the connectors that the reference prints. After each step a query
+must equal SELECT. Java's start is expensive, so all steps share one Kafka and one Connect."""
+import os
+
+import lib  # noqa: F401
+
+os.environ["MYSQLBIN"] = os.path.join(os.environ["DRAFT_FOREIGN"], "bin")
+import debezium_topics as topics  # noqa: E402
+import drasi  # noqa: E402
+import mysql_server  # noqa: E402
+import postgres_server  # noqa: E402
+from brokers import installed  # noqa: E402
+from consumers import becomes, says  # noqa: E402
+from e2e import ALL, Running, check, heavy, main, note, wait_for  # noqa: E402
+from kafka_connect import Connect, printed_connector  # noqa: E402
+from kafka_server import PATIENCE, Kafka  # noqa: E402
+
+# The column's type, a literal, and the value as a query shows it.
+TYPES = [
+    ("int DEFAULT 7", "NULL", None), ("bigint", "9223372036854775807", 2**63 - 1), ("real", "1.5", 1.5),
+    ("decimal(10, 2)", "-256.25", -256.25), ("decimal(40, 0)", str(10**30 + 1), 10**30 + 1),
+    ("varchar(9)", "'größe'", "größe"), ("date", "'1969-12-31'", "1969-12-31"),
+    ("date", "'9999-12-31'", "9999-12-31"), ("json", """'{"a": [1]}'""", {"a": [1]}),
+    ("bit(10)", "B'1000000001'", 513), ("bit(1)", "B'1'", True)]
+INFINITIES = [(kind, f"'{end}'", end) for kind in ("date", "timestamp(3)", "timestamp", "timestamptz")
+              for end in ("infinity", "-infinity")]
+POSTGRES_TYPES = INFINITIES + [
+    ("boolean", "true", True), ("numeric", "0.005", 0.005), ("money", "12.5", 12.5),
+    ("float8", "'NaN'", "NaN"), ("bytea", "'\\x0102'", "AQI="), ("jsonb", "'[1]'", [1]),
+    ("time(3)", "'01:02:03.5'", "01:02:03.5"), ("time", "'01:02:03.000004'", "01:02:03.000004"),
+    ("timetz", "'12:15:30+02'", "10:15:30Z"),
+    ("timestamp(3)", "'1969-12-31 23:59:59.5'", "1969-12-31T23:59:59.5"),
+    ("timestamp", "'9999-12-31 15:13:16.945104'", "9999-12-31T15:13:16.945104"),
+    ("timestamptz", "'2018-06-20 15:13:16+02'", "2018-06-20T13:13:16Z"),
+    ("interval", "'1 year 2 months 3 days 04:05:06.78'", "P1Y2M3DT4H5M6.78S"),
+    ("interval", "'-1 day -02:03:04.56'", "P-1DT-2H-3M-4.56S"),
+    ("date[]", "'{1970-01-01,NULL}'", ["1970-01-01", None]), ("text[]", "'{a,b}'", ["a", "b"]),
+    ("uuid", "'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11'", "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"),
+    ("bit(64)", f"B'1{'0' * 63}'", 2**63)]
+MYSQL_TYPES = [
+    ("bigint unsigned", str(2**64 - 1), 2**64 - 1), ("int unsigned", str(2**32 - 1), 2**32 - 1),
+    ("boolean", "true", 1), ("year", "2026", 2026), ("varbinary(2)", "x'0102'", "AQI="),
+    ("time(6)", "'-838:00:00.5'", "PT-838H-0.5S"), ("time", "'01:02:03'", "PT1H2M3S"),
+    ("datetime(3)", "'1969-12-31 23:59:59.5'", "1969-12-31T23:59:59.5"),
+    ("datetime(6)", "'9999-12-31 15:13:16.945104'", "9999-12-31T15:13:16.945104"),
+    ("timestamp", "'2018-06-20 15:13:16+02:00'", "2018-06-20T13:13:16Z"),
+    ("enum('a', 'b')", "'b'", "b"), ("set('a', 'b')", "'a,b'", ["a", "b"]),
+    ("bit(64)", f"B'1{'0' * 63}'", 2**63)]
+
+
+class Followed:
+    """A database with its connector, and the source and query that have its name."""
+
+    def __init__(self, name, db, rest, kafka, types, **settings):
+        self.name, self.db, self.rest, self.kafka, self.types = name, db, rest, kafka, TYPES + types
+        self.connector = printed_connector(f"shop-{name}") | {
+            "database.hostname": "127.0.0.1", "database.port": db.port, "database.user": "drasi", **settings}
+        self.topics = [f"erp.{table}" for table in self.connector["table.include.list"].split(",")]
+        columns = ", ".join(f"c{n} {column[0]}" for n, column in enumerate(self.types))
+        db.sql(f"""CREATE TABLE orders (id int PRIMARY KEY, v int, note text);
+            CREATE TABLE customers (id int PRIMARY KEY, {columns}); {self.customer(1)}; {fill(1, 100)}""")
+
+    def customer(self, key):
+        return f"INSERT INTO customers VALUES ({key}, {', '.join(column[1] for column in self.types)})"
+
+    def follow(self, name, **properties):
+        wait_for("the topics", lambda: set(self.topics) <= set(self.kafka.topics()), PATIENCE, 0.2)
+        self.rest.source(name, "Debezium", brokers=[self.kafka.url], topics=self.topics, **properties)
+        self.rest.query(name, "MATCH (o:orders) RETURN o.id AS id, o.v AS v, size(o.note) AS size", [name])
+
+    def agrees(self, statements, text, name=None):
+        self.db.sql(statements)
+        wanted = drasi.ordered(self.db.rows("SELECT id, v, length(note) AS size FROM orders"))
+        becomes(lambda: self.rest.rows(name or self.name), wanted, f"{self.name}: {text}", PATIENCE)
+
+    def is_silent(self, name=None):
+        becomes(lambda: self.rest.status("sources", name or self.name)["warnings"], [], "without a warning")
+
+    def snapshot_again(self, connect, statements, **settings):
+        """The connector misses the statements. Under a new name it has no offsets."""
+        connect.delete(self.connector)
+        self.db.sql(statements)
+        name = self.connector["name"] + "x"
+        self.connector |= {"name": name, "slot.name": name.replace("-", "_"), **settings}
+        self.topics = [f"{self.connector['topic.prefix']}.{t.split('.', 1)[1]}" for t in self.topics]
+        connect.add(self.connector)
+
+
+def fill(first, last):
+    return f"INSERT INTO orders VALUES {', '.join(f'({n}, {n}, NULL)' for n in range(first, last + 1))}"
+
+
+def a_snapshot_and_changes(shop):
+    shop.follow(shop.name, snapshots="whole")
+    shop.agrees("", "the snapshot")
+    shop.agrees("UPDATE orders SET v = NULL WHERE id < 9; DELETE FROM orders WHERE id > 90", "changes")
+    shop.agrees("UPDATE orders SET id = 500 WHERE id = 10", "a changed key")
+    shop.agrees(f"UPDATE orders SET note = '{os.urandom(9000).hex()}' WHERE id = 11", "a large value")
+    shop.agrees("UPDATE orders SET v = 0 WHERE id = 11", "which stays when another column changes")
+    shop.agrees(f"TRUNCATE orders; {fill(201, 300)}", "TRUNCATE")
+    shop.agrees("ALTER TABLE orders ADD more int; UPDATE orders SET v = 1 WHERE id = 201;"
+                "ALTER TABLE orders DROP more; UPDATE orders SET v = 2 WHERE id = 202", "ALTER TABLE")
+    shop.is_silent()
+
+
+def each_type_has_its_value(shop):
+    name, columns = f"{shop.name}-types", ", ".join(f"c.c{n}" for n in range(len(shop.types)))
+    shop.rest.query(name, f"MATCH (c:customers) RETURN c.id AS id, [{columns}] AS v", [shop.name])
+    shop.db.sql(shop.customer(2))
+    wait_for("both rows", lambda: len(shop.rest.rows(name)) == 2, PATIENCE)
+    wrong = [(row["id"], column, got) for row in shop.rest.rows(name)
+             for column, got in zip(shop.types, row["v"]) if got != column[2]]
+    check(not wrong, f"{shop.name}: all types, from the snapshot and from the log: {wrong}")
+    shop.is_silent()
+
+
+def a_killed_connect_goes_on(connect, shops):
+    for shop in shops:
+        shop.agrees("UPDATE orders SET v = v + 1", "before Connect is killed")
+    connect.kill()
+    for shop in shops:
+        shop.db.sql("DELETE FROM orders WHERE id = 203; UPDATE orders SET v = v + 1")
+    connect.start(*(shop.connector for shop in shops))
+    for shop in shops:
+        shop.agrees("", "and after its start")
+
+
+def a_second_snapshot_replaces_the_rows(connect, shop):
+    shop.agrees(fill(1001, 3000), "more rows")
+    shop.snapshot_again(connect, "DELETE FROM orders WHERE id % 7 = 0; UPDATE orders SET v = 5",
+                        **{"snapshot.max.threads": 4})
+    shop.agrees("", "a second snapshot, with four threads")
+    shop.agrees("DELETE FROM orders WHERE id > 1000", "and changes after it")
+    shop.is_silent()
+
+
+def a_load_after_expiry_says_so(connect, shop):
+    name, topic = f"{shop.name}-late", shop.topics[0]
+    check(shop.kafka.config(topic)["retention.ms"] == "-1", "the printed connector's topics never expire")
+    shop.kafka.drop_before(topic, -1)
+    shop.agrees("UPDATE orders SET v = 6 WHERE id = 201", "a source keeps the rows of expired messages")
+    shop.follow(name, snapshots="whole")
+    check(len(shop.rest.rows(name)) == 1, "a new source gets one row")
+    says(shop.rest, "sources", name, f"topic '{topic}' dropped")
+    shop.snapshot_again(connect, "")
+    shop.agrees("", "a snapshot brings the others", name)
+    shop.is_silent(name)
+
+
+def infinity_is_read_in_other_modes(connect, shop):
+    columns = ", ".join(f"c.c{shop.types.index(column)}" for column in INFINITIES)
+    for mode in ("connect", "isostring", "microseconds", "nanoseconds", "structured"):
+        shop.snapshot_again(connect, "", **{"topic.prefix": mode, "time.precision.mode": mode,
+                                            "key.converter": shop.connector["value.converter"]})
+        shop.follow(mode)
+        shop.rest.query(f"{mode}-types", f"MATCH (c:customers {{id: 2}}) RETURN [{columns}] AS v", [mode])
+        becomes(lambda: shop.rest.rows(f"{mode}-types"), [{"v": [column[2] for column in INFINITIES]}],
+                f"infinity in the mode {mode}")
+
+
+def text_keys_need_keys(connect, shop):
+    shop.snapshot_again(connect, "", **{"topic.prefix": "text",
+                                        "key.converter": "org.apache.kafka.connect.storage.StringConverter"})
+    shop.follow("text", keys={"*": ["id"]})
+    shop.agrees("", "keys that are no JSON", "text")
+    shop.agrees("DELETE FROM orders WHERE id = 201; UPDATE orders SET id = 1 WHERE id = 202",
+                "with tombstones", "text")
+    shop.is_silent("text")
+
+
+def postgres_and_mysql_are_followed(running, kafka):
+    connect, rest = running.add(Connect(kafka)), drasi.single(running)
+    postgres, mysql = running.add(postgres_server.Postgres()), mysql_server.Mysql(running)
+    mysql.sql("GRANT RELOAD, SHOW DATABASES, LOCK TABLES ON *.* TO drasi")
+    shops = [Followed("postgres", postgres, rest, kafka, POSTGRES_TYPES,
+                      **{"database.password": postgres_server.PASSWORD}),
+             Followed("mysql", mysql, rest, kafka, MYSQL_TYPES,
+                      **{"database.password": mysql_server.PASSWORD,
+                         "schema.history.internal.kafka.bootstrap.servers": kafka.url})]
+    connect.start(*(shop.connector for shop in shops))
+    for shop in shops:
+        a_snapshot_and_changes(shop)
+        each_type_has_its_value(shop)
+    a_killed_connect_goes_on(connect, shops)
+    for shop in shops:
+        a_second_snapshot_replaces_the_rows(connect, shop)
+        a_load_after_expiry_says_so(connect, shop)
+    text_keys_need_keys(connect, shops[0])
+    if ALL:
+        infinity_is_read_in_other_modes(connect, shops[0])
+
+
+@heavy("Java")
+def real_debezium(running):
+    installed("debezium", "mvn and java")
+    kafka = running.add(Kafka(1, {"broker.session.timeout.ms": 600000})).start()  # one step freezes it
+    for step in (postgres_and_mysql_are_followed, topics.tables_in_topics_of_kafka,
+                 topics.timers_wait_for_all_partitions, *[topics.ten_times_the_messages] * ALL,
+                 topics.partitions_of_kafka):
+        note(step.__name__.replace("_", " "))
+        own = Running()
+        try:
+            step(own, kafka)
+        except Exception:
+            own.show()
+            raise
+        finally:
+            own.end()
+
+
+main(real_debezium)
