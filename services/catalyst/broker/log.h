@@ -134,6 +134,7 @@ struct cat_log {
     size_t pending_events, pending_bytes; /* taken by `append`, but without sequences so far */
     /* The server lost acknowledged events. `state` ends before them, and appends are refused. */
     bool lost;
+    bool gone; /* at the last check, the server said that it has no such stream */
     bool
         unreachable; /* the last append or check got no answer, so the next one may wait for long */
 };

@@ -91,8 +91,9 @@ void cat_refuse_whole(struct cat_publish *p, int status)
 void cat_refuse_away(struct stream *s, struct item item)
 {
     char text[TEXT_MAX];
-    snprintf(text, sizeof text, "stream '%.*s' is away: its backend '%.*s' does not answer",
-             CHASSIS_VIEW_ARG(stream_name(s)), CHASSIS_VIEW_ARG(s->config->is.backend));
+    snprintf(text, sizeof text, "stream '%.*s' is away: its backend '%.*s' %s",
+             CHASSIS_VIEW_ARG(stream_name(s)), CHASSIS_VIEW_ARG(s->config->is.backend),
+             s->log->gone ? "no longer has it" : "does not answer");
     cat_refuse_unavailable(s, item, CHASSIS_UNAVAILABLE, text);
 }
 

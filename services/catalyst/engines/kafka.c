@@ -329,6 +329,10 @@ static int backend_ping(struct cat_backend_stream *stream, struct chassis_error 
     rd_kafka_resp_err_t error = cat_kafka_topic_offset(
         stream->backend->consumer, stream->name, RD_KAFKA_OFFSET_END, CAT_REMOTE_CHECK_MS, &end);
     tend(stream->backend, error != 0);
+    if (error == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART ||
+        error == RD_KAFKA_RESP_ERR__UNKNOWN_PARTITION) {
+        return chassis_error_set(err, CHASSIS_NOT_FOUND, "Kafka has no topic '%s'", stream->name);
+    }
     return error == 0 ? 0 : failed(stream, error, err, "ask for topic");
 }
 

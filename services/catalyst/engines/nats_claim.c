@@ -20,6 +20,9 @@ static int get_info(struct cat_backend_stream *stream, jsStreamInfo **ret_info,
     natsStatus status = natsConnection_IsReconnecting(c->nats)
                             ? NATS_CONNECTION_DISCONNECTED
                             : js_GetStreamInfo(ret_info, c->js, stream->name, NULL, NULL);
+    if (status == NATS_NOT_FOUND) {
+        return chassis_error_set(err, CHASSIS_NOT_FOUND, "NATS has no stream '%s'", stream->name);
+    }
     return status == NATS_OK ? 0 : cat_nats_failed(status, err, "ask for stream", stream->name);
 }
 

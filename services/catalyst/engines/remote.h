@@ -52,6 +52,7 @@ struct cat_backend_ops {
                    struct chassis_error *err);
     int (*trim)(struct cat_backend_stream *stream, uint64_t through, struct chassis_error *err);
     /* The manager's thread and the checker's, also at once. `ping`: could the stream take events?
+     * CHASSIS_NOT_FOUND: the server has no such stream.
      * A claim is a word that the servers keep with a stream; "" = none. */
     int (*ping)(struct cat_backend_stream *stream, struct chassis_error *err);
     int (*get_claim)(struct cat_backend_stream *stream, char ret_claim[CAT_REMOTE_CLAIM_MAX],

@@ -15,6 +15,8 @@
 enum { PAUSE_MIN_MS = 50 }; /* between two checks, however many streams there are */
 
 static const char unwell[] = "does not answer at its backend";
+static const char gone[] = "is gone at its backend: restore it there, or restart Catalyst to go on "
+                           "without its events";
 static const char lost[] = "has lost events at its backend";
 static const char not_ours[] = "belongs to another Catalyst";
 static const char unread[] = "has a claim that cannot be read: nothing is removed at its backend";
@@ -173,6 +175,7 @@ static void check_back(struct chassis_task *task)
     struct remote_log *log = check->log;
     log->n_jobs--;
     log->engine->checking = false;
+    log->log.gone = check->err.code == CHASSIS_NOT_FOUND;
     if (check->claim[0] != '\0' && !log->closing) {
         mark_taken(log, check->claim);
         report_taken(log);
@@ -181,9 +184,9 @@ static void check_back(struct chassis_task *task)
     } else if (check->claim_err.code != 0 && !log->closing) {
         report(log, unread, &check->claim_err);
     } else if (!log->closing) {
-        report(log, check->err.code != 0 ? unwell : NULL, &check->err);
+        report(log, log->log.gone ? gone : check->err.code != 0 ? unwell : NULL, &check->err);
     }
-    log->log.unreachable = cat_remote_is_outage(check->err.code);
+    log->log.unreachable = log->log.gone || cat_remote_is_outage(check->err.code);
     if (check->err.code == 0) { /* after `taken`, so that no trim slips in between */
         log->claim_unread = check->claim_err.code != 0;
         cat_remote_measure(log);

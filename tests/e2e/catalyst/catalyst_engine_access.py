@@ -124,7 +124,11 @@ def a_stream_that_is_away_is_named_in_readyz(running):
     nats.start()
     wait_for("its return", lambda: "far" not in readyz(catalyst)[1])
     del broker.topics["draft-topic"]
-    wait_for("a topic that is gone", lambda: "stream 'topic' does not answer" in readyz(catalyst)[1])
+    wait_for("a topic that is gone", lambda: "stream 'topic' is gone at its backend" in readyz(catalyst)[1])
+    nats.server.stop()
+    processes.rmtree(f"{nats.directory}/data")
+    nats.start()
+    wait_for("a store that is lost", lambda: "stream 'far' is gone at its backend" in readyz(catalyst)[1])
     catalyst.stop()
     nats.server.stop()
     catalyst.start()
