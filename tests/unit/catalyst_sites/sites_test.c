@@ -192,7 +192,9 @@ static void a_site_is_behind_after_a_while_and_losses_age(void **state)
     assert_string_equal(judged(&f, NOW + SILENCE, NOW), "healthy");
     assert_string_equal(judged(&f, NOW + 2 * SILENCE, NOW), "healthy behind");
     f.records = CAT_RECORDS_CURRENT;
-    f.refusal = f.problems = (char[]){"full"};
+    f.refusal = (char[]){"full"};
+    assert_string_equal(judged(&f, NOW + 2 * SILENCE, NOW), "unhealthy behind");
+    f.problems = f.refusal;
     f.state.lost = 1;
     f.state.lost_ms = NOW;
     assert_string_equal(judged(&f, NOW + 95 * SILENCE, NOW), "unhealthy unhealthy behind lost");

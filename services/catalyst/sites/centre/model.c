@@ -217,7 +217,7 @@ void cat_site_age(struct cat_site_facts *f, uint64_t silence_ms, uint64_t now_ms
 enum cat_site_health cat_site_health(const struct cat_site_facts *f)
 {
     if (f->connected && !f->state.silent) {
-        return f->problems != NULL ? CAT_SITE_UNHEALTHY : CAT_SITE_HEALTHY;
+        return f->problems != NULL || f->refusal != NULL ? CAT_SITE_UNHEALTHY : CAT_SITE_HEALTHY;
     }
     if (f->state.seen_ms == 0) {
         return CAT_SITE_UNSEEN;
