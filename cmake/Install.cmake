@@ -145,7 +145,7 @@ add_dependencies(installed package_in_build dctl blueprint catalyst fuse draco d
 # The services look in lib/draft, whatever the system calls its folder of libraries.
 set(DRAFT_PLUGINS "")
 foreach(plugin catalyst-engine-nats catalyst-engine-kafka drasi-postgres drasi-mysql drasi-kafka
-        drasi-mqtt catalyst-mqtt sql-sqlite sql-postgres cache-redis)
+        drasi-mqtt catalyst-mqtt sql-sqlite sql-postgres cache-redis broker-kafka)
     if(TARGET ${plugin})
         install(TARGETS ${plugin} LIBRARY DESTINATION lib/draft)
         add_dependencies(installed ${plugin})

@@ -1,13 +1,13 @@
 # chassis_migrations(TARGET t [DIRECTORY dir])
 #
 # Builds the files *.sql of DIRECTORY and its folders into the executable, and tells it where the plugins
-# of SQL and the cache are. chassis_service() calls it.
+# of SQL, the cache and Kafka are. chassis_service() calls it.
     include_guard(GLOBAL)
     function(chassis_migrations)
         cmake_parse_arguments(ARG "" "TARGET;DIRECTORY" "" ${ARGN})
         set(prefix ${CMAKE_CURRENT_BINARY_DIR}/${ARG_TARGET})
         set(engines "${CHASSIS_PLUGIN_DIRECTORY}")
-        foreach(engine sql-sqlite sql-postgres cache-redis)
+        foreach(engine sql-sqlite sql-postgres cache-redis broker-kafka)
             if(TARGET ${engine} AND (ARG_DIRECTORY OR NOT DRAFT_TREE))
                 add_dependencies(${ARG_TARGET} ${engine})
                 get_target_property(engines ${engine} LIBRARY_OUTPUT_DIRECTORY)

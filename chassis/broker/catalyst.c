@@ -5,6 +5,8 @@
 #include "base/host_port.h"
 #include "broker/broker.h"
 #include "broker/internal.h"
+#include "broker/kafka/settings.h"
+#include "broker/metrics.h"
 #include "os/os.h"
 #include "rpc/client/cluster.h"
 
@@ -40,6 +42,11 @@ int chassis_broker_target(const char *url, char *out, size_t size, struct chassi
 {
     size_t n = 0;
     bool name = strchr(url, ':') == NULL;
+    if (kafka_is_url(url)) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "brokers.catalyst.url: this program needs Catalyst, and cannot "
+                                 "use Kafka in its place");
+    }
     if (url[0] == '\0' || strlen(url) + sizeof "draft:///" > size) {
         return chassis_error_set(err, CHASSIS_CONFIG,
                                  "brokers.catalyst.url '%s': must be "
@@ -84,20 +91,13 @@ static void broker_free(struct catalyst_broker *b)
 
 static void init_metrics(struct catalyst_broker *b)
 {
-    b->published = chassis_counter("chassis_broker_published_total",
-                                   "Events acknowledged by the broker.", NULL, 0);
-    b->refused =
-        chassis_counter("chassis_broker_refused_total",
-                        "Events the broker refused, or that were not acknowledged.", NULL, 0);
-    b->received =
-        chassis_counter("chassis_broker_received_total", "Events handed to handlers.", NULL, 0);
-    b->failed = chassis_counter("chassis_broker_handler_failures_total",
-                                "Events whose handler did not return 0.", NULL, 0);
-    b->gaps = chassis_counter("chassis_broker_gaps_total",
-                              "Times that a stream had removed or lost events of a subscription.",
-                              NULL, 0);
-    b->waiting = chassis_gauge("chassis_broker_outbox_events",
-                               "Events published and not acknowledged yet.", NULL, 0);
+    struct broker_metrics m = broker_get_metrics();
+    b->published = m.published;
+    b->refused = m.refused;
+    b->received = m.received;
+    b->failed = m.failed;
+    b->gaps = m.gaps;
+    b->waiting = m.waiting;
 }
 
 static uint64_t or_default(uint64_t value, uint64_t otherwise)
@@ -113,22 +113,12 @@ bool catalyst_is_on_loop(struct chassis_broker *broker)
            chassis_is_current(chassis_container_of(broker, struct catalyst_broker, broker)->loop);
 }
 
-static void call_on_loop(struct chassis_broker *broker, void (*run)(void *broker))
+void catalyst_gather(struct chassis_broker *broker, bool gathering)
 {
     if (broker != NULL && broker->ops->close == close_broker) {
         struct catalyst_broker *b = chassis_container_of(broker, struct catalyst_broker, broker);
-        chassis_os_call(b->loop, run, b);
+        chassis_os_call(b->loop, gathering ? subscriptions_gather : subscriptions_start, b);
     }
-}
-
-void broker_gather_begin(struct chassis_broker *broker)
-{
-    call_on_loop(broker, subscriptions_gather);
-}
-
-void broker_gather_end(struct chassis_broker *broker)
-{
-    call_on_loop(broker, subscriptions_start);
 }
 
 static int open_broker(const struct chassis_broker_options *o, struct chassis_broker **ret_broker,

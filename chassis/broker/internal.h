@@ -96,6 +96,8 @@ struct session broker_session(const struct catalyst_broker *b, const char *what,
                               const struct session_ops *ops, void *data);
 /* Whether this is Catalyst's client, and the thread is its loop. */
 bool catalyst_is_on_loop(struct chassis_broker *broker);
+/* See broker_gather_begin. Does nothing unless this is Catalyst's client. */
+void catalyst_gather(struct chassis_broker *broker, bool gathering);
 /* session_open behind the fault point "broker.open". */
 bool broker_open(struct session *s, const struct chassis_method *method);
 
@@ -109,6 +111,8 @@ void publisher_init(struct catalyst_broker *b);
 void publisher_fini(struct catalyst_broker *b);
 
 /* subscription.c */
+int subscription_check_options(const char *type, const struct chassis_subscribe_options *options,
+                               struct chassis_error *err);
 int subscription_open(struct chassis_broker *broker, const char *type,
                       const struct chassis_subscribe_options *options, chassis_event_fn handler,
                       void *data, struct chassis_subscription **ret_subscription,

@@ -1,6 +1,7 @@
 /* The public broker functions. They dispatch through the broker's vtable. */
 #include <string.h>
 
+#include "broker/engines.h"
 #include "broker/internal.h"
 #include "broker/tracing.h"
 #include "rpc/blocking.h"
@@ -49,7 +50,7 @@ int chassis_publish_wait(struct chassis_broker *broker, const struct chassis_eve
                          const struct chassis_publish_options *options, uint64_t timeout_ms,
                          struct chassis_error *err)
 {
-    if (rpc_client_on_queue() || catalyst_is_on_loop(broker)) {
+    if (rpc_client_on_queue() || broker_is_on_loop(broker)) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "the call of chassis_publish_wait " RPC_CANNOT_BLOCK);
     }

@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "base/prng.h"
+#include "broker/metrics.h"
 #include "broker/subscription.h"
 #include "os/os.h"
 
@@ -347,8 +348,8 @@ static unsigned bounded(unsigned value, unsigned otherwise, unsigned max)
     return value < max ? value : max;
 }
 
-static int check_options(const char *type, const struct chassis_subscribe_options *o,
-                         struct chassis_error *err)
+int subscription_check_options(const char *type, const struct chassis_subscribe_options *o,
+                               struct chassis_error *err)
 {
     bool fits = o->deliveries <= DELIVERIES_MAX && o->n_backoff_ms <= BACKOFFS_MAX;
     for (size_t i = 0; fits && i < o->n_backoff_ms; i++) {
@@ -384,13 +385,10 @@ static void copy_retries(struct subscription *s, const struct chassis_subscribe_
 
 static void init_metrics(struct subscription *s, const char *name)
 {
-    static const char metric[] = "chassis_broker_handled_total";
-    static const char help[] = "Events whose handler has returned, by subscription and result.";
-    struct chassis_label labels[] = {{"subscription", name}, {"result", "ok"}};
-    s->succeeded = chassis_counter(metric, help, labels, 2);
-    labels[1].value = "failed";
-    s->failed = chassis_counter(metric, help, labels, 2);
-    s->stats = handler_stats_get(HANDLER_SUBSCRIPTION, name);
+    struct broker_handler_metrics m = broker_get_handler_metrics(name);
+    s->succeeded = m.succeeded;
+    s->failed = m.failed;
+    s->stats = m.stats;
 }
 
 int subscription_open(struct chassis_broker *broker, const char *type,
@@ -400,7 +398,7 @@ int subscription_open(struct chassis_broker *broker, const char *type,
 {
     struct catalyst_broker *b = chassis_container_of(broker, struct catalyst_broker, broker);
     char what[400];
-    int rc = check_options(type, o, err);
+    int rc = subscription_check_options(type, o, err);
     if (rc != 0) {
         return rc;
     }

@@ -1,6 +1,8 @@
 /* Boot stages for brokers and subscriptions. */
 #include "broker/broker.h"
+#include "broker/engines.h"
 #include "runtime/internal.h"
+#include "runtime/kafka_keys.h"
 
 enum { FLUSH_MS = 2000 };
 
@@ -13,6 +15,30 @@ const char *chassis_runtime_broker_url(struct chassis *c, const char *kind)
         }
     }
     return NULL;
+}
+
+static int read_secret(void *c, const char *name, struct chassis_buf *ret_secret,
+                       struct chassis_error *err)
+{
+    return chassis_secret(c, name, ret_secret, err);
+}
+
+/* The scheme of brokers.catalyst.url chooses the engine. Draft's own services need Catalyst, and a
+ * service in the test kit has no other. */
+static int open_broker(struct chassis *c, struct runtime_broker *b,
+                       const struct chassis_broker_options *options, struct chassis_error *err)
+{
+    char plugin[PATH_MAX];
+    struct kafka_settings kafka = runtime_kafka_settings(options->url);
+    kafka.read_secret = read_secret;
+    kafka.data = c;
+    struct broker_engines_options engines = {options, runtime_second_broker_url(), &kafka, plugin};
+    if (strcmp(b->plugin->kind, "catalyst") != 0 || c->platform || c->in_memory ||
+        (kafka.url == NULL && engines.second_url == NULL)) {
+        return b->plugin->open(options, &b->broker, err);
+    }
+    runtime_plugin_path(KAFKA_PLUGIN_FILE, plugin);
+    return broker_engines_open(&engines, &b->broker, err);
 }
 
 int stage_brokers(struct chassis *c, struct chassis_error *err)
@@ -34,7 +60,7 @@ int stage_brokers(struct chassis *c, struct chassis_error *err)
             .token_now = c->token_now,
             .token_data = c->registry,
         };
-        int rc = b->plugin->open(&options, &b->broker, err);
+        int rc = open_broker(c, b, &options, err);
         if (rc != 0) {
             unstage_brokers(c);
             return rc;

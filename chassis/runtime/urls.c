@@ -1,6 +1,7 @@
 /* The keys whose URLs name other services, and what their schemes say about TLS. */
 #include "base/host_port.h"
 #include "runtime/console_url.h"
+#include "runtime/kafka_keys.h"
 #include "runtime/settings.h"
 
 /* Goes through all such URLs. Start from zeroed memory. */
@@ -10,6 +11,16 @@ struct urls {
     size_t next_value;
     const char *rest; /* of the present value, which may be a list */
 };
+
+static const char *find_catalyst_url(const struct chassis_settings *s)
+{
+    for (size_t i = 0; i < s->broker_urls.n; i++) {
+        if (strcmp(s->broker_urls.items[i].name, "catalyst") == 0) {
+            return s->broker_urls.items[i].value;
+        }
+    }
+    return NULL;
+}
 
 /* The values in order: the entrypoints, Fuse, then Catalyst. NULL behind the last. */
 static const char *value_at(const struct chassis_settings *s, size_t i, const char **ret_key)
@@ -22,14 +33,13 @@ static const char *value_at(const struct chassis_settings *s, size_t i, const ch
         *ret_key = "fuse.address";
         return s->fuse_address != NULL ? s->fuse_address : "";
     }
-    for (size_t k = 0; i == s->entrypoints.n + 1 && k < s->broker_urls.n; k++) {
-        if (strcmp(s->broker_urls.items[k].name, "catalyst") == 0) {
-            *ret_key = "brokers.catalyst.url";
-            const char *url = s->broker_urls.items[k].value;
-            return strncmp(url, "draft://", 8) != 0 ? url : "";
-        }
+    size_t broker = i - s->entrypoints.n - 1;
+    if (broker > 1) {
+        return NULL;
     }
-    return NULL;
+    const char *url = broker == 0 ? find_catalyst_url(s) : runtime_second_broker_url();
+    *ret_key = broker == 0 ? "brokers.catalyst.url" : "brokers.catalyst.also_subscribe";
+    return url != NULL && strncmp(url, "draft://", 8) != 0 && !kafka_is_url(url) ? url : "";
 }
 
 static bool next_url(const struct chassis_settings *s, struct urls *it)
@@ -48,6 +58,7 @@ static bool next_url(const struct chassis_settings *s, struct urls *it)
 void settings_check_urls(const struct chassis_settings *s, struct chassis_buf *problems)
 {
     runtime_console_url_check(problems);
+    runtime_kafka_check(find_catalyst_url(s), problems);
     const char *key = "";
     bool key_has_tls = false;
     for (struct urls it = {0}; next_url(s, &it);) {

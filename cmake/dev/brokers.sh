@@ -8,6 +8,8 @@ kafka_version=4.4.0
 kafka_sum=536107642bd48a4031128e09fbf5019ae9b60bee1f3e5ef398aa51c87e4c29b3 # of the list of the jars' sums
 debezium_version=3.7.1.Final
 debezium_sum=94fda574faf564e22c8d999c50fea2ae00bb724ce2785189335d6c59bfc48be3 # likewise
+cloudevents_version=4.0.1 # Java's SDK
+cloudevents_sum=d053d1c6dadfcaa626868287b2b72e30e2122737002424070e73ce5f4ac72ed9 # likewise
 
 brokers_install() {
     if [[ $(go env GOVERSION 2>/dev/null) =~ ^go1\.([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 21 ]; then
@@ -18,6 +20,7 @@ brokers_install() {
     if command -v mvn >/dev/null && command -v java >/dev/null; then
         broker_install kafka "$kafka_version" "$kafka_sum"
         broker_install debezium "$debezium_version" "$debezium_sum"
+        broker_install cloudevents "$cloudevents_version" "$cloudevents_sum"
     else
         say "the tests against Kafka $kafka_version and Debezium are skipped: they need mvn and Java 17"
     fi
@@ -52,6 +55,9 @@ nats_print_sum() {
 
 kafka_fetch() { jars_fetch kafka "$kafka_version" "$1"; }
 kafka_print_sum() { jars_print_sum "$1"; }
+
+cloudevents_fetch() { jars_fetch cloudevents "$cloudevents_version" "$1"; }
+cloudevents_print_sum() { jars_print_sum "$1"; }
 
 # Connect brings its own libraries. Second copies in the plugin would clash with them.
 debezium_fetch() {

@@ -43,7 +43,8 @@ OUTSIDE = {
     r"jansson\.h": r"tests/",
     r"llhttp\.h": r"chassis/http/http1/request\.c$",
     r"nats/nats\.h": r"services/catalyst/engines/nats\w*\.[ch]",
-    r"librdkafka/rdkafka\.h": r"services/(catalyst/engines/kafka\w*\.[ch]|drasi/kafka/client\.c$)",
+    r"librdkafka/rdkafka\.h": r"services/(catalyst/engines/kafka\w*\.[ch]|drasi/kafka/client\.c$)"
+                              r"|chassis/broker/kafka/client\.h$",
     r"mysql\.h|mariadb_rpl\.h": r"services/drasi/mysql/connection\.c$",
     r"mosquitto\.h": r"chassis/mqtt/client\.c$",
     r"curl/": r"chassis/fetch/",

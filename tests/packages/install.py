@@ -16,7 +16,7 @@ PLATFORM = [*UNITS.split(), "dctl"]
 ALL = [*PLATFORM, "draft-draco", "draft-drasi", "draft-catalyst-engines", "draft-small", "libchassis-dev",
        "draft-catalyst-mqtt",
        "draft-sql-sqlite", "draft-sql-postgres", "draft-cache-redis", "draft-console", "draft-monitoring",
-       "draft-drasi-sources"]
+       "draft-drasi-sources", "draft-broker-kafka"]
 TEXTS = ["100%", "%h", "$HOME", "${HOME}", "$$", "a 'b' \"c\"", "one\nUser=root", "end\\", ";", "", " ä\t#"]
 
 

@@ -80,6 +80,7 @@ LABELS: dict[str, Callable[[], str]] = {
     "grpc-go": lambda: f"grpc-go {unpacked('golang-google-grpc-dev')}",
     "h2o": lambda: f"h2o {installed('libh2o-evloop-dev')}",
     "jetstream": lambda: f"NATS {printed('nats-server', '--version')}",
+    "librdkafka": lambda: f"librdkafka {installed('librdkafka1')}",
     "mosquitto": lambda: f"Mosquitto {printed('mosquitto', '-h')}",
     "nats leaf": lambda: f"NATS {printed('nats-server', '--version')}",
     "nats-2.10": lambda: f"NATS {unpacked('nats-server')}",

@@ -272,6 +272,8 @@ def what_a_release_lacks_is_named(running):
     deployer.describe(libraries="release")
     (deployer.folder / "echo.yaml").write_text("databases.main.url: postgres://db/shop")
     refused(deployer, deployer.board.project.releases / "1", "draft-sql-postgres on the machine that builds")
+    (deployer.folder / "echo.yaml").write_text("brokers.catalyst.url: kafka://k1:9092")
+    refused(deployer, deployer.board.project.releases / "1", "draft-broker-kafka on the machine that builds")
     (deployer.folder / "echo.yaml").write_text("")
     Path("/etc/nsswitch.conf").write_text("passwd: files\nhosts: files [NOTFOUND=return] absent hesiod dns\n")
     said = deployer.deploy(1).out

@@ -3,6 +3,7 @@ import base64
 import os
 import signal
 import socket
+import time
 from pathlib import Path
 
 from brokers import installed
@@ -20,6 +21,28 @@ def java(main_class, *words):
             "-Djava.net.preferIPv4Stack=true",
             "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
             "-cp", f"{installed('kafka', 'mvn and java')}/libs/*", main_class, *words]
+
+
+def make_batch(key, value, headers):
+    """A record batch of version 2 with one record. `headers` are pairs of texts."""
+    def varint(n):
+        n, out = (n << 1) ^ (n >> 63), b""
+        while n > 127:
+            n, out = n >> 7, out + bytes([n & 127 | 128])
+        return out + bytes([n])
+
+    def sized(data):
+        return varint(-1) if data is None else varint(len(data)) + data
+
+    record = b"\0\0\0" + sized(key) + sized(value) + varint(len(headers))
+    record += b"".join(sized(name.encode()) + sized(text.encode()) for name, text in headers)
+    now, crc = int(time.time() * 1000), 0xffffffff
+    body = pack("hiqqqhii", 0, 0, now, now, -1, -1, -1, 1) + sized(record)
+    for byte in body:  # CRC-32C
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ 0x82f63b78 * (crc & 1)
+    return pack("qB", 0, pack("ibI", -1, 2, crc ^ 0xffffffff) + body)
 
 
 class Node:
@@ -142,9 +165,9 @@ class Kafka:
     def leader(self, topic):
         return self.nodes[self.topics()[topic][0] - 1]
 
-    def create(self, topic, replicas=1, config=None):
+    def create(self, topic, replicas=1, config=None, partitions=1):
         settings = [pack("SS", *setting) for setting in (config or {}).items()]
-        r = self.ask(19, 2, "Aib", [pack("SihAA", topic, 1, replicas, [], settings)], 60000, 0)
+        r = self.ask(19, 2, "Aib", [pack("SihAA", topic, partitions, replicas, [], settings)], 60000, 0)
         if r.take("iiSh")[3] != 0:
             raise Failed(f"topic '{topic}' is not created: {r.one('S')}")
         wait_for("the topic", lambda: all(topic in node.metadata()[1] for node in self.living()), PATIENCE)
@@ -171,6 +194,29 @@ class Kafka:
     def committed(self, group, topic):
         """The metadata of the group's offset."""
         return self.ask(9, 1, "SA", group, [pack("SA", topic, [pack("i", 0)])]).take("iSiiqS")[-1]
+
+    def commits(self, group, topic, partitions):
+        """The group's offset in each partition; -1 if it has none."""
+        asked = [pack("SA", topic, [pack("i", p) for p in range(partitions)])]
+        for node in self.living():  # only the coordinator knows
+            r = node.ask(9, 1, pack("SA", group, asked))
+            r.take("iS")
+            rows = sorted(r.array("iqSh"))
+            if not any(row[3] for row in rows):
+                return [row[1] for row in rows]
+        return [-1] * partitions
+
+    def add_partitions(self, topic, count):
+        r = self.ask(37, 0, "Aib", [pack("Sii", topic, count, -1)], 60000, 0)
+        if r.take("iiSh")[3] != 0:
+            raise Failed(f"topic '{topic}' does not grow: {r.one('S')}")
+
+    def produce(self, topic, key, value, headers=(), partition=0):
+        """Stores one record as it is given. The first living node must lead the partition."""
+        r = self.ask(0, 3, "hhiA", -1, -1, 60000,
+                     [pack("SA", topic, [pack("iB", partition, make_batch(key, value, headers))])])
+        if error := r.take("iSiih")[-1]:
+            raise Failed(f"topic '{topic}' refuses a record: error {error}")
 
     def allow(self, user, kind, prefix, *operations):
         rules = [pack("bSbSSbb", kind, prefix, 4, f"User:{user}", "*", OPERATIONS[o], 3) for o in operations]

@@ -41,7 +41,7 @@ class Issuer:
 
 
 class Shop:
-    def __init__(self, running, variables=None, build=False):
+    def __init__(self, running, variables=None, build=False, broker_lines=None):
         cluster, self.entry = running.cluster(1), processes.free_port()
         self.endpoint, broker = cluster.endpoint, "--brokers.catalyst.url=catalyst"
         running.member("catalyst", cluster)
@@ -56,6 +56,8 @@ class Shop:
         self.issuer = Issuer(project.folder)
         project.edit("draft.yaml", "127.0.0.1:2221", self.endpoint)
         project.edit("draft.yaml", "build/orders", f"build/orders {self.issuer.flags}")
+        if broker_lines:
+            project.edit("draft.yaml", "  DRAFT_BROKERS_CATALYST_URL: catalyst\n", broker_lines)
         if not build:  # Draft's own build has the programs
             project.edit("draft.yaml", "build: cmake", "x-build: cmake")
             os.symlink(processes.BIN, project.folder / "build")
@@ -80,7 +82,7 @@ def product(sku, cents):
     return json.dumps({"sku": sku, "name": sku.title(), "price": {"currency": "EUR", "cents": cents}})
 
 
-def sells(shop):
+def sells(shop, with_query=True):
     wait_for("the catalog",
              lambda: '"450"' in shop.dctl("call", "catalog/Put", "-s", "catalog", "-d", product("tea", 450)))
     check('"imported": 2' in shop.dctl("call", "catalog/Import", "-s", "catalog", "-d", product("cup", 900),
@@ -109,12 +111,15 @@ def sells(shop):
     shop.dctl("executions", "get", stored.pop("invoice"), f"invoice={file}")
     check(stored == {**order, "state": "STATE_INVOICED"}, "it is stored as it was placed")
     check(f"To: {ADA}\nTotal: 9.00 EUR" in file.read_text(), "the extension has written its invoice")
-    wait_for("the query", lambda: re.search(r"Ada.* 1 +900", shop.dctl("queries", "rows", "revenue")))
+    if with_query:
+        wait_for("the query", lambda: re.search(r"Ada.* 1 +900", shop.dctl("queries", "rows", "revenue")))
 
     check(shop.ask("/my/orders")[0] == 401, "a list of orders needs a token")
     check(order["id"] in shop.ask("/my/orders", token=shop.issuer.token(ADA))[1], "a user gets her orders")
     check(shop.ask("/my/orders", token=shop.issuer.token("Bob")) == (200, ""), "and nobody else's")
     one_trace(shop, trace)
+    if not with_query:
+        return
 
     later = json.loads(shop.order("tea", 1)[1])  # its event follows that of the first invoice
     wait_for("its invoice", lambda: "STATE_INVOICED" in shop.ask(f"/orders/{later['id']}")[1], 60)
@@ -159,6 +164,24 @@ def on_postgresql(running):
           "all is in PostgreSQL")
 
 
+@heavy("Java")
+def on_kafka(running):
+    """With the two lines of the guide. The query reads Catalyst, so it gets no events."""
+    from kafka_server import Kafka
+    os.environ.setdefault("DRAFT_FOREIGN", f"{processes.SOURCE}/build/deps/foreign")
+    kafka = running.add(Kafka(settings={"group.initial.rebalance.delay.ms": 0})).start()
+    kafka.create("shop", partitions=12)
+    kafka.create("dead-letters")
+    guide = Path(processes.SOURCE, "docs/guide/kafka.md").read_text(encoding="utf-8")
+    lines = "".join(re.findall(r"^  DRAFT_BROKERS_.*\n", guide, re.M)).replace("127.0.0.1:9092", kafka.url)
+    shop = Shop(running, broker_lines=lines)
+    sells(shop, with_query=False)
+    wait_for("the commits",
+             lambda: all(sum(kafka.commits(g, "shop", 12)) == 2 for g in ("billing", "orders")))
+    check("order.placed" not in shop.dctl("events", "consume", "shop", "--from=earliest", "--until-end"),
+          "both events have gone through Kafka, and none through Catalyst")
+
+
 @heavy("builds the shop")
 @release_only("its build links no sanitizer")
 def by_its_own_build(running):
@@ -172,4 +195,4 @@ def it_is_small(running):
               f"{name} links neither libpq nor JSON")
 
 
-main(on_sqlite, on_postgresql, it_is_small, *[by_its_own_build] * ALL)
+main(on_sqlite, on_postgresql, it_is_small, *[by_its_own_build, on_kafka] * ALL)

@@ -53,6 +53,24 @@ static bool has_engine(const struct release_contents *contents, const char *patt
     return false;
 }
 
+/* The plugin that a key makes the service load, or NULL. */
+static const char *find_engine(struct dctl *d, const struct deploy_key *keys,
+                               const struct deploy_key *key)
+{
+    if (fnmatch("DRAFT_BROKERS_CATALYST_*", key->variable, 0) == 0) {
+        bool is_url = fnmatch("*_URL", key->variable, 0) == 0 ||
+                      fnmatch("*_ALSO_SUBSCRIBE", key->variable, 0) == 0;
+        return is_url && fnmatch("kafka*://*", key->value, 0) == 0 ? "broker-kafka" : NULL;
+    }
+    if (fnmatch("DRAFT_DATABASES_*_URL", key->variable, 0) != 0 ||
+        deploy_key_value(keys, deploy_replace(d, key->variable, "_URL", "_ENGINES")) != NULL) {
+        return NULL;
+    }
+    return fnmatch("sqlite:*", key->value, 0) == 0    ? "sql-sqlite"
+           : fnmatch("postgres*", key->value, 0) == 0 ? "sql-postgres"
+                                                      : NULL;
+}
+
 /* The program's own complaint would seem to be about the machine that runs it. */
 static int check_engines(struct dctl *d, const deploy_deployment *p, const struct release *release,
                          struct chassis_error *err)
@@ -62,22 +80,20 @@ static int check_engines(struct dctl *d, const deploy_deployment *p, const struc
         return err->code;
     }
     for (const struct deploy_key *key = keys; key->variable != NULL; key++) {
-        const char *engine = fnmatch("sqlite:*", key->value, 0) == 0 ? "sqlite" : "postgres";
-        if (fnmatch("DRAFT_DATABASES_*_URL", key->variable, 0) != 0 ||
-            strncmp(key->value, engine, strlen(engine)) != 0 ||
-            deploy_key_value(keys, deploy_replace(d, key->variable, "_URL", "_ENGINES")) != NULL) {
+        const char *engine = find_engine(d, keys, key);
+        if (engine == NULL) {
             continue;
         }
         struct release_contents contents;
         if (release_contents_read(d, release, release->images, &contents, err) != 0) {
             return err->code;
         }
-        if (!has_engine(&contents, DEPLOY_TEXT(d, "*/sql-%s.so", engine))) {
+        if (!has_engine(&contents, DEPLOY_TEXT(d, "*/%s.so", engine))) {
             return chassis_error_set(
                 err, CHASSIS_CONFIG,
-                "the release of %s lacks the engine for its database: install the package "
-                "draft-sql-%s on the machine that builds it, and build it again",
-                p->service, engine);
+                "the release of %s lacks the engine for its %s: install the package "
+                "draft-%s on the machine that builds it, and build it again",
+                p->service, engine[0] == 's' ? "database" : "broker", engine);
         }
     }
     return 0;

@@ -103,6 +103,7 @@ static void note_symbol(const struct file *f, const char *name, const Elf64_Sym 
     size_t len = strlen(name);
     elf->uses_sql |= strcmp(name, "chassis_database") == 0;
     elf->uses_cache |= strcmp(name, "chassis_cache") == 0;
+    elf->uses_broker |= strcmp(name, "chassis_with_broker") == 0;
     elf->uses_repository |= strcmp(name, "chassis_with_repository") == 0;
     elf->replicated |= strcmp(name, "chassis_runtime_with_cluster_service") == 0;
     if (ELF64_ST_TYPE(symbol->st_info) == STT_OBJECT && len >= sizeof suffix &&

@@ -16,7 +16,7 @@ struct release_elf {
     struct host_words needed;
     bool uses_iconv;
     bool has_symbols; /* it is not stripped; the rest is known only then */
-    bool uses_sql, uses_cache, uses_repository, replicated;
+    bool uses_sql, uses_cache, uses_broker, uses_repository, replicated;
     struct host_words serves; /* the full names of the RPC services that it can serve */
 };
 

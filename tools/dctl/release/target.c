@@ -166,7 +166,8 @@ static bool add_plugin(struct dctl *d, const char *folder, const char *name,
 {
     const char *path = RELEASE_TEXT(d, "%s/%s.so", folder, name);
     if (access(path, F_OK) != 0) {
-        if (strcmp(name, "sql-postgres") != 0) { /* a deployment that names it is refused */
+        /* A deployment that names one of these two is refused. */
+        if (strcmp(name, "sql-postgres") != 0 && strcmp(name, "broker-kafka") != 0) {
             dctl_printf(d->err,
                         "dctl: warning: %s is packed without '%s', of the package draft-%s\n",
                         t->name, path, name);
@@ -191,6 +192,9 @@ static int find_plugins(struct dctl *d, const char *folder, struct release_targe
     }
     if (t->elf.uses_cache) {
         add_plugin(d, folder, "cache-redis", t);
+    }
+    if (t->elf.uses_broker) {
+        add_plugin(d, folder, "broker-kafka", t);
     }
     if (!t->elf.uses_sql) {
         return 0;

@@ -1,0 +1,42 @@
+/* Moves records from librdkafka into a group's window.
+ *
+ * Each partition has a queue of its own in the library, which stops fetching while that is full. So
+ * a partition whose window is full waits alone, and the member keeps polling its group.
+ * Threads: the member's.
+ */
+#ifndef CHASSIS_BROKER_KAFKA_FETCH_H
+#define CHASSIS_BROKER_KAFKA_FETCH_H
+
+#include "broker/kafka/group.h"
+
+struct kafka_source {
+    int32_t partition;
+    rd_kafka_queue_t *queue;
+    int64_t caught_up_at; /* the end when the library last reached it */
+    int64_t committed;    /* the offset of the last commit that was sent; -1 = none */
+    bool has_more;        /* the last batch has ended before the queue did */
+    char problem[200];
+};
+
+struct kafka_fetcher {
+    struct kafka_group *group;
+    struct kafka_source *sources;
+    size_t n_sources, room;
+    struct chassis_event_attribute *headers; /* of one record */
+    size_t headers_room;
+    uint64_t n_invalid;
+};
+
+/* Call before the library begins to fetch the partition. */
+void kafka_fetcher_add(struct kafka_fetcher *f, rd_kafka_t *rk, int32_t partition, int64_t offset);
+/* Drops all partitions and their items, and frees the fetcher's memory. */
+void kafka_fetcher_clear(struct kafka_fetcher *f);
+/* Returns whether more records may be taken at once. */
+bool kafka_fetcher_fill(struct kafka_fetcher *f);
+/* The records of its partitions that are not finished. */
+int64_t kafka_fetcher_count_lag(struct kafka_fetcher *f, rd_kafka_t *rk);
+
+/* For rd_kafka_queue_cb_event_enable. */
+void kafka_fetcher_wake(rd_kafka_t *rk, void *group);
+
+#endif

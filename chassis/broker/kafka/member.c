@@ -1,0 +1,474 @@
+#include "broker/kafka/member.h"
+
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <sys/param.h>
+
+#include "base/assert.h"
+#include "broker/kafka/fetch.h"
+#include "broker/kafka/start.h"
+#include "os/os.h"
+
+enum {
+    TICK_MS = 250, /* between two commits, and two polls of the group at most */
+    RETRY_MS = 1000,
+    DRAIN_MS = 10000, /* for the handlers of an unordered group, at a rebalance */
+    LAST_COMMIT_MS = 3000,
+    LEAVE_MS = 2000,
+    CLOSE_MS = 1000,
+    TOLERATED_MS = 10000, /* of failing commits */
+    JOIN_TOLERATED_MS = 60000,
+    POLL_INTERVAL_MS = 300000, /* the library's default */
+};
+
+struct member {
+    struct kafka_group *group;
+    struct kafka_client *client;
+    rd_kafka_queue_t *events, *commits;
+    rd_kafka_topic_t *topic; /* only without a group */
+    struct kafka_filters own;
+    struct kafka_fetcher fetcher;
+    rd_kafka_topic_partition_list_t *offered; /* partitions whose first offsets are not known yet */
+    bool assigned, leaving;
+    uint64_t unassigned_ns, retry_ns, tick_ns;
+    struct chassis_error join_failure;
+
+    struct chassis_buf note; /* for its commits */
+    unsigned n_commits;      /* in flight */
+    rd_kafka_resp_err_t commit_error;
+    uint64_t committed_ns; /* when Kafka last had all positions */
+
+    struct chassis_gauge *lag_gauge, *partitions_gauge;
+    int64_t lag, n_partitions; /* its shares of them */
+};
+
+static uint64_t time_after(uint64_t ms)
+{
+    return chassis_os_monotonic_ns() + ms * CHASSIS_NS_PER_MS;
+}
+
+/* --- commits --- */
+
+static void on_committed(rd_kafka_t *rk, rd_kafka_resp_err_t error,
+                         rd_kafka_topic_partition_list_t *offsets, void *member)
+{
+    struct member *m = member;
+    for (int i = 0; error == 0 && offsets != NULL && i < offsets->cnt; i++) {
+        error = offsets->elems[i].err;
+    }
+    m->n_commits--;
+    m->commit_error = error;
+    m->committed_ns = error == 0 ? chassis_os_monotonic_ns() : m->committed_ns;
+}
+
+/* Sends the positions that have changed, or all after a failure. */
+static void commit_positions(struct member *m)
+{
+    struct kafka_group *g = m->group;
+    rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(0);
+    pthread_mutex_lock(&g->mutex);
+    for (size_t i = 0; i < m->fetcher.n_sources; i++) {
+        struct kafka_source *source = &m->fetcher.sources[i];
+        int64_t position = kafka_window_position(&g->window, source->partition);
+        if (position != source->committed || m->commit_error != 0 || m->n_commits != 0) {
+            rd_kafka_topic_partition_t *p =
+                rd_kafka_topic_partition_list_add(list, g->topic, source->partition);
+            p->offset = source->committed = position;
+            p->metadata = chassis_base_strdup((const char *)m->note.data);
+            p->metadata_size = m->note.len;
+        }
+    }
+    pthread_mutex_unlock(&g->mutex);
+    if (list->cnt == 0) {
+        m->committed_ns = chassis_os_monotonic_ns();
+    } else {
+        m->commit_error = rd_kafka_commit_queue(m->client->rk, list, m->commits, on_committed, m);
+        m->n_commits += m->commit_error == 0;
+    }
+    rd_kafka_topic_partition_list_destroy(list);
+}
+
+/* --- partitions --- */
+
+/* Kafka removes a member that takes the poll interval to give up its partitions. An ordered group
+ * uses most of that time, because the next member would overtake a running handler. */
+static uint64_t choose_drain_ms(const struct member *m)
+{
+    const char *interval =
+        kafka_settings_property(&m->group->context->settings, "max.poll.interval.ms");
+    uint64_t ms = (interval != NULL ? strtoull(interval, NULL, 0) : POLL_INTERVAL_MS) / 2;
+    return m->group->window.ordered ? ms : MIN(ms, DRAIN_MS);
+}
+
+/* Lets the handlers finish, commits, and drops the partitions. */
+static void release_partitions(struct member *m)
+{
+    struct kafka_group *g = m->group;
+    bool is_owner = g->name != NULL && !rd_kafka_assignment_lost(m->client->rk);
+    unsigned left = kafka_group_drain(g, is_owner ? choose_drain_ms(m) : 0);
+    if (left != 0 || (!is_owner && g->name != NULL && m->fetcher.n_sources != 0)) {
+        kafka_log(g->context->host, WARN,
+                  is_owner ? "handlers outlast a rebalance: their events are delivered again"
+                           : "the group has removed this member: some events are delivered again",
+                  chassis_f_str("topic", g->topic), chassis_f_str("group", g->name),
+                  chassis_f_u64("running", left));
+    }
+    if (is_owner) {
+        commit_positions(m);
+        for (uint64_t until_ns = time_after(LAST_COMMIT_MS);
+             m->n_commits != 0 && chassis_os_monotonic_ns() < until_ns;) {
+            rd_kafka_queue_poll_callback(m->commits, TICK_MS);
+        }
+    }
+    for (size_t i = 0; m->topic != NULL && i < m->fetcher.n_sources; i++) {
+        rd_kafka_consume_stop(m->topic, m->fetcher.sources[i].partition);
+    }
+    kafka_fetcher_clear(&m->fetcher);
+    m->assigned = false;
+    m->unassigned_ns = chassis_os_monotonic_ns();
+}
+
+static void drop_offer(struct member *m)
+{
+    if (m->offered != NULL) {
+        rd_kafka_topic_partition_list_destroy(m->offered);
+        m->offered = NULL;
+    }
+}
+
+/* The protocol is the eager one, so a rebalance revokes all partitions. The cooperative one can lose
+ * its assignment, or hang, in the librdkafka of Debian 12. */
+static void on_rebalance(rd_kafka_t *rk, rd_kafka_resp_err_t change,
+                         rd_kafka_topic_partition_list_t *partitions, void *client)
+{
+    struct member *m = ((struct kafka_client *)client)->owner;
+    drop_offer(m);
+    release_partitions(m);
+    if (change == RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS && !m->leaving) {
+        m->offered = rd_kafka_topic_partition_list_copy(partitions);
+        m->retry_ns = 0;
+    } else {
+        rd_kafka_assign(rk, NULL);
+    }
+}
+
+/* Finds the offsets of the offered partitions, and what the group wants. */
+static int prepare_offer(struct member *m, struct chassis_error *err)
+{
+    struct kafka_group *g = m->group;
+    struct kafka_start start = {.group = g->name,
+                                .retired_types = &g->context->settings.retired_types};
+    kafka_filters_init(&start.wanted);
+    kafka_filters_merge(&start.wanted, chassis_buf_view(&m->own.text), NULL);
+    pthread_mutex_lock(&g->mutex);
+    start.since_ms = g->since_ms;
+    pthread_mutex_unlock(&g->mutex);
+    int rc = m->offered->cnt != 0 ? kafka_start_find(m->client->rk, &start, m->offered, err) : 0;
+    if (rc != 0) {
+        kafka_filters_fini(&start.wanted);
+        return rc;
+    }
+    char since[24];
+    snprintf(since, sizeof since, "%" PRId64, start.since_ms);
+    chassis_buf_clear(&m->note);
+    kafka_note_write(since, &start.wanted, &m->note);
+    pthread_mutex_lock(&g->mutex);
+    kafka_filters_fini(&g->wanted);
+    g->wanted = start.wanted;
+    pthread_mutex_unlock(&g->mutex);
+    return 0;
+}
+
+/* The first commit is sent at once. It makes the group's beginning and its filters durable. */
+static void accept_offer(struct member *m)
+{
+    struct kafka_group *g = m->group;
+    if (prepare_offer(m, &m->join_failure) != 0) {
+        m->retry_ns = time_after(RETRY_MS);
+        return;
+    }
+    for (int i = 0; i < m->offered->cnt; i++) {
+        const rd_kafka_topic_partition_t *p = &m->offered->elems[i];
+        kafka_fetcher_add(&m->fetcher, m->client->rk, p->partition, p->offset);
+        if (m->topic != NULL) {
+            rd_kafka_consume_start(m->topic, p->partition, p->offset);
+        }
+    }
+    if (g->name != NULL) {
+        rd_kafka_assign(m->client->rk, m->offered);
+        m->committed_ns = chassis_os_monotonic_ns();
+        commit_positions(m);
+    }
+    kafka_log(g->context->host, INFO, "a subscription has its partitions",
+              chassis_f_str("topic", g->topic), chassis_f_str("group", g->name),
+              chassis_f_u64("partitions", m->fetcher.n_sources));
+    drop_offer(m);
+    m->assigned = true;
+    m->join_failure.code = 0;
+}
+
+/* A subscription without a group reads every partition, also those that are added later. */
+static void offer_new_partitions(struct member *m)
+{
+    struct kafka_group *g = m->group;
+    int32_t n = kafka_monitor_count_partitions(g->monitor, g->topic);
+    if (m->offered == NULL && (size_t)n > m->fetcher.n_sources) {
+        m->offered = rd_kafka_topic_partition_list_new(n);
+        rd_kafka_topic_partition_list_add_range(m->offered, g->topic, (int32_t)m->fetcher.n_sources,
+                                                n - 1);
+    }
+}
+
+/* --- health --- */
+
+static void set_gauges(struct member *m, int64_t lag, int64_t n_partitions)
+{
+    const struct kafka_host *host = m->group->context->host;
+    host->gauge_add(m->lag_gauge, lag - m->lag);
+    host->gauge_add(m->partitions_gauge, n_partitions - m->n_partitions);
+    m->lag = lag;
+    m->n_partitions = n_partitions;
+}
+
+static void report_problems(struct member *m, uint64_t now_ns)
+{
+    struct kafka_group *g = m->group;
+    struct chassis_buf why = {0};
+    const char *name = g->name != NULL ? g->name : "";
+    if (!m->assigned && (m->join_failure.code != 0 ||
+                         now_ns > m->unassigned_ns + JOIN_TOLERATED_MS * CHASSIS_NS_PER_MS)) {
+        kafka_add_problem(&why, "the subscription to '%s%s%s' gets no events: %s", g->topic,
+                          g->name != NULL ? "/" : "", name,
+                          m->join_failure.code != 0 ? m->join_failure.text
+                                                    : "Kafka has not assigned its partitions");
+    }
+    if (m->assigned && g->name != NULL &&
+        now_ns > m->committed_ns + TOLERATED_MS * CHASSIS_NS_PER_MS) {
+        kafka_add_problem(&why, "the group '%s' cannot commit its offsets: %s", name,
+                          m->commit_error != 0 ? rd_kafka_err2str(m->commit_error) : "no answer");
+    }
+    for (size_t i = 0; i < m->fetcher.n_sources && why.len == 0; i++) {
+        const struct kafka_source *source = &m->fetcher.sources[i];
+        if (source->problem[0] != '\0') {
+            kafka_add_problem(&why, "partition %d of '%s' cannot be read: %s",
+                              (int)source->partition, g->topic, source->problem);
+        }
+    }
+    pthread_mutex_lock(&g->mutex);
+    chassis_buf_fini(&g->problems);
+    g->problems = why;
+    pthread_mutex_unlock(&g->mutex);
+}
+
+/* --- the loop --- */
+
+/* Runs the library's callbacks. Records never come this way. */
+static void poll_client(struct member *m, int wait_ms)
+{
+    if (m->group->name == NULL) {
+        rd_kafka_poll(m->client->rk, 0);
+        return;
+    }
+    rd_kafka_message_t *message;
+    while ((message = rd_kafka_consumer_poll(m->client->rk, wait_ms)) != NULL) {
+        CHASSIS_ASSERT(message->err != 0);
+        chassis_error_set(&m->join_failure, CHASSIS_UNAVAILABLE, "%s",
+                          rd_kafka_message_errstr(message));
+        rd_kafka_message_destroy(message);
+        wait_ms = 0;
+    }
+}
+
+static void run_tick(struct member *m, uint64_t now_ns)
+{
+    if (m->group->name == NULL) {
+        offer_new_partitions(m);
+    } else {
+        rd_kafka_queue_poll_callback(m->commits, 0);
+        if (m->n_commits == 0) {
+            commit_positions(m);
+        }
+    }
+    kafka_client_renew_login(m->client);
+    set_gauges(m, kafka_fetcher_count_lag(&m->fetcher, m->client->rk),
+               (int64_t)m->fetcher.n_sources);
+    report_problems(m, now_ns);
+    m->tick_ns = now_ns + TICK_MS * CHASSIS_NS_PER_MS;
+}
+
+static void await_wake(struct kafka_group *g, uint64_t until_ns)
+{
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    eventfd_t n;
+    if (until_ns > now_ns && poll(&(struct pollfd){g->wake_fd, POLLIN, 0}, 1,
+                                  (int)((until_ns - now_ns) / CHASSIS_NS_PER_MS + 1)) > 0) {
+        (void)eventfd_read(g->wake_fd, &n);
+    }
+}
+
+/* Returns 0 when the subscriptions have changed, or the client's fatal error. */
+static int consume_events(struct member *m, struct chassis_error *err)
+{
+    struct kafka_group *g = m->group;
+    for (;;) {
+        pthread_mutex_lock(&g->mutex);
+        bool is_over = g->resubscribed;
+        pthread_mutex_unlock(&g->mutex);
+        char fatal[KAFKA_TEXT_SIZE];
+        if (is_over) {
+            return 0;
+        }
+        if (rd_kafka_fatal_error(m->client->rk, fatal, sizeof fatal) != 0) {
+            return chassis_error_set(err, CHASSIS_UNAVAILABLE, "%s", fatal);
+        }
+        poll_client(m, 0);
+        uint64_t now_ns = chassis_os_monotonic_ns();
+        if (now_ns >= m->tick_ns) {
+            run_tick(m, now_ns);
+        }
+        if (m->offered != NULL && now_ns >= m->retry_ns) {
+            accept_offer(m);
+        }
+        bool more = kafka_fetcher_fill(&m->fetcher);
+        uint64_t due_ns = kafka_group_advance(g, now_ns);
+        await_wake(g, more ? 0 : MIN(due_ns, m->tick_ns));
+    }
+}
+
+/* --- joining and leaving --- */
+
+static int open_client(struct member *m, struct chassis_error *err)
+{
+    struct kafka_group *g = m->group;
+    struct chassis_buf id = {0};
+    kafka_note_write(g->context->service, &m->own, &id);
+    /* clang-format off */
+    const char *const properties[] = {
+        "group.id", g->name,
+        "client.id", g->name != NULL ? (const char *)id.data : NULL,
+        "enable.auto.commit", "false",
+        "enable.auto.offset.store", "false",
+        "enable.partition.eof", "true",
+        "auto.offset.reset", "earliest", /* after retention has removed the position */
+        "session.timeout.ms", KAFKA_SESSION_MS,
+        "heartbeat.interval.ms", "1000", /* members learn of a rebalance by it */
+        "queued.min.messages", "10000", /* of each partition, as the next */
+        "queued.max.messages.kbytes", "4096",
+        NULL};
+    /* clang-format on */
+    rd_kafka_conf_t *conf = rd_kafka_conf_new();
+    rd_kafka_conf_set_rebalance_cb(conf, on_rebalance);
+    int rc = kafka_client_open(g->context, RD_KAFKA_CONSUMER, conf, properties, m, &m->client, err);
+    chassis_buf_fini(&id);
+    return rc;
+}
+
+static void join_group(struct member *m)
+{
+    struct kafka_group *g = m->group;
+    rd_kafka_t *rk = m->client->rk;
+    if (g->name == NULL) {
+        m->topic = rd_kafka_topic_new(rk, g->topic, NULL);
+        CHASSIS_ASSERT(m->topic != NULL);
+        return;
+    }
+    rd_kafka_poll_set_consumer(rk);
+    m->events = rd_kafka_queue_get_consumer(rk);
+    m->commits = rd_kafka_queue_new(rk);
+    rd_kafka_queue_cb_event_enable(m->events, kafka_fetcher_wake, g);
+    rd_kafka_topic_partition_list_t *topics = rd_kafka_topic_partition_list_new(1);
+    rd_kafka_topic_partition_list_add(topics, g->topic, RD_KAFKA_PARTITION_UA);
+    rd_kafka_resp_err_t error = rd_kafka_subscribe(rk, topics);
+    if (error != 0) {
+        chassis_error_set(&m->join_failure, CHASSIS_UNAVAILABLE, "%s", rd_kafka_err2str(error));
+    }
+    rd_kafka_topic_partition_list_destroy(topics);
+}
+
+/* A member that says goodbye spares the group the session timeout. */
+static void leave_group(struct member *m)
+{
+    rd_kafka_t *rk = m->client->rk;
+    m->leaving = true;
+    release_partitions(m);
+    if (m->topic != NULL) {
+        rd_kafka_topic_destroy(m->topic);
+    } else {
+        if (m->offered != NULL) {
+            rd_kafka_assign(rk, NULL);
+        }
+        rd_kafka_error_t *error = rd_kafka_consumer_close_queue(rk, m->events);
+        for (uint64_t until_ns = time_after(LEAVE_MS);
+             error == NULL && !rd_kafka_consumer_closed(rk) && time_after(0) < until_ns;) {
+            poll_client(m, 10);
+        }
+        rd_kafka_error_destroy(error);
+        rd_kafka_queue_cb_event_enable(m->events, NULL, NULL);
+        rd_kafka_queue_destroy(m->events);
+        rd_kafka_queue_destroy(m->commits);
+    }
+    drop_offer(m);
+    set_gauges(m, 0, 0);
+    kafka_client_close(m->client, CLOSE_MS);
+}
+
+/* Takes the filters of the subscriptions once they are all there. False if there is none left. */
+static bool await_subscriptions(struct kafka_group *g, struct kafka_filters *own)
+{
+    pthread_mutex_lock(&g->mutex);
+    while (g->gathering) {
+        pthread_mutex_unlock(&g->mutex);
+        await_wake(g, time_after(RETRY_MS));
+        pthread_mutex_lock(&g->mutex);
+    }
+    chassis_list_foreach (it, &g->subscriptions) {
+        const struct kafka_subscription *s =
+            chassis_list_entry(it, struct kafka_subscription, link);
+        kafka_filters_merge(own, chassis_buf_view(&s->filter.text), NULL);
+    }
+    g->resubscribed = false;
+    pthread_mutex_unlock(&g->mutex);
+    return own->first != NULL;
+}
+
+static void run_membership(struct member *m)
+{
+    struct kafka_group *g = m->group;
+    const struct kafka_host *host = g->context->host;
+    const struct chassis_label labels[] = {{"topic", g->topic},
+                                           {"group", g->name != NULL ? g->name : ""}};
+    m->lag_gauge = host->gauge(
+        "chassis_broker_lag_events",
+        "Records in this member's partitions of Kafka that it has not finished.", labels, 2);
+    m->partitions_gauge = host->gauge("chassis_broker_partitions",
+                                      "Partitions of Kafka that this member reads.", labels, 2);
+    struct chassis_error failure = {0};
+    int rc = open_client(m, &failure);
+    if (rc == 0) {
+        join_group(m);
+        rc = consume_events(m, &failure);
+        leave_group(m);
+    }
+    if (rc != 0) {
+        m->join_failure = failure;
+        report_problems(m, chassis_os_monotonic_ns());
+        await_wake(g, time_after(RETRY_MS));
+    }
+}
+
+void kafka_member_run(struct kafka_group *g)
+{
+    for (bool subscribed = true; subscribed;) {
+        struct member m = {.group = g, .fetcher.group = g, .unassigned_ns = time_after(0)};
+        kafka_filters_init(&m.own);
+        subscribed = await_subscriptions(g, &m.own);
+        if (subscribed) {
+            run_membership(&m);
+        }
+        kafka_filters_fini(&m.own);
+        chassis_buf_fini(&m.note);
+    }
+}

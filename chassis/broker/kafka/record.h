@@ -1,0 +1,36 @@
+/* Events as records of Kafka, by the protocol binding of CloudEvents. Pure.
+ *
+ * Threads: any.
+ */
+#ifndef CHASSIS_BROKER_KAFKA_RECORD_H
+#define CHASSIS_BROKER_KAFKA_RECORD_H
+
+#include <chassis/plugin/broker.h>
+
+struct kafka_record {
+    const char *topic;
+    int32_t partition;
+    int64_t offset, timestamp_ms; /* the timestamp is negative if there is none */
+    struct chassis_view key, value;
+    const struct chassis_event_attribute *headers;
+    size_t n_headers;
+};
+
+/* The attribute `partitionkey`, or else the subject. */
+struct chassis_view kafka_event_key(const struct chassis_event *event);
+/* Refuses what a CloudEvents SDK could not read, and delays, which Kafka does not have. */
+int kafka_event_validate(const struct chassis_event *event, struct chassis_error *err);
+
+/* Calls `add` for each header of the binary mode. The event has an id, a source and a time. */
+void kafka_record_write(const struct chassis_event *event,
+                        void (*add)(void *data, struct chassis_view name,
+                                    struct chassis_view value),
+                        void *data);
+
+/* Reads the binary mode, the structured mode in JSON, or a record that is no CloudEvent. The event
+ * lies in the arena, and a NUL follows each of its texts.
+ * CHASSIS_MALFORMED: the record is an invalid CloudEvent. It is then read as one that is none. */
+int kafka_record_read(const struct kafka_record *record, struct chassis_arena *arena,
+                      struct chassis_event *event, struct chassis_error *err);
+
+#endif

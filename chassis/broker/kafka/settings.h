@@ -1,0 +1,40 @@
+/* The meaning of the settings: the URL, the table of topics, and the properties of librdkafka.
+ * Pure. The service has this part too, so that --check-config needs no plugin.
+ *
+ * Threads: any. Ownership: results point into the settings.
+ */
+#ifndef CHASSIS_BROKER_KAFKA_SETTINGS_H
+#define CHASSIS_BROKER_KAFKA_SETTINGS_H
+
+#include "broker/kafka/plugin.h"
+
+#define KAFKA_KEY "brokers.catalyst."
+
+/* One type, or all types that begin with a text. */
+struct kafka_types {
+    struct chassis_view text;
+    bool prefix;
+};
+/* A prefix ends in `*`, `.>` or `/>`. */
+struct kafka_types kafka_types_parse(struct chassis_view pattern);
+bool kafka_types_match(struct kafka_types types, struct chassis_view type);
+
+/* Whether the scheme is kafka or begins with kafka+. `url` may be NULL. */
+bool kafka_is_url(const char *url);
+bool kafka_url_has_tls(const char *url);
+/* "host:port,…" of a valid URL. */
+const char *kafka_url_servers(const char *url);
+
+/* Appends a line for each mistake. `url_key` is the key that has the URL. */
+void kafka_settings_check(const struct kafka_settings *s, const char *url_key,
+                          struct chassis_buf *problems);
+/* The value of a property, or NULL. */
+const char *kafka_settings_property(const struct kafka_settings *s, const char *name);
+
+/* The topic of a rule of the table. */
+const char *kafka_rule_topic(const char *rule);
+/* The topic that has these types: `stream` if that is not NULL, else the one that the table names. */
+int kafka_choose_topic(const struct kafka_settings *s, const char *stream, struct kafka_types types,
+                       const char **ret_topic, struct chassis_error *err);
+
+#endif

@@ -1,0 +1,158 @@
+#include "broker/kafka/start.h"
+
+#include <sys/param.h>
+
+#include "base/view.h"
+
+enum { TIMEOUT_MS = 3000 };
+
+/* The error of the request, or else that of its first failed partition. */
+static int check_answer(rd_kafka_resp_err_t error, const rd_kafka_topic_partition_list_t *list,
+                        const char *what, struct chassis_error *err)
+{
+    for (int i = 0; error == 0 && i < list->cnt; i++) {
+        error = list->elems[i].err;
+    }
+    return error != 0 ? chassis_error_set(err, CHASSIS_UNAVAILABLE, "%s: %s", what,
+                                          rd_kafka_err2str(error))
+                      : 0;
+}
+
+static int read_members(rd_kafka_event_t *answer, struct kafka_start *start,
+                        struct chassis_error *err)
+{
+    if (answer == NULL || rd_kafka_event_error(answer) != 0) {
+        return chassis_error_set(err, CHASSIS_UNAVAILABLE, "list its members: no answer");
+    }
+    size_t n = 0;
+    const rd_kafka_ConsumerGroupDescription_t **groups =
+        rd_kafka_DescribeConsumerGroups_result_groups(answer, &n);
+    for (size_t i = 0; i < n; i++) {
+        const rd_kafka_error_t *error = rd_kafka_ConsumerGroupDescription_error(groups[i]);
+        if (error != NULL) {
+            return chassis_error_set(err, CHASSIS_UNAVAILABLE, "list its members: %s",
+                                     rd_kafka_error_string(error));
+        }
+        for (size_t k = 0; k < rd_kafka_ConsumerGroupDescription_member_count(groups[i]); k++) {
+            struct chassis_view service, filters;
+            const char *id = rd_kafka_MemberDescription_client_id(
+                rd_kafka_ConsumerGroupDescription_member(groups[i], k));
+            if (kafka_note_read(chassis_view_str(id), &service, &filters)) {
+                kafka_filters_merge(&start->wanted, filters, start->retired_types);
+            }
+        }
+    }
+    return 0;
+}
+
+/* Adds the filters of the present members. A member that joins later causes a new assignment. */
+static int ask_for_members(rd_kafka_t *rk, struct kafka_start *start, struct chassis_error *err)
+{
+    rd_kafka_queue_t *queue = rd_kafka_queue_new(rk);
+    rd_kafka_AdminOptions_t *options =
+        rd_kafka_AdminOptions_new(rk, RD_KAFKA_ADMIN_OP_DESCRIBECONSUMERGROUPS);
+    (void)rd_kafka_AdminOptions_set_request_timeout(options, TIMEOUT_MS, NULL, 0);
+    rd_kafka_DescribeConsumerGroups(rk, &start->group, 1, options, queue);
+    rd_kafka_event_t *answer = rd_kafka_queue_poll(queue, 2 * TIMEOUT_MS);
+    int rc = read_members(answer, start, err);
+    rd_kafka_event_destroy(answer);
+    rd_kafka_AdminOptions_destroy(options);
+    rd_kafka_queue_destroy(queue);
+    return rc;
+}
+
+/* Takes the committed offsets. Their notes have the filters of earlier members, and the group's
+ * beginning. A new partition has no note, so those of all lower partitions are read too. */
+static int ask_for_commits(rd_kafka_t *rk, struct kafka_start *start,
+                           rd_kafka_topic_partition_list_t *partitions, struct chassis_error *err)
+{
+    const char *topic = partitions->elems[0].topic;
+    int32_t highest = 0;
+    for (int i = 0; i < partitions->cnt; i++) {
+        highest = MAX(highest, partitions->elems[i].partition);
+    }
+    rd_kafka_topic_partition_list_t *commits = rd_kafka_topic_partition_list_new(highest + 1);
+    rd_kafka_topic_partition_list_add_range(commits, topic, 0, highest);
+    int rc =
+        check_answer(rd_kafka_committed(rk, commits, TIMEOUT_MS), commits, "read its offsets", err);
+    uint64_t since_ms = INT64_MAX;
+    for (int i = 0; rc == 0 && i < commits->cnt; i++) {
+        const rd_kafka_topic_partition_t *commit = &commits->elems[i];
+        struct chassis_view word, filters;
+        if (kafka_note_read(chassis_view(commit->metadata, commit->metadata_size), &word,
+                            &filters)) {
+            kafka_filters_merge(&start->wanted, filters, start->retired_types);
+            (void)chassis_view_decimal(word, since_ms, &since_ms); /* keeps the lowest */
+        }
+        (void)rd_kafka_topic_partition_list_set_offset(partitions, topic, commit->partition,
+                                                       commit->offset);
+    }
+    start->since_ms = since_ms != INT64_MAX ? (int64_t)since_ms : start->since_ms;
+    rd_kafka_topic_partition_list_destroy(commits);
+    return rc;
+}
+
+/* Sets the offsets that are not known yet to the first record from `time_ms` on. That may also be
+ * RD_KAFKA_OFFSET_BEGINNING or RD_KAFKA_OFFSET_END. Without such a record they stay unknown. */
+static int ask_for_time(rd_kafka_t *rk, int64_t time_ms,
+                        rd_kafka_topic_partition_list_t *partitions, struct chassis_error *err)
+{
+    rd_kafka_topic_partition_list_t *asked = rd_kafka_topic_partition_list_new(partitions->cnt);
+    for (int i = 0; i < partitions->cnt; i++) {
+        const rd_kafka_topic_partition_t *p = &partitions->elems[i];
+        if (p->offset < 0) {
+            rd_kafka_topic_partition_list_add(asked, p->topic, p->partition)->offset = time_ms;
+        }
+    }
+    int rc = asked->cnt == 0 ? 0
+                             : check_answer(rd_kafka_offsets_for_times(rk, asked, TIMEOUT_MS),
+                                            asked, "find its first offsets", err);
+    for (int i = 0; rc == 0 && i < asked->cnt; i++) {
+        const rd_kafka_topic_partition_t *p = &asked->elems[i];
+        (void)rd_kafka_topic_partition_list_set_offset(partitions, p->topic, p->partition,
+                                                       p->offset);
+    }
+    rd_kafka_topic_partition_list_destroy(asked);
+    return rc;
+}
+
+/* The ends are read first, so a record that arrives between the two questions is not passed. */
+static int find_beginnings(rd_kafka_t *rk, int64_t since_ms,
+                           rd_kafka_topic_partition_list_t *partitions, struct chassis_error *err)
+{
+    if (since_ms == 0) {
+        return ask_for_time(rk, RD_KAFKA_OFFSET_BEGINNING, partitions, err);
+    }
+    rd_kafka_topic_partition_list_t *ends = rd_kafka_topic_partition_list_copy(partitions);
+    int rc = ask_for_time(rk, RD_KAFKA_OFFSET_END, ends, err);
+    if (rc == 0) {
+        rc = ask_for_time(rk, since_ms, partitions, err);
+    }
+    for (int i = 0; rc == 0 && i < partitions->cnt; i++) {
+        if (partitions->elems[i].offset < 0) {
+            partitions->elems[i].offset = ends->elems[i].offset;
+        }
+    }
+    rd_kafka_topic_partition_list_destroy(ends);
+    return rc;
+}
+
+int kafka_start_find(rd_kafka_t *rk, struct kafka_start *start,
+                     rd_kafka_topic_partition_list_t *partitions, struct chassis_error *err)
+{
+    for (int i = 0; i < partitions->cnt; i++) {
+        partitions->elems[i].offset = RD_KAFKA_OFFSET_INVALID;
+    }
+    if (start->group != NULL) {
+        CHASSIS_TRY(ask_for_members(rk, start, err));
+        CHASSIS_TRY(ask_for_commits(rk, start, partitions, err));
+    }
+    CHASSIS_TRY(find_beginnings(rk, start->since_ms, partitions, err));
+    for (int i = 0; i < partitions->cnt; i++) {
+        if (partitions->elems[i].offset < 0) {
+            return chassis_error_set(err, CHASSIS_UNAVAILABLE, "partition %d has no offset yet",
+                                     (int)partitions->elems[i].partition);
+        }
+    }
+    return 0;
+}

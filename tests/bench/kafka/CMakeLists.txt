@@ -1,0 +1,7 @@
+if(NOT TARGET broker-kafka)
+    return()
+endif()
+chassis_service(NAME bench_kafka_service SOURCES service.c)
+add_dependencies(bench_kafka_service broker-kafka)
+add_executable(bench_kafka_bare bare.c)
+target_link_libraries(bench_kafka_bare PRIVATE draft_options PkgConfig::BROKER_kafka)

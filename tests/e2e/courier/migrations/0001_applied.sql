@@ -1,0 +1,1 @@
+CREATE TABLE applied (subject TEXT NOT NULL, data TEXT NOT NULL);
