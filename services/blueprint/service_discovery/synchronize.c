@@ -34,9 +34,41 @@ static void add_token(struct bp_sd_sync *s, SD(ClusterDetails) * m)
     m->token->jwt = token;
 }
 
+/* Whether the caller is the original's Go chassis, as far as a report shows it. */
+static bool is_original_chassis(const struct bp_sd_sync *s)
+{
+    const char *nonce = s->sd->options.legacy_nonce;
+    const char *agent = chassis_call_metadata(s->call, "user-agent");
+    return nonce != NULL && nonce[0] != '\0' && agent != NULL &&
+           chassis_view_starts_with(chassis_view_str(agent), chassis_view_str("connect-go/"));
+}
+
+/* Writes the nodes as URLs, with this node last. When its stream breaks, the original's chassis
+ * tries them in that order, one every 5 s. It refuses a bare address, and has no TLS. */
+static void list_nodes_as_urls(struct bp_sd_sync *s, SD(ClusterDetails) * m)
+{
+    struct chassis_consensus_status status;
+    chassis_consensus_status(s->sd->options.consensus, &status);
+    const char *own = "";
+    for (unsigned i = 0; i < status.n_members; i++) {
+        own = status.members[i].id == status.id ? status.members[i].name : own;
+    }
+    for (size_t i = 0; i < m->n_nodes; i++) {
+        SD(Node) *node = m->nodes[i];
+        if (strcmp(node->id, own) == 0) {
+            m->nodes[i] = m->nodes[m->n_nodes - 1];
+            m->nodes[m->n_nodes - 1] = node;
+        }
+        m->nodes[i]->address = chassis_arena_printf(&s->arena, "http://%s", m->nodes[i]->address);
+    }
+}
+
 static void answer(struct bp_sd_sync *s)
 {
     SD(ClusterDetails) *m = bp_sd_cluster_message(s->sd, &s->arena);
+    if (is_original_chassis(s)) {
+        list_nodes_as_urls(s, m);
+    }
     add_token(s, m);
     m->revocations_generation = revocations_generation();
     m->access_mode = access_guard_mode(access_server_of(s->call));

@@ -233,6 +233,22 @@ def only_the_leader_knows_when_a_process_reported(running):
         session.end()
 
 
+def the_originals_chassis_gets_urls_of_the_other_nodes_first(running):
+    cluster = running.cluster(3, ["--blueprint.registry.legacy-nonce=FUSE"])
+
+    def addresses(at, **options):
+        with client(at, **options) as c:
+            session = Session(c, initialize(c))
+            nodes = session.report().nodes
+            session.end()
+        return [node.address for node in nodes]
+    check(sorted(addresses(cluster.addresses[0])) == sorted(cluster.addresses), "others get addresses")
+    for at in cluster.addresses:
+        urls = addresses(at, options=[("grpc.primary_user_agent", "connect-go/1.16.2")])
+        check(sorted(urls) == sorted(f"http://{a}" for a in cluster.addresses) and urls[-1] == f"http://{at}",
+              f"the node that answers is the last of {urls}")
+
+
 def a_node_without_a_majority_confirms_no_report(running):
     for role in ("follower", "leader"):
         cluster = running.cluster(3)
@@ -414,7 +430,7 @@ main(a_node_without_a_majority_confirms_no_report,
      a_service_accepts_registered_processes_only, all_of_12000_processes_are_listed,
      the_living_stay_and_the_dead_go_when_blueprint_was_away,
      a_time_to_live_that_is_too_short_for_the_reports_is_refused,
-     only_a_process_itself_finalizes,
+     only_a_process_itself_finalizes, the_originals_chassis_gets_urls_of_the_other_nodes_first,
      a_silent_process_expires_and_comes_back, a_token_is_renewed_and_an_expired_one_refused,
      a_rotation_shuts_out_the_keys_of_former_members,
      only_the_leader_knows_when_a_process_reported, findings_about_health_are_recorded,
