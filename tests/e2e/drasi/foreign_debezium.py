@@ -182,7 +182,8 @@ def postgres_and_mysql_are_followed(running, kafka):
     for shop in shops:
         a_snapshot_and_changes(shop)
         each_type_has_its_value(shop)
-    a_killed_connect_goes_on(connect, shops)
+    if ALL:  # it starts Java once more
+        a_killed_connect_goes_on(connect, shops)
     for shop in shops:
         a_second_snapshot_replaces_the_rows(connect, shop)
         a_load_after_expiry_says_so(connect, shop)
