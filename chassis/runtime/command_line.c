@@ -39,7 +39,7 @@ static const struct {
     {"--migrate", "run the migrations of the service's SQL databases, end", SHOWN_WITH_SQL},
     {"--join FILE", "make the data directory of a new member of a replicated service, end",
      SHOWN_IN_CLUSTER},
-    {"--restore FILE", "a service that has backups: make its data directory from one, end",
+    {"--restore FILE", "make the data directory from a backup (- is standard input), end",
      SHOWN_IN_CLUSTER},
     {"--verify [--repair]", "a service that has backups: check the data of a stopped node, end",
      SHOWN_IN_CLUSTER},

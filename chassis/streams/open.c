@@ -87,11 +87,12 @@ static int note_stream(struct chassis_journal_bounds bounds, void *data, struct 
     struct found *f = data;
     const struct chassis_consensus_records *records = f->options->records;
     if (f->options->n_members != 1) {
-        return chassis_error_set(err, CHASSIS_CONFIG,
-                                 "'%s' holds the data of a lone node, which empty nodes could "
-                                 "outvote: start it without raft.members, then add the others with "
-                                 "dctl cluster add",
-                                 records->journal.directory);
+        return chassis_error_set(
+            err, CHASSIS_CONFIG,
+            "'%s' holds the data of a lone node, which empty nodes could "
+            "outvote: give all nodes raft.join: auto, or start this one without "
+            "raft.members and add the others with dctl cluster add",
+            records->journal.directory);
     }
     if (bounds.stream == records->log_stream) {
         return chassis_error_set(err, CHASSIS_CONFIG, "'%s' uses stream %u, which is the log's",

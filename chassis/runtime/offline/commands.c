@@ -1,6 +1,7 @@
 #include "runtime/offline/commands.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -50,10 +51,63 @@ static int verify(const struct offline_storage *storage, struct offline_job *job
     return 0;
 }
 
+static int copy_input(FILE *copy, const char *path, struct chassis_error *err)
+{
+    char piece[1 << 16];
+    size_t len, total = 0;
+    while ((len = fread(piece, 1, sizeof piece, stdin)) != 0) {
+        if (fwrite(piece, 1, len, copy) != len || fflush(copy) != 0) {
+            return chassis_error_code(err, -errno, "write '%s'", path);
+        }
+        total += len;
+    }
+    if (ferror(stdin)) {
+        return chassis_error_code(err, -errno, "read standard input");
+    }
+    return total != 0 ? 0
+                      : chassis_error_set(err, CHASSIS_CONFIG,
+                                          "standard input is empty: kubectl exec and docker exec "
+                                          "pass it on only with -i");
+}
+
+/* Restores from a copy of standard input in the data directory, because a backup is read twice. The
+ * copy has a fixed name, so the next attempt replaces one that a kill has left behind. */
+static int restore_input(const struct offline_storage *storage, struct offline_job *job,
+                         struct chassis_error *err)
+{
+    struct chassis_disk *disk = chassis_disk_posix();
+    char path[PATH_MAX];
+    if (isatty(STDIN_FILENO)) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "--restore - reads a backup, and standard input is a terminal");
+    }
+    int rc = disk->ops->mkdir(disk, job->data_directory);
+    if (rc < 0) {
+        return chassis_error_code(err, rc, "make directory '%s'", job->data_directory);
+    }
+    snprintf(path, sizeof path, "%s/standard-input", job->data_directory);
+    (void)unlink(path);
+    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    FILE *copy = fd >= 0 ? fdopen(fd, "w") : NULL;
+    if (copy == NULL) {
+        return chassis_error_code(err, -errno, "create '%s'", path);
+    }
+    rc = copy_input(copy, path, err);
+    fclose(copy);
+    if (rc == 0) {
+        struct offline_job from_copy = *job;
+        from_copy.file = path;
+        rc = storage->restore(&from_copy, err);
+    }
+    (void)unlink(path);
+    return rc;
+}
+
 static int restore(const struct offline_storage *storage, struct offline_job *job)
 {
     struct chassis_error err = {0};
-    int rc = storage->restore(job, &err);
+    int rc = strcmp(job->file, "-") == 0 ? restore_input(storage, job, &err)
+                                         : storage->restore(job, &err);
     if (rc == 0) {
         return 0;
     }

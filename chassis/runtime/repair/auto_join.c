@@ -19,6 +19,7 @@ enum {
     EAGER_MS = 10000,  /* a wait is normal for so long, and rounds follow closely */
     EAGER_ROUND_MS = 250,
     ROUND_MS = 2000,
+    LONE_WAIT_MS = 60000, /* for the others to start, and for a name server to forget them */
     RETRY_MS_MAX = 64000, /* after failed attempts, each of which may change the members */
 };
 
@@ -283,6 +284,8 @@ static int run_round(struct joiner *j, struct chassis_arena *arena, struct chass
         return chassis_error_set(err, CHASSIS_CANCELLED, "told to stop");
     }
     if (j->data == JOIN_DATA_NONE && has_something_to_open(j)) {
+        /* The end of this process ends a --restore in its container, which is about to report. */
+        (void)join_pause(j->c, ROUND_MS);
         return chassis_error_set(err, CHASSIS_ABORTED, "data have appeared in '%s': start again",
                                  j->folders.data);
     }
@@ -380,6 +383,74 @@ static int wait_for_cluster(struct joiner *j, struct chassis_error *err)
     return rc;
 }
 
+/* --- the journal of a lone node --- */
+
+/* Returns 0 if all other listed nodes wait to join, and ROUND_AGAIN if one is silent. */
+static int check_others_wait(struct joiner *j, struct chassis_arena *arena,
+                             struct chassis_error *err)
+{
+    struct join_answer answers[REPAIR_PEERS_MAX];
+    if (ask_all(j, answers, j->n_listed, arena) != 0) {
+        return chassis_error_set(err, CHASSIS_CANCELLED, "told to stop");
+    }
+    const struct join_answer *a = join_find_not_waiting(j->c->name, answers, j->n_listed);
+    if (a == NULL) {
+        return 0;
+    }
+    if (a->status == NULL && ms_since(j->began_ns) < LONE_WAIT_MS) {
+        return ROUND_AGAIN;
+    }
+    return chassis_error_set(
+        err, a->status == NULL ? CHASSIS_UNAVAILABLE : CHASSIS_CONFIG,
+        "'%s' holds the data of a lone node, which begins a cluster only while all other nodes of "
+        "raft.members wait without data, but '%s' at %s %s%.160s",
+        j->folders.journal, a->name, a->address,
+        a->status == NULL ? "does not answer: " : "has data: move them away, or those of this node",
+        a->status == NULL ? a->failure : "");
+}
+
+/* Opens the node with a member list that has only itself. */
+static int open_alone(struct joiner *j, struct chassis_error *err)
+{
+    struct chassis_config_list *members = &j->c->settings.raft_members, all = *members;
+    struct chassis_consensus_member m;
+    for (size_t i = 0; i < all.n; i++) {
+        if (identity_member(all.items[i], &m, NULL) == 0 &&
+            strcmp(m.name, settings_node_name(&j->c->settings)) == 0) {
+            *members = (struct chassis_config_list){&all.items[i], 1};
+        }
+    }
+    int rc = stage_cluster(j->c, err);
+    *members = all;
+    return rc;
+}
+
+/* Makes a cluster of one of a lone node's journal, as after a restore, so that the others join it.
+ * This node serves nothing meanwhile. So two nodes with such a journal never begin two clusters. */
+static int convert_lone_journal(struct joiner *j, struct chassis_error *err)
+{
+    int rc = ROUND_AGAIN;
+    chassis_error_clear(err);
+    chassis_log_info(j->c->log, "this node has the data of a lone node: asking the listed nodes");
+    j->began_ns = chassis_os_monotonic_ns();
+    while (rc == ROUND_AGAIN) {
+        struct chassis_arena arena;
+        chassis_arena_init(&arena, NULL, 0, 0);
+        rc = check_others_wait(j, &arena, err);
+        chassis_arena_fini(&arena);
+        if (rc == ROUND_AGAIN && join_pause(j->c, ROUND_MS) != 0) {
+            return chassis_error_set(err, CHASSIS_CANCELLED, "told to stop");
+        }
+    }
+    return rc != 0 ? rc : open_alone(j, err);
+}
+
+static bool has_lone_journal(const struct joiner *j)
+{
+    return j->folders.journal != NULL && has_file(j->folders.journal, "high-water") &&
+           !has_file(j->consensus, "identity") && !has_file(j->folders.data, CLUSTER_JOINING_MARK);
+}
+
 static int join(struct joiner *j, struct chassis_error *err)
 {
     const struct chassis_state_machine *machine = j->c->machine;
@@ -390,6 +461,9 @@ static int join(struct joiner *j, struct chassis_error *err)
     }
     bool opens = j->data == JOIN_DATA_NONE && has_something_to_open(j);
     int rc = opens ? try_to_open(j, err) : 0;
+    if (rc == CHASSIS_CONFIG && j->listed && j->n_listed != 0 && has_lone_journal(j)) {
+        return convert_lone_journal(j, err);
+    }
     if (opens && j->data == JOIN_DATA_NONE) {
         return rc;
     }

@@ -90,6 +90,19 @@ static const struct join_answer *first_of_kind(const struct join_self *self,
     return NULL;
 }
 
+const struct join_answer *join_find_not_waiting(const char *service,
+                                                const struct join_answer *answers, unsigned n)
+{
+    const struct join_self self = {.service = service, .founding_id = ""};
+    for (const struct join_answer *a = answers; a != answers + n; a++) {
+        enum peer_kind kind = kind_of(&self, a);
+        if (kind != PEER_SILENT && kind != PEER_WAITING && kind != PEER_EMPTY) {
+            return a;
+        }
+    }
+    return first_of_kind(&self, answers, n, PEER_SILENT);
+}
+
 /* --- founding --- */
 
 static bool is_not_empty(const struct join_self *self, const struct join_answer *a,

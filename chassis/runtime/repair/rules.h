@@ -70,6 +70,11 @@ struct join_decision join_decide(const struct join_self *self, const struct join
 /* The row that a node has given of itself; NULL if there is none. */
 const Draft__Cluster__V1__NodeStatus *join_own_row(const struct join_answer *answer);
 
+/* Of the nodes that do not say that they wait to join: one that has answered, else a silent one.
+ * NULL if there is none. */
+const struct join_answer *join_find_not_waiting(const char *service,
+                                                const struct join_answer *answers, unsigned n);
+
 /* A moment by both clocks. */
 struct join_moment {
     char boot_id[40]; /* "" = never */

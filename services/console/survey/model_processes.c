@@ -66,7 +66,8 @@ static void judge_certificates(struct judge *j, const struct survey_process *all
                      : JUDGE_TEXT(j, "A certificate of %s ends in %s", all->name,
                                   judge_duration(j, first->certificate_end_ns - j->facts->time_ns));
         f.reason = JUDGE_TEXT(j, "%s at %s", first->certificate_file, first->address);
-        f.advice = "Replace the file, for example with dctl machine renew. No restart is needed.";
+        f.advice = "Replace the file, for example with dctl machine renew, or for containers with "
+                   "dctl machine secrets. No restart is needed.";
         judge_add(j, f);
     }
     if (refusing != NULL) {

@@ -120,7 +120,7 @@ static struct survey_origin origin_of(const struct survey_process *p, enum state
     return (struct survey_origin){SURVEY_INCOMPLETE, p->name, .signature = p->problems};
 }
 
-/* Only a process that runs reports crashes. Until then they are in the journal alone. */
+/* Only a process that runs reports crashes. Until then they are only in its log. */
 static void advise_on_crash(struct judge *j, const char *name, struct survey_finding *f)
 {
     if (judge_find_deployment(j, name) != NULL) {
@@ -128,7 +128,9 @@ static void advise_on_crash(struct judge *j, const char *name, struct survey_fin
                                judge_logs_command(j, name));
         return;
     }
-    f->advice = JUDGE_TEXT(j, "%s To see a crash, on its machine: journalctl -u %s | dctl stack",
+    f->advice = JUDGE_TEXT(j,
+                           "%s To see a crash, pipe its container's log into dctl stack, or on its "
+                           "machine: journalctl -u %s | dctl stack",
                            f->advice, judge_word(j, JUDGE_TEXT(j, "*%s*", name)));
 }
 
@@ -341,12 +343,16 @@ static struct survey_finding gone(struct judge *j, const char *name)
 {
     const char *changes =
         JUDGE_TEXT(j, "dctl changes --since 7d --service %s", judge_word(j, name));
-    return (struct survey_finding){.id = JUDGE_TEXT(j, "service-gone/%s", name),
-                                   .text = JUDGE_TEXT(j, "Service %s is gone", name),
-                                   .address = JUDGE_TEXT(j, "#/services/%s", judge_part(j, name)),
-                                   .command = down_command(j, name, false, changes),
-                                   .origin = {SURVEY_DOWN, .service = name},
-                                   .advice = "Start it again, unless it is no longer wanted."};
+    const char *id = JUDGE_TEXT(j, "service-gone/%s", name);
+    return (struct survey_finding){
+        .id = id,
+        .text = JUDGE_TEXT(j, "Service %s is gone", name),
+        .address = JUDGE_TEXT(j, "#/services/%s", judge_part(j, name)),
+        .command = down_command(j, name, false, changes),
+        .origin = {SURVEY_DOWN, .service = name},
+        .advice = JUDGE_TEXT(
+            j, "Start it again. If it is no longer wanted, give dctl status --ignore %s.",
+            judge_word(j, id))};
 }
 
 /* Without overlap, the old instance stays stopped for as long as the migration takes. */

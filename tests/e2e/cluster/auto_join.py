@@ -303,6 +303,41 @@ def catalyst_gets_its_events_back(running):
           "it has every event")
 
 
+def pipe_backup(source, target):
+    """From dctl's standard output into the target's --restore."""
+    command = '"$0" cluster backup - --endpoint "$1" | "${@:2}" --restore - --raft.members='
+    done = run(["bash", "-o", "pipefail", "-c", command, f"{processes.BIN}/dctl", source.address,
+                *target.argv()], cwd=target.directory)
+    check(done.code == 0 and done.out.startswith("restored: ") and
+          not os.path.exists(f"{target.data}/standard-input"), f"a backup through a pipe: {done.err.strip()}")
+
+
+def waiting_nodes_join_one_that_is_restored(running):
+    for program in ("blueprint", "catalyst"):
+        source = running.service(program)
+        if program == "blueprint":
+            write(source, "kept")
+        else:
+            publish(source, 3)
+        cluster = cluster_of(running, program, flags=[*AUTO, "--raft.new_cluster=false"])
+        a, b, c = cluster.nodes
+        for node in cluster.nodes:
+            node.spawn()
+        waits(a, "raft.new_cluster is false")
+        done = run([*a.argv(), "--restore", "-"], stdin="", cwd=a.directory)
+        check(done.code == 2 and "only with -i" in done.err, "an empty input is refused")
+        pipe_backup(source, a)
+        all_vote(cluster.nodes, b)
+        if program == "blueprint":
+            has(c, ["kept"])
+    check(ids(c, "default") == [0, 1, 2], "the events are there")
+    wipe(c)
+    pipe_backup(source, c)
+    done = run(c.argv(), cwd=c.directory)
+    check(done.code == 2 and "has data: move them away" in done.out + done.err,
+          "a restored Catalyst begins no second cluster beside one that runs")
+
+
 def drasi_says_in_the_status_why_it_waits(running):
     """A node that waits is in no registry."""
     blueprint = running.service("blueprint")
@@ -369,4 +404,4 @@ main(a_cluster_is_founded_by_all_and_only_once, one_empty_disk_is_repaired_and_t
      an_interrupted_repair_goes_on, a_wrong_clock_and_a_port_for_peers_do_not_hinder, a_learner_stays_one,
      catalyst_gets_its_events_back, drasi_says_in_the_status_why_it_waits, draco_gets_its_files_back,
      a_service_of_a_user_repairs_itself, a_waiting_node_ends_a_stream_without_a_hello,
-     a_draco_that_missed_the_founding_joins)
+     a_draco_that_missed_the_founding_joins, waiting_nodes_join_one_that_is_restored)

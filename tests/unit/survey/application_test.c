@@ -133,11 +133,13 @@ static void a_dead_service_has_the_command_that_shows_its_crash(void **state)
     w.p[SHOP1].failure = w.p[SHOP2].failure = "refused";
     assert_string_equal(causes(), "!service-down/shop");
     assert_non_null(strstr(folded.findings[0].advice, "journalctl -u '*shop*' | dctl stack"));
+    assert_non_null(strstr(folded.findings[0].advice, "its container's log"));
     w.facts.n_processes = SHOP1;
     w.facts.departures = &(struct survey_departure){"shop", .time_ns = NOW, .expired = true};
     w.facts.deployments = &(struct survey_deployment){"web", "field", .registered_name = "shop"};
     w.facts.n_departures = w.facts.n_deployments = 1;
     assert_string_equal(causes(), "!service-gone/shop");
+    assert_non_null(strstr(folded.findings[0].advice, "--ignore service-gone/shop."));
     assert_non_null(strstr(folded.findings[0].advice, "dctl logs --env field web | dctl stack"));
 }
 

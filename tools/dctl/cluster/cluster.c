@@ -286,8 +286,34 @@ static int sync_and_rename(int fd, const char *part, const char *file, struct ch
     return rc == 0 ? 0 : chassis_error_code(err, rc, "sync '%s'", parent);
 }
 
+static int receive_backup(struct dctl *d, int fd, struct dctl_cluster_saved *saved,
+                          struct chassis_error *err)
+{
+    CHASSIS_TRY(dctl_cluster_choose_node(d, err));
+    return dctl_cluster_save(d, fd, UINT64_MAX, 0, saved, err);
+}
+
+/* Writes the backup to standard output, which is the only way out of a container without a shell. */
+static int print_backup(struct dctl *d, struct chassis_error *err)
+{
+    struct dctl_cluster_saved saved = {0};
+    if (isatty(fileno(d->out))) {
+        return dctl_usage(d, "a backup is binary, and a terminal would change it: redirect the "
+                             "output, and give kubectl exec or docker exec no -t");
+    }
+    if (receive_backup(d, fileno(d->out), &saved, err) != 0) {
+        return chassis_error_wrap(err, "back up to standard output");
+    }
+    dctl_printf(d->err, "backed up %" PRIu64 " bytes, up to log index %" PRIu64 "\n", saved.bytes,
+                saved.index);
+    return 0;
+}
+
 static int cmd_backup(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
+    if (strcmp(argv[0], "-") == 0) {
+        return print_backup(d, err);
+    }
     struct dctl_cluster_saved saved = {0};
     const char *part = chassis_arena_printf(&d->arena, "%s.part.%d", argv[0], (int)getpid());
     if (access(argv[0], F_OK) == 0) {
@@ -298,8 +324,7 @@ static int cmd_backup(struct dctl *d, int argc, char **argv, struct chassis_erro
     if (fd < 0) {
         return chassis_error_code(err, -errno, "create '%s'", part);
     }
-    int rc = dctl_cluster_choose_node(d, err);
-    rc = rc != 0 ? rc : dctl_cluster_save(d, fd, UINT64_MAX, 0, &saved, err);
+    int rc = receive_backup(d, fd, &saved, err);
     rc = rc != 0 ? rc : sync_and_rename(fd, part, argv[0], err);
     close(fd);
     unlink(part);
@@ -324,7 +349,8 @@ const struct dctl_command dctl_cluster_commands[] = {
      NULL, 0, 1, cluster_options, cmd_transfer},
     {"cluster backup", "FILE", "Write the replicated state of one service to FILE.",
      "The file is complete and checked when it has its name. `blueprint --restore FILE` starts a\n"
-     "new cluster from it. Catalyst, Draco and Drasi each need a backup of their own.",
+     "new cluster from it. Catalyst, Draco and Drasi each need a backup of their own.\n"
+     "With - as FILE the backup goes to standard output, and is complete if the exit code is 0.",
      1, 1, cluster_options, cmd_backup},
     {"cluster verify", "", "Have each node read its data now, and compare their states.",
      "Nodes repair what is found. One whose store is damaged, or that differs from a majority, ends.\n"
