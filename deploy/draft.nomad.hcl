@@ -1,4 +1,4 @@
-# Draft on Nomad, with TLS. See docs/guide/containers.md.
+# Draft on Nomad 1.6.3 or later, with TLS. See docs/guide/containers.md.
 #
 #   nomad job run -var image=… -var 'nodes=["n1","n2","n3"]' draft.nomad.hcl
 #
@@ -90,12 +90,6 @@ locals {
 job "draft" {
   datacenters = var.datacenters
 
-  constraint {
-    attribute = "${node.unique.name}"
-    operator  = "set_contains_any"
-    value     = join(",", var.nodes)
-  }
-
   # No auto_revert: once all nodes run a new version, the cluster version rises and never falls.
   update {
     max_parallel      = 1
@@ -116,6 +110,13 @@ job "draft" {
         value    = "true"
       }
 
+      # The console stays on the first node, so that people know its address.
+      constraint {
+        attribute = "${node.unique.name}"
+        operator  = "set_contains_any"
+        value     = group.key == "console" ? var.nodes[0] : join(",", var.nodes)
+      }
+
       # A node's data are on its host, so it is started there again, without end.
       restart {
         attempts = 5
@@ -127,6 +128,7 @@ job "draft" {
       network {
         port "grpc" { static = group.value.grpc }
         port "https" { static = group.value.http }
+        port "admin" { static = group.value.http + 100 }
       }
 
       volume "data" {
@@ -144,14 +146,20 @@ job "draft" {
         provider = "nomad"
         name     = "draft-${group.key}"
         port     = "https"
+      }
+
+      # The check asks the admin port, which has no TLS, because the agent does not trust our authority.
+      service {
+        provider = "nomad"
+        name     = "draft-${group.key}-admin"
+        address  = "127.0.0.1"
+        port     = "admin"
 
         check {
-          type            = "http"
-          protocol        = "https"
-          tls_skip_verify = true
-          path            = "/readyz"
-          interval        = "5s"
-          timeout         = "3s"
+          type     = "http"
+          path     = "/readyz"
+          interval = "5s"
+          timeout  = "3s"
         }
       }
 

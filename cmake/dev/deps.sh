@@ -66,7 +66,7 @@ $limited $install --download-only "$@" || {
 }
 $install "$@"
 if [ -d /run/systemd/system ]; then
-    for unit in etcd prometheus beanstalkd postgresql pgbouncer mosquitto; do
+    for unit in containerd etcd prometheus beanstalkd postgresql pgbouncer mosquitto; do
         case " $* " in
         *" $unit "* | *" $unit-server "*) systemctl disable --now --quiet $unit || true ;;
         esac

@@ -10,6 +10,7 @@ foreign_install() {
     export DRAFT_FOREIGN=$deps_dir/foreign
     conda_install foreign "$DRAFT_FOREIGN"
     envoy_install "$DRAFT_FOREIGN" # after conda_install, which empties the folder
+    conda_install helm "$deps_dir/helm"
     brokers_install
 }
 

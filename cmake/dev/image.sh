@@ -25,17 +25,20 @@ cmd_image() {
 
 # ./dev test --containers [CASE]
 containers_test() {
-    local tools=$deps_dir/containers
-    conda_install containers "$tools"
+    local file files=(forms pods kubelet)
+    [[ $1 =~ ^(forms|pods|kubelet)?$ ]] || usage_error "test --containers: forms, pods or kubelet, not '$1'"
+    [ -z "$1" ] || files=("$1")
+    conda_install containers "$deps_dir/containers"
+    if [ "${files[-1]}" = kubelet ]; then
+        conda_install containers-earlier "$deps_dir/containers-earlier"
+        packages_install kubelet
+    fi
     cmd_image
     build release echo
     mkdir -p build/tmp
-    export DRAFT_LAYOUT=$root/build/image DRAFT_TOOLS=$tools/bin DRAFT_BUILD=$root/build/release
-    case $1 in
-    "") run_script tests/pods/forms.py && run_script tests/pods/pods.py ;;
-    forms | pods) run_script "tests/pods/$1.py" ;;
-    *) usage_error "test --containers: forms or pods, not '$1'" ;;
-    esac
+    export DRAFT_LAYOUT=$root/build/image DRAFT_BUILD=$root/build/release
+    export DRAFT_TOOLS=$deps_dir/containers/bin DRAFT_EARLIER_TOOLS=$deps_dir/containers-earlier/bin
+    for file in "${files[@]}"; do run_script "tests/pods/$file.py"; done
 }
 
 # dctl release --arch arm64, with a chassis that is built for it.

@@ -6,6 +6,7 @@
 test_reports=()  # JUnit files
 scripts_passed=0 # tests that ctest does not list
 scripts_failed=0
+scripts_skipped=() # as options of report.py
 tests_left=0     # by a quick run
 release_tests=() # options of ctest that choose among the tests of the release build
 sanitized=sanitized # the label of the end-to-end tests that run under ASan
@@ -27,6 +28,8 @@ run_tests() {
 run_script() {
     if DRAFT_BIN=$root/build/release/bin DRAFT_SOURCE=$root DRAFT_TMP=$root/build/tmp "$@"; then
         scripts_passed=$((scripts_passed + 1))
+    elif [ $? = 77 ]; then
+        scripts_skipped+=("--skipped=$1")
     else
         scripts_failed=$((scripts_failed + 1))
     fi
@@ -35,7 +38,7 @@ run_script() {
 # test_report [PATTERN]
 test_report() {
     /usr/bin/python3 tests/lib/report.py --passed "$scripts_passed" --failed "$scripts_failed" \
-        --left "$tests_left" "--pattern=${1:-}" "${test_reports[@]}"
+        "${scripts_skipped[@]}" --left "$tests_left" "--pattern=${1:-}" "${test_reports[@]}"
 }
 
 # test_in PRESET [PATTERN]: build the preset and run the tests that are meant for it.

@@ -11,20 +11,21 @@ secrets:
   platform: "" # default: RELEASE-platform
   dracoKeys: "" # default: RELEASE-draco-keys
 
+# How long the cluster's name server keeps an answer. A new pod is ready only after that time.
+dnsCacheSeconds: 30
+
 # For all services. Each service below takes the same keys, which then win.
 defaults:
   env: {} # such as DRAFT_SERVICE_LOGGING_LEVEL: debug
   resources:
     requests: {cpu: 100m, memory: 128Mi}
   storageClass: "" # default: the cluster's
-  podAnnotations: {}
-  nodeSelector: {}
-  tolerations: []
+  podTemplate: {} # merged into the pods' template, such as {spec: {nodeSelector: {disk: ssd}}}
   affinity: {} # default: the pods of a service prefer different nodes
   volumes: [] # further ones, such as for a secret store
   volumeMounts: []
 
-# To grow a cluster, raise replicas. To shrink it, run dctl cluster remove first.
+# To grow a cluster, raise replicas. To shrink it, run dctl cluster remove first, and set shrinkTo too.
 # Kubernetes lets neither storage nor storageClass change after the installation.
 blueprint:
   replicas: 3

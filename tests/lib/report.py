@@ -2,9 +2,10 @@
 """The end of a run of tests, from the scheduler's JUnit files: the slowest tests, what was skipped and why,
 what failed, and the closing line.
 
-report.py [--passed N] [--failed N] [--left N] [--pattern P] FILE…
+report.py [--passed N] [--failed N] [--skipped NAME]… [--left N] [--pattern P] FILE…
 
---passed and --failed count tests that ran without the scheduler, and --left those that a quick run left out.
+--passed, --failed and --skipped are of tests that ran without the scheduler. --left counts those that a quick
+run left out.
 
 A run without tests has failed. With a pattern, it is enough that the tests of one build match.
 """
@@ -81,11 +82,14 @@ def main() -> int:
     parser = argparse.ArgumentParser()
     parser.add_argument("--passed", type=int, default=0)
     parser.add_argument("--failed", type=int, default=0)
+    parser.add_argument("--skipped", action="append", default=[])
     parser.add_argument("--left", type=int, default=0)
     parser.add_argument("--pattern", default="")
     parser.add_argument("files", nargs="*", type=Path)
     options = parser.parse_args()
     results = Results(passed=options.passed, failed=["a script, see above"] * options.failed)
+    for name in options.skipped:
+        results.skipped["see above"].append(name)
     for file in options.files:
         results.read(file, bool(options.pattern))
     if not (results.passed or results.failed):

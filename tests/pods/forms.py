@@ -1,25 +1,80 @@
 #!/usr/bin/python3
-"""The tools of Compose, Helm, Kubernetes and Nomad accept the files of deploy/. No engine, kubelet or
-Nomad agent runs."""
+"""Compose and Nomad accept the files of deploy/. A Nomad agent runs, but no Docker."""
 import json
 import re
-import shutil
 
 import sandbox
-from sandbox import GATEWAY, SOURCE, WORK, helm_template, must, nomad
-from e2e import check, main, processes, run, wait_for
+from sandbox import SOURCE, WORK, get, must, nomad
+from e2e import check, main, processes, wait_for
+
+API = "http://127.0.0.1:4646/v1"
+# The agent asks no cloud's metadata service, no update server, and no other daemon.
+AGENT = """
+disable_update_check = true
+consul {
+  auto_advertise   = false
+  server_auto_join = false
+  client_auto_join = false
+}
+client {
+  cpu_total_compute = 4000
+  network_interface = "lan"
+  options = {
+    "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean,consul,vault"
+    "driver.allowlist"     = "raw_exec"
+  }
+}
+plugin "raw_exec" {
+  config {
+    enabled    = true
+    no_cgroups = true
+  }
+}
+"""
 
 
-def the_files_name_this_version(running):
+def compose_names_this_version(running):
     version = re.search(r"project\(draft VERSION (\S+)", (SOURCE / "CMakeLists.txt").read_text())[1]
-    check(f'image: "localhost/draft:{version}"' in helm_template(), "the chart")
     images = must("docker-compose", "--file", SOURCE / "deploy/compose.yaml", "config", "--images")
     check(set(images.split()) == {f"localhost/draft:{version}"}, "Compose, which accepts its file")
 
 
-def nomad_accepts_the_job(running):
+def start_agent(running):
+    must("mount", "-t", "tmpfs", "-o", "ro", "none", "/sys/fs/cgroup")  # it would make cgroups of its own
+    (WORK / "agent.hcl").write_text(AGENT)
+    running.add(processes.Server(["nomad", "agent", "-dev", "-node=n1", f"-data-dir={WORK}/nomad",
+                                  f"-config={WORK}/agent.hcl"], log=f"{WORK}/nomad.log"))
+    wait_for("the agent", lambda: '"Status":"ready"' in get(f"{API}/nodes")[1], 120, 0.5)
+
+
+def run_without_docker(nodes, name):
+    """Starts one group of the job as a plain process, with its constraints, ports and checks."""
+    job = json.loads(nomad(["run", "-output"], nodes))["Job"]
+    group = next(group for group in job["TaskGroups"] if group["Name"] == name)
+    task = group["Tasks"][0]
+    env = {key: value.replace("/etc/draft", f"{WORK}/secrets/platform").replace("/data", f"{WORK}")
+           for key, value in task["Env"].items()}
+    task.update(Driver="raw_exec", User="", VolumeMounts=None, Env=env,
+                Config={"command": f"{processes.BIN}/{name}"})
+    job.update(ID=name, TaskGroups=[group | {"Volumes": None}])
+    must("nomad", "job", "run", "-detach", "-json", "-", stdin=json.dumps({"Job": job}))
+
+
+def nomad_accepts_and_places_the_job(running):
+    start_agent(running)
     for nodes in (["n1"], ["n1", "n2", "n3", "n4", "n5"]):
-        check("Job validation successful" in nomad(["validate"], nodes), f"for {len(nodes)} nodes")
+        said = nomad(["validate"], nodes)
+        check(said.strip() == "Job validation successful", f"for {len(nodes)} nodes: {said.strip()}")
+    must(f"{processes.BIN}/dctl", "machine", "secrets", "--host=n1", f"--to={WORK}/secrets")
+    run_without_docker(["n0", "n1"], "console")
+    wait_for("a refusal", lambda: '"ConstraintFiltered":{' in get(f"{API}/job/console/evaluations")[1], 60)
+    check(get(f"{API}/job/console/allocations")[1].strip() == "[]", "the console runs only on the first node")
+    run_without_docker(["n1"], "blueprint")
+    wait_for("the deployment", lambda: '"Status":"successful"' in get(f"{API}/job/blueprint/deployment")[1],
+             120, 0.5)
+    allocation = json.loads(get(f"{API}/job/blueprint/allocations")[1])[0]["ID"]
+    checks = json.loads(get(f"{API}/client/allocation/{allocation}/checks")[1]).values()
+    check([c["Status"] for c in checks] == ["success"], "Blueprint passes the agent's health check")
 
 
 def nomad_waits_for_a_stop(running):
@@ -30,73 +85,5 @@ def nomad_waits_for_a_stop(running):
         check(drain + 20 <= task["KillTimeout"] / 1e9 <= 30, f"{group['Name']}, within max_kill_timeout")
 
 
-def helm_refuses_mistakes(running):
-    chart = str(SOURCE / "deploy/helm")
-    must("helm", "lint", "--strict", chart, "--set=image.repository=localhost/draft")
-    for setting, cause in (("image.tag=1", "set image.repository"), ("blueprint.replica=5", "replica"),
-                           ("blueprint.replicas=0", "minimum")):
-        done = run(["helm", "template", chart, f"--set={setting}"])
-        check(done.code != 0 and cause in done.err, f"{setting} is refused")
-    check('value: "1000000"' in helm_template("defaults.env.DRAFT_SERVICE_TRACING_RATE=1000000"),
-          "a large number stays as it was written")
-
-
-def helm_passes_values_on_as_they_were_written(running):
-    def install(values):
-        return run(["helm", "install", "draft", str(SOURCE / "deploy/helm"), "--dry-run=client",
-                    "--set=image.repository=draft", "--values=-"], stdin=values)
-    check('image: "draft:20261229"' in install("image: {tag: 20261229}").out, "a tag of many digits")
-    check("put it in quotes" in install("image: {tag: 1.10}").err, "a tag that would lose a digit is refused")
-    out = install("fuse: {service: {loadBalancerSourceRanges: [192.0.2.0/24], externalTrafficPolicy: Local,"
-                  " externalTraficPolicy: Local}}").out
-    check('loadBalancerSourceRanges: ["192.0.2.0/24"]' in out and 'externalTrafficPolicy: "Local"' in out,
-          "the restrictions of a load balancer")
-    check(out.count("WARNING") == 1 and "fuse.service.externalTraficPolicy has no effect" in out,
-          "a misspelt key is named")
-
-
-def start_api_server(running):
-    """The start of a command of kubectl."""
-    must("openssl", "genrsa", "-out", WORK / "accounts.key", "2048")
-    (WORK / "tokens").write_text("test,admin,1,system:masters\n")
-    running.add(processes.Server(["etcd", f"--data-dir={WORK}/etcd"], log=f"{WORK}/etcd.log"))
-    server = processes.Server(
-        ["kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", f"--cert-dir={WORK}/certificates",
-         "--bind-address=127.0.0.1", f"--advertise-address={GATEWAY}", f"--token-auth-file={WORK}/tokens",
-         "--service-cluster-ip-range=198.51.100.0/24", "--service-account-issuer=https://localhost",
-         f"--service-account-key-file={WORK}/accounts.key",
-         f"--service-account-signing-key-file={WORK}/accounts.key"], log=f"{WORK}/api.log")
-    running.add(server)
-    kubectl = ["kubectl", "--server=https://127.0.0.1:6443", "--token=test", "--insecure-skip-tls-verify"]
-    wait_for("the API server", lambda: not server.alive() or (
-        sandbox.get("https://127.0.0.1:6443")[0] and run([*kubectl, "get", "--raw=/readyz"]).code == 0), 240)
-    check(server.alive(), "kube-apiserver runs" if server.alive() else server.tail())
-    return [*kubectl, "--namespace=shop", "--warnings-as-errors"]
-
-
-def kubernetes_accepts_the_chart_and_its_upgrade(running):
-    kubectl = start_api_server(running)
-    must(*kubectl, "create", "-f", "-", stdin=json.dumps({
-        "apiVersion": "v1", "kind": "Namespace",
-        "metadata": {"name": "shop", "labels": {"pod-security.kubernetes.io/warn": "restricted"}}}))
-    must(f"{processes.BIN}/dctl", "machine", "secrets", "--host=*.draft.shop.svc", f"--to={WORK}/secrets")
-    for name, folder in (("platform", "platform"), ("draco-keys", "platform/draco-keys")):
-        must(*kubectl, "create", "secret", "generic", f"draft-{name}", f"--from-file={WORK}/secrets/{folder}")
-    earlier = shutil.copytree(SOURCE / "deploy/helm", WORK / "earlier")
-    (earlier / "Chart.yaml").write_text(re.sub(r"(?m)^(version|appVersion): .*", r"\1: 0.0.1",
-                                               (earlier / "Chart.yaml").read_text()))
-    apply = [*kubectl, "apply", "-f", "-"]
-    made = must(*apply, stdin=helm_template(chart=earlier))
-    check(made.count("statefulset.apps/") == 6, "it is installed at the restricted level, without a warning")
-    changed = must(*apply, stdin=helm_template("blueprint.replicas=5", "draco.env.DRAFT_SERVICE_WORKERS=4"))
-    check("draft-blueprint configured" in changed, "another version and size change no immutable field")
-    guide = (SOURCE / "docs/guide/containers.md").read_text()
-    check("created" in must(*apply, stdin=re.search(r"(?s)```yaml\n(.*?)```", guide)[1]),
-          "so is the service of the guide")
-    weak = helm_template().replace("allowPrivilegeEscalation: false", "allowPrivilegeEscalation: true")
-    check("restricted" in run([*apply, "--dry-run=server"], stdin=weak).err, "a weaker pod would be noticed")
-
-
-sandbox.enter()
-main(the_files_name_this_version, nomad_accepts_the_job, nomad_waits_for_a_stop, helm_refuses_mistakes,
-     helm_passes_values_on_as_they_were_written, kubernetes_accepts_the_chart_and_its_upgrade)
+sandbox.enter("docker-compose", "nomad")
+main(compose_names_this_version, nomad_accepts_and_places_the_job, nomad_waits_for_a_stop)

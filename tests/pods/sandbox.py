@@ -2,12 +2,15 @@
 one bridge, with a name server. Nothing reaches the machine's network, and nothing outlives the test."""
 import json
 import os
+import re
+import shutil
 import signal
 import socket
 import ssl
 import struct
 import subprocess
 import sys
+import textwrap
 import threading
 import urllib.error
 import urllib.request
@@ -23,19 +26,38 @@ WORK = Path("/run/pods")
 NO_PROXY = urllib.request.ProxyHandler({})
 
 
-def enter():
-    """Starts this program again, in namespaces of its own. Call it before anything else."""
+def skip(lack):
+    print(f"skipped {Path(sys.argv[0]).name}: needs {lack}")
+    sys.exit(77)
+
+
+def needs(*programs):
+    """Skips this file's cases if a program is missing."""
     if os.getuid() != 0:
         sys.exit("these tests need root, for their namespaces and users: run them with sudo")
+    os.environ["PATH"] = f"{os.environ['DRAFT_TOOLS']}:{os.environ['PATH']}:/usr/sbin"
+    if missing := [program for program in programs if not shutil.which(program)]:
+        skip(", ".join(missing))
+
+
+def isolate_environment():
+    """Forgets the user's proxies, contexts and servers."""
+    for name in list(os.environ):
+        if name.lower().endswith("_proxy") or name.startswith(("NOMAD_", "HELM_", "DCTL_", "XDG_")):
+            del os.environ[name]
+    os.environ["HOME"] = str(WORK)
+
+
+def enter(*programs):
+    """Starts this program again, in namespaces of its own. Call it before anything else."""
+    needs(*programs)
     if "DRAFT_PODS" not in os.environ:
         os.environ["DRAFT_PODS"] = "1"
         os.execvp("unshare", ["unshare", "--net", "--mount", "--pid", "--mount-proc", "--kill-child",
                               "bash", "-c", '"$@"; exit $?', "-", sys.executable, *sys.argv])
-    for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
-        del os.environ[name]
     must("mount", "-t", "tmpfs", "-o", "mode=755", "pods", WORK.parent)
     WORK.mkdir()
-    os.environ.update(HOME=str(WORK), PATH=f"{os.environ['DRAFT_TOOLS']}:{os.environ['PATH']}")
+    isolate_environment()
     must("ip", "link", "set", "lo", "up")
     must("ip", "link", "add", "name", "lan", "up", "type", "bridge")
     must("ip", "address", "add", f"{GATEWAY}/24", "dev", "lan")
@@ -49,9 +71,15 @@ def must(*argv, **options):
     return done.out
 
 
-def helm_template(*settings, chart=SOURCE / "deploy/helm"):
-    return must("helm", "template", "draft", chart, "--namespace", "shop",
-                *(f"--set={s}" for s in ("image.repository=localhost/draft", *settings)))
+def printed(words):
+    """The one block of commands or of YAML that has these words, in the guide from "Kubernetes" on."""
+    guide = (SOURCE / "docs/guide/containers.md").read_text().partition("\n## Kubernetes")[2]
+    blocks = [fenced or textwrap.dedent(indented) for fenced, indented in
+              re.findall(r"(?m)^```yaml\n((?s:.*?))^```|((?:^    .*\n)+)", guide)]
+    found = [block for block in blocks if words in block]
+    if len(found) != 1:
+        raise Failed(f"{len(found)} blocks of the guide have '{words}'")
+    return found[0]
 
 
 def nomad(verb, nodes):
@@ -60,7 +88,7 @@ def nomad(verb, nodes):
 
 
 def get(url):
-    """(status, body) as a kubelet gets them: it shows no certificate and verifies none. 0 = no answer."""
+    """(status, body). It shows no certificate and verifies none. 0 = no answer."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     try:
@@ -93,12 +121,11 @@ class Image:
 
 
 class NameServer:
-    """Answers for `names`, {name: address}, with a TTL of 5 s as CoreDNS has in a cluster."""
+    """Answers for `names`, {name: address}."""
 
-    def __init__(self, search=""):
+    def __init__(self):
         self.names = {}
-        more = f"search {search}\noptions ndots:5\n" if search else ""
-        (WORK / "resolv.conf").write_text(f"nameserver {GATEWAY}\n{more}")
+        (WORK / "resolv.conf").write_text(f"nameserver {GATEWAY}\n")
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.socket.bind((GATEWAY, 53))
         self.thread = threading.Thread(target=self.serve, daemon=True)
@@ -158,7 +185,7 @@ class Container:
         self.mounts = [(WORK / "resolv.conf", "/etc/resolv.conf", True), *mounts]
         self.directory = directory or image.process["cwd"]
         self.capabilities = capabilities  # with these it is root
-        self.log, self.process, self.restarts = WORK / f"{name}.log", None, 0
+        self.log, self.process = WORK / f"{name}.log", None
 
     def argv(self, command):
         if self.capabilities is None:
@@ -191,7 +218,6 @@ class Container:
 
     def keep_running(self):
         if self.process and self.process.poll() is not None:
-            self.restarts += 1
             self.start()
 
     def send(self, number):

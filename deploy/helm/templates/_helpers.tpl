@@ -108,8 +108,54 @@ DRAFT_SERVICE_CONSOLE_URL: {{ .root.Values.console.url | quote }}
 {{- end }}
 {{- end }}
 
-{{/* The template of a service's pods. It also takes "replicated". */}}
+{{/* Merges the map "from" into the map "into". null removes a key. Lists are replaced, except those
+whose items have names: there an item replaces the one of its name, or is appended. A container is
+merged rather than replaced, and one without a name is the first. */}}
+{{- define "draft.merge" -}}
+{{- range $key, $value := .from -}}
+{{- $old := get $.into $key -}}
+{{- if kindIs "invalid" $value -}}
+  {{- $_ := unset $.into $key -}}
+{{- else if and (kindIs "map" $value) (kindIs "map" $old) -}}
+  {{- include "draft.merge" (dict "into" $old "from" $value) -}}
+{{- else if and (has $key (list "containers" "env" "ports" "volumes" "volumeMounts")) (kindIs "slice" $old) -}}
+  {{- $id := ternary "mountPath" "name" (eq $key "volumeMounts") -}}
+  {{- range $item := $value -}}
+    {{- $name := get $item $id | default (ternary (first $old).name "" (eq $key "containers")) -}}
+    {{- $items := list -}}
+    {{- $found := false -}}
+    {{- range $present := $old -}}
+      {{- if and $name (eq (get $present $id) $name) -}}
+        {{- $found = true -}}
+        {{- if eq $key "containers" -}}
+          {{- include "draft.merge" (dict "into" $present "from" $item) -}}
+        {{- else -}}
+          {{- $present = $item -}}
+        {{- end -}}
+      {{- end -}}
+      {{- $items = append $items $present -}}
+    {{- end -}}
+    {{- $old = ternary $items (append $items $item) $found -}}
+  {{- end -}}
+  {{- $_ := set $.into $key $old -}}
+{{- else -}}
+  {{- $_ := set $.into $key $value -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* The template of a service's pods, with the user's changes. It also takes "replicated". */}}
 {{- define "draft.pod" -}}
+{{- $pod := include "draft.plainPod" . | fromYaml -}}
+{{- with $pod.Error }}{{ fail . }}{{ end -}}
+{{- range list .root.Values.defaults (get .root.Values .name) -}}
+{{- include "draft.merge" (dict "into" $pod "from" (.podTemplate | default dict | toYaml | fromYaml)) -}}
+{{- end -}}
+{{- toYaml $pod -}}
+{{- end }}
+
+{{/* helm upgrade --reuse-values brings no new defaults, so every value may be absent. */}}
+{{- define "draft.plainPod" -}}
 {{- $root := .root -}}
 {{- $values := include "draft.values" . | fromYaml -}}
 {{- $ports := get (include "draft.ports" . | fromYaml) .name -}}
@@ -193,6 +239,10 @@ spec:
         failureThreshold: 6
       readinessProbe:
         httpGet: {scheme: HTTPS, port: https, path: /readyz}
+        {{- if or .replicated (and (eq .name "fuse") (gt (int $values.replicas) 1)) }}
+        # A rollout stops the next pod when this one is ready. By then its name must have the new address.
+        initialDelaySeconds: {{ add 5 (dig "dnsCacheSeconds" 30 $root.Values.AsMap) }}
+        {{- end }}
         periodSeconds: 5
         timeoutSeconds: 3
       resources: {{- toYaml $values.resources | nindent 8 }}

@@ -12,6 +12,10 @@ spec:
 {{- $service := dict "root" $ "name" $name "replicated" true }}
 {{- $values := include "draft.values" $service | fromYaml }}
 {{- if or (eq $name "blueprint") $values.enabled }}
+{{- $running := lookup "apps/v1" "StatefulSet" $.Release.Namespace (printf "%s-%s" $.Release.Name $name) | dig "spec" "replicas" 0 | int }}
+{{- if and (lt (int $values.replicas) $running) (ne (int $values.shrinkTo) (int $values.replicas)) }}
+{{- fail (printf "%s has %d nodes, and stopping some may cost the majority. First run dctl cluster remove for each pod from %s-%s-%d on, then add --set %s.shrinkTo=%d" $name $running $.Release.Name $name (int $values.replicas) $name (int $values.replicas)) }}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
