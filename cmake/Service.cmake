@@ -3,10 +3,12 @@
 # An executable on the whole chassis: SOURCES are compiled with the code made from PROTOS (see
 # Proto.cmake, also for PREFIX, IMPORTS and ALLOW_UNCHECKED_RULES). The version is that of the CMake project. LIBS are libraries. Works inside the tree and, as part of the package "chassis", outside.
 # n.openapi.json in the build folder describes the services of PROTOS.
+# SHORT_NAMES defines CHASSIS_SHORT_NAMES for SOURCES and TESTS: see <chassis/short_names.h>.
 # TESTS files… are tests with <chassis/test.h>. They become the program n_test.
 # MIGRATIONS dir holds the migrations of its SQL databases.
 # FOLDERS dirs… are served by chassis_with_folder under these names, and `dctl release` packs them.
 # PLUGINS … are what it loads with dlopen, so that `dctl release` packs them (see Release.cmake).
+# A Debug build links with mold, lld or gold, unless the linker's flags have a -fuse-ld.
 # -DCHASSIS_SANITIZE=address,undefined builds the services and their tests with these sanitizers.
 include_guard(GLOBAL)
 include(${CMAKE_CURRENT_LIST_DIR}/Folders.cmake)
@@ -21,8 +23,29 @@ if(CHASSIS_SANITIZE)
     add_link_options(${CHASSIS_SANITIZE_OPTIONS})
 endif()
 
+# The option for the fastest linker that works here; nothing if the project has chosen one. GNU ld takes
+# most of the time between an edit and the restart.
+function(_chassis_find_fast_linker ret_option)
+    set(${ret_option} "" PARENT_SCOPE)
+    get_directory_property(chosen LINK_OPTIONS)
+    set(flags "${chosen} ${CMAKE_EXE_LINKER_FLAGS} ${CMAKE_EXE_LINKER_FLAGS_DEBUG} ${CMAKE_C_FLAGS}")
+    if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug" OR CMAKE_CROSSCOMPILING OR CMAKE_LINKER_TYPE
+            OR flags MATCHES "-fuse-ld=|--ld-path=")
+        return()
+    endif()
+    include(CheckLinkerFlag)
+    set(CMAKE_REQUIRED_QUIET TRUE)
+    foreach(linker mold lld gold)
+        check_linker_flag(C -fuse-ld=${linker} CHASSIS_LINKS_WITH_${linker})
+        if(CHASSIS_LINKS_WITH_${linker})
+            set(${ret_option} -fuse-ld=${linker} PARENT_SCOPE)
+            return()
+        endif()
+    endforeach()
+endfunction()
+
 function(chassis_service)
-    cmake_parse_arguments(ARG "ALLOW_UNCHECKED_RULES" "NAME;PREFIX;MIGRATIONS"
+    cmake_parse_arguments(ARG "ALLOW_UNCHECKED_RULES;SHORT_NAMES" "NAME;PREFIX;MIGRATIONS"
         "SOURCES;PROTOS;IMPORTS;LIBS;TESTS;PLUGINS;FOLDERS" ${ARGN})
     if(NOT ARG_NAME OR NOT ARG_SOURCES OR ARG_UNPARSED_ARGUMENTS)
         message(FATAL_ERROR
@@ -32,6 +55,9 @@ function(chassis_service)
         message(WARNING "${CMAKE_MATCH_1} is not compiled: add CXX to the LANGUAGES of project()")
     endif()
     add_executable(${ARG_NAME} ${ARG_SOURCES})
+    if(ARG_SHORT_NAMES)
+        target_compile_definitions(${ARG_NAME} PRIVATE CHASSIS_SHORT_NAMES)
+    endif()
     if(PROJECT_VERSION)
         set(version_file ${CMAKE_CURRENT_BINARY_DIR}/${ARG_NAME}_version.c)
         file(CONFIGURE OUTPUT ${version_file} CONTENT
@@ -56,7 +82,8 @@ const char chassis_service_version[] = \"${PROJECT_VERSION}\";
         # For the stack of a crash. With DWARF 5, addr2line 2.40 can name the wrong file.
         target_compile_options(${ARG_NAME} PRIVATE -funwind-tables
             $<$<CONFIG:Debug,RelWithDebInfo>:-gdwarf-4>)
-        target_link_options(${ARG_NAME} PRIVATE -Wl,--build-id)
+        _chassis_find_fast_linker(linker)
+        target_link_options(${ARG_NAME} PRIVATE -Wl,--build-id ${linker})
     endif()
     if(CHASSIS_SANITIZE)
         target_compile_options(${ARG_NAME} PRIVATE ${CHASSIS_SANITIZE_OPTIONS})

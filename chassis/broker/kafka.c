@@ -3,7 +3,6 @@
 #include <pthread.h>
 
 #include "base/assert.h"
-#include "base/utf8.h"
 #include "broker/metrics.h"
 #include "broker/tracing.h"
 #include "os/plugins.h"
@@ -34,14 +33,12 @@ static int run_handler(struct kafka_handler *h, const struct chassis_event *even
                        struct chassis_error *why)
 {
     chassis_counter_add(metrics.received, 1);
-    int rc = broker_run_handler(event, h->group, h->fn, h->data, h->metrics.stats);
+    int rc = broker_run_handler(event, h->group, h->fn, h->data, h->metrics.stats, why);
     chassis_counter_add(rc == 0 ? h->metrics.succeeded : h->metrics.failed, 1);
     if (rc == 0) {
         return 0;
     }
     chassis_counter_add(metrics.failed, 1);
-    chassis_error_set(why, rc, "%s", chassis_status_text(rc));
-    chassis_utf8_show(why->text, sizeof why->text);
     uint64_t n = chassis_counter_value(h->metrics.failed);
     chassis_log_at(host.log, (n & (n - 1)) == 0 ? CHASSIS_LOG_WARN : CHASSIS_LOG_DEBUG,
                    "a handler did not take an event", chassis_f_str("what", h->name),

@@ -82,7 +82,7 @@ static void log_failure(const struct subscription *s, const struct received *r)
     chassis_log_at(s->broker->log, (n & (n - 1)) == 0 ? CHASSIS_LOG_WARN : CHASSIS_LOG_DEBUG,
                    "a handler did not take an event", chassis_f_str("what", s->what),
                    chassis_f_view("id", r->event.id), chassis_f_code(r->result),
-                   chassis_f_u64("failures", n));
+                   chassis_f_str("error", r->reason), chassis_f_u64("failures", n));
 }
 
 /* Handles one event, then requeues itself so that other tasks can run. */
@@ -104,9 +104,11 @@ void received_run_worker(struct chassis_task *task)
     r->begun = true;
     pthread_mutex_unlock(&b->mutex);
     chassis_counter_add(b->received, 1);
-    r->result = broker_run_handler(&r->event, s->group, s->handler, s->data, s->stats);
+    struct chassis_error why;
+    r->result = broker_run_handler(&r->event, s->group, s->handler, s->data, s->stats, &why);
     chassis_counter_add(r->result == 0 ? s->succeeded : s->failed, 1);
     if (r->result != 0) {
+        r->reason = chassis_arena_strdup(&r->arena, why.text);
         chassis_counter_add(b->failed, 1);
         log_failure(s, r);
     }
@@ -235,7 +237,7 @@ static unsigned take_answers(struct subscription *s, answer *list, struct chassi
         list[n].sequence = r->event.sequence;
         list[n].kind = kind_of(s, r->result);
         if (r->result != 0) {
-            list[n].reason = (char *)(uintptr_t)chassis_status_text(r->result);
+            list[n].reason = r->reason;
         }
         n++;
     }

@@ -17,6 +17,7 @@ struct received {
     uint64_t generation; /* of the stream that delivered it */
     bool begun;          /* a handler has it */
     int result;
+    char *reason; /* of a failure; in the arena */
 };
 
 struct worker {

@@ -6,6 +6,7 @@
 #include <chassis/log.h>
 
 #include "base/assert.h"
+#include "base/utf8.h"
 #include "os/os.h"
 #include "rpc/child.h"
 #include "rpc/context.h"
@@ -89,6 +90,15 @@ int broker_publish_traced(struct chassis_broker *broker, const struct chassis_ev
 
 /* ---- handling ---- */
 
+static _Thread_local struct chassis_error *explanation; /* of the handler that this thread runs */
+
+void broker_explain_failure(const struct chassis_error *why)
+{
+    if (explanation != NULL) {
+        *explanation = *why;
+    }
+}
+
 struct handler_call {
     chassis_event_fn handler;
     const struct chassis_event *event;
@@ -101,8 +111,23 @@ static int invoke_handler(void *data, struct chassis_error *err)
     return call->handler(call->event, call->data);
 }
 
+/* A text that the handler has left for another status is about another failure. */
+static int run_explained(struct handler_call *call, struct chassis_error *ret_why)
+{
+    chassis_error_clear(ret_why);
+    explanation = ret_why;
+    int rc = rpc_run_catching(invoke_handler, call, NULL);
+    explanation = NULL;
+    if (rc != 0 && (ret_why->code != rc || ret_why->text[0] == '\0')) {
+        chassis_error_set(ret_why, rc, "%s", chassis_status_text(rc));
+    }
+    chassis_utf8_show(ret_why->text, sizeof ret_why->text);
+    return rc;
+}
+
 int broker_run_handler(const struct chassis_event *event, const char *group,
-                       chassis_event_fn handler, void *data, struct handler_stats *stats)
+                       chassis_event_fn handler, void *data, struct handler_stats *stats,
+                       struct chassis_error *ret_why)
 {
     char type[TYPE_SIZE] = "";
     if (event->type.len != 0) {
@@ -120,7 +145,7 @@ int broker_run_handler(const struct chassis_event *event, const char *group,
     given.group = chassis_view_str(group != NULL ? group : "");
     struct handler_run run;
     handler_stats_begin(stats, &run, chassis_os_monotonic_ns());
-    int rc = rpc_run_catching(invoke_handler, &(struct handler_call){handler, &given, data}, NULL);
+    int rc = run_explained(&(struct handler_call){handler, &given, data}, ret_why);
     uint64_t now_ns = chassis_os_monotonic_ns();
     handler_stats_end(stats, &run, now_ns);
     if (rc == 0) {

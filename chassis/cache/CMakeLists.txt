@@ -1,5 +1,5 @@
-chassis_module(NAME cache LAYER 4 SOURCES cache.c connection.c lru.c redis.c url.c
-    DEPS base log metrics os net rpc)
+chassis_module(NAME cache LAYER 4 SOURCES cache.c connection.c lru.c messages.c redis.c url.c
+    DEPS base log metrics os proto net rpc)
 
 pkg_check_modules(HIREDIS QUIET IMPORTED_TARGET hiredis)
 if(NOT HIREDIS_FOUND)

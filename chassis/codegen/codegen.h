@@ -74,6 +74,7 @@ struct codegen_file {
     const char *base;     /* "examples/echo/v1/echo" */
     const char *symbol;   /* "examples_echo_v1_echo_file" */
     const char *c_prefix; /* of the short names of its types; NULL = they have none */
+    const char *symbols;  /* of its services and methods, with a space before and after each */
     struct codegen_service *services;
     size_t n_services;
 };
@@ -104,5 +105,10 @@ void codegen_header(struct codegen *g, const struct codegen_file *file, struct c
 void codegen_source(struct codegen *g, const struct codegen_file *file, struct chassis_buf *out);
 /* functions.c: the part of the header for handlers that return their status. */
 void codegen_functions(const struct codegen_service *s, struct chassis_buf *out);
+/* short_names.c: the part of the header that CHASSIS_SHORT_NAMES turns on. */
+void codegen_short_names(struct codegen *g, const struct codegen_file *file,
+                         struct chassis_buf *out);
+/* With the prefix blog, ".a.v1.Article.Tag" is blog_Article_Tag. */
+char *codegen_short_name(struct codegen *g, const char *prefix, const struct codegen_type *type);
 
 #endif

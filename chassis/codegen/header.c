@@ -13,8 +13,10 @@ static void handlers(const struct codegen_service *s, struct chassis_buf *out)
     }
     chassis_buf_printf(
         out,
-        "/* What serves the methods; one left NULL answers UNIMPLEMENTED. Of a stream "
-        "from the client\n * only `message` is needed. */\n"
+        "/* Handlers that end their calls themselves; most services fill in the struct of "
+        "functions "
+        "instead.\n * A method that is left NULL answers UNIMPLEMENTED. A stream from the client "
+        "needs only `message`. */\n"
         "struct %s_handlers {\n",
         s->prefix);
     for (size_t i = 0; i < s->n_methods; i++) {
@@ -65,7 +67,7 @@ static void server_side(const struct codegen_method *m, struct chassis_buf *out)
                            m->symbol, m->response);
     } else {
         chassis_buf_printf(out,
-                           "/* Answer and end the call. */\n"
+                           "/* Answer and end the call. A function returns 0 instead. */\n"
                            "static inline void %s_reply(\n"
                            "    struct chassis_call *call, const %s *res)\n"
                            "{\n"
@@ -78,7 +80,8 @@ static void server_side(const struct codegen_method *m, struct chassis_buf *out)
 static void unary_client(const struct codegen_method *m, struct chassis_buf *out)
 {
     chassis_buf_printf(out,
-                       "/* Call; %s_response() gives the typed answer inside `done`. */\n"
+                       "/* Call without waiting, as on the loop; %s_response() gives the answer "
+                       "inside `done`. */\n"
                        "static inline void %s(\n"
                        "    struct chassis_client *client, const %s *req,\n"
                        "    const struct chassis_call_options *options, chassis_reply_cb done, "
@@ -138,6 +141,8 @@ static void stream_client(const struct codegen_method *m, struct chassis_buf *ou
     }
     chassis_buf_printf(
         out,
+        "    struct chassis_client_stream *unwanted = NULL;\n"
+        "    ret_stream = ret_stream != NULL ? ret_stream : &unwanted;\n"
         "    int rc = chassis_stream_open(client, &%s_method, options, handlers, "
         "data, ret_stream,\n"
         "                                 err);\n"
@@ -271,21 +276,16 @@ static void messages(struct codegen *g, const struct codegen_file *file, const c
     }
 }
 
-/* With the prefix blog, ".a.v1.Article.Tag" is blog_Article_Tag. */
-static void short_names(struct codegen *g, const struct codegen_file *file, struct chassis_buf *out)
+/* For the option c_prefix, which needs no CHASSIS_SHORT_NAMES. */
+static void write_typedefs(struct codegen *g, const struct codegen_file *file,
+                           struct chassis_buf *out)
 {
-    const char *package = file->proto->package;
-    size_t skipped = package != NULL && package[0] != '\0' ? strlen(package) + 1 : 0;
-    chassis_buf_append_str(out, "\n/* --- short names --- */\n\n");
+    chassis_buf_append_str(out, "\n/* --- names by c_prefix --- */\n\n");
     for (const struct codegen_type *t = g->types; t < g->types + g->n_types; t++) {
-        if (t->file != file->proto) {
-            continue;
+        if (t->file == file->proto) {
+            chassis_buf_printf(out, "typedef %s %s;\n", codegen_type_name(g, t->name),
+                               codegen_short_name(g, file->c_prefix, t));
         }
-        char *name = chassis_arena_printf(&g->arena, "%s%s", file->c_prefix, t->name + skipped);
-        for (char *dot; (dot = strchr(name, '.')) != NULL;) {
-            *dot = '_';
-        }
-        chassis_buf_printf(out, "typedef %s %s;\n", codegen_type_name(g, t->name), name);
     }
 }
 
@@ -326,7 +326,7 @@ void codegen_header(struct codegen *g, const struct codegen_file *file, struct c
     messages(g, file, file->proto->package != NULL ? file->proto->package : "",
              file->proto->message_type, file->proto->n_message_type, out);
     if (file->c_prefix != NULL) {
-        short_names(g, file, out);
+        write_typedefs(g, file, out);
     }
     for (size_t i = 0; i < file->n_services; i++) {
         const struct codegen_service *s = &file->services[i];
@@ -337,6 +337,8 @@ void codegen_header(struct codegen *g, const struct codegen_file *file, struct c
         }
         codegen_functions(s, out);
     }
-    chassis_buf_append_str(out, "\n#ifdef __cplusplus\n}\n#endif\n\n#endif\n");
+    chassis_buf_append_str(out, "\n#ifdef __cplusplus\n}\n#endif\n");
+    codegen_short_names(g, file, out);
+    chassis_buf_append_str(out, "\n#endif\n");
     chassis_buf_fini(&guard);
 }

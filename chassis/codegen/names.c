@@ -266,6 +266,7 @@ static void separate_symbols(struct codegen *g, struct codegen_file *file)
             all[i].method->symbol = chassis_arena_printf(&g->arena, "%s_", all[i].method->symbol);
         }
     }
+    file->symbols = chassis_arena_strndup(&g->arena, taken.data, taken.len);
     free(all);
     chassis_buf_fini(&taken);
 }

@@ -83,17 +83,22 @@ static void encode_answer(struct chassis_call *call, struct chassis_outcome *out
     fail_if_refused(call, out);
 }
 
-/* Fails a call whose handler gave up after a failed send, and then ended it as if all was sent. */
+/* Fails a call whose handler gave up after a failed send or read, and then ended it as if all was well. */
 static void fail_if_incomplete(const struct chassis_call *call, struct chassis_outcome *out)
 {
     int code = atomic_load_explicit(&call->send_error, memory_order_relaxed);
+    const char *text = "the answer was not sent to its end";
+    if (code == 0) {
+        code = atomic_load_explicit(&call->children.unheeded, memory_order_relaxed);
+        text = "a stream that this call has read was broken off";
+    }
     if (code == 0 || out->code != 0 || call->has_lost_header) {
         return;
     }
     if (chassis_os_monotonic_ns() >= call->deadline_ns) {
         code = CHASSIS_DEADLINE_EXCEEDED;
     }
-    *out = (struct chassis_outcome){.code = code, .text = "the answer was not sent to its end"};
+    *out = (struct chassis_outcome){.code = code, .text = text};
 }
 
 /* Gives the transport the outcome, with what interceptors and on_end have set meanwhile. */
@@ -125,6 +130,7 @@ static void call_end(struct chassis_call *call)
             (struct chassis_arena){0}; /* a handler that goes on by mistake may still read it */
     } else {
         call->answer_arena = (struct chassis_arena){0};
+        rpc_call_forget_lists(call);
     }
     if (call->on_end == NULL) {
         send_end(call, out);
@@ -178,11 +184,16 @@ void chassis_call_fail_error(struct chassis_call *call, const struct chassis_err
     }
 }
 
-void chassis_call_fail_from(struct chassis_call *call, const struct chassis_error *err)
+void chassis_call_pass_on_(struct chassis_call *call, int status)
 {
     if (!chassis_call_ended(call)) {
-        rpc_children_pass_on(call, err);
+        rpc_children_pass_on(call, status);
     }
+}
+
+void chassis_call_fail_from(struct chassis_call *call, const struct chassis_error *err)
+{
+    chassis_call_pass_on_(call, err->code);
     chassis_call_fail_error(call, err);
 }
 

@@ -12,6 +12,7 @@
 #include <sys/types.h>
 
 #include "base/list.h"
+#include "base/table.h"
 #include "metrics/trace.h"
 #include "rpc/child.h"
 #include "rpc/overload/shed.h"
@@ -178,6 +179,7 @@ struct chassis_call {
     struct chassis_arena arena;            /* of the call */
     struct chassis_arena message_arena;    /* of one message of a stream from the client */
     struct chassis_arena answer_arena;     /* set up on first use */
+    struct chassis_table lists;            /* in the answer arena (lists.c) */
     _Alignas(max_align_t) uint8_t first[]; /* RPC_FIRST bytes; small: RPC_FIRST_OWN */
 };
 
@@ -200,6 +202,14 @@ static inline uint64_t rpc_deadline_after(uint64_t now_ns, uint64_t timeout_ms)
 {
     bool has = timeout_ms != 0 && timeout_ms < (UINT64_MAX - now_ns) / CHASSIS_NS_PER_MS;
     return has ? now_ns + timeout_ms * CHASSIS_NS_PER_MS : UINT64_MAX;
+}
+
+/* Whenever the answer arena is given up. */
+static inline void rpc_call_forget_lists(struct chassis_call *call)
+{
+    if (call->lists.n != 0) {
+        chassis_table_fini(&call->lists, NULL);
+    }
 }
 
 /* For a call found in a shard's list, under its lock. False: the call is being freed. */

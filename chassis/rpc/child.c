@@ -93,12 +93,23 @@ void rpc_children_cancel(struct chassis_call *call)
 void rpc_children_fini(struct chassis_call *call)
 {
     if (call->children.listed) {
+        struct chassis_list owned;
+        chassis_list_init(&owned);
         pthread_mutex_lock(lock_of(call));
         chassis_list_foreach_safe (it, &call->children.list) {
-            chassis_list_entry(it, struct rpc_child, link)->parent = NULL;
+            struct rpc_child *child = chassis_list_entry(it, struct rpc_child, link);
+            child->parent = NULL;
             chassis_list_remove(it);
+            if (child->release != NULL) {
+                chassis_list_append(&owned, it);
+            }
         }
         pthread_mutex_unlock(lock_of(call));
+        chassis_list_foreach_safe (it, &owned) {
+            struct rpc_child *child = chassis_list_entry(it, struct rpc_child, link);
+            chassis_list_remove(it);
+            child->release(child);
+        }
     }
     free(atomic_load_explicit(&call->children.last, memory_order_acquire));
 }
@@ -153,10 +164,10 @@ static void add_detail(struct chassis_call *call, struct chassis_view any)
     }
 }
 
-void rpc_children_pass_on(struct chassis_call *call, const struct chassis_error *err)
+void rpc_children_pass_on(struct chassis_call *call, int code)
 {
     struct rpc_failure *failure = atomic_exchange(&call->children.last, NULL);
-    int grpc_code = chassis_status_to_grpc(err->code);
+    int grpc_code = chassis_status_to_grpc(code);
     if (failure != NULL && failure->grpc_code == grpc_code) {
         struct chassis_reader reader = chassis_reader(chassis_view(failure->status, failure->len));
         struct wire_field field;
@@ -167,5 +178,5 @@ void rpc_children_pass_on(struct chassis_call *call, const struct chassis_error 
         }
     }
     free(failure);
-    rpc_call_child_failed(call, err->code, chassis_view(NULL, 0));
+    rpc_call_child_failed(call, code, chassis_view(NULL, 0));
 }

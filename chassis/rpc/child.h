@@ -4,7 +4,7 @@
  * then fails with one of those statuses, the failure is relayed: the answer gets the trailer
  * CHASSIS_RELAYED_TRAILER, and the caller neither retries it nor holds it against this instance.
  *
- * Invariants: a child holds no reference and may outlive its parent. A call that has ended cancels
+ * Invariants: a child holds no reference, and may outlive its parent. A call that has ended cancels
  * nobody.
  * Threads: any. Ownership: the caller's memory, from begin to end.
  */
@@ -26,6 +26,8 @@ struct rpc_child {
     pthread_mutex_t *lock;       /* guards the two above; NULL = it has no parent */
     void (*cancel)(struct rpc_child *child);
     const char *callee; /* the service that it calls, in lasting memory; may be NULL */
+    /* If set, the child does not outlive its parent: this ends it, on any thread, without blocking. */
+    void (*release)(struct rpc_child *child);
 };
 
 /* The call whose trace new work continues, or NULL. `ret_bound`: the work is also its child, with its
@@ -52,6 +54,7 @@ struct rpc_children { /* zero = none */
     atomic_uint failed;               /* a bit for each gRPC status */
     struct rpc_failure *_Atomic last; /* the latest failure, if it had details */
     const char *_Atomic callee;       /* of the latest child that failed */
+    atomic_int unheeded;              /* the failure of a reader that nobody has asked for */
 };
 void rpc_children_cancel(struct chassis_call *call);
 /* The call is ending with `code`. Adds the trailer if that is due. */
@@ -61,6 +64,6 @@ const char *rpc_children_blame(const struct chassis_call *call, int code);
 void rpc_children_fini(struct chassis_call *call);
 
 /* Before the call fails with the error of a child: takes over the details of that failure. */
-void rpc_children_pass_on(struct chassis_call *call, const struct chassis_error *err);
+void rpc_children_pass_on(struct chassis_call *call, int code);
 
 #endif

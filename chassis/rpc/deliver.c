@@ -39,6 +39,7 @@ static void call_free(struct chassis_call *call)
     }
     (rpc_on_loop(call) ? rpc_loop_fini : rpc_direct_fini)(call);
     chassis_arena_fini(&call->arena);
+    rpc_call_forget_lists(call);
     chassis_arena_fini(&call->answer_arena);
     (call->is_context ? rpc_call_free : rpc_server_call_put)(call);
 }

@@ -8,6 +8,8 @@
 #include "base/assert.h"
 #include "log/mistake.h"
 #include "proto/check.h"
+#include "proto/literal.h"
+#include "rpc/call_impl.h"
 #include "rpc/functions.h"
 
 void (*rpc_response_hook)(const struct chassis_call *call, const void *message,
@@ -25,17 +27,30 @@ static __attribute__((cold)) void show_to_sanitizer(const void *message)
     chassis_arena_fini(&scratch);
 }
 
+static void reply(struct chassis_call *call, const void *message, const void *live_stack)
+{
+    struct chassis_error why;
+    if (rpc_response_hook != NULL) {
+        rpc_response_hook(call, message, live_stack);
+    }
+    if (arena_has_sanitizer()) {
+        show_to_sanitizer(message);
+    }
+    if (literal_check_alive(message, live_stack, &why) != 0) {
+        rpc_call_refuse_answer(call, &why);
+        chassis_call_finish(call);
+        return;
+    }
+    chassis_call_reply(call, message);
+}
+
 void chassis_call_end(struct chassis_call *call, int code, const void *message,
                       const struct chassis_error *err)
 {
-    if (code == 0) {
-        if (rpc_response_hook != NULL) {
-            rpc_response_hook(call, message, __builtin_dwarf_cfa());
-        }
-        if (arena_has_sanitizer()) {
-            show_to_sanitizer(message);
-        }
-        chassis_call_reply(call, message);
+    if (code == 0 && message == NULL && chassis_call_method(call)->kind == CHASSIS_SERVER_STREAM) {
+        chassis_call_finish(call);
+    } else if (code == 0) {
+        reply(call, message, __builtin_dwarf_cfa());
     } else if (err != NULL && err->code == code) {
         chassis_call_fail_error(call, err);
     } else { /* any text in `err` is about another failure */

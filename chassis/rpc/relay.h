@@ -69,7 +69,7 @@ size_t rpc_relay_headers(struct chassis_call *call, const char *path,
                          const struct rpc_relay_clock *clock, struct chassis_arena *arena,
                          struct chassis_pair ret_headers[RPC_RELAY_HEADERS]);
 /* Inside the handler `message`: no further message is read, and `closed` waits, until the resume.
- * Both on the client's executor. */
+ * That may come from any thread. */
 void rpc_stream_hold(struct chassis_client_stream *stream);
 void rpc_stream_resume(struct chassis_client_stream *stream);
 

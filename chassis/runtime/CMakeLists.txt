@@ -1,7 +1,7 @@
 chassis_module(NAME runtime LAYER 6
     SOURCES
         access.c arguments.c background.c backup_sender.c boot.c brokers.c caches.c chassis.c checks.c claim.c
-        clock_check.c command_line.c console_url.c contract_routes.c cron.c due.c extensions.c fetch.c hung.c kafka_keys.c life.c listeners.c
+        clock_check.c command_line.c console_url.c consumers.c contract_routes.c cron.c due.c extensions.c fetch.c hung.c kafka_keys.c life.c listeners.c
         notify.c origin.c plugins.c reachable.c ready.c record_watch.c records.c registered.c routes.c run.c
         schedules.c settings.c size_defaults.c stages.c streams.c streams_backup.c tracing.c
         platform_service.c secrets.c stop.c trust.c urls.c users.c validate.c web.c

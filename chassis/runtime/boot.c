@@ -107,6 +107,7 @@ static const struct runtime_stage stages[] = {
     {"access", stage_access, unstage_access},
     {"registry", stage_registry, unstage_registry},
     {"rules", stage_rules, unstage_rules},
+    {"targets", stage_targets, NULL},
     {"brokers", stage_brokers, unstage_brokers},
     {"outboxes", stage_outboxes, unstage_outboxes},
     {"runners", stage_runners, unstage_runners},

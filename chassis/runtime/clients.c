@@ -2,6 +2,7 @@
 #include "auth/token_file.h"
 #include "rpc/blocking.h"
 #include "rpc/client/cluster.h"
+#include "rpc/client/declared.h"
 #include "rpc/client/failover.h"
 #include "rpc/client/policies.h"
 #include "runtime/internal.h"
@@ -261,8 +262,46 @@ int chassis_client(struct chassis *c, const char *target, struct chassis_client 
     return rc;
 }
 
+/* ---- chassis_target ---- */
+
+struct chassis_client *chassis_target(struct chassis *c, const char *target)
+{
+    for (unsigned i = 0; i < c->n_declared; i++) {
+        if (strcmp(rpc_declared_target(c->declared[i]), target) == 0) {
+            return c->declared[i];
+        }
+    }
+    if (c->config != NULL) {
+        return NULL;
+    }
+    if (target == NULL || target[0] == '\0' || c->n_declared == RUNTIME_CLIENTS_MAX) {
+        CHASSIS_PANIC("chassis_target: at most %d targets, each with a name", RUNTIME_CLIENTS_MAX);
+    }
+    return c->declared[c->n_declared++] = rpc_declared_new(target);
+}
+
+int stage_targets(struct chassis *c, struct chassis_error *err)
+{
+    for (unsigned i = 0; i < c->n_declared; i++) {
+        struct chassis_client *opened = NULL;
+        CHASSIS_TRY(chassis_client(c, rpc_declared_target(c->declared[i]), &opened, err));
+        rpc_declared_bind(c->declared[i], opened);
+    }
+    return 0;
+}
+
+void runtime_free_declared_clients(struct chassis *c)
+{
+    while (c->n_declared > 0) {
+        rpc_declared_free(c->declared[--c->n_declared]);
+    }
+}
+
 void runtime_free_clients(struct chassis *c)
 {
+    for (unsigned i = 0; i < c->n_declared; i++) {
+        rpc_declared_bind(c->declared[i], NULL);
+    }
     for (unsigned i = 0; i < c->n_clients; i++) {
         chassis_client_free(c->clients[i]);
     }

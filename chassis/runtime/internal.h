@@ -329,6 +329,8 @@ struct chassis {
     pthread_mutex_t shared_mutex; /* guards the clients of chassis_client */
     struct runtime_shared_client shared[RUNTIME_CLIENTS_MAX];
     unsigned n_shared;
+    struct chassis_client *declared[RUNTIME_CLIENTS_MAX]; /* by chassis_target */
+    unsigned n_declared;
 };
 
 /* Defined by CMake's chassis_service() if the project has a version. */
@@ -353,7 +355,9 @@ static inline bool runtime_only_migrates(const struct chassis *c)
 bool runtime_logs_for_people(const struct chassis *c); /* and not as JSON */
 
 /* clients.c */
+int stage_targets(struct chassis *c, struct chassis_error *err);
 void runtime_free_clients(struct chassis *c);
+void runtime_free_declared_clients(struct chassis *c);
 
 /* run.c */
 /* Boots, calls `started`, serves until a stop, and returns the exit code. `err` gets a failed boot. */

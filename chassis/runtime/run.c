@@ -221,6 +221,7 @@ void runtime_free(struct chassis *c)
     free(c->record_watches);
     free(c->group);
     free(c->files);
+    runtime_free_declared_clients(c);
     chassis_arena_fini(&c->route_memory);
     free(c->own_table);
     chassis_type_registry_free(c->types);

@@ -1,11 +1,14 @@
 #include "runtime/targets.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <unistd.h>
 
 #include "base/array.h"
 #include "base/spelling.h"
+#include "config/entry.h"
 #include "config/yaml.h"
+#include "rpc/client/declared.h"
 #include "runtime/internal.h"
 
 /* clang-format off */
@@ -175,6 +178,48 @@ static void check_target(struct chassis_buf *problems, const char *name)
     check_token(problems, &t);
 }
 
+/* Whether `name`, which has keys, looks like a slip for the declared target `wanted`, which has none.
+ * Other names may be meant for chassis_client, or for another service with the same configuration. */
+static bool is_misspelt(const struct chassis *c, const char *name, const char *wanted)
+{
+    for (unsigned i = 0; i < c->n_declared; i++) {
+        if (spelling_same(name, rpc_declared_target(c->declared[i]))) {
+            return false;
+        }
+    }
+    size_t last = strlen(wanted) - 1;
+    bool is_sibling = strlen(name) == last + 1 && strncmp(name, wanted, last) == 0 &&
+                      isdigit((unsigned char)name[last]); /* shard1 and shard2 */
+    return !is_sibling && last >= 3 && chassis_config_distance(name, wanted) <= (last >= 5 ? 2 : 1);
+}
+
+/* A target without its keys would get this process's token, so a slip in their name stops the start. */
+static void check_declared(const struct chassis *c, struct chassis_buf *problems,
+                           const char *wanted)
+{
+    struct target_settings t = {0};
+    bool has_keys = targets_find(c, wanted, &t);
+    for (size_t k = 0; k < ARRAY_LEN(all_keys) && !has_keys; k++) {
+        for (size_t i = 0; i < all_keys[k]->n; i++) {
+            const char *name = all_keys[k]->items[i].name;
+            if (is_misspelt(c, name, wanted)) {
+                chassis_buf_printf(problems,
+                                   "service.targets.%s: this service has no such target; did you "
+                                   "mean '%s'? If not, set service.targets.%s.tls to platform and "
+                                   ".token to platform\n",
+                                   name, wanted, wanted);
+                return;
+            }
+        }
+    }
+    if (t.address == NULL && strchr(wanted, ':') == NULL && c->settings.entrypoints.n == 0) {
+        chassis_buf_printf(problems,
+                           "service.entrypoint: the target '%s' needs the registry, or "
+                           "service.targets.%s.address\n",
+                           wanted, wanted);
+    }
+}
+
 int targets_check(const struct chassis *c, struct chassis_buf *problems)
 {
     size_t before = problems->len;
@@ -186,12 +231,15 @@ int targets_check(const struct chassis *c, struct chassis_buf *problems)
             }
         }
     }
+    for (unsigned i = 0; i < c->n_declared && !c->in_memory; i++) {
+        check_declared(c, problems, rpc_declared_target(c->declared[i]));
+    }
     for (unsigned i = 0; i < c->n_shared; i++) {
         struct target_settings t;
         if (targets_find(c, c->shared[i].target, &t)) {
             chassis_buf_printf(problems,
                                "service.targets.%s: its client was made before chassis_run: call "
-                               "chassis_client in a runner's start\n",
+                               "chassis_client in a runner's start, or use chassis_target\n",
                                t.name);
         }
     }

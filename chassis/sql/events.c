@@ -98,6 +98,25 @@ int chassis_sql_publish(struct chassis_sql *txn, const struct chassis_event *eve
     return 0;
 }
 
+int chassis_sql_emit(struct chassis_sql *txn, const char *type, const char *subject,
+                     const void *message, struct chassis_error *err)
+{
+    struct chassis_event event = {.type = chassis_view_str(type),
+                                  .subject = chassis_view_str(subject)};
+    struct chassis_error why = {0};
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    int rc = chassis_event_set(&event, message, &arena, &why);
+    if (rc == 0) {
+        rc = chassis_sql_publish(txn, &event, err);
+    } else {
+        why.code = CHASSIS_INTERNAL; /* the service has made the message, not its caller */
+        rc = fail_transaction(txn, &why, err);
+    }
+    chassis_arena_fini(&arena);
+    return rc;
+}
+
 /* Ids have any length, and keys of an index have not. */
 static void hash_event(const struct chassis_event *event, uint8_t ret_hash[CHASSIS_AUTH_MAC_LEN])
 {

@@ -264,6 +264,8 @@ bool sql_value_i64(const struct chassis_sql_value *value, int64_t *ret_number);
 /* statement.c */
 /* Whether this thread may use the database now. */
 int sql_check_use(const struct chassis_sql *sql, struct chassis_error *err);
+/* The same, and refuses a `message` that is none. */
+int sql_check_message(struct chassis_sql *db, const void *message, struct chassis_error *err);
 /* A statement as a transaction of its own, without span and log. `arena` NULL = drop the rows. */
 int sql_run(struct sql_wait *wait, struct chassis_sql_query query, struct chassis_arena *arena,
             struct chassis_sql_result *ret_result, struct chassis_error *why);

@@ -93,16 +93,29 @@ static int not_found(const ProtobufCMessageDescriptor *type, struct chassis_erro
     return chassis_error_set(err, CHASSIS_NOT_FOUND, "%s not found", type->short_name);
 }
 
+int sql_check_message(struct chassis_sql *db, const void *message, struct chassis_error *err)
+{
+    CHASSIS_TRY(sql_check_use(db, err));
+    const ProtobufCMessageDescriptor *type =
+        message != NULL ? ((const ProtobufCMessage *)message)->descriptor : NULL;
+    if (type != NULL && type->magic == PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC) {
+        return 0;
+    }
+    struct chassis_error why = {0};
+    chassis_error_set(
+        &why, CHASSIS_INTERNAL,
+        "the message for a result is NULL, is not initialised, or has one & too many");
+    return sql_report_mistake(db->db, &why, err);
+}
+
 int chassis_sql_get(struct chassis_sql *db, struct chassis_sql_query query,
                     struct chassis_arena *arena, void *message, struct chassis_error *err)
 {
     struct chassis_sql_result result = {0};
     struct chassis_error why = {0};
-    int rc = arena_use_default(&arena, err);
-    rc = rc == 0 ? chassis_sql(db, query, arena, &result, err) : rc;
-    if (rc != 0) {
-        return rc;
-    }
+    CHASSIS_TRY(arena_use_default(&arena, err));
+    CHASSIS_TRY(sql_check_message(db, message, err));
+    CHASSIS_TRY(chassis_sql(db, query, arena, &result, err));
     if (result.n_rows == 0) {
         return not_found(((const ProtobufCMessage *)message)->descriptor, err);
     }
@@ -150,12 +163,13 @@ int chassis_sql_list(struct chassis_sql *db, struct chassis_sql_query query,
 {
     struct chassis_sql_result result = {0};
     struct chassis_error why = {0};
-    int rc = arena_use_default(&arena, err);
-    rc = rc == 0 ? chassis_sql(db, query, arena, &result, err) : rc;
-    if (rc == 0 && sql_fill_list(&result, arena, message, field, &why) != 0) {
+    CHASSIS_TRY(arena_use_default(&arena, err));
+    CHASSIS_TRY(sql_check_message(db, message, err));
+    CHASSIS_TRY(chassis_sql(db, query, arena, &result, err));
+    if (sql_fill_list(&result, arena, message, field, &why) != 0) {
         return sql_report_mistake(db->db, &why, err);
     }
-    return rc;
+    return 0;
 }
 
 static int send_row(struct chassis_call *call, struct chassis_sql *db, struct reader *reader,
@@ -181,6 +195,36 @@ static int send_row(struct chassis_call *call, struct chassis_sql *db, struct re
     return rc;
 }
 
+static int send_rows(struct chassis_call *call, struct chassis_sql *db, struct reader *reader,
+                     struct chassis_error *err)
+{
+    for (size_t row = 0; row < reader->result->n_rows; row++) {
+        CHASSIS_TRY(send_row(call, db, reader, row, true, err));
+    }
+    return 0;
+}
+
+int chassis_sql_send(struct chassis_call *call, struct chassis_sql *db,
+                     struct chassis_sql_query query, struct chassis_error *err)
+{
+    const struct chassis_method *method = chassis_call_method(call);
+    bool streams = method->kind == CHASSIS_SERVER_STREAM || method->kind == CHASSIS_BIDI_STREAM;
+    if (!streams || method->response == NULL || (db != NULL && db->txn != NULL)) {
+        return chassis_error_set(
+            err, CHASSIS_INTERNAL,
+            "chassis_sql_send needs a stream from the server, and no transaction");
+    }
+    struct chassis_sql_result result = {0};
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    int rc = chassis_sql(db, query, &arena, &result, err);
+    if (rc == 0) {
+        rc = send_rows(call, db, &(struct reader){.result = &result, .arena = &arena}, err);
+    }
+    chassis_arena_fini(&arena);
+    return rc;
+}
+
 static int answer(struct chassis_call *call, struct chassis_sql *db, struct reader *reader,
                   struct chassis_error *err)
 {
@@ -195,14 +239,9 @@ static int answer(struct chassis_call *call, struct chassis_sql *db, struct read
         }
         return send_row(call, db, reader, 0, false, err);
     }
-    int rc = 0;
-    for (size_t row = 0; rc == 0 && row < result->n_rows; row++) {
-        rc = send_row(call, db, reader, row, true, err);
-    }
-    if (rc == 0) {
-        chassis_call_finish(call);
-    }
-    return rc;
+    CHASSIS_TRY(send_rows(call, db, reader, err));
+    chassis_call_finish(call);
+    return 0;
 }
 
 void chassis_sql_reply(struct chassis_call *call, struct chassis_sql *db,

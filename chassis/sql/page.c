@@ -284,7 +284,7 @@ int chassis_sql_page(struct chassis_call *call, struct chassis_sql *db,
     struct listing l = {.arena = chassis_call_answer_arena(call)};
     struct chassis_error why = {0};
     struct chassis_page page;
-    int rc = sql_check_use(db, err);
+    int rc = sql_check_message(db, response, err);
     if (rc != 0) {
         return rc;
     }

@@ -13,12 +13,15 @@ COMMENT = re.compile(r"/\*.*?\*/", re.S)
 DIRECTIVE_TO_A_TOOL = re.compile(r"clang-format o|NOLINT")
 SECTION = re.compile(r"-{3,} (.*?) -{3,}")
 LINKAGE = re.compile(r"^#ifdef __cplusplus\n.*?^#endif\n", re.S | re.M)
-# A line that lets a private macro define a private name.
-PRIVATE_DEFINITION = re.compile(r"^[A-Z_]+_\(\w+_,.*\)\n", re.M)
+# A line that lets a private macro make definitions.
+PRIVATE_DEFINITION = re.compile(r"^[A-Z_]+_\(\w+,.*\)\n", re.M)
+# A macro that only checks the arguments of the function of its name.
+CHECKING_MACRO = re.compile(r"#define (\w+)\([^)]*\)\s+\1\(.*CHASSIS_(MESSAGE|BEFORE_LAST)_")
 NAMED = (("macro", r"#define (\w+)"),
          ("opaque", r"(struct \w+);"),
          ("type", r"((?:struct|union|enum) \w+) \{"),
          ("type", r"typedef [^(]*\(\*(\w+)\)"),
+         ("type", r"typedef \w+ (\w+);"),
          ("variable", r"extern [^(]*?(\w+)(?:\[\w*\])?;"),
          ("function", r"[\w\s*]+[\s*](\w+)\("))
 
@@ -102,6 +105,6 @@ def parse(source: str) -> Header:
                 entries.append(Entry(title[1]))
             elif not DIRECTIVE_TO_A_TOOL.match(text):
                 entries.append(Entry(last.section, text))
-        elif not re.match(r"#(?!define)|#define \w+_H$", piece):
+        elif not re.match(r"#(?!define)|#define \w+_H$", piece) and not CHECKING_MACRO.match(piece):
             last.declarations.append(declaration(piece))
     return Header(comment_text(opening), [e for e in entries if e.comment or e.declarations])

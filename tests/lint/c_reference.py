@@ -59,7 +59,8 @@ ABOUT_GENERATED = """\
 The functions that `protoc-gen-chassis` writes for each message, service and method of a contract.
 
 Their names depend on the contract, so this page shows them for an example with all four kinds of call.
-`golden` stands for the `PREFIX` of `chassis_service`, and the names of messages are protobuf-c's.
+`golden` stands for the `PREFIX` of `chassis_service`, and the long names of messages are protobuf-c's.
+With `SHORT_NAMES` they also have the names at the end of this page, and those of <chassis/short_names.h>.
 A message with validation rules also gets a function `…__validate`; see <chassis/contract.h>.
 The functions for messages wrap those of <chassis/message.h>."""
 

@@ -1,5 +1,5 @@
 /* Callers without an OpenID provider: API keys, session cookies, or tokens of your own. See
- * docs/guide/any-api.md.
+ * docs/guide/api-keys.md.
  *
  * Invariants: the authenticator sees each call of your methods and HTTP routes, by every transport,
  * unless the call has a valid token of service.identity.issuer. It runs before the interceptors, and

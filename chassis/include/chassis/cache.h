@@ -2,8 +2,9 @@
  *
  *     prices = chassis_cache(c, "prices");                      // caches.prices.url
  *
- *     struct chassis_buf price = {0};
- *     int rc = chassis_cache_get(prices, chassis_view_str(sku), 60000, load_price, sku, &price, &err);
+ *     CHASSIS_TRY(shop_Price_cached(prices, sku, 60000, load_price, price, err));
+ *
+ * That function is generated for each message (<chassis/short_names.h>). Those below take bytes.
  *
  * Invariants: a load that began before a set or delete of its key is not stored, and no later get
  * shares it. With Redis this holds across processes. A Redis that fails makes a get load its value.
@@ -77,6 +78,13 @@ struct chassis_cache_reply {
 int chassis_cache_command(struct chassis_cache *cache, const struct chassis_view *words,
                           size_t n_words, struct chassis_arena *arena,
                           struct chassis_cache_reply *ret_reply, struct chassis_error *err);
+
+/* For the generated …_cached: `invoke` calls `load` with its true type. */
+typedef int (*chassis_cache_invoke_)(void (*load)(void), const char *key, void *message,
+                                     struct chassis_error *err) CHASSIS_NOEXCEPT;
+int chassis_cache_get_message_(struct chassis_cache *cache, const char *key, uint64_t ttl_ms,
+                               chassis_cache_invoke_ invoke, void (*load)(void),
+                               const void *descriptor, void *message, struct chassis_error *err);
 
 #ifdef __cplusplus
 }

@@ -1,11 +1,14 @@
 /* A call being served: the same object whether it came by gRPC, JSON or Connect.
  *
- *     static void speak(struct chassis_call *call, const Examples__Echo__V1__SpeakRequest *req)
+ *     static int speak(struct chassis_call *call, const echo_SpeakRequest *req,
+ *                      echo_SpeakResponse *res, struct chassis_error *err)
  *     {
- *         Examples__Echo__V1__SpeakResponse res = EXAMPLES__ECHO__V1__SPEAK_RESPONSE__INIT;
- *         res.output = req->input;
- *         echo_speak_reply(call, &res);
+ *         res->output = chassis_arena_printf(chassis_call_answer_arena(call), "%s!", req->input);
+ *         return 0;
  *     }
+ *
+ * Such a function ends its call by returning. Only a handler that answers later ends the call itself,
+ * by reply, finish or fail. See docs/guide/handlers.md.
  *
  * Invariants:
  *  - A call is ended exactly once, now or later: reply, finish or fail. A second end from its running
@@ -91,7 +94,7 @@ const void *chassis_call_request(const struct chassis_call *call);
 void chassis_call_set_state(struct chassis_call *call, void *state);
 void *chassis_call_state(const struct chassis_call *call);
 /* Memory that lives as long as the call, bounded by the server's per-call limit. Only for the
- * thread that is handling the call. */
+ * thread that is handling the call. Most code wants chassis_call_answer_arena. */
 struct chassis_arena *chassis_call_arena(struct chassis_call *call);
 /* Memory to build the answer in. It has no limit, so allocations never fail: the handler bounds the
  * size of its answer. It is freed when the call ends. */
@@ -175,7 +178,21 @@ void chassis_call_add_detail(struct chassis_call *call, const void *message);
 void chassis_call_add_detail_any(struct chassis_call *call, const char *type_url,
                                  struct chassis_view value);
 
-/* Unary and client stream: send the one answer and end the call. Generated code wraps this. */
+void chassis_call_pass_on_(struct chassis_call *call, int status);
+/* Returns `status`. Unless that is 0, a failure of `call` also gets the details of the outgoing call
+ * that has failed last with this status:
+ *     CHASSIS_TRY(chassis_call_pass_on(call, billing_charge_sync(billing, charge, NULL, NULL, NULL, err)));
+ * Details can show more than a text does, so a function passes them on only in this way. */
+static inline int chassis_call_pass_on(struct chassis_call *call, int status)
+{
+    if (status != 0) {
+        chassis_call_pass_on_(call, status);
+    }
+    return status;
+}
+
+/* Unary and client stream: send the one answer and end the call. Generated code wraps this.
+ * A function of `struct …_functions` returns 0 instead. */
 void chassis_call_reply(struct chassis_call *call, const void *message);
 /* The same with the message already encoded. */
 void chassis_call_reply_bytes(struct chassis_call *call, struct chassis_view encoded);
@@ -197,18 +214,20 @@ size_t chassis_call_queued_bytes(const struct chassis_call *call);
 /* `cb` each time the queue falls below half after a send was refused. */
 void chassis_call_on_writable(struct chassis_call *call, void (*cb)(struct chassis_call *, void *),
                               void *data);
-/* Streams: end with OK after everything queued was sent. */
+/* Streams: end with OK after everything queued was sent. A function returns 0 instead. */
 void chassis_call_finish(struct chassis_call *call);
-/* End with a status. Text is for people: what, where, what to do. Queued messages are still sent. */
+/* End with a status. Text is for people: what, where, what to do. Queued messages are still sent.
+ * A function returns chassis_error_set instead. */
 void chassis_call_fail(struct chassis_call *call, int code, const char *format, ...)
     CHASSIS_PRINTF(3, 4);
 void chassis_call_fail_error(struct chassis_call *call, const struct chassis_error *err);
 /* The same for the failure of another service or a database. It passes on the details of the call
  * that failed last, if that had the status of `err`. The failure counts as relayed: callers neither
  * retry it nor avoid this instance. The two functions above do that only if a call or query made for
- * `call` has failed with their status. */
+ * `call` has failed with their status. A function uses chassis_call_pass_on instead. */
 void chassis_call_fail_from(struct chassis_call *call, const struct chassis_error *err);
-/* Unary and client stream: replies with `message` if `code` is 0, and fails with `err` otherwise. */
+/* Replies with `message` if `code` is 0, and fails with `err` otherwise. For a stream from the server
+ * `message` is NULL, and 0 finishes the stream. */
 void chassis_call_end(struct chassis_call *call, int code, const void *message,
                       const struct chassis_error *err);
 

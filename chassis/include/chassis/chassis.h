@@ -3,7 +3,7 @@
  *     int main(int argc, char **argv)
  *     {
  *         struct chassis *c = chassis_new("echo", argc, argv);
- *         chassis_with_rpc_handler(c, echo_service(&handlers, NULL));
+ *         chassis_with_rpc_handler(c, echo_service_from(&functions, NULL));
  *         chassis_register(c, "examples", NULL, 0);
  *         return chassis_run(c);
  *     }
@@ -30,6 +30,7 @@
 #include <chassis/config.h>
 #include <chassis/consensus.h>
 #include <chassis/error.h>
+#include <chassis/events.h>
 #include <chassis/executor.h>
 #include <chassis/extension.h>
 #include <chassis/http_route.h>
@@ -71,7 +72,8 @@ void chassis_with_repository(struct chassis *c, const struct chassis_repository 
 /* A message broker, opened at boot if brokers.<kind>.url is set: chassis_broker(c, kind). */
 void chassis_with_broker(struct chassis *c, const struct chassis_broker_plugin *plugin);
 /* Events of `type`, from before READY until draining; see <chassis/plugin/broker.h>. What `options`
- * (may be NULL) points to is borrowed. Without brokers.<kind>.url the boot fails. */
+ * (may be NULL) points to is borrowed. Without brokers.<kind>.url the boot fails.
+ * The consumers of <chassis/events.h> also get a message, and can say why they have failed. */
 void chassis_with_subscription(struct chassis *c, const char *kind, const char *type,
                                const struct chassis_subscribe_options *options,
                                chassis_event_fn handler, void *data);
@@ -129,7 +131,7 @@ struct chassis_metadata_pair {
 void chassis_register(struct chassis *c, const char *group,
                       const struct chassis_metadata_pair *metadata, size_t n);
 /* Keep a route to this service registered with Fuse while the process runs: <chassis/route.h>.
- * `route` is copied, its strings borrowed. */
+ * `route` is copied, its strings borrowed. chassis_with_routes_of makes the usual ones. */
 void chassis_with_route(struct chassis *c, const struct chassis_route *route);
 /* The routes for all that `service` answers: its gRPC calls, its JSON calls and its REST paths. */
 void chassis_with_routes_of(struct chassis *c, struct chassis_service service);
@@ -151,9 +153,13 @@ struct chassis_broker *chassis_broker(struct chassis *c, const char *kind);
  * result with chassis_secret_wipe. CHASSIS_NOT_FOUND if no store has it. */
 int chassis_secret(struct chassis *c, const char *name, struct chassis_buf *ret_secret,
                    struct chassis_error *err);
-/* A client of another service by name ("echo") or fixed addresses, with the chassis' TLS and token.
- * "blueprint" stands for service.entrypoint. The same target gives the same client, which the
- * chassis frees. */
+/* Before chassis_run this declares a client of another service, by its name ("echo") or fixed
+ * addresses. The client has the chassis' TLS and token, or the keys service.targets.NAME.*. It is opened
+ * before the runners start, and the chassis frees it. Later calls return the same client, or NULL if
+ * none was declared. "blueprint" stands for service.entrypoint. */
+struct chassis_client *chassis_target(struct chassis *c, const char *target);
+/* The same for a target that is not known before chassis_run. Call it in a runner's `start` or later.
+ * The same target gives the same client. */
 int chassis_client(struct chassis *c, const char *target, struct chassis_client **ret_client,
                    struct chassis_error *err);
 /* host:port at which others reach this process, valid from READY on. */

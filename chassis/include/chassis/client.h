@@ -1,11 +1,16 @@
 /* Calling other services.
  *
+ *     catalog = chassis_target(c, "catalog");                   // before chassis_run
+ *
+ *     catalog_Product *tea;
+ *     CHASSIS_TRY(catalog_get_sync(catalog, catalog_GetRequest(.sku = "tea"), NULL, NULL, &tea, err));
+ *
  * A client addresses one service, by fixed addresses ("127.0.0.1:2221,127.0.0.1:2222") or by a
  * registered name ("draft:///echo"). It prefers the endpoints that answer quickly, leaves out those
  * that fail, and retries within a budget: docs/guide/calling.md. Every unary call has a deadline.
  *
- * A blocking call inherits deadline, cancellation, priority and trace from chassis_current(). A call
- * with a callback and a stream inherit the trace only, unless they name a `parent`.
+ * A blocking call and a reader inherit deadline, cancellation, priority and trace from
+ * chassis_current(). A call or stream with callbacks inherits the trace only, unless it names a `parent`.
  *
  * Invariants: `done` runs exactly once per call; a method that is not idempotent is retried only if
  * it was never sent or carries a request id.
@@ -57,7 +62,7 @@ const char *chassis_outgoing_target(const struct chassis_outgoing *call);
 void chassis_outgoing_add_metadata(struct chassis_outgoing *call, const char *key,
                                    struct chassis_view value);
 struct chassis;
-/* For the clients of chassis_client(), except "blueprint". Copied; the name is borrowed. */
+/* For the clients of chassis_target and chassis_client, except "blueprint". Copied; the name is borrowed. */
 void chassis_with_client_interceptor(struct chassis *c,
                                      const struct chassis_client_interceptor *interceptor);
 
@@ -138,7 +143,8 @@ struct chassis_reply {
 /* Receives the result of a call. `reply` is valid until the callback returns. */
 typedef void (*chassis_reply_cb)(const struct chassis_reply *reply, void *data);
 
-/* `request` is a protobuf-c struct of method->request. */
+/* `request` is a protobuf-c struct of method->request. This form is for the loop; a worker calls the
+ * generated …_sync. If `client` is NULL or not open, `done` runs before this returns. */
 void chassis_client_call(struct chassis_client *client, const struct chassis_method *method,
                          const void *request, const struct chassis_call_options *options,
                          chassis_reply_cb done, void *data);
@@ -156,7 +162,39 @@ void chassis_client_call_bytes(struct chassis_client *client, const char *path,
 /* End a unary call early; `done` still follows. Nothing happens if it is over. */
 void chassis_client_cancel(struct chassis_client *client, uint64_t id);
 
-/* Streams of the three kinds. For a server stream send one message, then half_close. */
+/* Reads a stream from a server in a loop. Generated code wraps the first two functions:
+ *
+ *     struct chassis_stream_reader *from = catalog_list_read(catalog, google_Empty(), NULL);
+ *     for (const catalog_Product *p; (p = catalog_list_next(from)) != NULL;) {
+ *         CHASSIS_TRY(store(p, err));
+ *     }
+ *     return chassis_stream_reader_end(from, err);
+ *
+ * A reader blocks, so it is for workers and tools, one thread at a time. It holds about 128 KiB beside
+ * the largest message, and the server waits while the loop is busy. A worker that has read for 10 ms no
+ * longer counts among service.workers_max. A reader that chassis_current() has opened ends with that
+ * call at the latest, unless it is `detached`. Any other must be ended before its client is freed. */
+struct chassis_stream_reader;
+/* Never NULL: chassis_stream_reader_end reports a failure to open. There is no deadline of its own
+ * unless the options have one. Their `on_headers` is not used. */
+struct chassis_stream_reader *chassis_stream_read(struct chassis_client *client,
+                                                  const struct chassis_method *method,
+                                                  const void *request,
+                                                  const struct chassis_call_options *options);
+/* Waits for the next message of `method`, which lives until the next call with this reader. NULL: the
+ * stream is over, or has failed. A call whose reader has failed cannot succeed before
+ * chassis_stream_reader_end has reported that. */
+const void *chassis_stream_reader_next(struct chassis_stream_reader *reader,
+                                       const struct chassis_method *method);
+/* Memory that lives as long as the present message, such as for the result of a query. The answer arena
+ * would grow with the stream. */
+struct chassis_arena *chassis_stream_reader_arena(struct chassis_stream_reader *reader);
+/* Frees the reader, and returns the stream's status. A stream that was not read to its end is
+ * cancelled, which is no failure. */
+int chassis_stream_reader_end(struct chassis_stream_reader *reader, struct chassis_error *err);
+
+/* Streams of the three kinds, with callbacks. For a server stream send one message, then half_close.
+ * A worker reads a server stream with chassis_stream_read instead. */
 struct chassis_stream_handlers {
     /* `message` is NULL for a stream opened by path. Runs one at a time, in order. */
     void (*message)(struct chassis_client_stream *stream, const void *message,

@@ -3,7 +3,7 @@
  * The tables are written by the generator. An author needs only the wrapper of chassis_validate that
  * each message with rules has:
  *
- *     rc = shop__v1__order__validate(&order, &err);
+ *     CHASSIS_TRY(shop_Order_validate(order, err));
  *
  * See docs/guide/contracts.md. Threads: any; everything is constant.
  */

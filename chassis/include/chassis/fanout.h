@@ -1,9 +1,9 @@
 /* Several blocking calls at the same time. See docs/guide/calling.md.
  *
  *     struct chassis_fanout fanout = {0};
- *     CHASSIS_FANOUT_ADD(&fanout, catalog_get, catalog, &get, NULL, arena, &product, NULL);
- *     CHASSIS_FANOUT_ADD(&fanout, stock_count, stock, &count, NULL, arena, &level, NULL);
- *     int rc = chassis_fanout_run(&fanout, err);
+ *     CHASSIS_FANOUT_ADD(&fanout, catalog_get, catalog, get, NULL, NULL, &product, NULL);
+ *     CHASSIS_FANOUT_ADD(&fanout, stock_count, stock, count, NULL, NULL, &level, NULL);
+ *     CHASSIS_TRY(chassis_fanout_run(&fanout, err));
  *
  * Invariants: each call behaves as its _sync form does. One that fails does not cancel the others.
  * Threads: one at a time. Running blocks: only on workers and in tools.

@@ -22,7 +22,8 @@
  *     chassis_call_compress      before either: gzip for clients that accept it, unless the answer
  *                                begins with its size
  *
- * <chassis/files.h> answers with files, and <chassis/forms.h> reads forms.
+ * <chassis/files.h> answers with files, <chassis/forms.h> reads forms, and <chassis/web.h> has cookies
+ * and escaping.
  *
  * A route with `piece` gets a body of any size as a stream from the client (examples/files). The client
  * is slowed down to the speed of the handlers; chassis_call_hold and chassis_call_resume stop and
@@ -57,7 +58,9 @@ struct chassis_http_request {
 
 struct chassis_http_route {
     const char *method;
-    const char *path; /* "/events": this path and everything below it ("/events/orders") */
+    /* "/events": this path and everything below it ("/events/orders"). A segment in braces is a
+     * parameter, as in "/users/{id}/avatar": see <chassis/web.h>. */
+    const char *path;
     enum chassis_access access;
     bool never_blocks;     /* deprecated: the same as runs_on = CHASSIS_ON_QUEUE */
     bool lasting;          /* no deadline: the answer may go on for ever */

@@ -1,10 +1,9 @@
 /* Messages (protobuf-c structs) as bytes and as JSON, for what a service stores or sends on.
- * Generated code wraps these functions with the types of each message:
  *
- *     examples__crud__v1__name__encode(&name, &buf);
- *     rc = examples__crud__v1__name__decode(view, arena, &name, &err);
- *     rc = examples__crud__v1__name__to_json(&name, &buf, &err);
- *     rc = examples__crud__v1__name__from_json(view, arena, &name, &err);
+ *     chassis_encode(name, &buf);
+ *     CHASSIS_TRY(crud_Name_decode(view, arena, &name, err));
+ *     CHASSIS_TRY(chassis_to_json(name, &buf, err));
+ *     CHASSIS_TRY(crud_Name_from_json(view, arena, &name, err));
  *
  * Invariants: no input makes decode crash or allocate more than the arena's limit; strings that come
  * out are valid UTF-8 without NUL.

@@ -1,8 +1,8 @@
 /* Blueprint's records as typed messages. See docs/guide/records.md.
  *
  *     struct chassis_record record;
- *     rc = chassis_record_get(c, &shop__v1__limit__descriptor, "billing/limit", NULL, arena, &record, &err);
- *     const Shop__V1__Limit *limit = record.message;
+ *     CHASSIS_TRY(chassis_record_get(c, &shop_Limit_descriptor, "billing/limit", NULL, NULL, &record, err));
+ *     const shop_Limit *limit = record.message;
  *
  * `type` is the descriptor of a message. It is part of a record's name, so each call sees records
  * of one type only. `keys` matches one key exactly, or a prefix if it ends in '*'.

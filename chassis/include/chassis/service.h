@@ -1,7 +1,7 @@
 /* Descriptions of RPC services, as protoc-gen-chassis writes them.
  *
- * A service author rarely touches these: the generated `struct echo_handlers` and
- * `echo_service(&handlers, data)` fill them in.
+ * A service author rarely touches these: the generated `struct echo_functions` and
+ * `echo_service_from(&functions, data)` fill them in.
  * Threads: constant after registration.
  */
 #ifndef CHASSIS_SERVICE_H

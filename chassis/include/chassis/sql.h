@@ -2,10 +2,11 @@
  *
  *     db = chassis_database(c, "main");                         // databases.main.url
  *
- *     static void get(struct chassis_call *call, const Shop__GetRequest *req)
+ *     static int get(struct chassis_call *call, const shop_GetRequest *req, shop_Product *res,
+ *                    struct chassis_error *err)
  *     {
- *         chassis_sql_reply(call, db, CHASSIS_SQL("SELECT sku, name, cents AS \"price.cents\""
- *                                                 " FROM products WHERE sku = $1", req->sku));
+ *         const char *select = "SELECT sku, name, cents AS \"price.cents\" FROM products WHERE sku = $1";
+ *         return chassis_sql_get(db, CHASSIS_SQL(select, req->sku), NULL, res, err);
  *     }
  *
  * Invariants: values never become part of the SQL text. A statement ends with the deadline or the
@@ -166,8 +167,11 @@ int chassis_sql_page(struct chassis_call *call, struct chassis_sql *db,
 /* A new message from a row. `descriptor` is the type's ProtobufCMessageDescriptor. */
 int chassis_sql_message(const struct chassis_sql_result *result, size_t row, const void *descriptor,
                         struct chassis_arena *arena, void **ret_message, struct chassis_error *err);
+/* Sends each row as a message of `call`, which is a stream from the server. */
+int chassis_sql_send(struct chassis_call *call, struct chassis_sql *db,
+                     struct chassis_sql_query query, struct chassis_error *err);
 /* Ends `call`. The first row is the answer, and no row is NOT_FOUND. A stream from the server gets
- * all rows. A failure is the call's status. */
+ * all rows. A failure is the call's status. A function uses chassis_sql_get or chassis_sql_send. */
 void chassis_sql_reply(struct chassis_call *call, struct chassis_sql *db,
                        struct chassis_sql_query query);
 
@@ -211,11 +215,15 @@ int chassis_sql_transaction(struct chassis_sql *db, chassis_sql_work work, void 
  * always with the same id, to the first broker of chassis_with_broker. */
 int chassis_sql_publish(struct chassis_sql *txn, const struct chassis_event *event,
                         struct chassis_error *err);
+/* The same for an event whose data is `message`, as JSON. `subject` may be NULL. */
+int chassis_sql_emit(struct chassis_sql *txn, const char *type, const char *subject,
+                     const void *message, struct chassis_error *err);
 /* The inbox: CHASSIS_ALREADY_EXISTS if this consumer group has committed a transaction with this
  * event in the last 7 days. */
 int chassis_sql_once(struct chassis_sql *txn, const struct chassis_event *event,
                      struct chassis_error *err);
-/* A transaction of chassis_sql_once and `work`. For an event seen before it returns 0. */
+/* A transaction of chassis_sql_once and `work`. For an event seen before it returns 0.
+ * The generated …_consume_once does that for each event of a subscription. */
 int chassis_sql_transaction_once(struct chassis_sql *db, const struct chassis_event *event,
                                  chassis_sql_work work, void *data, struct chassis_error *err);
 

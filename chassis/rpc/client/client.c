@@ -535,7 +535,7 @@ int rpc_relay_client_new(const struct chassis_client_options *o, struct chassis_
 /* The thread that runs callbacks cannot wait for them. There the last callback frees the client. */
 void chassis_client_free(struct chassis_client *client)
 {
-    if (client == NULL) {
+    if (client == NULL || client->is_declared) {
         return;
     }
     if (client->resolution != NULL) {

@@ -43,6 +43,9 @@ struct rpc_cluster_link {
 };
 
 struct chassis_client {
+    bool is_declared;                      /* it has only `target` and `opened` (declared.h) */
+    struct chassis_client *_Atomic opened; /* what it stands for; NULL = nothing at present */
+
     struct chassis_logger *log;
     char *target;
     const char *name; /* the target without "draft:///" */
@@ -211,6 +214,12 @@ void rpc_client_set_learned(struct chassis_client *client, const char *const *ad
 
 /* Has the watch of its cluster, if there is one, look at the endpoints. Under the client's lock. */
 void rpc_cluster_wake(struct chassis_client *client);
+
+/* Replaces a declared client by the one that it stands for. CHASSIS_INTERNAL if there is none. */
+int rpc_client_use(struct chassis_client **client, const char *path, struct chassis_error *err);
+/* CHASSIS_FAILED_PRECONDITION on a thread that must bring the answer. */
+int rpc_client_check_may_wait(struct chassis_client *client, const char *path,
+                              struct chassis_error *err);
 
 /* For its responses. NULL stands for the defaults. */
 const struct chassis_decode_limits *rpc_client_decode_limits(const struct chassis_client *client);

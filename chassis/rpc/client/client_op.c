@@ -187,6 +187,9 @@ void rpc_client_op_cancel(struct rpc_client_op *op)
 
 void chassis_client_cancel(struct chassis_client *client, uint64_t id)
 {
+    if (rpc_client_use(&client, "", NULL) != 0) {
+        return;
+    }
     pthread_mutex_lock(&client->lock);
     chassis_list_foreach (it, &client->active) {
         struct rpc_client_op *op = chassis_list_entry(it, struct rpc_client_op, link);

@@ -154,6 +154,7 @@ static int stream_open(struct chassis_client *client, struct rpc_endpoint *own,
                        const struct chassis_stream_handlers *handlers, void *data,
                        struct chassis_client_stream **ret_stream, struct chassis_error *err)
 {
+    CHASSIS_TRY(rpc_client_use(&client, path, err));
     struct chassis_client_stream *s = chassis_base_zalloc(sizeof *s);
     s->method = method;
     s->handlers = *handlers;

@@ -81,6 +81,7 @@ static void event_message(struct chassis_client_stream *s)
 {
     ProtobufCMessage *message = NULL;
     int rc = 0;
+    atomic_store(&s->keepers, 1);
     if (s->method != NULL && s->method->response != NULL) {
         rc = chassis_message_decode(chassis_message_descriptor(s->method->response), s->message,
                                     rpc_client_decode_limits(s->op.client), &s->message_arena,
@@ -97,19 +98,22 @@ static void event_message(struct chassis_client_stream *s)
     }
     chassis_arena_fini(&s->message_arena);
     chassis_arena_init(&s->message_arena, NULL, 0, 64UL << 20);
-    if (!s->paused) {
-        rpc_stream_resume(s);
-    }
+    rpc_stream_resume(s);
 }
 
 void rpc_stream_hold(struct chassis_client_stream *s)
 {
-    s->paused = true;
+    unsigned before = atomic_fetch_add(&s->keepers, 1);
+    CHASSIS_ASSERT(before == 1);
 }
 
 void rpc_stream_resume(struct chassis_client_stream *s)
 {
-    s->paused = false;
+    unsigned before = atomic_fetch_sub(&s->keepers, 1);
+    CHASSIS_ASSERT(before != 0);
+    if (before != 1) {
+        return;
+    }
     pthread_mutex_lock(&s->lock);
     rpc_stream_move_read(s, READ_UNDER_WAY);
     pthread_mutex_unlock(&s->lock);

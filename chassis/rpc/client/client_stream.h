@@ -52,8 +52,8 @@ struct chassis_client_stream {
     pthread_mutex_t lock;
     struct chassis_task task; /* runs the events that are due, on the executor */
     bool task_posted;
-    bool holds;  /* `closed` waits for the opener's half-close or cancel */
-    bool paused; /* by rpc_stream_hold; of the executor */
+    bool holds;          /* `closed` waits for the opener's half-close or cancel */
+    atomic_uint keepers; /* of the message that is handled: its handler, and rpc_stream_hold */
     enum stream_send send;
     enum stream_read read;
     enum stream_opener opener;

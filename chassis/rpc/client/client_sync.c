@@ -51,8 +51,8 @@ void rpc_client_set_resolving_loop(struct chassis_client *client, struct chassis
 }
 
 /* The queue brings every answer. The loop finds the endpoints of a name. */
-static int check_may_wait(struct chassis_client *client, const char *path,
-                          struct chassis_error *err)
+int rpc_client_check_may_wait(struct chassis_client *client, const char *path,
+                              struct chassis_error *err)
 {
     pthread_mutex_lock(&client->lock);
     struct chassis_executor *loop = client->resolved ? NULL : client->resolving_loop;
@@ -81,10 +81,11 @@ int chassis_client_call_sync(struct chassis_client *client, const struct chassis
                              struct chassis_arena *arena, void **ret_response,
                              struct chassis_error *err)
 {
+    CHASSIS_TRY(rpc_client_use(&client, method->path, err));
     CHASSIS_TRY(arena_use_default(&arena, err));
     struct waiter w = {
         .method = method, .limits = rpc_client_decode_limits(client), .arena = arena, .err = err};
-    int rc = check_may_wait(client, method->path, err);
+    int rc = rpc_client_check_may_wait(client, method->path, err);
     if (rc != 0) {
         return rc;
     }
@@ -171,7 +172,8 @@ void chassis_fanout_add(struct chassis_fanout *fanout, const struct chassis_meth
     if (ret_response != NULL) {
         memset(ret_response, 0, sizeof(void *));
     }
-    if (arena_use_default(&arena, &why) != 0 || check_may_wait(client, method->path, &why) != 0 ||
+    if (rpc_client_use(&client, method->path, &why) != 0 || arena_use_default(&arena, &why) != 0 ||
+        rpc_client_check_may_wait(client, method->path, &why) != 0 ||
         (request != NULL && rpc_request_check(request, method->path, &why) != 0)) {
         refuse(fanout, &why, err);
         return;

@@ -109,7 +109,8 @@ static void check_response(const struct chassis_call *call, const void *message,
     const char *path = find_in_message(&search, message);
     if (path != NULL) {
         kit_fail("field '%s' of the response of %s points into the stack of a function that has "
-                 "returned: allocate it in chassis_call_answer_arena(call)",
+                 "returned: allocate it in chassis_call_answer_arena(call), as the _new form of a "
+                 "literal and CHASSIS_APPEND do",
                  path + 1, chassis_call_method(call)->path);
     }
 }

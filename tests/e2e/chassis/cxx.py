@@ -24,7 +24,7 @@ protoc --plugin=$(variable protoc_gen_chassis) -I"$1" -I$(variable protodir) \\
 $(variable embed_migrations) "$1/migrations" migrations.c
 cc -c -I. *.c $(pkg-config --cflags chassis)
 find $(variable includedir)/chassis/{,plugin} -maxdepth 1 -name '*.h' -printf '#include "%p"\\n' >all.cc
-$2 -std=c++17 -Wall -Wextra -Werror -I. -o stock_test "$1"/*.cc all.cc *.o \\
+$2 -std=c++17 -Wall -Wextra -Werror -DCHASSIS_SHORT_NAMES -I. -o stock_test "$1"/*.cc all.cc *.o \\
     $(pkg-config --cflags --libs chassis-test)
 """
 AGENT = """
@@ -44,7 +44,7 @@ int main(int argc, char **argv)
 
 def check_tests(program):
     done = run([program, "--seeds=2"], seconds=200)
-    check("5 passed, 4 failed" in done.out, f"SQL, events and exceptions {done.err[:1500]}")
+    check("6 passed, 4 failed" in done.out, f"SQL, events and exceptions {done.err[:1500]}")
     check("FAILED any_other_handler_terminates" in done.err and "std::invalid_argument" in done.err,
           "an exception that nothing catches ends the process, and is named")
     check("POST /items differs at 'note'" in done.err, "the kit minds the form of JSON")

@@ -4,6 +4,8 @@
  *     struct chassis_event event = {.type = chassis_view_str("order.placed"), .data = json};
  *     chassis_publish(chassis_broker(c, "catalyst"), &event, NULL, NULL, NULL, &err);
  *
+ * <chassis/events.h> has shorter forms for events whose data is a message.
+ *
  * Events are CloudEvents 1.0. A broker reconnects by itself for ever. Published events wait in a
  * bounded outbox and are resent, with the same id, until they are acknowledged. Subscriptions
  * resume at their last position. See docs/guide/events.md.
@@ -181,7 +183,7 @@ struct chassis_view chassis_event_attribute(const struct chassis_event *event, c
  * sets the content type. Errors as of chassis_to_json. */
 int chassis_event_set(struct chassis_event *event, const void *message, struct chassis_arena *arena,
                       struct chassis_error *err);
-/* Reads the data into `message`, which was initialised with its …__INIT. What it then points to
+/* Reads the data into `message`, which is initialised, as a literal is. What it then points to
  * lives in `arena`. The content type says whether the data is JSON (also if there is none) or
  * protobuf. Unknown fields are ignored. All errors are of CHASSIS_CLASS_CALLER. */
 int chassis_event_get(const struct chassis_event *event, void *message, struct chassis_arena *arena,

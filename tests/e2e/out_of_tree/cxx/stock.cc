@@ -37,10 +37,24 @@ static int delete_item(chassis_call *, const stock_Item *req, stock_Item *res, c
     return chassis_sql_transaction(db, work, res, err);
 }
 
-static int delivered(const chassis_event *event, void *)
+static int split(chassis_call *call, const stock_Item *req, chassis_error *)
 {
-    return chassis_sql_exec(db, CHASSIS_SQL("INSERT INTO items (name) VALUES ($1)", event->subject),
-                            nullptr);
+    for (int i = 0; i < std::stoi(req->count); i++) {
+        std::string name = req->name + std::to_string(i);
+        auto part = stock_Item(.made = google_Timestamp(.seconds = i), .name = name.data(),
+                               CHASSIS_ITEMS(tags, req, tags));
+        CHASSIS_APPEND(part, tags, ("of " + name).c_str());
+        CHASSIS_TRY(stock_split_send(call, part));
+    }
+    return 0;
+}
+
+static int delivered(struct chassis_sql *txn, const chassis_event *, const stock_Item *item,
+                     chassis_error *err)
+{
+    const auto insert = CHASSIS_SQL("INSERT INTO items (name, count) VALUES ($1, $2)", item->name,
+                                    std::stoi(item->count));
+    return chassis_sql_exec(txn, insert, err);
 }
 
 void setup(chassis *c)
@@ -48,6 +62,7 @@ void setup(chassis *c)
     static stock_functions functions;
     functions.add = add;
     functions.delete_ = delete_item;
+    functions.split = split;
     functions.handlers.export_.message = [](chassis_call *, const stock_Item *req) {
         (void)std::stoi(req->count);
     };
@@ -57,7 +72,7 @@ void setup(chassis *c)
     group.group = "stock";
     db = chassis_database(c, "main");
     chassis_with_broker(c, &chassis_broker_catalyst);
-    chassis_with_subscription(c, "catalyst", "item.delivered", &group, delivered, nullptr);
+    stock_Item_consume_once(c, db, "item.delivered", &group, delivered);
 }
 
 int main(int argc, char **argv)

@@ -19,13 +19,28 @@ static void an_exception_fails_the_call_and_rolls_back(chassis_test *t)
 {
     chassis_event event{};
     event.type = chassis_view_str("item.delivered");
-    event.subject = chassis_view_str("tea");
+    event.data = chassis_view_str(R"({"name":"tea","count":"1"})");
     chassis_test_event(t, &event);
     chassis_test_call(t, "Add", "{}", CHASSIS_INTERNAL, "uncaught exception");
     chassis_test_call(t, "Delete", R"({"name":"tea"})", CHASSIS_INTERNAL, "uncaught exception");
     chassis_test_call(t, "Delete", R"({"name":"tea","count":"1"})", 0, nullptr);
     chassis_test_advance(t, 1000);
     chassis_test_published(t, "item.deleted", 1);
+}
+
+static void literals_and_lists_own_their_temporaries(chassis_test *t)
+{
+    auto *call = chassis_test_start(t, "Split", R"({"name":"tea","count":"2","tags":["a"]})");
+    chassis_test_receive(t, call, R"({"name":"tea0"})");
+    chassis_test_receive(t, call,
+                         R"({"name":"tea1","tags":["a","of tea1"],"made":"1970-01-01T00:00:01Z"})");
+    chassis_test_equal(t, chassis_test_wait(t, call), 0);
+    chassis_test_finish(t, chassis_test_start(t, "Split", "{}"), CHASSIS_INTERNAL, "uncaught");
+    chassis_event event{};
+    event.type = chassis_view_str("item.delivered");
+    event.data = chassis_view_str("{}");
+    chassis_test_event(t, &event);
+    chassis_test_query(t, "main", "SELECT name FROM items", "[]");
 }
 
 static void calls_fan_out(chassis_test *t)
@@ -36,10 +51,9 @@ static void calls_fan_out(chassis_test *t)
     chassis_arena arena;
     chassis_arena_init(&arena, nullptr, 0, 0);
     chassis_fanout fanout{};
-    stock_Item item, *answers[2];
-    stock__v1__item__init(&item);
+    stock_Item *answers[2];
     for (auto &answer : answers) {
-        CHASSIS_FANOUT_ADD(&fanout, stock_add, depot, &item, nullptr, &arena, &answer, nullptr);
+        CHASSIS_FANOUT_ADD(&fanout, stock_add, depot, stock_Item(), nullptr, &arena, &answer, nullptr);
     }
     chassis_test_equal(t, chassis_fanout_run(&fanout, nullptr), 0);
     chassis_test_check(t, answers[0]->fresh && answers[1]->fresh);
@@ -152,6 +166,7 @@ static void an_absent_member_is_not_null(chassis_test *t)
 
 CHASSIS_TEST_MAIN(setup_with_callbacks, values_are_stored,
                   an_exception_fails_the_call_and_rolls_back, calls_fan_out,
+                  literals_and_lists_own_their_temporaries,
                   a_query_owns_its_temporary_texts, each_callback_with_a_status_may_throw,
                   a_runner_fails_the_start, so_does_its_start, any_other_handler_terminates,
                   an_absent_member_is_not_null)

@@ -1,0 +1,92 @@
+/* CHASSIS_APPEND, and the copies that …_new makes in the answer arena.
+ *
+ * A repeated field has no capacity, and its array may belong to anybody. So the call has a table of the
+ * arrays that were made here. Only those grow in place, and any other is copied first. */
+#include <chassis/short_names.h>
+
+#include "base/assert.h"
+#include "proto/member.h"
+#include "rpc/call_impl.h"
+
+struct list {
+    struct chassis_table_link link;
+    size_t n, capacity;
+    _Alignas(max_align_t) char items[];
+};
+
+static struct chassis_call *require_call(const char *what)
+{
+    struct chassis_call *call = chassis_current();
+    if (call == NULL) {
+        CHASSIS_PANIC("%s needs the answer arena of a call, and this thread has no call", what);
+    }
+    return call;
+}
+
+void *chassis_keep_(const void *message)
+{
+    return chassis_message_copy(message,
+                                chassis_call_answer_arena(require_call("a message's _new")));
+}
+
+static uint32_t hash_address(const void *items)
+{
+    return (uint32_t)(((uint64_t)(uintptr_t)items * UINT64_C(0x9e3779b97f4a7c15)) >> 32);
+}
+
+/* Returns a list of the call that begins with these `n` items, and has room for one more. */
+static struct list *make_room(struct chassis_call *call, const void *items, size_t n, size_t size)
+{
+    struct list *list = chassis_table_chain(&call->lists, hash_address(items));
+    while (list != NULL && list->items != items) {
+        list = list->link.next;
+    }
+    if (list != NULL && list->n == n &&
+        n < list->capacity) { /* else a copy of the message has grown it */
+        return list;
+    }
+    size_t capacity = n < 2 ? 4 : 2 * n;
+    list = chassis_arena_alloc(chassis_call_answer_arena(call), sizeof *list + capacity * size);
+    list->n = n;
+    list->capacity = capacity;
+    if (n != 0) {
+        memcpy(list->items, items, n * size);
+    }
+    chassis_table_add(&call->lists, &list->link, hash_address(list->items));
+    return list;
+}
+
+/* Replaces what the item points to by a copy. A NULL stays, for the check of the answer to name it. */
+static void copy_content(ProtobufCType type, void *item, struct chassis_arena *arena)
+{
+    void **pointer = item;
+    ProtobufCBinaryData *bytes = item;
+    if (type == PROTOBUF_C_TYPE_MESSAGE) {
+        *pointer = chassis_message_copy(*pointer, arena);
+    } else if (type == PROTOBUF_C_TYPE_STRING && *pointer != NULL) {
+        *pointer = chassis_arena_strdup(arena, *pointer);
+    } else if (type == PROTOBUF_C_TYPE_BYTES && bytes->data != NULL) {
+        bytes->data = (uint8_t *)chassis_arena_strndup(arena, bytes->data, bytes->len);
+    }
+}
+
+void chassis_append_(ProtobufCMessage *message, const void *member, const void *item)
+{
+    struct chassis_call *call = require_call("CHASSIS_APPEND");
+    const ProtobufCMessageDescriptor *type = message->descriptor;
+    if (type == NULL) {
+        CHASSIS_PANIC("CHASSIS_APPEND needs a message that is initialised, as a literal is");
+    }
+    const ProtobufCFieldDescriptor *field = type->fields;
+    while (at_offset(message, field->offset) != member) {
+        field++;
+        CHASSIS_ASSERT(field < type->fields + type->n_fields);
+    }
+    void **items = (void **)((char *)message + field->offset);
+    size_t *n = (size_t *)((char *)message + field->quantifier_offset), size = member_size(field);
+    struct list *list = make_room(call, *items, *n, size);
+    void *place = memcpy(list->items + list->n++ * size, item, size);
+    copy_content(field->type, place, chassis_call_answer_arena(call));
+    *items = list->items;
+    *n = list->n;
+}
