@@ -2,7 +2,7 @@
  * one group they share the events, and what one of them does not handle another gets. */
 #include <chassis/chassis.h>
 
-static int heard(const struct chassis_event *event, void *data)
+static int heard(const struct chassis_event *event, void *data, struct chassis_error *err)
 {
     struct chassis *c = data;
     chassis_counter_add(chassis_counter("audit_events_total", "Events that were audited.", NULL, 0),
@@ -19,7 +19,7 @@ int main(int argc, char **argv)
         .group = "audit", .earliest = true, .deliveries = 5};
     struct chassis *c = chassis_new("audit", argc, argv);
     chassis_with_broker(c, &chassis_broker_catalyst);
-    chassis_with_subscription(c, "catalyst", "echo.*", &group, heard, c);
+    chassis_with_consumer(c, "echo.*", &group, heard, c);
     chassis_register(c, "examples", NULL, 0);
     return chassis_run(c);
 }

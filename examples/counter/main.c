@@ -31,12 +31,9 @@ static int apply_add(struct replica_change *change, const void *command)
 
 static const void *message_of(struct chassis_arena *arena, const struct count *count)
 {
-    Examples__Counter__V1__Count *m = chassis_arena_alloc(arena, sizeof *m);
-    examples__counter__v1__count__init(m);
-    m->name = chassis_arena_strndup(arena, count->name.data, count->name.len);
-    m->value = count->value;
-    m->revision = count->revision;
-    return m;
+    char *name = chassis_arena_strndup(arena, count->name.data, count->name.len);
+    return chassis_message_copy(
+        counter_Count(.name = name, .value = count->value, .revision = count->revision), arena);
 }
 
 static void reply(struct chassis_call *call, const void *count)
@@ -44,7 +41,7 @@ static void reply(struct chassis_call *call, const void *count)
     chassis_call_reply(call, message_of(chassis_call_answer_arena(call), count));
 }
 
-static void add(struct chassis_call *call, const Examples__Counter__V1__AddRequest *req)
+static void add(struct chassis_call *call, const counter_AddRequest *req)
 {
     struct add command = {chassis_view_str(req->name), req->amount};
     replica_write(call, &add_layout, &command, reply);
@@ -52,7 +49,7 @@ static void add(struct chassis_call *call, const Examples__Counter__V1__AddReque
 
 static int read_count(struct chassis_call *call, struct chassis_txn *txn, struct chassis_error *err)
 {
-    const Examples__Counter__V1__GetRequest *req = chassis_call_request(call);
+    const counter_GetRequest *req = chassis_call_request(call);
     struct count count;
     int r = replica_store_get(txn, &counts, chassis_view_str(req->name), NULL, &count, err);
     if (r == 0) {
@@ -61,7 +58,7 @@ static int read_count(struct chassis_call *call, struct chassis_txn *txn, struct
     return r;
 }
 
-static void get(struct chassis_call *call, const Examples__Counter__V1__GetRequest *req)
+static void get(struct chassis_call *call, const counter_GetRequest *req)
 {
     replica_read(call, false, read_count);
 }
@@ -71,7 +68,7 @@ static const void *watched(struct chassis_arena *arena, const void *row)
     return message_of(arena, ((const struct replica_row *)row)->record);
 }
 
-static void watch(struct chassis_call *call, const Examples__Counter__V1__WatchRequest *req)
+static void watch(struct chassis_call *call, const counter_WatchRequest *req)
 {
     struct replica_watch_options options = {&history, .start_revision = req->start_revision,
                                             .event_message = watched};

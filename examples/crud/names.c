@@ -1,7 +1,5 @@
 #include "names.h"
 
-#include <examples/crud/v1/crud.chassis.h>
-
 const char *const names_tables[] = {"names"};
 enum { TABLE_NAMES };
 
@@ -23,33 +21,29 @@ static int get(struct chassis_txn *txn, const char *id, struct chassis_view *ret
 }
 
 int names_get(struct chassis_store *store, const char *id, struct chassis_arena *arena,
-              Examples__Crud__V1__Name **ret_name, struct chassis_error *err)
+              crud_Name **ret_name, struct chassis_error *err)
 {
     struct chassis_txn *txn;
     struct chassis_view value;
-    int rc = chassis_store_begin(store, false, &txn, err);
-    if (rc != 0) {
-        return rc;
+    CHASSIS_TRY(chassis_store_begin(store, false, &txn, err));
+    int rc = get(txn, id, &value, err);
+    if (rc == 0) {
+        rc = crud_Name_decode(value, arena, ret_name, err);
     }
-    rc = get(txn, id, &value, err);
-    rc = rc == 0 ? examples__crud__v1__name__decode(value, arena, ret_name, err) : rc;
     chassis_txn_abort(txn);
     return rc;
 }
 
-int names_put(struct chassis_store *store, const Examples__Crud__V1__Name *name, bool must_exist,
+int names_put(struct chassis_store *store, const crud_Name *name, bool must_exist,
               struct chassis_error *err)
 {
     struct chassis_txn *txn;
     struct chassis_view old;
     struct chassis_buf encoded = {0};
-    int rc = chassis_store_begin(store, true, &txn, err);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = must_exist ? get(txn, name->id, &old, err) : 0;
+    CHASSIS_TRY(chassis_store_begin(store, true, &txn, err));
+    int rc = must_exist ? get(txn, name->id, &old, err) : 0;
     if (rc == 0) {
-        examples__crud__v1__name__encode(name, &encoded);
+        chassis_encode(name, &encoded);
         rc = chassis_txn_put(txn, TABLE_NAMES, chassis_view_str(name->id),
                              chassis_buf_view(&encoded));
         chassis_buf_fini(&encoded);
@@ -66,11 +60,8 @@ int names_delete(struct chassis_store *store, const char *id, struct chassis_err
 {
     struct chassis_txn *txn;
     struct chassis_view old;
-    int rc = chassis_store_begin(store, true, &txn, err);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = get(txn, id, &old, err);
+    CHASSIS_TRY(chassis_store_begin(store, true, &txn, err));
+    int rc = get(txn, id, &old, err);
     if (rc == 0) {
         rc = chassis_txn_del(txn, TABLE_NAMES, chassis_view_str(id));
     }

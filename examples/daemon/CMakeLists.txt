@@ -1,3 +1,3 @@
 if(TARGET chassis_runtime)
-    chassis_service(NAME example_daemon SOURCES main.c LIBS draft_proto_echo)
+    chassis_service(NAME example_daemon SOURCES main.c SHORT_NAMES LIBS draft_proto_echo)
 endif()

@@ -9,12 +9,12 @@
 
 static atomic_uint reloads; /* handlers run on other threads than the main loop */
 
-static void speak(struct chassis_call *call, const Examples__Echo__V1__SpeakRequest *req)
+static int speak(struct chassis_call *call, const echo_SpeakRequest *req, echo_SpeakResponse *res,
+                 struct chassis_error *err)
 {
-    Examples__Echo__V1__SpeakResponse res = EXAMPLES__ECHO__V1__SPEAK_RESPONSE__INIT;
-    res.output = chassis_arena_printf(chassis_call_answer_arena(call), "%s after %u reloads",
-                                      req->input, atomic_load(&reloads));
-    echo_speak_reply(call, &res);
+    res->output = chassis_arena_printf(chassis_call_answer_arena(call), "%s after %u reloads",
+                                       req->input, atomic_load(&reloads));
+    return 0;
 }
 
 static void run_main_loop(const sigset_t *signals)
@@ -27,7 +27,7 @@ static void run_main_loop(const sigset_t *signals)
 
 int main(int argc, char **argv)
 {
-    static const struct echo_handlers handlers = {.speak = speak};
+    static const struct echo_functions functions = {.speak = speak};
     if (getopt(argc, argv, "s:") != 's') {
         fprintf(stderr, "usage: %s -s SOCKET\n", argv[0]);
         return 2;
@@ -44,7 +44,7 @@ int main(int argc, char **argv)
     char *arguments[] = {argv[0], address, NULL};
     struct chassis_error err = {0};
     struct chassis *c = chassis_new("daemon", 2, arguments);
-    chassis_with_rpc_handler(c, echo_service(&handlers, NULL));
+    chassis_with_rpc_handler(c, echo_service_from(&functions, NULL));
     if (chassis_embed_start(c, 0, &err) != 0) {
         fprintf(stderr, "daemon: %s\n", chassis_error_text(&err));
         return 1;

@@ -3,23 +3,23 @@
 #include <chassis/chassis.h>
 #include <examples/echo/v1/echo.chassis.h>
 
-static void speak(struct chassis_call *call, const Examples__Echo__V1__SpeakRequest *req)
+static int speak(struct chassis_call *call, const echo_SpeakRequest *req, echo_SpeakResponse *res,
+                 struct chassis_error *err)
 {
+    struct chassis_broker *broker = chassis_broker(chassis_call_data(call), "catalyst");
     struct chassis_event spoken = {.type = chassis_view_str("echo.spoken"),
                                    .content_type = chassis_view_str("text/plain"),
                                    .data = chassis_view_str(req->input)};
-    Examples__Echo__V1__SpeakResponse res = EXAMPLES__ECHO__V1__SPEAK_RESPONSE__INIT;
-    chassis_publish(chassis_broker(chassis_call_data(call), "catalyst"), &spoken, NULL, NULL, NULL,
-                    NULL);
-    res.output = req->input;
-    echo_speak_reply(call, &res);
+    chassis_publish(broker, &spoken, NULL, NULL, NULL, NULL); /* the answer does not depend on it */
+    res->output = req->input;
+    return 0;
 }
 
 int main(int argc, char **argv)
 {
-    static const struct echo_handlers handlers = {.speak = speak};
+    static const struct echo_functions functions = {.speak = speak};
     struct chassis *c = chassis_new("echo", argc, argv);
-    chassis_with_rpc_handler(c, echo_service(&handlers, c));
+    chassis_with_rpc_handler(c, echo_service_from(&functions, c));
     chassis_with_broker(c, &chassis_broker_catalyst);
     chassis_register(c, "examples", NULL, 0);
     chassis_with_route(c, &(struct chassis_route){.prefix = "/examples.echo.v1.EchoService/"});

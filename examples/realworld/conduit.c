@@ -84,19 +84,19 @@ static const char author_columns[] =
     "username AS \"author.username\", bio AS \"author.bio\", image AS \"author.image\","
     " u.id IN (SELECT followed FROM follows WHERE follower = $1) AS \"author.following\"";
 
-static int load_user(struct chassis_call *call, const char *id, blog_UserResponse *res,
+static int load_user(struct chassis_call *call, const char *id, conduit_UserResponse *res,
                      struct chassis_error *err)
 {
     const char *select = "SELECT email, username, bio, image FROM users WHERE id = $1";
-    res->user = conduit__v1__user__new(call);
+    res->user = conduit_User_new();
     CHASSIS_TRY(chassis_sql_get(db, CHASSIS_SQL(select, id), NULL, res->user, err));
     return make_token(call, id, &res->user->token);
 }
 
-static int register_user(struct chassis_call *call, const blog_RegisterRequest *req,
-                         blog_UserResponse *res, struct chassis_error *err)
+static int register_user(struct chassis_call *call, const conduit_RegisterRequest *req,
+                         conduit_UserResponse *res, struct chassis_error *err)
 {
-    const blog_Account *user = req->user;
+    const conduit_Account *user = req->user;
     char hash[crypto_pwhash_STRBYTES];
     char id[CHASSIS_UUID_SIZE];
     chassis_uuid(id);
@@ -108,8 +108,8 @@ static int register_user(struct chassis_call *call, const blog_RegisterRequest *
     return load_user(call, id, res, err);
 }
 
-static int log_in(struct chassis_call *call, const blog_LogInRequest *req, blog_UserResponse *res,
-                  struct chassis_error *err)
+static int log_in(struct chassis_call *call, const conduit_LogInRequest *req,
+                  conduit_UserResponse *res, struct chassis_error *err)
 {
     const char *select = "SELECT id, password_hash FROM users WHERE lower(email) = lower($1)";
     struct chassis_sql_result found;
@@ -122,17 +122,17 @@ static int log_in(struct chassis_call *call, const blog_LogInRequest *req, blog_
     return load_user(call, (const char *)found.cells[0].view.data, res, err);
 }
 
-static int get_user(struct chassis_call *call, const Google__Protobuf__Empty *req,
-                    blog_UserResponse *res, struct chassis_error *err)
+static int get_user(struct chassis_call *call, const google_Empty *req, conduit_UserResponse *res,
+                    struct chassis_error *err)
 {
     return load_user(call, chassis_call_claim(call, "sub"), res, err);
 }
 
 /* The mask has the members that were sent, so null clears the bio or the image. */
-static int update_user(struct chassis_call *call, const blog_UpdateUserRequest *req,
-                       blog_UserResponse *res, struct chassis_error *err)
+static int update_user(struct chassis_call *call, const conduit_UpdateUserRequest *req,
+                       conduit_UserResponse *res, struct chassis_error *err)
 {
-    const Google__Protobuf__FieldMask *mask = req->update_mask;
+    const google_FieldMask *mask = req->update_mask;
     const char *id = chassis_call_claim(call, "sub");
     char hash[crypto_pwhash_STRBYTES] = "";
     if (chassis_mask_has(mask, "password")) {
@@ -152,20 +152,20 @@ static int update_user(struct chassis_call *call, const blog_UpdateUserRequest *
     return load_user(call, id, res, err);
 }
 
-static int get_profile(struct chassis_call *call, const blog_Username *req,
-                       blog_ProfileResponse *res, struct chassis_error *err)
+static int get_profile(struct chassis_call *call, const conduit_Username *req,
+                       conduit_ProfileResponse *res, struct chassis_error *err)
 {
     struct chassis_sql_query select =
         CHASSIS_SQL("SELECT username, bio, image,"
                     " id IN (SELECT followed FROM follows WHERE follower = $1) AS following"
                     " FROM users WHERE username = $2",
                     chassis_call_claim(call, "sub"), req->username);
-    res->profile = conduit__v1__profile__new(call);
+    res->profile = conduit_Profile_new();
     return chassis_sql_get(db, select, NULL, res->profile, err);
 }
 
-static int follow(struct chassis_call *call, const blog_Username *req, blog_ProfileResponse *res,
-                  struct chassis_error *err)
+static int follow(struct chassis_call *call, const conduit_Username *req,
+                  conduit_ProfileResponse *res, struct chassis_error *err)
 {
     struct chassis_sql_query insert =
         CHASSIS_SQL("INSERT INTO follows SELECT $1, id FROM users WHERE username = $2"
@@ -175,8 +175,8 @@ static int follow(struct chassis_call *call, const blog_Username *req, blog_Prof
     return get_profile(call, req, res, err);
 }
 
-static int unfollow(struct chassis_call *call, const blog_Username *req, blog_ProfileResponse *res,
-                    struct chassis_error *err)
+static int unfollow(struct chassis_call *call, const conduit_Username *req,
+                    conduit_ProfileResponse *res, struct chassis_error *err)
 {
     struct chassis_sql_query removal =
         CHASSIS_SQL("DELETE FROM follows WHERE follower = $1"
@@ -230,20 +230,20 @@ static int find_own_article(struct chassis_call *call, const char *slug, int64_t
     return own ? 0 : chassis_error_set(err, CHASSIS_PERMISSION_DENIED, "the article is not yours");
 }
 
-static int load_article(struct chassis_call *call, int64_t id, blog_ArticleResponse *res,
+static int load_article(struct chassis_call *call, int64_t id, conduit_ArticleResponse *res,
                         struct chassis_error *err)
 {
     const char *select = chassis_arena_printf(
         chassis_call_answer_arena(call),
         "SELECT body, %s, %s FROM articles a JOIN users u ON u.id = author WHERE a.id = $2",
         summary_columns, author_columns);
-    res->article = conduit__v1__article__new(call);
+    res->article = conduit_Article_new();
     return chassis_sql_get(db, CHASSIS_SQL(select, chassis_call_claim(call, "sub"), id), NULL,
                            res->article, err);
 }
 
-static int list(struct chassis_call *call, const blog_Filter *req, bool only_followed,
-                blog_Articles *res, struct chassis_error *err)
+static int list(struct chassis_call *call, const conduit_Filter *req, bool only_followed,
+                conduit_Articles *res, struct chassis_error *err)
 {
     static const char matching[] =
         "FROM articles a JOIN users u ON u.id = author"
@@ -268,20 +268,20 @@ static int list(struct chassis_call *call, const blog_Filter *req, bool only_fol
                             NULL, res, "articles", err);
 }
 
-static int list_articles(struct chassis_call *call, const blog_Filter *req, blog_Articles *res,
-                         struct chassis_error *err)
+static int list_articles(struct chassis_call *call, const conduit_Filter *req,
+                         conduit_Articles *res, struct chassis_error *err)
 {
     return list(call, req, false, res, err);
 }
 
-static int list_feed(struct chassis_call *call, const blog_Filter *req, blog_Articles *res,
+static int list_feed(struct chassis_call *call, const conduit_Filter *req, conduit_Articles *res,
                      struct chassis_error *err)
 {
     return list(call, req, true, res, err);
 }
 
-static int get_article(struct chassis_call *call, const blog_Slug *req, blog_ArticleResponse *res,
-                       struct chassis_error *err)
+static int get_article(struct chassis_call *call, const conduit_Slug *req,
+                       conduit_ArticleResponse *res, struct chassis_error *err)
 {
     int64_t id;
     CHASSIS_TRY(find_article(req->slug, &id, err));
@@ -293,10 +293,10 @@ static int by_text(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-static int create_article(struct chassis_call *call, const blog_CreateArticleRequest *req,
-                          blog_ArticleResponse *res, struct chassis_error *err)
+static int create_article(struct chassis_call *call, const conduit_CreateArticleRequest *req,
+                          conduit_ArticleResponse *res, struct chassis_error *err)
 {
-    const blog_CreateArticleRequest_Fields *a = req->article;
+    const conduit_CreateArticleRequest_Fields *a = req->article;
     if (a->n_tag_list > 1) {
         qsort(a->tag_list, a->n_tag_list, sizeof *a->tag_list, by_text);
     }
@@ -310,10 +310,10 @@ static int create_article(struct chassis_call *call, const blog_CreateArticleReq
     return load_article(call, id, res, err);
 }
 
-static int update_article(struct chassis_call *call, const blog_UpdateArticleRequest *req,
-                          blog_ArticleResponse *res, struct chassis_error *err)
+static int update_article(struct chassis_call *call, const conduit_UpdateArticleRequest *req,
+                          conduit_ArticleResponse *res, struct chassis_error *err)
 {
-    const blog_UpdateArticleRequest_Fields *a = req->article;
+    const conduit_UpdateArticleRequest_Fields *a = req->article;
     int64_t id;
     CHASSIS_TRY(find_own_article(call, req->slug, &id, err));
     struct chassis_sql_query update = CHASSIS_SQL(
@@ -326,16 +326,16 @@ static int update_article(struct chassis_call *call, const blog_UpdateArticleReq
     return load_article(call, id, res, err);
 }
 
-static int delete_article(struct chassis_call *call, const blog_Slug *req,
-                          Google__Protobuf__Empty *res, struct chassis_error *err)
+static int delete_article(struct chassis_call *call, const conduit_Slug *req, google_Empty *res,
+                          struct chassis_error *err)
 {
     int64_t id;
     CHASSIS_TRY(find_own_article(call, req->slug, &id, err));
     return chassis_sql_change(db, CHASSIS_SQL("DELETE FROM articles WHERE id = $1", id), err);
 }
 
-static int favorite(struct chassis_call *call, const blog_Slug *req, blog_ArticleResponse *res,
-                    struct chassis_error *err)
+static int favorite(struct chassis_call *call, const conduit_Slug *req,
+                    conduit_ArticleResponse *res, struct chassis_error *err)
 {
     const char *insert = "INSERT INTO favorites VALUES ($1, $2) ON CONFLICT DO NOTHING";
     int64_t id;
@@ -345,8 +345,8 @@ static int favorite(struct chassis_call *call, const blog_Slug *req, blog_Articl
     return load_article(call, id, res, err);
 }
 
-static int unfavorite(struct chassis_call *call, const blog_Slug *req, blog_ArticleResponse *res,
-                      struct chassis_error *err)
+static int unfavorite(struct chassis_call *call, const conduit_Slug *req,
+                      conduit_ArticleResponse *res, struct chassis_error *err)
 {
     const char *removal = "DELETE FROM favorites WHERE article = $1 AND reader = $2";
     int64_t id;
@@ -356,7 +356,7 @@ static int unfavorite(struct chassis_call *call, const blog_Slug *req, blog_Arti
     return load_article(call, id, res, err);
 }
 
-static int list_tags(struct chassis_call *call, const Google__Protobuf__Empty *req, blog_Tags *res,
+static int list_tags(struct chassis_call *call, const google_Empty *req, conduit_Tags *res,
                      struct chassis_error *err)
 {
     const char *select = "SELECT tag FROM tags GROUP BY tag ORDER BY count(*) DESC, tag LIMIT 100";
@@ -375,7 +375,7 @@ static const char *comments_where(struct chassis_call *call, const char *conditi
         author_columns, condition);
 }
 
-static int list_comments(struct chassis_call *call, const blog_Slug *req, blog_Comments *res,
+static int list_comments(struct chassis_call *call, const conduit_Slug *req, conduit_Comments *res,
                          struct chassis_error *err)
 {
     const char *select = comments_where(call, "article = $2");
@@ -385,8 +385,8 @@ static int list_comments(struct chassis_call *call, const blog_Slug *req, blog_C
                             res, "comments", err);
 }
 
-static int add_comment(struct chassis_call *call, const blog_AddCommentRequest *req,
-                       blog_CommentResponse *res, struct chassis_error *err)
+static int add_comment(struct chassis_call *call, const conduit_AddCommentRequest *req,
+                       conduit_CommentResponse *res, struct chassis_error *err)
 {
     const char *caller = chassis_call_claim(call, "sub");
     int64_t article, id;
@@ -396,13 +396,13 @@ static int add_comment(struct chassis_call *call, const blog_AddCommentRequest *
                     " VALUES ($1, $2, $3, $4) RETURNING id",
                     caller, article, req->comment->body, chassis_sql_now());
     CHASSIS_TRY(chassis_sql_get_i64(db, insert, &id, err));
-    res->comment = conduit__v1__comment__new(call);
+    res->comment = conduit_Comment_new();
     return chassis_sql_get(db, CHASSIS_SQL(comments_where(call, "c.id = $2"), caller, id), NULL,
                            res->comment, err);
 }
 
-static int delete_comment(struct chassis_call *call, const blog_CommentId *req,
-                          Google__Protobuf__Empty *res, struct chassis_error *err)
+static int delete_comment(struct chassis_call *call, const conduit_CommentId *req,
+                          google_Empty *res, struct chassis_error *err)
 {
     int64_t article, own;
     CHASSIS_TRY(find_article(req->slug, &article, err));

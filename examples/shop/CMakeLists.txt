@@ -17,10 +17,10 @@ foreach(name catalog billing orders)
         PROTOS shop/${name}/v1/${name}.proto LIBS money_api)
 endforeach()
 
-chassis_service(NAME catalog SOURCES catalog/catalog.c LIBS catalog_api
+chassis_service(NAME catalog SOURCES catalog/catalog.c SHORT_NAMES LIBS catalog_api
     TESTS catalog/catalog_test.c MIGRATIONS catalog/migrations)
-chassis_service(NAME billing SOURCES billing/billing.c LIBS billing_api chassis::platform
+chassis_service(NAME billing SOURCES billing/billing.c SHORT_NAMES LIBS billing_api orders_api chassis::platform
     TESTS billing/billing_test.c MIGRATIONS billing/migrations)
-chassis_service(NAME orders SOURCES orders/orders.c LIBS orders_api catalog_api billing_api
+chassis_service(NAME orders SOURCES orders/orders.c SHORT_NAMES LIBS orders_api catalog_api billing_api
     TESTS orders/orders_test.c MIGRATIONS orders/migrations)
-chassis_service(NAME renderer SOURCES renderer/renderer.c LIBS orders_api)
+chassis_service(NAME renderer SOURCES renderer/renderer.c SHORT_NAMES LIBS orders_api)

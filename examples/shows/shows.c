@@ -2,7 +2,7 @@
 #include <chassis/chassis.h>
 #include <shows/v1/shows.chassis.h>
 
-typedef Shows__V1__Show Show;
+typedef shows_Show Show;
 
 #define COLUMNS "id, title, hall, starts, seats_left, tags"
 #define SHOWS   "SELECT " COLUMNS " FROM shows"
@@ -28,14 +28,12 @@ static int create_show(struct chassis_call *call, const Show *req, Show *res,
 
 static int update_row(struct chassis_sql *txn, void *data, struct chassis_error *err)
 {
-    const Shows__V1__UpdateShowRequest *req = chassis_call_request(chassis_current());
+    const shows_UpdateShowRequest *req = chassis_call_request(chassis_current());
     Show *show = data;
-    shows__v1__show__init(show); /* after a conflict this runs again */
-    if (chassis_sql_get(txn, CHASSIS_SQL(SHOWS " WHERE id = $1", req->show->id), NULL, show, err) !=
-            0 ||
-        chassis_apply_update(chassis_current(), show, err) != 0) {
-        return err->code;
-    }
+    *show = *shows_Show(); /* after a conflict this runs again */
+    CHASSIS_TRY(
+        chassis_sql_get(txn, CHASSIS_SQL(SHOWS " WHERE id = $1", req->show->id), NULL, show, err));
+    CHASSIS_TRY(chassis_apply_update(chassis_current(), show, err));
     return chassis_sql_get(
         txn,
         CHASSIS_SQL("UPDATE shows SET title = $2, hall = $3, starts = $4, tags = $5"
@@ -45,14 +43,14 @@ static int update_row(struct chassis_sql *txn, void *data, struct chassis_error 
         NULL, show, err);
 }
 
-static int update_show(struct chassis_call *call, const Shows__V1__UpdateShowRequest *req,
-                       Show *res, struct chassis_error *err)
+static int update_show(struct chassis_call *call, const shows_UpdateShowRequest *req, Show *res,
+                       struct chassis_error *err)
 {
     return chassis_sql_transaction(db, update_row, res, err);
 }
 
-static int list_shows(struct chassis_call *call, const Shows__V1__ListShowsRequest *req,
-                      Shows__V1__ListShowsResponse *res, struct chassis_error *err)
+static int list_shows(struct chassis_call *call, const shows_ListShowsRequest *req,
+                      shows_ListShowsResponse *res, struct chassis_error *err)
 {
     const struct chassis_paging paging = {.order_by = "starts DESC, id DESC", .size_max = 100};
     return chassis_sql_page(call, db,
@@ -62,7 +60,7 @@ static int list_shows(struct chassis_call *call, const Shows__V1__ListShowsReque
                             paging, res, err);
 }
 
-static int book(struct chassis_call *call, const Shows__V1__BookRequest *req, Show *res,
+static int book(struct chassis_call *call, const shows_BookRequest *req, Show *res,
                 struct chassis_error *err)
 {
     int rc = chassis_sql_get(db,

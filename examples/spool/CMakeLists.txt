@@ -1,1 +1,1 @@
-chassis_service(NAME spool SOURCES main.c LIBS draft_proto_extensions)
+chassis_service(NAME spool SOURCES main.c SHORT_NAMES LIBS draft_proto_extensions)

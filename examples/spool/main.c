@@ -13,7 +13,7 @@
 enum { NAME_SIZE = 80, UUID_LEN = 36 };
 
 /* An execution id ends with a UUID. False if this one does not: it must not name another file. */
-static bool name_of(const Draft__Extensions__V1__Job *job, const char *ending, char name[NAME_SIZE])
+static bool name_of(const extensions_Job *job, const char *ending, char name[NAME_SIZE])
 {
     const char *uuid = job != NULL ? strrchr(job->execution_id, '_') : NULL;
     if (uuid == NULL || strspn(uuid + 1, "0123456789abcdef-") != UUID_LEN) {
@@ -39,48 +39,48 @@ static int write_file(const char *partial, const char *name, const struct chassi
     return rc;
 }
 
-static void execute(struct chassis_call *call, const Draft__Extensions__V1__Job *job)
+static int execute(struct chassis_call *call, const extensions_Job *job,
+                   extensions_ReportRequest *res, struct chassis_error *err)
 {
-    Draft__Extensions__V1__ReportRequest answer = DRAFT__EXTENSIONS__V1__REPORT_REQUEST__INIT;
     char partial[NAME_SIZE], name[NAME_SIZE];
     struct chassis_buf json = {0};
-    struct chassis_error err;
     if (strcmp(job->execution_model, "spool/v1") != 0 || !name_of(job, "part", partial) ||
         !name_of(job, "json", name)) {
-        chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT, "this is no job of the model spool/v1");
-        return;
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                 "this is no job of the model spool/v1");
     }
-    int rc = chassis_to_json(job, &json, &err);
-    rc = rc != 0 ? rc : write_file(partial, name, &json);
+    CHASSIS_TRY(chassis_to_json(job, &json, err));
+    int rc = write_file(partial, name, &json);
     chassis_buf_fini(&json);
     if (rc != 0) { /* with this code Draco tries again */
-        chassis_call_fail(call, CHASSIS_UNAVAILABLE, "write '%s': %s", name,
-                          chassis_status_text(rc));
-        return;
+        return chassis_error_set(err, CHASSIS_UNAVAILABLE, "write '%s': %s", name,
+                                 chassis_status_text(rc));
     }
-    answer.status_message = name; /* without a status the attempt goes on until a report ends it */
-    extensions_execution_adapter_service_execute_reply(call, &answer);
+    /* Without a status the attempt goes on until a report ends it. */
+    res->status_message = chassis_arena_strdup(chassis_call_answer_arena(call), name);
+    return 0;
 }
 
-static void stop(struct chassis_call *call, const Draft__Extensions__V1__StopRequest *request)
+static int stop(struct chassis_call *call, const extensions_StopRequest *req,
+                extensions_StopResponse *res, struct chassis_error *err)
 {
-    Draft__Extensions__V1__StopResponse answer = DRAFT__EXTENSIONS__V1__STOP_RESPONSE__INIT;
     char name[NAME_SIZE];
-    if (name_of(request->job, "json", name) && unlink(name) != 0 && errno != ENOENT) {
-        chassis_call_fail(call, CHASSIS_UNAVAILABLE, "remove '%s': %s", name, strerror(errno));
-        return;
+    if (name_of(req->job, "json", name) && unlink(name) != 0 && errno != ENOENT) {
+        return chassis_error_set(err, CHASSIS_UNAVAILABLE, "remove '%s': %s", name,
+                                 strerror(errno));
     }
-    extensions_execution_adapter_service_stop_reply(call, &answer);
+    return 0;
 }
 
 int main(int argc, char **argv)
 {
-    static const struct extensions_execution_adapter_service_handlers handlers = {
+    static const struct extensions_execution_adapter_service_functions functions = {
         .execute = execute, .stop = stop};
     /* Whoever may call it can add jobs and remove them. */
     static const struct chassis_method_options options[] = {
         {.method = "*", .access = CHASSIS_ACCESS_SERVICE}, {0}};
-    struct chassis_service service = extensions_execution_adapter_service_service(&handlers, NULL);
+    struct chassis_service service =
+        extensions_execution_adapter_service_service_from(&functions, NULL);
     service.options = options;
     struct chassis *c = chassis_new("spool", argc, argv);
     chassis_with_rpc_handler(c, service);

@@ -89,7 +89,7 @@ class Lab:
         shutil.copy(Path(__file__).with_name("subject.c"), self.home / "lab/subject/subject.c")
         shutil.copy(Path(SOURCE, "examples/counter/main.c"), self.home / "lab/counter.c")
         with open(self.home / "lab/CMakeLists.txt", "a") as f:
-            f.write("chassis_service(NAME counter SOURCES counter.c LIBS chassis::replica\n"
+            f.write("chassis_service(NAME counter SOURCES counter.c SHORT_NAMES LIBS chassis::replica\n"
                     "    PROTOS examples/counter/v1/counter.proto PREFIX counter)\n")
         shutil.copytree(Path(SOURCE, "proto/examples/counter"), self.home / "lab/examples/counter")
         (self.home / "bin").mkdir(exist_ok=True)

@@ -3,29 +3,29 @@
 
 #include <chassis/chassis.h>
 #include <draft/extensions/v1/extensions.chassis.h>
-#include <google/protobuf/wrappers.pb-c.h>
 #include <shop/billing/v1/billing.chassis.h>
+#include <shop/orders/v1/orders.chassis.h>
 
 enum { LIMIT_CENTS = 100000 };
 
 static struct chassis_sql *db;
+static struct chassis_client *draco;
 static _Atomic int64_t limit_cents = LIMIT_CENTS;
 
 static void limit_changed(const struct chassis_record *record, void *data)
 {
-    const Google__Protobuf__Int64Value *limit = record->message;
+    const google_Int64Value *limit = record->message;
     limit_cents = limit != NULL ? limit->value : LIMIT_CENTS;
 }
 
-static int charge(struct chassis_call *call, const Shop__Billing__V1__ChargeRequest *req,
-                  Shop__Billing__V1__ChargeResponse *res, struct chassis_error *err)
+static int charge(struct chassis_call *call, const billing_ChargeRequest *req,
+                  billing_ChargeResponse *res, struct chassis_error *err)
 {
-    Shop__Billing__V1__Declined declined = SHOP__BILLING__V1__DECLINED__INIT;
-    declined.limit_cents = limit_cents;
-    if (req->amount->cents > declined.limit_cents) {
-        chassis_call_add_detail(call, &declined);
+    int64_t limit = limit_cents;
+    if (req->amount->cents > limit) {
+        chassis_call_add_detail(call, billing_Declined(.limit_cents = limit));
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
-                                 "declined: the limit is %" PRId64 " cents", declined.limit_cents);
+                                 "declined: the limit is %" PRId64 " cents", limit);
     }
     int rc = chassis_sql_change(
         db,
@@ -37,32 +37,23 @@ static int charge(struct chassis_call *call, const Shop__Billing__V1__ChargeRequ
 }
 
 /* The key makes a second attempt find the execution of the first. */
-static int render(struct chassis *c, const struct chassis_event *order,
-                  Draft__Extensions__V1__Execution **ret_execution, struct chassis_error *err)
+static int render(const orders_Order *order, struct chassis_view json,
+                  extensions_Execution **ret_execution, struct chassis_error *err)
 {
     struct chassis_arena *arena = chassis_call_answer_arena(chassis_current());
-    Draft__Extensions__V1__ExtensionId name = DRAFT__EXTENSIONS__V1__EXTENSION_ID__INIT;
-    Draft__Extensions__V1__Request req = DRAFT__EXTENSIONS__V1__REQUEST__INIT;
-    Draft__Extensions__V1__Extension *extension;
-    struct chassis_client *draco;
-    name.id = "invoice";
-    if (chassis_client(c, "draco", &draco, err) != 0 ||
-        extensions_extension_service_get_sync(draco, &name, NULL, arena, &extension, err) != 0) {
-        return err->code;
-    }
-    req.extension_id = extension->id;
-    req.extension_version_id = extension->n_versions != 0 ? extension->versions[0]->id : "";
-    req.request_data = chassis_arena_printf(arena, "%.*s", CHASSIS_VIEW_ARG(order->data));
-    req.idempotency_key =
-        chassis_arena_printf(arena, "invoice-%.*s", CHASSIS_VIEW_ARG(order->subject));
-    req.wait_ms = 8000;
-    req.without_signatures = true; /* billing passes no URL on, and RSA takes a millisecond */
-    int rc = extensions_execution_service_create_sync(draco, &req, NULL, arena, ret_execution, err);
-    if (rc == 0 && strcmp((*ret_execution)->status, "Succeeded") != 0) {
-        return chassis_error_set(err, CHASSIS_UNAVAILABLE, "the execution is %s",
-                                 (*ret_execution)->status);
-    }
-    return rc;
+    extensions_Extension *invoice;
+    CHASSIS_TRY(extensions_extension_service_get_sync(
+        draco, extensions_ExtensionId(.id = "invoice"), NULL, NULL, &invoice, err));
+    extensions_Request *job =
+        extensions_Request(.extension_id = invoice->id,
+                           .extension_version_id =
+                               invoice->n_versions != 0 ? invoice->versions[0]->id : "",
+                           .request_data = chassis_arena_strndup(arena, json.data, json.len),
+                           .idempotency_key = chassis_arena_printf(arena, "invoice-%s", order->id),
+                           .wait_ms = 8000,
+                           .without_signatures =
+                               true); /* billing passes no URL on, and RSA takes a millisecond */
+    return extensions_execution_service_create_sync(draco, job, NULL, NULL, ret_execution, err);
 }
 
 static int announce(struct chassis_sql *txn, void *event, struct chassis_error *err)
@@ -71,27 +62,24 @@ static int announce(struct chassis_sql *txn, void *event, struct chassis_error *
 }
 
 /* An event may come twice. The inbox sees to it that its invoice is announced once. */
-static int placed(const struct chassis_event *order, void *c)
+static int placed(const struct chassis_event *event, const orders_Order *order,
+                  struct chassis_error *err)
 {
-    Draft__Extensions__V1__Execution *execution = NULL;
-    struct chassis_error err = {0};
-    int rc = render(c, order, &execution, &err);
-    if (rc == 0) {
-        struct chassis_event_attribute id = {chassis_view_str("execution"),
-                                             chassis_view_str(execution->execution_id)};
-        struct chassis_event ready = {.type = chassis_view_str("invoice.ready"),
-                                      .subject = order->subject,
-                                      .data = chassis_view_str("{}"), /* Drasi needs an object */
-                                      .content_type = chassis_view_str("application/json"),
-                                      .attributes = &id,
-                                      .n_attributes = 1};
-        rc = chassis_sql_transaction_once(db, order, announce, &ready, &err);
+    extensions_Execution *execution;
+    CHASSIS_TRY(render(order, event->data, &execution, err));
+    if (strcmp(execution->status, "Succeeded") != 0) {
+        return chassis_error_set(err, CHASSIS_UNAVAILABLE, "no invoice yet: its execution is %s",
+                                 execution->status);
     }
-    if (rc != 0) {
-        chassis_log_warn(chassis_call_logger(chassis_current()), "no invoice yet",
-                         chassis_f_view("order", order->subject), chassis_f_err(&err));
-    }
-    return rc;
+    struct chassis_event_attribute id = {chassis_view_str("execution"),
+                                         chassis_view_str(execution->execution_id)};
+    struct chassis_event ready = {.type = chassis_view_str("invoice.ready"),
+                                  .subject = event->subject,
+                                  .data = chassis_view_str("{}"), /* Drasi needs an object */
+                                  .content_type = chassis_view_str("application/json"),
+                                  .attributes = &id,
+                                  .n_attributes = 1};
+    return chassis_sql_transaction_once(db, event, announce, &ready, err);
 }
 
 void setup(struct chassis *c)
@@ -106,11 +94,12 @@ void setup(struct chassis *c)
     struct chassis_service service = billing_service_from(&functions, c);
     service.options = options;
     db = chassis_database(c, "main");
+    draco = chassis_target(c, "draco");
     chassis_with_rpc_handler(c, service);
-    chassis_with_record_watch(c, &google__protobuf__int64_value__descriptor, "billing/limit",
-                              limit_changed, NULL);
+    chassis_with_record_watch(c, &google_Int64Value_descriptor, "billing/limit", limit_changed,
+                              NULL);
     chassis_with_broker(c, &chassis_broker_catalyst);
-    chassis_with_subscription(c, "catalyst", "order.placed", &group, placed, c);
+    orders_Order_consume(c, "order.placed", &group, placed);
     chassis_register(c, "shop", NULL, 0);
 }
 

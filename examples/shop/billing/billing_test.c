@@ -1,6 +1,5 @@
 #include <chassis/test.h>
 #include <draft/extensions/v1/extensions.chassis.h>
-#include <google/protobuf/wrappers.pb-c.h>
 
 void setup(struct chassis *c);
 
@@ -15,10 +14,9 @@ static void an_order_is_charged_once(struct chassis_test *t)
 
 static void a_new_limit_counts_without_a_restart(struct chassis_test *t)
 {
-    Google__Protobuf__Int64Value limit = GOOGLE__PROTOBUF__INT64_VALUE__INIT;
-    limit.value = 500;
+    google_Int64Value *limit = google_Int64Value(.value = 500);
     chassis_test_equal(
-        t, chassis_record_set(chassis_test_chassis(t), "billing/limit", &limit, NULL, NULL, NULL),
+        t, chassis_record_set(chassis_test_chassis(t), "billing/limit", limit, NULL, NULL, NULL),
         0);
     chassis_test_advance(t, 100);
     chassis_test_caller(t, CHASSIS_ACCESS_SERVICE, NULL);
@@ -28,7 +26,8 @@ static void a_new_limit_counts_without_a_restart(struct chassis_test *t)
 static void an_event_that_comes_twice_gets_one_invoice(struct chassis_test *t)
 {
     struct chassis_event placed = {.id = chassis_view_str("1"),
-                                   .type = chassis_view_str("order.placed")};
+                                   .type = chassis_view_str("order.placed"),
+                                   .data = chassis_view_str("{\"id\":\"1\"}")};
     chassis_test_answer(t, "draco", &extensions_extension_service_get_method, "{}");
     chassis_test_answer(t, "draco", &extensions_execution_service_create_method,
                         "{\"executionId\":\"e\",\"status\":\"Succeeded\"}");

@@ -8,8 +8,7 @@
 static struct chassis_sql *db;
 static struct chassis_cache *cache;
 
-static int write_row(struct chassis_sql *to, const Shop__Catalog__V1__Product *p,
-                     struct chassis_error *err)
+static int write_row(struct chassis_sql *to, const catalog_Product *p, struct chassis_error *err)
 {
     return chassis_sql_exec(
         to,
@@ -19,18 +18,16 @@ static int write_row(struct chassis_sql *to, const Shop__Catalog__V1__Product *p
         err);
 }
 
-static int store(const Shop__Catalog__V1__Product *p, struct chassis_error *err)
+static int store(const catalog_Product *p, struct chassis_error *err)
 {
-    int rc = write_row(db, p, err);
-    return rc != 0 ? rc : chassis_cache_delete(cache, chassis_view_str(p->sku), err);
+    CHASSIS_TRY(write_row(db, p, err));
+    return chassis_cache_delete(cache, chassis_view_str(p->sku), err);
 }
 
-static int put(struct chassis_call *call, const Shop__Catalog__V1__Product *req,
-               Shop__Catalog__V1__Product *res, struct chassis_error *err)
+static int put(struct chassis_call *call, const catalog_Product *req, catalog_Product *res,
+               struct chassis_error *err)
 {
-    if (store(req, err) != 0) {
-        return err->code;
-    }
+    CHASSIS_TRY(store(req, err));
     chassis_log_info(chassis_call_logger(call), "product stored", chassis_f_str("sku", req->sku),
                      chassis_f_str("by", chassis_call_peer(call)->actor));
     *res = *req;
@@ -39,63 +36,50 @@ static int put(struct chassis_call *call, const Shop__Catalog__V1__Product *req,
 
 static int update_row(struct chassis_sql *txn, void *data, struct chassis_error *err)
 {
-    const Shop__Catalog__V1__UpdateRequest *req = chassis_call_request(chassis_current());
+    const catalog_UpdateRequest *req = chassis_call_request(chassis_current());
     const char *sku = req->product->sku;
-    Shop__Catalog__V1__Product *p = data;
-    shop__catalog__v1__product__init(p); /* after a conflict this runs again */
-    if (chassis_sql_get(txn, CHASSIS_SQL(PRODUCTS " WHERE sku = $1", sku), NULL, p, err) != 0 ||
-        chassis_apply_update(chassis_current(), p, err) != 0) {
-        return err->code;
-    }
+    catalog_Product *p = data;
+    *p = *catalog_Product(); /* after a conflict this runs again */
+    CHASSIS_TRY(chassis_sql_get(txn, CHASSIS_SQL(PRODUCTS " WHERE sku = $1", sku), NULL, p, err));
+    CHASSIS_TRY(chassis_apply_update(chassis_current(), p, err));
     return write_row(txn, p, err);
 }
 
-static int update(struct chassis_call *call, const Shop__Catalog__V1__UpdateRequest *req,
-                  Shop__Catalog__V1__Product *res, struct chassis_error *err)
+static int update(struct chassis_call *call, const catalog_UpdateRequest *req, catalog_Product *res,
+                  struct chassis_error *err)
 {
-    int rc = chassis_sql_transaction(db, update_row, res, err);
-    return rc != 0 ? rc : chassis_cache_delete(cache, chassis_view_str(res->sku), err);
+    CHASSIS_TRY(chassis_sql_transaction(db, update_row, res, err));
+    return chassis_cache_delete(cache, chassis_view_str(res->sku), err);
 }
 
-static int load(void *sku, struct chassis_buf *ret_value, struct chassis_error *err)
+static int load(const char *sku, catalog_Product *p, struct chassis_error *err)
 {
-    Shop__Catalog__V1__Product product = SHOP__CATALOG__V1__PRODUCT__INIT;
-    int rc = chassis_sql_get(db, CHASSIS_SQL(PRODUCTS " WHERE sku = $1", (char *)sku), NULL,
-                             &product, err);
-    if (rc == CHASSIS_NOT_FOUND) {
-        return chassis_error_set(err, rc, "there is no product '%s'", (char *)sku);
-    }
-    chassis_encode(&product, ret_value);
-    return rc;
+    int rc = chassis_sql_get(db, CHASSIS_SQL(PRODUCTS " WHERE sku = $1", sku), NULL, p, err);
+    return rc == CHASSIS_NOT_FOUND ? chassis_error_set(err, rc, "there is no product '%s'", sku)
+                                   : rc;
 }
 
-static void get(struct chassis_call *call, const Shop__Catalog__V1__GetRequest *req)
+static int get(struct chassis_call *call, const catalog_GetRequest *req, catalog_Product *res,
+               struct chassis_error *err)
 {
-    struct chassis_error err = {0};
-    struct chassis_buf product = {0};
-    if (chassis_cache_get(cache, chassis_view_str(req->sku), 5000, load, req->sku, &product,
-                          &err) != 0) {
-        chassis_call_fail_from(call, &err);
-    } else {
-        chassis_call_set_header(call, "cache-control", chassis_view_str("max-age=5"));
-        chassis_call_reply_bytes(call, chassis_buf_view(&product));
-    }
-    chassis_buf_fini(&product);
+    CHASSIS_TRY(catalog_Product_cached(cache, req->sku, 5000, load, res, err));
+    chassis_call_set_header(call, "cache-control", chassis_view_str("max-age=5"));
+    return 0;
 }
 
-static void list(struct chassis_call *call, const Google__Protobuf__Empty *req)
+static int list(struct chassis_call *call, const google_Empty *req, struct chassis_error *err)
 {
-    chassis_sql_reply(call, db, CHASSIS_SQL(PRODUCTS " ORDER BY sku"));
+    return chassis_sql_send(call, db, CHASSIS_SQL(PRODUCTS " ORDER BY sku"), err);
 }
 
-static int browse(struct chassis_call *call, const Shop__Catalog__V1__BrowseRequest *req,
-                  Shop__Catalog__V1__BrowseResponse *res, struct chassis_error *err)
+static int browse(struct chassis_call *call, const catalog_BrowseRequest *req,
+                  catalog_BrowseResponse *res, struct chassis_error *err)
 {
     const struct chassis_paging by_sku = {.order_by = "sku"};
     return chassis_sql_page(call, db, CHASSIS_SQL(PRODUCTS), by_sku, res, err);
 }
 
-static void import_one(struct chassis_call *call, const Shop__Catalog__V1__Product *req)
+static void import_one(struct chassis_call *call, const catalog_Product *req)
 {
     uint32_t *imported = chassis_call_state(call);
     struct chassis_error err = {0};
@@ -108,9 +92,8 @@ static void import_one(struct chassis_call *call, const Shop__Catalog__V1__Produ
 
 static void import_end(struct chassis_call *call)
 {
-    Shop__Catalog__V1__ImportResponse res = SHOP__CATALOG__V1__IMPORT_RESPONSE__INIT;
-    res.imported = *(uint32_t *)chassis_call_state(call);
-    catalog_import_reply(call, &res);
+    const uint32_t *imported = chassis_call_state(call);
+    catalog_import_reply(call, catalog_ImportResponse(.imported = *imported));
 }
 
 void setup(struct chassis *c)
@@ -118,10 +101,10 @@ void setup(struct chassis *c)
     static const struct catalog_functions functions = {
         .put = put,
         .update = update,
+        .get = get,
+        .list = list,
         .browse = browse,
-        .handlers = {.get = get,
-                     .list = list,
-                     .import = {.message = import_one, .end = import_end}},
+        .handlers.import = {.message = import_one, .end = import_end},
     };
     static const struct chassis_method_options options[] = {
         {.method = "Put", .access = CHASSIS_ACCESS_OPERATOR},

@@ -6,7 +6,7 @@
 #include <chassis/chassis.h>
 #include <shop/orders/v1/orders.chassis.h>
 
-static int write_invoice(struct chassis_job *job, const Shop__Orders__V1__Order *o)
+static int write_invoice(struct chassis_job *job, const orders_Order *o)
 {
     FILE *out = fopen(chassis_job_output(job, "invoice"), "w");
     if (out != NULL) {
@@ -22,14 +22,12 @@ static int write_invoice(struct chassis_job *job, const Shop__Orders__V1__Order 
 
 static int render(struct chassis_job *job, void *data)
 {
-    Shop__Orders__V1__Order order = SHOP__ORDERS__V1__ORDER__INIT;
+    orders_Order *order = orders_Order();
     struct chassis_event placed = {.data = chassis_view_str(chassis_job_request(job))};
-    if (chassis_event_get(&placed, &order, chassis_call_answer_arena(chassis_current()), NULL) !=
-            0 ||
-        order.total == NULL) {
+    if (chassis_event_get(&placed, order, NULL, NULL) != 0 || order->total == NULL) {
         return chassis_job_fail(job, CHASSIS_INVALID_ARGUMENT, "the request is no order");
     }
-    return chassis_job_validate_only(job) ? 0 : write_invoice(job, &order);
+    return chassis_job_validate_only(job) ? 0 : write_invoice(job, order);
 }
 
 int main(int argc, char **argv)

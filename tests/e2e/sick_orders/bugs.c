@@ -9,7 +9,7 @@
 
 enum { LEAK_BYTES = 16 << 20 };
 
-static chassis_event_fn event_handler;
+static chassis_consumer_fn event_handler;
 static void *volatile leaked;
 
 static bool has(const char *bug)
@@ -43,21 +43,20 @@ int bugs_transaction(struct chassis_sql *db,
     return chassis_sql_transaction(db, run, data, err);
 }
 
-static int handle_event(const struct chassis_event *event, void *data)
+static int handle_event(const struct chassis_event *event, void *data, struct chassis_error *err)
 {
     if (has("event-deadlock")) {
         deadlock();
     }
-    return has("event-error") ? CHASSIS_INTERNAL : event_handler(event, data);
+    return has("event-error") ? CHASSIS_INTERNAL : event_handler(event, data, err);
 }
 
-void bugs_with_subscription(struct chassis *c, const char *kind, const char *type,
-                            const struct chassis_subscribe_options *options,
-                            chassis_event_fn handler, void *data)
+void bugs_with_consumer(struct chassis *c, const char *type,
+                        const struct chassis_subscribe_options *options,
+                        chassis_consumer_fn handler, void *data)
 {
     event_handler = handler;
-    chassis_with_subscription(c, kind, has("deaf") ? "invoice.redy" : type, options, handle_event,
-                              data);
+    chassis_with_consumer(c, has("deaf") ? "invoice.redy" : type, options, handle_event, data);
 }
 
 /* The test stands in for the kernel's OOM killer, whose count all tests on the machine would see. */

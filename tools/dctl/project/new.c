@@ -104,15 +104,10 @@ static void name_service(struct dctl_plan *plan, const char *project_name, const
 {
     struct chassis_arena *arena = plan->arena;
     const char *project = identifier(arena, project_name), *name = identifier(arena, service);
-    char *macro = chassis_arena_printf(arena, "%s__%s__V1", project, name);
-    for (char *c = macro; *c != '\0'; c++) {
-        *c = (char)toupper((uint8_t)*c);
-    }
     dctl_plan_set(plan, "project", project);
     dctl_plan_set(plan, "service", service);
     dctl_plan_set(plan, "name", name);
     dctl_plan_set(plan, "Name", camel_case(arena, name));
-    dctl_plan_set(plan, "TYPE", macro);
 }
 
 static void plan_sources(struct dctl_plan *plan, bool sql)
