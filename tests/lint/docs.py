@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The documentation against the tree it describes.
 
-docs.py CHECK [ROOT]      links, readmes, echo, index, c or reference; 0 = nothing found
+docs.py CHECK [ROOT]      links, readmes, hello, index, c or reference; 0 = nothing found
 docs.py all [ROOT]        all but reference, which needs the programs (DRAFT_BIN)
 docs.py self              plants one mistake of every kind and expects each to be reported
 docs.py write [ROOT]      writes docs/reference from the headers and the programs (DRAFT_BIN, else
@@ -84,13 +84,13 @@ def check_readmes(root: str) -> Iterator[str]:
             yield f"{folder}: no README.md"
 
 
-def check_echo(root: str) -> Iterator[str]:
-    """The service shown in the README is examples/echo, to the letter."""
+def check_hello(root: str) -> Iterator[str]:
+    """The service shown in the README is examples/hello, to the letter."""
     blocks = [code for language, code in FENCE.findall(read(os.path.join(root, "README.md")))
               if language == "c"]
-    source = read(os.path.join(root, "examples/echo/main.c"))
+    source = read(os.path.join(root, "examples/hello/main.c"))
     if source not in blocks:
-        yield "README.md: no C block is the same as examples/echo/main.c"
+        yield "README.md: no C block is the same as examples/hello/main.c"
 
 
 def check_index(root: str) -> Iterator[str]:
@@ -159,7 +159,7 @@ def check_c(root: str) -> Iterator[str]:
             yield f"{page}: no header has this page: delete it"
 
 
-CHECKS = {"links": check_links, "readmes": check_readmes, "echo": check_echo, "index": check_index,
+CHECKS = {"links": check_links, "readmes": check_readmes, "hello": check_hello, "index": check_index,
           "c": check_c}
 
 
@@ -185,7 +185,7 @@ CLEAN = {
     "README.md": "# A b!\n[x](docs/a.md#the-head-of-it) [y](https://a/b) [z](#a-b) `[n](no)`\n"
                  "```c\nint a;\n```\n",
     "docs/a.md": "## The *head* of `it`\n[up](../README.md)\n```\n[not](a-link)\n```\n",
-    "examples/echo/main.c": "int a;\n",
+    "examples/hello/main.c": "int a;\n",
     "examples/README.md": "", "chassis/README.md": "",
     "chassis/low/a.c": "", "chassis/low/README.md": "",
     "chassis/include/chassis/a.h": HEADER,
@@ -198,7 +198,7 @@ PLANTED = {
     "links": [("docs/b.md", "[gone](c.md)\n"), ("docs/b.md", "[gone](a.md#nowhere)\n"),
               ("docs/b.md", "![gone](picture.png)\n")],
     "readmes": [("chassis/high/a.c", ""), ("services/s/main.c", ""), ("tests/sim/a.c", "")],
-    "echo": [("examples/echo/main.c", "int b;\n")],
+    "hello": [("examples/hello/main.c", "int b;\n")],
     "index": [("docs/b.md", ""), ("docs/guide/b.md", ""), ("docs/more/c.md", ""),
               ("docs/other/README.md", "")],
     "c": [("chassis/include/chassis/b.h", "/* New. */\n"), ("docs/reference/c/gone.md", ""),

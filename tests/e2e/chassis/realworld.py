@@ -106,7 +106,8 @@ def meets_the_specification(running, *flags):
 
 def on_sqlite(running):
     meets_the_specification(running)
-    console.check_excerpts("docs/guide/any-api.md", "examples/realworld", "tests/e2e/memos")
+    for page in "any-api", "api-keys":
+        console.check_excerpts(f"docs/guide/{page}.md", "examples/realworld", "tests/e2e/memos")
 
 
 def on_postgresql(running):

@@ -107,7 +107,7 @@ def the_readme_works_as_printed(running):
     check(code == 0, "./dev up ends well" + ("" if code == 0 else f": {out}"))
     os.chdir(processes.SOURCE)
     console.follow("README.md", {"PATH": os.environ["PATH"]}, r"revision \d+")
-    console.check_excerpts("README.md", "examples/echo", "proto/examples")
+    console.check_excerpts("README.md", "examples/hello", "proto/examples")
     guide = Path(processes.SOURCE, "docs/guide/deploying.md").read_text("utf-8")
     shipping = re.findall(r"(?m)^    (?:apt|dctl new) .*\n(?:    .*\n)*", readme)
     check(len(shipping) == 2 and all(f"```sh\n{textwrap.dedent(block)}```" in guide for block in shipping),
