@@ -55,8 +55,10 @@ OUTSIDE = {
     r"pb(_\w+)?\.h": r"chassis/device/",
     r"mbedtls/": r"chassis/device/ports/",
     r"pcre2\.h": r"services/fuse/control_plane/regex\.c$|chassis/proto/pattern\.c$",
-    r"protobuf-c/": r"chassis/(proto|codegen)/",
+    r"protobuf-c/": r"chassis/(proto|codegen)/|chassis/include/chassis/short_names\.h$",
 }
+# Only generated headers include these, and so they may use protobuf-c as those do.
+BESIDE_GENERATED = ("chassis/include/chassis/short_names.h", "chassis/include/chassis/well_known.h")
 STANDARD = re.compile(
     r"^(assert|ctype|errno|inttypes|limits|stdarg|stdbool|stddef|stdint|stdio|stdlib|string|time)\.h$")
 INCLUDE = re.compile(r'^\s*#\s*include\s+([<"])([^>"]+)[>"]')
@@ -116,7 +118,7 @@ def includes(full: str) -> Iterator[tuple[int, str, str]]:
 def check_outside(root: str) -> Iterator[str]:
     """Every outside library has one module that knows it; public headers know none."""
     for path, full in files(root, PRODUCT, (".c", ".h")):
-        public = path.startswith("chassis/include/")
+        public = path.startswith("chassis/include/") and path not in BESIDE_GENERATED
         for number, bracket, header in includes(full):
             if public and not header.startswith("chassis/") and not STANDARD.match(header):
                 yield f"{path}:{number}: a public header includes <{header}>"

@@ -7,7 +7,6 @@ import json
 import os
 import signal
 import struct
-import time
 from pathlib import Path
 
 import lib  # noqa: F401
@@ -15,6 +14,7 @@ import console
 from e2e import ALL, check, dctl, main, note, processes, release_only, run, wait_for
 
 JSON = {"content-type": "application/json"}
+FRONT = "/hotels.front.v1.Front/"
 MIB = 1 << 20
 
 
@@ -28,8 +28,7 @@ def start(running, *flags):
 
 
 def post(front, method, body):
-    status, _, answer = processes.http(front.url(f"/hotels.front.v1.Front/{method}"), json.dumps(body).encode(),
-                                       JSON, seconds=60)
+    status, _, answer = processes.http(front.url(FRONT + method), json.dumps(body).encode(), JSON, seconds=60)
     return status, json.loads(answer)
 
 
@@ -41,7 +40,7 @@ def export(front, count, method="Export"):
     """Begins a stream by Connect, and reads nothing yet."""
     connection = http.client.HTTPConnection("127.0.0.1", front.ports["http"], timeout=120)
     request = b"\x08" + encode_number(count)
-    connection.request("POST", f"/hotels.front.v1.Front/{method}", struct.pack(">BI", 0, len(request)) + request,
+    connection.request("POST", FRONT + method, struct.pack(">BI", 0, len(request)) + request,
                        {"content-type": "application/connect+proto"})
     return connection
 
@@ -51,7 +50,7 @@ def read_messages(connection):
     answer, rest = connection.getresponse(), b""
     while piece := answer.read1(MIB):
         data, at = rest + piece, 0
-        while at + 5 <= len(data) and (end := at + 5 + int.from_bytes(data[at + 1:at + 5], "big")) <= len(data):
+        while (end := at + 5 + int.from_bytes(data[at + 1:at + 5], "big")) <= len(data):
             yield data[at + 5:end] if data[at] == 0 else json.loads(data[at + 5:end])
             at = end
         rest = data[at:]
@@ -60,7 +59,7 @@ def read_messages(connection):
 def wait_until_stalled(*services):
     def is_idle():
         before = sum(s.server.cpu_s() for s in services)
-        time.sleep(0.3)
+        processes.pause(0.3)
         return sum(s.server.cpu_s() for s in services) == before
     wait_for("the streams stand still", is_idle, 120)
 
@@ -81,7 +80,7 @@ def a_relay_waits_for_its_reader_in_level_memory(running):
         processes.pause(60)
     *messages, end = read_messages(connection)
     check(end == {} and len(messages) == count, f"{len(messages)} messages, and then {end}")
-    check(all(m.endswith(b"\x20" + encode_number(i)) for i, m in enumerate(messages) if i), "they are in order")
+    check(all(m.endswith(b"\x20" + encode_number(i)) for i, m in enumerate(messages) if i), "in order")
     grown = peak_mib(front) - before
     note(f"{sum(map(len, messages)) / MIB:.0f} MiB have passed, and the relay's peak grew by {grown:.1f} MiB")
     check(grown < 8, "its memory is level")
@@ -92,7 +91,8 @@ def a_relay_waits_for_its_reader_in_level_memory(running):
 
 
 def relays_starve_nobody_and_end_with_the_service(running):
-    front, back, _ = start(running, "--service.workers=2", "--service.workers_max=8", "--service.drain_grace=1s")
+    front, back, _ = start(running, "--service.workers=2", "--service.workers_max=8",
+                           "--service.drain_grace=1s")
     relays = 100 if ALL else 20
     with contextlib.ExitStack() as stack:
         back.server.freeze()
@@ -100,7 +100,7 @@ def relays_starve_nobody_and_end_with_the_service(running):
             stack.callback(export(front, 10**9).close)
         threads = Path(f"/proc/{front.server.pid}/task")
         wait_for("each relay has a thread of its own", lambda: len(os.listdir(threads)) > relays, 60)
-        check(post(front, "Book", {"hotelId": "ritz"})[0] == 200, "a call passes relays that wait for messages")
+        check(post(front, "Book", {"hotelId": "ritz"})[0] == 200, "a call passes relays without messages")
         os.kill(back.server.pid, signal.SIGCONT)
         if ALL:
             wait_until_stalled(front, back)
@@ -116,19 +116,19 @@ def failures_keep_their_details_and_texts(running):
     check(status == 400 and [d["type"] for d in answer["details"]] == ["hotels.bookings.v1.Closed"],
           f"a function passes on the details: {answer}")
     check(post(front, "Book", {"hotelId": "nowhere"})[0] == 200, "an event is emitted")
-    letters = wait_for("a dead letter", lambda: (out := dctl(catalyst.address, "dlq", "peek", "nights").out)
-                       and "booking.made" in out and out, 60)
+    wait_for("a dead letter", lambda: "booking" in dctl(catalyst.address, "dlq", "peek", "nights").out, 60)
+    letters = dctl(catalyst.address, "dlq", "peek", "nights").out
     check("no hotel 'nowhere'" in letters, f"its reason is the consumer's text: {letters}")
     check("no hotel 'nowhere'" in front.output(), "and so is the log's")
 
 
 def a_misspelt_target_is_reported(running):
     def check_config(*flags):
-        return run([f"{processes.BIN}/hotels", "--check-config", "--brokers.catalyst.url=127.0.0.1:1", *flags])
+        return run([f"{processes.BIN}/hotels", "--check-config", "--brokers.catalyst.url=a:1", *flags])
     registry = "--service.entrypoint=http://127.0.0.1:1"
     done = check_config(registry, "--service.targets.bokings.tls=off")
     check(done.code == 2 and "service.targets.bokings" in done.err and "'bookings'" in done.err, done.err)
-    check(check_config(registry, "--service.targets.payments.tls=off").code == 0, "another name may be another's")
+    check(check_config(registry, "--service.targets.payments.tls=off").code == 0, "others may stay")
     done = check_config()
     check(done.code == 2 and "service.targets.bookings.address" in done.err, done.err)
 
@@ -138,24 +138,27 @@ CALLS = """#include <chassis/chassis.h>
 int f(struct chassis_call *call, struct chassis_sql *db, Hotels__Front__V1__Hotel *res, void *any)
 {
     struct chassis_sql_query q = {"", NULL, 0};
-    (void)any;
+    (void)any, (void)res;
     chassis_call_reply(call, ARGUMENT);
     return chassis_sql_get(db, q, NULL, ARGUMENT, NULL);
 }
+#ifdef OWN
+int front_Hotel, front_export_read, google_Empty;
+#endif
 """
 
 
 @release_only("it compiles")
 def the_compiler_checks_a_message(running):
     folder = Path(running.directory("compile"))
-    (folder / "calls.c").write_text(CALLS + "#ifdef OWN\nint front_Hotel, front_export_read, google_Empty;\n#endif\n")
-    generated = [f"-isystem{path}" for path in Path(os.environ["DRAFT_BUILD"], "tests/e2e/hotels").glob("*.gen")]
+    (folder / "calls.c").write_text(CALLS)
+    generated = [f"-isystem{path}" for path in Path(processes.BIN, "../tests/e2e/hotels").glob("*.gen")]
     flags = run(["pkg-config", "--cflags", "chassis"],
                 env={"PKG_CONFIG_PATH": f"{os.environ['DRAFT_BUILD']}/lib/pkgconfig"}).out.split()
 
     def compile_calls(language, *more):
-        return run(["cc", "-x", language, "-fsyntax-only", "-Wall", "-Wextra", "-Werror", *generated, *flags, *more,
-                    folder / "calls.c"], seconds=300)
+        return run(["cc", "-x", language, "-fsyntax-only", "-Wall", "-Wextra", "-Werror", *generated, *flags,
+                    *more, folder / "calls.c"], seconds=300)
     for language, good in ("c", ["res", "any", "&res->base", "NULL"]), ("c++", ["any"]):
         for argument in good:
             done = compile_calls(language, "-DCHASSIS_SHORT_NAMES", f"-DARGUMENT={argument}")

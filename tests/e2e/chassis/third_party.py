@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import lib  # noqa: F401
-from e2e import ALL, check, client, dctl, dctl_ok, generate, grpc, heavy, main, processes, run
+from e2e import ALL, background, check, client, dctl, dctl_ok, generate, grpc, heavy, main, processes, run
 from project import FAST_LINKER
 
 PROJECT = """cmake_minimum_required(VERSION 3.25)
@@ -76,6 +76,45 @@ def all_of_googles_pass_the_generator(running):
         if done.code != 0:
             failed.append(done.err.splitlines()[-1])
     check(not failed, "\n".join([f"{len(failed)} of {len(folders)} folders fail", *failed]))
+
+
+def use_short_names(header):
+    """A function that uses each literal and constant of a generated header."""
+    names = re.findall(r"^#define (\w+)(\(?)", header.partition("with short names")[2], re.M)
+    uses = [f"(void){name}{'()' if is_literal else ''};" for name, is_literal in names
+            if not name.endswith("_new")]
+    check(uses, "the contract has short names")
+    return "void use_all(void) {\n" + "\n".join(uses) + "\n}\n"
+
+
+@background("it compiles")
+def short_names_of_googles_compile(running):
+    root, files = list_google_contracts()
+    random.Random(1).shuffle(files)
+    out, build_folder = Path(running.directory("short")), os.environ["DRAFT_BUILD"]
+    flags = run(["pkg-config", "--cflags", "chassis"],
+                env={"PKG_CONFIG_PATH": f"{build_folder}/lib/pkgconfig"})
+
+    def run_protoc(options, *more):
+        done = run(["protoc", f"--plugin={processes.BIN}/protoc-gen-chassis", "-I.",
+                    f"--chassis_out={options}:{out}", *more], cwd=root, seconds=900)
+        check(done.code == 0, f"{more[-1]} is generated {done.err if done.code else ''}")
+
+    def generate_imports(file):
+        text = (out / (file.removesuffix("proto") + "pb-c.h")).read_text()
+        for base in re.findall(r'^#include "(.*)\.pb-c\.h"', text, re.M):
+            if not (out / f"{base}.pb-c.h").exists():
+                run_protoc("prefix=g", f"{base}.proto")
+                generate_imports(f"{base}.proto")
+    for file in files[:int(os.environ.get("CONTRACTS", 100 if ALL else 2))]:
+        run_protoc("services,prefix=g", file)
+        generate_imports(file)
+        header = out / (file.removesuffix("proto") + "chassis.h")
+        (out / "use.c").write_text(f'#include "{header}"\n' + use_short_names(header.read_text()))
+        for language in "c", "c++":
+            done = run(["cc", "-x", language, "-fsyntax-only", "-Wall", "-Wextra", "-Werror",
+                        "-DCHASSIS_SHORT_NAMES", f"-I{out}", *flags.out.split(), out / "use.c"], seconds=900)
+            check(done.code == 0, f"{file} compiles as {language} {done.err[:2000]}")
 
 
 @heavy("it compiles")
@@ -310,5 +349,6 @@ def dctl_calls_a_server_without_reflection(running):
         server.stop(0).wait()
 
 
-main(imports_are_followed, what_cannot_be_served_costs_only_that_part, a_sample_of_googles_starts,
-     dctl_calls_a_server_without_reflection, namesakes_stay_apart, *[all_of_googles_pass_the_generator] * ALL)
+main(imports_are_followed, what_cannot_be_served_costs_only_that_part, short_names_of_googles_compile,
+     a_sample_of_googles_starts, dctl_calls_a_server_without_reflection, namesakes_stay_apart,
+     *[all_of_googles_pass_the_generator] * ALL)

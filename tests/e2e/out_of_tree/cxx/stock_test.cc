@@ -53,7 +53,8 @@ static void calls_fan_out(chassis_test *t)
     chassis_fanout fanout{};
     stock_Item *answers[2];
     for (auto &answer : answers) {
-        CHASSIS_FANOUT_ADD(&fanout, stock_add, depot, stock_Item(), nullptr, &arena, &answer, nullptr);
+        CHASSIS_FANOUT_ADD(&fanout, stock_add, depot, stock_Item(), nullptr, &arena, &answer,
+                           nullptr);
     }
     chassis_test_equal(t, chassis_fanout_run(&fanout, nullptr), 0);
     chassis_test_check(t, answers[0]->fresh && answers[1]->fresh);
@@ -166,7 +167,6 @@ static void an_absent_member_is_not_null(chassis_test *t)
 
 CHASSIS_TEST_MAIN(setup_with_callbacks, values_are_stored,
                   an_exception_fails_the_call_and_rolls_back, calls_fan_out,
-                  literals_and_lists_own_their_temporaries,
-                  a_query_owns_its_temporary_texts, each_callback_with_a_status_may_throw,
-                  a_runner_fails_the_start, so_does_its_start, any_other_handler_terminates,
-                  an_absent_member_is_not_null)
+                  literals_and_lists_own_their_temporaries, a_query_owns_its_temporary_texts,
+                  each_callback_with_a_status_may_throw, a_runner_fails_the_start,
+                  so_does_its_start, any_other_handler_terminates, an_absent_member_is_not_null)
