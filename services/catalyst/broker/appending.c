@@ -152,6 +152,7 @@ void cat_append_batches(struct chassis_task *task)
     struct cat_broker *b = chassis_container_of(task, struct cat_broker, flush);
     int64_t now_ns = broker_now(b), wall_ns = now_ns + cat_clock_set(&b->clock);
     struct batch *batch = b->gathering;
+    cat_availability_note(b, now_ns, wall_ns);
     b->iteration_ns = 0;
     b->gathering = NULL;
     b->gathering_tail = &b->gathering;

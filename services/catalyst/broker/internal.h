@@ -178,6 +178,9 @@ static inline int64_t broker_now(const struct cat_broker *b)
 {
     return cat_clock_now(&b->clock);
 }
+/* Looks for a stall before events get these times. Otherwise one that has waited for the end of a
+ * freeze would be dated inside it. */
+void cat_availability_note(struct cat_broker *b, int64_t now_ns, int64_t wall_ns);
 /* The first event stored since a time of the broker's clock; last + 1 if there is none. */
 void cat_stream_since(struct stream *s, int64_t clock_ns,
                       void (*found)(void *data, int status, uint64_t sequence), void *data);

@@ -27,6 +27,9 @@ extern const char *const cat_mqtt_doubts[DOUBTS];
 
 enum { HEARD_BITS = 64 };
 
+/* A longer time between two reads is a stall, in which messages may have waited. */
+#define CAT_MQTT_STALL_NS (3 * CHASSIS_NS_PER_S)
+
 #define CAT_MQTT_ROW(FIELD, RECORD, LIST, LOCAL)                                                   \
     FIELD(session, U32, 1, 0)        /* a random number for the broker's session; 0 = none yet */  \
     FIELD(filters, BYTES, 1, 0)      /* that it has, each with a NUL */                            \
@@ -65,6 +68,7 @@ struct cat_bridge {
     uint64_t n_recent, repeat_from; /* the next repeat is no earlier; UINT64_MAX = none follows */
     /* What has waited at the broker has come when an echo returns with no message before it. */
     enum { BACKLOG_OVER, BACKLOG_QUIET, BACKLOG_FLOWING } backlog;
+    uint64_t backlog_ns, listened_ns; /* monotonic: when that began; when the last read ended */
     uint64_t last_packet_id, ids_in_a_row; /* of this connection */
     uint64_t next_id, warn_again_ns;
     struct cat_fetch fetch;

@@ -25,6 +25,7 @@
 #define HEARTBEAT "draft.mqtt.heartbeat"
 #define PACKET_ID chassis_view_str("mqttid")
 #define REPEAT    chassis_view_str("mqttrepeat")
+#define QUEUED    chassis_view_str("mqttqueued")
 #define ID_PREFIX "%08" PRIx32 "-"
 #define WARN_NS   (60 * CHASSIS_NS_PER_S)
 
@@ -208,12 +209,15 @@ static struct chassis_view event_of(struct cat_bridge *b, const struct mqtt_mess
     /* MQTT allows any text there, and CloudEvents only a media type. */
     bool typed = m->content_type.len != 0 && m->content_type.len <= CONTENT_TYPE_MAX &&
                  cat_check_media_type(m->content_type);
+    bool queued = !m->retained && (b->backlog != BACKLOG_OVER ||
+                                   chassis_os_monotonic_ns() > b->listened_ns + CAT_MQTT_STALL_NS);
     const struct cat_attribute attributes[] = {
         {chassis_view_str("subject"), cat_value_string(m->topic)},
         {chassis_view_str("time"),
          cat_value_timestamp(now_ns / CHASSIS_TIME_S_NS, (int32_t)(now_ns % CHASSIS_TIME_S_NS))},
         {PACKET_ID, m->packet_id != 0 ? cat_value_integer(m->packet_id) : none},
         {CAT_MQTT_RETAIN, m->retained ? cat_value_boolean(true) : none},
+        {QUEUED, queued ? cat_value_boolean(true) : none},
         {REPEAT, may_be_repeat ? cat_value_boolean(true) : none},
         {chassis_view_str("datacontenttype"), typed ? cat_value_string(m->content_type) : none},
     };

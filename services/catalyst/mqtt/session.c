@@ -14,7 +14,8 @@ enum {
     PAUSE_MIN_MS = 100,
     PAUSE_MAX_MS = 5000,
     STEADY_MS = 2 * PAUSE_MAX_MS,
-    BRIEF_MAX = 3, /* connections in a row that are not steady */
+    BRIEF_MAX = 3,           /* connections in a row that are not steady */
+    BACKLOG_MAX_MS = 120000, /* under steady traffic, no echo may return without a message */
     BATCH_MAX = 500
 };
 
@@ -150,13 +151,34 @@ static int ask_for_echo(struct cat_bridge *b)
     return mqtt_echo(&b->client, &b->error);
 }
 
+static int begin_backlog(struct cat_bridge *b)
+{
+    b->backlog_ns = b->listened_ns = chassis_os_monotonic_ns();
+    return ask_for_echo(b);
+}
+
+/* Call it after each read. What has arrived during a stall is a backlog, but has no repeats. */
+static int detect_stall(struct cat_bridge *b)
+{
+    uint64_t before_ns = b->listened_ns;
+    b->listened_ns = chassis_os_monotonic_ns();
+    if (b->listened_ns <= before_ns + CAT_MQTT_STALL_NS || b->backlog != BACKLOG_OVER ||
+        b->o->subscribe.n == 0) {
+        return 0;
+    }
+    b->repeat_from = UINT64_MAX;
+    return begin_backlog(b);
+}
+
 static int follow_backlog(struct cat_bridge *b)
 {
     const struct mqtt_client *m = &b->client;
     if (b->backlog == BACKLOG_QUIET && m->n != 0) {
         b->backlog = BACKLOG_FLOWING;
     }
-    if (b->repeat_from == UINT64_MAX || (b->backlog == BACKLOG_QUIET && m->echoed)) {
+    bool timed_out = b->repeat_from == UINT64_MAX &&
+                     b->listened_ns > b->backlog_ns + BACKLOG_MAX_MS * CHASSIS_NS_PER_MS;
+    if (timed_out || (b->backlog == BACKLOG_QUIET && m->echoed)) {
         b->backlog = BACKLOG_OVER;
     }
     return b->backlog == BACKLOG_FLOWING && m->echoed ? ask_for_echo(b) : 0;
@@ -213,7 +235,9 @@ static bool log_in(struct cat_bridge *b)
     }
     b->last_packet_id = b->ids_in_a_row = 0;
     b->repeat_from = b->n_recent != 0 ? 0 : UINT64_MAX;
-    if (b->repeat_from == 0 && ask_for_echo(b) != 0) {
+    b->backlog = BACKLOG_OVER;
+    b->listened_ns = chassis_os_monotonic_ns();
+    if (m->has_session && b->o->subscribe.n != 0 && begin_backlog(b) != 0) {
         return false;
     }
     m->subscribed = b->subscribed && !b->row.qos_0; /* the broker may grant more by now */
@@ -230,7 +254,7 @@ static bool exchange(struct cat_bridge *b)
         return false;
     }
     b->subscribed = m->subscribed;
-    if ((m->n != 0 && cat_bridge_run(b, cat_messages_store) != 0) ||
+    if (detect_stall(b) != 0 || (m->n != 0 && cat_bridge_run(b, cat_messages_store) != 0) ||
         (b->unsaved && cat_bridge_run(b, save) != 0) || follow_backlog(b) != 0) {
         return false;
     }
