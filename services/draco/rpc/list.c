@@ -65,7 +65,7 @@ bool draco_filter_is_empty(const EXT(ListRequest) *m)
     const char *const texts[] = {
         m->status,       m->extension_id, m->execution_id, m->id_suffix, m->extension_version_id,
         m->profile_name, m->tenant,       m->reason,       m->schedule,  m->idempotency_key};
-    bool empty = !m->dead && !m->delayed && m->updated_before == NULL;
+    bool empty = !m->dead && !m->delayed && m->updated_before == NULL && m->n_properties == 0;
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         empty = empty && texts[i][0] == '\0';
     }
@@ -165,16 +165,33 @@ static void count(struct listing *l, const struct draco_summary *s)
     (*(s->dead ? &t->dead : draco_is_running(s->status) ? &t->running : &t->waiting))++;
 }
 
-/* Compares the idempotency key of the execution at `key` with that of the filter. */
-static int match_idempotency_key(const struct listing *l, struct chassis_txn *txn,
-                                 struct chassis_view key, bool *ret_same, struct chassis_error *err)
+static bool has_property(const struct draco_request *request, const char *key, const char *value)
+{
+    const struct draco_pair *pairs = request->properties.items;
+    for (size_t i = 0; i < request->properties.n; i++) {
+        if (chassis_view_is(pairs[i].key, key) && chassis_view_is(pairs[i].value, value)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Compares the idempotency key and the properties of the execution at `key` with the filter. */
+static int match_request(const struct listing *l, struct chassis_txn *txn, struct chassis_view key,
+                         bool *ret_same, struct chassis_error *err)
 {
     struct chassis_arena scratch;
     struct draco_request request;
     chassis_arena_init(&scratch, NULL, 0, 0);
     int r = replica_store_get(txn, &draco_requests, key, &scratch, &request, err);
     if (r == 0) {
-        *ret_same = chassis_view_is(request.idempotency_key, l->request->idempotency_key);
+        const EXT(ListRequest) *m = l->request;
+        bool same = m->idempotency_key[0] == '\0' ||
+                    chassis_view_is(request.idempotency_key, m->idempotency_key);
+        for (size_t i = 0; same && i < m->n_properties; i++) {
+            same = has_property(&request, m->properties[i]->key, m->properties[i]->value);
+        }
+        *ret_same = same;
     }
     chassis_arena_fini(&scratch);
     return r;
@@ -195,8 +212,8 @@ static int consider(struct listing *l, struct chassis_txn *txn, struct chassis_v
     }
     bool wanted = r == 0 && (!l->watch || e.revision < l->at.next.revision) &&
                   matches(l, &e.now, 0) && (!l->request->delayed || e.resume_ms != 0);
-    if (wanted && l->request->idempotency_key[0] != '\0' &&
-        (r = match_idempotency_key(l, txn, key, &wanted, err)) != 0) {
+    if (wanted && (l->request->idempotency_key[0] != '\0' || l->request->n_properties != 0) &&
+        (r = match_request(l, txn, key, &wanted, err)) != 0) {
         return r;
     }
     if (wanted && l->selection != NULL) {
@@ -291,6 +308,10 @@ static struct listing *listing_begin(struct draco_op *op, const EXT(ListRequest)
     if (draco_status_parse(m->status, &l->status, &op->error) != 0 ||
         draco_reason_parse(m->reason, &l->reason, &op->error) != 0) {
         draco_op_end(op);
+        return NULL;
+    }
+    if (m->n_properties > DRACO_LIST_MAX) {
+        draco_op_fail(op, CHASSIS_INVALID_ARGUMENT, "'properties' has too many entries");
         return NULL;
     }
     if (m->page_token[0] != '\0' &&
@@ -484,6 +505,9 @@ void draco_executions_watch(struct chassis_call *call, const EXT(ListRequest) *r
     } else if (l != NULL && request->idempotency_key[0] != '\0') { /* nor is the key */
         draco_op_fail(l->op, CHASSIS_INVALID_ARGUMENT,
                       "'idempotency_key' cannot be watched: use List, then watch the id");
+    } else if (l != NULL && request->n_properties != 0) {
+        draco_op_fail(l->op, CHASSIS_INVALID_ARGUMENT,
+                      "'properties' cannot be watched: use List, then watch the id");
     } else if (l != NULL) {
         chassis_call_hold(call);
         draco_op_barrier(l->op, watch);

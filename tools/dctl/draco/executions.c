@@ -258,6 +258,38 @@ static struct dctl_node *row_of(struct dctl *d, struct dctl_node *names, const E
     return row;
 }
 
+static int read_properties(struct dctl *d, EXT(ListRequest) *req)
+{
+    char **given = dctl_fields(d, "property", &req->n_properties);
+    req->properties = chassis_arena_alloc(&d->arena, DCTL_GIVEN_MAX * sizeof(void *));
+    for (size_t i = 0; i < req->n_properties; i++) {
+        char *equals = strchr(given[i], '=');
+        if (equals == NULL) {
+            return dctl_usage(d, "--property takes KEY=VALUE, not '%s'", given[i]);
+        }
+        req->properties[i] = chassis_message_new(
+            &d->arena, &draft__extensions__v1__list_request__properties_entry__descriptor);
+        req->properties[i]->key =
+            chassis_arena_strndup(&d->arena, given[i], (size_t)(equals - given[i]));
+        req->properties[i]->value = equals + 1;
+    }
+    return DCTL_OK;
+}
+
+/* Draco 0.8.0 ignores that part of the filter. */
+static bool has_properties(const EXT(Execution) *e, const EXT(ListRequest) *req)
+{
+    bool has = true;
+    for (size_t i = 0; has && i < req->n_properties; i++) {
+        has = false;
+        for (size_t k = 0; !has && k < e->n_properties; k++) {
+            has = strcmp(e->properties[k]->key, req->properties[i]->key) == 0 &&
+                  strcmp(e->properties[k]->value, req->properties[i]->value) == 0;
+        }
+    }
+    return has;
+}
+
 static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     EXT(ListRequest) req = EXT_INIT(LIST_REQUEST);
@@ -270,6 +302,7 @@ static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error 
     if (dctl_flag(d, "idempotency-key") && req.idempotency_key[0] == '\0') {
         return dctl_usage(d, "--idempotency-key is empty: give it a value, or leave it out");
     }
+    CHASSIS_TRY(read_properties(d, &req));
     if (read_filter(d, &req, err) != 0) {
         return err->code;
     }
@@ -282,8 +315,10 @@ static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error 
             return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                      "--idempotency-key needs Draco 0.8.0 or later");
         }
-        for (size_t i = 0; i < res->n_executions && n++ < limit; i++) {
-            dctl_add(list, NULL, row_of(d, names, res->executions[i]));
+        for (size_t i = 0; i < res->n_executions && n <= limit; i++) {
+            if (has_properties(res->executions[i], &req) && n++ < limit) {
+                dctl_add(list, NULL, row_of(d, names, res->executions[i]));
+            }
         }
         req.page_token = res->next_page_token;
     } while (n <= limit && req.page_token[0] != '\0');
@@ -470,6 +505,7 @@ static int cmd_change(struct dctl *d, int argc, char **argv, struct chassis_erro
 static const struct dctl_option list_options[] = {
     {"limit", 0, DCTL_NUMBER, "N", "At most so many (100); 0 = all.", NULL, false},
     {"idempotency-key", 0, DCTL_STRING, "KEY", "Only those that were created with this key.", NULL, false},
+    {"property", 0, DCTL_STRING, "KEY=VALUE", "Only those that have this property.", NULL, true},
     FILTER_OPTIONS, TIME_OPTIONS,
     {0},
 };
