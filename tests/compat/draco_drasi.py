@@ -263,6 +263,25 @@ def version_7_goes_on(api):
              lambda: api.metric('drasi_timers_dropped_total{query="dropped"}') == 1, 60, 0.2)
 
 
+def store_of_version_8(api):
+    """A spell, and a timer that waits for the grace period after a restart."""
+    api.source("probes")
+    api.query("spell", "MATCH (p:Probe) RETURN drasi.trueSince(p.v > 0, p.at) AS since, "
+              "drasi.trueFor(p.v > 0, duration('PT2S')) AS long", ["probes"])
+    api.push("probes", node("p", "Probe", v=1, at=1))
+    api.push("probes", node("p", "Probe", v=2, at=2))
+    end = time.monotonic() + 2.5
+    api.node.stop()
+    api.node.start()
+    wait_for("its deadline", lambda: time.monotonic() > end, every=0.1)
+    return api.rows("spell")
+
+
+def version_8_goes_on(api):
+    api.push("probes", node("p", "Probe", v=3, at=3))
+    wait_for("the spell and its timer", lambda: api.rows("spell") == [{"since": 1, "long": True}], 60, 0.1)
+
+
 def alarm_jobs(hub):
     return [e for e in hub.executions() if e.get("properties", {}).get("query") == "either"]
 
@@ -316,7 +335,8 @@ def store(hub, api):
     hub.report(job, "Queued")
     inline.append(store_inline(hub))
     stopping = store_stopping(hub)
-    return {"stopping": stopping, "inline": inline, "parked": parked, "median": median, "either": either,
+    return {"spell": store_of_version_8(api),
+            "stopping": stopping, "inline": inline, "parked": parked, "median": median, "either": either,
             "pdf": pdf, "strict": strict, "vaulted": vaulted, "jobs": jobs, "warnings": warnings,
             "rated": rated, "rows": {name: api.rows(name) for name in QUERIES | QUERIES_3 | QUERIES_4}}
 
@@ -382,6 +402,8 @@ def data_of_earlier_releases_opens_whole(running):
             version_6_goes_on(api)
         if "median" in expected:
             version_7_goes_on(api)
+        if "spell" in expected:
+            version_8_goes_on(api)
         if "either" in expected:
             alarms_go_on(hub, api)
         drasi_goes_on(api, expected["rows"])

@@ -132,7 +132,7 @@ struct survey_order {
 
 struct survey_query {
     const char *name, *error;
-    bool lacks_timer; /* else it has stopped */
+    bool has_incident; /* it lacks a timer or has dropped some; else it has stopped */
 };
 
 /* A source or reaction of Drasi that fails, or has had an incident. */

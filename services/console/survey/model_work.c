@@ -203,11 +203,15 @@ static void judge_proxy(struct judge *j, const struct survey_proxy *p)
 static void judge_query(struct judge *j, const struct survey_query *q)
 {
     struct survey_finding finding = {
-        .error = !q->lacks_timer,
+        .error = !q->has_incident,
         .reason = q->error,
         .address = JUDGE_TEXT(j, "#/queries/%s", judge_part(j, q->name)),
         .command = JUDGE_TEXT(j, "dctl queries get %s", judge_operand(j, q->name))};
-    if (q->lacks_timer) {
+    if (q->has_incident && strstr(q->error, "timers were dropped") != NULL) {
+        finding.id = JUDGE_TEXT(j, "query-timers-dropped/%s", q->name);
+        finding.text = JUDGE_TEXT(j, "Query %s may have left out alarms", q->name);
+        finding.advice = "Find out which of its sources was late, and check that time by hand.";
+    } else if (q->has_incident) {
         finding.id = JUDGE_TEXT(j, "query-no-timer/%s", q->name);
         finding.text = JUDGE_TEXT(j, "Query %s may never raise its alarm", q->name);
         finding.advice = "Rewrite or upgrade the query, as its warning says.";

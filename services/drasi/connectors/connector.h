@@ -17,6 +17,8 @@
 #include "drasi/language/value.h"
 #include "drasi/machine/read.h"
 
+enum { DRS_STANDSTILL_MS = 3000 }; /* between two steps, which come at least once a second */
+
 struct drs_connector {
     /* Constant during an attempt. */
     const struct drs_connectors_options *options;
@@ -31,6 +33,8 @@ struct drs_connector {
 
     atomic_bool stopping;
     atomic_uint requests; /* of the agenda: it changes when timers need a watermark */
+    /* Monotonic: the leader's last step, and its last one behind a standstill of the process. */
+    _Atomic uint64_t stepped_ms, resumed_ms;
     int wake_fd;
     unsigned failures; /* since it last got on */
     uint64_t lease_ms; /* until then no other node leads */

@@ -341,8 +341,13 @@ static int wake_readers(struct chassis_txn *txn, void *data, struct chassis_erro
 void drs_connectors_wake(struct drs_connectors *all, uint64_t requests)
 {
     struct chassis_error err = {0}; /* a connector also looks by itself, and reports it */
+    uint64_t now_ms = drs_connector_now_ms();
     chassis_list_foreach (it, &all->list) {
         struct drs_connector *c = connector_of(it);
+        if (now_ms > c->stepped_ms + DRS_STANDSTILL_MS) {
+            c->resumed_ms = now_ms;
+        }
+        c->stepped_ms = now_ms;
         if (c->spec.role == DRS_KIND_SOURCE && c->requests != (unsigned)requests) {
             c->requests = (unsigned)requests;
             if (c->started) {

@@ -81,6 +81,14 @@ static const char *period(struct drs_value *v)
                : "0 or a duration of up to a day, such as 2m";
 }
 
+static const char *range(struct drs_value *v)
+{
+    bool good = v->type == DRS_LIST && v->list.count == 2 && drs_is_number(v->list.items[0]) &&
+                drs_is_number(v->list.items[1]) &&
+                drs_value_order(v->list.items[0], v->list.items[1]) <= 0;
+    return good ? NULL : "the least and the greatest number, such as [-50, 60]";
+}
+
 static const char *secret(struct drs_value *v)
 {
     struct drs_value kind = drs_value_get(*v, "kind");
@@ -209,6 +217,18 @@ static const char *topics(struct drs_value *v)
                : "a list of 1 to 256 names of letters, digits, '.', '_' and '-'";
 }
 
+static bool is_key_column(struct drs_value *v)
+{
+    return !is_one_of(v, "query, reaction, truncated");
+}
+
+static const char *key_columns(struct drs_value *v)
+{
+    return is_list_of(v, is_key_column) && v->list.count <= 16
+               ? NULL
+               : "a list of 1 to 16 columns other than query, reaction and truncated";
+}
+
 static bool is_filter(struct drs_value *v)
 {
     for (const char *level = text_of(v);; level++) {
@@ -267,6 +287,14 @@ static int validate_blueprint(struct drs_value p, struct chassis_error *err)
     int rc = drs_message_types(p, &types, err);
     chassis_dynamic_free(types);
     return rc;
+}
+
+static int validate_catalyst(struct drs_value p, struct chassis_error *err)
+{
+    return has(p, "readingFields") || !has(p, "readingRange")
+               ? 0
+               : chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                   "'readingRange' needs 'readingFields'");
 }
 
 static int validate_grpc(struct drs_value p, struct chassis_error *err)
@@ -352,10 +380,13 @@ static const struct kind {
     {DRS_KIND_SOURCE, "PostgreSQL", by_postgres, NULL, 0,
      {CONNECTION, {"tables", words, NULL}, {"publication", word, OPTIONAL}}},
     {DRS_KIND_SOURCE, "Blueprint", drs_blueprint_source, validate_blueprint, 0,
-     {{"types", words, OPTIONAL}, {"processes", flag, "false"}, {"descriptors", text, OPTIONAL}}},
-    {DRS_KIND_SOURCE, "Catalyst", drs_catalyst_source, NULL, 0,
+     {{"types", words, OPTIONAL}, {"processes", flag, "false"}, {"descriptors", text, OPTIONAL},
+      {"gracePeriod", period, OPTIONAL}}},
+    {DRS_KIND_SOURCE, "Catalyst", drs_catalyst_source, validate_catalyst, 0,
      {{"stream", name, NULL}, {"label", word, NULL}, {"bySite", flag, OPTIONAL},
-      {"gracePeriod", period, OPTIONAL}, {"timeProperty", word, OPTIONAL}}},
+      {"gracePeriod", period, OPTIONAL}, {"timeProperty", word, OPTIONAL},
+      {"plainValues", flag, OPTIONAL}, {"skipRetained", flag, OPTIONAL},
+      {"readingFields", words, OPTIONAL}, {"readingRange", range, OPTIONAL}}},
     {DRS_KIND_SOURCE, "Debezium", by_catalyst_or_kafka, validate_debezium, DRS_VERSION_SOURCES,
      {{"stream", name, OPTIONAL}, {"brokers", brokers, OPTIONAL}, {"topics", topics, OPTIONAL},
       {"keys", keys, OPTIONAL}, {"fullNames", flag, "false"}, {"user", word_or_secret, OPTIONAL},
@@ -385,7 +416,7 @@ static const struct kind {
       {"resetCommand", command, OPTIONAL}, {"databaseClient", database_client, OPTIONAL}, ON_GAP}},
     {DRS_KIND_REACTION, "Draco", drs_draco_reaction, NULL, DRS_ENGINE_ALARMS,
      {{"extension", word, NULL}, {"profile", word, "\"default\""}, {"tenant", name, "\"default\""},
-      {"address", address, OPTIONAL}, ON_GAP}},
+      {"address", address, OPTIONAL}, {"keyColumns", key_columns, OPTIONAL}, ON_GAP}},
     {DRS_KIND_REACTION, "Log", drs_log_reaction, NULL, 0, {ON_GAP}},
 };
 /* clang-format on */

@@ -118,6 +118,13 @@ RECORD_DEFINE(drs_omission, 0, "omission", DRS_OMISSION);
     FIELD(absent, BOOL, 2, 0) /* it cannot be followed; else it only has to catch up */
 RECORD_DEFINE(drs_wait, 0, "wait", DRS_WAIT);
 
+/* A time in which the senders of a source could not deliver. Zeroed, there was none. */
+#define DRS_OUTAGE(FIELD, RECORD, LIST, LOCAL)                                                     \
+    FIELD(began_ms, I64, 8, 0) /* the source's last watermark before it */                         \
+    FIELD(resumed_ms, I64, 8, 0)                                                                   \
+    FIELD(grace_end_ms, I64, 8, 0)
+RECORD_DEFINE(drs_outage, 0, "outage", DRS_OUTAGE);
+
 /* How far a source has been read. */
 #define DRS_SOURCE_PROGRESS(FIELD, RECORD, LIST, LOCAL)                                            \
     RECORD(position, drs_position, 1)                                                              \
@@ -135,8 +142,9 @@ RECORD_DEFINE(drs_wait, 0, "wait", DRS_WAIT);
     FIELD(watermark_ms, I64, 6, 0)      /* read it with drs_source_watermark_ms */                 \
     FIELD(requested_ms, I64, 6, 0)      /* the watermark that timers wait for */                   \
     FIELD(snapshot_ms, I64, 6, 0)       /* when its newest load or copy began */                   \
-    FIELD(grace_end_ms, I64, 6, 0)      /* without a connector, the clock counts from then on */   \
-    FIELD(removed, U64, 7, 0)           /* elements that its newest load did not bring */
+    FIELD(grace_end_ms, I64, 6, 0)      /* before version 8: the clock counts from then on */      \
+    FIELD(removed, U64, 7, 0)           /* elements that its newest load did not bring */          \
+    RECORD(outage, drs_outage, 8)       /* the newest */
 RECORD_DEFINE(drs_source_progress, 21, "progress of a source", DRS_SOURCE_PROGRESS);
 
 /* All that the source had committed by this time is applied. */

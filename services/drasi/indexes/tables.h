@@ -79,10 +79,12 @@ RECORD_DEFINE(drs_stored_element, 26, "element", DRS_STORED_ELEMENT);
     FIELD(time_ms, I64, 1, 0)                                                                      \
     FIELD(values, BYTES, 1, 0)                                                                     \
     FIELD(matches, U64, 1, 0)                                                                      \
-    FIELD(calls, BYTES, 1, 0)    /* their results, then what they remember */                      \
-    FIELD(wakes, U64, 1, 0)      /* by timers, since the row came */                               \
-    FIELD(due_ms, I64, 1, 0)     /* 0: no timer */                                                 \
-    FIELD(reached_ms, I64, 6, 0) /* not 0: it has reached this moment ahead of the watermark */
+    FIELD(calls, BYTES, 1, 0)      /* their results, then what they remember */                    \
+    FIELD(wakes, U64, 1, 0)        /* by timers, since the row came */                             \
+    FIELD(due_ms, I64, 1, 0)       /* 0: no timer */                                               \
+    FIELD(reached_ms, I64, 6, 0)   /* not 0: it has reached this moment ahead of the watermark */  \
+    FIELD(set_ms, I64, 8, 0)       /* when its timer was set; 0: at `time_ms` */                   \
+    FIELD(postponed_ms, I64, 8, 0) /* not 0: a grace period has moved its timer from this moment */
 RECORD_DEFINE(drs_stored_row, 27, "row", DRS_STORED_ROW);
 
 #define DRS_STORED_GROUP(FIELD, RECORD, LIST, LOCAL)                                               \

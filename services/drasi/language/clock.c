@@ -216,7 +216,7 @@ static void visit_calls(struct search *s, struct drs_clause *c)
             s->periodic |= reads_call(c, call->arguments[1], DRS_REALTIME);
             visit_deadline(s, call->arguments[1]);
         }
-        if (call->kind <= DRS_TRUE_FOR) {
+        if (call->kind <= DRS_TRUE_FOR || call->kind == DRS_TRUE_SINCE) {
             visit_condition(s, call->arguments[0]);
         }
     }

@@ -14,6 +14,7 @@ static const struct {
     [DRS_INSIDE_WINDOW] = {"drasi.slidingWindow", 2, 2},
     [DRS_PREVIOUS_VALUE] = {"drasi.previousValue", 1, 2},
     [DRS_PREVIOUS_DISTINCT_VALUE] = {"drasi.previousDistinctValue", 1, 2},
+    [DRS_TRUE_SINCE] = {"drasi.trueSince", 2, 2},
     [DRS_TRANSACTION_TIME] = {"datetime.transaction", 0, 0},
     [DRS_REALTIME] = {"datetime.realtime", 0, 0},
 };
@@ -106,6 +107,9 @@ static bool parse_history(struct call *c)
         if (drs_word_among(c->name, history[kind].name)) {
             c->node.kind = EXPR_HISTORY;
             c->node.index = kind;
+            if (kind == DRS_TRUE_SINCE && !drs_engine_has(c->p->engine, DRS_ENGINE_READINGS)) {
+                refuse(c, "needs a newer engine; upgrade all nodes");
+            }
             parse_arguments(c, history[kind].arguments_min, history[kind].arguments_max);
             return true;
         }

@@ -86,6 +86,7 @@ enum drs_history_kind {
     DRS_INSIDE_WINDOW,           /* d: now < time of the row + d; false if d is no duration */
     DRS_PREVIOUS_VALUE,          /* x, default; x holds no element */
     DRS_PREVIOUS_DISTINCT_VALUE, /* the same; drs_value_order tells what differs */
+    DRS_TRUE_SINCE,              /* c, x: the first x that is not null since c became true */
     DRS_TRANSACTION_TIME,
     DRS_REALTIME,
 };

@@ -314,6 +314,9 @@ static struct drs_facts review_history(struct drs_reviewer *r, const struct drs_
         struct drs_facts facts = review(r, call->arguments[0], NULL);
         return either(facts, review(r, call->arguments[1], NULL));
     }
+    case DRS_TRUE_SINCE:
+        expect(r, call->arguments[0], BOOLEAN);
+        return either(review(r, call->arguments[1], NULL), drs_facts_of(DRS_TYPE(DRS_NULL)));
     case DRS_TRANSACTION_TIME:
     case DRS_REALTIME:
         break;

@@ -40,7 +40,10 @@ enum {
     /* More comparisons have timers, and a timer keeps the transaction time; percentiles. In a cluster
      * of this version, loads keep the times of elements, and machine/order.c dates late changes. */
     DRS_ENGINE_ALARMS = 7,
-    DRS_ENGINE_NEWEST = DRS_ENGINE_ALARMS,
+    /* drasi.trueSince. In a cluster of this version, a grace period postpones only the timers that
+     * ran during its outage: see operators/grace.h. */
+    DRS_ENGINE_READINGS = 8,
+    DRS_ENGINE_NEWEST = DRS_ENGINE_READINGS,
 };
 static inline bool drs_engine_has(uint32_t engine, uint32_t since)
 {

@@ -295,7 +295,7 @@ static bool reads_clock(const struct drs_query *query)
         for (size_t i = 0; c->kind == DRS_CLAUSE_REMEMBER && i < c->call_count; i++) {
             enum drs_history_kind kind = c->calls[i].kind;
             if (kind != DRS_PREVIOUS_VALUE && kind != DRS_PREVIOUS_DISTINCT_VALUE &&
-                kind != DRS_TRANSACTION_TIME) {
+                kind != DRS_TRUE_SINCE && kind != DRS_TRANSACTION_TIME) {
                 return true;
             }
         }

@@ -147,6 +147,19 @@ static const struct drs_element *with_only(const struct drs_element *element,
     return rest;
 }
 
+/* While the clock is held, all changes get its time. Each would replace the version before it, so it
+ * gets the next millisecond instead. */
+static int64_t time_of_version(const struct drs_machine *m, const struct drs_item *item,
+                               int64_t time_ms)
+{
+    const struct drs_element *before = item->at[DRS_BEFORE];
+    bool is_held = m->change->time_in_doubt && m->change->version >= DRS_ENGINE_READINGS &&
+                   m->wall_ms < m->change->time_ns / (int64_t)CHASSIS_NS_PER_MS;
+    return is_held && time_ms == m->wall_ms && before != NULL && before->time_ms < INT64_MAX
+               ? drs_later(time_ms, before->time_ms + 1)
+               : time_ms;
+}
+
 /* False if the element would be too large. Also if a mirror gets only a part of one that was.
  * `dated`: it is a row of a snapshot, with the time of its last write. */
 static bool apply_write(struct drs_machine *m, uint64_t source, const struct drs_write *write,
@@ -173,7 +186,7 @@ static bool apply_write(struct drs_machine *m, uint64_t source, const struct drs
         base = with_only(base, write->kept, &g->arena);
     }
     struct drs_element element = drs_element_merge(base, &change->element, &g->arena);
-    element.time_ms = change->time_ms;
+    element.time_ms = time_of_version(m, item, change->time_ms);
     if (base != NULL && command->mirrors && drs_can_hold(m)) {
         shrink(m, &element, progress);
     }
@@ -309,21 +322,14 @@ static size_t end_of_set(const struct drs_changes *command, size_t first)
     return end;
 }
 
-/* Senders could not deliver during an outage. So what they send just after it goes before the timers
- * that fell due meanwhile. */
-static bool is_in_grace(const struct drs_changes *command, int64_t time_ms)
-{
-    return time_ms >= command->resumed_ms && time_ms < command->resumed_ms + command->grace_ms;
-}
-
 /* Runs the timers that were due before the source logged this change. A time in the future shows a
  * wrong clock, and says nothing. */
 static void run_earlier_timers(struct drs_machine *m, const struct drs_changes *command, size_t i)
 {
     const struct drs_write *writes = command->writes.items;
     if (command->ordered && i < command->writes.n && writes[i].logged_ms > 0 &&
-        writes[i].logged_ms <= m->wall_ms && !is_in_grace(command, writes[i].logged_ms)) {
-        drs_watermark_advance(m, writes[i].logged_ms - 1);
+        writes[i].logged_ms <= m->wall_ms) {
+        drs_watermark_advance(m, command, writes[i].logged_ms - 1, writes[i].logged_ms);
     }
 }
 
@@ -485,6 +491,9 @@ int drs_do_changes(struct drs_machine *m, const struct drs_changes *command)
                                                          : (struct drs_columns){0};
     m->source = source.number;
     m->progress = &progress;
+    if (!command->ordered || command->snapshot) { /* else its log shows where the outage lies */
+        drs_watermark_note_outage(m, command);
+    }
     drs_clock_advance(m);
     run_earlier_timers(m, command, 0); /* before a hold would hide their rows */
     if (command->snapshot && !progress.held && drs_has_watermarks(m)) {
@@ -508,8 +517,8 @@ int drs_do_changes(struct drs_machine *m, const struct drs_changes *command)
     advance(&progress, command->reached);
     progress.state = command->state.len != 0 ? command->state : progress.state;
     finish(m, source.number, &progress, more, news, progress.time_ms);
-    if (command->watermark_ms != 0 && !is_in_grace(command, command->watermark_ms)) {
-        drs_watermark_advance(m, command->watermark_ms);
+    if (command->watermark_ms != 0) {
+        drs_watermark_advance(m, command, command->watermark_ms, command->watermark_ms);
         drs_store_source(m, source.number, &progress);
     }
     m->source = 0;

@@ -63,7 +63,7 @@ RECORD_DEFINE(drs_write, 0, "change", DRS_WRITE);
     FIELD(watermark_ms, I64, 6, 0) /* optional: the source's, behind these changes */              \
     FIELD(dated, BOOL, 7, 0)       /* a time in a snapshot is that of the element's last write */  \
     FIELD(resumed_ms, I64, 7, 0)   /* optional: the source's last outage ended then */             \
-    FIELD(grace_ms, U32, 7, 0)     /* for so long after that, its watermark stands still */
+    FIELD(grace_ms, U32, 7, 0)     /* for so long after that, the timers of the outage wait */
 RECORD_DEFINE(drs_changes, 3, "changes command", DRS_CHANGES);
 /* Its result: the indexes of the changes that were left out, as their elements would pass 64 KiB. */
 #define DRS_CHANGED(FIELD, RECORD, LIST, LOCAL) LIST(too_large, replica_counter, 1, 0)

@@ -137,3 +137,21 @@ int drs_read_query_watermark(struct chassis_txn *txn, const struct drs_resource 
     *ret_ms = ms;
     return 0;
 }
+
+int drs_read_query_outage(struct chassis_txn *txn, const struct drs_resource *query,
+                          struct chassis_arena *arena, struct drs_outage *ret_outage,
+                          struct chassis_error *err)
+{
+    const struct drs_subscription *subscriptions = query->spec.subscriptions.items;
+    struct drs_outage last = {0};
+    for (size_t i = 0; i < query->spec.subscriptions.n; i++) {
+        struct drs_resource source;
+        struct drs_source_progress progress;
+        CHASSIS_TRY(
+            drs_read_resource(txn, DRS_KIND_SOURCE, subscriptions[i].source, arena, &source, err));
+        CHASSIS_TRY(drs_read_source(txn, source.number, arena, &progress, err));
+        last = progress.outage.grace_end_ms > last.grace_end_ms ? progress.outage : last;
+    }
+    *ret_outage = last;
+    return 0;
+}

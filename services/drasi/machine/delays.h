@@ -28,5 +28,9 @@ int drs_read_delays(struct chassis_txn *txn, uint64_t query, int64_t now_ms,
 int drs_read_query_watermark(struct chassis_txn *txn, const struct drs_resource *query,
                              int64_t now_ms, struct chassis_arena *arena, int64_t *ret_ms,
                              struct chassis_error *err);
+/* The outage of the query's sources whose grace period ends last. */
+int drs_read_query_outage(struct chassis_txn *txn, const struct drs_resource *query,
+                          struct chassis_arena *arena, struct drs_outage *ret_outage,
+                          struct chassis_error *err);
 
 #endif

@@ -108,6 +108,20 @@ static const char *describe_key(struct inquiry *q, const struct drs_join *join, 
     return text;
 }
 
+static bool has_node(struct inquiry *q, const struct drs_plan *plan, struct chassis_view label)
+{
+    bool found = false;
+    for (size_t i = 0; !found && i < plan->n_inputs; i++) {
+        struct replica_key key;
+        drs_key_begin(&key, plan->inputs[i].source);
+        struct chassis_view prefix = drs_key_name(&key, label);
+        struct replica_scan s = replica_scan_begin(q->txn, &drs_table_labels, prefix);
+        found = drs_scan_within(&s, prefix);
+        q->status = replica_scan_end(&s, q->status, q->err);
+    }
+    return found;
+}
+
 static void check_join(struct inquiry *q, const struct drs_plan *plan, const struct drs_join *join)
 {
     uint32_t types[2] = {0, 0};
@@ -117,6 +131,14 @@ static void check_join(struct inquiry *q, const struct drs_plan *plan, const str
             uint64_t index = find_part(q, &wanted);
             types[x->key] |= index != 0 ? indexed_types(q, index) : sampled_types(q, &wanted);
         }
+    }
+    if (types[0] == 0 && types[1] == 0 && !q->incomplete &&
+        has_node(q, plan, join->keys[0].label) && has_node(q, plan, join->keys[1].label)) {
+        warn(q, chassis_arena_printf(
+                    q->arena, "join '%.*s' joins nothing: no node has %.*s.%.*s or %.*s.%.*s",
+                    CHASSIS_VIEW_ARG(join->id), CHASSIS_VIEW_ARG(join->keys[0].label),
+                    CHASSIS_VIEW_ARG(join->keys[0].property), CHASSIS_VIEW_ARG(join->keys[1].label),
+                    CHASSIS_VIEW_ARG(join->keys[1].property)));
     }
     if (types[0] != 0 && types[1] != 0 && types[0] != types[1]) {
         q->answer.join_type_mismatches++;
@@ -176,20 +198,6 @@ static uint64_t check_subscription(struct inquiry *q, const struct drs_plan *pla
     return subscription->pipeline.len != 0
                ? check_pipeline(q, plan, &source, subscription->pipeline, progress.dropped)
                : source.number;
-}
-
-static bool has_node(struct inquiry *q, const struct drs_plan *plan, struct chassis_view label)
-{
-    bool found = false;
-    for (size_t i = 0; !found && i < plan->n_inputs; i++) {
-        struct replica_key key;
-        drs_key_begin(&key, plan->inputs[i].source);
-        struct chassis_view prefix = drs_key_name(&key, label);
-        struct replica_scan s = replica_scan_begin(q->txn, &drs_table_labels, prefix);
-        found = drs_scan_within(&s, prefix);
-        q->status = replica_scan_end(&s, q->status, q->err);
-    }
-    return found;
 }
 
 static bool is_join(const struct drs_plan *plan, struct chassis_view label)

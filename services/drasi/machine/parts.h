@@ -43,12 +43,13 @@ enum drs_phase {
 
 /* How far the sources of a build have been read. */
 struct drs_watermarks {
-    uint64_t generation;  /* the machine's, when they were computed */
-    int64_t sources_ms;   /* the least of their watermarks */
-    uint32_t slowest;     /* the input that has it */
-    int64_t timers_ms;    /* the same, unless the longest wait is over */
-    int64_t data_ms;      /* the same, but a load counts too */
-    int64_t grace_end_ms; /* the next one among them, or INT64_MAX */
+    uint64_t generation;      /* the machine's, when they were computed */
+    int64_t sources_ms;       /* the least of their watermarks */
+    uint32_t slowest;         /* the input that has it */
+    int64_t timers_ms;        /* the same, unless the longest wait is over */
+    int64_t data_ms;          /* the same, but a load counts too */
+    int64_t grace_end_ms;     /* the next one among them, or INT64_MAX */
+    struct drs_outage outage; /* the next whose grace period `timers_ms` has not passed */
 };
 
 struct drs_part {

@@ -26,6 +26,32 @@ static bool has_timers(const struct drs_machine *m, const struct drs_part *build
     return drs_has_watermarks(m) && build->plan->query->clock.has_timers;
 }
 
+/* Returns one outage that covers both if they overlap, and otherwise the earlier one. */
+static struct drs_outage join_outages(struct drs_outage a, struct drs_outage b)
+{
+    if (a.resumed_ms == 0 || b.grace_end_ms <= a.began_ms) {
+        return b;
+    }
+    if (a.grace_end_ms <= b.began_ms) {
+        return a;
+    }
+    return (struct drs_outage){MIN(a.began_ms, b.began_ms), MAX(a.resumed_ms, b.resumed_ms),
+                               MAX(a.grace_end_ms, b.grace_end_ms)};
+}
+
+static struct drs_outage find_outage(struct drs_machine *m, const struct drs_part *build)
+{
+    struct drs_outage outage = {0};
+    for (size_t i = 0; i < build->plan->n_inputs; i++) {
+        struct drs_outage own = progress_of(m, build->sources[i]).outage;
+        if (own.grace_end_ms > build->watermarks.timers_ms) {
+            outage = join_outages(outage, own);
+        }
+    }
+    outage.began_ms = MAX(outage.began_ms, m->wall_ms - build->wait_max_ms);
+    return outage;
+}
+
 const struct drs_watermarks *drs_build_watermarks(struct drs_machine *m, struct drs_part *build)
 {
     struct drs_watermarks *w = &build->watermarks;
@@ -34,6 +60,7 @@ const struct drs_watermarks *drs_build_watermarks(struct drs_machine *m, struct 
     }
     *w = (struct drs_watermarks){m->watermarks_generation, .sources_ms = m->wall_ms,
                                  .data_ms = m->wall_ms, .grace_end_ms = INT64_MAX};
+    int64_t last_grace_end_ms = INT64_MIN;
     for (size_t i = 0; has_timers(m, build) && i < build->plan->n_inputs; i++) {
         struct drs_source_progress source = progress_of(m, build->sources[i]);
         int64_t ms = drs_source_watermark_ms(&source, m->wall_ms);
@@ -45,8 +72,12 @@ const struct drs_watermarks *drs_build_watermarks(struct drs_machine *m, struct 
             w->grace_end_ms = MIN(w->grace_end_ms, source.grace_end_ms);
         }
         w->data_ms = MIN(w->data_ms, MAX(ms, source.snapshot_ms));
+        last_grace_end_ms = MAX(last_grace_end_ms, source.outage.grace_end_ms);
     }
     w->timers_ms = MAX(w->sources_ms, m->wall_ms - build->wait_max_ms);
+    if (last_grace_end_ms > w->timers_ms) {
+        w->outage = find_outage(m, build);
+    }
     return w;
 }
 
@@ -62,6 +93,9 @@ void drs_run_set_times(struct drs_machine *m, struct drs_part *build, struct drs
     run->watermark_ms = w->timers_ms;
     run->newest_ms = m->wall_ms;
     run->uncertain_ms = m->set.uncertain_ms;
+    run->has_grace = drs_postpones_timers(m);
+    run->outage = w->outage;
+    run->wait_max_ms = build->wait_max_ms;
     switch (m->set.cause) {
     case DRS_SET_OF_TIMERS:
         run->now_ms = m->set.time_ms;
@@ -72,6 +106,9 @@ void drs_run_set_times(struct drs_machine *m, struct drs_part *build, struct drs
         break;
     case DRS_SET_OF_WALK:
         run->now_ms = MIN(clock_ms, MAX(w->timers_ms, w->data_ms));
+        if (w->outage.resumed_ms != 0 && run->predecessor == 0) {
+            run->now_ms = MIN(run->now_ms, w->outage.began_ms); /* later moments get timers */
+        }
         return;
     }
     if (run->now_ms > known_ms && build->wait_max_ms != 0 && run->predecessor == 0) {
@@ -185,10 +222,25 @@ static void begin_at_clock(const struct drs_machine *m, struct drs_source_progre
     progress->watermark_ms = m->meta.clock_ms;
 }
 
+/* An outage that begins within the grace period of the last one prolongs that. */
+static void add_outage(struct drs_source_progress *progress, struct drs_outage outage)
+{
+    if (outage.began_ms < progress->outage.grace_end_ms) {
+        outage.began_ms = MIN(outage.began_ms, progress->outage.began_ms);
+    }
+    progress->outage = outage;
+}
+
 static void begin_grace(const struct drs_machine *m, struct drs_source_progress *progress)
 {
-    if (!progress->has_connector) {
-        progress->watermark_ms = drs_source_watermark_ms(progress, m->meta.clock_ms);
+    if (progress->has_connector) {
+        return;
+    }
+    progress->watermark_ms = drs_source_watermark_ms(progress, m->meta.clock_ms);
+    if (drs_postpones_timers(m)) {
+        add_outage(progress, (struct drs_outage){progress->watermark_ms, m->wall_ms,
+                                                 m->wall_ms + DRS_GRACE_MS});
+    } else {
         progress->grace_end_ms = m->wall_ms + DRS_GRACE_MS;
     }
 }
@@ -199,6 +251,9 @@ static void set_back(const struct drs_machine *m, struct drs_source_progress *pr
     progress->requested_ms = MIN(progress->requested_ms, m->wall_ms);
     progress->snapshot_ms = MIN(progress->snapshot_ms, m->wall_ms);
     progress->grace_end_ms = MIN(progress->grace_end_ms, m->wall_ms);
+    if (progress->outage.resumed_ms > m->wall_ms) {
+        progress->outage = (struct drs_outage){0};
+    }
 }
 
 /* A push may come before the tick that reports an outage, so an overdue timer counts as that report.
@@ -229,8 +284,33 @@ void drs_watermarks_correct(struct drs_machine *m)
 
 /* --- the source of a command --- */
 
-void drs_watermark_advance(struct drs_machine *m, int64_t watermark_ms)
+void drs_watermark_note_outage(struct drs_machine *m, const struct drs_changes *command)
 {
+    struct drs_source_progress *source = m->progress;
+    struct drs_outage outage = {source->watermark_ms != 0 ? source->watermark_ms
+                                                          : source->snapshot_ms,
+                                command->resumed_ms, command->resumed_ms + command->grace_ms};
+    if (!drs_postpones_timers(m) || outage.resumed_ms == 0 ||
+        outage.resumed_ms < source->outage.resumed_ms) {
+        return;
+    }
+    outage = command->grace_ms != 0 ? outage : (struct drs_outage){0};
+    if (outage.grace_end_ms != source->outage.grace_end_ms) {
+        add_outage(source, outage);
+        m->watermarks_generation++;
+    }
+}
+
+void drs_watermark_advance(struct drs_machine *m, const struct drs_changes *command,
+                           int64_t watermark_ms, int64_t next_ms)
+{
+    if (!drs_postpones_timers(m) && next_ms >= command->resumed_ms &&
+        next_ms < command->resumed_ms + command->grace_ms) {
+        return;
+    }
+    if (watermark_ms + 1 >= command->resumed_ms) {
+        drs_watermark_note_outage(m, command);
+    }
     watermark_ms = MIN(watermark_ms, m->wall_ms);
     if (watermark_ms <= m->progress->watermark_ms) {
         return;

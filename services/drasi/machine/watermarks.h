@@ -14,6 +14,12 @@ static inline bool drs_has_watermarks(const struct drs_machine *m)
     return m->change->version >= DRS_ENGINE_WATERMARKS;
 }
 
+/* Before this version, a grace period stops the watermark of its source, and so all timers. */
+static inline bool drs_postpones_timers(const struct drs_machine *m)
+{
+    return m->change->version >= DRS_ENGINE_READINGS;
+}
+
 const struct drs_watermarks *drs_build_watermarks(struct drs_machine *m, struct drs_part *build);
 /* Sets the times of a run for the present change set. */
 void drs_run_set_times(struct drs_machine *m, struct drs_part *build, struct drs_run *run);
@@ -35,8 +41,13 @@ void drs_watermarks_resume(struct drs_machine *m);
 /* The clock was set back. */
 void drs_watermarks_correct(struct drs_machine *m);
 
-/* These two are about the source of the command `changes`. The first runs the timers that it frees. */
-void drs_watermark_advance(struct drs_machine *m, int64_t watermark_ms);
+/* The rest is about the source of the command `changes`. */
+
+/* Stores the outage that the command reports. */
+void drs_watermark_note_outage(struct drs_machine *m, const struct drs_changes *command);
+/* Moves the watermark, and runs the timers that this frees. The log goes on at `next_ms` or later. */
+void drs_watermark_advance(struct drs_machine *m, const struct drs_changes *command,
+                           int64_t watermark_ms, int64_t next_ms);
 /* The time at which queries evaluate the change set that begins with this change. */
 int64_t drs_set_time_ms(const struct drs_machine *m, const struct drs_changes *command,
                         const struct drs_write *write, const struct drs_change *change);

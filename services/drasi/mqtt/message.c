@@ -1,6 +1,6 @@
 /* A message is the whole state of the node of its topic. */
-#include "base/utf8.h"
 #include "drasi/connectors/sources/feed.h"
+#include "drasi/connectors/sources/payload.h"
 #include "drasi/mqtt/client.h"
 
 /* Takes the first level off `rest`. Behind the last one, `rest` has no data. */
@@ -78,47 +78,6 @@ bool mqtt_topic_match(struct drs_list patterns, struct chassis_view topic,
     return false;
 }
 
-/* "[warn] hot" and "[12:00] up" are texts. "[1, 2" and "[1, NaN]" are broken lists. */
-static bool looks_like_json(const char *text)
-{
-    static const char space[] = " \t\r\n";
-    text += strspn(text, space);
-    if (*text != '[') {
-        return *text == '{';
-    }
-    const char *end = strchr(text, ']');
-    char first = text[1 + strspn(text + 1, space)];
-    return end == NULL || strchr("{[\"", first) != NULL ||
-           (strchr("-0123456789", first) != NULL && end[1 + strspn(end + 1, space)] == '\0');
-}
-
-/* Returns NULL, or the problem. */
-static const char *read_payload(struct chassis_view payload, struct chassis_arena *arena,
-                                struct drs_map *ret_properties)
-{
-    struct chassis_error err = {0};
-    struct drs_value value;
-    if (payload.len > MQTT_PAYLOAD_MAX) {
-        return "the payload has more than 1 MiB";
-    }
-    if (chassis_view_starts_with(payload, chassis_view_str("\xef\xbb\xbf"))) {
-        payload = chassis_view(payload.data + 3, payload.len - 3);
-    }
-    if (!chassis_utf8_valid(payload)) {
-        return "the payload is no text in UTF-8";
-    }
-    if (drs_json_parse_exact_integers(payload, arena, &value, &err) != 0) {
-        if (looks_like_json(chassis_arena_text(arena, payload))) {
-            return chassis_arena_printf(arena, "the payload is no JSON: %s", err.text);
-        }
-        value = drs_text(payload);
-    }
-    struct drs_entry only = {chassis_view_str("value"), value};
-    *ret_properties =
-        value.type == DRS_MAP ? value.map : drs_map_with((struct drs_map){0}, only, arena);
-    return NULL;
-}
-
 void mqtt_message_read(const struct mqtt_message *message, struct drs_list patterns,
                        struct chassis_arena *arena, struct drs_feed_change *change)
 {
@@ -128,7 +87,9 @@ void mqtt_message_read(const struct mqtt_message *message, struct drs_list patte
     if (change->op == DRS_DELETE) {
         return;
     }
-    change->problem = read_payload(message->payload, arena, &change->properties);
+    change->problem = message->payload.len > MQTT_PAYLOAD_MAX
+                          ? "the payload has more than 1 MiB"
+                          : drs_payload_read(message->payload, arena, &change->properties);
     struct drs_entry topic = {chassis_view_str("topic"), drs_text(message->topic)};
     change->properties = drs_map_with(change->properties, topic, arena);
     mqtt_topic_match(patterns, message->topic, arena, &change->properties);

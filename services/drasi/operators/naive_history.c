@@ -50,6 +50,14 @@ static struct drs_value evaluate(struct drs_naive *n, const struct drs_history_c
     if (call->kind == DRS_PREVIOUS_VALUE || call->kind == DRS_PREVIOUS_DISTINCT_VALUE) {
         return look_back(m, call->kind == DRS_PREVIOUS_DISTINCT_VALUE, args[0], args[1]);
     }
+    if (call->kind == DRS_TRUE_SINCE) {
+        if (!drs_is_true(args[0])) {
+            m->present = drs_null();
+        } else if (m->present.type == DRS_NULL) {
+            m->present = args[1];
+        }
+        return m->present;
+    }
     int64_t moment_ms = moment_of(call->kind, m, row->remembered_time_ms, since_ms, args);
     bool ahead = moment_ms > n->now_ms;
     if (ahead && moment_ms < row->due_ms) {

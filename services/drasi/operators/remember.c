@@ -2,148 +2,13 @@
 #include <sys/param.h>
 
 #include "drasi/language/clock.h"
-#include "drasi/operators/run.h"
+#include "drasi/operators/grace.h"
+#include "drasi/operators/history.h"
 
 enum {
     PERIOD_MIN_MS = 1000,
     USUAL_WAIT_MS = 1000, /* of a timer for a source that is not behind */
 };
-
-/* One evaluation of a row. */
-struct evaluation {
-    struct drs_run *run;
-    int64_t now_ms, row_ms;
-    int64_t since_ms;   /* when a condition that is newly true has become so */
-    int64_t reached_ms; /* the latest moment that it has reached */
-    int64_t due_ms;     /* 0: no timer */
-    bool retyped;       /* as in struct memory */
-    bool was_true;      /* the last result of the call that is being evaluated */
-};
-
-/* Sets a timer if the moment is still to come. */
-static bool reached(struct evaluation *e, int64_t moment_ms)
-{
-    if (moment_ms <= e->now_ms) {
-        e->reached_ms = MAX(e->reached_ms, moment_ms);
-        return true;
-    }
-    if (e->due_ms == 0 || moment_ms < e->due_ms) {
-        e->due_ms = moment_ms;
-    }
-    return false;
-}
-
-static bool reached_value(struct evaluation *e, struct drs_value moment)
-{
-    int64_t ms;
-    return drs_moment_ms(moment, &ms) && reached(e, ms);
-}
-
-/* `kept` is null while the condition does not hold. */
-static bool held(struct evaluation *e, enum drs_history_kind kind, bool condition,
-                 struct drs_value limit, struct drs_value *kept)
-{
-    int64_t ms;
-    if (!condition) {
-        *kept = drs_null();
-        return false;
-    }
-    if (kind == DRS_TRUE_UNTIL) {
-        if (kept->type == DRS_NULL) {
-            *kept = drs_moment_ms(limit, &ms) ? drs_integer(ms) : drs_boolean(false);
-        }
-        return kept->type == DRS_INTEGER && reached(e, kept->integer);
-    }
-    if (kept->type == DRS_NULL) {
-        *kept = drs_integer(e->since_ms);
-    }
-    return drs_moment_after_ms(kept->integer, limit, &ms) && reached(e, ms);
-}
-
-static uint64_t hash_alternatives(struct drs_run *run, const struct drs_history_call *c,
-                                  const struct drs_value *row)
-{
-    if (run->plan->n_inputs < 2 || !drs_engine_has(run->engine, DRS_ENGINE_ALARMS)) {
-        return 0;
-    }
-    return drs_condition_hash_alternatives(&run->eval, c->arguments[0], row);
-}
-
-/* As held, for trueFor. If alternatives turn out of order, a moment at which none held may have been
- * missed. So the duration begins again at the latest turn, unless it has run out already. */
-static bool held_in_order(struct evaluation *e, uint64_t alternatives, bool condition,
-                          struct drs_value duration, struct drs_value *kept)
-{
-    enum {
-        SINCE,
-        HASH,
-        TURNED,
-        ITEMS
-    }; /* of `kept`, which is only the first without alternatives */
-    struct drs_run *run = e->run;
-    if (alternatives == 0 && kept->type != DRS_LIST) {
-        return held(e, DRS_TRUE_FOR, condition, duration, kept);
-    }
-    const struct drs_value first[ITEMS] = {*kept, drs_integer((int64_t)alternatives),
-                                           drs_integer(e->row_ms)};
-    struct drs_value *items =
-        drs_run_values(run, kept->type == DRS_LIST ? kept->list.items : first, ITEMS, ITEMS);
-    *kept = drs_list(items, ITEMS);
-    if (items[HASH].integer != first[HASH].integer) {
-        int64_t own_ms = MIN(run->time_ms, run->newest_ms - run->uncertain_ms) + run->uncertain_ms;
-        bool late = run->overtaken_ms != 0 && own_ms < items[TURNED].integer;
-        if (late && items[SINCE].type == DRS_INTEGER && !e->was_true) {
-            items[SINCE].integer = MAX(items[SINCE].integer, items[TURNED].integer);
-        }
-        run->reordered |= late;
-        items[HASH] = first[HASH];
-        items[TURNED].integer = MAX(items[TURNED].integer, own_ms);
-    }
-    return held(e, DRS_TRUE_FOR, condition, duration, &items[SINCE]);
-}
-
-/* `kept` is a list: the present value, then the previous one if there was one. */
-static struct drs_value previous(struct evaluation *e, bool distinct, struct drs_value value,
-                                 struct drs_value otherwise, struct drs_value *kept)
-{
-    struct drs_list old = kept->type == DRS_LIST ? kept->list : (struct drs_list){0};
-    size_t from =
-        distinct && old.count != 0 && (e->retyped || drs_value_order(old.items[0], value) == 0);
-    struct drs_value *items = drs_run_values(e->run, &value, 1, 2);
-    items[1] = from < old.count ? old.items[from] : otherwise;
-    *kept = drs_list(items, distinct && from < old.count ? 2 : 1);
-    return items[1];
-}
-
-static struct drs_value call(struct evaluation *e, const struct drs_history_call *c,
-                             const struct drs_value *row, struct drs_value *kept)
-{
-    struct drs_value a = drs_eval(&e->run->eval, c->arguments[0], row);
-    struct drs_value b = drs_call_eval_limit(&e->run->eval, c, row);
-    int64_t ms;
-    switch (c->kind) {
-    case DRS_TRUE_LATER:
-        return drs_boolean(reached_value(e, b) && drs_is_true(a));
-    case DRS_TRUE_NOW_OR_LATER:
-        reached_value(e, b);
-        return drs_boolean(drs_is_true(a));
-    case DRS_TRUE_UNTIL:
-        return drs_boolean(held(e, c->kind, drs_is_true(a), b, kept));
-    case DRS_TRUE_FOR:
-        return drs_boolean(
-            held_in_order(e, hash_alternatives(e->run, c, row), drs_is_true(a), b, kept));
-    case DRS_INSIDE_WINDOW:
-        return drs_boolean(drs_moment_after_ms(e->row_ms, a, &ms) && !reached(e, ms));
-    case DRS_PREVIOUS_VALUE:
-    case DRS_PREVIOUS_DISTINCT_VALUE:
-        return previous(e, c->kind == DRS_PREVIOUS_DISTINCT_VALUE, a, b, kept);
-    case DRS_TRANSACTION_TIME:
-        return drs_datetime(e->run->time_ms);
-    case DRS_REALTIME:
-        break;
-    }
-    return drs_datetime(e->now_ms);
-}
 
 /* What is remembered of one row. */
 struct memory {
@@ -154,6 +19,8 @@ struct memory {
     struct drs_value *calls;  /* their results, then what they keep */
     int64_t now_ms;
     int64_t certain_ms; /* no change that is still unread can keep it from reaching this time */
+    int64_t reached_ms; /* the latest moment that its last evaluation has reached */
+    const struct drs_stored_row *old;     /* as it was stored, or zeroed */
     const struct drs_row *goes;           /* the row before the change, or NULL */
     const struct drs_value *calls_before; /* of that */
     uint64_t wakes;
@@ -171,8 +38,10 @@ static int64_t time_of(const struct drs_run *run, const struct drs_row *row)
  * late change take it back before a moment that it has reached. */
 static int64_t clock_of(const struct drs_run *run, const struct drs_stored_row *row)
 {
-    bool waits = row->due_ms != 0 && row->due_ms > run->watermark_ms;
-    return MAX(waits ? MIN(run->now_ms, row->due_ms - 1) : run->now_ms, row->reached_ms);
+    bool waits =
+        row->due_ms != 0 && (row->due_ms > run->watermark_ms || drs_grace_end_ms(run, row) != 0);
+    int64_t now_ms = waits ? MIN(run->now_ms, drs_timer_moment_ms(row) - 1) : run->now_ms;
+    return MAX(now_ms, row->reached_ms);
 }
 
 static size_t count_comparisons(const struct memory *m)
@@ -205,7 +74,7 @@ static bool keeps_result(const struct memory *m, enum drs_history_kind kind)
 static void evaluate(struct memory *m, const struct drs_row *row, struct drs_stored_row *stored)
 {
     const struct drs_clause *c = m->clause;
-    struct evaluation e = {m->run, m->now_ms, stored->time_ms, .retyped = m->retyped};
+    struct drs_evaluation e = {m->run, m->now_ms, stored->time_ms, .retyped = m->retyped};
     e.since_ms = m->wakes != 0 && count_comparisons(m) != 0 ? e.now_ms : e.row_ms;
     if (m->run->overtaken_ms != 0 && depends_on_others(c)) {
         e.since_ms = MAX(e.since_ms, m->run->overtaken_ms);
@@ -215,14 +84,16 @@ static void evaluate(struct memory *m, const struct drs_row *row, struct drs_sto
     for (size_t i = 0; i < c->call_count; i++) {
         enum drs_history_kind kind = c->calls[i].kind;
         e.was_true = drs_is_true(m->calls[i]);
-        struct drs_value result = call(&e, &c->calls[i], values, &m->calls[c->call_count + i]);
+        struct drs_value result =
+            drs_history_evaluate(&e, &c->calls[i], values, &m->calls[c->call_count + i]);
         waiting += kind != DRS_REALTIME && kind != DRS_TRANSACTION_TIME;
         values[c->width_in + i] = m->calls[i] = keeps_result(m, kind) ? m->calls[i] : result;
     }
     for (size_t i = 0; i < count_comparisons(m); i++, waiting++) {
         int64_t ms = drs_comparison_changes_ms(&m->run->eval, &c->comparisons[i], values, e.now_ms);
-        reached(&e, ms != INT64_MAX ? ms : e.now_ms);
+        drs_history_reach(&e, ms != INT64_MAX ? ms : e.now_ms);
     }
+    m->reached_ms = e.reached_ms;
     stored->reached_ms = e.reached_ms > m->run->watermark_ms ? e.reached_ms : 0;
     /* A call needs one wake-up, unless its moment moves on with the clock. Such a timer skips
      * what it has missed, or the clock might never catch up. */
@@ -301,7 +172,7 @@ static void evaluate_or_defer(struct memory *m, const struct drs_row *row,
     earlier.now_ms = m->certain_ms;
     earlier.calls = drs_run_values(m->run, m->calls, n, n);
     evaluate(m, row, stored);
-    if (stored->reached_ms <= m->certain_ms || !passes(m, row, m->calls)) {
+    if (m->reached_ms <= m->certain_ms || !passes(m, row, m->calls)) {
         return;
     }
     struct drs_stored_row deferred = *stored;
@@ -309,6 +180,7 @@ static void evaluate_or_defer(struct memory *m, const struct drs_row *row,
     if (is_premature(m, row, earlier.calls)) {
         *stored = deferred;
         stored->due_ms = m->now_ms;
+        stored->set_ms = m->run->has_grace ? DRS_SET_BEFORE_ALL_MS : 0;
         m->calls = earlier.calls;
     }
 }
@@ -340,6 +212,8 @@ static bool take_over(struct memory *m, struct drs_stored_row *stored)
     stored->due_ms = old.due_ms;
     stored->wakes = m->wakes = old.wakes;
     stored->reached_ms = old.reached_ms;
+    stored->set_ms = old.set_ms;
+    stored->postponed_ms = old.postponed_ms;
     m->now_ms = clock_of(run, &old);
     return true;
 }
@@ -375,6 +249,15 @@ static bool reset_text_deadlines(struct memory *m, const struct drs_row *row)
     return found;
 }
 
+static void store(const struct memory *m, const struct drs_stored_row *stored)
+{
+    struct drs_run *run = m->run;
+    replica_change_put(run->graph->change, &drs_table_memory, m->key, stored);
+    if (run->evaluated != NULL) {
+        drs_wakes_add(run->evaluated, m->wake, &run->graph->arena);
+    }
+}
+
 /* Evaluates and stores the row. Returns when it is due. */
 static int64_t renew(struct memory *m, const struct drs_row *row, int64_t time_ms)
 {
@@ -383,15 +266,19 @@ static int64_t renew(struct memory *m, const struct drs_row *row, int64_t time_m
     stored.time_ms = time_ms;
     if (!take_over(m, &stored)) {
         evaluate_or_defer(m, row, &stored);
+        if (run->has_grace && stored.due_ms != 0) {
+            /* A load is one change set, which has the time of its newest element. */
+            bool in_step = run->held_memory != 0 && row->time_ms != 0;
+            stored.set_ms = m->wakes != 0 ? drs_timer_set_ms(m->old) : stored.set_ms;
+            drs_grace_date_timer(m->old, in_step ? MIN(row->time_ms, time_ms) : time_ms, &stored);
+        }
     } else if (reset_text_deadlines(m, row) || gains_timers(m)) {
         m->retyped = true; /* its comparisons get their timers, which is no history */
         evaluate(m, row, &stored);
+        stored.postponed_ms = 0;
     }
     stored.calls = drs_run_encode(run, m->calls, 2 * m->clause->call_count);
-    replica_change_put(run->graph->change, &drs_table_memory, m->key, &stored);
-    if (run->evaluated != NULL) {
-        drs_wakes_add(run->evaluated, m->wake, &run->graph->arena);
-    }
+    store(m, &stored);
     return stored.due_ms;
 }
 
@@ -412,11 +299,14 @@ static bool wakes_are_timers(const struct drs_run *run)
     return run->predecessor == 0;
 }
 
-/* Whether a change ends or postpones a timer that was due before it, and still waits for a source. */
-static bool drops_timer(const struct drs_run *run, int64_t from_ms, int64_t to_ms)
+/* Whether a change ends or postpones a timer that was due before it, and still waits for a source.
+ * Within a grace period, that is intended. */
+static bool drops_timer(const struct memory *m, int64_t from_ms, int64_t to_ms)
 {
+    const struct drs_run *run = m->run;
     return from_ms > MAX(run->watermark_ms, 0) && from_ms < run->time_ms &&
-           from_ms < run->wall_ms - USUAL_WAIT_MS && (to_ms == 0 || to_ms > from_ms);
+           from_ms < run->wall_ms - USUAL_WAIT_MS && (to_ms == 0 || to_ms > from_ms) &&
+           run->time_ms > drs_grace_end_ms(run, m->old);
 }
 
 /* `has_run`: the old timer has left the table already. */
@@ -426,13 +316,27 @@ static void move_timer(const struct memory *m, int64_t from_ms, int64_t to_ms, b
     if (from_ms == to_ms) {
         return;
     }
-    m->run->dropped_timers += drops_timer(m->run, from_ms, to_ms);
+    m->run->dropped_timers += drops_timer(m, from_ms, to_ms);
     drs_set_timer(change, has_run ? 0 : from_ms, m->key, false);
     if (from_ms == 0 && chassis_txn_count(change->txn, drs_table_due.number) >= DRS_TIMERS_MAX) {
         drs_run_fail(m->run, "the container has 1,000,000 timers, which is the limit");
         return;
     }
     drs_set_timer(change, to_ms, m->key, true);
+}
+
+/* Moves a timer that has run to the end of the grace period. False if it need not wait. */
+static bool postpone_timer(const struct memory *m)
+{
+    struct drs_stored_row row = *m->old;
+    row.postponed_ms = drs_timer_moment_ms(m->old);
+    row.due_ms = drs_grace_end_ms(m->run, m->old);
+    if (row.due_ms == 0) {
+        return false;
+    }
+    store(m, &row);
+    move_timer(m, m->old->due_ms, row.due_ms, true);
+    return true;
 }
 
 /* An encoded value has only the numbers of its elements. */
@@ -521,18 +425,24 @@ static void update(struct drs_run *run, const struct drs_clause *clause, struct 
     struct memory m = {run, clause, .key = drs_key_part(&key, rows.items[0].identity)};
     m.wake = drs_view_from(m.key, build_len);
     bool known = replica_change_get(run->graph->change, &drs_table_memory, m.key, false, &old);
+    bool woken = at[DRS_BEFORE] == NULL && at[DRS_AFTER] == NULL;
+    m.old = &old;
+    if (woken && wakes_are_timers(run) && postpone_timer(&m)) {
+        return;
+    }
     const struct drs_value *before = known ? drs_run_decode(run, old.calls, 2 * n, DRS_BEFORE)
                                            : drs_run_values(run, NULL, 0, 2 * n);
     /* A walk brings a group again and again, but that is no history. */
     bool forgets = run->walking || run->injected == DRS_INJECTED_REMEMBER;
     m.calls = drs_run_values(run, before, forgets ? 0 : 2 * n, 2 * n);
     m.retyped = run->retypes && known && at[DRS_BEFORE] != NULL && at[DRS_AFTER] != NULL;
-    bool in_step =
-        run->held_memory != 0 && !m.retyped && (at[DRS_BEFORE] != NULL || at[DRS_AFTER] != NULL);
+    bool in_step = run->held_memory != 0 && !m.retyped && !woken;
     struct drs_stored_row first = in_step ? before_step(&m, at[DRS_BEFORE], old) : old;
     m.now_ms = clock_of(run, known ? &old : &first);
     m.goes = at[DRS_BEFORE];
-    m.certain_ms = MAX(run->watermark_ms, m.goes == NULL ? first.reached_ms : 0);
+    bool in_grace = !woken && run->outage.resumed_ms != 0;
+    m.certain_ms = MAX(in_grace ? MIN(run->watermark_ms, run->outage.began_ms) : run->watermark_ms,
+                       m.goes == NULL ? first.reached_ms : 0);
     m.calls_before = before;
     int64_t due_ms = 0;
     if (at[DRS_BEFORE] != NULL) {
@@ -554,8 +464,7 @@ static void update(struct drs_run *run, const struct drs_clause *clause, struct 
             emit(&m, row, DRS_AFTER, m.calls, out);
         }
     }
-    move_timer(&m, old.due_ms, due_ms,
-               at[DRS_BEFORE] == NULL && at[DRS_AFTER] == NULL && wakes_are_timers(run));
+    move_timer(&m, old.due_ms, due_ms, woken && wakes_are_timers(run));
 }
 
 void drs_remember(struct drs_run *run, const struct drs_clause *clause, struct drs_rows in,

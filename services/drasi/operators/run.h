@@ -44,6 +44,10 @@ struct drs_run {
     int64_t newest_ms;       /* no row counts as younger */
     int64_t uncertain_ms;    /* the change set may be so much younger than its time */
     int64_t wall_ms;         /* of the command; the clock is behind it while timers run */
+    /* Grace periods: see grace.h. */
+    bool has_grace;           /* the cluster's version has them for single timers */
+    struct drs_outage outage; /* of the sources, until the watermark has passed its grace period */
+    int64_t wait_max_ms;      /* of a timer */
     struct drs_eval eval;
     const char *failure; /* why it has failed, if not by its budget */
     struct chassis_buf *scratch;

@@ -95,6 +95,11 @@ static int send_status(struct pg_source *s, bool want_reply, struct chassis_erro
     return pg_copy_write(&s->replication, chassis_view(status, sizeof status), err);
 }
 
+static int keep_alive(struct drs_feed *feed, struct chassis_error *err)
+{
+    return send_status(chassis_container_of(feed, struct pg_source, feed), false, err);
+}
+
 /* It stores the LSN of the last keepalive, too. Else a quiet table would keep WAL for ever. */
 static int confirm(struct pg_source *s, bool want_reply, struct chassis_error *err)
 {
@@ -286,6 +291,7 @@ int pg_stream(struct pg_source *s, struct chassis_error *err)
     bool idle = false, ends = false; /* idle: everything is committed */
     int rc = pg_watch_prepare(s, err);
     s->feed.verify = verify;
+    s->feed.keep_alive = keep_alive;
     s->feed.ordered = true;
     end_transaction(&s->feed, 0);
     rc = rc == 0 ? drs_feed_commit(&s->feed, true, err) : rc; /* with the labels that wait */

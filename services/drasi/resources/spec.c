@@ -250,6 +250,31 @@ static int take_password(struct drs_specs *specs, struct drs_spec *spec,
     return 0;
 }
 
+/* Raises the cluster version that the specifications need to that of the newest property. */
+static void require_versions(struct drs_specs *specs, const char *kind, struct drs_value properties)
+{
+    static const struct {
+        const char *kind, *name;
+        uint32_t since;
+    } added[] = {
+        {"Catalyst", "bySite", DRS_ENGINE_ALARMS},
+        {"Catalyst", "gracePeriod", DRS_ENGINE_ALARMS},
+        {"Catalyst", "timeProperty", DRS_ENGINE_ALARMS},
+        {"Catalyst", "plainValues", DRS_ENGINE_READINGS},
+        {"Catalyst", "skipRetained", DRS_ENGINE_READINGS},
+        {"Catalyst", "readingFields", DRS_ENGINE_READINGS},
+        {"Blueprint", "gracePeriod", DRS_ENGINE_READINGS},
+        {"Draco", "keyColumns", DRS_ENGINE_READINGS},
+    };
+    for (size_t i = 0; i < sizeof added / sizeof added[0]; i++) {
+        if (added[i].since > specs->version && strcmp(kind, added[i].kind) == 0 &&
+            drs_value_get(properties, added[i].name).type != DRS_NULL) {
+            specs->version = added[i].since;
+            specs->newest = chassis_arena_printf(specs->arena, "the property '%s'", added[i].name);
+        }
+    }
+}
+
 static int fill_connector(struct drs_specs *specs, struct drs_spec *spec, struct drs_value *body,
                           struct chassis_error *err)
 {
@@ -275,11 +300,8 @@ static int fill_connector(struct drs_specs *specs, struct drs_spec *spec, struct
         specs->version = drs_connector_since(&connector);
         specs->newest = chassis_arena_printf(specs->arena, "the kind %s", connector.kind);
     }
-    if (rc == 0 && (drs_value_get(properties, "bySite").type != DRS_NULL ||
-                    drs_value_get(properties, "gracePeriod").type != DRS_NULL ||
-                    drs_value_get(properties, "timeProperty").type != DRS_NULL)) {
-        specs->version = DRS_ENGINE_ALARMS;
-        specs->newest = "a source with 'bySite', 'gracePeriod' or 'timeProperty'";
+    if (rc == 0) {
+        require_versions(specs, connector.kind, properties);
     }
     return rc;
 }

@@ -59,10 +59,78 @@ static int read_behind(struct chassis_txn *txn, const struct drs_resource *react
     return 0;
 }
 
+/* Whether one change can replace a row by that of another match or item, which is an update. */
+static bool replaces_rows(const struct drs_query *query)
+{
+    bool replaces = false, in_other_branch = false;
+    for (size_t i = 0; i < query->clause_count; i++) {
+        enum drs_clause_kind kind = query->clauses[i].kind;
+        if (query->clauses[i].first) {
+            in_other_branch |= replaces;
+            replaces = false;
+        } else if (kind == DRS_CLAUSE_UNION) {
+            replaces |= in_other_branch;
+            in_other_branch = false;
+        } else if (kind == DRS_CLAUSE_GROUP) {
+            replaces = false;
+        } else {
+            replaces |= kind == DRS_CLAUSE_MATCH || kind == DRS_CLAUSE_OPTIONAL ||
+                        kind == DRS_CLAUSE_UNWIND;
+        }
+    }
+    return replaces;
+}
+
+/* Returns why a reaction of kind Draco with these key columns may miss jobs of the query, or NULL. */
+static const char *review_keys(const struct drs_spec *spec, struct drs_value keys)
+{
+    struct drs_query *query;
+    struct chassis_error ignored = {0}; /* the query's own status has it */
+    if (drs_query_new(spec->text, spec->gql ? DRS_GQL : DRS_CYPHER, &query, &ignored) != 0) {
+        return NULL;
+    }
+    bool has_key = false, replaces = replaces_rows(query);
+    for (size_t i = 0; keys.type == DRS_LIST && i < keys.list.count; i++) {
+        has_key |= drs_names_has(query->columns, keys.list.items[i].text);
+    }
+    drs_query_free(query);
+    if (keys.type == DRS_LIST) {
+        return has_key ? NULL : "has none of the 'keyColumns'";
+    }
+    return replaces ? "can replace one row by another in a single change, which starts no job: "
+                      "name the columns that identify a row in 'keyColumns'"
+                    : NULL;
+}
+
+static void warn_of_missed_jobs(struct chassis_txn *txn, const struct drs_resource *reaction,
+                                struct drs_warnings *warnings, struct chassis_arena *arena)
+{
+    const struct drs_word *names = reaction->spec.queries.items;
+    struct drs_value body;
+    if (drs_json_parse(reaction->spec.body, arena, &body, NULL) != 0 ||
+        !drs_value_same(drs_value_get(body, "kind"), drs_text(chassis_view_str("Draco")))) {
+        return;
+    }
+    struct drs_value keys = drs_value_get(drs_value_get(body, "properties"), "keyColumns");
+    for (size_t i = 0; i < reaction->spec.queries.n; i++) {
+        struct drs_resource query;
+        struct chassis_error ignored = {0}; /* read_behind reports it */
+        if (drs_read_resource(txn, DRS_KIND_QUERY, names[i].text, arena, &query, &ignored) != 0) {
+            continue;
+        }
+        const char *why = review_keys(&query.spec, keys);
+        if (why != NULL) {
+            drs_warn(warnings, arena,
+                     chassis_view_str(chassis_arena_printf(arena, "query '%.*s' %s",
+                                                           CHASSIS_VIEW_ARG(names[i].text), why)));
+        }
+    }
+}
+
 static int warn_of_delays(struct chassis_txn *txn, const struct drs_resource *query,
                           const struct drs_query_progress *progress, int64_t now_ms,
                           struct drs_warnings *warnings, struct chassis_arena *arena,
-                          struct chassis_error *err)
+                          DQ(Status) * status, struct chassis_error *err)
 {
     const struct drs_subscription *subscriptions = query->spec.subscriptions.items;
     struct drs_delays delays = {0};
@@ -92,13 +160,12 @@ static int warn_of_delays(struct chassis_txn *txn, const struct drs_resource *qu
         drs_warn(warnings, arena, chassis_view_str(text));
     }
     if (progress->dropped_ms != 0 && now_ms - progress->dropped_ms < DAY_MS) {
-        const char *text = chassis_arena_printf(
+        status->incident = chassis_arena_printf(
             arena,
             "within the last day, due timers were dropped (%" PRIu64 " in all), because their rows "
-            "changed while they waited for a source, or for senders after a restart or an "
-            "election: short alarms may be left out",
+            "changed while they waited for a source: short alarms may be left out",
             progress->dropped_timers);
-        drs_warn(warnings, arena, chassis_view_str(text));
+        drs_warn(warnings, arena, chassis_view_str(status->incident));
     }
     return rc;
 }
@@ -135,13 +202,14 @@ int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource
         rc = drs_read_query(txn, resource->number, &query, err);
         rc = rc == 0 ? drs_read_explanation(txn, &resource->spec, arena, &explanation, err) : rc;
         if (rc == 0) {
-            rc = warn_of_delays(txn, resource, &query, now_ms, &warnings, arena, err);
+            rc = warn_of_delays(txn, resource, &query, now_ms, &warnings, arena, status, err);
         }
     } else if (resource->spec.kind == DRS_KIND_SOURCE) {
         rc = drs_read_source(txn, resource->number, arena, &source, err);
         warn_of_removals(resource, &source, now_ms, &warnings, arena);
     } else {
         rc = read_behind(txn, resource, arena, status, err);
+        warn_of_missed_jobs(txn, resource, &warnings, arena);
     }
     if (rc != 0) {
         return rc;

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Outages, loads, migrations and replicas neither raise nor end an alarm without a word."""
+import http.client
 import json
 import os
 import signal
@@ -52,8 +53,8 @@ def an_outage_of_catalyst_is_no_silence(running):
     produce(broker, "living")
     rest.node.start()
     becomes(lambda: ever_added(rest, "none"), ["living"] * 2, "without a grace period, the outage counts")
-    says(rest, "continuousQueries", "long", "due timers were dropped (1 in all)")
-    check(ever_added(rest, "long") == [], "with one, the next event goes first")
+    becomes(lambda: ever_added(rest, "long"), ["living"], "with one, only the silence after it counts")
+    check(rest.status("continuousQueries", "long")["warnings"] == [], "that needs no warning")
     becomes(lambda: rest.rows("short"), [{"id": "living"}], "timers run when it is over")
 
 
@@ -63,39 +64,91 @@ def a_frozen_catalyst_is_no_silence(running):
     for name, period in ("long", "1h"), ("none", 0):
         rest.source(name, "Catalyst", stream="s", label="T", gracePeriod=period)
         rest.query(name, silence_query(4), [name])
+    line = http.client.HTTPConnection("127.0.0.1", broker.ports["http"], timeout=60)
+
+    def post(subject):
+        event = {"specversion": "1.0", "id": subject, "source": "/t", "type": "t", "subject": subject,
+                 "data": {}}
+        line.request("POST", "/events/s", json.dumps(event), {"content-type": "application/cloudevents+json"})
     began = time.monotonic()
-    produce(broker, "living")
+    post("living")
+    line.getresponse().read()
     broker.server.freeze()
     in_time = time.monotonic() < began + 4
+    post("other")
     outlast(5.5)
     os.kill(broker.server.pid, signal.SIGCONT)
+    check(line.getresponse().status < 300, "an event has waited for the end of the freeze")
     produce(broker, "living")
-    becomes(lambda: ever_added(rest, "none"), ["living"] * 2, "without a grace period, the freeze counts")
-    check(not in_time or ever_added(rest, "long") == [], "with one, the next event goes first")
+    becomes(lambda: ever_added(rest, "none").count("living"), 2, "without a grace period, the freeze counts")
+    becomes(lambda: {"id": "living"} in rest.rows("long"), True, "with one, a later silence counts")
+    check(not in_time or ever_added(rest, "long").count("living") == 1, "but not the freeze")
 
 
-def an_idle_source_costs_a_backlog_no_alarm(running):
-    """The wait for that source is short, so a busy machine gets further rounds."""
-    broker, rest = start_with_stream(running)
-    dctl_ok(broker.address, "streams", "create", "limits")
-    dctl_ok(broker.address, "events", "produce", "-s", "limits", "-t", "t", "--subject", "l", '{"most":5}')
-    rest.source("limits", "Catalyst", stream="limits", label="L", gracePeriod=0)
-    rest.source("s", "Catalyst", stream="s", label="T", gracePeriod=0)
-    rest.query("q", "MATCH (t:T), (l:L) WHERE drasi.trueFor(t.v > l.most, duration('PT0.3S')) "
-               "RETURN elementId(t) AS id", ["s", "limits"])
+def an_outage_of_blueprint_is_no_silence(running):
+    """Drasi is down during the stop, and runs during the freeze. The deadline falls into each."""
+    blueprint = running.cluster(1)
+    node = blueprint.nodes[0]
+    rest = drasi.single(running, [f"--service.entrypoint=http://{blueprint.endpoint}"])
 
-    def reports_a_short_alarm():
-        name = f"lasting-{time.monotonic()}"
-        rest.node.kill()
-        produce(broker, "short", v=9)
-        outlast(0.5)
-        produce(broker, "short", v=0)
-        produce(broker, name, v=9)
-        outlast(3)
-        rest.node.start()
-        wait_for("the backlog", lambda: {"id": name} in rest.rows("q"), 90, 0.1)
-        return "short" in ever_added(rest, "q")
-    check(any(reports_a_short_alarm() for _ in range(5)), "an alarm that came and went in a stop is reported")
+    def watch_worker(key):
+        for name, period in (f"{key}-long", "1h"), (f"{key}-none", 0):
+            rest.source(name, "Blueprint", types=[VALUE], gracePeriod=period)
+            rest.query(name, silence_query(4).replace("t:T", f"t:Value {{key: '{key}'}}"), [name])
+        began = time.monotonic()
+        dctl_ok(blueprint.endpoint, "kv", "set", key, "alive")
+        return began
+
+    def judge(key, in_time):
+        wait_for("an alarm without a grace period", lambda: rest.rows(f"{key}-none"), 60, 0.1)
+        wait_for("the source", lambda: rest.status("sources", f"{key}-long")["state"] == "Running", 60, 0.1)
+        outlast(1)
+        check(not in_time or ever_added(rest, f"{key}-long") == [], f"{key}: with one, the worker has time")
+    began = watch_worker("frozen")
+    node.server.freeze()
+    in_time = time.monotonic() < began + 3
+    outlast(5.5)
+    os.kill(node.server.pid, signal.SIGCONT)
+    judge("frozen", in_time)
+
+    began = watch_worker("stopped")
+    rest.node.kill()
+    in_time = time.monotonic() < began + 4
+    node.stop()
+    outlast(4)
+    node.start()
+    dctl_ok(blueprint.endpoint, "kv", "set", "other", "x")
+    rest.node.start()
+    judge("stopped", in_time)
+
+
+def backlogs_are_merged_by_time(running):
+    """A table and a stream change in turns while Drasi is down. Another stream is idle."""
+    broker, flag = catalyst(running)
+    pg, rest = running.add(Postgres()), drasi.single(running, [flag, secret_store(running)])
+    for stream in "s", "idle":
+        dctl_ok(broker.address, "streams", "create", stream)
+        rest.source(stream, "Catalyst", stream=stream, label="T", gracePeriod=0)
+    pg.sql("CREATE TABLE o (id text PRIMARY KEY, n int)")
+    rest.source("db", "PostgreSQL", **pg.properties(tables=["o"]))
+    rest.query("q", "MATCH (o:o), (t:T) WHERE drasi.trueFor(o.n > t.n, duration('PT0.2S')) RETURN o.id AS id",
+               ["db", "s", "idle"])
+    rest.node.kill()
+    for name in "abc":
+        produce(broker, "limit", n=0)
+        pg.sql(f"DELETE FROM o; INSERT INTO o VALUES ('{name}', 1)")
+        outlast(0.4)
+        pg.sql("DELETE FROM o")
+        produce(broker, "limit", n=9)
+        pg.sql("INSERT INTO o VALUES ('never', 5)")
+        outlast(0.4)
+        pg.sql("DELETE FROM o")
+    pg.sql("INSERT INTO o VALUES ('lasting', 10)")
+    rest.node.start()
+    wait_for("the backlog", lambda: rest.rows("q") == [{"id": "lasting"}], 90, 0.1)
+    check(ever_added(rest, "q") == ["a", "b", "c", "lasting"], f"each true alarm: {ever_added(rest, 'q')}")
+    warnings = str(rest.status("continuousQueries", "q")["warnings"])
+    check("within the last day" not in warnings, f"nothing was read out of order: {warnings}")
 
 
 def a_load_says_what_it_has_removed(running):
@@ -155,6 +208,16 @@ def a_threshold_is_fine_but_a_missing_timer_is_found(running):
     rest.query("mute", "MATCH (t:T) WHERE datetime.realtime().hour > t.degrees RETURN 1", ["s"])
     becomes(lambda: [name for name in findings(blueprint.endpoint) if "query-" in name],
             ["query-no-timer/mute"], "dctl status names the query without a timer")
+    rest.source("down", "Query", query="mute", label="M")
+    rest.query("drops", "MATCH (t:T) WHERE drasi.trueFor(t.open, duration('PT0.5S')) RETURN 1", ["s", "down"])
+    rest.must("DELETE", "/v1/continuousQueries/mute?force=true")
+
+    def drops_a_timer():
+        rest.push("s", drasi.node("door", "T", open=True))
+        outlast(1.7)
+        rest.push("s", drasi.node("door", "T", open=False))
+        return "query-timers-dropped/drops" in findings(blueprint.endpoint)
+    wait_for("a finding for a timer that was dropped while it waited for a source", drops_a_timer, 60)
 
 
 def a_migration_keeps_the_times_of_rows(running):
@@ -252,4 +315,5 @@ main(an_outage_of_catalyst_is_no_silence, a_load_says_what_it_has_removed,
      sites_with_one_subject_are_apart_or_warned_of, a_load_takes_the_time_of_an_equal_record,
      a_migration_keeps_the_times_of_rows, percentiles_are_those_of_postgres, a_frozen_node_loses_its_slot,
      a_threshold_is_fine_but_a_missing_timer_is_found, an_open_transaction_holds_no_timer,
-     timers_wait_for_a_replica, a_frozen_catalyst_is_no_silence, an_idle_source_costs_a_backlog_no_alarm)
+     timers_wait_for_a_replica, a_frozen_catalyst_is_no_silence, an_outage_of_blueprint_is_no_silence,
+     backlogs_are_merged_by_time)

@@ -7,7 +7,7 @@ import draco
 import drasi
 from consumers import becomes, says
 from drasi import room
-from e2e import check, main
+from e2e import check, dctl_ok, main, wait_for
 
 
 def requests(hub):
@@ -69,4 +69,30 @@ def what_cannot_start_is_reported(running):
     says(rest, "reactions", "r", "exceeds 256 KiB")
 
 
-main(a_row_starts_one_execution, what_cannot_start_is_reported)
+def a_row_with_another_key_starts_a_job_that_can_be_found(running):
+    hub, rest = draco.start_one(running), drasi.single(running)
+    hub.publish("cool")
+    rest.source("s")
+    rest.query("q", "MATCH (c:C) UNWIND c.failed AS id RETURN id, c.note", ["s"])
+    settings = {"extension": "cool", "address": hub.node.address}
+    for keys, warning in (None, "starts no job"), (["Id"], "has none of the 'keyColumns'"):
+        rest.reaction("r", "Draco", ["q"], keyColumns=keys, **settings)
+        says(rest, "reactions", "r", warning)
+    rest.must("DELETE", "/v1/reactions/r")
+    rest.reaction("keyed", "Draco", ["q"], keyColumns=["id"], **settings)
+    rest.push("s", drasi.node("c", "C", failed=[17], note="a"))
+    wait_for("the first job", hub.executions)
+    rest.push("s", *(drasi.node("c", "C", failed=[n], note=note) for n, note in zip((18, 18, 17), "bcd")))
+    becomes(lambda: [r["note"] for r in requests(hub)], ["a", "d", "b"], "only a new key starts a job")
+    check(rest.status("reactions", "keyed")["warnings"] == [], "nothing is left to warn of")
+
+    def find(*pairs):
+        flags = [f"--property={pair}" for pair in pairs]
+        return len(dctl_ok(hub.node.address, "executions", "list", *flags, "-o", "json").json())
+    check([find("id=17"), find("id=18", "query=q"), find("id=18", "query=other")] == [2, 1, 0],
+          "dctl finds it")
+    check(len(hub.executions(properties={"id": "18"})) == 1, "Draco applies the filter")
+
+
+main(a_row_starts_one_execution, what_cannot_start_is_reported,
+     a_row_with_another_key_starts_a_job_that_can_be_found)

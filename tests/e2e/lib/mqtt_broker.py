@@ -7,12 +7,12 @@ from e2e import processes, wait_for
 
 
 class Mosquitto:
-    def __init__(self, running, more=""):
+    def __init__(self, running, more="", anonymous=True):
         self.running, self.folder = running, Path(running.directory("mosquitto"))
         self.port = processes.free_port()
         guide = Path(processes.SOURCE, "docs/guide/mqtt.md").read_text("utf-8")
         (self.folder / "conf").write_text(
-            f"user root\nallow_anonymous true\npersistence_location {self.folder}/\n"
+            "allow_anonymous true\n" * anonymous + f"user root\npersistence_location {self.folder}/\n"
             f"{guide.split('```')[1]}listener {self.port} 127.0.0.1\n{more}")
         self.flags = [f"--catalyst.mqtt.url=mqtt://127.0.0.1:{self.port}", "--catalyst.mqtt.stream=readings",
                       "--catalyst.mqtt.publish=cmd/#", "--catalyst.mqtt.subscribe=sensors/#"]

@@ -9,8 +9,10 @@ import itertools
 import json
 import os
 import re
+import select
 import signal
 import socket
+import subprocess
 import time
 from collections import namedtuple
 from datetime import datetime
@@ -20,9 +22,10 @@ import lib  # noqa: F401
 import draco
 import drasi
 from cable import Cable
-from catalysts import PATIENCE, Catalysts, ask
+from catalysts import PATIENCE, SMALL, Catalysts, ask
+from consumers import becomes, says
 from e2e import ALL, check, main, note, processes, run, wait_for
-from mqtt_broker import Mosquitto
+from mqtt_broker import Mosquitto, connected
 from mqtt_devices import ROOT, Gateway
 from sites import Site, events as site_events
 
@@ -276,6 +279,7 @@ def each_true_alarm_starts_one_job(running):
 
     def lacks(query, name):
         return all(not row["device"].startswith(f"{online.name}/{ROOT}/{name}") for row in centre.rows(query))
+    centre.run("dctl executions list --property device=shop-7/zigbee2mqtt/freezer-1 | grep -q Succeeded")
     check(not lacks("warm", "freezer-1") and not lacks("silent", "freezer-2"), "open alarms have stayed")
     check(lacks("warm", "lamp-plug"), "a plug with a temperature is no freezer")
     check(not lacks("warm", "freezer-3"), "a reading of null ends no alarm")
@@ -343,4 +347,128 @@ def sites_leave_a_frozen_leader(running):
     judge(centre, shops)
 
 
-main(each_true_alarm_starts_one_job, *[alarms_outlast_every_outage, sites_leave_a_frozen_leader] * ALL)
+class Board:
+    """Mosquitto with the password of the guide to MQTT, all of its filters, and a lone Catalyst and Drasi.
+
+    It is no site, so `silent` has no join.
+    """
+
+    def __init__(self, running):
+        self.running, folder = running, running.directory("etc")
+        text = Path(processes.SOURCE, "docs/guide/mqtt.md").read_text("utf-8")
+        text = text.replace("/etc/mosquitto", folder).replace("/etc/draft", folder)
+        _, listener, users, login, *_ = re.findall(r"^```\w*\n(.*?)^```", text, re.S | re.M)
+        users = re.sub(r" -o draft|chown .* && ", "", users).replace("-c", "-c -b", 1)
+        check(run(["sh", "-ec", users.replace("devices", "devices sesame")]).code == 0, "the users")
+        self.broker = Mosquitto(running, listener.replace("listener 1883\n", ""), anonymous=False)
+        filters = ", ".join(re.findall(r"`\[(.*)\]` \| `\[", text))
+        config = Path(folder, "catalyst.yaml")
+        config.write_text(login + read_guide()["catalyst.yaml"].replace("1883", str(self.broker.port))
+                          .replace("[zigbee2mqtt/+]", f"[{filters}]"))
+        self.catalyst = running.service("catalyst", [*SMALL, f"--config={config}"])
+        for stream in ("readings", "commands"):
+            ask(self.catalyst.address, "streams", "create", stream)
+        connected(self.catalyst)
+        self.rest = drasi.single(running, [f"--brokers.catalyst.url=http://{self.catalyst.address}"])
+        Path(folder, "alarms.yaml").write_text(read_guide()["alarms.yaml"].split("---\nkind: Reaction")[0])
+        check(self.rest.dctl("queries", "apply", "-f", f"{folder}/alarms.yaml").code == 0, "the queries")
+        silent = self.rest.must("GET", "/v1/continuousQueries/silent")["spec"]["query"]
+        self.rest.query("alone", silent.replace("-[:BEHIND]->", ", "), ["readings"])
+        self.rest.query("all", "MATCH (d:Device) RETURN elementId(d) AS id, d.reading, d.received, "
+                        "d.measured", ["readings"])
+
+    def publish(self, topic, payload, *flags):
+        self.broker.client("pub", topic, "-u", "devices", "-P", "sesame", "-m", payload, *flags)
+
+    def flush(self):
+        """Returns the nodes when the source has read all messages so far."""
+        topic = f"zigbee2mqtt/{time.monotonic_ns()}-plug"
+        self.publish(topic, "{}")
+        return wait_for("the last message", lambda: topic in (
+            nodes := {row["id"]: row for row in self.rest.rows("all")}) and nodes, PATIENCE, 0.1)
+
+    def await_fresh_readings(self):
+        def is_fresh():
+            self.publish("zigbee2mqtt/probe-plug", '{"temperature":1}')
+            node = self.flush()["zigbee2mqtt/probe-plug"]
+            return node["measured"] == node["received"]
+        wait_for("the end of the backlog", is_fresh, PATIENCE, 0.1)
+
+    def devices(self, query):
+        return sorted(row["device"] for row in self.rest.rows(query))
+
+    def lose_device(self, topic, will):
+        """It dies without a word, so the broker publishes its last will."""
+        device = subprocess.Popen(
+            ["mosquitto_sub", "-h", "127.0.0.1", "-p", str(self.broker.port), "-u", "devices", "-P", "sesame",
+             "-t", "$SYS/broker/version", "--will-topic", topic, "--will-payload", will, "--will-retain"],
+            stdout=subprocess.PIPE)
+        with device:
+            try:
+                check(select.select([device.stdout], [], [], PATIENCE)[0], "a device has connected")
+            finally:
+                device.kill()
+
+
+def each_family_of_devices_raises_its_alarms(running):
+    """Each row of the guide's table has a warm freezer, a failed probe and a lost device."""
+    board, text = Board(running), Path(processes.SOURCE, "docs/guide/alarms.md").read_text("utf-8")
+    families = re.findall(r"(?m)^\| [^|]+ \| `(\S+)` \| `(\S+)` \| `(\S+)` \| `(\S+)` on `(\S+)` \|$", text)
+    check(len(families) == 5, "Zigbee2MQTT, Tasmota, two generations of Shelly, and ESPHome")
+    refused = run(["mosquitto_pub", "-h", "127.0.0.1", "-p", str(board.broker.port), "-t", "a", "-m", "1"])
+    check(refused.code != 0, "a device needs the password")
+    board.rest.query("lost", re.search(r"(?m)^    MATCH .* IN .*\n.*", text)[0], ["readings"])
+    board.await_fresh_readings()
+
+    def topics(name):
+        return sorted(family[0].replace("NAME", name) for family in families)
+
+    def send(name, degrees):
+        for topic, payload, failed, _, _ in families:
+            message = payload.replace("-18.2", degrees) if degrees else failed
+            board.publish(topic.replace("NAME", name), message, "-r")
+
+    def raises(query, name):
+        send("warm", "-9.50")
+        send("failed", None)
+        return set(topics(name)) <= set(board.devices(query))
+    send("failed", "-9.5")
+    for query, name in (("warm", "warm"), ("alone", "failed")):
+        wait_for(f"{query}: {name}", lambda args=(query, name): raises(*args), PATIENCE, 1)
+    check(board.devices("warm") == topics("warm"), "the last reading of a failed probe is no warm spell")
+    says(board.rest, "continuousQueries", "silent", "join 'BEHIND' joins nothing")
+    for *_, will, topic in families:
+        board.lose_device(topic.replace("NAME", "lost"), will)
+    becomes(lambda: board.devices("lost"), sorted(f[4].replace("NAME", "lost") for f in families),
+            "last wills")
+
+    board.publish("zigbee2mqtt/dead", '{"temperature":-9}', "-r")
+    board.publish("zigbee2mqtt/door", '{"temperature":-9}')
+    before = board.flush()
+    board.catalyst.stop()
+    board.publish("zigbee2mqtt/door", '{"temperature":-8}')
+    board.publish("zigbee2mqtt/door", '{"temperature":-18,"measured":0}')
+    outlast(WARM)
+    config = Path(board.catalyst.flags[-1].removeprefix("--config="))
+    config.write_text(config.read_text().replace("subscribe: [", "subscribe: [new/filter, "))
+    connected(board.catalyst.start(PATIENCE))
+    board.await_fresh_readings()
+    after = board.flush()
+    check(any(e.get("mqttretain") for e in site_events(board.catalyst, "readings"))
+          and all(after[topic] == before[topic] for topic in [*topics("warm"), "zigbee2mqtt/dead"]),
+          "a retained message is no new reading")
+    door = after["zigbee2mqtt/door"]
+    check(door["reading"] == -18 and door["measured"] == before["zigbee2mqtt/door"]["measured"],
+          f"one that has waited has a value, but no time: {door}")
+
+    board.catalyst.server.freeze()
+    board.publish("zigbee2mqtt/door", '{"temperature":-17}')
+    outlast(3.5)
+    os.kill(board.catalyst.server.pid, signal.SIGCONT)
+    thawed = board.flush()["zigbee2mqtt/door"]
+    check((thawed["reading"], thawed["measured"]) == (-17, door["measured"]), f"also in a freeze: {thawed}")
+    check(board.rest.status("sources", "readings")["warnings"] == [], "every message could be read")
+
+
+main(each_true_alarm_starts_one_job, each_family_of_devices_raises_its_alarms,
+     *[alarms_outlast_every_outage, sites_leave_a_frozen_leader] * ALL)

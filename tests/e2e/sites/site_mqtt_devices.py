@@ -128,10 +128,10 @@ def readings_and_commands_share_a_root(running):
 
     guide = Path(processes.SOURCE, "docs/guide/mqtt.md").read_text("utf-8")
     families = re.findall(r"`\[(.*)\]` \| `\[(.*)\]`", guide.replace(", ", ","))
-    for subscribe, publish in families:
-        before = node.output().count("overlap")
-        restart(node, f"--catalyst.mqtt.subscribe={subscribe}", f"--catalyst.mqtt.publish={publish}")
-        check(len(families) == 3 and node.output().count("overlap") <= before, f"no overlap: {publish}")
+    subscribe, publish = map(",".join, zip(*families))
+    before = node.output().count("overlap")
+    restart(node, f"--catalyst.mqtt.subscribe={subscribe}", f"--catalyst.mqtt.publish={publish}")
+    check(len(families) == 6 and node.output().count("overlap") <= before, "the guide's rows can be combined")
     for subscribe, publish, code in (("z/#", "z/+/#", 2), ("z/+/a", "+/+/+", 2), ("z", "z/#", 2),
                                      ("z/#", "z", 0), ("z/+/a", "z/b/+", 0), ("#", "cmd/#", 0)):
         done = run([*node.argv(), f"--catalyst.mqtt.subscribe={subscribe}",

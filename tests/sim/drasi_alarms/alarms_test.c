@@ -1,9 +1,10 @@
-/* Feeds a random history to the machine as connectors do, with stops, lags, loads, migrations and an
- * outage of the stream. The model then checks every alarm. */
+/* Feeds a random history to the machine as connectors do, with stops, freezes, lags, loads,
+ * migrations and outages of the stream and the records. The model then checks every alarm. */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "drasi/machine/merge.h"
 #include "model.h"
 #include "rig.h"
 #include "sim/runner.h"
@@ -48,6 +49,12 @@ static const struct query {
     {"untouched", ORDER "WHERE " SILENT, {.silent = O}},
     {"silent", "MATCH (o:drivers) WHERE " SILENT, {.silent = D}},
     {"unwritten", "MATCH (o:limits) WHERE " SILENT, {.silent = L, .may_be_late = true}},
+    {"door",
+     "MATCH (o:drivers) WHERE drasi.trueFor(o.up, duration('PT5S'))",
+     {.on = D, .brief = true}},
+    {"above",
+     "MATCH (o:orders)-[:BY]-(d:drivers) " FOR("o.beat % 3 > d.beat % 3"),
+     {.above = O | D}},
     {"both", "MATCH (o:orders)-[:BY]-(d:drivers) " FOR("o.up AND d.up"), {.on = O | D}},
     {"either",
      "MATCH (o:orders)-[:BY]-(d:drivers) " FOR("o.up OR d.up"),
@@ -73,6 +80,8 @@ struct source {
     uint64_t number, loads;
     int read, stalled_until_s;
     struct commit last[IDS]; /* of what is read */
+    struct drs_merge merge;
+    bool is_failing;
 };
 
 struct world {
@@ -80,6 +89,8 @@ struct world {
     unsigned short random[3];
     int64_t start_ms;
     int now_s;
+    bool has_stalls; /* else only Drasi itself, or an outage, delays a source */
+    bool traces;
     bool has_rank; /* the table has a further column */
     struct history history;
     struct source sources[SOURCES];
@@ -101,7 +112,14 @@ static int64_t to_ms(const struct world *w, int time_s)
 
 static bool is_down(const struct world *w, int source, int time_s)
 {
-    return source == DRIVERS && time_s >= w->history.outage_s && time_s < w->history.resumed_s;
+    const struct outage *o = &w->history.outages[source];
+    return time_s >= o->began_s && time_s < o->resumed_s;
+}
+
+/* The connectors of 0.8.0 merge no backlogs, and give records no grace period. */
+static bool is_newest(const struct world *w)
+{
+    return w->rig.version >= DRS_ENGINE_READINGS;
 }
 
 /* Commits come early in a slot, and deadlines in the middle of one. */
@@ -220,8 +238,42 @@ static bool has_backlog(const struct world *w, int source)
     return read < w->history.n[source] && w->history.commits[source][read].time_s <= w->now_s;
 }
 
-static void read_log(struct world *w, int source, size_t most)
+static void report_outage(const struct world *w, int source, struct drs_changes *command)
 {
+    const struct outage *o = &w->history.outages[source];
+    bool has_grace = source == DRIVERS ? w->rig.version >= DRS_ENGINE_ALARMS : is_newest(w);
+    if (source != ORDERS && has_grace && w->now_s >= o->resumed_s && !o->unnoticed) {
+        command->resumed_ms = to_ms(w, o->resumed_s);
+        command->grace_ms = GRACE_S * 1000;
+    }
+}
+
+static bool has_turn(struct world *w, int source, int64_t logged_ms)
+{
+    struct source *s = &w->sources[source];
+    int64_t now_ms = w->rig.now_ms;
+    if (source == LIMITS || !is_newest(w)) {
+        return true;
+    }
+    if (drs_merge_needs_round(&s->merge, logged_ms, now_ms)) {
+        propose(w, &drs_load_layout,
+                &(struct drs_load){chassis_view_str(source_names[source]), s->number,
+                                   .phase = DRS_LOAD_BACKLOG});
+        CHASSIS_ASSERT(
+            drs_merge_begin_round(&s->merge, rig_txn(&w->rig), s->number, now_ms, NULL) == 0);
+    }
+    if (!drs_merge_allows(&s->merge, logged_ms)) {
+        CHASSIS_ASSERT(drs_merge_poll(&s->merge, rig_txn(&w->rig), logged_ms, now_ms, NULL) == 0);
+    }
+    return drs_merge_allows(&s->merge, logged_ms);
+}
+
+/* Proposes one command. False if the source has nothing more to say. */
+static bool read_log(struct world *w, int source)
+{
+    const struct commit *commits = w->history.commits[source];
+    size_t most = 1 + (size_t)draw_below(w, 12), n = 0;
+    int64_t waiting_ms = 0;
     struct source *s = &w->sources[source];
     struct drs_write writes[SLOTS * IDS];
     struct drs_source_progress progress;
@@ -229,8 +281,13 @@ static void read_log(struct world *w, int source, size_t most)
                                   s->number,
                                   {writes, 0},
                                   .ordered = source != LIMITS};
-    while (command.writes.n < most && has_backlog(w, source)) {
-        const struct commit *c = &w->history.commits[source][s->read++];
+    for (; n < most && has_backlog(w, source); n++, s->read++) {
+        if (!has_turn(w, source, to_ms(w, commits[s->read].time_s))) {
+            waiting_ms = to_ms(w, commits[s->read].time_s);
+            break;
+        }
+    }
+    for (const struct commit *c = commits + s->read - n; command.writes.n < n; c++) {
         writes[command.writes.n++] = encode_commit(w, source, c, to_ms(w, c->time_s));
         s->last[c->id] = *c;
     }
@@ -239,14 +296,15 @@ static void read_log(struct world *w, int source, size_t most)
     if (progress.requested_ms > progress.watermark_ms && !has_backlog(w, source)) {
         command.watermark_ms = w->rig.now_ms;
     }
-    if (source == DRIVERS && w->now_s >= w->history.resumed_s &&
-        w->rig.version >= DRS_ENGINE_ALARMS) {
-        command.resumed_ms = to_ms(w, w->history.resumed_s);
-        command.grace_ms = GRACE_S * 1000;
+    if (waiting_ms - 1 > progress.watermark_ms) {
+        command.watermark_ms = waiting_ms - 1;
     }
-    if (command.writes.n != 0 || command.watermark_ms != 0) {
-        propose(w, &drs_changes_layout, &command);
+    if (n == 0 && command.watermark_ms == 0) {
+        return false;
     }
+    report_outage(w, source, &command);
+    propose(w, &drs_changes_layout, &command);
+    return n != 0 || is_newest(w); /* 0.8.0 ignores a watermark within a grace period */
 }
 
 /* Of the unread commits, a load brings only the last one of each id. */
@@ -273,6 +331,7 @@ static void load_source(struct world *w, int source)
                             .position = {.load = ++s->loads}};
     struct drs_changes rows = {load.source, s->number, {writes, 0}, .snapshot = true};
     rows.dated = source != ORDERS && w->rig.version >= DRS_ENGINE_ALARMS;
+    report_outage(w, source, &rows);
     propose(w, &drs_load_layout, &load);
     skip_backlog(w, source);
     for (const struct commit *c = s->last; c < s->last + IDS; c++) {
@@ -304,20 +363,82 @@ static void migrate_table(struct world *w)
 
 /* --- a run --- */
 
+static void stop_drasi(struct world *w)
+{
+    struct outage *records = &w->history.outages[LIMITS];
+    int from_s = w->now_s;
+    bool is_frozen = draw_below(w, 2) == 0;
+    w->now_s += draw_below(w, 60) + (is_frozen ? 4 : 0);
+    w->rig.now_ms = to_ms(w, w->now_s);
+    if (w->traces) {
+        printf("  Drasi is %s from %d to %d s\n", is_frozen ? "frozen" : "stopped", from_s,
+               w->now_s);
+    }
+    records->unnoticed |=
+        records->frozen && from_s <= records->resumed_s && w->now_s >= records->resumed_s;
+    for (int i = 0; i < SOURCES; i++) {
+        drs_merge_resume(&w->sources[i].merge);
+    }
+    if (is_frozen) {
+        return;
+    }
+    rig_restart(&w->rig);
+    if (!is_down(w, LIMITS, w->now_s)) {
+        load_source(w, LIMITS);
+    }
+}
+
 static void inject_faults(struct world *w)
 {
     if (draw_below(w, 80) == 0) {
-        w->now_s += draw_below(w, 60);
-        w->rig.now_ms = to_ms(w, w->now_s);
-        rig_restart(&w->rig);
-        load_source(w, LIMITS);
+        stop_drasi(w);
     }
     if (draw_below(w, 60) == 0 && !has_backlog(w, ORDERS)) {
         migrate_table(w);
     }
-    if (draw_below(w, 40) == 0) {
+    if (w->has_stalls && draw_below(w, 40) == 0) {
         struct source *s = &w->sources[draw_below(w, SOURCES)];
         s->stalled_until_s = w->now_s + draw_below(w, 60);
+        w->history.has_lags = true;
+    }
+}
+
+/* A source fails while its service is stopped. Records are loaded again afterwards. */
+static void follow_outage(struct world *w, int source)
+{
+    struct outage *o = &w->history.outages[source];
+    struct source *s = &w->sources[source];
+    bool down = is_down(w, source, w->now_s);
+    w->history.has_lags |= down && source == DRIVERS && has_backlog(w, source);
+    if (s->is_failing == (down && !o->frozen)) {
+        return;
+    }
+    s->is_failing = !s->is_failing;
+    propose(w, &drs_report_layout,
+            &(struct drs_report){DRS_KIND_SOURCE, chassis_view_str(source_names[source]),
+                                 .state = down ? DRS_STATE_FAILING : DRS_STATE_RUNNING});
+    s->merge = (struct drs_merge){0};
+    if (!down && source == LIMITS) {
+        load_source(w, source);
+    }
+}
+
+/* Without stalls, the sources take turns until none has anything to say. */
+static void read_sources(struct world *w)
+{
+    for (bool more = true; more;) {
+        more = false;
+        for (int i = 0, first = draw_below(w, SOURCES); i < SOURCES; i++) {
+            int source = (first + i) % SOURCES;
+            struct outage *o = &w->history.outages[source];
+            if (w->now_s < w->sources[source].stalled_until_s || is_down(w, source, w->now_s)) {
+                continue;
+            }
+            int64_t round_ms = w->sources[source].merge.requested_ms;
+            more |= read_log(w, source) || round_ms != w->sources[source].merge.requested_ms;
+            o->read_s = w->now_s < o->began_s && !has_backlog(w, source) ? w->now_s : o->read_s;
+        }
+        more &= !w->has_stalls;
     }
 }
 
@@ -328,12 +449,9 @@ static void run_second(struct world *w)
         inject_faults(w);
     }
     rig_settle(&w->rig);
-    for (int i = 0, first = draw_below(w, SOURCES); i < SOURCES; i++) {
-        int source = (first + i) % SOURCES;
-        if (w->now_s >= w->sources[source].stalled_until_s && !is_down(w, source, w->now_s)) {
-            read_log(w, source, 1 + (size_t)draw_below(w, 12));
-        }
-    }
+    follow_outage(w, DRIVERS);
+    follow_outage(w, LIMITS);
+    read_sources(w);
     for (size_t q = 0; q < QUERIES; q++) {
         if (w->numbers[q] != 0) {
             record_query(w, q);
@@ -341,16 +459,27 @@ static void run_second(struct world *w)
     }
 }
 
-/* A planted bug is the engine of 0.7.0. Its name is a query, and what the model must find there. */
+/* A planted bug is an older release. Its name is a query, what the model must find there, and the
+ * release unless that is 0.7.0. */
 static void run_world(struct world *w, const struct sim_run *run)
 {
     *w =
         (struct world){.random = {1, (unsigned short)run->seed, (unsigned short)(run->seed >> 16)}};
     rig_init(&w->rig, NULL);
-    w->rig.version = run->bug != NULL ? DRS_ENGINE_WATERMARKS : DRS_ENGINE_NEWEST;
+    w->rig.version = run->bug == NULL                          ? DRS_ENGINE_NEWEST
+                     : strstr(run->bug->name, "0.8.0") != NULL ? DRS_ENGINE_ALARMS
+                                                               : DRS_ENGINE_WATERMARKS;
     w->start_ms = w->rig.now_ms;
-    w->history.outage_s = (3 + draw_below(w, SLOTS - 6)) * SLOT_S;
-    w->history.resumed_s = w->history.outage_s + (1 + draw_below(w, 4)) * SLOT_S;
+    w->traces = run->trace;
+    w->has_stalls = draw_below(w, 2) == 0;
+    for (struct outage *o = &w->history.outages[DRIVERS]; o < w->history.outages + SOURCES; o++) {
+        o->began_s = (3 + draw_below(w, SLOTS - 6)) * SLOT_S;
+        o->resumed_s = o->began_s + (1 + draw_below(w, 4)) * SLOT_S;
+        o->frozen = draw_below(w, 2) == 0;
+        if (o->frozen) { /* commits have waited, so they come in the second in which it ends */
+            o->resumed_s += (int)(o - w->history.outages);
+        }
+    }
     for (int i = 0; i < SOURCES; i++) {
         struct drs_spec spec = {DRS_KIND_SOURCE, .name = chassis_view_str(source_names[i])};
         CHASSIS_ASSERT(rig_apply(&w->rig, &spec, false) == 0);
@@ -373,6 +502,9 @@ static void run_world(struct world *w, const struct sim_run *run)
 static void print_commits(const struct history *h, int id)
 {
     for (int i = 0; i < SOURCES; i++) {
+        printf("  %s: outage from %d to %d s, frozen %d, read at %d s; lags %d\n", source_names[i],
+               h->outages[i].began_s, h->outages[i].resumed_s, h->outages[i].frozen,
+               h->outages[i].read_s, h->has_lags);
         for (const struct commit *c = h->commits[i]; c < h->commits[i] + h->n[i]; c++) {
             if (c->id == id && !c->skipped) {
                 printf("  %s at %d s: exists %d, on %d, due %d\n", source_names[i], c->time_s,
@@ -422,6 +554,9 @@ int main(int argc, char **argv)
         {.name = "unwritten: an alarm is false"},
         {.name = "both: an alarm counted from too late a time"},
         {.name = "three: an alarm was lost unseen"},
+        {.name = "unwritten: an alarm blames a sender for the outage, in 0.8.0"},
+        {.name = "door: an alarm was left out of an ordered log, in 0.8.0"},
+        {.name = "both: an alarm was left out of an ordered log, in 0.8.0"},
     };
     static const struct sim_runner runner = {.name = "drasi_alarms",
                                              .seeds = 30,

@@ -8,6 +8,7 @@
 #include <stdbool.h>
 
 enum { SLOT_S = 10, SLOTS = 24, END_S = (SLOTS + 14) * SLOT_S, SPAN_S = 25, GRACE_S = 14, IDS = 3 };
+enum { BRIEF_S = 5 };                      /* a span that fits into a grace period */
 enum { ORDERS, DRIVERS, LIMITS, SOURCES }; /* a table, a stream and records */
 
 struct commit {
@@ -20,7 +21,13 @@ struct commit {
 struct history {
     struct commit commits[SOURCES][SLOTS * IDS];
     int n[SOURCES];
-    int outage_s, resumed_s; /* the stream took no events between these */
+    struct outage {
+        int began_s, resumed_s; /* the source took no commits between these; the table has none */
+        bool frozen;            /* else it was stopped */
+        int read_s;             /* the last second before it in which all was read */
+        bool unnoticed;         /* records were frozen while nobody asked */
+    } outages[SOURCES];
+    bool has_lags; /* an ordered log was late while another went on */
 };
 
 /* Each member is a set of sources. An alarm needs all that they say. */
@@ -29,6 +36,8 @@ struct rule {
     unsigned silent;     /* it was last written at least SPAN_S ago */
     unsigned overdue;    /* it is on, and its `due_s` is reached */
     unsigned either;     /* for SPAN_S all have existed, and one at least has been on */
+    unsigned above;      /* for SPAN_S, the order's level has been above the driver's */
+    bool brief;          /* BRIEF_S stands for SPAN_S */
     bool may_be_late;    /* its time may lie behind the first second at which it was right */
 };
 

@@ -108,6 +108,7 @@ static void functions_of_history_remember(void **state)
         {"drasi.previousValue(a.x, 9)", "[9][1][1][1][2][2][2]"},
         {"drasi.previousDistinctValue(a.x, 9) + a.y * 0", "[9][1][1][1][2][2][2]"},
         {"drasi.trueFor(a.x > 0, duration('PT3S'))", "[0][0][0][1][0][0][0]"},
+        {"coalesce(drasi.trueSince(a.x > 0, a.x), 0)", "[1][1][1][1][0][0][0]"},
         {"drasi.trueUntil(a.x > 0, a.x * 3000)", "[0][0][1][1][0][0][0]"},
         {"drasi.trueLater(true, a.x * 2000)", "[0][0][0][1][1][1][1]"},
         {"drasi.trueNowOrLater(time.realtime().second % 2 = 1, 4000)", "[1][1][1][0][0][0][0]"},

@@ -156,7 +156,7 @@ static void senders_deliver_first_after_an_outage(void **state)
     pass(DRS_GRACE_MS - 1001);
     push("a {'open': false}");
     expect("q", "none");
-    assert_int_equal(progress_of("q").dropped_timers, 1); /* its change may have been late */
+    assert_int_equal(progress_of("q").dropped_timers, 0); /* the grace period has done its work */
     pass(1);
     expect("q", "+ (b)");
 
@@ -165,6 +165,105 @@ static void senders_deliver_first_after_an_outage(void **state)
     push("c {'open': false}"); /* before the new leader's tick */
     pass(DRS_GRACE_MS);
     expect("q", "none");
+}
+
+/* A change of an ordered log, or without one its watermark. The log has resumed at `resumed_ms`. */
+static void from_log(const char *text, int64_t resumed_ms)
+{
+    struct drs_write write = text != NULL ? write_of(text) : (struct drs_write){0};
+    write.logged_ms = rig.now_ms;
+    send((struct drs_changes){.writes = {&write, text != NULL},
+                              .ordered = true,
+                              .watermark_ms = text == NULL ? rig.now_ms : 0,
+                              .resumed_ms = resumed_ms,
+                              .grace_ms = resumed_ms != 0 ? 60000 : 0});
+}
+
+static void only_the_timers_of_an_outage_wait_for_its_grace_period(void **state)
+{
+    rig.version = DRS_ENGINE_NEWEST;
+    add_db();
+    query("q", UNPAID ", o.n");
+    query("due", "MATCH (o:O) WHERE o.due < datetime.realtime().epochMillis RETURN elementId(o)");
+    from_log("paid:O {'open': true}", 0);
+    from_log("unpaid:O {'open': true}", 0);
+    pass(20000);
+    const int64_t resumed_ms = rig.now_ms;
+    from_log("later:O {'open': true}", resumed_ms);
+    pass(1000);
+    from_log("paid {'n': 1}", resumed_ms); /* these three have waited at their senders */
+    from_log(text_of("averted:O {'due': %lld}", resumed_ms - 5000LL), resumed_ms);
+    from_log(text_of("missed:O {'due': %lld}", resumed_ms + 500LL), resumed_ms);
+    pass(14000);
+    from_log(NULL, resumed_ms);
+    expect("q", "+ (later, null)");
+    assert_int_equal(rig_query(&rig, "q", UNPAID ", o.n", NULL, 0), 0); /* an upgrade */
+    assert_int_equal(rig_query(&rig, "new", UNPAID, NULL, 0), 0);
+    from_log(NULL, resumed_ms);
+    rig_restart(&rig);
+    pass(30000);
+    from_log("paid {'open': false}", resumed_ms);
+    from_log("averted {'due': null}", resumed_ms);
+    from_log(NULL, resumed_ms);
+    expect("q", "none");
+    expect_rows("new", "(later)");
+    pass(15000);
+    from_log(NULL, resumed_ms);
+    expect("q", "+ (unpaid, null)");
+    expect("due", "+ (missed)");
+    assert_int_equal(progress_of("q").dropped_timers + progress_of("due").dropped_timers, 0);
+}
+
+/* Its old log must give the same events when a newer node applies it. */
+static void in_an_older_cluster_all_timers_wait_for_a_grace_period(void **state)
+{
+    rig.version = DRS_ENGINE_ALARMS;
+    add_db();
+    query("q", UNPAID);
+    pass(1000);
+    const int64_t resumed_ms = rig.now_ms;
+    from_log("later:O {'open': true}", resumed_ms);
+    pass(20000);
+    from_log(NULL, resumed_ms);
+    expect("q", "none");
+    assert_int_not_equal(
+        rig_query(&rig, "new", "MATCH (o:O) RETURN drasi.trueSince(true, 1)", NULL, 0), 0);
+    rig.version = DRS_ENGINE_NEWEST;
+    from_log(NULL, resumed_ms);
+    expect("q", "+ (later)");
+}
+
+static void true_since_keeps_the_first_time_of_a_spell(void **state)
+{
+    const char *text = "MATCH (d:D) RETURN drasi.trueSince(d.v > 0, d.at)";
+    rig.version = DRS_ENGINE_NEWEST;
+    query("q", text);
+    static const char *const steps[][2] = {
+        {"'v': 1", "(null)"},          {"'at': 2", "(2)"},         {"'v': 5, 'at': 3", "(2)"},
+        {"'v': 0, 'at': 4", "(null)"}, {"'v': 1, 'at': 5", "(5)"}, {"'at': 6", "(5)"},
+    };
+    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+        push("d:D {%s}", steps[i][0]);
+        expect_rows("q", steps[i][1]);
+    }
+    assert_int_equal(rig_query(&rig, "q", text, NULL, 0), 0); /* an upgrade */
+    pass(0);
+    expect_rows("q", "(5)");
+    assert_int_equal(rig_agenda(&rig).timers, 0);
+}
+
+static void changes_under_a_held_clock_keep_their_versions(void **state)
+{
+    rig.version = DRS_ENGINE_NEWEST;
+    query("q", "MATCH (d:D) RETURN [v IN drasi.getVersionsByTimeRange(d, 0, "
+               "drasi.changeDateTime(d)) | v.n]");
+    push("d:D {'n': 1}");
+    rig.now_ms += 8 * 86400000LL;
+    rig.in_doubt = true;
+    push("d {'n': 2}");
+    push("d {'n': 3}");
+    expect_rows("q", "([1,2,3])");
+    rig.in_doubt = false;
 }
 
 /* As from the queue of an MQTT broker, or from one source while another is behind. */
@@ -422,6 +521,10 @@ int main(void)
         SCRIPT_TEST(more_timers_than_a_command_takes_wait_and_run),
         SCRIPT_TEST(a_bootstrap_waits_briefly_and_then_takes_the_time_of_its_data),
         SCRIPT_TEST(senders_deliver_first_after_an_outage),
+        SCRIPT_TEST(only_the_timers_of_an_outage_wait_for_its_grace_period),
+        SCRIPT_TEST(in_an_older_cluster_all_timers_wait_for_a_grace_period),
+        SCRIPT_TEST(true_since_keeps_the_first_time_of_a_spell),
+        SCRIPT_TEST(changes_under_a_held_clock_keep_their_versions),
         SCRIPT_TEST(a_row_that_comes_after_its_deadline_waits_too),
         SCRIPT_TEST(a_flag_that_is_returned_or_counted_waits_too),
         SCRIPT_TEST(a_source_clock_that_is_set_back_makes_no_change_old),

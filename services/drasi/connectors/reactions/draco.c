@@ -1,4 +1,4 @@
-/* The reaction Draco: one execution for each row that enters a result.
+/* The reaction Draco: one execution for each row that enters a result, or gets another key.
  *
  * A query gives rising signatures to its new rows. The cursor saves the highest one that was delivered,
  * so a reset skips old rows even after Draco has removed their executions. Rows that were delivered
@@ -15,7 +15,10 @@
 #define EXT(name)      Draft__Extensions__V1__##name
 #define EXT_INIT(name) DRAFT__EXTENSIONS__V1__##name##__INIT
 
-enum { REQUEST_DATA_MAX = 256 << 10 }; /* Draco's limit */
+enum {
+    REQUEST_DATA_MAX = 256 << 10, /* Draco's limit */
+    PROPERTY_BYTES_MAX = 1024,
+};
 
 struct hub {
     struct drs_remote remote;
@@ -91,6 +94,61 @@ static void add_property(EXT(Request) *request, const char *key, const char *val
     request->properties[request->n_properties++] = entry;
 }
 
+static bool is_key_column(const struct drs_connector *c, struct chassis_view name)
+{
+    struct drs_value keys = drs_value_get(c->properties, "keyColumns");
+    for (size_t i = 0; keys.type == DRS_LIST && i < keys.list.count; i++) {
+        if (chassis_view_eq(keys.list.items[i].text, name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A text stands as it is, and any other value as its JSON. A time loses the quotes of that. */
+static struct chassis_view print_column(struct drs_value value, struct chassis_arena *arena)
+{
+    if (value.type == DRS_TEXT) {
+        return value.text;
+    }
+    struct chassis_view json = drs_json_text(value, arena);
+    return json.data[0] == '"' ? chassis_view(json.data + 1, json.len - 2) : json;
+}
+
+static void add_key_columns(struct hub *h, const struct drs_cursor *q, const struct drs_value *row,
+                            EXT(Request) *request)
+{
+    struct drs_connector *c = h->remote.connector;
+    for (size_t i = 0; i < q->header.n; i++) {
+        if (row[i].type == DRS_NULL || !is_key_column(c, q->header.names[i])) {
+            continue;
+        }
+        const char *name = chassis_arena_text(&h->arena, q->header.names[i]);
+        struct chassis_view text = print_column(row[i], &h->arena);
+        const char *value = chassis_arena_text(&h->arena, text);
+        if (text.len <= PROPERTY_BYTES_MAX && strlen(value) == text.len) {
+            add_property(request, name, value, &h->arena);
+        } else {
+            drs_connector_warn(c,
+                               "query '%s': an execution lacks the property '%s', because its "
+                               "value has a NUL or more than 1 KiB",
+                               q->query, name);
+        }
+    }
+}
+
+/* Whether an update has turned the row into another one. */
+static bool has_new_key(const struct hub *h, const struct drs_cursor *q, const struct drs_diff *row)
+{
+    for (size_t i = 0; row->before != NULL && row->after != NULL && i < q->header.n; i++) {
+        if (is_key_column(h->remote.connector, q->header.names[i]) &&
+            drs_value_order(row->before[i], row->after[i]) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Before 0.8.0, Draco ignores the header that names the tenant. */
 static void warn_of_other_tenant(struct drs_connector *c, const EXT(Execution) *execution)
 {
@@ -102,7 +160,7 @@ static void warn_of_other_tenant(struct drs_connector *c, const EXT(Execution) *
 }
 
 static int create_execution(struct hub *h, const struct drs_cursor *q, const struct drs_diff *row,
-                            struct chassis_error *err)
+                            uint64_t sequence, struct chassis_error *err)
 {
     struct drs_connector *c = h->remote.connector;
     if (h->version_id == NULL && resolve_extension(h, err) != 0) {
@@ -116,6 +174,11 @@ static int create_execution(struct hub *h, const struct drs_cursor *q, const str
     request.idempotency_key =
         chassis_arena_printf(&h->arena, "%s/%016" PRIx64 "/%" PRIu64, q->source,
                              chassis_fnv1a(c->spec.name, strlen(c->spec.name)), row->signature);
+    if (row->before != NULL) { /* an update keeps the signature */
+        request.idempotency_key =
+            chassis_arena_printf(&h->arena, "%s/%" PRIu64, request.idempotency_key, sequence);
+    }
+    add_key_columns(h, q, row->after, &request);
     add_property(&request, "query", q->query, &h->arena);
     add_property(&request, "reaction", c->spec.name, &h->arena);
 
@@ -152,14 +215,16 @@ static int send_events(void *data, struct drs_cursor *q, const struct drs_outgoi
     for (const struct drs_outgoing *item = items; item < items + n; item++) {
         for (size_t i = 0; i < item->event.n; i++) {
             const struct drs_diff *row = &item->event.diffs[i];
-            if (row->before != NULL || row->signature <= q->signature) {
+            bool is_new = row->before == NULL && row->signature > q->signature;
+            if (!is_new && !has_new_key(h, q, row)) {
                 continue;
             }
             if (drs_connector_confirm_leader(h->remote.connector, err) != 0 ||
-                create_execution(h, q, row, err) != 0) {
+                create_execution(h, q, row, item->event.sequence, err) != 0) {
                 return err->code;
             }
-            q->at_target = row->signature > q->at_target ? row->signature : q->at_target;
+            q->at_target = is_new && row->signature > q->at_target ? row->signature : q->at_target;
+            q->unsaved |= !is_new;
         }
         /* The rows of one event or reset are in no order of signatures. */
         if (!item->more && q->at_target > q->signature) {

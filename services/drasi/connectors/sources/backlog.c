@@ -4,62 +4,90 @@
 
 #include "replica/store.h"
 
-enum {
-    LATE_MS = 3000, /* well above WAIT_MS, so that one wait does not cause the next */
-    WAIT_MS = 1000,
-    POLL_MS = 10,
+enum { POLL_MAX_MS = 20, KEEP_ALIVE_MS = 1000 };
+
+struct turn {
+    struct drs_feed *feed;
+    int64_t logged_ms, now_ms;
 };
 
-struct request {
-    uint64_t source; /* that has the backlog */
-    int64_t time_ms;
-    bool pending;
-};
-
-/* Finds out whether another source owes its watermark. A failing one is not waited for. */
-static int read_pending(struct chassis_txn *txn, void *data, struct chassis_error *err)
+static int64_t read_time_ms(const struct drs_connector *c)
 {
-    struct request *request = data;
-    struct chassis_arena arena;
-    struct drs_resource *sources = NULL;
-    size_t n = 0;
-    chassis_arena_init(&arena, NULL, 0, 0);
-    request->pending = false;
-    struct drs_source_progress own;
-    int rc = drs_read_source(txn, request->source, &arena, &own, err);
-    if (rc == 0 && own.requested_ms >= request->time_ms) { /* else no timer reads this source */
-        rc = drs_read_resources(txn, DRS_KIND_SOURCE, &arena, &sources, &n, err);
-    }
-    for (size_t i = 0; rc == 0 && i < n && !request->pending; i++) {
-        struct drs_source_progress progress = {0};
-        if (sources[i].number == request->source || sources[i].state == DRS_STATE_FAILING) {
-            continue;
-        }
-        rc = drs_read_source(txn, sources[i].number, &arena, &progress, err);
-        request->pending =
-            progress.requested_ms >= request->time_ms && progress.watermark_ms < request->time_ms;
-    }
-    chassis_arena_fini(&arena);
-    return rc;
+    return chassis_consensus_time_ns(c->consensus) / (int64_t)CHASSIS_NS_PER_MS;
 }
 
-int drs_backlog_prepare(struct drs_connector *c, int64_t logged_ms, int64_t *asked_ms,
-                        struct chassis_error *err)
+static int find_peers(struct chassis_txn *txn, void *data, struct chassis_error *err)
 {
-    int64_t now_ms = chassis_consensus_time_ns(c->consensus) / (int64_t)CHASSIS_NS_PER_MS;
-    if (logged_ms <= *asked_ms || logged_ms > now_ms - LATE_MS ||
-        chassis_consensus_version(c->consensus) < DRS_ENGINE_ALARMS) {
-        return 0;
-    }
-    *asked_ms = now_ms;
+    const struct turn *t = data;
+    return drs_merge_begin_round(&t->feed->merge, txn, t->feed->connector->spec.id, t->now_ms, err);
+}
+
+static int begin_round(struct turn *t, struct chassis_error *err)
+{
+    struct drs_connector *c = t->feed->connector;
     struct drs_load command = {
         .source = chassis_view_str(c->spec.name), .number = c->spec.id, .phase = DRS_LOAD_BACKLOG};
-    int rc = drs_connector_propose(c, &drs_load_layout, &command, NULL, err);
-    struct request request = {c->spec.id, now_ms, .pending = true};
-    uint64_t until_ms = drs_connector_now_ms() + WAIT_MS;
-    while (rc == 0 && request.pending && !c->stopping && drs_connector_now_ms() < until_ms) {
-        poll(NULL, 0, POLL_MS); /* drs_connector_wait would take another thread's wake-up */
-        rc = replica_store_read(c->consensus, read_pending, &request, err);
+    t->feed->round_ms = drs_connector_now_ms();
+    CHASSIS_TRY(drs_connector_propose(c, &drs_load_layout, &command, NULL, err));
+    return replica_store_read(c->consensus, find_peers, t, err);
+}
+
+static int poll_peers(struct chassis_txn *txn, void *data, struct chassis_error *err)
+{
+    const struct turn *t = data;
+    return drs_merge_poll(&t->feed->merge, txn, t->logged_ms, (int64_t)drs_connector_now_ms(), err);
+}
+
+/* The round ends at a fixed time, and a peer that does not advance towards it times out. */
+static int await_peers(struct turn *t, struct chassis_error *err)
+{
+    struct drs_feed *f = t->feed;
+    uint64_t alive_ms = drs_connector_now_ms();
+    for (int n = 0; !drs_merge_allows(&f->merge, t->logged_ms); n++) {
+        if (f->connector->stopping) {
+            return chassis_error_set(err, CHASSIS_CANCELLED, "the connector was stopped");
+        }
+        if (f->keep_alive != NULL && drs_connector_now_ms() >= alive_ms + KEEP_ALIVE_MS) {
+            CHASSIS_TRY(f->keep_alive(f, err));
+            alive_ms = drs_connector_now_ms();
+        }
+        /* drs_connector_wait would take another thread's wake-up. */
+        poll(NULL, 0, MIN(1 + n / 8, POLL_MAX_MS));
+        CHASSIS_TRY(replica_store_read(f->connector->consensus, poll_peers, t, err));
     }
-    return rc;
+    return 0;
+}
+
+/* Whether the process has been frozen since the last round. The leader may not have noticed yet. */
+static bool has_stood_still(const struct drs_feed *f)
+{
+    uint64_t now_ms = drs_connector_now_ms(), stepped_ms = f->connector->stepped_ms;
+    return f->connector->resumed_ms > f->round_ms ||
+           (now_ms > stepped_ms + DRS_STANDSTILL_MS && now_ms > f->round_ms + DRS_STANDSTILL_MS);
+}
+
+int drs_backlog_await_turn(struct drs_feed *f, int64_t logged_ms, struct chassis_error *err)
+{
+    struct drs_connector *c = f->connector;
+    struct turn t = {f, logged_ms, 0};
+    if (f->n == 0) { /* once for each command */
+        f->batch_ms = read_time_ms(c);
+        if (has_stood_still(f)) {
+            drs_merge_resume(&f->merge);
+        }
+    }
+    if (drs_merge_needs_round(&f->merge, logged_ms, f->batch_ms) &&
+        chassis_consensus_version(c->consensus) >= DRS_ENGINE_ALARMS) {
+        t.now_ms = read_time_ms(c);
+        CHASSIS_TRY(begin_round(&t, err));
+    }
+    if (f->merge.requested_ms == 0 || drs_merge_allows(&f->merge, logged_ms)) {
+        return 0;
+    }
+    CHASSIS_TRY(replica_store_read(c->consensus, poll_peers, &t, err));
+    if (drs_merge_allows(&f->merge, logged_ms)) {
+        return 0;
+    }
+    CHASSIS_TRY(drs_feed_commit_watermark(f, logged_ms - 1, err));
+    return await_peers(&t, err);
 }

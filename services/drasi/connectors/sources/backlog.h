@@ -1,17 +1,13 @@
-/* Lets the other sources of a query catch up before a backlog is applied.
+/* Makes a source with an ordered log wait for its turn, as machine/merge.h decides.
  *
- * The timers within a backlog run only as far as those sources are known to be read. Otherwise later
- * changes of the backlog drop them.
  * Threads: where the feed is used.
  */
 #ifndef DRS_SOURCES_BACKLOG_H
 #define DRS_SOURCES_BACKLOG_H
 
-#include "drasi/connectors/connector.h"
+#include "drasi/connectors/sources/feed.h"
 
-/* If the change that was logged at `logged_ms` is old, requests their watermarks and waits up to a
- * second. `asked_ms` keeps the time of that request, and begins as 0. */
-int drs_backlog_prepare(struct drs_connector *c, int64_t logged_ms, int64_t *asked_ms,
-                        struct chassis_error *err);
+/* Call it before a change set that was logged at `logged_ms`. It may commit the earlier ones. */
+int drs_backlog_await_turn(struct drs_feed *feed, int64_t logged_ms, struct chassis_error *err);
 
 #endif

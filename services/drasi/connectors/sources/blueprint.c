@@ -2,13 +2,18 @@
  * Every attempt loads, because a restored Blueprint gives its revisions to other changes. */
 #include "platform/blueprint.h"
 #include "drasi/connectors/sources/message.h"
+#include "drasi/connectors/sources/outages.h"
 #include "drasi/connectors/sources/watermark.h"
 #include "os/future.h"
 #include "platform/informer.h"
 #include "proto/schema.h"
 #include "runtime/runtime.h"
 
-enum { SILENCE_MS = 15000 }; /* longer than a proposal can block the executor */
+enum {
+    SILENCE_MS = 15000,   /* longer than a proposal can block the executor */
+    STALL_MS = 3000,      /* of a call. One is made every 2 s, so it shows a freeze of 5 s. */
+    RECONNECT_MS = 10000, /* above the longest pause between two attempts */
+};
 
 struct follower {
     struct source *source;
@@ -25,7 +30,8 @@ struct source {
     struct chassis_dynamic *types;
     struct follower *followers;
     size_t n, n_listed;
-    uint64_t end; /* the revision, when a watermark was asked for */
+    uint64_t end;              /* the revision, when a watermark was asked for */
+    _Atomic uint64_t asked_ms; /* when that call began, until its answer is handled; monotonic */
     /* Changes wait here until the iteration ends, and until all lists have ended. */
     struct waiting {
         struct drs_feed_change change;
@@ -44,6 +50,23 @@ static void end_if_failed(struct source *s, int rc)
     }
 }
 
+/* In an older cluster, a grace period would stop all timers. */
+static void begin_grace(struct source *s, int64_t resumed_ms)
+{
+    if (chassis_consensus_version(s->feed.connector->consensus) >= DRS_ENGINE_READINGS) {
+        s->feed.resumed_ms = resumed_ms;
+    }
+}
+
+/* Begins a grace period if Blueprint has kept a call waiting. */
+static void detect_stall(struct source *s)
+{
+    uint64_t asked_ms = s->asked_ms;
+    if (asked_ms != 0 && drs_connector_now_ms() >= asked_ms + STALL_MS) {
+        begin_grace(s, drs_watermark_now_ms(s->feed.connector));
+    }
+}
+
 static void flush(struct chassis_task *task)
 {
     struct source *s = chassis_container_of(task, struct source, flush);
@@ -51,6 +74,7 @@ static void flush(struct chassis_task *task)
     if (s->remote.ended || s->feed.loading) {
         return;
     }
+    detect_stall(s);
     for (size_t i = 0; rc == 0 && i < s->n_waiting; i++) {
         s->feed.read.offset = s->waiting[i].revision;
         rc = drs_feed_add(&s->feed, &s->waiting[i].change, &s->error);
@@ -214,6 +238,13 @@ static void add_followers(struct source *s, struct drs_value properties,
     }
 }
 
+static void end_call(void *data)
+{
+    struct source *s = data;
+    detect_stall(s);
+    s->asked_ms = 0;
+}
+
 /* Only the watches of records report their progress. For processes, the clock counts while they are
  * followed. */
 static int ask_end(void *data, struct chassis_error *err)
@@ -227,10 +258,12 @@ static int ask_end(void *data, struct chassis_error *err)
     void *response;
     request.value = &kind;
     request.limit = 1;
+    s->asked_ms = drs_connector_now_ms();
     if (drs_remote_call(&s->remote, &key_value_list_method, &request, &response, err) != 0) {
         return chassis_error_wrap(err, "ask Blueprint for its revision");
     }
     s->end = ((const KV(ListResponse) *)response)->revision;
+    chassis_os_call(s->remote.executor, end_call, s);
     return 1;
 }
 
@@ -245,6 +278,41 @@ static int is_read(void *data, struct chassis_error *err)
 }
 
 static const struct drs_log_ops log_ops = {ask_end, is_read, NULL};
+
+/* Returns when Blueprint's leader has begun, or 0 if that is not known. Each one writes a record. */
+static int64_t read_election_ms(struct source *s)
+{
+    Google__Protobuf__Any kind = blueprint_any(
+        "type.googleapis.com/core.registry.key_value.v1.Value", chassis_view(NULL, 0));
+    KV(GetRequest) request = KV_INIT(GET_REQUEST);
+    struct chassis_error ignored = {0};
+    void *response;
+    request.key = drs_unconst("leader");
+    request.value = &kind;
+    if (drs_remote_call(&s->remote, &key_value_get_method, &request, &response, &ignored) != 0) {
+        return 0;
+    }
+    const KV(Meta) *meta = ((const KV(GetResponse) *)response)->meta;
+    bool known = meta != NULL && meta->time != NULL && meta->time->seconds > 0 &&
+                 meta->time->seconds < INT64_MAX / 2000;
+    return known ? meta->time->seconds * 1000 + meta->time->nanos / 1000000 : 0;
+}
+
+/* Finds the end of Blueprint's last outage. That is its last election, which also shows a restart
+ * while Drasi was down. An attempt that has failed for another reason shows a later one. */
+static void find_outage(struct source *s)
+{
+    struct drs_connector *c = s->feed.connector;
+    s->feed.grace_ms = drs_outages_grace_ms(c);
+    if (s->feed.first || s->feed.grace_ms == 0) {
+        return;
+    }
+    uint64_t asked_ms = drs_connector_now_ms();
+    int64_t elected_ms = read_election_ms(s), now_ms = drs_watermark_now_ms(c);
+    bool was_unreachable = c->failures != 0 || drs_connector_now_ms() >= asked_ms + STALL_MS;
+    bool is_later = was_unreachable && elected_ms < now_ms - RECONNECT_MS;
+    begin_grace(s, is_later ? now_ms : MIN(elected_ms, now_ms));
+}
 
 int drs_blueprint_source(struct drs_connector *c, struct chassis_error *err)
 {
@@ -264,9 +332,10 @@ int drs_blueprint_source(struct drs_connector *c, struct chassis_error *err)
     rc = rc == 0 ? drs_remote_open(&s.remote, c, (const char *)target.data, true, err) : rc;
     if (rc == 0) {
         add_followers(&s, c->properties, &arena);
+        find_outage(&s);
         chassis_os_call(s.remote.executor, start, &s);
-        rc = drs_watermark_wait(&(struct drs_watermark){&s.feed, &log_ops, .data = &s}, &s.remote,
-                                err);
+        struct drs_watermark watermark = {&s.feed, &log_ops, .data = &s, .checks_times = true};
+        rc = drs_watermark_wait(&watermark, &s.remote, err);
         chassis_os_call(s.remote.executor, stop, &s);
     }
     drs_remote_close(&s.remote);

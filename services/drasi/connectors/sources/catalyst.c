@@ -11,14 +11,13 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "drasi/connectors/sources/debezium.h"
+#include "drasi/connectors/sources/event.h"
 #include "drasi/connectors/sources/outages.h"
 #include "drasi/connectors/sources/sites.h"
 #include "drasi/connectors/sources/watermark.h"
 #include "os/future.h"
 #include "rpc/access/guard.h"
 #include "runtime/runtime.h"
-
-#define DATA(name) CORE__MESSAGE_BROKER__ACTORS__V1__CLOUD_EVENT__DATA_##name
 
 /* The feed's state is a list of numbers: both ends of the last gap, the hash of the event just
  * below the offset, then the holes in their order.
@@ -38,7 +37,8 @@ struct source {
     struct drs_feed feed;
     struct drs_watermark watermark;
     struct drs_remote remote;
-    char *stream, *label, *time_property;
+    char *stream, *label;
+    struct drs_event_settings settings;
     void *subjects; /* during a load: a tree of tsearch */
     uint64_t credit_due;
     uint64_t received; /* the sequence behind the highest of this subscription */
@@ -120,14 +120,6 @@ static int drain(struct source *s, int rc, struct chassis_error *err)
     return rc;
 }
 
-static struct chassis_view data_of(const drs_cloud_event *event)
-{
-    if (event->data_case == DATA(BINARY_DATA)) {
-        return chassis_view(event->binary_data.data, event->binary_data.len);
-    }
-    return chassis_view_str(event->data_case == DATA(TEXT_DATA) ? event->text_data : NULL);
-}
-
 static struct drs_map attributes_of(const drs_cloud_event *event, struct chassis_arena *arena)
 {
     static const char *const names[] = {DRS_ENVELOPE_ATTRIBUTES};
@@ -139,32 +131,6 @@ static struct drs_map attributes_of(const drs_cloud_event *event, struct chassis
         n += entries[n].value.text.len != 0;
     }
     return drs_map_make(entries, n);
-}
-
-static void read_event(const drs_cloud_event *event, bool has_decimals, struct chassis_arena *arena,
-                       struct drs_feed_change *change)
-{
-    const char *ending = strrchr(event->type, '.');
-    struct chassis_error ignored = {0};
-    struct drs_value data;
-    change->id = chassis_view_str(drs_catalyst_attribute(event, "subject"));
-    change->data = data_of(event);
-    if (strcmp(event->type, "draft.mqtt.heartbeat") == 0) {
-        change->label = "Bridge";
-    }
-    if (change->id.len == 0) {
-        change->problem = "the event has no subject";
-    } else if (ending != NULL && strcmp(ending, ".deleted") == 0) {
-        change->op = DRS_DELETE;
-    } else if (change->data.len == 0) {
-        change->problem = "the event has no data";
-    } else if ((has_decimals ? drs_json_parse_exact_integers
-                             : drs_json_parse)(change->data, arena, &data, &ignored) != 0 ||
-               data.type != DRS_MAP) {
-        change->problem = "the data of the event is no JSON object";
-    } else {
-        change->properties = data.map;
-    }
 }
 
 static size_t state_count(const struct source *s)
@@ -282,7 +248,7 @@ static int take(struct source *s, const EVENTS(Delivery) * delivery, struct chas
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
     if (s->has_envelopes) {
-        struct drs_envelope envelope = {.value = data_of(delivery->event),
+        struct drs_envelope envelope = {.value = drs_event_data(delivery->event),
                                         .attributes = attributes_of(delivery->event, &arena),
                                         .time_ns = change.time_ns};
         wanted = drs_debezium_read(&s->debezium, &envelope, &arena, &change);
@@ -292,12 +258,7 @@ static int take(struct source *s, const EVENTS(Delivery) * delivery, struct chas
             drs_connector_warn(s->feed.connector,
                                "Draco has not published some changes, as after a restore");
         }
-    } else {
-        read_event(delivery->event, drs_feed_can_hold(&s->feed), &arena, &change);
-        if (s->time_property[0] != '\0') {
-            drs_feed_set_value(&change, s->time_property,
-                               drs_catalyst_time(delivery->event, change.time_ns), &arena);
-        }
+    } else if ((wanted = drs_event_read(&s->settings, delivery->event, &arena, &change))) {
         drs_sites_apply(&s->sites, s->feed.connector,
                         drs_catalyst_attribute(delivery->event, "site"), &change, &arena);
     }
@@ -427,8 +388,9 @@ static int ask_end(void *data, struct chassis_error *err)
 {
     struct source *s = data;
     EVENTS(Stream) stream = {0};
-    if (s->watermark.asking_ms < s->feed.resumed_ms + s->feed.grace_ms) {
-        return 0;
+    if (s->watermark.asking_ms < s->feed.resumed_ms + s->feed.grace_ms &&
+        chassis_consensus_version(s->feed.connector->consensus) < DRS_ENGINE_READINGS) {
+        return 0; /* such a cluster ignores a watermark within the grace period */
     }
     int rc = drs_catalyst_stream(&s->remote, s->stream, false, &stream, err);
     s->end = stream.last_sequence + 1;
@@ -541,14 +503,14 @@ static int was_rewound(struct source *s, const EVENTS(Stream) * stream, struct c
 static int run(struct source *s, const EVENTS(Stream) * stream, struct chassis_error *err)
 {
     struct drs_connector *c = s->remote.connector;
-    char origin[768];
-    snprintf(origin, sizeof origin, "%s %" PRIu64 " %s%s%s%s", s->stream, stream->created_time_ns,
-             s->label, s->sites.separate ? " by site" : "",
-             s->time_property[0] != '\0' ? " at " : "", s->time_property);
-    if (drs_outages_open(&s->outages, c, stream, &s->feed, err) != 0) {
-        return err->code;
-    }
-    int rc = drs_feed_open(&s->feed, c, origin, err);
+    struct chassis_buf origin = {0};
+    CHASSIS_TRY(drs_outages_open(&s->outages, c, stream, &s->feed, err));
+    chassis_buf_printf(&origin, "%s %" PRIu64 " %s%s", s->stream, stream->created_time_ns, s->label,
+                       s->sites.separate ? " by site" : "");
+    drs_event_settings_print(&s->settings, &origin);
+    int rc = drs_feed_open(&s->feed, c, (const char *)origin.data, err);
+    chassis_buf_fini(&origin);
+    s->settings.has_decimals = drs_feed_can_hold(&s->feed);
     rc = rc == 0 && s->feed.loaded ? was_rewound(s, stream, err) : rc;
     if (rc == 1 || (rc == 0 && !s->feed.loaded)) {
         chassis_buf_clear(&s->feed.state);
@@ -573,7 +535,7 @@ int drs_catalyst_source(struct drs_connector *c, struct chassis_error *err)
     struct source s = {.stream = drs_property(c, "stream"), .label = drs_property(c, "label")};
     EVENTS(Stream) stream;
     s.has_envelopes = strcmp(c->spec.kind, "Debezium") == 0;
-    s.time_property = drs_property(c, "timeProperty");
+    s.settings = drs_event_settings_of(c);
     s.feed.dated = !s.has_envelopes;
     s.sites.separate = drs_is_true(drs_value_get(c->properties, "bySite"));
     if (s.has_envelopes) {

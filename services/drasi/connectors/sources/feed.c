@@ -387,11 +387,6 @@ int drs_feed_commit(struct drs_feed *f, bool always, struct chassis_error *err)
     if (!news && !always && new_omissions(f).n == 0) {
         return 0;
     }
-    if (f->ordered && f->n_closed != 0 &&
-        drs_backlog_prepare(f->connector, f->entries[0].write.logged_ms, &f->backlog_ms, err) !=
-            0) {
-        return err->code;
-    }
     int rc = news && f->verify != NULL && !needs_hold(f) ? f->verify(f, err) : 0;
     return rc == 0 ? propose_changes(f, err) : rc;
 }
@@ -482,6 +477,10 @@ static int append(struct drs_feed *f, const struct drs_feed_change *change,
     int rc = is_full(f, size_of(&e)) || ends_hold(f) ? drs_feed_commit(f, false, err) : 0;
     if (rc == 0 && is_full(f, size_of(&e))) {
         rc = split_set(f, err);
+    }
+    if (rc == 0 && f->ordered && f->n == f->n_closed && e.write.logged_ms > 0 &&
+        drs_feed_is_settled(f)) {
+        rc = drs_backlog_await_turn(f, e.write.logged_ms, err);
     }
     if (rc != 0) {
         chassis_buf_fini(&e.bytes);

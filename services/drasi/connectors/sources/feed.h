@@ -12,6 +12,7 @@
 
 #include "drasi/connectors/connector.h"
 #include "drasi/connectors/sources/skew.h"
+#include "drasi/machine/merge.h"
 
 /* How far a source has been read, in its own terms. */
 #define DRS_FEED_OFFSET(FIELD, RECORD, LIST, LOCAL)                                                \
@@ -85,6 +86,8 @@ struct drs_feed {
     size_t n_labels;
     /* Optional. It runs before queries get to see changes, and may change the labels. */
     int (*verify)(struct drs_feed *feed, struct chassis_error *err);
+    /* Optional. It runs once a second while a change waits for the backlog of another source. */
+    int (*keep_alive)(struct drs_feed *feed, struct chassis_error *err);
 
     /* Read by the source. */
     struct drs_connector *connector;
@@ -104,7 +107,9 @@ struct drs_feed {
     bool held;            /* as stored */
     size_t n_waits;       /* as stored */
     int64_t watermark_ms; /* for the next command, or 0 */
-    int64_t backlog_ms;   /* for drs_backlog_prepare */
+    int64_t batch_ms;     /* when the first change of the next command was added */
+    uint64_t round_ms;    /* when the last round of `merge` began; monotonic */
+    struct drs_merge merge;
     struct record_list omissions;
     size_t omissions_stored;
     struct chassis_arena arena;
@@ -137,7 +142,8 @@ int drs_feed_open(struct drs_feed *feed, struct drs_connector *c, const char *or
                   struct chassis_error *err);
 void drs_feed_close(struct drs_feed *feed);
 
-/* Adds to the open change set. It commits when the command is full. */
+/* Adds to the open change set. It commits when the command is full, or before a change of an
+ * ordered log waits for the backlog of another source. */
 int drs_feed_add(struct drs_feed *feed, const struct drs_feed_change *change,
                  struct chassis_error *err);
 /* Tells the queries that values of a property are too large and were left out. */

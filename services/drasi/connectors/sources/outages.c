@@ -10,17 +10,22 @@ enum {
     POLL_MS = 3000, /* less than the shortest freeze that Catalyst reports */
 };
 
+uint32_t drs_outages_grace_ms(const struct drs_connector *c)
+{
+    uint64_t ms;
+    return amount_parse_ms(drs_property(c, "gracePeriod"), 0, &ms) ? (uint32_t)ms
+                                                                   : GRACE_DEFAULT_MS;
+}
+
 /* A stream that was made after Catalyst's start or election has had no outage. */
 int drs_outages_open(struct drs_outages *o, struct drs_connector *c, const EVENTS(Stream) * stream,
                      struct drs_feed *feed, struct chassis_error *err)
 {
-    uint64_t ms;
     o->available_ns = stream->available_time_ns;
     if (stream->available_time_ns > stream->created_time_ns) {
         feed->resumed_ms =
             MIN((int64_t)(o->available_ns / CHASSIS_NS_PER_MS), drs_watermark_now_ms(c));
-        feed->grace_ms = amount_parse_ms(drs_property(c, "gracePeriod"), 0, &ms) ? (uint32_t)ms
-                                                                                 : GRACE_DEFAULT_MS;
+        feed->grace_ms = drs_outages_grace_ms(c);
     }
     return drs_catalyst_open(&o->remote, c, false, err);
 }

@@ -14,6 +14,8 @@ struct drs_outages {
     uint64_t polled_ms;
 };
 
+/* The property `gracePeriod`, or its default. */
+uint32_t drs_outages_grace_ms(const struct drs_connector *c);
 /* Sets the feed's grace period for the newest outage. */
 int drs_outages_open(struct drs_outages *o, struct drs_connector *c, const EVENTS(Stream) * stream,
                      struct drs_feed *feed, struct chassis_error *err);

@@ -94,6 +94,10 @@ static int read_watermark(struct source *s, struct chassis_txn *txn,
     if (rc != 0 || !s->requested) {
         return rc;
     }
+    struct drs_outage outage; /* senders that are late for the query are late for its readers */
+    CHASSIS_TRY(drs_read_query_outage(txn, query, &s->arena, &outage, err));
+    s->feed.resumed_ms = outage.resumed_ms;
+    s->feed.grace_ms = (uint32_t)(outage.grace_end_ms - outage.resumed_ms);
     return drs_read_query_watermark(txn, query, drs_watermark_now_ms(s->connector), &s->arena,
                                     &s->query_watermark_ms, err);
 }

@@ -24,7 +24,7 @@ struct drs_watermark {
     struct drs_feed *feed;
     const struct drs_log_ops *ops;
     void *data;
-    bool checks_times; /* the source calls drs_watermark_check_time */
+    bool checks_times; /* once it has had timers, it asks every 2 s also without a request */
 
     struct chassis_executor *executor;
     int64_t asking_ms;    /* T, for `ask_end` */
