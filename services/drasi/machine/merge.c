@@ -80,11 +80,13 @@ static struct drs_merge_peer *find_peer(struct drs_merge *merge, uint64_t source
     return NULL;
 }
 
-/* Finds the least watermark of the peers, without those that fail or have timed out. */
+/* Finds the least watermark of the peers, without those that fail or have timed out. Only the
+ * slowest one can time out, because the others may be waiting for it too. */
 static int read_peers(struct drs_merge *merge, struct chassis_txn *txn, int64_t needed_ms,
                       int64_t now_ms, struct chassis_arena *arena, int64_t *least_ms,
                       struct chassis_error *err)
 {
+    struct drs_merge_peer *slowest = NULL;
     struct drs_resource *sources;
     size_t n;
     CHASSIS_TRY(drs_read_resources(txn, DRS_KIND_SOURCE, arena, &sources, &n, err));
@@ -99,12 +101,14 @@ static int read_peers(struct drs_merge *merge, struct chassis_txn *txn, int64_t 
             peer->watermark_ms = progress.watermark_ms;
             peer->deadline_ms = 0;
         }
-        if (peer->watermark_ms < needed_ms && peer->deadline_ms == 0) {
-            peer->deadline_ms = now_ms + peer->timeout_ms;
+        if ((peer->deadline_ms == 0 || now_ms < peer->deadline_ms) &&
+            peer->watermark_ms < *least_ms) {
+            *least_ms = peer->watermark_ms;
+            slowest = peer;
         }
-        if (peer->deadline_ms == 0 || now_ms < peer->deadline_ms) {
-            *least_ms = MIN(*least_ms, peer->watermark_ms);
-        }
+    }
+    if (slowest != NULL && *least_ms < needed_ms && slowest->deadline_ms == 0) {
+        slowest->deadline_ms = now_ms + slowest->timeout_ms;
     }
     return 0;
 }

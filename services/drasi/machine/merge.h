@@ -35,6 +35,7 @@ struct drs_merge {
 static inline void drs_merge_resume(struct drs_merge *merge)
 {
     merge->requested_ms = 0;
+    merge->n_peers = 0;
 }
 /* Whether the change that was logged at `logged_ms` begins a round. The caller then proposes
  * DRS_LOAD_BACKLOG, and calls drs_merge_begin_round with the same `now_ms`. */

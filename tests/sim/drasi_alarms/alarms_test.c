@@ -430,15 +430,21 @@ static void read_sources(struct world *w)
         more = false;
         for (int i = 0, first = draw_below(w, SOURCES); i < SOURCES; i++) {
             int source = (first + i) % SOURCES;
-            struct outage *o = &w->history.outages[source];
             if (w->now_s < w->sources[source].stalled_until_s || is_down(w, source, w->now_s)) {
                 continue;
             }
             int64_t round_ms = w->sources[source].merge.requested_ms;
             more |= read_log(w, source) || round_ms != w->sources[source].merge.requested_ms;
-            o->read_s = w->now_s < o->began_s && !has_backlog(w, source) ? w->now_s : o->read_s;
         }
         more &= !w->has_stalls;
+    }
+    bool is_late = false;
+    for (int i = 0; i < SOURCES; i++) {
+        is_late |= has_backlog(w, i) || w->now_s < w->sources[i].stalled_until_s ||
+                   is_down(w, i, w->now_s);
+    }
+    for (struct outage *o = w->history.outages; o < w->history.outages + SOURCES; o++) {
+        o->read_s = w->now_s < o->began_s && !is_late ? w->now_s : o->read_s;
     }
 }
 

@@ -19,17 +19,20 @@ static bool is_ordered(const struct history *h, const struct rule *rule)
     return (sources & 1U << LIMITS) == 0 && (!h->has_lags || (sources & (sources - 1)) == 0);
 }
 
-/* Whether a timer that was due at `due_s` ran during an outage, and so had to wait past `time_s`. */
+/* Whether a timer that was due at `due_s` ran during an outage, and so had to wait past `time_s`.
+ * While it waits for one grace period, it may meet the other outage. */
 static bool may_wait(const struct history *h, const struct rule *rule, int due_s, int time_s)
 {
-    for (int i = DRIVERS; i < SOURCES; i++) {
-        const struct outage *o = &h->outages[i];
-        if ((model_list_sources(rule) >> i & 1) && due_s >= o->read_s - 1 &&
-            due_s - find_span_s(rule) < o->resumed_s && time_s <= o->resumed_s + GRACE_S) {
-            return true;
+    int until_s = due_s;
+    for (int i = 0; i < 2 * SOURCES; i++) {
+        const struct outage *o = &h->outages[i % SOURCES];
+        if ((model_list_sources(rule) >> i % SOURCES & 1) && o->resumed_s != 0 &&
+            until_s >= o->read_s - 1 && due_s - find_span_s(rule) < o->resumed_s &&
+            until_s < o->resumed_s + GRACE_S) {
+            until_s = o->resumed_s + GRACE_S;
         }
     }
-    return false;
+    return until_s != due_s && time_s <= until_s;
 }
 
 /* Clears the seconds in which this source speaks against the alarm. */

@@ -24,7 +24,7 @@ struct history {
     struct outage {
         int began_s, resumed_s; /* the source took no commits between these; the table has none */
         bool frozen;            /* else it was stopped */
-        int read_s;             /* the last second before it in which all was read */
+        int read_s;             /* the last second before it in which no source was late */
         bool unnoticed;         /* records were frozen while nobody asked */
     } outages[SOURCES];
     bool has_lags; /* an ordered log was late while another went on */
