@@ -1,14 +1,15 @@
 #!/usr/bin/python3
 """Services whose broker is a real Kafka. Kafka's start is expensive, so the checks with one broker
 are the steps of one case."""
+import contextlib
 import json
 import signal
 from pathlib import Path
 
 import lib  # noqa: F401
 from certificates import Authority
-from couriers import KEY, PATIENCE, Ledger, read_applied, start, wait_shared
-from e2e import ALL, check, heavy, main, wait_for
+from couriers import KEY, NEWER, PATIENCE, Ledger, read_applied, start, wait_shared
+from e2e import ALL, Failed, check, heavy, main, wait_for
 from findings import findings
 from kafka_broker import scram_refusal
 from kafka_server import GROUP, TOPIC, Kafka
@@ -56,6 +57,23 @@ def a_plain_record_reaches_a_handler(running, kafka, url):
     check(e["data"] == b'{"op":"c"}' and e["id"].startswith("orders:1:"), f"a plain record: {e['id']}")
     check(len(reader.events()) == 1, "a subscription without a group begins at its start")
     check(reader.stop() == 0, "and stops")
+
+
+def a_new_partition_is_read_whole(running, kafka, url):
+    kafka.create("growing")
+    kafka.produce("growing", None, b"before the group")
+    late = start(running, "late", url, types="*", stream="growing", group="late", latest=1)
+    wait_for("its first commit", lambda: kafka.commits("late", "growing", 1) == [1], PATIENCE)
+    late.stop()
+    kafka.add_partitions("growing", 2)
+
+    def is_stored():  # the partition may have no leader yet
+        with contextlib.suppress(Failed):
+            return kafka.produce("growing", None, b"while it was stopped", partition=1) is None
+    wait_for("the new partition", is_stored, PATIENCE)
+    late.start().event(data=b"while it was stopped")
+    check(len(late.events()) == 1, "a group begins with the next event, and misses none of a new partition")
+    late.stop()
 
 
 def the_outbox_and_the_inbox_work(running, url):
@@ -132,7 +150,7 @@ def tls_and_a_login(running, kafka, authority):
     secure.stop()
     if ALL:
         scram = start(running, "scram", url, *trusting, f"{KEY}mechanism=scram-sha-512")
-        if "2.6.1" in scram_refusal():
+        if "2.6.1" in scram_refusal() and not NEWER:
             scram.reports("publishing", scram_refusal())
         else:
             check(scram.try_publish("order.secret") == "", "SCRAM")
@@ -163,6 +181,7 @@ def with_one_broker(running):
     member = topics_are_missed(running, kafka, url)
     events_keep_their_fields(kafka, member)
     a_plain_record_reaches_a_handler(running, kafka, url)
+    a_new_partition_is_read_whole(running, kafka, url)
     poison_becomes_a_dead_letter(running, url, member)
     members_that_differ_lose_nothing(running, kafka, url, member)
     the_outbox_and_the_inbox_work(running, url)

@@ -2,6 +2,7 @@
 import collections
 import contextlib
 import json
+import os
 import sqlite3
 import urllib.parse
 from pathlib import Path
@@ -9,6 +10,7 @@ from pathlib import Path
 from e2e import Failed, check, processes, wait_for
 
 PATIENCE = 180  # seconds; a rebalance takes several, and Java is slow on a busy machine
+NEWER = os.environ.get("DRAFT_TEST_LIBRDKAFKA")  # a folder with another librdkafka, from 2.6.1 on
 KEY = "--brokers.catalyst."
 
 
@@ -18,6 +20,7 @@ class Courier(processes.Service):
     def __init__(self, name, url, *flags, **variables):
         super().__init__(name, [*[f"{KEY}url={url}"] * bool(url), "--service.logging.format=json", *flags],
                          env={key.upper(): str(value) for key, value in variables.items()})
+        self.env |= {"LD_LIBRARY_PATH": NEWER} if NEWER else {}
         self.program = "courier"
 
     def try_publish(self, kind, data=b"", **attributes):
