@@ -56,12 +56,15 @@ static void describe(struct chassis_call *call, struct rpc_context *x,
                      const struct chassis_context_options *o)
 {
     const char *name = o->name != NULL ? o->name : "";
-    const char *path =
-        chassis_arena_printf(&call->arena, "%s%s%.1024s", o->kind, name[0] ? " " : "", name);
+    size_t kind_len = strlen(o->kind), name_len = strnlen(name, 1024);
+    char *path = chassis_arena_alloc(&call->arena, kind_len + name_len + 2);
+    char *own = mempcpy(path, o->kind, kind_len); /* printf would take a fifth of an event's time */
+    if (name_len != 0) {
+        *own++ = ' ';
+    }
+    *(char *)mempcpy(own, name, name_len) = '\0';
     *x = (struct rpc_context){
-        .method = {.name = path + strlen(o->kind) + (name[0] != '\0'),
-                   .path = path,
-                   .service = o->kind},
+        .method = {.name = own, .path = path, .service = o->kind},
         .service = {.data = o->data},
         .registered = {.method = &x->method, .service = &x->service},
         .loop = o->loop,
