@@ -135,6 +135,9 @@ def the_contract_has_what_the_program_serves(running):
     contract = (work / "orders/usr/share/draft/orders/contract.binpb").read_bytes()
     check(b"OrderService" in contract and b"catalog.proto" in contract and b"CatalogService" not in contract,
           "a service that is only called is no part of the contract")
+    plugin = "lib/draft/broker-kafka.so"
+    check((work / "orders/usr" / plugin).exists() == (build / plugin).exists(),
+          "a program with a broker gets the plugin for Kafka")
     check(not (work / "counter/usr/lib/draft").exists(), "a program without SQL gets no engine")
 
 

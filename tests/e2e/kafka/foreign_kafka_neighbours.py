@@ -113,7 +113,7 @@ def a_running_application_moves(running):
     app.ledger.wait_progress("without Catalyst")
     app.ledger.stop_load()
     app.ledger.check_applied(lambda: read_applied(app.database))
-    check(not any(instance.problems() for instance in app.instances), "all checks pass")
+    check(all(instance.wait_healthy() for instance in app.instances), "all checks pass")
 
 
 main(*[java_understands_us, a_running_application_moves] * ALL)

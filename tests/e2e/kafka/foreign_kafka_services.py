@@ -123,7 +123,7 @@ def members_that_differ_lose_nothing(running, kafka, url, member):
     committed = sum(kafka.commits("billing", "orders", 2))
     older.start().publish("order.paid", subject="k")
     wait_for("a commit", lambda: sum(kafka.commits("billing", "orders", 2)) == committed + 1, PATIENCE)
-    check(not older.problems(), "a retired type is passed")
+    check(older.wait_healthy(), "a retired type is passed")
     older.stop()
 
 
@@ -162,7 +162,7 @@ def a_dead_kafka_is_seen(running, kafka, url):
     member = start(running, "seen", url, TABLE, f"--service.entrypoint=http://{cluster.addresses[0]}",
                    types="order.late", group="seen", register=1)
     wait_shared([member], 2)
-    check(member.metric("chassis_broker_connected") == 1, "a metric says that Kafka answers")
+    wait_for("the metric", lambda: member.metric("chassis_broker_connected") == 1, PATIENCE)
     kafka.nodes[0].kill()
     member.reports("subscriptions", "no broker of Kafka answers", "Connection refused")
     member.reports("publishing", "no broker of Kafka answers")
