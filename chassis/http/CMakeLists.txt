@@ -1,7 +1,8 @@
 chassis_module(NAME http LAYER 4
     SOURCES
-        answer.c body.c cors.c dispatch.c exchange.c home.c moves.c origin.c query.c route.c server.c transcode.c transport.c
-        compress.c date.c forms/form.c forms/parser.c forms/part_head.c
+        answer.c body.c cors.c dispatch.c exchange.c home.c moves.c origin.c query.c route.c route_path.c server.c transcode.c transport.c
+        compress.c date.c forms/form.c forms/parser.c forms/part_head.c forms/spool.c forms/uploads.c
+        web/cookie.c web/cookie_text.c web/escape.c
         files/beneath.c files/conditions.c files/content_tag.c files/download.c files/embedded.c files/file_source.c files/names.c files/packed.c files/send.c files/shipped.c
         http1/connection.c http1/exchange.c http1/moves.c http1/request.c http1/response.c http1/server.c ${LLHTTP_SOURCES}
         http2/budget.c http2/connection.c http2/exchange.c http2/frames.c http2/grpc_answer.c

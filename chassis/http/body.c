@@ -103,6 +103,7 @@ enum http_result http_body_add(struct http_exchange *x, const char *data, size_t
         return refuse(x, 413, "the request body is larger than this method's limit");
     }
     if (!reserve(x, len)) {
+        http_report_full_memory(x);
         return refuse_for_others(x);
     }
     chassis_buf_append(&x->body, data, len);

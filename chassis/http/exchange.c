@@ -146,6 +146,7 @@ void http_exchange_unref(struct http_exchange *x)
     chassis_list_remove(&x->link);
     http_body_unreserve(x);
     chassis_buf_fini(&x->body);
+    chassis_buf_fini(&x->parameters);
     chassis_buf_fini(&x->out);
     chassis_buf_fini(&x->out_headers);
     chassis_buf_fini(&x->body_headers);
@@ -206,6 +207,27 @@ bool http_expects_continue(const struct http_exchange *x)
 void http_report_cut(const struct http_exchange *x, enum rpc_cut_reason reason)
 {
     rpc_report_cut(reason, x->rpc != NULL ? x->rpc->method->path : NULL, x->from->address);
+}
+
+struct chassis_view http_sent_path(const struct http_exchange *x)
+{
+    const char *target = x->target;
+    const char *host = target[0] != '/' ? strstr(target, "://") : NULL;
+    const char *path = host != NULL ? host + 3 + strcspn(host + 3, "/?") : target;
+    return chassis_view(path, (size_t)(strchrnul(path, '?') - path));
+}
+
+void http_report_full_memory(const struct http_exchange *x)
+{
+    static _Atomic uint64_t warn_again_ns;
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    if (now_ns >= warn_again_ns) {
+        warn_again_ns = now_ns + 10 * CHASSIS_NS_PER_S;
+        chassis_log_warn(x->http->log,
+                         "requests get 429, because memory for calls is full: raise "
+                         "service.limits.call_bytes, or give forms with files an upload_directory",
+                         chassis_f_str("method", x->rpc != NULL ? x->rpc->method->path : ""));
+    }
 }
 
 bool http_is_get(const struct http_exchange *x)

@@ -92,7 +92,7 @@ struct chassis_http {
     const struct chassis_type_registry *types;
     struct chassis_type_registry *own_types; /* or NULL */
     struct http_embedded_file *embedded;     /* one per file */
-    struct http_route **routes;              /* one per route, longest path first */
+    struct http_route **routes;              /* one per route, in the order of precedence */
     pthread_mutex_t routes_mutex;            /* see http_route_enter */
     struct http_rest *rests;                 /* one per REST binding */
     size_t n_rests;
@@ -195,6 +195,7 @@ struct http_exchange {
     void *upgrade_state;
     enum http_frames frames;
     struct chassis_http_request request; /* of a route */
+    struct chassis_buf parameters;       /* of its path; http/pairs.h */
     /* The handler of a route sets these four before it answers. */
     struct http_source *source; /* may be NULL */
     struct http_form *form;     /* may be NULL */
@@ -315,7 +316,11 @@ void http_exchange_detach(struct http_exchange *x); /* answered, or the client i
 void http_wake(struct http_exchange *x);
 void http_exchange_unref(struct http_exchange *x);
 void http_report_cut(const struct http_exchange *x, enum rpc_cut_reason reason);
+/* Logs, at most once in ten seconds, that a request gets 429. Any thread. */
+void http_report_full_memory(const struct http_exchange *x);
 bool http_is_get(const struct http_exchange *x); /* or HEAD */
+/* The path as it was sent. A target that is a whole URL loses its scheme and host. */
+struct chassis_view http_sent_path(const struct http_exchange *x);
 /* The host that the request names, or NULL. */
 const char *http_host(const struct http_exchange *x);
 bool http_expects_continue(const struct http_exchange *x);
@@ -438,7 +443,7 @@ bool http_route_refuse_handshake(struct http_exchange *x, enum http_result *ret_
 bool http_route_takes_options(const struct http_exchange *x);
 /* Appends the methods of the routes with this path ("GET, POST"), if any. */
 void http_route_methods(const struct http_exchange *x, struct chassis_buf *out);
-/* The length of the path of the route that would take the request; 0 = none would. */
+/* The length of the path, up to a parameter, of the route that would take the request; 0 = none. */
 size_t http_route_reach(const struct http_exchange *x);
 const char *http_route_path(const struct chassis_call *call); /* the very pointer of its route */
 /* Whether the answer can begin with this status. If not, the call has ended or will end with INTERNAL. */

@@ -1,6 +1,9 @@
 /* The service's own HTTP routes: matching, and the functions for their handlers. */
+#include <chassis/web.h>
+
 #include "http/internal.h"
 #include "http/protocols/gzip.h"
+#include "http/route_path.h"
 #include "http/upgrade.h"
 #include "rpc/call_impl.h"
 #include "rpc/span.h"
@@ -12,7 +15,8 @@ const char http_upgrade_method[] = "WebSocket";
 struct http_route {
     struct chassis_http_route route;
     char *name; /* "POST /events": stands for the method in logs and metrics */
-    size_t path_len;
+    struct route_path path;
+    size_t rank; /* from 1; a higher one comes first, and paths of one shape have the same */
     struct chassis_method method;
     struct chassis_method_binding binding;
     struct chassis_method_options options[2];
@@ -73,7 +77,7 @@ static struct http_route *route_new(struct chassis_http *http,
     chassis_buf_printf(&name, "%s %s", route->method, route->path);
     r->route = *route;
     r->name = (char *)name.data;
-    r->path_len = strlen(route->path);
+    route_path_init(&r->path, route->path, route->method != http_unary_get);
     /* The chassis ends streams on the loop itself. Only a lasting route expects that. */
     bool unary =
         (route->runs_on == CHASSIS_ON_LOOP && !route->lasting) || route->method == http_unary_get;
@@ -108,15 +112,30 @@ static struct http_route *route_new(struct chassis_http *http,
     return r;
 }
 
-static int by_length(const void *a, const void *b)
+static int by_precedence(const void *a, const void *b)
 {
     const struct http_route *const *x = a, *const *y = b;
-    return ((*x)->path_len < (*y)->path_len) - ((*x)->path_len > (*y)->path_len);
+    return chassis_view_cmp(chassis_buf_view(&(*y)->path.shape),
+                            chassis_buf_view(&(*x)->path.shape));
+}
+
+static void rank_routes(struct http_route **routes, size_t n)
+{
+    qsort(routes, n, sizeof(struct http_route *), by_precedence);
+    for (size_t i = 0; i < n; i++) {
+        bool is_tied = i != 0 && by_precedence(&routes[i - 1], &routes[i]) == 0;
+        routes[i]->rank = is_tied ? routes[i - 1]->rank : n - i;
+    }
+}
+
+static bool is_root(const struct http_route *r)
+{
+    return r->path.shape.len == 0;
 }
 
 static bool is_root_folder(const struct http_route *r)
 {
-    return r->path_len == 1 && r->route.method == http_unary_get;
+    return is_root(r) && r->route.method == http_unary_get;
 }
 
 /* Says why the newest of `n` routes will not do what its author expects, or returns NULL. */
@@ -124,18 +143,16 @@ static const char *find_mistake(const struct chassis_http *http, size_t n)
 {
     const struct http_route *r = http->routes[n - 1];
     for (size_t i = 0; i < n - 1; i++) {
-        if (strcmp(http->routes[i]->name, r->name) == 0) {
+        const struct http_route *other = http->routes[i];
+        if (strcmp(other->route.method, r->route.method) == 0 &&
+            chassis_view_eq(chassis_buf_view(&other->path.key), chassis_buf_view(&r->path.key))) {
             return "two routes have the same method and path, and only one of them is used";
         }
-    }
-    if (strpbrk(r->route.path, "{*") != NULL) {
-        return "the path of a route is no pattern: give its beginning, and read the request's "
-               "`rest`";
     }
     if (is_root_folder(r) && http->options.n_files != 0) {
         return "a folder at / hides the files of chassis_with_client_application";
     }
-    return NULL;
+    return r->path.mistake;
 }
 
 static int check_newest_route(const struct chassis_http *http, size_t n, struct chassis_error *err)
@@ -166,13 +183,14 @@ int http_routes_init(struct chassis_http *http, struct chassis_error *err)
             rc = check_newest_route(http, i + 1, err);
         }
     }
-    qsort(http->routes, n, sizeof(struct http_route *), by_length);
+    rank_routes(http->routes, n);
     return rc;
 }
 
 void http_routes_fini(struct chassis_http *http)
 {
     for (size_t i = 0; i < http->options.n_routes; i++) {
+        route_path_fini(&http->routes[i]->path);
         free(http->routes[i]->name);
         free(http->routes[i]);
     }
@@ -180,25 +198,24 @@ void http_routes_fini(struct chassis_http *http)
     pthread_mutex_destroy(&http->routes_mutex);
 }
 
-static bool path_fits(const struct http_route *r, const char *path)
+static bool path_fits(const struct http_route *r, const struct http_exchange *x)
 {
-    bool root = r->path_len == 1;
-    return strncmp(path, r->route.path, r->path_len) == 0 &&
-           (root || path[r->path_len] == '\0' || path[r->path_len] == '/');
+    return r->path.has_parameters ? route_path_match(&r->path, http_sent_path(x), NULL)
+                                  : route_path_covers(&r->path, x->path);
 }
 
-/* Finds the route with `method` on the longest matching path. *ret_len is that path's length. */
+/* Finds the route with `method` on the best matching path. *ret_rank is that path's rank, or 0. */
 static const struct http_route *find(const struct http_exchange *x, const char *method,
-                                     size_t *ret_len)
+                                     size_t *ret_rank)
 {
-    *ret_len = 0;
+    *ret_rank = 0;
     for (size_t i = 0; i < x->http->options.n_routes; i++) {
         const struct http_route *r = x->http->routes[i];
-        if (*ret_len != 0 && r->path_len < *ret_len) {
+        if (*ret_rank != 0 && r->rank < *ret_rank) {
             break;
         }
-        if (path_fits(r, x->path)) {
-            *ret_len = r->path_len;
+        if (path_fits(r, x)) {
+            *ret_rank = r->rank;
             if (strcmp(r->route.method, method) == 0) {
                 return r;
             }
@@ -209,44 +226,45 @@ static const struct http_route *find(const struct http_exchange *x, const char *
 
 /* The route that takes the request. A WebSocket also takes a plain GET that no route of its path
  * wants, to say what is wrong. */
-static const struct http_route *select_route(const struct http_exchange *x, size_t *ret_len)
+static const struct http_route *select_route(const struct http_exchange *x, size_t *ret_rank)
 {
-    const struct http_route *r = find(x, x->method, ret_len);
+    const struct http_route *r = find(x, x->method, ret_rank);
     if (r == NULL && strcmp(x->method, "HEAD") == 0) {
-        return find(x, "GET", ret_len); /* the wire leaves the body out */
+        return find(x, "GET", ret_rank); /* the wire leaves the body out */
     }
-    if (*ret_len == 0 || strcmp(x->method, "GET") != 0) {
+    if (*ret_rank == 0 || strcmp(x->method, "GET") != 0) {
         return r;
     }
     const char *upgrade = r != NULL ? http_header(x, "Upgrade") : http_upgrade_method;
     if (upgrade == NULL || strcasestr(upgrade, http_upgrade_method) == NULL) {
         return r;
     }
-    const struct http_route *socket = find(x, http_upgrade_method, ret_len);
+    const struct http_route *socket = find(x, http_upgrade_method, ret_rank);
     return socket != NULL ? socket : r;
 }
 
 bool http_route_takes_options(const struct http_exchange *x)
 {
-    size_t len;
+    size_t rank;
     bool preflight = http_header(x, "Access-Control-Request-Method") != NULL;
-    return !preflight && !x->listener->admin && find(x, x->method, &len) != NULL;
+    return !preflight && !x->listener->admin && find(x, x->method, &rank) != NULL;
 }
 
 size_t http_route_reach(const struct http_exchange *x)
 {
-    size_t len;
-    return select_route(x, &len) != NULL ? len : 0;
+    size_t rank;
+    const struct http_route *r = select_route(x, &rank);
+    return r != NULL ? r->path.fixed_len : 0;
 }
 
 void http_route_methods(const struct http_exchange *x, struct chassis_buf *out)
 {
-    size_t len;
-    bool has_get = find(x, "GET", &len) != NULL;
-    for (size_t i = 0; i < x->http->options.n_routes && len != 0; i++) {
+    size_t rank;
+    bool has_get = find(x, "GET", &rank) != NULL;
+    for (size_t i = 0; i < x->http->options.n_routes && rank != 0; i++) {
         const struct http_route *r = x->http->routes[i];
         bool upgrades = r->route.method == http_upgrade_method;
-        if (r->path_len == len && path_fits(r, x->path) && !(upgrades && has_get)) {
+        if (r->rank == rank && path_fits(r, x) && !(upgrades && has_get)) {
             chassis_buf_printf(out, "%s%s", out->len != 0 ? ", " : "",
                                upgrades ? "GET" : r->route.method);
             chassis_buf_append_str(out, strcmp(r->route.method, "GET") == 0 ? ", HEAD" : "");
@@ -256,7 +274,9 @@ void http_route_methods(const struct http_exchange *x, struct chassis_buf *out)
 
 static void copy_request(struct http_exchange *x)
 {
-    const char *rest = x->path + (x->route->path_len == 1 ? 0 : x->route->path_len);
+    const struct route_path *path = &x->route->path;
+    const char *rest =
+        path->has_parameters ? "" : x->path + (is_root(x->route) ? 0 : path->fixed_len);
     x->request = (struct chassis_http_request){.method = x->route->route.method,
                                                .path = x->path,
                                                .rest = rest[0] == '/' ? rest + 1 : rest,
@@ -301,20 +321,32 @@ static enum http_result accept_upgrade(struct http_exchange *x)
     return http_rpc_open(x, UINT64_MAX);
 }
 
+/* Whether a path such as "/{page}" shows that the service expects every name at the top. */
+static bool takes_top_names(const struct chassis_http *http)
+{
+    for (size_t i = 0; i < http->options.n_routes; i++) {
+        const struct route_path *path = &http->routes[i]->path;
+        if (path->has_parameters && path->shape.len == 1) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool http_has_root_route(const struct chassis_http *http)
 {
     size_t n = http->options.n_routes;
-    return n != 0 && http->routes[n - 1]->path_len == 1;
+    return n != 0 && (is_root(http->routes[n - 1]) || takes_top_names(http));
 }
 
 /* A folder at "/" fits every path. A call of an unknown RPC must still get 404, not 405. */
 static bool is_post_past_root_folder(const struct http_exchange *x)
 {
-    size_t len;
+    size_t rank;
     if (strcmp(x->method, "POST") != 0 || x->path[1] == '\0') {
         return false;
     }
-    const struct http_route *r = find(x, "GET", &len);
+    const struct http_route *r = find(x, "GET", &rank);
     return r != NULL && is_root_folder(r);
 }
 
@@ -337,6 +369,9 @@ static void assign_route(struct http_exchange *x, const struct http_route *r)
     x->guard = select_guard(&r->route);
     x->deliver = deliver;
     x->rpc = r->registered;
+    if (r->path.has_parameters) {
+        route_path_match(&r->path, http_sent_path(x), &x->parameters);
+    }
 }
 
 static bool lacks_handshake(const struct http_exchange *x, const struct http_route *r)
@@ -346,9 +381,9 @@ static bool lacks_handshake(const struct http_exchange *x, const struct http_rou
 
 enum http_match http_route_match(struct http_exchange *x)
 {
-    size_t len;
-    const struct http_route *r = select_route(x, &len);
-    if (len == 0 || (r == NULL && is_post_past_root_folder(x))) {
+    size_t rank;
+    const struct http_route *r = select_route(x, &rank);
+    if (rank == 0 || (r == NULL && is_post_past_root_folder(x))) {
         return HTTP_MATCH_NONE;
     }
     if (r == NULL || lacks_handshake(x, r)) {
@@ -362,7 +397,7 @@ bool http_route_select_folder(struct http_exchange *x)
 {
     for (size_t i = 0; i < x->http->options.n_routes; i++) {
         const struct http_route *r = x->http->routes[i];
-        if (r->route.method == http_unary_get && path_fits(r, x->path)) {
+        if (r->route.method == http_unary_get && path_fits(r, x)) {
             assign_route(x, r);
             return true;
         }
@@ -372,8 +407,8 @@ bool http_route_select_folder(struct http_exchange *x)
 
 bool http_route_refuse_handshake(struct http_exchange *x, enum http_result *ret_result)
 {
-    size_t len;
-    const struct http_route *r = select_route(x, &len);
+    size_t rank;
+    const struct http_route *r = select_route(x, &rank);
     if (!lacks_handshake(x, r)) {
         return false;
     }
@@ -399,10 +434,27 @@ enum http_result http_route_accept(struct http_exchange *x)
 
 /* ---- functions for handlers ---- */
 
-/* A call by gRPC has no exchange. */
+/* A call by gRPC has none. */
+static bool has_exchange(const struct chassis_call *call)
+{
+    return call->ops->peer == http_ops_route.peer;
+}
+
 static size_t query_len(const struct chassis_call *call)
 {
-    return call->ops->peer == http_ops_route.peer ? of(call)->n_query : 0;
+    return has_exchange(call) ? of(call)->n_query : 0;
+}
+
+const char *chassis_http_parameter(const struct chassis_call *call, const char *name)
+{
+    const char *key, *value;
+    size_t at = 0;
+    while (has_exchange(call) && http_pairs_next(&of(call)->parameters, &at, &key, &value)) {
+        if (strcmp(key, name) == 0) {
+            return value;
+        }
+    }
+    return NULL;
 }
 
 const char *http_route_path(const struct chassis_call *call)
@@ -416,7 +468,7 @@ bool http_route_may_answer(struct chassis_call *call, unsigned status)
     if (chassis_call_ended(call)) {
         return false;
     }
-    if (call->ops->peer == http_ops_route.peer && of(call)->upgrade != NULL) {
+    if (has_exchange(call) && of(call)->upgrade != NULL) {
         chassis_error_set(&why, CHASSIS_INTERNAL, "a WebSocket is refused with chassis_call_fail");
     } else if (call->ops != &http_ops_route) {
         chassis_error_set(

@@ -1,4 +1,4 @@
-/* Folders and forms as routes. Only a service that has one links their code. */
+/* Folders and forms as routes, and the keys of cookies. Only a service that has one links their code. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -7,6 +7,8 @@
 #include "base/assert.h"
 #include "http/files/files.h"
 #include "http/forms/form.h"
+#include "http/forms/spool.h"
+#include "http/web/cookie_text.h"
 #include "runtime/internal.h"
 #include "runtime/paths.h"
 
@@ -119,8 +121,80 @@ void chassis_with_folder(struct chassis *c, const struct chassis_folder *folder)
     register_deployment(c);
 }
 
+/* As for a folder. A full disk passes, because the rest of the service can work. */
+static int require_upload_directory(struct chassis *c, void *data, struct chassis_error *err)
+{
+    struct chassis_form_route *route = data;
+    struct spool spool = {0};
+    struct spool_place place;
+    int rc = c->in_memory ? 0 : spool_begin_upload(&spool, route->upload_directory, &place);
+    spool_close(&spool);
+    if (rc != 0 && rc != -ENOSPC && rc != -EDQUOT) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "write to the upload_directory '%s' of the route '%s': %s",
+                                 route->upload_directory, route->path, chassis_status_text(rc));
+    }
+    route->upload_directory = path_pin(c, route->upload_directory);
+    return 0;
+}
+
 void chassis_with_form_route(struct chassis *c, const struct chassis_form_route *route)
 {
     struct chassis_http_route plain = http_form_route(route, &c->route_memory);
     chassis_with_http_route(c, &plain);
+    if (route->upload_directory != NULL) {
+        struct chassis_form_route *options = http_form_options(plain.path);
+        options->path = plain.path;
+        chassis_with_runner(
+            c, &(struct chassis_runner){.prepare = require_upload_directory, .data = options});
+    }
+}
+
+struct declared_key {
+    struct chassis_cookie_key key;
+    const char *secret_name;
+};
+
+static int add_secret(struct chassis *c, const char *name, struct chassis_cookie_key *key,
+                      struct chassis_error *err)
+{
+    struct chassis_buf secret = {0};
+    int rc = chassis_secret(c, name, &secret, err);
+    if (rc == 0) {
+        rc = cookie_add_key(key, chassis_buf_view(&secret), err);
+    }
+    chassis_secret_wipe(&secret);
+    if (rc != 0) {
+        chassis_error_wrap(err,
+                           "cookies need the secret '%s' in a store of secrets.NAME.url (make it "
+                           "with `openssl rand -hex 32`)",
+                           name);
+    }
+    return rc;
+}
+
+/* A missing secret fails the start. A random key in its place would log users out at each restart, and
+ * at each other instance. */
+static int load_cookie_key(struct chassis *c, void *data, struct chassis_error *err)
+{
+    struct declared_key *d = data;
+    int rc = add_secret(c, d->secret_name, &d->key, err);
+    if (rc == CHASSIS_NOT_FOUND && c->in_memory) {
+        const char *made_up = chassis_arena_printf(
+            &c->route_memory, "the test kit's stand-in for the secret %s", d->secret_name);
+        rc = cookie_add_key(&d->key, chassis_view_str(made_up), err);
+    }
+    CHASSIS_TRY(rc);
+    rc = add_secret(c, chassis_arena_printf(&c->route_memory, "%s-alternate", d->secret_name),
+                    &d->key, err);
+    return rc == CHASSIS_NOT_FOUND ? 0 : rc;
+}
+
+struct chassis_cookie_key *chassis_cookie_key(struct chassis *c, const char *secret_name)
+{
+    CHASSIS_ASSERT(secret_name != NULL);
+    struct declared_key *d = chassis_arena_zalloc(&c->route_memory, sizeof *d);
+    d->secret_name = secret_name;
+    chassis_with_runner(c, &(struct chassis_runner){.prepare = load_cookie_key, .data = d});
+    return &d->key;
 }

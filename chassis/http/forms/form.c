@@ -6,6 +6,7 @@
 #include "base/utf8.h"
 #include "base/view.h"
 #include "http/forms/parser.h"
+#include "http/forms/uploads.h"
 #include "http/internal.h"
 #include "http/origin.h"
 #include "http/protocols/gzip.h"
@@ -41,6 +42,7 @@ struct http_form {
     struct form_part_head head;     /* of the present part */
     struct chassis_form_part *part; /* the present one; NULL until it is known to count */
     struct chassis_buf value;       /* of that part */
+    struct form_uploads *uploads;   /* NULL until a file goes to disk */
     uint32_t n_heads;
     _Atomic uint64_t body_bytes;
     size_t memory_bytes;       /* taken from the memory limit of all calls */
@@ -74,7 +76,9 @@ static int check_body_bytes(struct http_form *f, uint64_t bytes, struct chassis_
 static int reserve_memory(struct http_form *f, size_t bytes, struct chassis_error *err)
 {
     if (bytes > f->route.memory_bytes_max - f->memory_bytes) {
-        return refuse_size(f, f->route.memory_bytes_max, "bytes in memory (memory_bytes_max)", err);
+        return refuse_size(
+            f, f->route.memory_bytes_max,
+            "bytes in memory (memory_bytes_max; files in an upload_directory do not count)", err);
     }
     /* The rest is for the pieces on their way here. */
     size_t share = f->call->server->options.call_bytes_max / 4 * 3;
@@ -82,6 +86,7 @@ static int reserve_memory(struct http_form *f, size_t bytes, struct chassis_erro
         return refuse_size(f, share, "bytes in memory (3/4 of service.limits.call_bytes)", err);
     }
     if (!chassis_server_reserve(f->call->server, bytes)) {
+        http_report_full_memory(f->x);
         return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED, "%s", memory_is_full);
     }
     f->memory_bytes += bytes;
@@ -137,6 +142,11 @@ static bool comes_in_pieces(const struct http_form *f)
     return f->head.filename != NULL && f->route.file_piece != NULL;
 }
 
+static bool goes_to_disk(const struct http_form *f)
+{
+    return f->head.filename != NULL && f->route.upload_directory != NULL;
+}
+
 /* Stops the parser if a handler has ended the call. */
 static int check_call(const struct http_form *f, struct chassis_error *err)
 {
@@ -166,6 +176,9 @@ static int add_part(struct http_form *f, struct chassis_error *err)
     struct chassis_form_part *parts = (void *)f->parts.data;
     f->form.parts = parts;
     f->part = &parts[f->form.n_parts++];
+    if (goes_to_disk(f)) {
+        CHASSIS_TRY(form_uploads_begin(&f->uploads, f->route.upload_directory, f->part, err));
+    }
     if (comes_in_pieces(f) && f->route.file_begin != NULL) {
         f->route.file_begin(f->call, &f->form, f->part);
     }
@@ -193,6 +206,9 @@ static int on_part_piece(struct form_parser *parser, struct chassis_view piece,
         CHASSIS_TRY(add_part(f, err));
     }
     f->part->bytes += piece.len;
+    if (goes_to_disk(f)) {
+        return form_uploads_append(f->uploads, piece, err);
+    }
     if (comes_in_pieces(f)) {
         f->route.file_piece(f->call, piece);
         return check_call(f, err);
@@ -230,6 +246,7 @@ static void free_form(struct http_form *f)
 {
     chassis_cancel(f->x->home->executor, &f->stall);
     chassis_server_unreserve(f->x->http->options.server, f->memory_bytes);
+    form_uploads_free(f->uploads, f->x->http->options.server->options.workers);
     form_parser_fini(&f->parser);
     chassis_buf_fini(&f->parts);
     chassis_buf_fini(&f->value);
@@ -331,19 +348,29 @@ const struct chassis_form *chassis_form_read(struct chassis_call *call)
     return &f->form;
 }
 
-/* ---- the route ---- */
-
 static struct http_form *form_of_call(const struct chassis_call *call)
 {
     return ((struct http_exchange *)chassis_call_transport(call))->form;
 }
 
+int chassis_form_save(struct chassis_call *call, const struct chassis_form_part *file,
+                      const char *directory, const char *name, struct chassis_error *err)
+{
+    const struct http_form *f = call->ops == &http_ops_route ? form_of_call(call) : NULL;
+    return form_uploads_save(f != NULL ? f->uploads : NULL, file, directory, name, err);
+}
+
+/* ---- the route ---- */
+
+struct chassis_form_route *http_form_options(const char *path)
+{
+    return (void *)((uintptr_t)path - offsetof(struct form_route, path));
+}
+
 static void on_open(struct chassis_call *call, const struct chassis_http_request *request)
 {
     struct chassis_error err = {0};
-    const struct form_route *r =
-        (const void *)(http_route_path(call) - offsetof(struct form_route, path));
-    if (begin_form(attach_form(call, &r->route), &err) != 0) {
+    if (begin_form(attach_form(call, http_form_options(http_route_path(call))), &err) != 0) {
         rpc_call_fail_once(call, &err);
     }
 }
@@ -379,6 +406,7 @@ struct chassis_http_route http_form_route(const struct chassis_form_route *route
     CHASSIS_ASSERT(route->path != NULL && route->handle != NULL);
     CHASSIS_ASSERT(route->file_piece != NULL ||
                    (route->file_begin == NULL && route->file_end == NULL));
+    CHASSIS_ASSERT(route->file_piece == NULL || route->upload_directory == NULL);
     size_t path_size = strlen(route->path) + 1;
     struct form_route *r = chassis_arena_alloc(arena, sizeof *r + path_size);
     r->route = *route;

@@ -10,5 +10,7 @@
 /* The HTTP route that does what `route` says. `arena` has no limit, and outlives the server. */
 struct chassis_http_route http_form_route(const struct chassis_form_route *route,
                                           struct chassis_arena *arena);
+/* The options of such a route, by the very pointer of its `path`. Only the boot may change them. */
+struct chassis_form_route *http_form_options(const char *path);
 
 #endif

@@ -84,21 +84,12 @@ int http_rest_init(struct chassis_http *http, struct chassis_error *err)
 
 /* ---- matching ---- */
 
-/* The path as it was sent. A target that is a whole URL loses its scheme and host. */
-static struct chassis_view sent_path(const struct http_exchange *x)
-{
-    const char *target = x->target;
-    const char *host = target[0] != '/' ? strstr(target, "://") : NULL;
-    const char *path = host != NULL ? host + 3 + strcspn(host + 3, "/?") : target;
-    return chassis_view(path, (size_t)(strchrnul(path, '?') - path));
-}
-
 /* The next binding after `last` that has the request's path. If one with a verb has it, those without
  * do not count: they would take the verb for a part of a name. */
 static const struct http_rest *next_match(const struct http_exchange *x,
                                           const struct http_rest *last)
 {
-    struct chassis_view values[TEMPLATE_SEGMENTS_MAX], path = sent_path(x);
+    struct chassis_view values[TEMPLATE_SEGMENTS_MAX], path = http_sent_path(x);
     for (size_t i = last != NULL ? (size_t)(last - x->http->rests) + 1 : 0; i < x->http->n_rests;
          i++) {
         const struct http_rest *r = &x->http->rests[i];
@@ -192,7 +183,7 @@ static int deliver(struct http_exchange *x, struct chassis_error *err)
             return rc;
         }
     }
-    struct chassis_view path = sent_path(x);
+    struct chassis_view path = http_sent_path(x);
     const char *query = (const char *)path.data + path.len;
     struct rest_request request = {
         .binding = x->rest->binding,

@@ -7,12 +7,13 @@
  *     }
  *     chassis_with_form_route(c, &(struct chassis_form_route){.path = "/greet", .handle = greet});
  *
- * The whole form is kept in memory, unless the route has `file_piece`. Files then come in pieces, and
- * the client is slowed down to the speed of the handlers.
+ * Give a route that takes files an `upload_directory`, and keep them with chassis_form_save. With
+ * `file_piece` they come in pieces instead. Both slow the client down to the speed of the service.
+ * Otherwise the whole form is kept in memory.
  * docs/reference/files-and-forms.md has the rules and limits.
  *
  * Invariants: `handle` runs only for a complete and valid form. The chassis answers any other with a
- * 4xx. So keep files only in `handle`, and remove the others in chassis_call_on_end.
+ * 4xx. So with `file_piece`, keep files only in `handle`, and remove the others in chassis_call_on_end.
  * Threads: the handlers of a call run on workers, one at a time, and may block.
  * Ownership: a route is copied, its texts are borrowed. The form that `handle` gets and all texts live
  * until the call ends.
@@ -33,7 +34,7 @@ struct chassis_form_part {
     const char *name;
     const char *filename;      /* NULL for a field. It may be "../x": never use it as a path. */
     const char *content_type;  /* "" if the client names none */
-    struct chassis_view value; /* a NUL follows it; empty for a file that came in pieces */
+    struct chassis_view value; /* a NUL follows it; empty for a file on disk or in pieces */
     uint64_t bytes;            /* of the content */
 };
 
@@ -48,8 +49,14 @@ const char *chassis_form_value(const struct chassis_form *form, const char *name
 const struct chassis_form_part *chassis_form_file(const struct chassis_form *form,
                                                   const char *name);
 
+/* Saves a file of the call's form as `name` in `directory`, and replaces a file of that name. It appears
+ * whole or not at all, and is durable on return. It may block. CHASSIS_INVALID_ARGUMENT: `file` is NULL,
+ * or `name` is empty, is too long, has a slash or begins with a dot. -ENOSPC: the disk is full. */
+int chassis_form_save(struct chassis_call *call, const struct chassis_form_part *file,
+                      const char *directory, const char *name, struct chassis_error *err);
+
 struct chassis_form_route {
-    const char *path;
+    const char *path; /* it may have parameters: <chassis/web.h> */
     /* Answers as the handler of any HTTP route does, now or later. */
     void (*handle)(struct chassis_call *call, const struct chassis_form *form);
     /* For files in pieces. `form` has the parts so far, of which `file` is the last; both are valid
@@ -59,7 +66,7 @@ struct chassis_form_route {
     void (*file_piece)(struct chassis_call *call, struct chassis_view piece);
     void (*file_end)(struct chassis_call *call);
     uint64_t body_bytes_max; /* of the request; 0 = 100 MiB */
-    size_t memory_bytes_max; /* of all but files in pieces; 0 = the server's limit of a message */
+    size_t memory_bytes_max; /* of all that is in memory; 0 = the server's limit of a message */
     uint32_t parts_max;      /* 0 = 1,000 */
     bool binary_fields;      /* accept fields that are not UTF-8, or have a NUL */
     bool any_origin;         /* accept forms of all sites, not only of service.network.origins */
@@ -70,6 +77,9 @@ struct chassis_form_route {
     void *data;
     size_t state_bytes;
     uint32_t bytes_per_s_min;
+    /* Files wait here instead of in memory. Those that are not saved vanish with the call, also after
+     * a crash. The service does not start unless it can write here. Not with `file_piece`. */
+    const char *upload_directory;
 };
 /* Adds an HTTP route that reads a form. It has no deadline. */
 void chassis_with_form_route(struct chassis *c, const struct chassis_form_route *route);

@@ -2,9 +2,11 @@
 """Forms of Chromium, curl and requests are read right, and a bad one never reaches its handler."""
 import contextlib
 import json
+import os
 import random
 import select
 import socket
+import tempfile
 from pathlib import Path
 from urllib.parse import parse_qsl, unquote, unquote_to_bytes
 
@@ -217,6 +219,7 @@ def forms_share_the_memory_of_calls(running):
     with contextlib.ExitStack() as stack:
         clients = [stack.enter_context(begin_post(kiosk, "/form", ENCODED, 4 << 20, field)) for _ in range(3)]
         same(select.select(clients, [], [], 25)[0][0].recv(12), b"HTTP/1.1 429", "three are too many")
+        wait_for("the warning", lambda: "requests get 429" in kiosk.service.output())
     wait_for("that the memory is given back",
              lambda: kiosk.ask("/named/b", field, content_type=ENCODED).status == 200)
     with begin_post(kiosk, "/form", ENCODED, 4 << 20, field + b"1" * 500_000) as first, \
@@ -237,6 +240,36 @@ def a_full_disk_is_logged(running):
     (kiosk.folder / "0").symlink_to("/dev/full")
     same(kiosk.ask("/store", part(b"name=f; filename=f") + END, content_type=MULTIPART).status, 429, "429")
     wait_for("the warning", lambda: "a disk is full" in kiosk.service.output())
+
+
+def uploads_wait_on_disk_and_leave_nothing(running):
+    kiosk, content = Kiosk(running, ["--service.limits.call_bytes=4MiB"]), random.Random(1).randbytes(5 << 20)
+    photo = kiosk.scratch / "photo"
+    photo.write_bytes(content)
+
+    def count_waiting():
+        links = [os.path.realpath(fd) for fd in Path(f"/proc/{kiosk.pid}/fd").iterdir()]
+        return sum(link.startswith(f"{kiosk.folder.resolve()}/") for link in links)
+    same(kiosk.curl("/save/a", "--http1.1", "-f", f"-Fg=@{photo}", f"-Ff=@{photo}")[0], 0, "over call_bytes")
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as other:
+        for version in "--http1.1", "--http2-prior-knowledge":
+            kiosk.curl(f"/save/{version}", version, "-HCookie: a=1", f"-HCookie: to={other}", f"-Ff=@{photo}")
+            check(Path(other, version).read_bytes() == content, "another file system, by a second Cookie")
+        same(len(os.listdir(other)), 2, "has no other file")
+    check(b'"POST /save/{name}"' in kiosk.ask("/metrics").body, "a label has the path as it was declared")
+    wait_for("that a file which is not saved is closed", lambda: count_waiting() == 0)
+    with begin_post(kiosk, "/save/b", MULTIPART, 9999, part(b"name=f; filename=f") * 20):
+        wait_for("8 descriptors for 20 files", lambda: count_waiting() == 8)
+    wait_for("that they go with the client", lambda: count_waiting() == 0)
+    with begin_post(kiosk, "/save/b", MULTIPART, 9999, part(b"name=f; filename=f")):
+        wait_for("the file", lambda: count_waiting() == 1)
+        kiosk.service.kill()
+    same(os.listdir(kiosk.folder), ["a"], "a crash leaves only what was saved")
+    check((kiosk.folder / "a").read_bytes() == content, "which is whole")
+    kiosk = Kiosk(running, ["--service.drain_grace=100ms"])
+    with begin_post(kiosk, "/save/b", MULTIPART, 9999, part(b"name=f; filename=f")):
+        wait_for("the file", lambda: count_waiting() == 1)
+        same((kiosk.service.stop(), os.listdir(kiosk.folder)), (0, []), "a stop that cuts an upload off")
 
 
 def a_stop_gives_a_form_the_time_of_a_unary_call(running):
@@ -265,4 +298,4 @@ main(forms_of_curl, forms_of_requests, forms_of_chromium, other_spellings_are_re
      a_bad_form_never_reaches_its_handler, a_page_of_another_site_cannot_post,
      forms_share_the_memory_of_calls, a_form_that_can_never_fit_is_too_large, a_full_disk_is_logged,
      a_stop_gives_a_form_the_time_of_a_unary_call, the_manuals_lines_for_nginx_pass_forms_and_sockets,
-     a_part_ten_times_as_large_takes_no_more_memory)
+     uploads_wait_on_disk_and_leave_nothing, a_part_ten_times_as_large_takes_no_more_memory)

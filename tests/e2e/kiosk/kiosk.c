@@ -9,6 +9,7 @@
 #include <chassis/files.h>
 #include <chassis/forms.h>
 #include <chassis/interceptor.h>
+#include <chassis/web.h>
 
 static const char *directory;
 static char script[4000];
@@ -187,6 +188,19 @@ static void skip_piece(struct chassis_call *call, struct chassis_view piece)
 {
 }
 
+/* Saves the file "f" in the directory of the cookie "to", or else in the folder. */
+static void save_file(struct chassis_call *call, const struct chassis_form *form)
+{
+    struct chassis_error err;
+    const char *to = chassis_cookie_get(call, "to");
+    if (chassis_form_save(call, chassis_form_file(form, "f"), to != NULL ? to : directory,
+                          chassis_http_parameter(call, "name"), &err) != 0) {
+        chassis_call_fail_error(call, &err);
+        return;
+    }
+    list_parts(call, form);
+}
+
 /* ---- the service ---- */
 
 static int believe_header(struct chassis_call *call, struct chassis_json *claims, void *data,
@@ -231,6 +245,7 @@ void kiosk_setup(struct chassis *c, const char *folder)
          .parts_max = 3},
         {"/loose", .method = "PUT", .binary_fields = true, .any_origin = true},
         {"/staff/form", .scope = "staff"},
+        {"/save/{name}", save_file, .upload_directory = folder},
     };
     struct chassis_counter *handled =
         chassis_counter("kiosk_forms_total", "Forms handled.", NULL, 0);
@@ -245,7 +260,7 @@ void kiosk_setup(struct chassis *c, const char *folder)
         chassis_with_http_route(c, &routes[i]);
     }
     for (size_t i = 0; i < sizeof forms / sizeof *forms; i++) {
-        forms[i].handle = list_parts;
+        forms[i].handle = forms[i].handle != NULL ? forms[i].handle : list_parts;
         forms[i].data = handled;
         chassis_with_form_route(c, &forms[i]);
     }

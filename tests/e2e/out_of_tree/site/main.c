@@ -22,7 +22,7 @@ static unsigned write_error(const struct chassis_failure *failure, struct chassi
 int main(int argc, char **argv)
 {
     struct chassis *c = chassis_new("site", argc, argv);
-    const char *paths[] = {"/file", "/file", "/room/{id}", getenv("ROUTE"), NULL};
+    const char *paths[] = {"/file", "/file", "/room/*", getenv("ROUTE"), NULL};
     for (const char **path = paths; *path != NULL; path++) {
         chassis_with_http_route(c, &(struct chassis_http_route){"GET", *path, .handle = send_file});
     }

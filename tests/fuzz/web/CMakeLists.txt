@@ -1,0 +1,2 @@
+chassis_fuzz(NAME web SOURCES web.c DEPS http MUTATIONS 20000
+    CORPUS ${CMAKE_CURRENT_SOURCE_DIR}/corpus)
