@@ -1,3 +1,3 @@
 if(TARGET chassis_websocket)
-    chassis_service(NAME picture_wall SOURCES main.c FOLDERS web)
+    chassis_service(NAME picture_wall SOURCES main.c login.c FOLDERS web)
 endif()

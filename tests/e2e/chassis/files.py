@@ -243,7 +243,8 @@ def a_release_tags_and_serves_its_pages(running):
         page.parent.mkdir(parents=True)
         page.write_bytes(content)
         os.utime(page, (0, 0))
-        wall = running.add(processes.service(str(program)))
+        wall = running.add(processes.service(str(program), ["--secrets.main.url=env:WALL_"],
+                                             env={"WALL_PASSWORD": "a", "WALL_COOKIE_KEY": "a" * 32}))
         with contextlib.chdir(program.parent):
             wall.spawn().listening()
         with contextlib.closing(HTTPConnection("127.0.0.1", wall.ports["http"], timeout=60)) as connection:

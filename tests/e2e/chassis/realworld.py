@@ -107,7 +107,8 @@ def meets_the_specification(running, *flags):
 def on_sqlite(running):
     meets_the_specification(running)
     for page in "any-api", "api-keys":
-        console.check_excerpts(f"docs/guide/{page}.md", "examples/realworld", "tests/e2e/memos")
+        console.check_excerpts(f"docs/guide/{page}.md", "examples/realworld", "examples/wall",
+                               "tests/e2e/memos")
 
 
 def on_postgresql(running):
