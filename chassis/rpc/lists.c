@@ -8,6 +8,8 @@
 #include "proto/member.h"
 #include "rpc/call_impl.h"
 
+enum { SHORT_ITEMS = 8 }; /* copying so few costs less than the table */
+
 struct list {
     struct chassis_table_link link;
     size_t n, capacity;
@@ -34,26 +36,31 @@ static uint32_t hash_address(const void *items)
     return (uint32_t)(((uint64_t)(uintptr_t)items * UINT64_C(0x9e3779b97f4a7c15)) >> 32);
 }
 
-/* Returns a list of the call that begins with these `n` items, and has room for one more. */
-static struct list *make_room(struct chassis_call *call, const void *items, size_t n, size_t size)
+static char *copy_items(char *to, const void *items, size_t bytes)
 {
+    return bytes != 0 ? memcpy(to, items, bytes) : to;
+}
+
+/* Returns an array that begins with these `n` items, and whose next item is the caller's. */
+static char *make_room(struct chassis_call *call, const void *items, size_t n, size_t size)
+{
+    struct chassis_arena *arena = chassis_call_answer_arena(call);
+    if (n < SHORT_ITEMS) {
+        return copy_items(chassis_arena_alloc(arena, (n + 1) * size), items, n * size);
+    }
     struct list *list = chassis_table_chain(&call->lists, hash_address(items));
     while (list != NULL && list->items != items) {
         list = list->link.next;
     }
-    if (list != NULL && list->n == n &&
-        n < list->capacity) { /* else a copy of the message has grown it */
-        return list;
+    /* Its count differs if a copy of the message has grown it. */
+    if (list == NULL || list->n != n || n == list->capacity) {
+        list = chassis_arena_alloc(arena, sizeof *list + 2 * n * size);
+        list->capacity = 2 * n;
+        copy_items(list->items, items, n * size);
+        chassis_table_add(&call->lists, &list->link, hash_address(list->items));
     }
-    size_t capacity = n < 2 ? 4 : 2 * n;
-    list = chassis_arena_alloc(chassis_call_answer_arena(call), sizeof *list + capacity * size);
-    list->n = n;
-    list->capacity = capacity;
-    if (n != 0) {
-        memcpy(list->items, items, n * size);
-    }
-    chassis_table_add(&call->lists, &list->link, hash_address(list->items));
-    return list;
+    list->n = n + 1;
+    return list->items;
 }
 
 /* Replaces what the item points to by a copy. A NULL stays, for the check of the answer to name it. */
@@ -84,9 +91,9 @@ void chassis_append_(ProtobufCMessage *message, const void *member, const void *
     }
     void **items = (void **)((char *)message + field->offset);
     size_t *n = (size_t *)((char *)message + field->quantifier_offset), size = member_size(field);
-    struct list *list = make_room(call, *items, *n, size);
-    void *place = memcpy(list->items + list->n++ * size, item, size);
+    char *array = make_room(call, *items, *n, size);
+    void *place = memcpy(array + *n * size, item, size);
     copy_content(field->type, place, chassis_call_answer_arena(call));
-    *items = list->items;
-    *n = list->n;
+    *items = array;
+    ++*n;
 }

@@ -4,4 +4,4 @@ if(NOT CONDUIT_FOUND)
     return()
 endif()
 chassis_service(NAME conduit SOURCES conduit.c
-    PROTOS conduit/v1/conduit.proto PREFIX conduit SHORT_NAMES MIGRATIONS migrations LIBS PkgConfig::CONDUIT)
+    PROTOS conduit/v1/conduit.proto PREFIX blog SHORT_NAMES MIGRATIONS migrations LIBS PkgConfig::CONDUIT)

@@ -84,19 +84,19 @@ static const char author_columns[] =
     "username AS \"author.username\", bio AS \"author.bio\", image AS \"author.image\","
     " u.id IN (SELECT followed FROM follows WHERE follower = $1) AS \"author.following\"";
 
-static int load_user(struct chassis_call *call, const char *id, conduit_UserResponse *res,
+static int load_user(struct chassis_call *call, const char *id, blog_UserResponse *res,
                      struct chassis_error *err)
 {
     const char *select = "SELECT email, username, bio, image FROM users WHERE id = $1";
-    res->user = conduit_User_new();
+    res->user = blog_User_new();
     CHASSIS_TRY(chassis_sql_get(db, CHASSIS_SQL(select, id), NULL, res->user, err));
     return make_token(call, id, &res->user->token);
 }
 
-static int register_user(struct chassis_call *call, const conduit_RegisterRequest *req,
-                         conduit_UserResponse *res, struct chassis_error *err)
+static int register_user(struct chassis_call *call, const blog_RegisterRequest *req,
+                         blog_UserResponse *res, struct chassis_error *err)
 {
-    const conduit_Account *user = req->user;
+    const blog_Account *user = req->user;
     char hash[crypto_pwhash_STRBYTES];
     char id[CHASSIS_UUID_SIZE];
     chassis_uuid(id);
@@ -108,8 +108,8 @@ static int register_user(struct chassis_call *call, const conduit_RegisterReques
     return load_user(call, id, res, err);
 }
 
-static int log_in(struct chassis_call *call, const conduit_LogInRequest *req,
-                  conduit_UserResponse *res, struct chassis_error *err)
+static int log_in(struct chassis_call *call, const blog_LogInRequest *req, blog_UserResponse *res,
+                  struct chassis_error *err)
 {
     const char *select = "SELECT id, password_hash FROM users WHERE lower(email) = lower($1)";
     struct chassis_sql_result found;
@@ -122,15 +122,15 @@ static int log_in(struct chassis_call *call, const conduit_LogInRequest *req,
     return load_user(call, (const char *)found.cells[0].view.data, res, err);
 }
 
-static int get_user(struct chassis_call *call, const google_Empty *req, conduit_UserResponse *res,
+static int get_user(struct chassis_call *call, const google_Empty *req, blog_UserResponse *res,
                     struct chassis_error *err)
 {
     return load_user(call, chassis_call_claim(call, "sub"), res, err);
 }
 
 /* The mask has the members that were sent, so null clears the bio or the image. */
-static int update_user(struct chassis_call *call, const conduit_UpdateUserRequest *req,
-                       conduit_UserResponse *res, struct chassis_error *err)
+static int update_user(struct chassis_call *call, const blog_UpdateUserRequest *req,
+                       blog_UserResponse *res, struct chassis_error *err)
 {
     const google_FieldMask *mask = req->update_mask;
     const char *id = chassis_call_claim(call, "sub");
@@ -152,20 +152,20 @@ static int update_user(struct chassis_call *call, const conduit_UpdateUserReques
     return load_user(call, id, res, err);
 }
 
-static int get_profile(struct chassis_call *call, const conduit_Username *req,
-                       conduit_ProfileResponse *res, struct chassis_error *err)
+static int get_profile(struct chassis_call *call, const blog_Username *req,
+                       blog_ProfileResponse *res, struct chassis_error *err)
 {
     struct chassis_sql_query select =
         CHASSIS_SQL("SELECT username, bio, image,"
                     " id IN (SELECT followed FROM follows WHERE follower = $1) AS following"
                     " FROM users WHERE username = $2",
                     chassis_call_claim(call, "sub"), req->username);
-    res->profile = conduit_Profile_new();
+    res->profile = blog_Profile_new();
     return chassis_sql_get(db, select, NULL, res->profile, err);
 }
 
-static int follow(struct chassis_call *call, const conduit_Username *req,
-                  conduit_ProfileResponse *res, struct chassis_error *err)
+static int follow(struct chassis_call *call, const blog_Username *req, blog_ProfileResponse *res,
+                  struct chassis_error *err)
 {
     struct chassis_sql_query insert =
         CHASSIS_SQL("INSERT INTO follows SELECT $1, id FROM users WHERE username = $2"
@@ -175,8 +175,8 @@ static int follow(struct chassis_call *call, const conduit_Username *req,
     return get_profile(call, req, res, err);
 }
 
-static int unfollow(struct chassis_call *call, const conduit_Username *req,
-                    conduit_ProfileResponse *res, struct chassis_error *err)
+static int unfollow(struct chassis_call *call, const blog_Username *req, blog_ProfileResponse *res,
+                    struct chassis_error *err)
 {
     struct chassis_sql_query removal =
         CHASSIS_SQL("DELETE FROM follows WHERE follower = $1"
@@ -230,20 +230,20 @@ static int find_own_article(struct chassis_call *call, const char *slug, int64_t
     return own ? 0 : chassis_error_set(err, CHASSIS_PERMISSION_DENIED, "the article is not yours");
 }
 
-static int load_article(struct chassis_call *call, int64_t id, conduit_ArticleResponse *res,
+static int load_article(struct chassis_call *call, int64_t id, blog_ArticleResponse *res,
                         struct chassis_error *err)
 {
     const char *select = chassis_arena_printf(
         chassis_call_answer_arena(call),
         "SELECT body, %s, %s FROM articles a JOIN users u ON u.id = author WHERE a.id = $2",
         summary_columns, author_columns);
-    res->article = conduit_Article_new();
+    res->article = blog_Article_new();
     return chassis_sql_get(db, CHASSIS_SQL(select, chassis_call_claim(call, "sub"), id), NULL,
                            res->article, err);
 }
 
-static int list(struct chassis_call *call, const conduit_Filter *req, bool only_followed,
-                conduit_Articles *res, struct chassis_error *err)
+static int list(struct chassis_call *call, const blog_Filter *req, bool only_followed,
+                blog_Articles *res, struct chassis_error *err)
 {
     static const char matching[] =
         "FROM articles a JOIN users u ON u.id = author"
@@ -268,20 +268,20 @@ static int list(struct chassis_call *call, const conduit_Filter *req, bool only_
                             NULL, res, "articles", err);
 }
 
-static int list_articles(struct chassis_call *call, const conduit_Filter *req,
-                         conduit_Articles *res, struct chassis_error *err)
+static int list_articles(struct chassis_call *call, const blog_Filter *req, blog_Articles *res,
+                         struct chassis_error *err)
 {
     return list(call, req, false, res, err);
 }
 
-static int list_feed(struct chassis_call *call, const conduit_Filter *req, conduit_Articles *res,
+static int list_feed(struct chassis_call *call, const blog_Filter *req, blog_Articles *res,
                      struct chassis_error *err)
 {
     return list(call, req, true, res, err);
 }
 
-static int get_article(struct chassis_call *call, const conduit_Slug *req,
-                       conduit_ArticleResponse *res, struct chassis_error *err)
+static int get_article(struct chassis_call *call, const blog_Slug *req, blog_ArticleResponse *res,
+                       struct chassis_error *err)
 {
     int64_t id;
     CHASSIS_TRY(find_article(req->slug, &id, err));
@@ -293,10 +293,10 @@ static int by_text(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-static int create_article(struct chassis_call *call, const conduit_CreateArticleRequest *req,
-                          conduit_ArticleResponse *res, struct chassis_error *err)
+static int create_article(struct chassis_call *call, const blog_CreateArticleRequest *req,
+                          blog_ArticleResponse *res, struct chassis_error *err)
 {
-    const conduit_CreateArticleRequest_Fields *a = req->article;
+    const blog_CreateArticleRequest_Fields *a = req->article;
     if (a->n_tag_list > 1) {
         qsort(a->tag_list, a->n_tag_list, sizeof *a->tag_list, by_text);
     }
@@ -310,10 +310,10 @@ static int create_article(struct chassis_call *call, const conduit_CreateArticle
     return load_article(call, id, res, err);
 }
 
-static int update_article(struct chassis_call *call, const conduit_UpdateArticleRequest *req,
-                          conduit_ArticleResponse *res, struct chassis_error *err)
+static int update_article(struct chassis_call *call, const blog_UpdateArticleRequest *req,
+                          blog_ArticleResponse *res, struct chassis_error *err)
 {
-    const conduit_UpdateArticleRequest_Fields *a = req->article;
+    const blog_UpdateArticleRequest_Fields *a = req->article;
     int64_t id;
     CHASSIS_TRY(find_own_article(call, req->slug, &id, err));
     struct chassis_sql_query update = CHASSIS_SQL(
@@ -326,7 +326,7 @@ static int update_article(struct chassis_call *call, const conduit_UpdateArticle
     return load_article(call, id, res, err);
 }
 
-static int delete_article(struct chassis_call *call, const conduit_Slug *req, google_Empty *res,
+static int delete_article(struct chassis_call *call, const blog_Slug *req, google_Empty *res,
                           struct chassis_error *err)
 {
     int64_t id;
@@ -334,8 +334,8 @@ static int delete_article(struct chassis_call *call, const conduit_Slug *req, go
     return chassis_sql_change(db, CHASSIS_SQL("DELETE FROM articles WHERE id = $1", id), err);
 }
 
-static int favorite(struct chassis_call *call, const conduit_Slug *req,
-                    conduit_ArticleResponse *res, struct chassis_error *err)
+static int favorite(struct chassis_call *call, const blog_Slug *req, blog_ArticleResponse *res,
+                    struct chassis_error *err)
 {
     const char *insert = "INSERT INTO favorites VALUES ($1, $2) ON CONFLICT DO NOTHING";
     int64_t id;
@@ -345,8 +345,8 @@ static int favorite(struct chassis_call *call, const conduit_Slug *req,
     return load_article(call, id, res, err);
 }
 
-static int unfavorite(struct chassis_call *call, const conduit_Slug *req,
-                      conduit_ArticleResponse *res, struct chassis_error *err)
+static int unfavorite(struct chassis_call *call, const blog_Slug *req, blog_ArticleResponse *res,
+                      struct chassis_error *err)
 {
     const char *removal = "DELETE FROM favorites WHERE article = $1 AND reader = $2";
     int64_t id;
@@ -356,7 +356,7 @@ static int unfavorite(struct chassis_call *call, const conduit_Slug *req,
     return load_article(call, id, res, err);
 }
 
-static int list_tags(struct chassis_call *call, const google_Empty *req, conduit_Tags *res,
+static int list_tags(struct chassis_call *call, const google_Empty *req, blog_Tags *res,
                      struct chassis_error *err)
 {
     const char *select = "SELECT tag FROM tags GROUP BY tag ORDER BY count(*) DESC, tag LIMIT 100";
@@ -375,7 +375,7 @@ static const char *comments_where(struct chassis_call *call, const char *conditi
         author_columns, condition);
 }
 
-static int list_comments(struct chassis_call *call, const conduit_Slug *req, conduit_Comments *res,
+static int list_comments(struct chassis_call *call, const blog_Slug *req, blog_Comments *res,
                          struct chassis_error *err)
 {
     const char *select = comments_where(call, "article = $2");
@@ -385,8 +385,8 @@ static int list_comments(struct chassis_call *call, const conduit_Slug *req, con
                             res, "comments", err);
 }
 
-static int add_comment(struct chassis_call *call, const conduit_AddCommentRequest *req,
-                       conduit_CommentResponse *res, struct chassis_error *err)
+static int add_comment(struct chassis_call *call, const blog_AddCommentRequest *req,
+                       blog_CommentResponse *res, struct chassis_error *err)
 {
     const char *caller = chassis_call_claim(call, "sub");
     int64_t article, id;
@@ -396,13 +396,13 @@ static int add_comment(struct chassis_call *call, const conduit_AddCommentReques
                     " VALUES ($1, $2, $3, $4) RETURNING id",
                     caller, article, req->comment->body, chassis_sql_now());
     CHASSIS_TRY(chassis_sql_get_i64(db, insert, &id, err));
-    res->comment = conduit_Comment_new();
+    res->comment = blog_Comment_new();
     return chassis_sql_get(db, CHASSIS_SQL(comments_where(call, "c.id = $2"), caller, id), NULL,
                            res->comment, err);
 }
 
-static int delete_comment(struct chassis_call *call, const conduit_CommentId *req,
-                          google_Empty *res, struct chassis_error *err)
+static int delete_comment(struct chassis_call *call, const blog_CommentId *req, google_Empty *res,
+                          struct chassis_error *err)
 {
     int64_t article, own;
     CHASSIS_TRY(find_article(req->slug, &article, err));
@@ -444,7 +444,7 @@ static unsigned write_error(const struct chassis_failure *failure, struct chassi
     return failure->status == 400 || failure->status == 409 ? 422 : failure->status;
 }
 
-static const struct conduit_functions functions = {
+static const struct blog_functions functions = {
     .register_ = register_user,
     .log_in = log_in,
     .get_user = get_user,
@@ -468,7 +468,7 @@ static const struct conduit_functions functions = {
 
 int main(int argc, char **argv)
 {
-    struct chassis_service service = conduit_service_from(&functions, NULL);
+    struct chassis_service service = blog_service_from(&functions, NULL);
     service.options = who_may_call;
 
     struct chassis *c = chassis_new("conduit", argc, argv);

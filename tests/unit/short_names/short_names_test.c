@@ -111,17 +111,15 @@ FUNCTION(append_each_type)
 
 FUNCTION(append_to_shared_lists)
 {
-    int64_t foreign[] = {1, -1};
-    edges_Item *first = edges_Item_new(), second;
-    first->numbers = foreign;
-    first->n_numbers = 1;
+    int64_t foreign[21] = {[19] = 1, [20] = -1};
+    edges_Item *first = edges_Item(.numbers = foreign, .n_numbers = 20), second;
     CHASSIS_APPEND(first, numbers, 2);
     second = *first;
     CHASSIS_APPEND(first, numbers, 3);
     CHASSIS_APPEND(&second, numbers, 4);
-    chassis_test_check(test, foreign[1] == -1);
-    CHASSIS_APPEND(res, parts, first);
-    CHASSIS_APPEND(res, parts, &second);
+    chassis_test_check(test,
+                       foreign[20] == -1 && first->n_numbers == 22 && second.numbers[19] == 1);
+    chassis_test_check(test, first->numbers[21] == 3 && second.numbers[21] == 4);
     return 0;
 }
 
@@ -147,8 +145,7 @@ static void lists_grow(struct chassis_test *t)
         t, append_each_type, 0,
         "{\"names\":[\"n0\",\"n1\"],\"numbers\":[\"-1\",\"0\"],\"blobs\":[\"bjA=\",\"bjE=\"],"
         "\"parts\":[{\"name\":\"n0\"},{\"name\":\"n1\"}],\"byName\":{\"n0\":{\"name\":\"n0\"}}}");
-    expect(t, append_to_shared_lists, 0,
-           "{\"parts\":[{\"numbers\":[\"1\",\"2\",\"3\"]},{\"numbers\":[\"1\",\"2\",\"4\"]}]}");
+    expect(t, append_to_shared_lists, 0, NULL);
     expect(t, append_in_turns, 0, NULL);
 }
 
