@@ -23,14 +23,14 @@ if(CHASSIS_SANITIZE)
     add_link_options(${CHASSIS_SANITIZE_OPTIONS})
 endif()
 
-# The option for the fastest linker that works here; nothing if the project has chosen one. GNU ld takes
-# most of the time between an edit and the restart.
+# The option for the fastest linker that works here; nothing if the project has chosen one, or uses LTO.
+# GNU ld takes most of the time between an edit and the restart.
 function(_chassis_find_fast_linker ret_option)
     set(${ret_option} "" PARENT_SCOPE)
     get_directory_property(chosen LINK_OPTIONS)
     set(flags "${chosen} ${CMAKE_EXE_LINKER_FLAGS} ${CMAKE_EXE_LINKER_FLAGS_DEBUG} ${CMAKE_C_FLAGS}")
     if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug" OR CMAKE_CROSSCOMPILING OR CMAKE_LINKER_TYPE
-            OR flags MATCHES "-fuse-ld=|--ld-path=")
+            OR CMAKE_INTERPROCEDURAL_OPTIMIZATION OR flags MATCHES "-fuse-ld=|--ld-path=|-flto")
         return()
     endif()
     include(CheckLinkerFlag)

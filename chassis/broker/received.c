@@ -7,7 +7,10 @@ typedef Draft__Events__V1__JoinRequest join_request;
 typedef Draft__Events__V1__SubscribeRequest subscribe_request;
 typedef Draft__Events__V1__Answer answer;
 
-enum { ANSWERS_MAX = 256 }; /* in one message */
+enum {
+    ANSWERS_MAX = 256, /* in one message */
+    REASON_SIZE = 256, /* Catalyst ends the stream of a member that sends a longer reason */
+};
 
 static void received_free(struct received *r)
 {
@@ -76,13 +79,24 @@ static void post_answers(struct subscription *s)
 }
 
 /* The first failure is a warning, and so are the second, the fourth and so on. */
-static void log_failure(const struct subscription *s, const struct received *r)
+static void log_failure(const struct subscription *s, const struct received *r,
+                        const struct chassis_error *why)
 {
     uint64_t n = chassis_counter_value(s->failed);
     chassis_log_at(s->broker->log, (n & (n - 1)) == 0 ? CHASSIS_LOG_WARN : CHASSIS_LOG_DEBUG,
                    "a handler did not take an event", chassis_f_str("what", s->what),
-                   chassis_f_view("id", r->event.id), chassis_f_code(r->result),
-                   chassis_f_str("error", r->reason), chassis_f_u64("failures", n));
+                   chassis_f_view("id", r->event.id), chassis_f_code(r->result), chassis_f_err(why),
+                   chassis_f_u64("failures", n));
+}
+
+/* Cuts the text before a character that does not fit. */
+static char *copy_reason(struct chassis_arena *arena, const char *text)
+{
+    size_t len = strnlen(text, REASON_SIZE - 1);
+    while (len != 0 && ((uint8_t)text[len] & 0xc0) == 0x80) {
+        len--;
+    }
+    return chassis_arena_strndup(arena, text, len);
 }
 
 /* Handles one event, then requeues itself so that other tasks can run. */
@@ -108,9 +122,9 @@ void received_run_worker(struct chassis_task *task)
     r->result = broker_run_handler(&r->event, s->group, s->handler, s->data, s->stats, &why);
     chassis_counter_add(r->result == 0 ? s->succeeded : s->failed, 1);
     if (r->result != 0) {
-        r->reason = chassis_arena_strdup(&r->arena, why.text);
         chassis_counter_add(b->failed, 1);
-        log_failure(s, r);
+        log_failure(s, r, &why);
+        r->reason = copy_reason(&r->arena, why.text);
     }
     pthread_mutex_lock(&b->mutex);
     chassis_list_remove(&r->link);

@@ -116,7 +116,7 @@ static int run_explained(struct handler_call *call, struct chassis_error *ret_wh
 {
     chassis_error_clear(ret_why);
     explanation = ret_why;
-    int rc = rpc_run_catching(invoke_handler, call, NULL);
+    int rc = rpc_heed_readers(rpc_run_catching(invoke_handler, call, NULL), ret_why);
     explanation = NULL;
     if (rc != 0 && (ret_why->code != rc || ret_why->text[0] == '\0')) {
         chassis_error_set(ret_why, rc, "%s", chassis_status_text(rc));

@@ -370,7 +370,7 @@ static int run(struct chassis_job *job)
 {
     job->outcome = WORK_BEGUN;
     struct chassis_call *before = chassis_current_swap(job->context);
-    int rc = rpc_run_catching(invoke_extension, job, &job->error);
+    int rc = rpc_heed_readers(rpc_run_catching(invoke_extension, job, &job->error), &job->error);
     chassis_current_swap(before);
     chassis_call_ref(job->context); /* the agent may still cancel it */
     chassis_context_end(job->context, rc);

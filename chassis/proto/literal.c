@@ -121,6 +121,11 @@ static const ProtobufCFieldDescriptor *find_dead_field(const ProtobufCMessage *m
         if ((uintptr_t)value - low < size) {
             return field;
         }
+        for (size_t k = 0, n = is_list ? member_count(message, field) : 0; k < n; k++) {
+            if ((uintptr_t)((const void *const *)value)[k] - low < size) {
+                return field;
+            }
+        }
         if (!is_list && (found = find_dead_field(value, low, size, depth + 1)) != NULL) {
             return found;
         }

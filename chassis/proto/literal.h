@@ -10,8 +10,8 @@
 #include <chassis/error.h>
 
 /* CHASSIS_INTERNAL if a field of `message`, or of a message within, is a literal of a function that has
- * returned. The stack below `live_stack` is such functions'. The items of lists are not searched, so
- * that the cost does not grow with them. */
+ * returned. The stack below `live_stack` is such functions'. The fields of the items of lists are not
+ * searched, which would cost a large answer too much. */
 int literal_check_alive(const ProtobufCMessage *message, const void *live_stack,
                         struct chassis_error *err);
 

@@ -4,6 +4,7 @@
 
 #include <chassis/call.h>
 
+#include "rpc/call_impl.h"
 #include "rpc/stack_log.h"
 
 /* ARM's 32-bit ABI has unwind tables of another form. */
@@ -80,4 +81,12 @@ int rpc_run_catching(rpc_step_fn step, void *data, struct chassis_error *err)
 {
     return chassis_try_ != NULL ? chassis_run_in_try_(chassis_try_, step, data, err)
                                 : step(data, err);
+}
+
+int rpc_heed_readers(int status, struct chassis_error *err)
+{
+    const struct chassis_call *call = chassis_current();
+    int code = status == 0 && call != NULL ? atomic_load(&call->children.unheeded) : 0;
+    return code != 0 ? chassis_error_set(err, code, "a stream that it has read was broken off")
+                     : status;
 }

@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "proto/member.h"
 #include "rpc/call_impl.h"
+#include "rpc/functions.h"
 
 enum { SHORT_ITEMS = 8 }; /* copying so few costs less than the table */
 
@@ -16,9 +17,14 @@ struct list {
     _Alignas(max_align_t) char items[];
 };
 
+struct chassis_call *(*rpc_spare_call_hook)(void);
+
 static struct chassis_call *require_call(const char *what)
 {
     struct chassis_call *call = chassis_current();
+    if (call == NULL && rpc_spare_call_hook != NULL) {
+        call = rpc_spare_call_hook();
+    }
     if (call == NULL) {
         CHASSIS_PANIC("%s needs the answer arena of a call, and this thread has no call", what);
     }

@@ -41,6 +41,7 @@ struct chassis_stream_reader {
     size_t offset; /* in `taken` */
     bool is_over;
     struct chassis_error failure;
+    atomic_int unheeded; /* its status, once a loop has ended by it */
     struct chassis_arena arena;
     _Alignas(max_align_t) uint8_t first[2048];
 };
@@ -122,11 +123,25 @@ static void release_with_call(struct rpc_child *child)
 {
     struct chassis_stream_reader *r =
         chassis_container_of(child, struct chassis_stream_reader, child);
-    if (r->is_over && r->failure.code != 0) {
+    if (r->unheeded != 0) {
         log_mistake("a stream has failed unnoticed: return the status of chassis_stream_reader_end",
                     "method", r->method->path);
     }
     abandon(r);
+}
+
+/* The failure of any other reader of the call, or 0. Under the lock of its children. */
+static int find_unheeded(struct chassis_call *call)
+{
+    chassis_list_foreach (it, &call->children.list) {
+        const struct rpc_child *child = chassis_list_entry(it, struct rpc_child, link);
+        const struct chassis_stream_reader *r =
+            chassis_list_entry(it, struct chassis_stream_reader, child.link);
+        if (child->release == release_with_call && r->unheeded != 0) {
+            return r->unheeded;
+        }
+    }
+    return 0;
 }
 
 int chassis_stream_reader_end(struct chassis_stream_reader *r, struct chassis_error *err)
@@ -135,10 +150,14 @@ int chassis_stream_reader_end(struct chassis_stream_reader *r, struct chassis_er
     if (code != 0) {
         chassis_error_set(err, code, "%s", r->failure.text);
     }
-    if (code != 0 && r->child.parent != NULL) {
-        atomic_store(&r->child.parent->children.unheeded, 0);
-    }
+    struct chassis_call *owner = r->child.parent;
+    pthread_mutex_t *lock = r->child.lock;
     rpc_child_end(&r->child, 0, chassis_view(NULL, 0));
+    if (code != 0 && owner != NULL) {
+        pthread_mutex_lock(lock);
+        atomic_store(&owner->children.unheeded, find_unheeded(owner));
+        pthread_mutex_unlock(lock);
+    }
     abandon(r);
     return code;
 }
@@ -281,6 +300,7 @@ const void *chassis_stream_reader_next(struct chassis_stream_reader *r,
     const void *message = has_message ? decode_message(r) : NULL;
     r->is_over = message == NULL;
     if (r->failure.code != 0 && r->child.parent != NULL) {
+        r->unheeded = r->failure.code;
         atomic_store(&r->child.parent->children.unheeded, r->failure.code);
     }
     return message;

@@ -266,7 +266,7 @@ int chassis_client(struct chassis *c, const char *target, struct chassis_client 
 
 struct chassis_client *chassis_target(struct chassis *c, const char *target)
 {
-    for (unsigned i = 0; i < c->n_declared; i++) {
+    for (unsigned i = 0; target != NULL && i < c->n_declared; i++) {
         if (strcmp(rpc_declared_target(c->declared[i]), target) == 0) {
             return c->declared[i];
         }

@@ -5,6 +5,7 @@
 
 #include "broker/tracing.h"
 #include "proto/new.h"
+#include "rpc/exceptions.h"
 #include "runtime/internal.h"
 
 static const char *first_broker(const struct chassis *c)
@@ -74,7 +75,8 @@ struct delivery {
 static int deliver(struct chassis_sql *txn, void *data, struct chassis_error *err)
 {
     const struct delivery *d = data;
-    return d->consumer->invoke(d->consumer->function, txn, d->event, d->message, err);
+    int rc = d->consumer->invoke(d->consumer->function, txn, d->event, d->message, err);
+    return rpc_heed_readers(rc, err); /* before the commit */
 }
 
 /* Not every plugin gives its handlers a call, so the message has an arena of its own. */

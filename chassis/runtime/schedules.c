@@ -110,7 +110,7 @@ static int run(void *data)
 {
     struct schedule *s = data;
     uint64_t began_ns = chassis_os_monotonic_ns();
-    int rc = rpc_run_catching(s->given.run, s->given.data, &s->err);
+    int rc = rpc_heed_readers(rpc_run_catching(s->given.run, s->given.data, &s->err), &s->err);
     chassis_histogram_observe(s->seconds, (double)(chassis_os_monotonic_ns() - began_ns) / 1e9);
     chassis_counter_add(rc == 0 ? s->ok : s->failed, 1);
     if (rc != 0) {

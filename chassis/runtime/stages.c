@@ -280,6 +280,7 @@ static int prepare_runner(struct chassis *c, const struct chassis_runner *r,
         chassis_context_new(&(struct chassis_context_options){.kind = "prepare", .data = r->data});
     struct chassis_call *before = chassis_current_swap(call);
     int rc = rpc_run_catching(invoke_runner, &(struct runner_step){r->prepare, c, r->data}, err);
+    rc = rpc_heed_readers(rc, err);
     chassis_current_swap(before);
     chassis_context_end(call, rc);
     return rc;

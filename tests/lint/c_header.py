@@ -16,7 +16,7 @@ LINKAGE = re.compile(r"^#ifdef __cplusplus\n.*?^#endif\n", re.S | re.M)
 # A line that lets a private macro make definitions.
 PRIVATE_DEFINITION = re.compile(r"^[A-Z_]+_\(\w+,.*\)\n", re.M)
 # A macro that only checks the arguments of the function of its name.
-CHECKING_MACRO = re.compile(r"#define (\w+)\([^)]*\)\s+\1\(.*CHASSIS_(MESSAGE|BEFORE_LAST)_")
+CHECKING_MACRO = re.compile(r"#define (\w+)\([^)]*\)[\s\\]+\1\(.*CHASSIS_(MESSAGE|BEFORE_LAST)_")
 NAMED = (("macro", r"#define (\w+)"),
          ("opaque", r"(struct \w+);"),
          ("type", r"((?:struct|union|enum) \w+) \{"),

@@ -35,7 +35,7 @@
  * The compiler also checks each `void *message` of the chassis' functions: it must point to a message,
  * or be a `void *`.
  *
- * Threads: any. …_new and CHASSIS_APPEND need a call, and end the process without one.
+ * Threads: any. …_new and CHASSIS_APPEND need a call or a test, and end the process without one.
  */
 #ifndef CHASSIS_SHORT_NAMES_H
 #define CHASSIS_SHORT_NAMES_H
@@ -73,27 +73,26 @@ struct chassis_any_message_ {
     int base;
 };
 
-/* clang-format off: tables */
 #define CHASSIS_LITERAL_(T, type, ...)                                                             \
     ((T *)chassis_literal_(&(T){.base = {.descriptor = &(type)}, __VA_ARGS__}.base))
 #define CHASSIS_NEW_(T, type, ...) ((T *)chassis_keep_(CHASSIS_LITERAL_(T, type, __VA_ARGS__)))
 /* The item is copied, so it may point to const. */
 #define CHASSIS_ITEM_TYPE_(element, item)                                                          \
-    __typeof__(__builtin_choose_expr(                                                              \
-        __builtin_classify_type(element) == __builtin_classify_type(""),                           \
-        1 ? (element) : (__typeof__(1 ? (element) : (item)))(element), (element)))
+    __typeof__(__builtin_choose_expr(__builtin_classify_type(element) ==                           \
+                                         __builtin_classify_type(""),                              \
+                                     1 ? (element) : (item), (element)))
 #define CHASSIS_POINTEE_(m)                                                                        \
     (*_Generic((m), void *: (struct chassis_any_message_ *)0,                                      \
                const void *: (struct chassis_any_message_ *)0,                                     \
                ProtobufCMessage *: (struct chassis_any_message_ *)0,                               \
                const ProtobufCMessage *: (struct chassis_any_message_ *)0, default: (m)))
 #define CHASSIS_MESSAGE_(m)                                                                        \
-    ((void)sizeof(struct {                                                                         \
+    ((void)sizeof(__extension__({                                                                  \
          _Static_assert(__builtin_classify_type(CHASSIS_POINTEE_(m)) !=                            \
                             __builtin_classify_type(""),                                           \
                         "this points to a pointer, not to a message: is there one & too many?");   \
-         char is_a_message[sizeof(CHASSIS_POINTEE_(m).base)];                                      \
-     }),                                                                                           \
+         sizeof(CHASSIS_POINTEE_(m).base);                                                         \
+     })),                                                                                          \
      (m))
 
 #define CHASSIS_MESSAGE_FUNCTIONS_(T, type, its_rules)                                             \
@@ -159,19 +158,20 @@ struct chassis_any_message_ {
 #define CHASSIS_AT_7_(a, ...)                          a, CHASSIS_AT_6_(__VA_ARGS__)
 
 #define chassis_apply_update(call, m, err) chassis_apply_update(call, CHASSIS_MESSAGE_(m), err)
-#define chassis_background_with(c, name, f, m)                                                     \
-    chassis_background_with(c, name, f, CHASSIS_MESSAGE_(m))
-#define chassis_call_add_detail(call, m) chassis_call_add_detail(call, CHASSIS_MESSAGE_(m))
+#define chassis_background_with(c, n, f, ...)                                                      \
+    chassis_background_with(c, n, f, CHASSIS_MESSAGE_((__VA_ARGS__)))
+#define chassis_call_add_detail(call, ...)                                                         \
+    chassis_call_add_detail(call, CHASSIS_MESSAGE_((__VA_ARGS__)))
 #define chassis_call_end(call, code, m, ...)                                                       \
     chassis_call_end(call, code, CHASSIS_MESSAGE_(m), __VA_ARGS__)
-#define chassis_call_reply(call, m)      chassis_call_reply(call, CHASSIS_MESSAGE_(m))
-#define chassis_call_send(call, m)       chassis_call_send(call, CHASSIS_MESSAGE_(m))
+#define chassis_call_reply(call, ...)    chassis_call_reply(call, CHASSIS_MESSAGE_((__VA_ARGS__)))
+#define chassis_call_send(call, ...)     chassis_call_send(call, CHASSIS_MESSAGE_((__VA_ARGS__)))
 #define chassis_emit(...)                chassis_emit(CHASSIS_BEFORE_LAST_(__VA_ARGS__))
 #define chassis_encode(m, out)           chassis_encode(CHASSIS_MESSAGE_(m), out)
 #define chassis_event_get(event, m, ...) chassis_event_get(event, CHASSIS_MESSAGE_(m), __VA_ARGS__)
 #define chassis_event_set(event, m, ...) chassis_event_set(event, CHASSIS_MESSAGE_(m), __VA_ARGS__)
-#define chassis_json_add_message(to, name, m)                                                      \
-    chassis_json_add_message(to, name, CHASSIS_MESSAGE_(m))
+#define chassis_json_add_message(to, name, ...)                                                    \
+    chassis_json_add_message(to, name, CHASSIS_MESSAGE_((__VA_ARGS__)))
 #define chassis_message_copy(m, arena) chassis_message_copy(CHASSIS_MESSAGE_(m), arena)
 #define chassis_record_set(c, key, m, ...)                                                         \
     chassis_record_set(c, key, CHASSIS_MESSAGE_(m), __VA_ARGS__)
@@ -181,9 +181,9 @@ struct chassis_any_message_ {
     chassis_sql_list(db, q, arena, CHASSIS_MESSAGE_(m), __VA_ARGS__)
 #define chassis_sql_page(call, db, ...)                                                            \
     chassis_sql_page(call, db, CHASSIS_BEFORE_LAST_(__VA_ARGS__))
-#define chassis_stream_send(stream, m) chassis_stream_send(stream, CHASSIS_MESSAGE_(m))
-#define chassis_to_json(m, ...)        chassis_to_json(CHASSIS_MESSAGE_(m), __VA_ARGS__)
-/* clang-format on */
+#define chassis_stream_send(stream, ...)                                                           \
+    chassis_stream_send(stream, CHASSIS_MESSAGE_((__VA_ARGS__)))
+#define chassis_to_json(m, ...) chassis_to_json(CHASSIS_MESSAGE_(m), __VA_ARGS__)
 
 #ifdef __cplusplus
 }

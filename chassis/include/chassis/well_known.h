@@ -16,7 +16,6 @@
 
 #include <chassis/short_names.h>
 
-/* clang-format off: a table */
 typedef Google__Protobuf__Any google_Any;
 #define google_Any_descriptor google__protobuf__any__descriptor
 #define google_Any(...)       CHASSIS_LITERAL_(Google__Protobuf__Any, google_Any_descriptor, __VA_ARGS__)
@@ -112,6 +111,5 @@ typedef Google__Protobuf__UInt64Value google_UInt64Value;
     CHASSIS_LITERAL_(Google__Protobuf__UInt64Value, google_UInt64Value_descriptor, __VA_ARGS__)
 #define google_UInt64Value_new(...)                                                                \
     CHASSIS_NEW_(Google__Protobuf__UInt64Value, google_UInt64Value_descriptor, __VA_ARGS__)
-/* clang-format on */
 
 #endif

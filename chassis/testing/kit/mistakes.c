@@ -8,6 +8,7 @@
 
 #include "base/arena_checks.h"
 #include "proto/member.h"
+#include "rpc/context.h"
 #include "rpc/functions.h"
 #include "runtime/crash/handler.h"
 #include "testing/kit/kit.h"
@@ -144,12 +145,29 @@ static void print_stack(const struct crash_record *record, void *data)
     }
 }
 
+/* The service's own threads get none, since they have none in production. */
+static pthread_t test_thread;
+
+static struct chassis_call *lend_call(void)
+{
+    static struct chassis_call *call;
+    if (!pthread_equal(pthread_self(), test_thread)) {
+        return NULL;
+    }
+    if (call == NULL) {
+        call = chassis_context_new(&(struct chassis_context_options){.kind = "test"});
+    }
+    return call;
+}
+
 void mistakes_watch(void)
 {
     snprintf(program, sizeof program, "/proc/%d/exe", (int)getpid());
     crash_handler_install(
         &(struct crash_options){.version = "", .format = CRASH_CONSOLE, .recorded = print_stack});
     rpc_response_hook = check_response;
+    test_thread = pthread_self();
+    rpc_spare_call_hook = lend_call;
     if (!arena_has_sanitizer()) { /* which does better */
         chassis_arena_free_hook = overwrite_block;
     }

@@ -5,6 +5,7 @@ import contextlib
 import http.client
 import json
 import os
+import shutil
 import signal
 import struct
 from pathlib import Path
@@ -115,11 +116,11 @@ def failures_keep_their_details_and_texts(running):
     status, answer = post(front, "Search", {"hotelIds": ["overlook"]})
     check(status == 400 and [d["type"] for d in answer["details"]] == ["hotels.bookings.v1.Closed"],
           f"a function passes on the details: {answer}")
-    check(post(front, "Book", {"hotelId": "nowhere"})[0] == 200, "an event is emitted")
+    check(post(front, "Book", {"hotelId": "nowhere!" + "é" * 300})[0] == 200, "an event is emitted")
     wait_for("a dead letter", lambda: "booking" in dctl(catalyst.address, "dlq", "peek", "nights").out, 60)
     letters = dctl(catalyst.address, "dlq", "peek", "nights").out
-    check("no hotel 'nowhere'" in letters, f"its reason is the consumer's text: {letters}")
-    check("no hotel 'nowhere'" in front.output(), "and so is the log's")
+    check("no hotel 'nowhere!é" in letters, "its reason is the consumer's text, also a long one")
+    check("no hotel 'nowhere!" in front.output(), "and so is the log's")
 
 
 def a_misspelt_target_is_reported(running):
@@ -156,8 +157,8 @@ def the_compiler_checks_a_message(running):
     flags = run(["pkg-config", "--cflags", "chassis"],
                 env={"PKG_CONFIG_PATH": f"{os.environ['DRAFT_BUILD']}/lib/pkgconfig"}).out.split()
 
-    def compile_calls(language, *more):
-        return run(["cc", "-x", language, "-fsyntax-only", "-Wall", "-Wextra", "-Werror", *generated, *flags,
+    def compile_calls(language, *more, cc="cc"):
+        return run([cc, "-x", language, "-fsyntax-only", "-Wall", "-Wextra", "-Werror", *generated, *flags,
                     *more, folder / "calls.c"], seconds=300)
     for language, good in ("c", ["res", "any", "&res->base", "NULL"]), ("c++", ["any"]):
         for argument in good:
@@ -165,6 +166,9 @@ def the_compiler_checks_a_message(running):
             check(done.code == 0, f"{language} takes {argument} {done.err}")
         done = compile_calls(language, "-DCHASSIS_SHORT_NAMES", "-DARGUMENT=&res")
         check(done.code != 0 and "one & too many" in done.err, f"{language} refuses &res")
+    for compiler in filter(shutil.which, ["gcc", "clang"]):
+        done = compile_calls("c", "-DCHASSIS_SHORT_NAMES", "-DARGUMENT=front_Hotel(.id = any)", cc=compiler)
+        check(done.code == 0, f"{compiler} takes a literal {done.err}")
     check(compile_calls("c", "-DCHASSIS_SHORT_NAMES", "-DARGUMENT=&q").code != 0, "and another struct")
     done = compile_calls("c", "-DOWN", "-DARGUMENT=(char *)any")
     check(done.code == 0, f"without the option a program keeps its own names and casts {done.err}")

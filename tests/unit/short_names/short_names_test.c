@@ -69,6 +69,13 @@ FUNCTION(return_literal)
     return 0;
 }
 
+FUNCTION(return_listed_literal)
+{
+    CHASSIS_APPEND(res, parts, edges_Item());
+    res->parts[0] = edges_Item();
+    return 0;
+}
+
 FUNCTION(return_inner_literal)
 {
     res->payment_case = edges_Item_voucher_case;
@@ -85,8 +92,9 @@ static void a_literal_in_a_response_fails_the_call(struct chassis_test *t)
 #ifndef __SANITIZE_ADDRESS__
     expect(t, return_literal, CHASSIS_INTERNAL, "field 'box' is a literal");
     expect(t, return_inner_literal, CHASSIS_INTERNAL, "field 'box' is a literal");
+    expect(t, return_listed_literal, CHASSIS_INTERNAL, "field 'parts' is a literal");
 #else
-    (void)return_literal, (void)return_inner_literal;
+    (void)return_listed_literal, (void)return_literal, (void)return_inner_literal;
 #endif
     expect(t, fill_fields, 0, NULL);
 }
@@ -147,6 +155,9 @@ static void lists_grow(struct chassis_test *t)
         "\"parts\":[{\"name\":\"n0\"},{\"name\":\"n1\"}],\"byName\":{\"n0\":{\"name\":\"n0\"}}}");
     expect(t, append_to_shared_lists, 0, NULL);
     expect(t, append_in_turns, 0, NULL);
+    edges_Item *own = edges_Item_new();
+    CHASSIS_APPEND(own, names, "of the test");
+    chassis_test_equal(t, (int64_t)own->n_names, 1);
 }
 
 /* ---- readers ---- */
@@ -182,6 +193,9 @@ FUNCTION(ignore_the_end)
         n++;
     }
     chassis_test_equal(test, n, 10);
+    struct chassis_stream_reader *second = read_feed(other, 0);
+    chassis_test_check(test, edges_feed__next(second) == NULL);
+    chassis_test_equal(test, chassis_stream_reader_end(second, NULL), CHASSIS_DATA_LOSS);
     return 0;
 }
 
@@ -200,6 +214,10 @@ static void a_broken_stream_is_not_overlooked(struct chassis_test *t)
     expect(t, stop_early, 0, NULL);
     expect(t, ignore_the_end, CHASSIS_DATA_LOSS, "broken off");
     expect(t, accept_the_failure, 0, NULL);
+    chosen = ignore_the_end;
+    chassis_test_event(t, &(struct chassis_event){.type = chassis_view_str("run")});
+    chassis_test_advance(t, 1000);
+    chassis_test_dead_letters(t, 1);
 }
 
 /* ---- slips ---- */

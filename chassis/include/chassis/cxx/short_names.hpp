@@ -77,7 +77,6 @@ void chassis_append_to_(ProtobufCMessage *message, E *const &list, const chassis
 
 /* Each ".field = value" becomes an assignment, so up to 24 may stand in any order. They are one
  * expression with the copy, which their temporaries therefore outlive. */
-/* clang-format off: tables */
 #define CHASSIS_LITERAL_(T, type, ...)                                                             \
     [&](T chassis_fields_) {                                                                       \
         chassis_fields_.base.descriptor = &(type);                                                 \
@@ -110,6 +109,5 @@ void chassis_append_to_(ProtobufCMessage *message, E *const &list, const chassis
 #define CHASSIS_SET_JOIN_(n)    CHASSIS_SET_##n##_
 #define CHASSIS_SET_NAME_(n)    CHASSIS_SET_JOIN_(n)
 #define CHASSIS_SET_EACH_(...)  CHASSIS_SET_NAME_(CHASSIS_SQL_COUNT_(__VA_ARGS__))(__VA_ARGS__)
-/* clang-format on */
 
 #endif
