@@ -92,6 +92,8 @@ void drs_connector_report_start(struct drs_connector *c);
 void drs_connector_advise(struct drs_connector *c, const char *lines);
 /* The warning stays until the next one. */
 void drs_connector_warn(struct drs_connector *c, const char *format, ...) CHASSIS_PRINTF(2, 3);
+/* Replaces the warning of changes that were dropped unread; "" ends it. No other warning hides it. */
+void drs_connector_report_gap(struct drs_connector *c, const char *text);
 
 uint64_t drs_connector_now_ms(void); /* monotonic */
 /* Waits for poll's `events` of `fd` (-1: none), a wake-up or the timeout.

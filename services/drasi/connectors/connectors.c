@@ -76,11 +76,21 @@ void drs_connector_report_start(struct drs_connector *c)
     update(c, &(enum drs_state){DRS_STATE_STARTING}, c->report.error, "");
 }
 
+static void set_warning(struct drs_connector *c, char *field, const char *text)
+{
+    if (update(c, NULL, field, text) && text[0] != '\0') {
+        chassis_log_warn(c->log, "warning", chassis_f_str("text", text));
+    }
+}
+
 void drs_connector_advise(struct drs_connector *c, const char *lines)
 {
-    if (update(c, NULL, c->report.advice, lines) && lines[0] != '\0') {
-        chassis_log_warn(c->log, "warning", chassis_f_str("text", lines));
-    }
+    set_warning(c, c->report.advice, lines);
+}
+
+void drs_connector_report_gap(struct drs_connector *c, const char *text)
+{
+    set_warning(c, c->report.gap, text);
 }
 
 void drs_connector_warn(struct drs_connector *c, const char *format, ...)
@@ -90,9 +100,7 @@ void drs_connector_warn(struct drs_connector *c, const char *format, ...)
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    if (update(c, NULL, c->report.warning, text) && text[0] != '\0') {
-        chassis_log_warn(c->log, "warning", chassis_f_str("text", text));
-    }
+    set_warning(c, c->report.warning, text);
 }
 
 static int attempt(struct drs_connector *c, struct chassis_error *err)

@@ -41,6 +41,7 @@ struct drs_connector_status {
     char error[CHASSIS_ERROR_TEXT_MAX];   /* "" = none */
     char warning[CHASSIS_ERROR_TEXT_MAX]; /* "" = none */
     char advice[CHASSIS_ERROR_TEXT_MAX];  /* about the other side's settings, a line each */
+    char gap[CHASSIS_ERROR_TEXT_MAX];     /* what the other side has dropped unread */
 };
 
 struct drs_connectors_options {

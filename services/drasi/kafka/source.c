@@ -4,6 +4,7 @@
  * same command as the changes before it.
  */
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -126,21 +127,21 @@ static bool lay_out(struct source *s, const struct chassis_buf *stored)
 static void warn_of_gaps(struct source *s)
 {
     const struct kafka_client *k = &s->client;
+    char text[CHASSIS_ERROR_TEXT_MAX] = "";
     for (const struct kafka_topic *t = k->topics; t < k->topics + k->n_topics; t++) {
         uint64_t lost = 0;
         for (size_t p = 0; p < t->n_partitions; p++) {
             lost += get(&s->feed.state, t->first + p, LOST);
         }
         if (lost != 0) {
-            drs_connector_warn(s->connector,
-                               "topic '%s' dropped up to %" PRIu64
-                               " messages unread" DRS_DEBEZIUM_GAP_ADVICE
-                               ". If this warning stays, delete the topic before that",
-                               t->name, lost);
-            return;
+            snprintf(text, sizeof text,
+                     "topic '%s' dropped up to %" PRIu64 " messages unread" DRS_DEBEZIUM_GAP_ADVICE
+                     ". If this warning stays, delete the topic before that",
+                     t->name, lost);
+            break;
         }
     }
-    drs_debezium_end_gap_warning(&s->debezium);
+    drs_connector_report_gap(s->connector, text);
 }
 
 /* The last message is read again, to see whether the topic is still the same. */
@@ -276,7 +277,6 @@ static int check(struct source *s, struct chassis_error *err)
         drs_debezium_end_snapshots(&s->debezium);
         drs_feed_end_set(&s->feed);
     }
-    warn_of_gaps(s); /* another warning may have replaced it */
     s->heard = s->had_snapshot = false;
     s->n_behind = 0;
     for (size_t i = 0; i < s->client.n_partitions; i++) {
@@ -337,7 +337,6 @@ static int follow(struct source *s, struct chassis_error *err)
         rc = rc == 0 && !idle ? take(s, &m, err) : rc;
         uint64_t now_ms = drs_connector_now_ms();
         if (rc == 0 && s->feed.loading && s->n_behind == 0) {
-            warn_of_gaps(s);
             rc = drs_feed_end_load(&s->feed, err);
         }
         if (rc == 0 && !s->feed.loading && (idle || now_ms >= committed_ms + BATCH_MS)) {

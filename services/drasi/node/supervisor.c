@@ -73,7 +73,10 @@ static void on_status(void *data, const struct drs_connector_spec *spec,
     }
     struct report *report = chassis_base_zalloc(sizeof *report);
     chassis_arena_init(&report->arena, NULL, 0, 0);
-    bool both = status->warning[0] != '\0' && status->advice[0] != '\0';
+    const char *incident = chassis_arena_printf(
+        &report->arena, "%s%s%s", status->gap,
+        status->gap[0] != '\0' && status->warning[0] != '\0' ? ". Also, " : "", status->warning);
+    bool both = incident[0] != '\0' && status->advice[0] != '\0';
     report->resource = spec->id;
     report->command = (struct drs_report){
         .kind = spec->role,
@@ -82,9 +85,9 @@ static void on_status(void *data, const struct drs_connector_spec *spec,
         .state = status->state,
         .error = chassis_arena_copy(&report->arena, chassis_view_str(status->error)),
         /* A final line break says that the first line is an incident, and no advice. */
-        .warnings = chassis_view_str(
-            chassis_arena_printf(&report->arena, "%s%s%s%s", status->warning, both ? "\n" : "",
-                                 status->advice, status->warning[0] != '\0' ? "\n" : "")),
+        .warnings = chassis_view_str(chassis_arena_printf(&report->arena, "%s%s%s%s", incident,
+                                                          both ? "\n" : "", status->advice,
+                                                          incident[0] != '\0' ? "\n" : "")),
     };
     drop_reports(s, spec->id);
     chassis_list_append(&s->reports, &report->link);

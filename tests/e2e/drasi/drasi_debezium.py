@@ -370,6 +370,17 @@ def a_load_of_an_expired_stream_warns(running):
     publish(*snapshot("first", "last", a=2, d=2))
     shows(rest, "a snapshot brings the others", a=2, d=2)
     becomes(lambda: warnings_of(rest), "", "and ends the warning")
+    dctl_ok(broker.address, "streams", "purge", "changes")
+    dctl_ok(rest.node.address, "sources", "load", "shop")
+    says(rest, "sources", "shop", "dropped the events 1 to 6 unread")
+    publish(event("c", {"v": 1}))
+    says(rest, "sources", "shop", "a change cannot be read")
+    check("dropped the events" in warnings_of(rest), "another warning does not hide it")
+    dctl_ok(broker.address, "streams", "delete", "changes")
+    dctl_ok(broker.address, "streams", "create", "changes")
+    publish(*snapshot("first", "last", a=3, d=3))
+    shows(rest, "a new stream is loaded", a=3, d=3)
+    becomes(lambda: "dropped the events" in warnings_of(rest), False, "which ends the warning too")
 
 
 def timers_wait_behind_an_open_transaction(running):

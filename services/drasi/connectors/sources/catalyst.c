@@ -229,7 +229,7 @@ static int add_envelope(struct source *s, struct drs_feed_change change,
     }
     if (!s->feed.loading && drs_debezium_begins_snapshot(&s->debezium)) {
         set_gap(s, 0, 0); /* an older snapshot, in a load, may be that of one table only */
-        drs_debezium_end_gap_warning(&s->debezium);
+        drs_connector_report_gap(s->feed.connector, "");
     }
     int rc = drs_debezium_add(&s->debezium, change, true, arena, err);
     if (mark == DRS_SNAPSHOT_LAST) {
@@ -287,12 +287,14 @@ static int take(struct source *s, const EVENTS(Delivery) * delivery, struct chas
 
 static void warn_of_gap(struct source *s)
 {
+    char text[CHASSIS_ERROR_TEXT_MAX] = "";
     if (state_at(s, GAP_LAST) != 0) {
-        drs_connector_warn(s->feed.connector,
-                           "stream '%s' dropped the events %" PRIu64 " to %" PRIu64 " unread%s",
-                           s->stream, state_at(s, GAP_FIRST), state_at(s, GAP_LAST),
-                           s->has_envelopes ? DRS_DEBEZIUM_GAP_ADVICE " of all tables" : "");
+        snprintf(text, sizeof text,
+                 "stream '%s' dropped the events %" PRIu64 " to %" PRIu64 " unread%s", s->stream,
+                 state_at(s, GAP_FIRST), state_at(s, GAP_LAST),
+                 s->has_envelopes ? DRS_DEBEZIUM_GAP_ADVICE " of all tables" : "");
     }
+    drs_connector_report_gap(s->feed.connector, text);
 }
 
 /* What lies below `offset` was read before, except for the hole where the gap begins. */

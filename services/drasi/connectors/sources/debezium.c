@@ -173,14 +173,6 @@ bool drs_debezium_begins_snapshot(const struct drs_debezium *d)
     return d->last.snapshot == DRS_SNAPSHOT_FIRST && !d->last.routed && has_whole_snapshots(d);
 }
 
-/* Only the connector's thread writes the warning, so it is read without the lock. */
-void drs_debezium_end_gap_warning(struct drs_debezium *d)
-{
-    if (strstr(d->connector->report.warning, DRS_DEBEZIUM_GAP_ADVICE) != NULL) {
-        drs_connector_warn(d->connector, "%s", "");
-    }
-}
-
 /* Returns the length of the list if the label is not in it. */
 static size_t find_replacing(const struct drs_debezium *d, const char *label)
 {

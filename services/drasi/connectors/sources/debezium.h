@@ -39,8 +39,6 @@ int drs_debezium_add(struct drs_debezium *d, struct drs_feed_change change, bool
 /* Whether the event that was read last begins a snapshot that makes up for dropped events. In a topic
  * that may have other tables too, none does. */
 bool drs_debezium_begins_snapshot(const struct drs_debezium *d);
-/* Removes the source's warning if it has DRS_DEBEZIUM_GAP_ADVICE. */
-void drs_debezium_end_gap_warning(struct drs_debezium *d);
 /* No more rows of a snapshot are expected. The next commit shows queries the result. */
 void drs_debezium_end_snapshots(struct drs_debezium *d);
 
