@@ -51,7 +51,7 @@ class Platform:
         def findings():
             done = self.dctl.execute("dctl", "status", "-o", "json")
             found = {f["id"] for f in done.json()["findings"]} if done.out else {done.err}
-            # On a busy machine a node can miss the founding. It then enters as a repaired one.
+            # A node that resolves the names of the others late can miss the founding, and count as repaired.
             return {name for name in found if not name.startswith("node-repaired/")}
         return self.until("no finding", lambda: findings() <= self.expected)
 

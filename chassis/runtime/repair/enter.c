@@ -75,7 +75,8 @@ static int note_beginning(struct joiner *j, const struct join_decision *d,
         s->learner = d->former != NULL && d->former->stays_learner;
         s->former = 0;
     }
-    if (!begun && d->former != NULL) {
+    bool is_repair = !begun && d->former != NULL && !j->saw_all_empty;
+    if (is_repair) {
         s->repaired = joiner_now();
     }
     s->former = d->former != NULL ? d->former->id : s->former;
@@ -84,7 +85,7 @@ static int note_beginning(struct joiner *j, const struct join_decision *d,
         repair_peers_add(&s->peers, status->nodes[i]->name, status->nodes[i]->peer_address);
     }
     int rc = repair_state_write(j->folders.data, s, err);
-    if (rc == 0 && !begun && d->former != NULL && j->data == JOIN_DATA_NONE) {
+    if (rc == 0 && is_repair && j->data == JOIN_DATA_NONE) {
         note_loss(j);
     }
     return rc;

@@ -4,6 +4,7 @@ import hmac
 import json
 import os
 import shutil
+import signal
 import time
 from pathlib import Path
 
@@ -67,6 +68,24 @@ def a_cluster_is_founded_by_all_and_only_once(running):
     d.spawn()
     all_vote([d, a, b, c])
     has(a, ["first"])
+
+
+def a_node_that_misses_the_founding_reports_no_repair(running):
+    cluster = cluster_of(running, flags=AUTO)
+    a, b, c = cluster.nodes
+    for node in cluster.nodes:
+        node.spawn()
+    wait_for("three empty nodes", lambda: "founds a cluster" in c.tail(), PATIENCE, 0.05)
+    c.server.process.send_signal(signal.SIGSTOP)
+    for node in (a, b):
+        node.kill()
+        node.flags = [flag for flag in node.flags if flag not in AUTO]  # they found without asking
+        node.spawn()
+    for node in (a, b):
+        node.listening().wait_ready(PATIENCE)
+    c.server.process.send_signal(signal.SIGCONT)
+    numbers = all_vote(cluster.nodes)
+    check(not c.metric("chassis_data_lost_timestamp_seconds"), f"it has lost no data: {numbers}")
 
 
 def a_waiting_node_ends_a_stream_without_a_hello(running):
@@ -326,6 +345,10 @@ def waiting_nodes_join_one_that_is_restored(running):
         waits(a, "raft.new_cluster is false")
         done = run([*a.argv(), "--restore", "-"], stdin="", cwd=a.directory)
         check(done.code == 2 and "only with -i" in done.err, "an empty input is refused")
+        done = run(["bash", "-c", '"$0" cluster backup - --endpoint "$1" | head -c -1 | "${@:2}"',
+                    f"{processes.BIN}/dctl", source.address, *a.argv(), "--restore", "-", "--raft.members="],
+                   cwd=a.directory)
+        check(done.code == 1 and "not restored" in done.err, f"so is one that is cut: {done.err.strip()}")
         pipe_backup(source, a)
         all_vote(cluster.nodes, b)
         if program == "blueprint":
@@ -404,4 +427,5 @@ main(a_cluster_is_founded_by_all_and_only_once, one_empty_disk_is_repaired_and_t
      an_interrupted_repair_goes_on, a_wrong_clock_and_a_port_for_peers_do_not_hinder, a_learner_stays_one,
      catalyst_gets_its_events_back, drasi_says_in_the_status_why_it_waits, draco_gets_its_files_back,
      a_service_of_a_user_repairs_itself, a_waiting_node_ends_a_stream_without_a_hello,
-     a_draco_that_missed_the_founding_joins, waiting_nodes_join_one_that_is_restored)
+     a_draco_that_missed_the_founding_joins, waiting_nodes_join_one_that_is_restored,
+     a_node_that_misses_the_founding_reports_no_repair)
