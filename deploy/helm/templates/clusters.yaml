@@ -16,6 +16,9 @@ spec:
 {{- if and (lt (int $values.replicas) $running) (ne (int $values.shrinkTo) (int $values.replicas)) }}
 {{- fail (printf "%s has %d nodes, and stopping some may cost the majority. First run dctl cluster remove for each pod from %s-%s-%d on, then add --set %s.shrinkTo=%d" $name $running $.Release.Name $name (int $values.replicas) $name (int $values.replicas)) }}
 {{- end }}
+{{- if and $values.shrinkTo (lt (int $values.shrinkTo) (int $values.replicas)) }}
+{{- fail (printf "%s.shrinkTo is less than %s.replicas, and would confirm a later mistake: remove it, or add --set %s.shrinkTo=%d" $name $name $name (int $values.replicas)) }}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet

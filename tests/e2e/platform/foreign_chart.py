@@ -89,7 +89,8 @@ def the_values_of_0_8_0_still_work(running):
 def helm_refuses_mistakes(running):
     check(run([HELM, "lint", "--strict", CHART, "--set=image.repository=draft"]).code == 0, "helm lint")
     for setting, cause in (("image.tag=1", "set image.repository"), ("blueprint.replica=5", "replica"),
-                           ("blueprint.replicas=0", "minimum"), ("fuse.podTemplate.labels.a=b", "labels")):
+                           ("blueprint.replicas=0", "minimum"), ("fuse.podTemplate.labels.a=b", "labels"),
+                           ("image.repository=a,blueprint.shrinkTo=1", "would confirm a later mistake")):
         done = run([HELM, "template", CHART, f"--set={setting}"])
         check(done.code != 0 and cause in done.err, f"{setting} is refused")
 
@@ -110,8 +111,19 @@ def helm_passes_values_on_as_they_were_written(running):
           "a misspelt key is named")
 
 
+def the_guide_keeps_no_backup_that_was_cut(running):
+    guide = Path(CHART, "../../docs/guide/containers.md").read_text()
+    commands = next(block for block in guide.split("\n\n") if "cluster backup -" in block)
+    kubectl = 'kubectl() { printf ab; [[ $* = *draco ]] || printf c; echo "backed up 3 bytes, up" >&2; }\n'
+    folder = Path(running.directory("backups"))
+    done = run(["bash", "-c", kubectl + commands], cwd=folder)
+    check(sorted(file.stem for file in folder.glob("*.draft")) == ["blueprint", "catalyst", "drasi"] and
+          "no backup of draco" in done.out, "only whole files get their names")
+
+
 if not os.access(HELM, os.X_OK):
     print("skipped: needs helm")
     raise SystemExit(77)
 main(a_pod_is_ready_only_when_its_name_resolves, a_pod_template_is_merged, the_values_of_0_8_0_still_work,
-     helm_refuses_mistakes, helm_passes_values_on_as_they_were_written)
+     helm_refuses_mistakes, helm_passes_values_on_as_they_were_written,
+     the_guide_keeps_no_backup_that_was_cut)
