@@ -5,10 +5,7 @@
 #include "drasi/operators/grace.h"
 #include "drasi/operators/history.h"
 
-enum {
-    PERIOD_MIN_MS = 1000,
-    USUAL_WAIT_MS = 1000, /* of a timer for a source that is not behind */
-};
+enum { PERIOD_MIN_MS = 1000 };
 
 /* What is remembered of one row. */
 struct memory {
@@ -270,7 +267,8 @@ static int64_t renew(struct memory *m, const struct drs_row *row, int64_t time_m
             /* A load is one change set, which has the time of its newest element. */
             bool in_step = run->held_memory != 0 && row->time_ms != 0;
             stored.set_ms = m->wakes != 0 ? drs_timer_set_ms(m->old) : stored.set_ms;
-            drs_grace_date_timer(m->old, in_step ? MIN(row->time_ms, time_ms) : time_ms, &stored);
+            drs_grace_date_timer(run, m->old, in_step ? MIN(row->time_ms, time_ms) : time_ms,
+                                 &stored);
         }
     } else if (reset_text_deadlines(m, row) || gains_timers(m)) {
         m->retyped = true; /* its comparisons get their timers, which is no history */
@@ -299,14 +297,15 @@ static bool wakes_are_timers(const struct drs_run *run)
     return run->predecessor == 0;
 }
 
-/* Whether a change ends or postpones a timer that was due before it, and still waits for a source.
- * Within a grace period, that is intended. */
+/* Whether a change ends or postpones a timer that was due before it, and still waits for a source
+ * or a grace period. For a sender's change within that period, this is intended. */
 static bool drops_timer(const struct memory *m, int64_t from_ms, int64_t to_ms)
 {
     const struct drs_run *run = m->run;
-    return from_ms > MAX(run->watermark_ms, 0) && from_ms < run->time_ms &&
-           from_ms < run->wall_ms - USUAL_WAIT_MS && (to_ms == 0 || to_ms > from_ms) &&
-           run->time_ms > drs_grace_end_ms(run, m->old);
+    int64_t moment_ms = drs_timer_moment_ms(m->old);
+    return from_ms > MAX(run->watermark_ms, 0) && moment_ms < run->time_ms &&
+           moment_ms < run->wall_ms - DRS_USUAL_WAIT_MS && (to_ms == 0 || to_ms > moment_ms) &&
+           !drs_grace_awaits_change(run, m->old);
 }
 
 /* `has_run`: the old timer has left the table already. */

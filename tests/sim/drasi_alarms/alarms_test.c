@@ -435,6 +435,8 @@ static void read_sources(struct world *w)
             }
             int64_t round_ms = w->sources[source].merge.requested_ms;
             more |= read_log(w, source) || round_ms != w->sources[source].merge.requested_ms;
+            struct outage *o = &w->history.outages[source];
+            o->heard_s = w->now_s < o->began_s && !has_backlog(w, source) ? w->now_s : o->heard_s;
         }
         more &= !w->has_stalls;
     }

@@ -35,6 +35,20 @@ static bool may_wait(const struct history *h, const struct rule *rule, int due_s
     return until_s != due_s && time_s <= until_s;
 }
 
+/* Whether a grace period has done its work: the timer fell due when a source may have been down, and
+ * the change at `time_s` came when that was back. */
+static bool is_averted(const struct history *h, const struct rule *rule, int due_s, int time_s)
+{
+    for (int i = 0; i < SOURCES; i++) {
+        const struct outage *o = &h->outages[i];
+        if ((model_list_sources(rule) >> i & 1) && o->resumed_s != 0 && due_s >= o->heard_s - 1 &&
+            time_s >= o->resumed_s - 1) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Clears the seconds in which this source speaks against the alarm. */
 static void apply_source(const struct history *h, const struct rule *rule, int source, int id,
                          bool right[END_S])
@@ -132,10 +146,11 @@ static const char *check_period(const struct history *h, const struct rule *rule
             return NULL;
         }
     }
-    if (may_wait(h, rule, from_s, to_s)) {
+    bool has_waited = may_wait(h, rule, from_s, to_s);
+    if (has_waited && is_averted(h, rule, from_s, to_s)) {
         return NULL;
     }
-    if (is_ordered(h, rule)) {
+    if (!has_waited && is_ordered(h, rule)) {
         return "was left out of an ordered log";
     }
     return find_second(r->warned, from_s - SPAN_S, true) == END_S ? "was lost unseen" : NULL;

@@ -25,6 +25,7 @@ struct history {
         int began_s, resumed_s; /* the source took no commits between these; the table has none */
         bool frozen;            /* else it was stopped */
         int read_s;             /* the last second before it in which no source was late */
+        int heard_s;            /* the last one in which this source had no backlog */
         bool unnoticed;         /* records were frozen while nobody asked */
     } outages[SOURCES];
     bool has_lags; /* an ordered log was late while another went on */
