@@ -412,6 +412,11 @@ static int follow(struct source *s, struct chassis_error *err)
     bool may_repeat = m->has_session;
     int rc = 0;
     s->grace_end_ms = s->feed.first ? 0 : drs_connector_now_ms() + DRS_GRACE_MS;
+    if (!s->feed.first &&
+        chassis_consensus_version(s->connector->consensus) >= DRS_ENGINE_READINGS) {
+        s->feed.resumed_ms = drs_watermark_now_ms(s->connector); /* queued messages come first */
+        s->feed.grace_ms = DRS_GRACE_MS;
+    }
     while (rc == 0) {
         uint64_t now_ms = drs_connector_now_ms();
         rc = m->n == 0 ? mqtt_send(m, err) : 0;

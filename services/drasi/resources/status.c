@@ -6,7 +6,7 @@
 #include "drasi/machine/delays.h"
 #include "drasi/resources/resources.h"
 
-enum { DAY_MS = 24 * 3600 * 1000 };
+enum { DAY_MS = 24 * 3600 * 1000, LOAD_MS = 30000 };
 
 int drs_resource_find(struct chassis_txn *txn, const char *container, enum drs_kind kind,
                       const char *name, struct chassis_arena *arena,
@@ -102,13 +102,19 @@ static const char *review_keys(const struct drs_spec *spec, struct drs_value key
                     : NULL;
 }
 
+static bool has_kind(const struct drs_spec *spec, const char *kind, struct chassis_arena *arena,
+                     struct drs_value *ret_body)
+{
+    return drs_json_parse(spec->body, arena, ret_body, NULL) == 0 &&
+           drs_value_same(drs_value_get(*ret_body, "kind"), drs_text(chassis_view_str(kind)));
+}
+
 static void warn_of_missed_jobs(struct chassis_txn *txn, const struct drs_resource *reaction,
                                 struct drs_warnings *warnings, struct chassis_arena *arena)
 {
     const struct drs_word *names = reaction->spec.queries.items;
     struct drs_value body;
-    if (drs_json_parse(reaction->spec.body, arena, &body, NULL) != 0 ||
-        !drs_value_same(drs_value_get(body, "kind"), drs_text(chassis_view_str("Draco")))) {
+    if (!has_kind(&reaction->spec, "Draco", arena, &body)) {
         return;
     }
     struct drs_value keys = drs_value_get(drs_value_get(body, "properties"), "keyColumns");
@@ -125,6 +131,28 @@ static void warn_of_missed_jobs(struct chassis_txn *txn, const struct drs_resour
                                                            CHASSIS_VIEW_ARG(names[i].text), why)));
         }
     }
+}
+
+/* Whether a source Blueprint of the query was loaded at this time or later. It loads after each start
+ * of Drasi, and gets only the last write of a record. That drops the timers of healthy writers too. */
+static bool has_reloaded(struct chassis_txn *txn, const struct drs_resource *query, int64_t time_ms,
+                         struct chassis_arena *arena)
+{
+    const struct drs_subscription *subscriptions = query->spec.subscriptions.items;
+    for (size_t i = 0; i < query->spec.subscriptions.n; i++) {
+        struct chassis_error ignored = {0}; /* the query's state shows a missing source */
+        struct drs_source_progress progress;
+        struct drs_resource source;
+        struct drs_value body;
+        if (drs_read_resource(txn, DRS_KIND_SOURCE, subscriptions[i].source, arena, &source,
+                              &ignored) == 0 &&
+            has_kind(&source.spec, "Blueprint", arena, &body) &&
+            drs_read_source(txn, source.number, arena, &progress, &ignored) == 0 &&
+            time_ms < progress.snapshot_ms + LOAD_MS) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static int warn_of_delays(struct chassis_txn *txn, const struct drs_resource *query,
@@ -160,12 +188,15 @@ static int warn_of_delays(struct chassis_txn *txn, const struct drs_resource *qu
         drs_warn(warnings, arena, chassis_view_str(text));
     }
     if (progress->dropped_ms != 0 && now_ms - progress->dropped_ms < DAY_MS) {
-        status->incident = chassis_arena_printf(
+        char *text = chassis_arena_printf(
             arena,
             "within the last day, due timers were dropped (%" PRIu64 " in all), because their rows "
             "changed while they waited for a source: short alarms may be left out",
             progress->dropped_timers);
-        drs_warn(warnings, arena, chassis_view_str(status->incident));
+        drs_warn(warnings, arena, chassis_view_str(text));
+        if (!has_reloaded(txn, query, progress->dropped_ms, arena)) {
+            status->incident = text;
+        }
     }
     return rc;
 }

@@ -121,6 +121,17 @@ def an_outage_of_blueprint_is_no_silence(running):
     rest.node.start()
     judge("stopped", in_time)
 
+    watch_worker("busy")
+    rest.query("seen", "MATCH (t:Value {key: 'busy'}) RETURN 1", ["busy-none"])
+    wait_for("the record", lambda: rest.rows("seen"), 60, 0.1)
+    rest.node.kill()
+    outlast(5.5)
+    dctl_ok(blueprint.endpoint, "kv", "set", "busy", "alive")
+    rest.node.start()
+    wait_for("an alarm after the load", lambda: rest.rows("busy-none"), 60, 0.1)
+    check(not any("timers-dropped" in name for name in findings(blueprint.endpoint)),
+          "a stop of Drasi alone is no finding")
+
 
 def backlogs_are_merged_by_time(running):
     """A table and a stream change in turns while Drasi is down. Another stream is idle."""

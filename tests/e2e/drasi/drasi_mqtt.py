@@ -169,6 +169,7 @@ def a_queue_overflows_during_a_stop(running):
     says(rest, "sources", "house", warning)
     becomes(lambda: rest.rows("open"), [{"id": "c"}, {"id": "d"}], "timers run")
     check(sorted(drasi.ever_added(rest, "open")) == ["c", "d"], "after the queue")
+    check("timers were dropped" not in str(rest.status("continuousQueries", "open")), "as was intended")
     check(values(rest)["b"] == "closed", "an old retained value replaces no newer one")
     draco.restart_later(rest.node, 130)
     says(rest, "sources", "house", warning)
