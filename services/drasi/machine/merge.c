@@ -10,6 +10,11 @@ enum {
     EXACT_TURNS = 1000,
     SPEED = 4,
     TURN_MAX_MS = 250,
+    /* A peer with a steady lag would hold this source back for ever. So within PACE_MS the merge must
+     * cover PROGRESS_MIN_MS of the logs. Otherwise it is left off for the next PAUSE_MS of them. */
+    PACE_MS = 30000,
+    PROGRESS_MIN_MS = 45000,
+    PAUSE_MS = 600000,
 };
 
 /* The first change begins a round however young it is, because a peer may have a backlog. */
@@ -58,7 +63,7 @@ static int find_peers(struct drs_merge *round, const struct drs_merge *last,
 int drs_merge_begin_round(struct drs_merge *merge, struct chassis_txn *txn, uint64_t source,
                           int64_t now_ms, struct chassis_error *err)
 {
-    struct drs_merge round = {.requested_ms = now_ms};
+    struct drs_merge round = {.requested_ms = now_ms, .pace = merge->pace};
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
     int rc = find_peers(&round, merge, txn, source, &arena, err);
@@ -113,6 +118,20 @@ static int read_peers(struct drs_merge *merge, struct chassis_txn *txn, int64_t 
     return 0;
 }
 
+/* Notes how far the merge has come in the logs. False if it is too slow to catch up. */
+static bool keep_pace(struct drs_merge_pace *pace, int64_t reached_ms, int64_t now_ms)
+{
+    bool is_new = pace->polled_ms == 0 || now_ms - pace->polled_ms > DRS_MERGE_TIMEOUT_MS;
+    bool is_over = !is_new && now_ms - pace->began_ms >= PACE_MS;
+    bool is_slow = is_over && reached_ms - pace->reached_ms < PROGRESS_MIN_MS;
+    if (is_new || is_over) {
+        pace->began_ms = now_ms;
+        pace->reached_ms = reached_ms;
+    }
+    pace->polled_ms = now_ms;
+    return !is_slow;
+}
+
 int drs_merge_poll(struct drs_merge *merge, struct chassis_txn *txn, int64_t logged_ms,
                    int64_t now_ms, struct chassis_error *err)
 {
@@ -121,6 +140,11 @@ int drs_merge_poll(struct drs_merge *merge, struct chassis_txn *txn, int64_t log
     chassis_arena_init(&arena, NULL, 0, 0);
     int rc = read_peers(merge, txn, needed_ms, now_ms, &arena, &least_ms, err);
     chassis_arena_fini(&arena);
+    if (rc == 0 && !keep_pace(&merge->pace, MIN(least_ms, needed_ms), now_ms)) {
+        merge->requested_ms += PAUSE_MS;
+        merge->allowed_ms = INT64_MAX;
+        return 0;
+    }
     if (rc != 0 || least_ms < needed_ms) {
         return rc;
     }

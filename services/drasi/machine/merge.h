@@ -22,6 +22,10 @@ struct drs_merge {
     int64_t allowed_ms;   /* changes up to this time need not wait */
     uint64_t turns;       /* of this round */
     int64_t turn_ms;      /* when the last one began */
+    struct drs_merge_pace {
+        int64_t began_ms, polled_ms; /* of a series of polls, which may span rounds */
+        int64_t reached_ms;          /* the time in the logs when it began */
+    } pace;
     size_t n_peers;
     struct drs_merge_peer {
         uint64_t source;

@@ -1,5 +1,6 @@
 /* Timers that wait for their sources, and comparisons with the clock. */
 #include "drasi/machine/delays.h"
+#include "drasi/machine/merge.h"
 #include "script.h"
 
 #define UNPAID "MATCH (o:O) WHERE drasi.trueFor(o.open, duration('PT15S')) RETURN elementId(o)"
@@ -212,6 +213,37 @@ static void only_the_timers_of_an_outage_wait_for_its_grace_period(void **state)
     expect("q", "+ (unpaid, null)");
     expect("due", "+ (missed)");
     assert_int_equal(progress_of("q").dropped_timers + progress_of("due").dropped_timers, 0);
+}
+
+/* Returns how many seconds a new change waits for `db`, which is 10 minutes behind and reads its log at
+ * this speed. */
+static int wait_for_turn(int speed)
+{
+    int64_t watermark_ms = rig.now_ms;
+    db_catches_up();
+    pass(600000);
+    const int64_t logged_ms = rig.now_ms;
+    struct drs_merge merge = {logged_ms, .n_peers = 1};
+    merge.peers[0].source = rig_resource(&rig, DRS_KIND_SOURCE, "db").number;
+    merge.peers[0].timeout_ms = DRS_MERGE_TIMEOUT_MS;
+    int seconds = 0;
+    for (; !drs_merge_allows(&merge, logged_ms); seconds += 5) {
+        pass(5000);
+        send((struct drs_changes){.watermark_ms = watermark_ms += speed * 5000LL});
+        assert_int_equal(drs_merge_poll(&merge, rig_txn(&rig), logged_ms, rig.now_ms, NULL), 0);
+    }
+    if (speed == 1) { /* the changes that have come meanwhile must not wait again */
+        assert_false(drs_merge_needs_round(&merge, logged_ms + 1000, rig.now_ms));
+    }
+    return seconds;
+}
+
+static void a_merge_waits_only_for_a_source_that_catches_up(void **state)
+{
+    rig.version = DRS_ENGINE_NEWEST;
+    add_db();
+    assert_int_equal(wait_for_turn(1), 35); /* as a replica with a steady lag */
+    assert_int_equal(wait_for_turn(4), 150);
 }
 
 /* Its old log must give the same events when a newer node applies it. */
@@ -522,6 +554,7 @@ int main(void)
         SCRIPT_TEST(a_bootstrap_waits_briefly_and_then_takes_the_time_of_its_data),
         SCRIPT_TEST(senders_deliver_first_after_an_outage),
         SCRIPT_TEST(only_the_timers_of_an_outage_wait_for_its_grace_period),
+        SCRIPT_TEST(a_merge_waits_only_for_a_source_that_catches_up),
         SCRIPT_TEST(in_an_older_cluster_all_timers_wait_for_a_grace_period),
         SCRIPT_TEST(true_since_keeps_the_first_time_of_a_spell),
         SCRIPT_TEST(changes_under_a_held_clock_keep_their_versions),
