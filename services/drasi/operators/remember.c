@@ -22,6 +22,7 @@ struct memory {
     const struct drs_value *calls_before; /* of that */
     uint64_t wakes;
     bool retyped; /* only its numbers have become exact, which is no history */
+    bool swept;   /* a load has removed it, which does not say when it went */
 };
 
 static int64_t time_of(const struct drs_run *run, const struct drs_row *row)
@@ -305,7 +306,7 @@ static bool drops_timer(const struct memory *m, int64_t from_ms, int64_t to_ms)
     int64_t moment_ms = drs_timer_moment_ms(m->old);
     return from_ms > MAX(run->watermark_ms, 0) && moment_ms < run->time_ms &&
            moment_ms < run->wall_ms - DRS_USUAL_WAIT_MS && (to_ms == 0 || to_ms > moment_ms) &&
-           !drs_grace_awaits_change(run, m->old);
+           (m->swept || !drs_grace_awaits_change(run, m->old));
 }
 
 /* `has_run`: the old timer has left the table already. */
@@ -454,6 +455,7 @@ static void update(struct drs_run *run, const struct drs_clause *clause, struct 
         emit(&m, *at[DRS_AFTER], DRS_AFTER, m.calls, out);
     } else if (at[DRS_BEFORE] != NULL) {
         replica_change_del(run->graph->change, &drs_table_memory, m.key);
+        m.swept = in_step;
     } else {
         struct drs_row row = drs_run_load_row(run, &old, clause->width_in);
         m.wakes = old.wakes + 1;
