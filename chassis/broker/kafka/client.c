@@ -41,30 +41,31 @@ static const char *advise_on_login(const char *failure)
                : "";
 }
 
-/* Runs on the library's threads. */
+/* Runs in the client's polls, without any lock. A log sink may publish, and that would deadlock on
+ * the library's own threads. */
 static void on_log(const rd_kafka_t *rk, int level, const char *facility, const char *text)
 {
     struct kafka_client *c = rd_kafka_opaque(rk);
-    bool failure = strcmp(facility, "FAIL") == 0 && level <= LOG_ERR;
-    bool gap = strcmp(facility, "OFFSET") == 0 && level <= LOG_WARNING;
-    pthread_mutex_lock(&c->mutex);
-    if (failure) {
+    const struct kafka_host *host = c->context->host;
+    char failure[KAFKA_TEXT_SIZE];
+    if (strcmp(facility, "FAIL") == 0 && level <= LOG_ERR) {
         bool login = strstr(text, "SASL") != NULL;
-        snprintf(c->failure, sizeof c->failure, "%s%s", login ? advise_on_login(text) : "", text);
-        text = c->failure;
+        snprintf(failure, sizeof failure, "%s%s", login ? advise_on_login(text) : "", text);
+        text = failure;
+        pthread_mutex_lock(&c->mutex);
+        memcpy(c->failure, failure, sizeof failure);
         c->login_failed_ns = login ? chassis_os_monotonic_ns() : c->login_failed_ns;
+        pthread_mutex_unlock(&c->mutex);
     }
-    const struct kafka_host *host = c->host;
-    if (host != NULL && gap) {
+    if (strcmp(facility, "OFFSET") == 0 && level <= LOG_WARNING) {
         host->counter_add(host->gaps, 1);
         kafka_log(host, WARN, "Kafka no longer has the events at a subscription's position",
                   chassis_f_str("text", text));
-    } else if (host != NULL && level <= LOG_WARNING && strcmp(facility, "CONFWARN") != 0) {
+    } else if (level <= LOG_WARNING && strcmp(facility, "CONFWARN") != 0) {
         kafka_log(host, WARN, "librdkafka", chassis_f_str("text", text));
-    } else if (host != NULL) {
+    } else {
         kafka_log(host, DEBUG, "librdkafka", chassis_f_str("text", text));
     }
-    pthread_mutex_unlock(&c->mutex);
 }
 
 /* The library has logged the cause already. Without this callback it would do so again. */
@@ -158,6 +159,7 @@ static int set_access(rd_kafka_conf_t *conf, const struct kafka_context *context
         "socket.keepalive.enable", "true",
         "socket.nagle.disable", "true",
         "log.thread.name", "false",
+        "log.queue", "true",
         NULL};
     /* clang-format on */
     int rc = set_properties(conf, properties, err);
@@ -200,7 +202,6 @@ int kafka_client_open(const struct kafka_context *context, rd_kafka_type_t type,
     char why[KAFKA_TEXT_SIZE];
     struct kafka_client *c = chassis_base_zalloc(sizeof *c);
     c->context = context;
-    c->host = context->host;
     c->owner = owner;
     pthread_mutex_init(&c->mutex, NULL);
     rd_kafka_conf_set_opaque(conf, c);
@@ -215,6 +216,7 @@ int kafka_client_open(const struct kafka_context *context, rd_kafka_type_t type,
         free_client(c);
         return rc;
     }
+    (void)rd_kafka_set_log_queue(c->rk, NULL);
     *ret_client = c;
     return 0;
 }
@@ -235,10 +237,7 @@ void kafka_client_close(struct kafka_client *c, uint64_t wait_ms)
 {
     struct chassis_future *destroyed = chassis_future_new();
     pthread_t thread;
-    pthread_mutex_lock(&c->mutex);
-    c->host = NULL;
-    c->owner = destroyed;
-    pthread_mutex_unlock(&c->mutex);
+    c->owner = destroyed; /* nobody polls any more, so no callback runs */
     if (kafka_thread_start("kafka-close", destroy_client, c, &thread, NULL) == 0) {
         pthread_detach(thread);
     } else {

@@ -39,7 +39,6 @@ struct kafka_client {
     void *owner;
     pthread_mutex_t mutex; /* guards the fields below */
     uint64_t login_failed_ns, renewed_ns;
-    const struct kafka_host *host; /* NULL once it is being closed */
     char failure[KAFKA_TEXT_SIZE]; /* of the last connection */
 };
 

@@ -73,6 +73,7 @@ static struct kafka_item *read_record(struct kafka_fetcher *f, const rd_kafka_me
     struct chassis_error why;
     why.code = 0;
     record.headers = f->headers;
+    f->spent = kafka_items_free(f->spent, 1); /* malloc hands its memory out again at once */
     struct kafka_item *item = kafka_item_new(&record, &why);
     f->n_invalid += why.code != 0;
     if (why.code != 0 && (f->n_invalid & (f->n_invalid - 1)) == 0) {
@@ -86,9 +87,10 @@ static struct kafka_item *read_record(struct kafka_fetcher *f, const rd_kafka_me
     return item;
 }
 
-/* Reads up to `room` records. Returns their number. */
+/* Reads up to `room` records. Returns their number. `end` gets the partition's end, if the batch
+ * stops there. */
 static size_t read_batch(struct kafka_fetcher *f, struct kafka_source *source, size_t room,
-                         struct kafka_item **items)
+                         struct kafka_item **items, int64_t *end)
 {
     size_t n = 0;
     rd_kafka_message_t *message;
@@ -96,8 +98,9 @@ static size_t read_batch(struct kafka_fetcher *f, struct kafka_source *source, s
         source->problem[0] = '\0';
         if (message->err == 0) {
             items[n++] = read_record(f, message);
+            *end = -1;
         } else if (message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF) {
-            source->caught_up_at = message->offset;
+            *end = message->offset;
         } else {
             snprintf(source->problem, sizeof source->problem, "%s",
                      rd_kafka_message_errstr(message));
@@ -118,13 +121,19 @@ bool kafka_fetcher_fill(struct kafka_fetcher *f)
     struct kafka_item *items[BATCH];
     bool more = false;
     pthread_mutex_lock(&g->mutex);
+    f->spent = g->window.spent;
+    g->window.spent = NULL;
     for (size_t i = 0; i < f->n_sources; i++) {
         size_t room = MIN(count_room(g, &f->sources[i]), BATCH);
         if (room != 0) {
             pthread_mutex_unlock(&g->mutex);
-            size_t n = read_batch(f, &f->sources[i], room, items);
+            int64_t end = -1;
+            size_t n = read_batch(f, &f->sources[i], room, items, &end);
             pthread_mutex_lock(&g->mutex);
             kafka_group_dispatch(g, items, n);
+            if (end >= 0) { /* passes the markers of transactions, and aborted records */
+                g->window.partitions[f->sources[i].partition]->next = end;
+            }
             room -= n;
         }
         f->sources[i].has_more = room == 0;
@@ -137,6 +146,7 @@ bool kafka_fetcher_fill(struct kafka_fetcher *f)
     }
     g->refill_below = g->window.n_items / 2;
     pthread_mutex_unlock(&g->mutex);
+    f->spent = kafka_items_free(f->spent, SIZE_MAX);
     return more;
 }
 
@@ -152,7 +162,7 @@ int64_t kafka_fetcher_count_lag(struct kafka_fetcher *f, rd_kafka_t *rk)
         int64_t monitored = kafka_monitor_get_end(g->monitor, g->topic, s->partition);
         pthread_mutex_lock(&g->mutex);
         const struct kafka_partition *p = g->window.partitions[s->partition];
-        lag += p->n_items + MAX(0, MAX(end, monitored) - MAX(p->next, s->caught_up_at));
+        lag += p->n_items + MAX(0, MAX(end, monitored) - p->next);
         pthread_mutex_unlock(&g->mutex);
     }
     return lag;

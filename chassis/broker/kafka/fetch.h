@@ -12,9 +12,8 @@
 struct kafka_source {
     int32_t partition;
     rd_kafka_queue_t *queue;
-    int64_t caught_up_at; /* the end when the library last reached it */
-    int64_t committed;    /* the offset of the last commit that was sent; -1 = none */
-    bool has_more;        /* the last batch has ended before the queue did */
+    int64_t committed; /* the offset of the last commit that was sent; -1 = none */
+    bool has_more;     /* the last batch has ended before the queue did */
     char problem[200];
 };
 
@@ -25,6 +24,7 @@ struct kafka_fetcher {
     struct chassis_event_attribute *headers; /* of one record */
     size_t headers_room;
     uint64_t n_invalid;
+    struct kafka_item *spent; /* taken from the window; only inside a fill */
 };
 
 /* Call before the library begins to fetch the partition. */

@@ -37,7 +37,7 @@ void kafka_filters_merge(struct kafka_filters *f, struct chassis_view text,
 const struct kafka_filter *kafka_filters_match(const struct kafka_filters *f,
                                                const struct chassis_event *event);
 
-/* A note is `draft1:WORD:FILTERS`. A member's client id is one, with the service's name as its
+/* A note is `draft1:WORD:FILTERS`. A member's client id is one, with `SERVICE/TOPIC` as its
  * word. The metadata of a committed offset is one, with the time at which the group began. */
 void kafka_note_write(const char *word, const struct kafka_filters *f, struct chassis_buf *out);
 /* False if another program has written the text. */

@@ -127,6 +127,7 @@ static void release_partitions(struct member *m)
         rd_kafka_consume_stop(m->topic, m->fetcher.sources[i].partition);
     }
     kafka_fetcher_clear(&m->fetcher);
+    m->join_failure.code = m->assigned ? 0 : m->join_failure.code; /* it was of another time */
     m->assigned = false;
     m->unassigned_ns = chassis_os_monotonic_ns();
 }
@@ -343,8 +344,10 @@ static int consume_events(struct member *m, struct chassis_error *err)
 static int open_client(struct member *m, struct chassis_error *err)
 {
     struct kafka_group *g = m->group;
-    struct chassis_buf id = {0};
-    kafka_note_write(g->context->service, &m->own, &id);
+    struct chassis_buf word = {0}, id = {0};
+    chassis_buf_printf(&word, "%s/%s", g->context->service, g->topic);
+    kafka_note_write((const char *)word.data, &m->own, &id);
+    chassis_buf_fini(&word);
     /* clang-format off */
     const char *const properties[] = {
         "group.id", g->name,

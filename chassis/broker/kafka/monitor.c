@@ -101,6 +101,7 @@ static bool ask_for_topics(struct kafka_monitor *m)
 {
     const rd_kafka_metadata_t *answer = NULL;
     rd_kafka_resp_err_t error = rd_kafka_metadata(m->client->rk, 0, NULL, &answer, TIMEOUT_MS);
+    rd_kafka_poll(m->client->rk, 0); /* its log has the cause of a failure */
     pthread_mutex_lock(&m->mutex);
     m->failures = error != 0 ? m->failures + 1 : 0;
     if (error != 0) {
@@ -172,9 +173,8 @@ static void *run_monitor(void *data)
 {
     struct kafka_monitor *m = data;
     for (bool answered = false; await_next_round(m, answered);) {
-        rd_kafka_poll(m->client->rk, 0);
-        kafka_client_renew_login(m->client);
         answered = ask_for_topics(m);
+        kafka_client_renew_login(m->client);
         if (answered) {
             ask_for_ends(m);
         }

@@ -6,7 +6,9 @@
 #include <chassis/uuid.h>
 
 #include "base/assert.h"
+#include "base/hex.h"
 #include "base/list.h"
+#include "base/prng.h"
 #include "broker/kafka/record.h"
 #include "os/future.h"
 #include "os/os.h"
@@ -20,6 +22,8 @@ struct outgoing {
     void *data;
     size_t bytes;
     uint64_t sent_ns;
+    struct outgoing *next_answered;
+    rd_kafka_resp_err_t answer;
     char topic[];
 };
 
@@ -31,6 +35,7 @@ struct kafka_producer {
     size_t bytes_max;
     struct chassis_task poll;
     atomic_bool poll_posted;
+    struct outgoing **answered_end; /* of the answers of the poll that is running */
 
     pthread_mutex_t mutex; /* guards the fields below */
     pthread_cond_t emptied;
@@ -118,16 +123,34 @@ static void on_delivery(rd_kafka_t *rk, const rd_kafka_message_t *message, void 
 {
     struct kafka_producer *p = ((struct kafka_client *)client)->owner;
     struct outgoing *o = message->_private;
+    o->answer = message->err;
+    *p->answered_end = o;
+    p->answered_end = &o->next_answered;
+}
+
+/* Takes the mutex once for all answers of a poll, because publishers hold it much of the time. */
+static void report_answers(struct kafka_producer *p, rd_kafka_t *rk)
+{
+    struct outgoing *first = NULL;
     char fatal[KAFKA_TEXT_SIZE];
+    p->answered_end = &first;
+    rd_kafka_poll(rk, 0);
+    p->answered_end = NULL;
     pthread_mutex_lock(&p->mutex);
-    forget_outgoing(p, o);
+    for (struct outgoing *o = first; o != NULL; o = o->next_answered) {
+        forget_outgoing(p, o);
+    }
     pthread_mutex_unlock(&p->mutex);
-    if (message->err == 0) {
-        report_outgoing(p->context->host, o, 0, "");
-    } else if (rd_kafka_fatal_error(rk, fatal, sizeof fatal) != 0) {
-        fail_outgoing(p, o, CHASSIS_UNAVAILABLE, fatal);
-    } else {
-        fail_outgoing(p, o, status_of(message->err), rd_kafka_err2str(message->err));
+    while (first != NULL) {
+        struct outgoing *o = first;
+        first = o->next_answered;
+        if (o->answer == 0) {
+            report_outgoing(p->context->host, o, 0, "");
+        } else if (rd_kafka_fatal_error(rk, fatal, sizeof fatal) != 0) {
+            fail_outgoing(p, o, CHASSIS_UNAVAILABLE, fatal);
+        } else {
+            fail_outgoing(p, o, status_of(o->answer), rd_kafka_err2str(o->answer));
+        }
     }
 }
 
@@ -167,7 +190,7 @@ static void poll_client(struct chassis_task *task)
     if (client == NULL) {
         return;
     }
-    rd_kafka_poll(client->rk, 0);
+    report_answers(p, client->rk);
     kafka_client_renew_login(client);
     if (rd_kafka_fatal_error(client->rk, cause, sizeof cause) != 0) {
         kafka_log(p->context->host, WARN, "the producer has failed, and is replaced",
@@ -260,6 +283,25 @@ static int produce_record(struct kafka_producer *p, struct outgoing *o, struct c
     return 0;
 }
 
+/* As chassis_uuid, but with one system call for many. One each would take a seventh of the time. */
+static void make_id(char out[CHASSIS_UUID_SIZE])
+{
+    static _Thread_local uint8_t pool[32][16];
+    static _Thread_local size_t left;
+    if (left == 0) {
+        chassis_base_random_bytes(pool, sizeof pool);
+        left = sizeof pool / sizeof *pool;
+    }
+    uint8_t *b = pool[--left];
+    b[6] = (uint8_t)((b[6] & 0x0f) | 0x40);
+    b[8] = (uint8_t)((b[8] & 0x3f) | 0x80);
+    out = hex_encode(b, 4, out);
+    for (size_t i = 4; i <= 10; i += 2) {
+        *out++ = '-';
+        out = hex_encode(b + i, i < 10 ? 2 : 6, out);
+    }
+}
+
 int kafka_producer_send(struct kafka_producer *p, const char *topic, struct chassis_view key,
                         const struct chassis_event *event, chassis_published_cb done, void *data,
                         struct chassis_error *err)
@@ -267,7 +309,7 @@ int kafka_producer_send(struct kafka_producer *p, const char *topic, struct chas
     char id[CHASSIS_UUID_SIZE];
     struct chassis_event whole = *event;
     if (whole.id.len == 0) {
-        chassis_uuid(id);
+        make_id(id);
         whole.id = chassis_view(id, sizeof id - 1);
     }
     whole.source = whole.source.len != 0 ? whole.source : chassis_buf_view(&p->source);

@@ -33,6 +33,13 @@ static bool is_trace(struct chassis_view name)
     return IS(name, "traceparent") || IS(name, "tracestate");
 }
 
+static bool is_structured(struct chassis_view content_type)
+{
+    static const char prefix[] = "application/cloudevents";
+    return content_type.len >= sizeof prefix - 1 &&
+           chassis_view_is_nocase(chassis_view(content_type.data, sizeof prefix - 1), prefix);
+}
+
 /* --- writing --- */
 
 struct chassis_view kafka_event_key(const struct chassis_event *event)
@@ -103,7 +110,11 @@ void kafka_record_write(const struct chassis_event *event,
                                     struct chassis_view value),
                         void *data)
 {
+    /* In `content-type`, that of a CloudEvent would make readers take the data for the event. */
+    const char *type_header =
+        is_structured(event->content_type) ? "ce_datacontenttype" : "content-type";
     struct chassis_buf text = {0};
+    chassis_buf_reserve(&text, 64);
     int64_t nanos = event->time_ns % ns_per_s; /* they count forward, also before 1970 */
     text_print_timestamp(event->time_ns / ns_per_s - (nanos < 0), (nanos + ns_per_s) % ns_per_s,
                          &text);
@@ -114,7 +125,7 @@ void kafka_record_write(const struct chassis_event *event,
         {chassis_view_str("ce_type"), event->type},
         {chassis_view_str("ce_time"), chassis_view(text.data + 1, text.len - 2)}, /* no quotes */
         {chassis_view_str("ce_subject"), event->subject},
-        {chassis_view_str("content-type"), event->content_type}};
+        {chassis_view_str(type_header), event->content_type}};
     for (size_t i = 0; i < ARRAY_LEN(fields); i++) {
         if (fields[i].value.len != 0) {
             add(data, fields[i].name, fields[i].value);
@@ -307,13 +318,6 @@ static void read_plain(struct reader *r, const struct kafka_record *record,
     e->data = chassis_arena_copy(r->arena, record->value);
     (void)set_attribute(r, chassis_view_str("subject"), record->key, NULL); /* if it is text */
     (void)set_attribute(r, chassis_view_str("datacontenttype"), content_type, NULL);
-}
-
-static bool is_structured(struct chassis_view content_type)
-{
-    static const char prefix[] = "application/cloudevents";
-    return content_type.len >= sizeof prefix - 1 &&
-           chassis_view_is_nocase(chassis_view(content_type.data, sizeof prefix - 1), prefix);
 }
 
 int kafka_record_read(const struct kafka_record *record, struct chassis_arena *arena,

@@ -18,7 +18,15 @@ static int check_answer(rd_kafka_resp_err_t error, const rd_kafka_topic_partitio
                       : 0;
 }
 
-static int read_members(rd_kafka_event_t *answer, struct kafka_start *start,
+/* Members of one group may read different topics. `word` is that of a member's client id. */
+static bool reads_topic(struct chassis_view word, const char *topic)
+{
+    size_t len = strlen(topic);
+    return word.len > len && word.data[word.len - len - 1] == '/' &&
+           memcmp(word.data + word.len - len, topic, len) == 0;
+}
+
+static int read_members(rd_kafka_event_t *answer, const char *topic, struct kafka_start *start,
                         struct chassis_error *err)
 {
     if (answer == NULL || rd_kafka_event_error(answer) != 0) {
@@ -34,10 +42,11 @@ static int read_members(rd_kafka_event_t *answer, struct kafka_start *start,
                                      rd_kafka_error_string(error));
         }
         for (size_t k = 0; k < rd_kafka_ConsumerGroupDescription_member_count(groups[i]); k++) {
-            struct chassis_view service, filters;
+            struct chassis_view word, filters;
             const char *id = rd_kafka_MemberDescription_client_id(
                 rd_kafka_ConsumerGroupDescription_member(groups[i], k));
-            if (kafka_note_read(chassis_view_str(id), &service, &filters)) {
+            if (kafka_note_read(chassis_view_str(id), &word, &filters) &&
+                reads_topic(word, topic)) {
                 kafka_filters_merge(&start->wanted, filters, start->retired_types);
             }
         }
@@ -46,7 +55,8 @@ static int read_members(rd_kafka_event_t *answer, struct kafka_start *start,
 }
 
 /* Adds the filters of the present members. A member that joins later causes a new assignment. */
-static int ask_for_members(rd_kafka_t *rk, struct kafka_start *start, struct chassis_error *err)
+static int ask_for_members(rd_kafka_t *rk, const char *topic, struct kafka_start *start,
+                           struct chassis_error *err)
 {
     rd_kafka_queue_t *queue = rd_kafka_queue_new(rk);
     rd_kafka_AdminOptions_t *options =
@@ -54,7 +64,7 @@ static int ask_for_members(rd_kafka_t *rk, struct kafka_start *start, struct cha
     (void)rd_kafka_AdminOptions_set_request_timeout(options, TIMEOUT_MS, NULL, 0);
     rd_kafka_DescribeConsumerGroups(rk, &start->group, 1, options, queue);
     rd_kafka_event_t *answer = rd_kafka_queue_poll(queue, 2 * TIMEOUT_MS);
-    int rc = read_members(answer, start, err);
+    int rc = read_members(answer, topic, start, err);
     rd_kafka_event_destroy(answer);
     rd_kafka_AdminOptions_destroy(options);
     rd_kafka_queue_destroy(queue);
@@ -144,7 +154,7 @@ int kafka_start_find(rd_kafka_t *rk, struct kafka_start *start,
         partitions->elems[i].offset = RD_KAFKA_OFFSET_INVALID;
     }
     if (start->group != NULL) {
-        CHASSIS_TRY(ask_for_members(rk, start, err));
+        CHASSIS_TRY(ask_for_members(rk, partitions->elems[0].topic, start, err));
         CHASSIS_TRY(ask_for_commits(rk, start, partitions, err));
     }
     CHASSIS_TRY(find_beginnings(rk, start->since_ms, partitions, err));

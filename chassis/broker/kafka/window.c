@@ -34,6 +34,16 @@ void kafka_item_free(struct kafka_item *item)
     free(item);
 }
 
+struct kafka_item *kafka_items_free(struct kafka_item *first, size_t n)
+{
+    for (; first != NULL && n != 0; n--) {
+        struct kafka_item *next = first->successor;
+        kafka_item_free(first);
+        first = next;
+    }
+    return first;
+}
+
 void kafka_queue_init(struct kafka_queue *q, const struct chassis_subscribe_options *o)
 {
     static const uint32_t backoff_ms[] = {100, 500, 2000, 10000, 30000, 60000};
@@ -59,6 +69,7 @@ void kafka_window_fini(struct kafka_window *w)
         free(w->partitions[i]);
     }
     free((void *)w->partitions);
+    kafka_items_free(w->spent, SIZE_MAX);
 }
 
 /* --- the states of an item --- */
@@ -114,7 +125,8 @@ static void remove_item(struct kafka_window *w, struct kafka_item *item)
     }
     uncount_item(w, item);
     chassis_list_remove(&item->link);
-    kafka_item_free(item);
+    item->successor = w->spent;
+    w->spent = item;
 }
 
 /* --- partitions --- */
@@ -156,13 +168,12 @@ void kafka_window_revoke(struct kafka_window *w)
 int64_t kafka_window_position(const struct kafka_window *w, int32_t partition)
 {
     const struct kafka_partition *p = w->partitions[partition];
-    chassis_list_foreach (it, &p->items) {
+    int64_t position = p->next;
+    chassis_list_foreach (it, &p->items) { /* all of them: offsets go back in a truncated log */
         const struct kafka_item *item = ITEM_OF(it, link);
-        if (!item->abandoned) {
-            return MIN(item->offset, p->next); /* offsets go back when a log is truncated */
-        }
+        position = item->abandoned ? position : MIN(position, item->offset);
     }
-    return p->next;
+    return position;
 }
 
 /* --- new items --- */

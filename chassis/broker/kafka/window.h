@@ -8,7 +8,7 @@
  *
  * Invariants: the position of a partition never passes an item that is in the window. With
  * `ordered`, an item is BLOCKED while an earlier one of its key is in the window.
- * Threads: one at a time. Ownership: the window frees the items that it is given.
+ * Threads: one at a time. Ownership: the window frees its items, unless the caller takes `spent`.
  */
 #ifndef CHASSIS_BROKER_KAFKA_WINDOW_H
 #define CHASSIS_BROKER_KAFKA_WINDOW_H
@@ -42,7 +42,7 @@ struct kafka_item {
     struct chassis_list queued; /* among the ready or the delayed */
     enum kafka_item_state state;
     struct kafka_queue *queue;
-    struct kafka_item *successor; /* the next one of its key */
+    struct kafka_item *successor; /* the next one of its key, or among the spent */
     int32_t partition;
     int64_t offset;
     struct chassis_view key;
@@ -58,7 +58,7 @@ struct kafka_item {
 struct kafka_partition {
     struct chassis_list items;
     unsigned n_items, n_foreign; /* without abandoned ones */
-    int64_t next;                /* the offset behind the last record that was fetched */
+    int64_t next;                /* the offset behind all that was fetched */
 };
 
 struct kafka_window {
@@ -68,11 +68,15 @@ struct kafka_window {
     size_t n_partitions;
     struct chassis_list delayed;            /* the first one is due first */
     unsigned n_items, n_running, n_burying; /* without abandoned ones */
+    /* Those that are gone. The thread that makes items frees them, which spares malloc's locks. */
+    struct kafka_item *spent;
 };
 
 /* Copies the record. If it is an invalid CloudEvent, `why` says so. */
 struct kafka_item *kafka_item_new(const struct kafka_record *record, struct chassis_error *why);
 void kafka_item_free(struct kafka_item *item);
+/* Frees up to `n` items of a chain of spent ones. Returns the rest. */
+struct kafka_item *kafka_items_free(struct kafka_item *first, size_t n);
 
 /* Takes the rules from the options, with Catalyst's defaults. */
 void kafka_queue_init(struct kafka_queue *q, const struct chassis_subscribe_options *options);

@@ -1,7 +1,8 @@
 /* bench_kafka_bare SERVERS EVENTS [GROUP]: librdkafka alone, on one thread, with the plugin's settings.
- * It publishes the same records, but with a constant id and time. With a group it consumes, and looks
- * up each record's type. */
+ * It publishes the same records, each with an id and a time of its own. With a group it consumes, and
+ * looks up each record's attributes. It neither copies nor validates them. */
 #include <librdkafka/rdkafka.h>
+#include <stdbool.h>
 #include <string.h>
 
 #include "work.h"
@@ -31,9 +32,30 @@ static void note_answer(rd_kafka_t *rk, const rd_kafka_message_t *message, void 
     }
 }
 
+/* The cheapest honest way: ids come from rand_r, and the date is printed once a second. */
+static void write_id_and_time(char id[37], char time[31])
+{
+    static unsigned seed;
+    static time_t printed;
+    struct timespec now;
+    struct tm parts;
+    clock_gettime(CLOCK_REALTIME, &now);
+    if (now.tv_sec != printed) {
+        printed = now.tv_sec;
+        strftime(time, 31, "%FT%T.000000000Z", gmtime_r(&now.tv_sec, &parts));
+    }
+    for (int i = 28; i >= 20; i--, now.tv_nsec /= 10) {
+        time[i] = (char)('0' + now.tv_nsec % 10);
+    }
+    for (int i = 0, bits = 0; i < 36; i++, bits >>= 4) {
+        bits = i % 6 == 0 ? rand_r(&seed) : bits;
+        id[i] = "0123456789abcdef-"[id[i] == '-' ? 16 : bits & 15];
+    }
+}
+
 static void publish_all(const char *servers)
 {
-    static char data[DATA_BYTES];
+    static char data[DATA_BYTES], id[] = "00000000-0000-0000-0000-000000000000", time[31];
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
     rd_kafka_conf_set_dr_msg_cb(conf, note_answer);
     rd_kafka_t *rk =
@@ -47,12 +69,10 @@ static void publish_all(const char *servers)
             continue;
         }
         const char *key = get_key(n++);
-        const char *const fields[] = {"ce_specversion", "1.0",
-                                      "ce_id",          "0b5e8a2e-6c3f-4d0a-9c1e-5b7f2a9d4e61",
-                                      "ce_source",      "/bench",
-                                      "ce_type",        TYPE,
-                                      "ce_time",        "2027-01-02T18:00:00.123456789Z",
-                                      "ce_subject",     key};
+        const char *const fields[] = {"ce_specversion", "1.0",    "ce_id",      id,
+                                      "ce_source",      "/bench", "ce_type",    TYPE,
+                                      "ce_time",        time,     "ce_subject", key};
+        write_id_and_time(id, time);
         rd_kafka_headers_t *headers = rd_kafka_headers_new(8);
         for (size_t i = 0; i < sizeof fields / sizeof *fields; i += 2) {
             rd_kafka_header_add(headers, fields[i], -1, fields[i + 1], -1);
@@ -72,6 +92,20 @@ static void publish_all(const char *servers)
     }
 }
 
+static bool is_wanted_event(const rd_kafka_message_t *message)
+{
+    static const char *const names[] = {"ce_specversion", "ce_id",      "ce_source",
+                                        "ce_time",        "ce_subject", "ce_type"};
+    rd_kafka_headers_t *headers = NULL;
+    const void *value = NULL;
+    size_t len = 0;
+    bool found = message->err == 0 && rd_kafka_message_headers(message, &headers) == 0;
+    for (size_t i = 0; found && i < sizeof names / sizeof *names; i++) {
+        found = rd_kafka_header_get_last(headers, names[i], &value, &len) == 0;
+    }
+    return found && strcmp(value, TYPE) == 0;
+}
+
 /* Its one queue is as large as the twelve of the plugin together. */
 static void consume_all(const char *servers, const char *group)
 {
@@ -86,15 +120,10 @@ static void consume_all(const char *servers, const char *group)
     rd_kafka_subscribe(rk, topics);
     while (n_done < n_events) {
         rd_kafka_message_t *message = rd_kafka_consumer_poll(rk, 100);
-        rd_kafka_headers_t *headers = NULL;
-        const void *type = NULL;
-        size_t len = 0;
         if (message == NULL) {
             continue;
         }
-        if (message->err == 0 && rd_kafka_message_headers(message, &headers) == 0 &&
-            rd_kafka_header_get_last(headers, "ce_type", &type, &len) == 0 &&
-            strcmp(type, TYPE) == 0) {
+        if (is_wanted_event(message)) {
             n_done = count_event(n_events);
         }
         rd_kafka_message_destroy(message);

@@ -76,6 +76,21 @@ def a_new_partition_is_read_whole(running, kafka, url):
     late.stop()
 
 
+def one_group_reads_two_topics(running, kafka, url):
+    """What the group wants of one topic must not hold up its commits in the other."""
+    kafka.create("left")
+    kafka.create("right")
+    left = start(running, "left", url, types="*", stream="left", group="twice")
+    wait_shared([left], 1, "left")
+    right = start(running, "right", url, types="other", stream="right", group="twice")
+    kafka.produce("right", None, b"for nobody")
+    wait_for("a commit or a problem", lambda: kafka.commits("twice", "right", 1) == [1] or
+             "another member" in str(right.problems()), PATIENCE)
+    check(not right.problems(), "the types of one topic do not count in another")
+    left.stop()
+    right.stop()
+
+
 def the_outbox_and_the_inbox_work(running, url):
     ledger = Ledger(running)
     both = start(running, "both", url, TABLE, types="order.numbered", group="both", sql=1, load="a",
@@ -182,6 +197,7 @@ def with_one_broker(running):
     events_keep_their_fields(kafka, member)
     a_plain_record_reaches_a_handler(running, kafka, url)
     a_new_partition_is_read_whole(running, kafka, url)
+    one_group_reads_two_topics(running, kafka, url)
     poison_becomes_a_dead_letter(running, url, member)
     members_that_differ_lose_nothing(running, kafka, url, member)
     the_outbox_and_the_inbox_work(running, url)

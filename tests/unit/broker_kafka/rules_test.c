@@ -174,6 +174,26 @@ static void an_event_is_a_record_of_the_binary_mode(void **state)
     chassis_arena_fini(&w.arena);
 }
 
+/* Such an event wraps another one, or is the dead letter of an invalid one. */
+static void data_that_is_a_cloudevent_stays_data(void **state)
+{
+    struct chassis_event event = {.id = V("1"),
+                                  .source = V("/s"),
+                                  .type = V("outer"),
+                                  .content_type = V(STRUCTURED)},
+                         read;
+    struct written w = {0};
+    chassis_arena_init(&w.arena, NULL, 0, 0);
+    kafka_record_write(&event, add_header, &w);
+    struct kafka_record record = {"t", 0, 6, 5, V("k"), V("{}"), w.headers, w.n};
+    assert_int_equal(kafka_record_read(&record, &w.arena, &read, NULL), 0);
+    expect_text(read.type, "outer");
+    expect_text(read.content_type, STRUCTURED);
+    expect_text(read.data, "{}");
+    chassis_buf_fini(&w.text);
+    chassis_arena_fini(&w.arena);
+}
+
 static void other_records_are_read(void **state)
 {
 #define HEAD "{\"specversion\":\"1.0\",\"id\":\"1\",\"source\":\"/s\",\"type\":\"a.b\""
@@ -338,6 +358,16 @@ static void an_event_for_another_member_is_never_committed(void **state)
     assert_int_equal(kafka_window_position(&window, 1), 0);
 }
 
+/* Offsets begin again when a topic is made anew. */
+static void a_position_passes_no_item_after_the_offsets_went_back(void **state)
+{
+    open_window(false, 3);
+    add(0, 100, "a");
+    add(0, 0, "b");
+    add(0, 1, "c");
+    assert_int_equal(kafka_window_position(&window, 0), 0);
+}
+
 enum { RECORDS = 300, KEYS = 5, HANDLERS = 4 };
 
 /* One partition whose record N has the key N % KEYS. */
@@ -412,7 +442,10 @@ int main(void)
         cmocka_unit_test(the_table_chooses_one_topic),
         cmocka_unit_test(filters_survive_their_note),
         cmocka_unit_test(an_event_is_a_record_of_the_binary_mode),
+        cmocka_unit_test(data_that_is_a_cloudevent_stays_data),
         cmocka_unit_test(other_records_are_read),
+        cmocka_unit_test_teardown(a_position_passes_no_item_after_the_offsets_went_back,
+                                  close_window),
         cmocka_unit_test_teardown(a_failed_event_holds_its_offset_until_its_dead_letter_is_stored,
                                   close_window),
         cmocka_unit_test_teardown(without_a_group_a_failed_event_is_dropped, close_window),
