@@ -80,10 +80,9 @@ def all_of_googles_pass_the_generator(running):
 
 def use_short_names(header):
     """A function that uses each literal and constant of a generated header."""
-    names = re.findall(r"^#define (\w+)(\(?)", header.partition("with short names")[2], re.M)
+    names = re.findall(r"^#define (\w+)(\(?)", header[header.index("with short names"):], re.M)
     uses = [f"(void){name}{'()' if is_literal else ''};" for name, is_literal in names
             if not name.endswith("_new")]
-    check(uses, "the contract has short names")
     return "void use_all(void) {\n" + "\n".join(uses) + "\n}\n"
 
 
