@@ -57,6 +57,8 @@ extern "C" {
     do {                                                                                           \
         __typeof__(&*(message)) const chassis_to_ = (message);                                     \
         CHASSIS_ITEM_TYPE_(*chassis_to_->field, (__VA_ARGS__)) chassis_item_ = (__VA_ARGS__);      \
+        _Static_assert(CHASSIS_FITS_(*chassis_to_->field, (__VA_ARGS__)),                          \
+                       "the item has another type than the list");                                 \
         (void)sizeof chassis_to_->n_##field;                                                       \
         chassis_append_(&chassis_to_->base, &chassis_to_->field, &chassis_item_);                  \
     } while (0)
@@ -81,6 +83,13 @@ struct chassis_any_message_ {
     __typeof__(__builtin_choose_expr(__builtin_classify_type(element) ==                           \
                                          __builtin_classify_type(""),                              \
                                      1 ? (element) : (item), (element)))
+/* Unequal pointers have the common type `void *`. The compiler's own warning of that is lost if this
+ * is a system header. */
+#define CHASSIS_FITS_(element, item)                                                               \
+    ((__builtin_classify_type(element) == __builtin_classify_type("")) ==                          \
+         (__builtin_classify_type(item) == __builtin_classify_type("")) &&                         \
+     (CHASSIS_IS_ANY_(item) || !CHASSIS_IS_ANY_(1 ? (element) : (item))))
+#define CHASSIS_IS_ANY_(x) _Generic((x), void * : 1, const void * : 1, default : 0)
 #define CHASSIS_POINTEE_(m)                                                                        \
     (*_Generic((m), void *: (struct chassis_any_message_ *)0,                                      \
                const void *: (struct chassis_any_message_ *)0,                                     \

@@ -143,6 +143,12 @@ int f(struct chassis_call *call, struct chassis_sql *db, Hotels__Front__V1__Hote
     chassis_call_reply(call, ARGUMENT);
     return chassis_sql_get(db, q, NULL, ARGUMENT, NULL);
 }
+#ifdef ITEM
+void g(front_SearchResponse *res)
+{
+    CHASSIS_APPEND(res, hotels, ITEM);
+}
+#endif
 #ifdef OWN
 int front_Hotel, front_export_read, google_Empty;
 #endif
@@ -156,6 +162,7 @@ def the_compiler_checks_a_message(running):
     generated = [f"-isystem{path}" for path in Path(processes.BIN, "../tests/e2e/hotels").glob("*.gen")]
     flags = run(["pkg-config", "--cflags", "chassis"],
                 env={"PKG_CONFIG_PATH": f"{os.environ['DRAFT_BUILD']}/lib/pkgconfig"}).out.split()
+    flags = [flag.replace("-I", "-isystem", 1) for flag in flags]  # as CMake does, which hides warnings
 
     def compile_calls(language, *more, cc="cc"):
         return run([cc, "-x", language, "-fsyntax-only", "-Wall", "-Wextra", "-Werror", *generated, *flags,
@@ -170,6 +177,8 @@ def the_compiler_checks_a_message(running):
         done = compile_calls("c", "-DCHASSIS_SHORT_NAMES", "-DARGUMENT=front_Hotel(.id = any)", cc=compiler)
         check(done.code == 0, f"{compiler} takes a literal {done.err}")
     check(compile_calls("c", "-DCHASSIS_SHORT_NAMES", "-DARGUMENT=&q").code != 0, "and another struct")
+    done = compile_calls("c", "-DCHASSIS_SHORT_NAMES", "-DARGUMENT=res", "-DITEM=front_Booking()")
+    check("another type than the list" in done.err, "and an item of another type")
     done = compile_calls("c", "-DOWN", "-DARGUMENT=(char *)any")
     check(done.code == 0, f"without the option a program keeps its own names and casts {done.err}")
 
