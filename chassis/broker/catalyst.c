@@ -43,9 +43,10 @@ int chassis_broker_target(const char *url, char *out, size_t size, struct chassi
     size_t n = 0;
     bool name = strchr(url, ':') == NULL;
     if (kafka_is_url(url)) {
-        return chassis_error_set(err, CHASSIS_CONFIG,
-                                 "brokers.catalyst.url: this program needs Catalyst, and cannot "
-                                 "use Kafka in its place");
+        return chassis_error_set(
+            err, CHASSIS_CONFIG,
+            "brokers.catalyst.url: this program needs Catalyst, and cannot "
+            "use Kafka in its place: give Kafka's URL only to your own services");
     }
     if (url[0] == '\0' || strlen(url) + sizeof "draft:///" > size) {
         return chassis_error_set(err, CHASSIS_CONFIG,

@@ -57,6 +57,11 @@ void runtime_kafka_check(const char *url, struct chassis_buf *problems)
                                KAFKA_KEY "also_subscribe: needs another broker in " KAFKA_KEY
                                          "url, and only one of the two can be Kafka\n");
     }
+    if (settings.url == NULL && config.topics.n != 0 && url != NULL && strchr(url, ':') != NULL &&
+        strstr(url, "://") == NULL) {
+        chassis_buf_append_str(problems, KAFKA_KEY "url: with a table of topics it needs a scheme: "
+                                                   "kafka://host:port, or http:// for Catalyst\n");
+    }
     if (settings.url != NULL) {
         kafka_settings_check(&settings,
                              settings.url == url ? KAFKA_KEY "url" : KAFKA_KEY "also_subscribe",

@@ -68,8 +68,10 @@ void settings_check_urls(const struct chassis_settings *s, struct chassis_buf *p
             key_has_tls = scheme == URL_TLS;
         }
         if (scheme == URL_UNKNOWN_SCHEME) {
-            chassis_buf_printf(problems, "%s: '%.*s' must begin with http:// or https://\n", key,
-                               CHASSIS_VIEW_ARG(it.url));
+            chassis_buf_printf(problems, "%s: '%.*s' must begin with http:// or https://%s\n", key,
+                               CHASSIS_VIEW_ARG(it.url),
+                               strcmp(key, KAFKA_KEY "url") == 0 ? ", or for Kafka with kafka://"
+                                                                 : "");
         } else if (s->tls_certificate == NULL && key_has_tls != (scheme == URL_TLS)) {
             chassis_buf_printf(problems,
                                "%s: '%.*s' differs from the first: write https:// for all, or "

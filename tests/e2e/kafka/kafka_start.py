@@ -20,6 +20,8 @@ def is_refused(running, words, url, *flags, program="courier", **variables):
 def mistakes_refuse_the_start(running):
     url = f"kafka://127.0.0.1:{processes.free_port()}"
     is_refused(running, "must be kafka://host:port", "kafka://127.0.0.1", "--check-config")
+    is_refused(running, "for Kafka with kafka://", url.replace("kafka", "PLAINTEXT"), "--check-config")
+    is_refused(running, "it needs a scheme", url[8:], f"{KEY}topics=*=a", "--check-config")
     is_refused(running, "must have no user, password", url.replace("//", "//shop:hush@"))
     is_refused(running, "'acks' cannot be changed", url, f"{KEY}properties=acks=1")
     is_refused(running, "No such configuration property", url, f"{KEY}properties=fetch.nothing=1")
