@@ -33,6 +33,26 @@ def the_guide(running):
     curl = commands["curl"].replace("18080", str(port))
     answer = re.search(r"\$ curl .*\n    (.*)", text)[1]
     wait_for(f"the answer {answer}", lambda: run(["sh", "-c", curl]).out.strip() == answer, 90)
+    check_project(running, text, commands["dctl"], env["PATH"])
+
+
+def check_project(running, text, bootstrap, path):
+    """With the guide's entry for Fuse, the bootstrap file has a fixed port and the entry port is free."""
+    blueprint, entry, console, fuse = processes.free_ports(4)
+    folder, env = Path(running.directory("project"), "shop"), {"PATH": path}
+    dctl_ok(None, "new", "shop", f"--port={blueprint}", f"--entry-port={entry}", f"--console-port={console}",
+            cwd=folder.parent)
+    printed = re.search(r"```yaml\n(  - name: fuse.*?)```", text, re.S)[1]
+    printed = printed.replace("=8080", f"={entry}").replace("=18000", f"={fuse}")
+    file = folder / "draft.yaml"
+    made = re.sub(r"(?m)^(build|watch): .*\n", "", file.read_text())
+    file.write_text(re.sub(r"(?s)  - name: fuse.*?ports: auto\n", printed, made))
+    running.add(processes.Server(["sh", "-c", "exec dctl run"], str(folder), {**os.environ, **env},
+                                 f"{folder}/log"))
+    script = f"dctl services list | grep -q fuse && dctl proxies list && {bootstrap}"
+    wait_for("the project's Fuse", lambda: run(["sh", "-c", script], env=env, cwd=folder).code == 0, 90, 0.3)
+    check(re.search(rf'"port_value": *{fuse}\b', (folder / "envoy.json").read_text()), "Fuse's port is fixed")
+    check("haproxy" not in run(["dctl", "proxies", "list"], env=env, cwd=folder).out, "no HAProxy runs")
 
 
 def a_refused_route_is_quarantined(running):

@@ -47,7 +47,8 @@ def read_guide():
                   lambda found: f"{{milliseconds: {round(int(found[1]) * MINUTE * 1000)}}}", text)
     text = text.replace("heartbeat: 10m", f"heartbeat: {HEARTBEAT:g}s")
     text = text.replace("gracePeriod: 2m", f"gracePeriod: {GRACE}s")
-    names = ("class", "catalyst.yaml", "extension.yaml", "alarm.sh", "alarms.yaml", "apply", "retire")
+    names = ("class", "catalyst.yaml", "extension.yaml", "alarm.sh", "alarms.yaml", "apply", "door",
+             "streams", "siteless", "retire")
     return dict(zip(names, re.findall(r"^```\w+\n(.*?)^```", text, re.S | re.M), strict=True))
 
 
@@ -350,7 +351,7 @@ def sites_leave_a_frozen_leader(running):
 class Board:
     """Mosquitto with the password of the guide to MQTT, all of its filters, and a lone Catalyst and Drasi.
 
-    It is no site, so `silent` has no join.
+    It is no site, so it has the guide's queries without joins.
     """
 
     def __init__(self, running):
@@ -366,16 +367,30 @@ class Board:
         config.write_text(login + read_guide()["catalyst.yaml"].replace("1883", str(self.broker.port))
                           .replace("[zigbee2mqtt/+]", f"[{filters}]"))
         self.catalyst = running.service("catalyst", [*SMALL, f"--config={config}"])
-        for stream in ("readings", "commands"):
-            ask(self.catalyst.address, "streams", "create", stream)
+        self.folder, guide = folder, read_guide()
+        self.run(guide["streams"])
         connected(self.catalyst)
         self.rest = drasi.single(running, [f"--brokers.catalyst.url=http://{self.catalyst.address}"])
-        Path(folder, "alarms.yaml").write_text(read_guide()["alarms.yaml"].split("---\nkind: Reaction")[0])
-        check(self.rest.dctl("queries", "apply", "-f", f"{folder}/alarms.yaml").code == 0, "the queries")
-        silent = self.rest.must("GET", "/v1/continuousQueries/silent")["spec"]["query"]
-        self.rest.query("alone", silent.replace("-[:BEHIND]->", ", "), ["readings"])
+        kept = [part for part in guide["alarms.yaml"].split("---\n") if not re.search("joins:|Draco", part)]
+        Path(folder, "alarms.yaml").write_text("---\n".join([*kept, guide["siteless"], guide["door"]]))
+        done = self.rest.dctl("queries", "apply", "-f", f"{folder}/alarms.yaml")
+        check(done.code == 0 and not re.search("warning: (?!.* is loaded)", done.err), f"applied: {done.err}")
+        joined = next(part for part in guide["alarms.yaml"].split("---\n") if "name: silent" in part)
+        Path(folder, "joined.yaml").write_text(joined.replace("name: silent", "name: joined"))
+        check(self.rest.dctl("queries", "apply", "-f", f"{folder}/joined.yaml").code == 0, "one with a join")
         self.rest.query("all", "MATCH (d:Device) RETURN elementId(d) AS id, d.reading, d.received, "
                         "d.measured", ["readings"])
+
+    def run(self, script, **variables):
+        env = {"PATH": f"{processes.BIN}:{os.environ['PATH']}",
+               "DRAFT_EVENTS_ENDPOINT": self.catalyst.address}
+        done = run(["sh", "-ec", script], env={**env, **variables}, cwd=self.folder, seconds=PATIENCE)
+        check(done.code == 0, f"the guide's commands succeed: {done.err}")
+
+    def run_job(self, query, row):
+        Path(self.folder, "job").write_text(json.dumps({"properties": {"query": query}}))
+        Path(self.folder, "request").write_text(json.dumps(row))
+        self.run(read_guide()["alarm.sh"], JOB="job", REQUEST="request", EXECUTION_ID="1")
 
     def publish(self, topic, payload, *flags):
         self.broker.client("pub", topic, "-u", "devices", "-P", "sesame", "-m", payload, *flags)
@@ -433,10 +448,15 @@ def each_family_of_devices_raises_its_alarms(running):
         send("failed", None)
         return set(topics(name)) <= set(board.devices(query))
     send("failed", "-9.5")
-    for query, name in (("warm", "warm"), ("alone", "failed")):
+    board.publish("zigbee2mqtt/back-door", '{"contact":false,"battery":90}')
+    for query, name in (("warm", "warm"), ("silent", "failed")):
         wait_for(f"{query}: {name}", lambda args=(query, name): raises(*args), PATIENCE, 1)
     check(board.devices("warm") == topics("warm"), "the last reading of a failed probe is no warm spell")
-    says(board.rest, "continuousQueries", "silent", "join 'BEHIND' joins nothing")
+    says(board.rest, "continuousQueries", "joined", "join 'BEHIND' joins nothing")
+    becomes(lambda: board.devices("door"), ["zigbee2mqtt/back-door"], "a door that has reported once")
+    board.publish("zigbee2mqtt/back-door", '{"contact":true,"battery":90}')
+    becomes(lambda: board.devices("door"), [], "the door is closed")
+    board.run_job("warm", next(r for r in board.rest.rows("warm") if r["device"] == "zigbee2mqtt/warm"))
     for *_, will, topic in families:
         board.lose_device(topic.replace("NAME", "lost"), will)
     becomes(lambda: board.devices("lost"), sorted(f[4].replace("NAME", "lost") for f in families),
@@ -467,6 +487,9 @@ def each_family_of_devices_raises_its_alarms(running):
     os.kill(board.catalyst.server.pid, signal.SIGCONT)
     thawed = board.flush()["zigbee2mqtt/door"]
     check((thawed["reading"], thawed["measured"]) == (-17, door["measured"]), f"also in a freeze: {thawed}")
+    becomes(lambda: board.devices("unconfirmed"), ["zigbee2mqtt/warm-plug/set"], "the job's command")
+    board.publish("zigbee2mqtt/warm-plug", '{"state":"ON"}')
+    becomes(lambda: board.devices("unconfirmed"), [], "the plug has answered")
     check(board.rest.status("sources", "readings")["warnings"] == [], "every message could be read")
 
 
