@@ -8,6 +8,7 @@
 #include "http/files/files.h"
 #include "http/forms/form.h"
 #include "http/forms/spool.h"
+#include "http/forms/uploads.h"
 #include "http/web/cookie_text.h"
 #include "runtime/internal.h"
 #include "runtime/paths.h"
@@ -138,6 +139,27 @@ static int require_upload_directory(struct chassis *c, void *data, struct chassi
     return 0;
 }
 
+static enum chassis_check_state check_uploads(void *data, struct chassis_buf *ret_why)
+{
+    int error = form_uploads_recent_error();
+    if (error == 0) {
+        return CHASSIS_CHECK_OK;
+    }
+    chassis_buf_printf(ret_why, "an upload could not be written: %s", chassis_status_text(error));
+    return CHASSIS_CHECK_DEGRADED;
+}
+
+/* All routes share one check. */
+static void add_upload_check(struct chassis *c)
+{
+    for (unsigned i = 0; i < c->n_checks; i++) {
+        if (c->checks[i].check == check_uploads) {
+            return;
+        }
+    }
+    chassis_with_check(c, "uploads", check_uploads, NULL);
+}
+
 void chassis_with_form_route(struct chassis *c, const struct chassis_form_route *route)
 {
     struct chassis_http_route plain = http_form_route(route, &c->route_memory);
@@ -147,6 +169,7 @@ void chassis_with_form_route(struct chassis *c, const struct chassis_form_route 
         options->path = plain.path;
         chassis_with_runner(
             c, &(struct chassis_runner){.prepare = require_upload_directory, .data = options});
+        add_upload_check(c);
     }
 }
 

@@ -2,12 +2,14 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/list.h"
 #include "http/disk_jobs.h"
 #include "http/forms/spool.h"
+#include "os/os.h"
 
 struct upload {
     const char *name; /* the very pointer of its part, which may move or be copied */
@@ -20,12 +22,26 @@ struct form_uploads {
     struct chassis_task removal;
 };
 
+enum { ERROR_SHOWN_S = 60 };
+
+static atomic_int latest_error;
+static atomic_uint_fast64_t latest_error_ns;
+
+int form_uploads_recent_error(void)
+{
+    uint64_t since_ns = latest_error_ns;
+    return chassis_os_monotonic_ns() - since_ns < ERROR_SHOWN_S * CHASSIS_NS_PER_S ? latest_error
+                                                                                   : 0;
+}
+
 /* As a status, -ENOENT or -EACCES would blame the client. */
 static int report_failure(int rc, const char *verb, struct chassis_error *err)
 {
     if (rc == 0) {
         return 0;
     }
+    latest_error_ns = chassis_os_monotonic_ns();
+    latest_error = rc;
     return chassis_error_set(err, rc == -ENOSPC || rc == -EDQUOT ? -ENOSPC : CHASSIS_INTERNAL,
                              "the service cannot %s the upload: %s", verb, chassis_status_text(rc));
 }
@@ -83,7 +99,9 @@ int form_uploads_save(struct form_uploads *uploads, const struct chassis_form_pa
                                  NAME_MAX);
     }
     CHASSIS_TRY(locate_content(uploads, part, &content, err));
-    return report_failure(spool_save(&content, directory, name), "save", err);
+    CHASSIS_TRY(report_failure(spool_save(&content, directory, name), "save", err));
+    latest_error = 0;
+    return 0;
 }
 
 static void remove_files(struct chassis_task *task)

@@ -9,6 +9,10 @@
 
 struct form_uploads;
 
+/* Why the latest upload of the process could not be written, as -errno. 0 if it was saved, or failed
+ * more than a minute ago. Any thread. */
+int form_uploads_recent_error(void);
+
 /* Begins the file `part`, and creates `*uploads` if that is NULL. */
 int form_uploads_begin(struct form_uploads **uploads, const char *directory,
                        const struct chassis_form_part *part, struct chassis_error *err);

@@ -256,6 +256,10 @@ def uploads_wait_on_disk_and_leave_nothing(running):
             kiosk.curl(f"/save/{version}", version, "-HCookie: a=1", f"-HCookie: to={other}", f"-Ff=@{photo}")
             check(Path(other, version).read_bytes() == content, "another file system, by a second Cookie")
         same(len(os.listdir(other)), 2, "has no other file")
+    kiosk.curl("/save/lost", f"-HCookie: to={other}", f"-Ff=@{photo}")
+    wait_for("that /readyz tells of it", lambda: b"upload could not be written" in kiosk.ask("/readyz").body)
+    kiosk.curl("/save/a", f"-Ff=@{photo}")
+    wait_for("a success to end that", lambda: b"could not be written" not in kiosk.ask("/readyz").body)
     check(b'"POST /save/{name}"' in kiosk.ask("/metrics").body, "a label has the path as it was declared")
     wait_for("that a file which is not saved is closed", lambda: count_waiting() == 0)
     with begin_post(kiosk, "/save/b", MULTIPART, 9999, part(b"name=f; filename=f") * 20):
