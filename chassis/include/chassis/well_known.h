@@ -2,11 +2,13 @@
  *
  *     res->created = google_Timestamp_new(.seconds = time(NULL));
  *
- * A generated header with short names includes this one. Threads: any.
+ * A generated header with short names includes this one. Without them it is empty.
+ * Threads: any.
  */
 #ifndef CHASSIS_WELL_KNOWN_H
 #define CHASSIS_WELL_KNOWN_H
 
+#ifdef CHASSIS_SHORT_NAMES
 #include <google/protobuf/any.pb-c.h>
 #include <google/protobuf/duration.pb-c.h>
 #include <google/protobuf/empty.pb-c.h>
@@ -111,5 +113,6 @@ typedef Google__Protobuf__UInt64Value google_UInt64Value;
     CHASSIS_LITERAL_(Google__Protobuf__UInt64Value, google_UInt64Value_descriptor, __VA_ARGS__)
 #define google_UInt64Value_new(...)                                                                \
     CHASSIS_NEW_(Google__Protobuf__UInt64Value, google_UInt64Value_descriptor, __VA_ARGS__)
+#endif
 
 #endif
