@@ -107,11 +107,11 @@ static void child(unsigned nth)
 static void each_stage_that_fails_is_named_and_leaves_nothing(void **state)
 {
     static const char *const names[] = {
-        "log",           "settings", "loop",         "crashes",   "secrets",   "tls",
-        "tracing",       "users",    "repositories", "databases", "workers",   "caches",
-        "consensus",     "rpc",      "access",       "registry",  "rules",     "brokers",
-        "outboxes",      "runners",  "running",      "listen",    "ports",     "join",
-        "subscriptions", "ready",    "register",     "routes",    "schedules", "agents"};
+        "log",     "settings",     "loop",      "crashes", "secrets",       "tls",       "tracing",
+        "users",   "repositories", "databases", "workers", "caches",        "consensus", "rpc",
+        "access",  "registry",     "rules",     "targets", "brokers",       "outboxes",  "runners",
+        "running", "listen",       "ports",     "join",    "subscriptions", "ready",     "register",
+        "routes",  "schedules",    "agents"};
     for (unsigned i = 0; i < TEST_COUNT(names); i++) {
         pid_t pid = fork();
         if (pid == 0) {

@@ -186,6 +186,7 @@ static void a_group_waits_for_no_transaction_and_omits_a_cancelled_write(struct 
     struct chassis_test_call *cancelled = start(t, "Try", odd[0].text);
     struct chassis_test_call *second = start(t, "Try", sound[1].text);
     chassis_test_cancel(t, cancelled);
+    chassis_test_advance(t, 1); /* the loop has yet to hear of it */
     releases++;
     finish(t, first, &sound[0]);
     finish(t, second, &sound[1]);
