@@ -211,6 +211,11 @@ static void judge_query(struct judge *j, const struct survey_query *q)
         finding.id = JUDGE_TEXT(j, "query-timers-dropped/%s", q->name);
         finding.text = JUDGE_TEXT(j, "Query %s may have left out alarms", q->name);
         finding.advice = "Find out which of its sources was late, and check that time by hand.";
+    } else if (q->has_incident && strstr(q->error, "a change set cost too much") != NULL) {
+        finding.id = JUDGE_TEXT(j, "query-rebuilt/%s", q->name);
+        finding.text = JUDGE_TEXT(j, "Query %s had to be rebuilt", q->name);
+        finding.advice = "Narrow the query, or raise stepsMax of its container and run "
+                         "dctl queries apply --upgrade.";
     } else if (q->has_incident) {
         finding.id = JUDGE_TEXT(j, "query-no-timer/%s", q->name);
         finding.text = JUDGE_TEXT(j, "Query %s may never raise its alarm", q->name);

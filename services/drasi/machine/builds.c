@@ -1,4 +1,6 @@
 /* Runs the builds of queries, leads them through their phases, and writes their events. */
+#include <chassis/log.h>
+
 #include "base/hash.h"
 #include "drasi/indexes/versions.h"
 #include "drasi/machine/watermarks.h"
@@ -371,6 +373,11 @@ static void run_through(struct drs_machine *m, struct drs_part *build, struct dr
     } else if (several && costly) {
         restart(m, build, run->mark + 1);
     } else if (costly && !run->walking && drs_can_hold(m) && !is_successor(build)) {
+        chassis_log_warn(
+            chassis_log_module("drasi"),
+            "a change set cost too much: rebuilding the query without its history",
+            chassis_f_view("query", build->stored.name),
+            chassis_f_str("limit", run->eval.steps > run->eval.steps_max ? "stepsMax" : "64 MiB"));
         rebuild(m, build, REBUILDING);
     } else if (!drs_run_ok(run)) {
         drs_build_fail(m, build, drs_budget_failure(m, &run->eval));

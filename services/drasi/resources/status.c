@@ -252,7 +252,8 @@ int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource
         status->incident = chassis_arena_strdup(arena, explanation.missing_timer);
     }
     char *rest = valid_text(resource->warnings, arena);
-    if (rest[0] != '\0' && rest[strlen(rest) - 1] == '\n') { /* see on_status of the supervisor */
+    bool is_marked = rest[0] != '\0' && rest[strlen(rest) - 1] == '\n'; /* by the supervisor */
+    if (is_marked || strstr(rest, "a change set cost too much") == rest) {
         status->incident = chassis_arena_strndup(arena, rest, strcspn(rest, "\n"));
     }
     while (rest != NULL && *rest != '\0') {

@@ -228,6 +228,23 @@ def a_costly_query_stops_alone_and_is_built_anew(running):
     watch.wait_rows([{"n": 5}])
     check(watch.signals()[0] == "stopped", "its watcher saw it stop and go on")
 
+    spec = api.query("forgets", "MATCH (r:Room), (:Lamp) RETURN drasi.previousValue(count(r)) AS n",
+                     ["rooms"])["spec"]
+    api.must("DELETE", f"{QUERIES}/costly")
+    for n in range(10):
+        api.push("rooms", *[room(f"r{n}-{i}", 1) for i in range(100)])
+    api.push("rooms", node("lamp", "Lamp"))
+
+    def is_found():
+        return "query-rebuilt/forgets" in findings(processes.held_address(),
+                                                   env={"DRAFT_QUERIES_ENDPOINT": api.node.address})
+    wait_for("a rebuild", lambda: "forgotten" in str(api.status("continuousQueries", "forgets")))
+    check(is_found(), "dctl status finds a query that has lost its history")
+    wait_for("the log", lambda: any("stepsMax" in line and "forgets" in line
+                                    for line in api.node.output().splitlines()))
+    api.must("PUT", f"{QUERIES}/forgets?upgrade=true", spec)
+    wait_for("an upgrade to end the finding", lambda: not is_found(), 30, 0.2)
+
 
 def a_query_waits_for_a_source_that_fails(running):
     api = single(running)

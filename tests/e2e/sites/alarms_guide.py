@@ -488,10 +488,35 @@ def each_family_of_devices_raises_its_alarms(running):
     thawed = board.flush()["zigbee2mqtt/door"]
     check((thawed["reading"], thawed["measured"]) == (-17, door["measured"]), f"also in a freeze: {thawed}")
     becomes(lambda: board.devices("unconfirmed"), ["zigbee2mqtt/warm-plug/set"], "the job's command")
+    board.publish("zigbee2mqtt/warm-plug", '{"state":"OFF"}')
+    board.flush()
+    check(board.devices("unconfirmed") == ["zigbee2mqtt/warm-plug/set"], "another state is no answer")
     board.publish("zigbee2mqtt/warm-plug", '{"state":"ON"}')
     becomes(lambda: board.devices("unconfirmed"), [], "the plug has answered")
     check(board.rest.status("sources", "readings")["warnings"] == [], "every message could be read")
 
 
+def a_heartbeat_costs_a_few_steps_for_each_node(running):
+    """A query that compared each of 200 commands with each of 200 plugs would be rebuilt."""
+    rest, guide = drasi.single(running), read_guide()
+    rest.must("PUT", "/v1/queryContainers/default", {"stepsMax": 100000})
+    for source, label, suffix in (("readings", "Device", ""), ("commands", "Command", "/set")):
+        rest.source(source)
+        rest.push(source, *[drasi.node(f"{n}-plug{suffix}", label, site="s", state="ON") for n in range(200)])
+    parts = [*guide["alarms.yaml"].split("---\n"),
+             *guide["siteless"].replace("name: ", "name: lone-").split("---\n")]
+    text = "---\n".join(part for part in parts if "kind: ContinuousQuery" in part)
+    check(rest.dctl("queries", "apply", "-f", "-", stdin=text).code == 0, "the queries are applied")
+    names = re.findall(r"(?m)^name: (.*)", text)
+    for name in names:
+        rest.wait("continuousQueries", name)
+    for at in (1, 2):
+        rest.push("readings", drasi.node(BRIDGE, "Bridge", site="s", at=at))
+    for name in names:
+        status = rest.status("continuousQueries", name)
+        check(status["state"] == "Running" and "cost too much" not in str(status), f"{name}: {status}")
+
+
 main(each_true_alarm_starts_one_job, each_family_of_devices_raises_its_alarms,
+     a_heartbeat_costs_a_few_steps_for_each_node,
      *[alarms_outlast_every_outage, sites_leave_a_frozen_leader] * ALL)
