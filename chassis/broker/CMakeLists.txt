@@ -14,7 +14,7 @@ if(NOT BROKER_kafka_FOUND)
     return()
 endif()
 add_library(broker-kafka MODULE kafka/client.c kafka/fetch.c kafka/group.c kafka/member.c kafka/monitor.c
-    kafka/plugin.c kafka/producer.c kafka/start.c)
+    kafka/plugin.c kafka/probe.c kafka/producer.c kafka/start.c)
 set_target_properties(broker-kafka PROPERTIES PREFIX "" C_VISIBILITY_PRESET hidden
     LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib/draft)
 target_link_options(broker-kafka PRIVATE -Wl,--exclude-libs,ALL)

@@ -57,11 +57,12 @@ static void on_log(const rd_kafka_t *rk, int level, const char *facility, const 
         c->login_failed_ns = login ? chassis_os_monotonic_ns() : c->login_failed_ns;
         pthread_mutex_unlock(&c->mutex);
     }
-    if (strcmp(facility, "OFFSET") == 0 && level <= LOG_WARNING) {
+    bool is_reset = strcmp(facility, "OFFSET") == 0 && level <= LOG_WARNING;
+    if (is_reset && (c->excuses_reset == NULL || !c->excuses_reset(c->owner, text))) {
         host->counter_add(host->gaps, 1);
         kafka_log(host, WARN, "Kafka no longer has the events at a subscription's position",
                   chassis_f_str("text", text));
-    } else if (level <= LOG_WARNING && strcmp(facility, "CONFWARN") != 0) {
+    } else if (!is_reset && level <= LOG_WARNING && strcmp(facility, "CONFWARN") != 0) {
         kafka_log(host, WARN, "librdkafka", chassis_f_str("text", text));
     } else {
         kafka_log(host, DEBUG, "librdkafka", chassis_f_str("text", text));
@@ -156,6 +157,7 @@ static int set_access(rd_kafka_conf_t *conf, const struct kafka_context *context
         "allow.auto.create.topics", "false",
         "topic.metadata.refresh.interval.ms", "10000", /* finds new topics and partitions */
         "reconnect.backoff.max.ms", "5000",
+        "check.crcs", "true",
         "socket.keepalive.enable", "true",
         "socket.nagle.disable", "true",
         "log.thread.name", "false",
@@ -179,6 +181,9 @@ static int configure_client(rd_kafka_conf_t *conf, const struct kafka_context *c
         char name[128];
         size_t len = strcspn(list->items[i], "=");
         snprintf(name, sizeof name, "%.*s", (int)len, list->items[i]);
+        if (strcmp(name, "auto.offset.reset") == 0) { /* says where a new group begins, no more */
+            continue;
+        }
         if (set_properties(conf, (const char *const[]){name, list->items[i] + len + 1, NULL},
                            err) != 0) {
             return chassis_error_wrap(err, KAFKA_KEY "properties");

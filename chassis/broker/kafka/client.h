@@ -37,6 +37,8 @@ struct kafka_client {
     rd_kafka_t *rk;
     const struct kafka_context *context;
     void *owner;
+    /* Whether a line about a reset offset reports no gap. May be NULL; runs in the polls. */
+    bool (*excuses_reset)(void *owner, const char *text);
     pthread_mutex_t mutex; /* guards the fields below */
     uint64_t login_failed_ns, renewed_ns;
     char failure[KAFKA_TEXT_SIZE]; /* of the last connection */

@@ -1,47 +1,164 @@
 #include "broker/kafka/fetch.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "base/array.h"
+#include "os/os.h"
 
-enum { BATCH = 64 };
+enum { BATCH = 64, REREAD_MS = 3000, SEEK_MS = 1000 };
 
 void kafka_fetcher_wake(rd_kafka_t *rk, void *group)
 {
     kafka_group_wake_member(group);
 }
 
-void kafka_fetcher_add(struct kafka_fetcher *f, rd_kafka_t *rk, int32_t partition, int64_t offset)
+void kafka_fetcher_add(struct kafka_fetcher *f, int32_t partition, int64_t offset)
 {
     struct kafka_group *g = f->group;
-    rd_kafka_queue_t *queue = rd_kafka_queue_get_partition(rk, g->topic, partition);
+    rd_kafka_queue_t *queue = rd_kafka_queue_get_partition(f->rk, g->topic, partition);
     CHASSIS_ASSERT(queue != NULL);
     rd_kafka_queue_forward(queue, NULL); /* keeps the library from merging it into the group's */
     rd_kafka_queue_cb_event_enable(queue, kafka_fetcher_wake, g);
     f->sources = array_grow(f->sources, &f->room, f->n_sources + 1, sizeof *f->sources);
     f->sources[f->n_sources++] =
         (struct kafka_source){.partition = partition, .queue = queue, .committed = -1};
+    kafka_probe_init(&f->sources[f->n_sources - 1].probe, f->probed, partition, offset);
     pthread_mutex_lock(&g->mutex);
     kafka_window_assign(&g->window, partition, offset);
     pthread_mutex_unlock(&g->mutex);
 }
+
+/* --- pauses --- */
+
+static rd_kafka_topic_partition_list_t *list_source(const struct kafka_fetcher *f,
+                                                    const struct kafka_source *source)
+{
+    rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
+    rd_kafka_topic_partition_list_add(list, f->group->topic, source->partition);
+    return list;
+}
+
+/* 0 ends the pause. */
+static void pause_source(struct kafka_fetcher *f, struct kafka_source *source, uint64_t until_ns)
+{
+    rd_kafka_topic_partition_list_t *list = list_source(f, source);
+    (void)(until_ns != 0 ? rd_kafka_pause_partitions : rd_kafka_resume_partitions)(f->rk, list);
+    rd_kafka_topic_partition_list_destroy(list);
+    source->resume_ns = until_ns;
+}
+
+/* Only the member's thread changes it, so that needs no mutex to read it. */
+static int64_t get_next(const struct kafka_fetcher *f, const struct kafka_source *source)
+{
+    return f->group->window.partitions[source->partition]->next;
+}
+
+/* Goes on behind the last record that the window has got. After a failure the pause lasts. */
+static void resume_source(struct kafka_fetcher *f, struct kafka_source *source)
+{
+    rd_kafka_topic_partition_list_t *list = list_source(f, source);
+    int64_t next = get_next(f, source);
+    list->elems[0].offset = next != 0 ? next : RD_KAFKA_OFFSET_BEGINNING;
+    rd_kafka_error_t *error = rd_kafka_seek_partitions(f->rk, list, SEEK_MS);
+    if (error == NULL && list->elems[0].err == 0) {
+        pause_source(f, source, 0);
+    } else if (source->problem[0] == '\0') {
+        snprintf(source->problem, sizeof source->problem, "the client cannot go to that offset");
+    }
+    rd_kafka_error_destroy(error);
+    rd_kafka_topic_partition_list_destroy(list);
+}
+
+static void report_gap(const struct kafka_fetcher *f, const struct kafka_source *source,
+                       const char *message)
+{
+    const struct kafka_group *g = f->group;
+    const struct kafka_host *host = g->context->host;
+    host->counter_add(host->gaps, 1);
+    kafka_log(host, WARN, message, chassis_f_str("topic", g->topic),
+              chassis_f_str("group", g->name), chassis_f_i64("partition", source->partition),
+              chassis_f_i64("offset", get_next(f, source)));
+}
+
+static void rewind_source(struct kafka_fetcher *f, struct kafka_source *source, uint64_t now_ns)
+{
+    struct kafka_group *g = f->group;
+    report_gap(f, source, "a partition has been replaced, so it is read from its beginning");
+    pause_source(f, source, now_ns);
+    pthread_mutex_lock(&g->mutex);
+    g->window.partitions[source->partition]->next = 0;
+    pthread_mutex_unlock(&g->mutex);
+}
+
+void kafka_fetcher_check(struct kafka_fetcher *f, uint64_t now_ns)
+{
+    for (size_t i = 0; i < f->n_sources; i++) {
+        struct kafka_source *source = &f->sources[i];
+        if (kafka_probe_detect_change(&source->probe, now_ns)) {
+            rewind_source(f, source, now_ns);
+        }
+        if (source->resume_ns != 0 && now_ns >= source->resume_ns) {
+            resume_source(f, source);
+        }
+    }
+}
+
+bool kafka_fetcher_names_damaged(const struct kafka_fetcher *f, const char *text)
+{
+    for (size_t i = 0; i < f->n_sources; i++) {
+        char name[300];
+        int len = snprintf(name, sizeof name, "%s [%" PRId32 "]", f->group->topic,
+                           f->sources[i].partition);
+        if (f->sources[i].is_damaged && strncmp(text, name, (size_t)len) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The log has the cause for each partition. */
+void kafka_fetcher_explain(struct kafka_fetcher *f, struct chassis_buf *why)
+{
+    struct chassis_buf places = {0};
+    const char *cause = NULL;
+    for (size_t i = 0; i < f->n_sources; i++) {
+        const struct kafka_source *source = &f->sources[i];
+        if (source->problem[0] != '\0') {
+            chassis_buf_printf(&places, "%spartition %" PRId32 " at offset %" PRId64,
+                               cause != NULL ? ", " : "", source->partition, get_next(f, source));
+            cause = cause != NULL ? cause : source->problem;
+        }
+    }
+    if (cause != NULL) {
+        kafka_add_problem(why, "the topic '%s' cannot be read in %s: %s", f->group->topic,
+                          (const char *)places.data, cause);
+    }
+    chassis_buf_fini(&places);
+}
+
+/* --- records --- */
 
 void kafka_fetcher_clear(struct kafka_fetcher *f)
 {
     struct kafka_group *g = f->group;
     pthread_mutex_lock(&g->mutex);
     kafka_window_revoke(&g->window);
-    g->dead_letter_refusal.code = 0;
     pthread_mutex_unlock(&g->mutex);
     for (size_t i = 0; i < f->n_sources; i++) {
+        if (f->sources[i].resume_ns != 0) { /* the library would keep the pause */
+            pause_source(f, &f->sources[i], 0);
+        }
+        kafka_probe_fini(&f->sources[i].probe);
         rd_kafka_queue_cb_event_enable(f->sources[i].queue, NULL, NULL);
         rd_kafka_queue_destroy(f->sources[i].queue);
     }
     free(f->sources);
     free(f->headers);
-    *f = (struct kafka_fetcher){.group = g, .n_invalid = f->n_invalid};
+    *f = (struct kafka_fetcher){
+        .group = g, .rk = f->rk, .probed = f->probed, .n_invalid = f->n_invalid};
 }
 
 static size_t read_headers(struct kafka_fetcher *f, const rd_kafka_message_t *message)
@@ -87,6 +204,27 @@ static struct kafka_item *read_record(struct kafka_fetcher *f, const rd_kafka_me
     return item;
 }
 
+/* The library may go on behind records that it cannot read, so those pause the partition. */
+static void note_failure(struct kafka_fetcher *f, struct kafka_source *source,
+                         const rd_kafka_message_t *message)
+{
+    const struct kafka_group *g = f->group;
+    rd_kafka_resp_err_t error = message->err;
+    bool is_new = source->problem[0] == '\0';
+    snprintf(source->problem, sizeof source->problem, "%s", rd_kafka_message_errstr(message));
+    if (is_new) {
+        kafka_log(g->context->host, WARN, "a partition cannot be read",
+                  chassis_f_str("topic", g->topic), chassis_f_str("group", g->name),
+                  chassis_f_i64("partition", source->partition),
+                  chassis_f_str("text", source->problem));
+    }
+    if (error == RD_KAFKA_RESP_ERR__BAD_MSG || error == RD_KAFKA_RESP_ERR__BAD_COMPRESSION ||
+        error == RD_KAFKA_RESP_ERR__NOT_IMPLEMENTED || error == RD_KAFKA_RESP_ERR__UNDERFLOW) {
+        source->is_damaged = true;
+        pause_source(f, source, chassis_os_monotonic_ns() + REREAD_MS * CHASSIS_NS_PER_MS);
+    }
+}
+
 /* Reads up to `room` records. Returns their number. `end` gets the partition's end, if the batch
  * stops there. */
 static size_t read_batch(struct kafka_fetcher *f, struct kafka_source *source, size_t room,
@@ -94,16 +232,21 @@ static size_t read_batch(struct kafka_fetcher *f, struct kafka_source *source, s
 {
     size_t n = 0;
     rd_kafka_message_t *message;
-    while (n < room && (message = rd_kafka_consume_queue(source->queue, 0)) != NULL) {
-        source->problem[0] = '\0';
+    while (n < room && source->resume_ns == 0 &&
+           (message = rd_kafka_consume_queue(source->queue, 0)) != NULL) {
+        if (message->err == 0 || message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF) {
+            if (source->is_damaged && message->offset != get_next(f, source)) {
+                report_gap(f, source, "a partition goes on without its damaged records");
+            }
+            source->is_damaged = false;
+            source->problem[0] = '\0';
+            kafka_probe_note(&source->probe, message);
+            *end = message->err != 0 ? message->offset : -1;
+        } else {
+            note_failure(f, source, message);
+        }
         if (message->err == 0) {
             items[n++] = read_record(f, message);
-            *end = -1;
-        } else if (message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF) {
-            *end = message->offset;
-        } else {
-            snprintf(source->problem, sizeof source->problem, "%s",
-                     rd_kafka_message_errstr(message));
         }
         rd_kafka_message_destroy(message);
     }
@@ -151,14 +294,14 @@ bool kafka_fetcher_fill(struct kafka_fetcher *f)
 }
 
 /* The library knows a partition's end from its last fetch, which is old while the queue is full. */
-int64_t kafka_fetcher_count_lag(struct kafka_fetcher *f, rd_kafka_t *rk)
+int64_t kafka_fetcher_count_lag(struct kafka_fetcher *f)
 {
     struct kafka_group *g = f->group;
     int64_t lag = 0;
     for (const struct kafka_source *s = f->sources; s != NULL && s < f->sources + f->n_sources;
          s++) {
         int64_t first = 0, end = 0;
-        (void)rd_kafka_get_watermark_offsets(rk, g->topic, s->partition, &first, &end);
+        (void)rd_kafka_get_watermark_offsets(f->rk, g->topic, s->partition, &first, &end);
         int64_t monitored = kafka_monitor_get_end(g->monitor, g->topic, s->partition);
         pthread_mutex_lock(&g->mutex);
         const struct kafka_partition *p = g->window.partitions[s->partition];

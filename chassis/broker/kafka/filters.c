@@ -1,6 +1,7 @@
 #include "broker/kafka/filters.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/percent.h"
 #include "base/view.h"
@@ -164,4 +165,13 @@ bool kafka_note_read(struct chassis_view note, struct chassis_view *ret_word,
     *ret_word = cut_part(&note, ':');
     *ret_filters = note;
     return true;
+}
+
+void kafka_beginning_merge(struct kafka_beginning *b, struct chassis_view word)
+{
+    uint64_t since_ms = 0, n_partitions = 0;
+    (void)chassis_view_decimal(cut_part(&word, '/'), INT64_MAX, &since_ms);
+    (void)chassis_view_decimal(word, INT32_MAX, &n_partitions);
+    b->since_ms = MIN(b->since_ms, (int64_t)since_ms);
+    b->n_partitions = MIN(b->n_partitions, (int32_t)n_partitions);
 }

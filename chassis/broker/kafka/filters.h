@@ -38,10 +38,19 @@ const struct kafka_filter *kafka_filters_match(const struct kafka_filters *f,
                                                const struct chassis_event *event);
 
 /* A note is `draft1:WORD:FILTERS`. A member's client id is one, with `SERVICE/TOPIC` as its
- * word. The metadata of a committed offset is one, with the time at which the group began. */
+ * word. The metadata of a committed offset is one, with the group's beginning. */
 void kafka_note_write(const char *word, const struct kafka_filters *f, struct chassis_buf *out);
 /* False if another program has written the text. */
 bool kafka_note_read(struct chassis_view note, struct chassis_view *ret_word,
                      struct chassis_view *ret_filters);
+
+/* When a group began, and how many partitions its topic had. Its word is `TIME/PARTITIONS`. */
+struct kafka_beginning {
+    int64_t since_ms; /* 0 = at the oldest record */
+    int32_t n_partitions;
+};
+
+/* Lowers both values to those of the word. What the word lacks counts as 0. */
+void kafka_beginning_merge(struct kafka_beginning *b, struct chassis_view word);
 
 #endif

@@ -15,7 +15,8 @@
 #define SUBSCRIPTION_OF(it) chassis_list_entry(it, struct kafka_subscription, link)
 
 enum { PARALLEL_MAX = 64, IN_FLIGHT = 64, IN_FLIGHT_MAX = 1024 };
-enum { TURN_MS = 1, SLOW_CLOSE_MS = 2000, BURY_WAIT_MS = 2000, DEAD_ATTRIBUTES = 7 };
+enum { TURN_MS = 1, SLOW_CLOSE_MS = 2000, BURY_WAIT_MS = 2000, DEAD_ATTRIBUTES = 8 };
+enum { UNBURIED_MS = 5000 }; /* a letter that is too large needs a second attempt */
 
 struct kafka_group *kafka_group_new(const struct kafka_context *context, const char *topic,
                                     const char *name, bool ordered)
@@ -188,12 +189,18 @@ static void on_buried(int status, const char *text, void *data)
                   chassis_f_i64("partition", item->partition),
                   chassis_f_i64("offset", item->offset), chassis_f_str("reason", item->reason));
     }
+    bool shortens = status == CHASSIS_TOO_LARGE && !item->too_large;
+    bool is_news =
+        status != 0 && !shortens && (item->refusal == NULL || strcmp(item->refusal, text) != 0);
+    if (is_news) {
+        kafka_log(host, WARN, "a dead letter is refused", chassis_f_str("topic", g->topic),
+                  chassis_f_str("group", g->name), chassis_f_i64("partition", item->partition),
+                  chassis_f_i64("offset", item->offset), chassis_f_str("text", text));
+    }
     pthread_mutex_lock(&g->mutex);
-    g->dead_letter_refusal.code = 0;
-    if (status == CHASSIS_TOO_LARGE && !item->too_large) {
-        item->too_large = true;
-    } else if (status != 0 && !item->abandoned) {
-        chassis_error_set(&g->dead_letter_refusal, status, "%s", text);
+    item->too_large = item->too_large || shortens;
+    if (is_news) {
+        item->refusal = chassis_arena_strdup(&item->arena, text);
     }
     kafka_window_buried(&g->window, item, status == 0, chassis_os_monotonic_ns());
     continue_group(g, true);
@@ -202,13 +209,16 @@ static void on_buried(int status, const char *text, void *data)
     kafka_group_unref(g);
 }
 
-/* The event with the attributes of Catalyst's dead letters. If that is too large for Kafka, it goes
- * without its data and its own attributes: they still are at the offset that it names. */
+/* The event with the attributes of Catalyst's dead letters. If that is too large for Kafka, it is
+ * shortened: the whole event still is at the offset that it names. */
 static struct chassis_event make_dead_letter(const struct kafka_group *g,
                                              const struct kafka_item *item,
                                              struct chassis_arena *arena)
 {
     struct chassis_event letter = item->event;
+    if (item->too_large) {
+        kafka_event_shorten(&letter);
+    }
     struct chassis_buf now = {0};
     text_print_timestamp(chassis_wall_ns(chassis_clock_posix()) / (int64_t)CHASSIS_NS_PER_S, 0,
                          &now);
@@ -219,6 +229,7 @@ static struct chassis_event make_dead_letter(const struct kafka_group *g,
         {"deadpartition", chassis_arena_printf(arena, "%" PRId32, item->partition)},
         {"deadsequence", chassis_arena_printf(arena, "%" PRIu64, letter.sequence)},
         {"deadattempts", chassis_arena_printf(arena, "%" PRIu32, letter.attempt)},
+        {"deadshortened", item->too_large ? "true" : ""}, /* an empty one is not written */
         {"deadtime", chassis_arena_strndup(arena, now.data + 1, now.len - 2)}};
     chassis_buf_fini(&now);
     struct chassis_event_attribute *all =
@@ -228,7 +239,7 @@ static struct chassis_event make_dead_letter(const struct kafka_group *g,
         all[n] = (struct chassis_event_attribute){chassis_view_str(added[n][0]),
                                                   chassis_view_str(added[n][1])};
     }
-    for (size_t i = 0; i < letter.n_attributes && !item->too_large; i++) {
+    for (size_t i = 0; i < letter.n_attributes; i++) {
         bool replaced = false;
         for (size_t k = 0; k < DEAD_ATTRIBUTES; k++) {
             replaced = replaced || chassis_view_eq(all[k].name, letter.attributes[i].name);
@@ -239,7 +250,6 @@ static struct chassis_event make_dead_letter(const struct kafka_group *g,
     }
     letter.attributes = all;
     letter.n_attributes = n;
-    letter.data.len = item->too_large ? 0 : letter.data.len;
     return letter;
 }
 
@@ -249,8 +259,10 @@ static void bury_item(struct kafka_group *g, struct kafka_item *item)
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
     struct chassis_event letter = make_dead_letter(g, item, &arena);
+    struct chassis_view key = item->key;
+    key.len = item->too_large ? MIN(key.len, KAFKA_SHORT_LEN) : key.len;
     g->references++;
-    int rc = kafka_producer_send(g->producer, g->context->settings.dead_letters, item->key, &letter,
+    int rc = kafka_producer_send(g->producer, g->context->settings.dead_letters, key, &letter,
                                  on_buried, item, &err);
     chassis_arena_fini(&arena);
     if (rc != 0) {
@@ -370,6 +382,27 @@ static void explain_foreign(struct kafka_group *g, struct chassis_buf *why)
     }
 }
 
+static void explain_unburied(struct kafka_group *g, struct chassis_buf *why)
+{
+    uint64_t before_ns = chassis_os_monotonic_ns() - UNBURIED_MS * CHASSIS_NS_PER_MS;
+    struct chassis_buf places = {0};
+    const char *cause = NULL;
+    for (int32_t i = 0; (size_t)i < g->window.n_partitions; i++) {
+        const struct kafka_item *item = kafka_window_find_unburied(&g->window, i, before_ns);
+        if (item != NULL) {
+            chassis_buf_printf(&places, "%spartition %" PRId32 " at offset %" PRId64,
+                               places.len != 0 ? ", " : "", i, item->offset);
+            cause = cause != NULL ? cause : item->refusal;
+        }
+    }
+    if (places.len != 0) {
+        kafka_add_problem(why, "the group '%s' waits for a dead letter of '%s' in %s: %s", g->name,
+                          g->topic, (const char *)places.data,
+                          cause != NULL ? cause : "Kafka has not stored it yet");
+    }
+    chassis_buf_fini(&places);
+}
+
 void kafka_group_explain(struct kafka_group *g, struct chassis_buf *why)
 {
     if (kafka_monitor_explain_cluster(g->monitor, why)) {
@@ -383,9 +416,7 @@ void kafka_group_explain(struct kafka_group *g, struct chassis_buf *why)
     if (g->problems.len != 0 && !lacks_topic) {
         kafka_add_problem(why, "%s", (const char *)g->problems.data);
     }
-    if (g->dead_letter_refusal.code != 0) {
-        kafka_add_problem(why, "a dead letter waits: %s", g->dead_letter_refusal.text);
-    }
+    explain_unburied(g, why);
     explain_foreign(g, why);
     pthread_mutex_unlock(&g->mutex);
 }

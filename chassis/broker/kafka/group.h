@@ -53,7 +53,6 @@ struct kafka_group {
     bool is_full;                /* records wait for room in the window */
     unsigned refill_below;       /* items in the window */
     struct chassis_buf problems; /* of the member */
-    struct chassis_error dead_letter_refusal;
 };
 
 /* NULL if there is no descriptor left. */

@@ -26,7 +26,8 @@ enum {
 
 struct member {
     struct kafka_group *group;
-    struct kafka_client *client;
+    struct kafka_client *client, *prober;
+    struct kafka_origin *origin; /* it outlasts a membership */
     rd_kafka_queue_t *events, *commits;
     rd_kafka_topic_t *topic; /* only without a group */
     struct kafka_filters own;
@@ -58,6 +59,9 @@ static void on_committed(rd_kafka_t *rk, rd_kafka_resp_err_t error,
     struct member *m = member;
     for (int i = 0; error == 0 && offsets != NULL && i < offsets->cnt; i++) {
         error = offsets->elems[i].err;
+        if (error == 0) {
+            kafka_origin_note_commit(m->origin, offsets->elems[i].partition);
+        }
     }
     m->n_commits--;
     m->commit_error = error;
@@ -84,9 +88,12 @@ static void commit_positions(struct member *m)
     pthread_mutex_unlock(&g->mutex);
     if (list->cnt == 0) {
         m->committed_ns = chassis_os_monotonic_ns();
-    } else {
-        m->commit_error = rd_kafka_commit_queue(m->client->rk, list, m->commits, on_committed, m);
-        m->n_commits += m->commit_error == 0;
+        m->commit_error = 0;
+    } else { /* the last refusal stays until Kafka answers, so that the check can name it */
+        rd_kafka_resp_err_t error =
+            rd_kafka_commit_queue(m->client->rk, list, m->commits, on_committed, m);
+        m->commit_error = error != 0 ? error : m->commit_error;
+        m->n_commits += error == 0;
     }
     rd_kafka_topic_partition_list_destroy(list);
 }
@@ -156,26 +163,34 @@ static void on_rebalance(rd_kafka_t *rk, rd_kafka_resp_err_t change,
     }
 }
 
+static int find_origin(struct member *m, struct chassis_error *err)
+{
+    return kafka_origin_find(m->origin, m->prober->rk, m->fetcher.probed, err);
+}
+
 /* Finds the offsets of the offered partitions, and what the group wants. */
 static int prepare_offer(struct member *m, struct chassis_error *err)
 {
     struct kafka_group *g = m->group;
+    CHASSIS_TRY(find_origin(m, err));
     struct kafka_start start = {.group = g->name,
+                                .origin = m->origin,
                                 .retired_types = &g->context->settings.retired_types};
     kafka_filters_init(&start.wanted);
     kafka_filters_merge(&start.wanted, chassis_buf_view(&m->own.text), NULL);
     pthread_mutex_lock(&g->mutex);
-    start.since_ms = g->since_ms;
+    start.beginning = (struct kafka_beginning){g->since_ms, m->origin->n_partitions};
     pthread_mutex_unlock(&g->mutex);
     int rc = m->offered->cnt != 0 ? kafka_start_find(m->client->rk, &start, m->offered, err) : 0;
     if (rc != 0) {
         kafka_filters_fini(&start.wanted);
         return rc;
     }
-    char since[24];
-    snprintf(since, sizeof since, "%" PRId64, start.since_ms);
+    char word[40];
+    snprintf(word, sizeof word, "%" PRId64 "/%" PRId32, start.beginning.since_ms,
+             start.beginning.n_partitions);
     chassis_buf_clear(&m->note);
-    kafka_note_write(since, &start.wanted, &m->note);
+    kafka_note_write(word, &start.wanted, &m->note);
     pthread_mutex_lock(&g->mutex);
     kafka_filters_fini(&g->wanted);
     g->wanted = start.wanted;
@@ -193,7 +208,7 @@ static void accept_offer(struct member *m)
     }
     for (int i = 0; i < m->offered->cnt; i++) {
         const rd_kafka_topic_partition_t *p = &m->offered->elems[i];
-        kafka_fetcher_add(&m->fetcher, m->client->rk, p->partition, p->offset);
+        kafka_fetcher_add(&m->fetcher, p->partition, p->offset);
         if (m->topic != NULL) {
             rd_kafka_consume_start(m->topic, p->partition, p->offset);
         }
@@ -246,18 +261,19 @@ static void report_problems(struct member *m, uint64_t now_ns)
                           m->join_failure.code != 0 ? m->join_failure.text
                                                     : "Kafka has not assigned its partitions");
     }
-    if (m->assigned && g->name != NULL &&
-        now_ns > m->committed_ns + TOLERATED_MS * CHASSIS_NS_PER_MS) {
+    if (m->assigned && m->commit_error == RD_KAFKA_RESP_ERR_OFFSET_METADATA_TOO_LARGE) {
+        kafka_add_problem(&why,
+                          "the group '%s' cannot commit its offsets: the types and tags that it "
+                          "remembers for '%s' take %zu bytes, which is more than Kafka's "
+                          "offset.metadata.max.bytes. Raise that, or add old types to " KAFKA_KEY
+                          "retired_types",
+                          name, g->topic, m->note.len);
+    } else if (m->assigned && g->name != NULL &&
+               now_ns > m->committed_ns + TOLERATED_MS * CHASSIS_NS_PER_MS) {
         kafka_add_problem(&why, "the group '%s' cannot commit its offsets: %s", name,
                           m->commit_error != 0 ? rd_kafka_err2str(m->commit_error) : "no answer");
     }
-    for (size_t i = 0; i < m->fetcher.n_sources && why.len == 0; i++) {
-        const struct kafka_source *source = &m->fetcher.sources[i];
-        if (source->problem[0] != '\0') {
-            kafka_add_problem(&why, "partition %d of '%s' cannot be read: %s",
-                              (int)source->partition, g->topic, source->problem);
-        }
-    }
+    kafka_fetcher_explain(&m->fetcher, &why);
     pthread_mutex_lock(&g->mutex);
     chassis_buf_fini(&g->problems);
     g->problems = why;
@@ -293,9 +309,12 @@ static void run_tick(struct member *m, uint64_t now_ns)
             commit_positions(m);
         }
     }
+    (void)find_origin(m, NULL); /* long before the group has assigned its partitions */
+    rd_kafka_poll(m->prober->rk, 0);
+    kafka_fetcher_check(&m->fetcher, now_ns);
     kafka_client_renew_login(m->client);
-    set_gauges(m, kafka_fetcher_count_lag(&m->fetcher, m->client->rk),
-               (int64_t)m->fetcher.n_sources);
+    kafka_client_renew_login(m->prober);
+    set_gauges(m, kafka_fetcher_count_lag(&m->fetcher), (int64_t)m->fetcher.n_sources);
     report_problems(m, now_ns);
     m->tick_ns = now_ns + TICK_MS * CHASSIS_NS_PER_MS;
 }
@@ -369,10 +388,29 @@ static int open_client(struct member *m, struct chassis_error *err)
     return rc;
 }
 
+static int open_prober(struct member *m, struct chassis_error *err)
+{
+    CHASSIS_TRY(kafka_probe_open_client(m->group->context, &m->prober, err));
+    m->fetcher.probed = rd_kafka_topic_new(m->prober->rk, m->group->topic, NULL);
+    CHASSIS_ASSERT(m->fetcher.probed != NULL);
+    return 0;
+}
+
+static void close_prober(struct member *m)
+{
+    rd_kafka_topic_destroy(m->fetcher.probed);
+    kafka_client_close(m->prober, CLOSE_MS);
+}
+
+static bool excuses_reset(void *member, const char *text)
+{
+    return kafka_fetcher_names_damaged(&((struct member *)member)->fetcher, text);
+}
+
 static void join_group(struct member *m)
 {
     struct kafka_group *g = m->group;
-    rd_kafka_t *rk = m->client->rk;
+    rd_kafka_t *rk = m->fetcher.rk = m->client->rk;
     if (g->name == NULL) {
         m->topic = rd_kafka_topic_new(rk, g->topic, NULL);
         CHASSIS_ASSERT(m->topic != NULL);
@@ -437,6 +475,16 @@ static bool await_subscriptions(struct kafka_group *g, struct kafka_filters *own
     return own->first != NULL;
 }
 
+static int run_client(struct member *m, struct chassis_error *err)
+{
+    CHASSIS_TRY(open_client(m, err));
+    m->client->excuses_reset = excuses_reset;
+    join_group(m);
+    int rc = consume_events(m, err);
+    leave_group(m);
+    return rc;
+}
+
 static void run_membership(struct member *m)
 {
     struct kafka_group *g = m->group;
@@ -449,11 +497,10 @@ static void run_membership(struct member *m)
     m->partitions_gauge = host->gauge("chassis_broker_partitions",
                                       "Partitions of Kafka that this member reads.", labels, 2);
     struct chassis_error failure = {0};
-    int rc = open_client(m, &failure);
+    int rc = open_prober(m, &failure);
     if (rc == 0) {
-        join_group(m);
-        rc = consume_events(m, &failure);
-        leave_group(m);
+        rc = run_client(m, &failure);
+        close_prober(m);
     }
     if (rc != 0) {
         m->join_failure = failure;
@@ -464,8 +511,10 @@ static void run_membership(struct member *m)
 
 void kafka_member_run(struct kafka_group *g)
 {
+    struct kafka_origin origin = {0};
     for (bool subscribed = true; subscribed;) {
-        struct member m = {.group = g, .fetcher.group = g, .unassigned_ns = time_after(0)};
+        struct member m = {
+            .group = g, .origin = &origin, .fetcher.group = g, .unassigned_ns = time_after(0)};
         kafka_filters_init(&m.own);
         subscribed = await_subscriptions(g, &m.own);
         if (subscribed) {
@@ -474,4 +523,5 @@ void kafka_member_run(struct kafka_group *g)
         kafka_filters_fini(&m.own);
         chassis_buf_fini(&m.note);
     }
+    free(origin.ends);
 }

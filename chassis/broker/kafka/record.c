@@ -105,6 +105,23 @@ int kafka_event_validate(const struct chassis_event *event, struct chassis_error
     return 0;
 }
 
+void kafka_event_shorten(struct chassis_event *event)
+{
+    struct chassis_view *const texts[] = {&event->id, &event->source, &event->type, &event->subject,
+                                          &event->content_type};
+    for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
+        if (texts[i]->len > KAFKA_SHORT_LEN) {
+            size_t len = KAFKA_SHORT_LEN;
+            while (len != 0 && (texts[i]->data[len] & 0xc0) == 0x80) {
+                len--;
+            }
+            texts[i]->len = len;
+        }
+    }
+    event->data.len = 0;
+    event->n_attributes = 0;
+}
+
 void kafka_record_write(const struct chassis_event *event,
                         void (*add)(void *data, struct chassis_view name,
                                     struct chassis_view value),

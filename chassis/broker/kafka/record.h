@@ -7,6 +7,8 @@
 
 #include <chassis/plugin/broker.h>
 
+enum { KAFKA_SHORT_LEN = 1024 };
+
 struct kafka_record {
     const char *topic;
     int32_t partition;
@@ -20,6 +22,9 @@ struct kafka_record {
 struct chassis_view kafka_event_key(const struct chassis_event *event);
 /* Refuses what a CloudEvents SDK could not read, and delays, which Kafka does not have. */
 int kafka_event_validate(const struct chassis_event *event, struct chassis_error *err);
+/* Drops the data and the further attributes. Cuts the other texts to KAFKA_SHORT_LEN bytes at most,
+ * between two characters. */
+void kafka_event_shorten(struct chassis_event *event);
 
 /* Calls `add` for each header of the binary mode. The event has an id, a source and a time. */
 void kafka_record_write(const struct chassis_event *event,

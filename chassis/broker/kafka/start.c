@@ -2,9 +2,56 @@
 
 #include <sys/param.h>
 
+#include "base/assert.h"
 #include "base/view.h"
 
-enum { TIMEOUT_MS = 3000 };
+enum { TIMEOUT_MS = 3000, ORIGIN_TIMEOUT_MS = 1000 };
+
+static void ask_for_ends(struct kafka_origin *origin, rd_kafka_t *rk, const char *topic)
+{
+    rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(origin->n_partitions);
+    for (int32_t i = 0; i < origin->n_partitions; i++) {
+        rd_kafka_topic_partition_list_add(list, topic, i)->offset = RD_KAFKA_OFFSET_END;
+    }
+    (void)rd_kafka_offsets_for_times(rk, list, TIMEOUT_MS); /* some leaders may have answered */
+    origin->ends = chassis_base_alloc((size_t)list->cnt * sizeof *origin->ends);
+    for (int i = 0; i < list->cnt; i++) {
+        const rd_kafka_topic_partition_t *p = &list->elems[i];
+        origin->ends[p->partition] = p->err == 0 && p->offset >= 0 ? p->offset : INT64_MAX;
+    }
+    rd_kafka_topic_partition_list_destroy(list);
+}
+
+int kafka_origin_find(struct kafka_origin *origin, rd_kafka_t *rk, rd_kafka_topic_t *topic,
+                      struct chassis_error *err)
+{
+    if (origin->known) {
+        return 0;
+    }
+    const rd_kafka_metadata_t *answer = NULL;
+    rd_kafka_resp_err_t error = rd_kafka_metadata(rk, 0, topic, &answer, ORIGIN_TIMEOUT_MS);
+    if (error == 0) {
+        error = answer->topic_cnt == 1 ? answer->topics[0].err : RD_KAFKA_RESP_ERR__BAD_MSG;
+        origin->n_partitions = error == 0 ? answer->topics[0].partition_cnt : 0;
+        rd_kafka_metadata_destroy(answer);
+    }
+    if (error != 0 && error != RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART) {
+        return chassis_error_set(err, CHASSIS_UNAVAILABLE, "count its partitions: %s",
+                                 rd_kafka_err2str(error));
+    }
+    if (origin->n_partitions != 0) {
+        ask_for_ends(origin, rk, rd_kafka_topic_name(topic));
+    }
+    origin->known = true;
+    return 0;
+}
+
+void kafka_origin_note_commit(struct kafka_origin *origin, int32_t partition)
+{
+    if (partition < origin->n_partitions) {
+        origin->ends[partition] = 0;
+    }
+}
 
 /* The error of the request, or else that of its first failed partition. */
 static int check_answer(rd_kafka_resp_err_t error, const rd_kafka_topic_partition_list_t *list,
@@ -85,19 +132,22 @@ static int ask_for_commits(rd_kafka_t *rk, struct kafka_start *start,
     rd_kafka_topic_partition_list_add_range(commits, topic, 0, highest);
     int rc =
         check_answer(rd_kafka_committed(rk, commits, TIMEOUT_MS), commits, "read its offsets", err);
-    uint64_t since_ms = INT64_MAX;
+    struct kafka_beginning noted = {INT64_MAX, INT32_MAX};
     for (int i = 0; rc == 0 && i < commits->cnt; i++) {
         const rd_kafka_topic_partition_t *commit = &commits->elems[i];
-        struct chassis_view word, filters;
+        struct chassis_view word = chassis_view("", 0), filters;
         if (kafka_note_read(chassis_view(commit->metadata, commit->metadata_size), &word,
                             &filters)) {
             kafka_filters_merge(&start->wanted, filters, start->retired_types);
-            (void)chassis_view_decimal(word, since_ms, &since_ms); /* keeps the lowest */
+        }
+        if (commit->offset >= 0) {
+            kafka_beginning_merge(&noted, word);
+            kafka_origin_note_commit(start->origin, commit->partition);
         }
         (void)rd_kafka_topic_partition_list_set_offset(partitions, topic, commit->partition,
                                                        commit->offset);
     }
-    start->since_ms = since_ms != INT64_MAX ? (int64_t)since_ms : start->since_ms;
+    start->beginning = noted.since_ms != INT64_MAX ? noted : start->beginning;
     rd_kafka_topic_partition_list_destroy(commits);
     return rc;
 }
@@ -126,24 +176,40 @@ static int ask_for_time(rd_kafka_t *rk, int64_t time_ms,
     return rc;
 }
 
-/* The ends are read first, so a record that arrives between the two questions is not passed. */
-static int find_beginnings(rd_kafka_t *rk, int64_t since_ms,
+/* The latest offset at which a partition without a commit may begin. */
+static int64_t limit_beginning(const struct kafka_start *start, int32_t partition)
+{
+    const struct kafka_origin *origin = start->origin;
+    return partition < MIN(start->beginning.n_partitions, origin->n_partitions)
+               ? origin->ends[partition]
+               : 0;
+}
+
+/* The timestamps can only move a beginning back, to records from before Kafka's first answer. The
+ * ends are read before them, so a record that arrives between the two questions is not passed. */
+static int find_beginnings(rd_kafka_t *rk, const struct kafka_start *start,
                            rd_kafka_topic_partition_list_t *partitions, struct chassis_error *err)
 {
-    if (since_ms == 0) {
-        return ask_for_time(rk, RD_KAFKA_OFFSET_BEGINNING, partitions, err);
-    }
-    rd_kafka_topic_partition_list_t *ends = rd_kafka_topic_partition_list_copy(partitions);
-    int rc = ask_for_time(rk, RD_KAFKA_OFFSET_END, ends, err);
-    if (rc == 0) {
-        rc = ask_for_time(rk, since_ms, partitions, err);
+    const int64_t times[] = {RD_KAFKA_OFFSET_BEGINNING, RD_KAFKA_OFFSET_END,
+                             start->beginning.since_ms};
+    rd_kafka_topic_partition_list_t *answers[3];
+    size_t n = 0;
+    int rc = 0;
+    for (; rc == 0 && n < 3; n++) {
+        answers[n] = rd_kafka_topic_partition_list_copy(partitions);
+        rc = ask_for_time(rk, times[n], answers[n], err);
     }
     for (int i = 0; rc == 0 && i < partitions->cnt; i++) {
-        if (partitions->elems[i].offset < 0) {
-            partitions->elems[i].offset = ends->elems[i].offset;
+        rd_kafka_topic_partition_t *p = &partitions->elems[i];
+        int64_t first = answers[0]->elems[i].offset, end = answers[1]->elems[i].offset;
+        int64_t timed = answers[2]->elems[i].offset >= 0 ? answers[2]->elems[i].offset : end;
+        if (p->offset < 0 && first >= 0 && end >= 0) {
+            p->offset = MAX(first, MIN(timed, limit_beginning(start, p->partition)));
         }
     }
-    rd_kafka_topic_partition_list_destroy(ends);
+    while (n != 0) {
+        rd_kafka_topic_partition_list_destroy(answers[--n]);
+    }
     return rc;
 }
 
@@ -157,7 +223,9 @@ int kafka_start_find(rd_kafka_t *rk, struct kafka_start *start,
         CHASSIS_TRY(ask_for_members(rk, partitions->elems[0].topic, start, err));
         CHASSIS_TRY(ask_for_commits(rk, start, partitions, err));
     }
-    CHASSIS_TRY(find_beginnings(rk, start->since_ms, partitions, err));
+    CHASSIS_TRY(start->beginning.since_ms != 0
+                    ? find_beginnings(rk, start, partitions, err)
+                    : ask_for_time(rk, RD_KAFKA_OFFSET_BEGINNING, partitions, err));
     for (int i = 0; i < partitions->cnt; i++) {
         if (partitions->elems[i].offset < 0) {
             return chassis_error_set(err, CHASSIS_UNAVAILABLE, "partition %d has no offset yet",

@@ -8,16 +8,31 @@
 #include "broker/kafka/client.h"
 #include "broker/kafka/filters.h"
 
+/* The topic when Kafka first answered after the subscription. A new group begins there at the
+ * latest, whatever the clocks say. */
+struct kafka_origin {
+    bool known;
+    int32_t n_partitions;
+    int64_t *ends; /* INT64_MAX = unknown */
+};
+
+/* Does nothing if the origin is known. A topic that is missing has no partitions. */
+int kafka_origin_find(struct kafka_origin *origin, rd_kafka_t *rk, rd_kafka_topic_t *topic,
+                      struct chassis_error *err);
+/* Kafka has an offset of the partition. If it loses that, the partition is read whole. */
+void kafka_origin_note_commit(struct kafka_origin *origin, int32_t partition);
+
 struct kafka_start {
     const char *group; /* NULL = none */
     const struct chassis_config_list *retired_types;
+    struct kafka_origin *origin;
     /* The caller gives its own values, and gets those of the group. */
-    int64_t since_ms;
+    struct kafka_beginning beginning;
     struct kafka_filters wanted;
 };
 
 /* Sets the offset of each partition, all of one topic: the committed one, or else that of the first
- * record since the group began. The list is not empty. */
+ * record since the group began. A later partition is read whole. The list is not empty. */
 int kafka_start_find(rd_kafka_t *rk, struct kafka_start *start,
                      rd_kafka_topic_partition_list_t *partitions, struct chassis_error *err);
 

@@ -273,6 +273,7 @@ void kafka_window_finish(struct kafka_window *w, struct kafka_item *item, int re
     if (item->event.attempt >= q->deliveries ||
         (q->reject_invalid && chassis_status_class(result) == CHASSIS_CLASS_CALLER)) {
         item->reason = chassis_arena_strdup(&item->arena, text);
+        item->dead_ns = now_ns;
     } else {
         item->due_ns +=
             q->backoff_ms[MIN(item->event.attempt, q->n_backoff_ms) - 1] * CHASSIS_NS_PER_MS;
@@ -293,6 +294,18 @@ struct kafka_item *kafka_window_advance(struct kafka_window *w, uint64_t now_ns)
         struct kafka_item *item = ITEM_OF(w->delayed.next, queued);
         set_state(w, item, item->reason != NULL ? KAFKA_BURYING : KAFKA_READY);
         if (item->reason != NULL) {
+            return item;
+        }
+    }
+    return NULL;
+}
+
+const struct kafka_item *kafka_window_find_unburied(const struct kafka_window *w, int32_t partition,
+                                                    uint64_t before_ns)
+{
+    chassis_list_foreach (it, &w->partitions[partition]->items) {
+        const struct kafka_item *item = ITEM_OF(it, link);
+        if (item->reason != NULL && !item->abandoned && item->dead_ns <= before_ns) {
             return item;
         }
     }

@@ -47,10 +47,12 @@ struct kafka_item {
     int64_t offset;
     struct chassis_view key;
     uint64_t key_hash, due_ns;
-    bool abandoned; /* it was RUNNING or BURYING when its partition was revoked */
-    char *reason;   /* why it becomes a dead letter; NULL = it does not */
-    bool too_large; /* for a dead letter with its data */
-    void *owner;    /* for the caller */
+    bool abandoned;      /* it was RUNNING or BURYING when its partition was revoked */
+    char *reason;        /* why it becomes a dead letter; NULL = it does not */
+    bool too_large;      /* for a dead letter with its data */
+    uint64_t dead_ns;    /* since when it has a reason */
+    const char *refusal; /* of its dead letter, or NULL; for the caller */
+    void *owner;         /* for the caller */
     struct chassis_event event;
     struct chassis_arena arena;
 };
@@ -111,6 +113,9 @@ struct kafka_item *kafka_window_advance(struct kafka_window *w, uint64_t now_ns)
 /* Notes whether Kafka has stored the dead letter. */
 void kafka_window_buried(struct kafka_window *w, struct kafka_item *item, bool stored,
                          uint64_t now_ns);
+/* The partition's first item that has waited for its dead letter since `before_ns`, or NULL. */
+const struct kafka_item *kafka_window_find_unburied(const struct kafka_window *w, int32_t partition,
+                                                    uint64_t before_ns);
 /* When `advance` has work next; UINT64_MAX = never. */
 uint64_t kafka_window_due_ns(const struct kafka_window *w);
 

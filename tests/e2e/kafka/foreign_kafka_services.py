@@ -3,15 +3,16 @@
 are the steps of one case."""
 import contextlib
 import json
+import os
 import signal
 from pathlib import Path
 
 import lib  # noqa: F401
 from certificates import Authority
 from couriers import KEY, NEWER, PATIENCE, Ledger, read_applied, start, wait_shared
-from e2e import ALL, Failed, check, heavy, main, wait_for
+from e2e import ALL, Failed, check, heavy, main, processes, wait_for
 from findings import findings
-from kafka_broker import scram_refusal
+from kafka_broker import pack, scram_refusal
 from kafka_server import GROUP, TOPIC, Kafka
 
 TABLE = f"{KEY}topics=order.*=orders"
@@ -59,21 +60,113 @@ def a_plain_record_reaches_a_handler(running, kafka, url):
     check(reader.stop() == 0, "and stops")
 
 
+def produce_when_led(kafka, topic, value, partition=0):
+    """A new partition may have no leader yet."""
+    def is_stored():
+        with contextlib.suppress(Failed):
+            return kafka.produce(topic, None, value, partition=partition) is None
+    wait_for("the new partition", is_stored, PATIENCE)
+
+
 def a_new_partition_is_read_whole(running, kafka, url):
+    """The subscribers' clocks are an hour ahead of the records."""
     kafka.create("growing")
-    kafka.produce("growing", None, b"before the group")
-    late = start(running, "late", url, types="*", stream="growing", group="late", latest=1)
+    produce_when_led(kafka, "growing", b"before the group")
+    ahead = {"types": "*", "stream": "growing", "latest": 1,
+             "ld_preload": f"{processes.BIN}/libclock_ahead.so"}
+    late, alone = start(running, "late", url, group="late", **ahead), start(running, "alone", url, **ahead)
     wait_for("its first commit", lambda: kafka.commits("late", "growing", 1) == [1], PATIENCE)
+    wait_shared([alone], 1, "growing")
     late.stop()
     kafka.add_partitions("growing", 2)
+    produce_when_led(kafka, "growing", b"while it was stopped", 1)
+    for reader in late.start(), alone:
+        reader.event(data=b"while it was stopped")
+        check(len(reader.events()) == 1, f"{reader.name} begins with the next event, and misses none later")
+        reader.stop()
 
-    def is_stored():  # the partition may have no leader yet
-        with contextlib.suppress(Failed):
-            return kafka.produce("growing", None, b"while it was stopped", partition=1) is None
-    wait_for("the new partition", is_stored, PATIENCE)
-    late.start().event(data=b"while it was stopped")
-    check(len(late.events()) == 1, "a group begins with the next event, and misses none of a new partition")
-    late.stop()
+
+def a_topic_that_is_created_again_is_read_whole(running, kafka, url):
+    """The subscribers see neither the deletion nor an offset that is out of range."""
+    kafka.create("again")
+    produce_when_led(kafka, "again", b"old")
+    readers = [start(running, "again", url, types="*", stream="again", group="again"),
+               start(running, "behind", url, types="*", stream="again", latest=1)]
+    wait_for("a commit", lambda: kafka.commits("again", "again", 1) == [1], PATIENCE)
+    wait_shared(readers[1:], 1, "again")
+    produce_when_led(kafka, "again", b"old too")
+    for reader in readers:
+        reader.event(data=b"old too")
+        reader.server.freeze()
+    kafka.delete("again")
+    kafka.create("again")
+    for n in range(4):
+        produce_when_led(kafka, "again", b"new %d" % n)
+    for reader in readers:
+        os.kill(reader.server.pid, signal.SIGCONT)
+    for reader in readers:
+        check(all(reader.event(data=b"new %d" % n) for n in range(4)), f"{reader.name} reads the new topic")
+    check(readers[1].metric("chassis_broker_gaps_total") == 1 and "has been replaced" in readers[1].output(),
+          "the metric and the log say so")
+    for reader in readers:
+        reader.stop()
+
+
+def damage_stops_its_partition(running, kafka, url):
+    def flip_bits(*partitions):
+        for partition in partitions:
+            at = (-2, 60, 22)[partition]  # in the value, the count and the codec
+            path = next(Path(kafka.directory).glob(f"1/damaged-{partition}/*.log"))
+            data = path.read_bytes()
+            at += len(data) // 3 * (2 if at < 0 else 1)
+            with path.open("r+b") as log:
+                log.seek(at)
+                log.write(bytes([data[at] ^ 1]))
+
+    kafka.create("damaged", partitions=4)
+    values = [b"%d-%d" % (partition, n) for partition in range(4) for n in range(3)]
+    for value in values:
+        produce_when_led(kafka, "damaged", value, int(value[:1]))
+    flip_bits(0, 1, 2)
+    member = start(running, "damaged", url, types="*", stream="damaged", group="damaged")
+    member.reports("subscriptions", "CRC", *(f"partition {p} at offset 1" for p in range(3)))
+    wait_for("the commits", lambda: kafka.commits("damaged", "damaged", 4) == [1, 1, 1, 3], PATIENCE)
+    check(len(member.events()) == 6 and member.output().count("a partition cannot be read") == 3,
+          "each damaged partition stops, and is logged")
+    flip_bits(1, 2)
+    kafka.drop_before("damaged", 2)
+    member.wait_healthy()
+    wait_for("the commits", lambda: kafka.commits("damaged", "damaged", 4) == [3] * 4, PATIENCE)
+    check(sorted(e["data"] for e in member.events()) == [v for v in values if v != b"0-1"] and
+          member.metric("chassis_broker_gaps_total") >= 1 and "without its damaged" in member.output(),
+          "they go on with a good copy, or behind a gap")
+    member.stop()
+
+
+def a_dead_letter_is_shortened_or_named(running, kafka, url):
+    kafka.create("keys")
+    kafka.create("narrow", config={"max.message.bytes": "10000", "cleanup.policy": "compact"})
+    produce_when_led(kafka, "keys", b"good")
+    kafka.produce("keys", b"k" * 20000, b"poison")
+    kafka.produce("keys", None, b"poison")  # a compacted topic refuses a record without a key
+    member = start(running, "keys", url, f"{KEY}dead_letters=narrow", f"{KEY}properties=batch.num.messages=1",
+                   types="*", stream="keys", group="keys", deliveries=1)
+    undertaker = start(running, "narrow", url, types="*", stream="narrow")
+    member.reports("subscriptions", "dead letter of 'keys' in partition 0 at offset 2", "has not taken")
+    check(undertaker.event()["attributes"]["deadshortened"] == "true", "a letter with a long key is stored")
+    member.stop()
+    undertaker.stop()
+
+
+def too_many_types_are_reported(running, kafka, url):
+    kafka.create("typed")
+    old = "t" * 4080
+    offsets = [pack("SA", "typed", [pack("iqS", 0, 0, f"draft1:0/0:{old}")])]
+    wait_for("an old member's commit",
+             lambda: kafka.ask(8, 2, "SiSqA", "typed", -1, "", -1, offsets).take("iSiih")[-1] == 0, PATIENCE)
+    member = start(running, "typed", url, types="one.more.type", stream="typed", group="typed")
+    member.reports("subscriptions", "offset.metadata.max.bytes", "retired_types")
+    member.stop()
 
 
 def one_group_reads_two_topics(running, kafka, url):
@@ -197,6 +290,10 @@ def with_one_broker(running):
     events_keep_their_fields(kafka, member)
     a_plain_record_reaches_a_handler(running, kafka, url)
     a_new_partition_is_read_whole(running, kafka, url)
+    a_topic_that_is_created_again_is_read_whole(running, kafka, url)
+    damage_stops_its_partition(running, kafka, url)
+    a_dead_letter_is_shortened_or_named(running, kafka, url)
+    too_many_types_are_reported(running, kafka, url)
     one_group_reads_two_topics(running, kafka, url)
     poison_becomes_a_dead_letter(running, url, member)
     members_that_differ_lose_nothing(running, kafka, url, member)

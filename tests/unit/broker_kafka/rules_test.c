@@ -87,6 +87,29 @@ static void the_table_chooses_one_topic(void **state)
 
 /* --- filters --- */
 
+static void the_earliest_beginning_counts(void **state)
+{
+    struct kafka_beginning b = {INT64_MAX, INT32_MAX};
+    kafka_beginning_merge(&b, V("1000/4"));
+    kafka_beginning_merge(&b, V("2000/3"));
+    assert_true(b.since_ms == 1000 && b.n_partitions == 3);
+    kafka_beginning_merge(&b, V("")); /* another program has committed */
+    assert_true(b.since_ms == 0 && b.n_partitions == 0);
+}
+
+static void a_shortened_event_has_whole_characters(void **state)
+{
+    char text[2 * KAFKA_SHORT_LEN];
+    memset(text, 'a', sizeof text);
+    text[KAFKA_SHORT_LEN - 1] = '\xc3';
+    text[KAFKA_SHORT_LEN] = '\xa9';
+    struct chassis_view all = chassis_view(text, sizeof text);
+    struct chassis_event e = {.id = all, .type = V("t"), .subject = all, .data = all};
+    kafka_event_shorten(&e);
+    assert_true(e.id.len == KAFKA_SHORT_LEN - 1 && e.subject.len == e.id.len && e.data.len == 0);
+    expect_text(e.type, "t");
+}
+
 static void filters_survive_their_note(void **state)
 {
     struct chassis_event_attribute tags[] = {{V("region"), V("a,b;c=d:%*é")},
@@ -303,6 +326,9 @@ static void a_failed_event_holds_its_offset_until_its_dead_letter_is_stored(void
     struct kafka_item *dead = kafka_window_advance(&window, 60 * MS);
     assert_string_equal(dead->reason, "why");
     kafka_window_buried(&window, dead, false, 60 * MS);
+    assert_null(kafka_window_find_unburied(&window, 0, 59 * MS));
+    assert_null(kafka_window_find_unburied(&window, 1, 60 * MS));
+    assert_ptr_equal(kafka_window_find_unburied(&window, 0, 60 * MS), dead);
     assert_int_equal(kafka_window_position(&window, 0), 0);
     assert_ptr_equal(kafka_window_advance(&window, (60 + KAFKA_BURY_AGAIN_MS) * MS), dead);
     kafka_window_buried(&window, dead, true, 0);
@@ -441,6 +467,8 @@ int main(void)
         cmocka_unit_test(wrong_settings_are_named),
         cmocka_unit_test(the_table_chooses_one_topic),
         cmocka_unit_test(filters_survive_their_note),
+        cmocka_unit_test(the_earliest_beginning_counts),
+        cmocka_unit_test(a_shortened_event_has_whole_characters),
         cmocka_unit_test(an_event_is_a_record_of_the_binary_mode),
         cmocka_unit_test(data_that_is_a_cloudevent_stays_data),
         cmocka_unit_test(other_records_are_read),
