@@ -119,7 +119,8 @@ def timers_outlive_the_leader_and_rows_the_majority(running):
     api.push("rooms", room("a", 71))
     leader.kill()
     watch.wait_rows([{"id": "a"}])
-    check(api.metric("drasi_timer_late_seconds_count") == 1, "the next leader runs the timer")
+    check(api.metric("drasi_timer_late_seconds_count") in (1, 2),
+          "the next leader runs the timer, and again if it had to wait for the grace period")
     wait_for("the reaction", lambda: api.status("reactions", "log")["behindEvents"] == 0)
     other.kill()
     wait_for("the end of the watch", watch.ended)

@@ -64,7 +64,7 @@ static void nothing_is_overwritten(void **state)
     RUN_OK("new", "service", "a-b", "--sql");
     assert_contains(text_of("CMakeLists.txt"), test_printf("%s\n\nchassis_proto(", cmake));
     assert_contains(text_of("draft.yaml"), test_printf("%s  - name: a-b\n", yaml));
-    assert_contains(text_of("a-b/a_b.c"), "__A_B__V1__ITEM__INIT");
+    assert_contains(text_of("a-b/a_b.c"), "typedef a_b_Item Item;");
     RUN("new", "service", "a_b");
     assert_contains(ran.err, "PREFIX 'a_b' already");
     RUN("new", "service", "../x");
