@@ -10,6 +10,7 @@ struct process {
     char pid[64];
     char address[HOST_SIZE];
     char server_name[HOST_SIZE];
+    bool foreign;
 };
 
 /* Usable processes in the order of their pids, so that equal sets give equal lists. */
@@ -48,8 +49,8 @@ static void set_remove(struct process_set *set, const char *pid)
     }
 }
 
-static void set_put(struct process_set *set, const char *pid, const char *address,
-                    const char *server_name)
+static void set_put(struct process_set *set, const char *pid,
+                    const struct chassis_endpoint *endpoint)
 {
     set_remove(set, pid);
     if (set->n == PROCESSES_MAX) {
@@ -62,8 +63,10 @@ static void set_put(struct process_set *set, const char *pid, const char *addres
     }
     memmove(&set->items[at + 1], &set->items[at], (set->n - at) * sizeof *set->items);
     snprintf(set->items[at].pid, sizeof set->items[at].pid, "%s", pid);
-    snprintf(set->items[at].address, sizeof set->items[at].address, "%s", address);
-    snprintf(set->items[at].server_name, sizeof set->items[at].server_name, "%s", server_name);
+    snprintf(set->items[at].address, sizeof set->items[at].address, "%s", endpoint->address);
+    snprintf(set->items[at].server_name, sizeof set->items[at].server_name, "%s",
+             endpoint->server_name);
+    set->items[at].foreign = endpoint->foreign;
     set->n++;
 }
 
@@ -74,6 +77,7 @@ static void notify(struct watch *w, struct chassis_resolution *user)
     for (size_t i = 0; i < w->current.n; i++) {
         endpoints[i].address = w->current.items[i].address;
         endpoints[i].server_name = w->current.items[i].server_name;
+        endpoints[i].foreign = w->current.items[i].foreign;
     }
     pthread_mutex_lock(&w->registry->mutex); /* no update runs after its stop has returned */
     if (user->update != NULL) {
@@ -91,11 +95,11 @@ static void notify_all(struct watch *w)
 }
 
 /* An empty address removes the process. */
-static void change(struct watch *w, const char *pid, const char *address, const char *server_name)
+static void change(struct watch *w, const char *pid, const struct chassis_endpoint *endpoint)
 {
     struct process_set *set = w->informer.state == INFORMER_LISTING ? &w->listed : &w->current;
-    if (address[0] != '\0') {
-        set_put(set, pid, address, server_name);
+    if (endpoint->address[0] != '\0') {
+        set_put(set, pid, endpoint);
     } else {
         set_remove(set, pid);
     }
@@ -114,17 +118,21 @@ static void on_process(void *data, const SD(Process) * p)
     bool usable = p->running_state == SD_RUNNING(PROCESS_RUNNING) &&
                   p->health_state == SD_HEALTH(PROCESS_HEALTHY);
     char address[HOST_SIZE];
-    bool tls = false;
+    bool tls = false, chassis = false;
     for (size_t i = 0; i < p->n_metadata && p->ip_address[0] != '\0'; i++) {
         tls = tls || strcmp(p->metadata[i]->key, "draft.tls_name") == 0;
+        chassis = chassis || strcmp(p->metadata[i]->key, "draft.rpc_services") == 0;
     }
     snprintf(address, sizeof address, "%s%s", tls ? "https://" : "", p->ip_address);
-    change(data, p->pid, usable ? address : "", registry_server_name(p));
+    change(data, p->pid,
+           &(struct chassis_endpoint){.address = usable ? address : "",
+                                      .server_name = registry_server_name(p),
+                                      .foreign = !chassis});
 }
 
 static void on_deleted(void *data, const char *pid, uint64_t revision)
 {
-    change(data, pid, "", "");
+    change(data, pid, &(struct chassis_endpoint){.address = ""});
 }
 
 static void on_end(void *data, uint64_t revision)

@@ -1,4 +1,6 @@
 /* The clients that a chassis makes: those of chassis_client, and the platform's own. */
+#include <sys/param.h>
+
 #include "auth/token_file.h"
 #include "rpc/blocking.h"
 #include "rpc/client/cluster.h"
@@ -154,11 +156,19 @@ static int read_token_secret(struct chassis *c, const struct target_settings *t,
     return 0;
 }
 
+/* The options for a target of the author. A small limit of requests does not lower that of answers. */
+static struct chassis_client_options make_authors_options(struct chassis *c, const char *target)
+{
+    struct chassis_client_options o = make_options(c, target, 0, NULL);
+    o.response_bytes_max = MAX((size_t)c->settings.message_bytes_max, 4UL << 20);
+    return o;
+}
+
 static int add_configured_client(struct chassis *c, const struct target_settings *t,
                                  struct runtime_shared_client *shared, struct chassis_error *err)
 {
     struct chassis_client_options o =
-        make_options(c, t->address != NULL ? t->address : t->name, 0, NULL);
+        make_authors_options(c, t->address != NULL ? t->address : t->name);
     struct chassis_buf token = {0};
     if (t->tls != TARGET_TLS_PLATFORM) {
         o.tls = t->tls == TARGET_TLS_ON ? &t->files : NULL;
@@ -223,7 +233,7 @@ static int authors_client(struct chassis *c, const char *target,
     bool configured = targets_find(c, target, &settings);
     CHASSIS_TRY(configured
                     ? add_configured_client(c, &settings, shared, err != NULL ? err : &ignored)
-                    : chassis_runtime_client(c, target, NULL, &shared->client, err));
+                    : add_client(c, make_authors_options(c, target), &shared->client, err));
     rpc_client_set_policies(shared->client, &policies);
     write_handshake_advice(c, target, configured ? &settings : NULL, &advice);
     rpc_client_explain_failures(shared->client, (const char *)advice.data);

@@ -35,6 +35,7 @@ struct rpc_endpoint {
     char *address;     /* without a scheme */
     char *server_name; /* from the resolver; "" = none */
     bool https;
+    bool foreign; /* the resolver knows that it does not run the chassis */
     bool learned; /* from its cluster; the target does not name it */
     bool former;  /* the target names it, and its cluster has no voter there */
     struct rpc_channel *channel;

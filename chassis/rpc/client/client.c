@@ -47,7 +47,7 @@ static const struct chassis_auth_tls *tls_for(const struct chassis_client *clien
 }
 
 static struct rpc_endpoint *endpoint_new(struct chassis_client *client, const char *address,
-                                         bool https, const char *server_name)
+                                         bool https, const char *server_name, bool foreign)
 {
     struct rpc_endpoint *endpoint = chassis_base_zalloc(sizeof *endpoint);
     const struct rpc_channel_options options = {
@@ -56,12 +56,13 @@ static struct rpc_endpoint *endpoint_new(struct chassis_client *client, const ch
         .server_name = client->server_name == NULL && server_name[0] != '\0' ? server_name
                                                                              : client->server_name,
         .response_bytes_max = client->response_bytes_max,
-        .keepalive_ms = client->keepalive_ms,
+        .keepalive_ms = foreign ? client->foreign_keepalive_ms : client->keepalive_ms,
         .window_bytes = client->window_bytes,
     };
     endpoint->address = chassis_base_strdup(address);
     endpoint->server_name = chassis_base_strdup(server_name);
     endpoint->https = https;
+    endpoint->foreign = foreign;
     endpoint->channel = rpc_channel_acquire(&options);
     endpoint->refs = 1;
     return endpoint;
@@ -89,6 +90,11 @@ const char *rpc_client_advice(const struct chassis_client *client,
                               const struct rpc_endpoint *endpoint, const struct rpc_result *result,
                               struct chassis_arena *arena)
 {
+    if (result->too_large) {
+        return client->logs_failures
+                   ? "a message is too large (for an answer, raise service.limits.message)"
+                   : NULL;
+    }
     if (client->handshake_advice != NULL) {
         return result->handshake_failed ? client->handshake_advice : NULL;
     }
@@ -117,11 +123,12 @@ static void endpoints_set(struct chassis_client *client, const struct chassis_en
         if (endpoint_find(list, kept, address, https) != NULL) {
             continue;
         }
-        if (old != NULL && strcmp(old->server_name, name) == 0) {
+        if (old != NULL && strcmp(old->server_name, name) == 0 &&
+            old->foreign == endpoints[i].foreign) {
             old->refs++;
             list[kept++] = old;
         } else {
-            list[kept++] = endpoint_new(client, address, https, name);
+            list[kept++] = endpoint_new(client, address, https, name, endpoints[i].foreign);
         }
     }
     for (size_t i = 0; i < client->balancer.n; i++) {
@@ -152,7 +159,7 @@ void rpc_client_set_learned(struct chassis_client *client, const char *const *ad
     }
     for (size_t i = 0; i < n; i++) {
         if (endpoint_find(list, kept, addresses[i], https) == NULL) {
-            list[kept] = endpoint_new(client, addresses[i], https, "");
+            list[kept] = endpoint_new(client, addresses[i], https, "", false);
             list[kept]->learned = true;
             list[kept++]->standing = RPC_SHUNNED;
         }
@@ -272,8 +279,8 @@ static void on_identity(void *data)
         client->tls = tls;
         for (size_t i = 0; i < client->balancer.n; i++) {
             struct rpc_endpoint *former = client->balancer.endpoints[i];
-            client->balancer.endpoints[i] =
-                endpoint_new(client, former->address, former->https, former->server_name);
+            client->balancer.endpoints[i] = endpoint_new(client, former->address, former->https,
+                                                         former->server_name, former->foreign);
             client->balancer.endpoints[i]->learned = former->learned;
             client->balancer.endpoints[i]->standing = former->standing;
             rpc_endpoint_unref(former);
@@ -477,9 +484,11 @@ static int client_new(const struct chassis_client_options *o, uint32_t window_by
     client->executor = o->executor;
     client->timeout_ms = o->timeout_ms != 0 ? o->timeout_ms : 10000;
     client->response_bytes_max = o->response_bytes_max != 0 ? o->response_bytes_max : 4UL << 20;
-    client->keepalive_ms = o->keepalive_ms != 0            ? o->keepalive_ms
-                           : is_registered(client->target) ? CHASSIS_KEEPALIVE_MS
-                                                           : RPC_FOREIGN_KEEPALIVE_MS;
+    client->foreign_keepalive_ms =
+        o->keepalive_ms != 0 ? o->keepalive_ms : RPC_FOREIGN_KEEPALIVE_MS;
+    client->keepalive_ms = o->keepalive_ms == 0 && is_registered(client->target)
+                               ? CHASSIS_KEEPALIVE_MS
+                               : client->foreign_keepalive_ms;
     client->window_bytes = window_bytes;
     client->resolver = o->resolver;
     client->token_now = o->token_now;

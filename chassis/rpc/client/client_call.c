@@ -369,11 +369,36 @@ static void send_attempt(struct rpc_unary *u)
 
 /* ---- timers ---- */
 
+/* Ends the call without waiting for its attempts, which finish like the loser of a hedge. The reply
+ * is that of a new, empty lane, because the transport may still write to the stuck one. */
+static void leave_attempts(struct rpc_lane *stuck)
+{
+    struct rpc_unary *u = stuck->u;
+    struct rpc_lane *empty = chassis_arena_zalloc(&u->arena, sizeof *empty);
+    const char *address = chassis_arena_strdup(&u->arena, stuck->attempt.choice.endpoint->address);
+    rpc_lane_init(empty, u, NULL);
+    empty->received.reply.endpoint = address != NULL ? address : "";
+    atomic_fetch_add(&u->refs, 1);
+    int code = decide(stuck, stuck == &u->main ? u->hedge : &u->main,
+                      &(struct rpc_result){.verdict = RPC_CANCELLED});
+    finish(empty, code, code == CHASSIS_DEADLINE_EXCEEDED ? "Deadline Exceeded" : "CANCELLED");
+}
+
+/* True if the timer was that of an attempt which has been ended, but is not over. */
+static bool wind_up_rang(struct rpc_lane *lane)
+{
+    enum rpc_wind_up state = rpc_client_op_check_wind_up(&lane->op, atomic_load(&lane->parts) != 0);
+    if (state == RPC_STUCK && lane->u->decided == NULL) {
+        leave_attempts(lane);
+    }
+    return state != RPC_NOT_ENDING;
+}
+
 static void on_hedge_timer(struct chassis_timer *timer)
 {
-    struct rpc_client_op *op = chassis_container_of(timer, struct rpc_client_op, timer);
-    if (!rpc_client_op_connect_due(op)) {
-        rpc_client_op_due(op);
+    struct rpc_lane *lane = chassis_container_of(timer, struct rpc_lane, op.timer);
+    if (!wind_up_rang(lane) && !rpc_client_op_connect_due(&lane->op)) {
+        rpc_client_op_due(&lane->op);
     }
 }
 
@@ -448,8 +473,8 @@ static void on_timer(struct chassis_timer *timer)
     }
     if (u->failed) {
         finish(&u->main, u->error.code, u->error.text);
-    } else if (!rpc_client_op_connect_due(&u->main.op) && !alarm_rang(u) &&
-               !rpc_client_op_due(&u->main.op)) {
+    } else if (!wind_up_rang(&u->main) && !rpc_client_op_connect_due(&u->main.op) &&
+               !alarm_rang(u) && !rpc_client_op_due(&u->main.op)) {
         send_attempt(u);
     }
 }

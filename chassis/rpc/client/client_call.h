@@ -3,7 +3,8 @@
  *
  * Attempts run in two lanes. The main lane makes the first attempt and the retries, one after the
  * other. The hedge lane makes at most one attempt, beside one of those. The first lane with a final
- * answer decides the call, and the other is cancelled.
+ * answer decides the call, and the other is cancelled. If the call is ended here and its lanes are
+ * stuck in their connections, an empty lane decides it.
  *
  * Invariants: the callback does not wait for a cancelled lane, and that lane no longer uses the arena.
  * Threads: the first attempt may begin on the caller's thread. All else runs on the queue, which a
@@ -49,7 +50,7 @@ struct rpc_unary {
     struct rpc_lane main, *hedge;
     struct rpc_headers hedge_headers;
     const struct rpc_lane *decided; /* the lane with the reply; NULL = none yet */
-    atomic_uint refs;               /* the callback, and a cancelled lane */
+    atomic_uint refs;               /* the callback, and each cancelled lane */
     struct chassis_task task;       /* the callback, or the link of an unsent call */
     struct rpc_wait_group *waiter;  /* of the blocking form */
     const struct chassis_message_type *response_type; /* NULL: raw bytes */

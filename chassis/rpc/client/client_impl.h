@@ -59,7 +59,7 @@ struct chassis_client {
     uint32_t attempt_ms; /* 0 = until the deadline */
     bool of_nodes;       /* of a replicated service: see failover.h */
     size_t response_bytes_max;
-    uint32_t keepalive_ms, window_bytes;
+    uint32_t keepalive_ms, foreign_keepalive_ms, window_bytes;
     char *authorization; /* "Bearer …"; NULL = none */
     void (*token_now)(void *data, struct chassis_buf *out);
     void *token_data;
@@ -105,6 +105,8 @@ struct rpc_client_op {
     struct rpc_channel *channel;     /* of `call` */
     int ending;                      /* the status to end with; 0 = none */
     bool sent;                       /* the headers went out */
+    bool awaited;                    /* of a unary call, whose caller goes on soon after `ending` */
+    bool winding_up;                 /* `timer` is due when that caller has waited long enough */
     bool kept;                       /* an ended stream, not yet released */
     bool cancelled;                  /* the client is being freed */
     bool moved;                      /* `call` was ended because its node is lost */
@@ -136,6 +138,7 @@ struct rpc_result {
     int code; /* a chassis status */
     enum rpc_verdict verdict;
     bool never_run;             /* may be sent again whatever the method */
+    bool too_large;             /* gRPC has refused a message for its size */
     bool broken_off;            /* by the other side without a status of its own */
     enum rpc_pushback pushback; /* what the server says about a retry (gRPC's proposal A6) */
     uint64_t pushback_ms;
@@ -198,7 +201,14 @@ void rpc_client_op_move(struct rpc_client_op *op);
 void rpc_client_op_cancel(struct rpc_client_op *op);
 /* The client is being freed. Under its lock. */
 void rpc_client_op_close(struct rpc_client_op *op);
-/* Call first in the timer's callback. True if the timer was the limit of the wait for a connection. */
+enum rpc_wind_up {
+    RPC_NOT_ENDING,      /* the timer has another cause */
+    RPC_NOT_HANDED_OVER, /* another thread is about to send the attempt; the timer runs again */
+    RPC_STUCK,           /* the attempt was ended, and the transport still holds it */
+};
+/* Says whether the timer was the limit of a caller's wait for an ended attempt. A unary call asks first. */
+enum rpc_wind_up rpc_client_op_check_wind_up(struct rpc_client_op *op, bool handed_over);
+/* Call next in the timer's callback. True if the timer was the limit of the wait for a connection. */
 bool rpc_client_op_connect_due(struct rpc_client_op *op);
 /* Call next. True if the timer belonged to a running call. */
 bool rpc_client_op_due(struct rpc_client_op *op);

@@ -5,6 +5,7 @@ void rpc_lane_init(struct rpc_lane *lane, struct rpc_unary *u, void (*on_over)(s
 {
     lane->on_over = on_over;
     lane->u = u;
+    lane->op.awaited = true;
     rpc_received_init(&lane->received, &u->arena);
 }
 

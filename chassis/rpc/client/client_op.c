@@ -7,6 +7,8 @@
  * gRPC 1.51 resets a stream even before its headers are written. To a server, the reset of an
  * unknown stream is a connection error, which ends all calls (RFC 9113, 5.1). So this file enforces
  * the deadline, and a cancellation waits until the headers are sent.
+ * A cancelled call also lasts until its connection has taken all that was being written, which can take
+ * seconds. The caller of a unary call waits for neither: see rpc_client_op_check_wind_up.
  */
 #include "base/fault.h"
 #include "os/os.h"
@@ -16,6 +18,7 @@
 enum {
     CONNECT_MS = 2000,   /* longest wait for a connection, if there is another endpoint */
     HEADERS_MS = 1000,   /* longest wait for the headers to be sent */
+    WIND_UP_MS = 20,     /* longest wait of a caller for an attempt that was ended */
     ABANDONED_MS = 5000, /* longest wait for an opener after its client was freed */
 };
 
@@ -82,10 +85,15 @@ void rpc_client_op_end(struct rpc_client_op *op, int code)
     op->ending = code;
     if (op->call == NULL) {
         rpc_timer_expire(&op->timer);
-    } else if (rpc_client_op_may_reset(op)) {
+        return;
+    }
+    bool may_reset = rpc_client_op_may_reset(op);
+    if (may_reset) {
         end_now(op);
-    } else {
-        rpc_timer_start(&op->timer, after_ms(HEADERS_MS));
+    }
+    op->winding_up = op->awaited;
+    if (op->winding_up || !may_reset) {
+        rpc_timer_start(&op->timer, after_ms(op->winding_up ? WIND_UP_MS : HEADERS_MS));
     }
 }
 
@@ -201,6 +209,19 @@ void chassis_client_cancel(struct chassis_client *client, uint64_t id)
     pthread_mutex_unlock(&client->lock);
 }
 
+enum rpc_wind_up rpc_client_op_check_wind_up(struct rpc_client_op *op, bool handed_over)
+{
+    enum rpc_wind_up state = RPC_NOT_ENDING;
+    pthread_mutex_lock(&op->client->lock);
+    if (op->call != NULL && op->winding_up) {
+        state = handed_over ? RPC_STUCK : RPC_NOT_HANDED_OVER;
+        op->winding_up = !handed_over;
+        rpc_timer_start(&op->timer, after_ms(handed_over ? HEADERS_MS : WIND_UP_MS));
+    }
+    pthread_mutex_unlock(&op->client->lock);
+    return state;
+}
+
 bool rpc_client_op_due(struct rpc_client_op *op)
 {
     pthread_mutex_lock(&op->client->lock);
@@ -219,6 +240,7 @@ int rpc_client_op_over(struct rpc_client_op *op, bool kept)
     pthread_mutex_lock(&op->client->lock);
     rpc_timer_stop(&op->timer); /* on the queue: does not wait */
     op->call = NULL;
+    op->winding_up = false;
     op->kept = kept;
     if (kept && op->cancelled) {
         wait_abandoned(op);

@@ -130,13 +130,18 @@ static enum rpc_verdict verdict_of(int code, bool bare)
     }
 }
 
+static bool contains(struct chassis_view text, const char *phrase)
+{
+    return text.len != 0 && memmem(text.data, text.len, phrase, strlen(phrase)) != NULL;
+}
+
 /* gRPC gives the reason why it could not connect only as text. */
 static bool describes_failed_handshake(struct chassis_view text)
 {
     static const char *const phrases[] = {"andshake", "Peer name", "Socket closed", "reset by peer",
                                           NULL};
-    for (const char *const *phrase = phrases; text.len != 0 && *phrase != NULL; phrase++) {
-        if (memmem(text.data, text.len, *phrase, strlen(*phrase)) != NULL) {
+    for (const char *const *phrase = phrases; *phrase != NULL; phrase++) {
+        if (contains(text, *phrase)) {
             return true;
         }
     }
@@ -168,6 +173,8 @@ struct rpc_result rpc_received_result(const struct rpc_received *r, bool cancell
     } else if (result.code == CHASSIS_RESOURCE_EXHAUSTED && chassis_view_is(not_run, "1")) {
         result.verdict = RPC_EXCUSED;
         result.never_run = true;
+    } else if (result.code == CHASSIS_RESOURCE_EXHAUSTED && bare) {
+        result.too_large = contains(status.text, "larger than max");
     }
     if (result.verdict != RPC_SERVED && not_run.data == NULL &&
         metadata_view(r, RPC_STATUS, CHASSIS_RELAYED_TRAILER).data != NULL) {

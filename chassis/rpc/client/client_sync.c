@@ -27,7 +27,26 @@ struct waiter {
     void *response;
     int code;
     struct chassis_error *err;
+    const struct rpc_unary *unary;
 };
+
+/* Decodes the answer. One that cannot be read is the callee's fault, not that of this call's caller. */
+static int decode_response(struct waiter *w, const struct chassis_reply *reply)
+{
+    ProtobufCMessage *message = NULL;
+    struct chassis_error why;
+    int code = chassis_message_decode(chassis_message_descriptor(w->method->response),
+                                      reply->encoded, w->limits, w->arena, &message, &why);
+    w->response = message;
+    if (code == 0) {
+        return 0;
+    }
+    chassis_error_wrap(&why, "response of '%s'", w->method->path);
+    rpc_log_failure(&w->unary->out, &(struct chassis_reply){.code = CHASSIS_INTERNAL,
+                                                            .text = why.text,
+                                                            .endpoint = reply->endpoint});
+    return chassis_error_set(w->err, CHASSIS_INTERNAL, "%s", why.text);
+}
 
 static void sync_done(const struct chassis_reply *reply, void *data)
 {
@@ -37,10 +56,7 @@ static void sync_done(const struct chassis_reply *reply, void *data)
         chassis_error_set(w->err, code, "%s",
                           reply->text[0] != '\0' ? reply->text : chassis_status_text(code));
     } else {
-        ProtobufCMessage *message = NULL;
-        code = chassis_message_decode(chassis_message_descriptor(w->method->response),
-                                      reply->encoded, w->limits, w->arena, &message, w->err);
-        w->response = message;
+        code = decode_response(w, reply);
     }
     w->code = code;
 }
@@ -93,6 +109,7 @@ int chassis_client_call_sync(struct chassis_client *client, const struct chassis
     os_parker_init(&group.parker, OS_PARK_FOR_ANSWER);
     const struct rpc_request r = {method, method->path, request, .waiter = &group};
     struct rpc_unary *u = rpc_unary_start(client, &r, options, sync_done, &w);
+    w.unary = u;
     struct chassis_queue one;
     chassis_queue_init(&one);
     chassis_queue_push(&one, &u->task);
@@ -333,6 +350,7 @@ int chassis_fanout_run(struct chassis_fanout *fanout, struct chassis_error *err)
             make_latest_failure(call->unary);
         }
         call->waiter.err = &why;
+        call->waiter.unary = call->unary;
         rpc_unary_collect(call->unary);
         if (call->waiter.code == 0) {
             if (call->ret_response != NULL) {

@@ -1,6 +1,7 @@
 """A gRPC server on grpcio that knows nothing of Draft. As a program it listens at $HOST:$PORT.
 
-Speak takes `header NAME`, `caller`, `version`, `call ADDRESS TEXT`, `hang`, `absent`, `raise` or `crash`."""
+Speak takes `header NAME`, `caller`, `version`, `call ADDRESS TEXT`, `hang`, `absent`, `raise`, `crash`,
+`garbage` or `large`."""
 import concurrent.futures
 import functools
 import os
@@ -36,6 +37,10 @@ def speak(request, context):
         raise ValueError("as asked")
     if verb == "crash":
         os.kill(os.getpid(), signal.SIGKILL)
+    if verb == "garbage":
+        return OUTPUT_TAG + b"\x01\xff"
+    if verb == "large":  # in a field that nobody knows
+        return b"\x7a" + StringValue(value="x" * (5 << 20)).SerializeToString()[1:]
     text = {"header": dict(context.invocation_metadata()).get(rest, ""),
             "caller": b"".join(context.peer_identities() or []).decode(),
             "version": os.environ.get("VERSION", "python")}.get(verb)

@@ -126,6 +126,18 @@ def failures_are_logged_at_growing_intervals(running):
     check(time.monotonic() - began >= 1 + 2, f"after 1 s and 2 s more: {records()[2]}")
 
 
+def an_answer_that_cannot_be_taken_is_explained(running):
+    python = running.add(Neighbour())
+    service = running.service("traced_service")
+    c = Client(service.address)
+    code, _ = status_of(lambda: c.speak(f"call {python.address} garbage"))
+    check(code == "INTERNAL", f"an unreadable answer is not the user's mistake: {code}")
+    wait_for("the record", lambda: f"response of '/{ECHO}/Speak'" in service.output(), 60)
+    fails(c, f"call {python.address} large", "raise service.limits.message")
+    generous = running.service("traced_service", ["--service.limits.message=8MiB"])
+    check(Client(generous.address).speak(f"call {python.address} large") == "", "that key lets it through")
+
+
 def a_mixed_project_runs(running):
     blueprint, entry, local, python = processes.free_ports(4)
     endpoint = f"127.0.0.1:{blueprint}"
@@ -182,4 +194,5 @@ def a_local_route_that_cannot_work_says_why(running):
 
 
 main(each_target_has_its_own_tls_and_token, wrong_settings_name_their_keys,
-     failures_are_logged_at_growing_intervals, a_mixed_project_runs, a_local_route_that_cannot_work_says_why)
+     failures_are_logged_at_growing_intervals, an_answer_that_cannot_be_taken_is_explained,
+     a_mixed_project_runs, a_local_route_that_cannot_work_says_why)

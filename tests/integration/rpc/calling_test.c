@@ -521,6 +521,24 @@ static void interceptors_surround_a_call_once(void **state)
     expect_seen("+1 +2 +3 -3:12 -2:12 -1:12 ");
 }
 
+/* ---- answers that cannot be read ---- */
+
+static void answer_with_broken_text(struct node *node, struct chassis_call *call)
+{
+    chassis_call_reply_bytes(call, V("\x0a\x01\xff"));
+}
+
+static void an_unreadable_answer_is_not_the_callers_mistake(void **state)
+{
+    struct chassis_error err = {0};
+    client = CLIENT(a, 1, .hedges_percent = -1);
+    a->act = answer_with_broken_text;
+    assert_int_equal(CALL(&get, 0), CHASSIS_INTERNAL);
+    assert_int_equal(chassis_client_call_sync(client, &get, &empty, NULL, test_arena(), NULL, &err),
+                     CHASSIS_INTERNAL);
+    assert_string_equal(err.text, r.text);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, start_nodes, stop_nodes)
 
 int main(void)
@@ -542,6 +560,7 @@ int main(void)
         TEST(a_hedge_can_forbid_the_retry),
         TEST(only_methods_without_side_effects_are_hedged),
         TEST(interceptors_surround_a_call_once),
+        TEST(an_unreadable_answer_is_not_the_callers_mistake),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

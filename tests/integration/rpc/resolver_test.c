@@ -1,6 +1,7 @@
 /* Clients of a name: endpoints that come late, change, and go. */
 #include "fixture.h"
 
+#include "rpc/client/client_impl.h"
 #include "rpc/client/resolver.h"
 
 static struct result r; /* of the latest call */
@@ -228,6 +229,18 @@ static void calls_of_a_freed_client_are_cancelled_never_unavailable(void **state
     }
 }
 
+/* The key of a channel has its settings. */
+static void only_instances_of_the_chassis_are_pinged_often(void **state)
+{
+    const struct chassis_endpoint both[] = {{.address = "127.0.0.1:1"},
+                                            {.address = "127.0.0.1:2", .foreign = true}};
+    struct chassis_client *client = fake_client();
+    fake.update(both, TEST_COUNT(both), NULL, fake.data);
+    assert_contains(client->balancer.endpoints[0]->channel->key, "|30000|");
+    assert_contains(client->balancer.endpoints[1]->channel->key, "|330000|");
+    chassis_client_free(client);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -239,6 +252,7 @@ int main(void)
         TEST(nobody_left_is_told_with_the_reason),
         TEST(freeing_a_client_does_not_wait_for_a_retry),
         TEST(calls_of_a_freed_client_are_cancelled_never_unavailable),
+        TEST(only_instances_of_the_chassis_are_pinged_often),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,7 @@
 /* Connections that break without a word. */
 #include "rig.h"
 
+#include "rpc/client/client_impl.h"
 #include "tunnel.h"
 
 /* gRPC by itself asks twice for a sign of life, and then no more until there is data. */
@@ -35,10 +36,54 @@ static void an_idle_stream_notices_a_silent_break(void **state)
     rig_stop(&rig);
 }
 
+/* The requests fill the buffers of the connection, so gRPC holds them until it gives that up. */
+static void callers_do_not_wait_for_a_full_connection(void **state)
+{
+    enum { CALLS = 32, BYTES = 1 << 20 };
+    static struct result results[CALLS];
+    static char request[BYTES];
+    struct rig rig;
+    struct tunnel tunnel;
+    uint64_t ids[CALLS];
+    rig_start(&rig, (struct chassis_server_options){0});
+    tunnel_start(&tunnel, chassis_http_grpc_port(rig.http));
+    struct chassis_client *client =
+        RIG_CLIENT(&rig, .target = test_printf("127.0.0.1:%u", tunnel.port));
+    assert_ok(probe(client, "Echo", "hello", NULL, &results[0]));
+    tunnel_break(&tunnel);
+    memset(request, 'x', BYTES - 1);
+    for (int i = 0; i < CALLS; i++) {
+        probe_start(client, "Echo", request,
+                    &(struct chassis_call_options){.timeout_ms = i % 2 == 0 ? 300 : 60000,
+                                                   .ret_id = &ids[i]},
+                    &results[i]);
+    }
+    for (int i = 0; i < CALLS; i += 2) {
+        assert_int_equal(result_wait(&results[i]), CHASSIS_DEADLINE_EXCEEDED);
+    }
+    for (int i = 1; i < CALLS; i += 2) {
+        chassis_client_cancel(client, ids[i]);
+    }
+    for (int i = 1; i < CALLS; i += 2) {
+        assert_int_equal(result_wait(&results[i]), CHASSIS_CANCELLED);
+    }
+    pthread_mutex_lock(&client->lock);
+    unsigned held = client->refs - 1;
+    pthread_mutex_unlock(&client->lock);
+    assert_in_range(held, 2, CALLS);
+    tunnel_stop(&tunnel);
+    chassis_client_free(client);
+    for (int i = 0; i < CALLS; i++) {
+        assert_int_equal(results[i].times, 1);
+    }
+    rig_stop(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_idle_stream_notices_a_silent_break),
+        cmocka_unit_test(callers_do_not_wait_for_a_full_connection),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
