@@ -6,7 +6,8 @@ chassis_module(NAME rpc LAYER 3
         access/access.c access/actor.c access/authenticator.c access/guard.c access/guard_caller.c access/guard_needs.c
         access/guard_streams.c access/nonces.c access/proof.c access/user.c
         builtin/health.c builtin/reflection.c
-        client/balancer.c client/channel.c client/client.c client/client_call.c client/client_headers.c
+        client/balancer.c client/channel.c client/client.c client/client_call.c client/client_callback.c
+        client/client_headers.c
         client/client_lane.c client/client_metrics.c client/client_op.c client/client_open.c
         client/client_reply.c client/client_stream.c client/client_sync.c client/cluster.c
         client/cluster_view.c client/cost.c client/declared.c client/denials.c client/ejection.c client/failure_log.c client/hedge.c

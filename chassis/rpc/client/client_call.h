@@ -1,5 +1,5 @@
 /* A unary call from inside the module: its course (client_call.c), its attempts on the wire
- * (client_lane.c) and the blocking form (client_sync.c).
+ * (client_lane.c), and its forms (client_callback.c, client_sync.c).
  *
  * Attempts run in two lanes. The main lane makes the first attempt and the retries, one after the
  * other. The hedge lane makes at most one attempt, beside one of those. The first lane with a final

@@ -173,8 +173,10 @@ struct rpc_result rpc_received_result(const struct rpc_received *r, bool cancell
     } else if (result.code == CHASSIS_RESOURCE_EXHAUSTED && chassis_view_is(not_run, "1")) {
         result.verdict = RPC_EXCUSED;
         result.never_run = true;
-    } else if (result.code == CHASSIS_RESOURCE_EXHAUSTED && bare) {
-        result.too_large = contains(status.text, "larger than max");
+    } else if (result.code == CHASSIS_RESOURCE_EXHAUSTED) {
+        /* A service that passes gRPC's text on has added its own advice. */
+        result.too_large = contains(status.text, "larger than max") &&
+                           !contains(status.text, "service.limits.message");
     }
     if (result.verdict != RPC_SERVED && not_run.data == NULL &&
         metadata_view(r, RPC_STATUS, CHASSIS_RELAYED_TRAILER).data != NULL) {

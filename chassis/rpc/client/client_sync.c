@@ -28,7 +28,18 @@ struct waiter {
     int code;
     struct chassis_error *err;
     const struct rpc_unary *unary;
+    bool after_failure; /* of an earlier call of its fan-out */
 };
+
+/* A parent passes on the details of its latest failure. That must be the one which is returned. */
+static void make_latest_failure(const struct rpc_unary *u, const struct chassis_reply *reply)
+{
+    struct chassis_call *parent = u->out.child.parent;
+    if (parent != NULL && reply->code != 0) {
+        rpc_call_child_failed(parent, reply->code, reply->details);
+        parent->children.callee = u->out.child.callee;
+    }
+}
 
 /* Decodes the answer. One that cannot be read is the callee's fault, not that of this call's caller. */
 static int decode_response(struct waiter *w, const struct chassis_reply *reply)
@@ -42,9 +53,12 @@ static int decode_response(struct waiter *w, const struct chassis_reply *reply)
         return 0;
     }
     chassis_error_wrap(&why, "response of '%s'", w->method->path);
-    rpc_log_failure(&w->unary->out, &(struct chassis_reply){.code = CHASSIS_INTERNAL,
-                                                            .text = why.text,
-                                                            .endpoint = reply->endpoint});
+    const struct chassis_reply failure = {
+        .code = CHASSIS_INTERNAL, .text = why.text, .endpoint = reply->endpoint};
+    rpc_log_failure(&w->unary->out, &failure);
+    if (!w->after_failure) {
+        make_latest_failure(w->unary, &failure);
+    }
     return chassis_error_set(w->err, CHASSIS_INTERNAL, "%s", why.text);
 }
 
@@ -326,17 +340,6 @@ static void start_and_wait(const struct chassis_fanout *fanout)
     os_park(&group.parker, UINT64_MAX);
 }
 
-/* A parent passes on the details of its latest failure. That must be the one which is returned. */
-static void make_latest_failure(const struct rpc_unary *u)
-{
-    const struct chassis_reply *reply = &u->decided->received.reply;
-    struct chassis_call *parent = u->out.child.parent;
-    if (parent != NULL && reply->code != 0) {
-        rpc_call_child_failed(parent, reply->code, reply->details);
-        parent->children.callee = u->out.child.callee;
-    }
-}
-
 int chassis_fanout_run(struct chassis_fanout *fanout, struct chassis_error *err)
 {
     struct chassis_error first = fanout->refusal, why = {0};
@@ -347,10 +350,11 @@ int chassis_fanout_run(struct chassis_fanout *fanout, struct chassis_error *err)
     for (struct chassis_fanout_call *call = fanout->first; call != NULL; call = call->next) {
         failed = failed || call->after_refusal;
         if (!failed) {
-            make_latest_failure(call->unary);
+            make_latest_failure(call->unary, &call->unary->decided->received.reply);
         }
         call->waiter.err = &why;
         call->waiter.unary = call->unary;
+        call->waiter.after_failure = failed;
         rpc_unary_collect(call->unary);
         if (call->waiter.code == 0) {
             if (call->ret_response != NULL) {

@@ -40,6 +40,7 @@ def speak(request, context):
     if verb == "garbage":
         return OUTPUT_TAG + b"\x01\xff"
     if verb == "large":  # in a field that nobody knows
+        context.send_initial_metadata([("x-size", "large")])
         return b"\x7a" + StringValue(value="x" * (5 << 20)).SerializeToString()[1:]
     text = {"header": dict(context.invocation_metadata()).get(rest, ""),
             "caller": b"".join(context.peer_identities() or []).decode(),

@@ -539,6 +539,26 @@ static void an_unreadable_answer_is_not_the_callers_mistake(void **state)
     assert_string_equal(err.text, r.text);
 }
 
+static bool was_relayed;
+
+static void note_relayed(const struct chassis_reply *reply, void *data)
+{
+    was_relayed = reply->trailer(reply, "draft-relayed") != NULL;
+    on_reply(reply, data);
+}
+
+static void an_unreadable_answer_is_not_held_against_who_passes_it_on(void **state)
+{
+    client = CLIENT(a, 1, .hedges_percent = -1);
+    a->next = CLIENT(b, 1, .hedges_percent = -1);
+    a->act = forward;
+    b->act = answer_with_broken_text;
+    result_init(&r);
+    chassis_client_call(client, &post, &empty, NULL, note_relayed, &r);
+    assert_int_equal(result_wait(&r), CHASSIS_INTERNAL);
+    assert_true(was_relayed);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, start_nodes, stop_nodes)
 
 int main(void)
@@ -561,6 +581,7 @@ int main(void)
         TEST(only_methods_without_side_effects_are_hedged),
         TEST(interceptors_surround_a_call_once),
         TEST(an_unreadable_answer_is_not_the_callers_mistake),
+        TEST(an_unreadable_answer_is_not_held_against_who_passes_it_on),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
