@@ -90,6 +90,7 @@ void chassis_append_(ProtobufCMessage *message, const void *member, const void *
     if (type == NULL) {
         CHASSIS_PANIC("CHASSIS_APPEND needs a message that is initialised, as a literal is");
     }
+    // cppcheck-suppress nullPointerRedundantCheck ; a panic does not return
     const ProtobufCFieldDescriptor *field = type->fields;
     while (at_offset(message, field->offset) != member) {
         field++;

@@ -31,7 +31,8 @@ TESTS_OF = {
     r"chassis/(rpc|net|loop|os)/": r"^chassis/(?!realworld)|rpc_drain|interop/|e2e/(grpc_js|pushback)",
     r"chassis/(runtime|config|log|platform)/": r"^chassis/(?!realworld)|check_config|sicknesses|outages"
                                                r"|runtime_service_manager|outside_callers|man_and_units",
-    r"chassis/(proto|codegen|record)/": r"^chassis/(cxx|resources|short_forms|third_party)|api_judges|contract_peers",
+    r"chassis/(proto|codegen|record)/": r"^chassis/(cxx|resources|short_forms|third_party)"
+                                        r"|api_judges|contract_peers",
     r"chassis/(sql|cache)/": r"^sql/|compat/page_tokens|realworld|^chassis/resources",
     r"chassis/(access|auth|verifier)/": r"^access/|draco_identity|compat/trust",
     r"chassis/broker/": r"catalyst_(consumers|engine_faults)|sql_outbox|example_shop",
