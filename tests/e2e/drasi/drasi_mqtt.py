@@ -270,6 +270,8 @@ def many_repeats_are_dropped_or_reported(running):
     check(changes == 601, f"each counts once: {changes}")
 
     rest.node.stop()
+    mqtt.server.stop()  # a connection that it has not seen end would get the messages, and mark them as sent
+    mqtt.start()
     mqtt.pub("a", "-l", stdin="".join(f"{i}\n" for i in range(300)))
     mqtt.server.stop()
     backlog = saved.read_bytes()
