@@ -89,6 +89,7 @@ chassis_proto(TARGET draft_proto_envoy_messages SERVICES LIBS draft_proto_rpc_st
     envoy/config/cluster/v3/outlier_detection.proto
     envoy/config/common/mutation_rules/v3/mutation_rules.proto
     envoy/config/core/v3/address.proto
+    envoy/config/core/v3/backoff.proto
     envoy/config/core/v3/base.proto
     envoy/config/core/v3/config_source.proto
     envoy/config/core/v3/extension.proto

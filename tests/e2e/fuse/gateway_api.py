@@ -63,6 +63,7 @@ class Guard(BaseHTTPRequestHandler):
         "nul": b"200 OK\r\nx-user: root\0ann\r\ncontent-length: 0\r\n\r\n",
         "busy": b"503 Busy\r\ncontent-length: 0\r\n\r\n",
         "long": b"403 Forbidden\r\ncontent-length: 13000\r\n\r\n" + b"x" * 13000,
+        "idle": b"200 OK\r\ncontent-length: 0\r\n\r\n",
         "cut": b"200 OK\r\nx-user: ",
         None: b"401 Unauthorized\r\nwww-authenticate: Basic\r\ncontent-length: 3\r\n\r\nwho"}
 
@@ -76,6 +77,8 @@ class Guard(BaseHTTPRequestHandler):
             self.server.seen.append("closed")
             return
         self.wfile.write(b"HTTP/1.1 " + self.ANSWERS[self.headers["authorization"]])
+        if self.headers["authorization"] == "idle":  # it closes just as the next request comes
+            self.rfile.read(1)
         while self.headers["authorization"] == "drip" and not self.server.over.wait(0.02):
             self.wfile.write(b"x")
 
@@ -243,6 +246,8 @@ def an_authorization_server_decides(running):
         check(ask("/body", "ann", "POST", body).status == 200 and guard.seen[-1][3] == b"b" * 30000,
               "the server gets the body")
         guard.seen.clear()
+    seen = [ask(*a).status for a in (("/app", "idle"), ("/app", "idle"), ("/body", "ann", "POST", b"again"))]
+    check(seen == [200] * 3 and guard.seen[-1][3] == b"again", f"it may close an idle connection: {seen}")
     served = len(door.web.paths)
     check([ask("/body", "ann", "POST", body).status for body in (b"b" * 30001, iter([b"b" * 30001]))]
           == [413, 413], "but not a larger one")
@@ -250,8 +255,8 @@ def an_authorization_server_decides(running):
     check((got.status, got.body, got.headers["www-authenticate"], got.headers["access-control-allow-origin"])
           == (401, b"who", "Basic", "http://b.test"), "the client gets a refusal")
     got = ask("/app", "login")
-    check((got.status, got.body, got.headers["location"], got.headers.get_all("set-cookie"))
-          == (302, b"go in", "/login", ["a=1", "b=2"]), "or a way to the login")
+    seen = (got.status, got.body, got.headers["location"], got.headers.get_all("set-cookie"))
+    check(seen == (302, b"go in", "/login", ["a=1", "b=2"]), f"or a way to the login: {seen}")
     check([(a.status, a.body) for a in (ask("/app", who) for who in ("page", "closing", "empty"))]
           == [(403, differs(haproxy=b"", envoy=b"x" * 99999)), (403, b"bye"), (204, b"")], "only 200 allows")
     check([ask(*a).status for a in (("/app", "broken"), ("/app", "cut"), ("/slow", "hang"),

@@ -13,6 +13,8 @@
 #define AUTHZ_CASE(NAME)       ENVOY__EXTENSIONS__FILTERS__HTTP__EXT_AUTHZ__V3__##NAME
 #define PATTERN(NAME)          ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_##NAME
 
+enum { PAUSE_MS = 10 };
+
 /* RE2 has no negation: every name that does not begin with ":", "con" or "tran". */
 static const char not_of_the_answer[] = "(?:[^:ct]|c[^o]|co[^n]|t[^r]|tr[^a]|tra[^n]).*";
 
@@ -26,7 +28,10 @@ static CORE(GrpcService) * grpc_of(const char *cluster, struct chassis_arena *ar
     return service;
 }
 
-static CORE(RetryPolicy) * retry_connections(struct chassis_arena *arena)
+/* Asks again after a connection has failed. A server may close an idle one just as Envoy reuses it.
+ * Envoy's own pause is up to 1 s, and it takes the longest pause for the time limit of each try. */
+static CORE(RetryPolicy) *
+    retry_connections(const struct fuse_auth *auth, struct chassis_arena *arena)
 {
     CORE(RetryPolicy__RetryHostPredicate) *other =
         CORE_NEW(arena, retry_policy__retry_host_predicate);
@@ -35,7 +40,10 @@ static CORE(RetryPolicy) * retry_connections(struct chassis_arena *arena)
         ENVOY__CONFIG__CORE__V3__RETRY_POLICY__RETRY_HOST_PREDICATE__CONFIG_TYPE_TYPED_CONFIG;
     other->typed_config = fuse_action_avoid_tried(arena);
     CORE(RetryPolicy) *policy = CORE_NEW(arena, retry_policy);
-    policy->retry_on = fuse_message_text("connect-failure");
+    policy->retry_on = fuse_message_text("connect-failure,reset,refused-stream");
+    policy->retry_back_off = CORE_NEW(arena, backoff_strategy);
+    policy->retry_back_off->base_interval = fuse_message_ms(arena, PAUSE_MS);
+    policy->retry_back_off->max_interval = fuse_message_ms(arena, auth->timeout_ms + PAUSE_MS);
     policy->num_retries = fuse_message_u32(arena, FUSE_CONNECT_RETRIES);
     policy->n_retry_host_predicate = 1;
     policy->retry_host_predicate = fuse_message_list(arena, other);
@@ -130,7 +138,7 @@ static AUTHZ(HttpService) *
         ENVOY__CONFIG__CORE__V3__HTTP_URI__HTTP_UPSTREAM_TYPE_CLUSTER;
     service->server_uri->cluster = fuse_message_text(cluster);
     service->server_uri->timeout = fuse_message_ms(arena, auth->timeout_ms);
-    service->retry_policy = retry_connections(arena);
+    service->retry_policy = retry_connections(auth, arena);
     service->path_prefix = fuse_message_text(auth->path_prefix);
     if (auth->n_response_headers != 0 || auth->forwards_cookies) {
         AUTHZ(AuthorizationResponse) *response = AUTHZ_NEW(arena, authorization_response);
@@ -153,7 +161,7 @@ const ProtobufCMessage *fuse_auth_of_route(const struct fuse_route *route,
         check->service_override_case = AUTHZ_CASE(CHECK_SETTINGS__SERVICE_OVERRIDE_GRPC_SERVICE);
         check->grpc_service = grpc_of(cluster, arena);
         check->grpc_service->envoy_grpc->authority = fuse_message_text(auth->server.tls_name);
-        check->grpc_service->retry_policy = retry_connections(arena);
+        check->grpc_service->retry_policy = retry_connections(auth, arena);
         check->grpc_service->timeout = fuse_message_ms(arena, auth->timeout_ms);
     } else {
         check->service_override_case = AUTHZ_CASE(CHECK_SETTINGS__SERVICE_OVERRIDE_HTTP_SERVICE);
