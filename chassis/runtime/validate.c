@@ -11,6 +11,7 @@
 
 #include "base/array.h"
 #include "net/bind.h"
+#include "rpc/bundle.h"
 #include "runtime/internal.h"
 
 void chassis_runtime_with_validator(struct chassis *c, struct chassis_validator validator)
@@ -225,6 +226,7 @@ int stage_settings(struct chassis *c, struct chassis_error *err)
 {
     struct runtime_validation *v = &c->validation;
     int rc = 0;
+    rpc_bundles_are_on = c->settings.client_bundles;
     for (unsigned i = 0; rc == 0 && i < v->n_validators; i++) {
         rc = run_at_start(c, &v->validators[i], err);
     }

@@ -40,6 +40,11 @@ static bool ends_stream(const nghttp2_frame *frame)
 }
 
 /* A stream that was reset counts until its handler has ended. So resets do not multiply work. */
+bool http2_connection_takes_streams(const struct http2_connection *c)
+{
+    return c->n_streams < 2 * (size_t)c->h2->limits->streams_max + RESETS_PER_S;
+}
+
 static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame, void *data)
 {
     struct http2_connection *c = data;
@@ -47,7 +52,7 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     if (!is_request(frame)) {
         return 0;
     }
-    if (c->n_streams >= 2 * (size_t)c->h2->limits->streams_max + RESETS_PER_S) {
+    if (!http2_connection_takes_streams(c)) {
         nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, id, NGHTTP2_REFUSED_STREAM);
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
     }
@@ -147,6 +152,15 @@ static void on_head(struct http2_stream *s, const nghttp2_frame *frame)
     http2_schedule(s);
 }
 
+static void note_settings(struct http2_connection *c, const nghttp2_settings *settings)
+{
+    enum { GRPC_ALLOW_TRUE_BINARY_METADATA = 0xfe03 }; /* gRPC's proposal G1 */
+    for (size_t i = 0; i < settings->niv; i++) {
+        c->from_grpc_core =
+            c->from_grpc_core || settings->iv[i].settings_id == GRPC_ALLOW_TRUE_BINARY_METADATA;
+    }
+}
+
 static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *data)
 {
     struct http2_connection *c = data;
@@ -156,6 +170,9 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
         http2_input_pong(c, frame->ping.opaque_data);
     }
     c->greeted = true; /* nghttp2 lets nothing else come first */
+    if (type == NGHTTP2_SETTINGS) {
+        note_settings(c, &frame->settings);
+    }
     if (type == NGHTTP2_SETTINGS &&
         !http2_budget_spend(&c->budget, c->n_streams / STREAMS_PER_FRAME)) {
         return NGHTTP2_ERR_CALLBACK_FAILURE;
@@ -190,11 +207,14 @@ static void on_last_reset(struct chassis_timer *timer)
 
 /* The answer is complete before the request. gRPC asks for a reset then. But HAProxy, like some
  * clients, drops the answer if a reset comes while it is sending. So the client gets time to end the
- * stream itself. */
+ * stream itself. A bundle has no proxy, and its reset spares the client one of its own. */
 static void end_early(struct http2_stream *s)
 {
     http2_stream_stop(s, HTTP2_STREAM_OVER);
-    if (s->role != HTTP2_EXCHANGE) {
+    if (s->role == HTTP2_BUNDLE) {
+        nghttp2_submit_rst_stream(s->connection->session, NGHTTP2_FLAG_NONE, s->id,
+                                  NGHTTP2_NO_ERROR);
+    } else if (s->role != HTTP2_EXCHANGE) {
         s->last_reset.run = on_last_reset;
         http2_arm(s->h2, &s->last_reset, LAST_RESET_MS);
     }

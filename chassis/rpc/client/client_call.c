@@ -8,6 +8,7 @@
 #include "os/os.h"
 #include "proto/check.h"
 #include "proto/message.h"
+#include "rpc/bundle.h"
 
 enum { LOST_MAX = 2, COPY_BYTES_MAX = 4096 };
 
@@ -63,6 +64,9 @@ static void finish(struct rpc_lane *lane, int code, const char *text)
     rpc_outgoing_end(&u->out, code, lane->received.reply.details);
     struct rpc_queue *queue = rpc_client_env_queue();
     rpc_queue_call_ends(queue, u->waiter != NULL);
+    if (u->window != NULL) {
+        rpc_window_note_end(u->window, !lane->received.reply.not_run);
+    }
     if (u->waiter != NULL) {
         if (atomic_fetch_sub(&u->waiter->pending, 1) == 1) {
             os_unpark(&u->waiter->parker, &queue->callers);
@@ -122,7 +126,8 @@ static unsigned attempts_allowed(const struct rpc_unary *u, const struct rpc_res
     bool after_slow = u->attempt_ns >= u->out.started_ns + CHASSIS_NS_PER_S;
     bool down = r->never_run && r->code == CHASSIS_UNAVAILABLE &&
                 chassis_os_monotonic_ns() < u->attempt_ns + CHASSIS_NS_PER_S;
-    return c->attempts_max + (c->attempt_ms != 0 && c->balancer.n > 1 && after_slow && down);
+    return u->excused + c->attempts_max +
+           (c->attempt_ms != 0 && c->balancer.n > 1 && after_slow && down);
 }
 
 /* Whether another attempt could do better, and is safe. */
@@ -167,6 +172,19 @@ static bool retry(struct rpc_lane *lane, const struct rpc_result *result)
         rpc_target_count_failed_fast(client->metrics, RPC_NO_BUDGET);
     }
     return paid;
+}
+
+/* Leaves a call that has never run to the window of its fan-out, which sends it again. */
+static bool return_to_window(struct rpc_unary *u, uint64_t delay_ms)
+{
+    if (u->window == NULL || u->retry_forbidden ||
+        !rpc_window_take_back(u->window, &u->task, delay_ms)) {
+        return false;
+    }
+    u->excused = u->attempts;
+    u->refusals = 0;
+    u->failed = u->throttled = false;
+    return true;
 }
 
 /* The lane decides the call. Returns why that was ended here, if it was. */
@@ -239,7 +257,8 @@ static void on_attempt_over(struct rpc_lane *lane)
         if (is_running(other)) {
             return; /* that one may do better */
         }
-        if (retry(lane, &result)) {
+        bool refused = result.verdict == RPC_EXCUSED && reply->not_run;
+        if (retry(lane, &result) || (refused && return_to_window(u, result.pushback_ms))) {
             rpc_received_clear(&u->main.received);
             return;
         }
@@ -323,7 +342,7 @@ static int attempt_check(struct rpc_unary *u, uint64_t now_ns)
     return 0;
 }
 
-bool rpc_unary_open_attempt(struct rpc_unary *u)
+bool rpc_unary_open_attempt(struct rpc_unary *u, size_t n_together)
 {
     if (u->failed) {
         fail_later(u);
@@ -343,6 +362,7 @@ bool rpc_unary_open_attempt(struct rpc_unary *u)
     }
     if (rc == 0) {
         u->attempt_ns = now_ns;
+        lane->op.in_company = n_together >= rpc_bundle_calls_min;
         lane_open(lane, u->attempts == 0 ? RPC_FIRST_ATTEMPT : RPC_RETRY, set_alarm(u, now_ns));
     }
     bool wait = rc == CHASSIS_BUSY;
@@ -360,9 +380,8 @@ bool rpc_unary_open_attempt(struct rpc_unary *u)
 
 static void send_attempt(struct rpc_unary *u)
 {
-    if (rpc_unary_open_attempt(u)) {
-        rpc_lane_send(&u->main, &u->out.headers);
-        rpc_lane_receive(&u->main);
+    if (rpc_unary_open_attempt(u, 1)) {
+        rpc_lanes_send(&(struct rpc_lane *){&u->main}, 1);
     }
 }
 
@@ -456,8 +475,7 @@ static bool alarm_rang(struct rpc_unary *u)
     if (hedged) {
         u->hedge_headers = rpc_headers_copy(&u->out.headers, &u->arena);
         rpc_attempt_begin(&u->out, &u->hedge->attempt, &u->hedge_headers);
-        rpc_lane_send(u->hedge, &u->hedge_headers);
-        rpc_lane_receive(u->hedge);
+        rpc_lanes_send(&u->hedge, 1);
     }
     return alarm != ALARM_NONE;
 }
@@ -466,6 +484,9 @@ static bool alarm_rang(struct rpc_unary *u)
 static void on_timer(struct chassis_timer *timer)
 {
     struct rpc_unary *u = chassis_container_of(timer, struct rpc_unary, main.op.timer);
+    if (u->throttled && return_to_window(u, 0)) {
+        return;
+    }
     if (u->throttled) {
         u->main.received.reply.not_run = true;
         rpc_target_count_failed_fast(client_of(u)->metrics, RPC_THROTTLED);

@@ -14,6 +14,9 @@
 #define CHASSIS_RPC_CLIENT_CALL_H
 
 #include "rpc/client/outgoing.h"
+#include "rpc/client/window.h"
+
+enum { RPC_LANES_MAX = 32 }; /* that are sent together */
 
 /* What a lane's timer means when it is due before the deadline. */
 enum lane_alarm { ALARM_NONE, ALARM_SILENT, ALARM_HEDGE };
@@ -42,9 +45,6 @@ struct rpc_wait_group {
     struct os_parker parker;
 };
 
-/* A fan-out that gets no answer for so long sends its next round. Tests lengthen it. */
-extern uint64_t rpc_fanout_slow_ms;
-
 struct rpc_unary {
     struct chassis_outgoing out;
     struct rpc_lane main, *hedge;
@@ -53,10 +53,12 @@ struct rpc_unary {
     atomic_uint refs;               /* the callback, and each cancelled lane */
     struct chassis_task task;       /* the callback, or the link of an unsent call */
     struct rpc_wait_group *waiter;  /* of the blocking form */
+    struct rpc_window *window;      /* of its fan-out; NULL = none */
     const struct chassis_message_type *response_type; /* NULL: raw bytes */
     struct rpc_payload *request;
     enum rpc_repeatable repeatable;
     unsigned attempts, refusals, never_run;
+    unsigned excused;     /* attempts before it last went back to its window */
     uint64_t attempt_ns;  /* when the latest one began */
     unsigned lost;        /* connections, after the request was sent */
     bool retry_forbidden; /* by the server of either lane, or because of `lost` */
@@ -84,14 +86,15 @@ int rpc_request_check(const void *message, const char *path, struct chassis_erro
 struct rpc_unary *rpc_unary_start(struct chassis_client *client, const struct rpc_request *request,
                                   const struct chassis_call_options *options, chassis_reply_cb done,
                                   void *data);
-/* Chooses the endpoint of the main lane. False: the call waits or fails instead, and may be over. */
-bool rpc_unary_open_attempt(struct rpc_unary *u);
+/* Chooses the endpoint of the main lane. `n_together` calls are about to be sent, with this one.
+ * False: the call waits or fails instead, and may be over. */
+bool rpc_unary_open_attempt(struct rpc_unary *u, size_t n_together);
 /* After the wait: runs `done` on this thread, and frees the call. */
 void rpc_unary_collect(struct rpc_unary *u);
 
 void rpc_lane_init(struct rpc_lane *lane, struct rpc_unary *u, void (*on_over)(struct rpc_lane *));
-void rpc_lane_send(struct rpc_lane *lane, struct rpc_headers *headers);
-/* Follows each send. The call may be over when it returns. */
-void rpc_lane_receive(struct rpc_lane *lane);
+/* Sends the opened attempts of one channel, and asks for their answers. The calls may be over when
+ * it returns. */
+void rpc_lanes_send(struct rpc_lane *const *lanes, size_t n);
 
 #endif

@@ -106,12 +106,13 @@ struct rpc_client_op {
     int ending;                      /* the status to end with; 0 = none */
     bool sent;                       /* the headers went out */
     bool awaited;                    /* of a unary call, whose caller goes on soon after `ending` */
-    bool winding_up;                 /* `timer` is due when that caller has waited long enough */
-    bool kept;                       /* an ended stream, not yet released */
-    bool cancelled;                  /* the client is being freed */
-    bool moved;                      /* `call` was ended because its node is lost */
-    bool of_session;                 /* it is opened again when it is ended */
-    bool unresolved;                 /* waits for the resolver's first result */
+    bool in_company; /* its next attempt leaves with others, so it may join a bundle */
+    bool winding_up; /* `timer` is due when that caller has waited long enough */
+    bool kept;       /* an ended stream, not yet released */
+    bool cancelled;  /* the client is being freed */
+    bool moved;      /* `call` was ended because its node is lost */
+    bool of_session; /* it is opened again when it is ended */
+    bool unresolved; /* waits for the resolver's first result */
 };
 
 /* The headers every call carries, and the caller's own. */

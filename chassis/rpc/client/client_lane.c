@@ -1,5 +1,7 @@
-/* One attempt of a unary call on the wire. */
+/* Attempts of unary calls on the wire: one, or several in a bundle or a packet. */
 #include "rpc/client/client_call.h"
+
+#include "rpc/bundle.h"
 
 void rpc_lane_init(struct rpc_lane *lane, struct rpc_unary *u, void (*on_over)(struct rpc_lane *))
 {
@@ -26,28 +28,69 @@ static void on_sent(struct rpc_tag *tag, bool ok)
 
 static void on_received(struct rpc_tag *tag, bool ok)
 {
-    part_over(chassis_container_of(tag, struct rpc_lane, tag));
+    struct rpc_lane *lane = chassis_container_of(tag, struct rpc_lane, tag);
+    if (rpc_client_transport->note_offer != NULL) {
+        rpc_client_transport->note_offer(lane->received.call);
+    }
+    part_over(lane);
 }
 
 /* The send has a tag of its own, so that we learn when the headers left. That is usually at once. */
-void rpc_lane_send(struct rpc_lane *lane, struct rpc_headers *headers)
+static struct rpc_unary_send prepare_send(struct rpc_lane *lane)
 {
-    struct rpc_transport_call *call = lane->received.call;
-    const struct rpc_send send = {.headers = headers->items,
-                                  .n_headers = headers->n,
-                                  .message = lane->u->request,
-                                  .last = true};
-    bool ok;
+    struct rpc_unary *u = lane->u;
+    const struct rpc_headers *headers = lane == &u->main ? &u->out.headers : &u->hedge_headers;
+    const struct rpc_unary_send s = {
+        .call = lane->received.call,
+        .send = {.headers = headers->items,
+                 .n_headers = headers->n,
+                 .message = u->request,
+                 .last = true},
+        .sent = &lane->send_tag,
+        .received = &lane->tag,
+    };
     atomic_store(&lane->parts, 2);
     rpc_tag_set(&lane->send_tag, on_sent);
-    if (rpc_client_transport->send(call, &send, &lane->send_tag, &ok)) {
-        on_sent(&lane->send_tag, ok);
+    rpc_tag_set(&lane->tag, on_received);
+    return s;
+}
+
+/* No call can end before it asks for its answer, so the channel lasts until then. */
+static void send_plain(const struct rpc_unary_send *calls, size_t n, struct rpc_channel *channel)
+{
+    const struct rpc_client_transport *transport = rpc_client_transport;
+    int cork = n > 1 && transport->cork != NULL ? transport->cork(channel->channel) : -1;
+    for (size_t i = 0; i < n; i++) {
+        bool ok;
+        if (transport->send(calls[i].call, &calls[i].send, calls[i].sent, &ok)) {
+            on_sent(calls[i].sent, ok);
+        }
+    }
+    if (cork >= 0) {
+        transport->uncork(cork);
+    }
+    for (size_t i = 0; i < n; i++) {
+        rpc_tag_set(calls[i].received, on_received); /* hands the lane over */
+        transport->receive(calls[i].call, RPC_HEADERS | RPC_MESSAGE | RPC_STATUS,
+                           calls[i].received);
     }
 }
 
-void rpc_lane_receive(struct rpc_lane *lane)
+void rpc_lanes_send(struct rpc_lane *const *lanes, size_t n)
 {
-    struct rpc_transport_call *call = lane->received.call;
-    rpc_tag_set(&lane->tag, on_received); /* hands the lane over */
-    rpc_client_transport->receive(call, RPC_HEADERS | RPC_MESSAGE | RPC_STATUS, &lane->tag);
+    struct rpc_channel *channel = lanes[0]->op.channel;
+    struct rpc_unary_send calls[RPC_LANES_MAX];
+    size_t n_deferred = 0, n_plain = 0;
+    for (size_t i = 0; i < n; i++) {
+        n_deferred += lanes[i]->op.in_company;
+        calls[i] = prepare_send(lanes[i]);
+    }
+    uint32_t bundled =
+        n_deferred >= rpc_bundle_calls_min ? rpc_client_transport->send_bundle(calls, n) : 0;
+    for (size_t i = 0; i < n; i++) {
+        if ((bundled & 1U << i) == 0) {
+            calls[n_plain++] = calls[i];
+        }
+    }
+    send_plain(calls, n_plain, channel);
 }

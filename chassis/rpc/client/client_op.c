@@ -145,8 +145,14 @@ void rpc_client_op_set_due(struct rpc_client_op *op, uint64_t due_ns)
 struct rpc_transport_call *rpc_client_op_call(struct rpc_client_op *op, struct rpc_channel *channel,
                                               const char *path, uint64_t due_ns, bool has_other)
 {
-    uint64_t connecting_ns;
-    op->call = rpc_client_transport->call_new(channel->channel, path, &connecting_ns);
+    const struct rpc_client_transport *transport = rpc_client_transport;
+    uint64_t connecting_ns = 0;
+    bool defers = op->in_company && transport->defer_call != NULL;
+    op->call = defers ? transport->defer_call(channel->channel, path) : NULL;
+    op->in_company = op->call != NULL;
+    if (op->call == NULL) {
+        op->call = transport->call_new(channel->channel, path, &connecting_ns);
+    }
     op->channel = channel;
     op->sent = op->moved = false;
     op->leave_ns = has_other && connecting_ns != 0 ? connecting_ns + CONNECT_MS * CHASSIS_NS_PER_MS

@@ -10,16 +10,6 @@
 #include "rpc/call_impl.h"
 #include "rpc/client/outbox.h"
 
-/* A server refuses calls once its queue has stood for 100 of their durations (overload/queue.c). */
-enum {
-    ROUND_CALLS = 64,  /* of a fan-out, to one target */
-    CONNECT_MS = 1000, /* at the start, in which a wait for a connection does not count as slow */
-    STALL_FACTOR = 10, /* after quick answers, a silence is more likely a stall of the machine */
-    QUICK_ANSWERS = 8, /* within rpc_fanout_slow_ms */
-};
-
-uint64_t rpc_fanout_slow_ms = 25;
-
 struct waiter {
     const struct chassis_method *method;
     const struct chassis_decode_limits *limits;
@@ -145,7 +135,7 @@ struct chassis_fanout_call {
     struct chassis_call_options options;
     struct waiter waiter;
     struct rpc_unary *unary;
-    struct chassis_queue unsent; /* in the first call of a target: all of that target */
+    struct rpc_window window; /* in the first call of a target: for all of that target */
     struct chassis_fanout_call *next_target;
     void *ret_response;
     struct chassis_error *err;
@@ -238,106 +228,70 @@ void chassis_fanout_add(struct chassis_fanout *fanout, const struct chassis_meth
     fanout->last = call;
 }
 
-/* Begins the calls and their deadlines, and queues each at its target. Returns their number.
- * At `ret_urgent_ns`, a call that is not in the first round has used half of its time. */
-static size_t start_calls(const struct chassis_fanout *fanout, struct rpc_wait_group *group,
-                          uint64_t *ret_urgent_ns)
+/* Begins the calls and their deadlines, and queues each at its target. No call waits for more than
+ * half of its time. */
+static void start_calls(const struct chassis_fanout *fanout, struct rpc_wait_group *group)
 {
-    size_t n = 0;
-    *ret_urgent_ns = UINT64_MAX;
-    for (struct chassis_fanout_call *call = fanout->first; call != NULL; call = call->next, n++) {
+    for (struct chassis_fanout_call *call = fanout->first; call != NULL; call = call->next) {
         const struct rpc_request r = {.method = call->waiter.method,
                                       .path = call->waiter.method->path,
                                       .encoded = chassis_view(call->request, call->len),
                                       .waiter = group};
-        call->unary = rpc_unary_start(call->client, &r, &call->options, sync_done, &call->waiter);
-        chassis_queue_init(&call->unsent);
+        struct rpc_unary *u = call->unary =
+            rpc_unary_start(call->client, &r, &call->options, sync_done, &call->waiter);
         struct chassis_fanout_call *target = fanout->first;
         for (; target->client != call->client; target = target->next_target) {
             if (target->next_target == NULL) {
                 target->next_target = call;
             }
         }
-        chassis_queue_push(&target->unsent, &call->unary->task);
-        if (target->unsent.n > ROUND_CALLS && !call->unary->failed) {
-            const struct chassis_outgoing *out = &call->unary->out;
-            *ret_urgent_ns = MIN(*ret_urgent_ns, out->started_ns / 2 + out->deadline_ns / 2);
+        struct rpc_window *w = &target->window;
+        if (target == call) {
+            chassis_queue_init(&w->waiting);
+            w->send = rpc_outbox_send_now;
+            w->urgent_ns = UINT64_MAX;
         }
+        if (!u->failed) {
+            w->urgent_ns = MIN(w->urgent_ns, u->out.started_ns / 2 + u->out.deadline_ns / 2);
+        }
+        chassis_queue_push(&w->waiting, &u->task);
+        group->pending++;
     }
-    return n;
 }
 
-static void take_round(const struct chassis_fanout *fanout, size_t per_target,
-                       struct chassis_queue *ret_round)
+/* Moves the calls that go at once to `ret_first`. */
+static void open_window(struct rpc_window *w, struct chassis_queue *ret_first)
 {
-    chassis_queue_init(ret_round);
-    for (struct chassis_fanout_call *t = fanout->first; t != NULL; t = t->next_target) {
-        for (size_t i = 0; i < per_target && t->unsent.n != 0; i++) {
-            chassis_queue_push(ret_round, chassis_queue_pop(&t->unsent));
+    if (w->waiting.n <= RPC_WINDOW_MIN) {
+        while (w->waiting.n != 0) {
+            chassis_queue_push(ret_first, chassis_queue_pop(&w->waiting));
         }
+        return;
     }
+    for (struct chassis_task *task = w->waiting.head; task != NULL; task = task->next) {
+        chassis_container_of(task, struct rpc_unary, task)->window = w;
+    }
+    rpc_window_open(w, ret_first);
 }
 
-/* Whether a target with unsent calls has not got its first one yet. */
-static bool is_connecting(const struct chassis_fanout *fanout)
-{
-    bool connecting = false;
-    for (const struct chassis_fanout_call *t = fanout->first; t != NULL; t = t->next_target) {
-        pthread_mutex_lock(&t->client->lock);
-        connecting = connecting || (t->unsent.n != 0 && !t->unary->main.op.sent);
-        pthread_mutex_unlock(&t->client->lock);
-    }
-    uint64_t age_ns = chassis_os_monotonic_ns() - fanout->first->unary->out.started_ns;
-    return connecting && age_ns < CONNECT_MS * CHASSIS_NS_PER_MS;
-}
-
-/* Waits for all calls that were sent. False after a silence, or at `until_ns`. */
-static bool wait_for_round(const struct chassis_fanout *fanout, struct rpc_wait_group *group,
-                           bool quick, uint64_t until_ns)
-{
-    for (;;) {
-        size_t before = atomic_load(&group->pending);
-        bool connecting = is_connecting(fanout);
-        uint64_t slow_ms = rpc_fanout_slow_ms * (quick ? STALL_FACTOR : 1);
-        uint64_t slow_ns = chassis_os_monotonic_ns() + slow_ms * CHASSIS_NS_PER_MS;
-        if (os_park(&group->parker, MIN(slow_ns, until_ns))) {
-            return true;
-        }
-        size_t answers = before - atomic_load(&group->pending);
-        if (until_ns <= slow_ns || (!connecting && answers == 0)) {
-            return false;
-        }
-        quick = quick || answers >= QUICK_ANSWERS;
-    }
-}
-
-/* Sends the calls in rounds, between which a server's queue runs empty. Slow calls would take many times
- * as long that way, so their rounds overlap and double. Answers that trickle in do not look slow, so
- * no call waits for more than half of its time. */
 static void start_and_wait(const struct chassis_fanout *fanout)
 {
     struct rpc_wait_group group = {0};
-    uint64_t urgent_ns;
-    size_t all = start_calls(fanout, &group, &urgent_ns), per_target = ROUND_CALLS;
-    bool quick = false;
-    for (size_t sent = 0; sent < all;) {
-        struct chassis_queue round;
-        if (sent != 0) {
-            quick = wait_for_round(fanout, &group, quick, urgent_ns);
-            per_target = quick ? ROUND_CALLS : 2 * per_target;
-        }
-        take_round(fanout, per_target, &round);
-        if (atomic_fetch_add(&group.pending, round.n) == 0) {
-            if (sent != 0) { /* the last call has ended, and may still be about to unpark */
-                os_park(&group.parker, UINT64_MAX);
-            }
-            os_parker_init(&group.parker, OS_PARK_FOR_ANSWER);
-        }
-        sent += round.n;
-        rpc_outbox_send(&round);
+    struct chassis_queue first;
+    chassis_queue_init(&first);
+    os_parker_init(&group.parker, OS_PARK_FOR_ANSWER);
+    start_calls(fanout, &group);
+    for (struct chassis_fanout_call *t = fanout->first; t != NULL; t = t->next_target) {
+        open_window(&t->window, &first);
     }
+    rpc_outbox_send(&first);
     read_own_answer(fanout->last->unary); /* the queue is lent only if that is the only call */
     os_park(&group.parker, UINT64_MAX);
+    for (struct chassis_fanout_call *t = fanout->first; t != NULL; t = t->next_target) {
+        if (t->unary->window != NULL) {
+            rpc_window_close(&t->window);
+        }
+    }
 }
 
 int chassis_fanout_run(struct chassis_fanout *fanout, struct chassis_error *err)

@@ -3,14 +3,10 @@
 #include "os/short_tasks.h"
 #include "rpc/run_time.h"
 
-enum {
-    BATCH_MAX = 32,
-    LARGE_BYTES =
-        16 << 10, /* such a request fills packets by itself, and would hold up the queue */
-};
+enum { LARGE_BYTES = 16 << 10 }; /* such a request fills packets, and would hold up the queue */
 
 struct batch {
-    struct rpc_unary *calls[BATCH_MAX];
+    struct rpc_lane *lanes[RPC_LANES_MAX];
     size_t n;
 };
 
@@ -25,54 +21,37 @@ static struct rpc_unary *call_of(struct chassis_task *task)
     return chassis_container_of(task, struct rpc_unary, task);
 }
 
-/* Removes and returns the calls that have the channel of the first. */
-static struct batch take_one_channel(struct batch *all)
+/* Sends and removes the calls that have the channel of the first. */
+static void send_one_channel(struct batch *all)
 {
-    const struct rpc_channel *channel = all->calls[0]->main.op.channel;
-    struct batch taken = {0};
-    size_t left = 0;
+    const struct rpc_channel *channel = all->lanes[0]->op.channel;
+    struct rpc_lane *taken[RPC_LANES_MAX];
+    size_t n_taken = 0, left = 0;
     for (size_t i = 0; i < all->n; i++) {
-        if (all->calls[i]->main.op.channel == channel) {
-            taken.calls[taken.n++] = all->calls[i];
+        if (all->lanes[i]->op.channel == channel) {
+            taken[n_taken++] = all->lanes[i];
         } else {
-            all->calls[left++] = all->calls[i];
+            all->lanes[left++] = all->lanes[i];
         }
     }
     all->n = left;
-    return taken;
+    rpc_lanes_send(taken, n_taken);
 }
 
-/* No call can end before it asks for its answer, so the channel lasts until then. */
-static void send_batch(const struct batch *batch)
+void rpc_outbox_send_now(struct chassis_queue *calls)
 {
-    int cork = -1;
-    if (batch->n > 1 && rpc_client_transport->cork != NULL) {
-        cork = rpc_client_transport->cork(batch->calls[0]->main.op.channel->channel);
-    }
-    for (size_t i = 0; i < batch->n; i++) {
-        rpc_lane_send(&batch->calls[i]->main, &batch->calls[i]->out.headers);
-    }
-    if (cork >= 0) {
-        rpc_client_transport->uncork(cork);
-    }
-    for (size_t i = 0; i < batch->n; i++) {
-        rpc_lane_receive(&batch->calls[i]->main);
-    }
-}
-
-static void send_calls(struct chassis_queue *calls)
-{
+    size_t n = calls->n;
     while (calls->n != 0) {
-        struct batch opened = {0};
-        while (calls->n != 0 && opened.n < BATCH_MAX) {
+        struct batch opened;
+        opened.n = 0;
+        while (calls->n != 0 && opened.n < RPC_LANES_MAX) {
             struct rpc_unary *u = call_of(chassis_queue_pop(calls));
-            if (rpc_unary_open_attempt(u)) {
-                opened.calls[opened.n++] = u;
+            if (rpc_unary_open_attempt(u, n)) {
+                opened.lanes[opened.n++] = &u->main;
             }
         }
         while (opened.n != 0) {
-            struct batch batch = take_one_channel(&opened);
-            send_batch(&batch);
+            send_one_channel(&opened);
         }
     }
 }
@@ -85,7 +64,7 @@ static void flush_outbox(struct chassis_task *task)
     chassis_queue_take_all(&calls, &outbox.calls);
     atomic_store(&outbox.sending, true);
     pthread_mutex_unlock(&outbox.lock);
-    send_calls(&calls);
+    rpc_outbox_send_now(&calls);
     atomic_store(&outbox.sending, false);
 }
 
@@ -117,6 +96,6 @@ void rpc_outbox_send(struct chassis_queue *calls)
         rpc_keep_method_on_workers(chassis_current());
     }
     if (!joined) {
-        send_calls(calls);
+        rpc_outbox_send_now(calls);
     }
 }

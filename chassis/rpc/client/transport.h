@@ -77,6 +77,13 @@ struct rpc_send {
     bool last;                   /* half-closes */
 };
 
+/* The whole attempt of a unary call: its one send, and the tags of that and of all its receives. */
+struct rpc_unary_send {
+    struct rpc_transport_call *call;
+    struct rpc_send send;
+    struct rpc_tag *sent, *received;
+};
+
 enum rpc_part { RPC_HEADERS = 1, RPC_MESSAGE = 2, RPC_STATUS = 4 };
 
 /* Who ended a call, which tells whether its request may have reached a handler. */
@@ -114,6 +121,15 @@ struct rpc_client_transport {
     /* Holds back what is sent, until `uncork` gets the result. -1 if it cannot. Both may be NULL. */
     int (*cork)(struct rpc_transport_channel *channel);
     void (*uncork)(int cork);
+
+    /* Bundles (rpc/bundle.h). These three may be NULL. The first is `call_new` for a unary call that
+     * may join one; it returns NULL if the channel takes none. `path` is borrowed until the send. */
+    struct rpc_transport_call *(*defer_call)(struct rpc_transport_channel *channel,
+                                             const char *path);
+    /* Sends those of up to 32 calls of one channel that fit a bundle, and returns their bits. */
+    uint32_t (*send_bundle)(const struct rpc_unary_send *calls, size_t n);
+    /* Learns from a received head whether the server takes bundles. While the tag runs. */
+    void (*note_offer)(struct rpc_transport_call *call);
 
     /* If the call will wait for a connection, `ret_connecting_ns` is when the channel began to make
      * it. Otherwise it is 0: the channel has one, or is failing and fails the call at once. */

@@ -14,6 +14,7 @@
 #include "auth/revocations.h"
 #include "base/assert.h"
 #include "os/os.h"
+#include "rpc/bundle.h"
 #include "rpc/grpc/internal.h"
 #include "rpc/grpc/proxy.h"
 
@@ -24,7 +25,7 @@ enum {
     NUDGE_MS = 5000,   /* of failure, after which gRPC's pause before its next attempt is ended */
     /* gRPC 1.51 closes the whole connection when metadata exceeds its limit. So the limit is high. */
     METADATA_BYTES = 256 << 10,
-    ARGS_MAX = 23,
+    ARGS_MAX = 24,
     METHODS_MAX = 16, /* that are registered with one channel */
 };
 
@@ -44,6 +45,7 @@ struct rpc_transport_channel {
     struct rpc_cork *cork; /* may be NULL */
     grpc_arg args[ARGS_MAX];
     size_t n_args;
+    struct rpc_bundling bundling;
 
     pthread_mutex_t lock; /* guards the rest */
     grpc_channel *current;
@@ -107,6 +109,11 @@ static void set_args(struct rpc_transport_channel *c, const struct rpc_channel_o
     add_int(c, GRPC_ARG_HTTP2_BDP_PROBE, 0);
     add_int(c, GRPC_ARG_HTTP2_STREAM_LOOKAHEAD_BYTES, o->window_bytes);
     add_int(c, GRPC_ARG_MAX_RECEIVE_MESSAGE_LENGTH, o->response_bytes_max);
+    if (rpc_bundles_are_on && o->response_bytes_max >= RPC_BUNDLE_MESSAGE_MAX) {
+        static char agent[] = RPC_BUNDLE_AGENT;
+        add_arg(c, GRPC_ARG_SECONDARY_USER_AGENT_STRING, GRPC_ARG_STRING)->value.string = agent;
+        c->bundling.response_bytes_max = o->response_bytes_max;
+    }
     if (o->server_name != NULL && o->tls != NULL) {
         c->server_name = chassis_base_strdup(o->server_name);
         add_arg(c, GRPC_SSL_TARGET_NAME_OVERRIDE_ARG, GRPC_ARG_STRING)->value.string =
@@ -204,6 +211,11 @@ void rpc_grpc_channel_free(struct rpc_transport_channel *c)
 struct rpc_poller *rpc_grpc_channel_poller(const struct rpc_transport_channel *c)
 {
     return c->poller;
+}
+
+struct rpc_bundling *rpc_grpc_channel_bundling(struct rpc_transport_channel *c)
+{
+    return &c->bundling;
 }
 
 /* ---- connecting ---- */
@@ -311,6 +323,9 @@ grpc_call *rpc_grpc_channel_call(struct rpc_transport_channel *c, const char *pa
         seek_successor(c);
     } else {
         drop_successor(c);
+    }
+    if (state != GRPC_CHANNEL_READY) {
+        c->bundling.offered = false; /* the next connection may lead to another server */
     }
     if (state == GRPC_CHANNEL_IDLE) {
         c->connecting_ns = chassis_os_monotonic_ns();

@@ -38,7 +38,15 @@ void rpc_cork_unref(void *cork);                              /* may be NULL */
 int rpc_cork_begin(struct rpc_cork *cork);
 void rpc_cork_end(int own);
 
+/* What a channel knows of bundles. */
+struct rpc_bundling {
+    atomic_bool offered;       /* by the server of its present connection */
+    atomic_size_t n_calls;     /* in bundles that are under way */
+    size_t response_bytes_max; /* 0 = it does not ask for bundles */
+};
+
 /* channel.c */
+struct rpc_bundling *rpc_grpc_channel_bundling(struct rpc_transport_channel *channel);
 struct rpc_transport_channel *rpc_grpc_channel_new(struct rpc_poller *poller,
                                                    const struct rpc_channel_options *options);
 bool rpc_grpc_is_connected(struct rpc_transport_channel *channel);

@@ -13,3 +13,12 @@ chassis_test(NAME rpc_silence KIND integration SOURCES silence_test.c tunnel.c L
 chassis_test(NAME rpc_connecting KIND integration SOURCES connecting_test.c tunnel.c LIBS rpc_rig)
 chassis_test(NAME rpc_foreign KIND integration SOURCES foreign_test.c foreign.c
     LIBS rpc_rig outside::nghttp2)
+chassis_test(NAME rpc_bundles KIND integration SOURCES bundles_test.c tunnel.c LIBS rpc_rig)
+
+# The tests of clients run a second time, with their calls in bundles.
+foreach(name rpc rpc_access rpc_batches rpc_calling rpc_certificates rpc_connecting rpc_drain rpc_held
+        rpc_limits rpc_metadata rpc_resolver rpc_silence rpc_tls)
+    add_test(NAME integration/${name}-bundled COMMAND test_integration_${name})
+    chassis_test_properties(integration ${name}-bundled "" test_integration_${name})
+    set_property(TEST integration/${name}-bundled APPEND PROPERTY ENVIRONMENT RIG_BUNDLED=1)
+endforeach()

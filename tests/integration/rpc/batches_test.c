@@ -28,7 +28,8 @@ static atomic_uint failed, in_flight_peak;
         .name = (n), .path = "/t.T/" n, .service = "t.T", .request = NUMBER, .response = NUMBER    \
     }
 static const struct chassis_method echo = METHOD("Echo"), relay = METHOD("Relay"),
-                                   hold = METHOD("Hold"), work = METHOD("Work");
+                                   hold = METHOD("Hold"), work = METHOD("Work"),
+                                   lag = METHOD("Lag"), busy = METHOD("Busy");
 
 /* Sends the numbers from `first` on. A wrong answer is CHASSIS_DATA_LOSS. */
 static int fan_out(struct chassis_client *client, const struct chassis_method *method,
@@ -105,12 +106,42 @@ static void on_work(const void *handlers, struct chassis_call *call, const void 
     chassis_call_reply(call, request);
 }
 
+/* Answers the first call only after the last. */
+static void on_lag(const void *handlers, struct chassis_call *call, const void *request)
+{
+    static struct chassis_call *_Atomic first;
+    static atomic_uint n;
+    if (((const Number *)request)->value == 0) {
+        first = call;
+    } else {
+        chassis_call_reply(call, request);
+    }
+    if (++n == HELD) {
+        chassis_call_reply(first, &(Number)GOOGLE__PROTOBUF__UINT32_VALUE__INIT);
+    }
+}
+
+static atomic_int refusals_left;
+static atomic_uint busy_runs;
+
+/* Refuses calls as an overloaded server does. */
+static void on_busy(const void *handlers, struct chassis_call *call, const void *request)
+{
+    if (refusals_left-- > 0) {
+        chassis_call_set_trailer(call, "draft-not-run", V("1"));
+        chassis_call_fail(call, CHASSIS_RESOURCE_EXHAUSTED, "overloaded");
+    } else {
+        busy_runs++;
+        chassis_call_reply(call, request);
+    }
+}
+
 static void start_service(struct rig *rig)
 {
-    static const struct chassis_method_binding methods[] = {{.method = &echo, .message = on_echo},
-                                                            {.method = &relay, .message = on_relay},
-                                                            {.method = &hold, .message = on_hold},
-                                                            {.method = &work, .message = on_work}};
+    static const struct chassis_method_binding methods[] = {
+        {.method = &echo, .message = on_echo}, {.method = &relay, .message = on_relay},
+        {.method = &hold, .message = on_hold}, {.method = &work, .message = on_work},
+        {.method = &lag, .message = on_lag},   {.method = &busy, .message = on_busy}};
     static const struct chassis_service_type type = {
         .name = "t.T", .methods = methods, .n_methods = TEST_COUNT(methods)};
     assert_ok(chassis_os_pool_start_growing("worker", 2, 16, &rig->pool));
@@ -129,10 +160,10 @@ static void start_service(struct rig *rig)
 
 /* ---- fan-outs ---- */
 
-static void a_large_fan_out_sends_short_calls_in_rounds(void **state)
+static void a_large_fan_out_sends_short_calls_through_a_window(void **state)
 {
     start_service(&back);
-    rpc_fanout_slow_ms = HOUR_MS;
+    rpc_window_silence_ms = HOUR_MS;
     assert_ok(fan_out(back.client, &work, 0, 1000, 0));
     assert_in_range(in_flight_peak, 2, 64);
     rig_stop(&back);
@@ -141,20 +172,44 @@ static void a_large_fan_out_sends_short_calls_in_rounds(void **state)
 static void slow_calls_of_a_fan_out_all_run_together(void **state)
 {
     start_service(&back);
-    rpc_fanout_slow_ms = 1;
+    rpc_window_silence_ms = 1;
     assert_ok(fan_out(back.client, &hold, 0, HELD, 0));
     rig_stop(&back);
 }
 
+static void a_slow_call_holds_up_no_other(void **state)
+{
+    start_service(&back);
+    rpc_window_silence_ms = HOUR_MS;
+    assert_ok(fan_out(back.client, &lag, 0, HELD, 0));
+    rig_stop(&back);
+}
+
+static void refused_calls_go_back_into_a_large_fan_out_while_they_have_time(void **state)
+{
+    start_service(&back);
+    rpc_window_silence_ms = HOUR_MS;
+    refusals_left = 110;
+    assert_ok(fan_out(back.client, &busy, 0, 200, 0));
+    assert_int_equal(busy_runs, 200);
+    refusals_left = INT32_MAX;
+    assert_int_equal(fan_out(back.client, &busy, 0, RPC_WINDOW_MIN, 0), CHASSIS_RESOURCE_EXHAUSTED);
+    int rc = fan_out(back.client, &busy, 0, 200, 500);
+    assert_true(rc == CHASSIS_RESOURCE_EXHAUSTED || rc == CHASSIS_DEADLINE_EXCEEDED);
+    refusals_left = 0; /* the client now refuses most calls by itself */
+    assert_ok(fan_out(back.client, &busy, 0, 200, 0));
+    rig_stop(&back);
+}
+
 /* The last call has little time, and may well miss it. The others end only if all are sent. */
-static void rounds_end_when_a_waiting_call_runs_out_of_time(void **state)
+static void the_window_opens_when_a_waiting_call_runs_out_of_time(void **state)
 {
     const struct chassis_call_options urgent = {.timeout_ms = 50};
     struct chassis_fanout fanout = {0};
     struct chassis_arena arena;
     Number ask = GOOGLE__PROTOBUF__UINT32_VALUE__INIT, *answer = NULL;
     start_service(&back);
-    rpc_fanout_slow_ms = HOUR_MS;
+    rpc_window_silence_ms = HOUR_MS;
     chassis_arena_init(&arena, NULL, 0, 8 << 20);
     for (; ask.value < HELD; ask.value++) {
         chassis_fanout_add(&fanout, &hold, back.client, &ask, NULL, &arena, &answer, NULL);
@@ -269,7 +324,7 @@ static void run_load(bool callee_dies)
     tunnel_start(&tunnel, chassis_http_grpc_port(back.http));
     snprintf(target, sizeof target, "127.0.0.1:%u", tunnel.port);
     onward = RIG_CLIENT(&back, .target = target, .timeout_ms = HOUR_MS);
-    rpc_fanout_slow_ms = 1; /* so that its timeouts race with the answers */
+    rpc_window_silence_ms = 1; /* so that its timeouts race with the answers */
     troubled = false;
     over = false;
     failed = 0;
@@ -315,9 +370,11 @@ static void every_call_ends_when_the_callee_dies(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_large_fan_out_sends_short_calls_in_rounds),
+        cmocka_unit_test(a_large_fan_out_sends_short_calls_through_a_window),
         cmocka_unit_test(slow_calls_of_a_fan_out_all_run_together),
-        cmocka_unit_test(rounds_end_when_a_waiting_call_runs_out_of_time),
+        cmocka_unit_test(a_slow_call_holds_up_no_other),
+        cmocka_unit_test(refused_calls_go_back_into_a_large_fan_out_while_they_have_time),
+        cmocka_unit_test(the_window_opens_when_a_waiting_call_runs_out_of_time),
         cmocka_unit_test(calls_share_a_packet_and_no_other_socket_is_corked),
         cmocka_unit_test(every_call_ends_with_deadlines_cancels_and_a_stop),
         cmocka_unit_test(every_call_ends_when_the_callee_dies),

@@ -1,6 +1,15 @@
 #include "rig.h"
 
 #include "lib/serve.h"
+#include "rpc/bundle.h"
+
+/* With RIG_BUNDLED, every unary call after a connection's first goes in a bundle if it can. */
+__attribute__((constructor)) static void choose_way(void)
+{
+    if (getenv("RIG_BUNDLED") != NULL) {
+        rpc_bundle_calls_min = 1;
+    }
+}
 
 /* ---- server and client ---- */
 

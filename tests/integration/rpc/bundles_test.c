@@ -1,0 +1,349 @@
+/* Calls in bundles, beside plain ones. The other tests of clients run both ways too (CMakeLists.txt).
+ * Deadlines are an hour unless a test sets one, so a lost answer hangs. */
+#include "rig.h"
+
+#include <chassis/fanout.h>
+#include <google/protobuf/wrappers.pb-c.h>
+
+#include "lib/metrics_page.h"
+#include "lib/serve.h"
+#include "rpc/bundle.h"
+#include "tunnel.h"
+
+enum { HOUR_MS = 3600 * 1000, CALLS = 8 };
+
+typedef Google__Protobuf__StringValue Text;
+
+static struct rig rig;
+static atomic_uint runs;
+
+/* ---- the service ---- */
+
+/* Leaves out the ids of traces. A handler that succeeds names its trace only by chance. */
+static void print_pairs(struct chassis_buf *out, const struct chassis_pair *pairs, size_t n,
+                        bool failed)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (!failed && strcmp(pairs[i].key, "draft-trace-id") == 0) {
+            continue;
+        }
+        chassis_buf_printf(out, "%s=", pairs[i].key);
+        for (size_t k = 0; k < pairs[i].value.len && strstr(pairs[i].key, "trace") == NULL; k++) {
+            chassis_buf_printf(out, "%02x", pairs[i].value.data[k]);
+        }
+        chassis_buf_append_byte(out, ' ');
+    }
+}
+
+/* The request is a list of letters, each of which makes the answer differ in one way. */
+static void on_act(const void *handlers, struct chassis_call *call, const void *request)
+{
+    const char *letters = ((const Text *)request)->value;
+    struct chassis_buf text = {0};
+    size_t n;
+    const struct chassis_pair *metadata = chassis_call_all_metadata(call, &n);
+    runs++;
+    chassis_buf_printf(&text, "%s %s ", letters, chassis_call_peer(call)->address);
+    print_pairs(&text, metadata, n, false);
+    if (strchr(letters, 'h') != NULL) {
+        chassis_call_set_header(call, "X-Upper", V(" a b "));
+        chassis_call_set_header(call, "x-raw-bin", chassis_view("\0\1\xff", 3));
+    }
+    if (strchr(letters, 't') != NULL) {
+        chassis_call_set_trailer(call, "x-end", V(""));
+        chassis_call_set_trailer(call, "x-end-bin", chassis_view("\n\0", 2));
+    }
+    if (strchr(letters, 'z') != NULL) {
+        chassis_call_compress(call);
+    }
+    while (text.len < (strchr(letters, 'L') ? 5U << 20 : strchr(letters, 'l') ? 1U << 20 : 0)) {
+        chassis_buf_printf(&text, "%100zu", text.len);
+    }
+    Text answer = GOOGLE__PROTOBUF__STRING_VALUE__INIT;
+    answer.value = strchr(letters, '0') != NULL ? "" : (char *)text.data;
+    if (strchr(letters, 'f') != NULL) {
+        chassis_call_add_detail(call, &answer);
+        chassis_call_fail(call, CHASSIS_NOT_FOUND, " 100 %% of \xc3\xa9\n+%%41");
+    } else if (strchr(letters, 'u') != NULL) {
+        chassis_call_fail(call, CHASSIS_UNAVAILABLE, "later");
+    } else {
+        chassis_call_reply(call, &answer);
+    }
+    chassis_buf_fini(&text);
+}
+
+#define TEXT ((const void *)&google__protobuf__string_value__descriptor)
+static const struct chassis_method act = {
+    .name = "Act", .path = "/t.T/Act", .service = "t.T", .request = TEXT, .response = TEXT};
+static const struct chassis_method park = {.path = "/" RIG_SERVICE "/Park", .response = TEXT};
+
+static void start_server(const char *address)
+{
+    static const struct chassis_method_binding binding = {.method = &act, .message = on_act};
+    static const struct chassis_service_type type = {
+        .name = "t.T", .methods = &binding, .n_methods = 1};
+    const struct chassis_server_options options = {.workers = chassis_os_pool_executor(rig.pool),
+                                                   .waits_for_ever = true};
+    assert_ok(chassis_server_new(&options, &rig.server, NULL));
+    assert_ok(chassis_server_add(rig.server, (struct chassis_service){.type = &type}, NULL));
+    assert_ok(chassis_server_add(rig.server, probe_service(), NULL));
+    assert_ok(chassis_server_start(rig.server, NULL));
+    const struct chassis_http_options ports = {
+        .server = rig.server, .grpc_address = address, .n_threads = 1};
+    assert_ok(chassis_http_start(&ports, &rig.http, NULL));
+    snprintf(rig.address, sizeof rig.address, "127.0.0.1:%u", chassis_http_grpc_port(rig.http));
+}
+
+/* The first answer brings the offer. */
+static void greet(struct chassis_client *client)
+{
+    struct result r;
+    assert_ok(probe(client, "Echo", "", NULL, &r));
+}
+
+static int set_up(void **state)
+{
+    rpc_bundles_are_on = true;
+    rpc_bundle_calls_min = 2;
+    probe_cancels = 0;
+    runs = 0;
+    assert_ok(chassis_os_pool_start("worker", 2, &rig.pool));
+    start_server("127.0.0.1:0");
+    rig.client = RIG_CLIENT(&rig, .timeout_ms = HOUR_MS);
+    greet(rig.client);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    rig_stop(&rig);
+    return 0;
+}
+
+static unsigned count_bundled(void)
+{
+    return (unsigned)test_metric("draft_rpc_server_bundled_calls_total");
+}
+
+/* Calls Act once for each request, at the same time. Each answer begins with its request. */
+static int act_at_once(struct chassis_client *client, const char *const *requests, size_t n)
+{
+    struct chassis_fanout fanout = {0};
+    struct chassis_arena arena;
+    Text ask = GOOGLE__PROTOBUF__STRING_VALUE__INIT, *answers[CALLS];
+    chassis_arena_init(&arena, NULL, 0, 64 << 20);
+    for (size_t i = 0; i < n; i++) {
+        ask.value = (char *)(uintptr_t)requests[i];
+        chassis_fanout_add(&fanout, &act, client, &ask, NULL, &arena, &answers[i], NULL);
+    }
+    int rc = chassis_fanout_run(&fanout, NULL);
+    for (size_t i = 0; i < n; i++) {
+        assert_true(answers[i] != NULL
+                        ? strncmp(answers[i]->value, requests[i], strlen(requests[i])) == 0
+                        : rc != 0 && (strchr(requests[i], 'L') != NULL || client != rig.client));
+    }
+    chassis_arena_fini(&arena);
+    return rc;
+}
+
+static const char *const plain[CALLS] = {"1", "2", "3", "4", "5", "6", "7", "8"};
+
+/* ---- the same, both ways ---- */
+
+struct transcript {
+    struct chassis_buf text;
+    atomic_bool done;
+};
+
+static void write_transcript(const struct chassis_reply *reply, void *data)
+{
+    struct transcript *t = data;
+    bool failed = reply->code != 0 && reply->code != CHASSIS_RESOURCE_EXHAUSTED;
+    size_t n;
+    chassis_buf_printf(&t->text, "%d '%s' not_run=%d headers ", reply->code, reply->text,
+                       reply->not_run);
+    const struct chassis_pair *pairs = reply->all_headers(reply, &n);
+    print_pairs(&t->text, pairs, n, failed);
+    chassis_buf_append_str(&t->text, "trailers ");
+    pairs = reply->all_trailers(reply, &n);
+    print_pairs(&t->text, pairs, n, failed);
+    chassis_buf_printf(&t->text, "details %zu message %zu ", reply->details.len,
+                       reply->encoded.len);
+    chassis_buf_append_view(&t->text, reply->encoded);
+    t->done = true;
+}
+
+static void compare_ways(const char *path, const char *letters,
+                         const struct chassis_call_options *o, bool is_bundled)
+{
+    struct transcript ways[2] = {0};
+    const char *request = test_json("\n%c%s", (int)strlen(letters), letters);
+    unsigned before = count_bundled();
+    for (size_t i = 0; i < 2; i++) {
+        rpc_bundle_calls_min = 2 - i;
+        chassis_client_call_bytes(rig.client, path, V(request), o, write_transcript, &ways[i]);
+        test_wait_until(ways[i].done);
+    }
+    assert_int_equal(count_bundled() > before, is_bundled);
+    assert_string_equal(ways[0].text.data, ways[1].text.data);
+    assert_true(chassis_view_eq(chassis_buf_view(&ways[0].text), chassis_buf_view(&ways[1].text)));
+    chassis_buf_fini(&ways[0].text);
+    chassis_buf_fini(&ways[1].text);
+}
+
+static void caller_and_handler_see_the_same_both_ways(void **state)
+{
+    static const char *const letters[] = {"a",  "0", "h", "t",  "ht", "f", "hf", "tf",  "u",
+                                          "hu", "l", "z", "zl", "zf", "L", "zL", "\xff"};
+    static const char *const others[] = {"Nothing", "Operate", "Peer", "Service", "Early", "Sum"};
+    const struct chassis_pair headers[] = {{"x-one", V(" a, b ")},
+                                           {"x-one", V("")},
+                                           {"x-raw-bin", chassis_view("AAAA,\0", 6)},
+                                           {"x-forwarded-for", V("10.0.0.1")}};
+    const struct chassis_call_options o = {.headers = headers, .n_headers = TEST_COUNT(headers)};
+    for (size_t i = 0; i < TEST_COUNT(letters); i++) {
+        compare_ways(act.path, letters[i], i % 2 == 0 ? &o : NULL, true);
+    }
+    for (size_t i = 0; i < TEST_COUNT(others); i++) {
+        compare_ways(test_json("/" RIG_SERVICE "/%s", others[i]), "a", NULL, true);
+    }
+    static const char *const of_the_core[] = {"user-agent", "host", "grpc-trace-bin"};
+    for (size_t i = 0; i < TEST_COUNT(of_the_core); i++) {
+        const struct chassis_pair header = {of_the_core[i], V("x")};
+        compare_ways(act.path, "a",
+                     &(struct chassis_call_options){.headers = &header, .n_headers = 1}, false);
+    }
+}
+
+/* ---- calls of one bundle ---- */
+
+static void each_answer_has_its_own_limit(void **state)
+{
+    static const char *const requests[CALLS] = {"l1", "2", "l3", "L", "zl5", "l6", "z7", "l8"};
+    unsigned before = count_bundled();
+    assert_int_equal(act_at_once(rig.client, requests, CALLS), CHASSIS_RESOURCE_EXHAUSTED);
+    assert_int_equal(count_bundled(), before + CALLS);
+}
+
+struct parked {
+    struct chassis_client *client;
+    uint64_t ids[3], first_timeout_ms;
+    struct chassis_error errors[3];
+    pthread_t thread;
+};
+
+static void *park_three(void *data)
+{
+    struct parked *p = data;
+    struct chassis_fanout fanout = {0};
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 1 << 20);
+    for (size_t i = 0; i < 3; i++) {
+        const struct chassis_call_options o = {.ret_id = &p->ids[i],
+                                               .timeout_ms = i == 0 ? p->first_timeout_ms : 0};
+        chassis_fanout_add(&fanout, &park, p->client, NULL, &o, &arena, NULL, &p->errors[i]);
+    }
+    chassis_fanout_run(&fanout, NULL);
+    chassis_arena_fini(&arena);
+    return NULL;
+}
+
+static void a_cancel_reaches_its_own_handler_at_once(void **state)
+{
+    struct parked p = {.client = rig.client};
+    unsigned before = count_bundled();
+    assert_ok(pthread_create(&p.thread, NULL, park_three, &p));
+    test_wait_until(probe_parked() == 3);
+    assert_int_equal(count_bundled(), before + 3);
+    for (unsigned i = 0; i < 3; i++) {
+        assert_int_equal(probe_parked(), 3 - i);
+        chassis_client_cancel(rig.client, p.ids[i]);
+        test_wait_until(probe_cancels == i + 1);
+    }
+    pthread_join(p.thread, NULL);
+    assert_int_equal(p.errors[2].code, CHASSIS_CANCELLED);
+}
+
+static void a_deadline_ends_only_its_own_call(void **state)
+{
+    struct parked p = {.client = rig.client, .first_timeout_ms = 300};
+    uint64_t over_ns = chassis_os_monotonic_ns() + 600 * CHASSIS_NS_PER_MS;
+    assert_ok(pthread_create(&p.thread, NULL, park_three, &p));
+    test_wait_until(chassis_os_monotonic_ns() > over_ns &&
+                    chassis_server_calls_in_flight(rig.server) == 2 && probe_parked() == 2);
+    probe_release();
+    pthread_join(p.thread, NULL);
+    assert_int_equal(p.errors[0].code, CHASSIS_DEADLINE_EXCEEDED);
+    assert_int_equal(p.errors[1].code, CHASSIS_INTERNAL); /* "released" is no Text */
+}
+
+static void calls_that_may_have_run_are_not_sent_again(void **state)
+{
+    struct tunnel tunnel;
+    tunnel_start(&tunnel, chassis_http_grpc_port(rig.http));
+    struct parked p = {.client = RIG_CLIENT(&rig, .target = test_json("127.0.0.1:%u", tunnel.port),
+                                            .timeout_ms = HOUR_MS)};
+    greet(p.client);
+    unsigned before = count_bundled();
+    assert_ok(pthread_create(&p.thread, NULL, park_three, &p));
+    test_wait_until(probe_parked() == 3);
+    tunnel_stop(&tunnel);
+    pthread_join(p.thread, NULL);
+    test_wait_until(probe_cancels == 3);
+    assert_int_equal(count_bundled(), before + 3);
+    for (size_t i = 0; i < 3; i++) {
+        assert_int_equal(p.errors[i].code, CHASSIS_UNAVAILABLE);
+        assert_null(strstr(p.errors[i].text, "connect to")); /* as a second attempt would say */
+    }
+    chassis_client_free(p.client);
+}
+
+/* ---- who gets bundles ---- */
+
+static void a_refused_bundle_is_sent_again_as_plain_calls(void **state)
+{
+    unsigned before = count_bundled();
+    rpc_bundles_are_on = false;
+    assert_ok(act_at_once(rig.client, plain, CALLS));
+    assert_int_equal(runs, CALLS);
+    assert_int_equal(count_bundled(), before);
+}
+
+static void a_new_connection_needs_a_new_offer(void **state)
+{
+    struct result r;
+    struct chassis_client *once = RIG_CLIENT(&rig, .timeout_ms = HOUR_MS, .attempts_max = 1);
+    serve_end(rig.server, rig.http, 0);
+    assert_int_equal(probe(once, "Echo", "", NULL, &r), CHASSIS_UNAVAILABLE);
+    rpc_bundles_are_on = false;
+    start_server(test_json("%s", rig.address));
+    test_wait_until(probe(once, "Echo", "", NULL, &r) == 0);
+    assert_ok(act_at_once(once, plain, CALLS));
+    chassis_client_free(once);
+}
+
+static void a_client_with_a_small_limit_sends_none(void **state)
+{
+    struct chassis_client *small = RIG_CLIENT(&rig, .response_bytes_max = 1000);
+    unsigned before = count_bundled();
+    greet(small);
+    assert_ok(act_at_once(small, plain, CALLS));
+    assert_int_equal(count_bundled(), before);
+    chassis_client_free(small);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+    const struct CMUnitTest tests[] = {
+        TEST(caller_and_handler_see_the_same_both_ways),
+        TEST(each_answer_has_its_own_limit),
+        TEST(a_cancel_reaches_its_own_handler_at_once),
+        TEST(a_deadline_ends_only_its_own_call),
+        TEST(calls_that_may_have_run_are_not_sent_again),
+        TEST(a_refused_bundle_is_sent_again_as_plain_calls),
+        TEST(a_new_connection_needs_a_new_offer),
+        TEST(a_client_with_a_small_limit_sends_none),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
