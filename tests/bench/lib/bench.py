@@ -27,13 +27,15 @@ from processes import (BIN, SOURCE, TMP, Failed, Server, free_ports,  # noqa: E4
 processes.BACK_OFF_S = 0  # some waits are measured
 ROUNDS = int(os.environ.get("DRAFT_BENCH_ROUNDS", "5"))
 SECONDS = float(os.environ.get("DRAFT_BENCH_SECONDS", "5"))
+P99_SECONDS = max(5.0, SECONDS)  # in a shorter round, one pause of the machine decides a p99
 WARM_UP_S = 0.25  # of h2_load and events_load, where a case does not say otherwise
+ONE_SERVING_THREAD = "--service.network.threads=1"  # for our side, where the peer has one
 WANT_JSON = "--json" in sys.argv
 # For comparing two builds: these peers get no load, and their figures are NaN.
 OURS_ONLY = "--ours-only" in sys.argv
-PEERS = ("etcd", "raft_uv", "jetstream", "redis", "bare", "cpp", "core", "go", "fastify", "d2ts", "postgres",
-         "beanstalkd", "bullmq", "axum", "h2o", "grpc-go", "tonic", "etcd-3.5", "nats-2.10", "nats-sync",
-         "nginx", "ws")
+PEERS = ("etcd", "raft_uv", "nats", "nats-sync", "kafka", "kafka-sync", "redis", "envoy", "traefik", "plain",
+         "cpp", "core", "go", "fastify", "d2ts", "postgres", "beanstalkd", "bullmq", "axum", "h2o", "grpc-go",
+         "tonic", "nginx", "ws")
 ONLY_PEERS = [word.removeprefix("--peer=") for word in sys.argv if word.startswith("--peer=")]
 # Where the load generators are. Two builds are driven by the same ones.
 GENERATORS = os.environ.get("DRAFT_BENCH_GENERATORS", BIN)
@@ -121,9 +123,14 @@ def against(ours: Any, peer: Any, key: str, divisor: float = 1) -> str:
     return f"{number(median(ours, key) / divisor)} against {number(median(peer, key) / divisor)}"
 
 
+def p99_note(ours: Any, peer: Any, key: str = "p99_us", divisor: float = 1000) -> str:
+    """A part of a note, or nothing after short rounds."""
+    return f"p99 {against(ours, peer, key, divisor)} ms; " if SECONDS >= P99_SECONDS else ""
+
+
 def rate_note(ours: Any, peer: Any) -> str:
     """For a row of events a second. A replay has no latency."""
-    latency = f"p99 {against(ours, peer, 'p99_us', 1000)} ms; " if median(ours, "p99_us") else ""
+    latency = p99_note(ours, peer) if median(ours, "p99_us") else ""
     return f"{plus_minus(ours, 'per_s')}; {latency}CPU {against(ours, peer, 'cpu_us')} us"
 
 

@@ -1,13 +1,14 @@
 """Clusters under test: Blueprint and its peer etcd, one or three nodes on loopback."""
 from __future__ import annotations
 
+import contextlib
 import functools
-import json
-import os
-import subprocess
+import ssl
 import sys
+import urllib.request
 
 import bench
+import peers
 import processes
 from collections.abc import Sequence
 from typing import Any
@@ -51,43 +52,39 @@ class Blueprint:
 
 
 class Etcd:
-    """n nodes of Debian's etcd-server; it fsyncs before it acknowledges, as we do."""
+    """n nodes of etcd; it fsyncs before it acknowledges, as we do."""
 
-    def __init__(self, nodes: int = 3, flags: Sequence[str] = (), tls: bool = False,
-                 program: str = "etcd") -> None:
+    def __init__(self, nodes: int = 3, flags: Sequence[str] = (), tls: bool = False) -> None:
+        program = peers.program("etcd")
         self.directory = bench.workdir("etcd")
-        self.trust: list[str] = []  # for etcdctl
-        scheme = "https" if tls else "http"
+        self.trust: ssl.SSLContext | None = None
+        self.scheme = scheme = "https" if tls else "http"
         if tls:
             authority = certificates.Authority(self.directory)
             certificate, key = authority.issue("etcd", "IP:127.0.0.1")
-            self.trust = ["--cacert", authority.ca]
+            self.trust = ssl.create_default_context(cafile=authority.ca)
             flags = [*flags, "--cert-file", certificate, "--key-file", key,
                      "--peer-cert-file", certificate, "--peer-key-file", key,
                      "--peer-trusted-ca-file", authority.ca, "--peer-client-cert-auth"]
-        clients, peers = bench.free_ports(nodes), bench.free_ports(nodes)
+        clients, members = bench.free_ports(nodes), bench.free_ports(nodes)
         self.addresses = [f"127.0.0.1:{p}" for p in clients]
-        cluster = ",".join(f"n{i}={scheme}://127.0.0.1:{p}" for i, p in enumerate(peers))
+        cluster = ",".join(f"n{i}={scheme}://127.0.0.1:{p}" for i, p in enumerate(members))
         self.servers = [bench.Server(
             [program, "--name", f"n{i}", "--data-dir", f"{self.directory}/n{i}",
              "--listen-client-urls", f"{scheme}://127.0.0.1:{clients[i]}",
              "--advertise-client-urls", f"{scheme}://127.0.0.1:{clients[i]}",
-             "--listen-peer-urls", f"{scheme}://127.0.0.1:{peers[i]}",
-             "--initial-advertise-peer-urls", f"{scheme}://127.0.0.1:{peers[i]}",
+             "--listen-peer-urls", f"{scheme}://127.0.0.1:{members[i]}",
+             "--initial-advertise-peer-urls", f"{scheme}://127.0.0.1:{members[i]}",
              "--initial-cluster", cluster, "--log-level", "error", *flags],
             log=f"{self.directory}/n{i}.log") for i in range(nodes)]
         bench.wait_for("etcd's leader", self.leader)
 
     def leader(self) -> Any:
-        done = subprocess.run(["etcdctl", "--endpoints", ",".join(self.addresses), "endpoint",
-                               "status", "-w", "json", *self.trust], capture_output=True, text=True,
-                              env={**os.environ, "ETCDCTL_API": "3"}, check=False)
-        if done.returncode != 0:
-            return None
-        for endpoint in json.loads(done.stdout):
-            status = endpoint["Status"]
-            if status["leader"] == status["header"]["member_id"]:
-                return endpoint["Endpoint"].removeprefix("http://")
+        for address in self.addresses:
+            with contextlib.suppress(OSError), urllib.request.urlopen(
+                    f"{self.scheme}://{address}/metrics", timeout=5, context=self.trust) as answer:
+                if b"\netcd_server_is_leader 1\n" in answer.read():
+                    return address
         return None
 
     def stop(self) -> None:

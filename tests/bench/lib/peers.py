@@ -15,6 +15,7 @@ from processes import SOURCE, Failed
 
 SOURCES = Path(SOURCE, "tests/bench/peers")
 BUILT = Path(SOURCE, "build/deps").resolve() / "peers"
+BROKERS, FOREIGN = BUILT.parent / "brokers", BUILT.parent / "foreign"  # ./dev installs them
 ONE_THREAD = dict(os.environ, GOMAXPROCS="1")  # Go takes less processor time for a call that way
 
 
@@ -47,8 +48,12 @@ def printed(*argv: str) -> str:
     return found[0]
 
 
-def unpacked(package: str) -> str:
-    return printed("grep", f"^{package}\\b", f"{BUILT}/versions")
+def crate(name: str) -> str:
+    return printed("grep", "-A1", "-x", f'name = "{name}"', f"{SOURCES}/rust/pins.lock")
+
+
+def go_module(name: str) -> str:
+    return printed("grep", "-F", f"{name} v", f"{SOURCES}/go/go.mod")
 
 
 def libraft() -> str:
@@ -66,31 +71,33 @@ def npm(package: str, folder: str = "e2e/clients") -> str:
 
 
 LABELS: dict[str, Callable[[], str]] = {
-    "axum": lambda: f"axum {unpacked('librust-axum-dev')}",
+    "axum": lambda: f"axum {crate('axum')}",
     "bare C core": lambda: f"bare C core {installed('libgrpc-dev')}",
     "beanstalkd": lambda: f"beanstalkd {printed('beanstalkd', '-v')}",
     "bullmq": lambda: f"BullMQ {npm('bullmq')}",
     "d2ts": lambda: f"d2ts {npm('@electric-sql/d2ts')}",
-    "etcd": lambda: f"etcd {printed('etcd', '--version')}",
-    "etcd-3.5": lambda: f"etcd {unpacked('etcd-server')}",
+    "envoy": lambda: f"Envoy {printed(f'{FOREIGN}/bin/envoy', '--version')}",
+    "etcd": lambda: f"etcd {printed(program('etcd'), '--version')}",
     "ws": lambda: f"ws {npm('ws', 'e2e/clients/ws')}",
     "fastify": lambda: f"fastify {npm('fastify', 'bench/peers/fastify')}",
-    "go": lambda: f"Go {printed(f'{BUILT}/toolchain/bin/go', 'version')}",
+    "go": lambda: f"Go {printed('go', 'version', program('go'))}",
     "gRPC C++": lambda: f"gRPC C++ {installed('libgrpc++-dev')}",
-    "grpc-go": lambda: f"grpc-go {unpacked('golang-google-grpc-dev')}",
+    "grpc-go": lambda: f"grpc-go {go_module('google.golang.org/grpc')}",
     "h2o": lambda: f"h2o {installed('libh2o-evloop-dev')}",
-    "jetstream": lambda: f"NATS {printed('nats-server', '--version')}",
+    "kafka": lambda: f"Kafka {printed('cat', f'{BROKERS}/kafka/installed')}",
+    "kafka-sync": lambda: f"{label('kafka')}, syncing",
     "librdkafka": lambda: f"librdkafka {installed('librdkafka1')}",
     "mosquitto": lambda: f"Mosquitto {printed('mosquitto', '-h')}",
-    "nats leaf": lambda: f"NATS {printed('nats-server', '--version')}",
-    "nats-2.10": lambda: f"NATS {unpacked('nats-server')}",
-    "nats-sync": lambda: f"NATS {unpacked('nats-server')}, syncing",
+    "nats": lambda: f"NATS {printed(program('nats-server'), '--version')}",
+    "nats leaf": lambda: label("nats"),
+    "nats-sync": lambda: f"{label('nats')}, syncing",
     "nginx": lambda: f"nginx {installed('nginx')}",
-    "plain HAProxy": lambda: f"plain HAProxy {printed('haproxy', '-v')}",
+    "plain": lambda: f"plain HAProxy {printed('haproxy', '-v')}",
     "postgres": lambda: f"PostgreSQL {installed('postgresql-[0-9][0-9]')}",
     "raft_uv": lambda: f"raft_uv {libraft()}",
     "redis": lambda: f"Redis {printed('redis-server', '--version')}",
-    "tonic": lambda: f"tonic {unpacked('librust-tonic-dev')}",
+    "tonic": lambda: f"tonic {crate('tonic')}",
+    "traefik": lambda: f"Traefik {printed(program('traefik'), 'version')}",
 }
 
 

@@ -1,5 +1,5 @@
 #!/bin/bash
-# unpack.sh FOLDER: unpacks the peers and libraries that come from Debian 13 into FOLDER/root, and lists their
+# unpack.sh FOLDER: unpacks yyjson, which Debian 12 lacks, from Debian 13 into FOLDER/root, and lists the
 # versions in FOLDER/versions. It uses the machine's Debian mirror, and installs nothing.
 set -euo pipefail
 state=$1/apt root=$1/root
@@ -17,16 +17,10 @@ apt13() {
 }
 
 apt13 update
-crates=$(apt13 install --print-uris --no-install-recommends \
-    librust-{axum,prost,rusqlite,rustls-pemfile,serde-json,tokio-rustls,tonic,tonic-build}-dev |
-    awk '$2 ~ /^librust/ {sub(/_.*/, "", $2); print $2}')
 cd "$state/debs"
-# shellcheck disable=SC2086
-apt13 download etcd-server nats-server libyyjson0 libyyjson-dev protoc-gen-go protoc-gen-go-grpc \
-    golang-github-{mattn-go-sqlite3,golang-protobuf-1-5}-dev golang-google-{grpc,protobuf,genproto}-dev \
-    golang-golang-x-{net,sync,sys,text}-dev $crates
+apt13 download libyyjson0 libyyjson-dev
 for deb in *.deb; do
-    dpkg-deb --fsys-tarfile "$deb" | tar -x -C "$root" --exclude=testdata --exclude=./usr/share/doc
+    dpkg-deb --fsys-tarfile "$deb" | tar -x -C "$root" --exclude=./usr/share/doc
     dpkg-deb --show "$deb"
 done >"$1/versions"
 rm -- *.deb

@@ -1,3 +1,3 @@
 fn main() -> std::io::Result<()> {
-    tonic_build::compile_protos("../relay.proto")
+    tonic_prost_build::compile_protos("../relay.proto")
 }

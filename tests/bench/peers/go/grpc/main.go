@@ -1,7 +1,5 @@
 // grpc-go PORT [NEXT…]: the service of relay.proto. Its calls have a deadline, as ours do.
 // With TLS_CA, TLS_CERT and TLS_KEY it uses TLS, and checks the certificate of a caller that has one.
-//
-//go:debug default=go1.26
 package main
 
 import (

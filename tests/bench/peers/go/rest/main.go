@@ -1,6 +1,4 @@
 // go PORT DATABASE [CERTIFICATE KEY]: the service of rest/items.proto with net/http and database/sql.
-//
-//go:debug default=go1.26
 package main
 
 import (

@@ -6,9 +6,10 @@ use hyper::server::conn::http1;
 use hyper_util::{rt::TokioIo, service::TowerToHyperService};
 use rusqlite::{ffi, Connection, Row};
 use serde::{Deserialize, Serialize};
+use std::error::Error;
 use std::sync::{Arc, Mutex};
-use std::{error::Error, fs};
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::rustls::pki_types::{pem::PemObject, CertificateDer, PrivateKeyDer};
 use tokio_rustls::{rustls::ServerConfig, TlsAcceptor};
 
 const ONE: &str = "SELECT id, name, email, stock, price, active FROM items WHERE id = ?";
@@ -80,8 +81,8 @@ async fn add(db: Database, Json(new): Json<Item>) -> Answer<Item> {
 }
 
 fn acceptor(certificate: &str, key: &str) -> Result<TlsAcceptor, Box<dyn Error>> {
-    let chain = rustls_pemfile::certs(&mut &fs::read(certificate)?[..]).collect::<Result<_, _>>()?;
-    let key = rustls_pemfile::private_key(&mut &fs::read(key)?[..])?.ok_or("no key")?;
+    let chain = CertificateDer::pem_file_iter(certificate)?.collect::<Result<_, _>>()?;
+    let key = PrivateKeyDer::from_pem_file(key)?;
     Ok(Arc::new(ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key)?).into())
 }
 
@@ -97,7 +98,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     db.pragma_update(None, "synchronous", "FULL")?;
     let app = Router::new()
         .route("/greeting", get(greet))
-        .route("/items/:id", get(one))
+        .route("/items/{id}", get(one))
         .route("/items", get(list).post(add))
         .with_state(Arc::new(Mutex::new(db)));
     let tls = args.get(3).map(|certificate| acceptor(certificate, &args[4])).transpose()?;
