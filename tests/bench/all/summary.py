@@ -1,4 +1,4 @@
-"""The README's lines about speed and size, each against the best peer of its case."""
+"""The README's lines about speed and size, each against the fastest peer with the same promise."""
 from __future__ import annotations
 
 import re
@@ -8,18 +8,17 @@ from typing import Any
 import bench
 
 README = Path(bench.SOURCE, "README.md")
-# By benchmark: how each of its lines begins, and the rest. {PATTERN} stands for three cells of the table,
+# By table: how each of its lines begins, and the rest. {PATTERN} stands for three cells of the table,
 # from the rows of one case, and {=PATTERN} for our lowest figure among them, without a peer.
 LINES = {
-    "rest": {"| a small REST answer": ", µs of CPU | {small/.*} |",
-             "| 100 rows of SQLite": " by REST, µs of CPU | {rows/.*} |",
-             "| synced REST writes": " a second | {write/.*} |"},
-    "rpc": {"| a gRPC call": ", µs of CPU | {call/.*} |",
-            "| a chain of three": " services, µs of CPU | {chain/32/.*} |",
-            "| a fan-out of eight": ", µs of CPU | {fan-out/.*} |"},
-    "kv": {"| Blueprint's puts": " a second, on three nodes | {put/256/.*} |"},
-    # The rows of NATS are left out, because it does not sync.
-    "events": {"| Catalyst's synced events": " a second | {fsync/single-redis} |"},
+    "rest-readme": {"| a small REST answer": ", µs of CPU | {small/.*} |",
+                    "| 100 rows of SQLite": " by REST, µs of CPU | {rows/.*} |",
+                    "| synced REST writes": " a second | {write/.*} |"},
+    "rpc-readme": {"| a gRPC call": ", µs of CPU | {call/.*} |",
+                   "| a chain of three": " services, µs of CPU | {chain/32/(grpc-go|tonic)} |",
+                   "| a fan-out of eight": ", µs of CPU | {fan-out/.*} |"},
+    "kv-readme": {"| Blueprint's puts": " a second, on three nodes | {put/256/.*} |"},
+    "events-readme": {"| Catalyst's synced events": " a second | {fsync/.*/(redis|nats-sync)} |"},
     "overload": {"- At five times": " its capacity, a service still completes {=.*-5x} % of that capacity "
                                     "within the callers' deadlines."},
     "footprint": {"- An idle Blueprint":

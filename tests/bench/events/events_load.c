@@ -1,11 +1,12 @@
 /* events_load: one load against one event broker, the result as one JSON object on standard output.
  *
- *   events_load --side catalyst|catalyst-interval|jetstream|redis --address HOST:PORT --do publish|replay|fanout|group|latency|paced
+ *   events_load --side SIDE --address HOST:PORT --do publish|replay|fanout|group|latency|paced
  *               --stream NAME [--window EVENTS] [--batch EVENTS] [--consumers N] [--events N]
  *               [--rate PER_S] [--payload BYTES] [--seconds S] [--warmup S] [--exists 1] [--keep 1]
  *   events_load --do create-streams|create-groups --address HOST:PORT --events N [--first N] [--stream S]
  *   events_load --do bare --stream FILE [--payload BYTES] [--seconds S]
  *
+ * SIDE is catalyst, catalyst-interval, jetstream, jetstream-fast, jetstream-atomic, kafka or redis.
  * publish keeps `window` events unanswered; replay first stores `events` events, then reads them
  * again and again from the beginning; fanout publishes to `consumers` readers and counts what they
  * get, keeping at most `window` events unread by the slowest; latency publishes at `rate` and
@@ -149,14 +150,14 @@ static void settle(void)
 
 static void create_stream(void)
 {
-    if (!options.exists) {
+    if (!options.exists && options.side->create != NULL) {
         options.side->create(options.address, options.stream);
     }
 }
 
 static void remove_stream(void)
 {
-    if (!options.keep) {
+    if (!options.keep && options.side->remove != NULL) {
         options.side->remove(options.address, options.stream);
     }
 }
@@ -443,8 +444,10 @@ static const struct {
 
 static const struct side *find_side(const char *name)
 {
-    static const struct side *const sides[] = {&side_catalyst, &side_catalyst_interval,
-                                               &side_jetstream, &side_redis};
+    static const struct side *const sides[] = {
+        &side_catalyst,       &side_catalyst_interval, &side_jetstream,
+        &side_jetstream_fast, &side_jetstream_atomic,  &side_kafka,
+        &side_redis};
     for (size_t i = 0; i < sizeof sides / sizeof sides[0]; i++) {
         if (strcmp(sides[i]->name, name) == 0) {
             return sides[i];

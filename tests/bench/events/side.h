@@ -35,6 +35,7 @@ struct consumer {
 struct side {
     const char *name;
     const char *durability;
+    /* Either may be NULL. */
     void (*create)(const char *address, const char *stream);
     void (*remove)(const char *address, const char *stream);
     void (*produce_open)(struct producer *producer, const char *address);
@@ -47,7 +48,8 @@ struct side {
     uint64_t (*count)(const char *address, const char *stream);
 };
 
-extern const struct side side_catalyst, side_catalyst_interval, side_jetstream, side_redis;
+extern const struct side side_catalyst, side_catalyst_interval, side_jetstream, side_jetstream_fast,
+    side_jetstream_atomic, side_kafka, side_redis;
 
 /* `payload` bytes for event `number`: number, time, then bytes that depend on the number. */
 void payload_fill(uint8_t *out, size_t payload, uint64_t number);

@@ -1,5 +1,8 @@
 /* JetStream over the NATS protocol: async publish with acknowledgements, push consumers without acks
- * and with flow control (what the clients call an ordered consumer). */
+ * and with flow control (what the clients call an ordered consumer).
+ *
+ * NATS has two kinds of batches. A fast one lasts as long as the producer, and is acknowledged after
+ * every `batch` events. An atomic one has `batch` events, which a lone server syncs together. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,6 +19,21 @@ struct peer {
     char answer[4096];
 };
 
+static void take_ack(struct producer *producer, const uint8_t *body, size_t len)
+{
+    static const char fast[] = "{\"type\":\"ack\",\"seq\":", single[] = "{\"stream\":";
+    const char *text = (const char *)body;
+    if (len > sizeof fast && memcmp(text, fast, sizeof fast - 1) == 0) {
+        producer->acked = strtoull(text + sizeof fast - 1, NULL, 10);
+        return;
+    }
+    if (len < sizeof single || memcmp(text, single, sizeof single - 1) != 0) {
+        die("jetstream: %.*s", (int)len, text);
+    }
+    const char *count = memmem(text, len, "\"count\":", 8); /* of an atomic batch */
+    producer->acked += count != NULL ? strtoull(count + 8, NULL, 10) : 1;
+}
+
 static void handle(struct peer *peer, const char *reply, size_t reply_len, const char *headers,
                    size_t headers_len, const uint8_t *body, size_t len)
 {
@@ -30,10 +48,7 @@ static void handle(struct peer *peer, const char *reply, size_t reply_len, const
         return;
     }
     if (peer->kind == PRODUCER) {
-        if (len < 10 || memmem(body, len, "\"seq\":", 6) == NULL) {
-            die("jetstream: %.*s", (int)len, (const char *)body);
-        }
-        ((struct producer *)peer->owner)->acked++;
+        take_ack(peer->owner, body, len);
         return;
     }
     /* Status 100 is a heartbeat, or flow control that wants an answer. */
@@ -155,7 +170,8 @@ static void create(const char *address, const char *stream)
     snprintf(text, sizeof text,
              "{\"name\":\"%s\",\"subjects\":[\"%s.events\"],\"retention\":\"limits\","
              "\"storage\":\"file\",\"num_replicas\":1,\"discard\":\"old\",\"max_consumers\":-1,"
-             "\"max_msgs\":-1,\"max_bytes\":-1,\"max_age\":0,\"max_msg_size\":-1}",
+             "\"max_msgs\":-1,\"max_bytes\":-1,\"max_age\":0,\"max_msg_size\":-1,"
+             "\"allow_atomic\":true,\"allow_batched\":true}",
              stream, stream);
     ask(address, subject, text, NULL);
 }
@@ -179,19 +195,57 @@ static uint64_t count(const char *address, const char *stream)
 static void produce_open(struct producer *producer, const char *address)
 {
     producer->side = peer_open(&producer->wire, PRODUCER, producer, address);
-    wire_put(&producer->wire, "SUB _INBOX.ack.* 1\r\n", 20);
+    wire_put(&producer->wire, "SUB _INBOX.ack.> 1\r\n", 20);
+}
+
+static char *make_room(struct producer *producer)
+{
+    return (char *)wire_room(&producer->wire, producer->payload + 512);
+}
+
+/* Completes the message of which `head_len` bytes stand in that room. */
+static void put_event(struct producer *producer, int head_len)
+{
+    uint8_t *out = producer->wire.out + producer->wire.out_len + head_len;
+    payload_fill(out, producer->payload, producer->sent++);
+    memcpy(out + producer->payload, "\r\n", 2);
+    producer->wire.out_len += (size_t)head_len + producer->payload + 2;
 }
 
 static void produce(struct producer *producer)
 {
-    struct wire *wire = &producer->wire;
     for (unsigned i = 0; i < producer->batch; i++) {
-        uint8_t *out = wire_room(wire, producer->payload + 256);
-        int n = sprintf((char *)out, "PUB %s.events _INBOX.ack.%llu %zu\r\n", producer->stream,
-                        (unsigned long long)producer->sent, producer->payload);
-        payload_fill(out + n, producer->payload, producer->sent++);
-        memcpy(out + n + producer->payload, "\r\n", 2);
-        wire->out_len += (size_t)n + producer->payload + 2;
+        put_event(producer,
+                  sprintf(make_room(producer), "PUB %s.events _INBOX.ack.%llu %zu\r\n",
+                          producer->stream, (unsigned long long)producer->sent, producer->payload));
+    }
+}
+
+/* The subject of the reply has the batch's id, the events for one acknowledgement, what to do at a
+ * gap, the event's number, and whether it follows another. */
+static void produce_fast(struct producer *producer)
+{
+    for (unsigned i = 0; i < producer->batch; i++) {
+        put_event(producer,
+                  sprintf(make_room(producer),
+                          "PUB %s.events _INBOX.ack.b.%u.fail.%llu.%d.$FI %zu\r\n",
+                          producer->stream, producer->batch, (unsigned long long)producer->sent + 1,
+                          producer->sent > 0, producer->payload));
+    }
+}
+
+static void produce_atomic(struct producer *producer)
+{
+    unsigned long long id = producer->sent;
+    for (unsigned i = 1; i <= producer->batch; i++) {
+        bool is_last = i == producer->batch;
+        char headers[128];
+        int len =
+            sprintf(headers, "NATS/1.0\r\nNats-Batch-Id:%llu\r\nNats-Batch-Sequence:%u\r\n%s\r\n",
+                    id, i, is_last ? "Nats-Batch-Commit:1\r\n" : "");
+        put_event(producer, sprintf(make_room(producer), "HPUB %s.events %s%d %zu\r\n%s",
+                                    producer->stream, is_last ? "_INBOX.ack.b " : "", len,
+                                    (size_t)len + producer->payload, headers));
     }
 }
 
@@ -236,15 +290,14 @@ static void consume_close(struct consumer *consumer)
     free(consumer->side);
 }
 
-const struct side side_jetstream = {
-    .name = "jetstream",
-    .durability = "no fsync before the ack (sync_interval 2 min)",
-    .create = create,
-    .remove = remove_stream,
-    .produce_open = produce_open,
-    .produce = produce,
-    .produce_close = produce_close,
-    .consume_open = consume_open,
-    .consume_close = consume_close,
-    .count = count,
-};
+#define SIDE(name_, produce_)                                                                      \
+    {                                                                                              \
+        .name = (name_), .durability = "as the server's sync_interval says", .create = create,     \
+        .remove = remove_stream, .produce_open = produce_open, .produce = (produce_),              \
+        .produce_close = produce_close, .consume_open = consume_open,                              \
+        .consume_close = consume_close, .count = count,                                            \
+    }
+
+const struct side side_jetstream = SIDE("jetstream", produce);
+const struct side side_jetstream_fast = SIDE("jetstream-fast", produce_fast);
+const struct side side_jetstream_atomic = SIDE("jetstream-atomic", produce_atomic);

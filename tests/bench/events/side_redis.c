@@ -1,4 +1,4 @@
-/* Redis streams: XADD, pipelined. */
+/* Redis streams: XADD, pipelined, and a blocking XREAD. Redis answers both after its sync. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -58,10 +58,6 @@ static uint64_t ask(const char *address, const char *verb, const char *stream)
     return result;
 }
 
-static void create(const char *address, const char *stream)
-{
-}
-
 static void remove_stream(const char *address, const char *stream)
 {
     ask(address, "DEL", stream);
@@ -98,13 +94,86 @@ static void produce_close(struct producer *producer)
     wire_close(&producer->wire);
 }
 
+struct reader {
+    char last_id[48];
+    uint64_t n_missing; /* values of the answer that is being read */
+    uint64_t n_texts;   /* read of it: the stream's name, then each event's id, field and payload */
+};
+
+static void ask_for_events(struct consumer *consumer)
+{
+    struct reader *reader = consumer->side;
+    char text[256];
+    snprintf(text, sizeof text, "XREAD BLOCK 0 STREAMS %s %s\r\n", consumer->stream,
+             reader->last_id);
+    command(&consumer->wire, text);
+    reader->n_missing = 1;
+    reader->n_texts = 0;
+}
+
+static void take_text(struct consumer *consumer, const uint8_t *text, size_t len)
+{
+    struct reader *reader = consumer->side;
+    uint64_t n = reader->n_texts++;
+    if (n % 3 == 1) {
+        snprintf(reader->last_id, sizeof reader->last_id, "%.*s", (int)len, (const char *)text);
+    } else if (n % 3 == 0 && n > 0) {
+        consumer_take(consumer, text, len);
+    }
+}
+
+static size_t parse_events(struct wire *wire, const uint8_t *data, size_t len)
+{
+    struct consumer *consumer = wire->data;
+    struct reader *reader = consumer->side;
+    size_t at = 0;
+    for (const uint8_t *end; (end = memmem(data + at, len - at, "\r\n", 2)) != NULL;) {
+        size_t n = strtoul((const char *)data + at + 1, NULL, 10), next = (size_t)(end - data) + 2;
+        if (data[at] == '*') {
+            reader->n_missing += n;
+        } else if (data[at] != '$') {
+            die("redis: %.*s", (int)(next - 2 - at), (const char *)data + at);
+        } else if (next + n + 2 > len) {
+            break;
+        } else {
+            take_text(consumer, data + next, n);
+            next += n + 2;
+        }
+        at = next;
+        if (--reader->n_missing == 0) {
+            ask_for_events(consumer);
+        }
+    }
+    return at;
+}
+
+/* It always reads from the start. */
+static void consume_open(struct consumer *consumer, const char *address)
+{
+    struct reader *reader = calloc(1, sizeof *reader);
+    reader->last_id[0] = '0';
+    consumer->side = reader;
+    consumer->wire.parse = parse_events;
+    consumer->wire.data = consumer;
+    wire_open(&consumer->wire, address);
+    ask_for_events(consumer);
+    consumer->ready = true;
+}
+
+static void consume_close(struct consumer *consumer)
+{
+    wire_close(&consumer->wire);
+    free(consumer->side);
+}
+
 const struct side side_redis = {
     .name = "redis",
     .durability = "appendfsync always",
-    .create = create,
     .remove = remove_stream,
     .produce_open = produce_open,
     .produce = produce,
     .produce_close = produce_close,
+    .consume_open = consume_open,
+    .consume_close = consume_close,
     .count = count,
 };

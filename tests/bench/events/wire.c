@@ -37,7 +37,7 @@ void wire_close(struct wire *wire)
     memset(wire, 0, sizeof *wire);
 }
 
-static void grow(uint8_t **bytes, size_t *cap, size_t want)
+void grow_bytes(uint8_t **bytes, size_t *cap, size_t want)
 {
     if (want > *cap) {
         *cap = want > 2 * *cap ? want : 2 * *cap;
@@ -50,7 +50,7 @@ static void grow(uint8_t **bytes, size_t *cap, size_t want)
 
 uint8_t *wire_room(struct wire *wire, size_t n)
 {
-    grow(&wire->out, &wire->out_cap, wire->out_len + n);
+    grow_bytes(&wire->out, &wire->out_cap, wire->out_len + n);
     return wire->out + wire->out_len;
 }
 
@@ -93,7 +93,7 @@ static void write_out(struct wire *wire)
 
 static void read_in(struct wire *wire)
 {
-    grow(&wire->in, &wire->in_cap, wire->in_len + 256 * 1024);
+    grow_bytes(&wire->in, &wire->in_cap, wire->in_len + 256 * 1024);
     ssize_t n = recv(wire->fd, wire->in + wire->in_len, wire->in_cap - wire->in_len, MSG_DONTWAIT);
     if (n == 0 || (n < 0 && errno != EAGAIN)) {
         die("the server closed a connection%s%s", n < 0 ? ": " : "", n < 0 ? strerror(errno) : "");

@@ -21,6 +21,9 @@ struct wire {
     struct wire *next;
 };
 
+/* Make `*bytes` hold at least `want` bytes. */
+void grow_bytes(uint8_t **bytes, size_t *cap, size_t want);
+
 void wire_open(struct wire *wire, const char *address);
 void wire_close(struct wire *wire);
 /* Room for `n` more bytes at the end of `out`; the caller adds what it used to out_len. */

@@ -13,12 +13,12 @@ from kafka_broker import Request, pack
 PATIENCE = 240  # seconds; Java starts slowly on a busy machine
 TOPIC, GROUP = 2, 3  # kinds of resources
 OPERATIONS = {"read": 3, "write": 4, "create": 5, "delete": 6, "describe-configs": 10, "alter-configs": 11}
+QUICK_START = ("-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
 
 
-def java(main_class, *words):
+def java(main_class, *words, tuning=QUICK_START):
     """The command for a class of Kafka, its tools or Connect. It opens no port for JMX."""
-    return ["java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData",
-            "-Djava.net.preferIPv4Stack=true",
+    return ["java", *tuning, "-XX:-UsePerfData", "-Djava.net.preferIPv4Stack=true",
             "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
             "-cp", f"{installed('kafka', 'mvn and java')}/libs/*", main_class, *words]
 
@@ -46,13 +46,13 @@ def make_batch(key, value, headers):
 
 
 class Node:
-    def __init__(self, number, directory):
+    def __init__(self, number, directory, tuning):
         self.number, self.file, self.log = number, f"{directory}/{number}.conf", f"{directory}/{number}.log"
         self.port, self.controller_port, self.secure_port = processes.free_ports(3)
-        self.server = None
+        self.server, self.tuning = None, tuning
 
     def spawn(self):
-        self.server = processes.Server(java("kafka.Kafka", self.file), log=self.log)
+        self.server = processes.Server(java("kafka.Kafka", self.file, tuning=self.tuning), log=self.log)
 
     def kill(self):
         if self.server:
@@ -92,10 +92,10 @@ class Kafka:
 
     name = "kafka"
 
-    def __init__(self, nodes=1, settings=None):
+    def __init__(self, nodes=1, settings=None, tuning=QUICK_START):
         self.version = Path(installed("kafka", "mvn and java"), "installed").read_text().split()[0]
         self.directory = processes.workdir("kafka")
-        self.nodes = [Node(n + 1, self.directory) for n in range(nodes)]
+        self.nodes = [Node(n + 1, self.directory, tuning) for n in range(nodes)]
         self.url = ",".join(f"127.0.0.1:{node.port}" for node in self.nodes)
         self.secure_url, self.logins = None, {}
         self.settings = {
