@@ -141,8 +141,7 @@ def console_finds_nothing():
     def findings():
         done = run(["kubectl", "-n", "shop", "exec", "draft-console-0", "--", "dctl", "status", "-o", "json"])
         found = {f["id"] for f in done.json()["findings"]} if done.out else {done.err}
-        # A node that resolves the names of the others late can miss the founding, and count as repaired.
-        return {name for name in found if not name.startswith(("no-access-rules", "node-repaired/"))}
+        return {name for name in found if not name.startswith("no-access-rules")}
     try:
         wait_for("a status without findings", lambda: not findings(), 180, 5)
     except Failed:

@@ -50,9 +50,7 @@ class Platform:
     def is_well(self):
         def findings():
             done = self.dctl.execute("dctl", "status", "-o", "json")
-            found = {f["id"] for f in done.json()["findings"]} if done.out else {done.err}
-            # A node that resolves the names of the others late can miss the founding, and count as repaired.
-            return {name for name in found if not name.startswith("node-repaired/")}
+            return {f["id"] for f in done.json()["findings"]} if done.out else {done.err}
         return self.until("no finding", lambda: findings() <= self.expected)
 
     def store(self):

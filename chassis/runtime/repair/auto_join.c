@@ -245,7 +245,7 @@ static struct join_decision decide(struct joiner *j, const struct join_answer *a
         .silent_ms = ms_since(j->silent_ns),
     };
     struct join_decision d = join_decide(&self, answers, n);
-    j->saw_all_empty = j->saw_all_empty || d.all_empty;
+    j->offered_founding = j->offered_founding || d.would_found;
     j->empty_ns = since_when(d.all_empty, j->empty_ns);
     j->silent_ns = since_when(d.former_silent, j->silent_ns);
     return d;

@@ -75,7 +75,7 @@ static int note_beginning(struct joiner *j, const struct join_decision *d,
         s->learner = d->former != NULL && d->former->stays_learner;
         s->former = 0;
     }
-    bool is_repair = !begun && d->former != NULL && !j->saw_all_empty;
+    bool is_repair = !begun && d->former != NULL && !j->offered_founding;
     if (is_repair) {
         s->repaired = joiner_now();
     }

@@ -22,7 +22,7 @@ struct joiner {
     struct repair_peers peers; /* whom to ask */
     unsigned n_listed;         /* the first of `peers` are the others of raft.members */
     bool listed;               /* this node is there */
-    bool saw_all_empty;        /* so its member in a later cluster has never had data */
+    bool offered_founding;     /* so its member in a later cluster has never had data */
     uint64_t began_ns, empty_ns, silent_ns;
     unsigned failures;
     char shown[1024];

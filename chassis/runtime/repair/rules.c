@@ -105,8 +105,8 @@ const struct join_answer *join_find_not_waiting(const char *service,
 
 /* --- founding --- */
 
-static bool is_not_empty(const struct join_self *self, const struct join_answer *a,
-                         struct join_decision *d)
+static bool may_have_data(const struct join_self *self, const struct join_answer *a,
+                          struct join_decision *d)
 {
     enum peer_kind kind = kind_of(self, a);
     if (kind == PEER_SILENT) {
@@ -116,10 +116,13 @@ static bool is_not_empty(const struct join_self *self, const struct join_answer 
         return waits(d, "what answers at %s is not the node '%s' of a replicated %s", a->address,
                      a->name, self->service);
     }
-    if (kind == PEER_STARTING) {
-        return waits(d, "'%s' is starting", a->name);
-    }
-    if (kind == PEER_WAITING) {
+    return kind == PEER_STARTING && waits(d, "'%s' is starting", a->name);
+}
+
+static bool would_not_found(const struct join_self *self, const struct join_answer *a,
+                            struct join_decision *d)
+{
+    if (kind_of(self, a) == PEER_WAITING) {
         return waits(d, "'%s' founds no cluster: its /readyz says why", a->name);
     }
     return strcmp(a->status->cluster_id, self->founding_id) != 0 &&
@@ -151,7 +154,10 @@ static bool may_not_found(const struct join_self *self, bool has_founder, struct
 /* Founds only if every listed node says that it is empty, and nothing points to another member. An
  * empty node looks the same before its first start and after the loss of its disk, so silence proves
  * nothing. A member that is not listed shows itself only by dialing, which the quiet time allows for.
- * A founder has waited for that already. */
+ * A founder has waited for that already.
+ *
+ * A node offers to found only when it has reached all others. So if it misses the founding, it knows
+ * that its member never had data. */
 static void decide_founding(const struct join_self *self, const struct join_answer *answers,
                             unsigned n, struct join_decision *d)
 {
@@ -165,9 +171,14 @@ static void decide_founding(const struct join_self *self, const struct join_answ
         }
         return;
     }
+    for (const struct join_answer *a = answers; a != answers + n; a++) {
+        if (a->listed && may_have_data(self, a, d)) {
+            return;
+        }
+    }
     d->would_found = true;
     for (const struct join_answer *a = answers; a != answers + n; a++) {
-        if (a->listed && is_not_empty(self, a, d)) {
+        if (a->listed && would_not_found(self, a, d)) {
             return;
         }
     }

@@ -61,7 +61,7 @@ struct join_decision {
     char reason[400];                             /* of JOIN_WAIT */
     const struct join_answer *leader;             /* of JOIN_ENTER */
     const Draft__Cluster__V1__NodeStatus *former; /* of JOIN_ENTER; may be NULL */
-    bool would_found;                             /* as far as this node is concerned */
+    bool would_found;                             /* it may, and no listed node is a member */
     bool all_empty, former_silent;
 };
 struct join_decision join_decide(const struct join_self *self, const struct join_answer *answers,

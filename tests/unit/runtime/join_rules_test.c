@@ -170,12 +170,23 @@ static void a_node_without_a_list_founds_alone_unless_it_is_dialed(void **state)
     }
 }
 
+/* Else the others could found the cluster while this node cannot tell that it is new. */
+static void it_offers_to_found_only_when_it_has_reached_all_others(void **state)
+{
+    is(A, WAITING);
+    is(B, SILENT);
+    assert_false(decide().would_found);
+    is(B, STARTING);
+    assert_false(decide().would_found);
+    is(B, WAITING);
+    assert_true(decide().would_found && !decide().all_empty);
+}
+
 static void the_reason_names_the_node_that_is_missing(void **state)
 {
-    is(A, EMPTY);
+    is(A, WAITING);
     is(B, SILENT);
     assert_waits("'b' at b:1 does not answer: refused");
-    assert_true(decide().would_found && !decide().all_empty);
     self.new_cluster = false;
     assert_waits("raft.new_cluster is false ('b' at b:1: refused)");
     is(B, HAS_LOG);
@@ -368,6 +379,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(it_founds_only_if_all_are_empty_and_nothing_points_to_a_cluster),
         T(a_node_without_a_list_founds_alone_unless_it_is_dialed),
+        T(it_offers_to_found_only_when_it_has_reached_all_others),
         T(the_reason_names_the_node_that_is_missing),
         T(the_others_must_be_a_majority_that_is_complete_and_agrees),
         T(each_obstacle_prevents_a_replacement),
