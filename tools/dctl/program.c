@@ -6,20 +6,26 @@
 
 #include "dctl.h"
 
-/* A closed standard descriptor would be given to a connection, and output would seem to succeed.
- * Opened the wrong way round, it is taken and every use of it fails. */
-static void occupy_closed_descriptors(void)
+/* Makes the standard descriptors open and blocking.
+ *
+ * A closed one would be given to a connection, and output would seem to succeed. Opened the wrong way
+ * round, it is taken and every use of it fails. A non-blocking one would fail whenever the other end
+ * is slow. libuv and Go make the descriptors of their children blocking too. */
+static void prepare_standard_descriptors(void)
 {
     for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {
-        if (fcntl(fd, F_GETFD) < 0) {
+        int flags = fcntl(fd, F_GETFL);
+        if (flags < 0) {
             (void)!open("/dev/null", fd == STDIN_FILENO ? O_WRONLY : O_RDONLY);
+        } else if ((flags & O_NONBLOCK) != 0) {
+            (void)fcntl(fd, F_SETFL, flags & ~O_NONBLOCK);
         }
     }
 }
 
 int main(int argc, char **argv)
 {
-    occupy_closed_descriptors();
+    prepare_standard_descriptors();
     int exit_code = dctl_main(argc, argv, stdout, stderr);
     /* A network file system may report a failed write only now. */
     if (exit_code == DCTL_OK && fclose(stdout) != 0) {

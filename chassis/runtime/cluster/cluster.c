@@ -1,5 +1,6 @@
 /* The consensus node of a replicated service: its threads, its directory, its start and its
  * hand-over. */
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -535,12 +536,17 @@ static int restore(struct runtime_cluster *k, const char *file, const char *orig
                           : &chassis_repository_lmdb,
         .notes = notes,
     };
+    cluster_secret_path(&k->c->settings, k->secret_file, sizeof k->secret_file);
+    bool had_secret = access(k->secret_file, F_OK) == 0 || errno != ENOENT;
     int rc = read_origin(origin, o.origin, err);
     rc = rc == 0 ? list_members(k, &o.n_members, err) : rc;
     rc = rc == 0 ? open_directory(k, err) : rc;
     o.store_bytes_max = cluster_store_size(k->c, k->directory);
     o.secret = chassis_buf_view(&k->c->cluster_secret);
     rc = rc == 0 ? chassis_consensus_restore(&o, &restored, err) : rc;
+    if (rc != 0 && !had_secret) {
+        (void)unlink(k->secret_file); /* it is the secret of no cluster */
+    }
     int given = give_to_owner(k->c->settings.data_directory, rc == 0 ? err : NULL);
     rc = rc == 0 ? given : rc;
     if (rc != 0) {

@@ -55,6 +55,8 @@ static int copy_input(FILE *copy, const char *path, struct chassis_error *err)
 {
     char piece[1 << 16];
     size_t len, total = 0;
+    /* The caller may have made the pipe non-blocking, and a pause in it would then be an error. */
+    (void)fcntl(STDIN_FILENO, F_SETFL, fcntl(STDIN_FILENO, F_GETFL) & ~O_NONBLOCK);
     while ((len = fread(piece, 1, sizeof piece, stdin)) != 0) {
         if (fwrite(piece, 1, len, copy) != len || fflush(copy) != 0) {
             return chassis_error_code(err, -errno, "write '%s'", path);

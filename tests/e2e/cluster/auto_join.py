@@ -1,17 +1,20 @@
 #!/usr/bin/python3
 """raft.join: auto. Nodes found a cluster, join it and repair themselves when that is safe, and else wait."""
+import fcntl
 import hmac
 import json
 import os
+import select
 import shutil
 import signal
+import subprocess
 import time
 from pathlib import Path
 
 import lib  # noqa: F401
 from draco import start_cluster
 from draco_files import at, await_takeover, download, queued
-from e2e import check, client, counter_pb, dctl, main, processes, run, status_of, wait_for
+from e2e import check, client, counter_pb, dctl, dctl_ok, main, processes, run, status_of, wait_for
 from findings import findings, finds
 from repairing import (AUTO, PATIENCE, Writer, add_member, all_vote, aside, cluster_of, damage_journal, has,
                        is_replaced, problem, publish, remove_member, reports, rows, started, tried_again,
@@ -331,6 +334,33 @@ def pipe_backup(source, target):
           not os.path.exists(f"{target.data}/standard-input"), f"a backup through a pipe: {done.err.strip()}")
 
 
+def fail_a_restore_through_slow_pipes(running, source):
+    """Both pipes are non-blocking. The first becomes full, and the second is empty for a while."""
+    dctl_ok(source.address, "kv", "set", "large", os.urandom(8192).hex())
+    reader, writer = os.pipe2(os.O_NONBLOCK)
+    fcntl.fcntl(writer, fcntl.F_SETPIPE_SZ, 4096)
+    os.set_blocking(reader, True)
+    with subprocess.Popen([f"{processes.BIN}/dctl", "cluster", "backup", "-", "--endpoint", source.address],
+                          stdout=writer) as backup, open(reader, "rb") as pipe:
+        os.close(writer)
+        wait_for("a full pipe", lambda: backup.poll() is not None or select.select([pipe], [], [], 0)[0])
+        processes.pause(0.2)
+        saved = pipe.read()
+    check(backup.returncode == 0, "a backup waits for its reader")
+
+    data, (reader, writer) = running.directory("cut"), os.pipe2(os.O_NONBLOCK)
+    argv = [f"{processes.BIN}/blueprint", f"--service.data_directory={data}", "--restore", "-"]
+    with subprocess.Popen(argv, stdin=reader, stderr=subprocess.PIPE, text=True) as restore:
+        wait_for("the restore", lambda: restore.poll() is not None or os.listdir(data))
+        processes.pause(0.2)
+        os.write(writer, saved[:4096])
+        os.close(writer)
+        os.close(reader)
+        said = restore.communicate(timeout=PATIENCE)[1]
+    check(restore.returncode == 1 and "read standard input" not in said, f"a restore waits too: {said}")
+    check("cluster-secret" not in os.listdir(data), f"a failed one leaves no secret: {os.listdir(data)}")
+
+
 def waiting_nodes_join_one_that_is_restored(running):
     for program in ("blueprint", "catalyst"):
         source = running.service(program)
@@ -349,6 +379,8 @@ def waiting_nodes_join_one_that_is_restored(running):
                     f"{processes.BIN}/dctl", source.address, *a.argv(), "--restore", "-", "--raft.members="],
                    cwd=a.directory)
         check(done.code == 1 and "not restored" in done.err, f"so is one that is cut: {done.err.strip()}")
+        if program == "blueprint":
+            fail_a_restore_through_slow_pipes(running, source)
         pipe_backup(source, a)
         all_vote(cluster.nodes, b)
         if program == "blueprint":
