@@ -7,6 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <chassis/metrics.h>
+
 #include "base/assert.h"
 #include "base/prng.h"
 #include "catalyst/broker/catalog.h"
@@ -115,6 +117,21 @@ int cat_engines_validate(struct chassis_error *err)
 
 /* ---- how the streams are ---- */
 
+static void count_lost_streams(struct cat_engines *engines)
+{
+    int64_t n = 0;
+    chassis_list_foreach (it, &engines->troubles) {
+        const struct trouble *t = chassis_list_entry(it, struct trouble, link);
+        n += strstr(t->problem, CAT_ENGINE_RESTART) != NULL;
+    }
+    chassis_gauge_set(
+        chassis_gauge("catalyst_streams_lost",
+                      "Streams whose events JetStream or Kafka has lost: restore them "
+                      "there, or restart Catalyst.",
+                      NULL, 0),
+        n);
+}
+
 static void on_report(void *data, const char *stream, const char *problem)
 {
     struct cat_engines *engines = data;
@@ -131,6 +148,7 @@ static void on_report(void *data, const char *stream, const char *problem)
         memcpy(trouble->stream, stream, strlen(stream) + 1);
         chassis_list_append(&engines->troubles, &trouble->link);
     }
+    count_lost_streams(engines);
 }
 
 bool cat_engines_are_well(struct cat_engines *engines, struct cat_broker *broker,

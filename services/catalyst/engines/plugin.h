@@ -30,6 +30,9 @@ struct cat_engine_login {
     void *secret_data;
 };
 
+/* Part of each reported problem that means a loss at the servers. */
+#define CAT_ENGINE_RESTART "restart Catalyst to go on without"
+
 /* But for `url`, all strings must outlive the engine. */
 struct cat_engine_plugin_options {
     uint32_t version; /* CAT_ENGINE_PLUGIN_VERSION of the service */

@@ -15,9 +15,9 @@
 enum { PAUSE_MIN_MS = 50 }; /* between two checks, however many streams there are */
 
 static const char unwell[] = "does not answer at its backend";
-static const char gone[] = "is gone at its backend: restore it there, or restart Catalyst to go on "
-                           "without its events";
-static const char lost[] = "has lost events at its backend";
+static const char gone[] =
+    "is gone at its backend: restore it there, or " CAT_ENGINE_RESTART " its events";
+static const char lost[] = "has lost events at its backend: " CAT_ENGINE_RESTART " them";
 static const char not_ours[] = "belongs to another Catalyst";
 static const char unread[] = "has a claim that cannot be read: nothing is removed at its backend";
 
@@ -123,7 +123,8 @@ static void report(struct remote_log *log, const char *problem, const struct cha
                          chassis_f_str("stream", log->name), chassis_f_err(err));
     } else if (problem != NULL) {
         chassis_log_error(engine->log, "a stream is unavailable: its events are refused",
-                          chassis_f_str("stream", log->name), chassis_f_err(err));
+                          chassis_f_str("stream", log->name), chassis_f_str("problem", problem),
+                          chassis_f_err(err));
     } else if (!log->closing) {
         chassis_log_info(engine->log, "a stream answers again", chassis_f_str("stream", log->name));
     }

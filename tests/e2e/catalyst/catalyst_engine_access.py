@@ -129,6 +129,10 @@ def a_stream_that_is_away_is_named_in_readyz(running):
     processes.rmtree(f"{nats.directory}/data")
     nats.start()
     wait_for("a store that is lost", lambda: "stream 'far' is gone at its backend" in readyz(catalyst)[1])
+    check(readyz(catalyst)[1].count("or restart Catalyst") >= 2, "/readyz names the cure")
+    check(catalyst.metric("catalyst_streams_lost") == 2, "a metric counts both streams")
+    wait_for("the cure in the log", lambda: any('"stream":"far"' in line and "or restart Catalyst" in line
+                                                for line in catalyst.output().splitlines()))
     catalyst.stop()
     nats.server.stop()
     catalyst.start()
