@@ -37,7 +37,8 @@ struct source {
     int64_t asked[KAFKA_PARTITIONS_MAX];    /* the ends, when a watermark was asked for */
     int64_t times_ms[KAFKA_PARTITIONS_MAX]; /* of the last message, or 0 */
     bool extended;                          /* `asked` includes open transactions */
-    bool whole; /* no message had expired at the start, so a load loses no row */
+    bool has_loaded; /* this run began with a load, and has missed no deletion since */
+    bool whole;      /* no message had expired at the start, so a load loses no row */
     uint64_t
         deleted[KAFKA_PARTITIONS_MAX]; /* a hash of the last message's key if it deleted, or 0 */
     size_t n_behind;                   /* partitions that have not reached their ends */
@@ -136,8 +137,11 @@ static void warn_of_gaps(struct source *s)
         if (lost != 0) {
             snprintf(text, sizeof text,
                      "topic '%s' dropped up to %" PRIu64 " messages unread" DRS_DEBEZIUM_GAP_ADVICE
-                     ". If this warning stays, delete the topic before that",
-                     t->name, lost);
+                     ". %s",
+                     t->name, lost,
+                     t->n_partitions > 1 && !s->has_loaded
+                         ? "The topic has several partitions, so run dctl sources load before that"
+                         : "If this warning stays, delete the topic before that");
             break;
         }
     }
@@ -151,6 +155,7 @@ static int start(struct source *s, struct chassis_error *err)
     int rc = 0;
     if (!s->feed.loaded || !lay_out(s, &stored)) {
         lay_out(s, &(struct chassis_buf){0});
+        s->has_loaded = true;
         rc = drs_feed_begin_load(&s->feed, err);
     }
     chassis_buf_fini(&stored);
@@ -188,6 +193,19 @@ static bool read_record(struct source *s, const struct kafka_message *m,
     return wanted && !repeats && !(tombstone && dead && s->feed.loading);
 }
 
+/* Forgets the lost messages of a topic whose snapshot begins. With several partitions a snapshot removes
+ * no rows, so a load must have removed them. A snapshot within that load may have partly expired. */
+static void close_gaps(struct source *s, const struct kafka_topic *t)
+{
+    if (t->n_partitions > 1 && (!s->has_loaded || s->feed.loading)) {
+        return;
+    }
+    for (size_t p = 0; p < t->n_partitions; p++) {
+        set(&s->feed.state, t->first + p, LOST, 0);
+    }
+    warn_of_gaps(s); /* of another topic */
+}
+
 static int take_record(struct source *s, const struct kafka_message *m, struct chassis_error *err)
 {
     struct chassis_buf *slots = &s->feed.state;
@@ -210,9 +228,8 @@ static int take_record(struct source *s, const struct kafka_message *m, struct c
                  ? drs_debezium_add(&s->debezium, change, m->topic->n_partitions == 1, &arena, err)
                  : 0;
     s->had_snapshot = s->had_snapshot || s->debezium.last.snapshot != DRS_SNAPSHOT_NONE;
-    if (m->topic->n_partitions == 1 && drs_debezium_begins_snapshot(&s->debezium)) {
-        set(slots, m->partition, LOST, 0);
-        warn_of_gaps(s); /* of another topic */
+    if (drs_debezium_begins_snapshot(&s->debezium)) {
+        close_gaps(s, m->topic);
     }
     if (change.truncate && m->topic->n_partitions > 1) {
         drs_connector_warn(s->connector,
@@ -252,6 +269,7 @@ static int take(struct source *s, const struct kafka_message *m, struct chassis_
     }
     if (compacted != 0) {
         set(&s->feed.state, i, LOST, get(&s->feed.state, i, LOST) + (uint64_t)compacted);
+        s->has_loaded = false;
         warn_of_gaps(s);
     }
     s->times_ms[i] = MAX(s->times_ms[i], m->time_ms);

@@ -206,6 +206,38 @@ int drs_read_nodes(struct chassis_txn *txn, uint64_t source, struct chassis_view
     return replica_scan_end(&s, r, err);
 }
 
+static bool copy_label(void *label, const struct drs_element *node, struct chassis_arena *arena)
+{
+    if (node->labels.count == 1) {
+        chassis_buf_append(label, node->labels.items[0].data, node->labels.items[0].len);
+    }
+    return true;
+}
+
+/* The key has only a hash of a long label, so the label is read from a node. */
+int drs_read_next_label(struct chassis_txn *txn, uint64_t source, struct chassis_buf *label,
+                        struct chassis_error *err)
+{
+    struct replica_key start, key;
+    struct replica_counter node;
+    struct drs_stored_element stored;
+    struct chassis_view prefix = drs_key_begin(&start, source);
+    drs_key_name(&start, chassis_buf_view(label));
+    struct replica_scan s =
+        replica_scan_begin(txn, &drs_table_labels, drs_key_number(&start, UINT64_MAX));
+    bool found = drs_scan_within(&s, prefix);
+    int r = found ? replica_store_decode(s.table, s.key, s.value, NULL, &node, err) : 0;
+    r = replica_scan_end(&s, r, err);
+    chassis_buf_clear(label);
+    if (r != 0 || !found) {
+        return r;
+    }
+    CHASSIS_TRY(replica_store_get(txn, &drs_table_elements, drs_key_begin(&key, node.value), NULL,
+                                  &stored, err));
+    visit_stored(stored.body, copy_label, label);
+    return 0;
+}
+
 int drs_read_node(struct chassis_txn *txn, uint64_t source, struct chassis_view id, bool loading,
                   drs_node_fn *visit, void *data, struct chassis_error *err)
 {

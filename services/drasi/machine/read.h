@@ -63,6 +63,10 @@ typedef bool drs_node_fn(void *data, const struct drs_element *node, struct chas
 int drs_read_nodes(struct chassis_txn *txn, uint64_t source, struct chassis_view label,
                    size_t limit, uint64_t *next, drs_node_fn *visit, void *data,
                    struct chassis_error *err);
+/* Replaces the text in `label` by the next label of the source's nodes. It is empty at first, and
+ * again at the end. Only for a source whose nodes have one label each. */
+int drs_read_next_label(struct chassis_txn *txn, uint64_t source, struct chassis_buf *label,
+                        struct chassis_error *err);
 /* Visits the node with this id, if there is one. While the source is `loading`, only if the load has
  * brought it. */
 int drs_read_node(struct chassis_txn *txn, uint64_t source, struct chassis_view id, bool loading,

@@ -232,9 +232,9 @@ def append(broker, key, v=None, value=None):
     add(broker, {"id": key}, value or event("c", {"id": key, "v": v}))
 
 
-def add(broker, key, value, name="orders"):
+def add(broker, key, value, name="orders", partition=0):
     with broker.changed:
-        topic = broker.topics.setdefault(name, kafka_broker.Topic({}))
+        topic = broker.topics.setdefault(name, kafka_broker.Topic({})).partition(partition)
         batch = record_batch([(key, value)], topic.high, 1767225600000)
         topic.batches.append((topic.high, topic.high + 1, 0, batch))
         topic.high += 1
@@ -325,8 +325,10 @@ def a_load_after_expiry_warns(running):
     broker, rest = running.add(kafka_broker.Broker()), drasi.single(running)
 
     def send(*events, topic="erp.dbo.orders"):
+        """The row `b` goes to the last partition."""
         for one in events:
-            add(broker, f"Struct{{id={(one['after'] or one['before'])['id']}}}".encode(), one, topic)
+            key = (one["after"] or one["before"])["id"]
+            add(broker, f"Struct{{id={key}}}".encode(), one, topic, -(key == "b"))
 
     def follow(topic):
         rest.source("shop", "Debezium", brokers=[broker.url], topics=[topic], keys={"*": ["id"]},
@@ -357,22 +359,40 @@ def a_load_after_expiry_warns(running):
     shows(rest, "a shared topic, with the snapshot of one of its tables", a=3, b=3)
     says(rest, "sources", "shop", "topic 'all' dropped")
 
+    split = broker.topics["split.dbo.orders"] = kafka_broker.Topic({})
+    split.others.append(kafka_broker.Topic({}))
+    send(*snapshot("first", "true", "last", a=4, b=4, c=4), topic="split.dbo.orders")
+    split.others[0].low = 1
+    follow("split.dbo.orders")
+    shows(rest, "two partitions, of which one has kept the beginning of the snapshot", a=4, c=4)
+    says(rest, "sources", "shop", "dropped up to 1 messages unread")
+    rest.node.stop()
+    rest.node.start()
+    says(rest, "sources", "shop", "run dctl sources load before that")
+    dctl_ok(rest.node.address, "sources", "load", "shop")
+    says(rest, "sources", "shop", "delete the topic before that")
+    send(*snapshot("first", "true", "last", a=5, b=5, c=5), topic="split.dbo.orders")
+    shows(rest, "a snapshot after the load", a=5, b=5, c=5)
+    becomes(lambda: "dropped" in warnings_of(rest), False, "ends the warning")
+
 
 def a_load_of_an_expired_stream_warns(running):
     broker, rest, publish = on_a_stream(running)
     publish(*snapshot("first", "true", "last", a=1, b=1, c=1))
     dctl_ok(broker.address, "streams", "purge", "changes")
-    publish(event("c", {"id": "d", "v": 1}))
+    publish(event("c", {"id": "d", "v": 1}), event("c", {"id": "l"}, table="lines"))
     rest.source("shop", "Debezium", stream="changes", keys={"*": ["id"]}, snapshots="whole")
     rest.query("q", ORDERS, ["shop"])
     shows(rest, "the load reads what is kept", d=1)
     says(rest, "sources", "shop", "dropped the events 1 to 3 unread")
     publish(*snapshot("first", "last", a=2, d=2))
     shows(rest, "a snapshot brings the others", a=2, d=2)
-    becomes(lambda: warnings_of(rest), "", "and ends the warning")
+    check("dropped the events" in warnings_of(rest), "the warning stays for the other table")
+    publish(event("r", {"id": "l"}, table="lines", snapshot="last"))
+    becomes(lambda: "dropped the events" in warnings_of(rest), False, "whose snapshot ends it")
     dctl_ok(broker.address, "streams", "purge", "changes")
     dctl_ok(rest.node.address, "sources", "load", "shop")
-    says(rest, "sources", "shop", "dropped the events 1 to 6 unread")
+    says(rest, "sources", "shop", "dropped the events 1 to 8 unread")
     publish(event("c", {"v": 1}))
     says(rest, "sources", "shop", "a change cannot be read")
     check("dropped the events" in warnings_of(rest), "another warning does not hide it")

@@ -65,6 +65,10 @@ class Topic:
         self.withheld = 0  # offsets behind `high`, from the start of an open transaction
         self.commits = {}  # the metadata of each group's offset
         self.replicas, self.fetched = -1, 0  # as asked for; bytes given to readers
+        self.others = []  # a Topic for each further partition; these can only be read
+
+    def partition(self, n):
+        return [self, *self.others][n]
 
 
 class Broker(socketserver.ThreadingTCPServer):
@@ -144,7 +148,8 @@ class Broker(socketserver.ThreadingTCPServer):
             if error == LEADER_NOT_AVAILABLE:
                 topic.electing -= 1
             holders = [pack("i", 1 + n) for n in range(max(topic.replicas, 1) if topic else 0)]
-            partitions = [] if error else [pack("hiiAA", 0, 0, 1, holders, here)]
+            partitions = [] if error else [pack("hiiAA", 0, n, 1, holders, here)
+                                           for n in range(1 + len(topic.others))]
             topics.append(pack("hSbA", error, name, 0, partitions))
         brokers = [pack("iSiS", 1 + n, *one.server_address, "") for n, one in enumerate(self.cluster)]
         return pack("iASiA", 0, brokers, "test", 1, topics)
@@ -193,20 +198,24 @@ class Broker(socketserver.ThreadingTCPServer):
         return pack("Ai", [pack("SA", name, [pack("ihqq", 0, error, -1 if error else first, -1)])], 0)
 
     def offsets(self, r):
-        name, _, _, time = r.take("iiSiiq")[2:]
+        name = r.take("iiS")[2]
         topic = self.topics.get(name, Topic({}, electing=1))
         if topic.unknown:
             topic.unknown -= 1
             return pack("A", [pack("SA", name, [pack("ihqq", 0, UNKNOWN_TOPIC, -1, -1)])])
-        found = next((max(b[0], topic.low) for b in topic.batches if b[2] >= time and b[1] > topic.low), -1)
-        offset = {-2: topic.low, -1: topic.high}.get(time, found)
-        return pack("A", [pack("SA", name, [pack("ihqq", 0, 0, -1, offset)])])
+
+        def find(log, time):
+            found = next((max(b[0], log.low) for b in log.batches if b[2] >= time and b[1] > log.low), -1)
+            return {-2: log.low, -1: log.high}.get(time, found)
+        return pack("A", [pack("SA", name, [pack("ihqq", n, 0, -1, find(topic.partition(n), time))
+                                            for n, time in r.array("iq")])])
 
     def fetch(self, r):
         wait_ms, answers = r.take("iiiib")[1], []
-        wanted = [(name, self.topics.get(name, Topic({})), at) for name, _, _, at, _ in r.array("Siiqi")]
-        self.changed.wait_for(lambda: any(at != topic.high for _, topic, at in wanted), wait_ms / 1000)
-        for name, topic, at in wanted:
+        wanted = [(name, n, self.topics.get(name, Topic({})).partition(n), at)
+                  for name in (r.one("S") for _ in range(r.one("i"))) for n, at, _ in r.array("iqi")]
+        self.changed.wait_for(lambda: any(at != topic.high for *_, topic, at in wanted), wait_ms / 1000)
+        for name, n, topic, at in wanted:
             error = 0 if topic.low <= at <= topic.high else OUT_OF_RANGE
             data = b""
             for batch in topic.batches:
@@ -214,5 +223,5 @@ class Broker(socketserver.ThreadingTCPServer):
                     data += batch[3]
             topic.fetched += len(data)
             end = topic.high + topic.withheld
-            answers.append(pack("SA", name, [pack("ihqqAB", 0, error, end, topic.high, [], data)]))
+            answers.append(pack("SA", name, [pack("ihqqAB", n, error, end, topic.high, [], data)]))
         return pack("iA", 0, answers)

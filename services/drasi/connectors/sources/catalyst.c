@@ -219,6 +219,21 @@ static int admit_dead_change(struct source *s, struct drs_feed_change *change,
     return rc < 0 ? rc : 0;
 }
 
+/* Ends the warning of a gap when snapshots make up for it. A load does not know all tables yet. */
+static int close_gap(struct source *s, const struct drs_feed_change *change,
+                     struct chassis_error *err)
+{
+    if (s->feed.loading || state_at(s, GAP_LAST) == 0) {
+        return 0;
+    }
+    int rc = drs_debezium_check_gap(&s->debezium, change, err);
+    if (rc > 0) {
+        set_gap(s, 0, 0);
+        drs_connector_report_gap(s->feed.connector, "");
+    }
+    return MIN(rc, 0);
+}
+
 /* A stream has one order, so the next event of any table ends a snapshot that lacks its last mark. */
 static int add_envelope(struct source *s, struct drs_feed_change change,
                         struct chassis_arena *arena, struct chassis_error *err)
@@ -227,11 +242,10 @@ static int add_envelope(struct source *s, struct drs_feed_change change,
     if (mark == DRS_SNAPSHOT_NONE && change.problem == NULL) {
         drs_debezium_end_snapshots(&s->debezium);
     }
-    if (!s->feed.loading && drs_debezium_begins_snapshot(&s->debezium)) {
-        set_gap(s, 0, 0); /* an older snapshot, in a load, may be that of one table only */
-        drs_connector_report_gap(s->feed.connector, "");
+    int rc = close_gap(s, &change, err);
+    if (rc == 0) {
+        rc = drs_debezium_add(&s->debezium, change, true, arena, err);
     }
-    int rc = drs_debezium_add(&s->debezium, change, true, arena, err);
     if (mark == DRS_SNAPSHOT_LAST) {
         drs_debezium_end_snapshots(&s->debezium);
     }
@@ -303,6 +317,7 @@ static void note_gap(struct source *s, const EVENTS(Gap) * gap, uint64_t offset)
     uint64_t first = gap->from_sequence, last = gap->to_sequence - 1;
     set_gap(s, last < offset ? first : MAX(first, offset), last < offset ? first : last);
     close_holes(s, first, last);
+    drs_debezium_note_gap(&s->debezium);
     s->feed.read.offset = MAX(s->feed.read.offset, last + 1);
     drs_feed_end_set(&s->feed);
     warn_of_gap(s);

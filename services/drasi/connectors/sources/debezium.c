@@ -25,6 +25,7 @@ void drs_debezium_fini(struct drs_debezium *d)
 {
     chassis_buf_fini(&d->labels);
     chassis_buf_fini(&d->replacing);
+    chassis_buf_fini(&d->renewed);
     free(d->pending);
 }
 
@@ -174,11 +175,11 @@ bool drs_debezium_begins_snapshot(const struct drs_debezium *d)
 }
 
 /* Returns the length of the list if the label is not in it. */
-static size_t find_replacing(const struct drs_debezium *d, const char *label)
+static size_t find_label(const struct chassis_buf *list, struct chassis_view label)
 {
-    uint64_t name = hash_of(chassis_view_str(label));
+    uint64_t name = hash_of(label);
     size_t at = 0;
-    while (at < d->replacing.len && chassis_get_le64(d->replacing.data + at) != name) {
+    while (at < list->len && chassis_get_le64(list->data + at) != name) {
         at += 8;
     }
     return at;
@@ -187,7 +188,7 @@ static size_t find_replacing(const struct drs_debezium *d, const char *label)
 static void set_replacing(struct drs_debezium *d, const char *label, bool on)
 {
     struct chassis_buf *list = &d->replacing;
-    size_t at = find_replacing(d, label);
+    size_t at = find_label(list, chassis_view_str(label));
     if (on && at == list->len) {
         chassis_buf_append_le64(list, hash_of(chassis_view_str(label)));
     } else if (!on && at != list->len) {
@@ -259,7 +260,8 @@ static int warn_of_snapshot(struct drs_debezium *d, const struct drs_feed_change
                             struct chassis_error *err)
 {
     uint64_t label;
-    if (d->feed->loading || find_replacing(d, row->label) != d->replacing.len) {
+    if (d->feed->loading ||
+        find_label(&d->replacing, chassis_view_str(row->label)) != d->replacing.len) {
         return 0;
     }
     int rc = label_at(d, row->id, &label, err);
@@ -321,4 +323,62 @@ int drs_debezium_add(struct drs_debezium *d, struct drs_feed_change change, bool
         set_replacing(d, change.label, false);
     }
     return 0;
+}
+
+/* --- gaps in a log that all tables share --- */
+
+void drs_debezium_note_gap(struct drs_debezium *d)
+{
+    chassis_buf_clear(&d->renewed);
+}
+
+struct renewal {
+    struct drs_debezium *debezium;
+    bool lacks_table;
+};
+
+static bool note_row(void *data, const struct drs_element *node, struct chassis_arena *arena)
+{
+    ((struct renewal *)data)->lacks_table = true;
+    return false;
+}
+
+static int find_table_without_snapshot(struct chassis_txn *txn, void *data,
+                                       struct chassis_error *err)
+{
+    struct renewal *r = data;
+    const struct chassis_buf *renewed = &r->debezium->renewed;
+    uint64_t source = r->debezium->connector->spec.id;
+    struct chassis_buf label = {0};
+    int rc;
+    do {
+        uint64_t next = 0;
+        rc = drs_read_next_label(txn, source, &label, err);
+        struct chassis_view name = chassis_buf_view(&label);
+        if (rc == 0 && name.len != 0 && find_label(renewed, name) == renewed->len) {
+            rc = drs_read_nodes(txn, source, name, SIZE_MAX, &next, note_row, r, err);
+        }
+    } while (rc == 0 && label.len != 0 && !r->lacks_table);
+    chassis_buf_fini(&label);
+    return rc;
+}
+
+/* A table's only row is marked as its last. Such a mark counts only behind a first one, because the gap
+ * may have taken the beginning of its snapshot. A truncation may have emptied the last table. */
+int drs_debezium_check_gap(struct drs_debezium *d, const struct drs_feed_change *change,
+                           struct chassis_error *err)
+{
+    struct renewal renewal = {.debezium = d};
+    struct chassis_view label = chassis_view_str(change->label);
+    bool ends_table = d->last.snapshot == DRS_SNAPSHOT_LAST || change->truncate;
+    if (!drs_debezium_begins_snapshot(d) && !(ends_table && d->renewed.len != 0)) {
+        return 0;
+    }
+    if (find_label(&d->renewed, label) == d->renewed.len) {
+        chassis_buf_append_le64(&d->renewed, hash_of(label));
+    }
+    CHASSIS_TRY(drs_feed_commit(d->feed, false, err)); /* it may have the first row of a table */
+    CHASSIS_TRY(
+        replica_store_read(d->connector->consensus, find_table_without_snapshot, &renewal, err));
+    return !renewal.lacks_table;
 }

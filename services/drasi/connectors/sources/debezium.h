@@ -22,6 +22,7 @@ struct drs_debezium {
     struct chassis_buf labels;      /* the hashes of each label and of its database */
     bool shares_labels;             /* tables of two databases have one */
     struct chassis_buf replacing;   /* the hashes of the labels whose snapshots are being read */
+    struct chassis_buf renewed;     /* the same of those with a snapshot since the last gap */
     struct drs_pending_id *pending; /* the ids of the changes that the feed has not stored yet */
     size_t n_pending;
 };
@@ -39,6 +40,12 @@ int drs_debezium_add(struct drs_debezium *d, struct drs_feed_change change, bool
 /* Whether the event that was read last begins a snapshot that makes up for dropped events. In a topic
  * that may have other tables too, none does. */
 bool drs_debezium_begins_snapshot(const struct drs_debezium *d);
+/* For a log that all tables share. Events were dropped unread, so earlier snapshots do not count. */
+void drs_debezium_note_gap(struct drs_debezium *d);
+/* Call it before drs_debezium_add, while there is a gap. Returns 1 if each table that has rows has had a
+ * snapshot since the gap. */
+int drs_debezium_check_gap(struct drs_debezium *d, const struct drs_feed_change *change,
+                           struct chassis_error *err);
 /* No more rows of a snapshot are expected. The next commit shows queries the result. */
 void drs_debezium_end_snapshots(struct drs_debezium *d);
 
