@@ -269,6 +269,11 @@ static void add_replacement(struct drs_machine *m, const struct drs_part *of)
 static void rebuild(struct drs_machine *m, struct drs_part *build, const char *warning)
 {
     struct drs_stored_part old = build->stored;
+    struct drs_resource query;
+    if (m->hooks.rebuilding != NULL && drs_stored_resource(m, DRS_KIND_QUERY, old.name, &query) &&
+        !query.spec.temporary) {
+        m->hooks.rebuilding(m->hooks.data, old.name);
+    }
     set_state(m, build, DRS_STATE_BOOTSTRAPPING, NULL);
     set_warning(m, build, warning);
     add_replacement(m, build); /* first, so that the indexes and pipelines stay */

@@ -30,6 +30,8 @@ struct drs_machine_hooks {
     void (*timers_ran)(void *data, int64_t late_ns, size_t n);
     /* The first `events` events of this node differ from the leader's. */
     void (*diverged)(void *data, uint64_t events);
+    /* A query is rebuilt without anybody having asked for it. */
+    void (*rebuilding)(void *data, struct chassis_view query);
     void *data;
     void (*dead)(void *dead_data, const struct drs_dead_change *change);
     void *dead_data;

@@ -44,6 +44,13 @@ static int by_number(const void *a, const void *b)
     return (x->number > y->number) - (x->number < y->number);
 }
 
+static struct chassis_counter *find_rebuilds_counter(const char *query)
+{
+    return chassis_counter("drasi_rebuilds_total",
+                           "Rebuilds after a change set that cost too much, or a wrong clock.",
+                           &(struct chassis_label){"query", query}, 1);
+}
+
 static struct sample sample_of(struct sampling *s, const struct drs_resource *resource)
 {
     bool query = resource->spec.kind == DRS_KIND_QUERY;
@@ -64,6 +71,8 @@ static struct sample sample_of(struct sampling *s, const struct drs_resource *re
         }
     }
     if (query) {
+        find_rebuilds_counter(
+            label.value); /* it begins at 0, so that the first one is an increase */
         sample.gauge = chassis_gauge("drasi_join_type_mismatches",
                                      "Joins whose keys have different types.", &label, 1);
     }
@@ -181,12 +190,21 @@ static void timers_ran(void *histogram, int64_t late_ns, size_t n)
     }
 }
 
+static void count_rebuild(void *data, struct chassis_view query)
+{
+    struct chassis_buf name = {0};
+    chassis_buf_printf(&name, "%.*s", CHASSIS_VIEW_ARG(query));
+    chassis_counter_add(find_rebuilds_counter((const char *)name.data), 1);
+    chassis_buf_fini(&name);
+}
+
 struct drs_machine_hooks drs_metrics_hooks(void)
 {
     drs_metrics_diverged();
     return (struct drs_machine_hooks){
         .timers_ran = timers_ran,
         .diverged = diverged,
+        .rebuilding = count_rebuild,
         .data = chassis_histogram("drasi_timer_late_seconds", "Time from due to run.", NULL, 0,
                                   NULL, 0),
     };

@@ -242,6 +242,7 @@ def a_costly_query_stops_alone_and_is_built_anew(running):
     check(is_found(), "dctl status finds a query that has lost its history")
     wait_for("the log", lambda: any("stepsMax" in line and "forgets" in line
                                     for line in api.node.output().splitlines()))
+    check(api.metric('drasi_rebuilds_total{query="forgets"}') == 1, "a metric counts it")
     api.must("PUT", f"{QUERIES}/forgets?upgrade=true", spec)
     wait_for("an upgrade to end the finding", lambda: not is_found(), 30, 0.2)
 
