@@ -18,6 +18,7 @@ enum {
     STEPS_MAX = 16,        /* that one command takes, if its revisions are small */
     STEPS_BYTES = 8 << 20, /* of history in such a command */
     LEADER_TICK_MS = 1000,
+    STALL_MS = 5000,      /* between two ticks */
     RETAIN_MAX = 1000000, /* revisions that compaction waits for the publisher */
     KEEP_LOW = 1000,      /* revisions kept at first while room is short */
     LOOK_MS = 100,        /* wait to see how much a compaction freed */
@@ -408,12 +409,24 @@ static bool admits_writes(struct bp_kv *kv)
     return status.disk_room == CHASSIS_ROOM_ENOUGH && status.room_everywhere == CHASSIS_ROOM_ENOUGH;
 }
 
+/* Has the leader record written again after a freeze. Its time tells readers such as Drasi since when
+ * Blueprint has taken writes without a break. */
+static void detect_stall(struct bp_kv *kv)
+{
+    uint64_t now_ns = chassis_now_ns(kv->options.loop);
+    if (now_ns - kv->ticked_ns >= STALL_MS * CHASSIS_NS_PER_MS) {
+        kv->leader_recorded = false;
+    }
+    kv->ticked_ns = now_ns;
+}
+
 static void tick(struct chassis_timer *timer)
 {
     struct bp_kv *kv = chassis_container_of(timer, struct bp_kv, timer);
     if (!kv->leader || kv->stopping || kv->compacting) {
         return;
     }
+    detect_stall(kv);
     enum chassis_compaction need = chassis_consensus_compaction(kv->options.consensus);
     if (kv->leader_recorded || kv->recording ||
         (need == CHASSIS_COMPACTION_URGENT && !admits_writes(kv))) {

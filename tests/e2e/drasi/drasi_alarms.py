@@ -86,7 +86,8 @@ def a_frozen_catalyst_is_no_silence(running):
 
 
 def an_outage_of_blueprint_is_no_silence(running):
-    """Drasi is down during the stop, and runs during the freeze. The deadline falls into each."""
+    """Drasi runs during the first freeze, and is down during the second one and the stop. The deadline
+    falls into each."""
     blueprint = running.cluster(1)
     node = blueprint.nodes[0]
     rest = drasi.single(running, [f"--service.entrypoint=http://{blueprint.endpoint}"])
@@ -110,6 +111,16 @@ def an_outage_of_blueprint_is_no_silence(running):
     outlast(5.5)
     os.kill(node.server.pid, signal.SIGCONT)
     judge("frozen", in_time)
+
+    began = watch_worker("unseen")
+    rest.node.kill()
+    node.server.freeze()
+    in_time = time.monotonic() < began + 4
+    outlast(5.5)
+    os.kill(node.server.pid, signal.SIGCONT)
+    dctl_ok(blueprint.endpoint, "kv", "set", "other", "x")
+    rest.node.start()
+    judge("unseen", in_time)
 
     began = watch_worker("stopped")
     rest.node.kill()

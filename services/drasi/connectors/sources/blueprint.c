@@ -279,7 +279,8 @@ static int is_read(void *data, struct chassis_error *err)
 
 static const struct drs_log_ops log_ops = {ask_end, is_read, NULL};
 
-/* Returns when Blueprint's leader has begun, or 0 if that is not known. Each one writes a record. */
+/* Returns when Blueprint's leader has begun or has last thawed, or 0 if that is not known. It writes
+ * a record then. */
 static int64_t read_election_ms(struct source *s)
 {
     Google__Protobuf__Any kind = blueprint_any(
@@ -298,8 +299,8 @@ static int64_t read_election_ms(struct source *s)
     return known ? meta->time->seconds * 1000 + meta->time->nanos / 1000000 : 0;
 }
 
-/* Finds the end of Blueprint's last outage. That is its last election, which also shows a restart
- * while Drasi was down. An attempt that has failed for another reason shows a later one. */
+/* Finds the end of Blueprint's last outage. The leader's record also shows one while Drasi was down.
+ * An attempt that has failed for another reason shows a later one. */
 static void find_outage(struct source *s)
 {
     struct drs_connector *c = s->feed.connector;
