@@ -262,16 +262,30 @@ static struct record_list described_columns(struct inquiry *q, uint64_t source)
     return description.columns;
 }
 
-static void find_origins(struct inquiry *q, const struct drs_plan *plan, bool temporary)
+static bool has_reading_fields(struct inquiry *q, const struct drs_subscription *subscription)
 {
+    struct drs_resource source;
+    struct drs_value body;
+    struct chassis_error ignored = {0}; /* check_subscription has reported it */
+    return drs_read_resource(q->txn, DRS_KIND_SOURCE, subscription->source, q->arena, &source,
+                             &ignored) == 0 &&
+           drs_json_parse(source.spec.body, q->arena, &body, &ignored) == 0 &&
+           drs_value_get(drs_value_get(body, "properties"), "readingFields").type == DRS_LIST;
+}
+
+static void find_origins(struct inquiry *q, const struct drs_plan *plan,
+                         const struct drs_spec *query)
+{
+    const struct drs_subscription *subscriptions = query->subscriptions.items;
     struct drs_origin *origins = DRS_NEW(q->arena, struct drs_origin, plan->n_inputs);
     size_t n = q->txn != NULL ? plan->n_inputs : 0;
     for (size_t i = 0; i < n; i++) {
         origins[i] = (struct drs_origin){plan->inputs[i].source,
-                                         described_columns(q, plan->inputs[i].source)};
+                                         described_columns(q, plan->inputs[i].source),
+                                         has_reading_fields(q, &subscriptions[i])};
     }
     q->origins = (struct drs_origins){
-        q->txn, q->arena, origins, n, temporary && !q->incomplete, .err = q->err};
+        q->txn, q->arena, origins, n, query->temporary && !q->incomplete, .err = q->err};
 }
 
 /* Warns of a condition on the clock that gets its timer only with a newer engine. */
@@ -313,6 +327,10 @@ static void check_expressions(struct inquiry *q, const struct drs_plan *plan,
                      : failed;
     }
     check_engine(q, query, stored->engine);
+    const char *undated = q->incomplete ? NULL : drs_origins_check_readings(&q->origins);
+    if (undated != NULL) {
+        warn(q, undated);
+    }
     if (failed != NULL) {
         warn(q, chassis_arena_printf(
                     q->arena,
@@ -377,7 +395,7 @@ int drs_read_explanation(struct chassis_txn *txn, const struct drs_spec *query,
     for (size_t i = 0; txn != NULL && i < plan->n_joins; i++) {
         check_join(&q, plan, &plan->joins[i]);
     }
-    find_origins(&q, plan, query->temporary);
+    find_origins(&q, plan, query);
     check_expressions(&q, plan, &stored);
     if (txn != NULL && plan->n_inputs != 0) {
         check_labels(&q, plan, query->temporary);

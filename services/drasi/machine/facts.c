@@ -10,6 +10,13 @@ enum { SAMPLE_NODES = 100, SAMPLE_BYTES = 256 << 10, SAMPLE_PROPERTIES = 200 };
 struct sampled {
     struct chassis_view name;
     uint32_t types;
+    bool with_reading; /* a node has both */
+};
+
+/* A property that the query reads. The uses of one variable share the array of its labels. */
+struct drs_property_use {
+    struct drs_names labels;
+    struct chassis_view name;
 };
 
 /* The properties of the first nodes with a label. */
@@ -25,6 +32,7 @@ struct drs_label_sample {
 static void add_properties(struct drs_origins *o, struct drs_label_sample *sample,
                            struct drs_map map)
 {
+    bool has_reading = drs_map_get(map, chassis_view_str("received")).type != DRS_NULL;
     for (const struct drs_entry *e = map.entries; e < map.entries + map.count; e++) {
         size_t i = 0;
         while (i < sample->n && !chassis_view_eq(sample->properties[i].name, e->key)) {
@@ -38,8 +46,9 @@ static void add_properties(struct drs_origins *o, struct drs_label_sample *sampl
             sample->properties =
                 drs_grow(o->arena, sample->properties, i, sizeof *sample->properties);
             sample->properties[sample->n++] =
-                (struct sampled){chassis_arena_copy(o->arena, e->key), 0};
+                (struct sampled){.name = chassis_arena_copy(o->arena, e->key)};
         }
+        sample->properties[i].with_reading |= has_reading;
         sample->properties[i].types |=
             drs_is_number(e->value) ? DRS_NUMBER_TYPES : DRS_TYPE(e->value.type);
     }
@@ -175,6 +184,8 @@ struct drs_facts drs_origins_property(void *origins, struct drs_names labels,
 {
     struct drs_origins *o = origins;
     struct search s = {o, .name = name};
+    o->uses = drs_grow(o->arena, o->uses, o->n_uses, sizeof *o->uses);
+    o->uses[o->n_uses++] = (struct drs_property_use){labels, name};
     for (const struct drs_origin *origin = o->items; origin < o->items + o->n; origin++) {
         s.open |= origin->number == 0;
         for (size_t i = 0; origin->number != 0 && i < labels.count; i++) {
@@ -213,4 +224,58 @@ const char *drs_origins_lack(struct drs_origins *o, struct chassis_view label)
     return chassis_arena_printf(o->arena,
                                 "'%.*s' matches nothing: the sources follow no such table%s",
                                 CHASSIS_VIEW_ARG(label), hint);
+}
+
+enum readings { NO_NODE, NO_READING, SOME_READING };
+
+/* Whether the nodes of the variable have readings, in the sources that make readings. With a `name`,
+ * only nodes with that property count. */
+static enum readings find_readings(struct drs_origins *o, struct drs_names labels,
+                                   const struct chassis_view *name)
+{
+    enum readings found = NO_NODE;
+    for (const struct drs_origin *origin = o->items; origin < o->items + o->n; origin++) {
+        for (size_t i = 0; origin->has_readings && origin->number != 0 && i < labels.count; i++) {
+            const struct drs_label_sample *s = sample_of(o, origin->number, labels.items[i]);
+            for (size_t k = 0; k < s->n && found != SOME_READING; k++) {
+                if (name == NULL || chassis_view_eq(s->properties[k].name, *name)) {
+                    found = s->properties[k].with_reading ? SOME_READING : NO_READING;
+                }
+            }
+        }
+    }
+    return found;
+}
+
+#define READINGS_ADVICE                                                                            \
+    ": only a number in the source's readingFields and readingRange sets it. For a device that "   \
+    "reports a state, use drasi.trueFor"
+
+static const char *check_reading_time(struct drs_origins *o, const struct drs_property_use *time)
+{
+    if (find_readings(o, time->labels, NULL) == NO_READING) {
+        return chassis_arena_printf(o->arena, "no node was found with '%.*s'" READINGS_ADVICE,
+                                    CHASSIS_VIEW_ARG(time->name));
+    }
+    for (const struct drs_property_use *use = o->uses; use < o->uses + o->n_uses; use++) {
+        if (use->labels.items == time->labels.items &&
+            find_readings(o, use->labels, &use->name) == NO_READING) {
+            return chassis_arena_printf(
+                o->arena, "no node with '%.*s' was found that has '%.*s'" READINGS_ADVICE,
+                CHASSIS_VIEW_ARG(use->name), CHASSIS_VIEW_ARG(time->name));
+        }
+    }
+    return NULL;
+}
+
+const char *drs_origins_check_readings(struct drs_origins *o)
+{
+    const char *warning = NULL;
+    for (size_t i = 0; warning == NULL && i < o->n_uses; i++) {
+        if (chassis_view_is(o->uses[i].name, "measured") ||
+            chassis_view_is(o->uses[i].name, "received")) {
+            warning = check_reading_time(o, &o->uses[i]);
+        }
+    }
+    return warning;
 }

@@ -15,6 +15,7 @@
 struct drs_origin {
     uint64_t number;            /* under which its elements are stored, or 0 */
     struct record_list columns; /* of drs_described_column; none if they are not known */
+    bool has_readings;          /* its source has `readingFields` */
 };
 
 struct drs_origins {
@@ -27,6 +28,8 @@ struct drs_origins {
     struct chassis_error *err;
     /* Private. */
     struct drs_label_sample *samples;
+    struct drs_property_use *uses;
+    size_t n_uses;
 };
 
 /* For drs_data, with a struct drs_origins. */
@@ -34,5 +37,8 @@ struct drs_facts drs_origins_property(void *origins, struct drs_names labels,
                                       struct chassis_view name);
 /* Why no node can ever have the label; NULL if one can. */
 const char *drs_origins_lack(struct drs_origins *origins, struct chassis_view label);
+/* After the review of a query: a warning if it needs the time of a reading from nodes that have none.
+ * Else NULL. */
+const char *drs_origins_check_readings(struct drs_origins *origins);
 
 #endif

@@ -454,6 +454,12 @@ def each_family_of_devices_raises_its_alarms(running):
     check(board.devices("warm") == topics("warm"), "the last reading of a failed probe is no warm spell")
     says(board.rest, "continuousQueries", "joined", "join 'BEHIND' joins nothing")
     becomes(lambda: board.devices("door"), ["zigbee2mqtt/back-door"], "a door that has reported once")
+    board.rest.query("ajar", "MATCH (d:Device) WITH d, drasi.trueSince(d.contact = false, d.received) AS t "
+                     "WHERE d.measured > t RETURN t", ["readings"])
+    says(board.rest, "continuousQueries", "ajar", "no node with 'contact' was found that has 'received'")
+    for query in ("warm", "silent"):
+        status = board.rest.status("continuousQueries", query)
+        check("was found" not in str(status), f"{query} has no such warning: {status}")
     board.publish("zigbee2mqtt/back-door", '{"contact":true,"battery":90}')
     becomes(lambda: board.devices("door"), [], "the door is closed")
     board.run_job("warm", next(r for r in board.rest.rows("warm") if r["device"] == "zigbee2mqtt/warm"))
@@ -463,11 +469,14 @@ def each_family_of_devices_raises_its_alarms(running):
             "last wills")
 
     board.publish("zigbee2mqtt/dead", '{"temperature":-9}', "-r")
-    board.publish("zigbee2mqtt/door", '{"temperature":-9}')
+    for name in ("door", "dying"):
+        board.publish(f"zigbee2mqtt/{name}", '{"temperature":-9}')
     before = board.flush()
     board.catalyst.stop()
     board.publish("zigbee2mqtt/door", '{"temperature":-8}')
     board.publish("zigbee2mqtt/door", '{"temperature":-18,"measured":0}')
+    for name in ("dying", "new"):
+        board.publish(f"zigbee2mqtt/{name}", '{"temperature":-8}')
     outlast(WARM)
     config = Path(board.catalyst.flags[-1].removeprefix("--config="))
     config.write_text(config.read_text().replace("subscribe: [", "subscribe: [new/filter, "))
@@ -480,6 +489,8 @@ def each_family_of_devices_raises_its_alarms(running):
     door = after["zigbee2mqtt/door"]
     check(door["reading"] == -18 and door["measured"] == before["zigbee2mqtt/door"]["measured"],
           f"one that has waited has a value, but no time: {door}")
+    waited = {"zigbee2mqtt/dying", "zigbee2mqtt/new"}
+    check(not waited & set(board.devices("warm")), "so it raises no warm")
 
     board.catalyst.server.freeze()
     board.publish("zigbee2mqtt/door", '{"temperature":-17}')
@@ -493,6 +504,9 @@ def each_family_of_devices_raises_its_alarms(running):
     check(board.devices("unconfirmed") == ["zigbee2mqtt/warm-plug/set"], "another state is no answer")
     board.publish("zigbee2mqtt/warm-plug", '{"state":"ON"}')
     becomes(lambda: board.devices("unconfirmed"), [], "the plug has answered")
+    wait_for("their silence", lambda: waited <= set(board.devices("silent")), PATIENCE)
+    check(all(row["since"] == after[row["device"]]["received"] for row in board.rest.rows("silent")
+              if row["device"] in waited), "silent counts from their arrival, so it is never early")
     check(board.rest.status("sources", "readings")["warnings"] == [], "every message could be read")
 
 
