@@ -16,7 +16,7 @@ LINES = {
                     "| synced REST writes": " a second | {write/.*} |"},
     "rpc-readme": {"| a gRPC call": ", µs of CPU | {call/.*} |",
                    "| a chain of three": " services, µs of CPU | {chain/32/(grpc-go|tonic)} |",
-                   "| a fan-out of eight": ", µs of CPU | {fan-out/.*} |"},
+                   "| a fan-out of eight": ", µs of CPU | {fan-out/8/.*} |"},
     "kv-readme": {"| Blueprint's puts": " a second, on three nodes | {put/256/.*} |"},
     "events-readme": {"| Catalyst's synced events": " a second | {fsync/.*/(redis|nats-sync)} |"},
     "overload": {"- At five times": " its capacity, a service still completes {=.*-5x} % of that capacity "
