@@ -8,6 +8,7 @@
 #include "http/protocols/gzip.h"
 #include "http/internal.h"
 #include "http/protocols/rest_answer.h"
+#include "proto/check.h"
 #include "proto/rest.h"
 #include "rpc/call_impl.h"
 #include "rpc/span.h"
@@ -308,6 +309,10 @@ static int op_encode(struct chassis_call *call, const struct chassis_outcome *ou
 {
     struct http_exchange *x = of(call);
     bool is_message = x->route == NULL && x->frames == HTTP_FRAMES_NONE;
+    bool is_printed = is_message && x->connect.json && (x->rest == NULL || !x->rest->raw_response);
+    if (outcome->message != NULL && !is_printed) { /* the printer of JSON checks as it goes */
+        CHASSIS_TRY(chassis_message_check(outcome->message, err));
+    }
     int rc = is_message ? encode(call, outcome->message, outcome->encoded, &x->answer,
                                  &x->answer_compressed, err)
                         : 0;
@@ -443,7 +448,7 @@ static void op_describe(struct chassis_call *call, int code,
         .send_headers = op_send_headers, .peer = op_peer, .read = op_read,                         \
         .read_after_open = true, .send = op_send, .queued = op_queued, .encode = op_encode,        \
         .end = op_end, .drop = op_drop, .executor = op_executor, .freed = op_freed,                \
-        .describe = op_describe, .is_unary = op_is_unary,                                          \
+        .describe = op_describe, .is_unary = op_is_unary, .encode_checks = true,                   \
     }
 const struct chassis_transport_ops http_ops_json = HTTP_OPS("json");
 const struct chassis_transport_ops http_ops_connect = HTTP_OPS("connect");

@@ -1,4 +1,4 @@
-/* The printer of wire bytes, for messages that json_struct.c does not print. Threads: any. */
+/* Printers of JSON beside those of message.h. Threads: any. */
 #ifndef CHASSIS_PROTO_JSON_PRINT_H
 #define CHASSIS_PROTO_JSON_PRINT_H
 
@@ -11,5 +11,10 @@ enum { JSON_DEPTH_MAX = 64 };
 int json_print_by_wire(const ProtobufCMessage *message, const struct chassis_type_registry *types,
                        unsigned style, unsigned depth, struct chassis_buf *out,
                        struct chassis_error *err);
+
+/* chassis_message_check and then chassis_json_print_styled, with the same errors. A usual message is
+ * read only once. */
+int json_check_and_print(const ProtobufCMessage *message, const struct chassis_type_registry *types,
+                         unsigned style, struct chassis_buf *out, struct chassis_error *err);
 
 #endif

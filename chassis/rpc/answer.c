@@ -76,7 +76,8 @@ static void encode_answer(struct chassis_call *call, struct chassis_outcome *out
             .code = CHASSIS_UNAVAILABLE,
             .text = "the call has run, but unsent answers fill the memory of this server"};
     }
-    if (out->has_answer && rpc_call_check_answer(call, out->message) && call->ops->encode != NULL &&
+    const void *unchecked = call->ops->encode_checks ? NULL : out->message;
+    if (out->has_answer && rpc_call_check_answer(call, unchecked) && call->ops->encode != NULL &&
         call->ops->encode(call, out, &err) != 0) {
         rpc_call_refuse_answer(call, &err);
     }

@@ -111,6 +111,7 @@ struct chassis_transport_ops {
     /* Client and bidi streams: deliver the next message or the end. */
     void (*read)(struct chassis_call *call);
     bool read_after_open; /* no reading ahead of the handler `open`, which may refuse the input */
+    bool encode_checks;   /* `encode` does the work of chassis_message_check too */
     bool short_messages;  /* the handler of a stream's message may count as short, as a unary one */
     /* One message of a stream; `message` (protobuf-c) or, if NULL, `encoded`. Results as those of
      * chassis_call_send. Response headers are in chassis_call_headers() at the first. */

@@ -127,6 +127,7 @@ static struct chassis_transport_ops make_ops(void)
     ops.send = op_send;
     ops.queued = op_queued;
     ops.encode = op_encode;
+    ops.encode_checks = false;
     ops.end = op_end;
     ops.executor = op_executor;
     ops.freed = op_freed;

@@ -7,6 +7,7 @@
 #include "http/protocols/gzip.h"
 #include "log/mistake.h"
 #include "proto/budget.h"
+#include "proto/json_print.h"
 #include "proto/message.h"
 #include "proto/rest.h"
 #include "proto/schema.h"
@@ -37,9 +38,9 @@ int http_codec_encode(const struct http_codec *codec, const void *message,
                       struct chassis_error *err)
 {
     if (codec->json) {
-        return message != NULL ? chassis_json_print_styled(message, codec->types,
-                                                           codec->rpc->method->json, out, err)
-                               : print_encoded(codec, encoded, out, err);
+        return message != NULL
+                   ? json_check_and_print(message, codec->types, codec->rpc->method->json, out, err)
+                   : print_encoded(codec, encoded, out, err);
     }
     if (message != NULL) {
         chassis_message_encode(message, out);

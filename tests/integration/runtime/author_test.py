@@ -69,6 +69,10 @@ def an_answer_that_no_client_could_read_is_an_internal_error(running):
                              echo_pb.SpeakRequest(input="latin1:").SerializeToString(),
                              {"content-type": "application/proto"})
     expect("by Connect", (status, json.loads(body)["code"]), (500, "internal"))
+    status, _, body = p.http(probe.url("/") + SPEAK, b'{"input": "latin1:"}',
+                             {"content-type": "application/json"})
+    expect("as JSON", (status, "field 'output' is not valid UTF-8" in json.loads(body)["message"]),
+           (500, True))
 
 
 def wrong_framing_gets_the_codes_of_the_specification(running):

@@ -1,14 +1,17 @@
 /* Seeded differential fuzzers: the printer of structs against that of wire bytes, and numbers and
- * strings against the C library. DRAFT_ALL=1 runs twenty times as many seeds. */
+ * strings against the C library. Printing with checks is compared with checking first.
+ * DRAFT_ALL=1 runs twenty times as many seeds. */
 #include "proto_test.h"
 
 #include <math.h>
 
+#include "base/assert.h"
 #include "base/json_text.h"
 #include "base/prng.h"
 #include "base/utf8.h"
 #include "base/view.h"
 #include "google/protobuf/descriptor.pb-c.h"
+#include "proto/check.h"
 #include "proto/json_print.h"
 #include "proto/member.h"
 #include "proto/new.h"
@@ -17,6 +20,7 @@
 
 static struct chassis_prng prng;
 static struct chassis_arena arena;
+static bool makes_flaws; /* NULL pointers on which protobuf-c would crash */
 
 static unsigned seeds(unsigned usual)
 {
@@ -26,6 +30,11 @@ static unsigned seeds(unsigned usual)
 static unsigned below(unsigned bound)
 {
     return (unsigned)chassis_prng_below(&prng, bound);
+}
+
+static bool wants_flaw(void)
+{
+    return makes_flaws && below(60) == 0;
 }
 
 static uint64_t random_bits(void)
@@ -70,7 +79,7 @@ static ProtobufCMessage *random_message(const ProtobufCMessageDescriptor *type, 
 
 static void random_value(const ProtobufCFieldDescriptor *field, void *member, unsigned depth)
 {
-    bool may_be_null = field->label == PROTOBUF_C_LABEL_NONE && below(8) == 0;
+    bool may_be_null = (field->label == PROTOBUF_C_LABEL_NONE && below(8) == 0) || wants_flaw();
     uint64_t bits = below(8) == 0 ? ~random_bits() : random_bits();
     if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
         *(void **)member = may_be_null ? NULL : random_message(field->descriptor, depth + 1);
@@ -79,7 +88,8 @@ static void random_value(const ProtobufCFieldDescriptor *field, void *member, un
         *(const char **)member = may_be_null ? unset : random_text();
     } else if (field->type == PROTOBUF_C_TYPE_BYTES) {
         char *text = random_text();
-        *(ProtobufCBinaryData *)member = (ProtobufCBinaryData){strlen(text), (uint8_t *)text};
+        *(ProtobufCBinaryData *)member =
+            (ProtobufCBinaryData){strlen(text), wants_flaw() ? NULL : (uint8_t *)text};
     } else if (field->type == PROTOBUF_C_TYPE_DOUBLE) {
         *(double *)member = random_double();
     } else if (field->type == PROTOBUF_C_TYPE_FLOAT) {
@@ -112,6 +122,7 @@ static ProtobufCMessage *random_message(const ProtobufCMessageDescriptor *type, 
             for (size_t k = 0; k < n; k++) {
                 random_value(field, items + k * member_size(field), depth);
             }
+            *(char **)member = wants_flaw() ? NULL : items;
             continue;
         }
         random_value(field, member, depth);
@@ -119,6 +130,7 @@ static ProtobufCMessage *random_message(const ProtobufCMessageDescriptor *type, 
             *(uint32_t *)quantifier = field->id;
         }
     }
+    message->descriptor = wants_flaw() ? NULL : type;
     return message;
 }
 
@@ -133,7 +145,8 @@ static unsigned random_style(void)
 /* Returns whether there is JSON. Errors have to be the same too. */
 static bool compare(const ProtobufCMessage *message, unsigned style, unsigned seed)
 {
-    struct chassis_buf got = {0}, want = {0};
+    size_t cap = 16 + seed % 1500;
+    struct chassis_buf got = {.data = chassis_base_alloc(cap), .cap = cap}, want = {0};
     struct chassis_error got_err = {0}, want_err = {0};
     chassis_buf_append_str(&got, "before");
     chassis_buf_append_str(&want, "before");
@@ -143,7 +156,7 @@ static bool compare(const ProtobufCMessage *message, unsigned style, unsigned se
         fail_msg("seed %u:\n%s\n%s", seed, (char *)got.data, (char *)want.data);
     }
     assert_string_equal(got_err.text, want_err.text);
-    assert_true(rc != 0 || got.data[got.len] == '\0');
+    assert_true(got.len < got.cap && (rc != 0 || got.data[got.len] == '\0'));
     chassis_buf_fini(&got);
     chassis_buf_fini(&want);
     return rc == 0;
@@ -167,6 +180,95 @@ static void random_messages_print_alike(void **state)
         chassis_arena_fini(&arena);
     }
     assert_in_range(printed, n / 2, n - 1);
+}
+
+static void printing_finds_the_flaws_that_a_check_finds(void **state)
+{
+    unsigned flawed = 0, n = seeds(15000);
+    makes_flaws = true;
+    for (unsigned seed = 0; seed < n; seed++) {
+        struct chassis_buf got = {0}, want = {0};
+        struct chassis_error got_err = {0}, want_err = {0};
+        chassis_prng_init(&prng, seed);
+        chassis_arena_init(&arena, NULL, 0, 0);
+        const ProtobufCMessage *message = random_message(ALL, 1);
+        unsigned style = random_style();
+        int rc = chassis_message_check(message, &want_err);
+        flawed += rc != 0;
+        if (rc == 0) {
+            rc = json_print_by_wire(message, NULL, style, 1, &want, &want_err);
+        }
+        if (json_check_and_print(message, NULL, style, &got, &got_err) != rc ||
+            !chassis_view_eq(chassis_buf_view(&got), chassis_buf_view(&want))) {
+            fail_msg("seed %u: '%s', not '%s'", seed, got_err.text, want_err.text);
+        }
+        assert_string_equal(got_err.text, want_err.text);
+        chassis_buf_fini(&got);
+        chassis_buf_fini(&want);
+        chassis_arena_fini(&arena);
+    }
+    makes_flaws = false;
+    assert_in_range(flawed, n / 20, n / 2);
+}
+
+/* A row of the fields that are written ahead, with names around the longest that a plan keeps. */
+static void make_row_type(ProtobufCMessageDescriptor *type, ProtobufCFieldDescriptor *fields)
+{
+    static const char *const usual[] = {"f_int32", "f_double", "f_bool", "f_string"};
+    static const char letters[] = "abcdefghijklmnopqrstuvwxyzabcdef";
+    static const ProtobufCIntRange ranges[] = {{1, 0}, {0, 4}};
+    unsigned first = below(4);
+    for (unsigned i = 0; i < 4; i++) {
+        fields[i] = *protobuf_c_message_descriptor_get_field_by_name(ALL, usual[(first + i) % 4]);
+        fields[i].id = i + 1;
+        fields[i].name = letters + (below(2) == 0 ? below(6) : below(32));
+    }
+    *type = *ALL;
+    type->fields = fields;
+    type->n_fields = 4;
+    type->field_ranges = ranges;
+    type->n_field_ranges = 1;
+}
+
+static Draft__Test__V1__All *random_row(const ProtobufCMessageDescriptor *type)
+{
+    Draft__Test__V1__All *row = chassis_message_new(&arena, ALL);
+    size_t len = below(4) == 0 ? below(300) : below(20);
+    row->base.descriptor = type;
+    row->f_int32 = (int32_t)(chassis_prng_next(&prng) >> (32 + below(32)));
+    row->f_double = below(8) == 0 ? random_double()
+                                  : (double)(chassis_prng_next(&prng) >> (31 + below(33))) / 100;
+    row->f_bool = below(4) != 0;
+    row->f_string =
+        below(4) == 0 ? random_text() : memset(chassis_arena_zalloc(&arena, len + 1), 'a', len);
+    return row;
+}
+
+/* The buffers have many sizes, so each kind of field meets their end. ASan sees a byte beyond it. */
+static void rows_print_alike_wherever_the_buffer_ends(void **state)
+{
+    static const ProtobufCIntRange ranges[] = {{24, 0}, {0, 1}};
+    for (unsigned seed = 0, n = seeds(15000); seed < n; seed++) {
+        ProtobufCMessageDescriptor row_type, list_type = *ALL;
+        ProtobufCFieldDescriptor fields[4],
+            items = *protobuf_c_message_descriptor_get_field_by_name(ALL, "inners");
+        Draft__Test__V1__All list = DRAFT__TEST__V1__ALL__INIT;
+        Draft__Test__V1__All__Inner *rows[12];
+        chassis_prng_init(&prng, seed);
+        chassis_arena_init(&arena, NULL, 0, 0);
+        make_row_type(&row_type, fields);
+        items.descriptor = &row_type;
+        list_type.fields = &items;
+        list_type.n_fields = list_type.n_field_ranges = 1;
+        list_type.field_ranges = ranges;
+        list.base.descriptor = &list_type;
+        list.inners = rows;
+        for (size_t n_rows = 2 + below(11); list.n_inners < n_rows;) {
+            rows[list.n_inners++] = (void *)random_row(&row_type);
+        }
+        compare(&list.base, random_style(), seed);
+        chassis_arena_fini(&arena);
+    }
 }
 
 static void the_limits_are_the_same(void **state)
@@ -271,6 +373,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(random_messages_print_alike),
+        cmocka_unit_test(printing_finds_the_flaws_that_a_check_finds),
+        cmocka_unit_test(rows_print_alike_wherever_the_buffer_ends),
         cmocka_unit_test(the_limits_are_the_same),
         cmocka_unit_test(numbers_print_as_with_printf),
         cmocka_unit_test(each_byte_is_escaped_alike_at_each_position),
