@@ -35,7 +35,9 @@ static int load_engine(struct sql_database *db, struct chassis_error *err)
     }
     void *engine;
     struct chassis_error why = {0};
-    if (chassis_os_plugin_load(path, SQL_ENGINE_SYMBOL, &engine, &why) != 0) {
+    bool is_current = chassis_os_plugin_load(path, SQL_ENGINE_SYMBOL, &engine, &why) == 0;
+    if (!is_current && chassis_os_plugin_load(path, SQL_ENGINE_SYMBOL_3, &engine,
+                                              &(struct chassis_error){0}) != 0) {
         return chassis_error_set(
             err, CHASSIS_CONFIG,
             "load the engine: %s; install the package draft-sql-%s, put the "
@@ -43,6 +45,7 @@ static int load_engine(struct sql_database *db, struct chassis_error *err)
             why.text, name, db->name);
     }
     db->engine = engine;
+    db->takes_whole_rows = is_current && db->engine->execute_whole != NULL;
     return 0;
 }
 
@@ -167,7 +170,7 @@ void sql_warn_of_columns(struct sql_database *db)
     }
     chassis_arena_init(&arena, NULL, 0, 0);
     sql_collector_init(&k, &arena);
-    int rc = sql_script(slot, db->engine->find_doubtful_column, &wait, &k.rows, &why);
+    int rc = sql_script(slot, db->engine->find_doubtful_column, &wait, &k.whole.rows, &why);
     sql_give(slot);
     if (sql_collector_finish(&k, rc, &found, &why) == 0 && found.n_rows != 0) {
         chassis_log_warn(db->log, "the type of a column changes its values",

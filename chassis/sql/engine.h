@@ -1,7 +1,8 @@
 /* What an engine implements: lib/draft/sql-NAME.so exports SQL_ENGINE_SYMBOL.
  *
  * A service links the chassis statically and may meet the engines of a later release. So any change
- * to this file needs a new number in the symbol, and the engines keep exporting the old one.
+ * to this file needs a new number in the symbol, and the engines keep exporting the old one. A service
+ * also takes an engine of number 3, and then does without what is new in number 4.
  *
  * Invariants: `err` gets the database's own text, never a password. CHASSIS_UNAVAILABLE means that
  * the statement had no effect, CHASSIS_OUTCOME_UNKNOWN that the connection was lost after it was sent,
@@ -14,7 +15,8 @@
 
 #include <chassis/sql.h>
 
-#define SQL_ENGINE_SYMBOL "chassis_sql_engine_3"
+#define SQL_ENGINE_SYMBOL   "chassis_sql_engine_4"
+#define SQL_ENGINE_SYMBOL_3 "chassis_sql_engine_3"
 
 struct sql_connection;
 
@@ -36,6 +38,14 @@ struct sql_rows {
     int (*column)(struct sql_rows *rows, const char *name);
     int (*cell)(struct sql_rows *rows, struct chassis_sql_value value);
     uint64_t changed;
+};
+
+/* Also takes a row at once, which saves two copies of each cell. */
+struct sql_whole_rows {
+    struct sql_rows rows;
+    /* Returns room for `n` cells. The engine fills it, and calls `keep`, which copies their texts. */
+    struct chassis_sql_value *(*place)(struct sql_whole_rows *rows, size_t n);
+    int (*keep)(struct sql_whole_rows *rows, size_t n);
 };
 
 struct sql_address {
@@ -102,6 +112,11 @@ struct sql_engine {
 
     /* Whether COMMIT would fail for a foreign key. */
     bool (*violates_deferred_key)(struct sql_connection *connection);
+
+    /* New in number 4. As `execute`. May be NULL. */
+    int (*execute_whole)(struct sql_connection *connection, const struct chassis_sql_query *query,
+                         struct sql_limit *limit, struct sql_whole_rows *rows,
+                         struct chassis_error *err);
 };
 
 /* A service that was built with an earlier number reads only the members that it knows. */

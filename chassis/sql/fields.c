@@ -286,6 +286,26 @@ static ProtobufCMessage *enter(ProtobufCMessage *message, const ProtobufCFieldDe
     return *place;
 }
 
+static struct sql_path make_path(const char *name, const ProtobufCFieldDescriptor *field)
+{
+    struct sql_path path = {
+        .name = name, .field = field, .usual = CHASSIS_SQL_NULL, .offset = field->offset};
+    if (field->quantifier_offset != 0) {
+        return path;
+    }
+    if (field->type == PROTOBUF_C_TYPE_STRING) {
+        path.usual = CHASSIS_SQL_TEXT;
+    } else if (field->type == PROTOBUF_C_TYPE_DOUBLE) {
+        path.usual = CHASSIS_SQL_F64;
+    } else if (field->type == PROTOBUF_C_TYPE_INT64) {
+        path.usual = CHASSIS_SQL_I64;
+    } else if (field->type == PROTOBUF_C_TYPE_INT32 || field->type == PROTOBUF_C_TYPE_BOOL) {
+        path.usual = CHASSIS_SQL_I64;
+        path.narrow_max = field->type == PROTOBUF_C_TYPE_BOOL ? 1 : INT32_MAX;
+    }
+    return path;
+}
+
 int sql_find_path(const ProtobufCMessageDescriptor *type, const char *name,
                   struct chassis_arena *arena, struct sql_path *path, struct chassis_error *err)
 {
@@ -299,7 +319,7 @@ int sql_find_path(const ProtobufCMessageDescriptor *type, const char *name,
                                      "column '%s' is no field of %s: name it with AS", name,
                                      type->name);
         }
-        *path = (struct sql_path){.name = name, .field = field};
+        *path = make_path(name, field);
         if (*rest == '\0') {
             return 0;
         }
@@ -334,25 +354,20 @@ set_cell(ProtobufCMessage *message, const struct sql_path *path, const struct ch
 }
 
 /* The fast path of set_cell, for a cell that needs no conversion. False for others. */
-static inline bool set_usual(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field,
+static inline bool set_usual(ProtobufCMessage *message, const struct sql_path *path,
                              const struct chassis_sql_value *v)
 {
-    void *place = (char *)message + field->offset;
-    ProtobufCType type = field->type;
-    if (field->quantifier_offset != 0) {
+    void *place = (char *)message + path->offset;
+    if (v->type != path->usual) {
         return false;
     }
-    if (v->type == CHASSIS_SQL_TEXT && type == PROTOBUF_C_TYPE_STRING &&
-        chassis_utf8_valid(v->view)) {
-        *(const char **)place = (const char *)v->view.data;
-    } else if (v->type == CHASSIS_SQL_F64 && type == PROTOBUF_C_TYPE_DOUBLE) {
-        *(double *)place = v->f64;
-    } else if (v->type == CHASSIS_SQL_I64 && type == PROTOBUF_C_TYPE_INT64) {
-        *(int64_t *)place = v->i64;
-    } else if (v->type == CHASSIS_SQL_I64 &&
-               ((type == PROTOBUF_C_TYPE_INT32 && v->u64 <= INT32_MAX) ||
-                (type == PROTOBUF_C_TYPE_BOOL && v->u64 <= 1))) {
+    if (path->narrow_max != 0 && v->u64 <= path->narrow_max) {
         *(int32_t *)place = (int32_t)v->i64;
+    } else if (v->type == CHASSIS_SQL_TEXT && chassis_utf8_valid(v->view)) {
+        *(const char **)place = (const char *)v->view.data;
+    } else if (v->type == CHASSIS_SQL_F64 ||
+               (v->type == CHASSIS_SQL_I64 && path->narrow_max == 0)) {
+        memcpy(place, &v->u64, sizeof v->u64);
     } else {
         return false;
     }
@@ -363,13 +378,12 @@ int sql_set_row(ProtobufCMessage *message, const struct sql_path *paths,
                 const struct chassis_sql_value *cells, size_t n, struct chassis_arena *arena,
                 struct chassis_error *err)
 {
-    int rc = 0;
-    for (size_t i = 0; rc == 0 && i < n; i++) {
-        if (cells[i].type != CHASSIS_SQL_NULL && !set_usual(message, paths[i].field, &cells[i])) {
-            rc = set_cell(message, &paths[i], &cells[i], arena, err);
+    for (const struct chassis_sql_value *v = cells; v < cells + n; v++, paths++) {
+        if (!set_usual(message, paths, v) && v->type != CHASSIS_SQL_NULL) {
+            CHASSIS_TRY(set_cell(message, paths, v, arena, err));
         }
     }
-    return rc;
+    return 0;
 }
 
 int sql_set_field(ProtobufCMessage *message, const char *name, const struct chassis_sql_value *v,

@@ -11,6 +11,10 @@ struct sql_path {
     const char *name; /* borrowed */
     const ProtobufCFieldDescriptor *field;
     struct sql_path *inner; /* in the arena; NULL for the last field */
+    /* A cell of this type is stored without a conversion. CHASSIS_SQL_NULL = there is no such type. */
+    enum chassis_sql_type usual;
+    uint32_t narrow_max; /* of an integer that a field of 32 bits takes; 0 for other fields */
+    unsigned offset;
 };
 
 int sql_find_path(const ProtobufCMessageDescriptor *type, const char *name,

@@ -53,7 +53,7 @@ static bool execute(struct group *g, struct sql_write *w, struct sql_wait *wait)
     struct sql_collector k;
     w->arena_used = w->arena != NULL ? w->arena->used : 0;
     sql_collector_init(&k, w->arena);
-    int rc = engine->execute(g->slot->connection, w->query, &wait->limit, &k.rows, &g->why);
+    int rc = sql_collector_execute(&k, g->slot, w->query, wait, &g->why);
     return sql_collector_finish(&k, rc, &w->result, &g->why) == 0 &&
            !engine->violates_deferred_key(g->slot->connection) &&
            !CHASSIS_FAULT("sql.group.statement");

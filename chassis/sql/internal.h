@@ -104,6 +104,7 @@ struct sql_database {
 
     /* From the boot on. */
     const struct sql_engine *engine;
+    bool takes_whole_rows; /* the engine has `execute_whole`, and is new enough to say so */
     const char *url;
     bool in_memory;                  /* or in a schema of a test: no other process uses it */
     struct chassis_view page_secret; /* in `memory`; empty = it has none */
@@ -163,7 +164,7 @@ struct sql_write {
 
 /* Collects a result in an arena. */
 struct sql_collector {
-    struct sql_rows rows;
+    struct sql_whole_rows whole;
     struct chassis_arena *arena; /* NULL = rows are dropped */
     struct chassis_buf columns, cells;
     size_t bytes;
@@ -256,6 +257,9 @@ void sql_stall_check(struct sql_database *db, struct sql_stall *stall);
 
 /* result.c */
 void sql_collector_init(struct sql_collector *k, struct chassis_arena *arena);
+int sql_collector_execute(struct sql_collector *k, const struct sql_slot *slot,
+                          const struct chassis_sql_query *query, struct sql_wait *wait,
+                          struct chassis_error *why);
 /* Frees the collector. `ret_result` is written if `rc` is 0, and may be NULL. */
 int sql_collector_finish(struct sql_collector *k, int rc, struct chassis_sql_result *ret_result,
                          struct chassis_error *why);

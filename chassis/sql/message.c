@@ -123,6 +123,45 @@ int chassis_sql_get(struct chassis_sql *db, struct chassis_sql_query query,
     return fill(&reader, 0, arena, message, &why) == 0 ? 0 : sql_report_mistake(db->db, &why, err);
 }
 
+/* Makes a message of each row, all in one piece of the arena. */
+static int fill_messages(const struct chassis_sql_result *result,
+                         const ProtobufCMessageDescriptor *type, struct chassis_arena *arena,
+                         void **ret_messages, struct chassis_error *why)
+{
+    struct reader reader = {.result = result, .arena = arena};
+    if (result->n_rows == 0) {
+        return 0;
+    }
+    CHASSIS_TRY(find_paths(&reader, type, why));
+    char *room = result->n_rows <= SIZE_MAX / type->sizeof_message
+                     ? chassis_arena_alloc(arena, result->n_rows * type->sizeof_message)
+                     : NULL;
+    if (room == NULL) {
+        return arena_full(why);
+    }
+    for (size_t row = 0, n = result->n_columns; row < result->n_rows; row++) {
+        ProtobufCMessage *message = ret_messages[row] = room + row * type->sizeof_message;
+        type->message_init(message);
+        CHASSIS_TRY(sql_set_row(message, reader.paths, &result->cells[row * n], n, arena, why));
+    }
+    return 0;
+}
+
+/* Makes one value of `field` of each row. False if a row does not fit. */
+static bool fill_values(const struct chassis_sql_result *result,
+                        const ProtobufCFieldDescriptor *field, struct chassis_arena *arena,
+                        char *ret_values)
+{
+    size_t size = sql_value_size(field);
+    for (size_t row = 0; row < result->n_rows; row++) {
+        if (result->n_columns != 1 ||
+            !sql_set_value(field, &result->cells[row], arena, ret_values + row * size)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 int sql_fill_list(const struct chassis_sql_result *result, struct chassis_arena *arena, void *to,
                   const char *name, struct chassis_error *why)
 {
@@ -133,28 +172,20 @@ int sql_fill_list(const struct chassis_sql_result *result, struct chassis_arena 
         return chassis_error_set(why, CHASSIS_INTERNAL, "%s has no repeated field '%s'",
                                  message->descriptor->name, name);
     }
-    bool by_name =
-        field->type == PROTOBUF_C_TYPE_MESSAGE && schema_form(field->descriptor) == FORM_PLAIN;
-    struct reader reader = {.result = result, .arena = arena};
-    size_t size = sql_value_size(field);
-    char *items = chassis_arena_zalloc(arena, result->n_rows * size + 1);
-    int rc = items != NULL ? 0 : arena_full(why);
-    for (size_t row = 0; rc == 0 && row < result->n_rows; row++) {
-        void *place = items + row * size;
-        if (by_name) {
-            rc = new_message(&reader, row, field->descriptor, arena, (void **)place, why);
-        } else if (result->n_columns != 1 ||
-                   !sql_set_value(field, &result->cells[row], arena, place)) {
-            rc = chassis_error_set(why, CHASSIS_INTERNAL,
-                                   "%s.%s takes one column of its type, without NULL",
-                                   message->descriptor->name, name);
-        }
+    void *items = chassis_arena_zalloc(arena, result->n_rows * sql_value_size(field) + 1);
+    if (items == NULL) {
+        return arena_full(why);
     }
-    if (rc == 0) {
-        memcpy((char *)message + field->offset, (const void *)&items, sizeof items);
-        memcpy((char *)message + field->quantifier_offset, &result->n_rows, sizeof(size_t));
+    if (field->type == PROTOBUF_C_TYPE_MESSAGE && schema_form(field->descriptor) == FORM_PLAIN) {
+        CHASSIS_TRY(fill_messages(result, field->descriptor, arena, (void **)items, why));
+    } else if (!fill_values(result, field, arena, items)) {
+        return chassis_error_set(why, CHASSIS_INTERNAL,
+                                 "%s.%s takes one column of its type, without NULL",
+                                 message->descriptor->name, name);
     }
-    return rc;
+    memcpy((char *)message + field->offset, (const void *)&items, sizeof items);
+    memcpy((char *)message + field->quantifier_offset, &result->n_rows, sizeof(size_t));
+    return 0;
 }
 
 int chassis_sql_list(struct chassis_sql *db, struct chassis_sql_query query,

@@ -90,7 +90,7 @@ static int record(const struct plan *p, struct sql_slot *slot, struct sql_wait *
     struct chassis_sql_query query = CHASSIS_SQL(
         "INSERT INTO draft_migrations (service, number, name, checksum) VALUES ($1, $2, $3, $4)",
         p->service, p->done + 1, step->path, step->checksum);
-    int rc = p->db->engine->execute(slot->connection, &query, &wait->limit, &k.rows, err);
+    int rc = p->db->engine->execute(slot->connection, &query, &wait->limit, &k.whole.rows, err);
     return sql_collector_finish(&k, rc, NULL, err);
 }
 
@@ -155,7 +155,7 @@ static int check_references(const struct plan *p, struct sql_slot *slot, struct 
     struct chassis_sql_result broken = {0};
     struct sql_collector k;
     sql_collector_init(&k, p->arena);
-    int rc = sql_script(slot, p->db->engine->check_migration, wait, &k.rows, err);
+    int rc = sql_script(slot, p->db->engine->check_migration, wait, &k.whole.rows, err);
     rc = sql_collector_finish(&k, rc, &broken, err);
     if (rc == 0 && broken.n_rows != 0) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,

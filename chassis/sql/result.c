@@ -78,46 +78,84 @@ bool sql_value_i64(const struct chassis_sql_value *v, int64_t *ret_number)
     return v->type == CHASSIS_SQL_TEXT && text_parse_i64(v->view, INT64_MIN, INT64_MAX, ret_number);
 }
 
-enum { USUAL_CELLS = 24 };
+enum { FEW_CELLS = 24, MANY_CELLS = 640 };
 
 static int take_column(struct sql_rows *rows, const char *name)
 {
-    struct sql_collector *k = chassis_container_of(rows, struct sql_collector, rows);
+    struct sql_collector *k = chassis_container_of(rows, struct sql_collector, whole.rows);
     const char *copy = k->arena != NULL ? chassis_arena_strdup(k->arena, name) : "";
     chassis_buf_append(&k->columns, (const void *)&copy, sizeof copy);
     return copy != NULL ? 0 : CHASSIS_RESOURCE_EXHAUSTED;
 }
 
+static int drop_cell(struct sql_rows *rows, struct chassis_sql_value v)
+{
+    return 0;
+}
+
+static inline struct chassis_sql_value *place_cells(struct sql_whole_rows *rows, size_t n)
+{
+    struct sql_collector *k = chassis_container_of(rows, struct sql_collector, whole);
+    size_t size = sizeof(struct chassis_sql_value);
+    if (k->cells.cap - k->cells.len < n * size) {
+        chassis_buf_reserve(&k->cells, (n + (k->cells.len == 0 ? FEW_CELLS : MANY_CELLS)) * size);
+    }
+    return (void *)(k->cells.data + k->cells.len);
+}
+
+/* Adds the placed cells to the result, with copies of the engine's texts and bytes. */
+static inline int keep_cells(struct sql_whole_rows *rows, size_t n)
+{
+    struct sql_collector *k = chassis_container_of(rows, struct sql_collector, whole);
+    struct chassis_sql_value *v = (void *)(k->cells.data + k->cells.len);
+    k->cells.len += n * sizeof *v;
+    k->bytes += n * sizeof *v;
+    for (const struct chassis_sql_value *end = v + n; v < end; v++) {
+        if (v->type != CHASSIS_SQL_TEXT && v->type != CHASSIS_SQL_BYTES) {
+            continue;
+        }
+        k->bytes += v->view.len;
+        if (k->bytes > SQL_RESULT_BYTES_MAX ||
+            (v->view.data = (uint8_t *)chassis_arena_text(k->arena, v->view)) == NULL) {
+            return CHASSIS_RESOURCE_EXHAUSTED;
+        }
+    }
+    return k->bytes <= SQL_RESULT_BYTES_MAX ? 0 : CHASSIS_RESOURCE_EXHAUSTED;
+}
+
 static int take_cell(struct sql_rows *rows, struct chassis_sql_value v)
 {
-    struct sql_collector *k = chassis_container_of(rows, struct sql_collector, rows);
+    struct sql_whole_rows *whole = chassis_container_of(rows, struct sql_whole_rows, rows);
     bool has_view = v.type == CHASSIS_SQL_TEXT || v.type == CHASSIS_SQL_BYTES;
-    if (k->arena == NULL) {
-        return 0;
-    }
-    k->bytes += sizeof v + (has_view ? v.view.len : 0);
-    if (k->bytes > SQL_RESULT_BYTES_MAX) {
-        return CHASSIS_RESOURCE_EXHAUSTED;
-    }
-    if (k->cells.cap - k->cells.len < sizeof v) {
-        chassis_buf_reserve(&k->cells, k->cells.len + USUAL_CELLS * sizeof v);
-    }
     /* Member by member: a wider load would wait for the engine's stores. */
-    struct chassis_sql_value *cell = (void *)(k->cells.data + k->cells.len);
-    k->cells.len += sizeof v;
+    struct chassis_sql_value *cell = place_cells(whole, 1);
     cell->type = v.type;
-    if (has_view) {
-        cell->view = chassis_view(chassis_arena_text(k->arena, v.view), v.view.len);
-        return cell->view.data != NULL ? 0 : CHASSIS_RESOURCE_EXHAUSTED;
-    }
     cell->view = chassis_view(NULL, 0);
-    cell->u64 = v.u64;
-    return 0;
+    if (has_view) {
+        cell->view = chassis_view(v.view.data, v.view.len);
+    } else {
+        cell->u64 = v.u64;
+    }
+    return keep_cells(whole, 1);
 }
 
 void sql_collector_init(struct sql_collector *k, struct chassis_arena *arena)
 {
-    *k = (struct sql_collector){.rows = {.column = take_column, .cell = take_cell}, .arena = arena};
+    *k = (struct sql_collector){
+        .whole = {.rows = {.column = take_column, .cell = arena != NULL ? take_cell : drop_cell},
+                  .place = place_cells,
+                  .keep = keep_cells},
+        .arena = arena};
+}
+
+int sql_collector_execute(struct sql_collector *k, const struct sql_slot *slot,
+                          const struct chassis_sql_query *query, struct sql_wait *wait,
+                          struct chassis_error *why)
+{
+    const struct sql_database *db = wait->db;
+    return db->takes_whole_rows && k->arena != NULL
+               ? db->engine->execute_whole(slot->connection, query, &wait->limit, &k->whole, why)
+               : db->engine->execute(slot->connection, query, &wait->limit, &k->whole.rows, why);
 }
 
 static const void *copy_array(struct chassis_arena *arena, const struct chassis_buf *items)
@@ -129,7 +167,7 @@ static const void *copy_array(struct chassis_arena *arena, const struct chassis_
 int sql_collector_finish(struct sql_collector *k, int rc, struct chassis_sql_result *ret_result,
                          struct chassis_error *why)
 {
-    struct chassis_sql_result r = {.changed = k->rows.changed};
+    struct chassis_sql_result r = {.changed = k->whole.rows.changed};
     if (rc == 0 && k->arena != NULL) {
         r.n_columns = k->columns.len / sizeof *r.columns;
         r.n_rows = r.n_columns != 0 ? k->cells.len / sizeof *r.cells / r.n_columns : 0;

@@ -104,11 +104,11 @@ static int execute(const struct request *r, struct sql_slot *slot)
     struct sql_database *db = r->wait->db;
     struct sql_collector k;
     sql_collector_init(&k, r->arena);
-    int rc = db->engine->execute(slot->connection, &r->query, &r->wait->limit, &k.rows, r->why);
+    int rc = sql_collector_execute(&k, slot, &r->query, r->wait, r->why);
     sql_violation_note(slot, &r->query, rc, r->wait);
     sql_observe(db, rc);
     sql_observe_read_only(db, rc, r->why);
-    slot->changed = slot->changed || k.rows.changed != 0;
+    slot->changed = slot->changed || k.whole.rows.changed != 0;
     return sql_collector_finish(&k, rc, r->result, r->why);
 }
 

@@ -569,7 +569,7 @@ static const char find_stall[] =
     "  FROM blockers JOIN pg_locks USING (pid) WHERE virtualxid = virtualtransaction"
     " ORDER BY kind, waits, pid LIMIT 1";
 
-__attribute__((visibility("default"))) const struct sql_engine chassis_sql_engine_3 = {
+__attribute__((visibility("default"))) const struct sql_engine chassis_sql_engine_4 = {
     .name = "postgres",
     .remote = true,
     .open = open_connection,
@@ -594,3 +594,4 @@ __attribute__((visibility("default"))) const struct sql_engine chassis_sql_engin
 };
 SQL_ENGINE_EXPORT_AS(chassis_sql_engine_1);
 SQL_ENGINE_EXPORT_AS(chassis_sql_engine_2);
+SQL_ENGINE_EXPORT_AS(chassis_sql_engine_3);

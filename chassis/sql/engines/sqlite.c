@@ -153,7 +153,7 @@ static int bind_values(sqlite3_stmt *s, const struct chassis_sql_query *query,
 }
 
 /* The value is "unprotected", which makes no difference on a connection without a mutex. */
-static void read_cell(sqlite3_stmt *s, int i, struct chassis_sql_value *v)
+static inline void read_cell(sqlite3_stmt *s, int i, struct chassis_sql_value *v)
 {
     *v = (struct chassis_sql_value){.type = CHASSIS_SQL_NULL};
     sqlite3_value *value = sqlite3_column_value(s, i);
@@ -171,22 +171,34 @@ static void read_cell(sqlite3_stmt *s, int i, struct chassis_sql_value *v)
     }
 }
 
-/* All are read first: to copy a cell right after writing it stalls the processor. */
-static int pass_cells(sqlite3_stmt *s, int first, int n, struct sql_rows *rows)
+/* Several are read first: to copy a cell right after writing it stalls the processor. */
+static int pass_cells(sqlite3_stmt *s, int n_columns, struct sql_rows *rows)
 {
     struct chassis_sql_value cells[CELLS_AT_ONCE];
-    int rc = 0;
-    for (int i = 0; i < n; i++) {
-        read_cell(s, first + i, &cells[i]);
+    for (int first = 0; first < n_columns; first += CELLS_AT_ONCE) {
+        int n = MIN(n_columns - first, CELLS_AT_ONCE);
+        for (int i = 0; i < n; i++) {
+            read_cell(s, first + i, &cells[i]);
+        }
+        for (int i = 0; i < n; i++) {
+            CHASSIS_TRY(rows->cell(rows, cells[i]));
+        }
     }
-    for (int i = 0; rc == 0 && i < n; i++) {
-        rc = rows->cell(rows, cells[i]);
-    }
-    return rc;
+    return 0;
 }
 
+static int pass_row(sqlite3_stmt *s, int n, struct sql_whole_rows *rows)
+{
+    struct chassis_sql_value *cells = rows->place(rows, (size_t)n);
+    for (int i = 0; i < n; i++) {
+        read_cell(s, i, &cells[i]);
+    }
+    return rows->keep(rows, (size_t)n);
+}
+
+/* `whole` is `rows` or NULL. */
 static int step_all(struct sql_connection *c, sqlite3_stmt *s, struct sql_rows *rows,
-                    struct chassis_error *err)
+                    struct sql_whole_rows *whole, struct chassis_error *err)
 {
     sqlite3_int64 before = sqlite3_total_changes64(c->db);
     int code = sqlite3_step(s), rc = 0;
@@ -195,8 +207,8 @@ static int step_all(struct sql_connection *c, sqlite3_stmt *s, struct sql_rows *
         rc = rows->column(rows, sqlite3_column_name(s, i));
     }
     for (; code == SQLITE_ROW; code = sqlite3_step(s)) {
-        for (int first = 0; rc == 0 && first < n_columns; first += CELLS_AT_ONCE) {
-            rc = pass_cells(s, first, MIN(n_columns - first, CELLS_AT_ONCE), rows);
+        if (rc == 0 && n_columns != 0) {
+            rc = whole != NULL ? pass_row(s, n_columns, whole) : pass_cells(s, n_columns, rows);
         }
         if (rc != 0) {
             sqlite3_interrupt(c->db); /* a reset would commit a statement with RETURNING */
@@ -231,8 +243,9 @@ static int prepare_one(struct sql_connection *c, const char *text, sqlite3_stmt 
     return 0;
 }
 
-static int execute(struct sql_connection *c, const struct chassis_sql_query *query,
-                   struct sql_limit *limit, struct sql_rows *rows, struct chassis_error *err)
+static int run_query(struct sql_connection *c, const struct chassis_sql_query *query,
+                     struct sql_limit *limit, struct sql_rows *rows, struct sql_whole_rows *whole,
+                     struct chassis_error *err)
 {
     struct chassis_view key = chassis_view_str(query->text);
     struct prepared *kept = prepared_find(&c->prepared, key);
@@ -245,7 +258,7 @@ static int execute(struct sql_connection *c, const struct chassis_sql_query *que
         kept->handle = s;
     }
     rc = rc == 0 ? bind_values(s, query, err) : rc;
-    rc = rc == 0 ? step_all(c, s, rows, err) : rc;
+    rc = rc == 0 ? step_all(c, s, rows, whole, err) : rc;
     if (kept != NULL) {
         sqlite3_reset(s);
         sqlite3_clear_bindings(s);
@@ -254,6 +267,19 @@ static int execute(struct sql_connection *c, const struct chassis_sql_query *que
     }
     c->limit = NULL;
     return rc;
+}
+
+static int execute(struct sql_connection *c, const struct chassis_sql_query *query,
+                   struct sql_limit *limit, struct sql_rows *rows, struct chassis_error *err)
+{
+    return run_query(c, query, limit, rows, NULL, err);
+}
+
+static int execute_whole(struct sql_connection *c, const struct chassis_sql_query *query,
+                         struct sql_limit *limit, struct sql_whole_rows *rows,
+                         struct chassis_error *err)
+{
+    return run_query(c, query, limit, &rows->rows, rows, err);
 }
 
 static int script(struct sql_connection *c, const char *text, struct sql_limit *limit,
@@ -271,7 +297,7 @@ static int script(struct sql_connection *c, const char *text, struct sql_limit *
             *ret_offset = offset >= 0 ? (size_t)(begin - text) + (size_t)offset : *ret_offset;
             rc = failure(c, err);
         } else if (s != NULL) {
-            rc = step_all(c, s, rows, err);
+            rc = step_all(c, s, rows, NULL, err);
         }
         sqlite3_finalize(s);
     }
@@ -481,7 +507,7 @@ static const char find_doubtful_column[] =
 
 /* A migration changes a column by copying its table. With foreign keys on, dropping the old table
  * would delete the rows that refer to it. So they are checked at the end. */
-__attribute__((visibility("default"))) const struct sql_engine chassis_sql_engine_3 = {
+__attribute__((visibility("default"))) const struct sql_engine chassis_sql_engine_4 = {
     .name = "sqlite",
     .open = open_connection,
     .connect = connect_file,
@@ -499,6 +525,8 @@ __attribute__((visibility("default"))) const struct sql_engine chassis_sql_engin
     .find_doubtful_column = find_doubtful_column,
     .violation = violation,
     .violates_deferred_key = violates_deferred_key,
+    .execute_whole = execute_whole,
 };
 SQL_ENGINE_EXPORT_AS(chassis_sql_engine_1);
 SQL_ENGINE_EXPORT_AS(chassis_sql_engine_2);
+SQL_ENGINE_EXPORT_AS(chassis_sql_engine_3);

@@ -82,7 +82,7 @@ static int run_script(const char *text, struct answer *ret_answer, struct chassi
         return chassis_error_set(err, CHASSIS_CONFIG, "it must begin with postgres://");
     }
     runtime_plugin_path("sql-postgres.so", path);
-    if (chassis_os_plugin_load(path, SQL_ENGINE_SYMBOL, &found, err) != 0) {
+    if (chassis_os_plugin_load(path, SQL_ENGINE_SYMBOL_3, &found, err) != 0) {
         return chassis_error_wrap(err, "install the package draft-sql-postgres");
     }
     const struct sql_engine *engine = found;

@@ -5,11 +5,13 @@ import shutil
 import signal
 import stat
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import lib  # noqa: F401
 import certificates
 import ledger
 import postgres_server
+import processes
 import sql_suite
 from cable import Cable
 from e2e import check, grpc, main, refused, run, status_of, wait_for
@@ -41,6 +43,16 @@ def options_in_the_url_of_sqlite(running):
     os.rename(f"{place}/app.db", f"{place}/app.db?mode=rwc")
     check(db.start().sql("SELECT id FROM notes") == ["kept"], "a file of the whole name is still used")
     wait_for("a warning", lambda: "options in its name" in db.service.output())
+
+
+def an_engine_of_the_last_release_is_taken(running):
+    place = running.directory("engines")
+    built = Path(processes.BIN, "../lib/draft/sql-sqlite.so").read_bytes()
+    check(b"chassis_sql_engine_4" in built, "the newest entry has this name")
+    Path(place, "sql-sqlite.so").write_bytes(built.replace(b"chassis_sql_engine_4", b"chassis_sql_engine_x"))
+    db = Ledger(running, [f"--databases.main.url=sqlite:{place}/app.db", f"--databases.main.engines={place}"])
+    row = [1, "two", *range(3, 20)]
+    check(db.start().sql(f"SELECT {', '.join(map(repr, row))}") == row, "it hands a row over cell by cell")
 
 
 def on_postgres(running):
@@ -189,5 +201,5 @@ def tls_and_passwords(running):
 
 
 if __name__ == "__main__":
-    main(on_sqlite, options_in_the_url_of_sqlite, on_postgres, through_pgbouncer, lost_connections, outages,
-         a_silent_server, tls_and_passwords)
+    main(on_sqlite, options_in_the_url_of_sqlite, an_engine_of_the_last_release_is_taken, on_postgres,
+         through_pgbouncer, lost_connections, outages, a_silent_server, tls_and_passwords)
