@@ -36,13 +36,13 @@ void chassis_buf_fini(struct chassis_buf *buf)
     if (buf->data != NULL) { /* most are empty, and this saves a call into the C library */
         free(buf->data);
     }
-    chassis_buf_init(buf);
+    *buf = (struct chassis_buf){0};
 }
 
 struct chassis_buf chassis_buf_move(struct chassis_buf *from)
 {
     struct chassis_buf taken = *from;
-    chassis_buf_init(from);
+    *from = (struct chassis_buf){0};
     return taken;
 }
 

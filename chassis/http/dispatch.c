@@ -32,7 +32,7 @@ static enum http_result preflight(struct http_exchange *x)
 
 static enum http_result no_page(struct http_exchange *x)
 {
-    bool post = strcmp(x->method, "POST") == 0;
+    bool post = http_has_method(x, "POST");
     char text[320];
     if (x->listener->admin || (!post && x->http->n_rests == 0)) {
         return http_answer_text(x, 404, "no such page: '%s'", x->path);
@@ -243,7 +243,7 @@ static enum http_result on_head(struct http_exchange *x)
             "is one, add http://%s to service.network.origins",
             http_host(x), http_host(x));
     }
-    if (strcmp(x->method, "OPTIONS") == 0 && !http_route_takes_options(x) &&
+    if (http_has_method(x, "OPTIONS") && !http_route_takes_options(x) &&
         !http_rest_takes_options(x)) {
         return preflight(x);
     }

@@ -5,9 +5,12 @@
 #include "http/upgrade.h"
 #include "rpc/memory.h"
 
+enum { USUAL_SIZE = sizeof(struct http_exchange) + 128 }; /* with its names */
+
 /* Copies method, path and authority behind the new exchange, as a handler may outlive the connection. If the target is an
  * absolute URL, its host overrides the Host header (RFC 9112, 3.2.2). */
-static struct http_exchange *new_with_names(const char *method, const char *target)
+static struct http_exchange *new_with_names(struct http_home *home, const char *method,
+                                            const char *target)
 {
     const char *scheme_end = target[0] != '/' ? strstr(target, "://") : NULL;
     const char *authority = scheme_end != NULL ? scheme_end + 3 : "";
@@ -16,7 +19,11 @@ static struct http_exchange *new_with_names(const char *method, const char *targ
     path = path[0] != '\0' ? path : "/";
     size_t method_size = strlen(method) + 1, path_size = strlen(path) + 1;
     size_t size = sizeof(struct http_exchange) + method_size + path_size + authority_len + 1;
-    struct http_exchange *x = memset(chassis_base_alloc(size), 0, size); /* calloc takes a lock */
+    struct http_exchange *x = size > USUAL_SIZE
+                                  ? chassis_base_alloc(size)
+                                  : http_spare_take(&home->spare_exchanges, USUAL_SIZE);
+    memset(x, 0, size);
+    x->has_long_names = size > USUAL_SIZE;
     x->method = (char *)(x + 1);
     x->path = memcpy(x->method + method_size, path, path_size);
     x->authority = memcpy(x->path + path_size, authority, authority_len);
@@ -53,7 +60,9 @@ static void release_call(struct http_exchange *x)
     struct chassis_call *call = x->call;
     x->call = NULL;
     http_timer_cancel(x);
+    x->in_release = true;
     chassis_call_release(call);
+    x->in_release = false;
 }
 
 static void release_when_over(struct http_exchange *x)
@@ -122,7 +131,7 @@ struct http_exchange *http_exchange_new(struct http_listener *l, struct http_hom
                                         const struct http_wire *wire, const char *method,
                                         const char *url)
 {
-    struct http_exchange *x = new_with_names(method, url);
+    struct http_exchange *x = new_with_names(home, method, url);
     x->http = l->http;
     x->listener = l;
     x->home = home;
@@ -148,7 +157,7 @@ void http_exchange_unref(struct http_exchange *x)
     chassis_buf_fini(&x->body);
     chassis_buf_fini(&x->parameters);
     chassis_buf_fini(&x->out);
-    chassis_buf_fini(&x->out_headers);
+    http_buf_recycle(&x->home->spare_bufs, &x->out_headers);
     chassis_buf_fini(&x->body_headers);
     chassis_buf_fini(&x->out_trailers);
     if (x->source != NULL) {
@@ -159,7 +168,11 @@ void http_exchange_unref(struct http_exchange *x)
     }
     pthread_mutex_destroy(&x->mutex);
     free(x->query);
-    free(x);
+    if (x->has_long_names) {
+        free(x);
+    } else {
+        http_spare_give(&x->home->spare_exchanges, x);
+    }
 }
 
 bool http_count_as_lasting(struct http_exchange *x)
@@ -181,8 +194,8 @@ void http_exchange_detach(struct http_exchange *x)
         atomic_fetch_add(&x->listener->net.n_admitted, 1);
         atomic_fetch_sub(&x->listener->n_lasting, 1);
     }
-    chassis_buf_fini(&x->response.headers);
-    chassis_buf_fini(&x->response.owned);
+    http_buf_recycle(&x->home->spare_bufs, &x->response.headers);
+    http_buf_recycle(&x->home->spare_bufs, &x->response.owned);
     x->connection = NULL;
     x->stream = NULL;
     x->from = NULL;
@@ -232,7 +245,7 @@ void http_report_full_memory(const struct http_exchange *x)
 
 bool http_is_get(const struct http_exchange *x)
 {
-    return strcmp(x->method, "GET") == 0 || strcmp(x->method, "HEAD") == 0;
+    return http_has_method(x, "GET") || http_has_method(x, "HEAD");
 }
 
 void http_forget_wish(struct http_exchange *x)

@@ -21,6 +21,12 @@ void http_home_init(struct http_home *home, struct chassis_loop *loop)
     chassis_list_init(&home->bodies);
 }
 
+void http_home_fini(struct http_home *home)
+{
+    http_spares_fini(&home->spare_exchanges);
+    http_spares_fini(&home->spare_bufs);
+}
+
 void http_peer_identify(const struct chassis_http *http, struct http_peer *peer,
                         const struct net_arrival *arrival)
 {

@@ -24,6 +24,7 @@
 #include "http/pairs.h"
 #include "http/escapes.h"
 #include "http/source.h"
+#include "http/spares.h"
 #include "http/states.h"
 #include "net/listener.h"
 #include "os/os.h"
@@ -50,6 +51,7 @@ struct http_home {
     struct chassis_timer stalls; /* of those bodies; cancel it before the home is freed */
     int64_t date_s;
     char date[64]; /* of that second */
+    struct http_spares spare_exchanges, spare_bufs;
 };
 
 enum http_port { HTTP_PUBLIC_PORT, HTTP_ADMIN_PORT, HTTP_GRPC_PORT, HTTP_PEER_PORT, HTTP_PORTS };
@@ -170,6 +172,7 @@ struct http_exchange {
     bool old;        /* HTTP/1.0 */
     bool last;       /* close the connection after this exchange */
     bool has_body;
+    bool has_long_names; /* so its block is larger than a spare one */
     struct http_response response;
     uint64_t began_ns;
     struct chassis_buf body;
@@ -208,8 +211,9 @@ struct http_exchange {
     struct chassis_pair *headers;
     size_t n_headers;
     struct chassis_transport_peer peer;
-    bool in_begin; /* the home runs the call, and looks at its news afterwards */
-    bool has_room; /* http_rpc_offer_room has something to tell */
+    bool in_begin;   /* the home runs the call, and looks at its news afterwards */
+    bool in_release; /* the home releases the call, and needs no news if that frees it */
+    bool has_room;   /* http_rpc_offer_room has something to tell */
 
     atomic_uint refs;
     struct chassis_task news; /* holds a ref while it is posted */
@@ -270,6 +274,10 @@ static inline void http_cut(struct http_exchange *x)
     }
 }
 
+static inline bool http_has_method(const struct http_exchange *x, const char *method)
+{
+    return x->method[0] == method[0] && strcmp(x->method, method) == 0;
+}
 static inline const char *http_header(const struct http_exchange *x, const char *name)
 {
     return x->wire->header(x, name);
@@ -285,7 +293,9 @@ static inline void http_timer_arm(struct http_exchange *x, uint64_t due_ns)
 }
 static inline void http_timer_cancel(struct http_exchange *x)
 {
-    chassis_cancel(x->home->executor, &x->deadline);
+    if (x->deadline.slot != 0) {
+        chassis_cancel(x->home->executor, &x->deadline);
+    }
 }
 static inline struct http_codec http_codec_of(const struct http_exchange *x)
 {
@@ -298,6 +308,7 @@ bool http_is_now(struct http_exchange *x, bool (*is)(const struct http_exchange 
 
 /* home.c */
 void http_home_init(struct http_home *home, struct chassis_loop *loop);
+void http_home_fini(struct http_home *home); /* after its last exchange */
 void http_peer_identify(const struct chassis_http *http, struct http_peer *peer,
                         const struct net_arrival *arrival);
 const char *http_date(struct http_home *home); /* now, as a header has it */

@@ -129,7 +129,7 @@ bool http_refuse_foreign_page(struct http_exchange *x, enum http_result *ret_res
     if (guard == HTTP_GUARD_NEVER || (guard == HTTP_GUARD_BY_SCOPE && !has_scope)) {
         return false;
     }
-    if (guard != HTTP_GUARD_SOCKET && (http_is_get(x) || strcmp(x->method, "OPTIONS") == 0)) {
+    if (guard != HTTP_GUARD_SOCKET && (http_is_get(x) || http_has_method(x, "OPTIONS"))) {
         return false;
     }
     const struct page_request r = read_request(x);

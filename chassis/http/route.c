@@ -229,10 +229,10 @@ static const struct http_route *find(const struct http_exchange *x, const char *
 static const struct http_route *select_route(const struct http_exchange *x, size_t *ret_rank)
 {
     const struct http_route *r = find(x, x->method, ret_rank);
-    if (r == NULL && strcmp(x->method, "HEAD") == 0) {
+    if (r == NULL && http_has_method(x, "HEAD")) {
         return find(x, "GET", ret_rank); /* the wire leaves the body out */
     }
-    if (*ret_rank == 0 || strcmp(x->method, "GET") != 0) {
+    if (*ret_rank == 0 || !http_has_method(x, "GET")) {
         return r;
     }
     const char *upgrade = r != NULL ? http_header(x, "Upgrade") : http_upgrade_method;
@@ -343,7 +343,7 @@ bool http_has_root_route(const struct chassis_http *http)
 static bool is_post_past_root_folder(const struct http_exchange *x)
 {
     size_t rank;
-    if (strcmp(x->method, "POST") != 0 || x->path[1] == '\0') {
+    if (!http_has_method(x, "POST") || x->path[1] == '\0') {
         return false;
     }
     const struct http_route *r = find(x, "GET", &rank);

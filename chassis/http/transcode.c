@@ -169,7 +169,7 @@ static uint64_t deadline_of(struct http_exchange *x)
 
 enum http_result http_rpc_accept(struct http_exchange *x)
 {
-    bool post = strcmp(x->method, "POST") == 0;
+    bool post = http_has_method(x, "POST");
     bool can_get = x->rpc->idempotent && x->rpc->method->kind == CHASSIS_UNARY;
     if (!post && !(can_get && http_is_get(x))) {
         return http_wrong_method(x, can_get ? "GET, HEAD, POST" : "POST");
@@ -292,6 +292,10 @@ enum http_result http_rpc_begin(struct http_exchange *x)
     uint64_t deadline_ns = deadline_of(x);
     chassis_error_clear(&err);
     http_move_phase(x, HTTP_CALLING);
+    if (x->route == NULL && x->rpc->method->kind == CHASSIS_UNARY) {
+        http_buf_prepare(&x->home->spare_bufs, &x->out_headers);
+        http_buf_prepare(&x->home->spare_bufs, &x->answer);
+    }
     http_call_new(x, deadline_ns);
     x->in_begin = true;
     chassis_call_start(x->call);
@@ -423,6 +427,7 @@ static enum http_result answer_whole(struct http_exchange *x)
                                             !http_pairs_has(&x->out_headers, "content-type")
                                       : x->route == NULL;
     http_set_body(x, &body);
+    http_buf_prepare(&x->home->spare_bufs, &x->response.headers);
     if (code != 0 || needs_type) {
         http_add_header(x, "Content-Type",
                         code != 0 ? "application/json" : connect_content_type(&x->connect));

@@ -399,7 +399,12 @@ static void op_freed(void *transport)
     struct http_exchange *x = transport;
     pthread_mutex_lock(&x->mutex);
     http_move_call(x, HTTP_CALL_FREED);
-    http_wake(x);
+    if (chassis_is_current(x->home->executor) && x->in_release) {
+        http_move_call(x, HTTP_CALL_FORGOTTEN);
+        atomic_fetch_sub(&x->refs, 1); /* whoever releases the call holds another */
+    } else {
+        http_wake(x);
+    }
     pthread_mutex_unlock(&x->mutex);
 }
 
@@ -531,5 +536,6 @@ void http_copy_request(struct http_exchange *x)
     x->peer.address = chassis_arena_strdup(arena, x->from->address);
     x->peer.is_stranger = x->from->is_stranger;
     x->peer.encrypted = x->listener->tls;
-    x->peer.name = chassis_arena_strdup(arena, x->from->caller.name);
+    const char *name = x->from->caller.name;
+    x->peer.name = name[0] != '\0' ? chassis_arena_strdup(arena, name) : "";
 }

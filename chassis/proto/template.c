@@ -204,7 +204,8 @@ bool template_match(const struct path_template *t, struct chassis_view path,
         for (at++; at < path.len && path.data[at] != '/'; at++) {
             text.len++;
         }
-        if (text.len == 0 || (s->kind == SEGMENT_LITERAL && compare_decoded(text, s->text) != 0)) {
+        if (text.len == 0 || (s->kind == SEGMENT_LITERAL && !chassis_view_eq(text, s->text) &&
+                              compare_decoded(text, s->text) != 0)) {
             return false;
         }
     }

@@ -90,7 +90,7 @@ static enum http_result send_file(struct http_exchange *x, const struct chassis_
     struct http_conditions conditions = {.of = &representation};
     char range[HTTP_CONTENT_RANGE_SIZE];
     x->wire->each_header(x, http_conditions_add, &conditions);
-    struct http_selection s = http_conditions_evaluate(&conditions, strcmp(x->method, "HEAD") == 0);
+    struct http_selection s = http_conditions_evaluate(&conditions, http_has_method(x, "HEAD"));
     if (http_format_content_range(s, v->bytes.len, range)) {
         http_add_header(x, "Content-Range", range);
     }

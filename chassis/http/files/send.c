@@ -103,7 +103,7 @@ static struct http_selection select_bytes(const struct sending *s)
     for (size_t i = 0; i < n_headers; i++) {
         http_conditions_add(&conditions, x->headers[i].key, (const char *)x->headers[i].value.data);
     }
-    return http_conditions_evaluate(&conditions, strcmp(x->method, "HEAD") == 0);
+    return http_conditions_evaluate(&conditions, http_has_method(x, "HEAD"));
 }
 
 /* ---- the answer ---- */

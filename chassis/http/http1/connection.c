@@ -127,6 +127,9 @@ static void receive(struct http1_connection *c)
         http_compact(&c->in, &c->in_begin);
     }
     if (in->len != 0) {
+        if (in->len < HTTP_SPARE_BUF_BYTES) {
+            http_buf_prepare(&c->h1->home.spare_bufs, &c->in);
+        }
         chassis_buf_append_view(&c->in, chassis_buf_view(in));
     }
 }
@@ -237,7 +240,7 @@ void http1_connection_run(struct http1_connection *c)
         read_remains(c, wait);
     }
     if (http1_unread(c) == 0) {
-        chassis_buf_fini(&c->in);
+        http_buf_recycle(&c->h1->home.spare_bufs, &c->in);
         c->in_begin = 0;
     }
     if (wait != c->wait || (wait == HTTP1_FOR_ROOM && c->net.sent + c->turn.uploaded != before)) {

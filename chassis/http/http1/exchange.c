@@ -136,7 +136,8 @@ static enum http1_wait read_body(struct http1_connection *c)
     struct chassis_view data = {0};
     if (c->turn.request->whole) {
         http1_move(c, HTTP1_CALL);
-        return go_on(c, http_exchange_whole(x));
+        go_on(c, http_exchange_whole(x));
+        return c->state == HTTP1_CALL ? HTTP1_FOR_CALL : HTTP1_FOR_NOTHING;
     }
     struct http1_fault fault = take_data(c, SIZE_MAX, &data);
     if (fault.status != 0) {

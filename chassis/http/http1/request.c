@@ -1,6 +1,6 @@
 /* If a proxy and this server disagreed on where a request ends, a body could pass for the next request
- * (RFC 9112, 11.2). The releases of llhttp differ in what they tolerate, so the ends of lines and the
- * headers that frame a body are also checked here. */
+ * (RFC 9112, 11.2). The releases of llhttp differ in what they tolerate, so the head is read and checked
+ * here. llhttp gets only the one header that frames a body, and then the body. */
 #include "http/http1/request.h"
 
 #include <stdlib.h>
@@ -11,13 +11,15 @@
 #include <chassis/executor.h>
 
 #include "base/assert.h"
+#include "base/bytes.h"
 #include "base/view.h"
 #include "http/escapes.h"
 
 enum { LINES_MAX = 1000, FRAMING_BYTES_MAX = 32 << 10 }; /* between the data of two chunks */
 enum { BYTES_PER_LINE = 48 }; /* a port that takes larger heads also takes more lines */
 
-#define BAD_LINE "a line is folded, holds a NUL, or does not end with CR LF"
+#define BAD_LINE   "a line is folded, holds a NUL, or does not end with CR LF"
+#define BAD_HEADER "a header is malformed, or the length of the body is not clear"
 
 /* A place in a body. The last three are within the extensions of a chunk. */
 enum place { IN_DATA, AFTER_DATA, IN_TRAILERS, IN_SIZE, IN_EXTENSION, IN_QUOTES, AFTER_BACKSLASH };
@@ -25,7 +27,7 @@ enum place { IN_DATA, AFTER_DATA, IN_TRAILERS, IN_SIZE, IN_EXTENSION, IN_QUOTES,
 struct reader {
     struct http1_request request;
     llhttp_t parser;
-    bool in_body, chunked, sized;
+    bool in_body;
     struct http1_lines framing;
     enum place place;
     bool after_colon;            /* of a trailer */
@@ -57,12 +59,19 @@ static inline bool follow(struct http1_lines *l, uint8_t byte)
     return byte > ' ' || (l->column > 1 && byte != '\0' && byte != '\n');
 }
 
-/* Whether one of eight bytes is below a space (Mycroft's test). */
-static inline bool has_control(const uint8_t *bytes)
+/* Counts the bytes before the first that is below a space (Mycroft's test). It may stop up to seven
+ * bytes before `len`. */
+static inline size_t count_plain_bytes(const uint8_t *bytes, size_t len)
 {
-    uint64_t word;
-    memcpy(&word, bytes, sizeof word);
-    return ((word - 0x2020202020202020) & ~word & 0x8080808080808080) != 0;
+    size_t n = 0;
+    for (; len - n >= 8; n += 8) {
+        uint64_t word = chassis_get_le64(bytes + n);
+        uint64_t controls = (word - 0x2020202020202020) & ~word & 0x8080808080808080;
+        if (controls != 0) {
+            return n + (size_t)__builtin_ctzll(controls) / 8;
+        }
+    }
+    return n;
 }
 
 struct http1_fault http1_head_find(struct http1_lines *lines, struct chassis_view in, size_t max)
@@ -73,9 +82,9 @@ struct http1_fault http1_head_find(struct http1_lines *lines, struct chassis_vie
             return bad(BAD_LINE);
         }
         if (l.column == 1 && !l.after_cr) { /* within a line only control characters matter */
-            for (; in.len - l.bytes >= 8 && !has_control(in.data + l.bytes); l.bytes += 8) {
-                l.column += 8;
-            }
+            size_t n = count_plain_bytes(in.data + l.bytes, in.len - l.bytes);
+            l.bytes += n;
+            l.column += n;
         }
     }
     *lines = l;
@@ -87,38 +96,13 @@ struct http1_fault http1_head_find(struct http1_lines *lines, struct chassis_vie
                : (struct http1_fault){431, "the headers of the request are too large"};
 }
 
-/* ---- llhttp's callbacks. It gets the head at once, so names and values come whole. ---- */
-
-static int on_name(llhttp_t *parser, const char *at, size_t len)
-{
-    struct reader *r = parser->data;
-    char *name = (char *)(uintptr_t)at;
-    r->fields[r->request.n_fields++] = (struct http1_field){name, name + len, (uint32_t)len, 0};
-    return len != 0 && at[-1] == '\n' && at[len] == ':' && memchr(at, ' ', len) == NULL ? 0 : -1;
-}
-
-static int on_value(llhttp_t *parser, const char *at, size_t len)
-{
-    struct reader *r = parser->data;
-    while (len != 0 && (at[len - 1] == ' ' || at[len - 1] == '\t')) {
-        len--;
-    }
-    if (len != 0 && r->request.n_fields != 0) {
-        struct http1_field *field = &r->fields[r->request.n_fields - 1];
-        field->value = (char *)(uintptr_t)at;
-        field->value_len = (uint32_t)len;
-    }
-    return 0;
-}
+/* ---- llhttp's callbacks ---- */
 
 static int on_head(llhttp_t *parser)
 {
     struct reader *r = parser->data;
-    parser->upgrade = 0; /* the route decides that */
     r->in_body = true;
-    r->chunked = (parser->flags & F_CHUNKED) != 0;
-    r->place = r->chunked ? IN_SIZE : IN_DATA;
-    r->sized = (parser->flags & F_CONTENT_LENGTH) != 0;
+    r->place = (parser->flags & F_CHUNKED) != 0 ? IN_SIZE : IN_DATA;
     return 0;
 }
 
@@ -149,8 +133,8 @@ static int on_end(llhttp_t *parser)
 /* RFC 9110, 5.6.2, as bits. */
 static bool is_of_token(uint8_t c)
 {
-    static const uint64_t allowed[2] = {0x3ff6cfa00000000, 0x57ffffffc7fffffe};
-    return c < 128 && (allowed[c >> 6] >> (c & 63) & 1) != 0;
+    static const uint64_t allowed[4] = {0x3ff6cfa00000000, 0x57ffffffc7fffffe};
+    return (allowed[c >> 6] >> (c & 63) & 1) != 0;
 }
 
 /* Small devices do not escape spaces. A proxy that ends the target at the first one must not find
@@ -165,7 +149,7 @@ static bool is_target(const char *text)
     return (uint8_t)text[0] > ' ';
 }
 
-/* Not by llhttp, which knows only some methods, and refuses the UTF-8 that curl sends in a query. */
+/* Any token is a method, and a target may have the UTF-8 that curl sends in a query. */
 static struct http1_fault split_request_line(struct http1_request *request, char *line)
 {
     char *version = strrchr(line, ' ');
@@ -194,7 +178,7 @@ static struct http1_fault split_request_line(struct http1_request *request, char
     return http_path_has_nul(target) ? bad(HTTP_NUL_IN_PATH) : none;
 }
 
-/* RFC 9110, 7.6.1. llhttp overlooks an option before a tab or after a control character. */
+/* RFC 9110, 7.6.1 */
 static inline bool has_option(const char *list, const char *option)
 {
     size_t len = strlen(option);
@@ -208,66 +192,115 @@ static inline bool has_option(const char *list, const char *option)
     return false;
 }
 
+static bool is_blank(char c)
+{
+    return c == ' ' || c == '\t';
+}
+
+/* The bit of a name in `initials`. */
+static uint32_t initial_of(const char *name)
+{
+    return 1U << (name[0] & 31);
+}
+
+/* Splits a line that `follow` has passed into its name and value (RFC 9112, 5). Returns the next line,
+ * or NULL if this one is malformed. A value may have control characters (RFC 9110, 5.5). */
+static char *split_field(char *line, struct http1_field *ret_field)
+{
+    char *colon = line;
+    while (is_of_token((uint8_t)*colon)) {
+        colon++;
+    }
+    if (*colon != ':' || colon == line) {
+        return NULL;
+    }
+    char *value = colon + 1, *end = rawmemchr(value, '\r'), *next = end + 2;
+    while (is_blank(*value)) {
+        value++;
+    }
+    while (end > value && is_blank(end[-1])) {
+        end--;
+    }
+    *colon = *end = '\0';
+    *ret_field =
+        (struct http1_field){line, value, (uint32_t)(colon - line), (uint32_t)(end - value)};
+    return next;
+}
+
+static bool parse(struct reader *r, const void *bytes, size_t len)
+{
+    llhttp_errno_t rc = llhttp_execute(&r->parser, bytes, len);
+    return rc == HPE_OK || rc == HPE_PAUSED;
+}
+
+/* Sets llhttp up for the body that this Content-Length or Transfer-Encoding announces. */
+static bool begin_body(struct reader *r, const struct http1_field *framing)
+{
+    static const llhttp_settings_t settings = {
+        .on_headers_complete = on_head, .on_body = on_data, .on_message_complete = on_end};
+    static const char *const starts[] = {"PUT / HTTP/1.1\r\nContent-Length: ",
+                                         "PUT / HTTP/1.1\r\nTransfer-Encoding: "};
+    static _Thread_local llhttp_t after_start[2]; /* copying is quicker than parsing */
+    bool chunked = framing->name_len == strlen("Transfer-Encoding");
+    llhttp_t *begun = &after_start[chunked];
+    if (begun->settings == NULL) {
+        llhttp_init(begun, HTTP_REQUEST, &settings);
+        llhttp_execute(begun, starts[chunked], strlen(starts[chunked]));
+    }
+    r->parser = *begun;
+    r->parser.data = r;
+    bool is_clear = chunked || (framing->value_len != 0 &&
+                                strspn(framing->value, "0123456789") == framing->value_len);
+    return is_clear && parse(r, framing->value, framing->value_len) && parse(r, "\r\n\r\n", 4) &&
+           r->in_body;
+}
+
 /* RFC 9112, 3.2, 6.1, 6.3 and 9.3 */
 static struct http1_fault finish_fields(struct reader *r)
 {
-    unsigned hosts = 0, lengths = 0, codings = 0;
+    const struct http1_field *framing = NULL;
+    unsigned hosts = 0, framings = 0;
     bool closes = false, persists = !r->request.old;
     for (const struct http1_field *f = r->fields; f < r->fields + r->request.n_fields; f++) {
         struct chassis_view name = chassis_view(f->name, f->name_len);
-        f->name[f->name_len] = f->value[f->value_len] = '\0';
+        r->request.initials |= initial_of(f->name);
         hosts += chassis_view_is_nocase(name, "Host");
-        lengths += chassis_view_is_nocase(name, "Content-Length");
         if (chassis_view_is_nocase(name, "Connection")) {
             closes = closes || has_option(f->value, "close");
             persists = persists || has_option(f->value, "keep-alive");
         }
-        if (chassis_view_is_nocase(name, "Transfer-Encoding")) {
-            codings++;
-            if (r->request.old || strcasecmp(f->value, "chunked") != 0) {
-                return bad("the one Transfer-Encoding that is known is chunked, in HTTP/1.1");
-            }
+        bool is_coding = chassis_view_is_nocase(name, "Transfer-Encoding");
+        if (is_coding && (r->request.old || strcasecmp(f->value, "chunked") != 0)) {
+            return bad("the one Transfer-Encoding that is known is chunked, in HTTP/1.1");
+        }
+        if (is_coding || chassis_view_is_nocase(name, "Content-Length")) {
+            framing = f;
+            framings++;
         }
     }
     r->request.keeps_alive = persists && !closes;
     if (hosts > 1 || (hosts == 0 && !r->request.old)) {
         return bad("a request has one Host header");
     }
-    if (codings + lengths > 1 || codings != r->chunked || lengths != r->sized) {
+    if (framings > 1) {
         return bad("a request has one Content-Length or one Transfer-Encoding");
     }
-    return none;
+    r->request.whole = framing == NULL;
+    return framing == NULL || begin_body(r, framing) ? none : bad(BAD_HEADER);
 }
 
 static struct http1_fault read_head(struct reader *r, char *head, const struct http1_lines *lines)
 {
-    static const llhttp_settings_t settings = {.on_header_field = on_name,
-                                               .on_header_value = on_value,
-                                               .on_headers_complete = on_head,
-                                               .on_body = on_data,
-                                               .on_message_complete = on_end};
-    char *fields = (char *)rawmemchr(head, '\n') + 1, *end = head + lines->bytes;
-    fields[-2] = '\0';
+    char *line = (char *)rawmemchr(head, '\n') + 1, *end = head + lines->bytes;
+    line[-2] = '\0';
     struct http1_fault fault = split_request_line(&r->request, head);
     if (fault.status != 0) {
         return fault;
     }
-    static _Thread_local llhttp_t
-        after_line[2]; /* of each version; copying is quicker than parsing */
-    llhttp_t *begun = &after_line[r->request.old];
-    if (begun->settings == NULL) {
-        const char *line = r->request.old ? "PUT / HTTP/1.0\r\n" : "PUT / HTTP/1.1\r\n";
-        llhttp_init(begun, HTTP_REQUEST, &settings);
-        /* For control characters in values (RFC 9110, 5.5). It also admits spaces before a colon,
-         * folded lines and a bare CR or LF, which on_name and follow refuse. */
-        llhttp_set_lenient_headers(begun, 1);
-        llhttp_execute(begun, line, strlen(line));
-    }
-    r->parser = *begun;
-    r->parser.data = r;
-    llhttp_errno_t rc = llhttp_execute(&r->parser, fields, (size_t)(end - fields));
-    if ((rc != HPE_OK && rc != HPE_PAUSED) || !r->in_body || r->request.n_fields != lines->n - 2) {
-        return bad("a header is malformed, or the length of the body is not clear");
+    while (r->request.n_fields + 2 < lines->n) { /* all but the first line and the empty one */
+        if ((line = split_field(line, &r->fields[r->request.n_fields++])) == NULL) {
+            return bad(BAD_HEADER);
+        }
     }
     size_t path_len = (size_t)(strchrnul(r->request.target, '?') - r->request.target);
     *(char *)mempcpy(end, r->request.target, path_len) = '\0';
@@ -295,6 +328,9 @@ struct http1_fault http1_request_new(const struct http1_lines *lines, const uint
 
 const char *http1_request_header(const struct http1_request *request, const char *name)
 {
+    if ((request->initials & initial_of(name)) == 0) {
+        return NULL;
+    }
     for (size_t i = 0; i < request->n_fields; i++) {
         const char *own = request->fields[i].name;
         if ((own[0] | 0x20) == (name[0] | 0x20) && strcasecmp(own, name) == 0) {
@@ -325,12 +361,6 @@ static enum place place_after(const struct reader *r, uint8_t byte)
         return IN_QUOTES;
     }
     return place == IN_QUOTES && byte == '\\' ? AFTER_BACKSLASH : place;
-}
-
-static bool parse(struct reader *r, const uint8_t *bytes, size_t len)
-{
-    llhttp_errno_t rc = llhttp_execute(&r->parser, (const char *)bytes, len);
-    return rc == HPE_OK || rc == HPE_PAUSED;
 }
 
 /* Not by llhttp, which takes a Content-Length here for a header, each release in its own way. */

@@ -31,7 +31,8 @@ struct http1_request {
     const char *path; /* the decoded target without its query */
     struct http1_field *fields;
     size_t n_fields;
-    bool old; /* HTTP/1.0 */
+    uint32_t initials; /* a bit for the first letter of each name: most searches find nothing */
+    bool old;          /* HTTP/1.0 */
     bool keeps_alive;
     bool whole; /* the body has ended, or there is none */
 };

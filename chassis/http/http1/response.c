@@ -125,7 +125,7 @@ static void add_head(struct http1_turn *t, struct chassis_buf *out)
     const struct http_response *r = &x->response;
     uint64_t bytes = r->in_pieces ? r->bytes : r->body.len;
     bool sized = bytes != HTTP_SIZE_UNKNOWN;
-    bool has_body = r->status != 204 && r->status != 304 && strcmp(x->method, "HEAD") != 0;
+    bool has_body = r->status != 204 && r->status != 304 && !http_has_method(x, "HEAD");
     t->left_bytes = has_body ? bytes : 0;
     t->chunked = has_body && !sized && !x->old;
     t->ends_by_close = has_body && !sized && x->old;

@@ -188,6 +188,7 @@ void http1_server_free(struct http1_server *server)
         }
         chassis_buf_fini(&h1->in);
         chassis_buf_fini(&h1->out);
+        http_home_fini(&h1->home);
         free(h1);
     }
     free(server);

@@ -399,6 +399,7 @@ void http2_server_free(struct http2_server *server)
         http2_pool_free(h2);
         chassis_buf_fini(&h2->in);
         chassis_buf_fini(&h2->out);
+        http_home_fini(&h2->home);
         free(h2);
     }
     free(server);

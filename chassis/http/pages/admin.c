@@ -338,7 +338,7 @@ static const struct {
 static enum http_result open_page(struct http_exchange *x, size_t i)
 {
     bool form = pages[i].form_max != 0;
-    if (form ? strcmp(x->method, "POST") != 0 : !http_is_get(x)) {
+    if (form ? !http_has_method(x, "POST") : !http_is_get(x)) {
         return http_wrong_method(x, form ? "POST" : "GET, HEAD");
     }
     if (form && x->phase == HTTP_HEAD) {

@@ -96,7 +96,7 @@ static const struct {
 bool http_is_page(const char *path)
 {
     for (size_t i = 0; i < sizeof pages / sizeof pages[0]; i++) {
-        if (strcmp(pages[i].path, path) == 0) {
+        if (path[0] != '\0' && pages[i].path[1] == path[1] && strcmp(pages[i].path, path) == 0) {
             return true;
         }
     }

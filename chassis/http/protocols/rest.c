@@ -154,7 +154,7 @@ static bool sends_json(const struct http_exchange *x)
         return type.json && !type.stream;
     }
     /* Only a partial update does what this type promises. */
-    return text != NULL && x->rpc->method->update != NULL && strcmp(x->method, "PATCH") == 0 &&
+    return text != NULL && x->rpc->method->update != NULL && http_has_method(x, "PATCH") &&
            chassis_view_is_nocase(chassis_view(text, strcspn(text, "; ")),
                                   "application/merge-patch+json");
 }
@@ -208,7 +208,7 @@ static int deliver(struct http_exchange *x, struct chassis_error *err)
 enum http_match http_rest_match(struct http_exchange *x)
 {
     const struct http_rest *r = find(x, x->method);
-    r = r == NULL && strcmp(x->method, "HEAD") == 0 ? find(x, "GET") : r;
+    r = r == NULL && http_has_method(x, "HEAD") ? find(x, "GET") : r;
     size_t own = http_route_reach(x);
     if (r == NULL && own == 0 && next_match(x, NULL) != NULL) {
         return HTTP_MATCH_PATH;
@@ -226,7 +226,7 @@ enum http_match http_rest_match(struct http_exchange *x)
         x->frames = events ? HTTP_FRAMES_EVENTS : HTTP_FRAMES_LINES;
     }
     /* Any page can make a browser send a POST that is not JSON, and no preflight asks us before. */
-    if (strcmp(x->method, "POST") == 0 && !sends_json(x)) {
+    if (http_has_method(x, "POST") && !sends_json(x)) {
         x->guard = HTTP_GUARD_ALWAYS;
     }
     return HTTP_MATCH_WHOLE;

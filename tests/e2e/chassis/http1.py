@@ -201,6 +201,8 @@ def nothing_is_smuggled(running):
     wrong = {name: statuses(text) for name, text in got.items()
              if statuses(text) != [400] or "text/plain" not in text}
     check(not wrong, f"{len(got)} requests get 400, and what follows them is not served {wrong}")
+    check(statuses(talk(echo, get(headers="Content-Length:\t1\t\r\n") + "a" + LAST)) == [200, 404],
+          "5.1 tabs around a length are no part of it")
     check(statuses(talk(echo, get(version="2.0") + LAST)) == [505], "2.3 another version")
     check(statuses(talk(echo, get(headers=f"Content-Length: {len(get())}\r\n") + get() + LAST)) == [200, 404],
           "9.3 a body that nobody wants is no request")
