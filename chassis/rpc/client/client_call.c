@@ -399,7 +399,7 @@ static void leave_attempts(struct rpc_lane *stuck)
     atomic_fetch_add(&u->refs, 1);
     int code = decide(stuck, stuck == &u->main ? u->hedge : &u->main,
                       &(struct rpc_result){.verdict = RPC_CANCELLED});
-    finish(empty, code, code == CHASSIS_DEADLINE_EXCEEDED ? "Deadline Exceeded" : "CANCELLED");
+    finish(empty, code, rpc_ending_text(code));
 }
 
 /* True if the timer was that of an attempt which has been ended, but is not over. */

@@ -105,7 +105,7 @@ struct rpc_client_op {
     struct rpc_channel *channel;     /* of `call` */
     int ending;                      /* the status to end with; 0 = none */
     bool sent;                       /* the headers went out */
-    bool awaited;                    /* of a unary call, whose caller goes on soon after `ending` */
+    bool awaited;                    /* its caller goes on soon after `ending` */
     bool in_company; /* its next attempt leaves with others, so it may join a bundle */
     bool winding_up; /* `timer` is due when that caller has waited long enough */
     bool kept;       /* an ended stream, not yet released */
@@ -202,12 +202,16 @@ void rpc_client_op_move(struct rpc_client_op *op);
 void rpc_client_op_cancel(struct rpc_client_op *op);
 /* The client is being freed. Under its lock. */
 void rpc_client_op_close(struct rpc_client_op *op);
+static inline const char *rpc_ending_text(int code)
+{
+    return code == CHASSIS_DEADLINE_EXCEEDED ? "Deadline Exceeded" : "CANCELLED";
+}
 enum rpc_wind_up {
     RPC_NOT_ENDING,      /* the timer has another cause */
     RPC_NOT_HANDED_OVER, /* another thread is about to send the attempt; the timer runs again */
     RPC_STUCK,           /* the attempt was ended, and the transport still holds it */
 };
-/* Says whether the timer was the limit of a caller's wait for an ended attempt. A unary call asks first. */
+/* Says whether the timer was the limit of a caller's wait for an ended attempt. Ask this first. */
 enum rpc_wind_up rpc_client_op_check_wind_up(struct rpc_client_op *op, bool handed_over);
 /* Call next in the timer's callback. True if the timer was the limit of the wait for a connection. */
 bool rpc_client_op_connect_due(struct rpc_client_op *op);

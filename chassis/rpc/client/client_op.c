@@ -8,7 +8,7 @@
  * unknown stream is a connection error, which ends all calls (RFC 9113, 5.1). So this file enforces
  * the deadline, and a cancellation waits until the headers are sent.
  * A cancelled call also lasts until its connection has taken all that was being written, which can take
- * seconds. The caller of a unary call waits for neither: see rpc_client_op_check_wind_up.
+ * seconds. The caller waits for neither: see rpc_client_op_check_wind_up.
  */
 #include "base/fault.h"
 #include "os/os.h"
@@ -66,9 +66,7 @@ int rpc_client_wait_resolved(struct chassis_client *client, struct rpc_client_op
 static void end_now(struct rpc_client_op *op)
 {
     rpc_queue_recall(rpc_client_env_queue());
-    rpc_client_transport->cancel(op->call, op->ending,
-                                 op->ending == CHASSIS_DEADLINE_EXCEEDED ? "Deadline Exceeded"
-                                                                         : "CANCELLED");
+    rpc_client_transport->cancel(op->call, op->ending, rpc_ending_text(op->ending));
 }
 
 /* Without a connection the headers are not on their way. */

@@ -22,6 +22,7 @@ static void stream_start(struct chassis_client_stream *s)
         rpc_tag_set(&s->headers_tag, rpc_stream_on_headers);
         transport->receive(call, RPC_HEADERS, &s->headers_tag);
     }
+    s->handed_over = true;
     transport->receive(call, apart ? RPC_MESSAGE : RPC_HEADERS | RPC_MESSAGE, &s->read_tag);
 }
 
@@ -133,7 +134,11 @@ static void on_timer(struct chassis_timer *timer)
     struct chassis_client_stream *s =
         chassis_container_of(timer, struct chassis_client_stream, op.timer);
     bool wait = false;
-    if (rpc_client_op_connect_due(&s->op) || rpc_client_op_due(&s->op)) {
+    enum rpc_wind_up state = rpc_client_op_check_wind_up(&s->op, s->handed_over);
+    if (state == RPC_STUCK) {
+        rpc_stream_note_stuck(s, s->op.ending);
+    }
+    if (state != RPC_NOT_ENDING || rpc_client_op_connect_due(&s->op) || rpc_client_op_due(&s->op)) {
         return;
     }
     if (s->op.kept) {
@@ -160,6 +165,7 @@ static int stream_open(struct chassis_client *client, struct rpc_endpoint *own,
     s->handlers = *handlers;
     s->data = data;
     s->own = own;
+    s->op.awaited = own == NULL;
     s->holds = (method != NULL && method->kind == CHASSIS_SERVER_STREAM) ||
                (options != NULL && options->closed_after_half_close);
     s->status_notice = NOTICE_AWAITED;

@@ -10,7 +10,7 @@
 
 enum { QUEUE_MAX = 1 << 20 };
 
-enum event { EVENT_NONE, EVENT_HEADERS, EVENT_MESSAGE, EVENT_WRITABLE, EVENT_CLOSED };
+enum event { EVENT_NONE, EVENT_HEADERS, EVENT_MESSAGE, EVENT_WRITABLE, EVENT_STUCK, EVENT_CLOSED };
 
 static void read_start(struct chassis_client_stream *s);
 
@@ -50,6 +50,31 @@ void rpc_stream_free(struct chassis_client_stream *s)
 
 /* ---- events, on the executor ---- */
 
+static void report_end(struct chassis_client_stream *s, const struct chassis_reply *reply)
+{
+    if (reply->code != 0) {
+        rpc_log_failure(&s->out, reply);
+    }
+    rpc_outgoing_end(&s->out, reply->code, reply->details);
+    if (s->handlers.closed != NULL) {
+        s->handlers.closed(s, reply, s->data);
+    }
+}
+
+/* The reply is an empty one, because the transport may still write to the stream's. */
+static void event_stuck(struct chassis_client_stream *s)
+{
+    struct rpc_received empty = {0};
+    rpc_received_init(&empty, &s->arena);
+    empty.reply.endpoint = s->attempt.choice.endpoint->address;
+    empty.reply.code = s->local_code != 0 ? s->local_code : s->stuck_code;
+    empty.reply.text = s->local_code != 0 ? s->error.text : rpc_ending_text(s->stuck_code);
+    report_end(s, &empty.reply);
+    s->handlers = (struct chassis_stream_handlers){0};
+    s->report_headers = NULL;
+    s->method = NULL;
+}
+
 static void event_closed(struct chassis_client_stream *s)
 {
     struct chassis_reply *reply = &s->received.reply;
@@ -67,12 +92,8 @@ static void event_closed(struct chassis_client_stream *s)
                             rpc_client_advice(s->op.client, endpoint, &result, &s->arena));
         rpc_attempt_end(&s->out, &s->attempt, &result);
     }
-    if (reply->code != 0) {
-        rpc_log_failure(&s->out, reply);
-    }
-    rpc_outgoing_end(&s->out, reply->code, reply->details);
-    if (s->handlers.closed != NULL) {
-        s->handlers.closed(s, reply, s->data);
+    if (!s->closed_early) {
+        report_end(s, reply);
     }
     rpc_stream_free(s);
 }
@@ -124,13 +145,15 @@ static void event_headers(struct chassis_client_stream *s)
 {
     size_t n;
     const struct chassis_pair *headers = s->received.reply.all_headers(&s->received.reply, &n);
-    s->report_headers(s, headers, n, s->data);
+    if (s->report_headers != NULL) {
+        s->report_headers(s, headers, n, s->data);
+    }
 }
 
 /* These and event_next: under the lock. */
 static bool has_status(const struct chassis_client_stream *s)
 {
-    return s->status_notice != NOTICE_AWAITED;
+    return s->status_notice != NOTICE_AWAITED || s->stuck_code != 0;
 }
 
 static bool message_is_due(const struct chassis_client_stream *s)
@@ -143,6 +166,12 @@ static bool can_close(const struct chassis_client_stream *s)
     return s->status_notice == NOTICE_DUE && s->headers_notice == NOTICE_NONE &&
            !rpc_stream_is_held(s) && s->read == READ_ENDED &&
            (s->send == SEND_IDLE || s->send == SEND_ENDED);
+}
+
+static bool can_close_early(const struct chassis_client_stream *s)
+{
+    return s->stuck_code != 0 && !s->closed_early && !rpc_stream_is_held(s) &&
+           (s->read == READ_UNDER_WAY || s->read == READ_ENDED);
 }
 
 static enum event event_next(struct chassis_client_stream *s)
@@ -164,6 +193,10 @@ static enum event event_next(struct chassis_client_stream *s)
     if (can_close(s)) {
         rpc_stream_move_notice(&s->status_notice, NOTICE_NONE);
         return EVENT_CLOSED;
+    }
+    if (can_close_early(s)) {
+        s->closed_early = true;
+        return EVENT_STUCK;
     }
     return EVENT_NONE;
 }
@@ -190,6 +223,9 @@ static void events_run(struct chassis_client_stream *s)
             if (s->handlers.writable != NULL) {
                 s->handlers.writable(s, s->data);
             }
+            break;
+        case EVENT_STUCK:
+            event_stuck(s);
             break;
         case EVENT_CLOSED:
             event_closed(s);
@@ -218,7 +254,7 @@ static void events_start(struct chassis_client_stream *s)
 void rpc_stream_events_post(struct chassis_client_stream *s)
 {
     bool due = s->headers_notice == NOTICE_DUE || message_is_due(s) ||
-               s->writable_notice == NOTICE_DUE || can_close(s);
+               s->writable_notice == NOTICE_DUE || can_close(s) || can_close_early(s);
     bool post = due && !s->task_posted;
     s->task_posted = s->task_posted || post;
     pthread_mutex_unlock(&s->lock);
@@ -255,6 +291,23 @@ static void read_start(struct chassis_client_stream *s)
     rpc_client_transport->receive(s->received.call, RPC_MESSAGE, &s->read_tag);
 }
 
+/* Tells a sender that waits that no send is possible any more. Releases the lock. */
+static void announce_end(struct chassis_client_stream *s)
+{
+    if (rpc_stream_is_held(s) && s->writable_notice != NOTICE_DUE) {
+        rpc_stream_move_notice(&s->writable_notice, NOTICE_DUE);
+    }
+    rpc_stream_events_post(s);
+}
+
+void rpc_stream_note_stuck(struct chassis_client_stream *s, int code)
+{
+    pthread_mutex_lock(&s->lock);
+    s->stuck_code = code;
+    rpc_stream_drop_queue(s);
+    announce_end(s);
+}
+
 void rpc_stream_on_status(struct rpc_tag *tag, bool ok)
 {
     struct chassis_client_stream *s =
@@ -262,10 +315,7 @@ void rpc_stream_on_status(struct rpc_tag *tag, bool ok)
     rpc_client_op_over(&s->op, true);
     pthread_mutex_lock(&s->lock);
     rpc_stream_move_notice(&s->status_notice, NOTICE_DUE);
-    if (rpc_stream_is_held(s) && s->writable_notice != NOTICE_DUE) {
-        rpc_stream_move_notice(&s->writable_notice, NOTICE_DUE); /* wakes a waiting sender */
-    }
-    rpc_stream_events_post(s);
+    announce_end(s);
 }
 
 /* ---- sending ---- */

@@ -2,6 +2,8 @@
  *
  * Invariants: one send and one read at a time; a message is handed over only after the
  * handler of the one before returned; `closed` comes after the last message, with nothing under way.
+ * Only a stream that was ended here, and is stuck in a full connection, closes before its call is over.
+ * It then ends on the queue, without callbacks.
  * Until the call exists (the target is being resolved) SEND_HEADERS and READ_UNDER_WAY stand for its
  * first send and read: messages queue up, and nothing closes. Only stream_states.c changes a state.
  * The client's lock guards `op`, the stream's own lock the rest.
@@ -52,8 +54,11 @@ struct chassis_client_stream {
     pthread_mutex_t lock;
     struct chassis_task task; /* runs the events that are due, on the executor */
     bool task_posted;
-    bool holds;          /* `closed` waits for the opener's half-close or cancel */
-    atomic_uint keepers; /* of the message that is handled: its handler, and rpc_stream_hold */
+    atomic_bool handed_over;  /* the transport has got its first operations */
+    int stuck_code;           /* the status that it was ended with; 0 unless it is stuck */
+    atomic_bool closed_early; /* `closed` has run for a stuck stream */
+    bool holds;               /* `closed` waits for the opener's half-close or cancel */
+    atomic_uint keepers;      /* of the message that is handled: its handler, and rpc_stream_hold */
     enum stream_send send;
     enum stream_read read;
     enum stream_opener opener;
@@ -88,7 +93,7 @@ int rpc_stream_open_own(struct chassis_client *client, struct rpc_endpoint *endp
 /* Where its callbacks run; NULL = on the queue's thread. */
 static inline struct chassis_executor *rpc_stream_executor(const struct chassis_client_stream *s)
 {
-    return s->own != NULL ? NULL : s->op.client->executor;
+    return s->own != NULL || s->closed_early ? NULL : s->op.client->executor;
 }
 
 /* The transport's tags. They run on the queue's thread. */
@@ -96,6 +101,8 @@ void rpc_stream_on_sent(struct rpc_tag *tag, bool ok);
 void rpc_stream_on_read(struct rpc_tag *tag, bool ok);
 void rpc_stream_on_headers(struct rpc_tag *tag, bool ok);
 void rpc_stream_on_status(struct rpc_tag *tag, bool ok);
+/* Lets `closed` come without waiting for the transport. On the queue. */
+void rpc_stream_note_stuck(struct chassis_client_stream *s, int code);
 /* Call with the lock held; releases it. The stream may be freed afterwards. */
 void rpc_stream_events_post(struct chassis_client_stream *s);
 /* Under the lock. */

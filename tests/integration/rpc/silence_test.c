@@ -79,11 +79,49 @@ static void callers_do_not_wait_for_a_full_connection(void **state)
     rig_stop(&rig);
 }
 
+static void streams_do_not_wait_for_a_full_connection(void **state)
+{
+    enum { STREAMS = 256, BYTES = 64 << 10 };
+    static struct result results[STREAMS];
+    static char request[BYTES];
+    struct rig rig;
+    struct tunnel tunnel;
+    rig_start(&rig, (struct chassis_server_options){0});
+    tunnel_start(&tunnel, chassis_http_grpc_port(rig.http));
+    struct chassis_client *client =
+        RIG_CLIENT(&rig, .target = test_printf("127.0.0.1:%u", tunnel.port));
+    const struct chassis_call_options soon = {.timeout_ms = 300, .closed_after_half_close = true};
+    assert_ok(probe(client, "Echo", "hello", NULL, &results[0]));
+    tunnel_break(&tunnel);
+    for (int i = 0; i < STREAMS; i++) {
+        struct chassis_client_stream *s = probe_open(client, "Chat", &soon, &results[i]);
+        chassis_stream_send_bytes(s, chassis_view(request, sizeof request));
+        chassis_stream_half_close(s);
+    }
+    for (int i = 0; i < STREAMS; i++) {
+        assert_int_equal(result_wait(&results[i]), CHASSIS_DEADLINE_EXCEEDED);
+    }
+    unsigned held = 0;
+    pthread_mutex_lock(&client->lock);
+    chassis_list_foreach (it, &client->active) {
+        held++;
+    }
+    pthread_mutex_unlock(&client->lock);
+    assert_in_range(held, 1, STREAMS);
+    tunnel_stop(&tunnel);
+    chassis_client_free(client);
+    for (int i = 0; i < STREAMS; i++) {
+        assert_int_equal(results[i].times, 1);
+    }
+    rig_stop(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_idle_stream_notices_a_silent_break),
         cmocka_unit_test(callers_do_not_wait_for_a_full_connection),
+        cmocka_unit_test(streams_do_not_wait_for_a_full_connection),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
