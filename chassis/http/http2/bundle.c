@@ -68,6 +68,12 @@ static uint32_t bit_of(const struct http2_stream *member)
     return 1U << member->index;
 }
 
+/* The head waits for the first answer, which saves a packet. The carrier's step sends it. */
+static void wake_carrier(struct http2_stream *s)
+{
+    (s->grpc.responded ? http2_resume : http2_schedule)(s);
+}
+
 /* Takes the member out of its bundle. Its call is cancelled unless it has ended. */
 static void close_member(struct http2_stream *member)
 {
@@ -76,7 +82,7 @@ static void close_member(struct http2_stream *member)
     b->members[member->index] = NULL;
     b->open &= ~bit_of(member);
     b->ready &= b->open;
-    http2_resume(member->carrier);
+    wake_carrier(member->carrier);
     member->carrier = NULL;
     http2_stream_stop(member, HTTP2_STREAM_CLOSED);
 }
@@ -99,7 +105,7 @@ void http2_bundle_note_answer(struct http2_stream *member)
 {
     member->grpc.responded = true;
     member->carrier->bundle->ready |= bit_of(member);
-    http2_resume(member->carrier);
+    wake_carrier(member->carrier);
 }
 
 /* ---- answers ---- */
@@ -372,7 +378,6 @@ static bool read_message(struct http2_stream *s)
         s->grpc.input_done = true;
         chassis_counter_add(s->h2->bundled_calls, (unsigned)__builtin_popcount(s->bundle->open));
         chassis_cancel(s->h2->home.executor, &s->upload_timer);
-        respond(s);
     } else {
         http2_stream_reset(s, NGHTTP2_PROTOCOL_ERROR);
     }
@@ -415,13 +420,18 @@ void http2_bundle_step(struct http2_stream *s)
 {
     while (s->state == HTTP2_STREAM_OPEN && read_message(s)) {
     }
+    struct http2_bundle *b = s->bundle;
     if (s->state == HTTP2_STREAM_OPEN && !s->grpc.input_done && s->upload_timer.slot == 0) {
         s->received_mark = s->received;
         http2_arm(s->h2, &s->upload_timer, s->h2->http->options.upload_timeout_ms);
     }
-    if (s->state != HTTP2_STREAM_OPEN && s->bundle != NULL) {
-        close_members(s->bundle, UINT32_MAX);
-        free(s->bundle);
+    if (s->state == HTTP2_STREAM_OPEN && s->grpc.input_done && !s->grpc.responded &&
+        (b->ready != 0 || b->open == 0 || s->out.len != 0)) {
+        respond(s);
+    }
+    if (s->state != HTTP2_STREAM_OPEN && b != NULL) {
+        close_members(b, UINT32_MAX);
+        free(b);
         s->bundle = NULL;
     }
 }

@@ -160,7 +160,8 @@ static void unlock_and_finish(struct rpc_bundle *b, struct ended *ended)
     run_tags(ended->tags, ended->n, true);
 }
 
-/* The status of the calls that have no answer. A server accepts a bundle before it begins any. */
+/* The status of the calls that have no answer. A server that has begun any of them accepts the
+ * bundle before it sends a status. */
 static struct rpc_status judge_stream(const struct rpc_transport_call *stream)
 {
     struct rpc_status status = rpc_grpc_status(stream);
