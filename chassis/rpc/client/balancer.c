@@ -9,6 +9,7 @@ enum {
     FAILED_FACTOR = 10,
     EXCUSED_FACTOR = 3,
 };
+enum { GROUP_MS = 20 };
 
 /* ---- choosing ---- */
 
@@ -107,6 +108,21 @@ struct rpc_choice rpc_balancer_choose(struct rpc_balancer *b, enum rpc_way way,
         e->cost.under_way++;
     }
     return (struct rpc_choice){e, way, now_ns};
+}
+
+/* Even a server that works on one call at a time gets through such a group in about GROUP_MS. */
+bool rpc_balancer_follow(const struct rpc_choice *before, size_t n_before, uint64_t now_ns,
+                         struct rpc_choice *ret_choice)
+{
+    struct rpc_endpoint *e = before->endpoint;
+    double group_ns = (double)(n_before + 1) * rpc_cost_pace_ns(&e->cost);
+    if (before->way != RPC_BY_COST || group_ns <= 0 || group_ns > GROUP_MS * 1e6 ||
+        e->ejection.breaker != RPC_BREAKER_CLOSED || rpc_ejection_is_out(&e->ejection, now_ns)) {
+        return false;
+    }
+    e->cost.under_way++;
+    *ret_choice = (struct rpc_choice){e, RPC_BY_COST, now_ns};
+    return true;
 }
 
 bool rpc_balancer_has_other(const struct rpc_balancer *b, const struct rpc_endpoint *than,

@@ -75,6 +75,10 @@ enum rpc_verdict {
 /* The list is not empty. `avoid` (may be NULL) is only compared, and taken only if there is no other. */
 struct rpc_choice rpc_balancer_choose(struct rpc_balancer *b, enum rpc_way way,
                                       const struct rpc_endpoint *avoid, uint64_t now_ns);
+/* Chooses the endpoint of `before` again, so that calls which leave together can share a bundle.
+ * `n_before` of them have it. False if it is not quick or healthy enough for one more. */
+bool rpc_balancer_follow(const struct rpc_choice *before, size_t n_before, uint64_t now_ns,
+                         struct rpc_choice *ret_choice);
 /* Whether an endpoint other than `than` is in use. */
 bool rpc_balancer_has_other(const struct rpc_balancer *b, const struct rpc_endpoint *than,
                             uint64_t now_ns);

@@ -342,7 +342,7 @@ static int attempt_check(struct rpc_unary *u, uint64_t now_ns)
     return 0;
 }
 
-bool rpc_unary_open_attempt(struct rpc_unary *u, size_t n_together)
+bool rpc_unary_open_attempt(struct rpc_unary *u, const struct rpc_batch *batch)
 {
     if (u->failed) {
         fail_later(u);
@@ -356,13 +356,13 @@ bool rpc_unary_open_attempt(struct rpc_unary *u, size_t n_together)
         u->out.method = rpc_client_method(client, u->out.path);
     }
     int rc = attempt_check(u, now_ns);
-    if (rc == 0) {
+    if (rc == 0 && !rpc_lane_follow_batch(lane, batch, now_ns)) {
         rc = rpc_client_pick(client, rpc_client_way(client), u->avoid, now_ns,
                              &lane->attempt.choice, &u->error);
     }
     if (rc == 0) {
         u->attempt_ns = now_ns;
-        lane->op.in_company = n_together >= rpc_bundle_calls_min;
+        lane->op.in_company = (batch != NULL ? batch->n_expected : 1) >= rpc_bundle_calls_min;
         lane_open(lane, u->attempts == 0 ? RPC_FIRST_ATTEMPT : RPC_RETRY, set_alarm(u, now_ns));
     }
     bool wait = rc == CHASSIS_BUSY;
@@ -380,7 +380,7 @@ bool rpc_unary_open_attempt(struct rpc_unary *u, size_t n_together)
 
 static void send_attempt(struct rpc_unary *u)
 {
-    if (rpc_unary_open_attempt(u, 1)) {
+    if (rpc_unary_open_attempt(u, NULL)) {
         rpc_lanes_send(&(struct rpc_lane *){&u->main}, 1);
     }
 }

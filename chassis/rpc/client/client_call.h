@@ -42,6 +42,7 @@ enum rpc_repeatable {
 /* Blocking calls that one thread waits for. It is woken once, by the last. */
 struct rpc_wait_group {
     atomic_size_t pending;
+    bool is_fanout;
     struct os_parker parker;
 };
 
@@ -86,13 +87,22 @@ int rpc_request_check(const void *message, const char *path, struct chassis_erro
 struct rpc_unary *rpc_unary_start(struct chassis_client *client, const struct rpc_request *request,
                                   const struct chassis_call_options *options, chassis_reply_cb done,
                                   void *data);
-/* Chooses the endpoint of the main lane. `n_together` calls are about to be sent, with this one.
+/* Attempts that are opened, and about to be sent together. */
+struct rpc_batch {
+    struct rpc_lane *lanes[RPC_LANES_MAX];
+    size_t n;
+    size_t n_expected; /* with those that are yet to be opened */
+};
+/* Chooses the endpoint of the main lane, which will join `batch` (NULL = it goes alone).
  * False: the call waits or fails instead, and may be over. */
-bool rpc_unary_open_attempt(struct rpc_unary *u, size_t n_together);
+bool rpc_unary_open_attempt(struct rpc_unary *u, const struct rpc_batch *batch);
 /* After the wait: runs `done` on this thread, and frees the call. */
 void rpc_unary_collect(struct rpc_unary *u);
 
 void rpc_lane_init(struct rpc_lane *lane, struct rpc_unary *u, void (*on_over)(struct rpc_lane *));
+/* Gives the lane the endpoint of its client's latest call in the batch, if they can share a bundle.
+ * False: the balancer must choose. Under the client's lock. */
+bool rpc_lane_follow_batch(struct rpc_lane *own, const struct rpc_batch *batch, uint64_t now_ns);
 /* Sends the opened attempts of one channel, and asks for their answers. The calls may be over when
  * it returns. */
 void rpc_lanes_send(struct rpc_lane *const *lanes, size_t n);

@@ -11,6 +11,28 @@ void rpc_lane_init(struct rpc_lane *lane, struct rpc_unary *u, void (*on_over)(s
     rpc_received_init(&lane->received, &u->arena);
 }
 
+/* The calls of a fan-out are spread, because their caller waits for the slowest. */
+bool rpc_lane_follow_batch(struct rpc_lane *own, const struct rpc_batch *batch, uint64_t now_ns)
+{
+    const struct rpc_lane *latest = NULL;
+    size_t n_there = 0;
+    if (batch == NULL || own->op.client->balancer.n < 2 || own->u->waiter->is_fanout) {
+        return false;
+    }
+    for (size_t i = batch->n; i-- > 0;) {
+        const struct rpc_lane *lane = batch->lanes[i];
+        latest = latest == NULL && lane->op.client == own->op.client ? lane : latest;
+        n_there +=
+            latest != NULL && lane->attempt.choice.endpoint == latest->attempt.choice.endpoint;
+    }
+    if (latest == NULL || !latest->op.in_company ||
+        !rpc_balancer_follow(&latest->attempt.choice, n_there, now_ns, &own->attempt.choice)) {
+        return false;
+    }
+    own->attempt.choice.endpoint->refs++;
+    return true;
+}
+
 static void part_over(struct rpc_lane *lane)
 {
     if (atomic_fetch_sub(&lane->parts, 1) == 1) {

@@ -276,7 +276,7 @@ static void open_window(struct rpc_window *w, struct chassis_queue *ret_first)
 
 static void start_and_wait(const struct chassis_fanout *fanout)
 {
-    struct rpc_wait_group group = {0};
+    struct rpc_wait_group group = {.is_fanout = true};
     struct chassis_queue first;
     chassis_queue_init(&first);
     os_parker_init(&group.parker, OS_PARK_FOR_ANSWER);

@@ -4,6 +4,7 @@
 
 static const double time_constant_ns = 10e9;
 static const double weight = 1.0 / 8; /* of a quicker call */
+static const double depth_weight = 1.0 / 64;
 
 static double latency_at(const struct rpc_cost *cost, uint64_t now_ns)
 {
@@ -21,7 +22,13 @@ void rpc_cost_measure(struct rpc_cost *cost, uint64_t duration_ns, uint64_t now_
     cost->latency_ns = twice > before || cost->doubted ? twice : before + (twice - before) * weight;
     cost->at_ns = now_ns;
     cost->last_ns = duration_ns;
+    cost->depth += (cost->under_way + 1 - cost->depth) * depth_weight;
     cost->doubted = false;
+}
+
+double rpc_cost_pace_ns(const struct rpc_cost *cost)
+{
+    return cost->doubted ? 0 : cost->latency_ns / MAX(cost->depth, 1);
 }
 
 void rpc_cost_raise(struct rpc_cost *cost, uint64_t latency_ns, uint64_t now_ns)

@@ -19,8 +19,12 @@ struct rpc_cost {
     double latency_ns; /* at `at_ns`; 0 = unknown */
     uint64_t at_ns;
     uint64_t last_ns; /* the duration of the latest answered call */
+    double depth;     /* the mean number of calls under way, when one is answered */
 };
 
+/* About the most time that one more call adds, if the endpoint works on one call at a time.
+ * 0 = unknown. */
+double rpc_cost_pace_ns(const struct rpc_cost *cost);
 void rpc_cost_measure(struct rpc_cost *cost, uint64_t duration_ns, uint64_t now_ns);
 /* The latency counts as at least this. */
 void rpc_cost_raise(struct rpc_cost *cost, uint64_t latency_ns, uint64_t now_ns);

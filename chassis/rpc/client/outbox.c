@@ -5,11 +5,6 @@
 
 enum { LARGE_BYTES = 16 << 10 }; /* such a request fills packets, and would hold up the queue */
 
-struct batch {
-    struct rpc_lane *lanes[RPC_LANES_MAX];
-    size_t n;
-};
-
 static struct {
     pthread_mutex_t lock;
     struct chassis_queue calls;
@@ -22,7 +17,7 @@ static struct rpc_unary *call_of(struct chassis_task *task)
 }
 
 /* Sends and removes the calls that have the channel of the first. */
-static void send_one_channel(struct batch *all)
+static void send_one_channel(struct rpc_batch *all)
 {
     const struct rpc_channel *channel = all->lanes[0]->op.channel;
     struct rpc_lane *taken[RPC_LANES_MAX];
@@ -40,13 +35,13 @@ static void send_one_channel(struct batch *all)
 
 void rpc_outbox_send_now(struct chassis_queue *calls)
 {
-    size_t n = calls->n;
     while (calls->n != 0) {
-        struct batch opened;
+        struct rpc_batch opened;
         opened.n = 0;
+        opened.n_expected = calls->n;
         while (calls->n != 0 && opened.n < RPC_LANES_MAX) {
             struct rpc_unary *u = call_of(chassis_queue_pop(calls));
-            if (rpc_unary_open_attempt(u, n)) {
+            if (rpc_unary_open_attempt(u, &opened)) {
                 opened.lanes[opened.n++] = &u->main;
             }
         }

@@ -249,6 +249,32 @@ static void nobody_is_ejected_when_all_fail(void **state)
     }
 }
 
+static unsigned count_followers(void)
+{
+    struct rpc_choice choice = rpc_balancer_choose(&w.balancer, RPC_BY_COST, NULL, w.now_ns);
+    unsigned n = 0;
+    while (n < 31 && rpc_balancer_follow(&choice, n + 1, w.now_ns, &choice)) {
+        n++;
+    }
+    return n;
+}
+
+static void only_quick_calls_stay_together(void **state)
+{
+    static const struct {
+        uint64_t work_ns;
+        unsigned least, most;
+    } cases[] = {{MS / 10, 31, 31}, {3 * MS, 3, 9}, {30 * MS, 0, 0}};
+    begin(1, 2);
+    assert_int_equal(count_followers(), 0);
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
+        begin(1, 2);
+        at[0].work_ns = at[1].work_ns = cases[i].work_ns;
+        run(20, 10);
+        assert_in_range(count_followers(), cases[i].least, cases[i].most);
+    }
+}
+
 static void an_ejected_instance_is_better_than_one_that_is_not_there(void **state)
 {
     begin(1, 2);
@@ -348,6 +374,7 @@ int main(void)
         cmocka_unit_test(what_is_no_fault_of_an_instance_ejects_nobody),
         cmocka_unit_test(half_of_the_instances_always_stay),
         cmocka_unit_test(nobody_is_ejected_when_all_fail),
+        cmocka_unit_test(only_quick_calls_stay_together),
         cmocka_unit_test(an_ejected_instance_is_better_than_one_that_is_not_there),
         cmocka_unit_test(budgets_hold_along_a_chain),
         cmocka_unit_test(an_overloaded_service_gets_twice_what_it_accepts),
