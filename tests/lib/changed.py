@@ -17,39 +17,45 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
-DISKS = r"disk_full|store_full|site_disk|platform/(small|aging)"
-MACHINES = r"dctl/(machine_|setup|ssh|safeguards)|compat/machine_archive"
+DISKS = r"disk_full|store_full|site_disk|platform/(small|garbage)"
+MACHINES = r"dctl/(machine_|setup|ssh|safeguards|guide_dumps)|compat/machine_archive|year|production"
 DEPLOYING = r"dctl/(deploy|release|safeguards|update|gate|inside)|site_board"
 # Sources, and the tests that are not quick and reach them. The first matches the beginning of a path.
 # The second is searched in TOPIC/FILE of an end-to-end file, and in the name of any other test.
 TESTS_OF = {
     r"chassis/(journal|streams|store)/": rf"{DISKS}|damage|failed_sync|scrub|catalyst_(cluster|repair)"
-                                         r"|sim/(streams|catalyst)$",
-    r"chassis/(consensus|replica|runtime/(cluster|repair))/": rf"^cluster/|{DISKS}|catch_up|sim/cluster$",
+                                         r"|sim/(streams|streams-alone|catalyst)$",
+    r"chassis/(consensus|replica|runtime/(cluster|repair))/": rf"^cluster/|{DISKS}|catch_up|/care$"
+                                                              r"|sim/cluster$",
     r"chassis/(http|websocket)/": r"^chassis/(files|forms|half|one_port|open|slow|visitors|websocket)"
-                                  r"|e2e/(connect|fetch|web_clients|wall_page)|outside_callers",
-    r"chassis/(rpc|net|loop|os)/": r"^chassis/(?!realworld)|rpc_drain|interop/|e2e/(grpc_js|pushback)",
+                                  r"|e2e/(buf_curl|connect|fetch|web_clients|wall_page)|outside_callers",
+    r"chassis/(rpc|net|loop|os)/": r"^chassis/(?!realworld)|rpc_drain|interop/|e2e/(grpc_js|pushback)"
+                                   r"|neighbours",
     r"chassis/(runtime|config|log|platform)/": r"^chassis/(?!realworld)|check_config|sicknesses|outages"
                                                r"|runtime_service_manager|outside_callers|man_and_units",
     r"chassis/(proto|codegen|record)/": r"^chassis/(cxx|resources|short_forms|third_party)"
                                         r"|api_judges|contract_peers",
-    r"chassis/(sql|cache)/": r"^sql/|compat/page_tokens|realworld|^chassis/resources",
-    r"chassis/(access|auth|verifier)/": r"^access/|draco_identity|compat/trust",
-    r"chassis/broker/": r"catalyst_(consumers|engine_faults)|sql_outbox|example_shop",
+    r"chassis/(sql/|cache/|runtime/(caches|databases))":
+        r"^sql/|compat/page_tokens|realworld|^chassis/resources",
+    r"chassis/(access/|auth/|verifier/|runtime/(access|trust))": r"^access/|draco_identity|compat/trust",
+    r"chassis/(broker/|runtime/(brokers|consumers|kafka|plugins|urls))":
+        r"^kafka/|catalyst_(consumers|engine_faults)|sql_outbox|example_shop",
     r"chassis/(metrics|trace|otlp)/": r"tracing|unit/metrics|^console/(monitoring|alerts)",
     r"chassis/device/": r"device|sensor",
-    r"chassis/(extension|fetch)/": r"^draco/|e2e/fetch",
+    r"chassis/(runtime/)?(extension|fetch)": r"^draco/|e2e/fetch",
     r"chassis/(mqtt|zones|probe)/": r"mqtt|drasi_timers|blueprint_(health|probers)",
     r"chassis/testing/": r"test_kit|unit/(bank|depot|serving_service)_test",
-    r"chassis/include/|cmake/": r"out_of_tree|^chassis/cxx|compat/programs|project_new",
+    r"chassis/include/|cmake/": r"out_of_tree|^chassis/(cxx|short_forms|test_kit|third_party)"
+                                r"|compat/(programs|shop)|project_new|sql_installed",
     r"services/blueprint/": r"^(blueprint|access)/|sim/blueprint$",
     r"services/catalyst/(?!sites|mqtt|engines|devices)": rf"^catalyst/|{DISKS}|e2e/(catalyst|cloudevents)$"
-                                                         r"|sim/catalyst(-groups|-cluster)?$",
+                                                         r"|sim/catalyst(-groups|-cluster(-alone)?)?$",
     r"services/catalyst/(sites|mqtt)/": r"site|alarms_guide",
     r"services/catalyst/engines/": r"catalyst.engine",
     r"services/catalyst/devices/": r"device|sensor",
-    r"services/fuse/": r"^fuse/|cluster/rolling|fuse-haproxy-agree|xds_protos|slow_readers|access_expose",
-    r"services/draco/": r"^draco/|draco_page|sim/draco$",
+    r"services/fuse/": r"^fuse/|cluster/rolling|fuse-haproxy-agree|xds_protos|slow_readers|access_expose"
+                       r"|neighbours|visitors",
+    r"services/draco/": r"^draco/|draco_page|sim/draco(-outage)?$",
     r"services/drasi/": r"^drasi/|alarms_guide|drasi_page|sim/drasi(-alarms|-random|-timers)?$",
     r"services/console/|monitoring/|tools/dctl/status/": r"^console/|console_(page|screens)|sicknesses"
                                                          r"|crashes|tracing",
@@ -63,6 +69,7 @@ TESTS_OF = {
     r"tools/dctl/fuse/": r"fuse/(routes|front_door|foreign_envoy)",
     r"tools/dctl/draco/": r"draco_(commands|guide|stores)",
     r"tools/dctl/drasi/": r"drasi_(connectors|jobs)",
+    r"proto/envoy/": r"xds_protos|^fuse/(xds|fuse_resources)",
     r"examples/": r"example_shop|shop_guide|realworld|wall_page|unit/(bank|depot)_test",
     r"docs/guide/": r"_guide",
     r"dev$|cmake/dev/|\.ci/": r"harness/dev_",

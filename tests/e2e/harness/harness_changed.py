@@ -28,6 +28,9 @@ def a_change_brings_its_tests(_):
     for sources, wanted in changed.TESTS_OF.items():
         check(any(re.match(sources, file) for file in files)
               and any(re.search(wanted, test.subject) for test in tests), f"the row {sources} is alive")
+    unreached = {test.subject for test in tests if not re.search("^harness/|foreign_|planted$", test.subject)
+                 and not any(re.search(wanted, test.subject) for wanted in changed.TESTS_OF.values())}
+    check(not unreached, f"each test has a row in TESTS_OF of tests/lib/changed.py {unreached or ''}")
 
 
 main(a_change_brings_its_tests)
