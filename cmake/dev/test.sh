@@ -42,18 +42,19 @@ test_report() {
 }
 
 # test_in PRESET [PATTERN]: build the preset and run the tests that are meant for it.
+# A test that is asked for by a pattern runs even if it has passed as it is.
 test_in() {
-    local options=()
+    local options=() reuse=(--reuse)
     case $1 in
     release) options=("${release_tests[@]}") ;;
     asan) options=(-L "^(unit|fuzz|integration|sim|$sanitized)\$" -E "^sim/($unsanitized)\$") ;;
-    tsan) options=(-L '^(unit|integration)$') ;;
+    tsan) options=(-L '^(unit|integration)$') reuse=() ;; # a race may show only in a later run
     esac
-    [ -z "${2:-}" ] || options+=(-R "$2")
+    [ -z "${2:-}" ] || options+=(-R "$2") reuse=()
     say "$1: building"
-    build "$1"
+    timed "$1: the build" build "$1"
     say "$1: testing${options[*]:+ what ctest selects by ${options[*]}}"
-    timed "$1: the tests" run_tests "$1" "${options[@]}"
+    timed "$1: the tests" run_tests "$1" "${options[@]}" "${reuse[@]}"
 }
 
 # The files that differ from the upstream branch, or from DRAFT_BASE. Without either, from the last commit.
@@ -83,12 +84,12 @@ quick_test() {
         chosen=$(tests/lib/changed.py build/release "${changed[@]}") # new packages bring new tests
     fi
     say "release: the quick tests"
-    run_tests release -L '^quick$'
+    run_tests release -L '^quick$' --reuse
     tests_left=$(ctest --test-dir build/release -N -LE '^quick$' 2>/dev/null | sed -n 's/^Total Tests: //p')
     if [ -n "$chosen" ]; then
         commas=${chosen//[^,]/}
         say "release: $((${#commas} + 1)) tests of the ${#changed[@]} changed files"
-        run_tests release -I "0,0,0,$chosen"
+        run_tests release -I "0,0,0,$chosen" --reuse
         tests_left=$((tests_left - ${#commas} - 1))
     fi
     test_report
@@ -208,7 +209,7 @@ cmd_test() {
     done
     [ "$DRAFT_ALL" = 0 ] || [ -n "$pattern" ] || [ "$(id -u)" = 0 ] ||
         die "test --all needs root for its clean Debian 13: run it with sudo, or give a pattern"
-    [ "$foreign" = 0 ] || foreign_install
+    [ "$foreign" = 0 ] || timed "installing foreign programs" foreign_install
     deps_install build test
     [ "$DRAFT_ALL" = 0 ] || deps_install long
     if [ -n "$special" ]; then

@@ -44,7 +44,7 @@ LIBC = ctypes.CDLL(None)
 @dataclass
 class Result:
     test: Test
-    status: Literal["passed", "failed", "skipped"]
+    status: Literal["passed", "failed", "skipped", "cached"]
     cause: str  # of a failure
     output: str
     seconds: float  # of processor time, if it ran in the background

@@ -43,6 +43,7 @@ def first_failure(output: str) -> list[str]:
 @dataclass
 class Results:
     passed: int = 0
+    cached: int = 0
     failed: list[str] = field(default_factory=list)
     skipped: dict[str, list[str]] = field(default_factory=lambda: defaultdict(list))  # by reason
     times: list[tuple[float, str]] = field(default_factory=list)
@@ -50,6 +51,9 @@ class Results:
     def add(self, name: str, test: ElementTree.Element) -> None:
         output = test.findtext("system-out") or ""
         reasons = re.findall(r"^skipped: (.*)", output, re.M)
+        if test.find("skipped[@message='cached']") is not None:
+            self.cached += 1
+            return
         if test.find("skipped") is not None:
             self.skipped[reasons[-1]].append(name)
             return
@@ -92,7 +96,7 @@ def main() -> int:
         results.skipped["see above"].append(name)
     for file in options.files:
         results.read(file, bool(options.pattern))
-    if not (results.passed or results.failed):
+    if not (results.passed or results.cached or results.failed):
         unmatched = options.pattern and not results.skipped
         results.failed.append(f"no test matches '{options.pattern}'" if unmatched else "no test ran")
     if results.times:
@@ -107,7 +111,8 @@ def main() -> int:
     if options.left:
         print(f"{options.left} more tests are left to ./dev test --full")
     skipped = sum(len(names) for names in results.skipped.values())
-    print(f"{results.passed} passed, {len(results.failed)} failed, {skipped} skipped")
+    cached = f", {results.cached} cached" if results.cached else ""
+    print(f"{results.passed} passed, {len(results.failed)} failed, {skipped} skipped{cached}")
     return 1 if results.failed else 0
 
 

@@ -3,6 +3,7 @@
 
 scheduler.py BUILD REPORT [OPTION…]    the options select tests as for ctest; REPORT is a JUnit file
 
+With --reuse among them, tests that have passed as they are now do not run (reuse.py).
 It prints a line for each test, and the output of those that fail. report.py gives the verdict.
 """
 from __future__ import annotations
@@ -20,6 +21,7 @@ from xml.etree import ElementTree
 from zlib import crc32
 
 import launch
+import reuse
 from launch import Job, Result
 from listing import Test, tests_of
 
@@ -198,7 +200,9 @@ def write_junit(results: list[Result], file: str) -> None:
         case = ElementTree.SubElement(suite, "testcase", name=result.test.name, time=f"{result.seconds:.2f}")
         ElementTree.SubElement(ElementTree.SubElement(case, "properties"), "property", name="processor_s",
                                value=f"{result.processor_s:.2f}")
-        if result.status != "passed":
+        if result.status == "cached":
+            ElementTree.SubElement(case, "skipped", message="cached")
+        elif result.status != "passed":
             ElementTree.SubElement(case, "failure" if result.cause else "skipped", message=result.cause)
         ElementTree.SubElement(case, "system-out").text = result.output
     text = ElementTree.tostring(suite, encoding="unicode")
@@ -210,10 +214,14 @@ def main(build: str, report: str, *selection: str) -> None:
     if not re.fullmatch("([1-9][0-9]*)?", slots):
         sys.exit(f"DRAFT_TEST_JOBS is '{slots}': it must be a number, 1 or more")
     launch.prepare()
-    run = Run(tests_of(build, list(selection)), int(slots or 0))
+    tests = tests_of(build, [word for word in selection if word != "--reuse"])
+    stamps = reuse.find_stamps(tests, build) if "--reuse" in selection else {}
+    cached = {test: Result(test, "cached", "", "", 0, 0) for test in stamps if os.path.exists(stamps[test])}
+    run = Run([test for test in tests if test not in cached], int(slots or 0))
     try:
         run.to_the_end()
-        write_junit(run.results, report)
+        write_junit([*run.results, *cached.values()], report)
+        reuse.leave_stamps(run.results, stamps, build)
     except OSError as error:
         sys.exit(f"cannot run the tests, print their results or write {report}: {error}")
 

@@ -2,6 +2,7 @@
 """The scheduler of the tests: what runs together, what ends a test, and that no failure is lost."""
 import contextlib
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -187,9 +188,37 @@ def a_failure_in_the_background_gets_no_second_try(running):
     check(suite.causes()["leaks"] == "it printed 'LEAK'", "it has failed")
 
 
+def a_program_that_has_passed_with_its_inputs_is_cached(running):
+    suite, grep = Suite(running), Path(shutil.which("grep")).read_bytes()
+    folder, env = suite.folder, {"XDG_CACHE_HOME": str(suite.folder), "DRAFT_ALL": "0"}
+    tests = {"plain": ("unit", grep), "other": ("integration", grep), "script": ("unit", b"#!/bin/sh\n"),
+             "curious": ("unit", grep.replace(b"GREP_COLORS", b"DRAFT_BIN\0\0"))}
+    for name, (label, program) in tests.items():
+        (folder / name).write_bytes(program)
+        (folder / name).chmod(0o755)
+        with open(folder / "CTestTestfile.cmake", "a", encoding="utf-8") as f:
+            print(f"add_test({name} {folder / name} -rh good corpus)\n"
+                  f"set_tests_properties({name} PROPERTIES LABELS {label})", file=f)
+    (folder / "corpus").mkdir()
+
+    def counts(text, *options, **more):
+        (folder / "corpus/input").write_text(text)
+        run([*suite.argv, *options], env=env | more)
+        return run([f"{processes.SOURCE}/tests/lib/report.py", suite.argv[2]]).out.splitlines()[-1]
+    everything = "4 passed, 0 failed, 0 skipped"
+    check(counts("good", "--reuse") == everything, "all run at first")
+    check(counts("good", "--reuse") == "3 passed, 0 failed, 0 skipped, 1 cached",
+          "but for a script, an integration test and a program that finds the build, they are cached")
+    check(counts("good") == counts("good", "--reuse", DRAFT_ALL="1") == everything, "not by name or in --all")
+    check(counts("bad", "--reuse") == counts("bad", "--reuse") == "1 passed, 3 failed, 0 skipped",
+          "a changed input runs, and a failure is not kept")
+    (folder / "plain").write_bytes(grep.replace(b"GREP_COLORS", b"GREP_COLORZ"))
+    check(counts("good", "--reuse") == everything, "a changed program runs")
+
+
 main(every_kind_of_failure_is_named, a_test_that_hangs_ends_with_all_that_it_started,
      a_signal_ends_the_run_without_a_report, tests_end_with_a_killed_scheduler,
      verdicts_do_not_depend_on_how_the_run_was_started, a_reader_that_stalls_fails_no_test,
      marks_decide_what_runs_together, a_failure_in_the_background_gets_no_second_try,
      spare_time_lets_more_tests_start, a_starved_test_runs_as_an_ordinary_one_at_the_end,
-     a_quota_limits_how_many_tests_run)
+     a_quota_limits_how_many_tests_run, a_program_that_has_passed_with_its_inputs_is_cached)
