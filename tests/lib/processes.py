@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import atexit
 import contextlib
+import fcntl
 import hashlib
 import json
 import os
@@ -52,19 +53,24 @@ def rmtree(path: str) -> None:
 
 def shared(name: str, inputs: object, fill: Callable[[str], object]) -> str:
     """A directory that the tests of a build only read. The first that asks for it with these inputs
-    fills it."""
+    fills it, and the others wait for that."""
     path = f"{TMP}/{name}-{hashlib.sha256(repr(inputs).encode()).hexdigest()[:16]}"
-    if not os.path.isdir(path):
-        new = workdir(name)
-        try:
-            fill(new)
-            try:
-                os.rename(new, path)
-            except OSError:
-                if not os.path.isdir(path):  # else another test was first
-                    raise
-        finally:
-            rmtree(new)
+    if os.path.isdir(path):
+        return path
+    new = workdir(name)
+    try:
+        with open(f"{path}.lock", "wb") as lock:
+            if os.nice(0) < 19:  # a test in the background may get no time, so nobody waits for one
+                fcntl.flock(lock, fcntl.LOCK_EX)
+            if not os.path.isdir(path):
+                fill(new)
+                try:
+                    os.rename(new, path)
+                except OSError:
+                    if not os.path.isdir(path):  # else one in the background was first
+                        raise
+    finally:
+        rmtree(new)
     return path
 
 

@@ -22,6 +22,7 @@ from lab_image import PACKAGES, SUITE, assemble_packages, base_image, built_file
 from processes import BIN, Failed, wait_for  # noqa: E402
 
 ALL = os.environ.get("DRAFT_ALL") == "1"
+HASTY = Path(__file__).resolve().with_name("hasty")
 ADDRESSES = {**{f"n{i}": f"192.0.2.{i}" for i in range(1, 6)}, "workstation": "192.0.2.10",
              "stranger": "192.0.2.66"}
 
@@ -189,6 +190,9 @@ def open_site():
     with contextlib.ExitStack() as stack:
         site = Site(stack, base_image())
         site.switch_on("workstation")
+        if not ALL:
+            os.environ["PATH"] = f"{HASTY}:{os.environ['PATH']}"
+            shutil.copy(HASTY / "gzip", site.machines["workstation"].root / "usr/sbin")
         assemble_packages(site.home)
         site.operator("dpkg-deb --fsys-tarfile dctl_*.deb | tar -x -C / ./usr/bin/dctl")
         yield site

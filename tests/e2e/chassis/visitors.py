@@ -1,7 +1,9 @@
 #!/usr/bin/python3
 """curl, Chromium and grpcio leave, vanish, and read or send slowly: directly, through Fuse and through
 nginx. One that has left frees its call, one that goes on keeps it, and no broken answer looks complete."""
+import contextlib
 import os
+import signal
 import socket
 import ssl
 import struct
@@ -36,6 +38,15 @@ def each_version(ways):
 
 def with_grpc(ways):
     return [way for way in ways if way.grpc_port]
+
+
+@contextlib.contextmanager
+def frozen(programs):
+    for program in programs:
+        program.send_signal(signal.SIGSTOP)
+    yield
+    for program in programs:
+        program.send_signal(signal.SIGCONT)
 
 
 def clients_that_leave_free_their_calls(running):
@@ -118,12 +129,15 @@ def slow_clients_keep_their_calls(running):
                  for way, version in each_version(site.ways)}
     streams = [Caller(running, f"{HERE}:{way.grpc_port}").channel.unary_stream(ROWS)(
         encode(size=2000, count=pieces), timeout=500) for way in with_grpc(site.ways)]
-    for _ in range(seconds):
+    for second in range(seconds):
         for curl in downloads.values():
             curl.stdout.read(2000)
         for stream in streams:
             next(stream)
-        time.sleep(1)  # the pace
+        # curl spins while the window of HTTP/2 is full. What it has sent lasts for half a minute.
+        with frozen([curl for (_, version), curl in uploads.items() if "2" in version and second >= 8]):
+            time.sleep(0.9)  # the pace
+        time.sleep(0.1)
     for (name, version), curl in downloads.items():
         size = len(padding) + len(curl.stdout.read())
         check((size, curl.wait()) == (pieces * 10000, 0), f"curl {version}, {name}: {size} bytes")

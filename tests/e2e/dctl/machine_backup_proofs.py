@@ -12,7 +12,7 @@ from pathlib import Path
 import lib  # noqa: F401
 import hosts
 
-if "DRAFT_HOSTS" not in os.environ and "lmdb" in sys.argv[-1]:  # the machines cannot reach npm
+if "lmdb" in sys.argv[-1]:  # the machines cannot reach npm
     subprocess.run([Path(__file__).parents[1] / "clients/run.sh", "lmdb/--version"], check=True)
 hosts.enter_for_each_case()
 from e2e import check, main, run, wait_for  # noqa: E402

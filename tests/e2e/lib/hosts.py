@@ -4,8 +4,10 @@ Each has its own name, address, /etc, /run, /var/lib, /var/backups and /opt/draf
 The test itself is the workstation. All see /mnt. The folder ../hosts has stand-ins for apt, ssh and
 systemctl.
 """
+import ctypes
 import os
 import re
+import signal
 import socket
 import struct
 import subprocess
@@ -18,15 +20,44 @@ ADDRESSES = {name: f"192.0.2.{i}" for i, name in enumerate((*NAMES, "n4", "works
 # Without an address of its own a bridge takes the lowest one of its ports. Cutting that machine off would
 # change the workstation's address, and the other machines could not reach it for a second or more.
 ADD_BRIDGE = "link add name lan address 02:00:00:00:00:fe up type bridge"
+LIBC = ctypes.CDLL(None, use_errno=True)
+NEW_MOUNTS, NEW_USERS, NEW_PROCESSES, NEW_NETWORK = 0x20000, 0x10000000, 0x20000000, 0x40000000  # CLONE_…
+ALL_PRIVATE, NO_SUID_DEV_EXEC = 0x44000, 0xe  # MS_…
+PR_SET_PDEATHSIG = 1
+
+
+def go_on_in_child():
+    """The parent reaps all processes that end, and ends with the child."""
+    sys.stdout.flush()
+    if (child := os.fork()) == 0:
+        LIBC.prctl(PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL))
+        return
+    for number in signal.SIGINT, signal.SIGTERM:  # the child cleans up first
+        signal.signal(number, signal.SIG_IGN)
+    while (ended := os.wait())[0] != child:
+        pass
+    code = os.waitstatus_to_exitcode(ended[1])
+    os._exit(code if code >= 0 else 128 - code)
+
+
+def must_succeed(result):
+    if result != 0:
+        sys.exit(f"cannot enter namespaces: {os.strerror(ctypes.get_errno())}")
 
 
 def enter():
-    """Starts this program again, in namespaces of its own. Call it before anything else."""
-    if "DRAFT_HOSTS" not in os.environ:
-        os.environ["DRAFT_HOSTS"] = "1"
-        # The shell is process 1 there. It reaps daemons, and its end ends everything.
-        os.execvp("unshare", ["unshare", "--map-root-user", "--net", "--mount", "--pid", "--mount-proc",
-                              "--kill-child", "bash", "-c", '"$@"; exit $?', "-", sys.executable, *sys.argv])
+    """Goes on as root in namespaces of its own. Call it before starting a thread or opening a socket."""
+    if "DRAFT_HOSTS" in os.environ:
+        return
+    os.environ["DRAFT_HOSTS"] = "1"
+    maps = {"setgroups": "deny", "uid_map": f"0 {os.geteuid()} 1", "gid_map": f"0 {os.getegid()} 1"}
+    must_succeed(LIBC.unshare(NEW_USERS | NEW_NETWORK | NEW_MOUNTS | NEW_PROCESSES))
+    for name, text in maps.items():
+        Path("/proc/self", name).write_text(text)
+    go_on_in_child()  # as process 1, whose end ends everything
+    must_succeed(LIBC.mount(None, b"/", None, ctypes.c_ulong(ALL_PRIVATE), None))
+    must_succeed(LIBC.mount(b"proc", b"/proc", b"proc", ctypes.c_ulong(NO_SUID_DEV_EXEC), None))
+    go_on_in_child()
 
 
 def enter_for_each_case():

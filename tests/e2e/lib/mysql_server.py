@@ -24,15 +24,26 @@ def must(argv, **options):
     return done.out
 
 
+def list_options(directory):
+    return ["--no-defaults", f"--datadir={directory}/data", f"--tmpdir={directory}", *SMALL]
+
+
+def make_empty_data(program):
+    """Tests share them. They have no UUID, so each server makes its own."""
+    def initialize(out):
+        must([program, *list_options(out), "--initialize-insecure"] if BIN else
+             ["mariadb-install-db", *list_options(out), "--auth-root-authentication-method=normal",
+              "--skip-test-db", "--force"])
+        must(["rm", "-f", f"{out}/data/auto.cnf"])
+    return processes.shared("mysql", (program, os.stat(program).st_mtime_ns, SMALL), initialize) + "/data"
+
+
 class Mysql:
     def __init__(self, running, *flags):
         self.directory, self.port = running.directory("mysql"), processes.free_port()
         self.program = f"{BIN}/mysqld" if BIN else "/usr/sbin/mariadbd"
-        self.common = ["--no-defaults", f"--datadir={self.directory}/data", f"--tmpdir={self.directory}",
-                       *SMALL]
-        must([self.program, *self.common, "--initialize-insecure"] if BIN else
-             ["mariadb-install-db", *self.common, "--auth-root-authentication-method=normal",
-              "--skip-test-db", "--force"])
+        self.common = list_options(self.directory)
+        must(["cp", "-a", "--sparse=always", make_empty_data(self.program), self.directory])
         self.start(*flags)
         running.add(self)
         self.sql(f"""SET sql_log_bin = 0;
