@@ -36,6 +36,18 @@ SANITIZED_IN_CI = re.compile(r"access|backup|blueprint_dns|history|members|catal
                              r"|draco_(jobs|adapters)|websocket_life"
                              r"|drasi_(rest|postgres|sql|dctl|limits)|console_calls|status|dctl(_events)?"
                              r"|contract|rest|rules|tokens|cache|sql_statements|tracing|typed_records")
+# Their cases that mostly repeat the paths of others, with more data, nodes or runs of dctl.
+NOT_SANITIZED_IN_CI = re.compile(
+    r"access/each_right_holds_.*|backup/a_new_cluster_starts_.*|history/who_changed_what"
+    r"|members/(a_dead_node_is_|changes_that_would_|a_node_joins_over_).*"
+    r"|dctl/(where_it_connects_to|services_and_cluster)|dctl_events/(every_verb|places_and)_.*"
+    r"|status/(failures_of_processes|services_that_the_rules|silent_instances)_.*"
+    r"|tokens/(an_issuer_may_stand|one_provider_serves)_.*|rules/mistakes_stop_.*|rest/two_services_share_.*"
+    r"|entry_tls/(a_grpc_probe|a_route_to_one|a_certificate_of_another)_.*"
+    r"|gateway_api/(no_spelling|a_full_or_replaced)_.*|sql_statements/(through_pgbouncer|tls_and_passwords)"
+    r"|draco_executions/(large_answers|a_full_store)_.*|draco_cluster/(events_wait|a_member_that)_.*"
+    r"|draco_jobs/a_schedule_runs_.*|drasi_postgres/status_and_deletion"
+    r"|drasi_limits/(all_work|a_container_holds|dctl_shows)_.*")
 # The files that plain `./dev test` runs, less their cases that are long or have one of SLOW_MARKS.
 # They need only the packages and programs that cmake/Quick.cmake names.
 QUICK = re.compile(
@@ -117,7 +129,9 @@ def commands(prefix: str, file: Path, case: Case, environment: str) -> str:
         argv = ["sh", "-c", "echo skipped: needs two ports && exit 77"]
     labels = "e2e;background" if "background" in case.marks else "e2e"
     if SANITIZED.fullmatch(file.stem) and "release_only" not in case.marks and not case.envoy:
-        labels += ";sanitized" + (";sanitized-in-ci" if SANITIZED_IN_CI.fullmatch(file.stem) else "")
+        in_ci = (SANITIZED_IN_CI.fullmatch(file.stem)
+                 and not NOT_SANITIZED_IN_CI.fullmatch(f"{file.stem}/{case.name}"))
+        labels += ";sanitized" + (";sanitized-in-ci" if in_ci else "")
     if is_quick(file, case) and not case.envoy:
         labels += ";quick"
     properties = {"LABELS": labels, "ENVIRONMENT": environment,

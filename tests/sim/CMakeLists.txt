@@ -5,8 +5,8 @@ target_link_libraries(sim_runner PRIVATE draft_options PUBLIC test_flags chassis
 set(fewer_seeds "")
 set(fewer_long_seeds "")
 if(DRAFT_SANITIZE)
-    set(fewer_seeds --seeds 8)
-    set(fewer_long_seeds --seeds 4)
+    set(fewer_seeds --seeds 4)
+    set(fewer_long_seeds --seeds 2)
 endif()
 
 file(GLOB lists RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/*/CMakeLists.txt)

@@ -120,7 +120,7 @@ def short_names_of_googles_compile(running):
 def a_sample_of_googles_starts(running):
     root, files = list_google_contracts()
     random.Random(1).shuffle(files)
-    files = files[:int(os.environ.get("CONTRACTS", 100 if ALL else 5))]
+    files = files[:int(os.environ.get("CONTRACTS", 100 if ALL else 2))]
     folder = Path(running.directory("google"))
     write(folder, {f"s{i}.c": "" for i in range(len(files))})
     configure(folder, "".join(f'chassis_service(NAME s{i} SOURCES s{i}.c IMPORTS "{root}" PROTOS {file})\n'

@@ -8,11 +8,13 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 import lib  # noqa: F401
-from e2e import SPEAK, alone, check, client, dctl, heavy, main, note, wait_for
+from e2e import ALL, SPEAK, alone, check, client, dctl, heavy, main, note, wait_for
 from processes import free_port, http
 from proxy import FUSE_FLAGS, Proxy, both_proxies
 from routing import add_route, list_proxies
 from traffic import Traffic, by_grpc, by_http, served
+
+CHANGES = 1000 if ALL else 300
 
 
 class Entry:
@@ -66,22 +68,22 @@ def a_page_is_served_through_the_proxy_and_cannot_pose_as_one(running):
 
 @heavy("steady traffic")
 @both_proxies
-def a_thousand_route_changes_while_traffic_flows(running):
+def routes_change_while_traffic_flows(running):
     entry = Entry(running)
     running.echo(entry.cluster)
     entry.open()
     before = entry.proxy()
     traffic = running.add(Traffic(entry.address))
     with client(entry.fuse.address) as fuse:
-        for i in range(1000):
+        for i in range(CHANGES):
             add_route(fuse, f"r{i % 200}", {"path": f"/change/{i}"}, prefix_rewrite=f"/{SPEAK}")
-    wait_for("the last change at work", lambda: status(entry.address, "/change/999") == 200)
+    wait_for("the last change at work", lambda: status(entry.address, f"/change/{CHANGES - 1}") == 200)
     entry.in_sync()
-    check([status(entry.address, f"/change/{i}") for i in (0, 799, 800, 999)]
+    check([status(entry.address, f"/change/{i}") for i in (0, CHANGES - 201, CHANGES - 200, CHANGES - 1)]
           == [404, 404, 200, 200], "what was replaced is gone, what is there answers")
     reloads = len(entry.proxy().resources) and entry.proxy().resources[0].sent_version
     note(f"configuration {before.resources[0].sent_version} -> {reloads}")
-    traffic.none_failed("1,000 route changes")
+    traffic.none_failed(f"{CHANGES} route changes")
 
 
 @both_proxies
@@ -184,7 +186,7 @@ def a_route_haproxy_refuses_is_kept_away_and_the_rest_goes_on(running):
 
 if __name__ == "__main__":
     main(a_page_is_served_through_the_proxy_and_cannot_pose_as_one,
-         a_thousand_route_changes_while_traffic_flows,
+         routes_change_while_traffic_flows,
          traffic_goes_on_without_fuse_and_the_next_one_takes_over,
          a_reload_by_an_operator_brings_no_old_servers_back,
          a_silent_master_does_not_hold_up_the_shutdown,

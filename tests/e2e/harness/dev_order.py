@@ -9,7 +9,7 @@ from pathlib import Path
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "lib"))
-from e2e import background, check, main, processes, run, wait_for  # noqa: E402
+from e2e import ALL, background, check, main, processes, run, wait_for  # noqa: E402
 
 # A benchmark whose second server does not start.
 FAILING = """
@@ -56,6 +56,11 @@ def packages_without(directory, hidden):
     return directory
 
 
+def packages_that_come_or_go_configure_again(_):
+    inputs = run(["grep", "^build build.ninja", f"{os.environ['DRAFT_BUILD']}/build.ninja"]).out
+    check("/var/lib/dpkg/status" in inputs, "Ninja's file depends on their list")
+
+
 @background("CMake computes for long, twice")
 def benchmarks_are_built_once_their_packages_came(running):
     work = running.directory("packages")
@@ -66,11 +71,10 @@ def benchmarks_are_built_once_their_packages_came(running):
     check(configured.code == 0, f"configured without the packages of benchmarks {configured.err}")
     ninja = ["ninja", "-C", f"{work}/build", "-t", "query", "bench_cpp_async"]
     check("unknown target" in run(ninja, seconds=None).err, "the peer in C++ is not built")
-    with open(f"{work}/build/build.ninja", encoding="utf-8") as f:
-        check("/var/lib/dpkg/status" in f.read(), "packages that come or go configure again")
     os.utime(f"{work}/build/build.ninja", (1, 1))  # as if packages had come since
     again = run(["ninja", "-C", f"{work}/build", "build.ninja"], seconds=None)
     check(again.code == 0 and run(ninja, seconds=None).code == 0, "then it is")
 
 
-main(a_benchmark_that_fails_leaves_nothing_running, benchmarks_are_built_once_their_packages_came)
+main(a_benchmark_that_fails_leaves_nothing_running, packages_that_come_or_go_configure_again,
+     *[benchmarks_are_built_once_their_packages_came] * ALL)

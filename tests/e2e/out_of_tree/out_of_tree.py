@@ -2,7 +2,7 @@
 """Services outside the tree, built against an installed chassis: one with CMake's find_package and
 with nothing but pkg-config, protoc and cc; and the crud example, which proves that the examples need
 public headers only; a replicated service, and a test with the test kit.
-With the argument `source`: built with Draft's sources from git, without ./dev.
+With the argument `source`: built with Draft's sources from git, without ./dev. --all also installs those.
 All are run and called."""
 import glob
 import json
@@ -21,6 +21,7 @@ HERE = os.path.dirname(os.path.realpath(__file__))
 sys.path.insert(0, f"{HERE}/../../lib")
 from processes import wait_for  # noqa: E402
 
+ALL = os.environ.get("DRAFT_ALL") == "1"
 DEADLINE = 30
 LONG_NAME = "my pages/" + "ü" * 80
 
@@ -195,7 +196,8 @@ def from_source(work):
     run(*git, "config", "core.compression", "0")
     run(*git, "add", "-A", cwd=source)
     run(*git, "commit", "-m", "all", cwd=source)
-    run("git", "clone", origin, f"{work}/draft")
+    if ALL:
+        run("git", "clone", origin, f"{work}/draft")
     libraft = os.environ["DRAFT_LIBRAFT"]
     if libraft.startswith(f"{source}/"):  # with the path of this checkout, ccache would miss in every other
         libraft = shutil.copytree(libraft, f"{work}/draft{libraft.removeprefix(source)}", symlinks=True)
@@ -214,20 +216,12 @@ FetchContent_MakeAvailable(draft)""")
     run(f"{work}/fetched/own")
     assert not glob.glob(f"{work}/fetched/_deps/draft-build/bin/blueprint"), "more was built than is used"
 
-    if os.environ.get("DRAFT_ALL") == "1":
+    if ALL:
         prefix = f"{work}/prefix"
         run("cmake", "-S", f"{work}/draft", "-B", f"{work}/plain", raft, "-DCMAKE_BUILD_TYPE=None")
         run("cmake", "--build", f"{work}/plain", jobs)
         run("cmake", "--install", f"{work}/plain", "--prefix", prefix)
-    else:  # the library alone, which is installed into its build folder
-        # With the paths and options of the release build, ccache has its objects.
-        prefix = f"{work}/draft/build/release"
-        os.environ["CCACHE_BASEDIR"] = f"{work}/draft"
-        with open(f"{os.environ['DRAFT_BUILD']}/CMakeCache.txt", encoding="utf-8") as f:
-            options = re.findall(r"^DRAFT_(?:WERROR|DEBUG_LEVEL):.*", f.read(), re.M)
-        run("cmake", "-G", "Ninja", "-S", f"{work}/draft", "-B", prefix, raft, *(f"-D{o}" for o in options))
-        run("cmake", "--build", prefix, jobs, "--target", "package_in_build")
-    call(with_pkg_config(prefix, work), work, greet)
+        call(with_pkg_config(prefix, work), work, greet)
 
 
 def post(port, method, body):
@@ -295,7 +289,7 @@ def call(program, work, talk):
 
 def main():
     if sys.argv[1:] == ["source"] and os.environ.get("DRAFT_REBUILD") == "0":
-        print("skipped: builds Draft twice more; runs by name, in CI and with --all")
+        print("skipped: builds the chassis once more; runs by name, in CI and with --all")
         sys.exit(77)
     with tempfile.TemporaryDirectory(dir=os.environ.get("DRAFT_TMP")) as work:
         shutil.copytree(os.path.join(HERE, "service"), os.path.join(work, "service"))

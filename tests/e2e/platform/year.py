@@ -2,7 +2,7 @@
 """A year without a visit, and 400 days without power: three machines with TLS, whose clocks move in steps.
 
 The test stands in for systemd: it runs the timers after each step, and starts a service again that has
-ended. No command repairs anything. With --all there are all five services, and a step is a week.
+ended. No command repairs anything. Only --all has the year, and all five services.
 """
 import json
 import os
@@ -23,7 +23,7 @@ from machines import (CLUSTERS, PATIENCE_S, TAKE_CONTEXT, at, boot, dctl, first_
                       install, machines, on, power_off, refused, until)
 
 SERVICES = (*CLUSTERS, "fuse") if ALL else ("blueprint", "catalyst")
-DAYS = range(7, 372, 7) if ALL else range(61, 367, 61)
+DAYS = range(7, 372, 7)
 
 
 def on_each(script, among=NAMES):
@@ -176,4 +176,4 @@ def all_machines_are_off_for_400_days(running):
         until("it takes writes", lambda: dctl("events", "produce", "--type", "back", "{}") is not None)
 
 
-main(a_year_passes, all_machines_are_off_for_400_days)
+main(all_machines_are_off_for_400_days, *[a_year_passes] * ALL)

@@ -1,5 +1,5 @@
 chassis_test(NAME catalyst KIND sim SOURCES consumers.c main.c producers.c truth.c world.c LIBS catalyst_core sim_runner
-    ARGS ${fewer_seeds} --keep ${PROJECT_SOURCE_DIR}/tests/sim/seeds.txt)
+    ARGS --seeds 40 ${fewer_seeds} --keep ${PROJECT_SOURCE_DIR}/tests/sim/seeds.txt)
 add_test(NAME sim/catalyst-planted COMMAND test_sim_catalyst --planted 60)
 chassis_test_properties(sim catalyst-planted 300)
 
