@@ -49,7 +49,7 @@ def digest_files(path: Path) -> list[tuple[str, str]]:
 
 def can_find_tree(program: bytes, build: Path) -> bool:
     """By a variable, or by a path. The names of its own sources are there for messages."""
-    paths = (path for folder in (ROOT, build)
+    paths = (path for folder in (ROOT, str(build))
              for path in re.findall(re.escape(os.fsencode(folder)) + rb"[^\0]*", program))
     return any(name in program for name in VARIABLES) or not all(path.endswith(SOURCES) for path in paths)
 
