@@ -202,6 +202,8 @@ static void do_publish(void)
 {
     create_stream();
     producer_start();
+    send_message();
+    settle(); /* the replicas of a new stream may take seconds to begin */
     double elapsed = measure(run_publish);
     settle();
     options.side->produce_close(&producer);
