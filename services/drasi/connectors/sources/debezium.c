@@ -363,8 +363,21 @@ static int find_table_without_snapshot(struct chassis_txn *txn, void *data,
     return rc;
 }
 
+struct sole_row {
+    struct chassis_view id;
+    bool has_others;
+};
+
+static bool compare_row(void *data, const struct drs_element *node, struct chassis_arena *arena)
+{
+    struct sole_row *row = data;
+    row->has_others = !chassis_view_eq(node->id, row->id);
+    return !row->has_others;
+}
+
 /* A table's only row is marked as its last. Such a mark counts only behind a first one, because the gap
- * may have taken the beginning of its snapshot. A truncation may have emptied the last table. */
+ * may have taken the beginning of its snapshot. It removes no rows, so it counts only if the source has
+ * no other row of the table. A truncation may have emptied the last table. */
 int drs_debezium_check_gap(struct drs_debezium *d, const struct drs_feed_change *change,
                            struct chassis_error *err)
 {
@@ -375,6 +388,13 @@ int drs_debezium_check_gap(struct drs_debezium *d, const struct drs_feed_change 
         return 0;
     }
     if (find_label(&d->renewed, label) == d->renewed.len) {
+        struct sole_row row = {.id = change->id};
+        if (d->last.snapshot == DRS_SNAPSHOT_LAST) {
+            CHASSIS_TRY(drs_feed_scan(d->feed, change->label, compare_row, &row, err));
+        }
+        if (row.has_others) {
+            return 0;
+        }
         chassis_buf_append_le64(&d->renewed, hash_of(label));
     }
     CHASSIS_TRY(drs_feed_commit(d->feed, false, err)); /* it may have the first row of a table */
