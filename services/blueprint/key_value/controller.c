@@ -329,8 +329,8 @@ static void on_recorded(struct chassis_proposal *proposal)
 {
     struct bp_kv *kv = chassis_container_of(proposal, struct bp_kv, record);
     kv->recording = false;
-    kv->leader_recorded = proposal->status == 0;
     if (proposal->status != 0) {
+        kv->leader_recorded = false;
         chassis_log_info(kv->log, "leader record not written", chassis_f_code(proposal->status));
     }
     chassis_buf_fini(&proposal->result);
@@ -368,6 +368,7 @@ static void record_leader(struct bp_kv *kv)
     struct chassis_buf url = {0};
     chassis_buf_printf(&url, "%s://%s", kv->options.scheme, self->service);
     kv->recording = true;
+    kv->leader_recorded = true; /* already, so that a freeze before the answer asks for another */
     bp_kv_propose_text(kv->replica, &kv->record, self->name, "leader", chassis_buf_view(&url), true,
                        on_recorded);
     chassis_buf_fini(&url);

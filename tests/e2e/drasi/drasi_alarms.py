@@ -86,8 +86,8 @@ def a_frozen_catalyst_is_no_silence(running):
 
 
 def an_outage_of_blueprint_is_no_silence(running):
-    """Drasi runs during the first freeze, and is down during the second one and the stop. The deadline
-    falls into each."""
+    """Drasi runs during the first freeze, shares the second one, and starts just before the end of the
+    third. It is down during the stop. The deadline falls into each."""
     blueprint = running.cluster(1)
     node = blueprint.nodes[0]
     rest = drasi.single(running, [f"--service.entrypoint=http://{blueprint.endpoint}"])
@@ -112,14 +112,24 @@ def an_outage_of_blueprint_is_no_silence(running):
     os.kill(node.server.pid, signal.SIGCONT)
     judge("frozen", in_time)
 
+    began = watch_worker("both")
+    for process in rest.node, node:
+        process.server.freeze()
+    in_time = time.monotonic() < began + 4
+    outlast(5.5)
+    for process in node, rest.node:
+        os.kill(process.server.pid, signal.SIGCONT)
+    judge("both", in_time)
+
     began = watch_worker("unseen")
     rest.node.kill()
     node.server.freeze()
     in_time = time.monotonic() < began + 4
     outlast(5.5)
+    rest.node.spawn().listening()
+    outlast(1)
     os.kill(node.server.pid, signal.SIGCONT)
-    dctl_ok(blueprint.endpoint, "kv", "set", "other", "x")
-    rest.node.start()
+    rest.node.wait_ready(60)
     judge("unseen", in_time)
 
     began = watch_worker("stopped")

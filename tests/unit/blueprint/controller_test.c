@@ -347,6 +347,22 @@ static void compaction_passes_a_leader_record_that_waits_for_room(void **state)
     run_ms(10);
 }
 
+static void a_freeze_during_the_leader_record_needs_another(void **state)
+{
+    start(1, NULL, NULL);
+    set("a", "1");
+    uint64_t revision = counter(REPLICA_COUNTER_REVISION);
+    w.node.leader = w.node.holds_next = true;
+    tell_leadership(true);
+    run_ms(10);
+    assert_non_null(w.node.held);
+    chassis_sim_executor_freeze(w.loop, 6 * CHASSIS_NS_PER_S);
+    run_ms(6500);
+    chassis_consensus_propose(&w.node, w.node.held);
+    run_ms(3000);
+    assert_int_equal(counter(REPLICA_COUNTER_REVISION), revision + 2);
+}
+
 static void a_leader_with_room_is_recorded_while_followers_are_low(void **state)
 {
     start(1, NULL, NULL);
@@ -510,6 +526,7 @@ int main(void)
         TEST(history_from_the_far_future_is_old),
         TEST(a_nearly_full_store_keeps_no_history_until_it_has_room),
         TEST(compaction_passes_a_leader_record_that_waits_for_room),
+        TEST(a_freeze_during_the_leader_record_needs_another),
         TEST(a_leader_with_room_is_recorded_while_followers_are_low),
         TEST(a_disk_that_will_soon_be_low_keeps_the_newest_history),
         cmocka_unit_test(only_what_deletes_or_leaves_frees_space),

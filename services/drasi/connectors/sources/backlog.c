@@ -58,12 +58,12 @@ static int await_peers(struct turn *t, struct chassis_error *err)
     return 0;
 }
 
-/* Whether the process has been frozen since the last round. The leader may not have noticed yet. */
-static bool has_stood_still(const struct drs_feed *f)
+/* The leader may not have noticed it yet. */
+bool drs_backlog_has_stood_still(const struct drs_connector *c, uint64_t since_ms)
 {
-    uint64_t now_ms = drs_connector_now_ms(), stepped_ms = f->connector->stepped_ms;
-    return f->connector->resumed_ms > f->round_ms ||
-           (now_ms > stepped_ms + DRS_STANDSTILL_MS && now_ms > f->round_ms + DRS_STANDSTILL_MS);
+    uint64_t now_ms = drs_connector_now_ms(), stepped_ms = c->stepped_ms;
+    return c->resumed_ms > since_ms ||
+           (now_ms > stepped_ms + DRS_STANDSTILL_MS && now_ms > since_ms + DRS_STANDSTILL_MS);
 }
 
 int drs_backlog_await_turn(struct drs_feed *f, int64_t logged_ms, struct chassis_error *err)
@@ -72,7 +72,7 @@ int drs_backlog_await_turn(struct drs_feed *f, int64_t logged_ms, struct chassis
     struct turn t = {f, logged_ms, 0};
     if (f->n == 0) { /* once for each command */
         f->batch_ms = read_time_ms(c);
-        if (has_stood_still(f)) {
+        if (drs_backlog_has_stood_still(f->connector, f->round_ms)) {
             drs_merge_resume(&f->merge);
         }
     }

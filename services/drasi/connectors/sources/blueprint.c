@@ -1,6 +1,9 @@
 /* The source Blueprint: one informer for each type of records, and one for the processes.
  * Every attempt loads, because a restored Blueprint gives its revisions to other changes. */
+#include <poll.h>
+
 #include "platform/blueprint.h"
+#include "drasi/connectors/sources/backlog.h"
 #include "drasi/connectors/sources/message.h"
 #include "drasi/connectors/sources/outages.h"
 #include "drasi/connectors/sources/watermark.h"
@@ -13,6 +16,7 @@ enum {
     SILENCE_MS = 15000,   /* longer than a proposal can block the executor */
     STALL_MS = 3000,      /* of a call. One is made every 2 s, so it shows a freeze of 5 s. */
     RECONNECT_MS = 10000, /* above the longest pause between two attempts */
+    RECORD_MS = 500,      /* for the leader's record to be committed */
 };
 
 struct follower {
@@ -32,6 +36,7 @@ struct source {
     size_t n, n_listed;
     uint64_t end;              /* the revision, when a watermark was asked for */
     _Atomic uint64_t asked_ms; /* when that call began, until its answer is handled; monotonic */
+    uint64_t checked_ms;       /* for a stall; monotonic */
     /* Changes wait here until the iteration ends, and until all lists have ended. */
     struct waiting {
         struct drs_feed_change change;
@@ -58,13 +63,16 @@ static void begin_grace(struct source *s, int64_t resumed_ms)
     }
 }
 
-/* Begins a grace period if Blueprint has kept a call waiting. */
+/* Begins a grace period if Blueprint has kept a call waiting, or if this process has been frozen.
+ * Blueprint may have been frozen with it. */
 static void detect_stall(struct source *s)
 {
-    uint64_t asked_ms = s->asked_ms;
-    if (asked_ms != 0 && drs_connector_now_ms() >= asked_ms + STALL_MS) {
+    uint64_t asked_ms = s->asked_ms, now_ms = drs_connector_now_ms();
+    if ((asked_ms != 0 && now_ms >= asked_ms + STALL_MS) ||
+        drs_backlog_has_stood_still(s->feed.connector, s->checked_ms)) {
         begin_grace(s, drs_watermark_now_ms(s->feed.connector));
     }
+    s->checked_ms = now_ms;
 }
 
 static void flush(struct chassis_task *task)
@@ -269,7 +277,8 @@ static int ask_end(void *data, struct chassis_error *err)
 
 static int is_read(void *data, struct chassis_error *err)
 {
-    const struct source *s = data;
+    struct source *s = data;
+    detect_stall(s);
     bool read = !s->remote.ended && s->n_listed == s->n && s->n_waiting == 0;
     for (const struct follower *f = s->followers; read && f != s->followers + s->n; f++) {
         read = f->kind == NULL || f->informer.revision >= s->end;
@@ -309,8 +318,14 @@ static void find_outage(struct source *s)
         return;
     }
     uint64_t asked_ms = drs_connector_now_ms();
-    int64_t elected_ms = read_election_ms(s), now_ms = drs_watermark_now_ms(c);
+    int64_t elected_ms = read_election_ms(s);
     bool was_unreachable = c->failures != 0 || drs_connector_now_ms() >= asked_ms + STALL_MS;
+    if (elected_ms != 0 && !was_unreachable) {
+        poll(NULL, 0, RECORD_MS); /* a leader that has just thawed answers before it has written */
+        int64_t again_ms = read_election_ms(s);
+        elected_ms = MAX(elected_ms, again_ms);
+    }
+    int64_t now_ms = drs_watermark_now_ms(c);
     bool is_later = was_unreachable && elected_ms < now_ms - RECONNECT_MS;
     begin_grace(s, is_later ? now_ms : MIN(elected_ms, now_ms));
 }
@@ -324,6 +339,7 @@ int drs_blueprint_source(struct drs_connector *c, struct chassis_error *err)
     }
     struct source s = {.feed.mirrors = true, .feed.dated = true, .flush.run = flush};
     struct chassis_buf target = {0};
+    s.checked_ms = drs_connector_now_ms();
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
     chassis_arena_init(&s.arena, NULL, 0, 0);
