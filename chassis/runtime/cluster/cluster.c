@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "auth/keyring.h"
@@ -537,7 +538,7 @@ static int restore(struct runtime_cluster *k, const char *file, const char *orig
         .notes = notes,
     };
     cluster_secret_path(&k->c->settings, k->secret_file, sizeof k->secret_file);
-    bool had_secret = access(k->secret_file, F_OK) == 0 || errno != ENOENT;
+    bool had_secret = lstat(k->secret_file, &(struct stat){0}) == 0 || errno != ENOENT;
     int rc = read_origin(origin, o.origin, err);
     rc = rc == 0 ? list_members(k, &o.n_members, err) : rc;
     rc = rc == 0 ? open_directory(k, err) : rc;

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -51,19 +52,28 @@ static int verify(const struct offline_storage *storage, struct offline_job *job
     return 0;
 }
 
+/* Reads standard input, and waits even if the caller has made it non-blocking. */
+static ssize_t read_input(void *piece, size_t size)
+{
+    ssize_t len;
+    while ((len = read(STDIN_FILENO, piece, size)) < 0 && (errno == EAGAIN || errno == EINTR)) {
+        (void)poll(&(struct pollfd){.fd = STDIN_FILENO, .events = POLLIN}, 1, -1);
+    }
+    return len;
+}
+
 static int copy_input(FILE *copy, const char *path, struct chassis_error *err)
 {
     char piece[1 << 16];
-    size_t len, total = 0;
-    /* The caller may have made the pipe non-blocking, and a pause in it would then be an error. */
-    (void)fcntl(STDIN_FILENO, F_SETFL, fcntl(STDIN_FILENO, F_GETFL) & ~O_NONBLOCK);
-    while ((len = fread(piece, 1, sizeof piece, stdin)) != 0) {
-        if (fwrite(piece, 1, len, copy) != len || fflush(copy) != 0) {
+    size_t total = 0;
+    ssize_t len;
+    while ((len = read_input(piece, sizeof piece)) > 0) {
+        if (fwrite(piece, 1, (size_t)len, copy) != (size_t)len || fflush(copy) != 0) {
             return chassis_error_code(err, -errno, "write '%s'", path);
         }
-        total += len;
+        total += (size_t)len;
     }
-    if (ferror(stdin)) {
+    if (len < 0) {
         return chassis_error_code(err, -errno, "read standard input");
     }
     return total != 0 ? 0

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -124,7 +125,8 @@ static int try_to_open(struct joiner *j, struct chassis_error *err)
 {
     char secret[PATH_MAX];
     cluster_secret_path(&j->c->settings, secret, sizeof secret);
-    bool had_secret = access(secret, F_OK) == 0, had_identity = has_file(j->consensus, "identity");
+    bool had_secret = lstat(secret, &(struct stat){0}) == 0 || errno != ENOENT;
+    bool had_identity = has_file(j->consensus, "identity");
     int rc = stage_cluster(j->c, err);
     if (j->alone ||
         !(rc == CHASSIS_CORRUPT || (rc == CHASSIS_FAILED_PRECONDITION && !had_identity))) {
@@ -245,7 +247,7 @@ static struct join_decision decide(struct joiner *j, const struct join_answer *a
         .silent_ms = ms_since(j->silent_ns),
     };
     struct join_decision d = join_decide(&self, answers, n);
-    j->offered_founding = j->offered_founding || d.would_found;
+    j->offered_ns = d.would_found ? chassis_os_monotonic_ns() : j->offered_ns;
     j->empty_ns = since_when(d.all_empty, j->empty_ns);
     j->silent_ns = since_when(d.former_silent, j->silent_ns);
     return d;
@@ -326,7 +328,8 @@ static int run_rounds(struct joiner *j, struct chassis_error *err)
         chassis_arena_init(&arena, NULL, 0, 0);
         rc = run_round(j, &arena, err);
         chassis_arena_fini(&arena);
-        bool eager = ms_since(j->began_ns) < EAGER_MS || j->empty_ns != 0;
+        /* After an offer the others may found at any moment, and a slow node would miss that. */
+        bool eager = ms_since(j->offered_ns != 0 ? j->offered_ns : j->began_ns) < EAGER_MS;
         if (rc == ROUND_AGAIN && join_pause(j->c, eager ? EAGER_ROUND_MS : ROUND_MS) != 0) {
             rc = CHASSIS_CANCELLED;
         }

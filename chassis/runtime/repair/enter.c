@@ -75,7 +75,9 @@ static int note_beginning(struct joiner *j, const struct join_decision *d,
         s->learner = d->former != NULL && d->former->stays_learner;
         s->former = 0;
     }
-    bool is_repair = !begun && d->former != NULL && !j->offered_founding;
+    /* Then its member has never had data. Only other listed nodes can found without this one. */
+    bool missed_founding = j->offered_ns != 0 && j->n_listed != 0;
+    bool is_repair = !begun && d->former != NULL && !missed_founding;
     if (is_repair) {
         s->repaired = joiner_now();
     }

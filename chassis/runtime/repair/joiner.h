@@ -22,7 +22,7 @@ struct joiner {
     struct repair_peers peers; /* whom to ask */
     unsigned n_listed;         /* the first of `peers` are the others of raft.members */
     bool listed;               /* this node is there */
-    bool offered_founding;     /* so its member in a later cluster has never had data */
+    uint64_t offered_ns;       /* when it last offered to found, or 0 */
     uint64_t began_ns, empty_ns, silent_ns;
     unsigned failures;
     char shown[1024];

@@ -91,6 +91,17 @@ def a_node_that_misses_the_founding_reports_no_repair(running):
     check(not c.metric("chassis_data_lost_timestamp_seconds"), f"it has lost no data: {numbers}")
 
 
+def the_only_listed_node_reports_its_repair(running):
+    cluster = started(running, nodes=1)
+    a = cluster.nodes[0]
+    nodes = [a, *(further(running, cluster, name).spawn() for name in "bc")]
+    all_vote(nodes)
+    wipe(a)
+    a.spawn()
+    wait_for("a new member", lambda: all_vote(nodes, nodes[1])["a"] > 3, PATIENCE, 0.2)
+    check(os.path.exists(f"{a.data}/data-lost"), "it has noted the loss of its data")
+
+
 def a_waiting_node_ends_a_stream_without_a_hello(running):
     cluster = cluster_of(running, flags=AUTO)
     node = cluster.nodes[0].spawn()
@@ -342,11 +353,13 @@ def fail_a_restore_through_slow_pipes(running, source):
     os.set_blocking(reader, True)
     with subprocess.Popen([f"{processes.BIN}/dctl", "cluster", "backup", "-", "--endpoint", source.address],
                           stdout=writer) as backup, open(reader, "rb") as pipe:
-        os.close(writer)
         wait_for("a full pipe", lambda: backup.poll() is not None or select.select([pipe], [], [], 0)[0])
+        is_unchanged = not os.get_blocking(writer)
+        os.close(writer)
         processes.pause(0.2)
         saved = pipe.read()
     check(backup.returncode == 0, "a backup waits for its reader")
+    check(is_unchanged, "the caller's pipe stays non-blocking")
 
     data, (reader, writer) = running.directory("cut"), os.pipe2(os.O_NONBLOCK)
     argv = [f"{processes.BIN}/blueprint", f"--service.data_directory={data}", "--restore", "-"]
@@ -355,10 +368,16 @@ def fail_a_restore_through_slow_pipes(running, source):
         processes.pause(0.2)
         os.write(writer, saved[:4096])
         os.close(writer)
-        os.close(reader)
         said = restore.communicate(timeout=PATIENCE)[1]
+    check(not os.get_blocking(reader), "so does that of a restore")
+    os.close(reader)
     check(restore.returncode == 1 and "read standard input" not in said, f"a restore waits too: {said}")
     check("cluster-secret" not in os.listdir(data), f"a failed one leaves no secret: {os.listdir(data)}")
+    link, cut = f"{data}/link", Path(running.directory("file"), "cut")
+    os.symlink(f"{data}/unmounted/secret", link)
+    cut.write_bytes(saved[:4096])
+    done = run([*argv[:-1], str(cut), f"--raft.secret_file={link}"])
+    check(done.code != 0 and os.path.islink(link), f"but it leaves a link to one: {done.err.strip()}")
 
 
 def waiting_nodes_join_one_that_is_restored(running):
@@ -460,4 +479,4 @@ main(a_cluster_is_founded_by_all_and_only_once, one_empty_disk_is_repaired_and_t
      catalyst_gets_its_events_back, drasi_says_in_the_status_why_it_waits, draco_gets_its_files_back,
      a_service_of_a_user_repairs_itself, a_waiting_node_ends_a_stream_without_a_hello,
      a_draco_that_missed_the_founding_joins, waiting_nodes_join_one_that_is_restored,
-     a_node_that_misses_the_founding_reports_no_repair)
+     a_node_that_misses_the_founding_reports_no_repair, the_only_listed_node_reports_its_repair)
