@@ -49,12 +49,13 @@ def names_and_codes(running):
                             (["shop.draft", "+opcode=update"], "NOTIMP"), (["+header-only"], "FORMERR"),
                             (["shop.draft", "+edns=1", "+noednsnegotiation"], "BADVERS")):
             check(Dig(port, *words).code == code, f"{' '.join(words)}: {code}")
-        serial = int(Dig(port, "draft", "SOA").data[0].split()[2])
+        before = c.records()[1]
         a.healthy(False)
         b.leave()
         found = Dig(port, "shop.draft")
         check((found.code, found.data) == ("NOERROR", []), "an instance that is unhealthy or has left goes")
-        check(int(Dig(port, "draft", "SOA").data[0].split()[2]) == serial + 2, "the serial is the revision")
+        serial = int(Dig(port, "draft", "SOA").data[0].split()[2])
+        check(before + 2 <= serial <= c.records()[1], "the serial is the revision")
     check(node.metric('blueprint_dns_responses_total{code="NXDOMAIN"}') == 5, "responses are counted")
 
 

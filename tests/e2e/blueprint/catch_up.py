@@ -26,13 +26,16 @@ def write(cluster, prefix, n, size=100):
 
 def equal(cluster, text):
     """All nodes have applied the same and hold the same, each asked for its own state."""
-    wait_for("equal applied indexes", cluster.level)
-    states = []
-    for node in cluster.nodes:
+    def state(node):
         with client(node.address) as c:
             records, revision = c.records(stale=True)
-            states.append((revision, {k: (v, m.revision, m.created_revision, m.version)
-                                      for k, (v, m) in records.items()}))
+        return revision, {k: (v, m.revision, m.created_revision, m.version) for k, (v, m) in records.items()}
+
+    def read_at_one_index():  # a leader that stalls writes its record again
+        index = cluster.level()
+        found = index and [state(node) for node in cluster.nodes]
+        return cluster.level() == index and found
+    states = wait_for("equal applied indexes", read_at_one_index)
     check(all(s == states[0] for s in states), f"{text}: all nodes hold the same "
           f"{len(states[0][1])} records at revision {states[0][0]}")
 
